@@ -15,7 +15,10 @@ only a former active had.
 
 Only the last write to each key is considered. It is reapplied as an ordinary write on the active if
 the key has not changed since the histories diverged. Otherwise it is listed as a conflict for you
-to resolve. FLUSHALL is never reapplied.`
+to resolve. Expiry and eviction do not count as changes.
+
+FLUSHALL and FLUSHDB are never reapplied, nor is what --except matches. A key that may build on such
+a change is a conflict too.`
 
 func (a *app) salvageCmd() *cobra.Command {
 	cmd := &cobra.Command{

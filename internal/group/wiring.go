@@ -28,6 +28,7 @@ func (g *Group) newDiskWatcher() *diskspace.Watcher {
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
 		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expireKey, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
+		Retained: g.History.RetainedRows,
 	})
 }
 

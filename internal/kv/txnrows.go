@@ -225,26 +225,53 @@ func (t *Txn) MarkGarbage(id ID) error {
 	return t.setRaw(t.row, nil)
 }
 
+// AdoptRows prepares the rows of id, whose key has expired or was deleted, for a new key. They must
+// not have been swept. The caller writes the owner row and the meta row in the same record.
+func (t *Txn) AdoptRows(id ID) error {
+	if t.hasGarbageMark(id) {
+		return t.deleteRaw(layout.AppendGarbageKey(nil, id))
+	}
+	owner, _, err := t.Row(id, []byte{layout.NameOwner})
+	owner = slices.Clone(owner)
+	defer t.SelectDB(t.SelectDB(0))
+	for db := 0; db < Databases && err == nil; db++ {
+		t.SelectDB(db)
+		var e Entry
+		if e, _, err = t.readEntry(t.metaRow(owner)); err == nil && e.Rows == id {
+			return t.DeleteMeta(owner) // the expired key is still stored
+		}
+	}
+	return err
+}
+
 // MayHaveGarbage reports whether Garbage may return any collections.
 func (q *Sequencer) MayHaveGarbage() bool { return q.mayHaveGarbage }
 
 // GarbageIDs returns up to limit collections that are marked as garbage in the applied state. It
 // skips those that a record in flight has changed.
 func (q *Sequencer) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
+	return q.GarbageIDsExcept(nil, limit)
+}
+
+// GarbageIDsExcept is like GarbageIDs, but also skips the collections in retained.
+func (q *Sequencer) GarbageIDsExcept(retained map[ID]bool, limit int) ([]ID, error) {
 	if !q.mayHaveGarbage || q.overlay.cleared != 0 {
 		return nil, nil
 	}
 	var ids []ID
+	skipped := false
 	it := q.reader.scan(rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
 	for len(ids) < limit && it.Next() {
-		if id, _, ok := layout.SplitID(it.Name()); ok && !q.overlay.rows.Has(it.key) && !q.uploading(id) {
+		if id, _, ok := layout.SplitID(it.Name()); retained[id] {
+			skipped = true
+		} else if ok && !q.overlay.rows.Has(it.key) && !q.uploading(id) {
 			ids = append(ids, id)
 		}
 	}
 	if err := it.Close(); err != nil {
 		return nil, err
 	}
-	q.mayHaveGarbage = len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
+	q.mayHaveGarbage = skipped || len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
 	return ids, nil
 }
 

@@ -49,6 +49,7 @@ type trip struct {
 	replica *server
 	past    *server // a Redis that has run the steps before the moment
 	before  contents
+	flushed contents // just before the flush that follows the moment, if there is one
 	want    contents
 }
 
@@ -94,6 +95,12 @@ func newTrip(t *testing.T, seed uint64) *trip {
 
 	r.past.run(early...)
 	r.before = r.past.contents()
+	isFlush := func(command []string) bool { return strings.HasPrefix(command[0], "FLUSH") }
+	if at := slices.IndexFunc(late, func(s step) bool { return slices.ContainsFunc(s.commands, isFlush) }); at >= 0 {
+		other := startRedis(t)
+		other.run(slices.Concat(early, []step{{commands: [][]string{{"SET", "moment", "1"}}}}, late[:at])...)
+		r.flushed = other.contents()
+	}
 	batches := slices.Collect(slices.Chunk(slices.Concat(early, []step{{commands: [][]string{{"SET", "moment", "1"}}}}, late), 20))
 	for n, batch := range batches {
 		active.run(batch...)
@@ -233,8 +240,10 @@ func (r *trip) checkSalvaged(t *testing.T, got contents, result admin.SalvageRes
 	}
 	for _, n := range names(got, r.before, r.want) {
 		want := r.want[n]
-		flushed := result.Clears > 0 && want == nil && got[n] != nil
-		if conflicts[n] || flushed || result.Swaps > 0 && n.db != libraries {
+		if result.Clears > 0 && want == nil && got[n] != nil {
+			want = r.flushed[n]
+		}
+		if conflicts[n] || result.Swaps > 0 && n.db != libraries {
 			want = r.before[n]
 		}
 		if err := diffValue(n, got[n], want); err != nil {

@@ -39,8 +39,10 @@ type Options struct {
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved notifies clients that fields of a hash have expired.
 	FieldsRemoved func(*kv.Txn, kv.ExpiringHash)
-	Activity      *doze.Bell
-	Logger        *slog.Logger
+	// Retained returns the collections whose rows must not be swept yet.
+	Retained func(context.Context) map[kv.ID]bool
+	Activity *doze.Bell
+	Logger   *slog.Logger
 }
 
 // Expirer deletes expired data.
@@ -158,7 +160,11 @@ func (e *Expirer) expireKeyBatch(ctx context.Context) (n int, held time.Duration
 // sweepOrphanedRows deletes the rows of collections that no key references. See writes.Expire for
 // the return values.
 func (e *Expirer) sweepOrphanedRows(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).GarbageIDs, (*kv.Txn).SweepGarbage, garbageCollections))
+	retained := e.o.Retained(ctx)
+	find := func(q *kv.Sequencer, _ time.Time, limit int) ([]kv.ID, error) {
+		return q.GarbageIDsExcept(retained, limit)
+	}
+	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), find, (*kv.Txn).SweepGarbage, garbageCollections))
 }
 
 // dropAbandonedKeys deletes keys that no longer belong to any database. See writes.Expire for the

@@ -33,7 +33,8 @@ type Options struct {
 	Events      *events.Log
 	Peers       *peers.Client
 	Group       Group
-	Slots       *slots.Set // nil if cluster mode is off
+	IsRemoval   func(wal.Epoch, wal.LSN) bool // reports whether expiry or eviction wrote a record
+	Slots       *slots.Set                    // nil if cluster mode is off
 	Logger      *slog.Logger
 }
 
@@ -46,7 +47,10 @@ type Group interface {
 }
 
 // History answers operators' queries about a node's log.
-type History struct{ o Options }
+type History struct {
+	o         Options
+	retention rowRetention
+}
 
 func New(o Options) *History { return &History{o: o} }
 

@@ -3,10 +3,8 @@ package history
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -30,9 +28,10 @@ const (
 //
 // Effects are absolute, so only the last effect on a key matters: its net effect. It is reapplied
 // as an ordinary write if the new history has not modified the key since the histories diverged.
-// Otherwise it is listed as a conflict and skipped. Keys are processed in hash partitions (parts),
-// so that memory is bounded for a suffix of any size. Each part reads the suffix and the history
-// again.
+// Otherwise it is listed as a conflict and skipped. So is a key that builds on a skipped change: a
+// flush, or a change that --except excludes. Keys are processed in hash partitions (parts), so that
+// the memory for values is bounded for a suffix of any size. Each part reads the suffix and the
+// history again.
 type salvage struct {
 	*History
 	req    admin.SalvageRequest
@@ -45,6 +44,9 @@ type salvage struct {
 	swapped   [kv.Databases]bool // an operator must decide where the keys of these databases belong
 	moves     []keyMove
 	libraries map[string]*libraryChange
+	flushes   bool // the suffix has a flush
+
+	dependents nameSet // set by traceRenames
 }
 
 // Salvage reapplies the writes of a quarantined suffix on the active. Unless req.Apply is set, it
@@ -81,6 +83,9 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 	if err := s.findMoveSources(ctx); err != nil {
 		return err
 	}
+	if err := s.traceRenames(ctx); err != nil {
+		return err
+	}
 	s.parts = uint64(raw/salvageMemory) + 1
 	for part := range s.parts {
 		if err := s.processPartition(ctx, part); err != nil {
@@ -101,24 +106,7 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 	}
 	defer func() { _ = x.close() }()
 	s.result.From, s.result.To, s.result.Records = x.metadata.From, x.metadata.To, x.metadata.Records
-	for {
-		f, err := x.next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := f.Each(func(r wal.Record) error {
-			changes, err := keychange.Decode(r)
-			if err == nil {
-				fn(r, changes)
-			}
-			return err
-		}); err != nil {
-			return err
-		}
-	}
+	return x.eachRecord(ctx, fn)
 }
 
 // processPartition processes the keys of one hash partition.
@@ -127,12 +115,11 @@ func (s *salvage) processPartition(ctx context.Context, part uint64) error {
 	if err != nil {
 		return err
 	}
-	r, err := s.o.Log.NewReader(s.result.From.LSN)
+	seen, err := s.newConflictScanner(keys)
 	if err != nil {
 		return err
 	}
-	defer r.Close()
-	seen := &conflictScanner{reader: r, from: s.result.From, keys: keys}
+	defer seen.reader.Close()
 	if err := seen.scanTo(s.o.Log.End().LSN); err != nil {
 		return err
 	}
@@ -256,69 +243,4 @@ func (s *salvage) addResultItem(item admin.SalvageItem) {
 	}
 	r.Items = slices.Insert(r.Items, at, item)
 	r.Items = r.Items[:min(len(r.Items), s.req.Limit)]
-}
-
-// conflictScanner reads the new history and marks the keys that were modified since the histories
-// diverged.
-type conflictScanner struct {
-	reader    *wal.Reader
-	from      wal.Position
-	keys      netEffects
-	libraries map[string]*libraryChange
-	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
-	// to the old history.
-	carried uint64
-}
-
-// scanTo reads the log up to lsn.
-func (h *conflictScanner) scanTo(lsn wal.LSN) error {
-	for h.reader.Position().LSN < lsn {
-		f, err := h.reader.TryNext()
-		if err != nil {
-			return err
-		}
-		if f == nil {
-			return fmt.Errorf("the log ends at LSN %d, not at %d", h.reader.Position().LSN, lsn)
-		}
-		if err := f.Each(h.scanRecord); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (h *conflictScanner) scanRecord(r wal.Record) error {
-	switch {
-	case r.Kind == wal.KindEpochStart:
-		var start wal.EpochStart
-		if err := json.Unmarshal(r.Payload, &start); err != nil {
-			return fmt.Errorf("epoch start at LSN %d: %w", r.LSN, err)
-		}
-		if start.Previous == h.from {
-			h.carried = start.Carried
-		}
-		return nil
-	case !r.Kind.Effects():
-		return nil
-	case h.carried > 0:
-		h.carried--
-		return nil
-	}
-	changes, err := keychange.Decode(r)
-	for _, e := range changes.Databases {
-		for _, k := range h.keys {
-			k.touched = k.touched || k.AffectedBy(e)
-		}
-	}
-	for _, changed := range changes.Keys {
-		if k := h.keys[changed.Name]; k != nil {
-			k.touched = true
-		}
-	}
-	for _, changed := range changes.Libraries {
-		if l := h.libraries[changed.Name]; l != nil {
-			l.touched = true
-		}
-	}
-	return err
 }

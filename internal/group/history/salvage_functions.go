@@ -26,12 +26,12 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 	if len(s.libraries) == 0 || s.req.Keys != "*" {
 		return nil
 	}
-	r, err := s.o.Log.NewReader(s.result.From.LSN)
+	seen, err := s.newConflictScanner(nil)
 	if err != nil {
 		return err
 	}
-	defer r.Close()
-	seen := &conflictScanner{reader: r, from: s.result.From, libraries: s.libraries}
+	defer seen.reader.Close()
+	seen.libraries = s.libraries
 	for _, name := range slices.Sorted(maps.Keys(s.libraries)) {
 		if err := s.salvageLibrary(ctx, seen, s.libraries[name]); err != nil {
 			return fmt.Errorf("function library %q: %w", name, err)

@@ -74,6 +74,7 @@ func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
 }
 
 func (s *salvage) countDatabaseChange(e layout.Effect) {
+	s.flushes = s.flushes || e.Op == layout.OpClear
 	switch {
 	case e.Op == layout.OpSwap:
 		s.result.Swaps++

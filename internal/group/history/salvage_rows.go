@@ -27,9 +27,13 @@ type netEffect struct {
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
 	complete bool                 // the value needs no row from before the suffix
 
-	exceptions   []excludedChange
-	halfExcepted bool // see indirectExclusionFilter
-	touched      bool // modified in the new history
+	exceptions []excludedChange
+	touched    bool // modified in the new history
+	removed    bool // deleted by expiry or eviction in the new history
+	reapplied  bool // the only modification has written this value
+	trimmed    bool // changed by expiry or eviction since the last modification
+	older      olderRows
+	expired    bool // the last change deletes the key after its expiry time
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left
 	expiredByMistake bool  // the last change deletes the key while it has that time
@@ -40,17 +44,27 @@ type netEffect struct {
 
 type netEffects map[keychange.Name]*netEffect
 
+// olderRows is what has happened in the new history to the rows that a key needs from before the
+// suffix.
+type olderRows struct {
+	released bool // their key was deleted by expiry or eviction
+	written  bool // by a client or a salvage
+	lost     bool // expiry has removed a row that the suffix does not write
+	orphaned bool // they are unchanged and have no key, so that salvage can adopt them
+}
+
 // rowEffect is the last effect on a row.
 type rowEffect struct {
 	value []byte
 	del   bool
 }
 
-// excludedChange is a change of a key that --except excludes.
+// excludedChange is a change of a key that is not reapplied: a flush, or one that --except excludes.
 type excludedChange struct {
 	lsn     wal.LSN
 	written bool    // the suffix had changed the key before
 	held    kv.Type // type that the suffix had left in the key
+	unasked bool    // a flush that --except does not name
 }
 
 func (k *netEffect) deleted() bool { return k.entry.Type == 0 }
@@ -63,11 +77,14 @@ func (k *netEffect) bytes() int {
 	return n
 }
 
-// recordExcluded notes that record lsn has an excepted change of the key. Of equal exceptions only
-// the first one matters.
-func (k *netEffect) recordExcluded(lsn wal.LSN) {
-	x := excludedChange{lsn: lsn, written: k.lsn != 0, held: k.entry.Type}
-	if !slices.ContainsFunc(k.exceptions, func(y excludedChange) bool { return x.written == y.written && x.held == y.held }) {
+// recordExcluded notes a change of the key that is not reapplied. Of equal changes only the
+// first one matters.
+func (k *netEffect) recordExcluded(x excludedChange) {
+	x.written, x.held = k.lsn != 0, k.entry.Type
+	if !slices.ContainsFunc(k.exceptions, func(y excludedChange) bool {
+		y.lsn = x.lsn
+		return x == y
+	}) {
 		k.exceptions = append(k.exceptions, x)
 	}
 }
@@ -76,7 +93,12 @@ func (s *salvage) selectsKey(name keychange.Name) bool {
 	return s.req.Keys == "*" || glob.Match([]byte(s.req.Keys), []byte(name.Key), false)
 }
 
+// excludesKey reports whether --except matches a change. Expiry follows from a write, so it is
+// excluded only together with the writes of its key.
 func (s *salvage) excludesKey(k *keychange.Key) bool {
+	if k.Expired && !s.excludesKey(&keychange.Key{Name: k.Name}) {
+		return false
+	}
 	return s.except != nil && s.except.MatchesKey(k)
 }
 
@@ -105,7 +127,7 @@ type effectCollector struct {
 	part    uint64
 	moved   map[keychange.Name]bool // sources and targets of moves: all in part 0, selected or not
 	keys    netEffects
-	flushed [kv.Databases]wal.LSN // the first excepted flush
+	flushed [kv.Databases]excludedChange // the first flush
 }
 
 // collectNetEffects reads the suffix twice: for the id that each key ends with, then for the rows
@@ -135,7 +157,6 @@ func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 			c.addFlush(r.LSN, e)
 		}
 	}
-	halfExcepted := c.indirectExclusionFilter(changes.Keys)
 	for _, change := range changes.Keys {
 		if !c.includesKey(change.Name) {
 			continue
@@ -144,19 +165,18 @@ func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 		if k == nil {
 			k = &netEffect{Name: change.Name}
 			c.keys[k.Name] = k
-			if lsn := c.flushed[k.Database]; lsn != 0 {
-				k.recordExcluded(lsn)
+			if flush := c.flushed[k.Database]; flush.lsn != 0 {
+				k.recordExcluded(flush)
 			}
 		}
 		if c.excludesKey(change) {
-			k.recordExcluded(r.LSN)
+			k.recordExcluded(excludedChange{lsn: r.LSN})
 			k.exceptedExpiry = change.Entry.ExpireAt
 			continue
 		}
 		c.result.Effects++
-		k.lsn = r.LSN
+		k.lsn, k.expired = r.LSN, change.Expired
 		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry
-		k.halfExcepted = k.halfExcepted || halfExcepted(change)
 		if change.Meta || !k.meta {
 			k.meta, k.entry = change.Meta, change.Entry
 			k.entry.Value = bytes.Clone(k.entry.Value)
@@ -165,18 +185,15 @@ func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 }
 
 func (c *effectCollector) addFlush(lsn wal.LSN, e layout.Effect) {
-	if c.except == nil || !c.except.Matches(e) {
-		maps.DeleteFunc(c.keys, func(name keychange.Name, _ *netEffect) bool { return name.AffectedBy(e) })
-		return
-	}
+	flush := excludedChange{lsn: lsn, unasked: c.except == nil || !c.except.Matches(e)}
 	for _, k := range c.keys {
 		if k.AffectedBy(e) {
-			k.recordExcluded(lsn)
+			k.recordExcluded(flush)
 		}
 	}
 	for db := range c.flushed {
 		if (keychange.Name{Database: db}).AffectedBy(e) {
-			c.flushed[db] = cmp.Or(c.flushed[db], lsn)
+			c.flushed[db] = cmp.Or(c.flushed[db], flush)
 		}
 	}
 }

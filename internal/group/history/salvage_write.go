@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"repld/internal/base/slots"
 	"repld/internal/collection"
@@ -18,6 +19,8 @@ const (
 	reasonSwapped    = "its database was swapped"
 	reasonStream     = "streams are not salvaged" // their consumers may have moved on
 	reasonExcepted   = "depends on a change excluded by --except"
+	reasonFlushed    = "depends on a flush, which is not repeated"
+	reasonSkipped    = "depends on a flush or on a change excluded by --except"
 	reasonRows       = "its older elements are not available"
 	reasonVersion    = "needs state version 3: run replctl upgrade finalize"
 	reasonUnselected = "not selected by --keys"
@@ -38,7 +41,11 @@ func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 		k.current, held[e.Rows] = e, true
 	}
 	for _, k := range u {
-		if err := s.decideVerdict(t, k, held[k.entry.Rows], len(u) > 1); err != nil {
+		if err := k.findOrphanedRows(t); err != nil {
+			return err
+		}
+		mine, taken := held[k.entry.Rows]
+		if err := s.decideVerdict(t, k, (mine || !taken && k.older.orphaned) && !k.older.lost, len(u) > 1); err != nil {
 			return err
 		}
 		if !k.complete {
@@ -51,22 +58,53 @@ func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 	return u.write(t)
 }
 
-// decideVerdict gives one key its verdict. available says that its unit holds the rows of
-// k.entry.Rows, and linked that the unit has other keys, which rely on this one being unchanged.
+// findOrphanedRows sets k.older.orphaned. The rows of a key that has expired or was evicted stay
+// until they are swept, which [History.RetainedRows] delays.
+func (k *netEffect) findOrphanedRows(t *kv.Txn) error {
+	k.older.orphaned = false
+	if k.complete || !k.meta || k.older.written {
+		return nil
+	}
+	owner, stored, err := t.Row(k.entry.Rows, []byte{layout.NameOwner})
+	// An expired key is invisible before a record deletes it.
+	if err != nil || !stored || !k.older.released && string(owner) != k.Key {
+		return err
+	}
+	db, _, err := t.SelectOwner(k.entry.Rows)
+	k.older.orphaned = db == kv.NoDatabase
+	return err
+}
+
+// skippedReason names the kinds of changes that this run does not reapply.
+func (s *salvage) skippedReason() string {
+	switch {
+	case s.except == nil:
+		return reasonFlushed
+	case s.result.Clears == 0:
+		return reasonExcepted
+	}
+	return reasonSkipped
+}
+
+// decideVerdict gives one key its verdict. available says that it can have the rows of
+// k.entry.Rows, and linked that its unit has other keys, which rely on this one being unchanged.
 func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
 	same, err := k.matchesStored(t)
-	expired := k.entry.Expired(s.now.UnixMilli())
+	// Without a write of the meta row, the key has kept the TTL under which it expired or was evicted.
+	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) || !k.meta && !k.touched && k.current.Type == 0
 	k.verdict, k.reason = admin.SalvageConflict, ""
 	switch {
 	case err != nil:
 		return err
 	case s.swapped[k.Database]:
 		k.reason = reasonSwapped
-	case (k.halfExcepted || k.lostWrite()) && !k.touched: // even if it holds what the suffix left
-		k.reason = reasonExcepted
+	case (s.dependents.has(k.Name) || k.lostWrite()) && !k.touched: // even if it holds what the suffix left
+		k.reason = s.skippedReason()
 	case same && (k.complete || available) && !(k.touched && linked):
 		k.verdict = admin.SalvageSame
-	case expired && k.current.Type == 0:
+	case k.reapplied && k.trimmed && !linked:
+		k.verdict = admin.SalvageSame
+	case expired && (k.current.Type == 0 || k.touched && !linked):
 		k.verdict = admin.SalvageExpired
 	case !s.selectsKey(k.Name):
 		k.reason = reasonUnselected
@@ -79,8 +117,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 	case k.entry.Type == kv.TypeStream:
 		k.reason = reasonStream
 	case k.dependsOnException():
-		k.reason = reasonExcepted
-	case expired:
+		k.reason = s.skippedReason()
+	case expired && !k.deleted():
 		k.verdict = admin.SalvageExpired
 	case !k.complete && !available:
 		k.reason = reasonRows
@@ -94,14 +132,28 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 
 // dependsOnException reports whether the key might hold something else had the excepted changes not
 // happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
-// looks like a hash of one field. A string that follows a string is taken to replace it.
+// looks like a hash of one field. If the operator has named the change, a string that follows a
+// string is taken to replace it, unless it looks computed.
 func (k *netEffect) dependsOnException() bool {
 	return k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x excludedChange) bool {
 		if !x.written {
 			x.held = k.current.Type
 		}
-		return x.lsn <= k.lsn && x.held != 0 && (isCollection(x.held) || isCollection(k.entry.Type))
+		if !x.written && k.removed { // what it held is no longer known
+			x.held = k.entry.Type
+		}
+		return x.lsn <= k.lsn && x.held != 0 &&
+			(x.unasked || isCollection(x.held) || isCollection(k.entry.Type) || looksComputed(k.entry))
 	})
+}
+
+// looksComputed reports whether a string may be the result of INCR, INCRBYFLOAT or PFADD.
+func looksComputed(e kv.Entry) bool {
+	if e.Type != kv.TypeString {
+		return false
+	}
+	_, err := strconv.ParseFloat(string(e.Value), 64)
+	return err == nil || bytes.HasPrefix(e.Value, []byte("HYLL"))
 }
 
 // lostWrite reports whether an excepted change hit a collection that the suffix had written, and a
@@ -165,7 +217,10 @@ func (u linkedKeys) write(t *kv.Txn) error {
 		t.SelectDB(k.Database)
 		gives := moving[k.current.Rows]
 		var err error
-		if gives { // Delete and Put would discard the rows
+		if k.verdict == admin.SalvageApply && k.older.orphaned {
+			err = t.AdoptRows(k.entry.Rows)
+		}
+		if err == nil && gives { // Delete and Put would discard the rows
 			err = t.DeleteMeta([]byte(k.Key))
 		}
 		if err == nil && (gives || k.verdict != admin.SalvageSame) {
@@ -183,6 +238,8 @@ func (u linkedKeys) write(t *kv.Txn) error {
 func (k *netEffect) write(t *kv.Txn) (err error) {
 	key, e := []byte(k.Key), k.entry
 	switch {
+	case k.touched: // expired, and written again in the new history
+		return nil
 	case k.deleted(), k.verdict == admin.SalvageExpired:
 		_, err = t.Delete(key)
 		return err

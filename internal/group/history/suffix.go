@@ -10,6 +10,7 @@ import (
 	"net/url"
 
 	"repld/internal/group/peers"
+	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -32,6 +33,29 @@ type suffixReader struct {
 	metadata wal.Diverged
 	next     func() (*wal.Frame, error) // returns io.EOF after the last frame
 	close    func() error
+}
+
+// eachRecord calls fn for each remaining record.
+func (s *suffixReader) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
+	for ctx.Err() == nil {
+		f, err := s.next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := f.Each(func(r wal.Record) error {
+			changes, err := keychange.DecodeAt(r, f.Time)
+			if err == nil {
+				fn(r, changes)
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // openSuffix opens the suffix that node has quarantined under name.

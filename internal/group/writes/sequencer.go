@@ -43,6 +43,8 @@ type Sequencer struct {
 		count   uint64            // number of evaluated submissions
 		batch   sequence          // the evaluation in progress
 		waits   backend.WaitTable // commands that are blocked on keys
+
+		removals []wal.LSN // ascending; see IsRemoval
 	}
 }
 
@@ -72,6 +74,7 @@ func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Seque
 		panic("node: sequencer started twice")
 	}
 	s.mu.gate, s.mu.epoch, s.mu.overlay, s.mu.last = gatePaused, epoch, overlay, last
+	s.mu.removals = nil
 	s.replies.beginEpoch()
 	s.writer.Store(w)
 	s.mu.resumed = make(chan struct{})

@@ -42,7 +42,10 @@ func (s *Sequencer) SizeStatus() (kv.SizeStatus, bool) {
 	return s.mu.overlay.SizeStatus(), true
 }
 
-// Update is like WriteRecord, but also passes the kv.Sequencer to fn.
-func (s *Sequencer) Update(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
-	return s.WriteRecord(ctx, now, func(t *kv.Txn) error { return fn(s.mu.overlay, t) })
+// Evict is like WriteRecord for a record that evicts keys. It also passes the kv.Sequencer to fn.
+func (s *Sequencer) Evict(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
+	_, err := s.RunRestartable(ctx, func(seq backend.Sequence) error {
+		return s.recordRemovalLocked(seq, now, func(t *kv.Txn) error { return fn(s.mu.overlay, t) })
+	})
+	return err
 }

@@ -3,6 +3,7 @@ package keychange
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -18,6 +19,8 @@ type Record struct {
 	Libraries []Library
 	// Rows are all writes to rows of collections and large strings, whether or not a key owns them.
 	Rows []layout.Effect
+	// Garbage are the IDs whose rows lose their key.
+	Garbage []layout.ID
 	// Conversion is true if the record changes only how the values of Keys are stored.
 	Conversion bool
 }
@@ -51,6 +54,8 @@ type Key struct {
 	Groups bool
 	// OldExpireAt is the expiry time that the record removes or replaces, 0 if there is none.
 	OldExpireAt int64
+	// Expired is true if the record deletes the key after its expiry time. Only DecodeAt sets it.
+	Expired bool
 }
 
 // Library is the change of a function library.
@@ -93,6 +98,15 @@ func Decode(r wal.Record) (Record, error) {
 	return d.Record, nil
 }
 
+// DecodeAt is like Decode for a record of a frame that was written at the given time.
+func DecodeAt(r wal.Record, written time.Time) (Record, error) {
+	changes, err := Decode(r)
+	for _, k := range changes.Keys {
+		k.Expired = k.Deleted && layout.ExpiredAt(k.OldExpireAt, written.UnixMilli())
+	}
+	return changes, err
+}
+
 type decoder struct {
 	Record
 	byName    map[Name]*Key
@@ -116,6 +130,8 @@ func (d *decoder) add(e layout.Effect) {
 		if d.Rows = append(d.Rows, e); e.Key != nil {
 			d.key(e)
 		}
+	case e.Row == layout.RowGarbage && e.Op == layout.OpSet:
+		d.Garbage = append(d.Garbage, e.ID)
 	case e.Section == layout.SectionFunction && e.Op == layout.OpSet:
 		if d.functions == nil {
 			d.functions = map[string][]string{}

@@ -1,0 +1,147 @@
+package history
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// conflictScanner reads the new history and marks the keys that were modified since the histories
+// diverged. Expiry and eviction are not modifications.
+type conflictScanner struct {
+	reader    *wal.Reader
+	from      wal.Position
+	isRemoval func(wal.Epoch, wal.LSN) bool
+	keys      netEffects
+	byID      map[kv.ID][]*netEffect // the keys that need rows from before the suffix
+	libraries map[string]*libraryChange
+	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
+	// to the old history.
+	carried uint64
+}
+
+// newConflictScanner returns a scanner for keys. The caller closes its reader.
+func (s *salvage) newConflictScanner(keys netEffects) (*conflictScanner, error) {
+	r, err := s.o.Log.NewReader(s.result.From.LSN)
+	if err != nil {
+		return nil, err
+	}
+	byID := map[kv.ID][]*netEffect{}
+	for _, k := range keys {
+		if !k.complete {
+			byID[k.entry.Rows] = append(byID[k.entry.Rows], k)
+		}
+	}
+	return &conflictScanner{reader: r, from: s.result.From, isRemoval: s.o.IsRemoval, keys: keys, byID: byID}, nil
+}
+
+// scanTo reads the log up to lsn.
+func (h *conflictScanner) scanTo(lsn wal.LSN) error {
+	for h.reader.Position().LSN < lsn {
+		f, err := h.reader.TryNext()
+		if err != nil {
+			return err
+		}
+		if f == nil {
+			return fmt.Errorf("the log ends at LSN %d, not at %d", h.reader.Position().LSN, lsn)
+		}
+		if err := f.Each(func(r wal.Record) error { return h.scanRecord(f.Header, r) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *conflictScanner) scanRecord(frame wal.Header, r wal.Record) error {
+	switch {
+	case r.Kind == wal.KindEpochStart:
+		var start wal.EpochStart
+		if err := json.Unmarshal(r.Payload, &start); err != nil {
+			return fmt.Errorf("epoch start at LSN %d: %w", r.LSN, err)
+		}
+		if start.Previous == h.from {
+			h.carried = start.Carried
+		}
+		return nil
+	case !r.Kind.Effects():
+		return nil
+	case h.carried > 0:
+		h.carried--
+		return nil
+	}
+	changes, err := keychange.DecodeAt(r, frame.Time)
+	removal := h.isRemoval(frame.Epoch, r.LSN) ||
+		len(changes.Keys) > 0 && !slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return !k.Expired })
+	h.scanRows(changes, removal)
+	for _, e := range changes.Databases {
+		for _, k := range h.keys {
+			if k.AffectedBy(e) {
+				k.touched, k.reapplied = true, false
+			}
+		}
+	}
+	for _, changed := range changes.Keys {
+		switch k := h.keys[changed.Name]; {
+		case k == nil:
+		case removal || changed.Expired:
+			k.removed, k.trimmed = k.removed || changed.Deleted, true
+		default:
+			k.touched, k.reapplied, k.trimmed = true, !k.touched && k.isWrittenBy(changed), false
+		}
+	}
+	for _, changed := range changes.Libraries {
+		if l := h.libraries[changed.Name]; l != nil {
+			l.touched = true
+		}
+	}
+	return err
+}
+
+// scanRows notes what happens to the rows from before the suffix. removal says that expiry or
+// eviction wrote the record.
+func (h *conflictScanner) scanRows(changes keychange.Record, removal bool) {
+	for _, id := range changes.Garbage {
+		for _, k := range h.byID[id] {
+			k.older.released = removal
+		}
+	}
+	for _, e := range changes.Rows {
+		for _, k := range h.byID[e.ID] {
+			_, rewritten := k.rows[string(e.Name)]
+			k.older.written = k.older.written || !removal
+			k.older.lost = k.older.lost || removal && e.Name[0] != layout.NameCounts && !(rewritten && k.meta)
+		}
+	}
+}
+
+// isWrittenBy reports whether a change is what a salvage writes for the key. Expiry or eviction may
+// have changed the stored value since.
+func (k *netEffect) isWrittenBy(change *keychange.Key) bool {
+	want, have := k.entry, change.Entry
+	if !k.meta || !change.Meta || k.deleted() || want.Type != have.Type || want.ExpireAt != have.ExpireAt {
+		return false
+	}
+	if want.Rows == 0 || have.Rows == 0 {
+		return bytes.Equal(want.Value, have.Value)
+	}
+	missing := 0
+	for name, r := range k.rows {
+		if layout.IsElement([]byte(name)) && !(r.del && k.complete) {
+			missing++
+		}
+	}
+	for _, e := range change.Elements {
+		r, ok := k.rows[string(e.Name)]
+		if !ok || r.del != (e.Op == layout.OpDelete) || !bytes.Equal(r.value, e.Value) {
+			return false
+		}
+		missing--
+	}
+	return missing == 0 && (k.complete || want.Rows == have.Rows) && bytes.Equal(layout.WithID(want.Value, have.Rows), have.Value)
+}

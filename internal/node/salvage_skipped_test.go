@@ -1,0 +1,154 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/group/eviction"
+	"repld/internal/operate/admin"
+	"repld/internal/testutil/bubble"
+)
+
+// salvageCase is a rollback followed by a salvage. Commands are separated by semicolons. In them,
+// MANY stands for 200 fields and values, LONG for 57,000 bytes, and "sleep" lets 5 s pass.
+type salvageCase struct {
+	before, suffix, since string
+	except                string
+	conflicts             string // the keys, sorted
+	want                  string // commands, each followed by " = " and its reply
+	limit                 int64  // of the size
+}
+
+func (c inlineClient) runAll(commands string) {
+	c.t.Helper()
+	expander := strings.NewReplacer("MANY", strings.Join(fieldNames("f", 400), " "), "LONG", strings.Repeat("x", 57_000))
+	for line := range strings.SplitSeq(commands, ";") {
+		command, want, compares := strings.Cut(strings.TrimSpace(line), " = ")
+		switch command {
+		case "":
+		case "sleep":
+			time.Sleep(5 * time.Second)
+		default:
+			if got := c.do("%s", expander.Replace(command)); compares && got != want || got[0] == '-' {
+				c.t.Errorf("%.60s: got %.100q, want %q", command, got, want)
+			}
+		}
+	}
+}
+
+func (c salvageCase) run(t *testing.T) {
+	nodes := startThreeNodes(t, func(name string, o *Options) {
+		laggedC(name, o)
+		if c.limit > 0 {
+			o.SizeLimit = eviction.Limit{Bytes: c.limit, Keys: []string{"*"}}
+		}
+	})
+	nodes.waitSettled("a")
+	nodes.nodes["a"].inlineClient().runAll(c.before + "; SET moment 1;" + c.suffix)
+	nodes.waitSettled("a")
+	n := nodes.nodes["c"]
+	_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
+	requireNoError(t, err)
+	nodes.waitSettled("c")
+	client := n.inlineClient()
+	client.runAll(c.since)
+	saved, err := n.api().DivergedSuffixes(t.Context())
+	requireNoError(t, err)
+	for _, apply := range []bool{false, true, true} {
+		var conflicts []string
+		r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Except: c.except, Apply: apply})
+		for _, item := range r.Items[:r.Conflicts] {
+			conflicts = append(conflicts, item.Key)
+		}
+		if slices.Sort(conflicts); strings.Join(conflicts, " ") != c.conflicts {
+			t.Errorf("want the conflicts %q: %+v", c.conflicts, r.Items)
+		}
+		if apply && c.since != "" {
+			time.Sleep(2 * time.Second) // expiry and the sweep of garbage see the salvaged keys
+		}
+		if apply {
+			client.runAll(c.want)
+		}
+	}
+	nodes.waitSettled("c")
+	if c.limit > 0 {
+		nodes.requireExactByteCount("c")
+	} else if v, err := n.compareDigests(t.Context()); err != nil || !v.OK {
+		t.Errorf("verify: %v, %v", v.Notes, err)
+	}
+}
+
+// A key that builds on a change which is not reapplied is a conflict and keeps its value (R9).
+func TestSalvageSkippedChanges(t *testing.T) {
+	const before = "HSET a f 1 g 2; HSET b f 1 g 2 h 3; HSET large MANY; SET n 50; SET text old"
+	for name, c := range map[string]salvageCase{
+		"flush": {
+			suffix:    "SET early 1; FLUSHALL; HSET a x 1; HSET large x 1; INCR n; APPEND text x; HSET new x 1",
+			conflicts: "a large n text",
+			want:      "HLEN a = :2; HLEN b = :3; HLEN large = :200; GET n = 50; GET text = old; GET early = 1; HLEN new = :1",
+		},
+		"flush of another database": {
+			suffix: "SELECT 1; SET k 1; FLUSHDB; SELECT 0; HSET a x 1; INCR n",
+			want:   "HLEN a = :3; GET n = 51",
+		},
+		"named flush": {
+			suffix: "FLUSHDB; INCR n; SET text new", except: "CLEAR", conflicts: "n",
+			want: "GET n = 50; GET text = new",
+		},
+		"renames around a flush": {
+			suffix:    "RENAME a c; FLUSHALL; HSET c x 1; HSET b x 1; RENAME b d; HSET tmp x 1; RENAME tmp new",
+			conflicts: "a b c d",
+			want:      "HLEN a = :2; HLEN b = :3; EXISTS c d = :0; HLEN new = :1",
+		},
+		"renames of an excepted value": {
+			suffix: "HSET tmp x 1; RENAME tmp c; RENAME c d; RENAME d a; RENAME b e", except: "SET tmp",
+			conflicts: "a c d tmp", want: "HLEN a = :2; HLEN b = :0; HLEN e = :3",
+		},
+		"renames to an excepted key": {
+			suffix: "RENAME a c; RENAME c d; RENAME d e; RENAME e b", except: "SET b",
+			conflicts: "a c d e", want: "HLEN a = :2; HLEN b = :3",
+		},
+		"rename after an excepted deletion": {
+			suffix: "DEL a; HSET a x 1; RENAME a b", except: "DEL a",
+			conflicts: "a b", want: "HLEN a = :2; HLEN b = :3",
+		},
+	} {
+		c.before = before
+		t.Run(name, func(t *testing.T) { bubble.Test(t, c.run) })
+	}
+}
+
+// Expiry and eviction are not conflicts, and take nothing that the quarantined records renew (R9).
+func TestSalvageAfterExpiry(t *testing.T) {
+	for name, c := range map[string]salvageCase{
+		"keys": {
+			before: "SET text old EX 2; SET out old EX 3600; HSET large MANY; HSET moved MANY; HSET idle MANY;" +
+				"EXPIRE large 2; EXPIRE moved 2; EXPIRE idle 2",
+			suffix: "SET text new EX 3600; EXPIRE out 7200; HSET large x 1; PERSIST large; RENAME moved target;" +
+				"EXPIRE target 3600; HSET idle f0 new; SET brief old PX 1; SET short old EX 2",
+			since:     "DEL out; SET brief new; SET short new; sleep; EXISTS text large moved idle = :0",
+			conflicts: "out",
+			want: "GET text = new; HLEN large = :201; HGET large f0 = f1; TTL large = :-1; HGET target f0 = f1;" +
+				"EXISTS out moved idle = :0; GET brief = new; GET short = new",
+		},
+		"fields": {
+			before: "HSET small f 1 g 2; HSET large MANY; HSET other MANY; HEXPIRE small 2 FIELDS 1 f;" +
+				"HEXPIRE large 2 FIELDS 1 f0; HEXPIRE other 2 FIELDS 1 f0",
+			suffix:    "HPERSIST small FIELDS 1 f; HPERSIST large FIELDS 1 f0; HSET large x 1; HSET other x 1",
+			since:     "sleep; HLEN small = :1",
+			conflicts: "other",
+			want:      "HGET small f = 1; HGET large f0 = f1; HLEN large = :201; HLEN other = :199",
+		},
+		"eviction": {
+			limit:  60_000,
+			before: "SET text old EX 3600; HSET large MANY; EXPIRE large 3600",
+			suffix: "SET text new; PERSIST large",
+			since:  "SET filler LONG; sleep; DEL filler; EXISTS text large = :0",
+			want:   "GET text = new; HGET large f0 = f1",
+		},
+	} {
+		t.Run(name, func(t *testing.T) { bubble.Test(t, c.run) })
+	}
+}
