@@ -123,11 +123,9 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 	if settle {
 		c.session.SettleBatch()
 	}
-	for {
+	for worked := false; ; {
 		st := c.session.Step(ctx)
-		if st != NeedInput {
-			c.restartPartialTimer()
-		}
+		worked = worked || st != NeedInput
 		switch st {
 		case Waiting:
 			if !c.awaitBackend(ctx) { // the server is closing without draining
@@ -155,6 +153,10 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 			}
 			if c.loop != nil && !c.session.Input().HasPartialRequest() && c.outQueue.Empty() && !c.session.AcceptsPush() {
 				return false
+			}
+			if worked { // the time for which commands ran or were blocked is not the client's
+				c.restartPartialTimer()
+				worked = false
 			}
 			if !c.read() {
 				return true

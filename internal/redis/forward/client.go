@@ -37,6 +37,18 @@ func (c *Client) Acquire(ctx context.Context) (l *Link, err error) {
 	return c.link, err
 }
 
+// TryAcquire is like Acquire, but returns nil if it would have to wait for the active, either for a
+// new link or in [Client.FenceLostRequest].
+func (c *Client) TryAcquire() *Link {
+	if c.unfenced != nil {
+		return nil
+	}
+	if c.link == nil {
+		c.link = c.pool.takeIdle()
+	}
+	return c.link
+}
+
 // Release returns the link to the pool, unless keys are watched on it. Its last answer must have
 // been read completely.
 func (c *Client) Release() {

@@ -99,6 +99,20 @@ func TestIdleTimeout(t *testing.T) {
 	}
 }
 
+func TestBlockedTimeDoesNotCountForPartialRequest(t *testing.T) {
+	_, dials := dialers(t, Options{Backend: newFake(t), PartialTimeout: 2 * time.Second, MinBytesPerSecond: 1 << 30})
+	large := encode("SET", "k", strings.Repeat("x", 300_000))
+	var clients []*peer
+	for _, dial := range dials {
+		p := dial()
+		clients = append(clients, p)
+		go func() { _, _ = io.WriteString(p.conn, large+encode("BLPOP", "none", "2.1")+large) }()
+	}
+	for _, p := range clients {
+		expect(t, []string{p.reply(), p.reply(), p.reply()}, "+OK", "nil", "+OK")
+	}
+}
+
 // Faults: R3 (half a request)
 func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md R3
 	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})

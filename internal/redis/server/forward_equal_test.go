@@ -207,6 +207,17 @@ func TestStoppingStandbyDeliversTakenJob(t *testing.T) {
 	}
 }
 
+// serveOpaque returns a second socket of s, on which only a read notices a close, as with TLS.
+func serveOpaque(t *testing.T, s *Server, path string) string {
+	t.Helper()
+	l, err := net.Listen("unix", path+"-opaque")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = s.Serve(opaqueListener{l}, false) }() // until the server shuts down
+	return l.Addr().String()
+}
+
 func awaitPaused(t *testing.T, s *Server, want int) {
 	t.Helper()
 	eventually(t, "the number of paused links is right", func() bool {
@@ -217,16 +228,12 @@ func awaitPaused(t *testing.T, s *Server, want int) {
 // A command that does not block, but is paused on the active, ends with its client or that role.
 func TestPausedForwardedCommand(t *testing.T) {
 	standby, active, path, activePath := pairOverSockets(t)
-	l, err := net.Listen("unix", path+"-opaque") // only a read notices a close there, as with TLS
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = standby.Serve(opaqueListener{l}, false) }() // until the server shuts down
 	p := dial(t, activePath)
 	p.pipeline("RPUSH jobs a", "CLIENT PAUSE 600000 WRITE")
-	for _, path := range []string{path, path + "-opaque"} {
+	for _, path := range []string{path, serveOpaque(t, standby, path)} {
 		worker := dial(t, path)
-		worker.send("LPOP jobs\r\n")
+		worker.do("WATCH k")
+		worker.send("LPOP jobs\r\nMULTI\r\nEXEC\r\n")
 		awaitPaused(t, active, 1)
 		_ = worker.conn.Close()
 		awaitPaused(t, active, 0)
@@ -239,13 +246,21 @@ func TestPausedForwardedCommand(t *testing.T) {
 	awaitPaused(t, active, 0)
 }
 
-func TestHalfClosedClientKeepsItsWatch(t *testing.T) {
-	_, _, path, _ := pairOverSockets(t)
-	p := dial(t, path)
-	const slow = `EVAL "for i = 1, 2000000 do end return 1" 0`
-	p.send("WATCH k\r\n" + slow + "\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
-	_ = p.conn.(*net.UnixConn).CloseWrite()
-	expect(t, []string{p.reply(), p.reply(), p.reply(), p.reply(), p.reply()}, "+OK", ":1", "+OK", "+QUEUED", "[:1]")
+// A client that leaves while a link to an unresponsive active is being opened has nothing taken.
+func TestClientLeavesWhileLinkOpens(t *testing.T) {
+	b, fail := newFake(t), make(chan struct{})
+	defer close(fail)
+	makeStandby(b)
+	f := &fakeForwarder{changed: make(chan struct{}), open: func() (net.Conn, error) {
+		<-fail
+		return dialNoActive()
+	}}
+	s, path := startServer(t, Options{Backend: b, Forward: f})
+	worker := dial(t, serveOpaque(t, s, path))
+	worker.do("PING")
+	worker.send("LPOP jobs\r\n")
+	_ = worker.conn.Close()
+	eventually(t, "the close is noticed", func() bool { return s.sessions()[0].presence.Left() })
 }
 
 // A script whose request was lost is not sent again for a client that has left.

@@ -174,6 +174,12 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 
 // linkFor returns a link on which the commands up to end can be sent.
 func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error) {
+	if ctx.Err() == nil {
+		if l := f.links.TryAcquire(); l != nil {
+			return l, nil
+		}
+	}
+	f.s.presence.Watch()
 	if f.anyEffects(end) {
 		if err := f.links.FenceLostRequest(ctx); err != nil {
 			return nil, err

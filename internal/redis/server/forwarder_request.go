@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -71,7 +70,7 @@ func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, er
 	if w := f.wait; w != nil {
 		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
 		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
-	} else if !f.pipelinedExecNeedsLink(end) {
+	} else {
 		l.BeginWait(f.pollClient, true, f.s.srv.opts.ForwardWait)
 	}
 	return l.ReceiveHeader()
@@ -83,17 +82,6 @@ func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, er
 func (f *forwarder) pollClient() bool {
 	f.s.presence.Watch()
 	return f.s.presence.Left()
-}
-
-// pipelinedExecNeedsLink reports whether an EXEC behind the request that ends at end depends on
-// keys that are watched on its link. Telling the active that the client has left would close the
-// link, and abort the transaction of a client that has only half-closed its connection.
-func (f *forwarder) pipelinedExecNeedsLink(end int) bool {
-	s := f.s
-	watches := func(e *batchEntry) bool { return e.cmd.Has(commands.Sequence) }
-	isExec := func(e batchEntry) bool { return e.cmd != nil && e.cmd.Name == "exec" }
-	return slices.ContainsFunc(s.batch[end:], isExec) &&
-		(f.links.Watching() || s.findInBatch(end, watches) < end)
 }
 
 // send writes a request with the commands from s.next to end.
