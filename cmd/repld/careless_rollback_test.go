@@ -41,6 +41,9 @@ func (o *archiveOperator) lastSurvivor() {
 	time.Sleep(5 * time.Second)
 	_, err := h.process.admin.Promote(context.Background(), alone, ignoreEvent)
 	o.must(err)
+	if o.correct.automatic && o.correct.token != "raft" {
+		return // it gets no lease until a majority returns; recover then looks for the writes
+	}
 	o.account(h)
 }
 

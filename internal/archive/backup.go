@@ -311,7 +311,7 @@ func (a *Archive) readManifests(ctx context.Context) (all []Backup, damaged []da
 			all = append(all, b)
 		case errors.Is(err, ErrDamaged):
 			m := damagedManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
-			_, _ = fmt.Sscanf(name, "backups/%d-%12s", &m.lsn, &m.id) // the name matches backupPattern
+			_, _ = fmt.Sscanf(name, "backups/%d-%12s", &m.lsn, &m.id) // it matches backupPattern
 			damaged = append(damaged, m)
 		case errors.Is(err, ErrNotFound): // it has just expired
 		default:
