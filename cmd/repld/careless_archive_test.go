@@ -74,7 +74,7 @@ func newArchiveOperator(t *testing.T, seed int, group string, store *simStore) *
 func (o *archiveOperator) operations() []func() {
 	return []func(){
 		o.plannedStops, o.clone, o.damagedBackup, o.damagedLog, o.outage, o.expire, o.logShipping, o.hold,
-		o.rollback, o.lastSurvivor,
+		o.rollbackDeletion, o.rollbackFlush, o.lastSurvivor,
 	}
 }
 

@@ -83,16 +83,20 @@ func (o *archiveOperator) hold() {
 	o.must(err)
 }
 
+func (o *archiveOperator) rollbackDeletion() { o.rollback("DEL members", "DEL members", "DEL members") }
+
+func (o *archiveOperator) rollbackFlush() { o.rollback("FLUSHALL", "CLEAR", "") }
+
 // rollback undoes a deletion as docs/operating/time-travel.md says. The promotion must name every
 // write that it discards, and salvage must bring them back without repeating the deletion.
-func (o *archiveOperator) rollback() {
+func (o *archiveOperator) rollback(mistake, effect, except string) {
+	o.active().command("DEL members")
 	o.mustReply(o.active(), "SADD members old", ":1")
 	h, _ := o.holdStandby()
 	if h == nil {
 		return
 	}
 	active := o.active()
-	mistake, effect := "DEL members", "DEL members"
 	o.logf("MISTAKE: %s", mistake)
 	active.command(mistake)
 	o.mustReply(active, "SADD members new", ":1")
@@ -109,7 +113,7 @@ func (o *archiveOperator) rollback() {
 	o.must(err)
 	o.logf("%s is promoted at LSN %d", h.name, result.Moment.LSN)
 	o.account(h, lossAfter(result.Moment.LSN))
-	o.salvage(h, effect)
+	o.salvage(h, except)
 	o.account(h)
 	o.mustReply(h, "SISMEMBER members old", ":1")
 	o.recover()
