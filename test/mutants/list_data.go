@@ -46,7 +46,7 @@ var dataMutants = []Mutant{
 		Replace: "case false:", Layers: layers(nodeTests.only("TestSalvageWholeKeys"))},
 	{Name: "salvage-repeats-flush", Rule: "R9", Critical: true, File: "internal/group/history/salvage_rows.go",
 		Find:    "flush.lsn != 0",
-		Replace: "false", Layers: layers(nodeTests.only("TestSalvageSkippedChanges"))},
+		Replace: "false", Layers: layers(nodeTests.only("TestSalvageSkippedChanges"), carelessArchiveTests)},
 	{Name: "salvage-takes-string-after-flush", Rule: "R9", Critical: false, File: "internal/group/history/salvage_write.go",
 		Find:    "x.unasked || ",
 		Replace: "", Layers: layers(nodeTests.only("TestSalvageSkippedChanges"))},
