@@ -16,25 +16,16 @@ type KeySlot struct {
 
 // Add includes the keys and shard channels of a command, or of the command that it wraps.
 func (k *KeySlot) Add(t *Table, cmd *Command, args [][]byte) {
-	for cmd != nil && cmd.ArityOK(len(args)) {
-		switch {
-		case cmd.Name == "repld.once":
-			args = args[3:]
-		case cmd.Name == "repld.receipt":
-			args = args[1:]
-		case cmd.Has(PubSub) && cmd.Keys == Key1:
-			k.addKey(args[1])
-			return
-		case cmd.Has(PubSub) && cmd.Keys == KeysAll:
-			for _, channel := range args[1:] {
-				k.addKey(channel)
-			}
-			return
-		default:
-			cmd.EachKey(args, func(i int, _ KeyAccess) bool { k.addKey(args[i]); return true })
-			return
+	switch cmd, args := t.Unwrap(cmd, args); {
+	case cmd == nil:
+	case cmd.Has(PubSub) && cmd.Keys == Key1:
+		k.addKey(args[1])
+	case cmd.Has(PubSub) && cmd.Keys == KeysAll:
+		for _, channel := range args[1:] {
+			k.addKey(channel)
 		}
-		cmd, _ = t.Lookup(args)
+	default:
+		cmd.EachKey(args, func(i int, _ KeyAccess) bool { k.addKey(args[i]); return true })
 	}
 }
 

@@ -218,3 +218,20 @@ func EqualFold(b []byte, lower string) bool {
 	}
 	return true
 }
+
+// Unwrap returns the command inside REPLD.ONCE and REPLD.RECEIPT, and any other command unchanged.
+// It returns nil for a command that is unknown or has the wrong number of arguments.
+func (t *Table) Unwrap(cmd *Command, args [][]byte) (*Command, [][]byte) {
+	for cmd != nil && cmd.ArityOK(len(args)) {
+		switch cmd.Name {
+		case "repld.once":
+			args = args[3:]
+		case "repld.receipt":
+			args = args[1:]
+		default:
+			return cmd, args
+		}
+		cmd, _ = t.Lookup(args)
+	}
+	return nil, nil
+}

@@ -134,8 +134,10 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 				return true
 			}
 		case Blocking:
-			if !c.flush() {
-				return true
+			if !c.flush() { // commands that arrived together with the close are still executed
+				c.presence.Leave()
+				c.session.ClearOutput()
+				c.sent = 0
 			}
 			c.session.RunBlocking(ctx)
 		case Flush:

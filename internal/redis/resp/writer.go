@@ -53,6 +53,9 @@ func (w *Writer) BeginReply() int {
 // Limit returns the maximum length of a reply.
 func (w *Writer) Limit() int { return w.limit }
 
+// SetLimit changes the limit for the replies that follow.
+func (w *Writer) SetLimit(limit int) { w.limit = limit }
+
 // Grow reserves capacity for n more bytes.
 func (w *Writer) Grow(n int) { w.buf = slices.Grow(w.buf, n) }
 

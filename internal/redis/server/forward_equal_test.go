@@ -263,6 +263,24 @@ func TestClientLeavesWhileLinkOpens(t *testing.T) {
 	eventually(t, "the close is noticed", func() bool { return s.sessions()[0].presence.Left() })
 }
 
+// A reply that cannot be sent does not stop the commands that arrived with it.
+func TestForwardedWriteBehindUndeliveredReply(t *testing.T) {
+	_, _, path, activePath := pairOverSockets(t)
+	writer, p := dial(t, path), dial(t, activePath)
+	_ = writer.conn.(*net.UnixConn).CloseRead()
+	writer.send("HELLO 3\r\nINCR n\r\n")
+	eventually(t, "the write is executed", func() bool { return p.do("GET n") == `"1"` })
+}
+
+func TestForwardedWrappedScriptIsTracked(t *testing.T) {
+	standby, active, path, activePath := pairOverSockets(t)
+	active.opts.Backend.(*fakeBackend).onApplied(func(f []*wal.Frame) { active.Applied(f); standby.Applied(f) })
+	reader := dial(t, path)
+	reader.pipeline("HELLO 3", "CLIENT TRACKING ON", "REPLD.RECEIPT EVAL return(redis.call('get',KEYS[1])) 1 k")
+	dial(t, activePath).do("INCR k")
+	expect(t, []string{reader.reply()}, `["invalidate" ["k"]]`)
+}
+
 // A script whose request was lost is not sent again for a client that has left.
 func TestLostRequestOfClientThatLeft(t *testing.T) {
 	p := newForwardingPair(t, Options{})

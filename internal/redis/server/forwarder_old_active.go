@@ -34,21 +34,11 @@ func (f *forwarder) unsupportedByActive(l *forward.Link, e *batchEntry) string {
 
 // runsScript reports whether a command, or one inside it, runs a script or a function.
 func (s *Session) runsScript(cmd *commands.Command, args [][]byte) bool {
-	if cmd == nil || !cmd.ArityOK(len(args)) {
-		return false
+	cmd, _ = s.srv.shared.Table.Unwrap(cmd, args)
+	if cmd != nil && cmd.Name == "exec" {
+		return slices.ContainsFunc(s.tx.queued, queuedCommand.runsScript)
 	}
-	switch cmd.Name {
-	case "exec":
-		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.RunsScript() })
-	case "repld.once":
-		args = args[3:]
-	case "repld.receipt":
-		args = args[1:]
-	default:
-		return cmd.RunsScript()
-	}
-	inner, _ := s.srv.shared.Table.Lookup(args)
-	return s.runsScript(inner, args)
+	return cmd != nil && cmd.RunsScript()
 }
 
 // RestrictsScripts reports whether the ACL file has a user whose scripts would escape its rules on

@@ -210,7 +210,7 @@ type relayPair struct {
 
 func startRelayPair(t *testing.T) *relayPair {
 	p := &relayPair{forwarder: &fakeForwarder{changed: make(chan struct{})}}
-	p.active, p.activePath = startServer(t, Options{Backend: newFake(t)})
+	p.active, p.activePath = startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, Limits: resp.Limits{MaxBulk: 1 << 20}})
 	p.connect(t)
 	b := newFake(t)
 	makeStandby(b)
@@ -235,12 +235,14 @@ func (p *relayPair) connect(t *testing.T) {
 	})
 }
 
-func TestStandbyRelaysMoreThanItsClientsMaySend(t *testing.T) {
+func TestClientLimitsDoNotStopTheRelay(t *testing.T) {
 	p := startRelayPair(t)
-	listener, large := dial(t, p.standbyPath), strings.Repeat("x", 2000)
+	listener, large := dial(t, p.standbyPath), strings.Repeat("x", 1<<20)
 	listener.do("SUBSCRIBE c")
-	dial(t, p.activePath).do("PUBLISH c " + large)
-	expect(t, []string{listener.reply()}, `["message" "c" "`+large+`"]`)
+	dial(t, p.activePath).args("PUBLISH", "c", large)
+	if got := listener.reply(); got != `["message" "c" "`+large+`"]` {
+		t.Errorf("got %.100s", got)
+	}
 }
 
 // While its links are down, a standby's subscriber keeps its connection if the active still has the

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"time"
 
@@ -34,6 +35,8 @@ func cmdPollMessages(c *call) error {
 	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, relayPollTimeout)
 	defer cancel()
 	list, place := c.s.srv.messages.WaitMessagesAfter(ctx, c.s.relayLink(), c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
+	// A link that polls carries nothing else. An error would make the standby ask again forever.
+	c.W.SetLimit(math.MaxInt32)
 	c.W.Array(2 + 3*len(list))
 	c.W.BulkString(place.Name)
 	c.W.BulkInt(int64(place.Next))

@@ -116,12 +116,14 @@ func (s *Session) trackForwarded(end int) {
 		if s.fwd.hasEffects(e) {
 			s.pushes.hold()
 		}
-		if readsKeys(e.cmd) || e.cmd.RunsScript() { // only a script's declared keys are known here
-			s.trackReads(e.cmd, e.args, lagged)
+		// Only a script's declared keys are known here.
+		cmd, args := s.srv.shared.Table.Unwrap(e.cmd, e.args)
+		if cmd != nil && (readsKeys(cmd) || cmd.RunsScript()) {
+			s.trackReads(cmd, args, lagged)
 		}
 		if e.cmd.Name == "exec" {
 			for _, q := range s.tx.queued {
-				if readsKeys(q.cmd) || q.cmd.RunsScript() {
+				if readsKeys(q.cmd) || q.runsScript() {
 					s.trackReads(q.cmd, q.args, lagged)
 				}
 			}
