@@ -131,10 +131,10 @@ func (f *follower) stop(ctx context.Context) error {
 // frames with it.
 func (f *follower) waitStopped(ctx context.Context) error {
 	f.appending.Lock()
-	f.appending.Unlock()
 	f.mu.Lock()
 	old := f.mu.old
 	f.mu.Unlock()
+	f.appending.Unlock()
 	if old == nil {
 		return nil
 	}
