@@ -33,7 +33,8 @@ func (h *History) RetainedRows(ctx context.Context) map[kv.ID]bool {
 	r := &h.retention
 	r.Lock()
 	defer r.Unlock()
-	saved, _ := wal.ListDiverged(h.o.FS, h.o.DivergedDir) // what cannot be listed cannot be salvaged
+	// What cannot be listed cannot be salvaged.
+	saved, _ := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
 	recent := map[string]bool{}
 	for _, d := range saved {
 		if time.Since(d.Time) < retainedTime {

@@ -59,7 +59,8 @@ type rowEffect struct {
 	del   bool
 }
 
-// excludedChange is a change of a key that is not reapplied: a flush, or one that --except excludes.
+// excludedChange is a change of a key that is not reapplied: a flush, or one that --except
+// excludes.
 type excludedChange struct {
 	lsn     wal.LSN
 	written bool    // the suffix had changed the key before

@@ -90,7 +90,8 @@ func (s *salvage) skippedReason() string {
 // k.entry.Rows, and linked that its unit has other keys, which rely on this one being unchanged.
 func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
 	same, err := k.matchesStored(t)
-	// Without a write of the meta row, the key has kept the TTL under which it expired or was evicted.
+	// Without a write of the meta row, the key has kept the TTL under which it expired or was
+	// evicted.
 	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) || !k.meta && !k.touched && k.current.Type == 0
 	k.verdict, k.reason = admin.SalvageConflict, ""
 	switch {
@@ -98,7 +99,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		return err
 	case s.swapped[k.Database]:
 		k.reason = reasonSwapped
-	case (s.dependents.has(k.Name) || k.lostWrite()) && !k.touched: // even if it holds what the suffix left
+	// Even if it holds what the suffix left.
+	case (s.dependents.has(k.Name) || k.lostWrite()) && !k.touched:
 		k.reason = s.skippedReason()
 	case same && (k.complete || available) && !(k.touched && linked):
 		k.verdict = admin.SalvageSame

@@ -199,7 +199,8 @@ func checkTrimOptions(c *commands.Call, t *trimOptions, limited bool) error {
 		return c.Fail("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
 	case t.by == 0 && c.Cmd.Name == "xtrim":
 		return c.Fail("ERR syntax error, XTRIM must be called with a trimming strategy")
-	case c.Replay: // the source has replaced ~ by the exact threshold that it reached, and kept LIMIT
+	// The source has replaced ~ by the exact threshold that it reached, and kept LIMIT.
+	case c.Replay:
 		t.limit = 0
 	case limited && !t.approximate:
 		return c.Fail("ERR syntax error, LIMIT cannot be used without the special ~ option")
