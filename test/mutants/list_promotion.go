@@ -10,7 +10,7 @@ var promotionMutants = []Mutant{
 		Replace: "err", Layers: layers(nodeTests.only("TestStoreKeepsHeldState"))},
 	{Name: "promotion-ignores-archive", Rule: "R26", Critical: true, File: "internal/group/promote_archive.go",
 		Find:    "(p.shipping || lossy)",
-		Replace: "p.shipping", Layers: layers(nodeTests.only("TestLossyPromotionTakesArchive"), carelessArchiveTests)},
+		Replace: "(p.shipping || lossy && false)", Layers: layers(nodeTests.only("TestLossyPromotionTakesArchive"), carelessArchiveTests)},
 	{Name: "promotion-trusts-outdated-sync-set", Rule: "R26", Critical: true, File: "internal/group/promote_archive.go",
 		Find:    " || p.req.AllowDataLoss && len(decided.Missing) > 0",
 		Replace: "", Layers: layers(carelessTests.only("TestCarelessOperator/archive-2$"))},
