@@ -192,7 +192,7 @@ func flushScriptCache(c *Call) error {
 	}
 	s := c.Shared.Scripts
 	s.mu.Lock()
-	s.cache = nil
+	s.cache, s.engines = nil, nil
 	s.mu.Unlock()
 	c.W.OK()
 	return nil

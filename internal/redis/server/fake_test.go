@@ -68,12 +68,12 @@ func newFakeWith(t testing.TB, o kv.Options) *fakeBackend {
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		for fn := range f.done {
+		for fn := <-f.done; fn != nil; fn = <-f.done {
 			fn()
 		}
 	}()
 	t.Cleanup(func() {
-		close(f.done)
+		f.done <- nil // not closed, because Server.Close does not wait for calls of EndWait
 		<-stopped
 		if err := store.Close(); err != nil {
 			t.Errorf("close state: %v", err)
