@@ -127,7 +127,8 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 type ScriptUsage struct {
 	Cached             int   // number of scripts
 	Scripts, Libraries int64 // bytes of their source
-	Lua                int64 // estimated bytes of the compiled code and the idle interpreters
+	Lua                int64 // estimated bytes of the compiled scripts and the idle interpreters
+	LuaLibraries       int64 // estimated bytes of the compiled libraries
 }
 
 // Usage returns the current use of memory.
@@ -139,7 +140,7 @@ func (s *Scripts) Usage() ScriptUsage {
 		u.Scripts, u.Lua = u.Scripts+k.program.Size.Source, u.Lua+k.program.Size.Compiled
 	}
 	for _, b := range s.libraries {
-		u.Libraries, u.Lua = u.Libraries+b.Size.Source, u.Lua+b.Size.Compiled
+		u.Libraries, u.LuaLibraries = u.Libraries+b.Size.Source, u.LuaLibraries+b.Size.Compiled
 	}
 	for _, e := range s.engines {
 		u.Lua += e.Bytes()

@@ -82,7 +82,7 @@ func (t *replyBuilder) memory() {
 	t.linef("allocator_resident:%d", heap.resident)
 	t.writeBytes("total_system_memory", totalMemory())
 	t.writeBytes("used_memory_lua", uint64(scripts.Lua))
-	t.writeBytes("used_memory_vm_total", uint64(scripts.Lua))
+	t.writeBytes("used_memory_vm_total", uint64(scripts.Lua+scripts.LuaLibraries))
 	t.linef("used_memory_scripts_eval:%d", scripts.Scripts)
 	t.linef("number_of_cached_scripts:%d", scripts.Cached)
 	t.linef("used_memory_functions:%d", scripts.Libraries)
