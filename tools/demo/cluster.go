@@ -159,7 +159,7 @@ func waitFor(ctx context.Context, limit time.Duration, what string, ok func(ctx 
 		return cmp.Or(err, errors.New("not yet"))
 	})
 	if err != nil {
-		return fmt.Errorf("waited in vain for this: %s: %w", what, err)
+		return fmt.Errorf("timed out waiting for this: %s: %w", what, err)
 	}
 	return nil
 }

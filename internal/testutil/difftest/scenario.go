@@ -261,7 +261,7 @@ func (r *scenarioRun) awaitListed(a *actor, ok func(line []byte) bool) error {
 	if dial == nil {
 		dial = r.target.Dial
 	}
-	executor, err := open(dial) // anew, because a switchover changes it
+	executor, err := open(dial) // again, because a switchover changes it
 	if err != nil {
 		return err
 	}
