@@ -17,7 +17,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/datadir"
-	"repld/internal/group/election"
+	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
 	"repld/internal/group/store"
 	"repld/internal/kv"
@@ -239,7 +239,7 @@ func verifyStartFiles(g *groupReport, dir string) {
 	if err := origin.CheckRecord(vfs.Default, dir); err != nil {
 		g.fault("origin", err)
 	}
-	if err := new(election.Maintenance).Open(vfs.Default, dir); err != nil {
+	if err := new(maintenancefile.Maintenance).Open(vfs.Default, dir); err != nil {
 		g.fault("maintenance", err)
 	}
 }

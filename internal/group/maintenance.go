@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/group/election"
+	"repld/internal/group/maintenancefile"
 	"repld/internal/operate/admin"
 )
 
 // maintenance holds the maintenance mode, which suspends automatic role changes. An operator sets
 // it on this node, or it is learned from a peer.
 type maintenance struct {
-	election.Maintenance
+	maintenancefile.Maintenance
 	node    string
 	changed func(on bool) // called after a change is durable
 	logger  *slog.Logger

@@ -20,6 +20,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
+	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -55,7 +56,7 @@ type Witness struct {
 	admin http.Handler
 
 	peerPositions election.PeerPositions
-	maintenance   election.Maintenance
+	maintenance   maintenancefile.Maintenance
 	certificate   certificateMonitor
 
 	failed  chan struct{} // closed by fail

@@ -5,7 +5,6 @@
 //   - [Lease] tracks how long the voters allow the active to serve (R14).
 //   - [Members] stores the voters and their settings in a record that heartbeats propagate (R16).
 //   - [PeerPositions] stores the highest log position seen for each peer (R11).
-//   - [Maintenance] stores whether an operator has suspended automatic role changes.
 //
 // Data nodes and witnesses use the same Voter. They act on its decisions through their
 // implementations of [Node] and [Candidate].

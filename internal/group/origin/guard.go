@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group/election"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -21,7 +20,7 @@ type Options struct {
 	Dir         string // group directory
 	Node        string
 	SharedToken bool // the node uses a shared token store
-	Members     *election.Members
+	Members     Members
 	DataPeers   func() []string
 }
 
@@ -211,4 +210,11 @@ func (g *Guard) BeforeFollowing(holder string, epoch wal.Epoch) error {
 		return nil
 	}
 	return g.Update(func(r *Record) { r.SharedUntil = epoch })
+}
+
+// Members holds the node's member record. It is an interface so that replctl, which uses this
+// package, does not depend on package election, which does not build on Windows.
+type Members interface {
+	Get() *failover.Members
+	Change(next func(*failover.Members) *failover.Members) error
 }

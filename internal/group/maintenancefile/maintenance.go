@@ -1,4 +1,6 @@
-package election
+// Package maintenancefile stores whether an operator has suspended automatic role changes. It is
+// portable, because replctl verifies the file too.
+package maintenancefile
 
 import (
 	"encoding/json"
