@@ -24,5 +24,24 @@
 //	bench -large compare    more data than the cache holds, compared with Kvrocks
 //	bench -large load       load rate of three data nodes as the data grows
 //	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
+//	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements
 //	bench -report FILE...   Markdown tables from files written by -json
+//
+// # Aging
+//
+// -aging churn runs seven workloads at a constant live size: a list as a job queue, a priority
+// queue, a scheduler, a sliding-window rate limiter, consumer groups with a stuck entry, sessions
+// that expire, and a cache of hashes that limits.size evicts. An operation adds one element to a
+// workload and removes one, with two to five commands in one or two round trips. The 64 clients
+// take the workloads in turn, so the mix stays the same when one workload slows down.
+//
+// Three series alternate in slices of two seconds: repld with all workloads, Kvrocks without the
+// cache, and the same repld without the cache. The last two give the ratio of the rates. Both
+// servers sync every write. The server that has no load is suspended with SIGSTOP, so each does its
+// compactions in its own slices. What remains unequal counts against repld: it has twice the time
+// to age, and compacts the cache's rows in the compared slices too. With -systems repld, it has
+// all slices.
+//
+// The live data is the size of the names, values and scores that the clients have stored and not
+// removed. Values are random bytes, so compression does not hide dead rows.
 package main

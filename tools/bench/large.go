@@ -36,14 +36,19 @@ func largeRun(ctx context.Context, o options) error {
 	r := &largeReport{Title: fmt.Sprintf("%s: %d keys of %d bytes, cache %d MiB", o.large, o.keys, o.value, o.cacheMiB), Machine: machineFacts(o)}
 	err := measure(r, ctx, o)
 	fmt.Print(r.markdown())
-	encode := func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }
-	switch o.json {
+	return errors.Join(err, writeJSON(o.json, r))
+}
+
+// writeJSON writes a report to the file that -json names, if any.
+func writeJSON(path string, report any) error {
+	encode := func(w io.Writer) error { return json.NewEncoder(w).Encode(report) }
+	switch path {
 	case "":
-		return err
+		return nil
 	case "-":
-		return errors.Join(err, encode(os.Stdout))
+		return encode(os.Stdout)
 	}
-	return errors.Join(err, toFile(o.json, encode))
+	return toFile(path, encode)
 }
 
 // add records a value of the last of r.Systems.

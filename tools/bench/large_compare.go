@@ -20,6 +20,20 @@ type singleServer struct {
 	deployment
 	id, dir string
 	port    int
+	flags   []string // further arguments of the server
+}
+
+// newSingleServer returns a server with a directory and a port. It does not start it.
+func newSingleServer(o options, id string) (*singleServer, error) {
+	dir, err := o.folder(id)
+	if err != nil {
+		return nil, err
+	}
+	ports, err := freePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	return &singleServer{id: id, dir: dir, port: ports[0], deployment: deployment{socket: fmt.Sprint("127.0.0.1:", ports[0])}}, nil
 }
 
 // restart ends the server with signal if it runs, starts it, and waits until it accepts a write.
@@ -31,14 +45,14 @@ func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Si
 	}
 	program := map[string]string{"repld": filepath.Join(o.bin, "repld"), "other": filepath.Join(o.other, "repld"), "kvrocks": o.program("kvrocks")}[s.id]
 	if program == "" {
-		return errors.New("-large compare knows repld, other and kvrocks; make bench-large installs Kvrocks")
+		return errors.New("-systems may name repld, other and kvrocks; make bench-large and bench-aging install Kvrocks")
 	}
 	args := []string{"--cluster", "bench", "--node", "a", "--data", s.dir, "--insecure", "--client-tcp", s.socket, "--state-cache", fmt.Sprint(o.cacheMiB, "MiB"), "--state-memtable", "16MiB"}
 	if s.id == "kvrocks" {
 		args = []string{"--bind", "127.0.0.1", "--port", fmt.Sprint(s.port), "--dir", s.dir, "--rocksdb.block_cache_size", fmt.Sprint(o.cacheMiB), "--rocksdb.write_buffer_size", "16",
 			"--rocksdb.compression", "snappy", "--rocksdb.write_options.sync", map[bool]string{true: "yes", false: "no"}[synced]}
 	}
-	p, err := start(s.id, filepath.Join(o.dir, s.id+".log"), program, args...)
+	p, err := start(s.id, filepath.Join(o.dir, s.id+".log"), program, append(args, s.flags...)...)
 	if err != nil {
 		return err
 	}
@@ -49,15 +63,10 @@ func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Si
 // compare measures one node of each system, one after the other.
 func (r *largeReport) compare(ctx context.Context, o options) error {
 	for _, id := range o.systems {
-		dir, err := o.folder(id)
+		s, err := newSingleServer(o, id)
 		if err != nil {
 			return err
 		}
-		ports, err := freePorts(1)
-		if err != nil {
-			return err
-		}
-		s := &singleServer{id: id, dir: dir, port: ports[0], deployment: deployment{socket: fmt.Sprint("127.0.0.1:", ports[0])}}
 		r.Systems = append(r.Systems, id)
 		err = r.measureServer(ctx, o, s)
 		if s.stop(); err != nil {

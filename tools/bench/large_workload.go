@@ -189,14 +189,20 @@ func (r *deployment) cpuSeconds() (sum float64) {
 // awaitIdle waits until the servers have finished their compactions, for at most limit. It records
 // how long they worked.
 func (r *largeReport) awaitIdle(ctx context.Context, run *deployment, after string, limit time.Duration) {
-	const step, quiet = 500 * time.Millisecond, 3 * time.Second
+	r.add("compactions after "+after+", s", run.awaitIdle(ctx, 3*time.Second, limit).Seconds())
+}
+
+// awaitIdle waits until the servers have been nearly idle for quiet, or for limit. It returns how
+// long they worked.
+func (r *deployment) awaitIdle(ctx context.Context, quiet, limit time.Duration) time.Duration {
+	const step = 500 * time.Millisecond
 	began := time.Now()
 	busy := began
 	for time.Since(busy) < quiet && time.Since(began) < limit && ctx.Err() == nil {
-		before := run.cpuSeconds()
-		if time.Sleep(step); run.cpuSeconds()-before > step.Seconds()/5 {
+		before := r.cpuSeconds()
+		if time.Sleep(step); r.cpuSeconds()-before > step.Seconds()/5 {
 			busy = time.Now()
 		}
 	}
-	r.add("compactions after "+after+", s", busy.Sub(began).Seconds())
+	return busy.Sub(began)
 }

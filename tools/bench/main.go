@@ -59,6 +59,9 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.large != "" {
 		return largeRun(ctx, o)
 	}
+	if o.aging != "" {
+		return agingRun(ctx, o)
+	}
 	if o.verify {
 		return verifyRun(ctx, o)
 	}

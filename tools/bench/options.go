@@ -34,6 +34,9 @@ type options struct {
 	writeSeconds         float64
 	loadTime, settleTime time.Duration
 
+	aging     string
+	agingTime time.Duration
+
 	parts      bool
 	catchup    bool
 	seeding    bool
@@ -64,7 +67,7 @@ func parse() (options, error) {
 	flag.StringVar(&o.piece, "piece", "", "section name for this run in the JSON output and the report")
 	flag.StringVar(&o.json, "json", "", "also write the results to this `file`, - for standard output")
 	flag.StringVar(&rates, "rate", "", "run an open-loop load at these requests per second, such as 5000,20000; the last of -clients sets the number of connections")
-	flag.StringVar(&o.plot, "plot", "", "with -rate, also plot latency against throughput to this SVG `file`")
+	flag.StringVar(&o.plot, "plot", "", "with -rate, also plot latency against throughput to this SVG `file`; with -aging, the start of the names of the plots")
 	flag.BoolVar(&o.parts, "parts", false, "measure only components of repld: log append and replay")
 	flag.BoolVar(&o.catchup, "catchup", false, "measure how fast a standby catches up from the log, with idle and with busy clients, compared with the disk and apply rates")
 	flag.BoolVar(&o.seeding, "seeding", false, "measure how fast an empty standby is initialized from a snapshot, compared with the disk's write rate")
@@ -78,10 +81,12 @@ func parse() (options, error) {
 	flag.StringVar(&o.verifyRate, "verify-rate", "0", "with -verify, the bytes per second that each node reads; 0 adapts to client load, as replctl verify does")
 	flag.BoolVar(&o.report, "report", false, "print the JSON result files given as arguments as Markdown")
 	flag.StringVar(&o.large, "large", "", "measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or operate (failover, seeding, backup, verify)")
-	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large, the cache of each server in MiB")
+	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large or -aging, the cache of each server in MiB")
 	flag.Float64Var(&o.writeSeconds, "write-seconds", 30, "with -large, the duration of the SET workload, which should include compactions")
 	flag.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
 	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -large, the longest wait for compactions after the load and after SET")
+	flag.StringVar(&o.aging, "aging", "", "measure workloads that delete as much as they write: churn (-systems repld,kvrocks), trim (of 1 M elements) or all")
+	flag.DurationVar(&o.agingTime, "aging-time", 20*time.Minute, "with -aging, the duration of the load; the compared periods and the final wait are shares of it")
 	flag.Parse()
 	if o.files = flag.Args(); o.report != (len(o.files) > 0) {
 		return o, fmt.Errorf("files are arguments of -report, and it needs some: %q", o.files)

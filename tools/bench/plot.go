@@ -33,7 +33,7 @@ func (r *results) plotCurves(w io.Writer) error {
 			lines[i+n].x, lines[i+n].y = append(lines[i+n].x, l.perSecond()), append(lines[i+n].y, l.median(of))
 		}
 	}
-	return plot(w, "durable SET, open loop", "answered requests/s", "latency, ms", lines)
+	return chart{title: "durable SET, open loop", xName: "answered requests/s", yName: "latency, ms", lines: lines}.draw(w)
 }
 
 const (
@@ -45,11 +45,14 @@ const (
 
 var plotColors = []string{"#1b6ac9", "#c9371b", "#2a8f3c", "#8a4fc0", "#b8860b", "#444444", "#008b8b", "#c71585"}
 
-// axis maps values to image coordinates on a logarithmic scale.
-type axis struct{ lo, hi, from, to float64 }
+// axis maps values to image coordinates on a logarithmic scale, or on a linear one from zero.
+type axis struct {
+	lo, hi, from, to float64
+	linear           bool
+}
 
-func newAxis(values []float64, from, to float64) axis {
-	a := axis{lo: math.Inf(1), hi: 0, from: from, to: to}
+func (c chart) newAxis(values []float64, from, to float64) axis {
+	a := axis{lo: math.Inf(1), hi: 0, from: from, to: to, linear: c.linear}
 	for _, v := range values {
 		if v > 0 {
 			a.lo, a.hi = min(a.lo, v), max(a.hi, v)
@@ -58,17 +61,32 @@ func newAxis(values []float64, from, to float64) axis {
 	if a.hi == 0 {
 		a.lo, a.hi = 1, 10
 	}
-	a.lo, a.hi = a.lo/1.2, a.hi*1.2
+	if a.linear {
+		a.lo, a.hi = 0, a.hi*1.03
+	} else {
+		a.lo, a.hi = a.lo/1.2, a.hi*1.2
+	}
 	return a
 }
 
 func (a axis) at(v float64) float64 {
+	if a.linear {
+		return a.from + (a.to-a.from)*v/a.hi
+	}
 	return a.from + (a.to-a.from)*math.Log(v/a.lo)/math.Log(a.hi/a.lo)
 }
 
-// tickValues returns the values within the axis that are 1, 2 or 5 times a power of ten.
+// tickValues returns the values within the axis that are 1, 2 or 5 times a power of ten. On a
+// linear axis, it returns the multiples of one such value.
 func (a axis) tickValues() []float64 {
 	var out []float64
+	if a.linear {
+		step := axis{lo: a.hi / 12, hi: a.hi}.tickValues()[0]
+		for i := 0.0; i*step <= a.hi; i++ {
+			out = append(out, i*step)
+		}
+		return out
+	}
 	for e := math.Floor(math.Log10(a.lo)); e <= math.Ceil(math.Log10(a.hi)); e++ {
 		for _, m := range []float64{1, 2, 5} {
 			if v := m * math.Pow(10, e); v >= a.lo && v <= a.hi {
@@ -79,16 +97,24 @@ func (a axis) tickValues() []float64 {
 	return out
 }
 
-func plot(w io.Writer, head, xName, yName string, lines []curveLine) error {
+// chart is a plot of lines.
+type chart struct {
+	title, xName, yName string
+	linear              bool // otherwise both axes are logarithmic
+	lines               []curveLine
+}
+
+// draw writes the chart as SVG.
+func (c chart) draw(w io.Writer) error {
 	p := &svg{w: w}
 	p.f(`<svg xmlns="http://www.w3.org/2000/svg" width="%g" height="%g" font-family="sans-serif" font-size="12">`, plotWidth, plotHeight)
 	p.f(`<rect width="100%%" height="100%%" fill="white"/>`)
-	p.text(plotLeft, 22, "start", head)
+	p.text(plotLeft, 22, "start", c.title)
 	var xs, ys []float64
-	for _, l := range lines {
+	for _, l := range c.lines {
 		xs, ys = append(xs, l.x...), append(ys, l.y...)
 	}
-	x, y := newAxis(xs, plotLeft, plotLeft+plotInnerWidth), newAxis(ys, plotTop+plotInnerHigh, plotTop)
+	x, y := c.newAxis(xs, plotLeft, plotLeft+plotInnerWidth), c.newAxis(ys, plotTop+plotInnerHigh, plotTop)
 	for _, v := range x.tickValues() {
 		p.line(x.at(v), plotTop, x.at(v), plotTop+plotInnerHigh)
 		p.text(x.at(v), plotTop+plotInnerHigh+18, "middle", formatNumber(v))
@@ -97,9 +123,9 @@ func plot(w io.Writer, head, xName, yName string, lines []curveLine) error {
 		p.line(plotLeft, y.at(v), plotLeft+plotInnerWidth, y.at(v))
 		p.text(plotLeft-6, y.at(v)+4, "end", formatNumber(v))
 	}
-	p.text(plotLeft+plotInnerWidth/2, plotHeight-10, "middle", xName)
-	p.f(`<text x="18" y="%g" text-anchor="middle" transform="rotate(-90 18 %g)">%s</text>`, plotTop+plotInnerHigh/2, plotTop+plotInnerHigh/2, html.EscapeString(yName))
-	for i, l := range lines {
+	p.text(plotLeft+plotInnerWidth/2, plotHeight-10, "middle", c.xName)
+	p.f(`<text x="18" y="%g" text-anchor="middle" transform="rotate(-90 18 %g)">%s</text>`, plotTop+plotInnerHigh/2, plotTop+plotInnerHigh/2, html.EscapeString(c.yName))
+	for i, l := range c.lines {
 		p.curve(l, x, y, plotTop+20*float64(i)+10)
 	}
 	p.f(`</svg>`)

@@ -204,5 +204,10 @@ func (p *process) peak() (int64, error) {
 	return total, nil
 }
 
+// resetPeak makes the current resident set size the peak. See clear_refs in proc(5).
+func (p *process) resetPeak() error {
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.PID()), []byte("5"), 0)
+}
+
 // rss returns the current resident set size in bytes.
 func (p *process) rss() int64 { return max(0, procField(p.PID(), "status", "VmRSS:")) << 10 }
