@@ -100,7 +100,7 @@ func (h *applyHold) Info() *admin.ReplayHold {
 	return h.since.Load()
 }
 
-// Begin pauses the applier and then persists the hold. It is idempotent.
+// Begin pauses the applier and then persists the hold and the state. It is idempotent.
 func (h *applyHold) Begin(reason string) error {
 	if h.active() {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a standby can be held", h.node)}
@@ -119,6 +119,9 @@ func (h *applyHold) Begin(reason string) error {
 	b, err := json.Marshal(said)
 	if err == nil {
 		err = durable.ReplaceFile(h.fs, h.path(), b)
+	}
+	if err == nil {
+		err = h.store.FlushHeld()
 	}
 	if err != nil {
 		return fmt.Errorf("the node is held, but the hold could not be saved and will not survive a restart: %w", err)

@@ -18,6 +18,17 @@ func (s *Store) CheckReplaceable() error {
 	return nil
 }
 
+// FlushHeld makes the state of a paused applier durable. The state has no log of its own, and a
+// held node does not replay after a restart.
+func (s *Store) FlushHeld() error {
+	st, err := s.State.Acquire()
+	if err != nil {
+		return nil // the node is stopping, which flushes, or has no state
+	}
+	defer s.State.Release()
+	return st.Flush()
+}
+
 // discardStaged removes a complete snapshot that the next start would install. It renames the
 // directory first, so that a crash cannot leave a part of it under that name.
 func (s *Store) discardStaged(dir string) error {
