@@ -221,9 +221,6 @@ func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 func alarms(st admin.ClusterStatus) []string {
 	out := append([]string(nil), st.Alarms...)
 	for _, n := range st.Nodes {
-		if n.NotServing != "" {
-			out = append(out, n.Node+": the active cannot serve: "+n.NotServing)
-		}
 		for _, text := range n.Alarms {
 			out = append(out, n.Node+": "+text)
 		}
@@ -254,7 +251,7 @@ func statusExitCode(st admin.ClusterStatus) int {
 	}
 	degraded := len(st.Alarms) > 0
 	for _, n := range st.Nodes {
-		degraded = degraded || n.Error != "" || n.Degraded != "" || n.NotServing != "" || len(n.Alarms) > 0
+		degraded = degraded || n.Error != "" || n.Degraded != "" || len(n.Alarms) > 0
 	}
 	if degraded {
 		return exitDegraded

@@ -41,6 +41,7 @@ func TestLocalStatusOfStandby(t *testing.T) {
 
 func TestStatusOfActiveThatCannotServe(t *testing.T) {
 	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive, NotServing: "no lease"}}}
+	st.RaiseAlarm("not-serving a", "a: the active cannot serve: no lease")
 	var out strings.Builder
 	if statusTable(&out, st); statusExitCode(st) != exitDegraded || !strings.Contains(out.String(), "ALARM a: the active cannot serve: no lease") {
 		t.Errorf("exit code %d:\n%s", statusExitCode(st), &out)

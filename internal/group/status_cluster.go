@@ -68,6 +68,9 @@ func summarizeCluster(c *admin.ClusterStatus) {
 		if n.Error != "" {
 			c.RaiseAlarm("no-answer "+n.Node, n.Node+": does not answer")
 		}
+		if n.NotServing != "" {
+			c.RaiseAlarm("not-serving "+n.Node, n.Node+": the active cannot serve: "+n.NotServing)
+		}
 	}
 	if c.LacksActive() {
 		c.RaiseAlarm("no-active", "no reachable node is active: writes are refused")

@@ -30,6 +30,7 @@ var kinds = []AlarmKind{
 	{"no-answer", "A node does not answer.", "Start it, or check its network."},
 	{"no-take-over", "No node would take over if the active failed.", "replctl status shows the cause and the fix."},
 	{"no-token", "The token (leader lock) cannot be read, so no node can be promoted.", "Start the missing voters, or check the token store."},
+	{"not-serving", "The active cannot answer reads or acknowledge writes.", "replctl status shows the cause and the fix."},
 	{"scrub", "The corruption scan could not read all of the log or state.", "Check the disk."},
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
 	{"size-limit-pending", "The configured size limit is not in force.", "Give all data nodes the same limits.size and evict; replctl status shows the cause."},
