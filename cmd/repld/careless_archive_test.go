@@ -19,9 +19,9 @@ import (
 	"repld/internal/testutil/crashmem"
 )
 
-// archiveSeeds run by default: a single node, a pair, and three nodes with automatic failover.
-// Between them they have all four ends.
-var archiveSeeds = []int{0, 2, 6}
+// archiveSeeds run by default: a single node, a pair, and three nodes with automatic failover and
+// either token store. Between them they have all four ends.
+var archiveSeeds = []int{0, 2, 6, 7}
 
 const (
 	archiveInterval = 2 * time.Second

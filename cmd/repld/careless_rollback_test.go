@@ -39,11 +39,12 @@ func (o *archiveOperator) lastSurvivor() {
 	}
 	o.start(h)
 	time.Sleep(5 * time.Second)
+	if _, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{Sync: alone.Sync}, ignoreEvent); err == nil {
+		o.failWithStatus("a survivor that lacks acknowledged writes is promoted without consent")
+	}
 	_, err := h.process.admin.Promote(context.Background(), alone, ignoreEvent)
 	o.must(err)
-	if o.correct.automatic && o.correct.token != "raft" {
-		return // it gets no lease until a majority returns; recover then looks for the writes
-	}
+	time.Sleep(10 * time.Second) // an active without a lease would step down
 	o.account(h)
 }
 
@@ -61,22 +62,19 @@ func (o *archiveOperator) holdStandby() (*simHost, admin.HoldReplayResult) {
 	return h, held
 }
 
-// hold checks that no restart or reseed advances or removes the state of a held standby. A power
-// failure may set it back, because the log still has those records.
+// hold checks that no power failure or reseed changes the state of a held standby.
 func (o *archiveOperator) hold() {
 	h, held := o.holdStandby()
 	if h == nil {
 		return
 	}
 	o.act(o.randomBackup,
-		func() { o.order(h, commandTimeout, admin.ReseedRequest{Node: h.name, Archive: o.rng.IntN(2) == 0}) },
-		func() {
-			o.logf("restart %s", h.name)
-			o.kill(h)
-			o.start(h)
-		})
+		func() { o.order(h, commandTimeout, admin.ReseedRequest{Node: h.name, Archive: o.rng.IntN(2) == 0}) })
+	o.logf("restart %s", h.name)
+	o.kill(h)
+	o.start(h)
 	time.Sleep(3 * time.Second)
-	if s := h.status(); s.Hold == nil || s.Blank || s.Applied.Ahead(held.Applied) {
+	if s := h.status(); s.Hold == nil || s.Blank || s.Applied != held.Applied {
 		o.failWithStatus(fmt.Sprintf("%s was held at %s, and is at %s with the hold %v", h.name, held.Applied, s.Applied, s.Hold))
 	}
 	_, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{Release: true})

@@ -17,7 +17,8 @@ import (
 //  1. plan: resolve the recovery target, apply R5, and find what the archive adds
 //  2. run the pre_promote hook
 //  3. append the archived frames (R26)
-//  4. end log shipping, or reinitialize a token store that has lost its quorum
+//  4. end log shipping, or go on without a lost majority: reinitialize the token store, or pause
+//     automatic failover
 //  5. run the role state machine
 //
 // A dry run ends after step 1, and so does a refusal. The only change before that is the hold of a
@@ -30,6 +31,7 @@ type promotion struct {
 
 	shipping bool        // this node is a log-shipping standby
 	lost     *quorumLoss // set if the token store has no majority
+	noLease  *quorumLoss // set if only the lease has none
 
 	// Set by plan.
 	target   *admin.RecoveryTarget
@@ -71,7 +73,7 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		return admin.PromoteResult{}, err
 	}
 	if !p.Active() || p.req.Sync != nil {
-		p.lost = p.quorum.confirmLoss(ctx)
+		p.lost, p.noLease = p.quorum.confirmLoss(ctx), p.confirmLeaseLoss(ctx)
 	}
 	if p.lost == nil && !p.req.Plan {
 		if err := p.confirmActive(ctx); err != nil {
@@ -79,7 +81,7 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		}
 	}
 	if p.lost == nil && p.Active() && p.req.Sync != nil && !p.abandonsVoters() {
-		return p.syncSet.SetRequiredAcks(ctx, *p.req.Sync, p.req)
+		return p.changeSyncSet(ctx)
 	}
 	r, err := p.planAndExecute(ctx)
 	var failed *admin.Error
@@ -95,6 +97,23 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		}
 	}
 	return r, err
+}
+
+// changeSyncSet serves a request with --sync on the node that is already the active.
+func (p *promotion) changeSyncSet(ctx context.Context) (admin.PromoteResult, error) {
+	r := p.promoteResult(failover.Plan{})
+	r.Plan = p.req.Plan
+	r, err := p.planPause(r)
+	if err != nil && p.req.Plan {
+		return r, nil // the refusal is the result of the dry run
+	}
+	if err == nil {
+		err = p.pauseFailover()
+	}
+	if err != nil {
+		return r, err
+	}
+	return p.syncSet.SetRequiredAcks(ctx, *p.req.Sync, p.req)
 }
 
 func (p *promotion) planAndExecute(ctx context.Context) (admin.PromoteResult, error) {
@@ -114,10 +133,10 @@ func (p *promotion) planAndExecute(ctx context.Context) (admin.PromoteResult, er
 
 // hasPreparation reports whether a step may change something before the state machine runs.
 func (p *promotion) hasPreparation() bool {
-	if p.lost != nil || p.shipping || p.req.IsPointInTime() || p.abandonsVoters() {
+	if p.lost != nil || p.noLease != nil || p.shipping || p.req.IsPointInTime() || p.abandonsVoters() {
 		return true
 	}
-	return !p.Active() && (p.hooks.HasPrePromote() || p.req.AllowDataLoss && p.o.Archive.Enabled())
+	return !p.Active() && (p.hooks.HasPrePromote() || p.o.Archive.Enabled() && p.mayMissWrites())
 }
 
 // plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
@@ -142,7 +161,12 @@ func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error)
 	if p.abandonsVoters() && !p.req.AllowDataLoss {
 		return refuse(r, "the former voters of this node could elect another active; if they are stopped for good, repeat the command with --allow-data-loss")
 	}
-	p.planArchive(ctx, decided, &r)
+	if r, err = p.planPause(r); err != nil {
+		return r, err
+	}
+	if r, err = p.planArchive(ctx, decided, r); err != nil {
+		return r, err
+	}
 	if p.target != nil && !p.req.Plan && !p.req.AcceptCut {
 		return r, refusal(fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", p.target.Quarantined, p.target.LSN))
 	}
@@ -196,6 +220,8 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 		err = p.endShipping(ctx)
 	case p.lost != nil:
 		err = p.reinitializeToken(ctx)
+	default:
+		err = p.pauseFailover()
 	}
 	if err != nil {
 		return r, err

@@ -45,35 +45,58 @@ func (p *promotion) noteArchiveProblem(after wal.LSN, err error) {
 	}
 }
 
+// mayMissWrites reports whether a missing node can have acknowledged writes that the promotion
+// lacks. With private tokens, R5 sees no loss if that node has gone on alone.
+func (p *promotion) mayMissWrites() bool { return p.req.AllowDataLoss || !p.Token.Shared() }
+
 // planArchive adds the archived frames to the allowed plan r, if it could lose data.
-func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r *admin.PromoteResult) {
+func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r admin.PromoteResult) (admin.PromoteResult, error) {
 	p.distrusted = !p.shipping && !slices.Contains(decided.Have, p.o.Name)
-	// R5 sees no loss if a missing active has shrunk its sync set without telling this node.
-	lossy := decided.Loss.Unknown || p.req.AllowDataLoss && len(decided.Missing) > 0
+	lossy := decided.Loss.Unknown || p.mayMissWrites() && len(decided.Missing) > 0
 	if p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank() {
 		p.archived = new(p.listArchive(ctx))
 	}
 	switch {
 	case p.archived == nil:
-		return
+		return r, nil
 	case p.target != nil:
 		r.From, r.ArchivedTo = p.target.At, p.target.LSN
+	case !p.req.AllowDataLoss && !p.shipping:
+		return p.checkNothingArchivedIsMissing(ctx, r)
 	case p.archived.End.Ahead(r.From):
 		r.From, r.ArchivedTo = p.archived.End, p.archived.End.LSN
 	default:
-		return
+		return r, nil
 	}
 	applied := p.State.Applied().LSN
 	r.Epoch, r.Replay = max(r.Epoch, r.From.Epoch+1), uint64(r.ArchivedTo-min(applied, r.ArchivedTo))
 	if p.shipping {
 		r.LossSummary = p.shippedLoss(r.ArchivedTo)
-		return
+		return r, nil
 	}
 	loss := failover.Loss{From: r.ArchivedTo + 1, Unknown: true}
 	if r.LostTo >= loss.From {
 		loss.To = r.LostTo
 	}
 	r.Source, r.LostFrom, r.LostTo, r.LossSummary = p.o.Name, loss.From, loss.To, loss.String()
+	return r, nil
+}
+
+// checkNothingArchivedIsMissing refuses the plan r, which promises no loss, if the archive has
+// records beyond it. Only committed records are archived, so a missing node has gone on alone. It
+// may have acknowledged more, and may still be serving.
+func (p *promotion) checkNothingArchivedIsMissing(ctx context.Context, r admin.PromoteResult) (_ admin.PromoteResult, err error) {
+	end := p.archived.End
+	p.archived = nil
+	if end.Ahead(r.From) { // the logs may have grown since the survey
+		_, r, err = p.planWithToken(ctx)
+	}
+	if err != nil || !end.Ahead(r.From) {
+		return r, err
+	}
+	r.LossSummary = failover.Loss{From: r.From.LSN + 1, To: end.LSN, Unknown: true}.String()
+	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d, so a missing node has gone on alone; "+
+		"start it, or, if it is permanently lost, repeat the command with --allow-data-loss, which takes the archived records", end.LSN, r.From.LSN))
 }
 
 // takeArchivedFrames appends the frames that the plan found, and returns the last LSN that it took,

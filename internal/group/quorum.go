@@ -29,7 +29,7 @@ func (q quorumChecker) excludedVoters() []string {
 	return q.raft.Away()
 }
 
-// quorumLoss describes the voters of a Raft log that has lost its majority.
+// quorumLoss describes a set of voters that has lost its majority.
 type quorumLoss struct {
 	voters    int
 	reachable []string // includes this node
@@ -46,8 +46,14 @@ func (q quorumChecker) lostMajority() (m quorumLoss, lost bool) {
 	if q.raft == nil {
 		return m, false
 	}
+	return q.countReachable(append([]string{q.o.Name}, q.o.PeerNames()...))
+}
+
+// countReachable divides the voters that are not excluded into reachable and missing ones, and
+// reports whether the former are no majority.
+func (q quorumChecker) countReachable(voters []string) (m quorumLoss, lost bool) {
 	away := q.excludedVoters()
-	for _, v := range append([]string{q.o.Name}, q.o.PeerNames()...) {
+	for _, v := range voters {
 		switch {
 		case slices.Contains(away, v):
 		case v == q.o.Name || peers.Connected(q.mesh, v) && !q.suspected(v):

@@ -39,12 +39,7 @@ func (p *promotion) planQuorumRecovery(ctx context.Context) (failover.Plan, admi
 	var err error
 	switch {
 	case !p.req.AllowDataLoss:
-		r.LossSummary = ""
-		remedy := "run replctl promote " + p.o.Name + " --sync 0 --allow-data-loss"
-		if p.target != nil {
-			remedy = "repeat the command with --allow-data-loss"
-		}
-		r, err = refuse(r, fmt.Sprintf("%v; start or reconnect one of them, or, if they are permanently lost, %s", p.lost, remedy))
+		r, err = p.refuseWithoutQuorum(r, p.lost)
 	case !r.Allowed:
 		err = refusal(strings.Join(r.Reasons, "; "))
 	case !p.req.Plan:
@@ -53,6 +48,16 @@ func (p *promotion) planQuorumRecovery(ctx context.Context) (failover.Plan, admi
 		}
 	}
 	return decided, r, err
+}
+
+// refuseWithoutQuorum refuses a promotion that lacks both a majority and the operator's consent.
+func (p *promotion) refuseWithoutQuorum(r admin.PromoteResult, lost *quorumLoss) (admin.PromoteResult, error) {
+	r.LossSummary = ""
+	remedy := "run replctl promote " + p.o.Name + " --sync 0 --allow-data-loss"
+	if p.target != nil {
+		remedy = "repeat the command with --allow-data-loss"
+	}
+	return refuse(r, fmt.Sprintf("%v; start or reconnect one of them, or, if they are permanently lost, %s", lost, remedy))
 }
 
 // checkVotersGone refuses to exclude a voter that shows any sign of life.

@@ -138,5 +138,8 @@ func (g *Group) watchPeerIdentities(ctx context.Context) error {
 		if err := g.SetDataVoter(false); err != nil {
 			g.node.Fail(fmt.Errorf("epoch file: %w", err))
 		}
-	}, g.settingsWriter.updateFormerVotersAlarm)
+	}, func() {
+		g.settingsWriter.updateFormerVotersAlarm()
+		g.resumeWithMajority()
+	})
 }

@@ -41,6 +41,38 @@ func testShrinkByDeletingPeers(t *testing.T) {
 	}
 }
 
+// With a token in a shared folder, the last survivor serves without a majority once the operator
+// has consented. Automatic failover works again when the others are back.
+func TestLastSurvivorWithTokenFolder(t *testing.T) {
+	for name, after := range map[string]time.Duration{"still active": time.Second, "stepped down": 20 * time.Second} {
+		bubble.Run(t, name, func(t *testing.T) {
+			c, _ := newAutoCluster(t, nil)
+			c.start()
+			name := c.waitElected(0)
+			c.waitSettled(name)
+			survivor, lost := c.nodes[name], c.others(name)
+			for _, n := range lost {
+				c.stop(n)
+			}
+			time.Sleep(after) // simulated
+			if _, err := survivor.promote(admin.PromoteRequest{Sync: new(0)}); !refused(err) || !strings.Contains(err.Error(), "--sync 0 --allow-data-loss") {
+				t.Fatalf("promotion without consent: %v", err)
+			}
+			survivor.mustPromote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true, Plan: true})
+			if survivor.group.Maintenance.Get().On {
+				t.Fatal("a refusal or a dry run has paused failover")
+			}
+			survivor.mustPromote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
+			time.Sleep(time.Minute)
+			survivor.mustSet("alone")
+			c.start(lost...)
+			waitSuccessors(t, func() admin.ClusterStatus { return survivor.Status(t.Context(), false) }, lost...)
+			c.stop(name)
+			c.waitElected(0, name)
+		})
+	}
+}
+
 // Voters with new disks run, but cannot vote. The refusal and the status name the way out.
 func TestBootstrapWithNewVoters(t *testing.T) { bubble.Test(t, testBootstrapWithNewVoters) }
 func testBootstrapWithNewVoters(t *testing.T) {
@@ -100,6 +132,9 @@ func TestStatusShowsNoService(t *testing.T) {
 				until(t, func() error {
 					if got := c.nodes["a"].nodeStatus().NotServing; !strings.Contains(got, want) || want == "" && got != "" {
 						return fmt.Errorf("not serving: %q, want %q", got, want)
+					}
+					if raised := c.nodes["a"].group.Alarms.HasClusterWide("not-serving a"); raised != (want != "") {
+						return fmt.Errorf("the alarm is raised: %t", raised)
 					}
 					return nil
 				})
