@@ -50,6 +50,13 @@ groups:
         annotations:
           summary: "The data of {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} is at {{ $value | humanizePercentage }} of its size limit"
           action: "Run replctl usage to see what takes the space. Delete keys, or raise limits.size."
+      - alert: RepldWritesDelayed
+        expr: repld_background_write_delay_seconds > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.node }} delays writes, because a background job cannot keep up"
+          action: "repld_background_backlog_seconds shows the job. Reduce the writes, or use a faster disk or processor."
       - alert: RepldAlarm
         expr: repld_alarms > 0
         for: 1m

@@ -131,6 +131,7 @@ func (h *Hash) updateExpiryIndex(field []byte, oldAt, newAt int64) error {
 	if newAt == 0 {
 		return nil
 	}
+	h.txn.CountFieldTTL()
 	return h.setRow(expiryRowName(newAt, field), nil)
 }
 
@@ -161,8 +162,19 @@ func (h *Hash) LiveLen() (n int, err error) {
 	return n, expired.Close()
 }
 
-// RemoveExpiredFields removes up to limit expired fields of a hash and returns their number.
-func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, limit int) (n int, err error) {
+// FieldCursor is the last field that RemoveExpiredFields has removed from a hash. The TTL header
+// holds only a time, so without it each call would step over the tombstones of all the fields that
+// expire in the same millisecond. It is only a hint, and the zero value is valid.
+type FieldCursor struct {
+	id    kv.ID
+	at    int64
+	field []byte
+}
+
+// RemoveExpiredFields removes up to limit expired fields of a hash and returns their number. If it
+// reaches the limit, it updates cursor.
+func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, cursor *FieldCursor, limit int) (n int, err error) {
+	defer recoverBadMeta(due.Key, &err)
 	defer t.SelectDB(t.SelectDB(due.Database))
 	var h Hash
 	e, ok, err := t.Get(due.Key)
@@ -170,7 +182,7 @@ func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, limit int) (n int, err 
 		err = h.Open(t, due.Key, e, ok)
 	}
 	if err == nil {
-		n, err = h.removeExpired(limit)
+		n, err = h.removeExpired(cursor, limit)
 	}
 	if err != nil {
 		return 0, err
@@ -178,13 +190,20 @@ func RemoveExpiredFields(t *kv.Txn, due kv.ExpiringHash, limit int) (n int, err 
 	return n, h.Save()
 }
 
-func (h *Hash) removeExpired(limit int) (int, error) {
+func (h *Hash) removeExpired(cursor *FieldCursor, limit int) (int, error) {
 	if !h.hasTTLs() {
 		return 0, nil
 	}
-	due, next, err := h.expiredFields(limit)
+	next := h.nextExpiry()
+	due, err := h.expiredFieldsAfter(*cursor, limit)
+	if err == nil && len(due) < limit { // the header rises only after a scan that can miss no field
+		due, next, err = h.expiredFields(limit)
+	}
 	if err != nil {
 		return 0, err
+	}
+	if len(due) == limit {
+		*cursor = FieldCursor{h.id, h.nextExpiry(), due[limit-1]}
 	}
 	for _, field := range due {
 		if _, err := h.Delete(field); err != nil {
@@ -197,6 +216,19 @@ func (h *Hash) removeExpired(limit int) (int, error) {
 		h.setNextExpiry(next)
 	}
 	return len(due), nil
+}
+
+// expiredFieldsAfter returns up to limit expired fields that follow c and have the time of the TTL
+// header.
+func (h *Hash) expiredFieldsAfter(c FieldCursor, limit int) (fields [][]byte, err error) {
+	if h.id == 0 || c.id != h.id || c.at != h.nextExpiry() || !h.expired(c.at) {
+		return nil, nil
+	}
+	it := h.rows.ScanRows(h.id, append(expiryRowName(c.at, c.field), 0), expiryRowName(c.at+1, nil), false)
+	for len(fields) < limit && it.Next() {
+		fields = append(fields, bytes.Clone(it.Name()[1+8:]))
+	}
+	return fields, it.Close()
 }
 
 // expiredFields returns up to limit expired fields, and the earliest expiry time among the others

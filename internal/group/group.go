@@ -9,6 +9,7 @@ import (
 	"repld/failover/raftstore"
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
+	"repld/internal/group/background"
 	"repld/internal/group/clocks"
 	"repld/internal/group/conversion"
 	"repld/internal/group/drill"
@@ -69,6 +70,7 @@ type Group struct {
 	notifier clientNotifier
 	expirer  *expiry.Expirer
 	evictor  *eviction.Evictor
+	jobs     *background.Scheduler
 	importer Importer
 
 	// State version.

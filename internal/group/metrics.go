@@ -7,6 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/alarms"
+	"repld/internal/group/background"
 	"repld/internal/group/clocks"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
@@ -30,6 +31,8 @@ type metrics struct {
 	clocks   *clocks.SkewMonitor
 	alarms   *alarms.Registry
 	events   *events.Log
+	jobs     *background.Scheduler
+	seq      *writes.Sequencer
 }
 
 // NewMetricDesc returns the descriptor of a group metric. A metric with a standby label has one
@@ -101,6 +104,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))
 	emitSizeLimitMetrics(s.SizeLimit, out)
+	emitBackgroundMetrics(m.jobs, m.seq, out)
 	if st, err := m.state.Acquire(); err == nil {
 		engine := st.Metrics()
 		m.state.Release()

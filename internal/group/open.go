@@ -235,6 +235,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.evictor = g.newEvictor()
 	g.expirer = g.newExpirer()
 	g.format.Client, g.converter = g.Peers, g.newConverter()
+	g.jobs = g.newScheduler()
 	g.Fence.OnRise(g.onEpochAdvanced)
 	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
 		Node: g.o.Name, Nodes: g.dataNodes(), Among: g.dataNodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextEpochSyncSet, Bell: g.o.activity, Logger: g.logger,

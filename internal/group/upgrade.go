@@ -72,5 +72,5 @@ func (g *Group) formatStatus() *admin.FormatStatus {
 }
 
 func (g *Group) newConverter() *conversion.Driver {
-	return conversion.New(conversion.Options{Seq: g.Seq, State: g.State, Active: g.Active, Activity: g.o.activity, Logger: g.logger})
+	return conversion.New(conversion.Options{Seq: g.Seq, State: g.State, Active: g.Active})
 }

@@ -27,7 +27,7 @@ func (g *Group) newDiskWatcher() *diskspace.Watcher {
 
 func (g *Group) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
-		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Active: g.Active, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expireKey, FieldsRemoved: g.notifier.fieldsExpired, Activity: g.o.activity, Logger: g.logger,
+		Seq: g.Seq, State: g.State, Now: g.clocks.Now, Suspended: g.importer.ExpirySuspended, Remove: g.notifier.expireKey, FieldsRemoved: g.notifier.fieldsExpired,
 		Retained: g.History.RetainedRows,
 	})
 }
@@ -80,6 +80,7 @@ func (g *Group) newGossip() *gossip {
 func (g *Group) Metrics() prometheus.Collector {
 	return metrics{
 		status: g.NodeStatus, forecast: &g.forecast, active: g.Active, log: g.Log, state: g.State, phases: g.phases, scrub: g.Scrub, repairs: g.Repairs, clocks: g.clocks, alarms: g.Alarms, events: g.events,
+		jobs: g.jobs, seq: g.Seq,
 	}
 }
 

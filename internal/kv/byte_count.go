@@ -18,6 +18,8 @@ type sequencerSize struct {
 	SizeStatus
 	err error // why the status could not be read; no record is written then
 
+	uncounted uint64 // see UncountedGrowth
+
 	evictable KeyFilter // see WatchEvictable
 	soonest   int64
 }
@@ -28,11 +30,28 @@ type txnSize struct {
 	adds          bool // the record adds data for a client
 	replacesLimit bool
 	after         SizeStatus
-	swept         []ID // collections that SweepGarbage has removed
+	uncounted     int64 // growth of the rows that an incomplete count has not reached
+	collections   map[ID]*collectionDelta
+	swept         map[ID]bool // collections that SweepGarbage has removed
 }
 
 func (s *txnSize) reset() {
-	s.counted, s.adds, s.replacesLimit, s.swept = false, false, false, s.swept[:0]
+	s.counted, s.adds, s.replacesLimit, s.uncounted, s.collections, s.swept = false, false, false, 0, nil, nil
+}
+
+func (s *txnSize) markSwept(id ID) {
+	if s.swept == nil {
+		s.swept = map[ID]bool{}
+	}
+	s.swept[id] = true
+}
+
+// bytesOf returns the counted size of a collection that the record changes or marks as garbage.
+func (s *txnSize) bytesOf(id ID) int64 {
+	if d := s.collections[id]; d != nil {
+		return max(0, d.before+d.bytes)
+	}
+	return 0
 }
 
 // collectionDelta is what a record does to the size of one ID.
@@ -74,13 +93,14 @@ func (t *Txn) CountBytes() error {
 			growth, auxiliary = growth+after, auxiliary+d.auxiliary
 		}
 	}
-	t.size.adds = growth > max(0, auxiliary)
+	t.size.adds, t.size.collections = growth+t.size.uncounted > max(0, auxiliary), collections
 	count.Bytes = max(0, count.Bytes+growth)
 	return t.storeByteCount(t.q.size.Limit, count)
 }
 
 // measureChanges compares the rows that the record changes with their previous versions. It returns
-// the growth of the meta rows and of each collection. A read error is left in t.err.
+// the growth of the meta rows and of each collection, as far as count covers them, and adds the
+// rest to t.size.uncounted. A read error is left in t.err.
 func (t *Txn) measureChanges(count layout.ByteCount) (meta int64, collections map[ID]*collectionDelta) {
 	changes, rows := t.changes, t.rows
 	t.changes, t.rows = nil, nil // so that reads see the state before the record
@@ -89,6 +109,8 @@ func (t *Txn) measureChanges(count layout.ByteCount) (meta int64, collections ma
 	for i := range changes {
 		if c := &changes[i]; count.Covers(c.row) {
 			meta += t.metaRowGrowth(c)
+		} else {
+			t.size.uncounted += t.metaRowGrowth(c)
 		}
 	}
 	if rows == nil || rows.Len() == 0 {
@@ -98,10 +120,13 @@ func (t *Txn) measureChanges(count layout.ByteCount) (meta int64, collections ma
 	// Collection rows and garbage marks precede the scripts.
 	rows.AscendFunc(btreemap.Min[[]byte](), btreemap.LT([]byte{byte(layout.RowScript)}), func(row []byte, v rowValue) bool {
 		id, name, _ := layout.SplitRowKey(row)
-		if !count.Reached(id) || slices.Contains(t.size.swept, id) {
-			return true
-		}
 		d, existed := collections[id], id < t.q.next
+		if layout.RowClass(row[0]) == layout.RowCollection && !count.Covers(row) && layout.IsElement(name) {
+			t.size.uncounted += t.rowGrowth(row, v, existed)
+		}
+		if !count.Reached(id) || t.size.swept[id] {
+			return t.err == nil
+		}
 		if d == nil {
 			d = new(collectionDelta)
 			if collections[id] = d; existed {
@@ -188,6 +213,7 @@ func (t *Txn) storeByteCount(l SizeLimit, count layout.ByteCount) error {
 func (t *Txn) commitSize() {
 	if t.size.counted {
 		t.q.size.SizeStatus = t.size.after
+		t.q.size.uncounted += uint64(max(0, t.size.uncounted))
 		t.trackEvictable()
 	}
 }

@@ -12,8 +12,8 @@ const (
 	firstOtherRow   = string(rune(layout.RowOtherKey))
 )
 
-// maxScanBytes limits the data that one call of CountNextRows reads.
-const maxScanBytes = 1 << 20
+// scanBytesPerRow times its limit is the most data that one call of CountNextRows reads.
+const scanBytesPerRow = 512
 
 // uncountedRange returns the rest of the range that holds cursor, and the cursor that follows it.
 func uncountedRange(cursor string) (rows rowRange, next string) {
@@ -28,8 +28,8 @@ func uncountedRange(cursor string) (rows rowRange, next string) {
 func (s *Store) PrefetchUncounted(count layout.ByteCount, limit int) error {
 	rows, _ := uncountedRange(count.Cursor)
 	it := s.blockingReader().scan(rows, 0)
-	for read := 0; limit > 0 && read < maxScanBytes && it.Next(); limit-- {
-		read += len(it.Value())
+	for left := limit * scanBytesPerRow; limit > 0 && left > 0 && it.Next(); limit-- {
+		left -= len(it.Value())
 	}
 	return errors.Join(it.Close(), s.drainBuffer())
 }
@@ -47,7 +47,7 @@ func (t *Txn) CountNextRows(limit int) error {
 	rows, next := uncountedRange(count.Cursor)
 	it := t.q.reader.scan(rows, 0, t.q.metaRowsInFlight(), t.q.overlay.rows)
 	scan := byteScan{t: t, count: count}
-	for read := 0; limit > 0 && read < maxScanBytes; limit-- {
+	for left := limit * scanBytesPerRow; limit > 0 && left > 0; limit-- {
 		if !it.Next() {
 			scan.count.Cursor = next
 			break
@@ -55,7 +55,8 @@ func (t *Txn) CountNextRows(limit int) error {
 		if !scan.add(it.Name(), it.Value()) {
 			break
 		}
-		read += len(it.Value())
+		left -= len(it.Value())
+		t.work.countedBytes += layout.RowSize(it.Name(), it.Value())
 	}
 	if err := it.Close(); err != nil {
 		return t.fail(err)
@@ -63,6 +64,9 @@ func (t *Txn) CountNextRows(limit int) error {
 	scan.endCollection()
 	return t.storeByteCount(t.q.size.Limit, scan.count)
 }
+
+// CountedBytes returns the size of the rows that CountNextRows has read in this record.
+func (t *Txn) CountedBytes() int64 { return t.work.countedBytes }
 
 // metaRowsInFlight returns the meta rows that records in flight have changed.
 func (q *Sequencer) metaRowsInFlight() *rowTree {

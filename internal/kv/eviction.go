@@ -45,6 +45,7 @@ type EvictionCandidate struct {
 type EvictionScan struct {
 	From      ExpiryCursor
 	Evictable KeyFilter
+	Count     layout.ByteCount
 	Bytes     int64 // total size of the candidates
 	Keys      int   // number of candidates
 	Rows      int   // number of keys examined, including protected ones; at least 2
@@ -80,7 +81,7 @@ func (s *Store) EvictionCandidates(o EvictionScan) (found []EvictionCandidate, n
 		}
 		at, name := layout.SplitExpiryRow(it.key)
 		if row := layout.MetaRowForExpiry(classes[i], name); o.Evictable.selectsRow(mapping, row) {
-			size, err := s.keyBytes(row)
+			size, err := s.keyBytes(row, o)
 			if err != nil {
 				return nil, o.From, err
 			}
@@ -92,8 +93,9 @@ func (s *Store) EvictionCandidates(o EvictionScan) (found []EvictionCandidate, n
 	return found, endOfExpiry, nil
 }
 
-// keyBytes returns the counted size of an applied key, without consumer groups.
-func (s *Store) keyBytes(row []byte) (int64, error) {
+// keyBytes returns the counted size of an applied key, without consumer groups. A collection that
+// has not been counted yet may be as large as all that the scan looks for.
+func (s *Store) keyBytes(row []byte, o EvictionScan) (int64, error) {
 	value, ok, err := s.appliedRow(row)
 	if err != nil || !ok {
 		return 0, err
@@ -101,6 +103,9 @@ func (s *Store) keyBytes(row []byte) (int64, error) {
 	e, err := layout.DecodeMeta(value)
 	var rows int64
 	if err == nil && e.Rows != 0 {
+		if !o.Count.Reached(e.Rows + 1) {
+			return o.Bytes, nil
+		}
 		rows, err = readCollectionBytes(s.appliedRow, e.Rows)
 	}
 	return layout.RowSize(row, e.Value) + rows, err

@@ -14,33 +14,24 @@ type ExpiringHash struct {
 }
 
 // ExpiringHashes returns up to limit hashes of the applied state that may have expired fields at
-// now. It skips hashes that a record in flight has changed.
+// now. They include hashes that a record in flight changes, because a busy hash always has one.
 func (q *Sequencer) ExpiringHashes(now time.Time, limit int) (hashes []ExpiringHash, err error) {
 	if q.overlay.cleared != 0 {
-		return nil, nil
+		limit = 0
 	}
-	names, err := q.scanExpired(&q.expiringFields, now, limit, func(name []byte) bool {
-		return q.keyInFlight(layout.AppendKeyRow(nil, layout.KeyspaceID(name[0]), name[1:]))
-	})
+	database := func(name []byte) int { return q.mapping.Database(layout.KeyspaceID(name[0])) }
+	names, err := q.scanExpired(&q.work.fields, now, limit, func(name []byte) bool { return database(name) >= 0 })
 	for _, name := range names {
-		if db := q.mapping.Database(layout.KeyspaceID(name[0])); db >= 0 {
-			hashes = append(hashes, ExpiringHash{db, name[1:]})
-		}
+		hashes = append(hashes, ExpiringHash{database(name), name[1:]})
 	}
 	for p := range q.overlay.keys.all {
-		if !p.deleted {
-			q.trackFieldExpiry(p.entry)
-		}
+		q.work.trackFields(&p.change)
 	}
 	return hashes, err
 }
 
-// trackFieldExpiry lowers the earliest known field expiry time to that of e.
-func (q *Sequencer) trackFieldExpiry(e Entry) {
-	if e.FieldExpireAt != 0 {
-		q.expiringFields.soonest = min(q.expiringFields.soonest, e.FieldExpireAt)
-	}
-}
+// CountFieldTTL adds a field that gets a TTL to [Backlog.Added].
+func (t *Txn) CountFieldTTL() { t.work.fieldTTLs++ }
 
 // fieldTTLChecker checks that the meta rows of hashes match the field expiry index.
 type fieldTTLChecker struct {

@@ -136,11 +136,12 @@ func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 // ExpiredResults returns up to limit IDs whose results have expired at now, skipping those changed
 // by a record in flight. They are only candidates: DropExpiredResult checks again.
 func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
-	ids, err := q.scanExpired(&q.expiringResults, now, limit, func(id []byte) bool { _, ok := q.overlay.results.byID[string(id)]; return ok })
+	ids, err := q.scanExpired(&q.work.results, now, limit, func(id []byte) bool {
+		_, inFlight := q.overlay.results.byID[string(id)]
+		return !inFlight
+	})
 	for _, p := range q.overlay.results.byID {
-		if !p.deleted {
-			q.expiringResults.soonest = min(q.expiringResults.soonest, p.result.ExpireAt)
-		}
+		q.work.trackResult(&p.txnResult)
 	}
 	return ids, err
 }

@@ -1,9 +1,6 @@
 package kv
 
 import (
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"time"
 
 	"repld/internal/kv/cache"
@@ -27,15 +24,12 @@ type Sequencer struct {
 	formatGate      func() error
 	formatV3        bool        // layout.VersionRow has been written
 	mayRaise        func() bool // see RaiseFormatWhen
-	mayHaveGarbage  bool        // unreferenced collections may exist
 	uploads         []*Upload   // uploads whose rows no key owns yet
 	txn             Txn
-	maxPointDeletes int64  // most keys that FlushDB deletes individually
-	abandonedCursor []byte // where AbandonedKeyRows resumes; nil restarts the scan
+	maxPointDeletes int64 // most keys that FlushDB deletes individually
 	onTouch         func(db int, key []byte, how TouchKind)
 	size            sequencerSize
-
-	expiring, expiringOthers, expiringFields, expiringResults expiryIndex
+	work            sequencerWork
 }
 
 // A Sequencer's MetaCache takes a fraction of CacheBytes in addition to the read caches. The
@@ -49,8 +43,8 @@ const (
 // nothing may be applied that did not pass through the Sequencer (epoch starts and marks excepted,
 // which change no keys).
 func (s *Store) NewSequencer() *Sequencer {
-	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), mayHaveGarbage: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes,
-		expiring: expiryIndex{index: layout.RowExpiry}, expiringOthers: expiryIndex{index: layout.RowOtherExpiry}, expiringFields: expiryIndex{index: layout.RowFieldExpiry}, expiringResults: expiryIndex{index: layout.RowResultExpiry}}
+	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
+	q.work.init(q.formatV2)
 	q.txn.q, q.reader.s = q, s
 	q.formatV3 = s.formatV3.Load()
 	q.size.SizeStatus, q.size.err = s.SizeStatus()
@@ -88,97 +82,4 @@ func (q *Sequencer) InFlight() int { return len(q.overlay.inflight) - q.overlay.
 // keyInFlight reports whether a record in flight changes the given meta row.
 func (q *Sequencer) keyInFlight(row []byte) bool {
 	return q.overlay.keys.get(row, q.metaCache.Hash(row)) != nil
-}
-
-// ExpiredKeyRows returns the meta rows of up to limit keys, from all databases, that have expired
-// at now according to the applied state. It skips keys that a record in flight has changed. The
-// rows are only candidates: Txn.DeleteExpired checks again.
-func (q *Sequencer) ExpiredKeyRows(now time.Time, limit int) (rows [][]byte, err error) {
-	if q.overlay.cleared != 0 {
-		return nil, nil
-	}
-	for _, x := range []*expiryIndex{&q.expiring, &q.expiringOthers} {
-		names, failed := q.scanExpired(x, now, limit-len(rows), func(name []byte) bool { return q.keyInFlight(layout.MetaRowForExpiry(x.index, name)) })
-		err = errors.Join(err, failed)
-		for _, name := range names {
-			rows = append(rows, layout.MetaRowForExpiry(x.index, name))
-		}
-	}
-	for p := range q.overlay.keys.all {
-		if p.entry.ExpireAt != 0 && !p.deleted {
-			q.trackExpiry(layout.RowClass(p.row[0]), p.entry.ExpireAt)
-		}
-	}
-	return rows, err
-}
-
-// trackExpiry lowers the earliest known expiry time for meta rows of the given class.
-func (q *Sequencer) trackExpiry(class layout.RowClass, at int64) {
-	x := &q.expiring
-	if class == layout.RowOtherKey {
-		x = &q.expiringOthers
-	}
-	x.soonest = min(x.soonest, at)
-}
-
-// MayExpire reports whether an expiry index needs a scan: by Expired or ExpiringHashes at the time
-// keys, or by ExpiredResults at the time results.
-func (q *Sequencer) MayExpire(keys, results time.Time) bool {
-	return q.NextExpiry() <= keys.UnixMilli() || q.expiringResults.soonest <= results.UnixMilli()
-}
-
-// NextExpiry returns a time, in Unix milliseconds, before which no key or field expires.
-func (q *Sequencer) NextExpiry() int64 {
-	return min(q.expiring.soonest, q.expiringOthers.soonest, q.expiringFields.soonest)
-}
-
-// expiryIndex is the scan state of one expiry index. Index keys consist of the row class, the
-// expiry time and a name.
-type expiryIndex struct {
-	index   layout.RowClass
-	soonest int64 // lower bound on the times in the index, in Unix milliseconds
-}
-
-// expiryLookahead is how far past the current time an expiry index is scanned, in milliseconds. If
-// nothing expires, there is one scan per such interval. It is short because each renewal of a TTL,
-// as for a session, leaves a tombstone, and a scan must skip all tombstones up to the next live
-// row.
-const expiryLookahead = 1000
-
-// scanExpired returns up to limit names from an expiry index that have expired at now and that no
-// record in flight changes. It reads nothing before the time x.soonest.
-func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, inFlight func([]byte) bool) ([][]byte, error) {
-	nowMs := now.UnixMilli()
-	if x.soonest > nowMs || limit <= 0 {
-		return nil, nil
-	}
-	if err := q.s.acquire(); err != nil {
-		return nil, fmt.Errorf("scan expiry index: %w", err)
-	}
-	defer q.s.refs.release()
-	if err := q.s.drainBuffer(); err != nil {
-		return nil, fmt.Errorf("scan expiry index: %w", err)
-	}
-	row := func(at int64) []byte { return binary.BigEndian.AppendUint64([]byte{byte(x.index)}, uint64(at)) }
-	index, err := q.reader.openSource(rowRange{from: row(x.soonest), to: row(nowMs + expiryLookahead)})
-	if err != nil {
-		return nil, readError("scan expiry index", err)
-	}
-	var names [][]byte
-	soonest := nowMs + expiryLookahead
-	for len(names) < limit && index.next() {
-		at, name := layout.SplitExpiryRow(index.it.Key())
-		soonest = min(soonest, at) // start the next scan here, after the tombstones
-		if at > nowMs {
-			break
-		}
-		if !inFlight(name) {
-			names = append(names, append([]byte(nil), name...))
-		}
-	}
-	if err := index.close(); err != nil {
-		return nil, readError("scan expiry index", err)
-	}
-	x.soonest = soonest
-	return names, nil
 }

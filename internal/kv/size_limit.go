@@ -29,24 +29,23 @@ func (l SizeLimit) Equal(o SizeLimit) bool {
 }
 
 // SizeStatus is the stored limit and the size of the data. Without a limit, nothing is counted.
+// An incomplete count is a lower bound, so the limit applies to it as well.
 type SizeStatus struct {
 	Limit SizeLimit
 	layout.ByteCount
 }
 
-func (s *SizeStatus) enforced() bool { return s.Limit.IsSet() && s.Complete() }
-
 // Full reports whether writes that add data are refused.
-func (s *SizeStatus) Full() bool { return s.enforced() && s.Bytes >= s.Limit.Bytes }
+func (s *SizeStatus) Full() bool { return s.Limit.IsSet() && s.Bytes >= s.Limit.Bytes }
 
 // NearlyFull reports whether the data has reached 95 % of the limit, where eviction starts.
 func (s *SizeStatus) NearlyFull() bool {
-	return s.enforced() && s.Bytes >= s.Limit.Bytes-s.Limit.Bytes/20
+	return s.Limit.IsSet() && s.Bytes >= s.Limit.Bytes-s.Limit.Bytes/20
 }
 
 // Excess returns the number of bytes above 90 % of the limit, where eviction stops.
 func (s *SizeStatus) Excess() int64 {
-	if !s.enforced() {
+	if !s.Limit.IsSet() {
 		return 0
 	}
 	return max(0, s.Bytes-(s.Limit.Bytes-s.Limit.Bytes/10))
@@ -92,8 +91,12 @@ func (q *Sequencer) SizeStatus() SizeStatus { return q.size.SizeStatus }
 // NearlyFull is SizeStatus().NearlyFull(), for the path of every write.
 func (q *Sequencer) NearlyFull() bool { return q.size.NearlyFull() }
 
-// SetSizeLimit stores or removes the limit. A first limit is enforced once CountNextRows has
-// counted the existing data. The record must make no other change.
+// UncountedGrowth returns the bytes that records have added so far to rows which CountNextRows had
+// not reached.
+func (q *Sequencer) UncountedGrowth() uint64 { return q.size.uncounted }
+
+// SetSizeLimit stores or removes the limit. After a first limit, CountNextRows must count the
+// existing data. The record must make no other change.
 func (t *Txn) SetSizeLimit(l SizeLimit) error {
 	if err := t.RequireFormatV3("limits.size"); err != nil {
 		return err

@@ -50,6 +50,7 @@ type Txn struct {
 	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
 	size     txnSize
+	work     txnWork
 
 	formatV3   bool // the record may write rows of version 3
 	raises     bool // layout.VersionRow is to be added if the record has effects
@@ -92,6 +93,7 @@ func (t *Txn) begin(now time.Time) {
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
 	t.size.reset()
+	t.work.reset()
 	t.beginFormat()
 }
 
@@ -337,6 +339,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 		q.keys[c.Keyspace] = c.Keys
 	}
 	t.commitSize()
+	t.commitWork()
 	t.notifyTouched()
 	t.payload.Buf = nil
 	t.end()
@@ -351,11 +354,6 @@ func (t *Txn) notifyTouched() {
 	if q.onTouch != nil {
 		t.notifyTouchedDBs()
 	}
-	for i := range t.results {
-		if x := &t.results[i]; !x.deleted {
-			q.expiringResults.soonest = min(q.expiringResults.soonest, x.result.ExpireAt)
-		}
-	}
 	if q.onTouch != nil && len(t.owners) > 0 {
 		for _, o := range t.ownersWithoutMeta() {
 			if !o.uploading {
@@ -366,10 +364,6 @@ func (t *Txn) notifyTouched() {
 	for i := range t.changes {
 		c := &t.changes[i]
 		q.metaCache.Update(c.hash, !c.deleted, c.entry)
-		if c.entry.ExpireAt != 0 {
-			q.trackExpiry(layout.RowClass(c.row[0]), c.entry.ExpireAt)
-		}
-		q.trackFieldExpiry(c.entry)
 		if q.onTouch != nil {
 			how := TouchedKey
 			if c.stale {

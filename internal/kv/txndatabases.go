@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -216,35 +215,22 @@ func (q *Sequencer) MayHaveAbandoned() bool {
 // a database. It skips rows that a record in flight has changed. Use DropAbandonedKey to delete
 // them.
 func (q *Sequencer) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err error) {
+	c := &q.work.abandoned
 	s, ok := q.abandonedKeyspace()
-	if !ok || q.overlay.cleared != 0 {
+	if c.forget(); !ok || q.overlay.cleared != 0 {
 		return nil, nil
 	}
-	if err := q.s.drainBuffer(); err != nil {
-		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
-	}
-	if err := q.s.acquire(); err != nil {
-		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
-	}
-	defer q.s.refs.release()
+	// The cursor is outside at first, and after a pass that has left keys which were in flight.
 	lower, upper, _ := RangeOptions{}.bounds(s)
-	if bytes.Compare(lower, q.abandonedCursor) < 0 && bytes.Compare(q.abandonedCursor, upper) < 0 {
-		lower = q.abandonedCursor // start after the tombstones of the rows that are already deleted
+	if c.from < string(lower) || c.from >= string(upper) {
+		c.from = string(lower)
 	}
-	keys, err := q.reader.openSource(rowRange{from: lower, to: upper})
+	found, err := c.scan(q, upper, upper, limit, func(row []byte) bool { return !q.keyInFlight(row) })
 	if err != nil {
-		return nil, readError("scan keys of a flushed database", err)
+		return nil, fmt.Errorf("scan keys of a flushed database: %w", err)
 	}
-	for len(rows) < limit && keys.next() {
-		if row := keys.it.Key(); !q.keyInFlight(row) {
-			rows = append(rows, slices.Clone(row))
-		}
-	}
-	if err := keys.close(); err != nil {
-		return nil, readError("scan keys of a flushed database", err)
-	}
-	if q.abandonedCursor = nil; len(rows) == limit {
-		q.abandonedCursor = rows[0] // not the last row, because the caller may have to restart
+	for _, row := range found {
+		rows = append(rows, []byte(row))
 	}
 	return rows, nil
 }

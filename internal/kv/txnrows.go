@@ -1,9 +1,9 @@
 package kv
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
-	"time"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -220,7 +220,7 @@ func (t *Txn) MarkGarbage(id ID) error {
 	if id == 0 {
 		return nil
 	}
-	t.q.mayHaveGarbage = true
+	t.work.garbage = append(t.work.garbage, id)
 	t.row = layout.AppendGarbageKey(t.row[:0], id)
 	return t.setRaw(t.row, nil)
 }
@@ -244,37 +244,6 @@ func (t *Txn) AdoptRows(id ID) error {
 	return err
 }
 
-// MayHaveGarbage reports whether Garbage may return any collections.
-func (q *Sequencer) MayHaveGarbage() bool { return q.mayHaveGarbage }
-
-// GarbageIDs returns up to limit collections that are marked as garbage in the applied state. It
-// skips those that a record in flight has changed.
-func (q *Sequencer) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
-	return q.GarbageIDsExcept(nil, limit)
-}
-
-// GarbageIDsExcept is like GarbageIDs, but also skips the collections in retained.
-func (q *Sequencer) GarbageIDsExcept(retained map[ID]bool, limit int) ([]ID, error) {
-	if !q.mayHaveGarbage || q.overlay.cleared != 0 {
-		return nil, nil
-	}
-	var ids []ID
-	skipped := false
-	it := q.reader.scan(rowRange{from: []byte{byte(layout.RowGarbage)}, to: []byte{byte(layout.RowGarbage) + 1}}, layout.RowHead)
-	for len(ids) < limit && it.Next() {
-		if id, _, ok := layout.SplitID(it.Name()); retained[id] {
-			skipped = true
-		} else if ok && !q.overlay.rows.Has(it.key) && !q.uploading(id) {
-			ids = append(ids, id)
-		}
-	}
-	if err := it.Close(); err != nil {
-		return nil, err
-	}
-	q.mayHaveGarbage = skipped || len(ids) > 0 || q.InFlight() > 0 || len(q.uploads) > 0
-	return ids, nil
-}
-
 // maxSweepPointDeletes is the most rows that Sweep deletes individually. Only larger collections
 // use a range deletion, because each one forces the next reader to sort all range deletions of the
 // memtable again.
@@ -290,24 +259,30 @@ func (t *Txn) SweepGarbage(id ID) (bool, error) {
 		t.rows = newRowTree()
 	}
 	t.sweeps = true
-	t.size.swept = append(t.size.swept, id)
+	t.size.markSwept(id)
+	defer t.prefetchGarbage()
 	var names [][]byte
 	var groups []ID
+	hasGroups := false
 	it := t.ScanRows(id, nil, []byte{0xff}, false)
-	for it.Next() && len(names) <= maxSweepPointDeletes {
+	for len(names) <= maxSweepPointDeletes && it.Next() {
 		names = append(names, slices.Clone(it.Name()))
+		hasGroups = hasGroups || bytes.HasPrefix(it.Name(), []byte{layout.NameGroup})
 	}
 	if err := it.Close(); err != nil {
 		return false, t.fail(err)
 	}
-	it = t.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
-	for it.Next() {
-		if group, _, ok := layout.SplitID(it.Value()); ok {
-			groups = append(groups, group)
+	t.work.sweptRows += len(names)
+	if hasGroups || len(names) > maxSweepPointDeletes {
+		it = t.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
+		for it.Next() {
+			if group, _, ok := layout.SplitID(it.Value()); ok {
+				groups = append(groups, group)
+			}
 		}
-	}
-	if err := it.Close(); err != nil {
-		return false, t.fail(err)
+		if err := it.Close(); err != nil {
+			return false, t.fail(err)
+		}
 	}
 	for _, group := range groups {
 		if err := t.MarkGarbage(group); err != nil {

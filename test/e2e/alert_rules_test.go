@@ -65,6 +65,7 @@ func TestAlertsFire(t *testing.T) {
 		{"RepldSlotsNotServed", "repld_slots_configured", "", "4096", "8192"},
 		{"RepldSizeLimit", "repld_size_used_bytes", "", "950", "980"},
 		{"RepldSizeLimit", "repld_size_limit_bytes", "", "1000", "900"},
+		{"RepldWritesDelayed", "repld_background_write_delay_seconds", "", "0", "0.01"},
 		{"RepldAlarm", "repld_alarms", "", "0", "2"},
 		{"RepldWritesUnknown", "repld_unknown_outcomes_total", "", "7", "7+1"},
 		{"RepldLag", "repld_lag_seconds", "", "0.1", "30"},

@@ -2,11 +2,12 @@ package conversion
 
 import (
 	"context"
-	"log/slog"
-	"sync"
+	"errors"
+	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/collection"
+	"repld/internal/group/background"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
@@ -15,97 +16,83 @@ import (
 
 const (
 	pollInterval = time.Second
-	// While clients write, the driver pauses for yieldFactor times as long as a record held the
-	// sequencer.
-	yieldFactor = 3
+	alarmAfter   = 24 * time.Hour // it reads all data, and always yields to clients
 )
 
 // Options hold the dependencies of a Driver.
 type Options struct {
-	Seq      *writes.Sequencer
-	State    *store.State
-	Active   func() bool
-	Activity *doze.Bell
-	Logger   *slog.Logger
+	Seq    *writes.Sequencer
+	State  *store.State
+	Active func() bool
 }
 
-// Driver runs the pending steps while this node is active.
+// Driver has the job that converts, and reports its progress.
 type Driver struct {
-	o        Options
-	failures sync.Map // step name → error of its last record
+	o       Options
+	failure atomic.Pointer[string] // for Status
+
+	// The following fields belong to the job.
+	collections collections
+	skipped     error // of the last collection that failed
 }
 
-// New returns a Driver. Call Run to start it.
-func New(o Options) *Driver { return &Driver{o: o} }
-
-// Run converts until ctx ends. A step that fails is tried again, and does not delay the others.
-func (d *Driver) Run(ctx context.Context) error {
-	t := d.o.Activity.Ticker(pollInterval, doze.QuiescedInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
-		for _, step := range steps {
-			err := d.complete(ctx, step)
-			if err == nil || ctx.Err() != nil || !d.o.Active() {
-				d.failures.Delete(step.Name)
-			} else if _, known := d.failures.Swap(step.Name, err.Error()); !known {
-				d.o.Logger.Warn("conversion failed and will be retried", "step", step.Name, "error", err)
-			}
-		}
-	}
+// New returns a Driver.
+func New(o Options) *Driver {
+	return &Driver{o: o, collections: collections{convert: collection.BuildIndex}}
 }
 
-// complete advances a step until it has no more work or this node is no longer active.
-func (d *Driver) complete(ctx context.Context, step Step) error {
-	for d.o.Active() && ctx.Err() == nil {
-		if _, pending, err := d.progress(step); err != nil || !pending {
-			return err
-		}
-		submitted := d.o.Seq.SubmissionCount()
-		var held time.Duration
+// Job returns the job for a background.Scheduler.
+func (d *Driver) Job() background.Job {
+	return background.Job{Name: "conversion", Step: d.step, AlarmAfter: alarmAfter}
+}
+
+func (d *Driver) step(ctx context.Context, _ int) (background.Progress, error) {
+	var result advanceResult
+	pending, err := d.unconverted()
+	if err == nil && !pending.Empty() {
 		// No key has expired at time 0. An import may still renew one that has expired by now.
-		if err := d.o.Seq.WriteRecord(ctx, time.UnixMilli(0), func(t *kv.Txn) error {
-			defer func(began time.Time) { held = time.Since(began) }(time.Now())
+		err = d.o.Seq.WriteRecord(ctx, time.UnixMilli(0), func(t *kv.Txn) (err error) {
 			t.MarkConversion()
-			return step.Advance(t)
-		}); err != nil {
+			result, err = d.collections.advance(t)
 			return err
-		}
-		d.failures.Delete(step.Name)
-		if d.o.Seq.SubmissionCount() > submitted+1 {
-			select {
-			case <-time.After(yieldFactor * held):
-			case <-ctx.Done():
-			}
-		}
+		})
 	}
-	return nil
+	more := d.collections.finish(result, err)
+	if _, ok := errors.AsType[*collectionError](err); ok {
+		d.skipped, err = err, nil
+	} else if err == nil && result.ahead == 0 && len(d.collections.failed) == 0 {
+		d.skipped = nil
+	}
+	var text string
+	if failure := errors.Join(err, d.skipped); failure != nil {
+		text = failure.Error()
+	}
+	d.failure.Store(&text)
+	return background.Progress{More: more, Pause: pollInterval, Skipped: d.skipped}, err
 }
 
-func (d *Driver) progress(step Step) (done float64, pending bool, err error) {
+func (d *Driver) unconverted() (kv.IDRange, error) {
 	st, err := d.o.State.Acquire()
 	if err != nil {
-		return 0, false, err
+		return kv.IDRange{}, err
 	}
 	defer d.o.State.Release()
 	v := st.View(time.Now())
 	defer func() { _ = v.Close() }() // it holds no snapshot
-	return step.Progress(v)
+	return v.Unconverted()
 }
 
-// Status returns the steps that are pending or failing.
-func (d *Driver) Status() (list []admin.Conversion) {
-	for _, step := range steps {
-		done, pending, _ := d.progress(step) // Run records a lasting error
-		failure, failed := d.failures.Load(step.Name)
-		if pending || failed {
-			text, _ := failure.(string)
-			list = append(list, admin.Conversion{Name: step.Name, Percent: 100 * done, Error: text})
-		}
+// Status returns the conversions that are pending or failing.
+func (d *Driver) Status() []admin.Conversion {
+	c := admin.Conversion{Name: "collections"}
+	if text := d.failure.Load(); text != nil && d.o.Active() {
+		c.Error = *text
 	}
-	return list
+	r, _ := d.unconverted() // the job records a lasting error
+	if !r.Empty() {
+		c.Percent = 100 * float64(r.Next-1) / float64(r.End-1)
+	} else if c.Error == "" {
+		return nil
+	}
+	return []admin.Conversion{c}
 }

@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/base/doze"
 	"repld/internal/group/alarms"
+	"repld/internal/group/background"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
@@ -23,14 +24,18 @@ const (
 	AlarmPending = "size-limit-pending"
 )
 
+// JobName is the name of the job that evicts.
+const JobName = "eviction"
+
 const (
-	checkInterval = 250 * time.Millisecond
 	// retryDelay is the least time between two searches that find nothing to evict.
 	retryDelay = 20 * time.Millisecond
 
 	keysPerRecord = 1000
 	rowsPerScan   = 20_000 // expiry index rows
-	rowsPerCount  = 2000
+
+	alarmAfter      = 5 * time.Minute
+	alarmAfterCount = 24 * time.Hour // it reads all data
 )
 
 // Options hold the dependencies of an Evictor.
@@ -56,15 +61,17 @@ type Evictor struct {
 	reloaded   atomic.Pointer[Limit] // the result of a reload on the active, until it is stored
 	evicted    atomic.Uint64
 
-	// The following fields belong to Run.
-	nextPoll time.Time       // when the peers may be asked again
-	evicting bool            // eviction has started and has not reached its target
-	cursor   kv.ExpiryCursor // no evictable key precedes it
+	nextPoll time.Time // when the peers may be asked again; belongs to RunLimitUpdates
+
+	// The following fields belong to the jobs.
+	uncounted background.Growth
+	evicting  bool            // eviction has started and has not reached its target
+	cursor    kv.ExpiryCursor // no evictable key precedes it
 }
 
-// New returns an Evictor. Call Run to start it.
+// New returns an Evictor.
 func New(o Options) *Evictor {
-	e := &Evictor{o: o}
+	e := &Evictor{o: o, uncounted: background.Growth{Allowed: allowedGrowth}}
 	e.configured.Store(&o.Limit)
 	return e
 }
@@ -72,65 +79,43 @@ func New(o Options) *Evictor {
 // EvictedKeyCount returns the number of keys that this process has evicted.
 func (e *Evictor) EvictedKeyCount() uint64 { return e.evicted.Load() }
 
-// Run works until ctx ends.
-func (e *Evictor) Run(ctx context.Context) error {
-	t := e.o.Activity.Ticker(checkInterval, doze.QuiescedInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-e.o.Seq.NearlyFull():
-		case <-ctx.Done():
-			return nil
-		}
-		for more := true; more && ctx.Err() == nil; {
-			more = e.step(ctx)
-		}
-		if e.evicting { // every write signals NearlyFull
-			select {
-			case <-time.After(retryDelay):
-			case <-ctx.Done():
-			}
-		}
+// Jobs returns the jobs for a background.Scheduler.
+func (e *Evictor) Jobs() []background.Job {
+	return []background.Job{
+		{Name: JobName, Step: e.step, AlarmAfter: alarmAfter},
+		{Name: "byte-count", Step: e.countStep, AlarmAfter: alarmAfterCount},
 	}
 }
 
-// step does a bounded amount of work, and reports whether more can be done at once.
-func (e *Evictor) step(ctx context.Context) (more bool) {
+// step evicts up to one record of keys.
+func (e *Evictor) step(ctx context.Context, _ int) (p background.Progress, err error) {
 	size, open := e.o.Seq.SizeStatus()
-	if !open || !e.o.Active() {
-		e.evicting, e.nextPoll = false, time.Time{}
-		e.reloaded.Store(nil)
-		e.o.Alarms.Clear(AlarmFull)
-		e.o.Alarms.Clear(AlarmPending)
-		return false
-	}
-	if e.applyConfigured(ctx, size.Limit) {
-		return true
-	}
-	var err error
 	starts := size.NearlyFull() && !e.evicting
 	e.evicting = size.NearlyFull() || e.evicting && size.Excess() > 0
 	switch {
-	case !size.Complete():
-		more, err = true, e.count(ctx, size)
+	case !open:
+		return p, nil
 	case !e.evicting || !size.Limit.Evicts():
 	case starts: // find out how far writes have moved the cursor back
-		more, err = true, e.evict(ctx, size.Limit, nil, e.cursor)
+		p.More, err = true, e.evict(ctx, size.Limit, nil, e.cursor)
 	default:
-		more, err = e.scanAndEvict(ctx, size)
+		p.More, err = e.scanAndEvict(ctx, size)
 	}
-	if err != nil {
-		e.o.Logger.Debug("eviction was interrupted", "error", err)
-		more = false
+	if p.More = p.More && err == nil; errors.Is(err, errPostponed) {
+		err = nil
 	}
+	if e.evicting {
+		p.Pause = retryDelay
+	}
+	// Eviction stops yielding as the data nears the limit, but no write waits for it.
+	p.Pressure = min(1, float64(size.Excess())/float64(max(size.Limit.Bytes/10, 1)))
 	switch {
 	case !size.NearlyFull():
 		e.o.Alarms.Clear(AlarmFull)
-	case size.Full() && !more:
+	case size.Full() && !p.More:
 		e.o.Alarms.Raise(AlarmFull, fmt.Sprintf("the data has reached limits.size (%d bytes) and no key can be evicted: writes that add data are refused; delete keys or raise the limit", size.Limit.Bytes))
 	}
-	return more
+	return p, err
 }
 
 func (e *Evictor) withState(fn func(*kv.Store) error) error {
@@ -140,14 +125,6 @@ func (e *Evictor) withState(fn func(*kv.Store) error) error {
 	}
 	defer e.o.State.Release()
 	return fn(st)
-}
-
-// count advances the first count of the data by one record.
-func (e *Evictor) count(ctx context.Context, size kv.SizeStatus) error {
-	if err := e.withState(func(st *kv.Store) error { return st.PrefetchUncounted(size.ByteCount, rowsPerCount) }); err != nil {
-		return err
-	}
-	return e.o.Seq.WriteRecord(ctx, e.o.Now(), func(t *kv.Txn) error { return t.CountNextRows(rowsPerCount) })
 }
 
 var errPostponed = errors.New("an import, a flush or a change of the limit is in progress")
@@ -160,7 +137,7 @@ func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bo
 	var found []kv.EvictionCandidate
 	next := max(e.cursor, kv.ExpiryCursorAt(e.o.Now().UnixMilli())) // earlier keys have expired
 	if !next.AtEnd() {
-		scan := kv.EvictionScan{From: next, Evictable: filter(size.Limit), Bytes: size.Excess(), Keys: keysPerRecord, Rows: rowsPerScan}
+		scan := kv.EvictionScan{From: next, Evictable: filter(size.Limit), Count: size.ByteCount, Bytes: size.Excess(), Keys: keysPerRecord, Rows: rowsPerScan}
 		err = e.withState(func(st *kv.Store) (err error) {
 			found, next, err = st.EvictionCandidates(scan)
 			return err

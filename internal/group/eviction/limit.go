@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/doze"
 	"repld/internal/kv"
 )
 
@@ -15,8 +16,9 @@ type Limit = kv.SizeLimit
 
 // While the configured limit differs from the stored one, the active polls the other data nodes.
 const (
-	pollInterval = 2 * time.Second
-	pollTimeout  = 500 * time.Millisecond // eviction waits meanwhile
+	checkInterval = 250 * time.Millisecond
+	pollInterval  = 2 * time.Second
+	pollTimeout   = 500 * time.Millisecond
 )
 
 // Configured returns the limit in this node's configuration.
@@ -35,18 +37,40 @@ func (e *Evictor) Reload(l Limit) {
 	e.configured.Store(&l)
 }
 
-// applyConfigured replaces the stored limit if that is due, and reports whether it did.
-func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) bool {
+// RunLimitUpdates stores the configured limit when that is due, until ctx ends. It is not a
+// background job, because it waits for other nodes.
+func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
+	t := e.o.Activity.Ticker(checkInterval, doze.QuiescedInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if size, open := e.o.Seq.SizeStatus(); open && e.o.Active() {
+			e.applyConfigured(ctx, size.Limit)
+			continue
+		}
+		e.nextPoll = time.Time{}
+		e.reloaded.Store(nil)
+		e.o.Alarms.Clear(AlarmFull)
+		e.o.Alarms.Clear(AlarmPending)
+	}
+}
+
+// applyConfigured replaces the stored limit if that is due.
+func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) {
 	want := e.configured.Load()
 	if want.Equal(stored) {
 		e.reloaded.CompareAndSwap(want, nil)
 		e.o.Alarms.Clear(AlarmPending)
-		return false
+		return
 	}
 	var err error
 	if e.reloaded.Load() != want {
 		if time.Now().Before(e.nextPoll) {
-			return false
+			return
 		}
 		e.nextPoll = time.Now().Add(pollInterval)
 		err = e.checkPeers(ctx, *want)
@@ -56,10 +80,11 @@ func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) bool {
 	}
 	if err != nil {
 		e.o.Alarms.Raise(AlarmPending, fmt.Sprintf("this node's settings limits.size and evict are not in force: %v", err))
-		return false
+		return
 	}
 	e.o.Logger.Info("size limit changed", "bytes", want.Bytes, "evict_keys", want.Keys, "evict_databases", want.Databases)
-	return true
+	e.reloaded.CompareAndSwap(want, nil)
+	e.o.Alarms.Clear(AlarmPending)
 }
 
 // checkPeers returns an error unless all other data nodes are configured with want.

@@ -2,30 +2,36 @@ package expiry
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
 	"repld/internal/collection"
+	"repld/internal/group/background"
 	"repld/internal/group/clocks"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
 )
 
-// Expiry yields to clients. After each record, it leaves the sequencer to them for yieldFactor
-// times as long as the record held it. The pause shrinks as a sweep goes on, so that expired keys
-// cannot accumulate without bound.
+// The size of a record at scale 1.
 const (
-	expireInterval = 100 * time.Millisecond
-	expireKeys     = 250 // keys per record
-	yieldFactor    = 3
-	yieldDecayTime = 2 * time.Minute // sweep duration after which expiry no longer yields
+	itemsPerRecord = 250 // keys, fields or results
+	rowsPerSweep   = 4000
+	lookupRows     = 8 // the cost of finding the rows of a collection, in rows
+)
 
-	garbageTicks = 10 // expiry ticks per check for unreferenced collections
-	// Collections per record; each has up to 1000 rows to delete individually.
-	garbageCollections = 4
+// The backlog at which clients are slowed down.
+const (
+	allowedItems = 100_000
+	// With a size limit, garbage may also have no more than a quarter of its size.
+	garbageDivisor  = 4
+	minGarbageBytes = 4 << 20
+)
+
+const (
+	alarmAfter = 5 * time.Minute
+	// A flushed database can be of any size.
+	alarmAfterFlush = time.Hour
 )
 
 // Options hold the dependencies of an Expirer.
@@ -33,19 +39,16 @@ type Options struct {
 	Seq       *writes.Sequencer
 	State     *store.State
 	Now       func() time.Time // returns the time that most nodes agree on (R19)
-	Active    func() bool
-	Suspended func() bool // reports whether an import source controls expiry
+	Suspended func() bool      // reports whether an import source controls expiry
 	// Remove deletes a key if it has expired, and notifies clients.
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved notifies clients that fields of a hash have expired.
 	FieldsRemoved func(*kv.Txn, kv.ExpiringHash)
 	// Retained returns the collections whose rows must not be swept yet.
 	Retained func(context.Context) map[kv.ID]bool
-	Activity *doze.Bell
-	Logger   *slog.Logger
 }
 
-// Expirer deletes expired data.
+// Expirer has the jobs that delete expired and unreferenced data.
 type Expirer struct {
 	o             Options
 	expired       atomic.Uint64
@@ -53,7 +56,7 @@ type Expirer struct {
 	results       atomic.Pointer[clocks.ResultExpiryClock]
 }
 
-// New returns an Expirer. Call Run to start it.
+// New returns an Expirer.
 func New(o Options) *Expirer { return &Expirer{o: o} }
 
 // BeginEpoch is called when this node starts an epoch. Results of idempotent writes age from
@@ -68,142 +71,84 @@ func (e *Expirer) ExpiredKeyCount() uint64 { return e.expired.Load() }
 // ExpiredFieldCount returns the number of expired hash fields that were deleted.
 func (e *Expirer) ExpiredFieldCount() uint64 { return e.expiredFields.Load() }
 
-// Run deletes expired data while this node is active.
-func (e *Expirer) Run(ctx context.Context) error {
-	t := e.o.Activity.Ticker(expireInterval, doze.QuiescedInterval)
-	defer t.Stop()
-	for n := 1; ; n++ {
-		var soon <-chan time.Time // so that a quiesced group also deletes keys on time
-		if e.o.Activity != nil && e.o.Active() {
-			soon = time.After(max(e.o.Seq.NextExpiry().Sub(e.o.Now()), expireInterval))
-		}
-		select {
-		case <-t.C:
-		case <-soon:
-		case <-ctx.Done():
-			return nil
-		}
-		if n%garbageTicks == 0 && e.o.Active() && e.o.Seq.MayHaveGarbage() && e.prepareScan() {
-			e.sweep(ctx, e.dropAbandonedKeys, expireKeys)
-			e.sweep(ctx, e.sweepOrphanedRows, garbageCollections)
-		}
-		if !e.prepareExpiryScan() {
-			continue
-		}
-		if !e.o.Suspended() {
-			e.sweep(ctx, e.expireKeyBatch, expireKeys)
-			e.sweep(ctx, e.expireFields, expireKeys)
-		}
-		e.sweep(ctx, e.expireIdempotentResults, expireKeys)
+// Jobs returns the jobs for a background.Scheduler. Call it once.
+func (e *Expirer) Jobs() []background.Job {
+	return []background.Job{
+		{Name: "key-expiry", Step: e.keys().step, AlarmAfter: alarmAfter},
+		{Name: "field-expiry", Step: e.fields(), AlarmAfter: alarmAfter},
+		{Name: "result-expiry", Step: e.idempotentResults().step, AlarmAfter: alarmAfter},
+		{Name: "flushed-keys", Step: e.abandonedKeys().step, AlarmAfter: alarmAfterFlush},
+		{Name: "garbage", Step: e.garbage(), AlarmAfter: alarmAfter},
 	}
 }
 
-// sweep calls batch, which deletes up to limit items in one record, until nothing is left.
-func (e *Expirer) sweep(ctx context.Context, batch func(context.Context) (n int, held time.Duration), limit int) {
-	began := time.Now()
-	for e.o.Active() && ctx.Err() == nil {
-		submitted, start := e.o.Seq.SubmissionCount(), time.Now()
-		n, held := batch(ctx)
-		if n < limit {
-			return
+type stepFunc = func(context.Context, int) (background.Progress, error)
+
+// singly adapts a function that removes one item to writes.Removal.Remove.
+func singly(remove func(*kv.Txn, []byte) (bool, error)) func(*kv.Txn, []byte, int) (int, error) {
+	return func(t *kv.Txn, item []byte, _ int) (int, error) {
+		gone, err := remove(t, item)
+		if gone {
+			return 1, err
 		}
-		if e.o.Seq.SubmissionCount() == submitted+1 {
-			continue // no other writes were submitted, so do not yield
-		}
-		// The wait for the commit counts toward the pause.
-		pause := time.NewTimer(yieldTime(held, start.Sub(began)) - (time.Since(start) - held))
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
-		pause.Stop()
+		return 0, err
 	}
 }
 
-// yieldTime returns how long to leave the sequencer to clients, given how long a record held it and
-// how long the sweep has been running.
-func yieldTime(held, sweeping time.Duration) time.Duration {
-	left := max(0, 1-float64(sweeping)/float64(yieldDecayTime))
-	return time.Duration(yieldFactor * left * float64(held))
+func (e *Expirer) keys() *remover[[]byte] {
+	r := newRemover(e.o, kv.WorkKeys, (*kv.Sequencer).ExpiredKeyRows, singly(e.o.Remove))
+	r.suspended, r.count = e.o.Suspended, &e.expired
+	return r
 }
 
-// prepareExpiryScan reports whether anything may have expired and, if so, prepares the state for a
-// scan.
-func (e *Expirer) prepareExpiryScan() bool {
-	return e.o.Active() && e.o.Seq.MayExpire(e.o.Now(), e.results.Load().At(e.o.Now())) && e.prepareScan()
+func (e *Expirer) idempotentResults() *remover[[]byte] {
+	r := newRemover(e.o, kv.WorkResults, (*kv.Sequencer).ExpiredResults, singly((*kv.Txn).DropExpiredResult))
+	r.now = func() time.Time { return e.results.Load().At(e.o.Now()) }
+	return r
 }
 
-// prepareScan prepares the state for iteration, so that this work does not delay writes under the
-// sequencer's lock.
-func (e *Expirer) prepareScan() bool {
-	st, err := e.o.State.Acquire()
-	if err != nil {
-		return false
-	}
-	defer e.o.State.Release()
-	return st.DrainBuffer() == nil
+// abandonedKeys deletes keys that no longer belong to any database.
+func (e *Expirer) abandonedKeys() *remover[[]byte] {
+	return newRemover(e.o, kv.WorkAbandoned, (*kv.Sequencer).AbandonedKeyRows, singly((*kv.Txn).DropAbandonedKey))
 }
 
-// expireIdempotentResults deletes up to expireKeys expired results of idempotent writes. See
-// writes.Expire for the return values.
-func (e *Expirer) expireIdempotentResults(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, e.results.Load().At(e.o.Now()), (*kv.Sequencer).ExpiredResults, (*kv.Txn).DropExpiredResult, expireKeys))
-}
-
-// expireKeyBatch deletes up to expireKeys expired keys. See writes.Expire for the return values.
-func (e *Expirer) expireKeyBatch(ctx context.Context) (n int, held time.Duration) {
-	n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), (*kv.Sequencer).ExpiredKeyRows, e.o.Remove, expireKeys))
-	e.expired.Add(uint64(n))
-	return n, held
-}
-
-// sweepOrphanedRows deletes the rows of collections that no key references. See writes.Expire for
-// the return values.
-func (e *Expirer) sweepOrphanedRows(ctx context.Context) (n int, held time.Duration) {
-	retained := e.o.Retained(ctx)
-	find := func(q *kv.Sequencer, _ time.Time, limit int) ([]kv.ID, error) {
-		return q.GarbageIDsExcept(retained, limit)
-	}
-	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), find, (*kv.Txn).SweepGarbage, garbageCollections))
-}
-
-// dropAbandonedKeys deletes keys that no longer belong to any database. See writes.Expire for the
-// return values.
-func (e *Expirer) dropAbandonedKeys(ctx context.Context) (n int, held time.Duration) {
-	return e.logError(writes.Expire(ctx, e.o.Seq, time.Now(), (*kv.Sequencer).AbandonedKeyRows, (*kv.Txn).DropAbandonedKey, expireKeys))
-}
-
-// logError passes on the results of writes.Expire. Its errors are expected, so they are logged only
-// at debug level.
-func (e *Expirer) logError(n int, held time.Duration, err error) (int, time.Duration) {
-	if err != nil {
-		e.o.Logger.Debug("failed to delete expired data", "error", err)
-	}
-	return n, held
-}
-
-// expireFields deletes up to expireKeys expired hash fields. Its results are like those of
-// expireKeyBatch. A hash with no expired field counts as one.
-func (e *Expirer) expireFields(ctx context.Context) (n int, held time.Duration) {
-	left, fields := expireKeys, 0
-	find := func(q *kv.Sequencer, now time.Time, limit int) ([]kv.ExpiringHash, error) {
-		left, fields = expireKeys, 0 // the record may be restarted
-		return q.ExpiringHashes(now, limit)
-	}
-	remove := func(t *kv.Txn, due kv.ExpiringHash) (bool, error) {
-		if left <= 0 {
-			return false, nil
-		}
-		removed, err := collection.RemoveExpiredFields(t, due, left)
+func (e *Expirer) fields() stepFunc {
+	var cursor, next collection.FieldCursor // before and after the current record
+	r := newRemover(e.o, kv.WorkFields, (*kv.Sequencer).ExpiringHashes, func(t *kv.Txn, due kv.ExpiringHash, limit int) (int, error) {
+		next = cursor
+		removed, err := collection.RemoveExpiredFields(t, due, &next, limit)
 		if removed > 0 && err == nil {
 			e.o.FieldsRemoved(t, due)
 		}
-		left, fields = left-max(removed, 1), fields+removed
-		return removed > 0, err
+		return removed, err
+	})
+	r.suspended, r.count = e.o.Suspended, &e.expiredFields
+	return func(ctx context.Context, scale int) (background.Progress, error) {
+		defer func() { cursor = next }()
+		return r.step(ctx, scale)
 	}
-	if n, held = e.logError(writes.Expire(ctx, e.o.Seq, e.o.Now(), find, remove, expireKeys)); n == 0 {
-		return 0, held
+}
+
+// garbage deletes the rows of collections that no key references.
+func (e *Expirer) garbage() stepFunc {
+	var retained map[kv.ID]bool
+	find := func(q *kv.Sequencer, _ time.Time, rows int) ([]kv.ID, error) {
+		return q.GarbageIDsExcept(retained, rows/lookupRows)
 	}
-	e.expiredFields.Add(uint64(fields))
-	return expireKeys - left, held
+	r := newRemover(e.o, kv.WorkGarbage, find, func(t *kv.Txn, id kv.ID, _ int) (int, error) {
+		before := t.SweptRows()
+		_, err := t.SweepGarbage(id)
+		return lookupRows + t.SweptRows() - before, err
+	})
+	r.limit = rowsPerSweep
+	r.prepare = func(ctx context.Context) error {
+		retained = e.o.Retained(ctx)
+		return ctx.Err() // the list is incomplete then
+	}
+	r.pressure = garbagePressure
+	return r.step
+}
+
+func garbagePressure(b kv.Backlog, limit kv.SizeLimit) float64 {
+	return max(float64(b.Items)/allowedItems, float64(b.Bytes)/float64(max(limit.Bytes/garbageDivisor, minGarbageBytes)))
 }

@@ -42,7 +42,7 @@ func (s *Sequencer) admitAndLock(ctx context.Context) error {
 
 // Ready reports whether admit would return without blocking.
 func (s *Sequencer) Ready() bool {
-	if w := s.writer.Load(); w != nil && w.Full() {
+	if w := s.writer.Load(); w != nil && (w.Full() || s.ClientDelay() > 0) {
 		return false
 	}
 	if !s.mu.TryLock() && !s.trySpinLock() {

@@ -11,6 +11,5 @@ import (
 // WriteRecord evaluates fn as one internal record at time now, and waits until everything that it
 // read or wrote is committed and applied. fn may run several times; see RunRestartable.
 func (s *Sequencer) WriteRecord(ctx context.Context, now time.Time, fn func(*kv.Txn) error) error {
-	_, err := s.RunRestartable(ctx, func(seq backend.Sequence) error { return seq.Record(now, fn) })
-	return err
+	return s.RunRestartable(ctx, func(seq backend.Sequence) error { return seq.Record(now, fn) })
 }

@@ -12,8 +12,8 @@ import (
 
 // RunRestartable submits fn, which writes at most one record, and waits until that is applied. If
 // fn needs the disk, its record is discarded, the data is read without the lock, and fn runs again
-// (R22). held is the total time under the lock.
-func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence) error) (held time.Duration, err error) {
+// (R22).
+func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence) error) (err error) {
 	done := make(chan error, 1)
 	for restarts := 0; ; restarts++ {
 		s.Submit(ctx, func(seq backend.Sequence) error {
@@ -23,17 +23,17 @@ func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence
 			if miss := s.mu.overlay.EndNonblocking(); miss != nil {
 				err = miss
 			}
-			held += time.Since(began)
+			s.internalTime.Add(int64(time.Since(began)))
 			return err
 		}, func(_ wal.LSN, err error) { done <- err })
 		select {
 		case err = <-done:
 		case <-ctx.Done():
-			return held, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 		miss, missed := errors.AsType[*kv.Miss](err)
 		if !missed {
-			return held, err
+			return err
 		}
 		if !miss.Fetch() {
 			restarts = kv.MaxRestarts

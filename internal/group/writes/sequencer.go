@@ -31,6 +31,10 @@ type Sequencer struct {
 	allowDeletes atomic.Bool                // accept deletions while the disk is full
 	writer       atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
+	clientSubmissions atomic.Uint64
+	internalTime      atomic.Int64 // see Usage
+	clientDelay       atomic.Int64 // see DelayClients
+
 	mu struct {
 		sync.Mutex
 		gate    gateState
@@ -40,7 +44,6 @@ type Sequencer struct {
 		resumed chan struct{}     // closed when a pause ends
 		overlay *kv.Sequencer     // effects in the log that are not applied yet
 		last    wal.LSN           // last record that was appended
-		count   uint64            // number of evaluated submissions
 		batch   sequence          // the evaluation in progress
 		waits   backend.WaitTable // commands that are blocked on keys
 
@@ -175,6 +178,8 @@ func (s *Sequencer) Submit(ctx context.Context, fn func(backend.Sequence) error,
 
 // SubmitForClient implements backend.Backend.Submit.
 func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	s.delayClient(ctx)
+	s.clientSubmissions.Add(1)
 	s.submit(ctx, true, fn, done)
 }
 
@@ -189,7 +194,6 @@ func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Seq
 		done(0, why)
 		return
 	}
-	s.mu.count++
 	s.dropAppliedLocked()
 	b := &s.mu.batch
 	b.client = client
@@ -227,38 +231,6 @@ func (s *Sequencer) dropAppliedLocked() {
 	if s.mu.overlay != nil {
 		s.mu.overlay.MarkApplied(wal.LSN(s.replies.finished.Load()))
 	}
-}
-
-// SubmissionCount returns the number of submissions evaluated so far.
-func (s *Sequencer) SubmissionCount() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.count
-}
-
-// MayExpire reports whether a key or the result of an idempotent write may have expired.
-func (s *Sequencer) MayExpire(keys, results time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.overlay != nil && s.mu.overlay.MayExpire(keys, results)
-}
-
-// NextExpiry returns a time before which no key expires.
-func (s *Sequencer) NextExpiry() (at time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.overlay != nil {
-		at = time.UnixMilli(s.mu.overlay.NextExpiry())
-	}
-	return at
-}
-
-// MayHaveGarbage reports whether there may be collections that no key references, or keys that
-// belong to no database.
-func (s *Sequencer) MayHaveGarbage() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.overlay != nil && (s.mu.overlay.MayHaveGarbage() || s.mu.overlay.MayHaveAbandoned())
 }
 
 // ReplyUpTo answers the submissions up to lsn. Only the applier calls it.

@@ -33,19 +33,14 @@ func (b *sequence) signalIfNearlyFull() {
 func (s *Sequencer) NearlyFull() <-chan struct{} { return s.nearlyFull }
 
 // SizeStatus returns the status after the records in flight, or false if writes are not admitted.
-func (s *Sequencer) SizeStatus() (kv.SizeStatus, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.gate != gateOpen {
-		return kv.SizeStatus{}, false
-	}
-	return s.mu.overlay.SizeStatus(), true
+func (s *Sequencer) SizeStatus() (size kv.SizeStatus, open bool) {
+	open = s.Inspect(func(q *kv.Sequencer) { size = q.SizeStatus() })
+	return size, open
 }
 
 // Evict is like WriteRecord for a record that evicts keys. It also passes the kv.Sequencer to fn.
 func (s *Sequencer) Evict(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
-	_, err := s.RunRestartable(ctx, func(seq backend.Sequence) error {
+	return s.RunRestartable(ctx, func(seq backend.Sequence) error {
 		return s.recordRemovalLocked(seq, now, func(t *kv.Txn) error { return fn(s.mu.overlay, t) })
 	})
-	return err
 }

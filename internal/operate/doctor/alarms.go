@@ -11,6 +11,7 @@ type AlarmKind struct {
 
 var kinds = []AlarmKind{
 	{"archive", "Log archiving is failing.", "Check that the archive is writable; replctl status shows the error."},
+	{"background-", "A background job, such as expiry, stays behind or fails.", "replctl status shows the job and the cause."},
 	{"backup", "Scheduled backups or their expiry are failing.", "replctl status shows the error."},
 	{"certificate", "A certificate has expired or expires soon.", "Run replctl certs renew, and copy the certificate to the node."},
 	{"clocks-differ", "The clocks of the nodes differ.", "Synchronize them: timedatectl set-ntp true."},

@@ -159,7 +159,7 @@ func TestHashMatchesModel(t *testing.T) {
 				maps.DeleteFunc(m.fields, func(_ string, f modelField) bool { return f.at != 0 && f.at <= m.now })
 				if m.IntN(20) == 0 {
 					d.Update(func(x *kv.Txn) error {
-						_, err := collection.RemoveExpiredFields(x, kv.ExpiringHash{Key: []byte("h")}, 1000)
+						_, err := collection.RemoveExpiredFields(x, kv.ExpiringHash{Key: []byte("h")}, new(collection.FieldCursor), 1000)
 						return err
 					})
 					if got := d.Do("HLEN", "h"); got != ":"+strconv.Itoa(len(m.fields)) {

@@ -1,0 +1,34 @@
+package background
+
+import (
+	"math"
+	"time"
+)
+
+// This file is the policy by which jobs share time with clients and with each other.
+
+const (
+	yieldFactor = 3
+	maxScale    = 8
+	maxWeight   = 256
+	// Each unit of pressure above 1 delays a client's write by delayPerPressure.
+	delayPerPressure = 10 * time.Millisecond
+	maxDelay         = 250 * time.Millisecond
+)
+
+// yieldTime returns how long to leave the sequencer to clients after a step has held it.
+func yieldTime(held time.Duration, pressure float64) time.Duration {
+	return time.Duration(yieldFactor * max(0, 1-pressure) * float64(held))
+}
+
+// stepScale returns the size of a step. Larger steps need fewer commits for the same work.
+func stepScale(pressure float64) int { return 1 + int((maxScale-1)*min(pressure, 1)) }
+
+// weight returns a job's share of time relative to a job without pressure. It rises steeply,
+// because one job can create work for another that takes far longer, as eviction does for sweeping.
+func weight(pressure float64) float64 { return min(math.Exp2(4*pressure), maxWeight) }
+
+// writeDelay returns how long each write of a client waits before it is evaluated.
+func writeDelay(pressure float64) time.Duration {
+	return time.Duration(min(max(0, pressure-1)*float64(delayPerPressure), float64(maxDelay)))
+}
