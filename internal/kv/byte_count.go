@@ -28,6 +28,7 @@ type sequencerSize struct {
 type txnSize struct {
 	counted       bool // after is valid
 	adds          bool // the record adds data for a client
+	admitted      bool // see AdmitAtSizeLimit
 	replacesLimit bool
 	after         SizeStatus
 	uncounted     int64 // growth of the rows that an incomplete count has not reached
@@ -35,9 +36,7 @@ type txnSize struct {
 	swept         map[ID]bool // collections that SweepGarbage has removed
 }
 
-func (s *txnSize) reset() {
-	s.counted, s.adds, s.replacesLimit, s.uncounted, s.collections, s.swept = false, false, false, 0, nil, nil
-}
+func (s *txnSize) reset() { *s = txnSize{} }
 
 func (s *txnSize) markSwept(id ID) {
 	if s.swept == nil {

@@ -129,6 +129,12 @@ func (t *Txn) RestartByteCount() error {
 	return t.storeByteCount(t.q.size.Limit, layout.ByteCount{Cursor: firstCountedRow})
 }
 
-// ExceedsSizeLimit reports whether the record adds data although the limit has been reached. Call
-// it after CountBytes.
-func (t *Txn) ExceedsSizeLimit() bool { return t.size.adds && !t.cleared && t.q.size.Full() }
+// AdmitAtSizeLimit sets whether the record may add data although the limit has been reached. By
+// default it may not.
+func (t *Txn) AdmitAtSizeLimit(yes bool) { t.size.admitted = yes }
+
+// ExceedsSizeLimit reports whether the record must be refused, because it adds data although the
+// limit has been reached. Call it after CountBytes.
+func (t *Txn) ExceedsSizeLimit() bool {
+	return t.size.adds && !t.size.admitted && !t.cleared && t.q.size.Full()
+}

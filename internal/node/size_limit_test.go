@@ -185,6 +185,12 @@ func testSizeLimitWithoutEviction(t *testing.T) {
 		{"EXISTS new", ":0"}, {"PUBLISH news accepted", ":1"},
 		{"LPOP queue", "job"}, {"EXPIRE queue 600", ":1"}, {"SET lock two EX 900", "+OK"},
 		{"XREADGROUP GROUP workers w STREAMS stream >", "1-1"}, {"XACK stream workers 1-1", ":1"},
+		// Redis admits these although they add data.
+		{"RENAME lock lock2", "+OK"}, {"REPLD.ONCE id 1000 RENAME lock2 lock34", "+OK"}, {"REPLD.ONCE id2 1000 SET new x", "-OOM"},
+		{`EVAL "redis.call('DEL', 'none') return redis.call('INCR', 'first')" 0`, ":1"},
+		{`EVAL "redis.call('INCR', 'second') return redis.call('DEL', 'none')" 0`, "-OOM"},
+		{"MULTI", "+OK"}, {"RENAME lock34 lock567", "+QUEUED"}, {`EVAL "#!lua flags=allow-oom\nreturn redis.call('INCR', 'third')" 0`, "+QUEUED"}, {"EXEC", "+OK :1"},
+		{"MULTI", "+OK"}, {"DEL none", "+QUEUED"}, {`EVAL "return redis.call('INCR', 'fourth')" 0`, "+QUEUED"}, {"EXEC", "-OOM"},
 	} {
 		client.require(step[1], "%s", step[0])
 	}

@@ -23,6 +23,8 @@ type scriptRun struct {
 	log      func(level int, line string)
 	used     *time.Duration // see ScriptTime
 
+	firstWriteDecides bool // see checkOOM
+
 	// Other goroutines access the fields below while holding Scripts.mu.
 	function    string    // "" for a script
 	started     time.Time // as if the discarded runs were part of this one
@@ -43,6 +45,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		w.Error(text)
 		return w.Bytes()
 	}
+	r.checkOOM(cmd)
 	r.inner.Cmd, r.inner.Args = cmd, args
 	r.inner.Counts.addCalls(cmd, 1)
 	err := cmd.Do(r.inner)
@@ -154,6 +157,7 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	e := s.acquireEngine()
 	e.call.enterScript(c)
 	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: &e.call}
+	r.beginOOMCheck(flags)
 	ctx := s.beginRun(r)
 	from := c.W.Len()
 	start(ctx, e.Engine, r)

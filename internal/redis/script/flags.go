@@ -8,7 +8,7 @@ const (
 	// NoWrites forbids writes and allows the read-only commands (*_RO) to run the script.
 	NoWrites Flags = 1 << iota
 	// AllowOOM and the next three flags apply when Redis is out of memory, has lost its master, or
-	// runs as a cluster. repld reports all of them, and obeys only NoCluster.
+	// runs as a cluster. repld reports all of them, and obeys AllowOOM and NoCluster.
 	AllowOOM
 	AllowStale
 	NoCluster

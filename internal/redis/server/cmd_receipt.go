@@ -38,6 +38,7 @@ func cmdReceipt(c *call) error {
 	c.s.current.receipt = true
 	outer, outerArgs := c.Cmd, c.Args
 	c.Cmd, c.Args = cmd, args
+	c.BeginOOMCheck(cmd)
 	err := cmd.Do(&c.Call)
 	c.Cmd, c.Args = outer, outerArgs
 	return err

@@ -68,6 +68,7 @@ func cmdOnce(c *call) error {
 		outer, outerArgs := c.Cmd, c.Args
 		c.Cmd, c.Args = cmd, args
 		defer func() { c.Cmd, c.Args = outer, outerArgs }()
+		c.BeginOOMCheck(cmd)
 		return cmd.Do(&c.Call)
 	})
 }

@@ -321,6 +321,7 @@ func (s *Session) executeInTxn(t *kv.Txn) (err error) {
 	c.Txn, c.View = t, t
 	t.SelectDB(c.DB)
 	c.NowMs = t.LinearizeExpiry()
+	c.BeginOOMCheck(s.current.cmd)
 	s.beginTxnReads(t)
 	defer func() {
 		c.Txn, c.View = nil, nil

@@ -235,6 +235,7 @@ func (s *Session) runTransaction() error {
 			q.cmd.Stats.Calls.Add(1)
 			s.feedMonitors(q.cmd, q.args, c.DB)
 		}
+		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
 			return err
 		}
