@@ -94,7 +94,7 @@ func (m *ttlHashModel) step(h *Hash, words int) {
 func (m *ttlHashModel) removeExpired(h *Hash, limit int) {
 	living := m.liveFields()
 	due := len(m.fields) - len(living)
-	if n := must[int](m.T)(h.removeExpired(limit)); n != min(due, limit) {
+	if n := must[int](m.T)(h.removeExpired(new(FieldCursor), limit)); n != min(due, limit) {
 		m.Fatalf("%d fields removed, %d are due", n, due)
 	}
 	if due > limit { // it is unspecified which of them were removed
