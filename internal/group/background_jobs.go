@@ -12,7 +12,7 @@ import (
 
 func (g *Group) newScheduler() *background.Scheduler {
 	return background.New(background.Options{
-		Jobs: slices.Concat(g.expirer.Jobs(), g.evictor.Jobs(), []background.Job{g.converter.Job()}),
+		Jobs: slices.Concat(g.evictor.Jobs(), g.expirer.Jobs(), []background.Job{g.converter.Job()}),
 		Seq:  g.Seq, Active: g.Active, Wake: g.Seq.NearlyFull(), Woken: eviction.JobName,
 		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 	})

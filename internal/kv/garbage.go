@@ -68,8 +68,8 @@ func (g *garbageQueue) retry() {
 	g.skipped = nil
 }
 
-func (g *garbageQueue) backlog() Backlog {
-	b := Backlog{Pending: len(g.items)+len(g.held) > 0 || g.scanFrom != "", Items: int64(len(g.items)), Bytes: g.bytes}
+func (g *garbageQueue) backlog(added uint64) Backlog {
+	b := Backlog{Added: added, Pending: len(g.items)+len(g.held) > 0 || g.scanFrom != "", Items: int64(len(g.items)), Bytes: g.bytes}
 	if len(g.items) > 0 {
 		b.Due = g.items[0].markedAt
 	}

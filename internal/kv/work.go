@@ -118,7 +118,7 @@ func (q *Sequencer) Backlog(kind Work) Backlog {
 	case WorkAbandoned:
 		b.Pending = q.MayHaveAbandoned()
 	case WorkGarbage:
-		return w.garbage.backlog()
+		return w.garbage.backlog(b.Added)
 	}
 	return b
 }
@@ -156,6 +156,7 @@ func (t *Txn) commitWork() {
 	if t.cleared {
 		w.garbage = garbageQueue{}
 	}
+	w.added[WorkGarbage] += uint64(len(t.work.garbage))
 	for _, id := range t.work.garbage {
 		w.garbage.add(garbageItem{id: id, markedAt: t.nowMs, bytes: t.size.bytesOf(id)})
 	}

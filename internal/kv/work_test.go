@@ -168,7 +168,7 @@ func TestGarbageQueue(t *testing.T) {
 	expect(0, 6, 1, 2, 4)
 	sweep(6, 1, 2, 4)
 	f.apply()
-	if expect(0); f.q.Backlog(WorkGarbage) != (Backlog{}) {
+	if expect(0); f.q.Backlog(WorkGarbage) != (Backlog{Added: 1}) {
 		t.Errorf("backlog %+v", f.q.Backlog(WorkGarbage))
 	}
 }

@@ -33,7 +33,8 @@ type Progress struct {
 }
 
 // Growth computes the pressure of a job that cannot count its backlog. It compares the work that
-// clients add with the work that the job does, for as long as the job is behind.
+// clients add with the work that the job does, for as long as the job is behind. Only three
+// quarters of the job's work count, because a job that merely keeps pace would never catch up.
 type Growth struct {
 	Allowed int64 // the growth at which the pressure is 1
 
@@ -46,7 +47,7 @@ type Growth struct {
 // the step, and whether there is more.
 func (g *Growth) Pressure(added uint64, done int64, more bool) float64 {
 	if g.behind && more && added >= g.added { // the total restarts with each epoch
-		g.growth = max(0, g.growth+int64(added-g.added)-done)
+		g.growth = max(0, g.growth+int64(added-g.added)-(done-done/4))
 	} else {
 		g.growth = 0
 	}

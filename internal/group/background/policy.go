@@ -8,21 +8,26 @@ import (
 // This file is the policy by which jobs share time with clients and with each other.
 
 const (
-	yieldFactor = 3
-	maxScale    = 8
-	maxWeight   = 256
+	// urgentPressure is the pressure from which a job has the largest steps and no pauses. It is
+	// low, because a backlog that grows must be worked off at its clients' expense in any case.
+	urgentPressure = 0.02
+	yieldFactor    = 3
+	maxScale       = 8
+	maxWeight      = 256
 	// Each unit of pressure above 1 delays a client's write by delayPerPressure.
 	delayPerPressure = 10 * time.Millisecond
 	maxDelay         = 250 * time.Millisecond
 )
 
+func urgency(pressure float64) float64 { return min(pressure/urgentPressure, 1) }
+
 // yieldTime returns how long to leave the sequencer to clients after a step has held it.
 func yieldTime(held time.Duration, pressure float64) time.Duration {
-	return time.Duration(yieldFactor * max(0, 1-pressure) * float64(held))
+	return time.Duration(yieldFactor * (1 - urgency(pressure)) * float64(held))
 }
 
 // stepScale returns the size of a step. Larger steps need fewer commits for the same work.
-func stepScale(pressure float64) int { return 1 + int((maxScale-1)*min(pressure, 1)) }
+func stepScale(pressure float64) int { return 1 + int((maxScale-1)*urgency(pressure)) }
 
 // weight returns a job's share of time relative to a job without pressure. It rises steeply,
 // because one job can create work for another that takes far longer, as eviction does for sweeping.

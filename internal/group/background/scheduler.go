@@ -28,7 +28,7 @@ type Sequencer interface {
 
 // Options hold the dependencies of a Scheduler.
 type Options struct {
-	Jobs     []Job
+	Jobs     []Job // the first goes first among equals
 	Seq      Sequencer
 	Active   func() bool
 	Wake     <-chan struct{} // makes the job named Woken run before the next tick
@@ -79,45 +79,57 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	defer s.reset()
 	for ctx.Err() == nil {
-		j := s.pick()
-		var wait <-chan time.Time
-		switch {
+		switch j := s.pick(); {
 		case j == nil:
-			wait = s.nextDue()
+			s.awaitWork(ctx, ticker.C, s.nextDue())
 		case !s.o.Active():
 			s.reset()
 		default:
-			s.step(ctx, j)
-			wait = noWait
+			if pause := s.step(ctx, j); pause > 0 {
+				s.awaitWork(ctx, nil, time.After(pause))
+			}
+			s.markReady(received(ticker.C), received(s.o.Wake))
 		}
-		s.awaitWork(ctx, ticker.C, wait)
 	}
 	return nil
 }
 
-var noWait = func() <-chan time.Time {
-	c := make(chan time.Time)
-	close(c)
-	return c
-}()
-
-// awaitWork waits for an event or for wait, and marks the jobs that may have work as ready.
-func (s *Scheduler) awaitWork(ctx context.Context, tick, wait <-chan time.Time) {
-	wake := s.o.Wake
-	var pauseEnd <-chan time.Time
-	if pause := time.Until(s.woken.notBefore); pause > 0 { // every write may signal
-		wake, pauseEnd = nil, time.After(pause)
-	}
-	ticked, woken := false, false
+// received reports whether a value can be received from c at once.
+func received[T any](c <-chan T) bool {
 	select {
-	case <-tick:
-		ticked = true
-	case <-wake:
-		woken = true
-	case <-pauseEnd:
-	case <-wait:
-	case <-ctx.Done():
+	case <-c:
+		return true
+	default:
+		return false
 	}
+}
+
+// awaitWork waits for tick, end or Options.Wake.
+func (s *Scheduler) awaitWork(ctx context.Context, tick, end <-chan time.Time) {
+	wake := s.o.Wake
+	var unmute <-chan time.Time
+	if pause := time.Until(s.woken.notBefore); pause > 0 { // every write may signal
+		wake, unmute = nil, time.After(pause)
+	}
+	for {
+		select {
+		case <-unmute:
+			wake = s.o.Wake
+			continue
+		case <-tick:
+			s.markReady(true, false)
+		case <-wake:
+			s.markReady(false, true)
+		case <-end:
+			s.markReady(false, false)
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// markReady marks the jobs that may have work.
+func (s *Scheduler) markReady(ticked, woken bool) {
 	now, least := time.Now(), s.pick()
 	for _, j := range s.jobs {
 		due := ticked || !j.next.IsZero() && !now.Before(j.next) || woken && j == s.woken
@@ -157,13 +169,13 @@ func (s *Scheduler) pick() (least *job) {
 	return least
 }
 
-// step runs one step of j, and then yields to clients.
-func (s *Scheduler) step(ctx context.Context, j *job) {
+// step runs one step of j, and returns how long to yield to clients.
+func (s *Scheduler) step(ctx context.Context, j *job) (pause time.Duration) {
 	submissions, heldBefore := s.o.Seq.Usage()
 	began := time.Now()
 	p, err := j.Step(ctx, stepScale(j.pressure))
 	if ctx.Err() != nil {
-		return
+		return 0
 	}
 	took := time.Since(began)
 	j.used += time.Duration(float64(max(took, minStepTime)) / weight(j.pressure))
@@ -175,16 +187,11 @@ func (s *Scheduler) step(ctx context.Context, j *job) {
 		pressure = max(pressure, other.pressure)
 	}
 	s.o.Seq.DelayClients(writeDelay(pressure))
-	if after, held := s.o.Seq.Usage(); after != submissions {
-		held -= heldBefore
-		// The wait for the commit counts toward the pause.
-		if pause := yieldTime(held, pressure) - (took - held); pause > 0 {
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
-		}
+	after, held := s.o.Seq.Usage()
+	if held -= heldBefore; after == submissions {
+		return 0
 	}
+	return yieldTime(held, pressure) - (took - held) // the wait for the commit counts
 }
 
 // plan decides when j runs again.

@@ -20,6 +20,7 @@ type fixture struct {
 	standby, busyClients atomic.Bool
 	submissions          atomic.Uint64
 	held, delay          atomic.Int64
+	wake                 chan struct{}
 }
 
 func (f *fixture) Usage() (uint64, time.Duration) {
@@ -34,7 +35,7 @@ func (f *fixture) DelayClients(d time.Duration) { f.delay.Store(int64(d)) }
 func (f *fixture) start(t *testing.T, bell *doze.Bell, jobs ...Job) {
 	f.Scheduler = New(Options{
 		Jobs: jobs, Seq: f, Active: func() bool { return !f.standby.Load() },
-		Activity: bell, Alarms: alarms.New(nil), Logger: slog.New(slog.DiscardHandler),
+		Wake: f.wake, Woken: "woken", Activity: bell, Alarms: alarms.New(nil), Logger: slog.New(slog.DiscardHandler),
 	})
 	done := make(chan error)
 	go func() { done <- f.Run(t.Context()) }()
@@ -77,7 +78,7 @@ func TestJobsTakeTurns(t *testing.T) {
 }
 
 func TestJobsYieldUntilUnderPressure(t *testing.T) {
-	for pressure, want := range map[float64]int64{0: 2500, 0.5: 4000, 1: 10_000} {
+	for pressure, want := range map[float64]int64{0: 2500, urgentPressure / 2: 4000, 1: 10_000} {
 		synctest.Test(t, func(t *testing.T) {
 			var f fixture
 			var steps atomic.Int64
@@ -162,5 +163,37 @@ func TestQuiescedGroup(t *testing.T) {
 		time.Sleep(20*time.Minute + time.Second)
 		requireAbout(t, "timed steps", timed.Load(), 19*12)
 		requireAbout(t, "idle steps", idle.Load(), 20)
+	})
+}
+
+// A backlog from a burst ends, even if clients go on adding work faster than steps of the usual
+// size do it.
+func TestJobCatchesUp(t *testing.T) {
+	const burst, addedPerStep, usualStep = 50_000, 600, 250
+	growth, pressure := Growth{Allowed: 100_000}, 0.0
+	for added, done, steps := int64(burst), int64(0), 0; done < added; steps++ {
+		added += addedPerStep
+		n := min(usualStep*int64(stepScale(pressure)), added-done)
+		done += n
+		if pressure = growth.Pressure(uint64(added), n, done < added); pressure > 1 || steps > 300 {
+			t.Fatalf("after %d steps, %d items are left at pressure %v", steps, added-done, pressure)
+		}
+	}
+}
+
+// The woken job waits neither for a tick nor for the pause after another job's step.
+func TestWake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f fixture
+		var woken, other atomic.Int64
+		f.busyClients.Store(true)
+		f.wake = make(chan struct{}, 1)
+		f.start(t, nil, f.job("woken", 0, &woken, Progress{}, nil), f.job("other", time.Second, &other, Progress{More: true}, nil))
+		time.Sleep(2 * time.Second)
+		before := woken.Load()
+		f.wake <- struct{}{}
+		if synctest.Wait(); woken.Load() != before+1 {
+			t.Errorf("%d steps, then %d", before, woken.Load())
+		}
 	})
 }

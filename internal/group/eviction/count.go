@@ -8,10 +8,8 @@ import (
 )
 
 const (
-	rowsPerCount = 2000
-	// Clients may add uncounted data at half the rate of the count, so that it catches up.
-	catchUpFactor = 2
-	allowedGrowth = 64 << 20 // bytes beyond that rate, at which clients are slowed down
+	rowsPerCount  = 2000
+	allowedGrowth = 64 << 20 // of the uncounted data, at which clients are slowed down
 )
 
 // countStep advances the first count of the data by one record.
@@ -35,5 +33,5 @@ func (e *Evictor) countStep(ctx context.Context, scale int) (background.Progress
 		e.o.Seq.Inspect(inspect)
 	}
 	more := !size.Complete()
-	return background.Progress{More: more, Pressure: e.uncounted.Pressure(added, counted/catchUpFactor, more)}, nil
+	return background.Progress{More: more, Pressure: e.uncounted.Pressure(added, counted, more)}, nil
 }

@@ -97,17 +97,20 @@ func (e *Evictor) step(ctx context.Context, _ int) (p background.Progress, err e
 		return p, nil
 	case !e.evicting || !size.Limit.Evicts():
 	case starts: // find out how far writes have moved the cursor back
-		p.More, err = true, e.evict(ctx, size.Limit, nil, e.cursor)
+		if err = e.evict(ctx, size.Limit, nil, e.cursor); err != nil {
+			break
+		}
+		fallthrough
 	default:
 		p.More, err = e.scanAndEvict(ctx, size)
 	}
 	if p.More = p.More && err == nil; errors.Is(err, errPostponed) {
 		err = nil
 	}
-	if e.evicting {
+	if e.evicting && !p.More {
 		p.Pause = retryDelay
 	}
-	// Eviction stops yielding as the data nears the limit, but no write waits for it.
+	// Eviction does not yield, but no write waits for it.
 	p.Pressure = min(1, float64(size.Excess())/float64(max(size.Limit.Bytes/10, 1)))
 	switch {
 	case !size.NearlyFull():

@@ -16,11 +16,11 @@ import (
 // The size of a record at scale 1.
 const (
 	itemsPerRecord = 250 // keys, fields or results
-	rowsPerSweep   = 4000
+	rowsPerSweep   = 2000
 	lookupRows     = 8 // the cost of finding the rows of a collection, in rows
 )
 
-// The backlog at which clients are slowed down.
+// The growth of a backlog at which clients are slowed down.
 const (
 	allowedItems = 100_000
 	// With a size limit, garbage may also have no more than a quarter of its size.
@@ -145,10 +145,5 @@ func (e *Expirer) garbage() stepFunc {
 		retained = e.o.Retained(ctx)
 		return ctx.Err() // the list is incomplete then
 	}
-	r.pressure = garbagePressure
 	return r.step
-}
-
-func garbagePressure(b kv.Backlog, limit kv.SizeLimit) float64 {
-	return max(float64(b.Items)/allowedItems, float64(b.Bytes)/float64(max(limit.Bytes/garbageDivisor, minGarbageBytes)))
 }

@@ -26,8 +26,6 @@ type remover[K any] struct {
 	suspended func() bool
 	prepare   func(context.Context) error // runs before each record, without the sequencer's lock
 	count     *atomic.Uint64              // of what was removed
-	// pressure replaces growth, for a job that knows the size of its backlog.
-	pressure func(kv.Backlog, kv.SizeLimit) float64
 
 	growth    background.Growth
 	skipped   error     // of the last item that was set aside
@@ -60,15 +58,15 @@ func (r *remover[K]) step(ctx context.Context, scale int) (p background.Progress
 	if r.suspended() {
 		return p, nil
 	}
-	done := 0
+	var done writes.Removed
 	// Only in an expiry index can an item lie in the future.
 	if b.Pending && (r.Work == kv.WorkGarbage || b.Due <= r.now().UnixMilli()) {
-		if done, p.More, err = r.removeBatch(ctx, scale); err != nil {
+		if done, err = r.removeBatch(ctx, scale); err != nil {
 			return background.Progress{Skipped: r.skipped}, err
 		}
 		b, limit = r.backlog()
 	}
-	if !p.More && r.skippedAt.IsZero() {
+	if p.More = done.More; !p.More && r.skippedAt.IsZero() {
 		r.skipped = nil
 	}
 	if b.Due != 0 {
@@ -77,12 +75,14 @@ func (r *remover[K]) step(ctx context.Context, scale int) (p background.Progress
 	switch {
 	case r.Work == kv.WorkKeys || r.Work == kv.WorkFields: // clients wait for their events
 		p.Next = max(-p.Waiting, time.Millisecond)
-	case r.Work == kv.WorkGarbage && b.Pending && b.Items == 0 && done == 0:
+	case r.Work == kv.WorkGarbage && b.Pending && b.Items == 0 && done.Items == 0:
 		p.Pause = heldInterval
 	}
-	if p.Pressure = r.growth.Pressure(b.Added, int64(done), p.More); r.pressure != nil {
-		p.Pressure = r.pressure(b, limit)
+	if r.Work == kv.WorkGarbage { // its Total is in rows, but Added is in collections
+		done.Total = done.Items
 	}
+	allowedBytes := max(limit.Bytes/garbageDivisor, minGarbageBytes)
+	p.Pressure = max(r.growth.Pressure(b.Added, int64(done.Total), p.More), float64(b.Bytes)/float64(allowedBytes))
 	p.Skipped = r.skipped
 	return p, nil
 }
@@ -101,17 +101,17 @@ func (r *remover[K]) backlog() (b kv.Backlog, limit kv.SizeLimit) {
 }
 
 // removeBatch writes one record.
-func (r *remover[K]) removeBatch(ctx context.Context, scale int) (removed int, more bool, err error) {
+func (r *remover[K]) removeBatch(ctx context.Context, scale int) (writes.Removed, error) {
 	if err := r.prepare(ctx); err != nil {
-		return 0, false, err
+		return writes.Removed{}, err
 	}
-	removed, more, err = r.Run(ctx, r.seq, r.now(), scale*r.limit)
+	removed, err := r.Run(ctx, r.seq, r.now(), scale*r.limit)
 	if item, ok := errors.AsType[*writes.SkippedError](err); ok {
 		if r.skipped = item.Err; r.skippedAt.IsZero() {
 			r.skippedAt = time.Now()
 		}
-		return 0, true, nil
+		return writes.Removed{More: true}, nil
 	}
-	r.count.Add(uint64(removed))
-	return removed, more, err
+	r.count.Add(uint64(removed.Total))
+	return removed, err
 }

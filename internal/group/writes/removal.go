@@ -29,13 +29,20 @@ type SkippedError struct{ Err error }
 
 func (e *SkippedError) Error() string { return e.Err.Error() }
 
+// Removed is the result of a Removal.
+type Removed struct {
+	Items int  // calls of Remove
+	Total int  // of their results
+	More  bool // the record has reached its limit
+}
+
 // Run writes one record and waits until it is applied. The record ends when the results of Remove
-// add up to limit, and more is then true. An item counts as at least 1 toward that.
-func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit int) (removed int, more bool, err error) {
-	var left int
-	err = s.RunRestartable(ctx, func(seq backend.Sequence) error {
-		q, handled := s.mu.overlay, 0
-		removed, left = 0, limit
+// add up to limit. An item counts as at least 1 toward that.
+func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit int) (Removed, error) {
+	var handled, removed, left int
+	err := s.RunRestartable(ctx, func(seq backend.Sequence) error {
+		q := s.mu.overlay
+		handled, removed, left = 0, 0, limit
 		items, err := r.Find(q, now, limit)
 		if err != nil || len(items) == 0 {
 			return err
@@ -61,9 +68,9 @@ func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit 
 		return err
 	})
 	if err != nil {
-		return 0, false, err
+		return Removed{}, err
 	}
-	return removed, left <= 0, nil
+	return Removed{handled, removed, left <= 0}, nil
 }
 
 // maxRemovals is how many records [Sequencer.IsRemoval] remembers at least: 1 MiB of LSNs.
