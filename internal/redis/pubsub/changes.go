@@ -51,7 +51,7 @@ func (c *Changes) Take() []Count {
 	defer c.hub.mu.Unlock()
 	list := make([]Count, 0, len(c.topics))
 	for t := range c.topics {
-		list = append(list, Count{t, len(c.hub.mu.listeners[t.Kind][t.Name])})
+		list = append(list, Count{t, len(c.hub.mu.topics[t.Kind].Get(t.Name).here())})
 	}
 	c.topics = nil
 	return list
@@ -65,9 +65,11 @@ func (h *Hub) LocalCounts() []Count {
 }
 
 func (h *Hub) localCountsLocked() (list []Count) {
-	for kind, names := range h.mu.listeners {
-		for name, all := range names {
-			list = append(list, Count{Topic{Kind(kind), name}, len(all)})
+	for kind := range numKinds {
+		for name, s := range h.mu.topics[kind].Entries() {
+			if n := s.local.Len(); n > 0 {
+				list = append(list, Count{Topic{kind, name}, n})
+			}
 		}
 	}
 	return list

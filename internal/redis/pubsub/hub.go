@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"repld/internal/base/shrinkmap"
 )
 
 // Kind is the kind of a subscription.
@@ -30,11 +32,47 @@ type Subscriber interface {
 type Hub struct {
 	mu struct {
 		sync.Mutex
-		listeners [numKinds]map[string]map[Subscriber]struct{}
-		changes   *Changes // nil unless the subscriptions are being reported
+		// topics holds the topics that have a subscriber on any node.
+		topics  [numKinds]shrinkmap.Map[string, *subscribers]
+		changes *Changes // nil unless the subscriptions are being reported
 		// elsewhere holds the subscription counts that other nodes have reported.
 		elsewhere map[Link]*counts
 		recent    backlog
+	}
+}
+
+// subscribers holds the subscribers of one topic.
+type subscribers struct {
+	local  shrinkmap.Map[Subscriber, bool]
+	remote int // the sum of the counts of all links
+}
+
+// count returns the number of subscribers on all nodes. s may be nil.
+func (s *subscribers) count() int {
+	if s == nil {
+		return 0
+	}
+	return s.local.Len() + s.remote
+}
+
+// here returns the subscribers on this node. s may be nil.
+func (s *subscribers) here() map[Subscriber]bool {
+	if s == nil {
+		return nil
+	}
+	return s.local.Entries()
+}
+
+// updateLocked calls change with the subscribers of a topic, and forgets the topic if none is left.
+func (h *Hub) updateLocked(t Topic, change func(*subscribers)) {
+	topics := &h.mu.topics[t.Kind]
+	s := topics.Get(t.Name)
+	if s == nil {
+		s = &subscribers{}
+		topics.Put(t.Name, s)
+	}
+	if change(s); s.count() == 0 {
+		topics.Delete(t.Name)
 	}
 }
 
@@ -42,17 +80,10 @@ type Hub struct {
 func (h *Hub) Subscribe(l Subscriber, kind Kind, name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.mu.listeners[kind] == nil {
-		h.mu.listeners[kind] = map[string]map[Subscriber]struct{}{}
-	}
-	all := h.mu.listeners[kind]
-	if _, ok := all[name][l]; ok {
+	if h.mu.topics[kind].Get(name).here()[l] {
 		return false
 	}
-	if all[name] == nil {
-		all[name] = map[Subscriber]struct{}{}
-	}
-	all[name][l] = struct{}{}
+	h.updateLocked(Topic{kind, name}, func(s *subscribers) { s.local.Put(l, true) })
 	h.mu.changes.add(Topic{kind, name})
 	return true
 }
@@ -61,10 +92,7 @@ func (h *Hub) Subscribe(l Subscriber, kind Kind, name string) bool {
 func (h *Hub) Unsubscribe(l Subscriber, kind Kind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := h.mu.listeners[kind]
-	if delete(all[name], l); len(all[name]) == 0 {
-		delete(all, name)
-	}
+	h.updateLocked(Topic{kind, name}, func(s *subscribers) { s.local.Delete(l) })
 	h.mu.changes.add(Topic{kind, name})
 }
 
@@ -73,13 +101,13 @@ func (h *Hub) Unsubscribe(l Subscriber, kind Kind, name string) {
 func (h *Hub) DropSubscribers() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	dropped := map[Subscriber]struct{}{}
-	for kind, names := range h.mu.listeners {
-		for name, all := range names {
-			maps.Copy(dropped, all)
-			h.mu.changes.add(Topic{Kind(kind), name})
-		}
-		clear(names)
+	dropped := map[Subscriber]bool{}
+	for _, c := range h.localCountsLocked() {
+		h.updateLocked(c.Topic, func(s *subscribers) {
+			maps.Copy(dropped, s.here())
+			*s = subscribers{remote: s.remote}
+		})
+		h.mu.changes.add(c.Topic)
 	}
 	for l := range dropped {
 		l.MessagesLost()
@@ -102,16 +130,21 @@ func (h *Hub) Publish(tenure string, m *Message) {
 func (h *Hub) CountReceivers(m *Message) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := len(h.mu.listeners[m.Kind][string(m.Channel)])
-	for pattern, all := range h.mu.listeners[Pattern] {
+	n := h.mu.topics[m.Kind].Entries()[string(m.Channel)].count()
+	for pattern, s := range h.patternsForLocked(m) {
 		if m.matches(pattern) {
-			n += len(all)
+			n += s.count()
 		}
 	}
-	for _, t := range h.mu.elsewhere {
-		n += t.countReceivers(m)
-	}
 	return n
+}
+
+// patternsForLocked returns the patterns that may match m.
+func (h *Hub) patternsForLocked(m *Message) map[string]*subscribers {
+	if m.Kind == Shard {
+		return nil
+	}
+	return h.mu.topics[Pattern].Entries()
 }
 
 // Deliver passes messages from another node to this node's subscribers.
@@ -124,13 +157,13 @@ func (h *Hub) Deliver(list []*Message) {
 }
 
 func (h *Hub) deliver(m *Message) {
-	for l := range h.mu.listeners[m.Kind][string(m.Channel)] {
+	for l := range h.mu.topics[m.Kind].Entries()[string(m.Channel)].here() {
 		l.Message(m, nil)
 	}
-	for pattern, all := range h.mu.listeners[Pattern] {
-		if m.matches(pattern) {
+	for pattern, s := range h.patternsForLocked(m) {
+		if s.local.Len() > 0 && m.matches(pattern) {
 			matched := pattern // copy, so that only matching patterns escape to the heap
-			for l := range all {
+			for l := range s.here() {
 				l.Message(m, &matched)
 			}
 		}
@@ -140,26 +173,22 @@ func (h *Hub) deliver(m *Message) {
 // SubscribedNames returns the sorted channels or patterns that have a subscriber on any node.
 func (h *Hub) SubscribedNames(kind Kind) []string {
 	h.mu.Lock()
+	names := slices.Collect(maps.Keys(h.mu.topics[kind].Entries()))
+	h.mu.Unlock()
+	slices.Sort(names)
+	return names
+}
+
+// CountNames returns the length of [Hub.SubscribedNames].
+func (h *Hub) CountNames(kind Kind) int {
+	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := map[string]bool{}
-	for name := range h.mu.listeners[kind] {
-		all[name] = true
-	}
-	for _, t := range h.mu.elsewhere {
-		for name := range t[kind] {
-			all[name] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(all))
+	return h.mu.topics[kind].Len()
 }
 
 // CountSubscribers returns the number of subscribers of a channel or pattern on all nodes.
 func (h *Hub) CountSubscribers(kind Kind, name string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := len(h.mu.listeners[kind][name])
-	for _, t := range h.mu.elsewhere {
-		n += t[kind][name]
-	}
-	return n
+	return h.mu.topics[kind].Get(name).count()
 }

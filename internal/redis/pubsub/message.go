@@ -19,9 +19,9 @@ type Message struct {
 	encoded [2][]byte
 }
 
-// matches reports whether the subscribers of a pattern receive m.
+// matches reports whether the channel of m matches a pattern.
 func (m *Message) matches(pattern string) bool {
-	return m.Kind == Channel && glob.Match([]byte(pattern), m.Channel, false)
+	return glob.Match([]byte(pattern), m.Channel, false)
 }
 
 // Encode returns the message in RESP. pattern is the pattern that matched, or nil for a channel

@@ -1,5 +1,7 @@
 package pubsub
 
+import "repld/internal/base/shrinkmap"
+
 // This file has what the active knows about the subscribers on standbys.
 
 // Link identifies a standby's link on the active.
@@ -18,29 +20,35 @@ type Count struct {
 }
 
 // counts holds the number of subscribers of each topic that has some.
-type counts [numKinds]map[string]int
+type counts = shrinkmap.Map[Topic, int]
 
-func (t *counts) set(list []Count) {
+// setCountsLocked stores some of the counts of a link.
+func (h *Hub) setCountsLocked(link Link, list []Count) {
+	if h.mu.elsewhere == nil {
+		h.mu.elsewhere = map[Link]*counts{}
+	}
+	if h.mu.elsewhere[link] == nil {
+		h.mu.elsewhere[link] = &counts{}
+	}
+	reported := h.mu.elsewhere[link]
 	for _, c := range list {
-		switch {
-		case c.Subscribers == 0:
-			delete(t[c.Kind], c.Name)
-		case t[c.Kind] == nil:
-			t[c.Kind] = map[string]int{c.Name: c.Subscribers}
-		default:
-			t[c.Kind][c.Name] = c.Subscribers
+		h.updateLocked(c.Topic, func(s *subscribers) { s.remote += c.Subscribers - reported.Get(c.Topic) })
+		if c.Subscribers == 0 {
+			reported.Delete(c.Topic)
+		} else {
+			reported.Put(c.Topic, c.Subscribers)
 		}
 	}
 }
 
-func (t *counts) countReceivers(m *Message) int {
-	n := t[m.Kind][string(m.Channel)]
-	for pattern, count := range t[Pattern] {
-		if m.matches(pattern) {
-			n += count
+// dropCountsLocked forgets all counts of a link.
+func (h *Hub) dropCountsLocked(link Link) {
+	if reported := h.mu.elsewhere[link]; reported != nil {
+		for topic, n := range reported.Entries() {
+			h.updateLocked(topic, func(s *subscribers) { s.remote -= n })
 		}
+		delete(h.mu.elsewhere, link)
 	}
-	return n
 }
 
 // UpdateRemoteCounts stores some of the counts of a link. It returns the cursor after the messages
@@ -48,7 +56,7 @@ func (t *counts) countReceivers(m *Message) int {
 func (h *Hub) UpdateRemoteCounts(link Link, tenure string, list []Count) Cursor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.countsOfLocked(link).set(list)
+	h.setCountsLocked(link, list)
 	h.mu.recent.setTenure(tenure)
 	return h.mu.recent.end()
 }
@@ -57,25 +65,15 @@ func (h *Hub) UpdateRemoteCounts(link Link, tenure string, list []Count) Cursor 
 func (h *Hub) ReplaceRemoteCounts(link Link, list []Count) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.mu.elsewhere, link)
-	h.countsOfLocked(link).set(list)
-}
-
-func (h *Hub) countsOfLocked(link Link) *counts {
-	if h.mu.elsewhere == nil {
-		h.mu.elsewhere = map[Link]*counts{}
-	}
-	if h.mu.elsewhere[link] == nil {
-		h.mu.elsewhere[link] = &counts{}
-	}
-	return h.mu.elsewhere[link]
+	h.dropCountsLocked(link)
+	h.setCountsLocked(link, list)
 }
 
 // RemoveLink forgets the counts of a closed link, and the messages that were kept for it.
 func (h *Hub) RemoveLink(link Link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.mu.elsewhere, link)
+	h.dropCountsLocked(link)
 	delete(h.mu.recent.readers, link)
 	h.mu.recent.trim()
 }

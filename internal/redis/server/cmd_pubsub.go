@@ -173,6 +173,6 @@ func cmdPubSubNumSub(c *call) error {
 }
 
 func cmdPubSubNumPat(c *call) error {
-	c.W.Int(int64(len(c.s.srv.messages.SubscribedNames(pubsub.Pattern))))
+	c.W.Int(int64(c.s.srv.messages.CountNames(pubsub.Pattern)))
 	return nil
 }
