@@ -18,15 +18,17 @@ type Waiter struct {
 	// Done is called once, like the done callback of Submit: after the record that served the
 	// command is committed, or with the reason why it was unblocked.
 	Done func(lsn wal.LSN, err error)
-	// Kind classifies what the command waits for. If one waiter gets nothing from a key, the others
-	// of the same kind are skipped. Waiters of kind 0 are never skipped.
-	Kind byte
+	// Kinds says what the command waits for: on all its keys if there is one element, and otherwise
+	// on each. If one waiter gets nothing from a key, the others of the same kind are not tried.
+	Kinds []string
 	// Ended is set by Try if it did not look at the key, because the command is being unblocked.
 	Ended bool
 	// Woken is the key for which Try is being called. It is valid only during Try.
 	Woken string
 
-	keys []string // nil if not blocked
+	keys    []string   // nil if not blocked
+	links   []waitLink // one for each key
+	arrival uint64
 }
 
 // Keys returns the keys that w is blocked on, each preceded by a byte for its database. Call it
@@ -44,11 +46,19 @@ var ErrNoLongerActive = errors.New("the node is no longer the active")
 // calls Touch for each key that kv.Sequencer reports as changed, and calls Serve after each record.
 // All calls are made under the sequencer lock. Checking a key and blocking on it are therefore
 // atomic, and no wake-up is lost.
+//
+// A change of a key costs one attempt for each waiter that it serves and one for each kind of
+// waiter that it does not, however many commands are blocked (R27).
 type WaitTable struct {
-	keys  map[string][]*Waiter // waiters in arrival order
-	ready []string             // keys that were touched, in that order
-	count int
-	name  []byte // scratch
+	keys     map[string]*waitedKey
+	queues   map[queueName]*waitQueue
+	ready    []*waitedKey // keys that were touched, in that order
+	arrivals uint64
+	count    int
+
+	// Scratch.
+	name  []byte
+	order waitOrder
 }
 
 // appendDBKey appends the map key that WaitTable and WatchTable use for a key in database db.
@@ -61,17 +71,37 @@ func (t *WaitTable) Add(w *Waiter, db int, keys [][]byte) {
 		return
 	}
 	if t.keys == nil {
-		t.keys = make(map[string][]*Waiter)
+		t.keys, t.queues = map[string]*waitedKey{}, map[queueName]*waitQueue{}
 	}
-	for _, k := range keys {
-		name := string(appendDBKey(nil, db, k))
-		w.keys = append(w.keys, name)
-		if list := t.keys[name]; len(list) == 0 || list[len(list)-1] != w {
-			// A key may be named twice.
-			t.keys[name] = append(list, w)
+	t.count, t.arrivals = t.count+1, t.arrivals+1
+	w.keys, w.links, w.arrival = make([]string, len(keys)), make([]waitLink, len(keys)), t.arrivals
+	for i, key := range keys {
+		kind := ""
+		if len(w.Kinds) > 0 {
+			kind = w.Kinds[min(i, len(w.Kinds)-1)]
+		}
+		q := t.queue(db, key, kind)
+		w.keys[i], w.links[i].waiter = q.key.name, w
+		if q.last == nil || q.last.waiter != w { // a key may be named twice
+			q.push(&w.links[i])
 		}
 	}
-	t.count++
+}
+
+// queue returns the queue of a key and kind, and creates it if necessary.
+func (t *WaitTable) queue(db int, key []byte, kind string) *waitQueue {
+	t.name = appendDBKey(t.name[:0], db, key)
+	k := t.keys[string(t.name)]
+	if k == nil {
+		k = &waitedKey{name: string(t.name)}
+		t.keys[k.name] = k
+	}
+	q := t.queues[queueName{k, kind}]
+	if q == nil {
+		q = &waitQueue{queueName: queueName{k, kind}, index: len(k.queues)}
+		t.queues[q.queueName], k.queues = q, append(k.queues, q)
+	}
+	return q
 }
 
 // Remove removes w from all queues. It returns false if w was not blocked.
@@ -79,24 +109,25 @@ func (t *WaitTable) Remove(w *Waiter) bool {
 	if w.keys == nil {
 		return false
 	}
-	for _, name := range w.keys {
-		list := t.keys[name]
-		switch i := slices.Index(list, w); {
-		case i == 0: // usually the first waiter is the one served
-			list = list[1:]
-		case i > 0:
-			// copy, because Serve may be iterating over the old slice.
-			list = append(list[:i:i], list[i+1:]...)
-		}
-		if len(list) == 0 {
-			delete(t.keys, name)
-		} else {
-			t.keys[name] = list
+	for i := range w.links {
+		if q := w.links[i].queue; q != nil {
+			if q.remove(&w.links[i]); q.first == nil {
+				t.removeQueue(q)
+			}
 		}
 	}
-	w.keys = nil
+	w.keys, w.links = nil, nil
 	t.count--
 	return true
+}
+
+func (t *WaitTable) removeQueue(q *waitQueue) {
+	delete(t.queues, q.queueName)
+	k, last := q.key, len(q.key.queues)-1
+	k.queues[last].index, k.queues[q.index] = q.index, k.queues[last]
+	if k.queues[last], k.queues = nil, k.queues[:last]; last == 0 {
+		delete(t.keys, k.name)
+	}
 }
 
 // Touch records that a key, or a whole database, has changed. In the second case all keys with
@@ -105,15 +136,21 @@ func (t *WaitTable) Touch(db int, key []byte, how kv.TouchKind) {
 	switch {
 	case t.count == 0:
 	case how == kv.TouchedKey || how == kv.TouchedStale:
-		if t.name = appendDBKey(t.name[:0], db, key); t.keys[string(t.name)] != nil {
-			t.ready = append(t.ready, string(t.name))
-		}
+		t.name = appendDBKey(t.name[:0], db, key)
+		t.markReady(t.keys[string(t.name)])
 	default:
 		for _, name := range slices.Sorted(maps.Keys(t.keys)) {
 			if db == kv.NoDatabase || int(name[0]) == db {
-				t.ready = append(t.ready, name)
+				t.markReady(t.keys[name])
 			}
 		}
+	}
+}
+
+// markReady queues k, which may be nil, for [WaitTable.ServeReady].
+func (t *WaitTable) markReady(k *waitedKey) {
+	if k != nil && !k.ready {
+		k.ready, t.ready = true, append(t.ready, k)
 	}
 }
 
@@ -128,31 +165,26 @@ func (t *WaitTable) Count() int { return t.count }
 // commands, so it continues until no more can be served.
 func (t *WaitTable) ServeReady(seq Sequence, served func(w *Waiter)) {
 	for len(t.ready) > 0 {
-		name := t.ready[0]
-		t.ready = t.ready[1:]
-		exhausted := map[byte]bool{}
-		for _, w := range t.keys[name] {
-			if w.keys == nil || w.Kind != 0 && exhausted[w.Kind] {
-				continue
+		k := t.ready[0]
+		k.ready, t.ready = false, t.ready[1:]
+		t.order.each(k, func(w *Waiter) bool {
+			if w.Woken = k.name[1:]; !w.Try(seq) {
+				return w.Ended
 			}
-			w.Woken = name[1:]
-			if w.Try(seq) {
-				t.Remove(w)
-				served(w)
-			} else if !w.Ended {
-				exhausted[w.Kind] = true
-			}
-		}
+			t.Remove(w)
+			served(w)
+			return true
+		})
 	}
 	t.ready = nil
 }
 
 // Clear removes all waiters and returns them.
 func (t *WaitTable) Clear() (all []*Waiter) {
-	for _, list := range t.keys {
-		for _, w := range list {
-			if w.keys != nil {
-				w.keys = nil
+	for _, q := range t.queues {
+		for l := q.first; l != nil; l = l.next {
+			if w := l.waiter; w.keys != nil {
+				w.keys, w.links = nil, nil
 				all = append(all, w)
 			}
 		}

@@ -11,7 +11,7 @@ type BlockRequest struct {
 	Keys       [][]byte
 	Timeout    time.Duration // 0 means no timeout
 	RetryAfter time.Duration // if not 0, the command runs again then, even if no key has changed
-	Kind       byte          // the kind of data to wait for; see backend.Waiter
+	Kinds      []string      // what the command waits for; see backend.Waiter
 	OnTimeout  func()        // writes the reply when the timeout expires
 }
 

@@ -86,9 +86,7 @@ func rules() map[string]*rule {
 	addStringRules(table)
 	addFieldTTLRules(table)
 	for _, cmd := range []string{"xreadgroup", "xclaim", "xautoclaim"} {
-		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, whenBlocked: true, measure: func(x *execution, key []byte) int {
-			return x.queryCount("xinfo", []byte("consumers"), key, x.groupArg())
-		}}
+		table[cmd] = &rule{emit: (*execution).emitCreateConsumer, whenBlocked: true, measure: (*execution).measureConsumer}
 	}
 	return table
 }
@@ -256,18 +254,36 @@ func (x *execution) emitXDel() {
 	}
 }
 
-// groupArg returns the group that XREADGROUP, XCLAIM or XAUTOCLAIM names.
-func (x *execution) groupArg() (name []byte) {
+// consumerArgs returns the group and the consumer that XREADGROUP, XCLAIM or XAUTOCLAIM names.
+func (x *execution) consumerArgs() (group, consumer []byte) {
 	if x.c.Cmd.Name != "xreadgroup" {
-		return x.c.Args[2]
+		return x.c.Args[2], x.c.Args[3]
 	}
-	for i := 1; i+1 < len(x.c.Args) && !x.c.ArgIs(i, "streams"); i++ {
+	for i := 1; i+2 < len(x.c.Args) && !x.c.ArgIs(i, "streams"); i++ {
 		if x.c.ArgIs(i, "group") {
-			name = x.c.Args[i+1]
+			group, consumer = x.c.Args[i+1], x.c.Args[i+2]
 			i += 2
 		}
 	}
-	return name
+	return group, consumer
+}
+
+// measureConsumer returns 1 if the consumer that the command names exists in a stream, and
+// otherwise 0. The command itself reports any error.
+func (x *execution) measureConsumer(key []byte) int {
+	group, consumer := x.consumerArgs()
+	s, err := x.queryCall().OpenStream(key)
+	if err != nil {
+		return 0
+	}
+	g, err := s.Group(group)
+	if g == nil || err != nil {
+		return 0
+	}
+	if found, err := g.Consumer(consumer); found == nil || err != nil {
+		return 0
+	}
+	return 1
 }
 
 // emitCreateConsumer emits xgroup-createconsumer if the command created a consumer implicitly.

@@ -115,12 +115,19 @@ func (x *execution) measure(t *keyState) int {
 // changed reports whether the command has changed what the rule measures.
 func (x *execution) changed(t *keyState) bool { return x.measure(t) != t.measured }
 
+// queryCall returns a copy of the command's Call whose reply is discarded.
+func (x *execution) queryCall() *commands.Call {
+	inner := *x.c
+	inner.W = resp.NewWriter(1 << 30)
+	return &inner
+}
+
 // queryCount runs a read command and returns the leadingNumber of its reply.
 func (x *execution) queryCount(name string, args ...[]byte) int {
-	inner := *x.c
-	inner.W, inner.Args = resp.NewWriter(1<<30), append([][]byte{[]byte(name)}, args...)
+	inner := x.queryCall()
+	inner.Args = append([][]byte{[]byte(name)}, args...)
 	inner.Cmd, _ = x.c.Shared.Table.Lookup(inner.Args)
-	if err := x.e.handlers[inner.Cmd.Full](&inner); err != nil {
+	if err := x.e.handlers[inner.Cmd.Full](inner); err != nil {
 		return 0
 	}
 	return leadingNumber(inner.W.Bytes())

@@ -45,7 +45,7 @@ func (s *Session) Wait(r commands.BlockRequest) bool {
 	if p.foundNothing = true; p.onKeys != nil {
 		return true // the command keeps its queue position and its timer
 	}
-	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: r.Kind}}
+	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kinds: r.Kinds}}
 	p.onKeys, p.writeTimeoutReply, p.since = k, r.OnTimeout, s.now
 	s.seq.Wait(s.call.DB, r.Keys, &k.waiter)
 	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"fmt"
 	"time"
 
 	"repld/internal/collection"
@@ -109,7 +110,24 @@ func replyStreams(c *commands.Call, r *readArgs, read func(i int) (bool, error))
 		c.W.NullArray()
 		return nil
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, RetryAfter: time.Duration(r.retryMs) * time.Millisecond, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, Kinds: r.waitKinds(c),
+		RetryAfter: time.Duration(r.retryMs) * time.Millisecond, OnTimeout: c.W.NullArray})
+}
+
+// waitKinds returns what the command waits for. If a stream has nothing for one reader, it has
+// nothing for the others that read from the same ID, or in the same group and with the same CLAIM.
+func (r *readArgs) waitKinds(c *commands.Call) []string {
+	switch {
+	case r.claim:
+		return []string{fmt.Sprintf("claim %d %s", r.minIdle, r.group)}
+	case r.group != nil:
+		return []string{"group " + string(r.group)}
+	}
+	kinds := make([]string, r.streams)
+	for i, id := range c.Args[r.firstKey+r.streams:] {
+		kinds[i] = "after " + string(id)
+	}
+	return kinds
 }
 
 func cmdXRead(c *commands.Call) error {
