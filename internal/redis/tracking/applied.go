@@ -2,8 +2,8 @@ package tracking
 
 import (
 	"context"
+	"maps"
 	"slices"
-	"strings"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -91,6 +91,9 @@ func (t *Table) applyEffect(e layout.Effect, author *Subscriber, changed map[str
 		t.invalidateAllLocked()
 	case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection):
 		t.invalidateKey(e.Key, author)
+		if t.mu.prefixes.subscribers.Len() == 0 {
+			return
+		}
 		if by, again := changed[string(e.Key)]; again && by != author {
 			author = nil
 		}
@@ -100,36 +103,31 @@ func (t *Table) applyEffect(e layout.Effect, author *Subscriber, changed map[str
 
 // broadcast sends invalidations to the subscribers in broadcast mode.
 func (t *Table) broadcast(changed map[string]*Subscriber) {
-	notices := map[string]*Invalidation{} // by prefix
-	for k := range t.mu.keepers {
-		shared := !k.mode.NoLoop && k.mode.MayRead == nil
-		for _, prefix := range k.mode.Prefixes {
-			n := notices[prefix]
-			if n == nil || !shared {
-				n = invalidationFor(changed, prefix, k)
-			}
-			if shared {
-				notices[prefix] = n
-			}
-			if len(n.Keys) > 0 {
+	matches := map[string][][]byte{} // the changed keys, by prefix
+	for key := range changed {
+		t.mu.prefixes.eachPrefixOf(key, func(prefix string) { matches[prefix] = append(matches[prefix], []byte(key)) })
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(matches)) {
+		all := NewInvalidation(matches[prefix]...)
+		slices.SortFunc(all.Keys, slices.Compare)
+		for k := range t.mu.prefixes.subscribers.Get(prefix).Entries() {
+			if n := invalidationFor(k, all, changed); len(n.Keys) > 0 {
 				k.client.Invalidate(n)
 			}
 		}
 	}
 }
 
-// invalidationFor returns an invalidation of the keys with the prefix that k may read and did not
-// change itself.
-func invalidationFor(changed map[string]*Subscriber, prefix string, k *Subscriber) *Invalidation {
-	var keys [][]byte
-	for key, author := range changed {
-		if strings.HasPrefix(key, prefix) && author != k {
-			keys = append(keys, []byte(key))
-		}
+// invalidationFor returns an invalidation of the keys in all that k may read and did not change
+// itself.
+func invalidationFor(k *Subscriber, all *Invalidation, authors map[string]*Subscriber) *Invalidation {
+	may := k.mode.MayRead
+	if !k.mode.NoLoop && may == nil {
+		return all
 	}
-	if may := k.mode.MayRead; may != nil {
+	keys := slices.DeleteFunc(slices.Clone(all.Keys), func(key []byte) bool { return authors[string(key)] == k })
+	if may != nil {
 		keys = slices.DeleteFunc(keys, func(key []byte) bool { return !may(key) })
 	}
-	slices.SortFunc(keys, slices.Compare)
 	return NewInvalidation(keys...)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"repld/internal/base/shrinkmap"
 	"repld/wal"
 )
 
@@ -48,8 +49,10 @@ type Table struct {
 	mu struct {
 		sync.Mutex
 		advanced chan struct{} // closed when invalidated rises; nil if nobody waits
-		keepers  map[*Subscriber]struct{}
-		keys     map[string][]*Subscriber // readers of each key, until it is invalidated
+		keepers  subscriberSet
+		prefixes prefixIndex
+		keys     shrinkmap.Map[string, readers] // until the key is invalidated
+		pairs    int                            // the sum of the readers in keys
 		limit    int
 		authors  map[wal.LSN]*Subscriber // NOLOOP writers of records in flight
 		buf      []byte
@@ -69,11 +72,12 @@ func (t *Table) NextLSN() uint64 { return t.next.Load() }
 func (t *Table) Subscribe(c Client, m Mode) *Subscriber {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.keepers == nil {
-		t.mu.keepers, t.mu.keys, t.mu.authors = map[*Subscriber]struct{}{}, map[string][]*Subscriber{}, map[wal.LSN]*Subscriber{}
+	if t.mu.authors == nil {
+		t.mu.authors = map[wal.LSN]*Subscriber{}
 	}
 	k := &Subscriber{client: c, mode: m}
-	t.mu.keepers[k] = struct{}{}
+	t.mu.keepers.Put(k, true)
+	t.mu.prefixes.add(k)
 	t.count.Add(1)
 	return k
 }
@@ -82,18 +86,21 @@ func (t *Table) Subscribe(c Client, m Mode) *Subscriber {
 func (t *Table) SetMode(k *Subscriber, m Mode) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.mu.prefixes.remove(k)
 	k.mode = m
+	t.mu.prefixes.add(k)
 }
 
-// Unsubscribe removes k. Its tracked keys are dropped when they next change, or when the last
-// subscriber leaves.
+// Unsubscribe removes k. Its tracked keys are dropped when they next change or gain readers,
+// or when the last subscriber leaves.
 func (t *Table) Unsubscribe(k *Subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k.client = nil
-	delete(t.mu.keepers, k)
+	t.mu.keepers.Delete(k)
+	t.mu.prefixes.remove(k)
 	if t.count.Add(-1) == 0 {
-		clear(t.mu.keys)
+		t.clearKeysLocked()
 		clear(t.mu.authors)
 	}
 }
@@ -110,21 +117,31 @@ func (t *Table) SetLimit(n int) {
 func (t *Table) Track(k *Subscriber, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	readers, known := t.mu.keys[string(key)]
-	if slices.Contains(readers, k) {
+	r, known := t.mu.keys.Entries()[string(key)]
+	if r.contains(k) {
 		return
 	}
-	t.mu.keys[string(key)] = append(readers, k)
-	if known || t.mu.limit == 0 || len(t.mu.keys) <= t.mu.limit {
+	t.addReaderLocked(key, r, k)
+	if known || t.mu.limit == 0 || t.mu.keys.Len() <= t.mu.limit {
 		return
 	}
-	for other := range t.mu.keys {
+	for other := range t.mu.keys.Entries() {
 		if other != string(key) {
 			t.invalidateKey([]byte(other), nil)
 			return
 		}
 	}
 }
+
+// addReaderLocked adds k to r, the readers of key.
+func (t *Table) addReaderLocked(key []byte, r readers, k *Subscriber) {
+	t.mu.pairs -= len(r.list)
+	r.add(k)
+	t.mu.pairs += len(r.list)
+	t.mu.keys.Put(string(key), r)
+}
+
+func (t *Table) clearKeysLocked() { t.mu.keys, t.mu.pairs = shrinkmap.Map[string, readers]{}, 0 }
 
 // RecordWriter notes that k has written a record, which is on its way. readsAhead says that k may
 // read what it wrote before this node applies it: then the record does not end the tracking of its
@@ -148,18 +165,19 @@ func (t *Table) ForgetWriter(k *Subscriber) {
 
 // invalidateKey notifies the readers of key, except for author, who changed it.
 func (t *Table) invalidateKey(key []byte, author *Subscriber) {
-	readers := t.mu.keys[string(key)]
-	if readers == nil {
+	list := t.mu.keys.Entries()[string(key)].list
+	if list == nil {
 		return
 	}
-	delete(t.mu.keys, string(key))
+	t.mu.keys.Delete(string(key))
+	t.mu.pairs -= len(list)
 	n := NewInvalidation(key)
-	for _, k := range readers {
+	for _, k := range list {
 		if k.client != nil && !k.mode.Broadcast && k != author {
 			k.client.Invalidate(n)
 		}
 		if k == author && k.readsAhead {
-			t.mu.keys[string(key)] = []*Subscriber{k}
+			t.addReaderLocked(key, readers{}, k)
 		}
 	}
 }
@@ -175,25 +193,16 @@ func (t *Table) InvalidateAll() {
 }
 
 func (t *Table) invalidateAllLocked() {
-	clear(t.mu.keys)
+	t.clearKeysLocked()
 	n := NewInvalidation()
-	for k := range t.mu.keepers {
+	for k := range t.mu.keepers.Entries() {
 		k.client.Invalidate(n)
 	}
 }
 
 // Stats returns the numbers of tracked keys, key-reader pairs, prefixes and clients.
-func (t *Table) Stats() (keys, readers, prefixes, clients int) {
+func (t *Table) Stats() (keys, pairs, prefixes, clients int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, list := range t.mu.keys {
-		readers += len(list)
-	}
-	seen := map[string]bool{}
-	for k := range t.mu.keepers {
-		for _, p := range k.mode.Prefixes {
-			seen[p] = true
-		}
-	}
-	return len(t.mu.keys), readers, len(seen), len(t.mu.keepers)
+	return t.mu.keys.Len(), t.mu.pairs, t.mu.prefixes.subscribers.Len(), t.mu.keepers.Len()
 }
