@@ -109,6 +109,7 @@ func baseSetMetatable(t *Thread) int {
 	case tab.ReadOnly:
 		panic(t.runtimeError(readOnlyMessage))
 	}
+	t.beforeChange(tab)
 	tab.Meta = meta
 	return t.Return(tab.Value())
 }

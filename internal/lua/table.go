@@ -16,9 +16,10 @@ type Table struct {
 	Meta     *Table // the metatable, or nil
 	ReadOnly bool   // any change raises an error
 
-	array   []Value
-	entries []entry // the capacity is 0 or a power of two
-	buckets []int32 // 1 + the index of a chain's first entry; nil for up to maxLinear entries
+	copyOnWrite bool // the contents belong to a [Snapshot]
+	array       []Value
+	entries     []entry // the capacity is 0 or a power of two
+	buckets     []int32 // 1 + the index of a chain's first entry; nil for up to maxLinear entries
 }
 
 type entry struct {
@@ -107,6 +108,7 @@ func (tab *Table) Field(name string) Value { return tab.get(String(name)) }
 // RawSet assigns tab[key] without metamethods.
 func (t *Thread) RawSet(tab *Table, key, v Value) {
 	t.checkAssignment(tab, key)
+	t.beforeChange(tab)
 	t.ChargeSteps(1)
 	if i, ok := arrayIndex(key, len(tab.array)); ok {
 		tab.array[i] = v

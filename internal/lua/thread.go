@@ -34,6 +34,7 @@ type interpreter struct {
 	stringMeta *Table
 	// The iterators that pairs and ipairs return. A for loop recognizes them and avoids the calls.
 	nextPair, nextItem *Function
+	savedTables        []savedTable // for [Thread.Restore]
 
 	// These belong to the current run.
 	ctx            context.Context
@@ -92,7 +93,8 @@ func (t *Thread) SetGlobals(globals *Table) { t.globals = globals }
 // garbage included. Coroutines end with the run.
 //
 // The error is an *Error that no script caught, ctx.Err(), ErrAllocation or ErrInternal. After the
-// last three, tables that the run could change must not be used again.
+// last three, tables that the run could change must not be used again, unless [Thread.Restore]
+// restores them.
 func (t *Thread) Run(ctx context.Context, allowance int64, f func()) error {
 	t.ctx, t.allowance = ctx, allowance
 	defer t.reset()

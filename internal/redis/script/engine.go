@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/lru"
 	"repld/internal/lua"
 	"repld/internal/redis/resp"
 )
@@ -38,16 +39,16 @@ type Engine struct {
 	functionGlobals *lua.Table
 	loadGlobals     *lua.Table // used while a library registers its functions
 
-	bytes  int64 // see Bytes
-	loaded map[*Library][]Function
-	args   [][]byte // reused by commandArgs; the slices point into text
-	text   []byte
+	bytes     int64 // see Bytes
+	instances lru.Map[*Library, *instance]
+	args      [][]byte // reused by commandArgs; the slices point into text
+	text      []byte
 
 	// State of the current run.
 	host       Host
-	version    int         // RESP version
-	registered *[]Function // functions of the library being loaded
-	rng        *rand.Rand  // nil until first used
+	version    int          // RESP version
+	registered *functionSet // functions of the library being loaded
+	rng        *rand.Rand   // nil until first used
 	json       cjson
 }
 

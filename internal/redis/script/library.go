@@ -16,6 +16,7 @@ type Library struct {
 	Functions []Function // in the order in which they are registered
 	Size      Size
 	chunk     *lua.Chunk
+	positions map[string]int // see functionSet
 }
 
 // Function is a function that a library has registered.
@@ -27,13 +28,19 @@ type Function struct {
 }
 
 // Function returns the function with the given name, ignoring case, or nil if there is none.
-func (b *Library) Function(name string) *Function { return findFunction(b.Functions, name) }
+func (b *Library) Function(name string) *Function {
+	return functionSet{b.Functions, b.positions}.find(name)
+}
 
-func findFunction(list []Function, name string) *Function {
-	for i := range list {
-		if strings.EqualFold(list[i].Name, name) {
-			return &list[i]
-		}
+// functionSet holds the functions that a library has registered.
+type functionSet struct {
+	list      []Function
+	positions map[string]int // in list, by lower-case name
+}
+
+func (s functionSet) find(name string) *Function {
+	if i, ok := s.positions[strings.ToLower(name)]; ok {
+		return &s.list[i]
 	}
 	return nil
 }
@@ -95,18 +102,19 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 		return nil, clientErrorf("Error compiling function: %v", err)
 	}
 	b.Size = Size{int64(len(source)), b.chunk.Bytes()}
-	var list []Function
-	err = e.run(ctx, host, loadAllowance, func() { list = e.runLibraryBody(b) })
+	var set functionSet
+	err = e.run(ctx, host, loadAllowance, func() { set = e.runLibraryBody(b) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, clientError("Error registering functions: ERR FUNCTION LOAD timeout")
 	case err != nil:
 		text, _ := describeError(err)
 		return nil, clientErrorf("Error registering functions: %s", text)
-	case len(list) == 0:
+	case len(set.list) == 0:
 		return nil, clientError("No functions registered")
 	}
-	for _, f := range list {
+	b.positions = set.positions
+	for _, f := range set.list {
 		f.callback = nil
 		b.Functions = append(b.Functions, f)
 	}
@@ -115,8 +123,12 @@ func (e *Engine) Load(ctx context.Context, source []byte, host Host) (*Library, 
 
 // Call runs a function of a library and writes its result, or its error, as the reply.
 func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [][]byte, host Host, w *resp.Writer) {
+	var state *lua.Snapshot
+	defer func() { e.l.Restore(state) }()
 	e.runAndReply(ctx, name, libraryChunk, host, w, func() lua.Value {
-		f := findFunction(e.callableFunctions(b), name)
+		in := e.instantiate(b)
+		state = in.state
+		f := in.functions.find(name)
 		e.l.SetGlobals(e.functionGlobals)
 		return e.l.Call(f.callback.Value(), stringList(e.l, keys), stringList(e.l, args))
 	})
@@ -124,12 +136,13 @@ func (e *Engine) Call(ctx context.Context, b *Library, name string, keys, args [
 
 // runLibraryBody runs a library and returns the functions that it registers. The library body can
 // use only the registration API; its functions later get the full script API.
-func (e *Engine) runLibraryBody(b *Library) (list []Function) {
-	e.registered = &list
+func (e *Engine) runLibraryBody(b *Library) functionSet {
+	set := functionSet{positions: map[string]int{}}
+	e.registered = &set
 	defer func() { e.registered = nil }()
 	e.l.SetGlobals(e.loadGlobals)
 	e.l.Call(b.chunk.Value())
-	return list
+	return set
 }
 
 // registerFunction implements redis.register_function.
@@ -137,7 +150,7 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	if e.registered == nil {
 		raise(l, "redis.register_function can only be called on FUNCTION LOAD command")
 	}
-	l.AbortIfCanceled() // the checks below take longer with each function
+	l.AbortIfCanceled() // a long name takes long to check
 	var f Function
 	var err error
 	switch l.NumArgs() {
@@ -152,13 +165,14 @@ func (e *Engine) registerFunction(l *lua.Thread) int {
 	case err != nil:
 	case !nameOK(f.Name):
 		err = errBadName
-	case findFunction(*e.registered, f.Name) != nil: // function names are case-insensitive
+	case e.registered.find(f.Name) != nil: // function names are case-insensitive
 		err = clientError("Function already exists in the library")
 	}
 	if err != nil {
 		raise(l, err.Error())
 	}
-	*e.registered = append(*e.registered, f)
+	e.registered.positions[strings.ToLower(f.Name)] = len(e.registered.list)
+	e.registered.list = append(e.registered.list, f)
 	return 0
 }
 

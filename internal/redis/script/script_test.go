@@ -56,32 +56,63 @@ func TestLibrary(t *testing.T) {
 	}
 }
 
-// TestOnlyStatelessLibrariesAreCached checks that a library stays loaded only if no call can
-// observe the difference.
-func TestOnlyStatelessLibrariesAreCached(t *testing.T) {
-	for body, kept := range map[string]bool{
-		"local a, b = 1, 'x' local function g() return a end redis.register_function('f', function() return g() .. b end)":             true,
-		"local r = redis redis.register_function('f', function() return r.REDIS_VERSION end)":                                          true,
-		"local function g(n) if n == 0 then return 0 end return g(n - 1) end redis.register_function('f', function() return g(3) end)": true,
-		"local n = 0 redis.register_function('f', function() n = n + 1 return n end)":                                                  false,
-		"local t = {} redis.register_function('f', function() t[#t+1] = 1 return #t end)":                                              false,
-		"local t = {} local function g() t[#t+1] = 1 return #t end redis.register_function('f', function() return g() end)":            false,
-		"local n = 0 redis.register_function('f', function() local function g() n = n + 1 end g() return n end)":                       false,
+// TestCallsLeaveNothingBehind checks that no call sees what an earlier one has changed, and that
+// only a library with state in a native function runs again for that.
+func TestCallsLeaveNothingBehind(t *testing.T) {
+	const keys = "local t = {} for i = 1, 20 do t['k' .. i] = i end "
+	for _, c := range []struct {
+		top, body, want string
+		reruns          bool
+	}{
+		{top: "local a, b = 1, 'x' local function g() return a end", body: "return #(g() .. b)", want: ":2"},
+		{top: "local r = redis", body: "return #r.REDIS_VERSION", want: ":5"},
+		{top: "local function g(n) if n == 0 then return 0 end return g(n - 1) end", body: "return g(3)", want: ":0"},
+		{top: "local n = 0", body: "n = n + 1 return n", want: ":1"},
+		{top: "local n = 0", body: "local function g() n = n + 1 end g() return n", want: ":1"},
+		{top: "local t = {}", body: "t[#t+1] = 1 return #t", want: ":1"},
+		{top: "local t = {1}", body: "local old = t t = {} old[1] = old[1] + 1 return old[1]", want: ":2"},
+		{top: "local t = {a = {b = {3, 1, 2}}}", body: "local b = t.a.b local x = b[1] table.sort(b) return x", want: ":3"},
+		{top: "local t = {5, 6}", body: "table.insert(t, 1, 4) table.remove(t) return t[2]", want: ":5"},
+		{top: "local t = {[{n = 0}] = 1}", body: "local k = next(t) rawset(k, 'n', k.n + 1) return k.n", want: ":1"},
+		{top: "local t = {}", body: "local x = t.x or 7 setmetatable(t, {__index = {x = 8}}) return x", want: ":7"},
+		{top: "local t = {} t.self = t", body: "t.self.n = (t.n or 0) + 1 return t.n", want: ":1"},
+		{top: "local function counter() local n = 0 return function() n = n + 1 return n end end local t = {counter()}", body: "return t[1]()", want: ":1"},
+		{top: keys, body: "local n = 0 for k in pairs(t) do t[k] = nil n = n + 1 end return n", want: ":20"},
+		{top: keys, body: "local n = t.new or 0 t.new = 1 return n + t.k20", want: ":20"},
+		{top: "local t = {0}", body: "coroutine.wrap(function() t[1] = t[1] + 1 end)() return t[1]", want: ":1"},
+		{top: "local t = {0}", body: "t[1] = t[1] + 1 error({err = 'E' .. t[1]})", want: "-E1"},
+		{top: "local t, word = {0}, ('1 2 3'):gmatch('%d')", body: "t[1] = t[1] + word() return t[1]", want: ":1", reruns: true},
 	} {
 		e := NewEngine()
-		b := mustLoad(t, e, source("#!lua name=lib", body))
-		var first string
-		for i := range 3 {
+		b := mustLoad(t, e, source("#!lua name=lib", c.top, "redis.register_function('F', function() "+c.body+" end)"))
+		for range 3 {
 			w := resp.NewWriter(1 << 20)
 			e.Call(t.Context(), b, "f", nil, nil, &pingHost{}, w)
-			if got := reply(w); i == 0 {
-				first = got
-			} else if got != first || got[0] == '-' {
-				t.Errorf("%s: %s, then %s", body, first, got)
+			if got := reply(w); !strings.HasPrefix(got, c.want+" ") {
+				t.Errorf("%s: %s: got %s, want %s", c.top, c.body, got, c.want)
 			}
 		}
-		if (e.loaded[b] != nil) != kept {
-			t.Errorf("%s: kept %v", body, !kept)
+		if _, kept := e.instances.Peek(b); kept == c.reruns {
+			t.Errorf("%s: %s: kept %v", c.top, c.body, kept)
+		}
+	}
+}
+
+// An interrupted call, as before a restart, leaves nothing behind either.
+func TestInterruptedCallLeavesNothingBehind(t *testing.T) {
+	e := NewEngine()
+	b := mustLoad(t, e, source("#!lua name=lib", "local n, t = 0, {}",
+		"redis.register_function('fill', function() while true do n = n + 1 t[n] = n end end)",
+		"redis.register_function('count', function() return n + #t end)"))
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct {
+		ctx        context.Context
+		name, want string
+	}{{t.Context(), "count", ":0 "}, {canceled, "fill", "-ERR"}, {t.Context(), "count", ":0 "}} {
+		w := resp.NewWriter(1 << 20)
+		if e.Call(c.ctx, b, c.name, nil, nil, &pingHost{}, w); !strings.HasPrefix(reply(w), c.want) {
+			t.Errorf("%s: %s", c.name, reply(w))
 		}
 	}
 }
