@@ -43,7 +43,7 @@ type applyBatch struct {
 	marks []string
 	recs  uint64
 
-	dropsScripts bool
+	dropsScripts, flushesScripts bool
 }
 
 // Apply applies committed frames in order. It normally uses a single commit, but starts a new one
@@ -139,7 +139,8 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 			}
 			g.formatV2 = g.formatV2 || p.FormatV2
 			g.formatV3 = g.formatV3 || p.FormatV3
-			g.dropsScripts = g.dropsScripts || p.DropsScripts
+			g.dropsScripts = g.dropsScripts || p.DroppedScripts > 0
+			g.flushesScripts = g.flushesScripts || p.DroppedScripts > p.StoredScripts // an eviction stores another
 		case wal.KindEpochStart:
 		case wal.KindMark:
 			g.marks = append(g.marks, string(r.Payload))
@@ -195,7 +196,7 @@ func (s *Store) commit(g *applyBatch) error {
 	s.formatV2.Store(g.formatV2)
 	s.formatV3.Store(g.formatV3)
 	if g.dropsScripts {
-		s.scripts.Store(&end)
+		s.scriptsRemoved(end, g.flushesScripts)
 	}
 	s.applied.Store(&end)
 	s.records.Add(g.recs)

@@ -143,6 +143,17 @@ func (t *Txn) DeleteLibrary(name string) error {
 	return t.deleteRaw(layout.LibraryRow(name))
 }
 
+// DeleteLibraryOf is like DeleteLibrary for a caller that knows the lower-case names of the
+// library's functions. It does not read those of other libraries.
+func (t *Txn) DeleteLibraryOf(name string, functions []string) error {
+	for _, f := range functions {
+		if err := t.deleteRaw(layout.FunctionRow(f)); err != nil {
+			return err
+		}
+	}
+	return t.deleteRaw(layout.LibraryRow(name))
+}
+
 // DropLibraries removes all libraries.
 func (t *Txn) DropLibraries() error {
 	all := func([]byte) bool { return true }

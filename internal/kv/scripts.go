@@ -2,15 +2,13 @@ package kv
 
 import (
 	"encoding/binary"
-	"fmt"
-	"slices"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
-// MaxEvictableScripts limits the number of scripts that are not permanent. Beyond it, the oldest
-// one is evicted.
+// MaxEvictableScripts limits the number of scripts that are not permanent. Beyond it, the least
+// recently used one is evicted.
 const MaxEvictableScripts = 500
 
 // Script returns the source of a script, or false if it is unknown. The source is valid until the
@@ -41,56 +39,100 @@ func (t *Txn) CanStoreScripts() bool {
 	return t.formatV2 || t.q.formatV2 || t.q.formatGate == nil || t.q.formatGate() == nil
 }
 
-// StoreScript stores a script in the state, either permanently or subject to MaxEvictableScripts.
-func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte, permanent bool) error {
-	number := ID(0)
-	if !permanent {
-		var err error
-		if number, err = t.NewID(); err != nil {
-			return err
-		}
-		if err := t.evictOldestScript(); err != nil {
-			return err
-		}
-	}
-	return t.setRaw(layout.ScriptRow(sha), append(binary.AppendUvarint(nil, uint64(number)), source...))
-}
-
-// eachScript calls fn for each script.
-func (t *Txn) eachScript(fn func(row []byte, number uint64)) error {
-	it := t.scanRaw(scriptSectionRange('s'))
-	for it.Next() {
-		number, _ := binary.Uvarint(it.Value())
-		fn(slices.Clone(it.key), number)
-	}
-	if err := it.Close(); err != nil {
-		return t.fail(fmt.Errorf("scripts: %w", err))
-	}
-	return nil
-}
-
-func (t *Txn) evictOldestScript() error {
-	n, oldest, least := 0, []byte(nil), uint64(1<<64-1)
-	if err := t.eachScript(func(row []byte, number uint64) {
-		if number == 0 {
-			return
-		}
-		if n++; number < least {
-			oldest, least = row, number
-		}
-	}); err != nil || n < MaxEvictableScripts {
+// StoreScript stores a script in the state until all scripts are dropped.
+func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte) error {
+	order, err := t.settledScriptOrder()
+	if err != nil {
 		return err
 	}
-	return t.deleteRaw(oldest)
+	order.remove(sha)
+	return t.setScript(sha, 0, source)
+}
+
+// StoreEvictableScript stores a new script subject to MaxEvictableScripts. It calls evicted for
+// each script that makes room for it.
+func (t *Txn) StoreEvictableScript(sha [layout.SHABytes]byte, source []byte, evicted func([layout.SHABytes]byte)) error {
+	order, err := t.settledScriptOrder()
+	if err != nil {
+		return err
+	}
+	if err := t.renewScript(order); err != nil {
+		return err
+	}
+	order.add(sha)
+	for unused, ok := order.evict(); ok; unused, ok = order.evict() {
+		if err := t.deleteRaw(layout.ScriptRow(unused)); err != nil {
+			return err
+		}
+		evicted(unused)
+	}
+	return t.setNewestScript(sha, source)
+}
+
+// renewScript gives the newest number to one script that is in use and has an old one.
+func (t *Txn) renewScript(order *scriptOrder) error {
+	sha, ok := order.nextRenewal()
+	if !ok {
+		return nil
+	}
+	source, ok, err := t.evictableScript(sha)
+	if !ok || err != nil {
+		return err
+	}
+	return t.setNewestScript(sha, source)
+}
+
+func (t *Txn) setNewestScript(sha scriptName, source []byte) error {
+	number, err := t.NewID()
+	if err != nil {
+		return err
+	}
+	return t.setScript(sha, number, source)
+}
+
+func (t *Txn) setScript(sha scriptName, number ID, source []byte) error {
+	return t.setRaw(layout.ScriptRow(sha), append(binary.AppendUvarint(nil, uint64(number)), source...))
 }
 
 // DropScripts deletes all scripts.
 func (t *Txn) DropScripts() error {
-	return t.deleteScriptRows('s', func([]byte) bool { return true })
+	order, err := t.settledScriptOrder()
+	if err != nil {
+		return err
+	}
+	order.removeAll()
+	return t.deleteScriptRows(layout.SectionScript, func([]byte) bool { return true })
+}
+
+// UseScript implements View.
+func (v *ReadView) UseScript(sha [layout.SHABytes]byte) { v.s.scriptOrder.use(sha) }
+
+// UseScript implements View.
+func (t *Txn) UseScript(sha [layout.SHABytes]byte) { t.q.s.scriptOrder.use(sha) }
+
+// ScriptsVersion tells whether scripts may have been removed, here or by another active.
+type ScriptsVersion struct {
+	Removed wal.Position // changes with every removal
+	Flushed wal.Position // does not change with an eviction
+}
+
+// resetScripts is called when the state at pos may have other scripts than before.
+func (s *Store) resetScripts(pos wal.Position) {
+	s.scripts.Store(&ScriptsVersion{pos, pos})
+	s.scriptOrder.reset()
+}
+
+// scriptsRemoved is called when records up to pos that remove scripts have been applied.
+func (s *Store) scriptsRemoved(pos wal.Position, flushed bool) {
+	version := ScriptsVersion{Removed: pos, Flushed: s.scripts.Load().Flushed}
+	if flushed {
+		version.Flushed = pos
+	}
+	s.scripts.Store(&version)
 }
 
 // ScriptsVersion implements View.
-func (v *ReadView) ScriptsVersion() wal.Position { return *v.scripts }
+func (v *ReadView) ScriptsVersion() ScriptsVersion { return *v.scripts }
 
 // ScriptsVersion implements View.
-func (t *Txn) ScriptsVersion() wal.Position { return *t.q.s.scripts.Load() }
+func (t *Txn) ScriptsVersion() ScriptsVersion { return *t.q.s.scripts.Load() }

@@ -49,7 +49,7 @@ func (s *Store) NewSequencer() *Sequencer {
 	q.formatV3 = s.formatV3.Load()
 	q.size.SizeStatus, q.size.err = s.SizeStatus()
 	s.clock.reset()
-	s.scripts.Store(s.applied.Load())
+	s.resetScripts(*s.applied.Load())
 	return q
 }
 

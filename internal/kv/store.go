@@ -52,7 +52,8 @@ type Store struct {
 	shrinkQueue shrinkQueue
 	tombstones  tombstoneStats
 	clock       expiryClock
-	scripts     atomic.Pointer[wal.Position] // see View.ScriptsVersion
+	scripts     atomic.Pointer[ScriptsVersion]
+	scriptOrder scriptOrder
 
 	apply struct { // held to write to Pebble or to start a drain
 		chanmutex.Mutex
@@ -114,7 +115,7 @@ func (s *Store) loadSystemState() error {
 		return err
 	}
 	s.applied.Store(&sys.pos)
-	s.scripts.Store(&sys.pos)
+	s.resetScripts(sys.pos)
 	for i, n := range sys.keys {
 		s.keys[i].Store(n)
 	}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"repld/internal/kv/layout"
-	"repld/wal"
 )
 
 // These types are defined in package layout, together with their encoding.
@@ -63,7 +62,9 @@ type View interface {
 	// before Now while a write that may have renewed them is not applied yet.
 	ExpiryCutoff(key []byte) int64
 	// ScriptsVersion changes whenever scripts may have been removed, here or by another active.
-	ScriptsVersion() wal.Position
+	ScriptsVersion() ScriptsVersion
+	// UseScript makes a script the last to be evicted.
+	UseScript(sha [20]byte)
 }
 
 // RangeOptions select user keys in [Lower, Upper), in byte order.

@@ -10,7 +10,6 @@ import (
 
 	"repld/internal/base/largevalue"
 	"repld/internal/kv/layout"
-	"repld/wal"
 )
 
 // ReadView reads committed, applied state. Each read sees the latest state unless the view is
@@ -28,8 +27,8 @@ type ReadView struct {
 	value   []byte            // the value that Get returned last
 	row     []byte            // the value that Row returned last
 
-	renewals ttlRenewals   // not applied when the view was opened
-	scripts  *wal.Position // see ScriptsVersion
+	renewals ttlRenewals // not applied when the view was opened
+	scripts  *ScriptsVersion
 }
 
 // View returns a view at time now, without taking a snapshot. If the store is closed or has failed,

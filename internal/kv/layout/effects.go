@@ -76,8 +76,8 @@ type parsedEffects struct {
 	notes       []byte // for readers of the log
 	Swept       []ID   // collections whose rows were removed as a range
 
-	DropsScripts bool // a script is removed
-	FormatV3     bool // VersionRow is written
+	DroppedScripts, StoredScripts int  // script rows that are deleted and set
+	FormatV3                      bool // VersionRow is written
 }
 
 // ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed

@@ -164,8 +164,8 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 				at, _ := DecodeMapping(op.Value) // validated by CheckV2
 				p.Mapping = &at
 			}
-			if op.Kind == KindDelete && RowClass(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
-				p.DropsScripts = true
+			if RowClass(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
+				p.countScript(op.Kind == KindDelete)
 			}
 			p.FormatV3 = p.FormatV3 || string(op.Key) == VersionRow
 			last = op.Key

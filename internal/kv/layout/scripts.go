@@ -40,8 +40,8 @@ func (op Operation) CheckLibrary() error {
 //
 //	07 's' sha1(20 bytes) -> uvarint number · source
 //
-// The number orders scripts by age for eviction. A script with number 0 is kept until all scripts
-// are dropped.
+// The number orders scripts for eviction, from the lowest. A script with number 0 is kept until all
+// scripts are dropped.
 
 const SHABytes = 20
 
@@ -64,6 +64,14 @@ func (op Operation) checkScript() error {
 		return badEffects("script without a number")
 	}
 	return nil
+}
+
+func (p *parsedEffects) countScript(deleted bool) {
+	if deleted {
+		p.DroppedScripts++
+	} else {
+		p.StoredScripts++
+	}
 }
 
 func ScriptSource(value []byte) []byte {

@@ -127,7 +127,7 @@ func cmdFunctionLoad(c *Call) error {
 		return err
 	}
 	c.W.BulkString(name)
-	return c.storeLibrary(b, source)
+	return c.storeLibraries([]*script.Library{b}, [][]byte{source})
 }
 
 // checkFunctionNames fails if a function in list is already defined by a stored library that list
@@ -151,17 +151,46 @@ func (c *Call) checkFunctionNames(list []*script.Library) error {
 	return nil
 }
 
-func (c *Call) storeLibrary(b *script.Library, source []byte) error {
+// functionNames returns the lower-case names of a library's functions.
+func functionNames(b *script.Library) []string {
 	names := make([]string, len(b.Functions))
 	for i, f := range b.Functions {
 		names[i] = strings.ToLower(f.Name)
 	}
-	return c.Txn.SetLibrary(b.Name, source, names)
+	return names
+}
+
+// deleteLibrary removes a library and reports whether it existed.
+func (c *Call) deleteLibrary(name string) (bool, error) {
+	source, ok, err := c.Txn.Library(name)
+	if !ok || err != nil {
+		return false, err
+	}
+	b, err := c.Shared.Scripts.loadLibrary(sha1.Sum(source), func() ([]byte, error) { return source, nil })
+	if err != nil { // a library that no longer loads must still be removable
+		return true, c.Txn.DeleteLibrary(name)
+	}
+	return true, c.Txn.DeleteLibraryOf(name, functionNames(b))
+}
+
+// storeLibraries stores libraries in place of those with the same names. It removes all of these
+// first, because a function may move from one library to another.
+func (c *Call) storeLibraries(list []*script.Library, sources [][]byte) error {
+	for _, b := range list {
+		if _, err := c.deleteLibrary(b.Name); err != nil {
+			return err
+		}
+	}
+	for i, b := range list {
+		if err := c.Txn.SetLibrary(b.Name, sources[i], functionNames(b)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func cmdFunctionDelete(c *Call) error {
-	name := string(c.Args[2])
-	_, ok, err := c.Txn.Library(name)
+	ok, err := c.deleteLibrary(string(c.Args[2]))
 	if err != nil {
 		return err
 	}
@@ -169,7 +198,7 @@ func cmdFunctionDelete(c *Call) error {
 		return c.Fail("ERR Library not found")
 	}
 	c.W.OK()
-	return c.Txn.DeleteLibrary(name)
+	return nil
 }
 
 func cmdFunctionFlush(c *Call) error {
@@ -321,13 +350,8 @@ func cmdFunctionRestore(c *Call) error {
 	} else if err := c.checkFunctionNames(list); err != nil {
 		return err
 	}
-	for i, b := range list {
-		if err := c.storeLibrary(b, sources[i]); err != nil {
-			return err
-		}
-	}
 	c.W.OK()
-	return nil
+	return c.storeLibraries(list, sources)
 }
 
 // compileDumpedLibraries compiles the libraries of a dump and rejects duplicate library and

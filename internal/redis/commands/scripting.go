@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"crypto/sha1" // as scripts are named
 	"encoding/hex"
 	"errors"
 	"strings"
@@ -49,25 +50,15 @@ func cmdEval(c *Call) error {
 // compiledScriptArg returns the compiled script for argument 1, which is either its source or its
 // SHA-1.
 func (c *Call) compiledScriptArg() (*script.Program, error) {
-	named := strings.HasPrefix(c.Cmd.Name, "evalsha")
-	sha := strings.ToLower(string(c.Args[1]))
-	if !named {
-		sha = script.SHA(c.Args[1])
+	const missing = "NOSCRIPT No matching script. Please use EVAL."
+	var source []byte
+	sha, ok := parseSHA(c.Args[1])
+	if !strings.HasPrefix(c.Cmd.Name, "evalsha") {
+		sha, source = c.sourceArg(1)
+	} else if !ok {
+		return nil, c.Fail(missing)
 	}
-	p, err := c.Shared.Scripts.loadProgram(c.View, sha, func() ([]byte, error) {
-		if !named {
-			return c.Args[1], nil
-		}
-		name, ok := parseSHA(sha)
-		if !ok {
-			return nil, nil
-		}
-		source, ok, err := c.View.Script(name)
-		if !ok {
-			return nil, err
-		}
-		return source, err
-	})
+	p, err := c.loadProgram(sha, source)
 	var wrong *compileError
 	switch {
 	case errors.As(err, &wrong):
@@ -75,62 +66,69 @@ func (c *Call) compiledScriptArg() (*script.Program, error) {
 	case err != nil:
 		return nil, err
 	case p == nil:
-		return nil, c.Fail("NOSCRIPT No matching script. Please use EVAL.")
+		return nil, c.Fail(missing)
 	}
-	if !named && c.Txn != nil {
-		return p, c.storeScript(p.SHA, c.Args[1], false)
+	c.View.UseScript(sha)
+	if source != nil && c.Txn != nil {
+		return p, c.storeEvictableScript(sha, source)
 	}
 	return p, nil
 }
 
-func parseSHA(text string) (sha [20]byte, ok bool) {
-	b, err := hex.DecodeString(text)
-	if err != nil || len(b) != len(sha) {
-		return sha, false
+// sourceArg returns argument i as the source of a script, which is never nil, and its SHA-1.
+func (c *Call) sourceArg(i int) (sha [sha1.Size]byte, source []byte) {
+	if source = c.Args[i]; source == nil {
+		source = []byte{}
 	}
-	return [20]byte(b), true
+	return sha1.Sum(source), source
 }
 
-// storeScript adds a script to the replicated state, if it is not there yet, so that it survives a
-// failover.
-func (c *Call) storeScript(sha string, source []byte, permanent bool) error {
+func parseSHA(text []byte) (sha [sha1.Size]byte, ok bool) {
+	if len(text) != hex.EncodedLen(len(sha)) {
+		return sha, false
+	}
+	_, err := hex.Decode(sha[:], text)
+	return sha, err == nil
+}
+
+// storeEvictableScript adds a script to the replicated state, if it is not there yet, so that it
+// survives a failover.
+func (c *Call) storeEvictableScript(sha [sha1.Size]byte, source []byte) error {
 	s := c.Shared.Scripts
 	k, current := s.lookup(c.View, sha)
-	if current && k.stored && !permanent || !c.Txn.CanStoreScripts() {
+	if current && k.stored || !c.Txn.CanStoreScripts() {
 		return nil
 	}
-	name, _ := parseSHA(sha)
-	_, ok, err := c.Txn.Script(name)
+	_, ok, err := c.Txn.Script(sha)
 	if err != nil {
 		return err
 	}
-	if ok && !permanent {
-		if current && !c.Txn.Changed() { // a row of this record may yet be discarded
-			k.stored = true
-			s.addToCache(k)
-		}
-		return nil
+	if !ok {
+		return c.Txn.StoreEvictableScript(sha, source, s.forget)
 	}
-	return c.Txn.StoreScript(name, source, permanent)
+	if current && !c.Txn.Changed() { // a row of this record may yet be discarded
+		k.stored, k.version = true, c.View.ScriptsVersion()
+		s.addToCache(sha, k)
+	}
+	return nil
 }
 
 func cmdScriptLoad(c *Call) error {
-	p, err := c.cacheScript(c.Args[2])
+	sha, source := c.sourceArg(2)
+	p, err := c.loadProgram(sha, source)
 	if err != nil {
 		return c.Fail("ERR " + err.Error())
 	}
-	c.W.BulkString(p.SHA)
-	return c.storeScript(p.SHA, c.Args[2], true)
-}
-
-func (c *Call) cacheScript(source []byte) (*script.Program, error) {
-	return c.Shared.Scripts.loadProgram(c.View, script.SHA(source), func() ([]byte, error) { return source, nil })
+	if c.W.BulkString(p.SHA); !c.Txn.CanStoreScripts() {
+		return nil
+	}
+	return c.Txn.StoreScript(sha, source)
 }
 
 // cmdScriptLoadOnStandby adds a script to this node's cache. A standby that serves no reads runs no
 // scripts, so it only checks the source.
 func cmdScriptLoadOnStandby(c *Call) error {
-	load := c.cacheScript
+	load := func([]byte) (*script.Program, error) { return c.loadProgram(c.sourceArg(2)) }
 	if c.Host.OpenView(false) != nil {
 		load = script.Compile
 	}
@@ -145,14 +143,14 @@ func cmdScriptLoadOnStandby(c *Call) error {
 func cmdScriptExists(c *Call) error {
 	c.W.Array(len(c.Args) - 2)
 	for _, a := range c.Args[2:] {
-		sha, ok := parseSHA(strings.ToLower(string(a)))
+		sha, ok := parseSHA(a)
 		if ok {
 			var err error
 			if _, ok, err = c.View.Script(sha); err != nil {
 				return err
 			}
 			if !ok {
-				_, ok = c.Shared.Scripts.lookup(c.View, strings.ToLower(string(a)))
+				_, ok = c.Shared.Scripts.lookup(c.View, sha)
 			}
 		}
 		if ok {
@@ -165,7 +163,7 @@ func cmdScriptExists(c *Call) error {
 }
 
 func cmdScriptShow(c *Call) error {
-	if sha, ok := parseSHA(c.LowerArg(2)); ok {
+	if sha, ok := parseSHA(c.Args[2]); ok {
 		source, found, err := c.View.Script(sha)
 		if err != nil {
 			return err
@@ -192,7 +190,7 @@ func flushScriptCache(c *Call) error {
 	}
 	s := c.Shared.Scripts
 	s.mu.Lock()
-	s.cache, s.engines = nil, nil
+	s.cache, s.engines = codeCache[cachedScript]{}, nil
 	s.mu.Unlock()
 	c.W.OK()
 	return nil

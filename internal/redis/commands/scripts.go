@@ -8,10 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/kv"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
-	"repld/wal"
 )
 
 // Scripts holds the script cache, interpreters and limits that the sessions of a server share.
@@ -32,62 +30,13 @@ type Scripts struct {
 	writer    atomic.Pointer[scriptRun] // the run that currently blocks writes
 
 	mu        sync.Mutex
-	cache     map[string]cachedScript // by SHA-1
-	libraries map[[20]byte]*script.Library
+	cache     codeCache[cachedScript]
+	libraries codeCache[cachedLibrary]
 	running   map[*scriptRun]bool
 	engines   []*engine // idle interpreters
 }
 
-const (
-	maxCachedPrograms = 1000
-	maxIdleEngines    = 4
-)
-
-// cachedScript is a compiled script. It counts as loaded only while the state has the same
-// ScriptsVersion, because another active may have flushed it since.
-type cachedScript struct {
-	program *script.Program
-	version wal.Position
-	stored  bool // the script is known to be in the replicated state
-}
-
-// lookup returns the cache entry of a script and reports whether it is still valid for v.
-func (s *Scripts) lookup(v kv.View, sha string) (k cachedScript, current bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k, ok := s.cache[sha]
-	return k, ok && k.version == v.ScriptsVersion()
-}
-
-func (s *Scripts) addToCache(k cachedScript) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, ok := s.cache[k.program.SHA]; s.cache == nil || !ok && len(s.cache) >= maxCachedPrograms {
-		s.cache = map[string]cachedScript{}
-	}
-	s.cache[k.program.SHA] = k
-}
-
-// loadProgram returns a compiled script. source is called unless the script is known to be loaded,
-// and returns nil if there is no such script.
-func (s *Scripts) loadProgram(v kv.View, sha string, source func() ([]byte, error)) (*script.Program, error) {
-	k, current := s.lookup(v, sha)
-	if current {
-		return k.program, nil
-	}
-	k.version, k.stored = v.ScriptsVersion(), false
-	text, err := source()
-	if err != nil || text == nil {
-		return nil, err
-	}
-	if k.program == nil {
-		if k.program, err = script.Compile(text); err != nil {
-			return nil, &compileError{err}
-		}
-	}
-	s.addToCache(k)
-	return k.program, nil
-}
+const maxIdleEngines = 4
 
 // compileError reports invalid source code. Its text is sent to the client.
 type compileError struct{ error }
@@ -98,10 +47,10 @@ const libraryLoadTimeout = 500 * time.Millisecond
 // loadLibrary returns a compiled library. It calls source only if the library is not cached.
 func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*script.Library, error) {
 	s.mu.Lock()
-	b := s.libraries[sha]
+	cached, ok := s.libraries.get(sha)
 	s.mu.Unlock()
-	if b != nil {
-		return b, nil
+	if ok {
+		return cached.Library, nil
 	}
 	text, err := source()
 	if err != nil {
@@ -111,15 +60,13 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	defer cancel()
 	e := s.acquireEngine()
 	defer s.releaseEngine(e)
-	if b, err = e.Load(ctx, text, &scriptRun{log: s.Log}); err != nil {
+	b, err := e.Load(ctx, text, &scriptRun{log: s.Log})
+	if err != nil {
 		return nil, &compileError{err}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.libraries == nil || len(s.libraries) >= maxCachedPrograms {
-		s.libraries = map[[20]byte]*script.Library{}
-	}
-	s.libraries[b.SHA] = b
+	s.libraries.put(b.SHA, cachedLibrary{b})
 	return b, nil
 }
 
@@ -135,13 +82,8 @@ type ScriptUsage struct {
 func (s *Scripts) Usage() ScriptUsage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	u := ScriptUsage{Cached: len(s.cache)}
-	for _, k := range s.cache {
-		u.Scripts, u.Lua = u.Scripts+k.program.Size.Source, u.Lua+k.program.Size.Compiled
-	}
-	for _, b := range s.libraries {
-		u.Libraries, u.LuaLibraries = u.Libraries+b.Size.Source, u.LuaLibraries+b.Size.Compiled
-	}
+	scripts, libraries := s.cache.size, s.libraries.size
+	u := ScriptUsage{Cached: s.cache.entries.Len(), Scripts: scripts.Source, Lua: scripts.Compiled, Libraries: libraries.Source, LuaLibraries: libraries.Compiled}
 	for _, e := range s.engines {
 		u.Lua += e.Bytes()
 	}

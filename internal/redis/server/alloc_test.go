@@ -43,7 +43,8 @@ func (v *hotView) Now() time.Time                            { return time.Time{
 func (v *hotView) Pin() error                                { return nil }
 func (v *hotView) ChangeCounter() uint64                     { return 0 }
 func (v *hotView) LinearizeExpiry()                          {}
-func (v *hotView) ScriptsVersion() wal.Position              { return wal.Position{} }
+func (v *hotView) ScriptsVersion() kv.ScriptsVersion         { return kv.ScriptsVersion{} }
+func (v *hotView) UseScript([20]byte)                        {}
 func (v *hotView) ExpiryCutoff([]byte) int64                 { return 0 }
 func (v *hotView) Close() error                              { return nil }
 func (b *hotBackend) View(time.Time) (backend.View, error)   { return &b.view, nil }
