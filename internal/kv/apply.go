@@ -140,7 +140,8 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 			g.formatV2 = g.formatV2 || p.FormatV2
 			g.formatV3 = g.formatV3 || p.FormatV3
 			g.dropsScripts = g.dropsScripts || p.DroppedScripts > 0
-			g.flushesScripts = g.flushesScripts || p.DroppedScripts > p.StoredScripts // an eviction stores another
+			// An eviction stores another script in the same record.
+			g.flushesScripts = g.flushesScripts || p.DroppedScripts > p.StoredScripts
 		case wal.KindEpochStart:
 		case wal.KindMark:
 			g.marks = append(g.marks, string(r.Payload))

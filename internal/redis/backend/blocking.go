@@ -12,28 +12,41 @@ import (
 // Waiter is a command such as BLPOP that is blocked until one of its keys has data. While it is
 // blocked, the sequencer has exclusive use of its session.
 type Waiter struct {
-	// Try executes the command again, under the sequencer lock, and reports whether it was served.
-	// It writes a record of its own.
-	Try func(seq Sequence) bool
+	// Try executes the command again, under the sequencer lock, because key has changed. It writes
+	// a record of its own.
+	Try func(seq Sequence, key string) Attempt
 	// Done is called once, like the done callback of Submit: after the record that served the
 	// command is committed, or with the reason why it was unblocked.
 	Done func(lsn wal.LSN, err error)
-	// Kinds says what the command waits for: on all its keys if there is one element, and otherwise
-	// on each. If one waiter gets nothing from a key, the others of the same kind are not tried.
-	Kinds []string
-	// Ended is set by Try if it did not look at the key, because the command is being unblocked.
-	Ended bool
-	// Woken is the key for which Try is being called. It is valid only during Try.
-	Woken string
+	// Kind names what the command waits for on key i. If one waiter gets nothing from a key, the
+	// others of the same kind are not tried. [WaitTable.Add] calls it, unless it is nil.
+	Kind func(i int) string
 
-	keys    []string   // nil if not blocked
-	links   []waitLink // one for each key
+	links   []waitLink // one for each key; nil if not blocked
 	arrival uint64
 }
 
+// Attempt is the result of [Waiter.Try].
+type Attempt uint8
+
+const (
+	FoundNothing Attempt = iota // the key has nothing for waiters of this kind
+	Served
+	NotTried // the command did not look at the key
+)
+
 // Keys returns the keys that w is blocked on, each preceded by a byte for its database. Call it
-// under the sequencer lock. The result is never modified.
-func (w *Waiter) Keys() []string { return w.keys }
+// under the sequencer lock. The result must not be modified.
+func (w *Waiter) Keys() []string {
+	if len(w.links) == 1 {
+		return w.links[0].queue.key.name[:]
+	}
+	keys := make([]string, len(w.links))
+	for i := range keys {
+		keys[i] = w.links[i].queue.key.name[0]
+	}
+	return keys
+}
 
 // ErrWaitCanceled is passed to a Waiter whose session canceled the wait.
 var ErrWaitCanceled = errors.New("wait canceled")
@@ -67,25 +80,23 @@ func appendDBKey(b []byte, db int, key []byte) []byte { return append(append(b, 
 // Add queues w on keys in database db, after the existing waiters. If w is already blocked, it
 // keeps its position.
 func (t *WaitTable) Add(w *Waiter, db int, keys [][]byte) {
-	if w.keys != nil {
+	if w.links != nil {
 		return
 	}
 	if t.keys == nil {
 		t.keys, t.queues = map[string]*waitedKey{}, map[queueName]*waitQueue{}
 	}
 	t.count, t.arrivals = t.count+1, t.arrivals+1
-	w.keys, w.links, w.arrival = make([]string, len(keys)), make([]waitLink, len(keys)), t.arrivals
+	w.links, w.arrival = make([]waitLink, len(keys)), t.arrivals
 	for i, key := range keys {
 		kind := ""
-		if len(w.Kinds) > 0 {
-			kind = w.Kinds[min(i, len(w.Kinds)-1)]
+		if w.Kind != nil {
+			kind = w.Kind(i)
 		}
-		q := t.queue(db, key, kind)
-		w.keys[i], w.links[i].waiter = q.key.name, w
-		if q.last == nil || q.last.waiter != w { // a key may be named twice
-			q.push(&w.links[i])
-		}
+		w.links[i].waiter = w
+		t.queue(db, key, kind).push(&w.links[i])
 	}
+	w.Kind = nil // it may refer to much of the command
 }
 
 // queue returns the queue of a key and kind, and creates it if necessary.
@@ -93,8 +104,8 @@ func (t *WaitTable) queue(db int, key []byte, kind string) *waitQueue {
 	t.name = appendDBKey(t.name[:0], db, key)
 	k := t.keys[string(t.name)]
 	if k == nil {
-		k = &waitedKey{name: string(t.name)}
-		t.keys[k.name] = k
+		k = &waitedKey{name: [1]string{string(t.name)}}
+		t.keys[k.name[0]] = k
 	}
 	q := t.queues[queueName{k, kind}]
 	if q == nil {
@@ -106,17 +117,16 @@ func (t *WaitTable) queue(db int, key []byte, kind string) *waitQueue {
 
 // Remove removes w from all queues. It returns false if w was not blocked.
 func (t *WaitTable) Remove(w *Waiter) bool {
-	if w.keys == nil {
+	if w.links == nil {
 		return false
 	}
 	for i := range w.links {
-		if q := w.links[i].queue; q != nil {
-			if q.remove(&w.links[i]); q.first == nil {
-				t.removeQueue(q)
-			}
+		q := w.links[i].queue
+		if q.remove(&w.links[i]); q.first == nil {
+			t.removeQueue(q)
 		}
 	}
-	w.keys, w.links = nil, nil
+	w.links = nil
 	t.count--
 	return true
 }
@@ -126,7 +136,7 @@ func (t *WaitTable) removeQueue(q *waitQueue) {
 	k, last := q.key, len(q.key.queues)-1
 	k.queues[last].index, k.queues[q.index] = q.index, k.queues[last]
 	if k.queues[last], k.queues = nil, k.queues[:last]; last == 0 {
-		delete(t.keys, k.name)
+		delete(t.keys, k.name[0])
 	}
 }
 
@@ -168,8 +178,8 @@ func (t *WaitTable) ServeReady(seq Sequence, served func(w *Waiter)) {
 		k := t.ready[0]
 		k.ready, t.ready = false, t.ready[1:]
 		t.order.each(k, func(w *Waiter) bool {
-			if w.Woken = k.name[1:]; !w.Try(seq) {
-				return w.Ended
+			if result := w.Try(seq, k.name[0][1:]); result != Served {
+				return result == NotTried
 			}
 			t.Remove(w)
 			served(w)
@@ -183,8 +193,8 @@ func (t *WaitTable) ServeReady(seq Sequence, served func(w *Waiter)) {
 func (t *WaitTable) Clear() (all []*Waiter) {
 	for _, q := range t.queues {
 		for l := q.first; l != nil; l = l.next {
-			if w := l.waiter; w.keys != nil {
-				w.keys, w.links = nil, nil
+			if w := l.waiter; w.links != nil {
+				w.links = nil
 				all = append(all, w)
 			}
 		}

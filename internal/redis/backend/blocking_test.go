@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -14,17 +15,19 @@ func TestServeReadySkipsExhaustedKinds(t *testing.T) {
 	available := map[string]int{"a": 2, "b": 1}
 	add := func(name string, ended bool) *Waiter {
 		kind := name[:1]
-		w := &Waiter{Kinds: []string{kind}}
-		w.Try = func(Sequence) bool {
-			tried = append(tried, name)
-			if w.Ended = ended; ended || available[kind] == 0 {
-				return false
+		w := &Waiter{Kind: func(int) string { return kind }}
+		w.Try = func(Sequence, string) Attempt {
+			if tried = append(tried, name); ended {
+				return NotTried
+			}
+			if available[kind] == 0 {
+				return FoundNothing
 			}
 			available[kind]--
 			table.Touch(0, []byte("k"), kv.TouchedKey) // as its record does
-			return true
+			return Served
 		}
-		table.Add(w, 0, [][]byte{[]byte("k"), []byte("other"), []byte("k")})
+		table.Add(w, 0, [][]byte{[]byte("k"), []byte("other")})
 		return w
 	}
 	add("a0", true)
@@ -47,7 +50,7 @@ func TestServeReadySkipsExhaustedKinds(t *testing.T) {
 
 func TestWaitTableForgetsKeys(t *testing.T) {
 	var table WaitTable
-	waiters := []*Waiter{{Kinds: []string{"a", "b"}}, {Kinds: []string{"b"}}, {Kinds: []string{"c"}}}
+	waiters := []*Waiter{{Kind: strconv.Itoa}, {Kind: func(int) string { return "1" }}, {}}
 	for _, w := range waiters {
 		table.Add(w, 0, [][]byte{[]byte("k"), []byte("k")})
 	}

@@ -4,7 +4,7 @@ import "container/heap"
 
 // waitedKey is a key on which commands are blocked.
 type waitedKey struct {
-	name   string       // see appendDBKey
+	name   [1]string    // see appendDBKey; an array, so that [Waiter.Keys] can share it
 	queues []*waitQueue // one for each kind, in no order
 	ready  bool         // it is in WaitTable.ready
 }
@@ -22,10 +22,10 @@ type waitQueue struct {
 	first, last *waitLink
 }
 
-// waitLink is the position of a waiter in one queue.
+// waitLink is the position of a waiter in one queue. A command that names a key twice has two.
 type waitLink struct {
 	waiter         *Waiter
-	queue          *waitQueue // nil if the waiter has named the key and the kind before
+	queue          *waitQueue
 	previous, next *waitLink
 }
 
@@ -76,7 +76,7 @@ func (o *waitOrder) each(k *waitedKey, visit func(*Waiter) bool) {
 	}
 	for len(*o) > 0 {
 		l := heap.Pop(o).(*waitLink)
-		if removed := l.waiter.keys == nil; (removed || visit(l.waiter)) && l.next != nil {
+		if removed := l.waiter.links == nil; (removed || visit(l.waiter)) && l.next != nil {
 			heap.Push(o, l.next)
 		}
 	}

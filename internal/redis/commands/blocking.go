@@ -9,10 +9,10 @@ import (
 // BlockRequest asks the Host to block a command whose keys have no data yet.
 type BlockRequest struct {
 	Keys       [][]byte
-	Timeout    time.Duration // 0 means no timeout
-	RetryAfter time.Duration // if not 0, the command runs again then, even if no key has changed
-	Kinds      []string      // what the command waits for; see backend.Waiter
-	OnTimeout  func()        // writes the reply when the timeout expires
+	Timeout    time.Duration      // 0 means no timeout
+	RetryAfter time.Duration      // if not 0, it runs again then, even if no key has changed
+	Kind       func(i int) string // see backend.Waiter
+	OnTimeout  func()             // writes the reply when the timeout expires
 }
 
 // BlockOnKeys blocks the command and retries it when one of its keys may have data. Inside a

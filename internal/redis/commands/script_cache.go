@@ -54,8 +54,8 @@ type cachedScript struct {
 	program *script.Program
 	version kv.ScriptsVersion
 	stored  bool // the script is known to be in the replicated state
-	// local is set if a command that cannot write has brought the source, as EVAL_RO does. The state
-	// may never have had the script, so evictions from the state do not concern it.
+	// local is set if a command that cannot write has brought the source, as EVAL_RO does. The
+	// state may never have had the script, so evictions from the state do not concern it.
 	local bool
 }
 

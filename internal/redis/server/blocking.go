@@ -45,48 +45,49 @@ func (s *Session) Wait(r commands.BlockRequest) bool {
 	if p.foundNothing = true; p.onKeys != nil {
 		return true // the command keeps its queue position and its timer
 	}
-	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kinds: r.Kinds}}
+	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: r.Kind}}
 	p.onKeys, p.writeTimeoutReply, p.since = k, r.OnTimeout, s.now
 	s.seq.Wait(s.call.DB, r.Keys, &k.waiter)
 	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }
 	s.recordWait(&k.waiter, r.Timeout)
 	s.markBlocked(&k.wait)
-	after, why := r.Timeout, errBlockTimeout
-	if r.RetryAfter > 0 && (after == 0 || r.RetryAfter < after) {
-		after, why = r.RetryAfter, errRetryDue
-	}
-	if after > 0 {
-		k.timer = time.AfterFunc(after, func() { s.srv.opts.Backend.EndWait(&k.waiter, why) })
+	switch {
+	case r.RetryAfter > 0 && (r.Timeout == 0 || r.RetryAfter < r.Timeout):
+		k.timer = time.AfterFunc(r.RetryAfter, func() { s.srv.opts.Backend.EndWait(&k.waiter, errRetryDue) })
+	case r.Timeout > 0:
+		k.timer = time.AfterFunc(r.Timeout, func() { s.srv.opts.Backend.EndWait(&k.waiter, errBlockTimeout) })
 	}
 	return true
 }
 
 // retryBlocked executes the blocked command again. The sequencer calls it when one of its keys may
 // have data.
-func (s *Session) retryBlocked(seq backend.Sequence) (served bool) {
+func (s *Session) retryBlocked(seq backend.Sequence, key string) (result backend.Attempt) {
 	if s.seq != nil {
-		return false // the change is the command's own: XREADGROUP wrote its consumer and blocked
+		return backend.NotTried // its own change: XREADGROUP wrote its consumer and blocked
 	}
 	k := s.blockState.onKeys
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.ended() != nil {
-		k.waiter.Ended = true
-		return false
+		return backend.NotTried
 	}
-	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, k.waiter.Woken
+	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, key
 	defer func() {
 		s.seq, s.call.Blocked = nil, false
 		if v := recover(); v != nil {
-			s.panicked, served = v, true
+			s.panicked, result = v, backend.Served
 		}
-		k.mu.over = served
+		k.mu.over = result == backend.Served
 	}()
 	s.readClocks()
 	s.blockState.foundNothing = false
 	s.out.Truncate(s.base)
 	s.runCommand(&s.batch[0])
-	return !s.blockState.foundNothing || s.panicked != nil
+	if s.blockState.foundNothing && s.panicked == nil {
+		return backend.FoundNothing
+	}
+	return backend.Served
 }
 
 // stillBlocked reports whether the command that has just run found no data and is blocked.

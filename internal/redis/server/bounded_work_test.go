@@ -240,7 +240,7 @@ func TestWorkIsBounded(t *testing.T) {
 				t.Logf("%+v with %d, %+v with %d", small, few, large, many)
 				margin := work{40, 2 << 10} // for searches of logarithmic cost, and an eviction
 				if throughStandby {
-					margin = work{120, 12 << 10} // one poll for messages may serve several operations
+					margin = work{120, 12 << 10} // the polls for messages vary
 				}
 				if large.objects > small.objects*3/2+margin.objects || large.bytes > small.bytes*3/2+margin.bytes {
 					t.Error("the cost grows")

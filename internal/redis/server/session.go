@@ -142,7 +142,7 @@ type Session struct {
 	evaluateFn func(backend.Sequence) error
 	doneFn     func(wal.LSN, error)
 	recordFn   func(*kv.Txn) error
-	tryFn      func(backend.Sequence) bool
+	tryFn      func(backend.Sequence, string) backend.Attempt
 }
 
 const (

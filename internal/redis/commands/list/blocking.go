@@ -18,8 +18,8 @@ func BlockingCommands() []*commands.Command {
 	})
 }
 
-// waitKindList is the BlockRequest.Kinds for lists.
-var waitKindList = []string{"list"}
+// waitKindList is the BlockRequest.Kind for lists.
+func waitKindList(int) string { return "list" }
 
 // cmdBPop implements BLPOP and BRPOP.
 func cmdBPop(c *commands.Call) error {
@@ -39,7 +39,7 @@ func cmdBPop(c *commands.Call) error {
 			return pop(c, l, 1, c.Cmd.Name == "blpop")
 		}
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kinds: waitKindList, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
 }
 
 func cmdBLMPop(c *commands.Call) error {
@@ -60,7 +60,7 @@ func cmdBLMPop(c *commands.Call) error {
 			return popFrom(c, l, key, count, left)
 		}
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kinds: waitKindList, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindList, OnTimeout: c.W.NullArray})
 }
 
 // cmdBLMove implements BLMOVE and BRPOPLPUSH.
@@ -87,5 +87,5 @@ func cmdBLMove(c *commands.Call) error {
 	if c.InExec {
 		null = c.W.Null // the same reply as LMOVE
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[1:2], Timeout: timeout, Kinds: waitKindList, OnTimeout: null})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[1:2], Timeout: timeout, Kind: waitKindList, OnTimeout: null})
 }

@@ -110,24 +110,23 @@ func replyStreams(c *commands.Call, r *readArgs, read func(i int) (bool, error))
 		c.W.NullArray()
 		return nil
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, Kinds: r.waitKinds(c),
+	blocked := *r // a copy, so that only a command that blocks allocates it
+	kind := func(i int) string { return blocked.waitKind(c, i) }
+	return c.BlockOnKeys(commands.BlockRequest{Keys: c.Args[r.firstKey : r.firstKey+r.streams], Timeout: r.timeout, Kind: kind,
 		RetryAfter: time.Duration(r.retryMs) * time.Millisecond, OnTimeout: c.W.NullArray})
 }
 
-// waitKinds returns what the command waits for. If a stream has nothing for one reader, it has
-// nothing for the others that read from the same ID, or in the same group and with the same CLAIM.
-func (r *readArgs) waitKinds(c *commands.Call) []string {
+// waitKind returns what the command waits for on stream i. If a stream has nothing for one reader,
+// it has nothing for the others that read from the same ID, or in the same group with the same
+// CLAIM.
+func (r *readArgs) waitKind(c *commands.Call, i int) string {
 	switch {
 	case r.claim:
-		return []string{fmt.Sprintf("claim %d %s", r.minIdle, r.group)}
+		return fmt.Sprintf("claim %d %s", r.minIdle, r.group)
 	case r.group != nil:
-		return []string{"group " + string(r.group)}
+		return "group " + string(r.group)
 	}
-	kinds := make([]string, r.streams)
-	for i, id := range c.Args[r.firstKey+r.streams:] {
-		kinds[i] = "after " + string(id)
-	}
-	return kinds
+	return "after " + string(c.Args[r.firstKey+r.streams+i])
 }
 
 func cmdXRead(c *commands.Call) error {

@@ -16,8 +16,8 @@ func BlockingCommands() []*commands.Command {
 	})
 }
 
-// waitKindZSet is the BlockRequest.Kinds for sorted sets.
-var waitKindZSet = []string{"zset"}
+// waitKindZSet is the BlockRequest.Kind for sorted sets.
+func waitKindZSet(int) string { return "zset" }
 
 // cmdBZPop implements BZPOPMIN and BZPOPMAX.
 func cmdBZPop(c *commands.Call) error {
@@ -40,7 +40,7 @@ func cmdBZPop(c *commands.Call) error {
 			})
 		}
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kinds: waitKindZSet, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }
 
 func cmdBZMPop(c *commands.Call) error {
@@ -61,5 +61,5 @@ func cmdBZMPop(c *commands.Call) error {
 			return zpopFrom(c, z, key, count, !low)
 		}
 	}
-	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kinds: waitKindZSet, OnTimeout: c.W.NullArray})
+	return c.BlockOnKeys(commands.BlockRequest{Keys: keys, Timeout: timeout, Kind: waitKindZSet, OnTimeout: c.W.NullArray})
 }
