@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -137,7 +136,7 @@ const (
 // whileReading calls read with a note that keeps expiry from removing b. A store that refuses the
 // note, as it does for read-only credentials, is read anyway.
 func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), read func() error) error {
-	name := fmt.Sprintf("notes/reading-%s-%s", b.ID, rand.Text())
+	name := leasedNote("reading", b.ID)
 	if err := a.putEmpty(ctx, name); err != nil {
 		warn(fmt.Errorf("%s is not protected from expiry while it is read: %w", b.Describe(), err))
 		return read()
@@ -160,7 +159,9 @@ func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), 
 		_ = a.store.Delete(ctx, a.objectKey(name)) // otherwise its lease runs out
 	}()
 	if !b.IsEmpty() {
-		// An expiry that has not seen the note has deleted the manifest by now.
+		if err := a.checkNotExpiring(ctx, b.ID); err != nil {
+			return err
+		}
 		if _, err := a.store.Stat(ctx, a.objectKey(b.manifestName())); err != nil {
 			return err
 		}

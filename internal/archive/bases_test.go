@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -197,5 +198,58 @@ func TestExpireKeepsLogOfDamagedManifest(t *testing.T) {
 	}
 	if out, err := a.Expire(t.Context(), RetentionPolicy{Keep: 5}); err != nil || out.Chunks > 0 || m.objects[a.objectKey(all[0].manifestName())] == nil {
 		t.Errorf("%+v: %v", out, err)
+	}
+}
+
+// hookedStore calls before ahead of each write and deletion, which fails with its error.
+type hookedStore struct {
+	Store
+	before func(key string) error
+}
+
+func (s hookedStore) Put(ctx context.Context, key string, r io.Reader, size int64) error {
+	if err := s.before(key); err != nil {
+		return err
+	}
+	return s.Store.Put(ctx, key, r, size)
+}
+
+func (s hookedStore) Delete(ctx context.Context, key string) error {
+	if err := s.before(key); err != nil {
+		return err
+	}
+	return s.Store.Delete(ctx, key)
+}
+
+// R26: a backup that is reported as protected stays, at whichever change of an expiry that happens,
+// and even if the expiry dies at the next.
+func TestProtectDuringExpiryThatDies(t *testing.T) {
+	outcomes := map[bool]bool{}
+	for protectAt := range 3 {
+		for diesAfter := range 4 {
+			store, a, all := threeBackups(t)
+			changes, protected := 0, false
+			expiring, err := Open(t.Context(), Options{Cluster: a.o.Cluster, Store: hookedStore{store, func(string) error {
+				if changes == protectAt {
+					protected = a.SetProtected(t.Context(), all[0].ID, true) == nil
+				}
+				if changes++; changes > protectAt+diesAfter+1 {
+					return io.ErrClosedPipe
+				}
+				return nil
+			}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = expiring.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: 1}) // it may have died
+			left, err := a.Backups(t.Context())
+			if err != nil || protected && left[0].ID != all[0].ID {
+				t.Errorf("protected at change %d, died %d later: the oldest backup is %s: %v", protectAt, diesAfter, left[0].ID, err)
+			}
+			outcomes[protected] = true
+		}
+	}
+	if len(outcomes) != 2 {
+		t.Errorf("protection only ended as %v", outcomes)
 	}
 }

@@ -14,6 +14,7 @@
 //	  notes/branch-EPOCH-LSN         EPOCH continues after LSN, before the end of the log
 //	  notes/protected-ID             expiry keeps that backup and the log after it
 //	  notes/reading-ID-NONCE         the same, for an hour after the note was last written
+//	  notes/expiring-ID-NONCE        for an hour, no reader begins: expiry may remove that backup
 //
 // Notes are empty. They are hints in so far as every reader verifies what it reads.
 //

@@ -104,28 +104,27 @@ func (e *expiry) remove(ctx context.Context, name string) error {
 	return e.store.Delete(ctx, e.objectKey(name))
 }
 
-// removeManifests removes the expired backups. A reader writes its note and then looks for the
-// manifest, so each reader that goes on is in the notes that are listed afterwards. Its manifest is
-// written back.
+// removeManifests removes the expired backups. It announces that in notes, and then lists those of
+// the readers, who do the reverse. At least one side therefore sees the other and gives way.
 func (e *expiry) removeManifests(ctx context.Context) (err error) {
 	for _, b := range e.expired {
-		if err := e.remove(ctx, b.manifestName()); err != nil {
-			return err
+		// A full store may refuse the note. Expiry goes on, because that makes room.
+		if name := leasedNote("expiring", b.ID); !e.policy.Plan && e.putEmpty(ctx, name) == nil {
+			defer func() { _ = e.remove(ctx, name) }() // otherwise its lease runs out
 		}
 	}
 	if e.notes, err = e.Notes(ctx); err != nil {
 		return err
 	}
 	for _, b := range e.expired {
-		if !e.notes.keeps(b.ID) {
-			e.out.Backups = append(e.out.Backups, b.ID)
+		if e.notes.keeps(b.ID) {
+			e.kept = append(e.kept, b)
 			continue
 		}
-		if e.kept = append(e.kept, b); !e.policy.Plan {
-			if err := e.putManifest(ctx, b); err != nil {
-				return err
-			}
+		if err := e.remove(ctx, b.manifestName()); err != nil {
+			return err
 		}
+		e.out.Backups = append(e.out.Backups, b.ID)
 	}
 	e.out.Kept = len(e.kept)
 	obsolete := e.notes.abandoned

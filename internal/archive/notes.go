@@ -2,6 +2,8 @@ package archive
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,11 +19,14 @@ import (
 const notesFolder = "notes"
 
 var notePattern = regexp.MustCompile(`^notes/(` +
-	`damaged-[0-9a-f]{64}|gap-\d{20}|branch-\d{10}-\d{20}|protected-[0-9a-f]{12}|reading-[0-9a-f]{12}-[A-Z2-7]+)$`)
+	`damaged-[0-9a-f]{64}|gap-\d{20}|branch-\d{10}-\d{20}|protected-[0-9a-f]{12}|(reading|expiring)-[0-9a-f]{12}-[A-Z2-7]+)$`)
 
 func damagedNote(object string) string { return "notes/damaged-" + object }
 func protectedNote(id string) string   { return "notes/protected-" + id }
 func gapNote(lsn wal.LSN) string       { return fmt.Sprintf("notes/gap-%020d", lsn) }
+
+// leasedNote returns a new name for a note about a backup that counts only for readerLease.
+func leasedNote(kind, id string) string { return fmt.Sprintf("notes/%s-%s-%s", kind, id, rand.Text()) }
 
 // Notes is the content of an archive's notes.
 type Notes struct {
@@ -30,7 +35,8 @@ type Notes struct {
 	Branches  []Branch
 	Protected map[string]bool // ids of the backups that an operator keeps
 	reading   map[string]bool // ids of the backups that are being read
-	abandoned []string        // names of the notes of readers that have died
+	expiring  map[string]bool // ids of the backups that an expiry is about to remove
+	abandoned []string        // names of the notes of readers and expiries that have died
 }
 
 // Branch is a point at which the log of Epoch continues after LSN, although the archive has other
@@ -42,7 +48,7 @@ type Branch struct {
 
 // Notes lists the notes.
 func (a *Archive) Notes(ctx context.Context) (Notes, error) {
-	n := Notes{Damaged: map[string]bool{}, Protected: map[string]bool{}, reading: map[string]bool{}}
+	n := Notes{Damaged: map[string]bool{}, Protected: map[string]bool{}, reading: map[string]bool{}, expiring: map[string]bool{}}
 	err := a.list(ctx, notesFolder, func(name string, i ObjectInfo) error {
 		n.add(name, i.Modified)
 		return nil
@@ -68,13 +74,26 @@ func (n *Notes) add(name string, written time.Time) {
 		n.Branches = append(n.Branches, Branch{wal.Epoch(number(1)), wal.LSN(number(2))})
 	case "protected":
 		n.Protected[parts[1]] = true
-	case "reading":
-		if time.Since(written) < readerLease {
-			n.reading[parts[1]] = true
-		} else {
+	case "reading", "expiring":
+		switch {
+		case time.Since(written) >= readerLease:
 			n.abandoned = append(n.abandoned, name)
+		case parts[0] == "reading":
+			n.reading[parts[1]] = true
+		default:
+			n.expiring[parts[1]] = true
 		}
 	}
+}
+
+// checkNotExpiring returns [ErrNotFound] if an expiry may have missed the note that the caller has
+// written for a backup. One that has finished has deleted the manifest, so look for that next.
+func (a *Archive) checkNotExpiring(ctx context.Context, id string) error {
+	notes, err := a.Notes(ctx)
+	if err == nil && notes.expiring[id] {
+		return fmt.Errorf("%w: backup %s is being expired", ErrNotFound, id)
+	}
+	return err
 }
 
 // LastGap returns the highest LSN up to limit at which a gap is noted, or 0.
@@ -122,9 +141,13 @@ func (a *Archive) SetProtected(ctx context.Context, id string, protected bool) e
 	if !protected {
 		return a.store.Delete(ctx, a.objectKey(name))
 	}
-	// As a reader does, write the note first. A concurrent expiry then sees it, or has already
-	// deleted the manifest.
+	// As a reader does, write the note first.
 	if err := a.putEmpty(ctx, name); err != nil {
+		return err
+	}
+	if err := a.checkNotExpiring(ctx, id); errors.Is(err, ErrNotFound) {
+		return errors.Join(err, a.store.Delete(ctx, a.objectKey(name)))
+	} else if err != nil {
 		return err
 	}
 	all, err := a.Backups(ctx)

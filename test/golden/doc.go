@@ -23,6 +23,8 @@
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.
 //
+// notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden
