@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -159,14 +160,26 @@ func (p *restorePlan) markPending() error {
 	return nil
 }
 
+// markOutdated keeps the former data of the given groups from serving beside a restored group.
+func markOutdated(o restore.Options, groups []restoreTarget) error {
+	for _, g := range groups {
+		o.Dir, o.WithNode = g.dir, true
+		if err := restore.MarkOutdated(o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // restoreGroups restores the selected groups. An additional group that fails is left out, and does
 // not stop the others. The error is nil if it only had nothing to restore, or keeps its data.
 func (a *app) restoreGroups(ctx context.Context, o restore.Options, p restorePlan) (out nodeRestore, failed error) {
 	out.Omitted = p.omitted
 	var marked bool
 	var lastReason error
-	for _, g := range p.selected {
+	for i, g := range p.selected {
 		run := o
+		run.BeforeInstall = func() error { return markOutdated(o, p.selected[i+1:]) }
 		run.Dir, run.Group, run.WithNode = g.dir, g.archive.group, p.whole && g.dir != o.Dir
 		if len(p.selected) > 1 {
 			a.showProgress(admin.Event{Message: "group " + run.Group})
@@ -213,9 +226,10 @@ func prepareRestore(ctx context.Context, o *restore.Options, f archiveFlags) (er
 func omittedText(w io.Writer, omitted []omittedGroup, misplaced string) {
 	for _, g := range omitted {
 		fmt.Fprintf(w, "WARNING: group %s was not restored: %s\n", g.Group, escape.Line(g.Reason))
-		if g.Dir != "" {
-			fmt.Fprintf(w, "  unless %s has data, the group does not start: restore it there with --group %s,\n"+
-				"  or delete %s to let it start empty\n", g.Dir, g.Group, filepath.Join(g.Dir, datadir.Restoring))
+		marker := filepath.Join(g.Dir, datadir.Restoring)
+		if _, err := os.Stat(marker); g.Dir != "" && err == nil {
+			fmt.Fprintf(w, "  the group does not start: restore it to %s with --group %s,\n"+
+				"  or delete %s to let it start with its former data, or empty\n", g.Dir, g.Group, marker)
 		}
 	}
 	if misplaced != "" {

@@ -106,6 +106,20 @@ func TestRestoreGroups(t *testing.T) {
 		"restoring": false, "group-orders/restoring": false, "group-orders-eu/restoring": false,
 	})
 	run(exitRefused, all, "--latest")
+	// A restore that stops after the first group leaves no former data that would serve beside it.
+	lock, err := vfs.Default.Lock(filepath.Join(all, "group-orders-eu", "LOCK"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(exitError, all, "--latest", "--force")
+	expect(all, map[string]bool{
+		"restoring": false, "group-orders/restoring": false, "group-orders-eu/restoring": true, "group-orders-eu/groups": true,
+	})
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	run(exitOK, all, "--latest", "--force")
+	expect(all, map[string]bool{"group-orders-eu/restoring": false})
 	// Scripts for release 0.3.0 restore the other groups next.
 	run(exitOK, filepath.Join(all, "group-orders"), "--latest", "--group", "orders")
 

@@ -41,6 +41,9 @@ type Options struct {
 	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
 	HasPartialImport func(*kv.ReadView) (bool, error)
 
+	// BeforeInstall, if set, is called when the copy is complete, before it replaces anything.
+	BeforeInstall func() error
+
 	// InPlace allows Cluster to equal Of, for one group of a sharded cluster.
 	InPlace bool
 	// WithNode is set for an additional group that is restored because its whole node is.
@@ -168,6 +171,11 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 		return err
 	}
 	r.result.RecoveryPoint = cmp.Or(r.result.Time, r.backupTime)
+	if r.BeforeInstall != nil {
+		if err := r.BeforeInstall(); err != nil {
+			return err
+		}
+	}
 	return r.install(id)
 }
 

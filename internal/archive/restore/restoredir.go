@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -108,20 +109,36 @@ func (r *restorer) vacateDataDir() error {
 	if err != nil || len(existing) == 0 {
 		return err
 	}
-	targetFile := r.path(datadir.Restoring, moveTargetFile)
-	if !canResumeMove(targetFile, existing) {
-		aside, err := r.makeAsideDir()
-		if err != nil {
-			return err
-		}
-		if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
-			return err
-		}
-		if err := r.writeMoveTarget(aside); err != nil {
-			return err
-		}
+	if err := r.beginMove(existing); err != nil {
+		return err
 	}
-	return r.moveAside(existing, targetFile)
+	return r.moveAside(existing, r.path(datadir.Restoring, moveTargetFile))
+}
+
+// beginMove creates the marker, and the directory to which the existing data will be moved.
+func (r *restorer) beginMove(existing []string) error {
+	if canResumeMove(r.path(datadir.Restoring, moveTargetFile), existing) {
+		return nil
+	}
+	aside, err := r.makeAsideDir()
+	if err != nil {
+		return err
+	}
+	if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
+		return err
+	}
+	return r.writeMoveTarget(aside)
+}
+
+// MarkOutdated keeps a node from serving the data in o.Dir that [Run] is going to replace, so that
+// it serves no mix of restored and former groups (R26). It leaves alone what Run would refuse.
+func MarkOutdated(o Options) error {
+	r := restorer{Options: o, began: time.Now()}
+	existing, err := r.entriesToReplace()
+	if err != nil || len(existing) == 0 || r.refuseExisting(existing) != nil {
+		return err
+	}
+	return r.beginMove(existing)
 }
 
 // writeMoveTarget records where the existing data goes. A new marker appears atomically with that
