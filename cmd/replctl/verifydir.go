@@ -16,6 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/failover/raftstore"
+	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
@@ -73,11 +75,11 @@ func (g *groupReport) fault(what string, err error) {
 func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
+	report := dirReport{Dir: dir, Groups: unfinishedRestores(dir, a.group)}
 	groups, err := groupDirs(dir, a.group)
-	if err != nil {
+	if err != nil && len(report.Groups) == 0 {
 		return err
 	}
-	report := dirReport{Dir: dir}
 	for _, path := range groups {
 		g := verifyGroup(ctx, path, replay)
 		if path != dir {
@@ -86,6 +88,25 @@ func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 		report.Groups = append(report.Groups, g)
 	}
 	return a.emitDirReport(report)
+}
+
+// unfinishedRestores reports the groups in a data directory, or just the one named only, that do not
+// start because a restore has marked them.
+func unfinishedRestores(dir, only string) (all []groupReport) {
+	marked, _ := fs.Glob(os.DirFS(dir), path.Join(datadir.GroupDirPrefix+"*", datadir.Restoring)) // the pattern is valid
+	for _, marker := range append([]string{datadir.Restoring}, marked...) {
+		marker = filepath.Join(dir, marker)
+		name, additional := strings.CutPrefix(filepath.Base(filepath.Dir(marker)), datadir.GroupDirPrefix)
+		if !additional {
+			name = config.DefaultGroup
+		}
+		if _, err := os.Stat(marker); err == nil && (only == "" || only == name) {
+			g := groupReport{Group: name}
+			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), restore.ErrUnfinished))
+			all = append(all, g)
+		}
+	}
+	return all
 }
 
 // dirReportExitCode returns the exit code. Damage takes precedence over an incomplete check.
@@ -241,6 +262,17 @@ func verifyStartFiles(g *groupReport, dir string) {
 	}
 	if err := new(maintenancefile.Maintenance).Open(vfs.Default, dir); err != nil {
 		g.fault("maintenance", err)
+	}
+	token := filepath.Join(dir, "token")
+	var err error
+	if _, statErr := os.Stat(filepath.Join(token, "raft")); statErr == nil {
+		err = raftstore.Check(vfs.Default, filepath.Join(token, "raft"))
+	} else if _, statErr := os.Stat(token); statErr == nil {
+		// Opening a store as shared changes nothing.
+		_, err = failover.OpenFileStore(failover.FileStoreOptions{Dir: token, Shared: true})
+	}
+	if err != nil {
+		g.fault("token", err)
 	}
 }
 

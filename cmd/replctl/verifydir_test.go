@@ -12,7 +12,10 @@ import (
 // A directory passes only if a node could start on it.
 func TestVerifyDirChecksStart(t *testing.T) {
 	garble := func(name string) func(*group) {
-		return func(g *group) { g.must(os.WriteFile(filepath.Join(g.path, name), []byte("garbage"), 0o600)) }
+		return func(g *group) {
+			g.must(os.MkdirAll(filepath.Dir(filepath.Join(g.path, name)), 0o700))
+			g.must(os.WriteFile(filepath.Join(g.path, name), []byte("garbage"), 0o600))
+		}
 	}
 	dropState := func(g *group) { g.must(os.RemoveAll(filepath.Join(g.path, "state"))) }
 	for name, x := range map[string]struct {
@@ -26,6 +29,9 @@ func TestVerifyDirChecksStart(t *testing.T) {
 		"members":               {false, garble("members"), exitDifference, "recovers the membership"},
 		"origin":                {false, garble("origin"), exitDifference, "origin is damaged"},
 		"maintenance":           {false, garble("maintenance"), exitDifference, "should not be paused"},
+		"token file":            {false, garble("token/00000000000000000001.token"), exitDifference, "1.token"},
+		"token log":             {false, garble("token/raft/a.journal"), exitDifference, "to make this voter rejoin"},
+		"group left out":        {false, garble("../../group-orders/restoring/moving"), exitDifference, "left out its group"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := sample(t)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -66,6 +67,13 @@ func openJournal(o Options) (*journal, error) {
 		}
 	}
 	return j, nil
+}
+
+// Check returns the error with which [Open] would refuse the journal in dir. It changes nothing.
+func Check(files vfs.FS, dir string) error {
+	j := &journal{o: Options{FS: files, Dir: dir, Logger: slog.New(slog.DiscardHandler)}}
+	_, _, err := j.recover()
+	return err
 }
 
 // readResult is the result of reading one journal file.
