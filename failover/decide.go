@@ -16,7 +16,6 @@ import (
 // to the fence, which are binding.
 //
 // For every tenure that may have writes that the answers do not show, Decide requires
-// For every tenure that may hold writes which the answers do not show, there must count
 //
 //	the holder of that epoch, or |V| − k + 1 members of its sync set (V, k),
 //
@@ -74,6 +73,9 @@ func (r rule) decide(s DecisionInput) Plan {
 		q.decideBootstrap()
 	} else {
 		q.decideWithData()
+		if q.Unproven {
+			q.unmet = append(q.unmet, "writes were acknowledged without the nodes that respond")
+		}
 		q.decidePointInTime()
 	}
 	q.setVerdict()

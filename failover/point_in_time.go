@@ -14,10 +14,12 @@ func (q *ruleEval) decidePointInTime() {
 		return
 	}
 	c, p := *q.Cut, &q.plan
-	switch {
-	case self.Position.Epoch < p.Target.Epoch:
-		q.blockers = append(q.blockers, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log", q.Candidate, self.Position.Epoch,
+	if self.Position.Epoch < p.Target.Epoch {
+		// Consent overrides this, because a held node may be unable to follow without losing its state.
+		q.unmet = append(q.unmet, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log; if it cannot, repeat the command with --allow-data-loss", q.Candidate, self.Position.Epoch,
 			p.Source, p.Target.Epoch, q.Candidate))
+	}
+	switch {
 	case self.Position.LSN < c.LSN || c.LSN < c.At.LSN:
 		q.blockers = append(q.blockers, fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN))
 	case self.Applied > c.At.LSN:

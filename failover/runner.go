@@ -68,6 +68,8 @@ type PromoteOptions struct {
 	K             *int `json:"k,omitempty"`      // overrides the configured k for the new epoch
 	Vacant        bool `json:"vacant,omitempty"` // refuse if the active responds after all
 	Shrink        bool `json:"shrink,omitempty"` // lower k if too few members can ack soon
+	// Unproven says that the caller knows of writes that the nodes do not; see DecisionInput.
+	Unproven bool `json:"unproven,omitempty"`
 	// Cut requests a point-in-time promotion and consents to discarding the later records.
 	Cut *Cut `json:"cut,omitempty"`
 
@@ -231,7 +233,7 @@ func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, S
 		return Plan{}, seen, seen.Err
 	}
 	return Decide(DecisionInput{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
-		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
+		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 
 // Demote makes an active node a standby, or aborts a promotion in progress. In-flight writes get an

@@ -93,8 +93,11 @@ type DecisionInput struct {
 	// nodes that granted this epoch count.
 	Fenced        wal.Epoch
 	AllowDataLoss bool // an operator accepts the loss of writes that R5 cannot prove safe
-	Bootstrap     bool // an operator has declared this a new cluster
-	Cut           *Cut // target of a point-in-time promotion, or nil
+	// Unproven is set if writes were acknowledged that the answers do not account for, as an archive
+	// can show. The promotion then needs AllowDataLoss, and reports an unknown loss.
+	Unproven  bool
+	Bootstrap bool // an operator has declared this a new cluster
+	Cut       *Cut // target of a point-in-time promotion, or nil
 }
 
 // Cut is the target of a point-in-time promotion. An operator uses it to roll back acknowledged

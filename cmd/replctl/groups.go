@@ -43,6 +43,16 @@ func (a *app) groupsToVisit(ctx context.Context, c *admin.Client) ([]string, err
 	return names, nil
 }
 
+// otherGroups returns the groups that a command for a single group leaves out, unless --group has
+// selected that one.
+func (a *app) otherGroups(ctx context.Context, c *admin.Client) []string {
+	names, _ := a.groupsToVisit(ctx, c) // they are needed only for a warning
+	if len(names) < 2 {
+		return nil
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == config.DefaultGroup })
+}
+
 // forEachGroup is like withClient, but calls fn for each group unless --group selects one. A
 // failure does not stop the other groups. The first failure determines the exit code.
 func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {

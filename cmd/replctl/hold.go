@@ -22,7 +22,7 @@ preserved while you decide how to undo a mistake. It still receives, fsyncs and 
 log, so it still counts for durability. The hold survives a restart.
 
 A held node can be promoted only to a point in time (promote --before, --to-lsn or --to-time). Its
-log keeps growing while it is held.`,
+log keeps growing while it is held. A hold concerns one group; see --group.`,
 		Example: "  replctl hold c --reason 'bad release at 14:02'\n  replctl promote c --before 'DEL user:*' --plan\n  replctl release c",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,6 +54,9 @@ func (a *app) sendHoldRequest(ctx context.Context, req admin.HoldReplayRequest, 
 		out, err := c.HoldReplay(ctx, req)
 		if err != nil {
 			return err
+		}
+		if others := a.otherGroups(ctx, c); len(others) > 0 && !req.Release {
+			fmt.Fprintf(a.err, "WARNING: only the group default is held, not %s; repeat the command with --group NAME\n", joinNames(others))
 		}
 		return a.emit(out, func(w io.Writer) { holdText(w, out) })
 	})

@@ -60,7 +60,11 @@ also matches deleting all keys).`,
 					}
 				}
 				out, err := c.Promote(ctx, req, a.showProgress)
-				return a.emitPromoteResult("promote", out, err)
+				if err := a.emitPromoteResult("promote", out, err); err != nil {
+					return err
+				}
+				a.warnOfShippingGroups(ctx, c)
+				return nil
 			})
 		},
 	}
@@ -73,6 +77,16 @@ also matches deleting all keys).`,
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
 	target.register(f)
 	return cmd
+}
+
+// warnOfShippingGroups names the other groups of a log-shipping standby, each of which needs its own
+// promotion.
+func (a *app) warnOfShippingGroups(ctx context.Context, c *admin.Client) {
+	for _, name := range a.otherGroups(ctx, c) {
+		if st, err := c.ForGroup(name).Status(ctx, true); err == nil && st.ShipSource() != "" {
+			fmt.Fprintf(a.err, "WARNING: group %s still follows the archive; to promote it, repeat the command with --group %[1]s\n", name)
+		}
+	}
 }
 
 func (a *app) switchoverCmd() *cobra.Command {

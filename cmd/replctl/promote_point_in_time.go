@@ -85,6 +85,12 @@ func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req adm
 	if err == nil {
 		out, fault := c.Promote(ctx, req, a.showProgress)
 		err = a.emitPromoteResult("promote", out, fault)
+		if answer := (*admin.Error)(nil); fault != nil && (!errors.As(fault, &answer) || answer.Unanswered) {
+			return err // the promotion may go on, and then ends the hold
+		}
+		if err == nil {
+			a.warnOfShippingGroups(ctx, c)
+		}
 	}
 	if err != nil {
 		fmt.Fprintf(a.err, "%s is held: replay stays paused until you promote it or run replctl release %[1]s\n", held.Node)
@@ -117,7 +123,8 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 		return req, nil
 	}
 	printPromotePlan(a.err, out)
-	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(out.Moment.Quarantined, "record"), out.Moment.LSN)
+	discarded := max(out.Moment.Quarantined, uint64(max(out.LostTo, out.Moment.LSN)-out.Moment.LSN))
+	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(discarded, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == strconv.FormatUint(uint64(out.Moment.LSN), 10) {
 		return req, nil

@@ -29,8 +29,10 @@ type applyHold struct {
 	dir    string // group directory
 	store  *store.Store
 	active func() bool
-	alarms *alarms.Registry
-	logger *slog.Logger
+	// promoting reports whether this node has been granted an epoch that it has yet to open.
+	promoting func() bool
+	alarms    *alarms.Registry
+	logger    *slog.Logger
 
 	stopSnapshot func() error // ends a transfer that the store would refuse to install
 
@@ -114,6 +116,12 @@ func (h *applyHold) Begin(reason string) error {
 		reason = "by hand"
 	}
 	said := admin.ReplayHold{Since: time.Now().UTC(), Reason: reason}
+	// A promotion that is granted its epoch from now on sees the hold, and is refused.
+	h.since.Store(&said)
+	if h.promoting() || h.active() {
+		h.since.Store(nil)
+		return refusal(fmt.Sprintf("node %s is being promoted and applies its whole log, so it cannot be held", h.node))
+	}
 	h.stopApplier(said)
 	stopErr := h.stopSnapshot()
 	b, err := json.Marshal(said)

@@ -142,7 +142,7 @@ func (p *promotion) hasPreparation() bool {
 // plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
 // is the refusal.
 func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error) {
-	p.archived = nil
+	p.archived, p.opts.Unproven = nil, false
 	if err := p.findTarget(ctx); err != nil {
 		return r, err
 	}
@@ -229,7 +229,10 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 	shippedTo := p.Group.Log.End().LSN
 	r, err = p.takeOver(ctx, p.opts, p.emit)
 	r.ArchivedTo = archivedTo
-	if p.shipping && p.target == nil {
+	if p.target != nil {
+		shippedTo = p.target.LSN
+	}
+	if p.shipping {
 		r.LossSummary = p.shippedLoss(shippedTo)
 	}
 	if p.lost != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/archive"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -21,20 +22,22 @@ import (
 // archivedBatchBytes is the size of the archived frames that are appended with one fsync.
 const archivedBatchBytes = 4 << 20
 
-// errTargetReached ends the walk over the archived frames.
-var errTargetReached = errors.New("the recovery target is reached")
-
-// listArchive returns what the archive adds to this node's log, and notes any problem.
-func (p *promotion) listArchive(ctx context.Context) (c archiving.Continuation) {
+// listArchive returns what the archive adds to a log that ends at from.
+func (p *promotion) listArchive(ctx context.Context, from wal.Position) archiving.Continuation {
 	if p.shipping {
-		c = p.ship.Continuation(ctx)
-	} else {
-		c = p.Archiver.Continuation(ctx)
+		return p.ship.Continuation(ctx, from)
 	}
+	return p.Archiver.Continuation(ctx, from)
+}
+
+// noteOmissions notes what the archive has, or may have, beyond c.
+func (p *promotion) noteOmissions(c archiving.Continuation) {
 	if c.Problem != nil {
 		p.noteArchiveProblem(c.End.LSN, c.Problem)
 	}
-	return c
+	if c.Backup.Ahead(c.End) {
+		p.noteArchiveProblem(c.End.LSN, fmt.Errorf("it has a backup at LSN %d; to keep those writes, use replctl restore instead", c.Backup.LSN))
+	}
 }
 
 func (p *promotion) noteArchiveProblem(after wal.LSN, err error) {
@@ -52,19 +55,19 @@ func (p *promotion) mayMissWrites() bool { return p.req.AllowDataLoss || !p.Toke
 // planArchive adds the archived frames to the allowed plan r, if it could lose data.
 func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r admin.PromoteResult) (admin.PromoteResult, error) {
 	p.distrusted = !p.shipping && !slices.Contains(decided.Have, p.o.Name)
-	lossy := decided.Loss.Unknown || p.mayMissWrites() && len(decided.Missing) > 0
-	if p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank() {
-		p.archived = new(p.listArchive(ctx))
-	}
+	lossy := p.req.AllowDataLoss || p.mayMissWrites() && len(decided.Missing) > 0
+	loss := failover.Loss{To: r.LostTo, Unknown: true}
 	switch {
-	case p.archived == nil:
-		return r, nil
-	case p.target != nil:
+	case p.target != nil && p.archived != nil:
 		r.From, r.ArchivedTo = p.target.At, p.target.LSN
-	case !p.req.AllowDataLoss && !p.shipping:
-		return p.checkNothingArchivedIsMissing(ctx, r)
-	case p.archived.End.Ahead(r.From):
-		r.From, r.ArchivedTo = p.archived.End, p.archived.End.LSN
+		loss = failover.Loss{To: max(r.LostTo, p.archived.End.LSN), Unknown: decided.Loss.Unknown}
+	case p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank():
+		var err error
+		if r, err = p.compareWithArchive(ctx, r); err != nil || p.archived == nil || !p.archived.End.Ahead(r.From) {
+			return r, err
+		}
+		// R5 may see no loss, but the archive shows that it does not know all.
+		r.From, r.ArchivedTo, p.opts.Unproven = p.archived.End, p.archived.End.LSN, !p.shipping
 	default:
 		return r, nil
 	}
@@ -74,29 +77,44 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 		r.LossSummary = p.shippedLoss(r.ArchivedTo)
 		return r, nil
 	}
-	loss := failover.Loss{From: r.ArchivedTo + 1, Unknown: true}
-	if r.LostTo >= loss.From {
-		loss.To = r.LostTo
+	if loss.From = r.ArchivedTo + 1; loss.To < loss.From {
+		loss.To = 0
 	}
 	r.Source, r.LostFrom, r.LostTo, r.LossSummary = p.o.Name, loss.From, loss.To, loss.String()
 	return r, nil
 }
 
-// checkNothingArchivedIsMissing refuses the plan r, which promises no loss, if the archive has
-// records beyond it. Only committed records are archived, so a missing node has gone on alone. It
-// may have acknowledged more, and may still be serving.
-func (p *promotion) checkNothingArchivedIsMissing(ctx context.Context, r admin.PromoteResult) (_ admin.PromoteResult, err error) {
-	end := p.archived.End
-	p.archived = nil
-	if end.Ahead(r.From) { // the logs may have grown since the survey
-		_, r, err = p.planWithToken(ctx)
+// compareWithArchive lists the archive, and sets p.archived if the promotion may take from it. It
+// refuses the plan r if that would go without archived records that continue its history.
+func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResult) (_ admin.PromoteResult, err error) {
+	own := p.listArchive(ctx, p.Group.Log.End())
+	best := own
+	if !p.shipping && r.From != own.From && !own.End.Ahead(r.From) && (own.Problem == nil || errors.Is(own.Problem, archive.ErrGap)) {
+		best = p.listArchive(ctx, r.From) // the log of another node is adopted
 	}
-	if err != nil || !end.Ahead(r.From) {
-		return r, err
+	p.noteOmissions(best)
+	if best.End.Ahead(r.From) && !p.shipping && p.lost == nil { // the logs may have grown since the survey
+		if _, r, err = p.planWithToken(ctx); err != nil {
+			return r, err
+		}
 	}
-	r.LossSummary = failover.Loss{From: r.From.LSN + 1, To: end.LSN, Unknown: true}.String()
-	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d, so a missing node has gone on alone; "+
-		"start it, or, if it is permanently lost, repeat the command with --allow-data-loss, which takes the archived records", end.LSN, r.From.LSN))
+	missing, remedy := best.End.Ahead(r.From), ""
+	switch {
+	case p.shipping:
+	case missing && best.From != own.From:
+		remedy = fmt.Sprintf("they continue the log of %s, not that of %s: run replctl promote %[1]s --allow-data-loss", r.Source, p.o.Name)
+	case missing && !p.req.AllowDataLoss:
+		// Only committed records are archived. Their node may have more, and may still be serving.
+		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, repeat the command with --allow-data-loss, which takes them"
+	case !missing && (!p.req.AllowDataLoss || r.LostFrom == 0 && len(r.Missing) == 0):
+		return r, nil
+	}
+	if remedy == "" {
+		p.archived = &own
+		return r, nil
+	}
+	r.LossSummary = failover.Loss{From: r.From.LSN + 1, To: best.End.LSN, Unknown: true}.String()
+	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d; %s", best.End.LSN, r.From.LSN, remedy))
 }
 
 // takeArchivedFrames appends the frames that the plan found, and returns the last LSN that it took,
@@ -128,7 +146,8 @@ func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err e
 	return last, err
 }
 
-// appendArchived appends the archived frames, up to the one with the recovery target.
+// appendArchived appends the archived frames. Those after a recovery target are then quarantined
+// like this node's own, so that salvage finds them (R9).
 func (p *promotion) appendArchived(ctx context.Context) error {
 	resume, err := p.Follower.pause(ctx)
 	defer resume()
@@ -141,7 +160,8 @@ func (p *promotion) appendArchived(ctx context.Context) error {
 	}
 	c := *p.archived
 	if c.From != p.Group.Log.End() || p.hooks.HasPrePromote() {
-		c = p.listArchive(ctx)
+		c = p.listArchive(ctx, p.Group.Log.End())
+		p.noteOmissions(c)
 	}
 	if c.End == c.From || p.Active() {
 		return nil
@@ -155,9 +175,6 @@ func (p *promotion) appendArchived(ctx context.Context) error {
 	epoch := p.Fence.Epoch()
 	batches := wal.Batches{MaxBytes: archivedBatchBytes, Take: func(frames []*wal.Frame) error { return p.appendAsStandby(frames, epoch) }}
 	err = c.Walk(ctx, func(f *wal.Frame) error {
-		if p.target != nil && f.First > p.target.LSN {
-			return errTargetReached
-		}
 		if f.Epoch > epoch {
 			if err := p.observeEpochStart(f); err != nil {
 				return err
@@ -166,9 +183,6 @@ func (p *promotion) appendArchived(ctx context.Context) error {
 		}
 		return batches.Add(f)
 	})
-	if errors.Is(err, errTargetReached) {
-		err = nil
-	}
 	if err == nil || errors.Is(err, archiving.ErrUnreadable) { // the frames before that are valid
 		if failed := batches.Flush(); failed != nil {
 			err = failed

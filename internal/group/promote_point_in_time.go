@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"repld/failover"
 	"repld/internal/group/history"
@@ -57,14 +58,15 @@ func (p *promotion) findTarget(ctx context.Context) error {
 	}
 	m, err := p.Group.History.FindRecoveryTarget(ctx, p.req)
 	if m.MayFollow {
-		c := p.listArchive(ctx)
+		c := p.listArchive(ctx, p.Group.Log.End())
+		p.noteOmissions(c)
 		later, found, readErr := history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
 		if readErr != nil {
 			p.noteArchiveProblem(later.LSN, readErr)
 		}
 		// What was read before an error still precedes a target time.
 		if (found || p.req.ToTime != nil) && later.LSN > c.From.LSN {
-			later.Why, later.Applied = m.Why, m.Applied
+			later.Why, later.Applied, later.Quarantined = m.Why, m.Applied, uint64(c.End.LSN-later.LSN)
 			// R5 is applied to the log as it is. The cut moves once the frames are appended.
 			m.RecoveryTarget, m.Cut = later, failover.Cut{At: c.From, LSN: c.From.LSN, Why: m.Why}
 			p.archived, err = &c, nil
@@ -72,11 +74,30 @@ func (p *promotion) findTarget(ctx context.Context) error {
 			m, err = p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: later.LSN, CutWhy: m.Why})
 		}
 	}
+	if err == nil && p.req.ToTime != nil && m.LSN == m.Applied.LSN {
+		err = p.checkAppliedBy(m.LSN, *p.req.ToTime)
+	}
 	if err != nil {
 		return err
 	}
 	m.Held = p.IsOnHold()
 	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
+	return nil
+}
+
+// checkAppliedBy returns an error unless the last applied record is known to be written by t.
+func (p *promotion) checkAppliedBy(applied wal.LSN, t time.Time) error {
+	if applied == 0 {
+		return nil
+	}
+	const remedy = "use a node that is further behind, or restore a backup"
+	written, err := p.Group.Log.TimeOf(applied)
+	switch {
+	case err != nil:
+		return admin.UsageErrorf("%s cannot tell whether its state at LSN %d is older than the target time (%v); use --to-lsn %[2]d if it is, or else %[4]s", p.o.Name, applied, err, remedy)
+	case written.After(t):
+		return admin.UsageErrorf("%s has already applied records up to %s, which is after the target time; %s", p.o.Name, written.UTC().Format(time.RFC3339Nano), remedy)
+	}
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"repld/internal/base/secret"
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -49,27 +48,11 @@ func (p *promotion) shippedLoss(last wal.LSN) string {
 	return loss
 }
 
-// catchUpShipping has the shipper read the rest of the archive, for as long as the log grows. It
-// returns [archiving.ErrUnreadable] if that fails.
+// catchUpShipping has the shipper read the rest of the archive.
 func (p *promotion) catchUpShipping(ctx context.Context) error {
-	reading, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- p.ship.CatchUp(reading) }()
-	for {
-		before := p.Group.Log.End()
-		select {
-		case err := <-done:
-			if err == nil || ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return fmt.Errorf("%w: %w", archiving.ErrUnreadable, err)
-		case <-time.After(archiving.PromotionPatience):
-			if p.Group.Log.End() == before {
-				return fmt.Errorf("%w: no record within %s", archiving.ErrUnreadable, archiving.PromotionPatience)
-			}
-		}
-	}
+	c, err := p.ship.CatchUp(ctx)
+	p.noteOmissions(c)
+	return err
 }
 
 // endShipping stops log shipping for good.

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/failover"
 	"repld/internal/base/chanmutex"
 	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
@@ -55,7 +56,8 @@ func (g *Group) openSwitchover() (err error) {
 
 func (g *Group) openHold() error {
 	g.Hold = &applyHold{
-		node: g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active,
+		promoting: func() bool { return g.Role() != failover.RoleStandby && g.Fence.Holder() == g.o.Name },
+		node:      g.o.Name, fs: g.o.FS, dir: g.dir, store: g.Store, active: g.Active,
 		alarms: g.Alarms, logger: g.logger, stopSnapshot: g.stopSnapshot,
 	}
 	return g.Hold.open()

@@ -115,6 +115,9 @@ func testRollbackToArchivedTarget(t *testing.T) {
 	if c.get("third") != "" || c.group.IsOnHold() {
 		t.Errorf("third is %q, held %t", c.get("third"), c.group.IsOnHold())
 	}
+	if saved, err := wal.ListDiverged(c.o.FS, c.group.Path("diverged")); err != nil || len(saved) != 1 || saved[0].To != end {
+		t.Errorf("the archive ends at %s; quarantined: %+v, %v", end, saved, err)
+	}
 	c.mustSet("after")
 }
 

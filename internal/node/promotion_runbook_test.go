@@ -123,6 +123,30 @@ func TestSwitchoverReportsOutcome(t *testing.T) {
 	}
 }
 
+// Wherever a promotion through another node loses its connection, what it reports is true.
+func TestForwardedPromotionReportsOutcome(t *testing.T) {
+	recovered := false
+	for _, step := range []string{"taking the token", "fencing the other", "committing its first"} {
+		bubble.Run(t, step, func(t *testing.T) {
+			c := startThreeNodes(t, nil)
+			r, err := c.nodes["c"].api().Promote(t.Context(), admin.PromoteRequest{Node: "b"}, func(e admin.Event) {
+				if strings.Contains(e.Message, step) {
+					c.network.partition()
+					c.network.heal()
+				}
+			})
+			time.Sleep(2 * time.Second) // simulated; any promotion ends meanwhile
+			if active := c.nodes["b"].active(); (err == nil) != active && (err == nil || !strings.Contains(err.Error(), "outcome is unknown")) {
+				t.Errorf("b is active: %t; the command says: %v", active, err)
+			}
+			recovered = recovered || strings.Contains(fmt.Sprint(r.Notes), "the answer was lost")
+		})
+	}
+	if !recovered {
+		t.Error("no promotion succeeded after it had lost its answer")
+	}
+}
+
 // The status names an active that lacks its lease or its synchronous standbys.
 func TestStatusShowsNoService(t *testing.T) {
 	for want, localReads := range map[string]bool{"lease": false, "synchronous standbys": true} {

@@ -23,19 +23,20 @@ var (
 
 // Continuation is the part of an archive that continues the hash chain of this node's log (R26).
 type Continuation struct {
-	From wal.Position // end of the log when the archive was listed
+	From wal.Position // end of the log that it continues
 	End  wal.Position // equals From if the archive adds nothing
 	// Problem says why the archive may have records after End, or is nil.
 	Problem error
+	Backup  wal.Position // of the newest backup, which can be ahead of the archived log
 
 	archive *archive.Archive
 	path    []archive.ReplayStep
 }
 
-// Continuation looks for frames after this node's log in its own archive. It changes nothing, and
-// returns within [PromotionPatience].
-func (a *Archiver) Continuation(ctx context.Context) Continuation {
-	from, o := a.o.Store.Log.End(), a.o.Archive
+// Continuation looks for frames after from in this node's archive. It changes nothing, and returns
+// within [PromotionPatience].
+func (a *Archiver) Continuation(ctx context.Context, from wal.Position) Continuation {
+	o := a.o.Archive
 	if !o.Enabled() {
 		return Continuation{From: from, End: from}
 	}
@@ -44,10 +45,10 @@ func (a *Archiver) Continuation(ctx context.Context) Continuation {
 }
 
 // Continuation is like [Archiver.Continuation] for the archive of the source cluster.
-func (s *Shipper) Continuation(ctx context.Context) Continuation {
+func (s *Shipper) Continuation(ctx context.Context, from wal.Position) Continuation {
 	o := s.from
 	at := archive.Options{URL: o.URL, KeyFile: o.KeyFile, Cluster: o.SourceCluster, Group: s.o.Group, Store: o.Store}
-	return findContinuation(ctx, at, "", s.o.Store.Log.End())
+	return findContinuation(ctx, at, "", from)
 }
 
 // findContinuation lists the archive on another goroutine, because a call to a file system that
@@ -80,17 +81,32 @@ func (c *Continuation) list(ctx context.Context, at archive.Options, history str
 	if err != nil {
 		return err
 	}
-	chunks, err := new(archive.Tail).List(ctx, c.archive, c.From, notes.Branches)
+	backups, _ := c.archive.Backups(ctx) // one that cannot be read is of no use
+	c.Backup = newestPosition(archivedPositions(nil, backups))
+	var tail archive.Tail
+	err = c.findPath(ctx, &tail, notes.Branches)
+	if errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) && c.End == c.From {
+		tail.Rewind() // the missing chunk may begin far back, if two nodes have archived
+		err = c.findPath(ctx, &tail, notes.Branches)
+	}
+	return err
+}
+
+// findPath follows the log up to the first gap. Unlike a restore, it does so even if an epoch after
+// the gap may have discarded those records, because this node's own are in the same doubt.
+func (c *Continuation) findPath(ctx context.Context, tail *archive.Tail, branches []archive.Branch) error {
+	chunks, err := tail.List(ctx, c.archive, c.From, branches)
 	if err != nil {
 		return err
 	}
-	beforeGap := c.From.LSN
+	var beforeGap []archive.Chunk
+	reached := c.From.LSN
 	for _, chunk := range chunks {
-		if chunk.First <= beforeGap+1 {
-			beforeGap = max(beforeGap, chunk.End.LSN)
+		if chunk.First <= reached+1 {
+			beforeGap, reached = append(beforeGap, chunk), max(reached, chunk.End.LSN)
 		}
 	}
-	if c.path, err = c.archive.VerifiedReplayPath(ctx, chunks, c.From, beforeGap, 0); err != nil {
+	if c.path, err = c.archive.VerifiedReplayPath(ctx, beforeGap, c.From, reached, 0); err != nil {
 		return err
 	}
 	if n := len(c.path); n > 0 {

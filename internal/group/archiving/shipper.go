@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,11 +57,12 @@ type Shipper struct {
 
 	mu struct {
 		sync.Mutex
-		cancel context.CancelFunc
-		done   chan struct{} // closed when Run returns; nil before it starts
-		newest wal.Position  // end of the archive at the last poll
-		failed error
-		looked time.Time
+		interrupt context.CancelCauseFunc // ends the poll in progress; nil before the first
+		cancel    context.CancelFunc
+		done      chan struct{} // closed when Run returns; nil before it starts
+		newest    wal.Position  // end of the archive at the last poll
+		failed    error
+		looked    time.Time
 	}
 }
 
@@ -98,12 +100,19 @@ func (s *Shipper) followArchive(ctx context.Context) {
 	})
 	defer overdue.stop()
 	for {
-		err := s.poll(ctx, overdue)
+		polling, interrupt := context.WithCancelCause(ctx)
+		s.mu.Lock()
+		s.mu.interrupt = interrupt
+		s.mu.Unlock()
+		err := s.poll(polling, overdue)
+		interrupt(nil)
 		overdue.reset()
 		if ctx.Err() != nil {
 			return
 		}
-		s.recordResult(err)
+		if !errors.Is(context.Cause(polling), errPromotionReads) {
+			s.recordResult(err)
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -131,9 +140,51 @@ func (s *Shipper) recordResult(err error) {
 	s.o.Alarms.Raise(AlarmShip, text)
 }
 
-// CatchUp appends what was archived since the last poll. A promotion calls it, because the source
-// may have archived its last writes after that poll (R26).
-func (s *Shipper) CatchUp(ctx context.Context) error { return s.poll(ctx, nil) }
+// errPromotionReads interrupts a poll.
+var errPromotionReads = errors.New("a promotion is reading the archive")
+
+// CatchUp appends the continuation of the log, regardless of the rate limit, and returns it. A
+// promotion calls it, because the source may have archived its last writes after the last poll
+// (R26). It returns [ErrUnreadable] if the archive fails or stalls.
+func (s *Shipper) CatchUp(ctx context.Context) (Continuation, error) {
+	if err := s.interruptPolls(ctx); err != nil {
+		return Continuation{}, err
+	}
+	defer func() { <-s.polling }()
+	c, batches := s.Continuation(ctx, s.o.Store.Log.End()), s.newBatches()
+	err := c.Walk(ctx, batches.Add)
+	return c, cmp.Or(batches.Flush(), err) // frames read before an error are valid
+}
+
+// interruptPolls takes the polling token.
+func (s *Shipper) interruptPolls(ctx context.Context) error {
+	for began := time.Now(); time.Since(began) < PromotionPatience; {
+		s.mu.Lock()
+		if s.mu.interrupt != nil {
+			s.mu.interrupt(errPromotionReads)
+		}
+		s.mu.Unlock()
+		select {
+		case s.polling <- struct{}{}:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(100 * time.Millisecond): // the next poll may have begun
+		}
+	}
+	return fmt.Errorf("%w: %w", ErrUnreadable, errNoProgress)
+}
+
+// newBatches returns the batches that append frames to the log as committed.
+func (s *Shipper) newBatches() *wal.Batches {
+	return &wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
+		end, err := s.o.Store.Log.AppendFrames(b)
+		if err == nil {
+			s.o.Committed.AdvanceFromActive(end.LSN)
+		}
+		return err
+	}}
+}
 
 // poll appends the frames that were archived since the last poll, and resets overdue as it
 // advances.
@@ -181,13 +232,7 @@ func (s *Shipper) appendNewFrames(ctx context.Context, ar *archive.Archive, over
 		s.mu.newest = path[n-1].End
 		s.mu.Unlock()
 	}
-	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
-		end, err := s.o.Store.Log.AppendFrames(b)
-		if err == nil {
-			s.o.Committed.AdvanceFromActive(end.LSN)
-		}
-		return err
-	}}
+	batches := s.newBatches()
 	err = ar.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
 		overdue.reset()
 		return batches.Add(f)

@@ -34,7 +34,7 @@ func readEvents(r io.Reader, on func(Event)) (Event, error) {
 	if cause == nil {
 		cause = io.ErrUnexpectedEOF
 	}
-	return Event{}, &Error{Code: CodeFailed,
+	return Event{}, &Error{Code: CodeFailed, Unanswered: true,
 		Message: fmt.Sprintf("the connection closed before the node reported the outcome (check replctl status): %v", cause)}
 }
 

@@ -36,6 +36,8 @@ type Handler interface {
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"error"`
+	// Unanswered is set by the client if the request may have run, but its answer was lost.
+	Unanswered bool `json:"-"`
 }
 
 // Error returns the message.
