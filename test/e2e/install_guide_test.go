@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"repld/internal/testutil/cluster"
+	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/netns"
 	"repld/internal/testutil/testenv"
 )
@@ -31,16 +32,21 @@ type machine struct {
 func newMachine(t *testing.T, h *netns.Host, backup string) *machine {
 	m := &machine{Host: h, t: t, root: t.TempDir()}
 	makeMinimalRoot(t, m.root, "sh", "getent", "groupadd", "useradd", "install", "cat", "chown", "redis-cli")
-	shared := m.hostPath("backup/repld")
-	if err := errors.Join(os.MkdirAll(shared, 0o755), syscall.Mount(backup, shared, "", syscall.MS_BIND, "")); err != nil {
-		testenv.Missing(t, "root", "bind-mount the shared backup folder: %v", err)
+	m.mount(backup, "backup/repld", "", syscall.MS_BIND, "")
+	return m
+}
+
+// mount mounts source at a path of the machine until the test ends.
+func (m *machine) mount(source, path, fsType string, flags uintptr, options string) {
+	target := m.hostPath(path)
+	if err := errors.Join(os.MkdirAll(target, 0o755), syscall.Mount(source, target, fsType, flags, options)); err != nil {
+		testenv.Missing(m.t, "root", "mount %s: %v", path, err)
 	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(shared, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
+	m.t.Cleanup(func() {
+		if err := syscall.Unmount(target, syscall.MNT_DETACH); err != nil {
+			m.t.Error(err)
 		}
 	})
-	return m
 }
 
 func (m *machine) hostPath(path string) string { return filepath.Join(m.root, path) }
@@ -65,13 +71,13 @@ func (m *machine) must(line string) {
 // cluster to keep up; the test does not.
 func (m *machine) until(line, want string) (found []string) {
 	m.t.Helper()
-	cluster.Until(m.t, time.Minute, func() error {
+	cluster.Must(m.t, harness.UntilSlowly(m.t.Context(), time.Minute, func() error {
 		out, _ := m.shell(line)
 		if found = regexp.MustCompile(want).FindStringSubmatch(out); found == nil {
 			return fmt.Errorf("%s: %s prints\n%s\nwant %s", m.Name, line, out, want)
 		}
 		return nil
-	})
+	}))
 	return found
 }
 

@@ -1,0 +1,143 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"time"
+)
+
+const quickArchive = "archive: {interval: 1s}"
+
+var archiveRunbooks = []runbook{
+	{"back-up", in("backup-and-restore.md", "Configure the archive", "Back up"), func(s *site) {
+		configure, page := s.section("Configure the archive"), s.section("Back up")
+		s.initialize("ab", configure.yaml, quickArchive)
+		s.host("a").do(configure.says("repld check-config") + " --config a.yml")
+		a, b := s.startInitialized("ab")
+		a.awaitArchive()
+		id := a.find(a.do(page.next()), `\b[0-9a-f]{12}\b`)
+		a.doRest(page, "3f9c0a1b77de", id)
+		// The nodes must still be able to use what root has written to the archive.
+		a.do("replctl switchover b")
+		b.mustServe()
+		b.awaitArchive()
+		b.do("replctl backup create")
+		b.finish()
+	}},
+	{"restore", in("backup-and-restore.md", "Restore"), func(s *site) {
+		a, b := s.start("ab", quickArchive)
+		page := s.section("Restore")
+		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)
+		before := time.Now().UTC().Format(time.RFC3339Nano)
+		a.redis("SET later 1", "OK")
+		a.awaitArchive()
+		latest := page.next()
+		for _, h := range []*host{a, b} {
+			h.do(page.next("2026-11-24T14:01:00Z", before, "120033", lsn))
+			h.do("repld --cluster shop-look --node " + h.Name + " --data /tmp/look &")
+			h.until("redis-cli -s /tmp/look/client.sock EXISTS kept later", "^1$")
+			h.until("redis-cli -s /tmp/look/client.sock SET looked 1", "^OK$")
+		}
+		kill(a, b)
+		a.do(latest)
+		a.do(page.says("chown -R repld: DIR", "DIR", "/var/lib/repld-2"))
+		page.says("replctl init")
+		s.cluster = "shop-2"
+		s.initialize("abw", quickArchive)
+		a.configure("data: /var/lib/repld-2")
+		b.must("mv /var/lib/repld /var/lib/repld.old")
+		s.startStopped()
+		a.until("replctl promote", "a is (already the )?active")
+		a.redis("GET later", "1")
+		a.awaitArchive()
+		a.finish()
+	}},
+	{"snapshot-of-disk", in("backup-and-restore.md", "Copies of a node"), func(s *site) {
+		a, _ := s.start("a", quickArchive)
+		a.do("systemctl stop repld")
+		a.must("cp -a /var/lib/repld /var/lib/snapshot")
+		a.startService()
+		a.until(clientCLI+"SET later 1", "OK")
+		a.do("systemctl stop repld")
+		a.must("mv /var/lib/repld /var/lib/newer && mv /var/lib/snapshot /var/lib/repld")
+		for range 2 { // each start raises the epoch
+			a.startService()
+			a.awaitRedundancy()
+			kill(a)
+		}
+		a.startService()
+		a.until("replctl status", "which this node's log lacks")
+		a.do(s.section("Copies of a node").says("replctl backup create --allow-data-loss"))
+		a.awaitArchive()
+		a.finish()
+	}},
+	{"log-shipping", in("log-shipping.md", "Set up the standby", "Promote the standby"), func(s *site) {
+		a, _ := s.start("a", quickArchive)
+		z, setUp, steps := s.host("z"), s.section("Set up the standby"), s.section("Promote the standby")
+		a.do(setUp.says("replctl backup create"))
+		z.configure(strings.Replace(setUp.yaml, "s3://bucket/prefix?endpoint=host:port", "file:///backup/repld", 1),
+			"{admin: {socket: /run/repld/admin.sock}, client: {socket: /run/repld/client.sock, password_file: password}}")
+		run(s.t, "cp", a.hostPath("etc/repld/password"), z.hostPath("etc/repld"))
+		z.startService()
+		z.until(clientCLI+"GET kept", "^1$")
+		z.until(setUp.says("replctl status")+" && echo follows", `standby .*archive(?s:.*)follows`)
+		a.redis("SET last 1", "OK")
+		a.do("systemctl stop repld")
+		z.do(steps.says("replctl promote --plan"))
+		z.confirm(steps.says("replctl promote --allow-data-loss"), "shop-dr")
+		z.redis("GET last", "1")
+		z.finish()
+	}},
+	{"rollback", in("time-travel.md", "Undo a mistake with a lagged standby", "Configure a lagged standby"), func(s *site) {
+		c, page := makeMistake(s), s.section("Undo a mistake with a lagged standby")
+		rollBack(c, page)
+		c.doRest(page, "NAME", c.find(c.do("replctl salvage list"), quarantinedName))
+		c.redis("EXISTS user:1 good", "2")
+		c.finish()
+	}},
+	{"rollback-in-steps", in("time-travel.md", "Configure a lagged standby", "1. Hold", "3. Promote", "4. Salvage the good writes", "Troubleshooting"), func(s *site) {
+		c, hold, salvage := makeMistake(s), s.section("1. Hold"), s.section("4. Salvage the good writes")
+		c.do(hold.says("replctl hold c"))
+		c.find(c.expect(hold.says("replctl status"), 3), "c is held")
+		c.do(hold.says("replctl release c"))
+		c.find(c.do(hold.next("LAGGED_SOCKET", "/run/repld/client.sock")), "^cart:1$")
+		rollBack(c, sections(s.t, "time-travel.md")[0])
+		name := c.find(c.do(salvage.next()), quarantinedName)
+		c.doRest(salvage, "NAME", name)
+		c.redis("EXISTS user:1 good", "2")
+		c.do(s.section("Troubleshooting").says("replctl salvage apply NAME", "NAME", name))
+		c.redis("EXISTS user:1", "0")
+		c.finish()
+	}},
+}
+
+// quarantinedName matches the name of a quarantined log range.
+const quarantinedName = `\d+-\d+-[0-9a-f]{16}`
+
+// makeMistake deletes user:1 and then writes the key good. It returns the lagged standby, which has
+// applied neither.
+func makeMistake(s *site) *host {
+	a, _ := s.start("abc")
+	c := s.host("c")
+	a.redis("MSET user:1 ann cart:1 figs", "OK")
+	c.configure("client: {standby_reads: true, forward: off}")
+	c.do("systemctl stop repld")
+	c.startService()
+	c.until(clientCLI+"GET user:1", "ann")
+	c.do("systemctl stop repld")
+	c.configure(s.section("Configure a lagged standby").yaml)
+	c.startService()
+	a.redis("DEL user:1", "1")
+	a.redis("SET good 1", "OK")
+	a.awaitRedundancy()
+	return c
+}
+
+// rollBack types the first three commands of the page: the hold, the plan and the promotion.
+func rollBack(c *host, page *section) {
+	c.do(page.next())
+	lsn := c.find(c.do(page.next()), `ends? (?:at|with) LSN (\d+)`)
+	c.confirm(page.next(), lsn)
+	c.redis("EXISTS user:1 good", "1")
+}

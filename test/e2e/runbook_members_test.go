@@ -1,0 +1,62 @@
+//go:build e2e
+
+package e2e
+
+var memberRunbooks = []runbook{
+	{"add-and-remove", in("members.md", "Add a data node", "Remove a node", "Add a removed node again"), func(s *site) {
+		a, _ := s.start("abw")
+		c, add := s.host("c"), s.section("Add a data node")
+		a.do(add.next())
+		c.install("c")
+		c.launch()
+		a.doRest(add)
+		a.awaitRedundancy()
+		a.doRest(s.section("Remove a node"))
+		_ = c.node.Wait() // it stops by itself
+		c.must("mv /var/lib/repld /var/lib/repld.removed")
+		c.launch()
+		a.do(s.section("Add a removed node again").says("replctl node add c"))
+		a.finish()
+	}},
+	{"shrink", in("members.md", "Shrink to one node"), func(s *site) {
+		a, _ := s.start("abc")
+		a.doRest(s.section("Shrink to one node"))
+		a.mustServe()
+		a.do("systemctl stop repld")
+		a.startService()
+		a.finish()
+	}},
+	{"add-witness", in("members.md", "Add a witness"), func(s *site) {
+		a, _ := s.start("abc")
+		w, page := s.host("w"), s.section("Add a witness")
+		a.do("replctl node remove c --without-failover")
+		a.do(page.next())
+		w.install("w")
+		w.launch()
+		a.do(page.next())
+		a.finish()
+	}},
+	{"rename", in("members.md", "Replace or rename a node", "Move to other machines"), func(s *site) {
+		a, b := s.start("abw")
+		a.do(s.section("Move to other machines").says("replctl switchover"))
+		a.do("systemctl stop repld")
+		a.do("replctl init shop --add d=192.0.2.11")
+		a.must("mv /var/lib/repld /var/lib/repld.a")
+		a.install("d")
+		a.launch()
+		s.hosts["d"] = a
+		b.until(s.section("Replace or rename a node").says("replctl status"), "fewer synchronous standbys")
+		b.doRest(s.section("Replace or rename a node"))
+		b.finish()
+	}},
+	{"change-address", in("members.md", "Change an address"), func(s *site) {
+		a, _ := s.start("abe")
+		e := s.host("e")
+		e.do("systemctl stop repld")
+		e.addAddress("192.0.2.33")
+		e.configure(`listen: "192.0.2.33:7600"`)
+		e.startService()
+		a.doRest(s.section("Change an address"))
+		a.finish()
+	}},
+}

@@ -1,0 +1,140 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"slices"
+	"syscall"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+const manualFailover = "failover: {mode: manual}"
+
+var promotionRunbooks = []runbook{
+	{"survivor-raft", in("emergency.md", "One node of three is left"), func(s *site) {
+		s.start("abc")
+		promoteSurvivor(s)
+	}},
+	{"survivor-folder", in("emergency.md", "One node of three is left"), func(s *site) {
+		s.initialize("abc", "token: {store: file, shared: true, path: /mnt/shared/repld}")
+		shared := s.t.TempDir()
+		run(s.t, "chown", serviceUser, shared)
+		for _, h := range s.hosts {
+			h.mount(shared, "mnt/shared/repld", "", syscall.MS_BIND, "")
+		}
+		s.startInitialized("abc")
+		promoteSurvivor(s)
+	}},
+	{"standby-of-pair", in("emergency.md", "The standby of a pair is dead"), func(s *site) {
+		a, b := s.start("ab")
+		page := s.section("The standby of a pair is dead")
+		kill(b)
+		a.awaitLoss(b)
+		a.expect(page.next(), 5)
+		a.confirm(page.next(), "shop")
+		a.mustServe()
+		b.startService()
+		a.finish()
+	}},
+	{"active-of-pair", slices.Concat(in("emergency.md", "Emergency procedures"), in("promote.md", "Two nodes and `--sync 0`")), func(s *site) {
+		a, b := s.start("ab")
+		page := s.section("Emergency procedures")
+		kill(a)
+		b.expect(page.next(), 4)
+		b.find(b.expect(page.next(), 3, 4), "no active node")
+		b.do(page.says("replctl promote b --sync 0"))
+		b.mustServe()
+		a.startService()
+		b.awaitRedundancy()
+		kill(b)
+		a.doRest(s.section("Two nodes and `--sync 0`"))
+		a.mustServe()
+		b.startService()
+		a.finish()
+	}},
+	{"promote", in("promote.md", "Manual failover", "Before you start", "Promote a standby"), func(s *site) {
+		a, b := s.start("abc", manualFailover)
+		page := s.section("Promote a standby")
+		kill(a)
+		b.find(b.expect(s.section("Manual failover").says("replctl status"), 4), "active none")
+		b.find(b.expect(s.section("Before you start").says("replctl status"), 4), "data loss on failover")
+		b.do(page.next())
+		b.find(b.do(page.next()), "data loss: none")
+		b.expect(page.next(), 3)
+		b.mustServe()
+		a.startService()
+		b.finish()
+	}},
+	{"allow-data-loss", in("promote.md", "`--allow-data-loss`"), func(s *site) {
+		a, b := s.start("abc", manualFailover, "archive: {interval: 1s}")
+		page := s.section("`--allow-data-loss`")
+		kill(b)
+		a.redis("SET archived 1", "OK")
+		a.awaitArchive()
+		kill(a, s.host("c"))
+		b.startService()
+		b.find(b.do(page.next()), "from the archive")
+		b.find(b.confirm(page.next(), "shop"), "b is active (?s:.*)data loss: unknown beyond")
+		b.redis("GET archived", "1")
+		for _, name := range []string{"a", "c"} {
+			s.host(name).must("mv /var/lib/repld /var/lib/destroyed")
+		}
+		s.startStopped()
+		b.finish()
+	}},
+	{"maintenance", in("switchover-and-maintenance.md", "Before you start", "Switch over", "Maintenance of a host", "Schedule a switchover"), func(s *site) {
+		a, b := s.start("abc")
+		before, steps, schedule := s.section("Before you start"), s.section("Maintenance of a host"), s.section("Schedule a switchover")
+		a.until(before.says("replctl status"), `(?m)^b .*stream +yes`)
+		a.do(before.says("replctl pause"))
+		a.doRest(s.section("Switch over"))
+		a.do(steps.says("systemctl stop repld"))
+		b.mustServe()
+		a.startService()
+		a.until(steps.says("replctl status"), `(?m)^a .*stream +yes`)
+		a.do(before.says("replctl resume"))
+		// The time of day must not come while the test runs.
+		b.do(schedule.next("03:30", time.Now().UTC().Add(12*time.Hour).Format("15:04")))
+		b.find(b.expect(schedule.next(), 0, 3), "scheduled: b hands over to c")
+		b.find(b.do(schedule.next()), "cancelled")
+		b.until(schedule.says("replctl events --kind promotion"), "kernel")
+		b.finish()
+	}},
+	{"maintenance-of-pair", in("switchover-and-maintenance.md", "Two nodes"), func(s *site) {
+		a, b := s.start("ab")
+		page := s.section("Two nodes")
+		a.do(page.next())
+		b.do(page.next())
+		a.do(page.next())
+		a.mustServe()
+		b.startService()
+		a.awaitRedundancy()
+		a.do(page.says("replctl demote"))
+		a.do(page.says("replctl promote"))
+		a.finish()
+	}},
+}
+
+// awaitLoss waits until this node has noticed that the others are down.
+func (h *host) awaitLoss(others ...*host) {
+	h.t.Helper()
+	for _, lost := range others {
+		h.until("replctl status", h.Name+" receives no heartbeats from .*"+lost.Name+`\b`)
+	}
+}
+
+func promoteSurvivor(s *site) {
+	b, page := s.host("b"), s.section("One node of three is left")
+	b.awaitRedundancy()
+	kill(s.host("a"), s.host("c"))
+	b.awaitLoss(s.host("a"), s.host("c"))
+	b.do(page.next())
+	b.confirm(page.next(), "shop")
+	b.mustServe()
+	s.startStopped()
+	b.await("failover stays paused", func(st admin.ClusterStatus) bool { return st.Nodes[1].Failover.Paused == nil })
+	b.do(page.says("replctl diverged list"))
+	b.finish()
+}

@@ -1,0 +1,127 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"repld/internal/testutil/cluster"
+)
+
+var repairRunbooks = []runbook{
+	{"quarantined-records", in("rejoin-and-reseed.md", "The old active returns", "Quarantined records", "Reapply the writes"), func(s *site) {
+		a, b := diverge(s, func(a *host) { a.redis("MSET cart:3 figs cart:4 nuts", "OK") })
+		records, reapply := s.section("Quarantined records"), s.section("Reapply the writes")
+		b.do(s.section("The old active returns").says("replctl checkpoints a"))
+		name := a.find(a.do(records.next()), quarantinedName)
+		a.find(a.do(records.next("9-9-70ef9d2adb0b1cbf", name)), "figs")
+		b.doRest(reapply, "9-9-70ef9d2adb0b1cbf", name)
+		b.redis("DEL cart:3 cart:4", "2")
+		a.do(reapply.says("replctl diverged export NAME --format resp", "NAME", name) + " > /backup/repld/export.resp")
+		b.do("cat /backup/repld/export.resp | " + reapply.says(manualReplay, "SOCKET_OF_THE_ACTIVE", "/run/repld/client.sock"))
+		b.redis("GET cart:3", "figs")
+		b.finish()
+	}},
+	{"quarantined-state", in("rejoin-and-reseed.md", "Read a quarantined state"), func(s *site) {
+		a, b := diverge(s, func(a *host) {
+			a.redis("SET cart:3 figs", "OK")
+			a.must(clientCLI + "-r 12 EVAL \"local t = {} for i = 1, 20000 do t[i] = math.random(1e9) .. redis.call('TIME')[2] end return redis.call('SET', 'filler', table.concat(t))\" 0")
+			a.until("replctl status --local -o json", `"start": *\{[^}]*"lsn": *[1-9]`)
+		}, "wal: {retain: 2MiB, codec: none}")
+		name := a.find(a.do("replctl diverged list"), quarantinedName)
+		a.doRest(s.section("Read a quarantined state"), "DATA", "/var/lib/repld", "NAME", name)
+		a.until("redis-cli -s /tmp/old/client.sock GET cart:3", "^figs$")
+		b.finish()
+	}},
+	{"reseed", in("rejoin-and-reseed.md", "Seed an empty node", "Reseed a standby"), func(s *site) {
+		a, _ := s.start("abc", quickArchive, s.section("Seed an empty node").yaml)
+		c, page := s.host("c"), s.section("Reseed a standby")
+		id := a.find(a.do("replctl backup create"), `\b[0-9a-f]{12}\b`)
+		for strings.HasPrefix(page.lines[0], "replctl ") {
+			a.awaitRedundancy()
+			a.do(page.next("3f9c0a1b77de", id))
+		}
+		c.doRest(page)
+		c.until(s.section("Seed an empty node").says("replctl status"), "seed: .*archive")
+		a.finish()
+	}},
+	{"damaged-log", in("damage-and-full-disk.md", "Startup fails with `log is damaged`"), func(s *site) {
+		a, b := s.start("abc", manualFailover, "wal: {codec: none}")
+		steps := s.section("Startup fails with `log is damaged`")
+		a.redis("SET victim 1", "OK")
+		a.redis("SET after 1", "OK")
+		a.do("systemctl stop repld")
+		a.damage("wal/*", "victim")
+		b.expect(steps.says("replctl status"), 4)
+		b.do("replctl promote")
+		a.find(a.expect(steps.says("replctl verify DIR", "DIR", a.data), 6), "DAMAGED")
+		a.find(a.expect(steps.says("replctl log dump DIR", "DIR", a.data), 1, 6), "kept")
+		a.must("mv /var/lib/repld /var/lib/repld.damaged")
+		a.startService()
+		b.finish()
+	}},
+	{"damaged-state", in("damage-and-full-disk.md", "Epoch file, identity, state"), func(s *site) {
+		a, _ := s.start("a")
+		a.do("systemctl stop repld")
+		a.damage("state/*.sst", "")
+		a.find(a.expect(s.section("Epoch file, identity, state").says("replctl verify DIR", "DIR", a.data), 6), `(?m)^log +ok`)
+		a.must("mv /var/lib/repld/groups/default/state /var/lib/state.damaged")
+		a.startService()
+		a.finish()
+	}},
+	{"full-disk", in("damage-and-full-disk.md", "Full disk"), func(s *site) {
+		s.initialize("ab", "disk: {reserve: 16MiB}")
+		s.host("a").mount("tmpfs", "var/lib/repld", "tmpfs", 0, "size=96m")
+		a, b := s.startInitialized("ab")
+		a.redis("SET unwanted 1", "OK")
+		filler := a.hostPath("var/lib/repld/filler")
+		for i := 0; ; i++ { // slowly enough for the node to notice
+			cluster.Must(s.t, os.WriteFile(fmt.Sprint(filler, i), make([]byte, 1<<20), 0o600))
+			if out, _ := a.shell(clientCLI + "SET probe 1"); out != "OK" {
+				a.find(out, "OOM .* the disk is nearly full")
+				break
+			}
+		}
+		a.redis("GET kept", "1")
+		a.do(s.section("Full disk").says("replctl usage"))
+		a.redis("DEL unwanted", "1")
+		run(s.t, "sh", "-c", "rm "+filler+"*")
+		a.until(clientCLI+"SET probe 2", "OK")
+		b.finish()
+	}},
+}
+
+const manualReplay = "REDISCLI_AUTH=$(cat /etc/repld/password) redis-cli -s SOCKET_OF_THE_ACTIVE --pipe"
+
+// diverge promotes b, which has missed the writes of a. The other nodes then rejoin.
+func diverge(s *site, write func(a *host), settings ...string) (a, b *host) {
+	a, b = s.start("abc", append(settings, manualFailover, "archive: null")...)
+	a.awaitRedundancy()
+	kill(b)
+	write(a)
+	kill(a, s.host("c"))
+	b.startService()
+	b.do("replctl promote b --sync 0 --allow-data-loss --yes")
+	s.startStopped()
+	b.awaitRedundancy()
+	return a, b
+}
+
+// damage changes one byte in the first file of the group that contains text: the first byte of it.
+func (h *host) damage(pattern, text string) {
+	h.t.Helper()
+	files, _ := filepath.Glob(h.hostPath(h.data + "/groups/default/" + pattern)) // the pattern is valid
+	for _, file := range files {
+		content := []byte(read(h.t, file))
+		if at := bytes.Index(content, []byte(text)); at >= 0 {
+			content[at] ^= 1
+			cluster.Must(h.t, os.WriteFile(file, content, 0o600))
+			return
+		}
+	}
+	h.t.Fatalf("none of %v contains %q", files, text)
+}

@@ -1,0 +1,97 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// runbook types procedures of the manual. It must type every command in the blocks of its sections.
+// It replaces only names, paths, and values that an earlier command has printed.
+type runbook struct {
+	name     string
+	sections []string // as "page.md#Heading"
+	run      func(*site)
+}
+
+func in(page string, titles ...string) (names []string) {
+	for _, title := range titles {
+		names = append(names, page+"#"+title)
+	}
+	return names
+}
+
+var runbookPages = []string{
+	"emergency.md", "promote.md", "switchover-and-maintenance.md", "backup-and-restore.md", "log-shipping.md",
+	"time-travel.md", "members.md", "rejoin-and-reseed.md", "damage-and-full-disk.md",
+}
+
+var runbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
+
+// untypedSections gives the reason for each section that names a command, but is not typed.
+var untypedSections = map[string]string{
+	"promote.md#When a promotion is refused":        "explains messages, and links to the procedures",
+	"switchover-and-maintenance.md#Errors":          "explains messages",
+	"backup-and-restore.md#Backup and restore":      "introduces the page, and links to the procedures",
+	"backup-and-restore.md#Monitor archiving":       "describes fields of the status",
+	"log-shipping.md#Troubleshooting":               "explains messages",
+	"members.md#Add, replace and remove nodes":      "lists the commands of the other sections",
+	"rejoin-and-reseed.md#Rejoin and reseed a node": "lists the procedures of the other sections",
+}
+
+// TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at
+// once than there are processors.
+func TestRunbooks(t *testing.T) {
+	image := makeImage(t)
+	var running errgroup.Group
+	running.SetLimit(5)
+	for _, r := range runbooks {
+		running.Go(func() error {
+			t.Run(r.name, func(t *testing.T) { r.follow(t, image) })
+			return nil
+		})
+	}
+	_ = running.Wait() // the subtests report
+}
+
+func (r runbook) follow(t *testing.T, image string) {
+	s := newSite(t, image)
+	for _, name := range r.sections {
+		page, _, _ := strings.Cut(name, "#")
+		s.sections = append(s.sections, slices.DeleteFunc(sections(t, page), func(x *section) bool { return x.name != name })...)
+	}
+	r.run(s)
+	for _, x := range s.sections {
+		if len(x.lines) > 0 {
+			t.Errorf("%s: not typed: %q", x.name, x.lines)
+		}
+	}
+}
+
+// TestRunbooksAreCovered fails if a procedure is neither typed nor listed with a reason.
+func TestRunbooksAreCovered(t *testing.T) {
+	listed := map[string]bool{}
+	for name := range untypedSections {
+		listed[name] = true
+	}
+	for _, r := range runbooks {
+		for _, name := range r.sections {
+			listed[name] = true
+		}
+	}
+	for _, page := range runbookPages {
+		for _, s := range sections(t, page) {
+			if s.isProcedure() && !listed[s.name] {
+				t.Errorf("no runbook types %s; add one, or give the reason in untypedSections", s.name)
+			}
+			delete(listed, s.name)
+		}
+	}
+	for name := range listed {
+		t.Errorf("the manual has no section %s", name)
+	}
+}
