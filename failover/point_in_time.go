@@ -15,7 +15,7 @@ func (q *ruleEval) decidePointInTime() {
 	}
 	c, p := *q.Cut, &q.plan
 	if self.Position.Epoch < p.Target.Epoch {
-		// Consent overrides this, because a held node may be unable to follow without losing its state.
+		// Consent overrides this: a held node may be unable to follow without losing its state.
 		q.unmet = append(q.unmet, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log; if it cannot, repeat the command with --allow-data-loss", q.Candidate, self.Position.Epoch,
 			p.Source, p.Target.Epoch, q.Candidate))
 	}

@@ -93,8 +93,8 @@ type DecisionInput struct {
 	// nodes that granted this epoch count.
 	Fenced        wal.Epoch
 	AllowDataLoss bool // an operator accepts the loss of writes that R5 cannot prove safe
-	// Unproven is set if writes were acknowledged that the answers do not account for, as an archive
-	// can show. The promotion then needs AllowDataLoss, and reports an unknown loss.
+	// Unproven is set if writes were acknowledged that the answers do not account for, as an
+	// archive can show. The promotion then needs AllowDataLoss, and reports an unknown loss.
 	Unproven  bool
 	Bootstrap bool // an operator has declared this a new cluster
 	Cut       *Cut // target of a point-in-time promotion, or nil

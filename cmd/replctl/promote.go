@@ -79,8 +79,8 @@ also matches deleting all keys).`,
 	return cmd
 }
 
-// warnOfShippingGroups names the other groups of a log-shipping standby, each of which needs its own
-// promotion.
+// warnOfShippingGroups names the other groups of a log-shipping standby, each of which needs its
+// own promotion.
 func (a *app) warnOfShippingGroups(ctx context.Context, c *admin.Client) {
 	for _, name := range a.otherGroups(ctx, c) {
 		if st, err := c.ForGroup(name).Status(ctx, true); err == nil && st.ShipSource() != "" {

@@ -90,10 +90,11 @@ func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
 	return a.emitDirReport(report)
 }
 
-// unfinishedRestores reports the groups in a data directory, or just the one named only, that do not
-// start because a restore has marked them.
+// unfinishedRestores reports the groups in a data directory, or just the one named only, that do
+// not start because a restore has marked them.
 func unfinishedRestores(dir, only string) (all []groupReport) {
-	marked, _ := fs.Glob(os.DirFS(dir), path.Join(datadir.GroupDirPrefix+"*", datadir.Restoring)) // the pattern is valid
+	// The pattern is valid.
+	marked, _ := fs.Glob(os.DirFS(dir), path.Join(datadir.GroupDirPrefix+"*", datadir.Restoring))
 	for _, marker := range append([]string{datadir.Restoring}, marked...) {
 		marker = filepath.Join(dir, marker)
 		name, additional := strings.CutPrefix(filepath.Base(filepath.Dir(marker)), datadir.GroupDirPrefix)

@@ -221,8 +221,8 @@ func (s hookedStore) Delete(ctx context.Context, key string) error {
 	return s.Store.Delete(ctx, key)
 }
 
-// R26: a backup that is reported as protected stays, at whichever change of an expiry that happens,
-// and even if the expiry dies at the next.
+// R26: a backup that is reported as protected stays, at whichever change of an expiry that
+// happens, and even if the expiry dies at the next.
 func TestProtectDuringExpiryThatDies(t *testing.T) {
 	outcomes := map[bool]bool{}
 	for protectAt := range 3 {
@@ -241,7 +241,8 @@ func TestProtectDuringExpiryThatDies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, _ = expiring.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: 1}) // it may have died
+			// It may die.
+			_, _ = expiring.Expire(t.Context(), RetentionPolicy{Keep: 1, Grace: 1})
 			left, err := a.Backups(t.Context())
 			if err != nil || protected && left[0].ID != all[0].ID {
 				t.Errorf("protected at change %d, died %d later: the oldest backup is %s: %v", protectAt, diesAfter, left[0].ID, err)

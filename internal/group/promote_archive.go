@@ -93,7 +93,8 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 		best = p.listArchive(ctx, r.From) // the log of another node is adopted
 	}
 	p.noteOmissions(best)
-	if best.End.Ahead(r.From) && !p.shipping && p.lost == nil { // the logs may have grown since the survey
+	if best.End.Ahead(r.From) && !p.shipping && p.lost == nil {
+		// The logs may have grown since the survey.
 		if _, r, err = p.planWithToken(ctx); err != nil {
 			return r, err
 		}

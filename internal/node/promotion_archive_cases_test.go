@@ -142,7 +142,7 @@ func TestPromotionNamesNewerBackup(t *testing.T) {
 	})
 }
 
-// R26: a log-shipping standby takes the records before a gap, however long they take to arrive.
+// R26: a log-shipping standby takes the records before a gap, however slowly they arrive.
 func TestShippedPromotionWithSlowArchiveAndGap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, store := startWithArchive(t, 20*time.Millisecond, "a")
@@ -164,7 +164,7 @@ func TestShippedPromotionWithSlowArchiveAndGap(t *testing.T) {
 		removeChunk(t, store, a.logEnd().LSN)
 		a.setArchived("after")
 		c.stop("a")
-		store.onChunk.Store(new(func() { time.Sleep(archiving.PromotionPatience / 2) })) // simulated
+		store.onChunk.Store(new(func() { time.Sleep(archiving.PromotionPatience / 2) }))
 		_, err := z.api().Promote(t.Context(), alone, func(admin.Event) {})
 		requireNoError(t, err)
 		z.mustHave("4")

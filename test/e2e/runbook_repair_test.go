@@ -111,10 +111,11 @@ func diverge(s *site, write func(a *host), settings ...string) (a, b *host) {
 	return a, b
 }
 
-// damage changes one byte in the first file of the group that contains text: the first byte of it.
+// damage changes the first byte of text in the first file of the group that contains it.
 func (h *host) damage(pattern, text string) {
 	h.t.Helper()
-	files, _ := filepath.Glob(h.hostPath(h.data + "/groups/default/" + pattern)) // the pattern is valid
+	files, err := filepath.Glob(h.hostPath(h.data + "/groups/default/" + pattern))
+	cluster.Must(h.t, err)
 	for _, file := range files {
 		content := []byte(read(h.t, file))
 		if at := bytes.Index(content, []byte(text)); at >= 0 {
