@@ -18,7 +18,6 @@ const (
 	WorkResults               // ExpiredResults
 	WorkAbandoned             // AbandonedKeyRows
 	WorkGarbage               // GarbageIDs
-	workKinds
 )
 
 // sequencerWork is the position of each kind of Work. It is not stored: a new active starts at the
@@ -29,7 +28,7 @@ type sequencerWork struct {
 	keyOrder  [2]*rowCursor // keys and otherKeys, in the order of the last scan
 	abandoned rowCursor
 	garbage   garbageQueue
-	added     [workKinds]uint64
+	added     [WorkGarbage + 1]uint64
 }
 
 func (w *sequencerWork) init(mayHaveGarbage bool) {
@@ -54,8 +53,9 @@ func (w *sequencerWork) cursors(kind Work) []*rowCursor {
 		return []*rowCursor{&w.results.rowCursor}
 	case WorkAbandoned:
 		return []*rowCursor{&w.abandoned}
+	default:
+		return nil
 	}
-	return nil
 }
 
 // Advance moves past the first n items that were last found. Their record must be in the log.

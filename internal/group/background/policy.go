@@ -10,13 +10,12 @@ import (
 const (
 	// urgentPressure is the pressure from which a job has the largest steps and no pauses. It is
 	// low, because a backlog that grows must be worked off at its clients' expense in any case.
-	urgentPressure = 0.02
-	yieldFactor    = 3
-	maxScale       = 8
-	maxWeight      = 256
-	// Each unit of pressure above 1 delays a client's write by delayPerPressure.
-	delayPerPressure = 10 * time.Millisecond
-	maxDelay         = 250 * time.Millisecond
+	urgentPressure   = 0.02
+	yieldFactor      = 3
+	maxScale         = 8
+	maxWeight        = 256
+	delayAtPressure2 = 10 * time.Millisecond
+	maxDelay         = time.Second
 )
 
 func urgency(pressure float64) float64 { return min(pressure/urgentPressure, 1) }
@@ -35,5 +34,6 @@ func weight(pressure float64) float64 { return min(math.Exp2(4*pressure), maxWei
 
 // writeDelay returns how long each write of a client waits before it is evaluated.
 func writeDelay(pressure float64) time.Duration {
-	return time.Duration(min(max(0, pressure-1)*float64(delayPerPressure), float64(maxDelay)))
+	excess := max(0, pressure-1)
+	return time.Duration(min(excess*excess*float64(delayAtPressure2), float64(maxDelay)))
 }

@@ -131,15 +131,17 @@ func (s *Scheduler) awaitWork(ctx context.Context, tick, end <-chan time.Time) {
 // markReady marks the jobs that may have work.
 func (s *Scheduler) markReady(ticked, woken bool) {
 	now, least := time.Now(), s.pick()
+	if least == nil {
+		least = new(job)
+		for _, j := range s.jobs {
+			j.used = 0
+		}
+	}
 	for _, j := range s.jobs {
 		due := ticked || !j.next.IsZero() && !now.Before(j.next) || woken && j == s.woken
-		if j.ready || !due || now.Before(j.notBefore) {
-			continue
-		}
-		if j.ready = true; least == nil {
-			j.used = 0
-		} else {
-			j.used = least.used // time without work earns no turns
+		if due && !j.ready && !now.Before(j.notBefore) {
+			// Time without work earns no turns. A step that finds none is charged like any other.
+			j.ready, j.used = true, max(j.used, least.used)
 		}
 	}
 }

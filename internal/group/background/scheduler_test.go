@@ -197,3 +197,19 @@ func TestWake(t *testing.T) {
 		}
 	})
 }
+
+// Under heavy load, even a step that finds no work takes longer than a tick.
+func TestSlowIdleJobsStarveNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f fixture
+		var idle, busy atomic.Int64
+		f.start(t, nil,
+			f.job("idle 1", 2*tickInterval, &idle, Progress{}, nil),
+			f.job("idle 2", 2*tickInterval, &idle, Progress{}, nil),
+			f.job("busy", 2*tickInterval, &busy, Progress{More: true}, nil))
+		time.Sleep(time.Minute)
+		if busy.Load() < 90 {
+			t.Errorf("%d steps with work, and %d without", busy.Load(), idle.Load())
+		}
+	})
+}

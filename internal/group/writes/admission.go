@@ -9,14 +9,18 @@ import (
 )
 
 // admitAndLock returns with s.mu locked and the gate open, or with an error and s.mu unlocked.
-func (s *Sequencer) admitAndLock(ctx context.Context) error {
+func (s *Sequencer) admitAndLock(ctx context.Context, from source) error {
 	for {
 		if w := s.writer.Load(); w != nil {
 			if err := w.Admit(ctx); err != nil {
 				return admissionError(ctx, err)
 			}
 		}
-		s.mu.Lock()
+		if from == fromJob {
+			s.lockFirst()
+		} else {
+			s.lockInTurn()
+		}
 		if s.mu.gate == gateOpen && s.replies.hasCapacity() {
 			return nil
 		}

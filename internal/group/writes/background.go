@@ -28,10 +28,29 @@ func (s *Sequencer) delayClient(ctx context.Context) {
 	}
 }
 
+// lockFirst locks s.mu ahead of the submissions that wait for it. A job has one record in flight,
+// so it would otherwise get a smaller share of the time the more clients there are.
+func (s *Sequencer) lockFirst() {
+	s.overtaking.Lock()
+	defer s.overtaking.Unlock()
+	s.overtaken.Store(true)
+	s.mu.Lock()
+	s.overtaken.Store(false)
+}
+
+// lockInTurn locks s.mu, but lets a caller of lockFirst go ahead.
+func (s *Sequencer) lockInTurn() {
+	for s.mu.Lock(); s.overtaken.Load(); s.mu.Lock() {
+		s.mu.Unlock()
+		s.overtaking.RLock()
+		s.overtaking.RUnlock() //nolint:staticcheck // it only waits for lockFirst
+	}
+}
+
 // Inspect calls fn under the lock, and returns false instead if writes are not admitted. fn must
 // not read rows.
 func (s *Sequencer) Inspect(fn func(*kv.Sequencer)) bool {
-	s.mu.Lock()
+	s.lockFirst()
 	defer s.mu.Unlock()
 	if s.mu.gate == gateOpen {
 		fn(s.mu.overlay)

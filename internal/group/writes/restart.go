@@ -16,7 +16,7 @@ import (
 func (s *Sequencer) RunRestartable(ctx context.Context, fn func(backend.Sequence) error) (err error) {
 	done := make(chan error, 1)
 	for restarts := 0; ; restarts++ {
-		s.Submit(ctx, func(seq backend.Sequence) error {
+		s.submit(ctx, fromJob, func(seq backend.Sequence) error {
 			began := time.Now()
 			s.mu.overlay.BeginNonblocking(restarts)
 			err := fn(seq)

@@ -35,6 +35,9 @@ type Sequencer struct {
 	internalTime      atomic.Int64 // see Usage
 	clientDelay       atomic.Int64 // see DelayClients
 
+	overtaking sync.RWMutex // held while lockFirst waits for mu
+	overtaken  atomic.Bool  // overtaking is held
+
 	mu struct {
 		sync.Mutex
 		gate    gateState
@@ -50,6 +53,15 @@ type Sequencer struct {
 		removals []wal.LSN // ascending; see IsRemoval
 	}
 }
+
+// source is who makes a submission.
+type source uint8
+
+const (
+	fromClient source = iota
+	fromGroup
+	fromJob // see lockFirst
+)
 
 type gateState uint8
 
@@ -173,18 +185,19 @@ func (s *Sequencer) BlockClients(why error) {
 
 // Submit is like backend.Backend.Submit, for the group's internal writes.
 func (s *Sequencer) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
-	s.submit(ctx, false, fn, done)
+	s.submit(ctx, fromGroup, fn, done)
 }
 
 // SubmitForClient implements backend.Backend.Submit.
 func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	s.delayClient(ctx)
 	s.clientSubmissions.Add(1)
-	s.submit(ctx, true, fn, done)
+	s.submit(ctx, fromClient, fn, done)
 }
 
-func (s *Sequencer) submit(ctx context.Context, client bool, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
-	if err := s.admitAndLock(ctx); err != nil {
+func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	client := from == fromClient
+	if err := s.admitAndLock(ctx, from); err != nil {
 		done(0, err)
 		return
 	}
