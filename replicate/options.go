@@ -18,7 +18,8 @@ import (
 //	2  connections without TLS have checksums (see checksumConn)
 //	3  membership, run and cluster ids, and further kinds of messages
 //	4  history checks (R23), and further kinds of messages
-const MaxProtocolVersion = 4
+//	5  no new messages; the node can read state version 4
+const MaxProtocolVersion = 5
 
 // ProtocolVersion is version 3 of the peer protocol. It keeps its value for existing callers; the
 // default of a Mesh is MaxProtocolVersion.

@@ -17,7 +17,7 @@ import (
 // keyEffect is a record's change to one user key. Derived rows, such as the expiry index and the
 // key count, are omitted.
 type keyEffect struct {
-	Op       string `json:"op"` // set, del, clear, swap
+	Op       string `json:"op"` // set, del, clear, swap, remove-range
 	Database int    `json:"database,omitempty"`
 	Other    int    `json:"other,omitempty"` // the other database of a swap
 	All      bool   `json:"all,omitempty"`   // all databases are cleared
@@ -27,6 +27,7 @@ type keyEffect struct {
 	Element  string `json:"element,omitempty"` // field or member of a collection
 	Value    string `json:"value,omitempty"`
 	ValueB64 []byte `json:"value_base64,omitempty"`
+	Elements int64  `json:"elements,omitempty"` // the number that remove-range removes
 	// Size of a large value, whose data is in separate rows.
 	Bytes     int   `json:"bytes,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
@@ -36,6 +37,8 @@ func keyEffectOf(e layout.Effect) keyEffect {
 	out := keyEffect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
 	out.Key, out.KeyB64 = textOrBytes(e.Key)
 	switch {
+	case e.Op == layout.OpRemoveRange:
+		out.Elements = e.Count
 	case e.Row == layout.RowCollection:
 		element, _ := collection.DecodeElement(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
@@ -68,7 +71,7 @@ func isUserVisible(e layout.Effect) bool {
 	}
 	if e.Row == layout.RowCollection && e.Key != nil {
 		_, ok := collection.DecodeElement(e.Name, e.Value)
-		return ok
+		return ok || e.Op == layout.OpRemoveRange
 	}
 	return e.Row == layout.RowKey
 }
@@ -118,6 +121,8 @@ func (e keyEffect) text(width int) string {
 
 func (e keyEffect) keyText(width int) string {
 	switch e.Op {
+	case layout.OpRemoveRange.String():
+		return fmt.Sprintf("remove a range of %d elements of %s", e.Elements, strconv.Quote(e.key()))
 	case layout.OpDelete.String():
 		if e.Type != "" {
 			return fmt.Sprintf("del %s of %s %s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()))

@@ -33,7 +33,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 			Codec:          codecOf(c.WAL.Codec),
 			SegmentBytes:   int64(c.WAL.SegmentSize), MemoryTail: int64(c.WAL.MemoryTail), LogBudget: int64(c.WAL.Retain),
 			QueueBytes: int(c.Limits.QueueBytes),
-			CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable),
+			CacheBytes: int64(c.State.Cache), MemTableBytes: int64(c.State.Memtable), MaxRecordRows: c.Limits.WriteRows,
 			StallLimit: c.Limits.Stall, CommitTimeout: c.Limits.CommitTimeout,
 			DiskReserve: int64(c.Disk.Reserve), ScrubRate: scrubRate(c.Scrub.Rate), ScrubEvery: c.Scrub.Every, SizeLimit: sizeLimit(c),
 			Verify:   group.VerifyOptions{Every: zeroAsDisabled(c.Verify.Every), Rate: scrubRate(c.Verify.Rate)},

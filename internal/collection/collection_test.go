@@ -33,10 +33,13 @@ type state struct {
 
 var t0 = time.UnixMilli(1_800_000_000_000)
 
-func newState(t *testing.T, seed uint64) *state {
+func newState(t *testing.T, seed uint64) *state { return newStateWith(t, seed, kv.Options{}) }
+
+func newStateWith(t *testing.T, seed uint64, o kv.Options) *state {
 	s := &state{T: t, Rand: rand.New(rand.NewPCG(seed, 3)), fs: vfs.NewMem(), now: t0}
+	o.FS, o.Dir, o.CacheBytes, o.MemTableBytes = s.fs, "state", 4<<20, 1<<20
 	var err error
-	if s.store, err = kv.Open(kv.Options{FS: s.fs, Dir: "state", CacheBytes: 4 << 20, MemTableBytes: 1 << 20}); err != nil {
+	if s.store, err = kv.Open(o); err != nil {
 		t.Fatal(err)
 	}
 	s.seq = s.store.NewSequencer()

@@ -254,7 +254,7 @@ func (h *head) scan(kind byte, cursor uint64, count int, fn func(member, value [
 
 // Save writes the meta row.
 func (h *Hash) Save() error {
-	if h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements {
+	if h.mayRepack() {
 		if err := h.repack(); err != nil {
 			return err
 		}

@@ -41,6 +41,8 @@ type head struct {
 	expireAt int64
 	exists   bool // the key existed when it was opened
 	changed  bool // the meta row must be written
+	// abandoned is set if the collection has been emptied without deleting its rows.
+	abandoned bool
 
 	owned bool   // rest is a private copy
 	name  []byte // scratch for the name of a row
@@ -57,7 +59,7 @@ func (h *head) open(rows kv.RowReader, typ kv.Type, key []byte, e kv.Entry, ok b
 	if h.owned {
 		h.buf = h.rest
 	}
-	*h = head{rows: rows, txn: txn, typ: typ, key: key, expireAt: e.ExpireAt, exists: ok, name: h.name, buf: h.buf[:0], body: h.body}
+	*h = head{rows: LiveRows(rows, e), txn: txn, typ: typ, key: key, expireAt: e.ExpireAt, exists: ok, name: h.name, buf: h.buf[:0], body: h.body}
 	if !ok {
 		return nil
 	}
@@ -84,11 +86,21 @@ func (h *head) Packed() bool { return h.id == 0 }
 // Flags returns the flags of the meta row.
 func (h *head) Flags() byte { return h.flags }
 
+func (h *head) hasRemoved() bool { return h.flags&layout.FlagRemoved != 0 }
+
+// mayRepack reports whether a changed collection has few enough rows to be packed again.
+func (h *head) mayRepack() bool {
+	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved()
+}
+
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
 	switch {
 	case !h.changed:
 		return nil
+	case h.n == 0 && (h.abandoned || h.hasRemoved()):
+		_, err := h.txn.Delete(h.key)
+		return err
 	case h.n == 0:
 		if h.id != 0 {
 			if err := h.deleteRow([]byte{layout.NameOwner}); err != nil {
@@ -157,8 +169,16 @@ func (h *head) switchToPacked() error {
 	return err
 }
 
-func (h *head) setRow(name, value []byte) error { return h.txn.SetRow(h.key, h.id, name, value) }
-func (h *head) deleteRow(name []byte) error     { return h.txn.DeleteRow(h.key, h.id, name) }
+func (h *head) setRow(name, value []byte) error {
+	if live, ok := h.rows.(*liveRows); ok {
+		if err := h.excludeFromRemoved(live, name); err != nil {
+			return err
+		}
+	}
+	return h.txn.SetRow(h.key, h.id, name, value)
+}
+
+func (h *head) deleteRow(name []byte) error { return h.txn.DeleteRow(h.key, h.id, name) }
 
 // memberRowName returns the row name of a field or member.
 func (h *head) memberRowName(kind byte, member []byte) []byte {

@@ -29,6 +29,12 @@ func (x *countIndex) update(name []byte, delta int) error {
 	if err != nil {
 		return err
 	}
+	x.addToPath(delta)
+	return nil
+}
+
+// addToPath changes the count of the range that was found last.
+func (x *countIndex) addToPath(delta int) {
 	for _, step := range x.path {
 		n, e := step.node, step.entry
 		if e.count += delta; e.count == 0 {
@@ -40,7 +46,6 @@ func (x *countIndex) update(name []byte, delta int) error {
 			n.mergeSmallRanges(step.previous)
 		}
 	}
-	return nil
 }
 
 // startDense gives a dense list an index, without reading its rows. It must be called before the
@@ -250,4 +255,22 @@ func openIndex(t *kv.Txn, key []byte) (*countIndex, error) {
 		return &z.index, z.Open(t, key, e, true)
 	}
 	return nil, nil
+}
+
+// subtract counts the removal of n rows from the given rank on. It must be called before the
+// element count changes, and must leave a row. It reads nodes, but no rows.
+func (x *countIndex) subtract(rank, n int) error {
+	for x.active && n > 0 {
+		r, err := x.findRank(rank)
+		if err != nil {
+			return err
+		}
+		gone := min(n, r.rank+r.count-rank)
+		if gone <= 0 {
+			return x.h.countMismatchError()
+		}
+		x.addToPath(-gone)
+		n -= gone
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 
@@ -269,6 +270,9 @@ func (l *List) Trim(from, to int) error {
 		}
 		return l.Remove(positions)
 	}
+	if l.removeAll(left+right, &l.index) {
+		return nil
+	}
 	if err := l.trimEnd(left, true); err != nil {
 		return err
 	}
@@ -277,6 +281,10 @@ func (l *List) Trim(from, to int) error {
 
 // trimEnd removes n rows at one end.
 func (l *List) trimEnd(n int, left bool) (err error) {
+	if l.removesAsRange(n) && n < l.n {
+		return l.trimEndAsRange(n, left)
+	}
+	err = l.txn.ReserveRows(n)
 	for ; n > 0 && err == nil && l.hasDensePositions(); n-- {
 		err = l.removeEnd(l.endRowName(left), left)
 	}
@@ -288,6 +296,48 @@ func (l *List) trimEnd(n int, left bool) (err error) {
 		err = l.removeEnd(it.Name(), left)
 	}
 	return l.checkWalkCount(walkCount{left: n}, errors.Join(err, it.Close()))
+}
+
+// trimEndAsRange removes n elements at one end, which are not all, as a range.
+func (l *List) trimEndAsRange(n int, left bool) error {
+	rank, kept := 0, n // of the first removed element, and of its neighbor that stays
+	if !left {
+		rank, kept = l.n-n, l.n-n-1
+	}
+	var keys [3][]byte
+	for i, at := range [...]int{rank, rank + n - 1, kept} {
+		var err error
+		if keys[i], err = l.keyAt(at); err != nil {
+			return err
+		}
+	}
+	first, last, edge := keys[0], keys[1], keys[2]
+	split := edge
+	if !left {
+		split = first
+	}
+	fractional, err := l.fractionalBefore(split)
+	if err = cmp.Or(err, l.index.subtract(rank, n)); err != nil {
+		return err
+	}
+	if left {
+		l.first, l.fractional = binary.BigEndian.Uint64(edge), l.fractional-fractional
+	} else {
+		l.last, l.fractional = binary.BigEndian.Uint64(edge), fractional
+	}
+	return l.removeRange(layout.NameElement, first, last, n)
+}
+
+// fractionalBefore returns the number of elements at fractional positions before a key.
+func (l *List) fractionalBefore(key []byte) (uint64, error) {
+	if l.fractional == 0 {
+		return 0, nil
+	}
+	all := nameRange{bytes.Clone(l.rowName(l.first)), bytes.Clone(l.rowName(l.last + 1))}
+	n, err := l.countFromNearerEnd(all, append([]byte{layout.NameElement}, key...), int(l.fractional), func(name []byte) int {
+		return min(len(name)-wholeNameLen, 1)
+	})
+	return uint64(n), err
 }
 
 // endRowName returns the name of the row at one end of a list with dense positions.
@@ -303,7 +353,7 @@ func (l *List) Save() error {
 	if err := l.index.save(); err != nil {
 		return err
 	}
-	if l.id != 0 && l.changed && l.n > 0 && l.n <= repackElements {
+	if l.mayRepack() {
 		if err := l.repack(); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"repld/internal/kv"
@@ -115,7 +116,7 @@ func rowNameBetween(low, high []byte) []byte {
 // renumber moves all elements to whole positions, leaving one free before or after at. It stores
 // the free position's row name in *name.
 func (l *List) renumber(name *[]byte, at []byte, before bool) error {
-	if err := l.index.drop(); err != nil {
+	if err := cmp.Or(l.txn.ReserveRows(l.n), l.index.drop()); err != nil {
 		return err
 	}
 	type element struct{ name, value []byte }

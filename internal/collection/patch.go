@@ -32,6 +32,14 @@ func (t ChangedRows) Add(id kv.ID, name []byte) bool {
 	return true
 }
 
+// AddRemovedRange records that a collection has lost elements whose names are not known.
+func (t ChangedRows) AddRemovedRange(id kv.ID) { t.Add(id, []byte{layout.NameRemoved}) }
+
+func (t ChangedRows) isShortened(id kv.ID) bool {
+	_, found := t[id][string(rune(layout.NameRemoved))]
+	return found
+}
+
 // ofKind returns the sorted names of a collection's changed rows of one kind.
 func (t ChangedRows) ofKind(id kv.ID, kind byte) (names [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(t[id])) {
@@ -68,8 +76,10 @@ var errNeedsRewrite = errors.New("the collection has to be sent whole")
 // deleted and sent in full, so the copy has no TTL.
 func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, err error) {
 	p.key = key
+	defer func(before, after kv.RowReader) { p.Before, p.After = before, after }(p.Before, p.After)
+	p.Before, p.After = LiveRows(p.Before, was), LiveRows(p.After, is)
 	defer p.flush()
-	if is.Rows != 0 && is.Rows == was.Rows {
+	if is.Rows != 0 && is.Rows == was.Rows && (is.Type == kv.TypeStream || !p.Changed.isShortened(is.Rows)) {
 		if err := p.sendChanges(was, is); err != errNeedsRewrite {
 			return false, err
 		}

@@ -14,6 +14,10 @@ import (
 // record has the positions of the elements, but commands need their indexes.
 var ErrListInterior = errors.New("the log does not give the indexes of the changed list elements")
 
+// ErrRangeRemoved means that a record removes many elements of a list or sorted set, and does not
+// say which.
+var ErrRangeRemoved = errors.New("the log does not list the elements of a large removed range")
+
 // SendRecordChange sends the commands for one record's change to a collection, without reading any
 // state. The receiver must hold the key's previous value, unless the record contains the full
 // value. The caller handles consumer groups and the key's TTL.
@@ -24,6 +28,8 @@ func (p *Patch) SendRecordChange(k *keychange.Key) error {
 	switch {
 	case k.Entry.Type == kv.TypeStream:
 		return p.patchStreamFromRecord(k)
+	case k.RangeRemoved:
+		return ErrRangeRemoved
 	case whole:
 		p.send("DEL")
 		for _, e := range DecodePackedElements(k.Entry.Type, k.Entry.Value) {
@@ -105,6 +111,9 @@ func (p *Patch) patchStreamFromRecord(k *keychange.Key) error {
 		} else {
 			gone = append(gone, streamIDOf(row.Name[1:]))
 		}
+	}
+	if k.RangeRemoved {
+		gone = append(gone, beforeFirst)
 	}
 	p.dropEntries(&s, gone)
 	p.sendXSetID(&s)

@@ -157,6 +157,9 @@ func (p *Patch) deletedEntries(was, is *Stream) (gone []StreamID, err error) {
 	if is.Last.Compare(was.Last) < 0 {
 		return nil, errNeedsRewrite
 	}
+	if p.Changed.isShortened(is.id) {
+		gone = append(gone, beforeFirst)
+	}
 	for _, name := range p.Changed.ofKind(was.id, layout.NameEntry) {
 		id := streamIDOf(name[1:])
 		if id.Compare(was.Last) > 0 {
@@ -192,6 +195,9 @@ func (p *Patch) sendNewEntries(after StreamID, is *Stream, placeholders []Stream
 		return p.send("XADD", words...)
 	})
 }
+
+// beforeFirst stands for any number of entries before the first remaining one.
+var beforeFirst StreamID
 
 // dropEntries removes entries. It trims those before the first remaining entry, because XDEL would
 // raise the highest deleted ID, and deletes the others.

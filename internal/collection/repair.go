@@ -21,6 +21,9 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 		return err
 	}
 	e.Value = bytes.Clone(e.Value)
+	if err := restoreRemovedFlag(t, e); err != nil {
+		return err
+	}
 	var c interface {
 		Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error
 		Save() error
@@ -46,12 +49,25 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	}
 	err = c.resetCount(len(DecodePackedElements(e.Type, e.Value)))
 	if err == nil && e.Rows != 0 {
-		err = eachStoredRow(t, e.Rows, c.repairRow)
+		err = eachStoredRow(LiveRows(t, e), e.Rows, c.repairRow)
 	}
 	if err != nil {
 		return err
 	}
 	return c.Save()
+}
+
+// restoreRemovedFlag sets the flag in e.Value and the mark if the collection has removed ranges, so
+// that their rows are not counted as elements.
+func restoreRemovedFlag(t *kv.Txn, e kv.Entry) error {
+	if e.Rows == 0 {
+		return nil
+	}
+	if holds, err := HoldsRemovedRows(t, e.Rows); !holds || err != nil {
+		return err
+	}
+	e.Value[0] |= layout.FlagRemoved
+	return t.MarkRemoved(e.Rows, 0)
 }
 
 // recoverBadMeta turns the panic of a decoder into an error. Functions that run outside a client

@@ -161,7 +161,7 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 
 // Save writes the meta row.
 func (s *Set) Save() error {
-	if s.id != 0 && s.changed && s.n > 0 && s.n <= repackElements {
+	if s.mayRepack() {
 		var packed []byte
 		if err := s.Each(func(m []byte) bool { packed = appendString(packed, m); return len(packed) <= repackBytes }); err != nil {
 			return err

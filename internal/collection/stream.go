@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 
@@ -49,14 +50,20 @@ func (s *Stream) Save() error {
 		return nil
 	}
 	if s.firstStale || s.n == 0 {
-		var first StreamID // the scan starts at the old First, after all earlier tombstones
-		if err := s.Range(s.First, LastStreamID, false, func(id StreamID, _ []byte) bool { first = id; return false }); err != nil {
+		if err := s.findFirst(); err != nil {
 			return err
 		}
-		s.First, s.firstStale = first, false
 	}
 	bounds := s.Deleted.appendToRowName(s.Last.appendToRowName(s.First.appendToRowName(nil)))
 	return s.writeMetaRow(binary.AppendUvarint(bounds, s.Added))
+}
+
+// findFirst updates First. The scan starts at its old value, after all earlier tombstones.
+func (s *Stream) findFirst() error {
+	var first StreamID
+	err := s.Range(s.First, LastStreamID, false, func(id StreamID, _ []byte) bool { first = id; return false })
+	s.First, s.firstStale = first, false
+	return err
 }
 
 // Touch forces Save to write the meta row, which wakes clients that are blocked on the key.
@@ -145,6 +152,71 @@ func (s *Stream) TrimWhile(more func(StreamID) bool, removable func(StreamID) (b
 		return proceed && err == nil
 	})
 	return n, cmp.Or(err, rangeErr)
+}
+
+// Trim removes the first n entries. To find the end of many, it reads them or the others,
+// whichever are fewer.
+func (s *Stream) Trim(n int) error {
+	if !s.removesAsRange(n) {
+		if err := s.txn.ReserveRows(n); err != nil {
+			return err
+		}
+		keep := s.n - n
+		_, err := s.TrimWhile(func(StreamID) bool { return s.n > keep }, func(StreamID) (bool, error) { return true, nil })
+		return err
+	}
+	var last StreamID
+	count, reverse := walkCount{left: s.n}, n > s.n/2
+	steps := n
+	if reverse {
+		steps = s.n - n + 1
+	}
+	err := s.Range(s.First, LastStreamID, reverse, func(id StreamID, _ []byte) bool {
+		last, steps = id, steps-1
+		return count.step(steps > 0)
+	})
+	if err = s.checkWalkCount(count, err); err != nil {
+		return err
+	}
+	return s.removeThrough(last, n)
+}
+
+// TrimBefore removes the entries with an ID below id, at most limit unless that is 0, and returns
+// their number. To count many, it reads those on the shorter side of id, and as many on the other.
+func (s *Stream) TrimBefore(id StreamID, limit int) (n int, err error) {
+	if s.n == 0 || id.Compare(s.First) <= 0 {
+		return 0, nil
+	}
+	previous, _ := id.Previous()
+	counted := cmp.Or(limit, s.txn.MaxDeletedElements()+1)
+	err = s.Range(s.First, previous, false, func(StreamID, []byte) bool { n++; return n < counted })
+	if err == nil && limit == 0 && n == counted {
+		all := nameRange{bytes.Clone(s.entryRowName(s.First)), []byte{layout.NameEntry + 1}}
+		n, err = s.countFromNearerEnd(all, bytes.Clone(s.entryRowName(id)), s.n, func([]byte) int { return 1 })
+	}
+	switch {
+	case err != nil:
+		return 0, err
+	case limit > 0 || !s.removesAsRange(n):
+		return n, s.Trim(n)
+	}
+	var last StreamID
+	if err := s.Range(s.First, previous, true, func(id StreamID, _ []byte) bool { last = id; return false }); err != nil {
+		return 0, err
+	}
+	return n, s.removeThrough(last, n)
+}
+
+// removeThrough removes the n entries up to and including last as a range.
+func (s *Stream) removeThrough(last StreamID, n int) error {
+	if s.firstStale { // a range starts at an entry
+		if err := s.findFirst(); err != nil {
+			return err
+		}
+	}
+	first := s.First
+	s.First, s.firstStale = last, true
+	return s.removeRange(layout.NameEntry, first.appendToRowName(nil), last.appendToRowName(nil), n)
 }
 
 // Range calls fn for the entries in [from, to] until it returns false. entry is valid only during

@@ -29,6 +29,9 @@ const (
 	zsetListpackValue = 64
 )
 
+// RowsPerMember is the number of rows of each member in a large sorted set.
+const RowsPerMember = 2
+
 // boundBytes is the length to which lowest and highest truncate a score and its member.
 const boundBytes = 32
 
@@ -66,6 +69,9 @@ func decodeScore(b []byte) float64 {
 	return math.Float64frombits(^bits)
 }
 
+// decodeStoredScore decodes the value of a member's row.
+func decodeStoredScore(b []byte) float64 { return math.Float64frombits(binary.BigEndian.Uint64(b)) }
+
 // less reports whether a sorts before b.
 func (a ScoredMember) less(b ScoredMember) bool {
 	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
@@ -102,7 +108,7 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 	if !ok || err != nil {
 		return 0, false, err
 	}
-	return math.Float64frombits(binary.BigEndian.Uint64(b)), true, nil
+	return decodeStoredScore(b), true, nil
 }
 
 func (z *ZSet) rankRowName(e ScoredMember) []byte {
@@ -234,6 +240,11 @@ func (z *ZSet) deleteRankRow(e ScoredMember) error {
 // run includes the first or the last element. The bounds are then tightened, so that later scans
 // avoid the tombstones.
 func (z *ZSet) RemoveConsecutive(list []ScoredMember, low, high bool) error {
+	if z.id != 0 {
+		if err := z.txn.ReserveRows(RowsPerMember * len(list)); err != nil {
+			return err
+		}
+	}
 	for _, e := range list {
 		if err := z.Remove(e); err != nil {
 			return err
@@ -356,7 +367,7 @@ func (z *ZSet) Save() error {
 	if err := z.index.save(); err != nil {
 		return err
 	}
-	if z.id != 0 && z.changed && z.n > 0 && z.n <= repackElements {
+	if z.mayRepack() {
 		if err := z.repack(); err != nil {
 			return err
 		}

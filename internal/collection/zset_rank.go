@@ -2,6 +2,7 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -81,4 +82,62 @@ func (z *ZSet) skip(from, to Bound, offset int, reverse bool) (Bound, Bound, err
 		from.at, err = z.index.keyAt(passed + offset)
 	}
 	return from, to, err
+}
+
+// RemoveRanks removes the n elements from the given index on.
+func (z *ZSet) RemoveRanks(rank, n int) error {
+	if z.removeAll(n, &z.index) {
+		return nil
+	}
+	low, high := rank == 0, rank+n == z.n
+	if z.removesAsRange(n) {
+		return z.removeRanksAsRange(rank, n)
+	}
+	if err := z.txn.ReserveRows(RowsPerMember * n); err != nil || n == 0 {
+		return err
+	}
+	cut := make([]ScoredMember, 0, n)
+	if err := z.EachFromRank(rank, false, func(e ScoredMember) bool {
+		cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
+		return len(cut) < n
+	}); err != nil {
+		return err
+	}
+	return z.RemoveConsecutive(cut, low, high)
+}
+
+func (z *ZSet) removeRanksAsRange(rank, n int) error {
+	first, err1 := z.index.keyAt(rank)
+	last, err2 := z.index.keyAt(rank + n - 1)
+	if err := cmp.Or(err1, err2, z.index.subtract(rank, n)); err != nil {
+		return err
+	}
+	if rank == 0 {
+		z.lowest = last[:min(len(last), boundBytes)]
+	} else if rank+n == z.n {
+		z.highest = first[:min(len(first), boundBytes)]
+	}
+	return z.removeRange(layout.NameRank, first, last, n)
+}
+
+// RemoveBetween removes the elements between two bounds, and returns their number.
+func (z *ZSet) RemoveBetween(from, to Bound) (int, error) {
+	var cut []ScoredMember
+	if err := z.EachBetween(from, to, false, func(e ScoredMember) bool {
+		cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
+		return len(cut) <= z.txn.MaxDeletedElements()
+	}); err != nil {
+		return 0, err
+	}
+	if len(cut) <= z.txn.MaxDeletedElements() {
+		low := bytes.Compare(from.at, z.lowest) <= 0
+		top := prefixUpperBound(z.highest)
+		return len(cut), z.RemoveConsecutive(cut, low, top != nil && bytes.Compare(to.at, top) >= 0)
+	}
+	rank, err1 := z.Count(Start, from)
+	n, err2 := z.Count(from, to)
+	if err := cmp.Or(err1, err2); err != nil {
+		return 0, err
+	}
+	return n, z.RemoveRanks(rank, n)
 }

@@ -13,15 +13,15 @@ import (
 	"repld/wal"
 )
 
-// The first peer protocol versions whose nodes can read state version 2 (wal.KindEffects2) and 3.
-const (
-	effects2ProtocolVersion = 3
-	state3ProtocolVersion   = 4
-)
+// protocolFor returns the first peer protocol version whose nodes can read a state version from 2
+// (wal.KindEffects2) on.
+func protocolFor(stateVersion int) int {
+	return [...]int{layout.PositionVersion2: 3, layout.PositionVersion3: 4, layout.PositionVersion4: 5}[stateVersion]
+}
 
 // formatGate lets an active raise the state version only if all other data nodes can read it. From
 // then on older nodes are refused, because they would acknowledge records that they could never
-// serve. Version 2 begins with the first write that needs it. Version 3 begins with the first write
+// serve. Version 2 begins with the first write that needs it. Later ones begin with the first write
 // of a new cluster, or when an operator finalizes an upgrade.
 type formatGate struct {
 	*peers.Client
@@ -31,21 +31,14 @@ type formatGate struct {
 
 // newSequencer returns a kv.Sequencer that evaluates writes against st, subject to this gate.
 func (r *formatGate) newSequencer(st *kv.Store, log *wal.Log) *kv.Sequencer {
-	switch st.FormatVersion() {
-	case layout.PositionVersion2:
-		r.require(effects2ProtocolVersion)
-	case layout.PositionVersion3:
-		r.require(state3ProtocolVersion)
-	}
+	r.require(st.FormatVersion())
 	r.newCluster.Store(st.FormatVersion() == layout.PositionVersion && neverWritten(log))
 	q := st.NewSequencer()
 	q.SetFormatGate(r.allowVersion2)
-	q.RaiseFormatWhen(func() bool {
-		ok := r.startsAtVersion3()
-		if ok {
-			r.require(state3ProtocolVersion)
-		}
-		return ok
+	q.RaiseFormatWhen(func() int {
+		version := r.initialVersion()
+		r.require(version)
+		return version
 	})
 	return q
 }
@@ -67,20 +60,26 @@ func neverWritten(log *wal.Log) bool {
 	return true
 }
 
-// startsAtVersion3 reports whether this is a new cluster whose data nodes all support version 3.
-func (r *formatGate) startsAtVersion3() bool {
+// initialVersion returns the highest state version that all data nodes of a new cluster can read.
+// It returns 0 if that is below 3, or the cluster is not new.
+func (r *formatGate) initialVersion() int {
 	if !r.newCluster.Load() {
-		return false
+		return 0
 	}
-	all := true
+	version := kv.LatestVersion
 	for _, peer := range r.Data() {
 		spoke := r.Mesh.Spoke(peer)
-		all = all && spoke >= state3ProtocolVersion
-		if spoke > 0 && spoke < state3ProtocolVersion {
+		for version >= layout.PositionVersion3 && spoke < protocolFor(version) {
+			version--
+		}
+		if spoke > 0 && spoke < protocolFor(layout.PositionVersion3) {
 			r.newCluster.Store(false)
 		}
 	}
-	return all
+	if version < layout.PositionVersion3 {
+		return 0
+	}
+	return version
 }
 
 // allowVersion2 is called before the first record of version 2 is written. It returns an error if a
@@ -88,7 +87,7 @@ func (r *formatGate) startsAtVersion3() bool {
 func (r *formatGate) allowVersion2() error {
 	for _, peer := range r.Data() {
 		spoke := r.Mesh.Spoke(peer)
-		if spoke >= effects2ProtocolVersion {
+		if spoke >= protocolFor(layout.PositionVersion2) {
 			continue
 		}
 		why := "has not connected since this node started"
@@ -97,17 +96,17 @@ func (r *formatGate) allowVersion2() error {
 		}
 		return backend.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why)
 	}
-	r.require(effects2ProtocolVersion)
+	r.require(layout.PositionVersion2)
 	return nil
 }
 
-// checkVersion3 returns an error unless every data node is connected and can read version 3. A node
-// that is not connected may have been downgraded.
-func (r *formatGate) checkVersion3() error {
+// checkLatestVersion returns an error unless every data node is connected and can read
+// kv.LatestVersion. A node that is not connected may have been downgraded.
+func (r *formatGate) checkLatestVersion() error {
 	var problems []string
 	for _, peer := range r.Data() {
 		switch {
-		case r.Mesh.Speaks(peer, state3ProtocolVersion):
+		case r.Mesh.Speaks(peer, protocolFor(kv.LatestVersion)):
 		case peers.Connected(r.Mesh, peer):
 			problems = append(problems, fmt.Sprintf("node %s runs an older version: upgrade it", peer))
 		default:
@@ -120,9 +119,12 @@ func (r *formatGate) checkVersion3() error {
 	return nil
 }
 
-// require refuses data nodes with a lower protocol version from now on.
-func (r *formatGate) require(version int32) {
-	r.required.Store(max(r.required.Load(), version))
+// require refuses data nodes that cannot read a state version from now on.
+func (r *formatGate) require(stateVersion int) {
+	if stateVersion < layout.PositionVersion2 {
+		return
+	}
+	r.required.Store(max(r.required.Load(), int32(protocolFor(stateVersion))))
 	for _, peer := range r.Data() {
 		r.admit(peer)
 	}

@@ -170,8 +170,11 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	defer r.Disconnect()
 	g.Store, err = store.Open(store.Options{
 		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.IncarnationBytes(), Alone: len(o.DataPeers()) == 0,
-		Log:          wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
-		State:        kv.Options{CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, OpenFiles: o.OpenFiles, OnFetch: o.OnFetch, StallLimit: o.StallLimit},
+		Log: wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
+		State: kv.Options{
+			CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, MaxRecordRows: o.MaxRecordRows,
+			OpenFiles: o.OpenFiles, OnFetch: o.OnFetch, StallLimit: o.StallLimit,
+		},
 		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
 		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,

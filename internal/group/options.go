@@ -105,6 +105,7 @@ type Options struct {
 	// log. Default 64 MiB.
 	QueueBytes    int
 	LogBudget     int64  // bytes of log kept on disk; default 1 GiB
+	MaxRecordRows int    // rows that one write may change; default: kv's
 	CacheBytes    int64  // caches of the state; default: kv's
 	OnFetch       func() // see kv.Options
 	MemTableBytes int64  // default: kv's

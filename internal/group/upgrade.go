@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/group/conversion"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 )
 
@@ -21,8 +22,8 @@ func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, emi
 	switch {
 	case active == "":
 		return admin.FinalizeResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot finalize the upgrade: there is no active node; see replctl status"}
-	case !a.Peers.Mesh.Speaks(active, state3ProtocolVersion):
-		if err := a.format.checkVersion3(); err != nil {
+	case !a.Peers.Mesh.Speaks(active, protocolFor(kv.LatestVersion)):
+		if err := a.format.checkLatestVersion(); err != nil {
 			return admin.FinalizeResult{}, finalizeRefused(err)
 		}
 	}
@@ -33,15 +34,15 @@ func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, emi
 func (g *Group) raiseStateVersion(ctx context.Context, plan bool) (admin.FinalizeResult, error) {
 	already := false
 	err := g.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {
-		if already = t.FormatV3(); !already {
-			if err := g.format.checkVersion3(); err != nil {
+		if already = t.FormatVersion() == kv.LatestVersion; !already {
+			if err := g.format.checkLatestVersion(); err != nil {
 				return finalizeRefused(err)
 			}
 		}
 		if plan {
 			return nil
 		}
-		g.format.require(state3ProtocolVersion)
+		g.format.require(kv.LatestVersion)
 		return t.RaiseFormat()
 	})
 	if err != nil {
@@ -65,8 +66,8 @@ func (g *Group) formatStatus() *admin.FormatStatus {
 	}
 	version := st.FormatVersion()
 	g.State.Release()
-	if g.format.startsAtVersion3() {
-		version = kv.LatestVersion
+	if version < layout.PositionVersion3 {
+		version = max(version, g.format.initialVersion())
 	}
 	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Converting: g.converter.Status()}
 }

@@ -36,7 +36,7 @@ type applyBatch struct {
 	next        ID
 	nextChanged bool
 	formatV2    bool // a KindEffects2 record has been seen
-	formatV3    bool // layout.VersionRow has been seen
+	version     byte // the value of layout.VersionRow; 0 before version 3
 	clears      bool
 	// swept lists the collections that were removed by a range deletion.
 	swept []ID
@@ -65,7 +65,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	}
 	defer s.apply.Unlock()
 
-	g := applyBatch{end: s.Applied(), keys: s.keyCounts(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), formatV3: s.formatV3.Load()}
+	g := applyBatch{end: s.Applied(), keys: s.keyCounts(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), version: byte(s.version.Load())}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	for _, f := range frames {
 		skip, err := checkFrameOrder(g.end, f)
@@ -138,7 +138,7 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 				g.next, g.nextChanged = p.Next, true
 			}
 			g.formatV2 = g.formatV2 || p.FormatV2
-			g.formatV3 = g.formatV3 || p.FormatV3
+			g.version = max(g.version, p.Version)
 			g.dropsScripts = g.dropsScripts || p.DroppedScripts > 0
 			// An eviction stores another script in the same record.
 			g.flushesScripts = g.flushesScripts || p.DroppedScripts > p.StoredScripts
@@ -195,7 +195,7 @@ func (s *Store) commit(g *applyBatch) error {
 	s.mapping.Store(cmp.Or(g.mapping, places))
 	s.next.Store(uint64(g.next))
 	s.formatV2.Store(g.formatV2)
-	s.formatV3.Store(g.formatV3)
+	s.version.Store(uint32(g.version))
 	if g.dropsScripts {
 		s.scriptsRemoved(end, g.flushesScripts)
 	}
@@ -203,7 +203,7 @@ func (s *Store) commit(g *applyBatch) error {
 	s.records.Add(g.recs)
 	s.shrinkQueue.add(g.swept)
 	err = s.emitDigestMarks(end, g.marks)
-	*g = applyBatch{end: end, keys: g.keys, next: g.next, formatV2: g.formatV2, formatV3: g.formatV3}
+	*g = applyBatch{end: end, keys: g.keys, next: g.next, formatV2: g.formatV2, version: g.version}
 	return err
 }
 
@@ -356,7 +356,7 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	if g.nextChanged {
 		repr, n = appendSystemRowOp(repr, layout.NextIDRow, binary.BigEndian.AppendUint64(nil, uint64(g.next))), n+1
 	}
-	version := stateVersion(g.formatV2, g.formatV3)
+	version := stateVersion(g.formatV2, g.version)
 	repr, n = appendSystemRowOp(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1
 	batch := new(pebble.Batch)
 	binary.LittleEndian.PutUint64(repr, 0) // Pebble assigns the sequence number

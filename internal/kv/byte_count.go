@@ -92,7 +92,8 @@ func (t *Txn) CountBytes() error {
 			growth, auxiliary = growth+after, auxiliary+d.auxiliary
 		}
 	}
-	t.size.adds, t.size.collections = growth+t.size.uncounted > max(0, auxiliary), collections
+	t.size.adds = growth+t.size.uncounted > max(0, auxiliary) && len(t.removals) == 0 // these free bytes later
+	t.size.collections = collections
 	count.Bytes = max(0, count.Bytes+growth)
 	return t.storeByteCount(t.q.size.Limit, count)
 }

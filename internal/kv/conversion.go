@@ -46,7 +46,7 @@ func (t *Txn) SetUnconverted(r IDRange) error {
 
 // ScheduleConversion extends Unconverted to include r. It does nothing before version 3.
 func (t *Txn) ScheduleConversion(r IDRange) error {
-	if r.Empty() || !t.formatV3 {
+	if r.Empty() || !t.FormatV3() {
 		return t.err
 	}
 	was, err := t.Unconverted()

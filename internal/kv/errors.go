@@ -42,8 +42,8 @@ var (
 	ErrInUse = errors.New("state directory is in use")
 	// ErrNotExist means that the directory holds no state.
 	ErrNotExist = errors.New("no state")
-	// ErrTooLarge means that a key, value or record exceeds MaxKeyBytes, MaxValueBytes or
-	// Options.MaxRecordBytes.
+	// ErrTooLarge means that a key, value or record exceeds MaxKeyBytes, MaxValueBytes,
+	// Options.MaxRecordBytes or Options.MaxRecordRows.
 	ErrTooLarge = errors.New("too large")
 )
 

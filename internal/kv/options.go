@@ -39,6 +39,12 @@ type Options struct {
 	// MaxRecordBytes limits the size of a record's effects while it is being built. The default is
 	// the log's limit, wal.DefaultMaxFrameBytes.
 	MaxRecordBytes int
+	// MaxRecordRows limits the rows that one record writes or deletes, and so its memory; default
+	// DefaultMaxRecordRows.
+	MaxRecordRows int
+	// MaxDeletedElements is the longest run of elements that a command deletes row by row; default
+	// 4096. A longer one becomes a removed range.
+	MaxDeletedElements int
 	// StallLimit is how long a commit, a flush or repeated background errors may last before
 	// OnFatal; default 5 s. Checkpoint and Close get four times as much, because they wait for work
 	// whose size grows with the state.
@@ -84,6 +90,12 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.MaxRecordBytes == 0 {
 		o.MaxRecordBytes = wal.DefaultMaxFrameBytes
+	}
+	if o.MaxRecordRows == 0 {
+		o.MaxRecordRows = DefaultMaxRecordRows
+	}
+	if o.MaxDeletedElements == 0 {
+		o.MaxDeletedElements = 4096
 	}
 	if o.StallLimit == 0 {
 		o.StallLimit = 5 * time.Second

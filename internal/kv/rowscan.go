@@ -181,3 +181,22 @@ func (v *ReadView) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 	rows, head := collectionRange(id, from, to, reverse)
 	return v.scan(rows, head)
 }
+
+// RowFilter is an iterator that package collection builds on top of others.
+type RowFilter interface {
+	Next() bool
+	Name() []byte
+	Value() []byte
+	Close() error
+}
+
+// NewRowIterator returns an iterator over the rows of f.
+func NewRowIterator(f RowFilter) *RowIterator {
+	return &RowIterator{sources: []rowSource{filterSource{f}}, positioned: []bool{false}, exhausted: []bool{false}}
+}
+
+type filterSource struct{ f RowFilter }
+
+func (s filterSource) next() bool                             { return s.f.Next() }
+func (s filterSource) row() (key, value []byte, deleted bool) { return s.f.Name(), s.f.Value(), false }
+func (s filterSource) close() error                           { return s.f.Close() }

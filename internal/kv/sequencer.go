@@ -22,9 +22,10 @@ type Sequencer struct {
 	next            ID                      // next collection ID, including records in flight
 	formatV2        bool                    // a KindEffects2 record has been written
 	formatGate      func() error
-	formatV3        bool        // layout.VersionRow has been written
-	mayRaise        func() bool // see RaiseFormatWhen
-	uploads         []*Upload   // uploads whose rows no key owns yet
+	version         byte       // the value written to layout.VersionRow; 0 before version 3
+	mayRaise        func() int // see RaiseFormatWhen
+	mayHaveRemoved  bool       // collections with removed ranges may exist
+	uploads         []*Upload  // uploads whose rows no key owns yet
 	txn             Txn
 	maxPointDeletes int64 // most keys that FlushDB deletes individually
 	onTouch         func(db int, key []byte, how TouchKind)
@@ -46,7 +47,8 @@ func (s *Store) NewSequencer() *Sequencer {
 	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
 	q.work.init(q.formatV2)
 	q.txn.q, q.reader.s = q, s
-	q.formatV3 = s.formatV3.Load()
+	q.version = byte(s.version.Load())
+	q.mayHaveRemoved = q.version >= layout.PositionVersion4
 	q.size.SizeStatus, q.size.err = s.SizeStatus()
 	s.clock.reset()
 	s.resetScripts(*s.applied.Load())

@@ -53,7 +53,7 @@ func (s *SizeStatus) Excess() int64 {
 
 // SizeStatus returns the applied status.
 func (s *Store) SizeStatus() (SizeStatus, error) {
-	if !s.formatV3.Load() {
+	if s.FormatVersion() < layout.PositionVersion3 {
 		return SizeStatus{}, nil
 	}
 	if err := s.acquire(); err != nil {

@@ -35,7 +35,7 @@ type Store struct {
 	mapping   atomic.Pointer[layout.DBMapping] // applied row 00 'd'; nil while it changes
 	next      atomic.Uint64                    // next collection ID (applied row 00 'i')
 	formatV2  atomic.Bool                      // a record of KindEffects2 was applied
-	formatV3  atomic.Bool                      // layout.VersionRow was applied
+	version   atomic.Uint32                    // applied layout.VersionRow; 0 before version 3
 	records   atomic.Uint64
 	commits   atomic.Uint64
 	changes   atomic.Uint64 // see ReadView.ChangeCounter
@@ -122,7 +122,7 @@ func (s *Store) loadSystemState() error {
 	s.mapping.Store(&sys.mapping)
 	s.next.Store(uint64(sys.next))
 	s.formatV2.Store(sys.formatV2)
-	s.formatV3.Store(sys.formatV3)
+	s.version.Store(uint32(sys.version))
 	return nil
 }
 
@@ -134,7 +134,7 @@ type systemState struct {
 	mapping  layout.DBMapping
 	next     ID
 	formatV2 bool
-	formatV3 bool
+	version  byte // as in layout.VersionRow
 }
 
 // totalKeys returns the number of keys in all keyspaces.
@@ -150,7 +150,9 @@ func readSystemState(r pointReader) (sys systemState, err error) {
 	err = readSystemRow(r, layout.PositionRow, func(b []byte) (err error) {
 		sys.pos, err = layout.DecodePosition(b)
 		sys.formatV2 = err == nil && b[0] >= layout.PositionVersion2
-		sys.formatV3 = err == nil && b[0] >= layout.PositionVersion3
+		if err == nil && b[0] >= layout.PositionVersion3 {
+			sys.version = b[0]
+		}
 		return err
 	})
 	if err == nil {

@@ -33,7 +33,7 @@ func (t *Txn) EditString(key []byte, s String, length int) (StringEditor, error)
 	switch length = max(length, s.Len()); {
 	case length > MaxValueBytes:
 		return e, t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", length, ErrTooLarge, MaxValueBytes))
-	case !t.formatV3 || length <= maxEditedInlineBytes:
+	case !t.FormatV3() || length <= maxEditedInlineBytes:
 		e.inline = make([]byte, length)
 		return e, s.Each(0, length, func(at int, piece []byte) bool {
 			largevalue.Append(e.inline[:at], piece)
@@ -159,7 +159,7 @@ func (t *Txn) newStringID(key []byte) (ID, error) {
 // newChunking returns the form of a new string whose chunks are all stored.
 func (t *Txn) newChunking(length int) layout.Chunking {
 	c := layout.Chunking{Len: length, Bits: layout.ChunkBitsV2}
-	if t.formatV3 {
+	if t.FormatV3() {
 		c.Bits, c.Sparse = layout.ChunkBits, true
 	}
 	c.Stored = c.Count()

@@ -39,6 +39,8 @@ type Txn struct {
 	next      ID                 // next collection ID
 	rows      *rowTree           // changed collection and garbage rows; allocated lazily
 	owners    []collectionOwner  // keys of the collections in rows
+	ownerIDs  map[ID]struct{}    // the IDs in owners, once these are many
+	removals  [][]byte           // notes for the ranges that the record removes
 	dbChanges []dbChange         // changes to whole databases
 	payloadV2 []byte             // buffer for a KindEffects2 payload
 	order     []layout.OrderedOp // scratch
@@ -52,7 +54,7 @@ type Txn struct {
 	size     txnSize
 	work     txnWork
 
-	formatV3   bool // the record may write rows of version 3
+	version    byte // the state version after the record; 0 before version 3
 	raises     bool // layout.VersionRow is to be added if the record has effects
 	conversion bool // see MarkConversion
 
@@ -92,6 +94,7 @@ func (t *Txn) begin(now time.Time) {
 	}
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
+	t.removals, t.ownerIDs = nil, nil
 	t.size.reset()
 	t.work.reset()
 	t.beginFormat()
@@ -272,7 +275,7 @@ func (t *Txn) fail(err error) error {
 // nothing changed; the caller then appends nothing and calls Abort.
 func (t *Txn) Effects() []byte {
 	if t.raises && t.payload.N > 0 {
-		_ = t.RaiseFormat() // it reads nothing, so it fails only if t.err is already set
+		_ = t.raiseFormat(t.version) // it reads nothing, so it fails only if t.err is already set
 	}
 	if t.CountBytes() != nil || t.Missed() != nil || t.err != nil {
 		return nil
@@ -334,7 +337,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	q.overlay.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.overlay.results.add(lsn, t.results)
 	q.next, q.formatV2, q.mapping = t.next, q.formatV2 || t.formatV2, t.mapping
-	q.formatV3 = t.formatV3
+	q.version = t.version
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys
 	}

@@ -170,6 +170,7 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 	if t.conversion {
 		notes = append(notes, []byte{layout.NoteConversion})
 	}
+	notes = append(notes, t.removals...)
 	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
 		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))

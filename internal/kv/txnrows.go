@@ -2,7 +2,6 @@ package kv
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"repld/internal/kv/layout"
@@ -161,11 +160,8 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 	if len(name) > 0 && name[0] == layout.NameBytes {
 		return t.err // a copy gets its own count from CountBytes
 	}
-	if err := t.changeRow(key, id); err != nil {
+	if err := t.changeRow(key, id, len(name)+len(value)); err != nil {
 		return err
-	}
-	if len(t.payload.Buf)+len(name)+len(value) > t.q.s.o.MaxRecordBytes {
-		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+len(name)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	}
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
 	k, v := t.payload.SetRow(t.row, value)
@@ -175,7 +171,7 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 
 // DeleteRow removes a row.
 func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
-	if err := t.changeRow(key, id); err != nil {
+	if err := t.changeRow(key, id, len(name)); err != nil {
 		return err
 	}
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
@@ -183,17 +179,33 @@ func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
 	return nil
 }
 
-func (t *Txn) changeRow(key []byte, id ID) error {
+// changeRow prepares the write of a row of the given size.
+func (t *Txn) changeRow(key []byte, id ID, size int) error {
 	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
-	if !slices.ContainsFunc(t.owners, func(o collectionOwner) bool { return o.id == id }) {
+	if !t.hasOwner(id) {
 		t.owners = append(t.owners, collectionOwner{id: id, row: slices.Clone(t.metaRow(key))})
 	}
-	return nil
+	return t.checkRoom(1, size)
+}
+
+// hasOwner reports whether t.owners has an entry for id.
+func (t *Txn) hasOwner(id ID) bool {
+	if len(t.owners) < minIndexedChanges {
+		return slices.ContainsFunc(t.owners, func(o collectionOwner) bool { return o.id == id })
+	}
+	if t.ownerIDs == nil {
+		t.ownerIDs = map[ID]struct{}{}
+	}
+	for _, o := range t.owners[len(t.ownerIDs):] {
+		t.ownerIDs[o.id] = struct{}{}
+	}
+	_, ok := t.ownerIDs[id]
+	return ok
 }
 
 // Rename moves the value of from to another key, replacing that key's value. Elements are not

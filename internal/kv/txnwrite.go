@@ -15,7 +15,7 @@ func (t *Txn) Set(key, value []byte, expireAt int64) error {
 	if u := t.findUpload(value); u != nil {
 		return t.setUploaded(key, u, expireAt)
 	}
-	if len(value) > maxInlineBytes && t.formatV3 {
+	if len(value) > maxInlineBytes && t.FormatV3() {
 		return t.setChunked(key, value, expireAt)
 	}
 	return t.putMetaRow(t.metaRow(key), TypeString, value, expireAt)
@@ -45,8 +45,11 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 		if err := e.ParseCollectionHeader(value); err != nil {
 			return t.fail(err)
 		}
-		if e.Value = value; !t.formatV3 && e.NeedsV3() {
+		if e.Value = value; !t.FormatV3() && e.NeedsV3() {
 			return t.RequireFormatV3("this " + typ.String())
+		}
+		if e.HasRemovedRanges() && !t.CanRemoveRanges() {
+			return t.fail(fmt.Errorf("this %s requires state version 4: %w", typ, ErrNotFinalized))
 		}
 	}
 	if was.Rows != e.Rows {
@@ -82,12 +85,10 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 		return t.fail(fmt.Errorf("key of %d bytes: %w: limit %d", len(key), ErrTooLarge, MaxKeyBytes))
 	case len(value) > MaxValueBytes:
 		return t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", len(value), ErrTooLarge, MaxValueBytes))
-	case len(t.payload.Buf)+len(key)+len(value) > t.q.s.o.MaxRecordBytes:
-		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+len(key)+len(value), ErrTooLarge, t.q.s.o.MaxRecordBytes))
 	case expireAt < 0:
 		return t.fail(errors.New("expiry is before 1970"))
 	}
-	return nil
+	return t.checkRoom(1, len(key)+len(value))
 }
 
 // Delete deletes key. An expired key is deleted too, but existed is then false.
@@ -131,6 +132,9 @@ func (t *Txn) DeleteMeta(key []byte) error {
 // deleteMetaRow deletes a meta row, whose current entry is e. The caller is responsible for any
 // collection rows, which may now belong to another key.
 func (t *Txn) deleteMetaRow(row []byte, e Entry) error {
+	if err := t.checkRoom(1, len(row)); err != nil {
+		return err
+	}
 	s, _ := layout.SplitKeyRow(row)
 	if !t.fitsFormatV1(s) || e.FieldExpireAt != 0 {
 		if err := t.requireFormatV2(); err != nil {
@@ -183,7 +187,7 @@ func (t *Txn) Clear() error {
 	t.cleared = true
 	t.changes = t.changes[:0]
 	clear(t.index)
-	t.owners, t.dbChanges = t.owners[:0], t.dbChanges[:0]
+	t.owners, t.ownerIDs, t.removals, t.dbChanges = t.owners[:0], nil, nil, t.dbChanges[:0]
 	t.setMapping(layout.DefaultMapping)
 	if t.rows != nil {
 		clearUserRows(t.rows)

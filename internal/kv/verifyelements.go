@@ -25,6 +25,7 @@ type elementChecker struct {
 	misfits   int    // chunks with a wrong length
 	index     uint64 // hashes of the expected index rows minus those of the actual rows
 	counts    countChecker
+	removed   removedChecker
 }
 
 // Lengths of the parts of rows.
@@ -54,6 +55,9 @@ func newElementChecker(e Entry) elementChecker {
 }
 
 func (c *elementChecker) addRow(name, value []byte) {
+	if c.removed.absorbs(name, value) {
+		return
+	}
 	if layout.IsElement(name) {
 		c.elements++
 	}
@@ -106,6 +110,8 @@ func (c *elementChecker) problem() string {
 		if c.misfits > 0 {
 			return fmt.Sprintf("%d chunks of the string have a wrong length", c.misfits)
 		}
+	case c.removed.wrong || len(c.removed.ranges) > 0 && !c.meta.HasRemovedRanges():
+		return fmt.Sprintf("the removed ranges of the %s are invalid", c.meta.Type)
 	case n != c.elements:
 		return describeCountMismatch(c.meta.Type, n, c.elements)
 	case c.outside > 0:

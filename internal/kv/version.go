@@ -8,56 +8,67 @@ import (
 )
 
 // LatestVersion is the highest state version that this program reads and writes.
-const LatestVersion = layout.PositionVersion3
+const LatestVersion = layout.PositionVersion4
 
 // ErrNotFinalized means that a write needs a state version that the cluster does not use yet.
 var ErrNotFinalized = errors.New("upgrade all nodes, then run replctl upgrade finalize")
 
 // FormatVersion returns the version of the applied state.
-func (s *Store) FormatVersion() int { return int(stateVersion(s.formatV2.Load(), s.formatV3.Load())) }
+func (s *Store) FormatVersion() int {
+	return int(stateVersion(s.formatV2.Load(), byte(s.version.Load())))
+}
 
-func stateVersion(v2, v3 bool) byte {
+// stateVersion returns the version of a state, given the value of its layout.VersionRow or 0.
+func stateVersion(v2 bool, stored byte) byte {
 	switch {
-	case v3:
-		return layout.PositionVersion3
+	case stored != 0:
+		return stored
 	case v2:
 		return layout.PositionVersion2
 	}
 	return layout.PositionVersion
 }
 
-// RaiseFormatWhen raises the state to version 3 as part of the first record before which allowed
-// returns true. It is for new clusters, which need no separate record.
-func (q *Sequencer) RaiseFormatWhen(allowed func() bool) { q.mayRaise = allowed }
+// RaiseFormatWhen sets the version of a new cluster, which needs no separate record. While the
+// state is below version 3, a record raises it to what allowed returns, unless that is 0.
+func (q *Sequencer) RaiseFormatWhen(allowed func() (version int)) { q.mayRaise = allowed }
 
 func (t *Txn) beginFormat() {
-	t.raises = !t.q.formatV3 && t.q.mayRaise != nil && t.q.mayRaise()
-	t.formatV2, t.formatV3, t.conversion = t.raises, t.raises || t.q.formatV3, false
+	if t.version = t.q.version; t.version == 0 && t.q.mayRaise != nil {
+		t.version = byte(t.q.mayRaise())
+	}
+	t.raises = t.version != t.q.version
+	t.formatV2, t.conversion = t.raises, false
 }
 
+// FormatVersion returns the state version whose rows the record may write.
+func (t *Txn) FormatVersion() int { return int(stateVersion(t.q.formatV2, t.version)) }
+
 // FormatV3 reports whether the record may write rows of state version 3.
-func (t *Txn) FormatV3() bool { return t.formatV3 }
+func (t *Txn) FormatV3() bool { return t.version >= layout.PositionVersion3 }
 
 // RequireFormatV3 fails the record with ErrNotFinalized unless FormatV3 is true.
 func (t *Txn) RequireFormatV3(feature string) error {
-	if t.err != nil || t.formatV3 {
+	if t.err != nil || t.FormatV3() {
 		return t.err
 	}
 	return t.fail(fmt.Errorf("%s requires state version 3: %w", feature, ErrNotFinalized))
 }
 
-// RaiseFormat raises the state to version 3 and schedules the conversion of existing collections.
-// It writes nothing if the state has that version. The caller must know that every data node can
-// read it.
-func (t *Txn) RaiseFormat() error {
-	if t.q.formatV3 {
+// RaiseFormat raises the state to LatestVersion, and writes nothing if it has that version. The
+// caller must know that every data node can read it.
+func (t *Txn) RaiseFormat() error { return t.raiseFormat(LatestVersion) }
+
+// raiseFormat also schedules the conversion of the collections from before version 3.
+func (t *Txn) raiseFormat(version byte) error {
+	if t.q.version >= version {
 		return t.err
 	}
-	t.formatV3, t.raises = true, false
-	if err := t.setRaw([]byte(layout.VersionRow), []byte{layout.PositionVersion3}); err != nil {
+	t.version, t.raises = version, false
+	if err := t.setRaw([]byte(layout.VersionRow), []byte{version}); err != nil {
 		return err
 	}
-	if existing := (IDRange{1, t.q.next}); !existing.Empty() {
+	if existing := (IDRange{1, t.q.next}); t.q.version == 0 && !existing.Empty() {
 		return t.SetUnconverted(existing)
 	}
 	return nil

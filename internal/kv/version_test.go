@@ -11,7 +11,7 @@ import (
 // The first record that is written raises the version, which survives a flush and a restart.
 func TestRaiseFormatWithFirstWrite(t *testing.T) {
 	l := newUploadFixture(t)
-	l.q.RaiseFormatWhen(func() bool { return true })
+	l.q.RaiseFormatWhen(func() int { return LatestVersion })
 	x := l.q.Begin(t0)
 	if !x.FormatV3() || x.Effects() != nil {
 		t.Fatal("a record without writes is not empty, or may not use version 3")
@@ -28,7 +28,7 @@ func TestRaiseFormatWithFirstWrite(t *testing.T) {
 	s := openTest(t, Options{FS: l.fs})
 	x = s.NewSequencer().Begin(t0)
 	defer x.Abort()
-	if err := x.RaiseFormat(); s.FormatVersion() != 3 || err != nil || x.Effects() != nil {
+	if err := x.RaiseFormat(); s.FormatVersion() != LatestVersion || err != nil || x.Effects() != nil {
 		t.Fatalf("version %d; raising it again writes % x, %v", s.FormatVersion(), x.Effects(), err)
 	}
 }

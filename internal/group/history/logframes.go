@@ -58,6 +58,9 @@ func effectText(e layout.Effect) (text string) {
 	case layout.RowResultExpiry:
 		return fmt.Sprintf("%s expiry of the result of id %q", e.Op, e.Key)
 	}
+	if e.Op == layout.OpRemoveRange {
+		return fmt.Sprintf("remove a range of %d elements of %q", e.Count, e.Key)
+	}
 	if e.Row == layout.RowCollection {
 		element, ok := collection.DecodeElement(e.Name, e.Value)
 		if !ok {

@@ -106,7 +106,11 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 	}
 	defer func() { _ = x.close() }()
 	s.result.From, s.result.To, s.result.Records = x.metadata.From, x.metadata.To, x.metadata.Records
-	return x.eachRecord(ctx, fn)
+	return x.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
+		if !changes.Conversion { // either history converts in its own time
+			fn(r, changes)
+		}
+	})
 }
 
 // processPartition processes the keys of one hash partition.

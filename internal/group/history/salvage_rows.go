@@ -26,6 +26,8 @@ type netEffect struct {
 	entry    kv.Entry             // zero: deleted
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
 	complete bool                 // the value needs no row from before the suffix
+	// shortened is set if the suffix removes a range from entry.Rows, whose rows it does not name.
+	shortened bool
 
 	exceptions []excludedChange
 	touched    bool // modified in the new history
@@ -211,6 +213,11 @@ func (s *salvage) collectRows(ctx context.Context, keys netEffects) error {
 		return nil
 	}
 	err := s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
+		for _, id := range changes.Shortened {
+			for _, k := range byID[id] {
+				k.shortened = k.shortened || r.LSN <= k.lsn
+			}
+		}
 		for _, e := range changes.Rows {
 			for _, k := range byID[e.ID] {
 				// The count index is rebuilt, because either history may have converted the key.

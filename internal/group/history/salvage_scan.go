@@ -76,6 +76,9 @@ func (h *conflictScanner) scanRecord(frame wal.Header, r wal.Record) error {
 		return nil
 	}
 	changes, err := keychange.DecodeAt(r, frame.Time)
+	if changes.Conversion {
+		return err
+	}
 	removal := h.isRemoval(frame.Epoch, r.LSN) ||
 		len(changes.Keys) > 0 && !slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return !k.Expired })
 	h.scanRows(changes, removal)
@@ -143,5 +146,5 @@ func (k *netEffect) isWrittenBy(change *keychange.Key) bool {
 		}
 		missing--
 	}
-	return missing == 0 && (k.complete || want.Rows == have.Rows) && bytes.Equal(layout.WithID(want.Value, have.Rows), have.Value)
+	return missing == 0 && (k.complete || want.Rows == have.Rows) && sameMetaRow(want, have)
 }

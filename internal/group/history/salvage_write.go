@@ -22,6 +22,8 @@ const (
 	reasonFlushed    = "depends on a flush, which is not repeated"
 	reasonSkipped    = "depends on a flush or on a change excluded by --except"
 	reasonRows       = "its older elements are not available"
+	reasonShortened  = "a large range of its elements was removed, which is not repeated"
+	reasonSweeping   = "the rows of a removed range are still being deleted: run salvage again"
 	reasonVersion    = "needs state version 3: run replctl upgrade finalize"
 	reasonUnselected = "not selected by --keys"
 	reasonDatabase   = "cluster mode has only database 0"
@@ -90,6 +92,10 @@ func (s *salvage) skippedReason() string {
 // k.entry.Rows, and linked that its unit has other keys, which rely on this one being unchanged.
 func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
 	same, err := k.matchesStored(t)
+	sweeping := false // rows are written as they are stored, so none may be in a removed range
+	if err == nil && !k.complete {
+		sweeping, err = collection.HoldsRemovedRows(t, k.entry.Rows)
+	}
 	// Without a write of the meta row, the key has kept the TTL under which it expired or was
 	// evicted.
 	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) || !k.meta && !k.touched && k.current.Type == 0
@@ -124,6 +130,10 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.verdict = admin.SalvageExpired
 	case !k.complete && !available:
 		k.reason = reasonRows
+	case k.shortened:
+		k.reason = reasonShortened
+	case sweeping:
+		k.reason = reasonSweeping
 	case k.entry.NeedsV3() && !t.FormatV3():
 		k.reason = reasonVersion
 	default:
@@ -189,22 +199,28 @@ func (u linkedKeys) spreadConflict() bool {
 func (k *netEffect) matchesStored(t *kv.Txn) (bool, error) {
 	want, have := k.entry, k.current
 	switch {
-	case want.Type != have.Type, want.Type == kv.TypeStream, k.meta && want.ExpireAt != have.ExpireAt:
+	case want.Type != have.Type, want.Type == kv.TypeStream, k.shortened, k.meta && want.ExpireAt != have.ExpireAt:
 		return false, nil
 	case want.Rows == 0:
 		return bytes.Equal(want.Value, have.Value), nil
 	case have.Rows == 0, !k.complete && have.Rows != want.Rows:
 		return false, nil
-	case k.meta && !bytes.Equal(layout.WithID(want.Value, have.Rows), have.Value):
+	case k.meta && !sameMetaRow(want, have):
 		return false, nil
 	}
+	stored := collection.LiveRows(t, have)
 	for name, r := range k.rows {
-		value, there, err := t.Row(have.Rows, []byte(name))
+		value, there, err := stored.Row(have.Rows, []byte(name))
 		if err != nil || there == r.del || there && !bytes.Equal(value, r.value) {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// sameMetaRow compares the meta rows of two collections, apart from where their rows are stored.
+func sameMetaRow(a, b kv.Entry) bool {
+	return bytes.Equal(layout.WithID(a.Value, b.Rows), layout.WithID(b.Value, b.Rows))
 }
 
 // write salvages a unit without conflicts.

@@ -19,6 +19,8 @@ type Record struct {
 	Libraries []Library
 	// Rows are all writes to rows of collections and large strings, whether or not a key owns them.
 	Rows []layout.Effect
+	// Shortened are the IDs from which a range of elements is removed.
+	Shortened []layout.ID
 	// Garbage are the IDs whose rows lose their key.
 	Garbage []layout.ID
 	// Conversion is true if the record changes only how the values of Keys are stored.
@@ -50,6 +52,8 @@ type Key struct {
 	// Elements are the writes and deletions of elements of Entry.Rows, in the order of their rows.
 	// For a large string they are its chunks, except those of an upload.
 	Elements []layout.Effect
+	// RangeRemoved is true if the record also removes elements that Elements does not list.
+	RangeRemoved bool
 	// Groups is true if consumer groups of the stream have changed.
 	Groups bool
 	// OldExpireAt is the expiry time that the record removes or replaces, 0 if there is none.
@@ -69,6 +73,9 @@ type Library struct {
 func (k *Key) HasFullValue() bool {
 	if !k.Meta || k.Entry.Rows == 0 {
 		return k.Meta
+	}
+	if k.RangeRemoved {
+		return false
 	}
 	n, _ := layout.SplitElementCount(k.Entry.Value)
 	for _, e := range k.Elements {
@@ -94,6 +101,7 @@ func Decode(r wal.Record) (Record, error) {
 	d.Keys = slices.DeleteFunc(d.Keys, func(k *Key) bool { return !k.Meta && k.Entry.Type == 0 })
 	for _, k := range d.Keys {
 		k.Assigned = k.Assigned || d.mayHaveMoved(k)
+		k.RangeRemoved = slices.Contains(d.Shortened, k.Entry.Rows)
 	}
 	return d.Record, nil
 }
@@ -120,13 +128,15 @@ func (d *decoder) add(e layout.Effect) {
 		d.Databases, d.Keys, d.byName = append(d.Databases, e), nil, nil
 	case e.Op == layout.OpClear, e.Op == layout.OpSwap:
 		d.Databases = append(d.Databases, e)
+	case e.Op == layout.OpRemoveRange:
+		d.Shortened = append(d.Shortened, e.ID)
 	case e.Row == layout.RowKey:
 		k := d.key(e)
 		k.Meta, k.Deleted = true, e.Op == layout.OpDelete
 		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}
 	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
 		d.key(e).OldExpireAt = e.ExpireAt
-	case e.Row == layout.RowCollection && e.Name[0] != layout.NameBytes:
+	case e.Row == layout.RowCollection && e.Name[0] != layout.NameBytes && e.Name[0] != layout.NameRemoved:
 		if d.Rows = append(d.Rows, e); e.Key != nil {
 			d.key(e)
 		}

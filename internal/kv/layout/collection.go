@@ -66,6 +66,8 @@ const (
 	NameStream = 0x01
 	// NameCounts is a node of a count index (state version 3).
 	NameCounts = 0x08
+	// NameRemoved is a range of rows that await their deletion (state version 4).
+	NameRemoved = 0x09
 	// NameField and the following kinds are elements and their indexes.
 	NameField     = 0x10
 	NameExpiry    = 0x11
@@ -104,16 +106,19 @@ const (
 	FlagLarge = 4
 	// FlagIntegers means that all members so far have been integers.
 	FlagIntegers = 8
+	// FlagRemoved means that the collection may have NameRemoved rows (state version 4).
+	FlagRemoved = 0x40
 	// FlagSparse marks a large string of state version 3; see Chunking.
 	FlagSparse = 0x80
 
-	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers | FlagSparse
+	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers | FlagRemoved | FlagSparse
 )
 
-// WithID returns a copy of a collection's meta row with its ID replaced.
+// WithID returns the meta row for a copy of a collection's elements under another ID. The copy has
+// no removed ranges.
 func WithID(body []byte, id ID) []byte {
 	_, rest, _ := SplitID(body[1:])
-	return append(id.Append([]byte{body[0]}), rest...)
+	return append(id.Append([]byte{body[0] &^ FlagRemoved}), rest...)
 }
 
 // checkRow validates an operation on a collection row.
@@ -129,7 +134,7 @@ func (op Operation) checkRow() error {
 		return badEffects("row of a collection is too long")
 	}
 	switch name[0] {
-	case NameOwner, NameStream, NameBytes, NameCounts, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
+	case NameOwner, NameStream, NameBytes, NameCounts, NameRemoved, NameField, NameExpiry, NameMember, NameScore, NameRank, NameElement, NameEntry, NameGroup, NameConsumer, NamePending, NameDelivered, NameChunk:
 		return nil
 	}
 	return fmt.Errorf("%w: %w: row %02x of a collection", ErrBadEffects, ErrVersion, name[0])

@@ -77,7 +77,7 @@ type parsedEffects struct {
 	Swept       []ID   // collections whose rows were removed as a range
 
 	DroppedScripts, StoredScripts int  // script rows that are deleted and set
-	FormatV3                      bool // VersionRow is written
+	Version                       byte // the value written to VersionRow, or 0
 }
 
 // ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed

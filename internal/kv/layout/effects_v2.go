@@ -28,6 +28,8 @@ const (
 	NoteEmptied = 'f'
 	// NoteConversion marks a record that changes how values are stored, but not the values.
 	NoteConversion = 'c'
+	// NoteRemoved names a collection from which the record removes a range: id · uvarint elements.
+	NoteRemoved = 'r'
 )
 
 // clearRanges are the ranges that FLUSHALL deletes: all user data. As in KindEffects, the results
@@ -167,7 +169,9 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			if RowClass(op.Key[0]) == RowScript && op.Key[1] == SectionScript {
 				p.countScript(op.Kind == KindDelete)
 			}
-			p.FormatV3 = p.FormatV3 || string(op.Key) == VersionRow
+			if string(op.Key) == VersionRow {
+				p.Version = op.Value[0]
+			}
 			last = op.Key
 		}
 		p.N++

@@ -73,6 +73,8 @@ const (
 	PositionVersion2 = 2
 	// PositionVersion3 is used from the record that writes VersionRow on.
 	PositionVersion3 = 3
+	// PositionVersion4 adds removed ranges; see NameRemoved.
+	PositionVersion4 = 4
 
 	PositionLen = 1 + 3*8
 	countLen    = 8
@@ -87,8 +89,8 @@ func AppendPosition(b []byte, p wal.Position, version byte) []byte {
 }
 
 func DecodePosition(b []byte) (wal.Position, error) {
-	if len(b) > 0 && (b[0] == 0 || b[0] > PositionVersion3) {
-		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], PositionVersion3)
+	if len(b) > 0 && (b[0] == 0 || b[0] > PositionVersion4) {
+		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], PositionVersion4)
 	}
 	if len(b) != PositionLen {
 		return wal.Position{}, fmt.Errorf("applied position: %w: %d bytes, want %d", ErrCorrupt, len(b), PositionLen)

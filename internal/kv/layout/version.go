@@ -6,10 +6,10 @@ import "fmt"
 // class survives FLUSHALL, and older releases reject its unknown sections with ErrVersion.
 const VersionRow = "\x07v"
 
-// flagsV3 are the flags of a meta row that require state version 3.
+// flagsV3 are the flags of a meta row that require at least state version 3.
 const flagsV3 = 0xf0
 
-// NeedsV3 reports whether only a state of version 3 may hold the entry.
+// NeedsV3 reports whether only a state of version 3 or later may hold the entry.
 func (e Entry) NeedsV3() bool {
 	return e.Type != TypeString && len(e.Value) > 0 && e.Value[0]&flagsV3 != 0
 }
@@ -18,8 +18,8 @@ func (op Operation) checkVersion() error {
 	switch {
 	case op.Kind != KindSet || len(op.Value) != 1:
 		return badEffects("bad state version")
-	case op.Value[0] != PositionVersion3:
-		return fmt.Errorf("%w: %w: version %d, known %d", ErrBadEffects, ErrVersion, op.Value[0], PositionVersion3)
+	case op.Value[0] < PositionVersion3 || op.Value[0] > PositionVersion4:
+		return fmt.Errorf("%w: %w: version %d, known %d", ErrBadEffects, ErrVersion, op.Value[0], PositionVersion4)
 	}
 	return nil
 }

@@ -21,6 +21,9 @@ const (
 	OpSweep
 	// OpSwap exchanges the contents of two databases (SWAPDB).
 	OpSwap
+	// OpRemoveRange removes Count consecutive elements of a collection. The record does not say
+	// which, and they can include elements that it writes.
+	OpRemoveRange
 )
 
 // String returns the name that dumps use.
@@ -36,6 +39,8 @@ func (o EffectKind) String() string {
 		return "sweep"
 	case OpSwap:
 		return "swap"
+	case OpRemoveRange:
+		return "remove-range"
 	}
 	return fmt.Sprintf("op-%d", uint8(o))
 }
@@ -53,7 +58,7 @@ type Effect struct {
 	Type     Type   // for an OpSet of a RowKey
 	Value    []byte // for an OpSet of a RowKey or RowCollection
 	ExpireAt int64  // Unix milliseconds, for a RowExpiry or an OpSet of a RowKey; 0 means never
-	Count    int64  // number of keys after the record (RowSystem)
+	Count    int64  // number of keys after the record (RowSystem), or of removed elements
 	ID       ID     // collection ID (RowCollection, RowGarbage, RowKey with rows)
 	Name     []byte // row name (RowCollection)
 	Section  byte   // for a RowScript
@@ -73,7 +78,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		return err
 	}
 	names, databases := p.collectionKeys()
-	for _, m := range p.databaseEffects() {
+	for _, m := range append(p.databaseEffects(), p.removalEffects(names)...) {
 		if err := fn(m); err != nil {
 			return err
 		}
@@ -98,7 +103,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		switch {
 		case e.Op == OpClear && string(op.Key) != clearFrom: // a further range of the same FLUSHALL
 			continue
-		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem, string(op.Key) == VersionRow:
+		case e.Op != OpClear && e.Database == NoDatabase, e.Row == RowSystem, string(op.Key) == VersionRow, e.Section == SectionRemoved:
 			continue
 		}
 		if err := fn(e); err != nil {

@@ -25,6 +25,7 @@ const (
 	minSegment      = Size(4 << 10)  // limit of package wal
 	minMemtable     = Size(64 << 10) // limits of package kv
 	maxMemtable     = Size(1 << 30)
+	minWriteRows    = 100_000
 )
 
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
@@ -109,6 +110,9 @@ func (c *Config) checkSizes(p *problems) {
 	}
 	if m := c.State.Memtable; m < minMemtable || m > maxMemtable {
 		c.reportError(p, "state.memtable", "%v is not between %v and %v", m, minMemtable, maxMemtable)
+	}
+	if rows := c.Limits.WriteRows; rows < minWriteRows {
+		c.reportError(p, "limits.write_rows", "%d is less than %d, which the node's own writes may need", rows, minWriteRows)
 	}
 	if c.Checkpoints.Count < 1 {
 		c.reportError(p, "checkpoints.count", "%d has to be at least 1", c.Checkpoints.Count)

@@ -286,6 +286,7 @@ type Limits struct {
 	Processors    int           `key:"processors" default:"0" zero:"ok" doc:"number of processors to use, except that flushes, compactions and uncached reads may use all; 0: half of them, which lowers latency for clients on the same host; GOMAXPROCS overrides it"`
 	Script        time.Duration `key:"script" default:"10s" doc:"time after which a script is aborted and its writes are discarded; a running script blocks other writes"`
 	QueueBytes    Size          `key:"queue_bytes" default:"64MiB" doc:"size of queued writes at which clients are throttled"`
+	WriteRows     int           `key:"write_rows" default:"1000000" doc:"most keys and elements that one command, transaction or script may change, which bounds its memory; a member of a sorted set counts twice, and a removed range once"`
 	Size          Size          `key:"size" default:"0" zero:"ok" doc:"uncompressed size of a group's data at which writes that add data get -OOM; see also evict; 0: no limit"`
 }
 

@@ -39,7 +39,7 @@ var unusedRules = []struct {
 
 // dataNodeKeys lists the settings that apply only to data nodes.
 var dataNodeKeys = []string{
-	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "disk.", "scrub.", "verify.",
+	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "limits.write_rows", "disk.", "scrub.", "verify.",
 	"limits.size", "evict.", "objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
 }
 

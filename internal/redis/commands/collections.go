@@ -166,6 +166,15 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 	return nil
 }
 
+// ReserveRows refuses a write whose result of n rows would exceed the record's budget. Commands call
+// it while they collect the result. It does nothing for a command that only replies with it.
+func (c *Call) ReserveRows(n int) error {
+	if !c.Cmd.Has(Write) {
+		return nil
+	}
+	return c.Txn.ReserveRows(n)
+}
+
 // copyTo stores a copy of e, including its rows, at key.
 func (c *Call) copyTo(key []byte, e kv.Entry) error {
 	if e.Type == kv.TypeString {
@@ -174,11 +183,18 @@ func (c *Call) copyTo(key []byte, e kv.Entry) error {
 	if e.Rows == 0 {
 		return c.Txn.PutCollection(key, e.Type, e.Value, e.ExpireAt)
 	}
+	elements, _ := layout.SplitElementCount(e.Value)
+	if e.Type == kv.TypeZSet {
+		elements *= collection.RowsPerMember
+	}
+	if err := c.ReserveRows(int(elements)); err != nil {
+		return err
+	}
 	id, err := c.Txn.NewID()
 	if err != nil {
 		return err
 	}
-	if err := collection.CopyRows(c.Txn, c.View, key, e.Rows, id, key); err != nil {
+	if err := collection.CopyRows(c.Txn, collection.LiveRows(c.View, e), key, e.Rows, id, key); err != nil {
 		return err
 	}
 	if e.Type == kv.TypeStream {

@@ -124,6 +124,8 @@ func changeOf(k *keychange.Key) Change {
 		c.addRowElements(k.Elements)
 	case k.Assigned: // the elements came from another key and are not in the record
 		c.Omitted = omittedElements
+	case k.RangeRemoved:
+		c.Op, c.Omitted = OpChange, omittedElements
 	default:
 		c.Op = OpChange
 		c.addRowElements(k.Elements)

@@ -74,8 +74,11 @@ func (t *changeSet) addFromLog(log *wal.Log, from, to wal.Position) error {
 
 func (t *changeSet) add(r wal.Record) error {
 	record, err := keychange.Decode(r)
-	if err != nil {
+	if err != nil || record.Conversion {
 		return err
+	}
+	for _, id := range record.Shortened {
+		t.rows.AddRemovedRange(id)
 	}
 	for _, e := range record.Databases {
 		t.addDatabaseOp(e)

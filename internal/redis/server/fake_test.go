@@ -50,7 +50,7 @@ type fakeBackend struct {
 
 func newFake(t testing.TB) *fakeBackend {
 	t.Helper()
-	return newFakeWith(t, kv.Options{FS: vfs.NewMem()})
+	return newFakeWith(t, kv.Options{FS: vfs.NewMem(), MaxDeletedElements: 4}) // so that short lists get removed ranges
 }
 
 func newFakeWith(t testing.TB, o kv.Options) *fakeBackend {
@@ -87,7 +87,7 @@ func (f *fakeBackend) startSequencer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.seq = f.store.NewSequencer()
-	f.mu.seq.RaiseFormatWhen(func() bool { return true })
+	f.mu.seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
 	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
 		f.watches.Touch(db, key, how, f.mu.seq)
 		f.mu.waits.Touch(db, key, how)

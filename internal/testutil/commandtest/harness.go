@@ -45,13 +45,13 @@ func New(t testing.TB, groups ...[]*commands.Command) *Harness {
 // NewWithTable is like New, for the commands of a table.
 func NewWithTable(t testing.TB, table *commands.Table) *Harness {
 	t.Helper()
-	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state"})
+	store, err := kv.Open(kv.Options{FS: vfs.NewMem(), Dir: "state", MaxDeletedElements: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	d := &Harness{TB: t, table: table, now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
-	d.seq.RaiseFormatWhen(func() bool { return true })
+	d.seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
 	d.call = commands.Call{W: resp.NewWriter(8 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 8 << 20}}
 	return d
 }

@@ -171,6 +171,9 @@ func cmdSPop(c *commands.Call) error {
 		count = min(count, int64(s.Len()))
 		c.W.Set(int(count))
 	}
+	if err := c.ReserveRows(int(count)); err != nil {
+		return err
+	}
 	var members [][]byte
 	start := c.W.Len()
 	if err := population(s).Sample(c.Rand(), int(count), false, func(m []byte, _ func()) bool {
@@ -309,7 +312,7 @@ func runSetOperation(c *commands.Call, combine func(sets []*collection.Set, add 
 	var members [][]byte // the target may be one of the sources
 	if err := combine(sets, func(m []byte) bool {
 		members = append(members, bytes.Clone(m))
-		return true
+		return c.ReserveRows(len(members)) == nil // the error is sticky
 	}); err != nil {
 		return err
 	}
@@ -358,6 +361,10 @@ func cmdSInterCard(c *commands.Call) error {
 
 func cmdSUnion(c *commands.Call) error {
 	return runSetOperation(c, func(sets []*collection.Set, add func([]byte) bool) error {
+		largest := slices.MaxFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
+		if err := c.ReserveRows(largest.Len()); err != nil {
+			return err
+		}
 		seen := map[string]bool{}
 		for i, s := range sets {
 			over := false

@@ -218,6 +218,17 @@ func (t *trimOptions) trim(s *collection.Stream) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	switch {
+	case len(refs.groups) > 0: // each entry has to be checked
+	case t.by == 'l':
+		n := max(int64(s.Len())-t.maxLen, 0)
+		if t.limit > 0 {
+			n = min(n, t.limit)
+		}
+		return int(n), s.Trim(int(n))
+	default:
+		return s.TrimBefore(t.minID, int(t.limit))
+	}
 	before := s.Len()
 	n, err := s.TrimWhile(func(id collection.StreamID) bool {
 		if t.limit > 0 && int64(before-s.Len()) >= t.limit || refs.awaitsDelivery(id) {

@@ -16,6 +16,9 @@ func storeScored(c *commands.Call, list []collection.ScoredMember) error {
 }
 
 func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember) error {
+	if err := reserveMembers(c, len(list)); err != nil {
+		return err
+	}
 	if _, err := c.Txn.Delete(key); err != nil {
 		return err
 	}
@@ -30,6 +33,12 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember)
 	}
 	c.W.Int(int64(len(list)))
 	return target.Save()
+}
+
+// reserveMembers is [commands.Call.ReserveRows] for n members. Its error is sticky, so a callback
+// may just stop.
+func reserveMembers(c *commands.Call, n int) error {
+	return c.ReserveRows(collection.RowsPerMember * n)
 }
 
 // operand is a set or sorted set that is an operand of a union, intersection or difference. Members
@@ -211,6 +220,10 @@ func runSetOperation(c *commands.Call, combine func(list []*operand, how aggrega
 
 func cmdZUnion(c *commands.Call) error {
 	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
+		largest := slices.MaxFunc(list, func(a, b *operand) int { return a.len() - b.len() })
+		if err := reserveMembers(c, largest.len()); err != nil {
+			return nil, err
+		}
 		all := map[string]float64{}
 		for _, s := range list {
 			if err := s.each(func(e collection.ScoredMember) bool {
@@ -218,7 +231,7 @@ func cmdZUnion(c *commands.Call) error {
 					e.Score = how(old, e.Score)
 				}
 				all[string(e.Member)] = e.Score
-				return true
+				return reserveMembers(c, len(all)) == nil
 			}); err != nil {
 				return nil, err
 			}
@@ -230,7 +243,10 @@ func cmdZUnion(c *commands.Call) error {
 func cmdZInter(c *commands.Call) error {
 	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
-		err := zintersect(list, how, func(e collection.ScoredMember) bool { all[string(e.Member)] = e.Score; return true })
+		err := zintersect(list, how, func(e collection.ScoredMember) bool {
+			all[string(e.Member)] = e.Score
+			return reserveMembers(c, len(all)) == nil
+		})
 		return all, err
 	})
 }
@@ -289,7 +305,7 @@ func cmdZDiff(c *commands.Call) error {
 				}
 			}
 			all[string(e.Member)] = e.Score
-			return true
+			return reserveMembers(c, len(all)) == nil
 		})
 		if failed != nil {
 			err = failed

@@ -77,7 +77,6 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	case '(':
 		r.to = collection.BoundBefore(score, n.high)
 	}
-	r.atStart, r.atEnd = n.lowKind == '-', n.highKind == '+'
 	return r, nil
 }
 

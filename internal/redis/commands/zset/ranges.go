@@ -2,7 +2,6 @@ package zset
 
 import (
 	"bytes"
-	"math"
 
 	"repld/internal/collection"
 	"repld/internal/redis/commands"
@@ -14,8 +13,6 @@ type zrange struct {
 	empty    bool
 	ranks    bool
 	a, b     int64 // the ranks as given; they may be negative
-	// atStart and atEnd are set if the range extends to the low or high end of the set.
-	atStart, atEnd bool
 }
 
 const (
@@ -58,7 +55,6 @@ func scoreRange(c *commands.Call, i, j int) (r zrange, err error) {
 	if highOpen {
 		r.to = collection.BoundBefore(high, nil)
 	}
-	r.atStart, r.atEnd = math.IsInf(low, -1) && !lowOpen, math.IsInf(high, 1) && !highOpen
 	return r, nil
 }
 
@@ -101,21 +97,17 @@ func cmdZRemRange(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
-	var cut []collection.ScoredMember
-	if err := r.each(z, false, 0, -1, func(e collection.ScoredMember) bool {
-		cut = append(cut, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
-		return true
-	}); err != nil {
+	n := 0
+	if from, to := commands.ClampIndexes(r.a, r.b, z.Len()); r.ranks && from <= to {
+		n = to - from + 1
+		err = z.RemoveRanks(from, n)
+	} else if !r.ranks && !r.empty {
+		n, err = z.RemoveBetween(r.from, r.to)
+	}
+	if err != nil {
 		return err
 	}
-	if r.ranks {
-		from, to := commands.ClampIndexes(r.a, r.b, z.Len())
-		r.atStart, r.atEnd = from == 0, to == z.Len()-1
-	}
-	c.W.Int(int64(len(cut)))
-	if err := z.RemoveConsecutive(cut, r.atStart, r.atEnd); err != nil || len(cut) == 0 {
-		return err
-	}
+	c.W.Int(int64(n))
 	return z.Save()
 }
 
@@ -283,7 +275,7 @@ func storeRange(c *commands.Call, z *collection.ZSet, r *zrange, o zrangeOptions
 	if z.Len() > 0 {
 		if err := r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
 			list = append(list, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
-			return true
+			return reserveMembers(c, len(list)) == nil
 		}); err != nil {
 			return err
 		}

@@ -1,0 +1,155 @@
+package collection
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
+)
+
+// removesAsRange reports whether the removal of n consecutive elements writes a removed range.
+func (h *head) removesAsRange(n int) bool {
+	return h.id != 0 && n > h.txn.MaxDeletedElements() && h.txn.CanRemoveRanges()
+}
+
+// removeAll empties a large list or sorted set as DEL does, and reports whether it did.
+func (h *head) removeAll(n int, x *countIndex) bool {
+	if h.id == 0 || n != h.n || n <= h.txn.MaxDeletedElements() {
+		return false
+	}
+	h.n, h.changed, h.abandoned = 0, true, true
+	x.active, x.nodes = false, nil
+	return true
+}
+
+// removeRange removes the n elements whose rows of one kind have the keys from first to last.
+func (h *head) removeRange(kind byte, first, last []byte, n int) error {
+	r := nameRange{append([]byte{kind}, first...), successor(append([]byte{kind}, last...))}
+	// Both ends were elements, so an older range is entirely inside or outside.
+	var err error
+	inside := h.txn.ScanRows(h.id, removedRowName(successor(r.from)), removedRowName(r.to), false)
+	for err == nil && inside.Next() {
+		err = h.deleteRow(inside.Name())
+	}
+	if err = errors.Join(err, inside.Close()); err != nil {
+		return err
+	}
+	h.n, h.flags, h.changed = h.n-n, h.flags|layout.FlagRemoved, true
+	h.rows = &liveRows{stored: h.txn, id: h.id}
+	return cmp.Or(h.txn.MarkRemoved(h.id, n), h.txn.SetRow(h.key, h.id, removedRowName(r.to), r.from))
+}
+
+// excludeFromRemoved splits the removed range, if any, that would hide a row about to be written.
+func (h *head) excludeFromRemoved(live *liveRows, name []byte) error {
+	if name[0] == layout.NameScore { // it follows its rank row
+		return nil
+	}
+	s, err := live.sectionOf(name, nil)
+	if err != nil || !s.removed {
+		return err
+	}
+	live.known = nil
+	if err := h.deleteRow(removedRowName(s.to)); err != nil {
+		return err
+	}
+	for _, side := range [...]nameRange{{s.from, name}, {successor(name), s.to}} {
+		if bytes.Compare(side.from, side.to) >= 0 {
+			continue
+		}
+		it := h.txn.ScanRows(h.id, side.from, side.to, false)
+		used := it.Next()
+		if err = it.Close(); err == nil && used {
+			err = h.txn.SetRow(h.key, h.id, removedRowName(side.to), side.from)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SweepRemoved deletes about limit rows from the removed ranges of a collection, and returns their
+// number. The record must be a conversion at time 0, so that it finds the key even if it has
+// expired. The start of the first range is the cursor.
+func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
+	db, key, err := t.SelectOwner(id)
+	if err != nil {
+		return 0, err
+	}
+	if db == kv.NoDatabase { // all its rows are garbage
+		return 1, t.UnmarkRemoved(id)
+	}
+	z := ZSet{head: head{rows: t, txn: t, key: key, id: id}}
+	for rows < limit {
+		r, err := firstRemoved(t, id, nil, nil, false)
+		if err != nil {
+			return rows, err
+		}
+		if r.to == nil {
+			return rows + 1, clearRemovedFlag(t, key)
+		}
+		n, err := z.sweepRange(r, limit-rows)
+		if rows += n + 1; err != nil {
+			return rows, err
+		}
+	}
+	return rows, nil
+}
+
+// sweepRange deletes about limit rows at the start of a removed range, of any type of collection.
+func (z *ZSet) sweepRange(r nameRange, limit int) (rows int, err error) {
+	it := z.rows.ScanRows(z.id, r.from, r.to, false)
+	more := it.Next()
+	for ; more && rows < limit && err == nil; more = it.Next() {
+		name := it.Name()
+		if rows, err = rows+1, z.deleteRow(name); err != nil || name[0] != layout.NameRank {
+			continue
+		}
+		member := name[1+8:]
+		var value []byte
+		value, _, err = z.rows.Row(z.id, z.memberRowName(layout.NameScore, member))
+		// With another score, the member has been added again.
+		if err == nil && len(value) == 8 && decodeStoredScore(value) == decodeScore(name[1:]) {
+			rows, err = rows+1, z.deleteRow(z.memberRowName(layout.NameScore, member))
+		}
+	}
+	switch {
+	case err != nil:
+	case more:
+		err = z.setRow(removedRowName(r.to), it.Name())
+	default:
+		err = z.deleteRow(removedRowName(r.to))
+	}
+	return rows, errors.Join(err, it.Close())
+}
+
+func clearRemovedFlag(t *kv.Txn, key []byte) error {
+	e, _, err := t.Lookup(key)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(t.UnmarkRemoved(e.Rows), t.PutCollection(key, e.Type, layout.WithID(e.Value, e.Rows), e.ExpireAt))
+}
+
+// countFromNearerEnd returns how many of total things lie in the rows before a split name. count
+// gives the things in one row. It scans both sides in turn, and stops when either is exhausted.
+func (h *head) countFromNearerEnd(all nameRange, split []byte, total int, count func(name []byte) int) (int, error) {
+	scan := func(from, to []byte) *kv.RowIterator {
+		if bytes.Compare(from, to) >= 0 {
+			return new(kv.RowIterator)
+		}
+		return h.rows.ScanRows(h.id, from, to, false)
+	}
+	before, after := scan(all.from, split), scan(split, all.to)
+	left, right := 0, 0
+	for before.Next() {
+		if left += count(before.Name()); !after.Next() {
+			left = total - right
+			break
+		}
+		right += count(after.Name())
+	}
+	return left, cmp.Or(before.Close(), after.Close())
+}

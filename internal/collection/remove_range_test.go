@@ -1,0 +1,304 @@
+package collection
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"testing"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// rangeModel is an indexModel that can also lose a range.
+type rangeModel interface {
+	indexModel
+	cut(s *state) error
+	compareAll(s *state) error
+}
+
+// sweep writes one record of the background sweep, and reports whether there was work.
+func (s *state) sweep(limit int) (worked bool) {
+	defer func(now time.Time) { s.now = now }(s.now)
+	s.now = time.UnixMilli(0)
+	s.write(func(x *kv.Txn) error {
+		id, err := x.BeginRemovedSweep(0)
+		if worked = id != 0; worked {
+			_, err = SweepRemoved(x, id, limit)
+		}
+		return err
+	})
+	return worked
+}
+
+// Writes, also into the removed ranges, alternate with removals and with a sweep that lags behind.
+// Afterwards the sweep leaves no flag, and verify finds no row too many.
+func TestRemovedRanges(t *testing.T) {
+	models := map[string]func() rangeModel{
+		"list":       func() rangeModel { return new(listModel) },
+		"dense list": func() rangeModel { return &listModel{denseUntil: 1 << 30} },
+		"zset":       func() rangeModel { return new(returningMembers) },
+		"stream":     func() rangeModel { return new(trimmedStream) },
+	}
+	for name, model := range models {
+		for seed := range uint64(3) {
+			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
+				s, m := newStateWith(t, seed, kv.Options{MaxDeletedElements: 4}), model()
+				s.write((*kv.Txn).RaiseFormat)
+				flagged := 0
+				for record := range 250 {
+					s.edit(m, 1+s.IntN(40), func(int) error {
+						switch n := s.IntN(100); {
+						case m.Len() < 2 || n < 85:
+							return m.grow(s)
+						case n == 85 && m.Len() > []int{20, 150, 600}[seed]:
+							return cmp.Or(m.cut(s), m.compareAll(s))
+						}
+						return m.shrink(s)
+					})
+					if s.IntN(3) == 0 {
+						s.sweep(1 + s.IntN(60))
+					}
+					s.write(func(x *kv.Txn) error {
+						e, ok := entry(t, x)
+						if e.HasRemovedRanges() {
+							flagged++
+						}
+						if record%40 == 0 {
+							return Repair(x, key)
+						}
+						return cmp.Or(m.Open(x, key, e, ok), m.compareAll(s))
+					})
+					if record%5 == 0 {
+						if found := s.inconsistencies(); len(found) > 0 {
+							t.Fatalf("record %d: %v", record, found)
+						}
+					}
+				}
+				for s.sweep(100) {
+				}
+				s.write(func(x *kv.Txn) error {
+					e, ok := entry(t, x)
+					if e.HasRemovedRanges() || flagged < 20 || s.seq.MayHaveRemoved() {
+						t.Errorf("flagged after %d records, and at the end: %t", flagged, e.HasRemovedRanges())
+					}
+					return cmp.Or(m.Open(x, key, e, ok), m.compareAll(s))
+				})
+				s.finish()
+			})
+		}
+	}
+}
+
+func (m *listModel) cut(s *state) error {
+	from := s.IntN(2) * s.IntN(len(m.want))
+	to := max(from, len(m.want)-1-s.IntN(2)*s.IntN(len(m.want)))
+	m.want = m.want[from : to+1]
+	return m.Trim(from, to)
+}
+
+func (m *listModel) compareAll(s *state) error {
+	var got [][]byte
+	from, reverse := 0, s.IntN(2) == 0
+	if reverse {
+		from = m.Len() - 1
+	}
+	err := m.Each(from, reverse, func(_ ListPos, e []byte) bool { got = append(got, bytes.Clone(e)); return true })
+	if reverse {
+		slices.Reverse(got)
+	}
+	if !slices.EqualFunc(got, m.want, bytes.Equal) {
+		s.Fatalf("%d elements, want %d: %v", len(got), len(m.want), err)
+	}
+	if err != nil || len(got) == 0 {
+		return err
+	}
+	return m.compare(s)
+}
+
+// returningMembers has few names and scores, so that removed members come back with the same score
+// or another one.
+type returningMembers struct{ zsetModel }
+
+func (m *returningMembers) grow(s *state) error {
+	name := s.IntN(2000)
+	e := ScoredMember{formatInt(name), float64(name%50 + 25*s.IntN(2))}
+	old, had, err := m.Score(e.Member)
+	at := slices.IndexFunc(m.want, func(w ScoredMember) bool { return bytes.Equal(w.Member, e.Member) })
+	if had != (at >= 0) || had && old != m.want[at].Score {
+		s.Fatalf("member %s: score %v, exists %t, at index %d", e.Member, old, had, at)
+	}
+	if err != nil || had && old == e.Score {
+		return err
+	}
+	if had {
+		m.want = slices.Delete(m.want, at, at+1)
+	}
+	m.want = slices.Insert(m.want, sort.Search(len(m.want), func(i int) bool { return e.less(m.want[i]) }), e)
+	return m.Set(e, old, had)
+}
+
+func (m *returningMembers) cut(s *state) (err error) {
+	from := s.IntN(2) * s.IntN(len(m.want)-1)
+	to := max(from+1, len(m.want)-s.IntN(2)*s.IntN(len(m.want)))
+	if to-from == len(m.want) {
+		from++
+	}
+	first, last, n := m.want[from], m.want[to-1], to-from
+	if s.IntN(2) == 0 {
+		err = m.RemoveRanks(from, n)
+	} else if n, err = m.RemoveBetween(BoundBefore(first.Score, first.Member), BoundAfter(last.Score, last.Member)); n != to-from {
+		s.Fatalf("%d members were removed, want %d: %v", n, to-from, err)
+	}
+	m.want = slices.Delete(m.want, from, to)
+	return err
+}
+
+func (m *returningMembers) compareAll(s *state) error {
+	var ordered, scanned []ScoredMember
+	err1 := m.EachFromRank(0, true, func(e ScoredMember) bool {
+		ordered = append(ordered, ScoredMember{bytes.Clone(e.Member), e.Score})
+		return true
+	})
+	_, err2 := m.Scan(0, 1<<30, func(e ScoredMember) { scanned = append(scanned, ScoredMember{bytes.Clone(e.Member), e.Score}) })
+	slices.Reverse(ordered)
+	sort.Slice(scanned, func(i, j int) bool { return scanned[i].less(scanned[j]) })
+	if want := fmt.Sprint(m.want); fmt.Sprint(ordered) != want || fmt.Sprint(scanned) != want {
+		s.Fatalf("%d members in order and %d in a scan, want %d", len(ordered), len(scanned), len(m.want))
+	}
+	if err := errors.Join(err1, err2); err != nil || len(m.want) == 0 {
+		return err
+	}
+	return m.compare(s)
+}
+
+type trimmedStream struct {
+	Stream
+	want []StreamID
+}
+
+func (m *trimmedStream) grow(*state) error {
+	if !m.Exists() {
+		if err := m.Create(); err != nil {
+			return err
+		}
+	}
+	id := StreamID{Ms: m.Last.Ms + 2}
+	if len(m.want) == 0 {
+		id.Ms = 1 + id.Ms%7 // as after XSETID, so that it falls into a removed range
+	}
+	m.want = append(m.want, id)
+	return m.Add(id, [][]byte{nil, nil})
+}
+
+func (m *trimmedStream) shrink(s *state) error {
+	at := s.IntN(2) * s.IntN(len(m.want))
+	_, err := m.Delete(m.want[at])
+	m.want = slices.Delete(m.want, at, at+1)
+	return err
+}
+
+func (m *trimmedStream) cut(s *state) (err error) {
+	n := min(len(m.want), 1+s.IntN(len(m.want)*5/4))
+	last, got := m.want[n-1], n
+	switch s.IntN(3) {
+	case 0:
+		err = m.Trim(n)
+	case 1:
+		got, err = m.TrimBefore(StreamID{Ms: last.Ms + 1}, 0)
+	default:
+		got, err = m.TrimBefore(LastStreamID, n)
+	}
+	if _, found, _ := m.Entry(last); found || got != n {
+		s.Fatalf("%d entries were removed, want %d; the last is still there: %t", got, n, found)
+	}
+	m.want = m.want[n:]
+	return err
+}
+
+func (m *trimmedStream) compare(s *state) error { return m.compareAll(s) }
+
+func (m *trimmedStream) compareAll(s *state) error {
+	var got []StreamID
+	err := m.Range(StreamID{}, LastStreamID, true, func(id StreamID, _ []byte) bool { got = append(got, id); return true })
+	if slices.Reverse(got); !slices.Equal(got, m.want) || m.Len() != len(got) {
+		s.Fatalf("%d entries of %d, want %d: %v", len(got), m.Len(), len(m.want), err)
+	}
+	return err
+}
+
+// The rows that a removal reads and writes do not grow with the range, and readers of the log learn
+// that the record does not list the elements (R27).
+func TestRangeRemovalCost(t *testing.T) {
+	const n = 20_000
+	var (
+		l List
+		z ZSet
+		r Stream
+	)
+	for name, c := range map[string]struct {
+		editable
+		add    func(i int) error
+		remove func() error
+	}{
+		"list": {&l, func(i int) error { return l.Push(formatInt(i), false) }, func() error { return l.Trim(n/2, n-1) }},
+		"zset": {&z, func(i int) error { return z.Set(ScoredMember{formatInt(i), float64(i)}, 0, false) }, func() error { return z.RemoveRanks(n/4, n/2) }},
+		"stream": {&r, func(i int) error {
+			if i == 0 {
+				_ = r.Create() // its error is sticky
+			}
+			return r.Add(StreamID{Ms: uint64(i + 1)}, nil)
+		}, func() error { return r.Trim(n - 100) }},
+	} {
+		s := newState(t, 1)
+		s.write((*kv.Txn).RaiseFormat)
+		s.edit(c, n, c.add)
+		s.apply()
+		x := s.seq.Begin(t0)
+		var err error
+		cost := x.Measure(func() {
+			e, ok := entry(t, x)
+			err = cmp.Or(c.Open(x, key, e, ok), c.remove(), c.Save())
+		})
+		if err != nil || cost.Rows > 400 {
+			t.Errorf("%s: %d rows, %v", name, cost.Rows, err)
+		}
+		changes, err := keychange.Decode(walRecord(x))
+		if err != nil || len(changes.Keys) != 1 || !changes.Keys[0].RangeRemoved || changes.Keys[0].HasFullValue() {
+			t.Errorf("%s: decoded as %+v, %v", name, changes.Keys, err)
+		}
+		x.Abort()
+		s.finish()
+	}
+}
+
+// Before state version 4 a range is deleted row by row, within the record's budget.
+func TestRangeRemovalBeforeVersion4(t *testing.T) {
+	s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4, MaxRecordRows: 250})
+	s.seq.RaiseFormatWhen(func() int { return layout.PositionVersion3 })
+	var l List
+	for range 5 {
+		s.edit(&l, 100, func(i int) error { return l.Push(formatInt(i), false) })
+	}
+	s.edit(&l, 1, func(int) error { return l.Trim(100, 499) })
+	x := s.seq.Begin(t0)
+	e, ok := entry(t, x)
+	err := cmp.Or(l.Open(x, key, e, ok), l.Trim(300, 399))
+	if e.HasRemovedRanges() || !errors.Is(err, kv.ErrTooLarge) || x.Size() > 0 {
+		t.Errorf("flagged: %t; a trim above the budget: %v", e.HasRemovedRanges(), err)
+	}
+	x.Abort()
+	s.edit(&l, 1, func(int) error { return l.Trim(1, 0) }) // all, as DEL does
+	s.finish()
+}
+
+func walRecord(x *kv.Txn) wal.Record {
+	payload := x.Effects()
+	return wal.Record{Kind: x.RecordKind(), Payload: payload}
+}

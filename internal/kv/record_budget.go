@@ -1,0 +1,41 @@
+package kv
+
+import (
+	"fmt"
+
+	"repld/internal/kv/layout"
+)
+
+// DefaultMaxRecordRows is the default of [Options.MaxRecordRows].
+const DefaultMaxRecordRows = 1_000_000
+
+// ReserveRows fails the record with ErrTooLarge unless it can write n more rows. A command that
+// knows its size calls it first, so that a refusal costs neither time nor memory.
+func (t *Txn) ReserveRows(n int) error { return t.checkRoom(n, 0) }
+
+// checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its
+// rows is in several trees and buffers, so its memory depends on both its rows and its bytes.
+func (t *Txn) checkRoom(rows, bytes int) error {
+	o := &t.q.s.o
+	switch {
+	case t.err != nil:
+		return t.err
+	case len(t.payload.Buf)+bytes > o.MaxRecordBytes:
+		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes))
+	case rows <= o.MaxRecordRows-t.changedRowCount():
+		return nil
+	}
+	advice := "split it, or raise limits.write_rows"
+	if t.version < layout.PositionVersion4 {
+		advice += "; after replctl upgrade finalize, removing a range needs few rows"
+	}
+	return t.fail(fmt.Errorf("write of more than %d rows: %w. Nothing was done: %s", o.MaxRecordRows, ErrTooLarge, advice))
+}
+
+// changedRowCount counts each key and each row of a collection once, however often it is written.
+func (t *Txn) changedRowCount() int {
+	if t.rows == nil {
+		return len(t.changes)
+	}
+	return len(t.changes) + t.rows.Len()
+}
