@@ -179,6 +179,7 @@ limits:
   processors: 0
   script: 10s                     # a longer script is aborted and its writes are discarded
   queue_bytes: 64MiB              # size of queued writes at which clients are throttled
+  write_rows: 1000000             # most keys and elements that one write may change
   size: 0                         # size of the data at which writes that add get -OOM; 0: no limit
 
 # Keys that may be evicted to stay below limits.size. A key must have a TTL and match every list that

@@ -109,7 +109,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
-	task("Verify and test", a.verifyCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
+	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
 	root.AddCommand(a.versionCmd(), manpage.Command(root))
 	a.registerNodeCompletion(root)
 	return root

@@ -15,8 +15,8 @@ const finalizeHelp = `Finalize switches a group to the latest state version, aft
 then repld writes only what the previous release can read, so that you can downgrade.
 
 Version 3 adds fast ranks and offsets in large collections, partial updates of large strings, and
-the size bound. Existing collections are converted in the background; replctl status shows the
-progress.
+the size limit. Existing collections are converted in the background; replctl status shows the
+progress. With version 4, LTRIM, XTRIM and ZREMRANGEBY* remove large ranges in the background.
 
 This cannot be undone: older releases refuse the data and all later backups. The command is refused
 unless every data node is connected and upgraded. It cannot check log-shipping standbys, so upgrade
@@ -72,7 +72,7 @@ func stateVersionText(w io.Writer, st admin.ClusterStatus) {
 			continue
 		}
 		if f.Version < f.Latest {
-			_, _ = fmt.Fprintf(w, "upgrade: the state has version %d; replctl upgrade finalize switches to version %d (fast ranks and offsets, partial updates of large strings, a size bound) and rules out a downgrade\n", f.Version, f.Latest)
+			_, _ = fmt.Fprintf(w, "upgrade: the state has version %d; replctl upgrade finalize switches to version %d and rules out a downgrade; its --help lists the gains\n", f.Version, f.Latest)
 		}
 		conversionText(w, f.Converting)
 	}

@@ -25,6 +25,7 @@
 //
 //	name             value                         purpose
 //	08 number        level u8 · last · entries     node of the count index
+//	09 end           start                         removed range of row names
 //	10 h field       expiry · value                hash field
 //	11 at(8) field   -                             fields by expiry time
 //	20 h member      -                             set member
@@ -74,6 +75,18 @@
 // A collection has no index if it has at most layout.MaxUncounted elements, or if it is a list
 // without gaps and fractions. For any other, a missing root stands for a single range. BuildIndex
 // splits ranges off the front of the last one, so an index is valid at each step of its conversion.
+//
+// # Removed ranges
+//
+// From state version 4, a record that removes a long run of elements writes one row 09 instead of
+// deleting theirs (R27). It sets layout.FlagRemoved, and the count, bounds and count index change at
+// once. The rows 31, 40 or 50 with names in [start, end) then do not exist for readers ([LiveRows]).
+// Neither does a row 30 whose score and member name such a row 31.
+//
+// Ranges do not overlap. The write of a row inside one splits it. [SweepRemoved] deletes the rows,
+// moves the start, and finally clears the flag; until then the collection is not packed again. The
+// flag without a row 09 is valid. The byte count of a size limit includes the rows until they are
+// deleted.
 //
 // # Use
 //

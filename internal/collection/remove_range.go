@@ -78,6 +78,7 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	defer recoverBadMeta(key, &err)
 	if db == kv.NoDatabase { // all its rows are garbage
 		return 1, t.UnmarkRemoved(id)
 	}

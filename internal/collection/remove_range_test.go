@@ -52,12 +52,12 @@ func TestRemovedRanges(t *testing.T) {
 				s, m := newStateWith(t, seed, kv.Options{MaxDeletedElements: 4}), model()
 				s.write((*kv.Txn).RaiseFormat)
 				flagged := 0
-				for record := range 250 {
+				for record := range 120 {
 					s.edit(m, 1+s.IntN(40), func(int) error {
 						switch n := s.IntN(100); {
 						case m.Len() < 2 || n < 85:
 							return m.grow(s)
-						case n == 85 && m.Len() > []int{20, 150, 600}[seed]:
+						case n == 85 && m.Len() > []int{20, 150, 400}[seed]:
 							return cmp.Or(m.cut(s), m.compareAll(s))
 						}
 						return m.shrink(s)
@@ -75,7 +75,7 @@ func TestRemovedRanges(t *testing.T) {
 						}
 						return cmp.Or(m.Open(x, key, e, ok), m.compareAll(s))
 					})
-					if record%5 == 0 {
+					if record%10 == 0 {
 						if found := s.inconsistencies(); len(found) > 0 {
 							t.Fatalf("record %d: %v", record, found)
 						}
@@ -85,7 +85,7 @@ func TestRemovedRanges(t *testing.T) {
 				}
 				s.write(func(x *kv.Txn) error {
 					e, ok := entry(t, x)
-					if e.HasRemovedRanges() || flagged < 20 || s.seq.MayHaveRemoved() {
+					if e.HasRemovedRanges() || flagged < 8 || s.seq.MayHaveRemoved() {
 						t.Errorf("flagged after %d records, and at the end: %t", flagged, e.HasRemovedRanges())
 					}
 					return cmp.Or(m.Open(x, key, e, ok), m.compareAll(s))

@@ -6,13 +6,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"repld/internal/group/background"
+	"repld/internal/group/diskspace"
 	"repld/internal/group/eviction"
 	"repld/internal/group/writes"
 )
 
 func (g *Group) newScheduler() *background.Scheduler {
 	return background.New(background.Options{
-		Jobs: slices.Concat(g.evictor.Jobs(), g.expirer.Jobs(), []background.Job{g.converter.Job()}),
+		Jobs: slices.Concat(g.evictor.Jobs(), g.expirer.Jobs(), []background.Job{g.converter.Job(), diskspace.CompactionJob(g.State)}),
 		Seq:  g.Seq, Active: g.Active, Wake: g.Seq.NearlyFull(), Woken: eviction.JobName,
 		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 	})

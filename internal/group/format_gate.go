@@ -100,13 +100,13 @@ func (r *formatGate) allowVersion2() error {
 	return nil
 }
 
-// checkLatestVersion returns an error unless every data node is connected and can read
-// kv.LatestVersion. A node that is not connected may have been downgraded.
-func (r *formatGate) checkLatestVersion() error {
+// checkVersion returns an error unless every data node is connected and can read a state version. A
+// node that is not connected may have been downgraded.
+func (r *formatGate) checkVersion(stateVersion int) error {
 	var problems []string
 	for _, peer := range r.Data() {
 		switch {
-		case r.Mesh.Speaks(peer, protocolFor(kv.LatestVersion)):
+		case r.Mesh.Speaks(peer, protocolFor(stateVersion)):
 		case peers.Connected(r.Mesh, peer):
 			problems = append(problems, fmt.Sprintf("node %s runs an older version: upgrade it", peer))
 		default:

@@ -110,6 +110,7 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 		m.state.Release()
 		count("disk_restarts_total", "restarts of a command or internal write because it needed data from the disk", float64(engine.Misses))
 		count("blocking_writes_total", "writes that could not be restarted again and were allowed to read the disk under the sequencer lock", float64(engine.BlockingRecords))
+		count("state_skipped_rows_total", "deleted or overwritten rows that scans have stepped over", float64(engine.SkippedRows))
 		gauge("state_l0_sublevels", "flushed memtables that await a compaction; an uncached read searches each", float64(engine.L0Sublevels))
 	}
 	TokenMetrics(s.Token, func(name, help string, v float64) { gauge(name, help, v) })

@@ -37,7 +37,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "size limit", Run: g.evictor.RunLimitUpdates},
 		{Name: "background jobs", Run: g.jobs.Run},
 		{Name: "import", Run: g.importer.Run},
-		{Name: "disk space reclamation", Run: disk.RunShrinker},
+		{Name: "disk space reclamation", Run: disk.RunReclaimer},
 		{Name: "log trimming", Run: g.Store.RunLogTrimmer},
 		{Name: "cache warming", Run: func(ctx context.Context) error { return g.Store.KeepWarm(ctx, g.o.activity) }},
 		{Name: "scrub", Run: g.Scrub.Run},

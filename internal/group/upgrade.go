@@ -16,43 +16,44 @@ var _ admin.UpgradeHandler = API{}
 // FinalizeUpgrade implements admin.UpgradeHandler. A standby forwards the request to the active.
 func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, emit func(admin.Event)) (admin.FinalizeResult, error) {
 	if a.Active() {
-		return a.raiseStateVersion(ctx, req.Plan)
+		return a.RaiseStateVersion(ctx, kv.LatestVersion, req.Plan)
 	}
 	active := a.RemoteEpochHolder()
 	switch {
 	case active == "":
 		return admin.FinalizeResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot finalize the upgrade: there is no active node; see replctl status"}
 	case !a.Peers.Mesh.Speaks(active, protocolFor(kv.LatestVersion)):
-		if err := a.format.checkLatestVersion(); err != nil {
-			return admin.FinalizeResult{}, finalizeRefused(err)
+		if err := a.format.checkVersion(kv.LatestVersion); err != nil {
+			return admin.FinalizeResult{}, finalizeRefused(kv.LatestVersion, err)
 		}
 	}
 	end, err := a.forward(ctx, active, admin.PathFinalize, req, emit)
 	return admin.ValueOrZero(end.Finalize), err
 }
 
-func (g *Group) raiseStateVersion(ctx context.Context, plan bool) (admin.FinalizeResult, error) {
+// RaiseStateVersion raises the state to at least the given version. The node must be the active.
+func (g *Group) RaiseStateVersion(ctx context.Context, version int, plan bool) (admin.FinalizeResult, error) {
 	already := false
 	err := g.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {
-		if already = t.FormatVersion() == kv.LatestVersion; !already {
-			if err := g.format.checkLatestVersion(); err != nil {
-				return finalizeRefused(err)
+		if already = t.FormatVersion() >= version; !already {
+			if err := g.format.checkVersion(version); err != nil {
+				return finalizeRefused(version, err)
 			}
 		}
 		if plan {
 			return nil
 		}
-		g.format.require(kv.LatestVersion)
-		return t.RaiseFormat()
+		g.format.require(version)
+		return t.RaiseFormatTo(version)
 	})
 	if err != nil {
 		return admin.FinalizeResult{}, err
 	}
-	return admin.FinalizeResult{Version: kv.LatestVersion, Already: already, Plan: plan, Converting: g.converter.Status()}, nil
+	return admin.FinalizeResult{Version: version, Already: already, Plan: plan, Converting: g.converter.Status()}, nil
 }
 
-func finalizeRefused(why error) error {
-	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed, because every data node must be able to read state version %d: %v", kv.LatestVersion, why)}
+func finalizeRefused(version int, why error) error {
+	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed, because every data node must be able to read state version %d: %v", version, why)}
 }
 
 // formatStatus returns the state version and its pending conversions, or nil on a standby.

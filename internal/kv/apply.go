@@ -38,6 +38,7 @@ type applyBatch struct {
 	formatV2    bool // a KindEffects2 record has been seen
 	version     byte // the value of layout.VersionRow; 0 before version 3
 	clears      bool
+	deletes     int64 // number of point deletions
 	// swept lists the collections that were removed by a range deletion.
 	swept []ID
 	marks []string
@@ -122,7 +123,7 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 				return fmt.Errorf("record %d: %w", r.LSN, err)
 			}
 			s.apply.buf = largevalue.Append(s.apply.buf, p.Ops)
-			g.n += p.N
+			g.n, g.deletes = g.n+p.N, g.deletes+p.Deletes
 			g.clears = g.clears || p.Clears
 			g.swept = append(g.swept, p.Swept...)
 			if p.HasCount {
@@ -201,7 +202,7 @@ func (s *Store) commit(g *applyBatch) error {
 	}
 	s.applied.Store(&end)
 	s.records.Add(g.recs)
-	s.shrinkQueue.add(g.swept)
+	s.recordDeletions(g)
 	err = s.emitDigestMarks(end, g.marks)
 	*g = applyBatch{end: end, keys: g.keys, next: g.next, formatV2: g.formatV2, version: g.version}
 	return err
@@ -232,6 +233,26 @@ func (s *Store) beginPublish(ops []byte, sure bool) {
 func (s *Store) endPublish() {
 	s.readCache.EndCommit()
 	s.changes.Add(1)
+}
+
+// maxBufferedSkips is the number of deleted rows that scans may skip in the write buffer before it
+// is drained early. They cost about as much as the smaller batch does.
+const maxBufferedSkips = 1024
+
+// recordBufferedSkips starts a drain once scans have skipped enough deleted rows in the write
+// buffer. In Pebble, they can seek past them. It never waits.
+func (s *Store) recordBufferedSkips(n int) {
+	if n == 0 {
+		return
+	}
+	s.skippedRows.Add(uint64(n))
+	if s.buffer.skipped.Add(int64(n)) < maxBufferedSkips || !s.apply.TryLock() {
+		return
+	}
+	defer s.apply.Unlock()
+	if !s.buffer.draining() && s.buffer.nonEmpty.Load() {
+		s.drainAsync(s.buffer.rotate())
+	}
 }
 
 // drainAsync drains a stage in the background.
@@ -349,7 +370,7 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	repr, n := s.apply.sorter.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
 	s.keyFilter.addOps(repr[layout.BatchHeader:])
-	s.compactions.RecordWrite(len(repr))
+	s.waste.RecordWrite(len(repr))
 	for i := range g.counts.Each() {
 		repr, n = appendSystemRowOp(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}
@@ -369,8 +390,10 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 		// is visible; see flush. The snapshot preserves the versions that are visible until then.
 		defer s.db.NewSnapshot().Close()
 	}
+	s.empty.BeginCommit(layout.SetKeys(repr[layout.BatchHeader:]))
 	t := s.health.startStallTimer("commit", s.o.StallLimit)
 	err := s.db.Apply(batch, pebble.NoSync)
+	s.empty.EndCommit()
 	t.Stop()
 	s.commits.Add(1)
 	if batch.Len() <= layout.BatchHeader || cap(repr) > maxRetainedBuffer {

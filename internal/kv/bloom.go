@@ -32,12 +32,10 @@ type keyFilter struct {
 
 // addOps adds the keys that the operations of a batch set.
 func (f *keyFilter) addOps(ops []byte) {
-	for len(ops) > 0 {
-		op, rest, _ := layout.NextOperation(ops) // validated by addToBatch
-		if c := layout.RowClass(op.Key[0]); op.Kind == layout.KindSet && (c == layout.RowKey || c == layout.RowOtherKey) {
-			f.Add(op.Key)
+	for row := range layout.SetKeys(ops) {
+		if c := layout.RowClass(row[0]); c == layout.RowKey || c == layout.RowOtherKey {
+			f.Add(row)
 		}
-		ops = rest
 	}
 }
 

@@ -21,7 +21,8 @@ type compactionQueue struct {
 	cancel  context.CancelFunc // called only after the scheduler has stopped granting
 }
 
-var errNoSpace = errors.New("not enough disk space for a compaction")
+// ErrNoSpace means that a compaction has stopped for lack of disk space.
+var ErrNoSpace = errors.New("not enough disk space for a compaction")
 
 func newCompactionQueue() *compactionQueue {
 	o := &compactionQueue{running: chanmutex.New(), noSpace: make(chan struct{}, 1)}
@@ -61,7 +62,7 @@ func (s *Store) compact(ctx context.Context, from, to []byte) error {
 		case err := <-ended:
 			return err
 		case <-s.manualCompactions.noSpace:
-			return errNoSpace
+			return ErrNoSpace
 		case <-s.health.dead:
 			return s.health.err()
 		case <-ctx.Done():

@@ -28,7 +28,7 @@ func TestReclaimCanceled(t *testing.T) {
 		permit(1 << 20)
 		ctx, leave := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- s.CompactAll(ctx, 1<<20) }()
+		go func() { ended <- s.CompactAll(ctx, 1<<20, nil) }()
 		synctest.Wait() // picked but not yet granted
 		leave()
 		synctest.Wait()
@@ -60,11 +60,11 @@ func TestReclaimOnFullDisk(t *testing.T) {
 		s.compactions.Mu.Unlock()
 		for range 2 { // the second call finds the first request still pending
 			ended := make(chan error, 1)
-			go func() { ended <- s.CompactAll(t.Context(), 1<<20) }()
+			go func() { ended <- s.CompactAll(t.Context(), 1<<20, nil) }()
 			synctest.Wait()
 			write(t, s, c, setKeys(10, 10))
 			s.health.onNoSpace()
-			if err := <-ended; !errors.Is(err, errNoSpace) {
+			if err := <-ended; !errors.Is(err, ErrNoSpace) {
 				t.Errorf("Reclaim: %v", err)
 			}
 		}

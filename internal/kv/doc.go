@@ -40,6 +40,12 @@
 // Because Apply precedes Applied, the latest value of a key is always in the overlay, in the
 // applied state (the write buffer or Pebble), or in both.
 //
+// # Deleted rows
+//
+// A scan steps over the tombstones of deleted rows until a compaction removes them. Package
+// emptyranges lets it seek past long runs of them, in every row class. Package compactions counts
+// what the others cost in time and space, and [Store.Reclaim] compacts a range once that pays (R27).
+//
 // # Nonblocking reads
 //
 // An event loop and the holder of the sequencer lock must not wait for the disk (R22). After

@@ -137,10 +137,10 @@ func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter
 		held, applied = c.do(func(x *Txn) error { _, err := x.SweepGarbage(ids[0]); return err })
 		report("sweep", held+applied)
 		began := time.Now()
-		if err := s.Shrink(b.Context()); err != nil {
+		if err := s.Reclaim(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		for s.Metrics().DiskBytes > full/100 && full > 2*minShrinkBytes && time.Since(began) < time.Minute {
+		for s.Metrics().DiskBytes > full/100 && full > 8<<20 && time.Since(began) < time.Minute {
 			// Pebble removes files in the background without notification.
 			time.Sleep(time.Millisecond)
 		}
@@ -183,8 +183,8 @@ func BenchmarkSweep(b *testing.B) {
 	b.ReportMetric(float64(best.Microseconds())/1000, "held-ms")
 }
 
-// Shrink frees the disk space of a large deleted collection and changes nothing else.
-func TestShrink(t *testing.T) {
+// Reclaim frees the disk space of a large deleted collection and changes nothing else.
+func TestReclaimDeletedCollection(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
 	noise := make([]byte, 8<<10)
@@ -215,7 +215,7 @@ func TestShrink(t *testing.T) {
 		t.Fatal(ids, err)
 	}
 	c.do(func(x *Txn) error { _, err := x.SweepGarbage(ids[0]); return err })
-	if err := s.Shrink(t.Context()); err != nil {
+	if err := s.Reclaim(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for id, want := range map[ID]int{ids[0] - 1: maxSweepPointDeletes + 1, ids[0]: 0} {
@@ -232,57 +232,5 @@ func TestShrink(t *testing.T) {
 		if err := errors.Join(it.Close(), v.Close()); err != nil || n != want {
 			t.Errorf("collection %d: %d rows, %v, want %d", id, n, err, want)
 		}
-	}
-}
-
-// The tombstones of a live collection are compacted once they have cost scans enough time.
-func TestTombstonesAreCompacted(t *testing.T) {
-	const rows = 20_000
-	s := openTest(t, Options{MemTableBytes: 16 << 20})
-	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
-	key := []byte("set")
-	c.fill(key, rows)
-	if err := s.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	var id ID
-	c.do(func(x *Txn) error {
-		e, _, err := x.Get(key)
-		id = e.Rows
-		for i := uint64(10); i < rows && err == nil; i++ {
-			err = x.DeleteRow(key, id, binary.BigEndian.AppendUint64([]byte{layout.NameField}, i*0x9e3779b97f4a7c15))
-		}
-		return err
-	})
-	if err := s.drainBuffer(); err != nil {
-		t.Fatal(err)
-	}
-	walk := func() (lost int64) {
-		v, before := s.View(t0), s.tombstones.steps[id]
-		it, n := v.ScanRows(id, []byte{layout.NameField}, []byte{layout.NameField + 1}, false), 0
-		for it.Next() {
-			n++
-		}
-		if err := errors.Join(it.Close(), v.Close()); err != nil || n != 10 {
-			t.Fatalf("%d rows, %v", n, err)
-		}
-		return s.tombstones.steps[id] - before
-	}
-	giveBack := func() {
-		if err := s.Shrink(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	walk()
-	giveBack()
-	if lost := walk(); lost < rows {
-		t.Errorf("%d steps are lost: one walk was enough for a compaction", lost)
-	}
-	for range 10 {
-		walk()
-	}
-	giveBack()
-	if lost := walk(); lost > 0 {
-		t.Errorf("%d steps are lost after the compaction", lost)
 	}
 }

@@ -157,11 +157,10 @@ func TestOpenFails(t *testing.T) {
 
 // fakeCompactor simulates a Pebble DB that requests compactions.
 type fakeCompactor struct {
-	c         *compactions.Scheduler
-	allowed   atomic.Int32
-	wants     atomic.Int32 // compactions waiting for a grant
-	running   atomic.Int32
-	sublevels atomic.Int32
+	c       *compactions.Scheduler
+	allowed atomic.Int32
+	wants   atomic.Int32 // compactions waiting for a grant
+	running atomic.Int32
 }
 
 func newFakeCompactor(failed <-chan struct{}) *fakeCompactor {
@@ -177,12 +176,6 @@ func (p *fakeCompactor) GetWaitingCompaction() (bool, pebble.WaitingCompaction) 
 	return p.wants.Load() > 0, pebble.WaitingCompaction{}
 }
 
-func (p *fakeCompactor) Metrics() *pebble.Metrics {
-	m := &pebble.Metrics{}
-	m.Levels[0].Sublevels = p.sublevels.Load()
-	return m
-}
-
 func (p *fakeCompactor) Schedule(pebble.CompactionGrantHandle) bool {
 	if p.wants.Load() == 0 {
 		return false
@@ -196,13 +189,6 @@ func (p *fakeCompactor) Schedule(pebble.CompactionGrantHandle) bool {
 func (p *fakeCompactor) want() {
 	p.wants.Add(1)
 	p.c.TrySchedule()
-}
-
-// flushed simulates a flush that leaves n sublevels in L0.
-func (p *fakeCompactor) flushed(n int32) {
-	p.sublevels.Store(n)
-	p.c.RecordFlush()
-	p.c.UpdateGetAllowedWithoutPermission()
 }
 
 func (p *fakeCompactor) done() {
@@ -249,89 +235,6 @@ func TestCompactions(t *testing.T) {
 	})
 }
 
-// Under write load, a compaction is deferred until there are many sublevels or they have slowed
-// reads enough. It starts regardless once writes pause.
-func TestCompactionsDeferred(t *testing.T) {
-	for _, tc := range []struct {
-		name      string
-		sublevels int32
-		then      func(p *fakeCompactor)
-		runs      bool
-	}{
-		{"another level", compactions.MinSublevels - 1, nil, true},
-		{"few sublevels", compactions.MinSublevels, nil, false},
-		{"one less than too many", compactions.MaxSublevels - 1, nil, false},
-		{"too many", compactions.MaxSublevels, nil, true},
-		{"flushes go on", compactions.MinSublevels, func(p *fakeCompactor) {
-			for n := compactions.MinSublevels; n < compactions.MaxSublevels; n++ {
-				time.Sleep(compactions.IdleAfter - 1)
-				p.flushed(int32(n))
-			}
-		}, false},
-		{"flushes fail", compactions.MinSublevels, func(p *fakeCompactor) {
-			for range 3 {
-				time.Sleep(compactions.IdleAfter - 1)
-				p.c.UpdateGetAllowedWithoutPermission()
-			}
-		}, true},
-		{"one flush too many", compactions.MinSublevels, func(p *fakeCompactor) { p.flushed(compactions.MaxSublevels) }, true},
-		{"calm", compactions.MinSublevels, func(*fakeCompactor) { time.Sleep(compactions.IdleAfter) }, true},
-		{"few reads", compactions.MinSublevels, func(p *fakeCompactor) {
-			for range compactions.CompactionCost/compactions.MinSublevels - 1 {
-				p.c.RecordRead(1)
-			}
-		}, false},
-		{"many reads", compactions.MinSublevels, func(p *fakeCompactor) {
-			for range compactions.CompactionCost / compactions.MinSublevels {
-				p.c.RecordRead(1)
-			}
-		}, true},
-		{"range reads", compactions.MaxSublevels / 2, func(p *fakeCompactor) {
-			for range compactions.CompactionCost/(compactions.MaxSublevels/2*compactions.RangeReadCost) + 1 {
-				p.c.RecordRead(compactions.RangeReadCost)
-			}
-		}, true},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p := newFakeCompactor(nil)
-				defer p.c.Unregister()
-				p.sublevels.Store(tc.sublevels)
-				p.want()
-				synctest.Wait()
-				if tc.then != nil {
-					p.expect(t, "at first", 0, 1)
-					tc.then(p)
-				}
-				if tc.runs {
-					p.expect(t, "then", 1, 0)
-				} else {
-					p.expect(t, "then", 0, 1)
-				}
-			})
-		})
-	}
-}
-
-// The read cost of sublevels that are already being compacted does not count toward the next
-// compaction.
-func TestReadsDuringCompaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newFakeCompactor(nil)
-		defer p.c.Unregister()
-		p.sublevels.Store(compactions.MaxSublevels)
-		p.want()
-		p.expect(t, "too many", 1, 0)
-		for range compactions.CompactionCost {
-			p.c.RecordRead(1)
-		}
-		p.sublevels.Store(compactions.MinSublevels)
-		p.wants.Add(1)
-		p.done()
-		p.expect(t, "few are left", 0, 1)
-	})
-}
-
 // blockingCompactionFS is a file system that blocks compaction writes until they are released.
 type blockingCompactionFS struct {
 	vfs.FS
@@ -367,7 +270,7 @@ func (h blockingFile) Write(b []byte) (int, error) {
 func TestCloseAbortsCompactions(t *testing.T) {
 	disk := &blockingCompactionFS{FS: vfs.NewMem(), begun: make(chan struct{}, 1), release: make(chan struct{})}
 	s, c := openTest(t, Options{FS: disk}), &frameBuilder{t: t}
-	for range compactions.MaxSublevels {
+	for range compactions.Sublevels {
 		write(t, s, c, setKeys(1000, 100))
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)
@@ -430,20 +333,28 @@ func TestCompactionOnFullDisk(t *testing.T) {
 		}
 		defer s.Close()
 		c := &frameBuilder{t: t}
-		for range 3 * compactions.MinSublevels {
+		occupy := func(slots int) {
+			s.compactions.Mu.Lock()
+			defer s.compactions.Mu.Unlock()
+			s.compactions.Mu.Running = slots
+		}
+		occupy(1 << 20)
+		for range 3 * compactions.Sublevels {
 			write(t, s, c, setKeys(10, 10))
 			if err := s.Flush(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		full.Store(true)
+		occupy(0)
+		s.compactions.GrantAsync()
 		time.Sleep(time.Minute)
 		if tries := s.health.errorCount(); tries == 0 || tries > 60 {
 			t.Errorf("%d compactions have failed in a minute", tries)
 		}
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.MinSublevels {
+		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.Sublevels {
 			t.Errorf("%d sublevels are left when there is room again", n)
 		}
 	})

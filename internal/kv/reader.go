@@ -6,15 +6,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"repld/internal/kv/compactions"
+	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/nowait"
 )
 
 // stateReader reads the applied state for a ReadView or a Sequencer. All their calls into Pebble
 // pass through Get and openSource, so every kind of row can be read without blocking (R22).
 type stateReader struct {
-	s    *Store
-	snap *pebble.Snapshot // nil for the latest state
+	s         *Store
+	snap      *pebble.Snapshot // nil for the latest state
+	snapEmpty emptyranges.View // the ranges that are empty in snap
 
 	nonblocking bool
 	readTables  bool  // see ReadTables
@@ -38,7 +39,7 @@ func (r *stateReader) source() pebble.Reader {
 
 // Get implements pointReader. It does not look at the write buffer.
 func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error) {
-	r.s.compactions.RecordRead(1)
+	r.s.waste.RecordRead(1)
 	defer r.recordTableReads(r.s.files.Reads())
 	if !r.nonblocking {
 		return r.source().Get(row)
@@ -101,94 +102,4 @@ func (r *stateReader) endNonblocking() *Miss {
 	m := r.miss
 	r.nonblocking, r.miss = false, nil
 	return m
-}
-
-// pebbleSource is a rowSource that reads from Pebble.
-type pebbleSource struct {
-	r     *stateReader
-	it    *pebble.Iterator
-	rows  rowRange
-	calls int // number of calls to next
-	value []byte
-	err   error // why next returned false; nil at the end of the range
-}
-
-// openSource returns a source for a range of Pebble's rows. The caller must hold a reference to the
-// store until it closes the source.
-func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
-	if r.miss != nil {
-		return nil, r.miss // a scan that is based on missing rows could be arbitrarily long
-	}
-	r.s.compactions.RecordRead(compactions.RangeReadCost)
-	it, err := r.source().NewIterWithContext(nowait.Context(), rows.iterOptions())
-	if err != nil {
-		return nil, readError("walk rows", err)
-	}
-	return &pebbleSource{r: r, it: it, rows: rows}, nil
-}
-
-// clone returns a source for another range of the state that s reads.
-func (s *pebbleSource) clone(rows rowRange) (*pebbleSource, error) {
-	it, err := s.it.CloneWithContext(nowait.Context(), pebble.CloneOptions{IterOptions: rows.iterOptions()})
-	if err != nil {
-		return nil, readError("walk rows", err)
-	}
-	return &pebbleSource{r: s.r, it: it, rows: rows}, nil
-}
-
-func (r rowRange) iterOptions() *pebble.IterOptions {
-	return &pebble.IterOptions{LowerBound: r.from, UpperBound: r.to}
-}
-
-func (s *pebbleSource) next() bool {
-	if s.err != nil {
-		return false
-	}
-	nowait.Set(s.r.nonblocking)
-	defer nowait.Set(false)
-	defer s.r.recordTableReads(s.r.s.files.Reads())
-	ok := s.step()
-	if ok {
-		s.value, s.err = s.it.ValueAndErr()
-	} else {
-		s.err = s.it.Error()
-	}
-	switch {
-	case s.err == nil:
-		return ok
-	case errors.Is(s.err, ErrWouldBlock):
-		s.err = s.r.recordMiss().addRange(s.rows, s.calls)
-	default:
-		s.err = readError("walk rows", s.err)
-	}
-	return false
-}
-
-func (s *pebbleSource) step() bool {
-	s.calls++
-	first := s.calls == 1
-	switch {
-	case first && s.rows.reverse:
-		return s.it.Last()
-	case first:
-		return s.it.First()
-	case s.rows.reverse:
-		return s.it.Prev()
-	}
-	return s.it.Next()
-}
-
-func (s *pebbleSource) row() (key, value []byte, deleted bool) { return s.it.Key(), s.value, false }
-
-func (s *pebbleSource) close() error {
-	stats := s.it.Stats()
-	s.r.s.tombstones.add(s.rows.from, stats.ForwardStepCount[pebble.InternalIterCall]+stats.ReverseStepCount[pebble.InternalIterCall]-s.calls)
-	switch err := s.it.Close(); {
-	case s.err != nil || err == nil:
-		return s.err
-	case errors.Is(err, ErrWouldBlock):
-		return s.r.recordMiss().addRange(s.rows, s.calls)
-	default:
-		return readError("walk rows", err)
-	}
 }

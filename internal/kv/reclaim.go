@@ -7,37 +7,120 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/kv/compactions"
+	"repld/internal/kv/layout"
 )
 
-// CompactAll compacts the whole state to free the disk space of deleted data, which Pebble
-// otherwise keeps until it rewrites those files. It works in key ranges of about room bytes each,
-// because the old files of a range remain until the new ones are complete.
-func (s *Store) CompactAll(ctx context.Context, room int64) error {
+// recordSkipped charges the rows that a scan has skipped in Pebble to its collection, or to its row
+// class.
+func (s *Store) recordSkipped(rows rowRange, n int) {
+	if n == 0 {
+		return
+	}
+	if s.skippedRows.Add(uint64(n)); n < compactions.MinSkippedRows || len(rows.from) == 0 {
+		return
+	}
+	area := rows.from[:1]
+	if _, name, ok := layout.SplitRowKey(rows.from); ok && layout.RowClass(area[0]) == layout.RowCollection {
+		area = rows.from[:len(rows.from)-len(name)]
+	}
+	s.waste.RecordSkipped(area, compactions.Range{From: rows.from, To: rows.to}, n)
+}
+
+// recordDeletions charges the deletions of a commit.
+func (s *Store) recordDeletions(g *applyBatch) {
+	s.waste.RecordDeletes(g.deletes)
+	for _, id := range g.swept {
+		s.waste.RecordRangeDelete(compactions.Range{From: layout.AppendRowKey(nil, id, nil), To: layout.AppendRowKey(nil, id+1, nil)})
+	}
+	if g.clears {
+		s.waste.RecordRangeDelete(compactions.Everything)
+	}
+}
+
+// Reclaim compacts the key ranges whose deleted rows or sublevels have cost more than that, until
+// none is left. Reads and writes continue meanwhile. A node calls it every few seconds in every
+// role; it does nothing if nothing has happened since the last call.
+func (s *Store) Reclaim(ctx context.Context) error {
+	if s.acquire() != nil {
+		return nil // the caller of Close, or OnFatal, reports the reason
+	}
+	defer s.refs.release()
+	round, ok := s.waste.BeginRound(s.Sublevels(), func(r compactions.Range) int64 {
+		n, _ := s.db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
+		return int64(n)
+	})
+	for ok && ctx.Err() == nil {
+		tables, err := s.listTables()
+		if err != nil {
+			return err
+		}
+		switch step := round.Next(tables); {
+		case step.Flush:
+			err = s.flush()
+		case step.Compact.To != nil:
+			s.o.Logger.Debug("compacting a key range", "reason", step.Reason, "bytes", step.Bytes)
+			err = s.compact(ctx, step.Compact.From, step.Compact.To)
+		default:
+			ok = false
+		}
+		if err != nil {
+			return fmt.Errorf("reclaim: %w", err)
+		}
+	}
+	return nil
+}
+
+func (s *Store) listTables() (list []compactions.Table, err error) {
+	levels, err := s.db.SSTables(pebble.WithProperties())
+	if err != nil {
+		return nil, readError("list tables", err)
+	}
+	for level, tables := range levels {
+		for _, t := range tables {
+			list = append(list, compactions.Table{
+				Range: compactions.Range{From: t.Smallest.UserKey, To: append(bytes.Clone(t.Largest.UserKey), 0)},
+				Level: level, Bottom: level == len(levels)-1, Bytes: int64(t.Size), Rows: int64(t.Properties.NumEntries),
+				Tombstones: int64(t.Properties.NumPointDeletions()), RangeDeletedBytes: int64(t.TableStats.RangeDeletionsBytesEstimate),
+			})
+		}
+	}
+	return list, nil
+}
+
+// CompactAll compacts the whole state, which frees the disk space of all deleted data. It works in
+// key ranges of about room bytes each, because the old files of a range remain until the new ones
+// are complete. progress, unless it is nil, is called after each range with the bytes of the tables
+// that have been compacted, and of all.
+func (s *Store) CompactAll(ctx context.Context, room int64, progress func(done, total int64)) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}
 	if err := s.acquire(); err != nil {
-		return fmt.Errorf("reclaim: %w", err)
+		return fmt.Errorf("compact: %w", err)
 	}
 	defer s.refs.release()
-	levels, err := s.db.SSTables()
+	tables, err := s.listTables()
 	if err != nil {
-		return fmt.Errorf("reclaim: %w", err)
+		return err
 	}
-	tables := slices.Concat(levels...)
-	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey) })
+	slices.SortFunc(tables, func(a, b compactions.Table) int { return bytes.Compare(a.From, b.From) })
+	var done, total int64
+	for _, t := range tables {
+		total += t.Bytes
+	}
 	for len(tables) > 0 && ctx.Err() == nil {
-		from, to, size, n := tables[0].Smallest.UserKey, tables[0].Largest.UserKey, int64(0), 0
-		for n < len(tables) && (n == 0 || size+int64(tables[n].Size) <= room) {
-			if last := tables[n].Largest.UserKey; bytes.Compare(last, to) > 0 {
-				to = last
-			}
-			size += int64(tables[n].Size)
-			n++
+		r, size, n := tables[0].Range, int64(0), 0
+		for ; n < len(tables) && (n == 0 || size+tables[n].Bytes <= room); n++ {
+			r, size = r.Union(tables[n].Range), size+tables[n].Bytes
 		}
 		tables = tables[n:]
-		if err := s.compact(ctx, from, append(bytes.Clone(to), 0)); err != nil {
-			return fmt.Errorf("reclaim: %w", err)
+		if err := s.compact(ctx, r.From, r.To); err != nil {
+			return fmt.Errorf("compact: %w", err)
+		}
+		if done += size; progress != nil && ctx.Err() == nil {
+			progress(done, total)
 		}
 	}
 	return nil

@@ -1,6 +1,9 @@
 package kv
 
-import "repld/internal/kv/layout"
+import (
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
 
 // This file keeps the list of collections that have removed ranges. Package collection writes the
 // ranges and deletes their rows.
@@ -16,6 +19,7 @@ func (t *Txn) MaxDeletedElements() int { return t.q.s.o.MaxDeletedElements }
 func (t *Txn) MarkRemoved(id ID, elements int) error {
 	if elements > 0 {
 		t.removals = append(t.removals, layout.RemovalNote(id, elements))
+		t.OnAppend(func(wal.LSN) { t.q.removedElements += uint64(elements) })
 	}
 	t.q.mayHaveRemoved = true
 	return t.setRaw(layout.RemovedMarkRow(id), []byte{0})
@@ -26,6 +30,9 @@ func (t *Txn) UnmarkRemoved(id ID) error { return t.deleteRaw(layout.RemovedMark
 
 // MayHaveRemoved reports whether [Txn.BeginRemovedSweep] may find a collection.
 func (q *Sequencer) MayHaveRemoved() bool { return q.mayHaveRemoved }
+
+// RemovedElements returns the total length of the ranges that this Sequencer has removed.
+func (q *Sequencer) RemovedElements() uint64 { return q.removedElements }
 
 // BeginRemovedSweep makes the record one that deletes the rows of removed ranges, which clients
 // cannot notice. It returns the first marked collection after the given one, else the first of all,

@@ -32,7 +32,9 @@ type RowIterator struct {
 	key        []byte
 	value      []byte
 	err        error
-	release    func()
+	store      *Store // holds a reference until Close; nil if Pebble is not a source
+	unapplied  int    // number of sources before those of the write buffer
+	buffered   int    // rows skipped because of deletions in the write buffer
 	cost       *Cost
 }
 
@@ -73,6 +75,9 @@ func (it *RowIterator) Next() bool {
 			it.cost.add(key, value)
 			return true
 		}
+		if best >= it.unapplied {
+			it.buffered++
+		}
 	}
 	return false
 }
@@ -101,9 +106,10 @@ func (it *RowIterator) Close() error {
 		}
 	}
 	it.sources = nil
-	if it.release != nil {
-		it.release()
-		it.release = nil
+	if it.store != nil {
+		it.store.recordBufferedSkips(it.buffered)
+		it.store.refs.release()
+		it.store = nil
 	}
 	return it.err
 }
@@ -114,15 +120,11 @@ func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterat
 	if it.err = s.acquire(); it.err != nil {
 		return it
 	}
-	it.release = s.refs.release
-	if r.snap == nil {
+	it.store = s
+	it.addTrees(rows, over)
+	if it.unapplied = len(it.sources); r.snap == nil {
 		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
-		over = append(over, s.buffer.rowSnapshots()...)
-	}
-	for _, tree := range over {
-		if tree != nil && tree.Len() > 0 {
-			it.sources = append(it.sources, newTreeSource(tree, rows))
-		}
+		it.addTrees(rows, s.buffer.rowSnapshots())
 	}
 	base, err := r.openSource(rows)
 	if err != nil {
@@ -132,6 +134,14 @@ func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterat
 	it.sources = append(it.sources, base)
 	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
+}
+
+func (it *RowIterator) addTrees(rows rowRange, trees []*rowTree) {
+	for _, tree := range trees {
+		if tree != nil && tree.Len() > 0 {
+			it.sources = append(it.sources, newTreeSource(tree, rows))
+		}
+	}
 }
 
 // collectionRange returns the key range for a collection's rows with names in [from, to), and the

@@ -25,6 +25,7 @@ type Sequencer struct {
 	version         byte       // the value written to layout.VersionRow; 0 before version 3
 	mayRaise        func() int // see RaiseFormatWhen
 	mayHaveRemoved  bool       // collections with removed ranges may exist
+	removedElements uint64     // see RemovedElements
 	uploads         []*Upload  // uploads whose rows no key owns yet
 	txn             Txn
 	maxPointDeletes int64 // most keys that FlushDB deletes individually

@@ -12,6 +12,7 @@ import (
 	"repld/internal/base/chanmutex"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/compactions"
+	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/layout"
 	"repld/internal/kv/nowait"
 	"repld/wal"
@@ -49,8 +50,10 @@ type Store struct {
 	blockingRecords atomic.Uint64
 
 	buffer      *writeBuffer
-	shrinkQueue shrinkQueue
-	tombstones  tombstoneStats
+	empty       *emptyranges.Cache
+	waste       compactions.Waste
+	skippedRows atomic.Uint64 // see Metrics
+	sublevels   atomic.Int32  // see Sublevels
 	clock       expiryClock
 	scripts     atomic.Pointer[ScriptsVersion]
 	scriptOrder scriptOrder
@@ -83,7 +86,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{
 		o: o, files: nowait.Wrap(disk), refs: newRefGuard(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
 		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()), keyFilter: keyFilter{minKeys: filterMinKeys},
-		buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
+		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}
 	defer s.blocks.Unref() // Pebble takes its own reference
 	db, err := s.openPebble()
@@ -204,11 +207,12 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
 		if i.Err == nil {
-			s.compactions.RecordFlush()
-			s.warm.current.Store(false)
+			s.compactions.Resume()
+			s.waste.RecordFlush()
+			s.tablesChanged()
 		}
 	}
-	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.warm.current.Store(false) }
+	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
 	p.FS = fatalSyncFS{s.files, o.FS, h}
 	go func() {
 		db, err := pebble.Open(o.Dir, p)
@@ -220,6 +224,13 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 	case <-h.parked:
 		return nil, fmt.Errorf("%w: %w", ErrParked, h.err())
 	}
+}
+
+// tablesChanged is called with Pebble's lock held.
+func (s *Store) tablesChanged() {
+	s.warm.current.Store(false)
+	s.waste.RecordTables()
+	s.sublevels.Store(0)
 }
 
 // Applied returns the position up to which the log has been applied. It costs one atomic load.

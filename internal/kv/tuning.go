@@ -28,9 +28,8 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		MemTableSize:       uint64(o.MemTableBytes),
 		// Block writers before queued memtables exhaust memory.
 		MemTableStopWritesThreshold: o.MemTables,
-		// A compaction backlog only slows reads. Stopping writes for it would look like a failed
-		// disk (StallLimit).
-		L0CompactionThreshold: 2 * compactions.MinSublevels,
+		L0CompactionThreshold:       2 * compactions.Sublevels,
+		// The active delays writes instead. Stopping them would look like a failed disk (StallLimit).
 		L0StopWritesThreshold: 1000,
 		LBaseMaxBytes:         1 << 30,
 		MaxOpenFiles:          o.OpenFiles,

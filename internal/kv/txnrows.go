@@ -146,11 +146,7 @@ func (t *Txn) deleteRaw(row []byte) error {
 
 func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
-	for _, tree := range trees {
-		if tree != nil && tree.Len() > 0 {
-			it.sources = append(it.sources, newTreeSource(tree, rows))
-		}
-	}
+	it.addTrees(rows, trees)
 	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }

@@ -55,17 +55,18 @@ func (t *Txn) RequireFormatV3(feature string) error {
 	return t.fail(fmt.Errorf("%s requires state version 3: %w", feature, ErrNotFinalized))
 }
 
-// RaiseFormat raises the state to LatestVersion, and writes nothing if it has that version. The
-// caller must know that every data node can read it.
-func (t *Txn) RaiseFormat() error { return t.raiseFormat(LatestVersion) }
+// RaiseFormat is RaiseFormatTo(LatestVersion).
+func (t *Txn) RaiseFormat() error { return t.RaiseFormatTo(LatestVersion) }
 
-// raiseFormat also schedules the conversion of the collections from before version 3.
-func (t *Txn) raiseFormat(version byte) error {
-	if t.q.version >= version {
+// RaiseFormatTo raises the state to at least the given version, from 3 on, and schedules the
+// conversion of older collections. It writes nothing if the state has that version. The caller
+// must know that every data node can read it.
+func (t *Txn) RaiseFormatTo(version int) error {
+	if int(t.q.version) >= version {
 		return t.err
 	}
-	t.version, t.raises = version, false
-	if err := t.setRaw([]byte(layout.VersionRow), []byte{version}); err != nil {
+	t.version, t.raises = max(t.version, byte(version)), false
+	if err := t.setRaw([]byte(layout.VersionRow), []byte{t.version}); err != nil {
 		return err
 	}
 	if existing := (IDRange{1, t.q.next}); t.q.version == 0 && !existing.Empty() {

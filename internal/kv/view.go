@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/base/largevalue"
+	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/layout"
 )
 
@@ -78,7 +79,10 @@ func (v *ReadView) Pin() error {
 	if err := v.s.drainBuffer(); err != nil {
 		return err
 	}
-	v.snap = v.s.db.NewSnapshot()
+	_ = v.s.openWithEmptyRanges(func(empty emptyranges.View) error { // neither function fails
+		v.snap, v.snapEmpty = v.s.db.NewSnapshot(), empty
+		return nil
+	}, func() error { return v.snap.Close() })
 	at, err := readDBMapping(&v.stateReader)
 	if err != nil {
 		err = errors.Join(err, v.snap.Close())

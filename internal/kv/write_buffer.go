@@ -23,9 +23,10 @@ import (
 // checkpoint) must call Store.drainBuffer first.
 type writeBuffer struct {
 	seed     maphash.Seed
-	maxOps   int         // capacity of a stage in operations
-	maxBytes int         // capacity of a stage in bytes
-	nonEmpty atomic.Bool // false if all visible effects are in Pebble
+	maxOps   int          // capacity of a stage in operations
+	maxBytes int          // capacity of a stage in bytes
+	nonEmpty atomic.Bool  // false if all visible effects are in Pebble
+	skipped  atomic.Int64 // deleted rows that scans have skipped since the last rotation
 
 	mu struct {
 		sync.RWMutex // held only briefly
@@ -211,6 +212,7 @@ func (g *writeBuffer) rotate() *stage {
 	g.spare = g.mu.drains
 	g.drained = make(chan struct{})
 	g.rotations++
+	g.skipped.Store(0)
 	return g.mu.drains
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 )
 
@@ -46,7 +47,7 @@ const writeTimeout = 10 * time.Second
 func (o *Owner) writeRecord(ctx context.Context, complete bool) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if _, err := o.group.API().FinalizeUpgrade(ctx, admin.FinalizeRequest{}, func(admin.Event) {}); err != nil {
+	if _, err := o.group.RaiseStateVersion(ctx, layout.PositionVersion3, false); err != nil {
 		return err
 	}
 	return o.group.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {

@@ -55,7 +55,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	a.Start()
 	a.WaitCaughtUp(b, waitLong)
 
-	expectReplctl(t, a, "now has version 3", "upgrade", "finalize")
+	expectReplctl(t, a, "now has version 4", "upgrade", "finalize")
 	awaitFormat(t, b, func(f admin.FormatStatus) bool {
 		if len(f.Converting) > 0 && f.Converting[0].Percent > 0 {
 			return true
@@ -70,8 +70,8 @@ func TestFinalizeUpgrade(t *testing.T) {
 	b.Start()
 	c.WaitMeshed()
 	a.MustPromote()
-	awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == 3 && len(f.Converting) == 0 })
-	expectReplctl(t, a, "already has version 3", "upgrade", "finalize")
+	awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == 4 && len(f.Converting) == 0 })
+	expectReplctl(t, a, "already has version 4", "upgrade", "finalize")
 	for i := range boards {
 		wantReply(t, a, fmt.Sprint(37*i), "ZRANK", fmt.Sprint("board", i), 37*i+1)
 	}
@@ -86,14 +86,14 @@ func TestFinalizeUpgrade(t *testing.T) {
 	if err := b.TryStart(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLogLine(t, c, b, "unknown state format: version 3")
+	awaitLogLine(t, c, b, "unknown state format: version 4")
 	waitExited(t, b)
 	b.Upgrade(current)
 	b.Start()
 	a.Verify()
 }
 
-// A new cluster starts at state version 3, unless one of its nodes cannot read that.
+// A new cluster starts at the highest state version that all of its nodes can read.
 func TestVersionOfNewCluster(t *testing.T) {
 	old := cluster.Released(t, "c37610b")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
@@ -105,7 +105,7 @@ func TestVersionOfNewCluster(t *testing.T) {
 		awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == version })
 		a.Verify()
 	}
-	startsAt(3)
+	startsAt(4)
 	b.Kill()
 	b.Wipe()
 	b.Upgrade(old)
@@ -114,6 +114,43 @@ func TestVersionOfNewCluster(t *testing.T) {
 
 	reinstall(c, map[string]string{"a": cluster.Binary(t, "repld"), "b": old})
 	startsAt(2)
+	reinstall(c, map[string]string{"a": cluster.Binary(t, "repld"), "b": cluster.Released(t, "6c6602c3")})
+	startsAt(3)
+}
+
+// Until the upgrade from 6c6602c3 is finalized, that release can follow a large trim and take over.
+// Afterwards a trim writes a removed range, which a successor respects.
+func TestFinalizeUpgradeFromVersion3(t *testing.T) {
+	old, current := cluster.Released(t, "6c6602c3"), cluster.Binary(t, "repld")
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	a, b := c.Node("a"), c.Node("b")
+	reinstall(c, map[string]string{"a": old, "b": old})
+	a.MustPromote()
+	wantReply(t, a, "1", "EVAL", "for i = 1, 40000 do redis.call('zadd', 'z', i, i) end return 1", 0)
+	upgrade := func(n, active *cluster.Node) {
+		n.Stop()
+		n.Upgrade(current)
+		n.Start()
+		c.WaitMeshed()
+		n.WaitCaughtUp(active, waitLong)
+	}
+	upgrade(b, a)
+	a.MustSwitchover("b")
+	finalizeIsRefused(t, b, "node a runs an older version")
+	wantReply(t, b, "5000", "ZREMRANGEBYSCORE", "z", 1, 5000)
+	b.MustSwitchover("a")
+	wantReply(t, a, "0", "ZRANK", "z", 5001)
+	a.MustSwitchover("b")
+	upgrade(a, b)
+	expectReplctl(t, a, "now has version 4", "upgrade", "finalize")
+
+	wantReply(t, b, "30000", "ZREMRANGEBYSCORE", "z", 6001, 36000)
+	wantReply(t, b, "1", "ZADD", "z", 30000, 30000)
+	b.MustSwitchover("a")
+	wantReply(t, a, "[6000 30000 36001]", "ZRANGE", "z", 999, 1001)
+	a.Verify()
+	expectReplctl(t, a, "compacted the state of b", "compact", "b")
+	wantReply(t, a, "5001", "ZCARD", "z")
 }
 
 // reinstall starts all nodes again without data, each with its own binary.

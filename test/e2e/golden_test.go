@@ -47,16 +47,17 @@ func TestGoldenCluster(t *testing.T) {
 	}
 }
 
-// TestGoldenState3 opens a node with every kind of row of state version 3, and restores its
-// archive.
-func TestGoldenState3(t *testing.T) {
-	g := unpackGolden(t, "../golden/state3/")
-	g.replctl("verify a")
-	g.replctl("restore copy --config a.yml --as copy --latest")
-	for _, name := range []string{"a", "copy"} {
-		g.start(name)
-		g.checkReplies("default", name+"/client.sock")
-		g.replctl("--config " + name + ".yml verify")
+// TestGoldenStates opens a node with every kind of row of a state version, and restores its archive.
+func TestGoldenStates(t *testing.T) {
+	for _, version := range []string{"state3", "state4"} {
+		g := unpackGolden(t, "../golden/"+version+"/")
+		g.replctl("verify a")
+		g.replctl("restore copy --config a.yml --as copy --latest")
+		for _, name := range []string{"a", "copy"} {
+			g.start(name)
+			g.checkReplies("default", name+"/client.sock")
+			g.replctl("--config " + name + ".yml verify")
+		}
 	}
 }
 

@@ -18,7 +18,8 @@
 // c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
 // and an archive. TestGoldenCluster in test/e2e opens it.
 //
-// state3/ holds a node and its archive with the rows of state version 3, for TestGoldenState3.
+// state3/ and state4/ hold a node and its archive with the rows of that state version, for
+// TestGoldenStates.
 //
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.

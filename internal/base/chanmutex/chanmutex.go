@@ -16,3 +16,13 @@ func (m Mutex) Lock() { m <- struct{}{} }
 
 // Unlock releases m.
 func (m Mutex) Unlock() { <-m }
+
+// TryLock locks m if it is free, and reports whether it did.
+func (m Mutex) TryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}

@@ -34,7 +34,7 @@ func age(since time.Time) time.Duration {
 func (s *Scheduler) report(j *job, began time.Time, p Progress, err error) {
 	since := j.behindSince
 	switch oldest := time.Now().Add(-p.Waiting); {
-	case err == nil && !p.More:
+	case err == nil && !p.More && !p.Behind:
 		since = time.Time{}
 	case since.IsZero(): // not oldest: a key may have expired long before this node became active
 		since = began

@@ -19,9 +19,11 @@ type Job struct {
 type Progress struct {
 	// More is true if another step can make progress at once.
 	More bool
+	// Behind is true if there is a backlog that something other than the next step works on.
+	Behind bool
 	// Waiting is how long the oldest remaining item has been due, or 0 if the job cannot tell.
 	Waiting time.Duration
-	// Pressure is described in the package comment. It counts only with More.
+	// Pressure is described in the package comment. It counts only with More or Behind.
 	Pressure float64
 	// Next is the time until new work may be due without a write, or 0 for never. The job then runs
 	// even in a quiesced group.

@@ -206,6 +206,8 @@ func (j *job) plan(p Progress, err error) {
 		j.next = j.notBefore
 	case p.More:
 		j.ready, j.pressure = true, p.Pressure
+	case p.Behind:
+		j.pressure, j.next = p.Pressure, now.Add(tickInterval)
 	case p.Next > 0:
 		j.next = now.Add(max(p.Next, p.Pause))
 	}

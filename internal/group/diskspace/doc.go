@@ -7,4 +7,7 @@
 // Reads continue, and so do writes that only delete. These use the released reserve, down to half
 // of the minimum free space, and let operators free up a volume that holds nothing else. When there
 // is enough space again, the reserve is recreated and writes resume.
+//
+// The package also runs the compactions that free the space of deleted data, and slows writes down
+// while compactions are behind (R27).
 package diskspace

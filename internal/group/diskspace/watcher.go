@@ -19,6 +19,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
+	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -185,14 +186,7 @@ func (w *Watcher) reclaim(ctx context.Context, free int64) {
 	w.reclaimed = applied
 	go func() {
 		defer func() { <-w.work }()
-		st, err := w.o.Store.State.Acquire()
-		if err != nil {
-			return // it is being replaced
-		}
-		defer w.o.Store.State.Release()
-		if err := st.CompactAll(ctx, free/2); err != nil && ctx.Err() == nil {
-			w.o.Logger.Warn("failed to reclaim the disk space of deleted keys", "error", err)
-		}
+		w.runCompactions(ctx, func(ctx context.Context, st *kv.Store) error { return st.CompactAll(ctx, free/2, nil) })
 	}()
 }
 

@@ -30,7 +30,7 @@ const (
 
 const (
 	alarmAfter = 5 * time.Minute
-	// A flushed database can be of any size.
+	// A flushed database or a removed range can be of any size.
 	alarmAfterFlush = time.Hour
 )
 
@@ -79,6 +79,7 @@ func (e *Expirer) Jobs() []background.Job {
 		{Name: "result-expiry", Step: e.idempotentResults().step, AlarmAfter: alarmAfter},
 		{Name: "flushed-keys", Step: e.abandonedKeys().step, AlarmAfter: alarmAfterFlush},
 		{Name: "garbage", Step: e.garbage(), AlarmAfter: alarmAfter},
+		{Name: "removed-ranges", Step: (&rangeSweeper{seq: e.o.Seq}).step, AlarmAfter: alarmAfterFlush},
 	}
 }
 

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -41,7 +43,10 @@ type State struct {
 		left  *kv.Store // a store that refuses new users but is not closed yet
 		lacks string    // why there is no state, until a snapshot is installed; "" if there is one
 		users int
-		idle  chan struct{} // closed when users falls to 0; nil if there is no waiter
+		// closing is canceled when the store refuses new users; nil until Use needs it.
+		closing context.Context
+		cancel  context.CancelFunc
+		idle    chan struct{} // closed when users falls to 0; nil if there is no waiter
 	}
 }
 
@@ -57,6 +62,31 @@ func (s *State) Acquire() (*kv.Store, error) {
 	return s.mu.store, nil
 }
 
+// ErrInterrupted is the cause with which the context of [State.Use] ends.
+var ErrInterrupted = errors.New("the state is being replaced or closed")
+
+// Use calls fn with the store, for work that may take longer than a replacement waits. The context
+// of fn ends with ErrInterrupted when the store is to be closed.
+func (s *State) Use(ctx context.Context, fn func(context.Context, *kv.Store) error) error {
+	s.mu.Lock()
+	st := s.mu.store
+	if st == nil {
+		s.mu.Unlock()
+		return ErrInterrupted
+	}
+	if s.mu.users++; s.mu.closing == nil {
+		s.mu.closing, s.mu.cancel = context.WithCancel(context.Background())
+	}
+	closing := s.mu.closing
+	s.mu.Unlock()
+	defer s.Release()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(closing, func() { cancel(ErrInterrupted) })()
+	return cmp.Or(fn(ctx, st), context.Cause(ctx))
+}
+
+// Release ends a use that Acquire began.
 func (s *State) Release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,6 +110,10 @@ func (s *State) drainAndClose() error {
 	s.mu.Lock()
 	if s.mu.store != nil {
 		s.mu.store, s.mu.left = nil, s.mu.store
+	}
+	if s.mu.closing != nil {
+		s.mu.cancel()
+		s.mu.closing = nil
 	}
 	st := s.mu.left
 	var idle chan struct{}

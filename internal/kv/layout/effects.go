@@ -3,6 +3,7 @@ package layout
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -65,7 +66,8 @@ type parsedEffects struct {
 	N        uint32 // number of operations in Ops
 	Count    int64  // key count of keyspace 0 after the record, if HasCount
 	HasCount bool
-	Clears   bool // all user data is deleted before the rows are written
+	Deletes  int64 // number of point deletions
+	Clears   bool  // all user data is deleted before the rows are written
 
 	// The following fields are set only for KindEffects2.
 	FormatV2    bool
@@ -113,7 +115,7 @@ func ParseEffects(payload []byte) (parsedEffects, error) {
 		if RowClass(op.Key[0]) == RowKey && op.Kind == KindSet && Type(op.Value[0]) != TypeString {
 			return p, badEffects("collection in a record format that supports only strings")
 		}
-		p.N++
+		p.countOp(op)
 		p.Clears = p.Clears || op.Kind == KindRangeDelete
 	}
 	if len(rest) > 0 {
@@ -123,6 +125,24 @@ func ParseEffects(payload []byte) (parsedEffects, error) {
 		p.Ops = payload[size:]
 	}
 	return p, nil
+}
+
+func (p *parsedEffects) countOp(op Operation) {
+	if p.N++; op.Kind == KindDelete {
+		p.Deletes++
+	}
+}
+
+// SetKeys returns the keys of the rows that valid operations set.
+func SetKeys(ops []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for rest := ops; len(rest) > 0; {
+			var op Operation
+			if op, rest, _ = NextOperation(rest); op.Kind == KindSet && !yield(op.Key) {
+				return
+			}
+		}
+	}
 }
 
 // decodeKeyCountOp validates and decodes an update of the key count. It rejects any other operation

@@ -174,7 +174,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			}
 			last = op.Key
 		}
-		p.N++
+		p.countOp(op)
 		end = len(payload) - len(rest)
 	}
 	if len(rest) > 0 {

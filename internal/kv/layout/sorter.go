@@ -23,9 +23,10 @@ type opRef struct {
 	size   uint32
 }
 
-// minSortOps is the smallest batch that is worth sorting. Among a million keys, 500 are too far
-// apart to benefit, while sorting 4000 saves a quarter of the time (BenchmarkApply).
-const minSortOps = 1024
+// minSortOps is the smallest batch that is worth sorting. Sorting 4000 saves a quarter of the time
+// (BenchmarkApply). A smaller batch only loses the superseded versions of busy rows, which scans
+// would have to step over.
+const minSortOps = 128
 
 // maxRetainedOps limits the scratch space that is kept for the next batch.
 const maxRetainedOps = 128 << 10

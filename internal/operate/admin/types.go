@@ -388,6 +388,7 @@ type Event struct {
 	Import      *ImportResult      `json:"import,omitempty"`
 	Follow      *FollowResult      `json:"follow,omitempty"`
 	Finalize    *FinalizeResult    `json:"finalize,omitempty"`
+	Compact     *CompactResult     `json:"compact,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.

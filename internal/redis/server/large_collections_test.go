@@ -88,7 +88,7 @@ func BenchmarkAfterChurn(b *testing.B) {
 					p.pipeline(x.next...)
 				}
 				first := time.Since(began) / lot
-				if err := f.store.Shrink(b.Context()); err != nil {
+				if err := f.store.Reclaim(b.Context()); err != nil {
 					b.Fatal(err)
 				}
 				for b.Loop() {

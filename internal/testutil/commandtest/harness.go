@@ -25,6 +25,8 @@ type Harness struct {
 	store *kv.Store
 	seq   *kv.Sequencer
 	end   wal.Position
+
+	logged int
 }
 
 // Reply returns the last reply in RESP.
@@ -92,10 +94,16 @@ func (d *Harness) Measure(args ...string) kv.Cost {
 	})
 }
 
+// Store returns the state.
+func (d *Harness) Store() *kv.Store { return d.store }
+
+// LogBytes returns the size of all records so far.
+func (d *Harness) LogBytes() int { return d.logged }
+
 // Compact moves the state into fully compacted tables.
 func (d *Harness) Compact() {
 	d.Helper()
-	if err := d.store.CompactAll(d.Context(), 1<<30); err != nil {
+	if err := d.store.CompactAll(d.Context(), 1<<30, nil); err != nil {
 		d.Fatal(err)
 	}
 }
@@ -121,6 +129,6 @@ func (d *Harness) Update(fn func(x *kv.Txn) error) {
 	if err != nil {
 		d.Fatal(err)
 	}
-	d.end = f.End()
+	d.end, d.logged = f.End(), d.logged+len(effects)
 	d.seq.MarkApplied(d.end.LSN)
 }

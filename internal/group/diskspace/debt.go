@@ -1,0 +1,33 @@
+package diskspace
+
+import (
+	"context"
+	"time"
+
+	"repld/internal/group/background"
+	"repld/internal/group/store"
+	"repld/internal/kv/compactions"
+)
+
+// allowedSublevels is the depth of L0 above which writes are delayed. Flushes continue during a
+// compaction, so it is above the depth at which one starts.
+const allowedSublevels = compactions.Sublevels + compactions.Sublevels/2
+
+// CompactionJob returns a job that only watches Pebble's compactions. Its pressure slows writes
+// down when they fall behind, so that reads stay fast during and after a load (R27).
+func CompactionJob(state *store.State) background.Job {
+	step := func(context.Context, int) (background.Progress, error) {
+		st, err := state.Acquire()
+		if err != nil {
+			return background.Progress{}, err
+		}
+		defer state.Release()
+		excess := float64(st.Sublevels() - allowedSublevels)
+		if excess <= 0 {
+			return background.Progress{}, nil
+		}
+		// The square leaves single writes fast for the first sublevels, yet holds back long pipelines.
+		return background.Progress{Behind: true, Pressure: 1 + excess*excess/2}, nil
+	}
+	return background.Job{Name: "compaction", Step: step, AlarmAfter: 30 * time.Minute}
+}
