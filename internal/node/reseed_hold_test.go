@@ -117,3 +117,19 @@ func testStoreKeepsHeldState(t *testing.T) {
 	}
 	c.nodes["c"].mustHave("user")
 }
+
+// The state has no log of its own, and a held node does not replay, so the hold must flush it.
+func TestHoldSurvivesCrash(t *testing.T) { bubble.Test(t, testHoldSurvivesCrash) }
+func testHoldSurvivesCrash(t *testing.T) {
+	c := startThreeNodes(t, nil)
+	c.nodes["a"].mustSet("applied")
+	c.waitSettled("a")
+	requireNoError(t, c.nodes["c"].group.Hold.Begin("test"))
+	held, crashed := c.nodes["c"].group.State.Applied(), c.copyOfDisk("c")
+	c.stop("c")
+	c.disks["c"] = crashed
+	c.start("c")
+	if got := c.nodes["c"].group.State.Applied(); got != held || held.LSN == 0 {
+		t.Errorf("c was held at %s, and is at %s", held, got)
+	}
+}

@@ -19,7 +19,7 @@ var promotionMutants = []Mutant{
 		Replace: " }", Layers: layers(carelessTests.only("TestCarelessOperator/archive-2$"))},
 	{Name: "hold-does-not-flush", Rule: "R23", Critical: false, File: "internal/group/store/hold.go",
 		Find:    "return st.Flush()",
-		Replace: "_ = st\n\treturn nil", Layers: layers(carelessArchiveTests)},
+		Replace: "_ = st\n\treturn nil", Layers: layers(nodeTests.only("TestHoldSurvivesCrash"))},
 	{Name: "shipped-promotion-ignores-archive", Rule: "R26", Critical: true, File: "internal/group/promote_archive.go",
 		Find:    "err = p.catchUpShipping(ctx)",
 		Replace: "", Layers: layers(nodeTests.only("TestShippedPromotionTakesArchive"))},
