@@ -62,13 +62,7 @@ func (a *app) runLiveImport(ctx context.Context, address string, o importOptions
 				a.showProgress(liveImportProgress(r, last))
 			}
 		}
-		if err := a.emit(r, func(w io.Writer) { printLiveImport(w, r) }); err != nil {
-			return err
-		}
-		if r.Problem != "" {
-			return exitSilently(exitError)
-		}
-		return nil
+		return a.emitLiveImport(r)
 	})
 }
 
@@ -85,6 +79,14 @@ func liveImportProgress(r admin.FollowResult, now time.Time) admin.Event {
 	}
 	left := time.Duration(float64(r.Size-r.Read) / rate * float64(time.Second)).Round(time.Second)
 	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", formatSize(r.Read), formatSize(r.Size), formatSize(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
+}
+
+// emitLiveImport prints the status of a live import, and fails if the import has a problem.
+func (a *app) emitLiveImport(r admin.FollowResult) error {
+	if err := a.emit(r, func(w io.Writer) { printLiveImport(w, r) }); err != nil || r.Problem == "" {
+		return err
+	}
+	return exitSilently(exitError)
 }
 
 func printLiveImport(w io.Writer, r admin.FollowResult) {
@@ -115,6 +117,9 @@ func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) er
 		r, err := c.Follow(ctx, req, a.showProgress)
 		if err != nil {
 			return err
+		}
+		if req.Do == admin.FollowStatus {
+			return a.emitLiveImport(r)
 		}
 		return a.emit(r, func(w io.Writer) {
 			switch {

@@ -89,11 +89,8 @@ func (a *app) controlShardedImport(ctx context.Context, c *admin.Client, req adm
 	if err != nil {
 		return true, err
 	}
-	return true, a.emit(r, func(w io.Writer) {
-		if r.Done {
-			fmt.Fprintln(w, text)
-		} else {
-			printLiveImport(w, r)
-		}
-	})
+	if !r.Done {
+		return true, a.emitLiveImport(r)
+	}
+	return true, a.emit(r, func(w io.Writer) { fmt.Fprintln(w, text) })
 }

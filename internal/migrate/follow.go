@@ -14,7 +14,6 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/psyncclient"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
@@ -355,11 +354,12 @@ func (f *commandApplier) run() error {
 func (f *commandApplier) addCommand(args [][]byte) error {
 	switch name := strings.ToLower(string(args[0])); name {
 	case "select":
-		db, ok := commands.ParseDatabase(args[len(args)-1])
-		if !ok {
-			return &permanentError{fmt.Errorf("the source uses database %.20q, but only %d databases are supported", args[len(args)-1], kv.Databases)}
+		// Only a write needs a supported database: PUBLISH selects one too.
+		db, ok := resp.ParseInt(args[len(args)-1])
+		if !ok || db < 0 {
+			return &permanentError{fmt.Errorf("the source selects the invalid database %.20q", args[len(args)-1])}
 		}
-		f.at.db = db
+		f.at.db = int(db)
 	case "multi":
 		f.multi = true
 	case "exec":
@@ -368,7 +368,7 @@ func (f *commandApplier) addCommand(args [][]byte) error {
 		if args = rdbconv.Translate(args, time.Now()); args == nil {
 			return nil
 		}
-		if f.at.db >= kv.Databases { // selected by the snapshot
+		if f.at.db >= kv.Databases {
 			return &permanentError{fmt.Errorf("the source uses database %d, but only %d databases are supported", f.at.db, kv.Databases)}
 		}
 		if admitted, err := f.stream.scope.admitCommand(f.loader, command{f.at.db, args}); err != nil {

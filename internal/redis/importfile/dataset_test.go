@@ -114,6 +114,13 @@ func TestScriptNumbers(t *testing.T) {
 	requireSent(t, "-", encode("EVAL redis.call('SET','n',19.99) 0"), "0/n=19.989999999999998@0")
 }
 
+// Valkey accepts later field TTLs than Redis.
+func TestDistantFieldExpiry(t *testing.T) {
+	for _, at := range []string{"253402300799000", "9223372036854775807"} {
+		requireSent(t, "-", encode("HSET h f 1", "HPEXPIREAT h "+at+" FIELDS 1 f"), "0/h=@0")
+	}
+}
+
 // Redis before 7.0 can log a script instead of its effects. Its relative times count from the
 // import, as they count from the start of a Redis that loads the file.
 func TestScriptUsesRealClock(t *testing.T) {

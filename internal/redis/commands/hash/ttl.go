@@ -35,6 +35,10 @@ func fieldExpiryCommands() []*commands.Command {
 // maxFieldExpireAt is the latest field expiry that Redis accepts, in Unix milliseconds.
 const maxFieldExpireAt = 1<<46 - 1
 
+// maxReplayedFieldExpireAt is the latest field expiry that an RDB file of Redis can hold, in the
+// year 10889. Valkey accepts later ones, which an import reduces to this.
+const maxReplayedFieldExpireAt = 1<<48 - 1
+
 const (
 	errFieldCount        = "ERR Number of fields must be a positive integer"
 	errInvalidFieldCount = "ERR invalid number of fields"
@@ -54,7 +58,10 @@ func fieldExpireArg(c *commands.Call, i int, unit int64, relative bool) (int64, 
 	if relative {
 		from = c.NowMs
 	}
-	if v > (maxFieldExpireAt-from)/unit {
+	switch {
+	case c.Replay && v > (maxReplayedFieldExpireAt-from)/unit:
+		return maxReplayedFieldExpireAt, nil
+	case !c.Replay && v > (maxFieldExpireAt-from)/unit:
 		return 0, c.FailExpire()
 	}
 	return max(from+v*unit, 1), nil // 0 would mean no expiry

@@ -57,21 +57,28 @@ func (s *operand) len() int {
 	return s.zset.Len()
 }
 
+// score returns the weighted score of a member. As in Redis, it is NaN for infinity times 0, and
+// the aggregate decides what that means.
 func (s *operand) score(member []byte) (score float64, ok bool, err error) {
 	if s.set != nil {
 		ok, err = s.set.Has(member)
-		return s.weighted(1), ok, err
+		return s.product(1), ok, err
 	}
 	score, ok, err = s.zset.Score(member)
-	return s.weighted(score), ok, err
+	return s.product(score), ok, err
 }
 
-// weighted multiplies score by the weight of the source. Infinity times 0 is 0.
-func (s *operand) weighted(score float64) float64 {
+// product multiplies score by the weight of the source.
+func (s *operand) product(score float64) float64 {
 	if s.counted {
 		score = 1
 	}
-	if v := score * s.weight; !math.IsNaN(v) {
+	return score * s.weight
+}
+
+// weighted is like product, but infinity times 0 is 0.
+func (s *operand) weighted(score float64) float64 {
+	if v := s.product(score); !math.IsNaN(v) {
 		return v
 	}
 	return 0
@@ -130,6 +137,16 @@ func sumScores(a, b float64) float64 {
 	return 0
 }
 
+// minScore and maxScore return a if b is NaN.
+func minScore(a, b float64) float64 {
+	if b < a {
+		return b
+	}
+	return a
+}
+
+func maxScore(a, b float64) float64 { return -minScore(-a, -b) }
+
 // parseSetOperation parses the arguments of ZUNION, ZINTER, ZDIFF and their STORE variants. from is
 // the index of numkeys.
 func parseSetOperation(c *commands.Call, from int) (list []*operand, scores bool, how aggregate, err error) {
@@ -162,9 +179,9 @@ func parseSetOperation(c *commands.Call, from int) (list []*operand, scores bool
 			case "sum", "count":
 				how = sumScores
 			case "min":
-				how = math.Min
+				how = minScore
 			case "max":
-				how = math.Max
+				how = maxScore
 			default:
 				return nil, false, nil, c.Fail(commands.SyntaxError)
 			}

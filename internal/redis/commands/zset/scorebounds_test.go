@@ -26,3 +26,16 @@ func TestScoreBounds(t *testing.T) {
 		}
 	}
 }
+
+// As in Redis, infinity times 0 in a later input makes a sum 0, and is no minimum or maximum.
+func TestIntersectionWithZeroWeight(t *testing.T) {
+	d := commandtest.New(t, Commands())
+	d.Do("ZADD", "a", "inf", "m")
+	d.Do("ZADD", "b", "1", "m")
+	for aggregate, want := range map[string]string{"SUM": "$1 0", "MIN": "$1 1", "MAX": "$1 1"} {
+		d.Do("ZINTERSTORE", "d", "2", "b", "a", "WEIGHTS", "1", "0", "AGGREGATE", aggregate)
+		if got := d.Do("ZSCORE", "d", "m"); got != want {
+			t.Errorf("%s: got %s, want %s", aggregate, got, want)
+		}
+	}
+}
