@@ -134,7 +134,7 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	g.History = history.New(history.Options{
 		Node: o.Name, Others: func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
 		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
-		Events: g.events, Peers: g.Peers, Group: g, IsRemoval: g.Seq.IsRemoval, Slots: o.Slots, Logger: g.logger,
+		Events: g.events, Peers: g.Peers, Group: g, Slots: o.Slots, Logger: g.logger,
 	})
 	g.Roster = peers.NewRoster(g.rosterProfile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
 	g.Gate = g.newWriteGate()

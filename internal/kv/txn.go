@@ -41,6 +41,7 @@ type Txn struct {
 	owners    []collectionOwner  // keys of the collections in rows
 	ownerIDs  map[ID]struct{}    // the IDs in owners, once these are many
 	removals  [][]byte           // notes for the ranges that the record removes
+	origins   [][]byte           // see addOrigin
 	dbChanges []dbChange         // changes to whole databases
 	payloadV2 []byte             // buffer for a KindEffects2 payload
 	order     []layout.OrderedOp // scratch
@@ -94,7 +95,7 @@ func (t *Txn) begin(now time.Time) {
 	}
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
-	t.removals, t.ownerIDs = nil, nil
+	t.removals, t.origins, t.ownerIDs = nil, nil, nil
 	t.size.reset()
 	t.work.reset()
 	t.beginFormat()

@@ -82,6 +82,7 @@ func (t *Txn) FlushDB() error {
 			return nil
 		}
 	}
+	t.addOrigin([]byte{layout.NoteFlushed, byte(t.db)})
 	it, err := t.iter(RangeOptions{KeysOnly: true}, 0)
 	if err != nil {
 		return err
@@ -162,7 +163,7 @@ func (t *Txn) notifyTouchedDBs() {
 
 // logAnnotations returns the annotations that readers of the log need to interpret the record:
 //
-//   - whether it is a conversion,
+//   - whether it is a conversion, and what has caused it,
 //   - the key of each changed collection whose meta row is not in the record,
 //   - swaps and flushes of databases,
 //   - the database of each changed keyspace, if their numbers differ.
@@ -170,7 +171,7 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 	if t.conversion {
 		notes = append(notes, []byte{layout.NoteConversion})
 	}
-	notes = append(notes, t.removals...)
+	notes = append(append(notes, t.origins...), t.removals...)
 	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
 		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))

@@ -15,7 +15,8 @@ import (
 // MANY stands for 200 fields and values, LONG for 57,000 bytes, and "sleep" lets 5 s pass.
 type salvageCase struct {
 	before, suffix, since string
-	except                string
+	except, keys          string
+	newEpoch              bool   // the new active is promoted again before the salvage
 	conflicts             string // the keys, sorted
 	want                  string // commands, each followed by " = " and its reply
 	limit                 int64  // of the size
@@ -54,11 +55,19 @@ func (c salvageCase) run(t *testing.T) {
 	nodes.waitSettled("c")
 	client := n.inlineClient()
 	client.runAll(c.since)
+	if c.newEpoch {
+		for _, name := range []string{"a", "c"} {
+			_, err = nodes.nodes[name].promote(admin.PromoteRequest{})
+			requireNoError(t, err)
+			nodes.waitSettled(name)
+		}
+		client = n.inlineClient()
+	}
 	saved, err := n.api().DivergedSuffixes(t.Context())
 	requireNoError(t, err)
 	for _, apply := range []bool{false, true, true} {
 		var conflicts []string
-		r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Except: c.except, Apply: apply})
+		r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Except: c.except, Keys: c.keys, Apply: apply})
 		for _, item := range r.Items[:r.Conflicts] {
 			conflicts = append(conflicts, item.Key)
 		}
@@ -92,6 +101,21 @@ func TestSalvageSkippedChanges(t *testing.T) {
 		"flush of another database": {
 			suffix: "SELECT 1; SET k 1; FLUSHDB; SELECT 0; HSET a x 1; INCR n",
 			want:   "HLEN a = :3; GET n = 51",
+		},
+		"flush that deletes each key": {
+			suffix: "SELECT 1; SET k 1; SELECT 0; FLUSHDB; HSET large x 1; SET new 1", conflicts: "large",
+			want: "HLEN a = :2; HLEN large = :200; GET text = old; GET new = 1",
+		},
+		"flush that a pattern does not name": {
+			suffix: "DEL a; FLUSHALL; SET text new", except: "DEL a", conflicts: "text", want: "GET text = old",
+		},
+		"computed strings": {
+			suffix: "MSET t1 old t2 old t3 old t4 old t5 old; DEL text t1 t2 t3 t4 t5; APPEND text x; EXPIRE text 3600;" +
+				"SETBIT t1 1 1; SETRANGE t2 1 x; SET t3 x NX; SETNX t4 x; SET t5 new",
+			except: "DEL t*", conflicts: "t1 t2 t3 t4 text", want: "GET text = old; GET t5 = new",
+		},
+		"rename onto an excepted deletion": {
+			suffix: "DEL b; RENAME a b", except: "DEL b", conflicts: "a b", want: "HLEN a = :2; HLEN b = :3",
 		},
 		"named flush": {
 			suffix: "FLUSHDB; INCR n; SET text new", except: "CLEAR", conflicts: "n",
@@ -146,9 +170,79 @@ func TestSalvageAfterExpiry(t *testing.T) {
 			before: "SET text old EX 3600; HSET large MANY; EXPIRE large 3600",
 			suffix: "SET text new; PERSIST large",
 			since:  "SET filler LONG; sleep; DEL filler; EXISTS text large = :0",
-			want:   "GET text = new; HGET large f0 = f1",
+			want:   "GET text = new; HGET large f0 = f1", newEpoch: true,
+		},
+		"eviction of unchanged elements": {
+			limit:  60_000,
+			before: "HSET large MANY; EXPIRE large 3600", suffix: "HSET large f0 f9",
+			since: "SET filler LONG; sleep; DEL filler; EXISTS large = :0", conflicts: "large",
+		},
+		"eviction by the mistake": {
+			limit:  60_000,
+			before: "SET text old EX 3600; HSET large MANY; EXPIRE large 3600",
+			suffix: "SET filler LONG; sleep; EXISTS text large = :0; DEL filler; HSET large x 1", except: "ANY filler",
+			since: "sleep", conflicts: "large", want: "GET text = old; HLEN large = :200",
 		},
 	} {
 		t.Run(name, func(t *testing.T) { bubble.Test(t, c.run) })
+	}
+}
+
+// A source keeps its value as long as the target is not written, whatever their size (R9).
+func TestSalvageKeepsSources(t *testing.T) {
+	const before = "HSET a f 1; HSET b f 1 g 2; SET text old; RPUSH todo 1 2; SADD set 1 2"
+	for name, c := range map[string]salvageCase{
+		"targets are written": {
+			suffix: "RENAME a c; LMOVE todo doing LEFT RIGHT; SMOVE set other 1",
+			want:   "EXISTS a = :0; HLEN c = :1; LLEN todo = :1; LLEN doing = :1; SCARD set = :1; SCARD other = :1",
+		},
+		"targets have changed": {
+			suffix:    "RENAME a c; MOVE text 1; LMOVE todo doing LEFT RIGHT; SMOVE set other 1",
+			since:     "SET c x; SELECT 1; SET text x; SELECT 0; RPUSH doing 9; SADD other 9",
+			conflicts: "a c doing other set text text todo",
+			want:      "HLEN a = :1; GET text = old; LLEN todo = :2; SCARD set = :2",
+		},
+		"target is not selected": {suffix: "RENAME a c", keys: "a", conflicts: "a", want: "HLEN a = :1"},
+		"source is a later target": {
+			suffix: "RENAME b c; RENAME a b", since: "SET c x", conflicts: "a b c", want: "HLEN a = :1; HLEN b = :2",
+		},
+		"source is written in the same record": {
+			suffix: "MULTI; RENAME text c; SET text new; EXEC", since: "SET c x", conflicts: "c text", want: "GET text = old",
+		},
+	} {
+		c.before = before
+		t.Run(name, func(t *testing.T) { bubble.Test(t, c.run) })
+	}
+}
+
+// The records that share a frame with the recovery target, and precede it, are not salvaged.
+func TestSalvageSkipsKeptRecords(t *testing.T) { bubble.Test(t, testSalvageSkipsKeptRecords) }
+func testSalvageSkipsKeptRecords(t *testing.T) {
+	nodes := startThreeNodes(t, laggedC)
+	a, n := nodes.nodes["a"], nodes.nodes["c"]
+	cut, _ := a.bigFrame(t)
+	nodes.waitSettled("a")
+	lost := uint64(a.logEnd().LSN - cut)
+	_, err := n.promote(admin.PromoteRequest{ToLSN: cut, AcceptCut: true})
+	requireNoError(t, err)
+	saved, err := n.api().DivergedSuffixes(t.Context())
+	requireNoError(t, err)
+	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Apply: true}); r.Same != 0 || r.Conflicts != 0 || r.Apply == 0 || r.Apply > lost {
+		t.Errorf("want only the keys of the last %d records: %+v", lost, r)
+	}
+}
+
+// CLEAR matches a FLUSHDB that deletes each key.
+func TestPromoteBeforeSmallFlush(t *testing.T) { bubble.Test(t, testPromoteBeforeSmallFlush) }
+func testPromoteBeforeSmallFlush(t *testing.T) {
+	nodes := startThreeNodes(t, laggedC)
+	nodes.waitSettled("a")
+	nodes.nodes["a"].inlineClient().runAll("SET other 1; SELECT 1; SET k 1; FLUSHDB")
+	nodes.waitSettled("a")
+	n := nodes.nodes["c"]
+	_, err := n.promote(admin.PromoteRequest{Before: "CLEAR", AcceptCut: true})
+	requireNoError(t, err)
+	if got := n.getInDB(1, "k"); got != "1" {
+		t.Errorf("after the rollback the key holds %q", got)
 	}
 }

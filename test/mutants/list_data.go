@@ -54,7 +54,7 @@ var dataMutants = []Mutant{
 		Find:    "case fromWrong && receivesValue(k):",
 		Replace: "case fromWrong && false:", Layers: layers(nodeTests.only("TestSalvageSkippedChanges"))},
 	{Name: "salvage-deletes-first-source", Rule: "R9", Critical: true, File: "internal/group/history/salvage_renames.go",
-		Find:    "grown := len(t.unwritten) > 0",
+		Find:    "grown := len(s.unwritten) > 0",
 		Replace: "grown := false", Layers: layers(nodeTests.only("TestSalvageSkippedChanges"))},
 	{Name: "salvage-takes-expiry-for-write", Rule: "R9", Critical: true, File: "internal/group/history/salvage_scan.go",
 		Find:    "case removal || changed.Expired:",

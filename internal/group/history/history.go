@@ -33,8 +33,7 @@ type Options struct {
 	Events      *events.Log
 	Peers       *peers.Client
 	Group       Group
-	IsRemoval   func(wal.Epoch, wal.LSN) bool // reports whether expiry or eviction wrote a record
-	Slots       *slots.Set                    // nil if cluster mode is off
+	Slots       *slots.Set // nil if cluster mode is off
 	Logger      *slog.Logger
 }
 

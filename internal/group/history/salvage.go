@@ -3,14 +3,12 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"repld/internal/group/history/predicate"
 	"repld/internal/kv"
-	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/wal"
@@ -40,13 +38,29 @@ type salvage struct {
 	parts  uint64
 	now    time.Time
 
-	// These fields are set by survey.
+	// carried are the hashes of the records that a point-in-time promotion kept and wrote again,
+	// and shared is how many of them the suffix starts with.
+	carried []uint64
+	shared  int
+	// unmarked is set if the state was below version 4 where the histories diverged. The suffix may
+	// then lack the notes of layout.Origin.
+	unmarked bool
+
+	// These fields are set by prescanSuffix.
 	swapped   [kv.Databases]bool // an operator must decide where the keys of these databases belong
 	moves     []keyMove
 	libraries map[string]*libraryChange
 	flushes   bool // the suffix has a flush
 
-	dependents nameSet // set by traceRenames
+	sources, targets nameSet // of the records that may move a value or an element
+
+	dependents nameSet // keys that build on a skipped change
+	kept       nameSet // sources whose value has gone to a key that is not written
+	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
+	unwritten map[uint64]wal.LSN
+
+	phase          phase
+	newlyUnwritten bool // the phase has added to unwritten
 }
 
 // Salvage reapplies the writes of a quarantined suffix on the active. Unless req.Apply is set, it
@@ -67,18 +81,12 @@ func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit fu
 }
 
 func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
+	if err := s.locateSuffix(ctx); err != nil {
+		return err
+	}
 	raw, err := s.prescanSuffix(ctx)
 	if err != nil {
 		return err
-	}
-	from := s.result.From
-	if at, err := s.o.Log.PositionAt(from.LSN); errors.Is(err, wal.ErrTrimmed) {
-		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("cannot detect conflicts: the log of %s starts after LSN %d, where the histories diverged; inspect the records with replctl diverged export",
-			s.o.Node, from.LSN)}
-	} else if err != nil {
-		return err
-	} else if at != from {
-		return admin.UsageErrorf("quarantined range %s starts at %s, which is not in the history of %s", s.req.Name, from, s.o.Node)
 	}
 	if err := s.findMoveSources(ctx); err != nil {
 		return err
@@ -87,30 +95,50 @@ func (s *salvage) run(ctx context.Context, emit func(admin.Event)) error {
 		return err
 	}
 	s.parts = uint64(raw/salvageMemory) + 1
-	for part := range s.parts {
-		if err := s.processPartition(ctx, part); err != nil {
+	// A source may hold the only copy of a value until its target is written. So the targets are
+	// decided before anything is written, and the sources are written last.
+	for again := len(s.targets) > 0; again; {
+		if again, err = s.runPhase(ctx, phaseTargets, emit); err != nil {
 			return err
 		}
-		if s.parts > 1 {
-			emit(admin.Event{Message: fmt.Sprintf("part %d of %d", part+1, s.parts), Percent: 100 * float64(part+1) / float64(s.parts)})
+	}
+	if _, err := s.runPhase(ctx, phaseOthers, emit); err != nil {
+		return err
+	}
+	if len(s.sources)+len(s.moves) > 0 {
+		if _, err := s.runPhase(ctx, phaseSources, emit); err != nil {
+			return err
 		}
 	}
 	return s.salvageLibraries(ctx)
 }
 
-// eachRecord reads the suffix from its beginning.
-func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
-	x, err := s.openSuffix(ctx, s.req.Node, s.req.Name)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = x.close() }()
-	s.result.From, s.result.To, s.result.Records = x.metadata.From, x.metadata.To, x.metadata.Records
-	return x.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
-		if !changes.Conversion { // either history converts in its own time
-			fn(r, changes)
+// phase selects the keys of one pass over all parts.
+type phase string
+
+const (
+	phaseTargets phase = "checking renamed keys" // only decides, also on keys that are not selected
+	phaseOthers  phase = "keys"
+	phaseSources phase = "renamed keys"
+)
+
+// runPhase processes the keys of a phase. It reports whether that has kept further sources.
+func (s *salvage) runPhase(ctx context.Context, p phase, emit func(admin.Event)) (bool, error) {
+	s.phase, s.newlyUnwritten = p, false
+	for part := range s.parts {
+		if err := s.processPartition(ctx, part); err != nil {
+			return false, err
 		}
-	})
+		if s.parts > 1 {
+			emit(admin.Event{Message: fmt.Sprintf("%s: part %d of %d", p, part+1, s.parts), Percent: 100 * float64(part+1) / float64(s.parts)})
+		}
+	}
+	if !s.newlyUnwritten || p == phaseSources {
+		return false, nil
+	}
+	before := len(s.kept)
+	err := s.traceBackward(ctx, s.kept)
+	return len(s.kept) > before, err
 }
 
 // processPartition processes the keys of one hash partition.
@@ -141,7 +169,10 @@ func (s *salvage) processPartition(ctx context.Context, part uint64) error {
 	if err := s.writeBatch(ctx, seen, batch); err != nil {
 		return err
 	}
-	s.reportKeys(keys)
+	s.noteUnwrittenTargets(keys)
+	if s.phase != phaseTargets {
+		s.reportKeys(keys)
+	}
 	return nil
 }
 

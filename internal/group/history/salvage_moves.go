@@ -33,6 +33,7 @@ func (u linkedKeys) bytes() (n int) {
 // returns its size.
 func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
 	s.libraries = map[string]*libraryChange{}
+	s.sources, s.targets = nameSet{}, nameSet{}
 	targets := map[keychange.Name]kv.ID{}
 	settle := func(match func(keychange.Name) bool) {
 		for name, id := range targets {
@@ -48,6 +49,7 @@ func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
 			s.countDatabaseChange(e)
 			settle(func(name keychange.Name) bool { return name.AffectedBy(e) })
 		}
+		s.noteSourcesAndTargets(changes.Keys)
 		halfExcepted := s.indirectExclusionFilter(changes.Keys)
 		for _, k := range changes.Keys {
 			// Without the mistake the key might still hold these rows, whatever follows.
@@ -79,7 +81,7 @@ func (s *salvage) countDatabaseChange(e layout.Effect) {
 	case e.Op == layout.OpSwap:
 		s.result.Swaps++
 		s.swapped[e.Database], s.swapped[e.Other] = true, true
-	case s.except != nil && s.except.Matches(e):
+	case s.exceptsFlushes():
 		s.result.Excepted++
 	default:
 		s.result.Clears++

@@ -10,6 +10,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
+	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
@@ -21,10 +22,38 @@ func hashName(n keychange.Name) uint64 { return xxhash.Sum64String(n.Key) + uint
 func (s nameSet) add(n keychange.Name)      { s[hashName(n)] = true }
 func (s nameSet) has(n keychange.Name) bool { return s[hashName(n)] }
 
-// receivesValue and givesValue report whether a change may be the target or the source of a RENAME
-// or MOVE. The log has no commands, so any record with both kinds of change counts as one.
-func receivesValue(k *keychange.Key) bool { return !k.Deleted && (k.Assigned || k.HasFullValue()) }
-func givesValue(k *keychange.Key) bool    { return k.Deleted && !k.Expired }
+// receivesValue and givesValue report whether a change may be the target or the source of a RENAME,
+// MOVE, LMOVE or SMOVE. A transaction or script can do the same with other commands, so any record
+// with both kinds of change counts as one.
+func receivesValue(k *keychange.Key) bool {
+	return !k.Deleted && (k.Assigned || k.HasFullValue() || k.Entry.Type == kv.TypeList || k.Entry.Type == kv.TypeSet)
+}
+
+func givesValue(k *keychange.Key) bool { return k.Source || k.Deleted && !k.Expired && !k.Evicted }
+
+// noteSourcesAndTargets adds the keys of a record that may move a value to s.sources and s.targets.
+func (s *salvage) noteSourcesAndTargets(keys []*keychange.Key) {
+	if !slices.ContainsFunc(keys, givesValue) || !slices.ContainsFunc(keys, receivesValue) {
+		return
+	}
+	for _, k := range keys {
+		if givesValue(k) {
+			s.sources.add(k.Name)
+		}
+		if receivesValue(k) {
+			s.targets.add(k.Name)
+		}
+	}
+}
+
+// noteUnwrittenTargets adds the targets that are in conflict to s.unwritten.
+func (s *salvage) noteUnwrittenTargets(keys netEffects) {
+	for _, k := range keys {
+		if h := hashName(k.Name); k.verdict == admin.SalvageConflict && s.targets.has(k.Name) && s.unwritten[h] < k.lsn {
+			s.unwritten[h], s.newlyUnwritten = k.lsn, true
+		}
+	}
+}
 
 // renameTrace finds the keys that chains of renames connect with a skipped change. Forward, a value
 // that builds on such a change must reach no other key. Backward, a key must not be deleted if its
@@ -33,30 +62,34 @@ type renameTrace struct {
 	*salvage
 	flushed   [kv.Databases]bool
 	recovered nameSet // sources of renames after a flush that exist in the new history
-	targets   nameSet // of the renames so far
+	renamed   nameSet // the targets so far
 	restored  nameSet // keys that would still have a value without a skipped deletion
 	wrong     nameSet // keys whose present value builds on a skipped change
-
-	unwritten map[uint64]wal.LSN // by hashName: what the key receives up to this LSN is not written
 }
 
 // traceRenames sets s.dependents.
 func (s *salvage) traceRenames(ctx context.Context) error {
-	s.dependents = nameSet{}
+	s.dependents, s.kept, s.unwritten = nameSet{}, nameSet{}, map[uint64]wal.LSN{}
 	if s.except == nil && !s.flushes {
 		return nil
 	}
-	t := &renameTrace{salvage: s, recovered: nameSet{}, targets: nameSet{}, restored: nameSet{}, wrong: nameSet{},
-		unwritten: map[uint64]wal.LSN{}}
+	t := &renameTrace{salvage: s, recovered: nameSet{}, renamed: nameSet{}, restored: nameSet{}, wrong: nameSet{}}
 	if err := t.findRecoveredSources(ctx); err != nil {
 		return err
 	}
-	err := s.eachRecord(ctx, t.traceForward)
+	if err := s.eachRecord(ctx, t.traceForward); err != nil {
+		return err
+	}
+	return s.traceBackward(ctx, s.dependents)
+}
+
+// traceBackward adds to sources the keys whose values have gone to a key in s.unwritten.
+func (s *salvage) traceBackward(ctx context.Context, sources nameSet) (err error) {
 	// The suffix can only be read forward, so each pass goes back by one rename.
-	for grown := len(t.unwritten) > 0; grown && err == nil; {
+	for grown := len(s.unwritten) > 0; grown && err == nil; {
 		grown = false
 		err = s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
-			grown = t.keepSources(r.LSN, changes.Keys) || grown
+			grown = s.keepSources(r.LSN, changes.Keys, sources) || grown
 		})
 	}
 	return err
@@ -133,14 +166,11 @@ func (t *renameTrace) traceForward(r wal.Record, changes keychange.Record) {
 			t.addDependent(r.LSN, k)
 		case t.restored.has(k.Name) || t.flushed[k.Database] && t.recovered.has(k.Name):
 			t.wrong.add(k.Name) // dependsOnException decides on the key itself
-			if t.targets.has(k.Name) {
-				t.unwritten[hashName(k.Name)] = r.LSN
-			}
 		}
 		if k.Deleted {
 			delete(t.wrong, hashName(k.Name))
 		} else if renames && receivesValue(k) {
-			t.targets.add(k.Name)
+			t.renamed.add(k.Name)
 		}
 	}
 }
@@ -149,7 +179,7 @@ func (t *renameTrace) addFlush(e layout.Effect) {
 	for db := range t.flushed {
 		t.flushed[db] = t.flushed[db] || keychange.Name{Database: db}.AffectedBy(e)
 	}
-	maps.Copy(t.restored, t.targets)
+	maps.Copy(t.restored, t.renamed)
 }
 
 func (t *renameTrace) addDependent(lsn wal.LSN, k *keychange.Key) {
@@ -158,20 +188,20 @@ func (t *renameTrace) addDependent(lsn wal.LSN, k *keychange.Key) {
 	t.unwritten[hashName(k.Name)] = lsn
 }
 
-// keepSources makes the sources in a record dependents if one of its targets is not written. It
-// reports whether it has found anything new.
-func (t *renameTrace) keepSources(lsn wal.LSN, keys []*keychange.Key) (grown bool) {
-	lost := func(k *keychange.Key) bool { return receivesValue(k) && lsn <= t.unwritten[hashName(k.Name)] }
+// keepSources adds the sources in a record to sources if one of its targets is not written. It
+// reports whether it has added to s.unwritten.
+func (s *salvage) keepSources(lsn wal.LSN, keys []*keychange.Key, sources nameSet) (grown bool) {
+	lost := func(k *keychange.Key) bool { return receivesValue(k) && lsn <= s.unwritten[hashName(k.Name)] }
 	if !slices.ContainsFunc(keys, lost) {
 		return false
 	}
 	for _, k := range keys {
-		if !givesValue(k) || t.excludesKey(k) {
+		if !givesValue(k) || s.excludesKey(k) {
 			continue
 		}
-		t.dependents.add(k.Name)
-		if h := hashName(k.Name); t.unwritten[h] < lsn {
-			t.unwritten[h], grown = lsn, true
+		sources.add(k.Name)
+		if h := hashName(k.Name); s.unwritten[h] < lsn {
+			s.unwritten[h], grown = lsn, true
 		}
 	}
 	return grown

@@ -30,10 +30,12 @@ type netEffect struct {
 	shortened bool
 
 	exceptions []excludedChange
-	touched    bool // modified in the new history
-	removed    bool // deleted by expiry or eviction in the new history
-	reapplied  bool // the only modification has written this value
-	trimmed    bool // changed by expiry or eviction since the last modification
+	computed   wal.LSN // of the last change that may have computed a string from the previous value
+	touched    bool    // modified in the new history
+	removed    bool    // deleted by expiry or eviction in the new history
+	evicted    bool    // deleted by eviction in the new history
+	reapplied  bool    // the only modification has written this value
+	trimmed    bool    // changed by expiry or eviction since the last modification
 	older      olderRows
 	expired    bool // the last change deletes the key after its expiry time
 
@@ -97,8 +99,12 @@ func (s *salvage) selectsKey(name keychange.Name) bool {
 }
 
 // excludesKey reports whether --except matches a change. Expiry follows from a write, so it is
-// excluded only together with the writes of its key.
+// excluded only together with the writes of its key. Any excluded write may have caused an
+// eviction.
 func (s *salvage) excludesKey(k *keychange.Key) bool {
+	if k.Evicted && !k.Expired {
+		return s.except != nil
+	}
 	if k.Expired && !s.excludesKey(&keychange.Key{Name: k.Name}) {
 		return false
 	}
@@ -111,7 +117,9 @@ func (s *salvage) indirectExclusionFilter(keys []*keychange.Key) func(*keychange
 	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excludesKey(k) })
 	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excludesKey(k) })
 	moved = moved || s.mayRenameExcepted(keys)
-	return func(k *keychange.Key) bool { return write && k.Deleted || moved && (k.Assigned || k.HasFullValue()) }
+	return func(k *keychange.Key) bool {
+		return write && (k.Deleted || k.Source) || moved && (k.Assigned || k.HasFullValue())
+	}
 }
 
 // mayRenameExcepted reports whether a record deletes a key whose writes are excepted, and gives a
@@ -149,9 +157,15 @@ func (s *salvage) collectNetEffects(ctx context.Context, part uint64) (netEffect
 
 func (c *effectCollector) includesKey(name keychange.Name) bool {
 	if c.moved[name] {
-		return c.part == 0
+		return c.part == 0 && c.phase != phaseOthers
 	}
-	return xxhash.Sum64String(name.Key)%c.parts == c.part && c.selectsKey(name)
+	if xxhash.Sum64String(name.Key)%c.parts != c.part {
+		return false
+	}
+	if c.phase == phaseTargets {
+		return c.targets.has(name)
+	}
+	return c.selectsKey(name) && c.sources.has(name) == (c.phase == phaseSources)
 }
 
 func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
@@ -177,7 +191,12 @@ func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 			k.exceptedExpiry = change.Entry.ExpireAt
 			continue
 		}
-		c.result.Effects++
+		if c.phase != phaseTargets {
+			c.result.Effects++
+		}
+		if changes.Origin.Computed || c.unmarked {
+			k.computed = r.LSN
+		}
 		k.lsn, k.expired = r.LSN, change.Expired
 		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry
 		if change.Meta || !k.meta {
@@ -188,7 +207,7 @@ func (c *effectCollector) addRecord(r wal.Record, changes keychange.Record) {
 }
 
 func (c *effectCollector) addFlush(lsn wal.LSN, e layout.Effect) {
-	flush := excludedChange{lsn: lsn, unasked: c.except == nil || !c.except.Matches(e)}
+	flush := excludedChange{lsn: lsn, unasked: !c.exceptsFlushes()}
 	for _, k := range c.keys {
 		if k.AffectedBy(e) {
 			k.recordExcluded(flush)

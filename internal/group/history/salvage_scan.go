@@ -2,7 +2,6 @@ package history
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -16,14 +15,12 @@ import (
 // diverged. Expiry and eviction are not modifications.
 type conflictScanner struct {
 	reader    *wal.Reader
-	from      wal.Position
-	isRemoval func(wal.Epoch, wal.LSN) bool
 	keys      netEffects
 	byID      map[kv.ID][]*netEffect // the keys that need rows from before the suffix
 	libraries map[string]*libraryChange
 	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
 	// to the old history.
-	carried uint64
+	carried int
 }
 
 // newConflictScanner returns a scanner for keys. The caller closes its reader.
@@ -38,7 +35,7 @@ func (s *salvage) newConflictScanner(keys netEffects) (*conflictScanner, error) 
 			byID[k.entry.Rows] = append(byID[k.entry.Rows], k)
 		}
 	}
-	return &conflictScanner{reader: r, from: s.result.From, isRemoval: s.o.IsRemoval, keys: keys, byID: byID}, nil
+	return &conflictScanner{reader: r, carried: s.shared, keys: keys, byID: byID}, nil
 }
 
 // scanTo reads the log up to lsn.
@@ -60,26 +57,17 @@ func (h *conflictScanner) scanTo(lsn wal.LSN) error {
 
 func (h *conflictScanner) scanRecord(frame wal.Header, r wal.Record) error {
 	switch {
-	case r.Kind == wal.KindEpochStart:
-		var start wal.EpochStart
-		if err := json.Unmarshal(r.Payload, &start); err != nil {
-			return fmt.Errorf("epoch start at LSN %d: %w", r.LSN, err)
-		}
-		if start.Previous == h.from {
-			h.carried = start.Carried
-		}
-		return nil
 	case !r.Kind.Effects():
 		return nil
 	case h.carried > 0:
 		h.carried--
 		return nil
 	}
-	changes, err := keychange.DecodeAt(r, frame.Time)
+	changes, err := keychange.DecodeWithOrigin(r, frame.Time)
 	if changes.Conversion {
 		return err
 	}
-	removal := h.isRemoval(frame.Epoch, r.LSN) ||
+	removal := changes.Origin.Expiry || changes.Origin.Eviction ||
 		len(changes.Keys) > 0 && !slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return !k.Expired })
 	h.scanRows(changes, removal)
 	for _, e := range changes.Databases {
@@ -94,6 +82,7 @@ func (h *conflictScanner) scanRecord(frame wal.Header, r wal.Record) error {
 		case k == nil:
 		case removal || changed.Expired:
 			k.removed, k.trimmed = k.removed || changed.Deleted, true
+			k.evicted = k.evicted || changed.Evicted && !changed.Expired
 		default:
 			k.touched, k.reapplied, k.trimmed = true, !k.touched && k.isWrittenBy(changed), false
 		}

@@ -21,6 +21,7 @@ const (
 	reasonExcepted   = "depends on a change excluded by --except"
 	reasonFlushed    = "depends on a flush, which is not repeated"
 	reasonSkipped    = "depends on a flush or on a change excluded by --except"
+	reasonKept       = "its value may have moved to a key that is a conflict or is not selected"
 	reasonRows       = "its older elements are not available"
 	reasonShortened  = "a large range of its elements was removed, which is not repeated"
 	reasonSweeping   = "the rows of a removed range are still being deleted: run salvage again"
@@ -54,7 +55,7 @@ func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 			held[k.entry.Rows] = false // only one key can take these rows
 		}
 	}
-	if u.spreadConflict() || !s.req.Apply {
+	if u.spreadConflict() || !s.req.Apply || s.phase == phaseTargets {
 		return nil
 	}
 	return u.write(t)
@@ -96,9 +97,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 	if err == nil && !k.complete {
 		sweeping, err = collection.HoldsRemovedRows(t, k.entry.Rows)
 	}
-	// Without a write of the meta row, the key has kept the TTL under which it expired or was
-	// evicted.
-	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) || !k.meta && !k.touched && k.current.Type == 0
+	// Without a write of the meta row, the key has kept the TTL under which it expired.
+	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) || !k.meta && !k.touched && !k.evicted && k.current.Type == 0
 	k.verdict, k.reason = admin.SalvageConflict, ""
 	switch {
 	case err != nil:
@@ -126,6 +126,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.reason = reasonStream
 	case k.dependsOnException():
 		k.reason = s.skippedReason()
+	case s.kept.has(k.Name):
+		k.reason = reasonKept
 	case expired && !k.deleted():
 		k.verdict = admin.SalvageExpired
 	case !k.complete && !available:
@@ -145,7 +147,7 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 // dependsOnException reports whether the key might hold something else had the excepted changes not
 // happened. The log has results, not commands: after an excepted DEL of a hash, HSET of one field
 // looks like a hash of one field. If the operator has named the change, a string that follows a
-// string is taken to replace it, unless it looks computed.
+// string is taken to replace it, unless it is marked as computed or looks so.
 func (k *netEffect) dependsOnException() bool {
 	return k.expiredByMistake || slices.ContainsFunc(k.exceptions, func(x excludedChange) bool {
 		if !x.written {
@@ -155,7 +157,7 @@ func (k *netEffect) dependsOnException() bool {
 			x.held = k.entry.Type
 		}
 		return x.lsn <= k.lsn && x.held != 0 &&
-			(x.unasked || isCollection(x.held) || isCollection(k.entry.Type) || looksComputed(k.entry))
+			(x.unasked || x.lsn <= k.computed || isCollection(x.held) || isCollection(k.entry.Type) || looksComputed(k.entry))
 	})
 }
 

@@ -46,7 +46,7 @@ func (s *suffixReader) eachRecord(ctx context.Context, fn func(wal.Record, keych
 			return err
 		}
 		if err := f.Each(func(r wal.Record) error {
-			changes, err := keychange.DecodeAt(r, f.Time)
+			changes, err := keychange.DecodeWithOrigin(r, f.Time)
 			if err == nil {
 				fn(r, changes)
 			}

@@ -3,12 +3,10 @@ package writes
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/wal"
 )
 
 // Removal describes a record that removes items of a kind of kv.Work. If Find or Remove needs the
@@ -47,7 +45,8 @@ func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit 
 		if err != nil || len(items) == 0 {
 			return err
 		}
-		err = s.recordRemovalLocked(seq, now, func(t *kv.Txn) error {
+		err = seq.Record(now, func(t *kv.Txn) error {
+			t.MarkExpiry()
 			for ; handled < len(items) && left > 0; handled++ {
 				n, err := r.Remove(t, items[handled], left)
 				if err != nil {
@@ -71,30 +70,4 @@ func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit 
 		return Removed{}, err
 	}
 	return Removed{handled, removed, left <= 0}, nil
-}
-
-// maxRemovals is how many records [Sequencer.IsRemoval] remembers at least: 1 MiB of LSNs.
-const maxRemovals = 1 << 17
-
-// recordRemovalLocked writes a record that removes data which no client asked to remove.
-func (s *Sequencer) recordRemovalLocked(seq backend.Sequence, now time.Time, fn func(*kv.Txn) error) error {
-	before := s.mu.last
-	err := seq.Record(now, fn)
-	if s.mu.last > before { // further records are those of blocked commands
-		if len(s.mu.removals) == 2*maxRemovals {
-			s.mu.removals = slices.Delete(s.mu.removals, 0, maxRemovals)
-		}
-		s.mu.removals = append(s.mu.removals, before+1)
-	}
-	return err
-}
-
-// IsRemoval reports whether expiry or eviction is known to have written a record. In the log, an
-// eviction looks like DEL and the expiry of a field like HDEL, so only recent records of this
-// node's latest epoch are known.
-func (s *Sequencer) IsRemoval(epoch wal.Epoch, lsn wal.LSN) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, found := slices.BinarySearch(s.mu.removals, lsn)
-	return found && epoch == s.mu.epoch
 }

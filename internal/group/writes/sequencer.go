@@ -49,8 +49,6 @@ type Sequencer struct {
 		last    wal.LSN           // last record that was appended
 		batch   sequence          // the evaluation in progress
 		waits   backend.WaitTable // commands that are blocked on keys
-
-		removals []wal.LSN // ascending; see IsRemoval
 	}
 }
 
@@ -89,7 +87,6 @@ func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Seque
 		panic("node: sequencer started twice")
 	}
 	s.mu.gate, s.mu.epoch, s.mu.overlay, s.mu.last = gatePaused, epoch, overlay, last
-	s.mu.removals = nil
 	s.replies.beginEpoch()
 	s.writer.Store(w)
 	s.mu.resumed = make(chan struct{})

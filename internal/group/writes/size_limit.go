@@ -41,6 +41,9 @@ func (s *Sequencer) SizeStatus() (size kv.SizeStatus, open bool) {
 // Evict is like WriteRecord for a record that evicts keys. It also passes the kv.Sequencer to fn.
 func (s *Sequencer) Evict(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
 	return s.RunRestartable(ctx, func(seq backend.Sequence) error {
-		return s.recordRemovalLocked(seq, now, func(t *kv.Txn) error { return fn(s.mu.overlay, t) })
+		return seq.Record(now, func(t *kv.Txn) error {
+			t.MarkEviction()
+			return fn(s.mu.overlay, t)
+		})
 	})
 }

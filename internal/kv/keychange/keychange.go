@@ -25,6 +25,8 @@ type Record struct {
 	Garbage []layout.ID
 	// Conversion is true if the record changes only how the values of Keys are stored.
 	Conversion bool
+	// Origin is set only by DecodeWithOrigin.
+	Origin layout.Origin
 }
 
 // Name identifies a key.
@@ -60,6 +62,9 @@ type Key struct {
 	OldExpireAt int64
 	// Expired is true if the record deletes the key after its expiry time. Only DecodeAt sets it.
 	Expired bool
+	// Evicted is true if eviction deletes the key, and Source if its value or one of its elements
+	// moves to another key. Only DecodeWithOrigin sets them.
+	Evicted, Source bool
 }
 
 // Library is the change of a function library.

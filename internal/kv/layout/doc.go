@@ -96,5 +96,6 @@
 //	system  kind 1     00 'i', 00 'n', 00 'n' ks
 //
 // The active writes the first such record only after every data node has used a protocol version
-// that supports them. Until then, a downgrade by one release is possible.
+// that supports them. Until then, a downgrade by one release is possible. From then on, a record
+// with a note for [ReadOrigin] is KindEffects2 too.
 package layout

@@ -97,6 +97,7 @@ func cmdMove(c *Call) error {
 		return nil
 	}
 	c.W.Int(1)
+	c.Txn.MarkSource(key)
 	return c.Txn.MoveToDB(key, to)
 }
 

@@ -91,6 +91,7 @@ func (c *Call) rename(unlessExists bool) (done bool, err error) {
 			return false, err
 		}
 	}
+	c.Txn.MarkSource(from)
 	return true, c.Txn.Rename(from, to)
 }
 

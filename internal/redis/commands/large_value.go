@@ -97,6 +97,7 @@ func (c *Call) OpenString(key []byte) (s kv.String, ok bool, err error) {
 
 // SetRange overwrites a part of s, the string at key, and extends it if necessary.
 func (c *Call) SetRange(key []byte, s kv.String, offset int, part []byte) error {
+	c.Txn.MarkComputed()
 	edit, err := c.Txn.EditString(key, s, offset+len(part))
 	if err != nil {
 		return err

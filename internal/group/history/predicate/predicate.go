@@ -44,6 +44,9 @@ func Parse(text string) (EffectFilter, error) {
 	return p, nil
 }
 
+// NamesFlushes reports whether the predicate is CLEAR.
+func (p EffectFilter) NamesFlushes() bool { return p.op == layout.OpClear }
+
 // Matches reports whether the predicate matches e.
 func (p EffectFilter) Matches(e layout.Effect) bool {
 	switch {
@@ -82,5 +85,14 @@ func (p EffectFilter) Count(r wal.Record) (n uint64, err error) {
 		}
 		return nil
 	})
+	if err != nil || n > 0 {
+		return n, err
+	}
+	origin, err := layout.ReadOrigin(r)
+	for _, db := range origin.Flushed {
+		if p.Matches(keychange.FlushOf(db)) {
+			n++
+		}
+	}
 	return n, err
 }

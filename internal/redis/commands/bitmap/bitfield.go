@@ -112,6 +112,7 @@ func cmdBitField(c *commands.Call) error {
 		_, err := runBitOps(c, ops, s.ReadAt, nil)
 		return err
 	}
+	c.Txn.MarkComputed()
 	edit, err := c.Txn.EditString(c.Args[1], s, int(length))
 	if err != nil {
 		return err

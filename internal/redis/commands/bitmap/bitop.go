@@ -21,6 +21,7 @@ func cmdBitOp(c *commands.Call) error {
 		_, err := c.Txn.Delete(c.Args[2])
 		return err
 	}
+	c.Txn.MarkComputed() // the target is often one of the operands
 	return c.Txn.Set(c.Args[2], result, 0)
 }
 

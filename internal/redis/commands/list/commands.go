@@ -486,6 +486,7 @@ func moveElement(c *commands.Call, source, target []byte, fromLeft, toLeft bool)
 	}
 	c.W.Bulk(c.Scratch)
 	if to != from {
+		c.Txn.MarkSource(source)
 		if err := from.Save(); err != nil {
 			return false, err
 		}

@@ -93,6 +93,7 @@ func cmdSMove(c *commands.Call) error {
 		return err
 	}
 	c.W.Int(1)
+	c.Txn.MarkSource(c.Args[1])
 	if err := from.Save(); err != nil {
 		return err
 	}

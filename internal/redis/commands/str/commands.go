@@ -98,6 +98,7 @@ func cmdSetNX(c *commands.Call) error {
 		return nil
 	}
 	c.W.Int(1)
+	c.Txn.MarkComputed()
 	return c.Txn.Set(c.Args[1], c.Args[2], 0)
 }
 
@@ -165,6 +166,7 @@ func cmdMSetNX(c *commands.Call) error {
 		}
 	}
 	c.W.Int(1)
+	c.Txn.MarkComputed()
 	return putAll(c)
 }
 
@@ -186,6 +188,7 @@ func cmdAppend(c *commands.Call) error {
 	}
 	if !ok {
 		c.W.Int(int64(len(tail)))
+		c.Txn.MarkComputed()
 		return c.Txn.Set(key, tail, 0)
 	}
 	if s.Len()+len(tail) > c.Shared.MaxString {

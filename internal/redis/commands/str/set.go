@@ -117,6 +117,9 @@ func (o *setOptions) put(c *commands.Call, key, value []byte, expireAt int64) er
 		}
 		expireAt = e.ExpireAt
 	}
+	if o.nx {
+		c.Txn.MarkComputed()
+	}
 	return put(c, key, value, expireAt)
 }
 

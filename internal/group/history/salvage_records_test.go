@@ -1,0 +1,36 @@
+package history
+
+import (
+	"testing"
+
+	"repld/internal/group/history/predicate"
+	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
+)
+
+// An older release logs the FLUSHDB of a small database as deletions that leave it empty.
+func TestAssumeFlushes(t *testing.T) {
+	for _, c := range []struct {
+		unmarked      bool
+		except        string
+		flushes, keys int
+	}{
+		{false, "SET x", 0, 1},
+		{true, "SET x", 1, 1},
+		{true, "CLEAR", 1, 0},
+		{true, "DEL k", 0, 1},
+	} {
+		except, err := predicate.Parse(c.except)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes := keychange.Record{
+			Keys:   []*keychange.Key{{Name: keychange.Name{Database: 1, Key: "k"}, Deleted: true}},
+			Origin: layout.Origin{Emptied: []int{1}},
+		}
+		(&salvage{unmarked: c.unmarked, except: &except}).assumeFlushes(&changes)
+		if len(changes.Databases) != c.flushes || len(changes.Keys) != c.keys {
+			t.Errorf("%+v: got %d flushes and %d keys", c, len(changes.Databases), len(changes.Keys))
+		}
+	}
+}

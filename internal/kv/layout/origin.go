@@ -1,0 +1,78 @@
+package layout
+
+import "repld/wal"
+
+// These notes say why a record has its effects, which salvage cannot tell from the rows. They
+// change no effect. Releases that know state version 4 write them in every state that admits
+// KindEffects2.
+const (
+	// NoteExpiry marks a record that removes expired or unreferenced data.
+	NoteExpiry = 'x'
+	// NoteEviction marks a record that evicts keys.
+	NoteEviction = 'e'
+	// NoteComputed marks a record with a string that depends on what its key held before, or on its
+	// absence, as after APPEND, SETBIT or SET NX.
+	NoteComputed = 'p'
+	// NoteFlushed names a database that FLUSHDB has emptied by one deletion per key: database.
+	NoteFlushed = 'F'
+	// NoteSource names a key whose value, or one of its elements, moves to another key of the
+	// record: database · key.
+	NoteSource = 'm'
+)
+
+// Origin is what a record says about the cause of its effects. Its slices alias the payload.
+type Origin struct {
+	Expiry, Eviction, Computed bool // the record has the note of that name
+
+	Flushed []int       // see NoteFlushed
+	Sources []SourceKey // see NoteSource
+	// Emptied are the databases whose key count the record sets to 0.
+	Emptied []int
+	// Version is the state version that the record raises the state to, or 0.
+	Version int
+}
+
+// SourceKey is the key of a NoteSource.
+type SourceKey struct {
+	Database int
+	Key      []byte
+}
+
+// ReadOrigin returns the origin of a record, which is zero for one without effects.
+func ReadOrigin(r wal.Record) (o Origin, err error) {
+	if !r.Kind.Effects() {
+		return o, nil
+	}
+	p, err := Parse(r.Kind, r.Payload)
+	if err != nil {
+		return o, err
+	}
+	for note := range p.eachAnnotation() {
+		switch {
+		case note[0] == NoteExpiry:
+			o.Expiry = true
+		case note[0] == NoteEviction:
+			o.Eviction = true
+		case note[0] == NoteComputed:
+			o.Computed = true
+		case note[0] == NoteFlushed && len(note) == 2 && note[1] < Databases:
+			o.Flushed = append(o.Flushed, int(note[1]))
+		case note[0] == NoteSource && len(note) >= 2:
+			o.Sources = append(o.Sources, SourceKey{databaseOf(note[1]), note[2:]})
+		}
+	}
+	counts := p.OtherCounts
+	if p.HasCount {
+		counts = append(counts, KeyCount{Keys: p.Count})
+	}
+	for _, c := range counts {
+		if c.Keys != 0 {
+			continue
+		}
+		if _, databases := p.collectionKeys(); databases[c.Keyspace] != NoDatabase {
+			o.Emptied = append(o.Emptied, databases[c.Keyspace])
+		}
+	}
+	o.Version = int(p.Version)
+	return o, nil
+}

@@ -1,0 +1,30 @@
+package kv
+
+import (
+	"bytes"
+
+	"repld/internal/kv/layout"
+)
+
+// MarkExpiry notes that the record removes expired or unreferenced data.
+func (t *Txn) MarkExpiry() { t.addOrigin([]byte{layout.NoteExpiry}) }
+
+// MarkEviction notes that the record evicts keys.
+func (t *Txn) MarkEviction() { t.addOrigin([]byte{layout.NoteEviction}) }
+
+// MarkComputed notes that a string of the record depends on what its key held before.
+func (t *Txn) MarkComputed() { t.addOrigin([]byte{layout.NoteComputed}) }
+
+// MarkSource notes that the value of key, or one of its elements, moves to another key.
+func (t *Txn) MarkSource(key []byte) {
+	t.addOrigin(append([]byte{layout.NoteSource, byte(t.db)}, key...))
+}
+
+// addOrigin adds a note for [layout.ReadOrigin]. No note is worth the first KindEffects2 record of
+// a state, which would end the possibility of a downgrade.
+func (t *Txn) addOrigin(note []byte) {
+	t.formatV2 = t.formatV2 || t.q.formatV2
+	if n := len(t.origins); n == 0 || !bytes.Equal(t.origins[n-1], note) {
+		t.origins = append(t.origins, note)
+	}
+}
