@@ -14,7 +14,7 @@
 //	type    packed                      unpacked
 //	list    elements                    first u64 · last u64 · count of fractional positions
 //	set     members                     -
-//	zset    score f64 · member, sorted  lowest · highest: up to 32 bytes of score · member
+//	zset    score f64 · member, sorted  lowest · highest: prefixes of score · member
 //	hash    field · value [· expiry]    -
 //	stream  never packed                first, last and highest deleted ID · entries added
 //
@@ -53,7 +53,8 @@
 //	54 number(4) ms seq  -                                        pending entries by consumer
 //
 // Bounds include every element, but need not be tight. They let a search for the first element
-// start after the tombstones of removed ones.
+// start after the tombstones of removed ones. Those of a sorted set have at most 32 bytes before
+// state version 4.
 //
 // A change to the format of a row requires a new flag in the meta row, set before the first such
 // row is written. Versions that do not know the flag then reject the record with a version error.

@@ -32,8 +32,13 @@ const (
 // RowsPerMember is the number of rows of each member in a large sorted set.
 const RowsPerMember = 2
 
-// boundBytes is the length to which lowest and highest truncate a score and its member.
-const boundBytes = 32
+// lowest and highest truncate a score and its member to boundBytes. While members that share more
+// bytes are popped, a bound grows by boundStep at a time.
+const (
+	boundBytes    = 32
+	boundStep     = 8
+	maxBoundBytes = 512
+)
 
 // Open initializes z from the entry of key. If ok is false, the sorted set is empty.
 func (z *ZSet) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
@@ -186,11 +191,12 @@ func (z *ZSet) writeMemberRows(e ScoredMember) error {
 
 // widenBounds makes the bounds include a rank row.
 func (z *ZSet) widenBounds(name []byte) {
-	short := name[1:min(len(name), 1+boundBytes)]
-	if len(z.lowest) == 0 || bytes.Compare(short, z.lowest) < 0 {
+	key := name[1:]
+	short := key[:min(len(key), boundBytes)]
+	if len(z.lowest) == 0 || bytes.Compare(key, z.lowest) < 0 {
 		z.lowest, z.changed = bytes.Clone(short), true
 	}
-	if bytes.Compare(short, z.highest) > 0 {
+	if bytes.Compare(key[:min(len(key), max(len(z.highest), boundBytes))], z.highest) > 0 {
 		z.highest, z.changed = bytes.Clone(short), true
 	}
 }
@@ -253,17 +259,23 @@ func (z *ZSet) RemoveConsecutive(list []ScoredMember, low, high bool) error {
 	if z.id == 0 || len(list) == 0 {
 		return nil
 	}
-	short := func(e ScoredMember) []byte {
-		name := z.rankRowName(e)
-		return bytes.Clone(name[1:min(len(name), 1+boundBytes)])
-	}
 	if low {
-		z.lowest = short(list[len(list)-1])
+		z.lowest = z.boundAt(z.rankRowName(list[len(list)-1])[1:], z.lowest)
 	}
 	if high {
-		z.highest = short(list[0])
+		z.highest = z.boundAt(z.rankRowName(list[0])[1:], z.highest)
 	}
 	return nil
+}
+
+// boundAt returns the bound that follows the previous one when the row with the given key is removed
+// at that end. Releases before state version 4 cannot widen a long bound.
+func (z *ZSet) boundAt(key, previous []byte) []byte {
+	same := 0
+	for z.txn.CanRemoveRanges() && same < min(len(key), len(previous)) && key[same] == previous[same] {
+		same++
+	}
+	return bytes.Clone(key[:min(len(key), max(boundBytes, same+boundStep), maxBoundBytes)])
 }
 
 // Bound is a point between two elements in the sort order. It precedes all elements that compare

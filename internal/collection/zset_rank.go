@@ -113,9 +113,9 @@ func (z *ZSet) removeRanksAsRange(rank, n int) error {
 		return err
 	}
 	if rank == 0 {
-		z.lowest = last[:min(len(last), boundBytes)]
+		z.lowest = z.boundAt(last, z.lowest)
 	} else if rank+n == z.n {
-		z.highest = first[:min(len(first), boundBytes)]
+		z.highest = z.boundAt(first, z.highest)
 	}
 	return z.removeRange(layout.NameRank, first, last, n)
 }

@@ -13,6 +13,10 @@ import (
 // compaction, so it is above the depth at which one starts.
 const allowedSublevels = compactions.Sublevels + compactions.Sublevels/2
 
+// pressurePerSublevel delays writes by milliseconds at first, and long pipelines effectively from
+// four further sublevels on.
+const pressurePerSublevel = 0.7
+
 // CompactionJob returns a job that only watches Pebble's compactions. Its pressure slows writes
 // down when they fall behind, so that reads stay fast during and after a load (R27).
 func CompactionJob(state *store.State) background.Job {
@@ -26,8 +30,7 @@ func CompactionJob(state *store.State) background.Job {
 		if excess <= 0 {
 			return background.Progress{}, nil
 		}
-		// The square leaves single writes fast for the first sublevels, yet holds back long pipelines.
-		return background.Progress{Behind: true, Pressure: 1 + excess*excess/2}, nil
+		return background.Progress{Behind: true, Pressure: 1 + excess*pressurePerSublevel}, nil
 	}
 	return background.Job{Name: "compaction", Step: step, AlarmAfter: 30 * time.Minute}
 }
