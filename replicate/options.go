@@ -18,7 +18,7 @@ import (
 //	2  connections without TLS have checksums (see checksumConn)
 //	3  membership, run and cluster ids, and further kinds of messages
 //	4  history checks (R23), and further kinds of messages
-//	5  no new messages; the node can read state version 4
+//	5  the node can read state version 4, and has further admin calls
 const MaxProtocolVersion = 5
 
 // ProtocolVersion is version 3 of the peer protocol. It keeps its value for existing callers; the

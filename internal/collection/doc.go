@@ -86,8 +86,7 @@
 //
 // Ranges do not overlap. The write of a row inside one splits it. [SweepRemoved] deletes the rows,
 // moves the start, and finally clears the flag; until then the collection is not packed again. The
-// flag without a row 09 is valid. The byte count of a size limit includes the rows until they are
-// deleted.
+// flag without a row 09 is valid. The stored byte count includes the rows until they are deleted.
 //
 // # Use
 //

@@ -68,8 +68,9 @@ type section struct {
 
 const maxKnownSections = 8
 
-// sectionOf returns the section that decides whether a row exists.
-func (l *liveRows) sectionOf(name, value []byte) (s section, err error) {
+// sectionOf returns the section that decides whether a row exists. Unless whole is set, a section
+// between two ranges starts at the row, which saves a search.
+func (l *liveRows) sectionOf(name, value []byte, whole bool) (s section, err error) {
 	switch name[0] {
 	case layout.NameScore: // a member is removed together with its rank row
 		name = append(AppendScore([]byte{layout.NameRank}, decodeStoredScore(value)), name[hashedHead:]...)
@@ -84,8 +85,10 @@ func (l *liveRows) sectionOf(name, value []byte) (s section, err error) {
 	}
 	next, err := firstRemoved(l.stored, l.id, successor(name), nil, false)
 	if s = (section{next, true}); err == nil && (next.to == nil || !next.contains(name)) {
-		var previous nameRange
-		previous, err = firstRemoved(l.stored, l.id, nil, successor(name), true)
+		previous := nameRange{to: bytes.Clone(name)}
+		if whole {
+			previous, err = firstRemoved(l.stored, l.id, nil, successor(name), true)
+		}
 		s = section{nameRange: nameRange{previous.to, next.from}}
 	}
 	if err != nil {
@@ -103,7 +106,7 @@ func (l *liveRows) Row(id kv.ID, name []byte) (value []byte, ok bool, err error)
 	if value, ok, err = l.stored.Row(id, name); !ok || id != l.id {
 		return value, ok, err
 	}
-	if s, err := l.sectionOf(name, value); err != nil || s.removed {
+	if s, err := l.sectionOf(name, value, false); err != nil || s.removed {
 		return nil, false, err
 	}
 	return value, true, nil
@@ -131,7 +134,7 @@ type liveScan struct {
 func (s *liveScan) Next() bool {
 	for s.err == nil && s.RowIterator.Next() {
 		var in section
-		switch in, s.err = s.rows.sectionOf(s.Name(), s.Value()); {
+		switch in, s.err = s.rows.sectionOf(s.Name(), s.Value(), s.reverse || s.Name()[0] == layout.NameScore); {
 		case s.Name()[0] == layout.NameRemoved:
 		case !in.removed:
 			return s.err == nil

@@ -32,12 +32,9 @@ func (t ChangedRows) Add(id kv.ID, name []byte) bool {
 	return true
 }
 
-// AddRemovedRange records that a collection has lost elements whose names are not known.
-func (t ChangedRows) AddRemovedRange(id kv.ID) { t.Add(id, []byte{layout.NameRemoved}) }
-
-func (t ChangedRows) isShortened(id kv.ID) bool {
-	_, found := t[id][string(rune(layout.NameRemoved))]
-	return found
+// AddRemovedRange records the write of a layout.NameRemoved row.
+func (t ChangedRows) AddRemovedRange(e layout.Effect) {
+	t.Add(e.ID, append(appendString([]byte{layout.NameRemoved}, e.Value), e.Name[1:]...))
 }
 
 // ofKind returns the sorted names of a collection's changed rows of one kind.
@@ -79,7 +76,7 @@ func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, er
 	defer func(before, after kv.RowReader) { p.Before, p.After = before, after }(p.Before, p.After)
 	p.Before, p.After = LiveRows(p.Before, was), LiveRows(p.After, is)
 	defer p.flush()
-	if is.Rows != 0 && is.Rows == was.Rows && (is.Type == kv.TypeStream || !p.Changed.isShortened(is.Rows)) {
+	if is.Rows != 0 && is.Rows == was.Rows {
 		if err := p.sendChanges(was, is); err != errNeedsRewrite {
 			return false, err
 		}
@@ -90,7 +87,37 @@ func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, er
 	return true, p.sendAll(is)
 }
 
+// addRemovedElements adds the elements that a list or sorted set had in its removed ranges to the
+// changed rows. If they are more than it has now, sending it whole is cheaper.
+func (p *Patch) addRemovedElements(is kv.Entry) error {
+	left, _ := layout.SplitElementCount(is.Value)
+	var h head
+	for _, r := range p.Changed.ofKind(is.Rows, layout.NameRemoved) {
+		from, to := cutString(r[1:])
+		it := p.Before.ScanRows(is.Rows, from, to, false)
+		for ; left > 0 && it.Next(); left-- {
+			name := it.Name()
+			if name[0] == layout.NameRank {
+				name = h.memberRowName(layout.NameScore, name[1+8:])
+			}
+			p.Changed.Add(is.Rows, name)
+		}
+		if err := it.Close(); err != nil {
+			return err
+		}
+		if left == 0 {
+			return errNeedsRewrite
+		}
+	}
+	return nil
+}
+
 func (p *Patch) sendChanges(was, is kv.Entry) error {
+	if is.Type != kv.TypeStream {
+		if err := p.addRemovedElements(is); err != nil {
+			return err
+		}
+	}
 	switch is.Type {
 	case kv.TypeHash:
 		return p.patchMembers(is.Rows, layout.NameField, "HDEL")

@@ -157,7 +157,7 @@ func (p *Patch) deletedEntries(was, is *Stream) (gone []StreamID, err error) {
 	if is.Last.Compare(was.Last) < 0 {
 		return nil, errNeedsRewrite
 	}
-	if p.Changed.isShortened(is.id) {
+	if len(p.Changed.ofKind(is.id, layout.NameRemoved)) > 0 {
 		gone = append(gone, beforeFirst)
 	}
 	for _, name := range p.Changed.ofKind(was.id, layout.NameEntry) {

@@ -38,7 +38,7 @@ func (h *head) removeRange(kind byte, first, last []byte, n int) error {
 	}
 	h.n, h.flags, h.changed = h.n-n, h.flags|layout.FlagRemoved, true
 	h.rows = &liveRows{stored: h.txn, id: h.id}
-	return cmp.Or(h.txn.MarkRemoved(h.id, n), h.txn.SetRow(h.key, h.id, removedRowName(r.to), r.from))
+	return cmp.Or(h.txn.MarkRemoved(h.id, n, h.n), h.txn.SetRow(h.key, h.id, removedRowName(r.to), r.from))
 }
 
 // excludeFromRemoved splits the removed range, if any, that would hide a row about to be written.
@@ -46,7 +46,7 @@ func (h *head) excludeFromRemoved(live *liveRows, name []byte) error {
 	if name[0] == layout.NameScore { // it follows its rank row
 		return nil
 	}
-	s, err := live.sectionOf(name, nil)
+	s, err := live.sectionOf(name, nil, false)
 	if err != nil || !s.removed {
 		return err
 	}
@@ -54,7 +54,7 @@ func (h *head) excludeFromRemoved(live *liveRows, name []byte) error {
 	if err := h.deleteRow(removedRowName(s.to)); err != nil {
 		return err
 	}
-	for _, side := range [...]nameRange{{s.from, name}, {successor(name), s.to}} {
+	for _, side := range [...]nameRange{{s.from, bytes.Clone(name)}, {successor(name), s.to}} {
 		if bytes.Compare(side.from, side.to) >= 0 {
 			continue
 		}
@@ -62,6 +62,7 @@ func (h *head) excludeFromRemoved(live *liveRows, name []byte) error {
 		used := it.Next()
 		if err = it.Close(); err == nil && used {
 			err = h.txn.SetRow(h.key, h.id, removedRowName(side.to), side.from)
+			live.known = append(live.known, section{side, true})
 		}
 		if err != nil {
 			return err

@@ -302,3 +302,92 @@ func walRecord(x *kv.Txn) wal.Record {
 	payload := x.Effects()
 	return wal.Record{Kind: x.RecordKind(), Payload: payload}
 }
+
+// A removed range makes room under the size limit at once, but only as much as it holds.
+func TestRemovedRangeMakesRoom(t *testing.T) {
+	const n, limit = 1000, 100_000
+	s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4})
+	s.write((*kv.Txn).RaiseFormat)
+	s.write(func(x *kv.Txn) error { return x.SetSizeLimit(kv.SizeLimit{Bytes: limit}) })
+	for s.apply(); !s.seq.SizeStatus().Complete(); s.apply() {
+		s.write(func(x *kv.Txn) error { return x.CountNextRows(100) })
+	}
+	var l List
+	s.edit(&l, n, func(int) error { return l.Push(make([]byte, limit/n), false) })
+	for added, refused := range map[int]bool{limit / 4: false, limit: true} {
+		x := s.seq.Begin(t0)
+		e, ok := entry(t, x)
+		err := cmp.Or(l.Open(x, key, e, ok), l.Trim(n/2, n-1), l.Save(), x.Set([]byte("other"), make([]byte, added), 0), x.CountBytes())
+		if err != nil || x.ExceedsSizeLimit() != refused {
+			t.Errorf("half is trimmed and %d bytes are added: refused %t, %v", added, x.ExceedsSizeLimit(), err)
+		}
+		x.Abort()
+	}
+	s.edit(&l, 1, func(int) error { return l.Trim(n/2, n-1) })
+	for more := true; more; more = s.sweep(100) {
+		if size := s.seq.SizeStatus(); size.Used() < limit/2 || size.Used() > limit*2/3 {
+			t.Fatalf("%d of %d bytes are in use", size.Used(), size.Bytes)
+		}
+	}
+	if size := s.seq.SizeStatus(); size.Removed != 0 {
+		t.Errorf("%d bytes count as removed after the sweep", size.Removed)
+	}
+	s.finish()
+}
+
+// A copy gets the removal of a range as commands, unless what is left is smaller.
+func TestPatchRemovedRange(t *testing.T) {
+	var l List
+	var z ZSet
+	push := func(i int) error { return l.Push(formatInt(i), false) }
+	add := func(i int) error { return z.Set(ScoredMember{formatInt(i), float64(i)}, 0, false) }
+	for want, c := range map[string]struct {
+		editable
+		add    func(i int) error
+		remove func() error
+	}{
+		"LTRIM key 10 -1;LPUSH key 7;":   {&l, push, func() error { return cmp.Or(l.Trim(10, 299), l.Push(formatInt(7), true)) }},
+		"DEL key;RPUSH key 298 299;":     {&l, push, func() error { return l.Trim(298, 299) }},
+		"ZADD key 3 3;ZREM key 1 2 4 5;": {&z, add, func() error { return cmp.Or(z.RemoveRanks(1, 5), add(3)) }},
+	} {
+		s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4})
+		s.write((*kv.Txn).RaiseFormat)
+		s.edit(c, 300, c.add)
+		pin := func() (*kv.ReadView, kv.Entry) {
+			s.apply()
+			v := s.store.View(t0)
+			if err := v.Pin(); err != nil {
+				t.Fatal(err)
+			}
+			e, _ := entry(t, v)
+			return v, e
+		}
+		before, was := pin()
+		p, got := Patch{Before: before, Changed: ChangedRows{}}, ""
+		s.write(func(x *kv.Txn) error {
+			e, ok := entry(t, x)
+			err := cmp.Or(c.Open(x, key, e, ok), c.remove(), c.Save())
+			changes, _ := keychange.Decode(walRecord(x))
+			for _, e := range changes.Rows {
+				p.Changed.Add(e.ID, e.Name)
+			}
+			for _, e := range changes.RemovedRanges {
+				p.Changed.AddRemovedRange(e)
+			}
+			return err
+		})
+		after, is := pin()
+		p.After, p.Send = after, func(words ...[]byte) bool {
+			if string(words[0]) == "ZREM" {
+				slices.SortFunc(words[2:], bytes.Compare)
+			}
+			got += string(bytes.Join(words, []byte(" "))) + ";"
+			return true
+		}
+		_, err := p.SendCollection(key, was, is)
+		if err := errors.Join(err, before.Close(), after.Close()); err != nil || got != want {
+			t.Errorf("sent %q, want %q: %v", got, want, err)
+		}
+		s.finish()
+	}
+}

@@ -67,7 +67,7 @@ func restoreRemovedFlag(t *kv.Txn, e kv.Entry) error {
 		return err
 	}
 	e.Value[0] |= layout.FlagRemoved
-	return t.MarkRemoved(e.Rows, 0)
+	return t.MarkRemoved(e.Rows, 0, 0)
 }
 
 // recoverBadMeta turns the panic of a decoder into an error. Functions that run outside a client

@@ -18,7 +18,8 @@ type sequencerSize struct {
 	SizeStatus
 	err error // why the status could not be read; no record is written then
 
-	uncounted uint64 // see UncountedGrowth
+	uncounted uint64       // see UncountedGrowth
+	removed   map[ID]int64 // the parts of Removed
 
 	evictable KeyFilter // see WatchEvictable
 	soonest   int64
@@ -33,7 +34,8 @@ type txnSize struct {
 	after         SizeStatus
 	uncounted     int64 // growth of the rows that an incomplete count has not reached
 	collections   map[ID]*collectionDelta
-	swept         map[ID]bool // collections that SweepGarbage has removed
+	removed       map[ID]int64 // the entries of sequencerSize.removed that the record changes
+	swept         map[ID]bool  // collections that SweepGarbage has removed
 }
 
 func (s *txnSize) reset() { *s = txnSize{} }
@@ -90,12 +92,23 @@ func (t *Txn) CountBytes() error {
 		_, mark, changed := t.rows.Get(layout.AppendGarbageKey(nil, id))
 		if changed && mark.deleted || !changed && !d.wasGarbage {
 			growth, auxiliary = growth+after, auxiliary+d.auxiliary
+			t.estimateRemoved(id, d)
+		} else {
+			t.setRemovedBytes(id, 0)
 		}
 	}
-	t.size.adds = growth+t.size.uncounted > max(0, auxiliary) && len(t.removals) == 0 // these free bytes later
+	var removed int64 // the growth of Removed
+	for id, n := range t.size.removed {
+		removed += n - t.q.size.removed[id]
+	}
+	t.size.adds = growth-removed+t.size.uncounted > max(0, auxiliary)
 	t.size.collections = collections
 	count.Bytes = max(0, count.Bytes+growth)
-	return t.storeByteCount(t.q.size.Limit, count)
+	err := t.storeByteCount(t.q.size.Limit, count)
+	if !t.cleared {
+		t.size.after.Removed = t.q.size.Removed + removed
+	}
+	return err
 }
 
 // measureChanges compares the rows that the record changes with their previous versions. It returns
@@ -202,7 +215,7 @@ func (t *Txn) storeCollectionBytes(id ID, n int64) {
 
 // storeByteCount sets the status after the record, and writes the total if it has changed.
 func (t *Txn) storeByteCount(l SizeLimit, count layout.ByteCount) error {
-	t.size.after, t.size.counted = SizeStatus{l, count}, true
+	t.size.after, t.size.counted = SizeStatus{Limit: l, ByteCount: count}, true
 	if count == t.q.size.ByteCount {
 		return t.err
 	}
@@ -215,5 +228,6 @@ func (t *Txn) commitSize() {
 		t.q.size.SizeStatus = t.size.after
 		t.q.size.uncounted += uint64(max(0, t.size.uncounted))
 		t.trackEvictable()
+		t.commitRemovedBytes()
 	}
 }

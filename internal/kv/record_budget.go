@@ -13,6 +13,10 @@ const DefaultMaxRecordRows = 1_000_000
 // knows its size calls it first, so that a refusal costs neither time nor memory.
 func (t *Txn) ReserveRows(n int) error { return t.checkRoom(n, 0) }
 
+// LiftRowLimit exempts the record from [Options.MaxRecordRows]. It is for a write that another
+// server has acknowledged, which cannot be split or refused.
+func (t *Txn) LiftRowLimit() { t.unlimited = true }
+
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its
 // rows is in several trees and buffers, so its memory depends on both its rows and its bytes.
 func (t *Txn) checkRoom(rows, bytes int) error {
@@ -22,7 +26,7 @@ func (t *Txn) checkRoom(rows, bytes int) error {
 		return t.err
 	case len(t.payload.Buf)+bytes > o.MaxRecordBytes:
 		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes))
-	case rows <= o.MaxRecordRows-t.changedRowCount():
+	case t.unlimited || rows <= o.MaxRecordRows-t.changedRowCount():
 		return nil
 	}
 	advice := "split it, or raise limits.write_rows"

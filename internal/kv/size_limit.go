@@ -33,14 +33,20 @@ func (l SizeLimit) Equal(o SizeLimit) bool {
 type SizeStatus struct {
 	Limit SizeLimit
 	layout.ByteCount
+	// Removed is the part of Bytes that is in removed ranges. It is an estimate that only the
+	// Sequencer which wrote those ranges has.
+	Removed int64
 }
 
+// Used returns the size to which the limit applies.
+func (s *SizeStatus) Used() int64 { return s.Bytes - s.Removed }
+
 // Full reports whether writes that add data are refused.
-func (s *SizeStatus) Full() bool { return s.Limit.IsSet() && s.Bytes >= s.Limit.Bytes }
+func (s *SizeStatus) Full() bool { return s.Limit.IsSet() && s.Used() >= s.Limit.Bytes }
 
 // NearlyFull reports whether the data has reached 95 % of the limit, where eviction starts.
 func (s *SizeStatus) NearlyFull() bool {
-	return s.Limit.IsSet() && s.Bytes >= s.Limit.Bytes-s.Limit.Bytes/20
+	return s.Limit.IsSet() && s.Used() >= s.Limit.Bytes-s.Limit.Bytes/20
 }
 
 // Excess returns the number of bytes above 90 % of the limit, where eviction stops.
@@ -48,7 +54,7 @@ func (s *SizeStatus) Excess() int64 {
 	if !s.Limit.IsSet() {
 		return 0
 	}
-	return max(0, s.Bytes-(s.Limit.Bytes-s.Limit.Bytes/10))
+	return max(0, s.Used()-(s.Limit.Bytes-s.Limit.Bytes/10))
 }
 
 // SizeStatus returns the applied status.

@@ -40,7 +40,7 @@ type Txn struct {
 	rows      *rowTree           // changed collection and garbage rows; allocated lazily
 	owners    []collectionOwner  // keys of the collections in rows
 	ownerIDs  map[ID]struct{}    // the IDs in owners, once these are many
-	removals  [][]byte           // notes for the ranges that the record removes
+	removals  []removal          // ranges that the record removes
 	origins   [][]byte           // see addOrigin
 	dbChanges []dbChange         // changes to whole databases
 	payloadV2 []byte             // buffer for a KindEffects2 payload
@@ -63,6 +63,7 @@ type Txn struct {
 	cost        *Cost           // set during Measure
 
 	sweeps     bool     // the record removes unreferenced rows
+	unlimited  bool     // see LiftRowLimit
 	linearized bool     // see LinearizeExpiry
 	renewed    []uint64 // see recordTTLRenewal
 }
@@ -75,6 +76,7 @@ type change struct {
 	deleted bool
 	stale   bool // the deleted key had already expired
 	created bool // the key did not exist before the record
+	newTTL  bool // the key had no TTL before the record
 }
 
 func (c *change) matchesRow(row []byte, h cache.Hash) bool {
@@ -95,7 +97,7 @@ func (t *Txn) begin(now time.Time) {
 	}
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
-	t.removals, t.origins, t.ownerIDs = nil, nil, nil
+	t.removals, t.origins, t.ownerIDs, t.unlimited = nil, nil, nil, false
 	t.size.reset()
 	t.work.reset()
 	t.beginFormat()

@@ -171,7 +171,10 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 	if t.conversion {
 		notes = append(notes, []byte{layout.NoteConversion})
 	}
-	notes = append(append(notes, t.origins...), t.removals...)
+	notes = append(notes, t.origins...)
+	for _, r := range t.removals {
+		notes = append(notes, layout.RemovalNote(r.id, r.elements))
+	}
 	for _, o := range t.ownersWithoutMeta() {
 		s, key := layout.SplitKeyRow(o.row)
 		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))

@@ -72,7 +72,7 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 	if !present {
 		t.addKeyCount(s, 1)
 	}
-	t.recordChange(change{row: k, hash: h, entry: e, created: !present})
+	t.recordChange(change{row: k, hash: h, entry: e, created: !present, newTTL: was.ExpireAt == 0})
 	return nil
 }
 
@@ -198,7 +198,7 @@ func (t *Txn) Clear() error {
 // recordChange records c as the latest change of its key.
 func (t *Txn) recordChange(c change) {
 	if i, ok := t.findChange(c.row, c.hash); ok {
-		c.created = t.changes[i].created
+		c.created, c.newTTL = t.changes[i].created, t.changes[i].newTTL
 		t.changes[i] = c
 		return
 	}

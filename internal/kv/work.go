@@ -98,7 +98,7 @@ type Backlog struct {
 	Pending bool
 	// Due is a time before which no item is due, in Unix milliseconds, or 0 if none is known.
 	Due int64
-	// Added counts the items that records have added or renewed so far.
+	// Added counts the items that records have added so far. A key counts when it gets a TTL.
 	Added uint64
 	// Items and Bytes are the number and the counted size of the queued collections of WorkGarbage.
 	Items, Bytes int64
@@ -141,7 +141,7 @@ func (t *Txn) commitWork() {
 		if c := &t.changes[i]; c.entry.ExpireAt != 0 || c.entry.FieldExpireAt != 0 {
 			w.trackKey(c)
 			w.trackFields(c)
-			if c.entry.ExpireAt != 0 {
+			if c.entry.ExpireAt != 0 && c.newTTL {
 				w.added[WorkKeys]++
 			}
 		}

@@ -270,3 +270,14 @@ func TestBusyHashIsFound(t *testing.T) {
 		f.q.Advance(WorkFields, 1)
 	}
 }
+
+// Changing a key that has a TTL adds no work, so it must not slow writers down during a mass expiry.
+func TestOnlyNewTTLsAddWork(t *testing.T) {
+	f := newSizeFixture(t)
+	for i := range int64(3) {
+		f.update(func(x *Txn) error { return x.Set([]byte("counter"), nil, t0.UnixMilli()+1000+i/2) })
+	}
+	if added := f.q.Backlog(WorkKeys).Added; added != 1 {
+		t.Errorf("%d items were added", added)
+	}
+}

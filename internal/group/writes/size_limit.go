@@ -17,7 +17,7 @@ func (b *sequence) checkSizeLimit(t *kv.Txn) error {
 	b.signalIfNearlyFull()
 	size := b.s.mu.overlay.SizeStatus()
 	return backend.Errorf("OOM", "command not allowed when the data (%d bytes) has reached limits.size (%d bytes): delete keys or raise the limit; replctl usage shows what uses the space",
-		size.Bytes, size.Limit.Bytes)
+		size.Used(), size.Limit.Bytes)
 }
 
 func (b *sequence) signalIfNearlyFull() {

@@ -21,6 +21,9 @@ type Record struct {
 	Rows []layout.Effect
 	// Shortened are the IDs from which a range of elements is removed.
 	Shortened []layout.ID
+	// RemovedRanges are the writes of layout.NameRemoved rows. Those of a Shortened ID cover the
+	// elements that it has lost, except the ones in Rows.
+	RemovedRanges []layout.Effect
 	// Garbage are the IDs whose rows lose their key.
 	Garbage []layout.ID
 	// Conversion is true if the record changes only how the values of Keys are stored.
@@ -141,7 +144,11 @@ func (d *decoder) add(e layout.Effect) {
 		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}
 	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
 		d.key(e).OldExpireAt = e.ExpireAt
-	case e.Row == layout.RowCollection && e.Name[0] != layout.NameBytes && e.Name[0] != layout.NameRemoved:
+	case e.Row == layout.RowCollection && e.Name[0] == layout.NameRemoved:
+		if e.Op == layout.OpSet {
+			d.RemovedRanges = append(d.RemovedRanges, e)
+		}
+	case e.Row == layout.RowCollection && e.Name[0] != layout.NameBytes:
 		if d.Rows = append(d.Rows, e); e.Key != nil {
 			d.key(e)
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"time"
 
@@ -57,8 +56,7 @@ func openState(fs vfs.FS, dir string) (*state, error) {
 	fatal := make(chan error, 1)
 	store, err := kv.Open(kv.Options{
 		FS: fs, Dir: dir, StallLimit: time.Minute,
-		MaxRecordRows: math.MaxInt, // the server has executed these commands, and no client waits
-		OnFatal:       func(err error) { fatal <- err },
+		OnFatal: func(err error) { fatal <- err },
 	})
 	if err != nil {
 		return nil, err

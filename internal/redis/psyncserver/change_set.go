@@ -3,6 +3,7 @@ package psyncserver
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
@@ -77,8 +78,11 @@ func (t *changeSet) add(r wal.Record) error {
 	if err != nil || record.Conversion {
 		return err
 	}
-	for _, id := range record.Shortened {
-		t.rows.AddRemovedRange(id)
+	for _, e := range record.RemovedRanges {
+		if slices.Contains(record.Shortened, e.ID) {
+			t.rows.AddRemovedRange(e)
+			t.bytes += mapEntryOverhead + len(e.Name) + len(e.Value)
+		}
 	}
 	for _, e := range record.Databases {
 		t.addDatabaseOp(e)

@@ -42,6 +42,7 @@ func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 var LoadTime = time.UnixMilli(1)
 
 func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
+	t.LiftRowLimit()
 	c := &l.call
 	now := time.Now()
 	c.Txn, c.View, c.Now, c.NowMs = t, t, now, now.UnixMilli()

@@ -38,7 +38,7 @@ type keyWait struct {
 
 // Wait implements commands.Host. It is called under the sequencer lock.
 func (s *Session) Wait(r commands.BlockRequest) bool {
-	if s.mode != modeSubmit || s.call.Txn.ForbidRestart() != nil {
+	if s.mode != modeSubmit || s.current.timedOut || s.call.Txn.ForbidRestart() != nil {
 		return false
 	}
 	p := &s.blockState
@@ -105,6 +105,11 @@ func (s *Session) finishBlocked(err error) (over bool) {
 	}
 	e := &s.batch[0]
 	switch {
+	case errors.Is(err, errBlockTimeout) && e.cmd.Name == "repld.once":
+		// Another connection may have waited with the same id, and taken an element.
+		e.timedOut, s.next, s.evaluated = true, 0, false
+		s.call.InvalidateStatus()
+		return true
 	case errors.Is(err, errBlockTimeout):
 		s.answerBlocked(e, p.writeTimeoutReply)
 	case errors.Is(err, errUnblocked):

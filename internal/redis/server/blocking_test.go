@@ -62,6 +62,32 @@ func TestWaits(t *testing.T) {
 	}
 }
 
+// A retry that times out reports the element that the first attempt has taken meanwhile. A timeout
+// alone leaves the id unused.
+func TestOnceRetryBehindAnotherWaiter(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	first, other, retry, pusher := dial(t, path), dial(t, path), dial(t, path), dial(t, path)
+	pop := strings.Fields("REPLD.ONCE id 60000 BLPOP jobs 100")
+	if got, want := retry.do("REPLD.ONCE id 60000 BLPOP jobs 0.01"), other.do("BLPOP jobs 0.01"); got != want {
+		t.Fatalf("timeout: %s, want %s", got, want)
+	}
+	id := strings.TrimPrefix(retry.do("CLIENT ID"), ":")
+	for i, c := range []*peer{first, other, retry} {
+		if c == other {
+			c.send(encode("BLPOP", "jobs", "0"))
+		} else {
+			c.send(encode(pop...))
+		}
+		f.awaitBlocked(i + 1)
+	}
+	pusher.do("RPUSH jobs 1")
+	pusher.do("CLIENT UNBLOCK " + id + " TIMEOUT")
+	if a, b := first.reply(), retry.reply(); a != `["jobs" "1"]` || b != a {
+		t.Errorf("the first attempt got %s, and the retry %s", a, b)
+	}
+}
+
 func TestWaitEnds(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

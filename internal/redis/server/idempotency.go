@@ -62,7 +62,7 @@ func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][
 		return c.OutputLimitError()
 	case len(reply) == 0:
 		return err // the command is blocked
-	case (reply[0] == '-' || forwarded) && !c.Txn.Changed() && len(c.s.published) == published:
+	case (reply[0] == '-' || forwarded || c.s.current.timedOut) && !c.Txn.Changed() && len(c.s.published) == published:
 		return err // no effect, so a retry may execute it again
 	case len(reply)+1 <= kv.MaxReplyBytes:
 	case forwarded, cmd.Has(commands.WaitsForKey):

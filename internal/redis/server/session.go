@@ -43,6 +43,7 @@ type batchEntry struct {
 	effects     bool   // put effects into the log
 	receipt     bool   // is answered with a receipt
 	mayBlock    bool   // may block on a key
+	timedOut    bool   // has blocked, and runs once more to find the stored result of its id
 	restarts    uint8  // discarded executions; see restartCommand
 	requeued    bool   // since the last restart; see RetryWithoutFetch
 	prefetched  bool   // its keys were added to a kv.Miss
