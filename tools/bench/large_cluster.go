@@ -124,7 +124,6 @@ func (r *largeReport) operateCluster(ctx context.Context, o options) (err error)
 	if o.keys, err = r.measureLoad(ctx, o, &c.deployment); err != nil {
 		return err
 	}
-	r.awaitIdle(ctx, &c.deployment, "the load", o.settleTime)
 	r.add("tables of a node, MiB", tablesMiB(c.active.data))
 	if err := r.measureWarm(ctx, o, &c.deployment, c.active.data); err != nil {
 		return err

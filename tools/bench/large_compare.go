@@ -91,12 +91,10 @@ func (r *largeReport) measureServer(ctx context.Context, o options, s *singleSer
 	if err := s.restart(ctx, o, unix.SIGTERM, true); err != nil {
 		return err
 	}
-	r.awaitIdle(ctx, &s.deployment, "the load", o.settleTime)
 	r.add("tables, MiB", tablesMiB(s.dir))
 	if err := r.measureWarm(ctx, o, &s.deployment, s.dir); err != nil {
 		return err
 	}
-	r.awaitIdle(ctx, &s.deployment, "SET", o.settleTime)
 	if err := r.measureCold(ctx, o, s); err != nil {
 		return err
 	}
