@@ -186,12 +186,6 @@ func (r *deployment) cpuSeconds() (sum float64) {
 	return sum
 }
 
-// awaitIdle waits until the servers have finished their compactions, for at most limit. It records
-// how long they worked.
-func (r *largeReport) awaitIdle(ctx context.Context, run *deployment, after string, limit time.Duration) {
-	r.add("compactions after "+after+", s", run.awaitIdle(ctx, 3*time.Second, limit).Seconds())
-}
-
 // awaitIdle waits until the servers have been nearly idle for quiet, or for limit. It returns how
 // long they worked.
 func (r *deployment) awaitIdle(ctx context.Context, quiet, limit time.Duration) time.Duration {

@@ -84,7 +84,7 @@ func parse() (options, error) {
 	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large or -aging, the cache of each server in MiB")
 	flag.Float64Var(&o.writeSeconds, "write-seconds", 30, "with -large, the duration of the SET workload, which should include compactions")
 	flag.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
-	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -large, the longest wait for compactions after the load and after SET")
+	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute, "with -aging, the longest wait for the background work after a trim")
 	flag.StringVar(&o.aging, "aging", "", "measure workloads that delete as much as they write: churn (-systems repld,kvrocks), trim (of 1 M elements) or all")
 	flag.DurationVar(&o.agingTime, "aging-time", 20*time.Minute, "with -aging, the duration of the load; the compared periods and the final wait are shares of it")
 	flag.Parse()
