@@ -80,9 +80,9 @@
 // # Removed ranges
 //
 // From state version 4, a record that removes a long run of elements writes one row 09 instead of
-// deleting theirs (R27). It sets layout.FlagRemoved, and the count, bounds and count index change at
-// once. The rows 31, 40 or 50 with names in [start, end) then do not exist for readers ([LiveRows]).
-// Neither does a row 30 whose score and member name such a row 31.
+// deleting theirs (R27). It sets layout.FlagRemoved, and the count, bounds and count index change
+// at once. The rows 31, 40 or 50 with names in [start, end) then do not exist for readers
+// ([LiveRows]). Neither does a row 30 whose score and member name such a row 31.
 //
 // Ranges do not overlap. The write of a row inside one splits it. [SweepRemoved] deletes the rows,
 // moves the start, and finally clears the flag; until then the collection is not packed again. The

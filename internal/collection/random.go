@@ -25,7 +25,8 @@ const (
 // Rows whose value fails keep are rejected too; keep may be nil. If ok is false, a walk is cheaper
 // than further tries.
 func (h *head) randomRow(r *rand.Rand, kind byte, keep func(value []byte) bool) (member, value []byte, ok bool, err error) {
-	if h.id == 0 || h.n <= RandomCost || h.hasRemoved() { // a window could hold any number of removed rows
+	// A window could hold any number of removed rows.
+	if h.id == 0 || h.n <= RandomCost || h.hasRemoved() {
 		return nil, nil, false, nil
 	}
 	const hashes = 1 << 32

@@ -268,8 +268,8 @@ func (z *ZSet) RemoveConsecutive(list []ScoredMember, low, high bool) error {
 	return nil
 }
 
-// boundAt returns the bound that follows the previous one when the row with the given key is removed
-// at that end. Releases before state version 4 cannot widen a long bound.
+// boundAt returns the bound that follows the previous one when the row with the given key is
+// removed at that end. Releases before state version 4 cannot widen a long bound.
 func (z *ZSet) boundAt(key, previous []byte) []byte {
 	same := 0
 	for z.txn.CanRemoveRanges() && same < min(len(key), len(previous)) && key[same] == previous[same] {

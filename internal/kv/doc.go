@@ -44,7 +44,8 @@
 //
 // A scan steps over the tombstones of deleted rows until a compaction removes them. Package
 // emptyranges lets it seek past long runs of them, in every row class. Package compactions counts
-// what the others cost in time and space, and [Store.Reclaim] compacts a range once that pays (R27).
+// what the others cost in time and space, and [Store.Reclaim] compacts a range once that pays
+// (R27).
 //
 // # Nonblocking reads
 //

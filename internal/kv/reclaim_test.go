@@ -90,6 +90,7 @@ func TestSkippedRows(t *testing.T) {
 			}
 			return err
 		})
+		want := rows / keepEvery
 		walk := func(reverse, pin bool) uint64 {
 			v, before, n := s.View(t0), s.Metrics().SkippedRows, 0
 			err := s.DrainBuffer()
@@ -100,7 +101,7 @@ func TestSkippedRows(t *testing.T) {
 			for it.Next() {
 				n++
 			}
-			if err := errors.Join(err, it.Close(), v.Close()); err != nil || n != rows/keepEvery {
+			if err := errors.Join(err, it.Close(), v.Close()); err != nil || n != want {
 				t.Fatalf("%d rows, %v", n, err)
 			}
 			return s.Metrics().SkippedRows - before
@@ -119,6 +120,9 @@ func TestSkippedRows(t *testing.T) {
 		if n := walk(false, false) + walk(true, false) + walk(true, true); n > 100 {
 			t.Errorf("one row in %d is left: later scans skip %d rows", keepEvery, n)
 		}
+		w.do(func(x *Txn) error { return x.SetRow(nil, id, name(505), nil) })
+		want++
+		walk(false, false)
 	}
 }
 

@@ -29,7 +29,8 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// Block writers before queued memtables exhaust memory.
 		MemTableStopWritesThreshold: o.MemTables,
 		L0CompactionThreshold:       2 * compactions.Sublevels,
-		// The active delays writes instead. Stopping them would look like a failed disk (StallLimit).
+		// The active delays writes instead. Stopping them would look like a failed disk
+		// (StallLimit).
 		L0StopWritesThreshold: 1000,
 		LBaseMaxBytes:         1 << 30,
 		MaxOpenFiles:          o.OpenFiles,

@@ -278,7 +278,7 @@ func (t *Txn) fail(err error) error {
 // nothing changed; the caller then appends nothing and calls Abort.
 func (t *Txn) Effects() []byte {
 	if t.raises && t.payload.N > 0 {
-		_ = t.RaiseFormatTo(int(t.version)) // it reads nothing, so it fails only if t.err is already set
+		_ = t.RaiseFormatTo(int(t.version)) // it fails only if t.err is already set
 	}
 	if t.CountBytes() != nil || t.Missed() != nil || t.err != nil {
 		return nil

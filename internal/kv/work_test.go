@@ -271,7 +271,8 @@ func TestBusyHashIsFound(t *testing.T) {
 	}
 }
 
-// Changing a key that has a TTL adds no work, so it must not slow writers down during a mass expiry.
+// Changing a key that has a TTL adds no work, so it must not slow writers down during a mass
+// expiry.
 func TestOnlyNewTTLsAddWork(t *testing.T) {
 	f := newSizeFixture(t)
 	for i := range int64(3) {

@@ -47,7 +47,8 @@ func TestGoldenCluster(t *testing.T) {
 	}
 }
 
-// TestGoldenStates opens a node with every kind of row of a state version, and restores its archive.
+// TestGoldenStates opens a node with every kind of row of a state version, and restores its
+// archive.
 func TestGoldenStates(t *testing.T) {
 	for _, version := range []string{"state3", "state4"} {
 		g := unpackGolden(t, "../golden/"+version+"/")

@@ -12,7 +12,8 @@ import (
 // reclaimInterval is how often the state looks for key ranges that are worth compacting.
 const reclaimInterval = 5 * time.Second
 
-// RunReclaimer removes deleted rows from the state's files until ctx is done. It runs on every node.
+// RunReclaimer removes deleted rows from the state's files until ctx is done. It runs on every
+// node.
 func (w *Watcher) RunReclaimer(ctx context.Context) error {
 	t := time.NewTicker(reclaimInterval)
 	defer t.Stop()

@@ -17,8 +17,8 @@ const (
 	// minCompactionTime is the cost of the smallest flush and compaction.
 	minCompactionTime = 50 * time.Millisecond
 
-	// RangeReadCost is the cost of a range read per sublevel, relative to a point read. It is higher
-	// because a range read cannot use Bloom filters to skip tables.
+	// RangeReadCost is the cost of a range read per sublevel, relative to a point read. It is
+	// higher because a range read cannot use Bloom filters to skip tables.
 	RangeReadCost = 3
 	// MinSkippedRows is the least number of rows that a scan must skip to be recorded.
 	MinSkippedRows = 64
@@ -314,8 +314,8 @@ func levelZero(tables []Table) (r Range) {
 	return r
 }
 
-// rewrittenBytes estimates the cost of compacting a range. A table of L0 can only move down together
-// with all that overlap it, and with what lies below them in the next level.
+// rewrittenBytes estimates the cost of compacting a range. A table of L0 can only move down
+// together with all that overlap it, and with what lies below them in the next level.
 func rewrittenBytes(tables []Table, r Range) (size int64) {
 	wide, base := r, 0
 	for grown := true; grown; {

@@ -136,7 +136,8 @@ func maxKey(a, b []byte) []byte {
 	return b
 }
 
-// Cache holds the empty ranges of a store. It is safe for concurrent use, with one commit at a time.
+// Cache holds the empty ranges of a store. It is safe for concurrent use, with one commit at a
+// time.
 type Cache struct {
 	current atomic.Pointer[Set]
 	version atomic.Uint64 // odd during a commit
@@ -241,7 +242,8 @@ func (c *Cache) Observe(r Range, v View) {
 	} else {
 		c.proposed.put(r, now+now%2)
 	}
-	for i, part := range early { // a proposal keeps its age, or a stream of scans would renew it for ever
+	// A proposal keeps its age, or a series of scans would renew it for ever.
+	for i, part := range early {
 		c.proposed.cut(part, nil)
 		c.proposed.put(part, times[i])
 	}

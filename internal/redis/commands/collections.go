@@ -166,8 +166,8 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 	return nil
 }
 
-// ReserveRows refuses a write whose result of n rows would exceed the record's budget. Commands call
-// it while they collect the result. It does nothing for a command that only replies with it.
+// ReserveRows refuses a write whose result of n rows would exceed the record's budget. Commands
+// call it while they collect the result. It does nothing for a command that only replies with it.
 func (c *Call) ReserveRows(n int) error {
 	if !c.Cmd.Has(Write) {
 		return nil

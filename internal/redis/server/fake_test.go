@@ -50,7 +50,8 @@ type fakeBackend struct {
 
 func newFake(t testing.TB) *fakeBackend {
 	t.Helper()
-	return newFakeWith(t, kv.Options{FS: vfs.NewMem(), MaxDeletedElements: 4}) // so that short lists get removed ranges
+	// Short collections get removed ranges too.
+	return newFakeWith(t, kv.Options{FS: vfs.NewMem(), MaxDeletedElements: 4})
 }
 
 func newFakeWith(t testing.TB, o kv.Options) *fakeBackend {
