@@ -80,7 +80,8 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 		return 0, err
 	}
 	defer recoverBadMeta(key, &err)
-	if db == kv.NoDatabase { // all its rows are garbage
+	// Garbage is swept too, because salvage may give it a key again.
+	if db == kv.NoDatabase && !t.HasGarbageMark(id) {
 		return 1, t.UnmarkRemoved(id)
 	}
 	z := ZSet{head: head{rows: t, txn: t, key: key, id: id}}
@@ -88,6 +89,9 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 		r, err := firstRemoved(t, id, nil, nil, false)
 		if err != nil {
 			return rows, err
+		}
+		if r.to == nil && db == kv.NoDatabase {
+			return rows + 1, t.UnmarkRemoved(id)
 		}
 		if r.to == nil {
 			return rows + 1, clearRemovedFlag(t, key)

@@ -346,7 +346,7 @@ func TestPatchRemovedRange(t *testing.T) {
 		add    func(i int) error
 		remove func() error
 	}{
-		"LTRIM key 10 -1;LPUSH key 7;":   {&l, push, func() error { return cmp.Or(l.Trim(10, 299), l.Push(formatInt(7), true)) }},
+		"LSET key 9 7;LTRIM key 9 -1;":   {&l, push, func() error { return cmp.Or(l.Trim(10, 299), l.Push(formatInt(7), true)) }},
 		"DEL key;RPUSH key 298 299;":     {&l, push, func() error { return l.Trim(298, 299) }},
 		"ZADD key 3 3;ZREM key 1 2 4 5;": {&z, add, func() error { return cmp.Or(z.RemoveRanks(1, 5), add(3)) }},
 	} {
@@ -390,4 +390,24 @@ func TestPatchRemovedRange(t *testing.T) {
 		}
 		s.finish()
 	}
+}
+
+// The removed ranges of a deleted key are swept while its other rows are retained.
+func TestSweepOfRetainedGarbage(t *testing.T) {
+	s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4})
+	s.write((*kv.Txn).RaiseFormat)
+	var l List
+	s.edit(&l, 300, func(i int) error { return l.Push(formatInt(i), false) })
+	s.edit(&l, 1, func(int) error { return l.Trim(200, 299) })
+	s.write(func(x *kv.Txn) error { _, err := x.Delete(key); return err })
+	for s.sweep(50) {
+	}
+	s.write(func(x *kv.Txn) error {
+		holds, err := HoldsRemovedRows(x, l.id)
+		if _, kept, _ := x.Row(l.id, l.rowName(l.first)); holds || !kept {
+			t.Errorf("a range is left: %t; the first element is left: %t", holds, kept)
+		}
+		return err
+	})
+	s.finish()
 }

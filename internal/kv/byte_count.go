@@ -143,7 +143,7 @@ func (t *Txn) measureChanges(count layout.ByteCount) (meta int64, collections ma
 		if d == nil {
 			d = new(collectionDelta)
 			if collections[id] = d; existed {
-				d.before, d.wasGarbage = t.collectionBytes(id), t.hasGarbageMark(id)
+				d.before, d.wasGarbage = t.collectionBytes(id), t.HasGarbageMark(id)
 			}
 		}
 		if layout.RowClass(row[0]) == layout.RowCollection && count.Covers(row) {
@@ -181,7 +181,8 @@ func (t *Txn) rowGrowth(row []byte, v rowValue, mayExist bool) (n int64) {
 	return n
 }
 
-func (t *Txn) hasGarbageMark(id ID) bool {
+// HasGarbageMark reports whether the rows of id await SweepGarbage. A read error is sticky.
+func (t *Txn) HasGarbageMark(id ID) bool {
 	_, marked, _ := t.getRaw(layout.AppendGarbageKey(nil, id)) // errors are sticky
 	return marked
 }

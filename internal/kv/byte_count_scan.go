@@ -116,7 +116,7 @@ func (s *byteScan) beginCollection(id ID) bool {
 	if _, mark, _ := s.t.q.overlay.rows.Get(layout.AppendGarbageKey(nil, id)); mark.deleted {
 		return false // a sweep may be in flight, whose deletions are not in the overlay
 	}
-	s.id, s.bytes, s.garbage = id, 0, s.t.hasGarbageMark(id)
+	s.id, s.bytes, s.garbage = id, 0, s.t.HasGarbageMark(id)
 	if s.count.Reached(id) {
 		s.bytes = s.t.collectionBytes(id)
 	}

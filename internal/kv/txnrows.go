@@ -236,7 +236,7 @@ func (t *Txn) MarkGarbage(id ID) error {
 // AdoptRows prepares the rows of id, whose key has expired or was deleted, for a new key. They must
 // not have been swept. The caller writes the owner row and the meta row in the same record.
 func (t *Txn) AdoptRows(id ID) error {
-	if t.hasGarbageMark(id) {
+	if t.HasGarbageMark(id) {
 		return t.deleteRaw(layout.AppendGarbageKey(nil, id))
 	}
 	owner, _, err := t.Row(id, []byte{layout.NameOwner})

@@ -117,6 +117,13 @@ func TestSalvageSkippedChanges(t *testing.T) {
 		"rename onto an excepted deletion": {
 			suffix: "DEL b; RENAME a b", except: "DEL b", conflicts: "a b", want: "HLEN a = :2; HLEN b = :3",
 		},
+		"conditional writes": {
+			suffix: "SET t1 old; SET tmp x; DEL text t1; RENAMENX tmp text; SET t1 x IFNE old", except: "DEL t[e1]*",
+			conflicts: "t1 text tmp", want: "GET text = old",
+		},
+		"move of an excepted element": {
+			suffix: "RPUSH bad 1 2; LMOVE bad good LEFT RIGHT", except: "SET bad", conflicts: "good", want: "EXISTS good = :0",
+		},
 		"named flush": {
 			suffix: "FLUSHDB; INCR n; SET text new", except: "CLEAR", conflicts: "n",
 			want: "GET n = 50; GET text = new",
@@ -202,6 +209,11 @@ func TestSalvageKeepsSources(t *testing.T) {
 			conflicts: "a c doing other set text text todo",
 			want:      "HLEN a = :1; GET text = old; LLEN todo = :2; SCARD set = :2",
 		},
+		"source was trimmed and has expired": {
+			suffix: "PERSIST long; RENAME long c", since: "LTRIM long -200 -1; sleep; sleep; sleep; sleep",
+			before:    strings.Repeat("RPUSH long MANY;", 12) + "EXPIRE long 15;",
+			conflicts: "c long", want: "EXISTS c = :0",
+		},
 		"target is not selected": {suffix: "RENAME a c", keys: "a", conflicts: "a", want: "HLEN a = :1"},
 		"source is a later target": {
 			suffix: "RENAME b c; RENAME a b", since: "SET c x", conflicts: "a b c", want: "HLEN a = :1; HLEN b = :2",
@@ -210,7 +222,7 @@ func TestSalvageKeepsSources(t *testing.T) {
 			suffix: "MULTI; RENAME text c; SET text new; EXEC", since: "SET c x", conflicts: "c text", want: "GET text = old",
 		},
 	} {
-		c.before = before
+		c.before += before
 		t.Run(name, func(t *testing.T) { bubble.Test(t, c.run) })
 	}
 }

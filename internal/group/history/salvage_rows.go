@@ -118,17 +118,17 @@ func (s *salvage) indirectExclusionFilter(keys []*keychange.Key) func(*keychange
 	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excludesKey(k) })
 	moved = moved || s.mayRenameExcepted(keys)
 	return func(k *keychange.Key) bool {
-		return write && (k.Deleted || k.Source) || moved && (k.Assigned || k.HasFullValue())
+		return write && (k.Deleted || k.Source) || moved && (k.HasFullValue() || receivesValue(k))
 	}
 }
 
-// mayRenameExcepted reports whether a record deletes a key whose writes are excepted, and gives a
-// value to one whose writes are not.
+// mayRenameExcepted reports whether a record takes a value from a key whose writes are excepted,
+// and gives one to a key whose writes are not.
 func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
-	source := func(k *keychange.Key) bool { return k.Deleted && s.excludesKey(&keychange.Key{Name: k.Name}) }
-	target := func(k *keychange.Key) bool {
-		return !k.Deleted && !s.excludesKey(k) && (k.Assigned || k.HasFullValue())
+	source := func(k *keychange.Key) bool {
+		return (k.Deleted || k.Source) && s.excludesKey(&keychange.Key{Name: k.Name})
 	}
+	target := func(k *keychange.Key) bool { return receivesValue(k) && !s.excludesKey(k) }
 	return slices.ContainsFunc(keys, source) && slices.ContainsFunc(keys, target)
 }
 

@@ -103,6 +103,11 @@ func (h *conflictScanner) scanRows(changes keychange.Record, removal bool) {
 			k.older.released = removal
 		}
 	}
+	for _, id := range changes.Shortened {
+		for _, k := range h.byID[id] {
+			k.older.written = true
+		}
+	}
 	for _, e := range changes.Rows {
 		for _, k := range h.byID[e.ID] {
 			_, rewritten := k.rows[string(e.Name)]

@@ -126,6 +126,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.reason = reasonStream
 	case k.dependsOnException():
 		k.reason = s.skippedReason()
+	case sweeping && !k.shortened:
+		k.reason = reasonSweeping
 	case s.kept.has(k.Name):
 		k.reason = reasonKept
 	case expired && !k.deleted():
@@ -134,8 +136,6 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.reason = reasonRows
 	case k.shortened:
 		k.reason = reasonShortened
-	case sweeping:
-		k.reason = reasonSweeping
 	case k.entry.NeedsV3() && !t.FormatV3():
 		k.reason = reasonVersion
 	default:

@@ -90,6 +90,7 @@ func (c *Call) rename(unlessExists bool) (done bool, err error) {
 		if err != nil || taken {
 			return false, err
 		}
+		c.Txn.MarkComputed()
 	}
 	c.Txn.MarkSource(from)
 	return true, c.Txn.Rename(from, to)

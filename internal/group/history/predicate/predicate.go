@@ -85,7 +85,7 @@ func (p EffectFilter) Count(r wal.Record) (n uint64, err error) {
 		}
 		return nil
 	})
-	if err != nil || n > 0 {
+	if err != nil || n > 0 || p.op != layout.OpClear { // a small FLUSHDB deletes each key
 		return n, err
 	}
 	origin, err := layout.ReadOrigin(r)

@@ -117,7 +117,7 @@ func (o *setOptions) put(c *commands.Call, key, value []byte, expireAt int64) er
 		}
 		expireAt = e.ExpireAt
 	}
-	if o.nx {
+	if o.nx || o.condition.name != "" {
 		c.Txn.MarkComputed()
 	}
 	return put(c, key, value, expireAt)
