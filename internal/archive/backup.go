@@ -295,16 +295,45 @@ type damagedManifest struct {
 	err  error
 }
 
-// readManifests is like Backups, but returns the damaged manifests apart from other errors.
-func (a *Archive) readManifests(ctx context.Context) (all []Backup, damaged []damagedManifest, bad error) {
-	var names []string
-	err := a.list(ctx, "backups", func(name string, _ ObjectInfo) error {
-		names = append(names, name)
+// newestManifests is how many manifests [Archive.NewestBackups] reads by each of its two orders.
+const newestManifests = 2
+
+// NewestBackups returns the backups with the highest LSNs and, because a rollback lowers the LSN,
+// those that were written last. It reads no other manifests, and skips damaged ones.
+func (a *Archive) NewestBackups(ctx context.Context) ([]Backup, error) {
+	names, written, err := a.listManifests(ctx)
+	if err != nil {
+		return nil, err
+	}
+	older := max(len(names)-newestManifests, 0)
+	newest := slices.Clone(names[older:])
+	slices.SortStableFunc(names, func(x, y string) int { return written[x].Compare(written[y]) })
+	newest = append(newest, names[older:]...)
+	slices.Sort(newest)
+	all, _, err := a.readNamedManifests(ctx, slices.Compact(newest))
+	return all, err
+}
+
+// listManifests returns the names of the manifests by LSN, and when each was written.
+func (a *Archive) listManifests(ctx context.Context) (names []string, written map[string]time.Time, err error) {
+	written = map[string]time.Time{}
+	err = a.list(ctx, "backups", func(name string, i ObjectInfo) error {
+		names, written[name] = append(names, name), i.Modified
 		return nil
 	})
+	return names, written, err
+}
+
+// readManifests is like Backups, but returns the damaged manifests apart from other errors.
+func (a *Archive) readManifests(ctx context.Context) ([]Backup, []damagedManifest, error) {
+	names, _, err := a.listManifests(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+	return a.readNamedManifests(ctx, names)
+}
+
+func (a *Archive) readNamedManifests(ctx context.Context, names []string) (all []Backup, damaged []damagedManifest, bad error) {
 	for _, name := range names {
 		switch b, err := a.readManifest(ctx, name); {
 		case err == nil:

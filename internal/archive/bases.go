@@ -106,7 +106,7 @@ func (o *BaseOptions) candidates(cluster string, all []Backup, chunks []Chunk) (
 	if o.Filter != nil {
 		list = o.Filter(list)
 	}
-	if o.AllowEmpty && o.ID == "" && len(chunks) > 0 && chunks[0].First == 1 {
+	if o.AllowEmpty && o.ID == "" && hasFirstRecord(chunks) {
 		list = slices.Insert(list, 0, Backup{ID: EmptyBackupID})
 	}
 	switch {
@@ -117,6 +117,9 @@ func (o *BaseOptions) candidates(cluster string, all []Backup, chunks []Chunk) (
 	}
 	return nil, fmt.Errorf("%w: every backup is too new", ErrNotFound)
 }
+
+// hasFirstRecord reports whether a restore can begin with the empty state.
+func hasFirstRecord(chunks []Chunk) bool { return len(chunks) > 0 && chunks[0].First == 1 }
 
 // Describe names b in a message.
 func (b Backup) Describe() string {
@@ -156,11 +159,14 @@ func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), 
 	defer func() {
 		stop()
 		renewer.Wait()
-		_ = a.store.Delete(ctx, a.objectKey(name)) // otherwise its lease runs out
+		a.dropLeases(ctx, name)
 	}()
 	if !b.IsEmpty() {
-		if err := a.checkNotExpiring(ctx, b.ID); err != nil {
+		// An expiry that has finished has deleted the manifest, so look for that second.
+		if notes, err := a.Notes(ctx); err != nil {
 			return err
+		} else if notes.mayExpireNow(b.ID) {
+			return errExpiring(b.ID)
 		}
 		if _, err := a.store.Stat(ctx, a.objectKey(b.manifestName())); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -253,4 +254,85 @@ func TestProtectDuringExpiryThatDies(t *testing.T) {
 	if len(outcomes) != 2 {
 		t.Errorf("protection only ended as %v", outcomes)
 	}
+}
+
+// interruptedStore calls interrupt after it has written the note of an expiry. Like S3, it deletes
+// nothing once the context is done.
+type interruptedStore struct {
+	Store
+	interrupt func()
+}
+
+func (s interruptedStore) Put(ctx context.Context, key string, r io.Reader, size int64) error {
+	if strings.Contains(key, "expiring-") {
+		defer s.interrupt()
+	}
+	return s.Store.Put(ctx, key, r, size)
+}
+
+func (s interruptedStore) Delete(ctx context.Context, key string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return s.Store.Delete(ctx, key)
+}
+
+func TestInterruptedExpiryLeavesNoNote(t *testing.T) {
+	store, a, _ := threeBackups(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	expiring, err := Open(ctx, Options{Cluster: a.o.Cluster, Store: interruptedStore{store, cancel}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := expiring.Expire(ctx, RetentionPolicy{Keep: 1}); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	if notes, err := a.Notes(t.Context()); err != nil || len(notes.expiring) > 0 {
+		t.Errorf("%+v, %v", notes, err)
+	}
+}
+
+// R26: the notes of a killed expiry leave a protected backup usable, and a check reports only what
+// a restore would use.
+func TestNotesOfKilledExpiry(t *testing.T) {
+	_, a, all := threeBackups(t)
+	ctx, unprotected, protected := t.Context(), all[0].ID, all[1].ID
+	err := errors.Join(a.SetProtected(ctx, protected, true),
+		a.putEmpty(ctx, leasedNote("expiring", unprotected)), a.putEmpty(ctx, leasedNote("expiring", protected)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = a.SetProtected(ctx, protected, true) // it cannot confirm the protection, but must keep it
+	if err := a.TryBackups(ctx, BaseOptions{ID: protected, Warn: func(error) {}}, func(Base) error { return nil }); err != nil {
+		t.Error(err)
+	}
+	if r, err := a.Check(ctx, false, nil); err != nil || r.From != all[1].Position {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestUnprotectNeedsBackup(t *testing.T) {
+	_, a, all := threeBackups(t)
+	if err := a.SetProtected(t.Context(), "abcdefabcdef", false); !errors.Is(err, ErrNotFound) {
+		t.Errorf("unknown backup: %v", err)
+	}
+	if err := a.SetProtected(t.Context(), all[0].ID, false); err != nil {
+		t.Errorf("backup without protection: %v", err)
+	}
+}
+
+func TestNewestBackupsReadsFewManifests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := openMemArchive(t, &memStore{}, 0)
+		for lsn := range wal.LSN(10) {
+			backupAt(t, a, wal.Position{Epoch: 1, LSN: 10 + lsn}, "old")
+		}
+		time.Sleep(time.Second) // simulated
+		last := backupAt(t, a, wal.Position{Epoch: 2, LSN: 5}, "after a rollback")
+		got, err := a.NewestBackups(t.Context())
+		if err != nil || len(got) != 3 || got[1].Position.LSN != 19 || got[2].ID != last.ID {
+			t.Errorf("%+v, %v", got, err)
+		}
+	})
 }

@@ -117,6 +117,11 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if err := g.Wait(); err != nil {
 		return r, err
 	}
+	notes, err := a.Notes(ctx)
+	if err != nil {
+		problem(err)
+	}
+	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) }) // as a restore does
 	a.checkRange(ctx, &r, all, chunks, problem)
 	slices.Sort(r.Problems)
 	if len(r.Problems) > 0 {
@@ -134,12 +139,18 @@ func (a *Archive) auditChunk(ctx context.Context, c Chunk) error {
 	return err
 }
 
+// endOfCompleteLog returns the end of the log if that needs no backup, or else the empty position.
+func endOfCompleteLog(chunks []Chunk) wal.Position {
+	if path, err := ReplayPath(chunks, wal.Position{}, 0); err == nil && len(path) > 0 {
+		return path[len(path)-1].End
+	}
+	return wal.Position{}
+}
+
 // checkRange sets the range of r that can be restored.
 func (a *Archive) checkRange(ctx context.Context, r *CheckReport, all []Backup, chunks []Chunk, problem func(error)) {
 	if len(all) == 0 {
-		if path, err := ReplayPath(chunks, wal.Position{}, 0); err == nil && len(path) > 0 {
-			r.To = path[len(path)-1].End // a complete log needs no backup
-		} else {
+		if r.To = endOfCompleteLog(chunks); r.To == (wal.Position{}) {
 			problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
 		}
 		return
@@ -168,6 +179,9 @@ func (a *Archive) checkRange(ctx context.Context, r *CheckReport, all []Backup, 
 		if broken = broken || err != nil; !broken {
 			r.From = b.Position
 		}
+	}
+	if r.To == (wal.Position{}) {
+		r.To = endOfCompleteLog(chunks)
 	}
 	if r.To == (wal.Position{}) {
 		problem(fmt.Errorf("%w: every backup holds records that a promotion discarded: run replctl backup create", ErrHistory))

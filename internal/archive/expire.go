@@ -17,6 +17,9 @@ type RetentionPolicy struct {
 	Age  time.Duration // also keep backups younger than this; 0 disables
 	// Since, if set, also keeps the backups created at or after that time.
 	Since time.Time
+	// FromStart keeps a log that has its first record, from which the points before the oldest
+	// backup can be restored.
+	FromStart bool
 	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
 	// default is 24 h.
 	Grace time.Duration
@@ -69,7 +72,7 @@ type expiry struct {
 	damaged       []damagedManifest
 	// The intact backups satisfy the policy, so a damaged one before them may go.
 	enough  bool
-	keepLog bool // a damaged backup before the kept ones stays, and so does its log
+	keepLog bool // a restore may begin before the kept backups, with a damaged one or with none
 	out     ExpireResult
 }
 
@@ -85,6 +88,7 @@ func (e *expiry) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	e.keepLog = e.policy.FromStart && hasFirstRecord(chunks)
 	if e.notes, err = e.Notes(ctx); err != nil {
 		return err
 	}
@@ -107,10 +111,14 @@ func (e *expiry) remove(ctx context.Context, name string) error {
 // removeManifests removes the expired backups. It announces that in notes, and then lists those of
 // the readers, who do the reverse. At least one side therefore sees the other and gives way.
 func (e *expiry) removeManifests(ctx context.Context) (err error) {
+	var announced []string
+	defer func() { e.dropLeases(ctx, announced...) }()
 	for _, b := range e.expired {
-		// A full store may refuse the note. Expiry goes on, because that makes room.
-		if name := leasedNote("expiring", b.ID); !e.policy.Plan && e.putEmpty(ctx, name) == nil {
-			defer func() { _ = e.remove(ctx, name) }() // otherwise its lease runs out
+		if !e.policy.Plan {
+			name := leasedNote("expiring", b.ID)
+			announced = append(announced, name) // an interrupted write may still take effect
+			// A full store may refuse the note. Expiry goes on, because that makes room.
+			_ = e.putEmpty(ctx, name)
 		}
 	}
 	if e.notes, err = e.Notes(ctx); err != nil {

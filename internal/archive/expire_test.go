@@ -82,3 +82,15 @@ func TestExpireReadsNewestBackup(t *testing.T) {
 		t.Errorf("%d backups are left (%v), want 2", len(all), err)
 	}
 }
+
+// A complete log can be restored although every backup holds discarded records.
+func TestCheckCountsCompleteLog(t *testing.T) {
+	a := openFolder(t, t.TempDir())
+	old := frames(t, wal.Position{}, 1, 4)
+	current := frames(t, old[1].End(), 2, 1)
+	putChunks(t, a, old[:2], old[2:], current)
+	backupAt(t, a, old[3].End(), "discarded")
+	if r, err := a.Check(t.Context(), true, nil); err != nil || r.From.LSN != 0 || r.To != current[0].End() {
+		t.Errorf("%+v, %v", r, err)
+	}
+}

@@ -86,14 +86,29 @@ func (n *Notes) add(name string, written time.Time) {
 	}
 }
 
-// checkNotExpiring returns [ErrNotFound] if an expiry may have missed the note that the caller has
-// written for a backup. One that has finished has deleted the manifest, so look for that next.
-func (a *Archive) checkNotExpiring(ctx context.Context, id string) error {
-	notes, err := a.Notes(ctx)
-	if err == nil && notes.expiring[id] {
-		return fmt.Errorf("%w: backup %s is being expired", ErrNotFound, id)
+// mayExpireNow reports whether an expiry may be removing a backup, without having seen a note that
+// was written just now.
+func (n *Notes) mayExpireNow(id string) bool { return n.expiring[id] && !n.Protected[id] }
+
+func errExpiring(id string) error {
+	return fmt.Errorf("%w: backup %s is being expired; if that expiry was killed, try again in an hour", ErrNotFound, id)
+}
+
+// dropLeaseTimeout limits the deletion of one leased note.
+const dropLeaseTimeout = 5 * time.Second
+
+// dropLeases deletes leased notes, even if ctx is done. Those that it cannot delete count until
+// their lease runs out.
+func (a *Archive) dropLeases(ctx context.Context, names ...string) {
+	for _, name := range names {
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropLeaseTimeout)
+		_ = a.store.Delete(limited, a.objectKey(name))
+		stalled := limited.Err() != nil
+		cancel()
+		if stalled {
+			return
+		}
 	}
-	return err
 }
 
 // LastGap returns the highest LSN up to limit at which a gap is noted, or 0.
@@ -132,23 +147,35 @@ func (a *Archive) NoteBranch(ctx context.Context, b Branch) error {
 }
 
 // SetProtected sets whether expiry keeps a backup and the log after it. It returns [ErrNotFound] if
-// there is no such backup to protect.
+// there is no such backup. A failure never ends a protection that was set before.
 func (a *Archive) SetProtected(ctx context.Context, id string, protected bool) error {
 	name := protectedNote(id)
 	if !notePattern.MatchString(name) {
 		return errNoBackup(id)
 	}
-	if !protected {
+	_, err := a.store.Stat(ctx, a.objectKey(name))
+	wasProtected := err == nil
+	switch {
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return err
+	case !protected && wasProtected:
 		return a.store.Delete(ctx, a.objectKey(name))
+	case !protected:
+		return a.checkListed(ctx, id)
 	}
 	// As a reader does, write the note first.
 	if err := a.putEmpty(ctx, name); err != nil {
 		return err
 	}
-	if err := a.checkNotExpiring(ctx, id); errors.Is(err, ErrNotFound) {
-		return errors.Join(err, a.store.Delete(ctx, a.objectKey(name)))
-	} else if err != nil {
+	notes, err := a.Notes(ctx)
+	switch {
+	case err != nil:
 		return err
+	case notes.expiring[id] && wasProtected:
+		// The earlier call may have been interrupted before it got here.
+		return fmt.Errorf("%w; its earlier protection stays", errExpiring(id))
+	case notes.expiring[id]:
+		return errors.Join(errExpiring(id), a.store.Delete(ctx, a.objectKey(name)))
 	}
 	all, err := a.Backups(ctx)
 	if slices.ContainsFunc(all, func(b Backup) bool { return b.ID == id }) {
@@ -161,6 +188,15 @@ func (a *Archive) SetProtected(ctx context.Context, id string, protected bool) e
 		return err
 	}
 	return errNoBackup(id)
+}
+
+// checkListed returns [ErrNotFound] unless a backup has a manifest, intact or not.
+func (a *Archive) checkListed(ctx context.Context, id string) error {
+	names, _, err := a.listManifests(ctx)
+	if err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "-"+id+".json") }) {
+		return errNoBackup(id)
+	}
+	return err
 }
 
 func errNoBackup(id string) error {

@@ -68,3 +68,32 @@ func TestLastBackupIgnoresFutureDates(t *testing.T) {
 		}
 	}
 }
+
+// The log is the only way to the points before the first backup, until that is as old as the period.
+func TestRetentionKeepsLogBeforeFirstBackup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const every, retain = time.Hour, 150 * time.Minute
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		ar, err := archive.Open(t.Context(), archive.Options{URL: "file://" + t.TempDir(), Cluster: "shop", Create: true})
+		must(ar, err)
+		f, err := wal.EncodeFrame(wal.Position{}, wal.FrameOptions{Epoch: 1, Time: time.Now()}, []wal.Record{{Kind: wal.KindMark}})
+		must(f, err)
+		must(ar.PutFrames(t.Context(), []*wal.Frame{f}))
+		for hour, want := range []int{0, 0, 0, 1} {
+			all, err := ar.Backups(t.Context())
+			must(all, err)
+			policy := retention(all, every, retain, time.Now())
+			must(ar.CreateBackup(t.Context(), archive.BackupSource{Node: "a", Position: f.End()}, nil))
+			policy.Keep++ // as in maintainBackups
+			if expired, err := ar.Expire(t.Context(), policy); err != nil || expired.Chunks != want {
+				t.Errorf("hour %d: %d chunks expired (%v), want %d", hour, expired.Chunks, err, want)
+			}
+			time.Sleep(every)
+		}
+	})
+}

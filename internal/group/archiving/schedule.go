@@ -120,9 +120,10 @@ func nextBackup(all []archive.Backup, every time.Duration, now time.Time) (due t
 }
 
 // retention returns the policy under which each point of the last period can be restored. It keeps
-// the backups of that period and the one before them.
+// the backups of that period and the one before them, or, until there is one, the whole log.
 func retention(all []archive.Backup, every, period time.Duration, now time.Time) archive.RetentionPolicy {
-	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: oldestNeeded(all, every, period, now)}
+	since, covered := oldestNeeded(all, every, period, now)
+	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: since, FromStart: !covered}
 	for _, b := range all {
 		if now.Sub(b.Created) < period {
 			p.Keep++
@@ -131,9 +132,10 @@ func retention(all []archive.Backup, every, period time.Duration, now time.Time)
 	return p
 }
 
-// oldestNeeded returns when the last backup before the period was created. A gap between backups
-// counts as one interval at most, so a clock that jumps ahead does not expire them all (R19).
-func oldestNeeded(all []archive.Backup, every, period time.Duration, now time.Time) time.Time {
+// oldestNeeded returns when the last backup before the period was created, and whether there is
+// one. A gap between backups counts as one interval at most, so a clock that jumps ahead does not
+// expire them all (R19).
+func oldestNeeded(all []archive.Backup, every, period time.Duration, now time.Time) (_ time.Time, found bool) {
 	newestFirst := func(x, y archive.Backup) int { return y.Created.Compare(x.Created) }
 	oldest := now
 	for _, b := range slices.SortedFunc(slices.Values(all), newestFirst) {
@@ -142,5 +144,5 @@ func oldestNeeded(all []archive.Backup, every, period time.Duration, now time.Ti
 			oldest = b.Created
 		}
 	}
-	return oldest
+	return oldest, period <= 0
 }
