@@ -27,8 +27,8 @@ type restoreTarget struct {
 // omittedGroup is a group that a restore has left out.
 type omittedGroup struct {
 	Group string `json:"group"`
-	// Dir is its data directory, in which it does not start unless that has data. It is empty if
-	// the directory could not be marked.
+	// Dir is its data directory, in which it does not start unless the restore leaves its data in
+	// use. It is empty if the directory could not be marked.
 	Dir    string `json:"dir,omitempty"`
 	Reason string `json:"reason"`
 }
@@ -88,6 +88,9 @@ type restorePlan struct {
 	omitted  []omittedGroup
 	// whole is set if the node is restored as a whole, and not one chosen group.
 	whole bool
+	// outdated are the omitted groups whose former data must not serve beside the restored ones.
+	// There are none if the operator has named a group.
+	outdated []restoreTarget
 	// misplaced is the usual directory of a group that is restored to another one, or "".
 	misplaced string
 }
@@ -127,6 +130,9 @@ func (a *app) planRestore(all []restoreTarget, o *restore.Options) (p restorePla
 			left.Dir = ""
 		}
 		p.omitted = append(p.omitted, left)
+		if a.group == "" && left.Dir != "" {
+			p.outdated = append(p.outdated, restoreTarget{g.archive, left.Dir})
+		}
 	}
 	switch {
 	case len(p.selected) == 0 && only != "":
@@ -179,7 +185,7 @@ func (a *app) restoreGroups(ctx context.Context, o restore.Options, p restorePla
 	var lastReason error
 	for i, g := range p.selected {
 		run := o
-		run.BeforeInstall = func() error { return markOutdated(o, p.selected[i+1:]) }
+		run.BeforeInstall = func() error { return markOutdated(o, slices.Concat(p.selected[i+1:], p.outdated)) }
 		run.Dir, run.Group, run.WithNode = g.dir, g.archive.group, p.whole && g.dir != o.Dir
 		if len(p.selected) > 1 {
 			a.showProgress(admin.Event{Message: "group " + run.Group})

@@ -138,4 +138,12 @@ func TestRestoreGroups(t *testing.T) {
 	expect(one, map[string]bool{"groups/default/state": true, "group-orders/restoring": true})
 	run(exitOK, filepath.Join(one, "group-orders"), "--latest", "--group", "orders")
 	expect(one, map[string]bool{"group-orders/restoring": false, "group-orders-eu/restoring": true})
+
+	// Former data of a group that is left out does not serve, unless the operator names one group.
+	former := t.TempDir()
+	run(exitOK, former, "--latest")
+	run(exitOK, former, "--to-lsn", "1", "--force", "--group", "default")
+	expect(former, map[string]bool{"group-orders/restoring": false})
+	run(exitOK, former, "--to-lsn", "1", "--force")
+	expect(former, map[string]bool{"restoring": false, "group-orders/restoring": true, "group-orders/groups/orders/state": true})
 }
