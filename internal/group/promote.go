@@ -38,6 +38,8 @@ type promotion struct {
 	archived *archiving.Continuation // nil if the archive is not needed
 	// distrusted is set if R5 does not count this node's log.
 	distrusted bool
+	// timeNotReached is set if the target is a time, and no frame after it was seen.
+	timeNotReached bool
 
 	notes, changes []string
 }
@@ -142,7 +144,7 @@ func (p *promotion) hasPreparation() bool {
 // plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
 // is the refusal.
 func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error) {
-	p.archived, p.opts.Unproven = nil, false
+	p.archived, p.opts.Unproven, p.timeNotReached = nil, false, false
 	if err := p.findTarget(ctx); err != nil {
 		return r, err
 	}
@@ -165,6 +167,9 @@ func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error)
 		return r, err
 	}
 	if r, err = p.planArchive(ctx, decided, r); err != nil {
+		return r, err
+	}
+	if r, err = p.checkTimeReached(decided, r); err != nil {
 		return r, err
 	}
 	if p.target != nil && !p.req.Plan && !p.req.AcceptCut {

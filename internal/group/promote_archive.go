@@ -57,27 +57,30 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 	p.distrusted = !p.shipping && !slices.Contains(decided.Have, p.o.Name)
 	lossy := p.req.AllowDataLoss || p.mayMissWrites() && len(decided.Missing) > 0
 	loss := failover.Loss{To: r.LostTo, Unknown: true}
+	var last wal.LSN // the last record that is kept
 	switch {
-	case p.target != nil && p.archived != nil:
-		r.From, r.ArchivedTo = p.target.At, p.target.LSN
-		loss = failover.Loss{To: max(r.LostTo, p.archived.End.LSN), Unknown: decided.Loss.Unknown}
+	case p.target != nil && p.archived.Newest().Ahead(p.archived.From):
+		if r.From, last = p.target.At, p.target.LSN; last > p.archived.From.LSN {
+			r.ArchivedTo = last
+		}
+		loss = failover.Loss{To: max(r.LostTo, p.archived.End.LSN, p.archived.Newest().LSN), Unknown: decided.Loss.Unknown}
 	case p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank():
 		var err error
 		if r, err = p.compareWithArchive(ctx, r); err != nil || p.archived == nil || !p.archived.End.Ahead(r.From) {
 			return r, err
 		}
-		// R5 may see no loss, but the archive shows that it does not know all.
-		r.From, r.ArchivedTo, p.opts.Unproven = p.archived.End, p.archived.End.LSN, !p.shipping
+		r.From, r.ArchivedTo, last = p.archived.End, p.archived.End.LSN, p.archived.End.LSN
+		loss.To = max(loss.To, r.LostTo)
 	default:
 		return r, nil
 	}
 	applied := p.State.Applied().LSN
-	r.Epoch, r.Replay = max(r.Epoch, r.From.Epoch+1), uint64(r.ArchivedTo-min(applied, r.ArchivedTo))
+	r.Epoch, r.Replay = max(r.Epoch, r.From.Epoch+1), uint64(last-min(applied, last))
 	if p.shipping {
-		r.LossSummary = p.shippedLoss(r.ArchivedTo)
+		r.LossSummary = p.shippedLoss(last)
 		return r, nil
 	}
-	if loss.From = r.ArchivedTo + 1; loss.To < loss.From {
+	if loss.From = last + 1; loss.To < loss.From {
 		loss.To = 0
 	}
 	r.Source, r.LostFrom, r.LostTo, r.LossSummary = p.o.Name, loss.From, loss.To, loss.String()
@@ -85,7 +88,8 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 }
 
 // compareWithArchive lists the archive, and sets p.archived if the promotion may take from it. It
-// refuses the plan r if that would go without archived records that continue its history.
+// refuses the plan r if that would go without archived writes, unless the operator consents and the
+// promotion takes all that it can.
 func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResult) (_ admin.PromoteResult, err error) {
 	own := p.listArchive(ctx, p.Group.Log.End())
 	best := own
@@ -93,13 +97,25 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 		best = p.listArchive(ctx, r.From) // the log of another node is adopted
 	}
 	p.noteOmissions(best)
-	if best.End.Ahead(r.From) && !p.shipping && p.lost == nil {
+	newest := best.Newest()
+	if own.Newest().Ahead(newest) {
+		newest = own.Newest()
+	}
+	if newest.Ahead(r.From) && !p.shipping && p.lost == nil {
 		// The logs may have grown since the survey.
 		if _, r, err = p.planWithToken(ctx); err != nil {
 			return r, err
 		}
 	}
 	missing, remedy := best.End.Ahead(r.From), ""
+	// R5 may see no loss, but the archive shows that it does not know all.
+	if p.opts.Unproven = newest.Ahead(r.From) && !p.shipping; p.opts.Unproven {
+		loss := failover.Loss{From: r.From.LSN + 1, To: max(r.LostTo, newest.LSN), Unknown: true}
+		if loss.To < loss.From {
+			loss.To = 0
+		}
+		r.LostFrom, r.LostTo, r.LossSummary = loss.From, loss.To, loss.String()
+	}
 	switch {
 	case p.shipping:
 	case missing && best.From != own.From:
@@ -107,6 +123,9 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 	case missing && !p.req.AllowDataLoss:
 		// Only committed records are archived. Their node may have more, and may still be serving.
 		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, repeat the command with --allow-data-loss, which takes them"
+	case p.opts.Unproven && !p.req.AllowDataLoss:
+		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, keep its writes with replctl restore, " +
+			"or give them up by repeating the command with --allow-data-loss"
 	case !missing && (!p.req.AllowDataLoss || r.LostFrom == 0 && len(r.Missing) == 0):
 		return r, nil
 	}
@@ -114,8 +133,7 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 		p.archived = &own
 		return r, nil
 	}
-	r.LossSummary = failover.Loss{From: r.From.LSN + 1, To: best.End.LSN, Unknown: true}.String()
-	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d; %s", best.End.LSN, r.From.LSN, remedy))
+	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d; %s", newest.LSN, r.From.LSN, remedy))
 }
 
 // takeArchivedFrames appends the frames that the plan found, and returns the last LSN that it took,
@@ -142,7 +160,10 @@ func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err e
 		err = nil
 	}
 	if err == nil && p.target != nil {
-		return p.target.LSN, p.moveCutToTarget(ctx)
+		if last = p.target.LSN; last <= p.archived.From.LSN {
+			last = 0 // all that was taken is quarantined
+		}
+		return last, p.moveCutToTarget(ctx)
 	}
 	return last, err
 }

@@ -51,25 +51,29 @@ func (p *promotion) holdForTarget() error {
 }
 
 // findTarget resolves the recovery target, if there is one, in the log or else in the archived
-// frames that continue it.
+// frames that continue it. Those are taken in either case, so that salvage finds them (R9).
 func (p *promotion) findTarget(ctx context.Context) error {
 	if !p.req.IsPointInTime() {
 		return nil
 	}
 	m, err := p.Group.History.FindRecoveryTarget(ctx, p.req)
+	if err != nil && !m.MayFollow {
+		return err
+	}
+	c := p.listArchive(ctx, p.Group.Log.End())
+	p.noteOmissions(c)
 	if m.MayFollow {
-		c := p.listArchive(ctx, p.Group.Log.End())
-		p.noteOmissions(c)
 		later, found, readErr := history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
 		if readErr != nil {
 			p.noteArchiveProblem(later.LSN, readErr)
 		}
+		p.timeNotReached = p.req.ToTime != nil && !found
 		// What was read before an error still precedes a target time.
 		if (found || p.req.ToTime != nil) && later.LSN > c.From.LSN {
-			later.Why, later.Applied, later.Quarantined = m.Why, m.Applied, uint64(c.End.LSN-later.LSN)
+			later.Why, later.Applied = m.Why, m.Applied
 			// R5 is applied to the log as it is. The cut moves once the frames are appended.
 			m.RecoveryTarget, m.Cut = later, failover.Cut{At: c.From, LSN: c.From.LSN, Why: m.Why}
-			p.archived, err = &c, nil
+			err = nil
 		} else if found && err != nil { // the first archived record is the mistake
 			m, err = p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: later.LSN, CutWhy: m.Why})
 		}
@@ -80,9 +84,28 @@ func (p *promotion) findTarget(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.Held = p.IsOnHold()
-	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
+	m.Held, m.Quarantined = p.IsOnHold(), max(m.Quarantined, uint64(c.End.LSN-min(m.LSN, c.End.LSN)))
+	p.target, p.opts.Cut, p.archived = &m.RecoveryTarget, &m.Cut, &c
 	return nil
+}
+
+// checkTimeReached refuses the plan r if it may discard records from before the target time: none
+// after that time was seen, and another node or the archive is further ahead.
+func (p *promotion) checkTimeReached(decided failover.Plan, r admin.PromoteResult) (admin.PromoteResult, error) {
+	if !p.timeNotReached {
+		return r, nil
+	}
+	where, end := "a reachable node", decided.Loss.To
+	if end <= p.target.LSN {
+		newest := p.archived.Newest()
+		if !newest.Ahead(p.target.At) || newest == p.archived.From {
+			return r, nil
+		}
+		where, end = "the archive", newest.LSN
+	}
+	return refuse(r, fmt.Sprintf("the records that %s can read end at LSN %d, before the target time, but %s has records up to LSN %d, "+
+		"which may also be older; use a node that has them, restore a backup, or give them up with --to-lsn %[2]d",
+		p.o.Name, p.target.LSN, where, end))
 }
 
 // checkAppliedBy returns an error unless the last applied record is known to be written by t.

@@ -232,3 +232,89 @@ func TestRollbackOnNodeOfOlderEpoch(t *testing.T) {
 		lagged.mustHave("kept")
 	})
 }
+
+// R26: writes that the promotion cannot take from the archive also show that a node went on alone.
+func TestUnreachableArchivedWritesNeedConsent(t *testing.T) {
+	for _, evidence := range []string{"log after a gap", "backup"} {
+		bubble.Run(t, evidence, func(t *testing.T) {
+			c, store := startWithArchive(t, 20*time.Millisecond, "a", "b")
+			a := c.nodes["a"]
+			a.setArchived("first")
+			c.waitSettled("a")
+			shared := a.logEnd().LSN
+			c.stop("b")
+			a.mustPromote(alone)
+			a.setArchived("missing", "alone")
+			if evidence == "backup" {
+				a.backup(t)
+			}
+			c.stop("a")
+			removeChunk(t, store, shared+1)
+			if evidence == "backup" {
+				requireNoError(t, store.List(t.Context(), "shop/default/log/", "", func(i archive.ObjectInfo) error {
+					return store.Delete(t.Context(), i.Key)
+				}))
+			}
+			c.start("b")
+			b := c.nodes["b"]
+			if r, err := b.promote(admin.PromoteRequest{Sync: new(0)}); !refused(err) || len(r.Changes) > 0 {
+				t.Fatalf("promotion without consent: %+v, %v", r, err)
+			}
+			if r := b.mustPromote(alone); r.LostFrom != shared+1 {
+				t.Errorf("the logs part after LSN %d; result %+v", shared, r)
+			}
+		})
+	}
+}
+
+// A node whose log ends before the target time does not discard what a peer has from before it.
+func TestTargetTimeBeyondStalledLog(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, laggedC)
+		c.stop("c")
+		c.nodes["a"].mustSet("good")
+		target := time.Now()
+		c.stop("a") // so that c has no active to follow
+		c.start("c")
+		lagged := c.nodes["c"]
+		expectRefusal(t, fmt.Sprintf("--to-lsn %d", lagged.logEnd().LSN), func() error {
+			_, err := lagged.promote(admin.PromoteRequest{ToTime: &target, AcceptCut: true})
+			return err
+		})
+	})
+}
+
+// R9: the archived records after a target are quarantined, wherever the target was found.
+func TestRollbackQuarantinesArchivedRecords(t *testing.T) {
+	for _, req := range []admin.PromoteRequest{{Before: "SET own"}, {Before: "SET archived"}} {
+		bubble.Run(t, req.Before, func(t *testing.T) {
+			dir, _ := newDirStore(t)
+			c := startThreeNodes(t, func(name string, o *Options) {
+				o.Archive = archiving.ArchiveOptions{Store: dir, Interval: 20 * time.Millisecond}
+				laggedC(name, o)
+			})
+			a := c.nodes["a"]
+			a.setArchived("kept", "own")
+			until(t, func() error {
+				if got := c.nodes["c"].logEnd(); got != a.logEnd() {
+					return fmt.Errorf("c is at %s", got)
+				}
+				return nil
+			})
+			c.stop("c")
+			a.setArchived("archived", "good")
+			end := a.logEnd()
+			c.stop("a")
+			c.stop("b")
+			c.start("c")
+			lagged := c.nodes["c"]
+			req.AcceptCut, req.AllowDataLoss = true, true
+			r := lagged.mustPromote(req)
+			saved, err := wal.ListDiverged(lagged.o.FS, lagged.group.Path("diverged"))
+			if err != nil || len(saved) != 1 || saved[0].To != end || r.ArchivedTo != 0 {
+				t.Errorf("the archive ends at %s; quarantined: %+v, %v; result %+v", end, saved, err, r)
+			}
+			lagged.mustHave("kept")
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"repld/internal/archive"
@@ -29,12 +30,19 @@ type Continuation struct {
 	Problem error
 	Backup  wal.Position // of the newest backup, which can be ahead of the archived log
 
+	logEnd  wal.Position // of the archived log, which is ahead of End after a gap
 	archive *archive.Archive
 	path    []archive.ReplayStep
 }
 
+// Newest returns the newest position that is known to have been committed. If it is ahead of End,
+// the archive shows writes that [Continuation.Walk] does not reach.
+func (c *Continuation) Newest() wal.Position {
+	return newestPosition([]wal.Position{c.End, c.logEnd, c.Backup})
+}
+
 // Continuation looks for frames after from in this node's archive. It changes nothing, and returns
-// within [PromotionPatience].
+// what it has found once the archive makes no progress for [PromotionPatience].
 func (a *Archiver) Continuation(ctx context.Context, from wal.Position) Continuation {
 	o := a.o.Archive
 	if !o.Enabled() {
@@ -54,35 +62,90 @@ func (s *Shipper) Continuation(ctx context.Context, from wal.Position) Continuat
 // findContinuation lists the archive on another goroutine, because a call to a file system that
 // hangs cannot be canceled.
 func findContinuation(ctx context.Context, at archive.Options, history string, from wal.Position) Continuation {
-	ctx, cancel := context.WithTimeoutCause(ctx, PromotionPatience, errNoProgress)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	found := make(chan Continuation, 1)
+	progress, withPath, complete := make(chan struct{}, 1), make(chan Continuation), make(chan Continuation, 1)
 	go func() {
 		c := Continuation{From: from, End: from}
-		c.Problem = c.list(ctx, at, history)
-		found <- c
+		if c.Problem = c.open(ctx, at, history, progress); c.Problem == nil {
+			c.Problem = c.listLog(ctx)
+			select {
+			case withPath <- c:
+				c.Problem = errors.Join(c.Problem, c.findBackup(ctx))
+			case <-ctx.Done():
+			}
+		}
+		complete <- c
 	}()
-	select {
-	case c := <-found:
-		return c
-	case <-ctx.Done():
-		return Continuation{From: from, End: from, Problem: context.Cause(ctx)}
+	found := Continuation{From: from, End: from}
+	for {
+		select {
+		case c := <-complete:
+			return c
+		case found = <-withPath:
+		case <-progress:
+		case <-time.After(PromotionPatience):
+			found.Problem = errors.Join(found.Problem, errNoProgress)
+			return found
+		case <-ctx.Done():
+			found.Problem = context.Cause(ctx)
+			return found
+		}
 	}
 }
 
-func (c *Continuation) list(ctx context.Context, at archive.Options, history string) (err error) {
+// watchedStore signals each answer to a read.
+type watchedStore struct {
+	archive.Store
+	progress chan<- struct{}
+}
+
+func (s watchedStore) signal() {
+	select {
+	case s.progress <- struct{}{}:
+	default:
+	}
+}
+
+func (s watchedStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	defer s.signal()
+	return s.Store.Get(ctx, key)
+}
+
+func (s watchedStore) List(ctx context.Context, prefix, after string, fn func(archive.ObjectInfo) error) error {
+	defer s.signal()
+	return s.Store.List(ctx, prefix, after, func(i archive.ObjectInfo) error {
+		s.signal()
+		return fn(i)
+	})
+}
+
+// open opens the archive, unless it belongs to another history.
+func (c *Continuation) open(ctx context.Context, at archive.Options, history string, progress chan<- struct{}) (err error) {
+	if at.Store == nil {
+		if at.Store, err = archive.OpenStore(at.URL); err != nil {
+			return err
+		}
+	}
+	at.Store = watchedStore{at.Store, progress}
 	if c.archive, err = archive.Open(ctx, at); err != nil {
 		return err
 	}
-	if _, err := c.archive.MatchHistoryID(ctx, history); err != nil {
-		return err
-	}
+	_, err = c.archive.MatchHistoryID(ctx, history)
+	return err
+}
+
+func (c *Continuation) findBackup(ctx context.Context) error {
+	backups, err := c.archive.NewestBackups(ctx)
+	c.Backup = newestPosition(archivedPositions(nil, backups))
+	return err
+}
+
+func (c *Continuation) listLog(ctx context.Context) error {
 	notes, err := c.archive.Notes(ctx)
 	if err != nil {
 		return err
 	}
-	backups, _ := c.archive.Backups(ctx) // one that cannot be read is of no use
-	c.Backup = newestPosition(archivedPositions(nil, backups))
 	var tail archive.Tail
 	err = c.findPath(ctx, &tail, notes.Branches)
 	if errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) && c.End == c.From {
@@ -99,6 +162,7 @@ func (c *Continuation) findPath(ctx context.Context, tail *archive.Tail, branche
 	if err != nil {
 		return err
 	}
+	c.logEnd = newestPosition(archivedPositions(chunks, nil))
 	var beforeGap []archive.Chunk
 	reached := c.From.LSN
 	for _, chunk := range chunks {
@@ -112,8 +176,8 @@ func (c *Continuation) findPath(ctx context.Context, tail *archive.Tail, branche
 	if n := len(c.path); n > 0 {
 		c.End = c.path[n-1].End
 	}
-	if last := newestPosition(archivedPositions(chunks, nil)); last.Ahead(c.End) {
-		return fmt.Errorf("%w: it has records up to LSN %d, but not all before them", archive.ErrGap, last.LSN)
+	if c.logEnd.Ahead(c.End) {
+		return fmt.Errorf("%w: it has records up to LSN %d, but not all before them", archive.ErrGap, c.logEnd.LSN)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 
 // FindTargetAfter resolves the request's recovery target in the frames that walk yields, which
 // follow the position from. It sets the fields At, LSN and Time, and reports whether it found the
-// target.
+// target. A time is found only if a frame was written after it.
 func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func(*wal.Frame) error) error) (m admin.RecoveryTarget, found bool, err error) {
 	var bad predicate.EffectFilter
 	if req.Before != "" {
@@ -112,7 +112,7 @@ func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func
 	if errors.Is(err, errFound) {
 		return m, true, nil
 	}
-	return m, err == nil && (req.ToTime != nil || req.ToLSN != 0 && req.ToLSN == m.LSN), err
+	return m, req.ToLSN != 0 && req.ToLSN == m.LSN, err
 }
 
 // firstMatch returns the first record of f that matches the request's predicate, or 0.
