@@ -121,7 +121,8 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if err != nil {
 		problem(err)
 	}
-	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) }) // as a restore does
+	// A restore would not use these.
+	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) })
 	a.checkRange(ctx, &r, all, chunks, problem)
 	slices.Sort(r.Problems)
 	if len(r.Problems) > 0 {

@@ -69,7 +69,7 @@ func TestLastBackupIgnoresFutureDates(t *testing.T) {
 	}
 }
 
-// The log is the only way to the points before the first backup, until that is as old as the period.
+// The period needs the log before the first backup, until that backup is as old as the period.
 func TestRetentionKeepsLogBeforeFirstBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const every, retain = time.Hour, 150 * time.Minute
