@@ -119,7 +119,7 @@ func TestSalvageSkippedChanges(t *testing.T) {
 		},
 		"conditional writes": {
 			suffix: "SET t1 old; SET tmp x; DEL text t1; RENAMENX tmp text; SET t1 x IFNE old", except: "DEL t[e1]*",
-			conflicts: "t1 text tmp", want: "GET text = old",
+			conflicts: "t1 text", want: "GET text = old",
 		},
 		"move of an excepted element": {
 			suffix: "RPUSH bad 1 2; LMOVE bad good LEFT RIGHT", except: "SET bad", conflicts: "good", want: "EXISTS good = :0",
@@ -212,7 +212,7 @@ func TestSalvageKeepsSources(t *testing.T) {
 		"source was trimmed and has expired": {
 			suffix: "PERSIST long; RENAME long c", since: "LTRIM long -200 -1; sleep; sleep; sleep; sleep",
 			before:    strings.Repeat("RPUSH long MANY;", 12) + "EXPIRE long 15;",
-			conflicts: "c long", want: "EXISTS c = :0",
+			conflicts: "c", want: "EXISTS c = :0",
 		},
 		"target is not selected": {suffix: "RENAME a c", keys: "a", conflicts: "a", want: "HLEN a = :1"},
 		"source is a later target": {
