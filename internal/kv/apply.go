@@ -371,6 +371,7 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	sorted := &repr[0] != &b[0]
 	s.keyFilter.addOps(repr[layout.BatchHeader:])
 	s.waste.RecordWrite(len(repr))
+	s.pacer.RecordWrite(len(repr))
 	for i := range g.counts.Each() {
 		repr, n = appendSystemRowOp(repr, layout.CountRowOf(i), binary.BigEndian.AppendUint64(nil, uint64(g.keys[i]))), n+1
 	}

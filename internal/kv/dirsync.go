@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -13,12 +14,13 @@ import (
 // When Pebble moves the MANIFEST marker, that panic is on a background goroutine and ends the
 // process without a useful message.
 //
-// fatalSyncFS also aborts compactions when the state closes, and detects when a checkpoint is
-// copied instead of hard-linked.
+// fatalSyncFS also paces compactions and aborts them when the state closes, and detects when a
+// checkpoint is copied instead of hard-linked.
 type fatalSyncFS struct {
 	vfs.FS        // with disk health checks
 	disk   vfs.FS // without disk health checks
 	h      *health
+	pause  func(worked time.Duration) (time.Duration, bool) // see compactions.Pacer; may be nil
 }
 
 // OpenDir implements vfs.FS.
@@ -42,7 +44,7 @@ func (f fatalSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 	case err != nil:
 		return nil, err
 	case category == "pebble-compaction":
-		return compactionFile{file, f.h}, nil
+		return &compactionFile{File: file, h: f.h, pause: f.pause, resumed: time.Now()}, nil
 	case category == vfs.WriteCategoryUnspecified:
 		return countingFile{file, f.h}, nil
 	}
@@ -79,15 +81,23 @@ func (f countingFile) Write(b []byte) (int, error) {
 // removes the partial files.
 type compactionFile struct {
 	vfs.File
-	h *health
+	h       *health
+	pause   func(worked time.Duration) (time.Duration, bool)
+	resumed time.Time
 }
 
 var errClosing = errors.New("the state is closing")
 
 // Write implements vfs.File.
-func (f compactionFile) Write(b []byte) (int, error) {
+func (f *compactionFile) Write(b []byte) (int, error) {
 	if f.h.closing.Load() {
 		return 0, errClosing
+	}
+	if f.pause != nil {
+		if pause, ok := f.pause(time.Since(f.resumed)); ok {
+			time.Sleep(pause)
+			f.resumed = time.Now()
+		}
 	}
 	return f.File.Write(b)
 }

@@ -50,7 +50,7 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 	if r.miss != nil {
 		return nil, r.miss // a scan that is based on missing rows could be arbitrarily long
 	}
-	r.s.waste.RecordRead(compactions.RangeReadCost)
+	r.s.recordRead(compactions.RangeReadCost)
 	s := &pebbleSource{r: r, rows: rows, learns: true, watchUntil: watchedSteps}
 	open := func(empty emptyranges.View) (err error) {
 		s.empty, s.rest = empty, emptyranges.Range{From: rows.from, To: rows.to}

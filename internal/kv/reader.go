@@ -39,7 +39,7 @@ func (r *stateReader) source() pebble.Reader {
 
 // Get implements pointReader. It does not look at the write buffer.
 func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error) {
-	r.s.waste.RecordRead(1)
+	r.s.recordRead(1)
 	defer r.recordTableReads(r.s.files.Reads())
 	if !r.nonblocking {
 		return r.source().Get(row)

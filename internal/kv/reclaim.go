@@ -12,6 +12,15 @@ import (
 	"repld/internal/kv/layout"
 )
 
+// recordRead counts a read of Pebble with the given cost per sublevel.
+func (s *Store) recordRead(cost int64) {
+	s.waste.RecordRead(cost)
+	s.pacer.RecordRead()
+}
+
+// ExcessSublevels returns how far compactions are behind the writes, which should then slow down.
+func (s *Store) ExcessSublevels() int { return s.pacer.ExcessSublevels(s.Sublevels()) }
+
 // recordSkipped charges the rows that a scan has skipped in Pebble to its collection, or to its row
 // class.
 func (s *Store) recordSkipped(rows rowRange, n int) {

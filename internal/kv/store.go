@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -52,6 +53,7 @@ type Store struct {
 	buffer      *writeBuffer
 	empty       *emptyranges.Cache
 	waste       compactions.Waste
+	pacer       compactions.Pacer
 	skippedRows atomic.Uint64 // see Metrics
 	sublevels   atomic.Int32  // see Sublevels
 	clock       expiryClock
@@ -213,7 +215,9 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 		}
 	}
 	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
-	p.FS = fatalSyncFS{s.files, o.FS, h}
+	p.FS = fatalSyncFS{FS: s.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
+		return s.pacer.Pause(worked, s.Sublevels)
+	}}
 	go func() {
 		db, err := pebble.Open(o.Dir, p)
 		done <- opened{db, err}

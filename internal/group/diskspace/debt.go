@@ -6,12 +6,7 @@ import (
 
 	"repld/internal/group/background"
 	"repld/internal/group/store"
-	"repld/internal/kv/compactions"
 )
-
-// allowedSublevels is the depth of L0 above which writes are delayed. Flushes continue during a
-// compaction, so it is above the depth at which one starts.
-const allowedSublevels = compactions.Sublevels + compactions.Sublevels/2
 
 // pressurePerSublevel delays writes by milliseconds at first, and long pipelines effectively from
 // four further sublevels on.
@@ -26,7 +21,7 @@ func CompactionJob(state *store.State) background.Job {
 			return background.Progress{}, err
 		}
 		defer state.Release()
-		excess := float64(st.Sublevels() - allowedSublevels)
+		excess := float64(st.ExcessSublevels())
 		if excess <= 0 {
 			return background.Progress{}, nil
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/redis/go-redis/v9"
 
+	"repld/internal/kv"
 	"repld/wal"
 )
 
@@ -42,7 +43,7 @@ func startServerWithLog(t testing.TB, o Options) (*Server, *logBackend, string) 
 			t.Errorf("close log: %v", err)
 		}
 	})
-	b := &logBackend{fakeBackend: newFake(t), log: log}
+	b := &logBackend{fakeBackend: newFakeWith(t, kv.Options{FS: vfs.NewMem()}), log: log}
 	o.Backend = b
 	s, path := startServer(t, o)
 	b.mu.Lock() // clients may be served already
