@@ -65,9 +65,10 @@ type warmState struct {
 	current    atomic.Bool // no table was written since the last call
 }
 
-// Warm prepares the state for reads: it opens all tables, adapts the caches to their size, and has
-// the key filter built. A node calls it regularly in every role, so that a standby is prepared when
-// it is promoted. It does nothing if the tables have not changed.
+// Warm prepares the state for reads: it opens all tables, adapts the caches and the boundaries of
+// new tables to their size, and has the key filter built. A node calls it regularly in every role,
+// so that a standby is prepared when it is promoted. It does nothing if the tables have not
+// changed.
 func (s *Store) Warm() error {
 	if s.warm.current.Swap(true) {
 		return nil
@@ -77,18 +78,17 @@ func (s *Store) Warm() error {
 	}
 	defer s.refs.release()
 	s.maintainKeyFilter()
-	levels, err := s.db.SSTables(pebble.WithProperties())
+	tables, err := s.listTables()
 	if err != nil {
-		return readError("open tables", err)
+		return err
 	}
 	var metadata int64
-	for _, tables := range levels {
-		for _, t := range tables {
-			metadata += int64(t.Properties.IndexSize + t.Properties.FilterSize)
-		}
+	for _, t := range tables {
+		metadata += t.MetadataBytes
 	}
 	s.warm.Lock()
 	defer s.warm.Unlock()
+	s.boundaries.Update(tables)
 	if shares := s.o.blockSharesFor(metadata, s.blocks.shares); shares != s.blocks.shares {
 		s.readCache.Resize(readCacheShares(shares) * s.o.cacheShare())
 		s.blocks.resize(shares)

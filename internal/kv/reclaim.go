@@ -81,6 +81,7 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	return nil
 }
 
+// listTables opens all tables.
 func (s *Store) listTables() (list []compactions.Table, err error) {
 	levels, err := s.db.SSTables(pebble.WithProperties())
 	if err != nil {
@@ -92,6 +93,7 @@ func (s *Store) listTables() (list []compactions.Table, err error) {
 				Range: compactions.Range{From: t.Smallest.UserKey, To: append(bytes.Clone(t.Largest.UserKey), 0)},
 				Level: level, Bottom: level == len(levels)-1, Bytes: int64(t.Size), Rows: int64(t.Properties.NumEntries),
 				Tombstones: int64(t.Properties.NumPointDeletions()), RangeDeletedBytes: int64(t.TableStats.RangeDeletionsBytesEstimate),
+				MetadataBytes: int64(t.Properties.IndexSize + t.Properties.FilterSize),
 			})
 		}
 	}

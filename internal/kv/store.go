@@ -54,6 +54,7 @@ type Store struct {
 	empty       *emptyranges.Cache
 	waste       compactions.Waste
 	pacer       compactions.Pacer
+	boundaries  compactions.Boundaries
 	skippedRows atomic.Uint64 // see Metrics
 	sublevels   atomic.Int32  // see Sublevels
 	clock       expiryClock
@@ -205,6 +206,9 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
 	p.Cache, p.Experimental.CompactionScheduler = s.blocks.Cache, s.compactions
+	p.Experimental.SpanPolicyFunc = func(from []byte) (pebble.SpanPolicy, []byte, error) {
+		return pebble.SpanPolicy{}, s.boundaries.After(from), nil
+	}
 	ended := p.EventListener.FlushEnd
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)

@@ -32,10 +32,8 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// The active delays writes instead. Stopping them would look like a failed disk
 		// (StallLimit).
 		L0StopWritesThreshold: 1000,
-		// Flushes that are split at the same keys let a compaction take a narrow part of L0.
-		FlushSplitBytes: max(o.MemTableBytes/16, 256<<10),
-		LBaseMaxBytes:   1 << 30,
-		MaxOpenFiles:    o.OpenFiles,
+		LBaseMaxBytes:         1 << 30,
+		MaxOpenFiles:          o.OpenFiles,
 		// Large tables in the lower levels let all tables stay open.
 		TargetFileSizes: [...]int64{2 << 20, 8 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20, 256 << 20},
 	}

@@ -66,6 +66,7 @@ type Table struct {
 	Level             int
 	Bottom            bool // it is in the last level
 	Bytes             int64
+	MetadataBytes     int64 // of its index and filter
 	Rows              int64 // including the tombstones
 	Tombstones        int64
 	RangeDeletedBytes int64 // in lower levels
@@ -317,18 +318,13 @@ func levelZero(tables []Table) (r Range) {
 // rewrittenBytes estimates the cost of compacting a range. A table of L0 can only move down
 // together with all that overlap it, and with what lies below them in the next level.
 func rewrittenBytes(tables []Table, r Range) (size int64) {
-	wide, base := r, 0
+	wide, base := r, baseLevel(tables)
 	for grown := true; grown; {
 		grown = false
 		for _, t := range tables {
 			if u := wide.Union(t.Range); t.Level == 0 && t.overlaps(wide) && !(bytes.Equal(u.From, wide.From) && bytes.Equal(u.To, wide.To)) {
 				wide, grown = u, true
 			}
-		}
-	}
-	for _, t := range tables {
-		if t.Level > 0 && (base == 0 || t.Level < base) {
-			base = t.Level
 		}
 	}
 	for _, t := range tables {

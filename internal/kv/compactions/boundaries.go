@@ -1,0 +1,71 @@
+package compactions
+
+import (
+	"bytes"
+	"slices"
+	"sort"
+	"sync/atomic"
+)
+
+const (
+	// The level below L0 is divided into about maxPieces pieces of at least minPieceBytes.
+	minPieceBytes = 32 << 20
+	maxPieces     = 24
+)
+
+// Boundaries are keys at which flushes and compactions end a table. Pebble ends the tables of each
+// flush at other keys, so they overlap in a chain, and a compaction takes all of L0 and of the
+// level below. That needs the level's space twice, and is lost at a restart. With the same
+// boundaries for every flush, a compaction takes one piece. The zero value has no boundaries.
+type Boundaries struct{ keys atomic.Pointer[[][]byte] }
+
+func (b *Boundaries) load() [][]byte {
+	if keys := b.keys.Load(); keys != nil {
+		return *keys
+	}
+	return nil
+}
+
+// After returns the first boundary after key, or nil.
+func (b *Boundaries) After(key []byte) []byte {
+	keys := b.load()
+	if i := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], key) > 0 }); i < len(keys) {
+		return keys[i]
+	}
+	return nil
+}
+
+// Update divides the pieces that have grown and joins those that have shrunk, and keeps all other
+// boundaries. tables must be ordered by level, and below L0 by key.
+func (b *Boundaries) Update(tables []Table) {
+	base := baseLevel(tables)
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return t.Level != base || base == 0 })
+	target := max(minPieceBytes, sum(tables, Everything).Bytes/maxPieces)
+	var keys [][]byte
+	var size int64 // since the last boundary
+	for _, end := range append(slices.Clone(b.load()), Everything.To) {
+		n := sort.Search(len(tables), func(i int) bool { return bytes.Compare(tables[i].From, end) >= 0 })
+		left := sum(tables[:n], Everything).Bytes
+		divide := size+left > 3*target/2
+		for _, t := range tables[:n] {
+			if divide && size >= 3*target/4 && left >= target/2 {
+				keys, size = append(keys, bytes.Clone(t.From)), 0
+			}
+			size, left = size+t.Bytes, left-t.Bytes
+		}
+		if tables = tables[n:]; size >= target/4 && len(tables) > 0 {
+			keys, size = append(keys, end), 0
+		}
+	}
+	b.keys.Store(&keys)
+}
+
+// baseLevel returns the first level below L0 that has tables, or 0.
+func baseLevel(tables []Table) (base int) {
+	for _, t := range tables {
+		if t.Level > 0 && (base == 0 || t.Level < base) {
+			base = t.Level
+		}
+	}
+	return base
+}
