@@ -68,7 +68,8 @@ func (m *Machine) onSurveyDone(ev SurveyDone) {
 func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.SyncSet) DecisionInput {
 	o := m.promotion.options
 	return DecisionInput{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
-		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Bootstrap: o.Bootstrap, Cut: o.Cut}
+		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Above: o.Above,
+		Bootstrap: o.Bootstrap, Cut: o.Cut}
 }
 
 func (m *Machine) onTokenWon(ev TokenWon) {

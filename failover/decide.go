@@ -148,6 +148,7 @@ func (q *ruleEval) planEpoch() {
 				q.blockers = append(q.blockers, fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch))
 			}
 		}
+		seen = max(seen, q.Above)
 		q.plan.Epoch = seen + 1
 		switch {
 		case q.Shared:

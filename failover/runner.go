@@ -70,6 +70,8 @@ type PromoteOptions struct {
 	Shrink        bool `json:"shrink,omitempty"` // lower k if too few members can ack soon
 	// Unproven says that the caller knows of writes that the nodes do not; see DecisionInput.
 	Unproven bool `json:"unproven,omitempty"`
+	// Above is an epoch that the caller knows to have been in use; the new epoch is higher.
+	Above wal.Epoch `json:"above,omitempty"`
 	// Cut requests a point-in-time promotion and consents to discarding the later records.
 	Cut *Cut `json:"cut,omitempty"`
 
@@ -233,7 +235,8 @@ func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, S
 		return Plan{}, seen, seen.Err
 	}
 	return Decide(DecisionInput{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
-		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
+		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Above: o.Above,
+		Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
 }
 
 // Demote makes an active node a standby, or aborts a promotion in progress. In-flight writes get an

@@ -95,7 +95,9 @@ type DecisionInput struct {
 	AllowDataLoss bool // an operator accepts the loss of writes that R5 cannot prove safe
 	// Unproven is set if writes were acknowledged that the answers do not account for, as an
 	// archive can show. The promotion then needs AllowDataLoss, and reports an unknown loss.
-	Unproven  bool
+	Unproven bool
+	// Above is an epoch that was in use, although no answer may show it. The new epoch is higher.
+	Above     wal.Epoch
 	Bootstrap bool // an operator has declared this a new cluster
 	Cut       *Cut // target of a point-in-time promotion, or nil
 }

@@ -137,6 +137,9 @@ func groupDirs(dir, only string) ([]string, error) {
 		// The pattern is valid.
 		found, _ := fs.Glob(os.DirFS(dir), path.Join(below, datadir.Groups, "*"))
 		for _, g := range found {
+			if strings.Contains(g, ".before-") { // restore --force has moved it aside
+				continue
+			}
 			g = filepath.Join(dir, g)
 			if info, err := os.Stat(g); err == nil && info.IsDir() && (only == "" || info.Name() == only) {
 				out = append(out, g)

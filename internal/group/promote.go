@@ -9,6 +9,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // promotion is one promotion by an operator. Every kind takes the same steps, and skips those that
@@ -38,6 +39,8 @@ type promotion struct {
 	archived *archiving.Continuation // nil if the archive is not needed
 	// distrusted is set if R5 does not count this node's log.
 	distrusted bool
+	// unknownEnd is the newest archived position that the nodes do not account for, or zero.
+	unknownEnd wal.Position
 	// timeNotReached is set if the target is a time, and no frame after it was seen.
 	timeNotReached bool
 
@@ -144,7 +147,8 @@ func (p *promotion) hasPreparation() bool {
 // plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
 // is the refusal.
 func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error) {
-	p.archived, p.opts.Unproven, p.timeNotReached = nil, false, false
+	p.archived, p.timeNotReached = nil, false
+	p.noteUnknownWrites(wal.Position{})
 	if err := p.findTarget(ctx); err != nil {
 		return r, err
 	}
@@ -234,6 +238,10 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 	shippedTo := p.Group.Log.End().LSN
 	r, err = p.takeOver(ctx, p.opts, p.emit)
 	r.ArchivedTo = archivedTo
+	if err == nil && r.LostFrom != 0 && p.unknownEnd.LSN >= r.LostFrom {
+		r.LostTo = max(r.LostTo, p.unknownEnd.LSN)
+		r.LossSummary = failover.Loss{From: r.LostFrom, To: r.LostTo, Unknown: true}.String()
+	}
 	if p.target != nil {
 		shippedTo = p.target.LSN
 	}

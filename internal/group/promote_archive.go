@@ -48,6 +48,12 @@ func (p *promotion) noteArchiveProblem(after wal.LSN, err error) {
 	}
 }
 
+// noteUnknownWrites records that the archive has writes up to end which no node accounts for, or
+// none if end is zero. The new epoch must be above theirs, or a restore would prefer them.
+func (p *promotion) noteUnknownWrites(end wal.Position) {
+	p.unknownEnd, p.opts.Unproven, p.opts.Above = end, end != wal.Position{}, end.Epoch
+}
+
 // mayMissWrites reports whether a missing node can have acknowledged writes that the promotion
 // lacks. With private tokens, R5 sees no loss if that node has gone on alone.
 func (p *promotion) mayMissWrites() bool { return p.req.AllowDataLoss || !p.Token.Shared() }
@@ -109,7 +115,9 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 	}
 	missing, remedy := best.End.Ahead(r.From), ""
 	// R5 may see no loss, but the archive shows that it does not know all.
-	if p.opts.Unproven = newest.Ahead(r.From) && !p.shipping; p.opts.Unproven {
+	if newest.Ahead(r.From) && !p.shipping {
+		p.noteUnknownWrites(newest)
+		r.Epoch = max(r.Epoch, newest.Epoch+1)
 		loss := failover.Loss{From: r.From.LSN + 1, To: max(r.LostTo, newest.LSN), Unknown: true}
 		if loss.To < loss.From {
 			loss.To = 0

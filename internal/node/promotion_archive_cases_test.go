@@ -244,7 +244,12 @@ func TestUnreachableArchivedWritesNeedConsent(t *testing.T) {
 			shared := a.logEnd().LSN
 			c.stop("b")
 			a.mustPromote(alone)
+			c.stop("a")
+			c.start("a")
+			a = c.nodes["a"]
+			a.mustPromote(alone) // in an epoch above the one that b would choose
 			a.setArchived("missing", "alone")
+			abandoned := a.logEnd()
 			if evidence == "backup" {
 				a.backup(t)
 			}
@@ -260,8 +265,8 @@ func TestUnreachableArchivedWritesNeedConsent(t *testing.T) {
 			if r, err := b.promote(admin.PromoteRequest{Sync: new(0)}); !refused(err) || len(r.Changes) > 0 {
 				t.Fatalf("promotion without consent: %+v, %v", r, err)
 			}
-			if r := b.mustPromote(alone); r.LostFrom != shared+1 {
-				t.Errorf("the logs part after LSN %d; result %+v", shared, r)
+			if r := b.mustPromote(alone); r.LostFrom != shared+1 || r.LostTo != abandoned.LSN || r.Epoch <= abandoned.Epoch {
+				t.Errorf("the logs part after LSN %d, and the other ends at %v; result %+v", shared, abandoned, r)
 			}
 		})
 	}
