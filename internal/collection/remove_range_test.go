@@ -303,7 +303,7 @@ func walRecord(x *kv.Txn) wal.Record {
 	return wal.Record{Kind: x.RecordKind(), Payload: payload}
 }
 
-// A removed range makes room under the size limit at once, but only as much as it holds.
+// A removed range makes room under the size limit for the records after it.
 func TestRemovedRangeMakesRoom(t *testing.T) {
 	const n, limit = 1000, 100_000
 	s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4})
@@ -314,15 +314,13 @@ func TestRemovedRangeMakesRoom(t *testing.T) {
 	}
 	var l List
 	s.edit(&l, n, func(int) error { return l.Push(make([]byte, limit/n), false) })
-	for added, refused := range map[int]bool{limit / 4: false, limit: true} {
-		x := s.seq.Begin(t0)
-		e, ok := entry(t, x)
-		err := cmp.Or(l.Open(x, key, e, ok), l.Trim(n/2, n-1), l.Save(), x.Set([]byte("other"), make([]byte, added), 0), x.CountBytes())
-		if err != nil || x.ExceedsSizeLimit() != refused {
-			t.Errorf("half is trimmed and %d bytes are added: refused %t, %v", added, x.ExceedsSizeLimit(), err)
-		}
-		x.Abort()
+	x := s.seq.Begin(t0)
+	e, ok := entry(t, x)
+	err := cmp.Or(l.Open(x, key, e, ok), l.Trim(n/2, n-1), l.Save(), x.Set([]byte("other"), make([]byte, limit/4), 0), x.CountBytes())
+	if err != nil || !x.ExceedsSizeLimit() {
+		t.Errorf("a record that trims and adds at the limit is admitted: %v", err)
 	}
+	x.Abort()
 	s.edit(&l, 1, func(int) error { return l.Trim(n/2, n-1) })
 	for more := true; more; more = s.sweep(100) {
 		if size := s.seq.SizeStatus(); size.Used() < limit/2 || size.Used() > limit*2/3 {

@@ -101,7 +101,8 @@ func (t *Txn) CountBytes() error {
 	for id, n := range t.size.removed {
 		removed += n - t.q.size.removed[id]
 	}
-	t.size.adds = growth-removed+t.size.uncounted > max(0, auxiliary)
+	// The estimate does not pay for what the same record adds, or an error in it could be repeated.
+	t.size.adds = growth+t.size.uncounted > max(0, auxiliary)
 	t.size.collections = collections
 	count.Bytes = max(0, count.Bytes+growth)
 	err := t.storeByteCount(t.q.size.Limit, count)
