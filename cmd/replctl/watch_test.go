@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
 	"strings"
@@ -23,7 +24,7 @@ func TestWatchOnIsolatedNode(t *testing.T) {
 		if err != nil {
 			return
 		}
-		defer func() { _ = conn.Close() }()
+		context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // the client may leave it open
 		for lines := bufio.NewScanner(conn); lines.Scan(); {
 			_, _ = io.WriteString(conn, replies[strings.ToUpper(lines.Text())])
 		}

@@ -94,11 +94,7 @@ func testUpgradeFrom(t *testing.T, release string) {
 	if err := push(); err != nil {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
-	finalized := "now has version 3"
-	if release == "6c6602c3" { // its new clusters start at that version
-		finalized = "already has version 3"
-	}
-	expectReplctl(t, active, finalized, "upgrade", "finalize")
+	expectReplctl(t, active, "now has version 4", "upgrade", "finalize")
 	killed(now)
 	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
 		t.Fatalf("the list has %d elements after a failover, %v", n, err)

@@ -35,7 +35,7 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 	if err := os.WriteFile(stripped, []byte(unknown.ReplaceAllString(read(t, original), "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for file, want := range map[string]string{original: "slot_space", stripped: "unknown state format: version 3"} {
+	for file, want := range map[string]string{original: "slot_space", stripped: "unknown state format: version 4"} {
 		runUntilLogged(t, want, old, "--config", file, "--admin-socket", s.socket("a"), "--admin-http", "")
 	}
 

@@ -43,7 +43,8 @@ func (s *Sequencer) lockInTurn() {
 	for s.mu.Lock(); s.overtaken.Load(); s.mu.Lock() {
 		s.mu.Unlock()
 		s.overtaking.RLock()
-		s.overtaking.RUnlock() //nolint:staticcheck // it only waits for lockFirst
+		//lint:ignore SA2001 it only waits for lockFirst
+		s.overtaking.RUnlock()
 	}
 }
 
