@@ -48,7 +48,7 @@ func TestHandshake(t *testing.T) {
 		words  string
 	}{
 		{name: "good", change: func(a, b *MeshOptions) {}},
-		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = MaxProtocolVersion+1, 1 }},
+		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = ProtocolVersion+1, 1 }},
 		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 6, 6 }, code: RefuseVersion, words: "versions 6 to 6"},
 		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 6, 6 }, code: RefuseVersion, words: "versions 2 to 5, but node b speaks 6 to 6"},
 		{name: "cluster", change: func(a, b *MeshOptions) { a.Cluster = "other" }, code: RefuseCluster, words: `"other"`},
@@ -70,7 +70,7 @@ func TestHandshake(t *testing.T) {
 				accepted := make(chan error, 1)
 				go func() {
 					info, err := b.acceptorHandshake(cb)
-					if err == nil && (info.Node != "a" || info.Version != MaxProtocolVersion) {
+					if err == nil && (info.Node != "a" || info.Version != ProtocolVersion) {
 						err = fmt.Errorf("peer is %+v", info)
 					}
 					accepted <- err
@@ -373,11 +373,11 @@ func TestSpeaks(t *testing.T) {
 	n := newTestNet(t)
 	n.change = func(o *MeshOptions) {
 		if o.Node == "b" {
-			o.Version = MaxProtocolVersion - 1
+			o.Version = ProtocolVersion - 1
 		}
 	}
 	a := n.start("a", "a", "b", "c")
-	if a.Speaks("b", MaxProtocolVersion-1) {
+	if a.Speaks("b", ProtocolVersion-1) {
 		t.Error("a peer that was never connected speaks something")
 	}
 	b, c := n.start("b", "a", "b", "c"), n.start("c", "a", "b", "c")
@@ -388,7 +388,7 @@ func TestSpeaks(t *testing.T) {
 		peer    string
 		version int
 		speaks  bool
-	}{{a, "b", MaxProtocolVersion, false}, {a, "b", MaxProtocolVersion - 1, true}, {a, "c", MaxProtocolVersion, true}, {c, "a", MaxProtocolVersion, true}, {b, "a", MaxProtocolVersion, false}, {a, "d", 1, false}} {
+	}{{a, "b", ProtocolVersion, false}, {a, "b", ProtocolVersion - 1, true}, {a, "c", ProtocolVersion, true}, {c, "a", ProtocolVersion, true}, {b, "a", ProtocolVersion, false}, {a, "d", 1, false}} {
 		if got := want.on.Speaks(want.peer, want.version); got != want.speaks {
 			t.Errorf("%s to %s: speaks %d: %t", want.on.o.Node, want.peer, want.version, got)
 		}

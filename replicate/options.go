@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// MaxProtocolVersion is the newest version of the peer protocol that this program speaks. Each
+// ProtocolVersion is the newest version of the peer protocol that this program speaks. Each
 // session uses the lower version of its two ends, from oldestVersion on. Older programs decode
 // strictly, so a new message is sent only if Mesh.Speaks or PeerInfo.Version allows it.
 //
@@ -19,11 +19,11 @@ import (
 //	3  membership, run and cluster ids, and further kinds of messages
 //	4  history checks (R23), and further kinds of messages
 //	5  the node can read state version 4, and has further admin calls
-const MaxProtocolVersion = 5
+const ProtocolVersion = 5
 
-// ProtocolVersion is version 3 of the peer protocol. It keeps its value for existing callers; the
-// default of a Mesh is MaxProtocolVersion.
-const ProtocolVersion = 3
+// MaxProtocolVersion is version 4 of the peer protocol. It keeps its value for existing callers;
+// the default of a Mesh is ProtocolVersion.
+const MaxProtocolVersion = 4
 
 // oldestVersion is the oldest protocol version that this program supports, to allow rolling
 // upgrades.
@@ -71,7 +71,7 @@ type MeshOptions struct {
 	AdmitHistory func(node, clusterID, history string) error
 	// Admit returns an error if this incarnation of a peer must be refused. It must not block.
 	Admit func(node, incarnation string) error
-	// Version is the protocol version that we speak (default MaxProtocolVersion).
+	// Version is the protocol version that we speak (default ProtocolVersion).
 	Version int
 	// MinVersion is the oldest version that we still speak (default oldestVersion).
 	MinVersion int
@@ -134,7 +134,7 @@ type MeshOptions struct {
 
 // EnsureDefaults sets unset options to their defaults.
 func (o *MeshOptions) EnsureDefaults() {
-	setDefault(&o.Version, MaxProtocolVersion)
+	setDefault(&o.Version, ProtocolVersion)
 	setDefault(&o.MinVersion, min(o.Version, oldestVersion))
 	setDefault(&o.HandshakeTimeout, 3*time.Second)
 	setDefault(&o.IdleTimeout, 4500*time.Millisecond)

@@ -22,8 +22,8 @@ import (
 // directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
 // A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
-	next := buildVersion(t, "next", "MaxProtocolVersion = 5\n", "MaxProtocolVersion = 6\n")
-	foreign := buildVersion(t, "foreign", "MaxProtocolVersion = 5\n", "MaxProtocolVersion = 7\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
+	next := buildVersion(t, "next", "const ProtocolVersion = 5\n", "const ProtocolVersion = 6\n")
+	foreign := buildVersion(t, "foreign", "const ProtocolVersion = 5\n", "const ProtocolVersion = 7\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
