@@ -16,7 +16,7 @@ func TestInitTools(t *testing.T) {
 		{`curl -s --noproxy '*' 127.0.0.1:7680/metrics | grep -E '^repld_backup_timestamp_seconds.* [1-9]'`, nil},
 		{`replctl backup check`, []string{"can be restored"}},
 		{`restore latest --latest`, []string{"written at 2", "archive.interval", "node a"}},
-		{`restore early --to-time 1h || echo "exit $?"`, []string{"earliest recovery point, 2", "exit 1"}},
+		{`restore early --to-time 1h || echo "exit $?"`, []string{"earliest recovery point, the first record", "exit 1"}},
 		{`cli SET cart:1 apples; replctl log grep 'cart:*'`, []string{`set "cart:1" "apples"`}},
 		{`replctl watch --from 1 > changes & poll grep apples changes; kill $!`, nil},
 		{`replctl export dump.rdb; cli FLUSHALL; replctl import dump.rdb
