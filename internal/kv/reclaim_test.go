@@ -115,9 +115,11 @@ func TestSkippedRows(t *testing.T) {
 			for range 100 {
 				walk(false, false)
 			}
-			reclaim(t, s)
-		}
-		if n := walk(false, false) + walk(true, false) + walk(true, true); n > 100 {
+			// A single table is only moved down, and Pebble drops its tombstones a moment later.
+			if reclaim(t, s); s.Metrics().Flushes == 0 || s.Sublevels() > 0 {
+				t.Errorf("after 100 scans, nothing is compacted: %+v", s.Metrics())
+			}
+		} else if n := walk(false, false) + walk(true, false) + walk(true, true); n > 100 {
 			t.Errorf("one row in %d is left: later scans skip %d rows", keepEvery, n)
 		}
 		w.do(func(x *Txn) error { return x.SetRow(nil, id, name(505), nil) })
