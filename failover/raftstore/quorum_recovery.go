@@ -161,7 +161,7 @@ func (s *Store) Away() (names []string) {
 // announceInterval is how often excluded voters are contacted.
 const announceInterval = 500 * time.Millisecond
 
-// announceBranch notifies reachable excluded voters of the current branch until ctx ends.
+// announceBranch notifies reachable voters that may be on an earlier branch, until ctx ends.
 func (s *Store) announceBranch(ctx context.Context) {
 	t := s.o.Bell.Ticker(announceInterval, doze.QuiescedInterval)
 	defer t.Stop()
@@ -174,8 +174,8 @@ func (s *Store) announceBranch(ctx context.Context) {
 		}
 		var all sync.WaitGroup
 		var mu sync.Mutex
-		for _, v := range s.Away() {
-			if !s.o.Connected(v) {
+		for _, v := range append(s.Away(), s.silentVoters()...) {
+			if !s.o.Connected(v) || len(s.branch()) == 0 {
 				continue
 			}
 			all.Go(func() {

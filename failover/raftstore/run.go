@@ -415,12 +415,15 @@ func (s *Store) leadershipSuccessor() string {
 }
 
 // bestOtherVoter returns the address of the best leader other than this voter, or "" if none is
-// connected.
+// caught up. A leader accepts no entries during a transfer, and in Raft v1.8.0 the second transfer
+// to a voter that takes no entries never ends.
 func (s *Store) bestOtherVoter(r *raft.Raft) string {
-	order := s.leaderCandidates(r, s.o.Node)
-	for _, v := range s.servers(r) {
-		if len(order) > 0 && voterName(string(v.ID)) == order[0] {
-			return string(v.ID)
+	servers := s.servers(r)
+	for _, name := range s.leaderCandidates(r, s.o.Node) {
+		for _, v := range servers {
+			if voterName(string(v.ID)) == name && s.isCaughtUp(r, v.Address) {
+				return string(v.ID)
+			}
 		}
 	}
 	return ""

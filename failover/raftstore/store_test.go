@@ -5,6 +5,8 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -141,6 +143,56 @@ func TestWipedVoter(t *testing.T) {
 	next := c.set("b", "z")
 	c.kill(c.leader())
 	c.waitAllLoad(next)
+}
+
+// A voter that is started from a copy older than its id takes no entries. The leadership must not
+// be offered to it, and it votes again without an operator.
+func TestVoterWithPreviousID(t *testing.T) {
+	t.Parallel()
+	for name, giveNewID := range map[string]func(*cluster){
+		"new disk": func(c *cluster) { c.start("a") },
+		"quorum recovery": func(c *cluster) {
+			last := c.set("b", "x")
+			c.waitAllLoad(last)
+			c.kill("c")
+			if err := c.get("b").BeginAnew(c.t.Context(), tokentest.Next(last.Epoch+1000, "x")); err != nil {
+				c.t.Fatal(err)
+			}
+			c.start("a", "c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, "a", "b", "c")
+				c.tune = func(o *Options) { o.Prefer = func(n string) bool { return n == "a" } }
+				allVote := func() error {
+					in := c.get(c.leader()).helloResponse().Voters
+					for _, n := range c.names {
+						if own := c.get(n).address(); !slices.Contains(in, own) {
+							return fmt.Errorf("%s is not among the voters %v", own, in)
+						}
+					}
+					return nil
+				}
+				c.start("a", "b", "c")
+				c.waitAllLoad(c.set("b", "x"))
+				c.stop("a")
+				old := c.disks["a"]
+				c.disks["a"] = newDisk(t)
+				giveNewID(c)
+				c.until(allVote)
+
+				c.stop("a")
+				c.disks["a"] = old
+				leader := c.leader()
+				c.start("a")
+				c.set(leader, leader) // the leader now looks for a successor
+				c.until(allVote)
+				c.kill("b")
+				c.waitAllLoad(c.set("a", "x"))
+			})
+		})
+	}
 }
 
 // A new cluster bootstraps only after every voter has reported that it has no state.

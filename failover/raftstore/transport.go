@@ -34,7 +34,8 @@ type transport struct {
 	aligner *heartbeatAligner      // optional
 	pools   sync.Map               // address → chan *rpcStream of capacity maxPool
 
-	acks ackTracker
+	acks     ackTracker
+	progress progressTracker
 }
 
 var (
@@ -174,6 +175,7 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 	for {
 		request := t.acks.nextRequestNumber()
 		err := t.roundTrip(to, kindAppend, args, nil, resp)
+		t.progress.record(to, args, resp, err)
 		if err == nil && resp.Success {
 			t.acks.recordAck(to, request)
 		}
