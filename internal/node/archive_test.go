@@ -452,9 +452,12 @@ func testArchiveBackfilled(t *testing.T) {
 		}
 		return err
 	})
-	if alarm := c.nodes["b"].alarm(archiving.AlarmArchive); alarm != "" {
-		t.Error(alarm)
-	}
+	until(t, func() error { // the check has noted the gap, and only a backup ends a noted gap
+		if alarm := c.nodes["b"].alarm(archiving.AlarmArchive); alarm != "" {
+			return errors.New(alarm)
+		}
+		return nil
+	})
 }
 
 // A recreated cluster does not write to the old cluster's archive.
