@@ -161,7 +161,8 @@ func (s *Store) Away() (names []string) {
 // announceInterval is how often excluded voters are contacted.
 const announceInterval = 500 * time.Millisecond
 
-// announceBranch notifies reachable voters that may be on an earlier branch, until ctx ends.
+// announceBranch notifies reachable excluded and silent voters of the current branch until ctx
+// ends.
 func (s *Store) announceBranch(ctx context.Context) {
 	t := s.o.Bell.Ticker(announceInterval, doze.QuiescedInterval)
 	defer t.Stop()
@@ -175,26 +176,45 @@ func (s *Store) announceBranch(ctx context.Context) {
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		for _, v := range append(s.Away(), s.silentVoters()...) {
-			if !s.o.Connected(v) || len(s.branch()) == 0 {
+			if !s.o.Connected(v) {
 				continue
 			}
 			all.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 				defer cancel()
-				a, err := s.callVoter(ctx, v, rpcRequest{Op: opBranch, Branch: s.branch()})
-				if err == nil {
-					err = a.err(v)
-				}
+				err := s.announceTo(ctx, v)
 				mu.Lock()
 				defer mu.Unlock()
-				if err != nil && ctx.Err() == nil && lastError[v] != err.Error() {
+				if err != nil && lastError[v] != err.Error() {
 					lastError[v] = err.Error()
-					s.o.Logger.Warn("a voter cannot switch to the recovered token log: stop it, remove its directory token/raft and start it again", "voter", v, "error", err)
+					s.o.Logger.Warn("a node cannot vote with the token log that it has: stop it, move its directory token/raft away and start it again", "voter", v, "error", err)
 				}
 			})
 		}
 		all.Wait()
 	}
+}
+
+// announceTo notifies one voter of the current branch. It returns an error only if that voter needs
+// an operator.
+func (s *Store) announceTo(ctx context.Context, voter string) error {
+	a, err := s.callVoter(ctx, voter, rpcRequest{Op: opBranch, Branch: s.branch()})
+	if err != nil {
+		s.o.Logger.Debug("could not announce the branch of the token log", "voter", voter, "error", err)
+		return nil
+	}
+	own := s.helloResponse()
+	if !slices.Equal(a.Branch, own.Branch) {
+		if a.Code == codeInvalid && !recoveryBranch(a.Branch).descendsFrom(own.Branch) {
+			return a.err(voter)
+		}
+		return nil
+	}
+	// A replaced voter is not readmitted: it has forgotten votes, or has an unrelated log (R11).
+	if a.Started && slices.ContainsFunc(own.Voters, func(v string) bool { return voterName(v) == voter && v != address(voter, a.ID) }) {
+		return fmt.Errorf("its journal %s has been replaced, and seems to come from an old copy of its disk", a.ID)
+	}
+	return nil
 }
 
 // filterByBranch deletes the answers of voters on other branches. It returns the latest of those

@@ -84,7 +84,7 @@ func (s *Store) config() *raft.Config {
 func (s *Store) startRaft(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshotStore{s.journal}
-	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.isLeaderInTerm, aligner: &s.aligner}
+	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, aligner: &s.aligner}
 	if servers != nil {
 		term := &deferredTermStore{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
@@ -119,10 +119,11 @@ func (s *Store) startRaft(servers []raft.Server) error {
 	return nil
 }
 
-// isLeaderInTerm reports whether this voter is the leader of term and is not closing.
-func (s *Store) isLeaderInTerm(term uint64) bool {
+// leads reports whether this voter is the leader of term, has that follower, and is not closing.
+func (s *Store) leads(follower raft.ServerAddress, term uint64) bool {
 	r := s.raft.Load()
-	return s.ctx.Err() == nil && r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
+	return s.ctx.Err() == nil && r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
+		slices.ContainsFunc(s.servers(r), func(v raft.Server) bool { return v.Address == follower })
 }
 
 func (s *Store) watchLeader(seen <-chan raft.Observation, closed <-chan struct{}) {

@@ -6,7 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -145,54 +149,72 @@ func TestWipedVoter(t *testing.T) {
 	c.waitAllLoad(next)
 }
 
-// A voter that is started from a copy older than its id takes no entries. The leadership must not
-// be offered to it, and it votes again without an operator.
+// A voter that is started from a copy older than its id takes no entries, so the leadership must
+// not be offered to it. It votes again only under a new id (R11).
 func TestVoterWithPreviousID(t *testing.T) {
 	t.Parallel()
-	for name, giveNewID := range map[string]func(*cluster){
-		"new disk": func(c *cluster) { c.start("a") },
-		"quorum recovery": func(c *cluster) {
-			last := c.set("b", "x")
-			c.waitAllLoad(last)
-			c.kill("c")
-			if err := c.get("b").BeginAnew(c.t.Context(), tokentest.Next(last.Epoch+1000, "x")); err != nil {
-				c.t.Fatal(err)
-			}
-			c.start("a", "c")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t, "a", "b", "c")
-				c.tune = func(o *Options) { o.Prefer = func(n string) bool { return n == "a" } }
-				allVote := func() error {
-					in := c.get(c.leader()).helloResponse().Voters
-					for _, n := range c.names {
-						if own := c.get(n).address(); !slices.Contains(in, own) {
-							return fmt.Errorf("%s is not among the voters %v", own, in)
-						}
-					}
-					return nil
-				}
-				c.start("a", "b", "c")
-				c.waitAllLoad(c.set("b", "x"))
-				c.stop("a")
-				old := c.disks["a"]
-				c.disks["a"] = newDisk(t)
-				giveNewID(c)
-				c.until(allVote)
+	t.Run("after a new disk", func(t *testing.T) { testVoterWithPreviousID(t, false) })
+	t.Run("after a quorum recovery", func(t *testing.T) { testVoterWithPreviousID(t, true) })
+}
 
-				c.stop("a")
-				c.disks["a"] = old
-				leader := c.leader()
-				c.start("a")
-				c.set(leader, leader) // the leader now looks for a successor
-				c.until(allVote)
-				c.kill("b")
-				c.waitAllLoad(c.set("a", "x"))
-			})
-		})
-	}
+func testVoterWithPreviousID(t *testing.T, recovered bool) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		var advised atomic.Bool
+		logger := slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if strings.Contains(a.Value.String(), "token/raft") {
+				advised.Store(true)
+			}
+			return a
+		}}))
+		c.tune = func(o *Options) { o.Logger, o.Prefer = logger, func(n string) bool { return n == "a" } }
+		allVote := func() error {
+			in := c.get(c.leader()).helloResponse().Voters
+			for _, n := range c.names {
+				if own := c.get(n).address(); !slices.Contains(in, own) {
+					return fmt.Errorf("%s is not among the voters %v", own, in)
+				}
+			}
+			return nil
+		}
+		c.start("a", "b", "c")
+		last := c.set("b", "x")
+		c.waitAllLoad(last)
+		oldID, oldDisk := c.get("a").address(), c.disks["a"]
+		c.stop("a")
+		c.disks["a"] = newDisk(t)
+		if recovered {
+			c.kill("c")
+			if err := c.get("b").BeginAnew(t.Context(), tokentest.Next(last.Epoch+1000, "x")); err != nil {
+				t.Fatal(err)
+			}
+			c.start("c")
+		}
+		c.start("a")
+		c.until(allVote)
+
+		c.stop("a")
+		c.disks["a"] = oldDisk
+		leader := c.leader()
+		c.start("a")
+		c.set(leader, leader) // the leader now looks for a successor
+		time.Sleep(10 * time.Second)
+		c.set(leader, "x")
+		if advised.Load() == recovered {
+			t.Errorf("the operator is told to act: %v", advised.Load())
+		}
+		if !recovered {
+			if slices.Contains(c.get(leader).helloResponse().Voters, oldID) {
+				t.Errorf("%s votes again", oldID)
+			}
+			c.stop("a")
+			c.disks["a"] = newDisk(t)
+			c.start("a")
+		}
+		c.until(allVote)
+		c.kill("b")
+		c.waitAllLoad(c.set("a", "x"))
+	})
 }
 
 // A new cluster bootstraps only after every voter has reported that it has no state.

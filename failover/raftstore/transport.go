@@ -29,10 +29,10 @@ import (
 //     the third voter nothing could commit meanwhile.
 type transport struct {
 	*streamLayer
-	timeout time.Duration          // response timeout
-	leads   func(term uint64) bool // whether this voter is the leader of the term, and not closing
-	aligner *heartbeatAligner      // optional
-	pools   sync.Map               // address → chan *rpcStream of capacity maxPool
+	timeout time.Duration                                       // response timeout
+	leads   func(follower raft.ServerAddress, term uint64) bool // see Store.leads
+	aligner *heartbeatAligner                                   // optional
+	pools   sync.Map                                            // address → chan *rpcStream of capacity maxPool
 
 	acks     ackTracker
 	progress progressTracker
@@ -166,7 +166,7 @@ func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 const resendDelay = 25 * time.Millisecond
 
 // AppendEntries implements raft.Transport. It retries until it gets a response or this voter is no
-// longer the leader.
+// longer the follower's leader.
 func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.aligner != nil && len(args.Entries) == 0 {
 		t.aligner.wait(isHeartbeat(args))
@@ -179,7 +179,7 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		if err == nil && resp.Success {
 			t.acks.recordAck(to, request)
 		}
-		if err == nil || !t.leads(args.Term) {
+		if err == nil || !t.leads(to, args.Term) {
 			return err
 		}
 		time.Sleep(resendDelay)

@@ -31,8 +31,7 @@ func (s *Store) reconcileVoters(ctx context.Context) {
 			continue
 		}
 		in, names := s.servers(r), s.voters()
-		surplus := slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(names, voterName(string(v.ID))) })
-		if !surplus && len(in) >= len(names) && len(s.silentVoters()) == 0 {
+		if !slices.ContainsFunc(in, func(v raft.Server) bool { return !slices.Contains(names, voterName(string(v.ID))) }) && len(in) >= len(names) {
 			continue
 		}
 		answers := s.queryVoters(ctx)
@@ -78,9 +77,8 @@ func voterToRemove(names, in []string, answers map[string]rpcResponse) string {
 	return ""
 }
 
-// voterToReadmit returns the address of a removed voter that is configured again or was started
-// from an old copy of its disk, or "". Such a voter does not ask to join, because its journal does
-// not show the removal.
+// voterToReadmit returns the address of a removed voter that is configured again, or "". Such a
+// voter does not ask to join, because its journal does not show the removal.
 func voterToReadmit(names []string, own rpcResponse, answers map[string]rpcResponse, away []string) string {
 	for name, a := range answers {
 		addr := address(name, a.ID)

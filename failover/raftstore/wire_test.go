@@ -47,7 +47,7 @@ func TestTransportOfOlderPrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours := &transport{timeout: time.Minute, leads: func(uint64) bool { return false }, streamLayer: newStreamLayer("", func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })}
+	ours := &transport{timeout: time.Minute, leads: func(raft.ServerAddress, uint64) bool { return false }, streamLayer: newStreamLayer("", func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })}
 	defer ours.Close()
 	theirs := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: networkTransportStreams{l, ours.streamLayer}, MsgpackUseNewTimeFormat: true, Logger: newLogger(slog.New(slog.DiscardHandler))})
 	defer theirs.Close()
