@@ -26,6 +26,8 @@
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
 //
+// origin/ holds an archived log with each note on the origin of a record, for TestRecordOrigins.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden

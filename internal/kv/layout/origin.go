@@ -3,8 +3,11 @@ package layout
 import "repld/wal"
 
 // These notes say why a record has its effects, which salvage cannot tell from the rows. They
-// change no effect. Releases that know state version 4 write them in every state that admits
-// KindEffects2.
+// change no effect, may repeat, and have no order. A database is the one that the command selected,
+// before any later SWAPDB of the record. Readers ignore bytes after the last field of fixed size.
+//
+// The notes are written in every state that admits KindEffects2, but their absence means something
+// only from state version 4 on. Another note that salvage relies on needs another state version.
 const (
 	// NoteExpiry marks a record that removes expired or unreferenced data.
 	NoteExpiry = 'x'
@@ -48,17 +51,20 @@ func ReadOrigin(r wal.Record) (o Origin, err error) {
 		return o, err
 	}
 	for note := range p.eachAnnotation() {
-		switch {
-		case note[0] == NoteExpiry:
+		if (note[0] == NoteFlushed || note[0] == NoteSource) && (len(note) < 2 || note[1] >= Databases) {
+			return Origin{}, badEffects("origin note without a database")
+		}
+		switch note[0] {
+		case NoteExpiry:
 			o.Expiry = true
-		case note[0] == NoteEviction:
+		case NoteEviction:
 			o.Eviction = true
-		case note[0] == NoteComputed:
+		case NoteComputed:
 			o.Computed = true
-		case note[0] == NoteFlushed && len(note) == 2 && note[1] < Databases:
+		case NoteFlushed:
 			o.Flushed = append(o.Flushed, int(note[1]))
-		case note[0] == NoteSource && len(note) >= 2:
-			o.Sources = append(o.Sources, SourceKey{databaseOf(note[1]), note[2:]})
+		case NoteSource:
+			o.Sources = append(o.Sources, SourceKey{int(note[1]), note[2:]})
 		}
 	}
 	counts := p.OtherCounts
