@@ -29,10 +29,11 @@ import (
 //     the third voter nothing could commit meanwhile.
 type transport struct {
 	*streamLayer
-	timeout time.Duration                                       // response timeout
-	leads   func(follower raft.ServerAddress, term uint64) bool // see Store.leads
-	aligner *heartbeatAligner                                   // optional
-	pools   sync.Map                                            // address → chan *rpcStream of capacity maxPool
+	timeout time.Duration     // response timeout
+	aligner *heartbeatAligner // optional
+	pools   sync.Map          // address → chan *rpcStream of capacity maxPool
+
+	leads func(follower raft.ServerAddress, term uint64) bool // see Store.leads
 
 	acks     ackTracker
 	progress progressTracker
