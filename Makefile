@@ -169,9 +169,13 @@ $(ACTIONLINT):
 $(APIDIFF):
 	$(call go_install,golang.org/x/exp/cmd/apidiff)
 
+# With -trimpath, checkouts share the cached output of cgo, which names the directory that built it
+# first. The cgocall analyzer opens that path, and fails once it is gone. No Go code here calls C.
+VET := go vet -cgocall=false $(ALL_TIERS)
+
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lint on new code, actionlint, go mod verify
 	@files=$$(gofmt -l $(filter-out bin/,$(wildcard */))); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
-	go vet $(ALL_TIERS) ./... && go vet -C tools/bench $(ALL_TIERS) ./...
+	$(VET) ./... && cd tools/bench && $(VET) ./...
 	go tool staticcheck $(ALL_TIERS) ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) $(ALL_TIERS) ./...
 	$(GOLANGCI_LINT) run && cd tools/bench && $(CURDIR)/$(GOLANGCI_LINT) run
 	$(ACTIONLINT) .github/workflows/*.yml
