@@ -49,6 +49,15 @@ func retryOnEINTR(call, fd, buf, size uintptr) (int, error) {
 	}
 }
 
+// Unacknowledged returns the number of bytes written to a TCP socket that its peer can still receive.
+func Unacknowledged(fd uintptr) int {
+	if _, err := unix.Getpeername(int(fd)); err != nil {
+		return 0 // it was reset
+	}
+	n, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // 0 after an error
+	return n
+}
+
 // Quiet reports whether both queues of a unix socket are empty. It checks first that the peer has
 // read everything sent to it, and then that no input is pending.
 func Quiet(fd uintptr) bool {

@@ -31,6 +31,7 @@ func (*Batch) Close()                   {}
 
 func Recv(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
 func Send(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
+func Unacknowledged(uintptr) int        { return 0 }
 func Quiet(uintptr) bool                { return false }
 
 // PeerClosed returns false. A close is noticed only by reading.

@@ -88,6 +88,17 @@ func (c *Conn) closeConnAndSession() {
 	}
 	c.phase = phaseClosed
 	c.session.Close()
+	if c.sched.draining.Load() && c.unacknowledged() > 0 {
+		go func() {
+			c.linger()
+			c.release()
+		}()
+		return
+	}
+	c.release()
+}
+
+func (c *Conn) release() {
 	_ = c.conn.Close()
 	c.presence.StopWatching()
 	if c.loop != nil {

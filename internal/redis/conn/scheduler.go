@@ -39,6 +39,7 @@ type Scheduler struct {
 	opts        Options
 	ctx         context.Context
 	idleTimeout atomic.Int64 // ns
+	draining    atomic.Bool  // see BeginDrain
 
 	loops     []*eventLoop  // started for the first connection that can use one
 	dedicated *workers.Pool // serves the connections that have left their loop
