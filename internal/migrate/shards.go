@@ -59,6 +59,9 @@ func newShardedMark(ctx context.Context, seed psyncclient.Source, scope keyScope
 	}
 	s := &shardedMark{}
 	for _, n := range nodes {
+		if n.Myself {
+			n.Addr = directAddr(ctx, seed, n)
+		}
 		s.Seeds = append(s.Seeds, n.Addr)
 		if n.Slots.Intersect(cmp.Or(scope.group, slots.All())).Len() == 0 {
 			continue
@@ -69,6 +72,18 @@ func newShardedMark(ctx context.Context, seed psyncclient.Source, scope keyScope
 		s.Shards = append(s.Shards, shardMark{Slots: n.Slots.String()})
 	}
 	return s, nil
+}
+
+// directAddr returns an address that always leads to n, which has answered at seed. seed may be a
+// load balancer, so it is used only if n cannot be reached at its own address, as behind NAT.
+func directAddr(ctx context.Context, seed psyncclient.Source, n psyncclient.ClusterNode) string {
+	if n.Announced != "" && n.Announced != seed.Addr {
+		nodes, _ := clusterNodes(ctx, seed.At(n.Announced)) // none after an error
+		if slices.ContainsFunc(nodes, func(other psyncclient.ClusterNode) bool { return other.Myself && other.ID == n.ID }) {
+			return n.Announced
+		}
+	}
+	return seed.Addr
 }
 
 // clusterNodes returns the nodes that s knows, provided that it has a working master for each slot.

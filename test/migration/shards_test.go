@@ -5,6 +5,7 @@ package migration
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"path/filepath"
@@ -265,7 +266,32 @@ func TestRedisClusterIntoPlainGroup(t *testing.T) {
 	requireEqual(t, "after the cut-over", content(t, a.Redis()), old.content(slots.Split(1)[0]))
 }
 
-// A group with all slots takes a Redis Cluster, but no key outside database 0.
+// startLoadBalancer returns an address that leads each connection to the next of the servers.
+func startLoadBalancer(t *testing.T, servers []*server) string {
+	l, err := net.Listen("tcp", cluster.FreeAddr(t))
+	cluster.Must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	relay := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // ends with either connection
+		_ = to.Close()
+	}
+	go func() {
+		for i := 0; ; i++ {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+			if server, err := net.Dial("tcp", servers[i%len(servers)].addr); err == nil {
+				go relay(client, server)
+				go relay(server, client)
+			}
+		}
+	}()
+	return l.Addr().String()
+}
+
+// A group with all slots takes a Redis Cluster, here through a load balancer, but no key outside
+// database 0.
 func TestImportIntoGroupWithAllSlots(t *testing.T) {
 	t.Parallel()
 	a, _ := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a"), Sentinel: true,
@@ -281,7 +307,7 @@ func TestImportIntoGroupWithAllSlots(t *testing.T) {
 	runImport(t, a, "live import aborted", "--abort")
 	single.must("SAVE")
 	runImport(t, a, "only database 0", filepath.Join(single.dir, "dump.rdb"))
-	runImport(t, a, replicatingShards, "redis://"+old.masters[0].addr)
+	runImport(t, a, replicatingShards, "redis://"+startLoadBalancer(t, old.masters))
 	runImport(t, a, "cut-over complete", "--cut-over")
 	requireEqual(t, "after the cut-over", contentOfDatabases(t, a.Redis(), 1), old.content(slots.Split(1)[0]))
 }

@@ -12,11 +12,14 @@ import (
 
 // ClusterNode is a node of a Redis Cluster, as CLUSTER NODES describes it.
 type ClusterNode struct {
-	Addr   string
-	Myself bool // it is the node that answered
-	Master bool
-	Slots  slots.Set
-	Moving bool // a slot is migrating from or to it; known only for Myself
+	ID   string
+	Addr string // for Myself, the address that was asked
+	// Announced is the address that the node gives itself, or "". It is set only for Myself.
+	Announced string
+	Myself    bool // it is the node that answered
+	Master    bool
+	Slots     slots.Set
+	Moving    bool // a slot is migrating from or to it; known only for Myself
 }
 
 // ClusterNodes returns the nodes that s knows. c must be connected to s.
@@ -36,11 +39,11 @@ func parseClusterNodes(text string, asked Source) (nodes []ClusterNode, err erro
 			return nil, fmt.Errorf("%w to CLUSTER NODES: %.100q", errProtocol, line)
 		}
 		flags := strings.Split(fields[flagsField], ",")
-		n := ClusterNode{Addr: asked.Addr, Myself: slices.Contains(flags, "myself"), Master: slices.Contains(flags, "master")}
-		if !n.Myself {
-			if n.Addr = asked.peerAddr(fields[addrField]); n.Addr == "" {
-				continue
-			}
+		n := ClusterNode{ID: fields[0], Addr: asked.Addr, Myself: slices.Contains(flags, "myself"), Master: slices.Contains(flags, "master")}
+		if addr := asked.peerAddr(fields[addrField]); n.Myself {
+			n.Announced = addr
+		} else if n.Addr = addr; addr == "" {
+			continue
 		}
 		ranges := slices.DeleteFunc(fields[slotsField:], func(f string) bool { return f[0] == '[' })
 		n.Moving = slotsField+len(ranges) < len(fields)

@@ -14,9 +14,9 @@ c 10.0.0.3:7002@17002,c.example slave a 0 0 1 connected
 d :0@0 master,noaddr - 0 0 3 disconnected
 `
 	want := []ClusterNode{
-		{Addr: "seed:7000", Myself: true, Master: true, Moving: true, Slots: *slots.NewSet(slots.Range{Last: 9}, slots.Range{First: 12, Last: 12})},
-		{Addr: "[::1]:7001", Master: true},
-		{Addr: "c.example:7002"},
+		{ID: "a", Addr: "seed:7000", Myself: true, Master: true, Moving: true, Slots: *slots.NewSet(slots.Range{Last: 9}, slots.Range{First: 12, Last: 12})},
+		{ID: "b", Addr: "[::1]:7001", Master: true},
+		{ID: "c", Addr: "c.example:7002"},
 	}
 	if got, err := parseClusterNodes(text, Source{Addr: "seed:7000", TLS: true}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
