@@ -226,8 +226,11 @@ func (b *Backend) Status() backend.Status {
 }
 
 // clientAddr returns where clients reach another node, as it is configured here or else as the node
-// has published it.
+// has published it. Cluster mode prefers the latter, as its slot map does.
 func (b *Backend) clientAddr(node string) string {
+	if b.o.Slots != nil {
+		return cmp.Or(b.Roster.ClientAddr(node), b.o.ClientAddr(node))
+	}
 	return cmp.Or(b.o.ClientAddr(node), b.Roster.ClientAddr(node))
 }
 

@@ -184,7 +184,7 @@ func (c *Config) checkNames(p *problems) {
 func (c *Config) checkAddresses(p *problems) {
 	for _, x := range []namedAddr{
 		{"listen", c.Listen}, {"announce", c.Announce}, {"client.tcp", c.Client.TCP}, {"client.forward_listen", c.Client.ForwardListen},
-		{"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen}, {"sentinel.announce", c.Sentinel.Announce},
+		{"client.announce", c.Client.Announce}, {"admin.http", c.Admin.HTTP}, {"sentinel.listen", c.Sentinel.Listen}, {"sentinel.announce", c.Sentinel.Announce},
 		{"heartbeat.listen", c.Heartbeat.Listen},
 	} {
 		if c.sources[x.key].kind == "default" || x.addr == "" {

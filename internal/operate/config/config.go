@@ -184,6 +184,7 @@ type Client struct {
 	Socket        string        `key:"socket" kind:"path" doc:"unix socket for clients (default: DATA/client.sock)"`
 	SocketMode    fs.FileMode   `key:"socket_mode" default:"0660" doc:"permissions of the socket, octal"`
 	TCP           string        `key:"tcp" doc:"host:port for clients over TCP (default: none)"`
+	Announce      string        `key:"announce" doc:"host:port, or :port, to which cluster clients are sent, if tcp is mapped to another address (default: client in peers, or tcp)"`
 	TLSCert       string        `key:"tls_cert" kind:"path" doc:"server certificate for TCP clients; TLS 1.2 or newer"`
 	TLSKey        string        `key:"tls_key" kind:"path" doc:"private key of tls_cert, mode 0600"`
 	TLSCA         string        `key:"tls_ca" kind:"path" doc:"CA of the certificates that TCP clients must present (default: no client certificates)"`

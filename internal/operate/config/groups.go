@@ -30,7 +30,7 @@ var (
 	}
 	// uniquePerGroupKeys lists the settings that must differ between groups. At the top level of
 	// the file they apply to the default group.
-	uniquePerGroupKeys = []string{"data", "client.socket", "client.tcp", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"}
+	uniquePerGroupKeys = []string{"data", "client.socket", "client.tcp", "client.announce", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"}
 	// sharedBudgets maps the sizes and rates that are divided equally among groups to the minimum
 	// share of a group.
 	sharedBudgets = map[string]Size{
@@ -230,7 +230,7 @@ func (c *Config) checkGroups(at source, p *problems) {
 	if _, err := os.Stat(filepath.Join(c.Data, "groups", DefaultGroup)); err == nil {
 		p.add("groups", at, "%s holds the group default, which would not be served: add {name: default} to the list", c.Data)
 	}
-	for _, key := range []string{"slots", "client.tcp", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"} {
+	for _, key := range []string{"slots", "client.tcp", "client.announce", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"} {
 		if c.sources[key].kind != "default" {
 			c.reportError(p, key, "applies to a single group: move it into that group's entry")
 		}

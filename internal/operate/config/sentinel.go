@@ -34,6 +34,18 @@ func (c *Config) checkSentinel(p *problems) {
 // ClientAddr returns the host:port at which TCP clients reach this node, from its entry in peers or
 // else from client.tcp. It returns "" if there is none.
 func (c *Config) ClientAddr() string {
+	switch announced := c.Client.Announce; {
+	case announced == "":
+		return c.unmappedClientAddr()
+	case isWildcardAddr(announced):
+		return withPortOf(c.unmappedClientAddr(), announced)
+	default:
+		return announced
+	}
+}
+
+// unmappedClientAddr is like ClientAddr, but ignores client.announce.
+func (c *Config) unmappedClientAddr() string {
 	if own := c.Self().Client; own != "" && checkAddr(own) == nil {
 		return own
 	}

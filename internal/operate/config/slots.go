@@ -86,6 +86,9 @@ func (c *Config) checkMemberLists(e groupEntry, process *Config, p *problems) {
 // checkSlots validates the slots of one group.
 func (c *Config) checkSlots(p *problems) {
 	if c.Slots == "" {
+		if c.Client.Announce != "" {
+			c.reportError(p, "client.announce", "needs slots; without cluster mode, set client: host:port in this node's entry of peers")
+		}
 		return
 	}
 	switch set, err := slots.Parse(c.Slots); {
