@@ -37,6 +37,15 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has fewer synchronous standbys than configured"
           action: "Restore the missing standby. It rejoins the sync set automatically."
+      # Every node reports every shard, also one that no node runs. A node that is cut off reports
+      # them all, hence the minimum.
+      - alert: RepldShardDown
+        expr: min by (cluster, group) (repld_shard_down) == 1
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "No node knows an active of shard {{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }}"
+          action: "Run replctl slots status for the cause and the fix."
       - alert: RepldSlotsNotServed
         expr: repld_slots_served < repld_slots_configured
         for: 1m

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -46,6 +47,7 @@ func (a *app) slotsStatusCmd() *cobra.Command {
 		Long: `List the groups and nodes as the local node sees them. The state of a group is one of:
 
   serving             it owns its slots
+  down                it owns them, but has had no active for longer than a failover takes
   unclaimed, claimed  it waits for the other groups at the first start, or has lost its data
   conflict            its data contradicts the configuration
   unknown             none of its data nodes answers
@@ -56,7 +58,7 @@ The exit code is 0 if every group serves and has an active, and otherwise 4.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withPlacement(cmd.Context(), func(_ context.Context, _ *admin.Client, p admin.Placement) error {
 				code := exitOK
-				if slices.ContainsFunc(p.Groups, func(g admin.GroupPlacement) bool { return !g.Open || g.State != admin.SlotsServing }) {
+				if slices.ContainsFunc(p.Groups, func(g admin.GroupPlacement) bool { return !g.Open || g.State != admin.SlotsServing || g.Down() }) {
 					code = exitNoActive
 				}
 				return cmp.Or(a.emit(p, func(w io.Writer) { placementTables(w, p) }), exitSilently(code))
@@ -78,8 +80,10 @@ func placementTables(w io.Writer, p admin.Placement) {
 		if g.Open {
 			active, activeOf[g.Active] = g.Active, append(activeOf[g.Active], g.Group)
 		}
-		groups = append(groups, []string{g.Group, g.Slots, string(g.State), active, commaList(members)})
-		if g.Problem != "" {
+		groups = append(groups, []string{g.Group, g.Slots, g.StateText(), active, commaList(members)})
+		if g.Down() {
+			problems = append(problems, fmt.Sprintf("group %s is down since %s: %s", g.Group, g.DownSince.Format(time.RFC3339), g.Problem))
+		} else if g.Problem != "" {
 			problems = append(problems, "group "+g.Group+": "+g.Problem)
 		}
 	}
@@ -121,6 +125,10 @@ away: if they return with their data, they can accept writes for the same slots.
 					return usageError("%s is not one of several groups with slots; see replctl slots status", args[0])
 				case !allowed:
 					return &exitCodeError{exitRefused, fmt.Errorf("this gives up the lost keys of slots %s; restore a backup, or permanently stop all old members that may have them and use --allow-data-loss", g.Slots)}
+				case g.State == admin.SlotsUnknown:
+					return &exitCodeError{exitNoActive, fmt.Errorf("no node runs group %s. If its members have lost their data, restore it. Without a backup, "+
+						"stop the first members that the configuration lists, move DATA/removed/%[1]s out of their DATA, start them, and repeat this command "+
+						"(docs/operating/cluster-mode.md)", g.Group)}
 				case !g.Open:
 					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
 				}

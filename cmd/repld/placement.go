@@ -43,7 +43,9 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 	}
 	for _, g := range c.Groups {
 		if g.Sharded() {
-			o.Groups = append(o.Groups, sharding.Assignment{Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize})
+			o.Groups = append(o.Groups, sharding.Assignment{
+				Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize, Detection: g.Heartbeat.Suspect + g.Failover.Lease,
+			})
 		}
 	}
 	for _, p := range c.DataNodes() {

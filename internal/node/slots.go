@@ -8,7 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/internal/base/slots"
 	"repld/internal/group"
+	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -50,7 +52,7 @@ func (n *Node) slotTasks() []group.Task {
 	switch {
 	case n.slots != nil:
 		run := func(ctx context.Context) error { return n.slots.Run(ctx, n.server.PublishFromGroup) }
-		return append(n.o.placementTasks(n.members), group.Task{Name: "slots", Run: run})
+		return append(n.o.placementTasks(n.members, n.alarms), group.Task{Name: "slots", Run: run})
 	case n.rejectsSlotRecord():
 		return []group.Task{{Name: "slots", Run: n.watchForSlotRecord}}
 	}
@@ -75,13 +77,17 @@ func (n *Node) watchForSlotRecord(ctx context.Context) error {
 	}
 }
 
-// placementTasks returns the task that stops a group after it has moved away, if it can move.
-func (o *Options) placementTasks(members *election.Members) []group.Task {
+// placementTasks returns the tasks of a group that shares the slots with others. They stop it after
+// it has moved away, and report the groups that are down.
+func (o *Options) placementTasks(members *election.Members, registry *alarms.Registry) []group.Task {
 	d := o.directory()
 	if d == nil {
 		return nil
 	}
-	return []group.Task{{Name: "placement", Run: func(ctx context.Context) error { return d.AwaitRemoval(ctx, &o.Options, members) }}}
+	return []group.Task{
+		{Name: "placement", Run: func(ctx context.Context) error { return d.AwaitRemoval(ctx, &o.Options, members) }},
+		{Name: "outages", Run: func(ctx context.Context) error { return d.ReportOutages(ctx, o.Group, registry) }},
+	}
 }
 
 // movedAway reports whether err ends the group on this node because of a move, which is routine.
@@ -119,4 +125,18 @@ func (n *Node) registerSlotMetrics(to prometheus.Registerer) {
 		}
 		return 0
 	})
+	if n.o.directory() == nil {
+		registerShardDown(to, n.slots.Map, n.o.Group)
+	}
+}
+
+func registerShardDown(to prometheus.Registerer, slotMap func() *slots.Map, group string) {
+	to.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "repld_shard_down", Help: "1 if this node has known no active that serves the group's slots for longer than a failover takes",
+	}, func() float64 {
+		if slotMap().Group(group).Down {
+			return 1
+		}
+		return 0
+	}))
 }

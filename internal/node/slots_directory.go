@@ -116,4 +116,7 @@ func (g *Groups) monitorDirectory(mux *http.ServeMux, metrics prometheus.Registe
 	metrics.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "repld_publish_dropped_total", Help: "published messages that may not have reached another group",
 	}, func() float64 { return float64(g.directory.DroppedMessages()) }))
+	for _, a := range g.o.Sharding.Groups {
+		registerShardDown(prometheus.WrapRegistererWith(prometheus.Labels{"group": a.Group}, metrics), g.directory.Map, a.Group)
+	}
 }

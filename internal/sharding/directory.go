@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +24,8 @@ type Assignment struct {
 	Group string
 	Slots *slots.Set
 	Size  int // number of members
+	// Detection is how long its standbys may need to notice a failure and outwait the lease.
+	Detection time.Duration
 }
 
 // Endpoint is a node and its peer address.
@@ -60,9 +61,11 @@ type Directory struct {
 		version    uint64            // of local
 		seeds      []Endpoint
 		polled     map[Endpoint]pollResult
-		best       map[string]report // by group
-		confirmed  memberCache       // as last reported by an active with a slot record
-		callers    map[string]caller // by node
+		best       map[string]report  // by group
+		confirmed  memberCache        // as last reported by an active with a slot record
+		callers    map[string]caller  // by node
+		outages    map[string]*outage // by group
+		reporters  map[string]bool    // by group; see ReportOutages
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
 	}
@@ -75,12 +78,16 @@ func NewDirectory(o Options) *Directory {
 	d.mu.best, d.mu.transports = map[string]report{}, map[Endpoint]*http.Transport{}
 	d.mu.seeds, d.mu.changed = slices.Clone(o.Seeds), make(chan struct{})
 	d.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
+	d.mu.outages, d.mu.reporters = map[string]*outage{}, map[string]bool{}
+	d.mu.Lock() // against the timers of the outages
+	defer d.mu.Unlock()
 	cached := d.readCache()
 	d.mu.confirmed = memberCache{}
 	maps.Copy(d.mu.confirmed, cached)
 	for _, a := range o.Groups {
 		d.relays[a.Group] = &relay{wake: make(chan struct{}, 1)}
 		d.mu.best[a.Group] = report{GroupPlacement: admin.GroupPlacement{Group: a.Group, Members: cached[a.Group]}}
+		d.beginOutageLocked(a.Group, max(pendingGrace, a.Detection+promotionTime))
 	}
 	d.rebuildLocked()
 	return d
@@ -89,6 +96,9 @@ func NewDirectory(o Options) *Directory {
 // Has reports whether the group is in the directory. A nil Directory has none.
 func (d *Directory) Has(group string) bool { return d != nil && d.relays[group] != nil }
 
+// Map returns the groups as clients see them.
+func (d *Directory) Map() *slots.Map { return d.slotMap.Load() }
+
 // setLocal publishes this node's report of a group, or withdraws it if r is nil.
 func (d *Directory) setLocal(group string, r *report) {
 	d.mu.Lock()
@@ -96,7 +106,8 @@ func (d *Directory) setLocal(group string, r *report) {
 	switch {
 	case r == nil:
 		delete(d.mu.local, group)
-	case reflect.DeepEqual(d.mu.local[group], *r):
+	case d.mu.local[group].sameAs(*r):
+		d.mu.local[group] = *r
 		return
 	default:
 		d.mu.local[group] = *r
@@ -121,15 +132,16 @@ func (d *Directory) rebuildLocked() {
 	m := new(slots.Map)
 	for _, a := range d.o.Groups {
 		best := d.mu.best[a.Group].expired()
-		if all := candidates[a.Group]; len(all) > 0 {
-			best = slices.MaxFunc(all, compareReports)
+		former := func(r report) bool { return r.isFromFormerMember(d.mu.confirmed[a.Group], best) }
+		if all := slices.DeleteFunc(candidates[a.Group], former); len(all) > 0 {
+			best = bestReport(all, best.History)
 		}
-		best.Slots, best.Size = d.hello.Slots[a.Group], a.Size
+		best.Slots, best.Size, best.DownSince = d.hello.Slots[a.Group], a.Size, time.Time{}
 		d.mu.best[a.Group] = best
 		if best.Open && best.hasRecord() {
 			d.mu.confirmed[a.Group] = best.expired().CurrentMembers()
 		}
-		m.Shards = append(m.Shards, best.shard(d.o.Cluster, a.Slots))
+		m.Shards = append(m.Shards, d.shard(best, a.Slots, d.trackOutageLocked(a, best.serves())))
 	}
 	d.slotMap.Store(m)
 	close(d.mu.changed)
@@ -178,6 +190,7 @@ func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 			g.Problem = "its data is on node " + name + "; list that node in peers, correct the group's nodes, and restart this node"
 		}
 	}
+	d.describeOutageLocked(&g)
 	return g
 }
 

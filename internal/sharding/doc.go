@@ -15,8 +15,9 @@
 // # Directory
 //
 // Each process has a [Directory] of the members and the active of every group. It directs clients,
-// admin requests and published messages, and tells the process which groups to join. Processes
-// long-poll each other over the peer port. A connection starts with TLS, then each side sends
+// admin requests and published messages, tells the process which groups to join, and notices a
+// group that is down. Processes long-poll each other over the peer port. A connection starts with
+// TLS, then each side sends
 //
 //	length u16, big endian | hello as JSON
 //

@@ -13,6 +13,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/group"
 	"repld/internal/group/alarms"
+	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 )
@@ -37,6 +38,8 @@ type Owner struct {
 	claim     claim
 	started   time.Time
 	refusal   atomic.Pointer[error] // nil while the group may serve
+	contact   func() backend.Contact
+	hasQuorum atomic.Bool // as of the last refresh
 }
 
 var _ backend.Cluster = (*Owner)(nil)
@@ -46,12 +49,12 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 	if directory == nil {
 		directory = NewDirectory(Options{
 			Cluster: options.Cluster, Self: Endpoint{options.Name, options.Own.Addr}, Logger: options.Logger,
-			Groups: []Assignment{{Group: options.Group, Slots: options.Slots}},
+			Groups: []Assignment{{Group: options.Group, Slots: options.Slots, Detection: options.Failover.Suspect + options.Failover.Lease}},
 		})
 	}
 	o := &Owner{
 		options: options, group: g, alarms: alarms, directory: directory, started: time.Now(),
-		claim: claim{directory.o.Space, options.Group, *options.Slots},
+		claim: claim{directory.o.Space, options.Group, *options.Slots}, contact: group.NewBackend(g).Contact,
 	}
 	o.refusal.Store(new(backend.ErrSlotsPending))
 	g.Roster.PollAllPeers()
@@ -59,15 +62,41 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 }
 
 // Map implements backend.Cluster.
-func (o *Owner) Map() *slots.Map { return o.directory.slotMap.Load() }
+func (o *Owner) Map() *slots.Map { return o.directory.Map() }
 
 // Owned implements backend.Cluster.
 func (o *Owner) Owned() (*slots.Set, error) {
 	if err := o.refusal.Load(); err != nil {
-		return nil, *err
+		return &o.claim.slots, *err
 	}
 	return &o.claim.slots, nil
 }
+
+// Active implements backend.Cluster.
+func (o *Owner) Active() (endpoint string, serving bool) {
+	if p, ok := o.remoteActive(); ok {
+		if host, port := group.HostPort(cmp.Or(p.Client, o.options.ClientAddr(p.Node))); port != 0 {
+			endpoint = slots.Node{Host: host, Port: port}.Endpoint()
+		}
+		return endpoint, true
+	}
+	// With a quorum, this node learns of the next active itself.
+	master := o.Map().Group(o.claim.group).Master
+	if o.hasQuorum.Load() || master == nil || master.Name == o.options.Name || o.group.Voter.ProvenDead(master.Name) {
+		return "", false
+	}
+	return master.Endpoint(), master.Health == slots.Online
+}
+
+// remoteActive returns the active of the current epoch, if it is another node that responds.
+func (o *Owner) remoteActive() (peers.Profile, bool) {
+	g := o.group
+	p, ok := g.Roster.Active()
+	return p, ok && p.Epoch >= g.Fence.Epoch() && g.Peers.Mesh.Speaks(p.Node, 0) && !g.Voter.Suspected(p.Node)
+}
+
+// Offsets implements backend.Cluster.
+func (o *Owner) Offsets(group string) map[string]uint64 { return o.directory.offsets(group) }
 
 // Broadcast implements backend.Cluster.
 func (o *Owner) Broadcast(channel, payload []byte) {
@@ -75,14 +104,7 @@ func (o *Owner) Broadcast(channel, payload []byte) {
 }
 
 // Placement returns what the process knows about all groups.
-func (o *Owner) Placement() admin.Placement {
-	p := o.directory.Placement()
-	if o.claim.space == "" { // a single group exchanges no reports
-		active, open := o.group.Roster.Active()
-		p.Groups[0].Open = open && active.Node == p.Groups[0].Active
-	}
-	return p
-}
+func (o *Owner) Placement() admin.Placement { return o.directory.Placement() }
 
 // Run keeps the Owner and its entry in the directory current until ctx ends. It passes the messages
 // of other groups to deliver.
@@ -136,18 +158,12 @@ func (o *Owner) refresh(ctx context.Context) {
 	default:
 		o.refusal.Store(new(backend.ErrSlotsPending))
 	}
+	setAlarm(o.alarms, alarmSlots, needsOperator || r.Open && r.Problem != "" && time.Since(o.started) > pendingGrace, text)
+	r.Open = r.Open || r.Follows && o.claim.space == "" // a single group exchanges no reports
+	o.hasQuorum.Store(r.hasQuorum())
 	o.directory.setLocal(r.Group, &r)
-	o.setAlarm(alarmSlots, needsOperator || r.Open && r.Problem != "" && time.Since(o.started) > pendingGrace, text)
 	mismatch := o.directory.mismatch()
-	o.setAlarm(alarmDirectory, mismatch != "", mismatch)
-}
-
-func (o *Owner) setAlarm(name string, raised bool, text string) {
-	if raised {
-		o.alarms.Raise(name, text)
-	} else {
-		o.alarms.Clear(name)
-	}
+	setAlarm(o.alarms, alarmDirectory, mismatch != "", mismatch)
 }
 
 // readState compares the applied state with the configuration.

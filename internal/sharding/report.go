@@ -2,10 +2,11 @@ package sharding
 
 import (
 	"cmp"
+	"maps"
+	"reflect"
 	"slices"
 
 	"repld/failover"
-	"repld/internal/base/slots"
 	"repld/internal/group"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
@@ -20,6 +21,11 @@ type report struct {
 	// The version of the membership record.
 	MembersEpoch  wal.Epoch `json:"members_epoch"`
 	MembersChange uint64    `json:"members_change"`
+	Lapsed        bool      `json:"lapsed,omitempty"` // Open, but the active has no lease
+	// Follows is set if a standby reaches an active that serves. The reader may not reach that one.
+	Follows bool `json:"follows,omitempty"`
+	// Applied has the LSN of each data node. It changes too often to count as a change of the report.
+	Applied map[string]uint64 `json:"applied,omitempty"`
 
 	from Endpoint // the reporting node; zero if no node of the group answers
 }
@@ -28,7 +34,12 @@ type report struct {
 func (o *Owner) describeGroup() report {
 	self, record, nodes := o.group.Roster.LocalProfile(), o.group.Members.Get(), o.options.AllNodes()
 	r := report{History: record.Cluster.ID, MembersEpoch: record.Epoch, MembersChange: record.Change}
+	r.from = o.directory.o.Self
 	r.Group, r.Epoch, r.Active, r.Open = o.claim.group, self.Epoch, self.Holder, self.Open
+	active, reached := o.remoteActive()
+	serving := o.contact().Active
+	r.Lapsed, r.Follows = r.Open && !serving, reached && active.Node == r.Active && serving
+	r.Applied = map[string]uint64{}
 	profiles := map[string]peers.Profile{self.Node: self}
 	for _, p := range o.group.Roster.All() {
 		profiles[p.Node] = p.Profile
@@ -40,19 +51,48 @@ func (o *Owner) describeGroup() report {
 		member.Online = m.Node == self.Node || answered && m.Stage != admin.StageLeft && !o.group.Voter.Suspected(m.Node)
 		if !node.Witness {
 			member.Client, member.Lagged = cmp.Or(profile.Client, node.Client), profile.Mode == string(group.ModeLagged)
+			member.Loading, member.StandbyReads = answered && !profile.Voter, profile.Reads
+			if answered {
+				r.Applied[m.Node] = uint64(profile.Applied)
+			}
 		}
 		r.Members = append(r.Members, member)
 	}
 	return r
 }
 
-// compareReports orders the reports of one group, the most reliable last. Nodes that started empty
-// may have formed another history, so the slot record counts before the epoch.
-func compareReports(a, b report) int {
+// sameAs reports whether two reports differ at most in Applied.
+func (r report) sameAs(other report) bool {
+	r.Applied, other.Applied = nil, nil
+	return reflect.DeepEqual(r, other)
+}
+
+// bestReport returns the most reliable of the reports of one group. Epochs and versions count only
+// within one history (R23). Between histories it prefers the one that can serve, and then previous,
+// which was chosen last.
+func bestReport(all []report, previous string) report {
+	byHistory := map[string]report{}
+	for _, r := range all {
+		if best, ok := byHistory[r.History]; !ok || compareInHistory(r, best) > 0 {
+			byHistory[r.History] = r
+		}
+	}
+	return slices.MaxFunc(slices.Collect(maps.Values(byHistory)), func(a, b report) int {
+		return cmp.Or(
+			compareBool(a.hasRecord(), b.hasRecord()), compareBool(a.State == admin.SlotsServing, b.State == admin.SlotsServing),
+			compareBool(a.hasActive(), b.hasActive()),
+			compareBool(a.hasQuorum(), b.hasQuorum()), compareBool(a.History == previous, b.History == previous),
+			cmp.Compare(a.from.Node, b.from.Node))
+	})
+}
+
+// compareInHistory orders the reports of one history, the most reliable last. A node that is being
+// seeded knows the epoch but not the state, so the slot record counts first.
+func compareInHistory(a, b report) int {
 	return cmp.Or(
 		compareBool(a.hasRecord(), b.hasRecord()), cmp.Compare(a.Epoch, b.Epoch), compareBool(a.Open, b.Open),
 		cmp.Compare(a.MembersEpoch, b.MembersEpoch), cmp.Compare(a.MembersChange, b.MembersChange),
-		cmp.Compare(a.from.Node, b.from.Node))
+		compareBool(a.Follows, b.Follows), compareBool(a.hasQuorum(), b.hasQuorum()), cmp.Compare(a.from.Node, b.from.Node))
 }
 
 func compareBool(a, b bool) int {
@@ -72,24 +112,42 @@ func (r report) hasRecord() bool {
 // expired returns what remains of r when no node of its group answers.
 func (r report) expired() report {
 	r.State, r.Problem, r.Open, r.from = admin.SlotsUnknown, "none of its data nodes answers", false, Endpoint{}
-	r.Members = slices.Clone(r.Members)
+	r.Lapsed, r.Follows, r.Members = false, false, slices.Clone(r.Members)
 	for i := range r.Members {
-		r.Members[i].Online = false
+		m := &r.Members[i]
+		m.Online, m.Loading, m.StandbyReads = false, false, false
 	}
 	return r
 }
 
-// shard returns the group as clients see it.
-func (r report) shard(cluster string, owned *slots.Set) slots.Shard {
-	s := slots.Shard{Group: r.Group, Slots: owned, Epoch: uint64(r.Epoch), Active: r.Active}
+// hasActive reports whether the group has an active that can answer clients.
+func (r report) hasActive() bool { return r.Open && !r.Lapsed || r.Follows }
+
+// serves reports whether the group serves its slots.
+func (r report) serves() bool { return r.hasActive() && r.State == admin.SlotsServing }
+
+// isFromFormerMember reports whether r comes from a node that was no member when the group last had
+// an active, and that knows nothing newer than last, the best report so far. Such a report must not
+// take the place of the members' reports while those do not answer.
+func (r report) isFromFormerMember(members []admin.GroupMember, last report) bool {
+	isMember := slices.ContainsFunc(members, func(m admin.GroupMember) bool { return m.Node == r.from.Node })
+	current := r.History == last.History &&
+		cmp.Or(cmp.Compare(r.MembersEpoch, last.MembersEpoch), cmp.Compare(r.MembersChange, last.MembersChange)) >= 0
+	return len(members) > 0 && !isMember && !current && !r.hasActive() && !r.hasQuorum()
+}
+
+// hasQuorum reports whether the reporting node reaches a majority of the voters. The active of a
+// pair needs none, because only an operator can replace it.
+func (r report) hasQuorum() bool {
+	voters, online := 0, 0
 	for _, m := range r.Members {
-		host, port := group.HostPort(m.Client)
-		if port != 0 && (m.Node == r.Active || m.Stage == admin.StageMember && !m.Lagged) {
-			id := slots.NodeID(cluster, r.Group, m.Node)
-			s.Nodes = append(s.Nodes, slots.Node{Name: m.Node, ID: id, Host: host, Port: port, Online: m.Online})
+		if m.Stage == admin.StageMember || m.Stage == admin.StageLeaving {
+			if voters++; m.Online {
+				online++
+			}
 		}
 	}
-	return s
+	return 2*online > voters || voters == 2 && online == 1 && r.from.Node == r.Active
 }
 
 // invites reports whether the group's active expects node to run the group.

@@ -61,6 +61,7 @@ func TestAlertsFire(t *testing.T) {
 		{"RepldNodeDown", "up", "", "1", "0"},
 		{"RepldGroupDown", "repld_group_up", "", "1", "0"},
 		{"RepldFewerCopies", "repld_degraded", "", "0", "1"},
+		{"RepldShardDown", "repld_shard_down", "", "0", "1"},
 		{"RepldSlotsNotServed", "repld_slots_served", "", "4096", "0"},
 		{"RepldSlotsNotServed", "repld_slots_configured", "", "4096", "8192"},
 		{"RepldSizeLimit", "repld_size_used_bytes", "", "950", "980"},

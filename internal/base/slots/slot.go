@@ -19,6 +19,12 @@ func Of(key []byte) Slot {
 	return Slot(crc % Count)
 }
 
+// OfPrefix returns the slot of all keys that begin with prefix. ok is false if prefix has no complete
+// hash tag, so that those keys can be in any slot.
+func OfPrefix(prefix []byte) (slot Slot, ok bool) {
+	return Of(prefix), len(hashTag(prefix)) < len(prefix)
+}
+
 // hashTag returns the text between the first "{" and the next "}". It returns the whole key if that
 // text is missing or empty.
 func hashTag(key []byte) []byte {

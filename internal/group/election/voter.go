@@ -448,6 +448,13 @@ func (v *Voter) Suspected(peer string) bool {
 	return false
 }
 
+// ProvenDead reports whether a peer's process is known to have ended, and is not merely silent.
+func (v *Voter) ProvenDead(peer string) bool {
+	v.promise.Lock()
+	defer v.promise.Unlock()
+	return v.promise.Gone(peer)
+}
+
 // noCandidate is the no-op Candidate of a witness.
 type noCandidate struct{}
 

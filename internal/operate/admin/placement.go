@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"time"
 
 	"repld/wal"
 )
@@ -47,10 +48,13 @@ type GroupPlacement struct {
 	Group   string    `json:"group"`
 	Slots   string    `json:"slots"`
 	State   SlotState `json:"state"`
-	Problem string    `json:"problem,omitempty"` // why State is not SlotsServing
+	Problem string    `json:"problem,omitempty"` // why the group does not serve
 	Epoch   wal.Epoch `json:"epoch"`
 	Active  string    `json:"active,omitempty"` // the holder of Epoch
 	Open    bool      `json:"open"`             // Active itself reports that it serves clients
+	// DownSince is set once no active has served the slots for longer than a failover takes. It is
+	// when the reporting node noticed the loss.
+	DownSince time.Time `json:"down_since,omitzero"`
 	// Size is the configured number of members, which a move preserves.
 	Size    int           `json:"size,omitempty"`
 	Members []GroupMember `json:"members"`
@@ -65,6 +69,9 @@ type GroupMember struct {
 	Lagged  bool   `json:"lagged,omitempty"`
 	Stage   string `json:"stage"` // one of the Stage… values
 	Online  bool   `json:"online"`
+	Loading bool   `json:"loading,omitempty"` // it has no complete copy yet
+	// StandbyReads is set if the node answers reads without the active.
+	StandbyReads bool `json:"standby_reads,omitempty"`
 }
 
 // PlacementNode is a process of the cluster. It may run no group.
@@ -96,6 +103,17 @@ func (p Placement) FindNode(name string) (PlacementNode, bool) {
 // FindMember returns the current or former member with the given name.
 func (g GroupPlacement) FindMember(name string) (GroupMember, bool) {
 	return find(g.Members, func(m GroupMember) bool { return m.Node == name })
+}
+
+// Down reports whether DownSince is set.
+func (g GroupPlacement) Down() bool { return !g.DownSince.IsZero() }
+
+// StateText returns State for display. A group that owns its slots but is down does not serve.
+func (g GroupPlacement) StateText() string {
+	if g.State == SlotsServing && g.Down() {
+		return "down"
+	}
+	return string(g.State)
 }
 
 // CurrentMembers returns the members that have not left.

@@ -34,6 +34,7 @@ var kinds = []AlarmKind{
 	{"not-serving", "The active cannot answer reads or acknowledge writes.", "replctl status shows the cause and the fix."},
 	{"scrub", "The corruption scan could not read all of the log or state.", "Check the disk."},
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
+	{"shard-down", "A shard has had no active for longer than a failover takes.", "replctl slots status shows the cause and the fix."},
 	{"size-limit-pending", "The configured size limit is not in force.", "Give all data nodes the same limits.size and evict; replctl status shows the cause."},
 	{"size-limit-reached", "The data has reached its size limit: writes that add data are refused.", "Delete keys or raise limits.size; replctl usage shows what uses the space."},
 	{"slot-directory", "Two nodes disagree about the cluster or its hash slots.", "Give all nodes the same cluster, slot_space and slots."},

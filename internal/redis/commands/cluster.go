@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"repld/internal/base/slots"
+	"repld/internal/redis/resp"
 )
 
 // KeySlot accumulates the hash slot of the keys of one or more commands.
@@ -62,17 +63,26 @@ func (r *scriptRun) slotRefusal(cmd *Command, args [][]byte) string {
 	return ""
 }
 
-// checkSortPatterns refuses, in cluster mode, the patterns of SORT that read other keys.
+// checkSortPatterns refuses, in cluster mode, the patterns of SORT that may read another slot.
 func (c *Call) checkSortPatterns(by []byte, get [][]byte) error {
-	readsKeys := func(pattern []byte) bool { return bytes.IndexByte(pattern, '*') >= 0 }
-	switch {
-	case !c.Shared.ClusterMode():
-	case readsKeys(by):
-		return c.Fail("ERR BY option of SORT denied in Cluster mode.")
-	case slices.ContainsFunc(get, readsKeys):
-		return c.Fail("ERR GET option of SORT denied in Cluster mode.")
+	if !c.Shared.ClusterMode() {
+		return nil
 	}
-	return nil
+	leavesSlot := func(pattern []byte) bool {
+		prefix, _, readsKeys := bytes.Cut(pattern, []byte{'*'})
+		slot, fixed := slots.OfPrefix(prefix)
+		return readsKeys && (!fixed || slot != slots.Of(c.Args[1]))
+	}
+	option := "BY"
+	if !leavesSlot(by) {
+		if option = "GET"; !slices.ContainsFunc(get, leavesSlot) {
+			return nil
+		}
+	}
+	if c.Shared.Version.Before(resp.Redis74) {
+		return c.Fail("ERR " + option + " option of SORT denied in Cluster mode.")
+	}
+	return c.Fail("ERR " + option + " option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.")
 }
 
 // failInClusterMode refuses an operation on another database, because cluster mode has only one.

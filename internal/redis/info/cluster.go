@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"repld/internal/base/slots"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 )
 
@@ -18,77 +20,95 @@ func ServerMode(cluster bool) string {
 	return "standalone"
 }
 
-// Topology writes the replies of the CLUSTER command.
-type Topology struct {
-	shards []slots.Shard // each has at least one node, and its master first
-	myID   string
-	epoch  uint64 // of this node's group
+// SubscriberScope returns whose subscribers INFO and PUBSUB report. Cluster clients add up the
+// replies of all nodes.
+func SubscriberScope(cluster bool) pubsub.Scope {
+	if cluster {
+		return pubsub.ThisNode
+	}
+	return pubsub.AllNodes
 }
 
-// NewTopology returns the view of m from the given node of the given group.
-func NewTopology(m *slots.Map, cluster, group, node string) *Topology {
-	t := &Topology{myID: slots.NodeID(cluster, group, node)}
-	for _, s := range m.Shards {
-		if s.Group == group {
-			t.epoch = s.Epoch
-		}
-		if master, ok := s.Master(); ok {
-			replicas := slices.DeleteFunc(slices.Clone(s.Nodes), func(n slots.Node) bool {
-				return n == master
-			})
-			s.Nodes = append([]slots.Node{master}, replicas...)
-			t.shards = append(t.shards, s)
-		}
+// Topology writes the replies of the CLUSTER command, as one node of one group sees the cluster.
+type Topology struct {
+	cluster backend.Cluster
+	shards  []slots.Shard
+	myID    string
+	myShard string // the id of this node's group
+	epoch   uint64 // of this node's group
+}
+
+// NewTopology returns the current view of the node that st describes.
+func NewTopology(c backend.Cluster, st *backend.Status) *Topology {
+	m := c.Map()
+	t := &Topology{cluster: c, shards: m.Shards, myID: slots.NodeID(st.Cluster, st.Group, st.Node)}
+	t.myShard = slots.NodeID(st.Cluster, st.Group, "")
+	if own := m.Group(st.Group); own != nil {
+		t.epoch = own.Epoch
 	}
 	return t
+}
+
+// assigned returns the shards that have a master to send clients to.
+func (t *Topology) assigned() []slots.Shard {
+	return slices.DeleteFunc(slices.Clone(t.shards), func(s slots.Shard) bool { return s.Master == nil })
 }
 
 // WriteMyID implements CLUSTER MYID.
 func (t *Topology) WriteMyID(w *resp.Writer) { w.BulkString(t.myID) }
 
+// WriteMyShardID implements CLUSTER MYSHARDID.
+func (t *Topology) WriteMyShardID(w *resp.Writer) { w.BulkString(t.myShard) }
+
 // WriteLinks implements CLUSTER LINKS. There is no cluster bus.
 func (t *Topology) WriteLinks(w *resp.Writer) { w.Array(0) }
 
-// WriteInfo implements CLUSTER INFO. The state remains "ok" while a group fails over, because some
-// clients otherwise stop using the other groups too.
+// WriteInfo implements CLUSTER INFO. The state is that of Redis without
+// cluster-require-full-coverage: "ok" while a majority of the shards is not down. It does not
+// change during a failover, because some clients would stop using the other shards too.
 func (t *Topology) WriteInfo(w *resp.Writer) {
-	var assigned, online, nodes int
+	var ok, suspected, failed, nodes, up int
 	var epoch uint64
 	for _, s := range t.shards {
-		assigned, nodes, epoch = assigned+s.Slots.Len(), nodes+len(s.Nodes), max(epoch, s.Epoch)
-		if s.Nodes[0].Online {
-			online += s.Slots.Len()
+		nodes, epoch = nodes+len(s.Nodes()), max(epoch, s.Epoch)
+		switch {
+		case s.Down:
+			failed += s.Slots.Len()
+		case s.Master == nil:
+		case s.Master.Health == slots.Failed:
+			suspected, up = suspected+s.Slots.Len(), up+1
+		default:
+			ok, up = ok+s.Slots.Len(), up+1
 		}
 	}
-	state := "ok"
-	if assigned < slots.Count {
+	state, assigned := "ok", ok+suspected+failed
+	if assigned < slots.Count || 2*up <= len(t.shards) {
 		state = "fail"
 	}
 	var b strings.Builder
 	field := func(name string, value any) { fmt.Fprintf(&b, "cluster_%s:%v\r\n", name, value) }
 	field("state", state)
 	field("slots_assigned", assigned)
-	field("slots_ok", online)
-	field("slots_pfail", assigned-online)
-	field("slots_fail", 0)
+	field("slots_ok", ok)
+	field("slots_pfail", suspected)
+	field("slots_fail", failed)
 	field("known_nodes", nodes)
-	field("size", len(t.shards))
+	field("size", len(t.assigned()))
 	field("current_epoch", epoch)
 	field("my_epoch", t.epoch)
 	w.Verbatim("txt", b.String())
 }
 
-// WriteSlots implements CLUSTER SLOTS. As in Redis, it omits failed replicas.
+// WriteSlots implements CLUSTER SLOTS. As in Redis, it omits replicas that have failed or are
+// loading.
 func (t *Topology) WriteSlots(w *resp.Writer) {
 	type entry struct {
 		slots.Range
 		nodes []slots.Node
 	}
 	var entries []entry
-	for _, s := range t.shards {
-		nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n slots.Node) bool {
-			return !n.Online && n != s.Nodes[0]
-		})
+	for _, s := range t.assigned() {
+		nodes := slices.DeleteFunc(s.Nodes(), func(n slots.Node) bool { return n.Health != slots.Online && n != *s.Master })
 		for _, r := range s.Slots.Ranges() {
 			entries = append(entries, entry{r, nodes})
 		}
@@ -112,10 +132,11 @@ func (t *Topology) WriteSlots(w *resp.Writer) {
 // WriteShards implements CLUSTER SHARDS.
 func (t *Topology) WriteShards(w *resp.Writer) {
 	text := func(name, value string) { w.BulkString(name); w.BulkString(value) }
-	number := func(name string, value int) { w.BulkString(name); w.Int(int64(value)) }
-	w.Array(len(t.shards))
-	for _, s := range t.shards {
-		ranges := s.Slots.Ranges()
+	number := func(name string, value int64) { w.BulkString(name); w.Int(value) }
+	shards := t.assigned()
+	w.Array(len(shards))
+	for _, s := range shards {
+		ranges, nodes, offsets := s.Slots.Ranges(), s.Nodes(), t.cluster.Offsets(s.Group)
 		w.Map(2)
 		w.BulkString("slots")
 		w.Array(2 * len(ranges))
@@ -124,44 +145,67 @@ func (t *Topology) WriteShards(w *resp.Writer) {
 			w.Int(int64(r.Last))
 		}
 		w.BulkString("nodes")
-		w.Array(len(s.Nodes))
-		for i, n := range s.Nodes {
-			role, health := "replica", "fail"
+		w.Array(len(nodes))
+		for i, n := range nodes {
+			role := "replica"
 			if i == 0 {
 				role = "master"
 			}
-			if n.Online {
-				health = "online"
-			}
 			w.Map(7)
 			text("id", n.ID)
-			number("port", n.Port)
+			number("port", int64(n.Port))
 			text("ip", n.Host)
 			text("endpoint", n.Host)
 			text("role", role)
-			number("replication-offset", 0) // clients require the field; the map has no offsets
-			text("health", health)
+			number("replication-offset", int64(offsets[n.Name]))
+			text("health", string(n.Health))
 		}
 	}
 }
 
-// WriteNodes implements CLUSTER NODES. The bus port and the times of pings are 0.
+// WriteNodes implements CLUSTER NODES.
 func (t *Topology) WriteNodes(w *resp.Writer) {
 	var b strings.Builder
 	for _, s := range t.shards {
-		for i, n := range s.Nodes {
-			flags, master, link, owned := "slave", s.Nodes[0].ID, "connected", ""
-			if i == 0 {
-				flags, master, owned = "master", "-", " "+strings.ReplaceAll(s.Slots.String(), ",", " ")
-			}
-			if n.ID == t.myID {
-				flags = "myself," + flags
-			} else if !n.Online {
-				flags, link = flags+",fail", "disconnected"
-			}
-			fmt.Fprintf(&b, "%s %s@0 %s %s 0 0 %d %s%s\n",
-				n.ID, n.Endpoint(), flags, master, s.Epoch, link, owned)
+		for _, n := range s.Nodes() {
+			b.WriteString(t.describeNode(&s, n) + "\n")
 		}
 	}
 	w.Verbatim("txt", b.String())
+}
+
+// WriteReplicas implements CLUSTER REPLICAS for the node with the given id.
+func (t *Topology) WriteReplicas(w *resp.Writer, id string) {
+	for _, s := range t.shards {
+		switch {
+		case s.Master != nil && s.Master.ID == id:
+			w.Array(len(s.Replicas))
+			for _, n := range s.Replicas {
+				w.BulkString(t.describeNode(&s, n))
+			}
+			return
+		case slices.ContainsFunc(s.Replicas, func(n slots.Node) bool { return n.ID == id }):
+			w.Error("ERR The specified node is not a master")
+			return
+		}
+	}
+	w.Error("ERR Unknown node " + id)
+}
+
+// describeNode returns a line of CLUSTER NODES. The bus port and the times of pings are 0.
+func (t *Topology) describeNode(s *slots.Shard, n slots.Node) string {
+	flags, master, link, owned := "slave", "-", "connected", ""
+	switch {
+	case s.Master == nil:
+	case n == *s.Master:
+		flags, owned = "master", " "+strings.ReplaceAll(s.Slots.String(), ",", " ")
+	default:
+		master = s.Master.ID
+	}
+	if n.ID == t.myID {
+		flags = "myself," + flags
+	} else if n.Health == slots.Failed {
+		flags, link = flags+",fail", "disconnected"
+	}
+	return fmt.Sprintf("%s %s@0 %s %s 0 0 %d %s%s", n.ID, n.Endpoint(), flags, master, s.Epoch, link, owned)
 }

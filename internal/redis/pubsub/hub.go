@@ -33,8 +33,10 @@ type Hub struct {
 	mu struct {
 		sync.Mutex
 		// topics holds the topics that have a subscriber on any node.
-		topics  [numKinds]shrinkmap.Map[string, *subscribers]
-		changes *Changes // nil unless the subscriptions are being reported
+		topics [numKinds]shrinkmap.Map[string, *subscribers]
+		// localTopics counts those that have one on this node.
+		localTopics [numKinds]int
+		changes     *Changes // nil unless the subscriptions are being reported
 		// elsewhere holds the subscription counts that other nodes have reported.
 		elsewhere map[Link]*counts
 		recent    backlog
@@ -71,7 +73,10 @@ func (h *Hub) updateLocked(t Topic, change func(*subscribers)) {
 		s = &subscribers{}
 		topics.Put(t.Name, s)
 	}
-	if change(s); s.count() == 0 {
+	h.mu.localTopics[t.Kind] -= min(s.local.Len(), 1)
+	change(s)
+	h.mu.localTopics[t.Kind] += min(s.local.Len(), 1)
+	if s.count() == 0 {
 		topics.Delete(t.Name)
 	}
 }
@@ -170,25 +175,48 @@ func (h *Hub) deliver(m *Message) {
 	}
 }
 
-// SubscribedNames returns the sorted channels or patterns that have a subscriber on any node.
-func (h *Hub) SubscribedNames(kind Kind) []string {
+// Scope selects the nodes whose subscribers are reported.
+type Scope uint8
+
+const (
+	AllNodes Scope = iota // on the active, which knows those of its standbys
+	ThisNode
+)
+
+// countIn is like count, for the nodes of a scope.
+func (s *subscribers) countIn(scope Scope) int {
+	if scope == ThisNode {
+		return len(s.here())
+	}
+	return s.count()
+}
+
+// SubscribedNames returns the sorted channels or patterns that have a subscriber.
+func (h *Hub) SubscribedNames(scope Scope, kind Kind) (names []string) {
 	h.mu.Lock()
-	names := slices.Collect(maps.Keys(h.mu.topics[kind].Entries()))
+	for name, s := range h.mu.topics[kind].Entries() {
+		if s.countIn(scope) > 0 {
+			names = append(names, name)
+		}
+	}
 	h.mu.Unlock()
 	slices.Sort(names)
 	return names
 }
 
 // CountNames returns the length of [Hub.SubscribedNames].
-func (h *Hub) CountNames(kind Kind) int {
+func (h *Hub) CountNames(scope Scope, kind Kind) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if scope == ThisNode {
+		return h.mu.localTopics[kind]
+	}
 	return h.mu.topics[kind].Len()
 }
 
-// CountSubscribers returns the number of subscribers of a channel or pattern on all nodes.
-func (h *Hub) CountSubscribers(kind Kind, name string) int {
+// CountSubscribers returns the number of subscribers of a channel or pattern.
+func (h *Hub) CountSubscribers(scope Scope, kind Kind, name string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mu.topics[kind].Get(name).count()
+	return h.mu.topics[kind].Get(name).countIn(scope)
 }

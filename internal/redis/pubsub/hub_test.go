@@ -139,7 +139,7 @@ func TestChanges(t *testing.T) {
 	if standby.Deliver([]*Message{text("late")}); fmt.Sprint(ann.heard, bob.heard) != "[lost] [lost]" {
 		t.Errorf("dropped subscribers heard %q and %q", ann.heard, bob.heard)
 	}
-	if names := active.SubscribedNames(Channel); len(names) > 0 {
+	if names := active.SubscribedNames(AllNodes, Channel); len(names) > 0 {
 		t.Errorf("the active still lists %q", names)
 	}
 }

@@ -30,6 +30,7 @@ type Version int
 const (
 	Redis70 Version = 0x070000
 	Redis72 Version = 0x070200
+	Redis74 Version = 0x070400
 	Redis88 Version = 0x080800
 )
 

@@ -3,31 +3,34 @@
 package server
 
 import (
+	"context"
 	"net"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"repld/internal/redis/backend"
 )
 
+const movedToActive = "-MOVED 3300 b:7000"
+
 // clusterStandby is a standby in cluster mode that is connected to its active.
 type clusterStandby struct {
 	server    *Server
 	backend   *fakeBackend
+	cluster   *fakeCluster
 	forwarder *fakeForwarder
+	socket    string
 	dialTCP   func() *peer
 }
 
-func startClusterStandby(t *testing.T) clusterStandby {
+func startClusterStandby(t *testing.T, forwardWait time.Duration) clusterStandby {
 	c, b := newFakeCluster(2, "b", "a"), newFake(t)
-	active := activeNodeOf(t, Options{Backend: newFake(t), Cluster: c})
+	active := activeNodeOf(t, Options{Backend: newFake(t), Cluster: newFakeCluster(2, "b", "a")})
 	f := &fakeForwarder{changed: make(chan struct{}), open: active}
 	makeStandby(b)
-	b.set(func(b *fakeBackend) { b.knobs.status.Link = backend.LinkConnected })
-	s, _ := startServer(t, Options{Backend: b, Messages: f, Cluster: c, ForwardWait: time.Minute})
-	return clusterStandby{s, b, f, serveTCP(t, s, false)}
+	s, path := startServer(t, Options{Backend: b, Messages: f, Cluster: c, ForwardWait: forwardWait})
+	return clusterStandby{s, b, c, f, path, serveTCP(t, s, false)}
 }
 
 func (n clusterStandby) promote() {
@@ -35,35 +38,131 @@ func (n clusterStandby) promote() {
 	n.forwarder.set(true, dialNoActive)
 }
 
+// hold sends a request while no active is known, and returns once the standby holds it.
+func (n clusterStandby) hold(t *testing.T, request string) *peer {
+	t.Helper()
+	n.cluster.setActive("", false)
+	p := n.dialTCP()
+	p.send(request)
+	n.cluster.awaitHeld(t)
+	return p
+}
+
+// The unix socket forwards. TCP clients are redirected, unless the command has no key. A standby
+// that is being seeded has no slot record, and needs none for either.
+func TestClusterStandby(t *testing.T) {
+	for _, err := range []*error{nil, &backend.ErrSlotsPending} {
+		n := startClusterStandby(t, time.Hour)
+		n.cluster.err.Store(err)
+		expect(t, dial(t, n.socket).pipeline("INCR b", "GET a"), ":1", "-MOVED 15495 b:7001")
+		expect(t, n.dialTCP().pipeline("GET b", "DBSIZE", "INCR b", "BLPOP b 0", "WATCH b"),
+			movedToActive, ":1", movedToActive, movedToActive, movedToActive)
+	}
+}
+
+// R25: a listed replica answers reads after READONLY, from its own state only if that is allowed
+// and complete.
+func TestClusterReplicaReads(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	dial(t, n.socket).do("SET b active")
+	p := n.dialTCP()
+	expect(t, p.pipeline("READONLY", "GET b", "MULTI", "GET b", "EXEC", "XREAD BLOCK 1 STREAMS {b}s 0", "INCR b"),
+		"+OK", `"active"`, "+OK", "+QUEUED", `["active"]`, "nil", movedToActive)
+	n.backend.set(func(b *fakeBackend) { b.knobs.status.ReadsAllowed, b.knobs.viewErr = true, nil })
+	expect(t, p.pipeline("GET b"), "nil")
+	n.cluster.err.Store(&backend.ErrSlotsPending)
+	expect(t, p.pipeline("GET b"), `"active"`)
+	n.cluster.err.Store(nil)
+	n.backend.set(func(b *fakeBackend) { b.knobs.status.Link = backend.LinkSync })
+	expect(t, p.pipeline("GET b", "READWRITE", "GET b"), `"active"`, "+OK", movedToActive)
+}
+
+// R25: a held command is redirected or executed here. It is not forwarded, although a link to the
+// active is available all along.
+func TestClusterHoldsAndRedirects(t *testing.T) {
+	for _, request := range []string{"BLPOP b 0", "INCR b", "GET b"} {
+		n := startClusterStandby(t, time.Hour)
+		p := n.hold(t, request+"\r\n")
+		n.cluster.setActive("c:7000", true)
+		expect(t, []string{p.reply()}, "-MOVED 3300 c:7000")
+	}
+	n := startClusterStandby(t, time.Hour)
+	p := n.hold(t, "INCRBY b 5\r\n")
+	n.promote()
+	expect(t, []string{p.reply()}, ":5")
+}
+
+func TestClusterHoldEnds(t *testing.T) {
+	n := startClusterStandby(t, time.Millisecond)
+	n.cluster.setActive("", false)
+	refused := n.dialTCP()
+	expect(t, refused.pipeline("INCR b"), "-"+errNoActive)
+	n.cluster.setActive("c:7000", false) // a node behind a partition
+	expect(t, n.dialTCP().pipeline("INCR b"), "-MOVED 3300 c:7000")
+
+	n.promote()
+	if got := refused.do("INCR b"); !strings.HasPrefix(got, "-TRYAGAIN") {
+		t.Errorf("a write after a retryable error (R17): %s", got)
+	}
+	refused.expectClosed()
+}
+
+// A node that stops answers the commands that it holds. A blocked worker only sees the close.
+func TestClusterStopAnswersHeldCommands(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	writer := n.hold(t, "INCR b\r\n")
+	if err := n.server.Shutdown(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, []string{writer.reply()}, "-"+errNoActive)
+
+	n = startClusterStandby(t, time.Hour)
+	worker := n.hold(t, "BLPOP b 0\r\n")
+	if err := n.server.Shutdown(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	worker.expectClosed()
+}
+
+// A transaction that was queued on the active is redirected as a whole, unless it has watched keys.
+func TestClusterExecAfterStepDown(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	n.promote()
+	plain, watching := n.dialTCP(), n.dialTCP()
+	plain.pipeline("MULTI", "INCR b")
+	watching.pipeline("WATCH b", "MULTI", "INCR b")
+	makeStandby(n.backend)
+	n.forwarder.set(false, dialNoActive)
+	expect(t, plain.pipeline("EXEC", "EXEC"), movedToActive, "-ERR EXEC without MULTI")
+	expect(t, watching.pipeline("EXEC"), "nil")
+}
+
 // A client that times out closes its connection and sends the command again on another.
 func TestClusterRetryAfterTimeout(t *testing.T) {
-	n := startClusterStandby(t)
-	var attempts atomic.Int64
-	n.backend.set(func(b *fakeBackend) { b.knobs.status.Link = backend.LinkConnect })
-	n.forwarder.set(false, func() (net.Conn, error) { attempts.Add(1); return dialNoActive() })
-	p := n.dialTCP()
-	p.do("PING")
-	p.send(encode("INCR", "b"))
-	eventually(t, "the command waits", func() bool { return attempts.Load() > 1 })
+	n := startClusterStandby(t, time.Hour)
+	p := n.hold(t, "INCR b\r\n")
 	_ = p.conn.Close()
 	eventually(t, "the command is dropped", func() bool { return len(n.server.sessions()) == 0 })
 	n.promote()
 	expect(t, n.dialTCP().pipeline("INCR b"), ":1")
 }
 
-func TestClusterRetryOfRedirectedRead(t *testing.T) {
-	n := startClusterStandby(t)
-	p := n.dialTCP()
-	expect(t, p.pipeline("GET b"), "-MOVED 3300 b:7000")
+// A redirect does not block later writes, but the rest of its pipeline does not overtake it.
+func TestClusterWriteAfterRedirect(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	later, pipelined := n.dialTCP(), n.dialTCP()
+	expect(t, later.pipeline("INCR b"), movedToActive)
+	second := encode("SET", "b", "9")
+	pipelined.send(encode("SET", "b", "8") + second[:6])
+	expect(t, []string{pipelined.reply()}, movedToActive)
 	n.promote()
-	if got := p.do("DEL b"); !strings.HasPrefix(got, "-TRYAGAIN") {
-		t.Errorf("DEL overtook the redirected GET: %s", got)
-	}
+	pipelined.send(second[6:])
+	expect(t, []string{pipelined.reply(), pipelined.do("INCR b"), later.do("INCR b")}, movedToActive, ":1", ":2")
 }
 
 func TestClusterRetryOfUnknownOwner(t *testing.T) {
 	c := newFakeCluster(2, "a")
-	c.slotMap.Shards[1].Nodes = nil
+	c.slotMap.Shards[1].Master = nil
 	_, path := startServer(t, Options{Backend: newFake(t), Cluster: c})
 	for i, got := range dial(t, path).pipeline("INCR a", "INCR b") {
 		if !strings.HasPrefix(got, "-TRYAGAIN") {
@@ -73,9 +172,39 @@ func TestClusterRetryOfUnknownOwner(t *testing.T) {
 	expect(t, dial(t, path).pipeline("GET b"), "nil")
 }
 
-// Package client stays on a node that says that it forwards, and does not follow redirects.
-func TestClusterForwardsAsReported(t *testing.T) {
-	p := startClusterStandby(t).dialTCP()
+// Package client stays on a node that says that it forwards, and does not follow redirects. Other
+// clients are forwarded only to an active without a client address.
+func TestClusterForwardsWithoutRedirect(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	p := n.dialTCP()
 	p.do("REPLD.EPOCH")
 	expect(t, p.pipeline("INCR b", "GET a"), ":1", "-MOVED 15495 b:7001")
+	n.cluster.setActive("", true)
+	expect(t, n.dialTCP().pipeline("INCR b"), ":2")
+}
+
+// Input that arrives after a close makes the kernel discard the replies that it has not sent.
+func TestStopDeliversReplies(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	p := serveTCP(t, s, false)()
+	job := strings.Repeat("j", 256<<10)
+	p.args("RPUSH", "jobs", job)
+	if err := p.conn.(*net.TCPConn).SetReadBuffer(16 << 10); err != nil {
+		t.Fatal(err)
+	}
+	p.send(encode("LPOP", "jobs"))
+	eventually(t, "the reply is written", func() bool { return s.Stats().NetOutput > uint64(len(job)) })
+	stopped := make(chan error, 1)
+	go func() { stopped <- s.Shutdown(context.Background()) }()
+	eventually(t, "the session is closed", func() bool {
+		all := s.sessions()
+		return len(all) == 0 || all[0].info.CloseRequested.Load()
+	})
+	p.send(encode("PING"))
+	if got := p.reply(); len(got) < len(job) {
+		t.Errorf("got %.80s", got)
+	}
+	if err := <-stopped; err != nil {
+		t.Error(err)
+	}
 }

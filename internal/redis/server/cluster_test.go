@@ -4,7 +4,6 @@ package server
 
 import (
 	"errors"
-	"net"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -21,42 +20,71 @@ import (
 type fakeCluster struct {
 	slotMap   slots.Map
 	err       atomic.Pointer[error]
+	active    atomic.Pointer[fakeActive]
 	checks    atomic.Int64 // calls of Owned
 	broadcast chan string
 }
 
+// newFakeCluster returns a cluster in which the first node is the active of each group.
 func newFakeCluster(groups int, nodes ...string) *fakeCluster {
 	c := &fakeCluster{broadcast: make(chan string, 100)}
 	for i, r := range slots.Split(groups) {
-		s := slots.Shard{Group: []string{"default", "other"}[i], Slots: slots.NewSet(r), Active: nodes[0]}
+		s := slots.Shard{Group: []string{"default", "other"}[i], Slots: slots.NewSet(r)}
 		for _, n := range nodes {
-			s.Nodes = append(s.Nodes,
-				slots.Node{Name: n, ID: slots.NodeID("c", s.Group, n), Host: n, Port: 7000 + i, Online: true})
+			s.Replicas = append(s.Replicas,
+				slots.Node{Name: n, ID: slots.NodeID("c", s.Group, n), Host: n, Port: 7000 + i, Health: slots.Online})
 		}
+		s.Master, s.Replicas = &s.Replicas[0], s.Replicas[1:]
 		c.slotMap.Shards = append(c.slotMap.Shards, s)
 	}
+	c.setActive(c.slotMap.Shards[0].Master.Endpoint(), true)
 	return c
+}
+
+// fakeActive is the result of Active.
+type fakeActive struct {
+	endpoint string
+	serving  bool
+}
+
+func (c *fakeCluster) setActive(endpoint string, serving bool) {
+	c.active.Store(&fakeActive{endpoint, serving})
+}
+
+func (c *fakeCluster) Active() (string, bool) {
+	a := c.active.Load()
+	return a.endpoint, a.serving
 }
 
 func (c *fakeCluster) Map() *slots.Map { return &c.slotMap }
 
-func (c *fakeCluster) Owned() (*slots.Set, error) {
+func (c *fakeCluster) Offsets(string) map[string]uint64 { return nil }
+
+func (c *fakeCluster) Owned() (owned *slots.Set, err error) {
 	defer c.checks.Add(1)
-	if err := c.err.Load(); err != nil {
-		return nil, *err
+	if stored := c.err.Load(); stored != nil {
+		err = *stored
 	}
-	return c.slotMap.Shards[0].Slots, nil
+	return c.slotMap.Shards[0].Slots, err
+}
+
+// awaitHeld waits until a session checks its route again and again.
+func (c *fakeCluster) awaitHeld(t *testing.T) {
+	t.Helper()
+	c.checks.Store(0)
+	eventually(t, "the command waits", func() bool { return c.checks.Load() > 3 })
 }
 
 func (c *fakeCluster) Broadcast(channel, _ []byte) { c.broadcast <- string(channel) }
 
 func TestClusterEqualsRedis(t *testing.T) {
 	redis := dialPeer(t, difftest.RedisCluster(t))
-	_, path := startServer(t, Options{Backend: newFake(t), Cluster: newFakeCluster(1, "a")})
+	_, path := startServer(t, Options{Backend: newFake(t), Cluster: newFakeCluster(1, "a"), RedisVersion: difftest.RedisVersion})
 	p := dial(t, path)
 	varying := regexp.MustCompile(`[0-9a-f]{40}|@\d+`) // node ids and the bus port
 	for line := range strings.SplitSeq(`CLUSTER SLOTS; CLUSTER SHARDS; CLUSTER NODES; CLUSTER MYID;
-		CLUSTER LINKS; CLUSTER KEYSLOT a; CLUSTER KEYSLOT x{}{y}; CLUSTER KEYSLOT {{ä}}; READONLY;
+		CLUSTER LINKS; CLUSTER REPLICAS nobody; CLUSTER SLAVES nobody;
+		CLUSTER KEYSLOT a; CLUSTER KEYSLOT x{}{y}; CLUSTER KEYSLOT {{ä}}; READONLY;
 		READWRITE; INFO cluster; CONFIG GET cluster-enabled; SELECT 0; SELECT 1; SWAPDB 0 1; MOVE a 1;
 		MSET a 1 b 2; MSET a 1 {a}b 2; MGET a {a}b; DEL a b; COPY a {a}c DB 1; COPY a {a}c DB 0;
 		RENAME a b; WATCH a b; BLPOP a b 1; LMPOP 2 a b LEFT; ZUNIONSTORE a 1 b; BITOP NOT a b;
@@ -71,8 +99,7 @@ func TestClusterEqualsRedis(t *testing.T) {
 }
 
 func TestClusterServesOnlyOwnSlots(t *testing.T) {
-	c := newFakeCluster(2, "a", "b")
-	c.slotMap.Shards[1].Nodes[0].Online = false // its standby holds commands during the failover
+	c := newFakeCluster(2, "b", "a")
 	s, path := startServer(t, Options{Backend: newFake(t), Cluster: c, Events: "KA"})
 	p := dial(t, path)
 	const moved = "-MOVED 15495 b:7001"
@@ -103,12 +130,12 @@ func TestClusterWaitsForOwnership(t *testing.T) {
 	c.err.Store(&backend.ErrSlotsPending)
 	_, path := startServer(t, Options{Backend: newFake(t), Cluster: c, ForwardWait: time.Millisecond})
 	expect(t, dial(t, path).pipeline("GET b", "PING"), "-TRYAGAIN "+backend.ErrSlotsPending.Error(), "+PONG")
+	expect(t, dial(t, path).pipeline("GET a"), "-MOVED 15495 a:7001")
 
 	_, path = startServer(t, Options{Backend: newFake(t), Cluster: c})
 	p := dial(t, path)
-	c.checks.Store(0)
 	p.send(encode("INCR", "b"))
-	eventually(t, "the command waits", func() bool { return c.checks.Load() > 3 })
+	c.awaitHeld(t)
 	c.err.Store(nil)
 	expect(t, []string{p.reply()}, ":1")
 
@@ -116,39 +143,15 @@ func TestClusterWaitsForOwnership(t *testing.T) {
 	expect(t, p.pipeline("GET b", "FLUSHALL", "SCAN 0"), "-ERR mismatch", "-ERR mismatch", "-ERR mismatch")
 }
 
-func TestClusterStandby(t *testing.T) {
-	c, b := newFakeCluster(2, "b", "a"), newFake(t)
-	active := activeNodeOf(t, Options{Backend: newFake(t), Cluster: c})
-	f := &fakeForwarder{changed: make(chan struct{}), open: active}
-	makeStandby(b)
-	b.set(func(b *fakeBackend) { b.knobs.status.Link = backend.LinkConnected })
-	s, path := startServer(t, Options{Backend: b, Messages: f, Cluster: c})
-	tcp := serveTCP(t, s, false)
-	const moved = "-MOVED 3300 b:7000"
-
-	// The unix socket forwards. TCP clients are redirected, unless the command has no key.
-	expect(t, dial(t, path).pipeline("INCR b", "GET a"), ":1", "-MOVED 15495 b:7001")
-	redirected, reader := tcp(), tcp()
-	expect(t, redirected.pipeline("GET b", "DBSIZE", "INCR b"), moved, ":1", moved)
-	expect(t, reader.pipeline("READONLY", "GET b"), "+OK", moved)
-	b.set(func(b *fakeBackend) { b.knobs.status.ReadsAllowed, b.knobs.viewErr = true, nil })
-	expect(t, reader.pipeline("GET b", "READWRITE", "GET b"), "nil", "+OK", moved)
-
-	// During a failover a command waits, and then runs on the new active.
-	var attempts atomic.Int64
-	held := tcp()
-	b.set(func(b *fakeBackend) { b.knobs.status.Link = backend.LinkConnect })
-	f.set(false, func() (net.Conn, error) { attempts.Add(1); return dialNoActive() })
-	s.links.DropIdle()
-	held.send(encode("INCRBY", "b", "5"))
-	eventually(t, "the command waits", func() bool { return attempts.Load() > 1 })
-	makeActive(b)
-	f.set(true, dialNoActive)
-	expect(t, []string{held.reply()}, ":5")
-
-	// No write overtakes the one that was redirected (R17).
-	if got := redirected.do("INCR b"); !strings.HasPrefix(got, "-TRYAGAIN") {
-		t.Errorf("write after a redirected write: %s", got)
+// SORT may read other keys only if its patterns keep them in the slot of its key.
+func TestClusterSortPatterns(t *testing.T) {
+	_, path := startServer(t, Options{Backend: newFake(t), Cluster: newFakeCluster(1, "a")})
+	p := dial(t, path)
+	p.pipeline("RPUSH {t}l 1 2", "MSET {t}w1 9 {t}w2 3", "HSET {t}h2 f two")
+	expect(t, p.pipeline("SORT {t}l BY {t}w* GET # GET {t}h*->f", "SORT_RO {t}l BY {t}w*"), `["2" "two" "1" nil]`, `["2" "1"]`)
+	for _, option := range []string{"BY {u}w*", "BY *{t}", "BY {t*}", "BY {}{t}*", "GET {t}w* GET w*", "GET {t->*}"} {
+		want := "-ERR " + strings.Fields(option)[0] +
+			" option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+		expect(t, p.pipeline("SORT {t}l "+option), want)
 	}
-	redirected.expectClosed()
 }

@@ -16,9 +16,12 @@ func clusterCommands() []*commands.Command {
 	const varies = "nondeterministic_output"
 	topology := func(name, tips, doc string, write func(*info.Topology, *resp.Writer)) *commands.Command {
 		return &commands.Command{Name: name, Arity: 2, Flags: commands.Stale | commands.Unbatched,
-			Tips: tips, Doc: doc, Do: inClusterMode(func(c *call) {
-				st := c.groupStatus()
-				write(info.NewTopology(c.s.srv.opts.Cluster.Map(), st.Cluster, st.Group, st.Node), c.W)
+			Tips: tips, Doc: doc, Do: inClusterMode(func(c *call) { write(c.topology(), c.W) })}
+	}
+	replicas := func(name, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: 3, Flags: commands.Admin | commands.Stale | commands.Unbatched,
+			Tips: varies, Doc: doc, Do: inClusterMode(func(c *call) {
+				c.topology().WriteReplicas(c.W, commands.SingleLine(commands.TruncateArg(c.Args[2])))
 			})}
 	}
 	readMode := func(name, doc string, readOnly bool) *commands.Command {
@@ -27,7 +30,7 @@ func clusterCommands() []*commands.Command {
 			Doc:   doc, Do: inClusterMode(func(c *call) { c.s.readOnly = readOnly; c.W.OK() })}
 	}
 	return commands.WithDocGroup("cluster", []*commands.Command{
-		readMode("readonly", "Cluster mode: lets a standby serve this connection's reads.", true),
+		readMode("readonly", "Cluster mode: lets a standby answer this connection's reads.", true),
 		readMode("readwrite", "Cluster mode: undoes READONLY.", false),
 		{Name: "cluster", Arity: -2, Flags: commands.NoCategories, Since: "3.0.0",
 			Doc: "Cluster mode: inspects slots and nodes.", Do: commands.FailMissingSubcommand,
@@ -37,6 +40,9 @@ func clusterCommands() []*commands.Command {
 				topology("slots", varies, "Cluster mode: maps slots to nodes.", (*info.Topology).WriteSlots),
 				topology("shards", varies, "Cluster mode: lists the groups.", (*info.Topology).WriteShards),
 				topology("myid", "", "Cluster mode: returns this node's id.", (*info.Topology).WriteMyID),
+				topology("myshardid", varies, "Cluster mode: returns this group's id.", (*info.Topology).WriteMyShardID),
+				replicas("replicas", "Cluster mode: lists the standbys of an active."),
+				replicas("slaves", "Same as CLUSTER REPLICAS."),
 				topology("links", varies, "Cluster mode: returns no links.", (*info.Topology).WriteLinks),
 				{Name: "keyslot", Arity: 3, Flags: commands.Stale, Doc: "Cluster mode: returns a key's slot.",
 					Do: inClusterMode(func(c *call) { c.W.Int(int64(slots.Of(c.Args[2]))) })},
@@ -46,6 +52,10 @@ func clusterCommands() []*commands.Command {
 				commands.HelpSubcommand(""),
 			}},
 	})
+}
+
+func (c *call) topology() *info.Topology {
+	return info.NewTopology(c.s.srv.opts.Cluster, c.groupStatus())
 }
 
 // inClusterMode adapts a handler that is available only in cluster mode.

@@ -19,9 +19,10 @@ func (s *Server) serverParams() map[string]params.Param {
 		clusterEnabled = "yes"
 	}
 	return map[string]params.Param{
-		"cluster-enabled": params.ReadOnlyParam(clusterEnabled),
-		"maxclients":      params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
-		"timeout":         params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.conns.SetIdleTimeout(time.Duration(v) * time.Second) }),
+		"cluster-enabled":               params.ReadOnlyParam(clusterEnabled),
+		"cluster-require-full-coverage": params.ReadOnlyParam("no"),
+		"maxclients":                    params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
+		"timeout":                       params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.conns.SetIdleTimeout(time.Duration(v) * time.Second) }),
 		"slowlog-log-slower-than": params.IntParam(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),

@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/glob"
+	"repld/internal/redis/info"
 	"repld/internal/redis/pubsub"
 )
 
@@ -148,12 +149,21 @@ func channelKind(name string) pubsub.Kind {
 	return pubsub.Channel
 }
 
+func (c *call) subscriberScope() pubsub.Scope { return info.SubscriberScope(c.Shared.ClusterMode()) }
+
+// inspectSubscribersLocally makes each node answer PUBSUB itself, for [pubsub.ThisNode].
+func inspectSubscribersLocally(t *commands.Table) {
+	for _, sub := range t.ByName["pubsub"].Subs {
+		sub.Flags &^= commands.ActiveOnly
+	}
+}
+
 func cmdPubSubChannels(c *call) error {
 	if len(c.Args) > 3 {
 		return c.FailSubArity()
 	}
 	at, n := c.W.Len(), 0
-	for _, name := range c.s.srv.messages.SubscribedNames(channelKind(c.Cmd.Name)) {
+	for _, name := range c.s.srv.messages.SubscribedNames(c.subscriberScope(), channelKind(c.Cmd.Name)) {
 		if len(c.Args) == 2 || glob.Match(c.Args[2], []byte(name), false) {
 			c.W.BulkString(name)
 			n++
@@ -167,12 +177,12 @@ func cmdPubSubNumSub(c *call) error {
 	c.W.Array(2 * (len(c.Args) - 2))
 	for _, name := range c.Args[2:] {
 		c.W.Bulk(name)
-		c.W.Int(int64(c.s.srv.messages.CountSubscribers(channelKind(c.Cmd.Name), string(name))))
+		c.W.Int(int64(c.s.srv.messages.CountSubscribers(c.subscriberScope(), channelKind(c.Cmd.Name), string(name))))
 	}
 	return nil
 }
 
 func cmdPubSubNumPat(c *call) error {
-	c.W.Int(int64(c.s.srv.messages.CountNames(pubsub.Pattern)))
+	c.W.Int(int64(c.s.srv.messages.CountNames(c.subscriberScope(), pubsub.Pattern)))
 	return nil
 }

@@ -74,6 +74,7 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	if failed {
 		s.srv.stats.Errors.Add(1)
 		s.blockWrites(e)
+		s.noteRedirect(s.out.Bytes()[e.from:e.to])
 	}
 	if !executed || s.blockState.stillBlocked() {
 		return
@@ -104,7 +105,7 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		s.logRejection(e, text)
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			s.tx.discard(s)
-			if text != errCrossSlot {
+			if !isRoutingError(text) {
 				text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 			}
 		} else if s.tx.open {

@@ -12,7 +12,7 @@ type forwardMode uint8
 const (
 	// forwardNever refuses them.
 	forwardNever forwardMode = iota
-	// forwardOrRedirect redirects them if it can; see routing.go.
+	// forwardOrRedirect redirects those that have a slot; see routing.go.
 	forwardOrRedirect
 	// forwardAlways forwards them.
 	forwardAlways
@@ -23,6 +23,16 @@ const (
 // mayForward reports whether the session forwards its commands while this node is a standby. Such a
 // connection can stay open when roles change.
 func (s *Session) mayForward() bool { return s.forwardMode != forwardNever }
+
+// onStandby reports whether the session now forwards the commands that need the active. In cluster
+// mode the role is part of the route, so that no command is forwarded or executed by the rules of
+// the other role.
+func (s *Session) onStandby() bool {
+	if s.srv.opts.Cluster != nil {
+		return s.route.standby
+	}
+	return s.mayForward() && !s.srv.active.Active()
+}
 
 // needsActive reports whether only the active can execute cmd for this session.
 func (s *Session) needsActive(cmd *commands.Command) bool {
@@ -45,7 +55,7 @@ func (s *Session) needsActive(cmd *commands.Command) bool {
 
 // mustForward reports whether the batch in progress has to be executed by another node.
 func (s *Session) mustForward() bool {
-	if !s.mayForward() || s.srv.active.Active() || s.readsOnStandby() {
+	if !s.onStandby() || s.readsOnStandby() {
 		return false
 	}
 	return s.findInBatch(len(s.batch), func(e *batchEntry) bool { return s.needsActive(e.cmd) }) < len(s.batch)

@@ -19,7 +19,7 @@ import (
 // returns when nc or the server closes, or when this node is no longer the active.
 func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
-	session.relayed = true
+	session.relayed, session.peer = true, peer
 	session.setAuthed(true) // the standby has authenticated the client
 	closed, cancel := context.WithCancel(s.ctx)
 	defer cancel()
@@ -49,6 +49,29 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 		}
 	}()
 	return h.serve(s.ctx)
+}
+
+// DrainLinks ends the forwarding links of a standby that is about to be removed, and waits until
+// they have answered what they executed or ctx ends. Its waiting commands take nothing more. New
+// links are refused until resume is called. One standby at a time can be drained.
+func (s *Server) DrainLinks(ctx context.Context, peer string) (resume func()) {
+	setLeaving := func(name string) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.leaving = name
+	}
+	setLeaving(peer)
+	for open := true; open; {
+		open = false
+		for _, session := range s.sessions() {
+			if session.peer == peer {
+				open = true
+				session.info.Close()
+			}
+		}
+		open = open && forward.AwaitRetry(ctx, nil)
+	}
+	return func() { setLeaving("") }
 }
 
 // maxAnswerBytes limits the size of an answer, not counting its last reply.

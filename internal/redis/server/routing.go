@@ -2,10 +2,12 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/base/slots"
@@ -16,11 +18,15 @@ import (
 )
 
 // In cluster mode, a command for another group's slot is redirected with MOVED. A standby also
-// redirects the commands for its own group's slots while it is connected to the active. It forwards
-// whatever else needs the active. Forwarding waits for an active, so a failover delays commands and
-// does not fail them. CLUSTERDOWN is never sent, because some clients then repeat a whole pipeline.
+// redirects a TCP client's commands for its own group's slots. While there is no active, it holds
+// them, so a failover delays commands and does not fail them. It forwards only what has no slot,
+// and reads after READONLY. Nothing is therefore popped for a client over a link that could close.
+// CLUSTERDOWN is never sent, because some clients then repeat a whole pipeline.
 
-const errCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
+const (
+	errCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
+	errNoActive  = "TRYAGAIN this node knows no active of its group. Nothing was done; see replctl status"
+)
 
 // usesData matches the commands that need the group's data.
 const usesData = commands.Read | commands.Write | commands.Sequence
@@ -28,11 +34,13 @@ const usesData = commands.Read | commands.Write | commands.Sequence
 // route is where the commands of a batch go in cluster mode. It changes only between steps, so
 // repeated checks of one command agree.
 type route struct {
-	owned      *slots.Set // valid if err is nil
-	err        error      // why no data may be served
-	active     string     // if set, the endpoint to which the group's own slots are redirected
-	staleReads bool       // the client asked for standby reads, and this standby allows them
-	held       bool       // the batch waits until the group owns its slots
+	owned      *slots.Set
+	err        error  // why the group's own slots are refused
+	standby    bool   // the active's commands are forwarded or redirected
+	redirects  bool   // they are redirected if they have a slot
+	active     string // the endpoint to which they are redirected; "" if there is none
+	staleReads bool   // the client asked for standby reads, and this standby can serve them
+	held       bool   // the batch waits for an active, or until the group owns its slots
 	heldSince  time.Time
 }
 
@@ -44,40 +52,70 @@ func (s *Server) ownsSlot(slot slots.Slot) bool {
 
 // updateRoute sets the route of the batch and reports whether the batch must wait.
 func (s *Session) updateRoute() (held bool) {
-	o, r := &s.srv.opts, &s.route
-	*r = route{heldSince: r.heldSince}
+	o, r, heldSince := &s.srv.opts, &s.route, s.route.heldSince
+	*r = route{standby: s.mayForward() && !s.srv.active.Active()}
 	r.owned, r.err = o.Cluster.Owned()
-	if s.mayForward() && !s.srv.active.Active() {
+	pending := errors.Is(r.err, backend.ErrSlotsPending)
+	if r.standby && s.readOnly && r.err == nil {
 		st := o.Backend.Status()
-		r.staleReads = s.readOnly && st.ReadsAllowed
-		if s.forwardMode == forwardOrRedirect && !s.fwd.reported && st.Link == backend.LinkConnected {
-			r.active = activeEndpoint(o.Cluster.Map(), &st)
-		}
+		r.staleReads = st.ReadsAllowed && st.Link != backend.LinkSync
 	}
-	if errors.Is(r.err, backend.ErrSlotsPending) && s.authed && s.batchHas(usesData|commands.PubSub) {
-		if r.heldSince.IsZero() {
-			r.heldSince = time.Now()
-		}
-		r.held = time.Since(r.heldSince) < o.ForwardWait
+	if r.standby && pending {
+		r.err = nil // only the node that executes a command needs the proof
+	}
+	lastResort := s.findActive()
+	if !pending && (!r.redirects || r.active != "") || !s.mustTryAgain() {
+		return false
+	}
+	if r.heldSince = heldSince; heldSince.IsZero() {
+		r.heldSince = time.Now()
+	}
+	// A node that stops answers what it holds, but see finishBlocked.
+	stops := s.info.CloseRequested.Load() && !s.mayBlockOnKey()
+	if r.held = time.Since(r.heldSince) < o.ForwardWait && !stops; !r.held {
+		r.active = cmp.Or(r.active, lastResort)
 	}
 	return r.held
 }
 
-// activeEndpoint returns the endpoint of the active that a standby follows, or "" if it is offline.
-func activeEndpoint(m *slots.Map, st *backend.Status) string {
-	for _, shard := range m.Shards {
-		master, _ := shard.Master()
-		if shard.Group == st.Group && master.Online && master.Name == st.Active && st.Active != st.Node {
-			return master.Endpoint()
+// findActive sets where the route redirects the group's own slots. If no active is known, it may
+// return another node to send the client to once the wait is over.
+func (s *Session) findActive() (lastResort string) {
+	r := &s.route
+	switch {
+	case s.redirectedTo != "":
+		r.redirects, r.active = true, s.redirectedTo
+	case r.standby && s.forwardMode == forwardOrRedirect && !s.fwd.reported:
+		endpoint, serving := s.srv.opts.Cluster.Active()
+		if !serving {
+			r.redirects = true
+			return endpoint
 		}
+		r.redirects, r.active = endpoint != "", endpoint
 	}
 	return ""
 }
 
-// waitForSlots waits until the route of a held batch should be checked again.
-func (s *Session) waitForSlots(ctx context.Context) {
+// mustTryAgain reports whether the route has no destination for a command of the batch.
+func (s *Session) mustTryAgain() bool {
+	return s.findInBatch(len(s.batch), func(e *batchEntry) bool {
+		return strings.HasPrefix(s.rejectReason(e), "TRYAGAIN ")
+	}) < len(s.batch)
+}
+
+// waitForRoute waits until the route of a held batch should be checked again.
+func (s *Session) waitForRoute(ctx context.Context) {
+	if s.info.CloseRequested.Load() && s.mayBlockOnKey() {
+		s.closing = true
+		return
+	}
+	var changed <-chan struct{}
+	if s.route.standby {
+		changed = s.srv.active.Changed()
+	}
 	s.presence.Watch()
-	s.closing = !forward.AwaitRetry(ctx, nil) || s.presence.Left()
+	left := !forward.AwaitRetry(ctx, changed) || s.presence.Left()
+	s.closing = left && !s.info.CloseRequested.Load()
 }
 
 // batchHas reports whether a command that has not run yet has one of the flags.
@@ -100,20 +138,46 @@ func (s *Session) routingError(e *batchEntry) string {
 		return errCrossSlot
 	case !keys.HasKeys && !e.cmd.Has(usesData):
 		return ""
+	case keys.HasKeys && !r.owned.Contains(keys.Slot):
+		if shard := s.srv.opts.Cluster.Map().Owner(keys.Slot); shard != nil && shard.Master != nil {
+			return moved(keys.Slot, shard.Master.Endpoint())
+		}
+		if r.err == nil {
+			return fmt.Sprintf("TRYAGAIN no node of the group that owns slot %d is known; see replctl status", keys.Slot)
+		}
+	}
+	switch {
 	case errors.Is(r.err, backend.ErrSlotsPending):
 		return commands.SingleLine("TRYAGAIN " + r.err.Error())
 	case r.err != nil:
 		return commands.SingleLine("ERR " + r.err.Error())
-	case keys.HasKeys && !r.owned.Contains(keys.Slot):
-		return redirectToOwner(s.srv.opts.Cluster.Map(), keys.Slot)
-	case r.active == "" || !e.cmd.Has(usesData) || r.staleReads && e.cmd.Has(commands.Read):
+	case !r.redirects || !s.belongsOnActive(e, keys):
 		return ""
+	case r.active == "":
+		return errNoActive
 	case keys.HasKeys:
 		return moved(keys.Slot, r.active)
-	case e.cmd.Name == "flushall" || e.cmd.Name == "flushdb":
-		return "READONLY You can't write against a read only replica. The active is " + r.active
 	}
-	return ""
+	return "READONLY You can't write against a read only replica. The active is " + r.active
+}
+
+// belongsOnActive reports whether a cluster client has to send e to the active itself.
+func (s *Session) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
+	switch tx := &s.tx; {
+	case !keys.HasKeys:
+		return e.cmd.Name == "flushall" || e.cmd.Name == "flushdb"
+	case e.cmd.Name == "exec":
+		// A redirect would make some clients repeat the transaction without its WATCH.
+		aborts := tx.dirty || tx.watching || s.fwd.links.WatchLost()
+		return !aborts && (tx.writes || tx.reads && !s.readOnly)
+	}
+	return e.cmd.Has(commands.Write|commands.Sequence) || e.cmd.Has(commands.Read) && !s.readOnly
+}
+
+// isRoutingError reports whether text concerns where a command belongs. EXEC returns such an error
+// as it is, so that clients can act on it.
+func isRoutingError(text string) bool {
+	return text == errCrossSlot || strings.HasPrefix(text, "MOVED ") || strings.HasPrefix(text, "TRYAGAIN ")
 }
 
 // keySlot returns the slot of the keys of e. Those of EXEC are the keys of its transaction.
@@ -130,25 +194,17 @@ func (s *Session) keySlot(e *batchEntry) (keys commands.KeySlot) {
 	return keys
 }
 
-func redirectToOwner(m *slots.Map, slot slots.Slot) string {
-	if shard := m.Owner(slot); shard != nil {
-		if master, ok := shard.Master(); ok {
-			return moved(slot, master.Endpoint())
-		}
-	}
-	return fmt.Sprintf("TRYAGAIN no node of the group that owns slot %d is known; see replctl status", slot)
-}
-
 func moved(slot slots.Slot, endpoint string) string {
 	return fmt.Sprintf("MOVED %d %s", slot, endpoint)
 }
 
-// redirectedToActive reports whether reply sends a command to this group's active. If this node
-// executed a later write after a failover, it would overtake that command (R17). Reads after
-// READONLY are exempt, because they are not ordered with writes.
-func (s *Session) redirectedToActive(e *batchEntry, reply []byte) bool {
-	return s.route.active != "" && e.cmd != nil && (!s.readOnly || !e.cmd.Has(commands.Read)) &&
-		bytes.HasPrefix(reply, []byte("-MOVED ")) && bytes.HasSuffix(reply, []byte(" "+s.route.active+"\r\n"))
+// noteRedirect is called with each error reply. After a redirect to this group's active, the rest
+// of the input that has arrived goes to the same node. If this node were promoted meanwhile, those
+// commands would otherwise overtake the redirected one.
+func (s *Session) noteRedirect(reply []byte) {
+	if to := s.route.active; to != "" && bytes.HasPrefix(reply, []byte("-MOVED ")) && bytes.HasSuffix(reply, []byte(" "+to+"\r\n")) {
+		s.redirectedTo = to
+	}
 }
 
 // clientRefusal returns a refusal as the client gets it. Cluster clients retry only after TRYAGAIN.

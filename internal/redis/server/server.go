@@ -87,6 +87,7 @@ type Server struct {
 		listeners map[net.Listener]bool // true for those of ServeAsActive
 		sessions  map[int64]*Session
 		served    map[forward.LinkID]*Session // the sessions of forwarding links
+		leaving   string                      // see DrainLinks
 		cuts      map[int64]func()            // force-closes each connection, by session ID
 	}
 }
@@ -101,6 +102,7 @@ func New(o Options) (*Server, error) {
 	s.shared.Table, s.shared.MaxString = allCommands(), o.Limits.MaxBulk
 	if o.Cluster != nil {
 		s.shared.OwnsSlot = s.ownsSlot
+		inspectSubscribersLocally(s.shared.Table)
 	}
 	s.initKeyspaceEvents()
 	s.initTracking()
@@ -265,11 +267,11 @@ func formatConnAddr(a, or net.Addr) string {
 }
 
 // register adds a session, whose connection cut closes by force. It returns false if the server is
-// closed.
+// closed, or for a link during [Server.DrainLinks].
 func (s *Server) register(session *Session, cut func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.closed {
+	if s.mu.closed || session.peer != "" && session.peer == s.mu.leaving {
 		return false
 	}
 	s.mu.sessions[session.info.ID], s.mu.cuts[session.info.ID] = session, cut
@@ -329,6 +331,7 @@ func (s *Server) closeListeners() {
 // replies. If ctx is done first, it closes the remaining connections.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.closeListeners()
+	s.conns.BeginDrain()
 	for _, session := range s.sessions() {
 		session.info.Close()
 	}

@@ -79,6 +79,7 @@ type Session struct {
 	fwd               forwarder
 	uploads           uploadState
 	relayed           bool                // the session serves commands forwarded by a standby
+	peer              string              // that standby
 	served            *forward.ServedLink // set if relayed
 	blockState        blockedState
 	pushes            pushState
@@ -90,6 +91,7 @@ type Session struct {
 	// Why the newest submission was refused, for ServeForwarded.
 	refused      *resp.Error
 	writeBlock   *resp.Error          // if set, the reply to all writes; see blockWrites
+	redirectedTo string               // see noteRedirect
 	writeRefused bool                 // see closeIfWritesRepeat
 	lastWrite    forward.LastWritePos // for WAIT
 	lastBatch    struct {             // for DEBUG LASTLSN
@@ -245,6 +247,9 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	case len(s.batch) == 0 && s.protoErr != nil:
 		return s.protocolError()
 	case len(s.batch) == 0:
+		if s.redirectedTo != "" && !s.in.HasPartialRequest() {
+			s.redirectedTo = ""
+		}
 		s.recordUsage()
 		return conn.NeedInput
 	case s.srv.opts.Cluster != nil && s.updateRoute(), s.isPaused():
@@ -273,15 +278,15 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		return
 	}
 	if s.route.held {
-		s.waitForSlots(ctx)
+		s.waitForRoute(ctx)
 		return
 	}
 	if s.isPaused() {
 		s.waitForPause()
 		return
 	}
-	if !s.blocking && !s.mayForward() {
-		return // a pause has ended since Step
+	if !s.blocking && !s.onStandby() {
+		return // a pause has ended or the role has changed, so Step decides again
 	}
 	if !s.blocking || s.mustForward() {
 		s.fwd.run(ctx)

@@ -36,12 +36,7 @@ func (s *Session) blockWrites(e *batchEntry) {
 	if s.writeBlock != nil || e.scriptError {
 		return
 	}
-	reply := s.out.Bytes()[e.from:e.to]
-	code, ok := retryableCode(reply)
-	if s.redirectedToActive(e, reply) {
-		code, ok = "TRYAGAIN", true
-	}
-	if ok {
+	if code, ok := retryableCode(s.out.Bytes()[e.from:e.to]); ok {
 		s.writeBlock = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
 		if s.seq != nil && e.local {
 			s.deferRestOfBatch() // a submission checks the block only when it begins
