@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"sync/atomic"
 
 	"repld/internal/kv"
@@ -25,6 +26,9 @@ type Server interface {
 	SteppedDown()
 	// DisconnectClients closes the client connections and returns their number.
 	DisconnectClients(reason string) int
+	// DrainLinks answers the commands that a standby has forwarded, and refuses more until resume
+	// is called.
+	DrainLinks(ctx context.Context, peer string) (resume func())
 }
 
 // clientNotifier reports applied changes to the Redis server. It does nothing until SetServer has
@@ -88,4 +92,12 @@ func (a *clientNotifier) steppedDown() {
 	if s := a.currentServer(); s != nil {
 		s.SteppedDown()
 	}
+}
+
+// drainLinks implements membership.Options.DrainLinks.
+func (a *clientNotifier) drainLinks(ctx context.Context, peer string) (resume func()) {
+	if s := a.currentServer(); s != nil {
+		return s.DrainLinks(ctx, peer)
+	}
+	return func() {}
 }

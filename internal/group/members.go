@@ -13,7 +13,8 @@ func (g *Group) newMembershipManager() *membership.Manager {
 	return &membership.Manager{Options: membership.Options{
 		Node: g.o.Name, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
 		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextEpochSyncSet, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.usesShrinkPolicy,
-		Sharded: g.o.Slots != nil && g.o.Slots.Len() < slots.Count,
+		Sharded:    g.o.Slots != nil && g.o.Slots.Len() < slots.Count,
+		DrainLinks: func(ctx context.Context, node string) func() { return g.notifier.drainLinks(ctx, node) },
 		TakeoverInput: func(ctx context.Context) failover.TakeoverInput {
 			return g.takeoverInput(ctx, g.o.Name)
 		},

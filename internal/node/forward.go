@@ -191,6 +191,9 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 		n.logger.Warn("forwarded commands for another group refused", "peer", peer.Node, "asked", name)
 		return
 	}
+	if n.members.Get().IsOut(peer.Node) {
+		return // its session is about to be dropped, and an answer with it
+	}
 	s.(*replicate.Stream).Exempt() // the standby's client.max_clients limits them
 	if peer.Version < outcomesSince {
 		n.warnOfOldStandby(peer.Node)

@@ -48,6 +48,8 @@ type Options struct {
 	Shrinks       func(without string) bool
 	TakeoverInput func(context.Context) failover.TakeoverInput // assumes that this node has failed
 	HandOver      func(ctx context.Context, reason string) error
+	// DrainLinks answers the commands that a node has forwarded, and refuses more until resume.
+	DrainLinks func(ctx context.Context, node string) (resume func())
 }
 
 // Manager runs the membership changes of one group. Its commands must be called on the active.
@@ -109,6 +111,12 @@ func (c *Manager) advanceChange(ctx context.Context) (waits string, err error) {
 	}
 	if err := c.rewriteToken(ctx, "node "+changingNode(m)+" leaves or joins"); err != nil {
 		return "", fmt.Errorf("write the token: %w", err)
+	}
+	if node := m.Leaving.Node; next.IsOut(node) {
+		// The removal ends its session, and with it the replies to pops of its clients.
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+		defer c.DrainLinks(ctx, node)()
 	}
 	return "", c.compareAndSwapRecord(m, next)
 }
