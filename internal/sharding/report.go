@@ -24,7 +24,7 @@ type report struct {
 	Lapsed        bool      `json:"lapsed,omitempty"` // Open, but the active has no lease
 	// Follows is set if a standby reaches an active that serves. The reader may not reach that one.
 	Follows bool `json:"follows,omitempty"`
-	// Applied has the LSN of each data node. It changes too often to count as a change of the report.
+	// Applied has each data node's LSN. Its changes do not count as changes of the report.
 	Applied map[string]uint64 `json:"applied,omitempty"`
 
 	from Endpoint // the reporting node; zero if no node of the group answers

@@ -19,8 +19,8 @@ func Of(key []byte) Slot {
 	return Slot(crc % Count)
 }
 
-// OfPrefix returns the slot of all keys that begin with prefix. ok is false if prefix has no complete
-// hash tag, so that those keys can be in any slot.
+// OfPrefix returns the slot of all keys that begin with prefix. ok is false if prefix has no
+// complete hash tag, so that those keys can be in any slot.
 func OfPrefix(prefix []byte) (slot Slot, ok bool) {
 	return Of(prefix), len(hashTag(prefix)) < len(prefix)
 }

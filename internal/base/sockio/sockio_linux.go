@@ -49,7 +49,7 @@ func retryOnEINTR(call, fd, buf, size uintptr) (int, error) {
 	}
 }
 
-// Unacknowledged returns the number of bytes written to a TCP socket that its peer can still receive.
+// Unacknowledged returns how many bytes of a TCP socket's output its peer has yet to receive.
 func Unacknowledged(fd uintptr) int {
 	if _, err := unix.Getpeername(int(fd)); err != nil {
 		return 0 // it was reset

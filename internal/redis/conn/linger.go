@@ -12,7 +12,7 @@ import (
 
 const (
 	lingerInterval = 5 * time.Millisecond
-	// lingerPatience is how long the client may receive nothing before the connection is closed.
+	// lingerPatience is how long the client may receive nothing before the close.
 	lingerPatience = 2 * time.Second
 )
 
@@ -22,7 +22,8 @@ func (s *Scheduler) BeginDrain() { s.draining.Store(true) }
 // unacknowledged returns the number of bytes that a closed connection could lose.
 func (c *Conn) unacknowledged() (n int) {
 	if socket := c.presence.socket; socket != nil && !c.client.Unix {
-		_ = socket.Control(func(fd uintptr) { n = sockio.Unacknowledged(fd) }) // fails only if closed
+		// Control fails only if the socket is closed.
+		_ = socket.Control(func(fd uintptr) { n = sockio.Unacknowledged(fd) })
 	}
 	return n
 }
