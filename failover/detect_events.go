@@ -38,6 +38,9 @@ type Beat struct {
 
 	Service *Service `json:"service,omitempty"` // nil: unknown
 	Limited bool     `json:"limited,omitempty"` // it lacks part of the last active's Service
+
+	// Delay is the apply delay of a lagged node. Releases up to 0.3.0 omit it.
+	Delay Mono `json:"delay_ns,omitempty"`
 }
 
 // OlderThan reports whether b was sent before o. Both must come from the same node. Heartbeats can

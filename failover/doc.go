@@ -65,14 +65,11 @@
 // The epoch file has two slots, 64 KiB apart, that each contain one envelope. Each revision of the
 // token is a file that contains one envelope. An envelope has this little-endian layout:
 //
-//	 0  magic u32     "RPE1" (epoch), "RPT1" (token) or "RPM1" (members);
+//	 0  magic u32     "RPE1" (epoch), "RPT1" (token), "RPM1" (members) or "RPI1" (intent);
 //	                  the last byte is the version
-//	24  document      State, Record or Members in JSON
-//
-//	epoch                         both slots, rewritten one after the other
-//	members                       the same box twice, replaced as a whole
+//	24  document      State, Record, Members or Intent in JSON
 //
 //	epoch                              two slots, rewritten one after the other
-//	members                            two copies of one envelope, replaced atomically
+//	members                            two copies of the record, replaced atomically
 //	token/00000000000000000007.token   the newest revision is current; older ones are pruned
 package failover

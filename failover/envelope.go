@@ -20,6 +20,7 @@ var (
 	slotMagic    = envelopeMagic{'R', 'P', 'E', '1'}
 	tokenMagic   = envelopeMagic{'R', 'P', 'T', '1'}
 	membersMagic = envelopeMagic{'R', 'P', 'M', '1'}
+	intentMagic  = envelopeMagic{'R', 'P', 'I', '1'}
 	ownerMagic   = envelopeMagic{'R', 'P', 'O', '1'}
 )
 

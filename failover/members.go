@@ -67,6 +67,7 @@ type Members struct {
 
 	Incarnations map[string]Lineage `json:"incarnations,omitempty"` // by name
 	Cluster      ClusterID          `json:"cluster,omitzero"`
+	Intent       Intent             `json:"intent,omitzero"`
 }
 
 // Lineage records the incarnations of one node name.
@@ -194,6 +195,9 @@ func (m *Members) Merge(o *Members) *Members {
 		next.Epoch, next.Change, next.Holder, next.Voters, next.Former, next.Leased, next.Lease = o.Epoch, o.Change, o.Holder, o.Voters, o.Former, o.Leased, o.Lease
 		next.Roster, next.Leaving, next.Joining, next.Moved, next.Left = o.Roster, o.Leaving, o.Joining, o.Moved, o.Left
 	}
+	if o.Intent.supersedes(m.Intent) {
+		next.Intent = o.Intent
+	}
 	next.Cluster = m.Cluster.merge(o.Cluster)
 	next.Incarnations = maps.Clone(m.Incarnations)
 	for n, theirs := range o.Incarnations {
@@ -216,7 +220,7 @@ func (m *Members) changedByMerge(o *Members) bool {
 			return true
 		}
 	}
-	return o.Newer(m) || m.Cluster.merge(o.Cluster) != m.Cluster
+	return o.Newer(m) || o.Intent.supersedes(m.Intent) || m.Cluster.merge(o.Cluster) != m.Cluster
 }
 
 // merge prefers a replacement, then a final id, then the most recently generated one.

@@ -12,9 +12,10 @@ import (
 	"repld/internal/base/strictjson"
 )
 
-// MembersFile is the name of the membership file in a group's directory. It holds two copies of one
-// envelope (see the package comment), each zero-padded to membersSlotSize, and is replaced
-// atomically.
+// MembersFile is the name of the membership file in a group's directory. It holds two equal slots
+// of membersSlotSize bytes, and is replaced atomically. A slot has an envelope (see the package
+// comment) with the record, then one with its [Intent] if it has any, then zeros. Releases up to
+// 0.3.0 read only the first envelope.
 const MembersFile = "members"
 
 // membersSlotSize is the maximum size of a record in bytes. The record must fit in a heartbeat.
@@ -33,10 +34,13 @@ func ReadMembers(files vfs.FS, dir string) (*Members, error) {
 		return nil, err
 	}
 	first, err := decodeMembers(b[:min(len(b), membersSlotSize)])
-	if err == nil || errors.Is(err, ErrVersion) {
-		return first, err
+	if errors.Is(err, ErrVersion) {
+		return nil, err
 	}
 	second, again := decodeMembers(b[min(len(b), membersSlotSize):])
+	if err == nil && (again != nil || !second.Intent.newer(first.Intent)) {
+		return first, nil
+	}
 	if again != nil {
 		return nil, fmt.Errorf("%w; if the other nodes are running, remove it: this node then recovers the membership from them", &CorruptError{File: path, Reason: err.Error()})
 	}
@@ -60,11 +64,15 @@ func WriteMembers(files vfs.FS, dir string, m *Members) error {
 }
 
 func encodeMembers(m *Members) ([]byte, error) {
-	doc, err := json.Marshal(m)
-	if err != nil || len(doc) > membersSlotSize-envelopeHeaderSize {
-		return nil, fmt.Errorf("members: %w: record of %d bytes: %w", ErrInvalid, len(doc), err)
-	}
+	doc, _ := json.Marshal(m.withoutIntent()) // strings and numbers cannot fail
 	b := encodeEnvelope(membersMagic, uint64(m.Epoch), doc)
+	if len(b) > membersSlotSize {
+		return nil, fmt.Errorf("members: %w: record of %d bytes", ErrInvalid, len(doc))
+	}
+	// An intent must not stop the node, which can get it from its peers again.
+	if doc, _ = json.Marshal(m.Intent); m.Intent.newer(Intent{}) && len(b)+envelopeHeaderSize+len(doc) <= membersSlotSize {
+		b = append(b, encodeEnvelope(intentMagic, uint64(m.Intent.Epoch), doc)...)
+	}
 	return append(b, make([]byte, membersSlotSize-len(b))...), nil
 }
 
@@ -77,5 +85,15 @@ func decodeMembers(b []byte) (*Members, error) {
 	if err := strictjson.Decode(doc, &m); err != nil {
 		return nil, fmt.Errorf("%w: %w", errBadEnvelope, err)
 	}
+	m.Intent = decodeIntent(b[envelopeHeaderSize+len(doc):])
 	return &m, nil
+}
+
+// decodeIntent decodes the rest of a slot. It returns no intent if that is empty or damaged, and
+// ignores unknown fields, as a heartbeat does.
+func decodeIntent(b []byte) (i Intent) {
+	if _, doc, err := decodeEnvelope(intentMagic, b); err != nil || json.Unmarshal(doc, &i) != nil {
+		return Intent{}
+	}
+	return i
 }

@@ -200,6 +200,7 @@ func (m *Members) Advance(s Propagation) (next *Members, waits string) {
 	case slices.Contains(s.Token, node):
 		return nil, "it is still a voter of the token log"
 	default:
+		step.setIntent(m.Intent.afterRemoval(node))
 		return step.Without(node), ""
 	}
 	return &step, ""

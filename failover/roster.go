@@ -78,7 +78,7 @@ func (m *Members) Enroll(all Roster, p Peer, asked string) (*Members, error) {
 	next.Change, next.Moved = m.Change+1, true
 	next.Roster = append(all.Without(p.Name), p)
 	slices.SortFunc(next.Roster, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
-	if doc, _ := json.Marshal(&next); len(doc) > membersSlotSize*3/4 {
+	if doc, _ := json.Marshal(next.withoutIntent()); len(doc) > membersSlotSize*3/4 {
 		// Marshaling strings and numbers cannot fail. A quarter of the slot is reserved for later
 		// steps.
 		return nil, fmt.Errorf("%w: the membership record is full with %d names: reuse the name of a removed node", ErrInvalid, len(all))

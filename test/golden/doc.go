@@ -24,6 +24,8 @@
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.
 //
+// intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
+//
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
 //
 // origin/ holds an archived log with each note on the origin of a record, for TestRecordOrigins.
