@@ -90,6 +90,10 @@
 //	verify each file on close; then check the whole snapshot, rename and install it
 //	resumed: start, end, applied ──►            the search restarts from there
 //
+// A standby whose disk is too small rejects the manifest or a file with CodeNoSpace. After that,
+// and after [Sender.FailSeeds], the sender refuses the next attempts for a while and states the
+// cause.
+//
 // The binary payloads are little endian:
 //
 //	heartbeat: epoch u64 | committed LSN u64 | end LSN u64 | unix ns i64

@@ -69,6 +69,7 @@ const (
 	CodeGroup      = "wrong-group" // the stream was opened for another group
 	CodeNode       = "wrong-node"  // the name in hello is not the session's
 	CodeSnapshot   = "no-snapshot" // a snapshot is needed but unavailable
+	CodeNoSpace    = "no-space"    // the snapshot does not fit on the standby's disk
 	CodeProtocol   = "protocol"    // malformed or unexpected message
 	CodeInternal   = "internal"    // the other side failed; see its log
 	CodeStopped    = "stopped"     // the sender is stopping

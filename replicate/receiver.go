@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -229,9 +230,17 @@ func (f *receiverStream) end(err error) {
 		f.snap.Stop() // the next stream uses the same directory
 		f.endBusy()
 	}
-	bad := errors.Is(err, ErrProtocol)
-	if bad {
-		f.reject(CodeProtocol, err.Error(), f.o.Fence.Epoch(), f.o.Fence.Holder())
+	bad, code := errors.Is(err, ErrProtocol), ""
+	switch _, local := errors.AsType[*fs.PathError](err); {
+	case bad:
+		code = CodeProtocol
+	case errors.Is(err, snapshot.ErrNoSpace):
+		code = CodeNoSpace
+	case local && f.state == StateSnapshot: // the sender reports why the seeding does not advance
+		code = CodeInternal
+	}
+	if code != "" {
+		f.reject(code, err.Error(), f.o.Fence.Epoch(), f.o.Fence.Holder())
 	}
 	_ = f.conn.Close()
 	if bad {

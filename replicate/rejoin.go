@@ -139,6 +139,7 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 		f.endBusy()
 	}
 	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, maxprocs.BeginBusy()
+	f.snap.Leave(f.o.SnapshotHeadroom)
 	have, err := f.snap.Begin(m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)

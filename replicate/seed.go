@@ -10,9 +10,15 @@ import (
 )
 
 // seedStandby sends a snapshot at LSN from or later, and then restarts the search with the
-// standby's new log. Writes continue in the meantime and are streamed afterwards; Sender.Needs
+// standby's new log. Writes continue in the meantime and are streamed afterwards; Sender.SeedNeeds
 // retains the log from the snapshot's position on.
 func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error) {
+	if st.hello.Purpose == Follow && st.o.Snapshots != nil {
+		if err := st.s.seeding.begin(st, st.o.Committed()); err != nil {
+			return Action{}, st.refuse(CodeSnapshot, err.Error())
+		}
+		st.seeding = true
+	}
 	st.log.Info("standby needs a snapshot", "reason", reason)
 	if st.o.Snapshots == nil {
 		return Action{}, st.refuse(CodeSnapshot, "a snapshot is needed, but this node cannot provide snapshots: "+reason)
@@ -25,6 +31,7 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	defer snap.Release()
 	m := snap.Manifest()
 	st.s.lastSnapshotID(st.peer.Node, m.ID)
+	st.s.seeding.retainAfter(st, m.Position.LSN)
 	st.setSeedLogHold(m, true)
 	defer st.setSeedLogHold(m, false)
 	if err := st.sendSnapshot(snap, m); err != nil {
@@ -40,6 +47,19 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	}
 	st.log.Info("standby installed a snapshot", "snapshot", m.ID, "position", r.End.String())
 	return st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
+}
+
+// trackCatchUp follows a seeded standby through the log. sent is false if no frame was left to
+// send.
+func (st *senderStream) trackCatchUp(sent bool) {
+	if !st.seeding {
+		return
+	}
+	if st.seeding = sent; !sent {
+		st.s.seeding.finish(st)
+	} else if lsn, ok := st.retentionLSN(); ok {
+		st.s.seeding.retainAfter(st, lsn)
+	}
 }
 
 // acquireSnapshot gets the snapshot on a separate goroutine, because that can be slow and

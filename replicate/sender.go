@@ -20,6 +20,7 @@ type Sender struct {
 	// called for each commit.
 	streams atomic.Pointer[[]*senderStream]
 	totals  senderTotals
+	seeding seedTracker
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.
 	mu       sync.Mutex
@@ -48,6 +49,7 @@ func NewSender(o SenderOptions) (*Sender, error) {
 		return nil, err
 	}
 	s := &Sender{o: o, bulk: newThrottle(o.BulkRate), standbys: map[string]*standbyState{}, seeds: map[string]string{}}
+	s.seeding.by = map[string]*seeding{}
 	s.streams.Store(&[]*senderStream{})
 	return s, nil
 }
@@ -63,6 +65,7 @@ func (s *Sender) Serve(peer PeerInfo, group string, stream net.Conn) {
 	}
 	defer s.running.Done()
 	err := st.run()
+	s.seeding.disconnect(st, err)
 	s.removeStream(st)
 	st.end(err)
 }
@@ -96,6 +99,7 @@ func (s *Sender) CommittedChanged() {
 // DropAll stops all streams without waiting for them. reason is logged locally. New streams are
 // still served if MayServe allows it.
 func (s *Sender) DropAll(reason string) {
+	s.seeding.reset()
 	for _, st := range *s.streams.Load() {
 		st.stop(errors.New(reason))
 	}

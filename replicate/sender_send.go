@@ -122,6 +122,7 @@ func (st *senderStream) streamFrames(from wal.Position) (Action, error) {
 		if err != nil {
 			return Action{}, err
 		}
+		st.trackCatchUp(sent)
 		var wake <-chan struct{} = r.Notify()
 		if sent {
 			wake = closedChan // there may be more frames, so do not block

@@ -35,6 +35,7 @@ type senderStream struct {
 	w                *msgWriter
 	sentCommitted    wal.LSN // highest committed LSN sent in a frame or heartbeat
 	sentSyncVersion  uint64
+	seeding          bool    // Sender.seeding tracks the standby
 	transferred      bool    // records or a snapshot were sent
 	avgRecordBytes   float64 // moving average of frame bytes per record
 	heartbeatTicker  aligntick.Ticker
@@ -144,7 +145,7 @@ func (st *senderStream) acceptHello(r *msgReader) error {
 		Node: st.o.Node, Epoch: st.epoch, Holder: st.o.Fence.Holder(), Sync: sync, Committed: min(st.o.Committed(), end), End: end,
 	}
 	if st.hello.Purpose == Follow {
-		st.standby = st.s.registerFollower(st)
+		st.standby, st.seeding = st.s.registerFollower(st), st.s.seeding.connect(st)
 	}
 	st.mu.Lock()
 	st.ready = true

@@ -37,6 +37,13 @@ func (t *throttle) limited() bool {
 // chunk.
 func (s *Sender) SetBulkRate(rate int64) { s.bulk.setRate(rate) }
 
+// BulkRate returns the current value of SenderOptions.BulkRate.
+func (s *Sender) BulkRate() int64 {
+	s.bulk.mu.Lock()
+	defer s.bulk.mu.Unlock()
+	return int64(s.bulk.rate)
+}
+
 // take consumes n bytes at time now, and returns how long to wait before sending more.
 func (t *throttle) take(n int, now time.Time) time.Duration {
 	t.mu.Lock()

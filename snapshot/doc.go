@@ -25,6 +25,7 @@
 //   - File names come from the peer and are not trusted. They are checked for pattern, length,
 //     duplicates and reserved names, and sizes and counts are limited. Nothing is written outside
 //     the incoming directory, and links are not followed.
+//   - A transfer begins and continues only while the rest of the snapshot fits on the disk.
 //   - Only a few snapshots are kept for resuming, and they expire, because they pin disk space that
 //     compactions would free.
 //

@@ -27,6 +27,10 @@ type Receiver struct {
 	syncer           *fileSyncer // nil if no file has been written since Wait
 	failed           error       // first error from an earlier file
 	noAsyncWriteback bool        // the file system cannot start writeback without waiting for it
+
+	leave   int64            // see Leave
+	missing map[string]int64 // sizes of the files that have not been opened yet
+	pending int64            // their sum
 }
 
 // NewReceiver returns a Receiver that has exclusive use of dir and creates it when needed.
@@ -54,7 +58,8 @@ func (r *Receiver) Stop() {
 }
 
 // Begin starts or resumes the transfer of a snapshot. It returns the sizes of the files that are
-// already complete and match the manifest, and removes everything else from the directory.
+// already complete and match the manifest, and removes everything else from the directory. It
+// returns ErrNoSpace, and removes the directory, if the other files do not fit on the disk.
 func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 	if err := m.validate(); err != nil {
 		return nil, err
@@ -86,6 +91,15 @@ func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 			return nil, fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 		}
 	}
+	r.missing, r.pending = map[string]int64{}, 0
+	for _, f := range m.Files {
+		if _, ok := have[f.Name]; !ok {
+			r.missing[f.Name], r.pending = f.Size, r.pending+f.Size
+		}
+	}
+	if err := r.requireSpace(SpaceNeeded(m.Bytes(), r.leave) - (m.Bytes() - r.pending)); err != nil {
+		return nil, err
+	}
 	r.m, r.begun = m, true
 	return have, nil
 }
@@ -109,7 +123,7 @@ func (r *Receiver) trashDir() string { return r.dir + ".replaced" }
 
 // File opens a file of the snapshot for writing. Writing more than the size in the manifest fails
 // immediately, and Close fails unless size and hash match. The file is complete only when Wait has
-// also succeeded: it is then synced, verified and renamed.
+// also succeeded: it is then synced, verified and renamed. Like Begin, File may return ErrNoSpace.
 //
 // Like vfs.File and unlike most writers, the result may modify the slice passed to Write.
 func (r *Receiver) File(name string) (io.WriteCloser, error) {
@@ -126,6 +140,11 @@ func (r *Receiver) File(name string) (io.WriteCloser, error) {
 	if r.failed != nil {
 		return nil, r.failed // fail early, for example if the disk is full
 	}
+	if err := r.requireSpace(r.pending + r.leave); err != nil { // others write to the disk too
+		return nil, err
+	}
+	r.pending -= r.missing[name]
+	delete(r.missing, name)
 	part := r.fs.PathJoin(r.dir, name+partSuffix)
 	f, err := r.fs.Create(part, vfs.WriteCategoryUnspecified)
 	if err != nil {

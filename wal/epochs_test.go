@@ -45,6 +45,9 @@ func TestEpochsOutliveTheLog(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
+	if got, err := ReadEpochs(o.FS, o.Dir, func(*Frame) {}); err != nil || !slices.Equal(got.List, want) || got.End != l.End() {
+		t.Fatalf("while closed %+v, want %+v: %v", got, want, err)
+	}
 	l, _ = testOpen(t, o)
 	if got := epochsOf(t, l); !slices.Equal(got.List, want) {
 		t.Fatalf("after a restart %+v, want %+v", got, want)
