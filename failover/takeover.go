@@ -168,9 +168,10 @@ type takeoverEval struct {
 	answers map[string]Answer // answers of the surviving nodes
 }
 
-// voters returns the nodes that vote in elections and, if Voted is set, on the token.
+// voters returns the nodes that vote in elections and, if Voted is set, on the token. A joining
+// node does neither yet.
 func (q *takeoverEval) voters() []string {
-	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return slices.Contains(q.Away, n) })
+	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return slices.Contains(q.Away, n) || q.Members.Joins(n) })
 }
 
 // tokenBlocker returns the reason why no node could acquire the token, or "".

@@ -147,13 +147,14 @@ func runElection(p TakeoverInput) (active string) {
 
 // afterElection models the rest of a failover: writing the token and applying the promotion rule.
 func afterElection(p TakeoverInput, node string) error {
-	s, votes := p.Stands[node], 0
-	for _, o := range p.Stands {
-		if o.Voteless == "" {
+	// A joining node enters the token log only after it has got its vote.
+	s, votes, voters := p.Stands[node], 0, without(slices.Concat(p.Nodes, p.Witnesses), append(slices.Clone(p.Away), p.Members.Joining.Node))
+	for _, v := range voters {
+		if o, runs := p.Stands[v]; runs && o.Voteless == "" {
 			votes++
 		}
 	}
-	if s.Unwritten != "" || p.Voted && 2*votes <= len(p.Nodes)+len(p.Witnesses)-len(p.Away) {
+	if s.Unwritten != "" || p.Voted && 2*votes <= len(voters) {
 		return errors.New("the token is not written")
 	}
 	plan := Decide(DecisionInput{Candidate: node, Nodes: p.Nodes, Answers: p.Answers, Token: p.Token, Shared: true, Next: s.Next, Vacant: true, Shrink: s.Shrink, AllowDataLoss: s.Consents != ""})
