@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,10 +31,12 @@ func (a *app) groupMoveCmd() *cobra.Command {
 		Use: "move GROUP --from NODE --to NODE", Short: "Move one member of a group to another node, under load",
 		Long: `Add the target to GROUP in the role of the source, switch over if the source is the active, remove
 the source, and delete its copy. Writes pause only for the switchover. No node restarts, and no
-configuration file changes. The target must be running; the source may have failed.
+configuration file changes. The target must be running; the source may have failed. A lagged standby
+keeps its delay. The copy is deleted only if the group has all of its records.
 
-The command continues over a failover. You can interrupt it, and repeat it on any data node. To
-abandon a move before the source has left, run replctl node remove TARGET --group GROUP.`,
+The command continues over a failover. You can interrupt it, and repeat it on any data node. Until
+the source has left, other moves of GROUP are refused; to abandon the move, run
+replctl node remove TARGET --group GROUP.`,
 		Example: "  replctl group move g1 --from a --to d --plan\n  replctl group move g1 --from a --to d",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -76,6 +79,12 @@ func moveText(req groupmove.Request, r groupmove.Result) string {
 			text += fmt.Sprintf("  %d. %s\n", i+1, req.Describe(step))
 		}
 	}
+	var notes strings.Builder
+	if r.Plan {
+		printCopyEstimate(&notes, r.To, r.Copy)
+	}
+	printInheritedDelay(&notes, r.To, r.Delay)
+	text += notes.String()
 	if r.Kept != "" {
 		text += fmt.Sprintf("  the copy on %s was not deleted: %s\n", r.From, escape.Line(r.Kept))
 	}

@@ -104,6 +104,9 @@ NODE first leaves the sync set, then loses its vote, and finally stops. It serve
 that and is rejected if it returns. Its data is not deleted.
 The configuration of the other nodes may continue to list it.
 
+In a sharded cluster, first move the machine's groups away with replctl group move. The command
+then makes the other nodes stop polling and trusting it.
+
 You can interrupt or repeat the command. The active, or its successor, completes the removal.
 
 The removal is refused (exit code 5) if NODE is the active, another node is leaving, too few nodes
@@ -112,6 +115,9 @@ are reachable, or the cluster would lose its ability to fail over.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
+			if done, err := a.removeIdleMachine(cmd.Context(), req); done || err != nil {
+				return err
+			}
 			return a.forEachGroupOf(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
 				out, err := c.RemoveNode(ctx, req, a.showProgress)
 				if err != nil {

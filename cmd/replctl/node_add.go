@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +32,8 @@ func (a *app) nodeReplaceCmd() *cobra.Command {
 		Use:   "replace OLD NEW",
 		Short: "Replace a running or failed node with a new one",
 		Long: `Add NEW as replctl node add does, and remove OLD once NEW has the data, so that redundancy never
-drops. A witness is replaced by a witness. NEW may use the address of OLD if OLD is stopped.
+drops. A witness is replaced by a witness, and a lagged standby by a lagged one. NEW may use the
+address of OLD if OLD is stopped. Only one replacement can be in progress.
 
 If the active changes meanwhile, repeat the command.`,
 		Example: "  replctl node replace c d --addr 192.0.2.14:7600",
@@ -79,11 +81,25 @@ func printAddResult(w io.Writer, out admin.AddNodeResult) {
 	default:
 		fmt.Fprintf(w, "%s is a member%s, and votes\n", out.Node, detail)
 	}
+	printCopyEstimate(w, out.Node, out.Copy)
+	printInheritedDelay(w, out.Node, out.Delay)
 	fmt.Fprintf(w, "  nodes afterwards: %s; a majority is %d\n", joinNames(out.Nodes), len(out.Nodes)/2+1)
 	if s := out.Sync; s.K > 0 {
 		fmt.Fprintf(w, "  standbys: %s; a write needs %d of them, a failover %d\n", joinNames(s.Members), s.K, len(s.Members)-s.K+1)
 	} else {
 		fmt.Fprintln(w, "  writes are acknowledged without a synchronous standby: sync.k is 0")
+	}
+}
+
+func printCopyEstimate(w io.Writer, node string, e *admin.CopyEstimate) {
+	for _, line := range e.Describe(node) {
+		fmt.Fprintf(w, "  %s\n", line)
+	}
+}
+
+func printInheritedDelay(w io.Writer, node string, delay time.Duration) {
+	if delay > 0 {
+		fmt.Fprintf(w, "  %s is lagged by %s; it starts from a current copy, so it cannot go back to before it joined\n", node, delay)
 	}
 }
 

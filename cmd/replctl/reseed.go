@@ -38,6 +38,9 @@ itself automatically, from the source set in archive.seed.`,
 			if req.Only && !req.Archive {
 				return usageError("--only needs --from-archive")
 			}
+			if req.Plan && req.Archive {
+				return usageError("--plan is for a reseed from the active; replctl backup list shows the size of a backup")
+			}
 			if req.Backup != "" && !req.Archive {
 				return usageError("--backup needs --from-archive")
 			}
@@ -51,6 +54,7 @@ itself automatically, from the source set in archive.seed.`,
 		},
 	}
 	cmd.Flags().BoolVar(&req.Archive, "from-archive", false, "rebuild the state from the newest backup in the archive")
+	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show the size of the copy, and the disk space and time that it needs")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "with --from-archive: if the archive cannot be used, change nothing")
 	cmd.Flags().StringVar(&req.Backup, "backup", "", "with --from-archive: `id` of the backup to use; implies --only")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log and the journal")
@@ -58,6 +62,11 @@ itself automatically, from the source set in archive.seed.`,
 }
 
 func reseedText(w io.Writer, out admin.ReseedResult) {
+	if out.Plan != nil {
+		fmt.Fprintf(w, "%s would be reseeded from %s\n", out.Node, out.From)
+		printCopyEstimate(w, out.Node, out.Plan)
+		return
+	}
 	backup := ""
 	if out.Backup != "" {
 		backup = ", backup " + out.Backup

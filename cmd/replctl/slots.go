@@ -89,6 +89,9 @@ func placementTables(w io.Writer, p admin.Placement) {
 	}
 	for _, n := range p.Nodes {
 		nodes = append(nodes, []string{n.Node, n.Addr, commaList(activeOf[n.Node]), commaList(memberOf[n.Node])})
+		if n.Removed {
+			problems = append(problems, "node "+n.Node+" was removed from the cluster, but still runs")
+		}
 		if n.Error != "" {
 			problems = append(problems, "node "+n.Node+": "+n.Error)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -61,8 +62,8 @@ func peerOf(p config.Peer) group.Peer {
 }
 
 // invitationFunc returns the implementation of node.Options.Invitation.
-func invitationFunc(c *config.Config) func(string, failover.Roster) ([]byte, error) {
-	return func(node string, all failover.Roster) ([]byte, error) {
+func invitationFunc(c *config.Config) func(string, failover.Roster, time.Duration) ([]byte, error) {
+	return func(node string, all failover.Roster, delay time.Duration) ([]byte, error) {
 		peers := make([]config.Peer, len(all))
 		for i, p := range all {
 			peers[i] = config.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat}
@@ -70,6 +71,7 @@ func invitationFunc(c *config.Config) func(string, failover.Roster) ([]byte, err
 				peers[i].Role = config.RoleWitness
 			}
 		}
-		return c.Invitation(node, peers)
+		text, err := c.Invitation(node, peers)
+		return append(text, config.InheritedDelay(delay)...), err
 	}
 }

@@ -30,15 +30,23 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 		Options: sharding.Options{
 			Cluster: c.Cluster, Space: c.SlotSpace, Self: sharding.Endpoint{Node: c.Node, Addr: c.PeerAddr()},
 			Witness: c.Role == config.RoleWitness, CacheFile: filepath.Join(c.Data, "directory.json"), Logger: logger,
+			MachinesFile: filepath.Join(c.Data, "machines.json"),
+			FreeBytes: func() int64 {
+				u, err := vfs.Default.GetDiskUsage(c.Data)
+				if err != nil {
+					return 0
+				}
+				return max(int64(u.AvailBytes), 1)
+			},
 		},
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", c.Listen) },
 		Hosts:  hostNames(c),
-		DeleteCopy: func(group string) error {
+		DeleteCopy: func(group string, check func(string) error) error {
 			g, err := c.ForGroup(group)
 			if err != nil {
 				return err
 			}
-			return deleteLatestCopy(g)
+			return deleteLatestCopy(g, check)
 		},
 	}
 	for _, g := range c.Groups {
@@ -144,16 +152,33 @@ func renameDurably(from, to string) error {
 	return errors.Join(durable.SyncDir(vfs.Default, filepath.Dir(to)), durable.SyncDir(vfs.Default, filepath.Dir(from)))
 }
 
-// deleteLatestCopy deletes what setCopyAside moved last. It keeps a copy with diverged records,
-// which may exist nowhere else (R9).
-func deleteLatestCopy(c *config.Config) error {
+// deleteLatestCopy deletes what setCopyAside moved last, if check proves that the group has its
+// records (R9).
+func deleteLatestCopy(c *config.Config, check func(groupDir string) error) error {
 	if durable.Exists(vfs.Default, c.Data) {
 		return fmt.Errorf("node %s has not closed group %s yet", c.Node, c.Group)
 	}
-	dir := filepath.Join(c.RemovedDir(), latestCopy)
-	diverged, err := os.ReadDir(filepath.Join(dir, datadir.Groups, c.Group, "diverged"))
-	if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return &admin.Error{Code: admin.CodeRefused, Message: dir + " has diverged records; delete it by hand if they are not needed"}
+	// A partly deleted copy could not be checked again, so it gets another name first.
+	dir, doomed := filepath.Join(c.RemovedDir(), latestCopy), filepath.Join(c.RemovedDir(), "deleting")
+	if err := os.RemoveAll(doomed); err != nil || !durable.Exists(vfs.Default, dir) {
+		return err
 	}
-	return os.RemoveAll(dir)
+	checked, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	err = check(filepath.Join(dir, datadir.Groups, c.Group))
+	if refusal, ok := errors.AsType[*admin.Error](err); ok {
+		return &admin.Error{Code: refusal.Code, Message: fmt.Sprintf(
+			"%s; it stays in %s, which replctl log dump --group %s can read", refusal.Message, dir, c.Group)}
+	} else if err != nil {
+		return err
+	}
+	if now, err := os.Stat(dir); err != nil || !os.SameFile(checked, now) {
+		return fmt.Errorf("%s was replaced while it was checked", dir)
+	}
+	if err := renameDurably(dir, doomed); err != nil {
+		return err
+	}
+	return os.RemoveAll(doomed)
 }

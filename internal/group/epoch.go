@@ -37,6 +37,8 @@ func (g *Group) StreamEnded(err error) {
 	switch {
 	case errors.Is(err, store.ErrHeld):
 		g.Hold.onStateKept(g.Fence.Epoch())
+	case isSeedingFailure(err):
+		g.seeder.FailRequest(err)
 	case errors.Is(err, wal.ErrNotSaved):
 		g.Alarms.Raise(alarmDivergedNoSpace, fmt.Sprintf("this node cannot replicate from %s: its log has diverged records that cannot be quarantined (%v); free up disk space", g.Follower.Target(), err))
 	case errors.Is(err, wal.ErrFailed):

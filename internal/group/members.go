@@ -6,15 +6,25 @@ import (
 	"repld/failover"
 	"repld/internal/base/slots"
 	"repld/internal/group/membership"
+	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 )
 
 func (g *Group) newMembershipManager() *membership.Manager {
 	return &membership.Manager{Options: membership.Options{
-		Node: g.o.Name, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
+		Node: g.o.Name, Group: g.o.Group, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
 		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextEpochSyncSet, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.usesShrinkPolicy,
 		Sharded:    g.o.Slots != nil && g.o.Slots.Len() < slots.Count,
 		DrainLinks: func(ctx context.Context, node string) func() { return g.notifier.drainLinks(ctx, node) },
+		ApplyDelay: g.o.ApplyDelay, EstimateCopy: g.estimateNewCopy,
+		Status: func(ctx context.Context, node string) admin.NodeStatus {
+			if node == g.o.Name {
+				return g.NodeStatus()
+			}
+			ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+			defer cancel()
+			return g.Peers.Status(ctx, node)
+		},
 		TakeoverInput: func(ctx context.Context) failover.TakeoverInput {
 			return g.takeoverInput(ctx, g.o.Name)
 		},

@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
+	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/history"
@@ -175,7 +176,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 			CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, MaxRecordRows: o.MaxRecordRows,
 			OpenFiles: o.OpenFiles, OnFetch: o.OnFetch, StallLimit: o.StallLimit,
 		},
-		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: o.LogBudget, Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: o.LogBudget, Headroom: diskspace.Headroom(o.DiskReserve), Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
 		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})
@@ -193,14 +194,14 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 // openArchiving creates the components that use an archive.
 func (g *Group) openArchiving() {
 	o := archiving.Options{
-		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Reserve: g.o.DiskReserve, ApplyDelay: g.o.ApplyDelay,
+		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Headroom: diskspace.Headroom(g.o.DiskReserve), ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
 		History:   func() origin.History { return g.node.Origin.History(g.Log) },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
-	g.Store.RetainLogFor(g.seeder.FirstNeededLSN)
+	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.seeder.NeedsLogAfter})
 	if g.o.Ship.Enabled() {
 		g.ship = archiving.NewShipper(o, g.o.Ship)
 	}
@@ -219,15 +220,16 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 		return err
 	}
 	g.Store.RetainLogFor(g.Sender.Needs)
+	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.Sender.SeedNeeds, Fail: g.Sender.FailSeeds})
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
 		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.ReseedReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
 		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
-		MayReplaceState: g.Store.CheckReplaceable,
-		Epochs:          func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
-		Logger:          g.logger,
+		MayReplaceState: g.Store.CheckReplaceable, SnapshotHeadroom: diskspace.Headroom(g.o.DiskReserve),
+		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
+		Logger: g.logger,
 	})
 	if err != nil {
 		return err

@@ -140,5 +140,7 @@ func (g *Group) watchPeerIdentities(ctx context.Context) error {
 	}, func() {
 		g.settingsWriter.updateFormerVotersAlarm()
 		g.resumeWithMajority()
+		g.membership.RefreshIntent()
+		g.updateSeedingAlarms()
 	})
 }

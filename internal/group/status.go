@@ -24,6 +24,7 @@ func (g *Group) NodeStatus() admin.NodeStatus {
 		Failover: g.failoverStatus(),
 	}
 	s.Clients, _ = g.node.Load()
+	s.LogWriteRate, s.BulkRate = g.Store.LogWriteRate(), g.Sender.BulkRate()
 	s.SizeLimit = g.sizeLimitStatus()
 	s.PendingRestart = g.o.PendingRestart.Get()
 	if len(g.o.Peers) > 0 {

@@ -421,7 +421,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 func TestInvitation(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startThreeNodes(t, func(_ string, o *Options) {
-			o.Invitation = func(node string, _ failover.Roster) ([]byte, error) { return []byte(node), nil }
+			o.Invitation = func(node string, _ failover.Roster, _ time.Duration) ([]byte, error) { return []byte(node), nil }
 		})
 		c.stop("c")
 		joins := func(verdict error) bool {

@@ -34,7 +34,11 @@ func (n *Node) sendInvitation(peer replicate.PeerInfo, c net.Conn) {
 	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.IsFollowing() {
 		return
 	}
-	text, err := n.o.Invitation(peer.Node, roster)
+	var delay time.Duration
+	if d := m.Intent.Delays[peer.Node]; d.Inherited {
+		delay = d.For
+	}
+	text, err := n.o.Invitation(peer.Node, roster, delay)
 	if err == nil {
 		_ = c.SetDeadline(time.Now().Add(joinTimeout))
 		err = json.NewEncoder(c).Encode(string(text))

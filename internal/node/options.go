@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"repld/failover"
 	"repld/internal/base/connlimit"
@@ -33,9 +34,9 @@ type Options struct {
 	// Files limits the total connections of the process's listeners, except the peer listeners. If
 	// it is nil, only each listener's own limit applies.
 	Files *connlimit.FDBudget
-	// Invitation returns the text to send to a joining node, given the current nodes. If it is nil,
-	// nothing is sent and the joining node asks another node.
-	Invitation func(node string, all failover.Roster) ([]byte, error)
+	// Invitation returns the text to send to a joining node, given the current nodes and the apply
+	// delay that it inherits. If it is nil, nothing is sent and the joining node asks another node.
+	Invitation func(node string, all failover.Roster, delay time.Duration) ([]byte, error)
 	// Groups is set if the process hosts several groups.
 	Groups *Groups
 	// UnsafeSettings describes settings that allow unauthenticated access. They raise an alarm for

@@ -104,6 +104,7 @@ func (n *Node) withSlotRoutes(api http.Handler) http.Handler {
 	mux.Handle("/", api)
 	mux.Handle("GET "+admin.PathPlacement, placementHandler(n.slots.Placement))
 	mux.Handle(admin.PathClaimSlots, admin.ActionHandler(n.group.API(), n.logger, n.slots.ClaimAfterDataLoss))
+	mux.Handle("POST "+admin.PathContains, peers.JSONHandler(n.group.API().Contains))
 	return mux
 }
 

@@ -25,9 +25,11 @@ var ErrNotMember = errors.New("the node is not one of its members")
 type ShardingOptions struct {
 	sharding.Options // Dial is filled in
 
-	Listen     func() (net.Listener, error) // opens the peer port
-	Hosts      []string                     // see Options.Hosts
-	DeleteCopy func(group string) error     // implements admin.PathDeleteCopy
+	Listen func() (net.Listener, error) // opens the peer port
+	Hosts  []string                     // see Options.Hosts
+	// DeleteCopy implements admin.PathDeleteCopy. It must keep a group directory for which check
+	// fails.
+	DeleteCopy func(group string, check func(dir string) error) error
 }
 
 func newDirectory(o sharding.Options) *sharding.Directory {
@@ -58,8 +60,10 @@ func (g *Groups) localSlotGroups() http.Handler {
 	mux := http.NewServeMux()
 	for _, a := range o.Groups {
 		mux.Handle(admin.GroupPrefix+a.Group+"/", local)
-		mux.Handle(admin.GroupPrefix+a.Group+admin.PathDeleteCopy,
-			admin.ActionHandler(nil, o.Logger, func(context.Context) error { return o.DeleteCopy(a.Group) }))
+		deleteCopy := admin.RequestHandler(nil, o.Logger, func(ctx context.Context, req admin.DeleteCopyRequest) error {
+			return o.DeleteCopy(a.Group, func(dir string) error { return g.directory.CheckRemovedCopy(ctx, a.Group, dir, req.Delay) })
+		})
+		mux.Handle(admin.GroupPrefix+a.Group+admin.PathDeleteCopy, deleteCopy)
 	}
 	return mux
 }
@@ -72,6 +76,7 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 	mux, local := http.NewServeMux(), g.localSlotGroups()
 	mux.Handle("/", api)
 	mux.Handle("GET "+admin.PathPlacement, placementHandler(g.directory.Placement))
+	mux.Handle(admin.PathRemoveMachine, admin.RequestHandler(nil, g.o.Sharding.Logger, g.directory.RemoveMachine))
 	mux.HandleFunc(admin.GroupPrefix+"{group}/", func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("group")
 		if to, ok := g.directory.RemoteMember(name); ok && !r.URL.Query().Has("local") && g.needsRemote(name) {

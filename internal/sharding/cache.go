@@ -48,6 +48,9 @@ func (d *Directory) updateCache(ctx context.Context) {
 				written = text
 			}
 		}
+		if err := d.saveMachines(); err != nil {
+			d.o.Logger.Warn("could not store which machines have left", "error", err)
+		}
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -42,6 +42,8 @@ type Options struct {
 	Witness        bool            // the process holds no data
 	Seeds          []Endpoint      // configured data nodes; a join address has no name
 	CacheFile      string          // keeps the members of all groups over a restart; optional
+	MachinesFile   string          // keeps which machines have left over a restart; optional
+	FreeBytes      func() int64    // returns the free disk space, 0 if unknown; optional
 	TLS            *certs.Identity // nil for plain text
 	Dial           DialFunc
 	Logger         *slog.Logger
@@ -55,17 +57,23 @@ type Directory struct {
 	slotMap atomic.Pointer[slots.Map]
 	dropped atomic.Uint64
 
+	savedMachines struct { // locked before mu
+		sync.Mutex
+		all map[string]standing
+	}
+
 	mu struct {
 		sync.Mutex
 		local      map[string]report // by group
 		version    uint64            // of local
 		seeds      []Endpoint
 		polled     map[Endpoint]pollResult
-		best       map[string]report  // by group
-		confirmed  memberCache        // as last reported by an active with a slot record
-		callers    map[string]caller  // by node
-		outages    map[string]*outage // by group
-		reporters  map[string]bool    // by group; see ReportOutages
+		best       map[string]report   // by group
+		confirmed  memberCache         // as last reported by an active with a slot record
+		callers    map[string]caller   // by node
+		outages    map[string]*outage  // by group
+		reporters  map[string]bool     // by group; see ReportOutages
+		machines   map[string]standing // by node
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
 	}
@@ -81,6 +89,7 @@ func NewDirectory(o Options) *Directory {
 	d.mu.outages, d.mu.reporters = map[string]*outage{}, map[string]bool{}
 	d.mu.Lock() // against the timers of the outages
 	defer d.mu.Unlock()
+	d.mu.machines = d.readMachines()
 	cached := d.readCache()
 	d.mu.confirmed = memberCache{}
 	maps.Copy(d.mu.confirmed, cached)
@@ -140,6 +149,7 @@ func (d *Directory) rebuildLocked() {
 		d.mu.best[a.Group] = best
 		if best.Open && best.hasRecord() {
 			d.mu.confirmed[a.Group] = best.expired().CurrentMembers()
+			d.observeMembersLocked(best)
 		}
 		m.Shards = append(m.Shards, d.shard(best, a.Slots, d.trackOutageLocked(a, best.serves())))
 	}
@@ -161,8 +171,10 @@ func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	all := slices.Clone(d.mu.seeds)
-	for _, result := range d.mu.polled {
-		all = append(all, result.Sources...)
+	for from, result := range d.mu.polled {
+		if !d.hasLeftLocked(from.Node) {
+			all = append(all, result.Sources...)
+		}
 	}
 	for name, r := range d.mu.best {
 		// The only report may be that of a former member, which does not know the current ones.
@@ -172,7 +184,7 @@ func (d *Directory) dataNodes() ([]Endpoint, <-chan struct{}) {
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(e Endpoint) bool { return e.Node == d.o.Self.Node }), d.mu.changed
+	return slices.DeleteFunc(all, func(e Endpoint) bool { return e.Node == d.o.Self.Node || d.isRemovedLocked(e.Node) }), d.mu.changed
 }
 
 func (d *Directory) isDataNode(name string) bool {
@@ -196,6 +208,7 @@ func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 
 // Placement returns the groups in the order of the configuration, and the nodes by name.
 func (d *Directory) Placement() admin.Placement {
+	free := d.freeBytes()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := admin.Placement{Cluster: d.o.Cluster, ReportedBy: d.o.Self.Node}
@@ -218,7 +231,15 @@ func (d *Directory) Placement() admin.Placement {
 	}
 	nodes[d.o.Self.Node] = admin.PlacementNode{Node: d.o.Self.Node, Addr: d.o.Self.Addr, Witness: d.o.Witness, Online: true}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
-		p.Nodes = append(p.Nodes, nodes[name])
+		n := nodes[name]
+		if c := d.mu.callers[name]; time.Since(c.at) < pollTimeout {
+			n.FreeBytes = c.free
+		} else if name == d.o.Self.Node {
+			n.FreeBytes = free
+		}
+		if n.Removed = d.isRemovedLocked(name); n.Online || !n.Removed {
+			p.Nodes = append(p.Nodes, n)
+		}
 	}
 	return p
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 )
 
@@ -30,14 +31,16 @@ type pollResult struct {
 	Groups  map[string]report `json:"groups"`
 	// Sources are the nodes from which the process has its best reports. They lead a node with a
 	// new disk to groups that have left all nodes in its configuration.
-	Sources []Endpoint `json:"sources"`
-	err     error
+	Sources  []Endpoint          `json:"sources"`
+	Machines map[string]standing `json:"machines,omitempty"`
+	err      error
 }
 
 // caller is a node that polls this one. That is how a new node becomes known.
 type caller struct {
 	hello
-	at time.Time
+	at   time.Time
+	free int64 // disk space, 0 if unknown
 	// serving lists the groups with a complete record on a caller that is not a known data node.
 	// Such a caller is not trusted, so the list can only prevent a claim.
 	serving []string
@@ -49,13 +52,14 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), pollWait)
 	defer cancel()
 	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now()}
+	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]
 	}
 	for {
 		d.mu.Lock()
 		d.mu.callers[from.Node] = from
-		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local)}, d.mu.changed
+		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local), Machines: maps.Clone(d.mu.machines)}, d.mu.changed
 		for _, a := range d.o.Groups {
 			if source := d.mu.best[a.Group].from; source.Node != "" && source != d.o.Self {
 				result.Sources = append(result.Sources, source)
@@ -80,6 +84,7 @@ func (d *Directory) poll(ctx context.Context, e Endpoint) {
 		next := d.fetchReports(ctx, e, last.Version)
 		d.mu.Lock()
 		if d.mu.polled[e] = next; next.Version != last.Version || !slices.Equal(next.Sources, last.Sources) {
+			d.learnStandingsLocked(e.Node, next.Machines)
 			d.rebuildLocked()
 		}
 		d.mu.Unlock()
@@ -117,7 +122,7 @@ func (d *Directory) fetchReports(ctx context.Context, e Endpoint, seen uint64) (
 
 // pollQuery returns the parameters that serveReports reads.
 func (d *Directory) pollQuery(seen uint64) url.Values {
-	query := url.Values{"seen": {strconv.FormatUint(seen, 10)}}
+	query := url.Values{"seen": {strconv.FormatUint(seen, 10)}, "free": {strconv.FormatInt(d.freeBytes(), 10)}}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, r := range d.mu.local {
@@ -126,6 +131,13 @@ func (d *Directory) pollQuery(seen uint64) url.Values {
 		}
 	}
 	return query
+}
+
+func (d *Directory) freeBytes() int64 {
+	if d.o.FreeBytes == nil {
+		return 0
+	}
+	return d.o.FreeBytes()
 }
 
 // identifySeed adds the node's name to a join address.
@@ -161,7 +173,9 @@ func (d *Directory) call(ctx context.Context, to Endpoint, method, path string, 
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("node %s answered %s", to.Node, resp.Status)
+		failure := peers.Error{Message: resp.Status} // unless the body says more
+		_ = json.NewDecoder(io.LimitReader(resp.Body, maxReportBytes)).Decode(&failure)
+		return nil, fmt.Errorf("node %s answered: %s", to.Node, failure.Message)
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxReportBytes))
 }

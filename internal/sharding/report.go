@@ -40,6 +40,8 @@ func (o *Owner) describeGroup() report {
 	serving := o.contact().Active
 	r.Lapsed, r.Follows = r.Open && !serving, reached && active.Node == r.Active && serving
 	r.Applied = map[string]uint64{}
+	r.RecordsMoves = true
+	replacement, _ := record.Replacing()
 	profiles := map[string]peers.Profile{self.Node: self}
 	for _, p := range o.group.Roster.All() {
 		profiles[p.Node] = p.Profile
@@ -55,6 +57,9 @@ func (o *Owner) describeGroup() report {
 			if answered {
 				r.Applied[m.Node] = uint64(profile.Applied)
 			}
+		}
+		if m.Node == replacement.New {
+			member.Replaces = replacement.Old
 		}
 		r.Members = append(r.Members, member)
 	}

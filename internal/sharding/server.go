@@ -40,6 +40,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	mux.HandleFunc("GET "+pathReports, d.serveReports)
 	mux.Handle("GET "+admin.GroupPrefix+"{group}"+admin.PathStatus, api)
 	mux.Handle(admin.GroupPrefix+"{group}"+admin.PathCheckup, api)
+	mux.Handle("POST "+admin.GroupPrefix+"{group}"+admin.PathContains, api)
 	mux.Handle(admin.GroupPrefix, d.dataNodesOnly(api))
 	mux.Handle("POST "+pathPublish+"{group}", d.dataNodesOnly(http.HandlerFunc(d.serveMessages)))
 	return peers.Serve(ctx, &http.Server{
@@ -54,7 +55,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 func (d *Directory) dataNodesOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
-		if !d.isDataNode(from) {
+		if !d.isDataNode(from) || d.hasLeft(from) {
 			peers.WriteError(w, http.StatusForbidden, refused("node %s holds no data, so it may only read the status; repeat the command on %s", from, d.o.Self.Node))
 			return
 		}

@@ -185,7 +185,9 @@ func TestGroupMove(t *testing.T) {
 	s.startAll()
 	s.await("a", 0, "slots status", "b, c:witness, d\n")
 	s.await("d", 0, "group move g1 --from a --to d", "has already moved")
-	if left, err := os.ReadDir(s.file("a", "data/removed/g1")); err != nil || len(left) > 0 {
+	// The killed active may have logged a write that it had not sent yet.
+	again, _ := s.try("d", 0, "group move g1 --from a --to d")
+	if left, err := os.ReadDir(s.file("a", "data/removed/g1")); err != nil || (len(left) > 0) != strings.Contains(again, "the group lacks its records") {
 		t.Errorf("the copy on a was not deleted: %v, %v", left, err)
 	}
 	s.await("a", 0, "switchover d --group g1", "")

@@ -138,5 +138,9 @@ bench-cluster: ## cost of cluster mode, pause of a group move and of a switchove
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'ClusterMode|MovePause' -benchtime $(or $(ROUNDS),20)x -timeout 30m
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench IdleShards -benchtime 1x -timeout 30m
 
+.PHONY: bench-move
+bench-move: ## move a group of 2 GB under writes, with 16 groups; needs 20 GB of disk space
+	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench LargeMove -benchtime 1x -timeout 30m
+
 bench-groups: ## cost of 20 groups versus one, 50 clusters on one witness, and writes during membership changes
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'Groups|SharedWitness|Members' -benchtime 1x -timeout 30m

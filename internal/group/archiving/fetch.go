@@ -20,6 +20,7 @@ func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archiv
 		objects[f.Name] = f
 	}
 	r := snapshot.NewReceiver(o.FS, o.Store.Path(dir))
+	r.Leave(o.Headroom)
 	defer r.Stop() // a retry reuses the directory
 	have, err := r.Begin(m)
 	if err != nil {

@@ -18,13 +18,13 @@ import (
 
 // Options hold the dependencies of Archiver, Seeder and Shipper.
 type Options struct {
-	Archive ArchiveOptions
-	Node    string
-	Cluster string
-	Group   string
-	FS      vfs.FS
-	Dir     string // data directory
-	Reserve int64  // bytes of disk space to keep free
+	Archive  ArchiveOptions
+	Node     string
+	Cluster  string
+	Group    string
+	FS       vfs.FS
+	Dir      string // data directory
+	Headroom int64  // bytes of disk space that a downloaded backup must leave free
 
 	// HistoryID returns the id of this node's history, "" while it is not known.
 	HistoryID func() string

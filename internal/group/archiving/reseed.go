@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/group/store"
@@ -54,6 +52,9 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		return admin.ReseedResult{Node: s.o.Node}, admin.UsageErrorf("node %s has no archive: set archive.url in its configuration", s.o.Node)
 	case active == "":
 		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
+	}
+	if req.Plan {
+		return s.planReseed(ctx, active)
 	}
 	began := time.Now()
 	out := admin.ReseedResult{Node: s.o.Node, From: active}
@@ -160,9 +161,6 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	if err != nil {
 		return at, err
 	}
-	if err := s.checkDiskSpace(b.TotalSize()); err != nil {
-		return at, err
-	}
 	part := s.o.Store.Path(store.ArchiveStagingDir)
 	defer func() {
 		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
@@ -265,19 +263,4 @@ func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive
 	}
 	at = st.Applied()
 	return at, errors.Join(err, st.Close())
-}
-
-// checkDiskSpace returns an error if a second state of the given size would fill the disk.
-func (s *Seeder) checkDiskSpace(bytes int64) error {
-	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
-	if errors.Is(err, vfs.ErrUnsupported) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if free := int64(u.AvailBytes); s.o.Store.DiskLow() || free < bytes+bytes/4+s.o.Reserve {
-		return fmt.Errorf("not enough disk space: %d MiB free, and the new state needs %d MiB in addition to the current one", free>>20, bytes>>20)
-	}
-	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -22,7 +23,8 @@ type snapshotRequest struct {
 	epoch     wal.Epoch
 	keepFrom  wal.LSN       // the log is not trimmed, so that it reaches back to the snapshot
 	installed chan struct{} // closed when the state has been replaced
-	canceled  chan struct{} // closed by CancelForHold
+	canceled  chan struct{} // closed once cause is set
+	cause     error
 }
 
 const (
@@ -60,18 +62,45 @@ func (s *Seeder) completeRequest() {
 
 // CancelForHold withdraws the request, if there is one, and tells its log stream to end.
 func (s *Seeder) CancelForHold() {
-	if r := s.request.Swap(nil); r != nil {
-		close(r.canceled)
+	if s.FailRequest(errHeld) {
 		s.o.Host.RestartStream()
 	}
+}
+
+// FailRequest withdraws the request and reports whether there was one. The node then follows the
+// log again with the state that it has.
+func (s *Seeder) FailRequest(cause error) bool {
+	r := s.request.Swap(nil)
+	if r != nil {
+		r.cause = cause
+		close(r.canceled)
+	}
+	return r != nil
+}
+
+// planReseed predicts a reseed from the active, and refuses it if the copy does not fit.
+func (s *Seeder) planReseed(ctx context.Context, active string) (admin.ReseedResult, error) {
+	out := admin.ReseedResult{Node: s.o.Node, From: active}
+	st, err := s.checkActive(ctx, active)
+	if err != nil {
+		return out, &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf(
+			"nothing was changed: %v; start it, or choose a new active with replctl promote", err)}
+	}
+	out.Plan = admin.EstimateCopy(st, st.StateBytes, snapshot.SpaceNeeded(st.StateBytes, s.o.Headroom))
+	if u, err := s.o.FS.GetDiskUsage(s.o.Dir); err == nil && s.pendingRequest() == nil {
+		out.Plan.FreeBytes = max(int64(u.AvailBytes), 1)
+	}
+	if why := out.Plan.Shortage(s.o.Node); why != "" {
+		return out, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + why}
+	}
+	return out, nil
 }
 
 // stateFromActive replaces the state by a snapshot of the active. A repeated command waits for the
 // transfer that is in progress.
 func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emit func(admin.Event)) error {
-	if err := s.checkActive(ctx, active); err != nil {
-		return &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf(
-			"nothing was changed: %v; start it, or choose a new active with replctl promote", err)}
+	if _, err := s.planReseed(ctx, active); err != nil {
+		return err
 	}
 	r := s.pendingRequest()
 	if r == nil {
@@ -105,7 +134,7 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		case <-r.installed:
 			return nil
 		case <-r.canceled:
-			return errHeld
+			return r.cause
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(activePollInterval):
@@ -116,7 +145,7 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		if s.o.Host.IsOnHold() {
 			return errHeld
 		}
-		if err := s.checkActive(ctx, active); err == nil {
+		if _, err := s.checkActive(ctx, active); err == nil {
 			answered = time.Now()
 		} else if time.Since(answered) >= activeSilenceLimit {
 			return err
@@ -125,14 +154,15 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 }
 
 // checkActive asks the holder of the epoch whether it is running and active.
-func (s *Seeder) checkActive(ctx context.Context, active string) error {
+func (s *Seeder) checkActive(ctx context.Context, active string) (admin.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 	defer cancel()
-	switch st := s.o.Peers.Status(ctx, active); {
+	st := s.o.Peers.Status(ctx, active)
+	switch {
 	case st.Error != "":
-		return fmt.Errorf("the last active, %s, does not answer (%s)", active, st.Error)
+		return st, fmt.Errorf("the last active, %s, does not answer (%s)", active, st.Error)
 	case st.Role != admin.RoleActive:
-		return fmt.Errorf("%s is no longer active", active)
+		return st, fmt.Errorf("%s is no longer active", active)
 	}
-	return nil
+	return st, nil
 }

@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/replicate"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -107,7 +108,7 @@ func (s *Seeder) seedWithRetry(ctx context.Context, active string) (err error) {
 		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedAttempts {
 			return err
 		}
-		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, archive.ErrNoBase} {
+		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, archive.ErrNoBase, snapshot.ErrNoSpace} {
 			if errors.Is(err, lasting) {
 				return err
 			}
@@ -189,14 +190,15 @@ func (s *Seeder) FillStatus(out *admin.NodeStatus) {
 	}
 }
 
-// FirstNeededLSN returns the first LSN that the log must retain for a state that is being built.
-func (s *Seeder) FirstNeededLSN() (wal.LSN, bool) {
+// NeedsLogAfter returns the LSN after which the log must be retained for a state that is being
+// built.
+func (s *Seeder) NeedsLogAfter() (wal.LSN, bool) {
 	if r := s.pendingRequest(); r != nil {
-		return r.keepFrom, true
+		return r.keepFrom - 1, true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.held, s.mu.held > 0
+	return max(s.mu.held, 1) - 1, s.mu.held > 0
 }
 
 // seed installs the newest usable backup on this blank node and appends the archived log. It can be

@@ -64,6 +64,10 @@ const (
 // minFree returns the free space that is required in addition to the reserve.
 func (w *Watcher) minFree() int64 { return w.o.Reserve / 4 }
 
+// Headroom returns the free space that a snapshot, or the log that is kept for one, must leave on a
+// disk with the given reserve. It is twice the amount at which a group refuses writes.
+func Headroom(reserve int64) int64 { return reserve / 2 }
+
 // requiredFree returns the free space needed to create the reserve and accept writes. It is higher
 // after a shortage, to avoid flapping.
 func (w *Watcher) requiredFree() int64 {

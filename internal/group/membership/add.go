@@ -14,7 +14,7 @@ import (
 // AddNode adds a new or previously removed node, optionally as the replacement of another node.
 func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
 	m := c.awaitSettled(ctx)
-	r, next, err := c.planAdd(m, req)
+	r, next, err := c.planAdd(ctx, m, req)
 	switch {
 	case err != nil || r.Already || req.Plan:
 		return r, err
@@ -25,6 +25,7 @@ func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit fu
 			return r, err
 		}
 	}
+	c.Sender.RetrySeed(req.Node)
 	if next.Joins(req.Node) && !c.Sharded {
 		emit(admin.Event{Message: fmt.Sprintf(`%s may join: start it with an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
 	}
@@ -51,35 +52,41 @@ func (c *Manager) awaitJoin(ctx context.Context, node string, emit func(admin.Ev
 // would immediately be required for a majority.
 func (c *Manager) removeReplaced(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) error {
 	err := c.awaitJoin(ctx, req.Node, emit, func(m *failover.Members) bool { return m.Joining.Filled && !c.reachable(req.Replaces) })
+	if err == nil { // after a failover, a member may have to connect or catch up again
+		err = c.watchProgress(ctx, req.Node, emit, func(m *failover.Members) (done, on bool) { return c.isReady(req.Node), m.MayCount(req.Node) })
+	}
 	if err == nil {
-		_, err = c.RemoveNode(ctx, admin.RemoveNodeRequest{Node: req.Replaces, WithoutFailover: !c.reachable(req.Replaces)}, emit)
+		_, err = c.RemoveNode(ctx, admin.RemoveNodeRequest{Node: req.Replaces, ReplacedBy: req.Node, WithoutFailover: !c.reachable(req.Replaces)}, emit)
 	}
 	return err
 }
 
 // planAdd returns the expected result or the reasons for a refusal, and the membership after the
 // first step. That is m if the step was already taken.
-func (c *Manager) planAdd(m *failover.Members, req admin.AddNodeRequest) (r admin.AddNodeResult, next *failover.Members, err error) {
+func (c *Manager) planAdd(ctx context.Context, m *failover.Members, req admin.AddNodeRequest) (r admin.AddNodeResult, next *failover.Members, err error) {
 	all := c.AllNodes()
 	was, known := all.Find(req.Node)
 	p, err := peerFromRequest(all, req)
 	if err != nil {
 		return r, nil, err
 	}
-	r = admin.AddNodeResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: req.Replaces}
-	stay := all.Without(m.Left...).Without(p.Name, req.Replaces)
+	old := replacementOf(req).Old
+	r = admin.AddNodeResult{Node: p.Name, Plan: req.Plan, Witness: p.Witness, Replaces: old}
+	stay := all.Without(m.Left...).Without(p.Name, old)
 	c.fillAddResult(&r, stay)
 	reasons, next := c.checkPreconditions(m, req.Replaces), m
 	checkAddressFree(&reasons, stay, p)
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
-	switch {
-	case req.Replaces != "" && p.Witness && !c.isWitness(req.Replaces):
-		reasons.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", req.Replaces, p.Name)
+	switch overlap := checkReplacement(m, req, inside); {
+	case len(overlap) > 0:
+		reasons = overlap
+	case old != "" && p.Witness && !c.isWitness(old):
+		reasons.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", old, p.Name)
 	case req.Replaces == c.Node:
 		reasons.add("%s is the active; run replctl switchover first", c.Node)
 	case inside && !same:
 		reasons.add("%s is already a member, at %s; use replctl node set-address, or remove it first", p.Name, was.Addr)
-	case m.Leaving.Node != "" && !m.Leaves(req.Replaces), m.Joining.Node != "" && !m.Joins(p.Name):
+	case m.Leaving.Node != "" && !m.Leaves(old), m.Joining.Node != "" && !m.Joins(p.Name):
 		reasons.add("%s is still leaving or joining; change one node at a time", changingNode(m))
 	case inside:
 		joined := !m.Joins(p.Name) && (!slices.Contains(m.Voters, p.Name) || c.inTokenLog(p.Name))
@@ -91,7 +98,19 @@ func (c *Manager) planAdd(m *failover.Members, req admin.AddNodeRequest) (r admi
 			reasons.add("%v", err)
 		}
 	}
-	r.Allowed, r.Reasons = len(reasons) == 0, reasons
+	if req.Plan && !inside && !p.Witness {
+		r.Copy = c.EstimateCopy()
+	}
+	_, recorded := m.Replacing()
+	// An active of an older release may have begun the replacement without recording it.
+	if adopts := m.Joins(p.Name) && old != "" && !m.IsOut(old) && !recorded; len(reasons) == 0 && (next != m || adopts) {
+		if next, err = c.recordAddition(ctx, next, req); err != nil {
+			reasons.add("%v", err)
+		}
+	}
+	if r.Allowed, r.Reasons = len(reasons) == 0, reasons; r.Allowed && next.Intent.Delays[p.Name].Inherited {
+		r.Delay = next.Intent.Delays[p.Name].For
+	}
 	return r, next, nil
 }
 
@@ -105,14 +124,17 @@ func (c *Manager) inTokenLog(node string) bool {
 // peerFromRequest validates a request and returns the node that it describes.
 func peerFromRequest(all failover.Roster, req admin.AddNodeRequest) (failover.Peer, error) {
 	was, known := all.Find(req.Node)
-	old, replaces := all.Find(req.Replaces)
+	replaced := replacementOf(req).Old
+	old, replaces := all.Find(replaced)
 	switch {
 	case !certs.ValidNodeName(req.Node):
 		return was, admin.UsageErrorf("%q is not a valid node name (%s)", req.Node, certs.NodeNameRule)
-	case req.Replaces == req.Node:
+	case replaced == req.Node:
 		return was, admin.UsageErrorf("a node cannot replace itself; to replace its disk, start %s with an empty data directory", req.Node)
-	case req.Replaces != "" && !replaces:
-		return was, admin.UsageErrorf("node %q is not a member of this cluster; see replctl node list", req.Replaces)
+	case req.Replaces != "" && req.Replaces != replaced:
+		return was, admin.UsageErrorf("%s cannot replace both %s and %s", req.Node, req.Replaces, replaced)
+	case replaced != "" && !replaces:
+		return was, admin.UsageErrorf("node %q is not a member of this cluster; see replctl node list", replaced)
 	case known && len(req.Addrs) == 0:
 		was.Witness = was.Witness || req.Witness
 		return was, nil

@@ -24,6 +24,7 @@ import (
 // Options hold the dependencies of a Manager. All except Raft are required.
 type Options struct {
 	Node     string
+	Group    string
 	AllNodes func() failover.Roster // includes removed nodes
 	Members  *election.Members
 	Lease    *election.Lease
@@ -37,6 +38,12 @@ type Options struct {
 	Timeout  time.Duration // limits a write of the token
 	Logger   *slog.Logger
 	Sharded  bool // a running process opens the group automatically once it is added
+
+	ApplyDelay time.Duration // of this node
+	// EstimateCopy predicts the seeding of a new data node.
+	EstimateCopy func() *admin.CopyEstimate
+	// Status returns the status of a node, which may be this one.
+	Status func(ctx context.Context, node string) admin.NodeStatus
 
 	Active   func() bool
 	SyncSets func() []wal.SyncSet // returns the sync sets in effect
@@ -126,11 +133,18 @@ func (c *Manager) advanceChange(ctx context.Context) (waits string, err error) {
 func (c *Manager) compareAndSwapRecord(was, next *failover.Members) error {
 	written := false
 	err := c.Members.Change(func(now *failover.Members) *failover.Members {
-		if now.Newer(was) || !c.ownsRecord(now) {
+		if now.Newer(was) || !c.ownsRecord(now) || now.Intent.Replacement != was.Intent.Replacement {
 			return now
 		}
 		written = true
-		return now.Merge(next)
+		merged := now.Merge(next)
+		if next.Intent.Change != was.Intent.Change && now.Intent.Change != was.Intent.Change {
+			// RefreshIntent came between, and repeats what this undoes.
+			if winner, err := merged.WithIntent(next.Intent); err == nil {
+				return winner
+			}
+		}
+		return merged
 	})
 	if err != nil {
 		return err
@@ -198,7 +212,7 @@ func (c *Manager) caughtUp(node string) bool {
 	}
 	for _, p := range c.Sender.Standbys() {
 		if p.Name == node && p.Purpose == replicate.Follow && p.Counts && p.State == replicate.StateStream {
-			return true
+			return !c.Sender.SeedProgress(node).Running
 		}
 	}
 	return false

@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
+	"repld/replicate"
 )
 
 // refusalReasons lists why a command is refused.
@@ -78,6 +79,7 @@ func (c *Manager) watchProgress(ctx context.Context, node string, emit func(admi
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	reported := map[string]bool{} // a recurring wait reason is not progress
+	var seeded int64
 	for last, polls := "", 0; ; polls++ {
 		done, on := check(c.Members.Get())
 		if done {
@@ -90,7 +92,16 @@ func (c *Manager) watchProgress(ctx context.Context, node string, emit func(admi
 			return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
 				"the change of %s was superseded by another command or a new epoch: see replctl node list, then repeat the command", node)}
 		}
-		if why := cmp.Or(c.seedProgress(node), admin.ValueOrZero(c.waitReason.Load())); why != last {
+		if why := c.Sender.SeedProgress(node).Failure; why != nil && c.Members.Get().Joins(node) {
+			return &admin.Error{Code: admin.CodeSeeding, Message: fmt.Sprintf(
+				"seeding %[1]s failed: %[2]v. The active keeps trying; to give up, run replctl node remove %[1]s%[3]s", node, why, c.groupFlag())}
+		}
+		seeding, at := c.seedProgress(node)
+		if at != seeded && at != 0 {
+			seeded = at
+			quiet.Reset(stallTimeout)
+		}
+		if why := cmp.Or(seeding, admin.ValueOrZero(c.waitReason.Load())); why != last {
 			last, polls = why, 0
 		} else if why != "" && !reported[why] && polls >= 3 {
 			// Most waits are too short to be worth reporting.
@@ -110,6 +121,14 @@ func (c *Manager) watchProgress(ctx context.Context, node string, emit func(admi
 	}
 }
 
+// groupFlag returns what restricts a replctl command to this group, if it is one of several shards.
+func (c *Manager) groupFlag() string {
+	if !c.Sharded {
+		return ""
+	}
+	return " --group " + c.Group
+}
+
 // stallCause explains why a change of node is stuck. wait is what its next step waits for, or "".
 func (c *Manager) stallCause(node, wait string) string {
 	m := c.Members.Get()
@@ -119,18 +138,29 @@ func (c *Manager) stallCause(node, wait string) string {
 			return fmt.Sprintf("%s; no connection to %s at %s (%s)", cause, node, p.Addr, cmp.Or(p.LastError, "it has not connected"))
 		}
 	}
+	if why := c.Sender.SeedProgress(node).Interruption; why != nil {
+		return fmt.Sprintf("%s; the last transfer ended with: %v", cause, why)
+	}
 	return cause
 }
 
-// seedProgress describes the progress of a node's snapshot transfer, or returns "" if there is
-// none.
-func (c *Manager) seedProgress(node string) string {
+// seedProgress describes the progress of a node's seeding, or returns "" if it is not being seeded.
+// position changes with every step of that. A snapshot counts as advancing while its stream lasts,
+// because hashing and installing it show no progress, and the stream has its own timeouts.
+func (c *Manager) seedProgress(node string) (text string, position int64) {
 	for _, p := range c.Sender.Standbys() {
-		if s := p.Seeding; p.Name == node && s != nil && s.Total > 0 {
-			return fmt.Sprintf("the node has received %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
+		switch s := p.Seeding; {
+		case p.Name != node || p.Purpose != replicate.Follow || !c.Members.Get().Joins(node):
+		case p.State == replicate.StateSnapshot:
+			position = int64(time.Since(p.Since) / (stallTimeout / 10))
+			if text = "the snapshot is being prepared"; s != nil && s.Total > 0 {
+				text = fmt.Sprintf("the node has received %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
+			}
+		case p.State == replicate.StateStream && !c.caughtUp(node):
+			text, position = "the node is catching up with the log", int64(p.Durable)
 		}
 	}
-	return ""
+	return text, position
 }
 
 // List returns the membership status of each node, sorted by name.

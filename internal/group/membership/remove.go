@@ -55,6 +55,9 @@ func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admi
 	r.Sync = withoutMember(c.NextSync(), node)
 	r.Sync.Version = r.PreviousSync.Version + 1
 	reasons := c.checkPreconditions(m, node)
+	if req.ReplacedBy != "" && !m.Leaves(node) {
+		reasons = append(reasons, c.checkReplaced(m, node, req.ReplacedBy)...)
+	}
 	switch {
 	case node == c.Node:
 		reasons.add("%s is the active; run replctl switchover first", node)

@@ -98,12 +98,17 @@ func (s *Store) FirstNeededLSN() (lsn wal.LSN, ok bool) {
 			lsn, ok = at, true
 		}
 	}
-	s.snapshots.Lock()
-	defer s.snapshots.Unlock()
-	if at, kept := s.snapshots.m.Oldest(); kept && (!ok || at+1 < lsn) {
+	if at, kept := s.oldestSnapshot(); kept && (!ok || at+1 < lsn) {
 		return at + 1, true
 	}
 	return lsn, ok
+}
+
+// oldestSnapshot returns the lowest LSN of the snapshots that are in use, if any are.
+func (s *Store) oldestSnapshot() (wal.LSN, bool) {
+	s.snapshots.Lock()
+	defer s.snapshots.Unlock()
+	return s.snapshots.m.Oldest()
 }
 
 // Snapshot makes a checkpoint of the state as it is now.

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/base/chanmutex"
@@ -14,7 +15,8 @@ import (
 //
 // Above the budget, the oldest segments are removed. Segments that a connected standby needs now or
 // after its snapshot are kept up to twice the budget, but no further, so that a standby cannot fill
-// the disk. Records that the state may not have flushed are never removed.
+// the disk. A copy that is being seeded has a higher limit; see seedingLimit. Records that the
+// state may not have flushed are never removed.
 type retention struct {
 	log        *wal.Log
 	state      *State
@@ -22,8 +24,15 @@ type retention struct {
 	needed     func() (wal.LSN, bool) // the first LSN that standbys need, if any does
 	truncateMu chanmutex.Mutex        // held while the log is trimmed or the state is rewound
 	every      time.Duration
-	reportSize func(stateBytes int64)
 	logger     *slog.Logger
+
+	seeding        []SeedingConsumer
+	oldestSnapshot func() (wal.LSN, bool)
+	freeBytes      func() (int64, bool) // of the disk, less what must stay free
+	largestState   int64                // bytes, since seeding began
+
+	stateBytes atomic.Int64 // as of the last round
+	writeRate  atomic.Int64 // moving average of the bytes appended per second
 
 	before struct { // result of needed at the previous trim
 		lsn wal.LSN
@@ -36,9 +45,13 @@ func (r *retention) run(ctx context.Context) error {
 	t := time.NewTicker(r.every)
 	defer t.Stop()
 	r.measureState()
+	written, since := r.log.Stats().Bytes, time.Now()
 	for {
 		select {
 		case <-t.C:
+			total, now := r.log.Stats().Bytes, time.Now()
+			r.measureWrites(total-written, now.Sub(since))
+			written, since = total, now
 			if err := r.trim(); err != nil {
 				r.logger.Warn("failed to trim the log", "error", err)
 			}
@@ -50,9 +63,17 @@ func (r *retention) run(ctx context.Context) error {
 
 func (r *retention) measureState() {
 	if st, err := r.state.Acquire(); err == nil {
-		r.reportSize(int64(st.Metrics().DiskBytes))
+		r.stateBytes.Store(int64(st.Metrics().DiskBytes))
 		r.state.Release()
 	}
+}
+
+// writeRateWindow is the time constant of the average write rate.
+const writeRateWindow = 15 * time.Second
+
+func (r *retention) measureWrites(bytes uint64, took time.Duration) {
+	earlier := float64(r.writeRate.Load()) * writeRateWindow.Seconds()
+	r.writeRate.Store(int64((earlier + float64(bytes)) / (writeRateWindow + took).Seconds()))
 }
 
 func (r *retention) trim() error {
@@ -66,6 +87,7 @@ func (r *retention) trim() error {
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.lastLSNOverBudget(2*r.budget))
 	}
+	target = r.keepForSeeding(target)
 	r.truncateMu.Lock() // prevents a rewind below the flushed position
 	defer r.truncateMu.Unlock()
 	flushed, err := r.flushForTrim(target)

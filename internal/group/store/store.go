@@ -33,6 +33,7 @@ type Options struct {
 	ApplyDelay   time.Duration    // of a lagged standby
 	Now          func() time.Time // clock for ApplyDelay
 	LogBudget    int64            // bytes of log kept on disk
+	Headroom     int64            // bytes that the log for seeding leaves free on the disk
 	Trim         time.Duration    // interval of log trimming
 	Checkpoints  CheckpointOptions
 	DigestRate   int64 // bytes/s that digests of checkpoints read; 0: a default
@@ -91,8 +92,7 @@ type Store struct {
 
 	// Held while the log is trimmed, or the state is replaced by a possibly older one.
 	truncateMu chanmutex.Mutex
-	diskLow    atomic.Bool  // no checkpoints are taken while it is set
-	onDisk     atomic.Int64 // bytes of the state, as of the last trimming round
+	diskLow    atomic.Bool // no checkpoints are taken while it is set
 	snapshots  struct {
 		sync.Mutex
 		m *snapshot.Manager
@@ -116,7 +116,8 @@ func Open(o Options) (_ *Store, err error) {
 	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
 	s.State.onReplaced = o.OnReplaced
 	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
-	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, reportSize: s.onDisk.Store, every: o.Trim, logger: o.Logger}
+	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, every: o.Trim, logger: o.Logger}
+	s.retention.oldestSnapshot, s.retention.freeBytes = s.oldestSnapshot, s.freeBytes
 	if err := s.openCheckpointRing(); err != nil {
 		return nil, err
 	}
@@ -178,7 +179,16 @@ func (s *Store) RunLogTrimmer(ctx context.Context) error { return s.retention.ru
 func (s *Store) TrimOnce() error { return s.retention.trim() }
 
 // StateDiskBytes returns the disk usage of the state as of the last trim.
-func (s *Store) StateDiskBytes() int64 { return s.onDisk.Load() }
+func (s *Store) StateDiskBytes() int64 { return s.retention.stateBytes.Load() }
+
+// LogWriteRate returns the recent growth of the log in bytes per second.
+func (s *Store) LogWriteRate() int64 { return s.retention.writeRate.Load() }
+
+// freeBytes returns the free disk space beyond Options.Headroom, if it is known.
+func (s *Store) freeBytes() (int64, bool) {
+	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
+	return int64(u.AvailBytes) - s.o.Headroom, err == nil
+}
 
 // SetDiskLow sets whether disk space is low. While it is, neither checkpoints nor a second state
 // are created.

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"repld/wal"
 )
@@ -17,6 +18,9 @@ type RemoveNodeRequest struct {
 	Plan bool   `json:"plan,omitempty"` // dry run
 	// WithoutFailover allows the removal even if no node could take over afterwards.
 	WithoutFailover bool `json:"without_failover,omitempty"`
+	// ReplacedBy refuses the removal unless that member can take the place of Node. It needs
+	// GroupPlacement.RecordsMoves.
+	ReplacedBy string `json:"replaced_by,omitempty"`
 }
 
 // RemoveNodeResult describes a removal or its dry run.
@@ -48,7 +52,10 @@ type AddNodeRequest struct {
 	AllGroups bool `json:"everywhere,omitempty"`
 	// The node to remove in exchange; a witness is replaced by a witness.
 	Replaces string `json:"replaces,omitempty"`
-	Plan     bool   `json:"plan,omitempty"`
+	// InPlaceOf records a replacement like Replaces, but leaves the removal to the caller. It needs
+	// GroupPlacement.RecordsMoves.
+	InPlaceOf string `json:"in_place_of,omitempty"`
+	Plan      bool   `json:"plan,omitempty"`
 }
 
 // AddNodeResult describes the addition of a node, or its dry run.
@@ -63,6 +70,10 @@ type AddNodeResult struct {
 	Nodes    []string    `json:"nodes"` // members after the change
 	Sync     wal.SyncSet `json:"sync"`  // sync set after the change
 	Join     []string    `json:"join"`  // join addresses for the new node's configuration
+	// Delay is the apply delay that the node inherits from the one that it replaces.
+	Delay time.Duration `json:"apply_delay_ns,omitempty"`
+	// Copy is set in the dry run for a data node that has not begun to join.
+	Copy *CopyEstimate `json:"copy,omitempty"`
 }
 
 // PathAddress changes a node's addresses: POST SetAddressRequest → Events; Result is an

@@ -17,8 +17,15 @@ const (
 	PathPlacement = "/v1/slots"
 	// PathClaimSlots makes the active of a group that lost its data serve again, empty (POST).
 	PathClaimSlots = "/v1/slots/init"
-	// PathDeleteCopy deletes the data of a group from which the node was removed (POST).
+	// PathDeleteCopy deletes the data of a group from which the node was removed, if the group has
+	// all of its records: POST DeleteCopyRequest → Events.
 	PathDeleteCopy = "/v1/removed/delete"
+	// PathContains asks the active of a group whether it has the records of a removed copy: POST
+	// ContainsRequest → ContainsResult. Any node may ask.
+	PathContains = "/v1/removed/contains"
+	// PathRemoveMachine removes a machine that is a member of no group from the cluster: POST
+	// RemoveMachineRequest → Events. It belongs to the process.
+	PathRemoveMachine = "/v1/machines/remove"
 	// NodePrefix, followed by a node name, sends a request to that node.
 	NodePrefix = "/nodes/"
 )
@@ -58,6 +65,35 @@ type GroupPlacement struct {
 	// Size is the configured number of members, which a move preserves.
 	Size    int           `json:"size,omitempty"`
 	Members []GroupMember `json:"members"`
+
+	// RecordsMoves is false if the reporting node runs release 0.3.0, whose membership does not say
+	// who replaces whom.
+	RecordsMoves bool `json:"records_moves,omitempty"`
+}
+
+// DeleteCopyRequest asks a former member to delete its copy. Release 0.3.0, which would do so
+// without proof, rejects it with CodeUsage, so its field is never omitted.
+type DeleteCopyRequest struct {
+	// Delay is the apply delay of its successor. The copy is kept while it has unapplied records
+	// that are younger, because the successor cannot go back to before them.
+	Delay time.Duration `json:"apply_delay_ns"`
+}
+
+// ContainsRequest describes a copy of a group.
+type ContainsRequest struct {
+	Log wal.Epochs `json:"log"` // its end, and its last epochs
+}
+
+// ContainsResult says whether a group has committed all records of a copy.
+type ContainsResult struct {
+	Contains bool   `json:"contains"`
+	Why      string `json:"why,omitempty"` // why not
+}
+
+// RemoveMachineRequest names a machine that is a member of no group.
+type RemoveMachineRequest struct {
+	Node string `json:"node"`
+	Plan bool   `json:"plan,omitempty"` // dry run
 }
 
 // GroupMember is a current or former member of a group.
@@ -72,6 +108,8 @@ type GroupMember struct {
 	Loading bool   `json:"loading,omitempty"` // it has no complete copy yet
 	// StandbyReads is set if the node answers reads without the active.
 	StandbyReads bool `json:"standby_reads,omitempty"`
+	// Replaces names the member whose place this one takes, until that one has left.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // PlacementNode is a process of the cluster. It may run no group.
@@ -81,6 +119,10 @@ type PlacementNode struct {
 	Witness bool   `json:"witness,omitempty"` // it holds the data of no group
 	Online  bool   `json:"online"`
 	Error   string `json:"error,omitempty"` // why it is not online
+	// FreeBytes is the free space of its data directory, or 0 if that is unknown.
+	FreeBytes int64 `json:"free_bytes,omitempty"`
+	// Removed is set if the machine still runs after its removal from the cluster.
+	Removed bool `json:"removed,omitempty"`
 }
 
 func find[T any](all []T, is func(T) bool) (found T, ok bool) {
@@ -130,17 +172,25 @@ func (m GroupMember) String() string {
 	if m.Stage != StageMember {
 		text += " (" + m.Stage + ")"
 	}
+	if m.Replaces != "" {
+		text += " (replaces " + m.Replaces + ")"
+	}
 	if !m.Online {
 		text += " (unreachable)"
 	}
 	return text
 }
 
-// ActionHandler serves a mutating request that has no arguments and no result. It is audited if h,
-// which may be nil, is an Auditor.
+// ActionHandler is a RequestHandler for a request without arguments.
 func ActionHandler(h Handler, logger *slog.Logger, do func(context.Context) error) http.Handler {
+	return RequestHandler(h, logger, func(ctx context.Context, _ struct{}) error { return do(ctx) })
+}
+
+// RequestHandler serves a mutating request that has no result. It is audited if h, which may be
+// nil, is an Auditor.
+func RequestHandler[R any](h Handler, logger *slog.Logger, do func(context.Context, R) error) http.Handler {
 	return streamHandler(&service{h: h, logger: logger}, true,
-		func(ctx context.Context, _ struct{}, _ func(Event)) (Event, error) { return Event{}, do(ctx) })
+		func(ctx context.Context, req R, _ func(Event)) (Event, error) { return Event{}, do(ctx, req) })
 }
 
 // Placement returns the groups that own slots. A node without slots returns CodeUsage.
@@ -164,7 +214,13 @@ func (c *Client) ClaimSlots(ctx context.Context) error {
 }
 
 // DeleteCopy requests PathDeleteCopy.
-func (c *Client) DeleteCopy(ctx context.Context) error {
-	_, err := c.postAndStream(ctx, PathDeleteCopy, struct{}{}, nil)
+func (c *Client) DeleteCopy(ctx context.Context, req DeleteCopyRequest) error {
+	_, err := c.postAndStream(ctx, PathDeleteCopy, req, nil)
+	return err
+}
+
+// RemoveMachine requests PathRemoveMachine.
+func (c *Client) RemoveMachine(ctx context.Context, req RemoveMachineRequest) error {
+	_, err := c.postAndStream(ctx, PathRemoveMachine, req, nil)
 	return err
 }

@@ -20,6 +20,7 @@ type ReseedRequest struct {
 	Reason string `json:"reason,omitempty"`
 	// With Archive: the id of the only backup to use. It implies Only.
 	Backup string `json:"backup,omitempty"`
+	Plan   bool   `json:"plan,omitempty"` // dry run of a reseed from the active
 }
 
 // ReseedResult describes a completed reseed.
@@ -32,6 +33,8 @@ type ReseedResult struct {
 	Applied  wal.Position `json:"applied"`
 	Note     string       `json:"note,omitempty"` // why it did not come from the archive
 	Seconds  float64      `json:"seconds"`
+	// Plan is set in a dry run, which fills in only Node and From besides.
+	Plan *CopyEstimate `json:"plan,omitempty"`
 }
 
 // SeedStatus describes a running seed, or the last one since the process started.

@@ -142,6 +142,9 @@ type NodeStatus struct {
 	StateBytes int64       `json:"state_bytes"`
 	Keys       int64       `json:"keys"`
 	Clients    int         `json:"clients"`
+	// The recent growth of the log, and limits.bulk_rate, in bytes per second.
+	LogWriteRate int64 `json:"log_write_rate,omitempty"`
+	BulkRate     int64 `json:"bulk_rate,omitempty"`
 	// Number of quarantined suffixes in diverged/.
 	Diverged int         `json:"diverged,omitempty"`
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
@@ -406,4 +409,6 @@ const (
 	CodeNoActive = "no-active"
 	CodeDegraded = "degraded"
 	CodeFailed   = "failed" // the operation was attempted and failed
+	// Like CodeFailed: a copy could not be seeded, and repeating that at once would fail again.
+	CodeSeeding = "seeding"
 )

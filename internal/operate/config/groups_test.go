@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/operate/config"
 )
@@ -96,5 +97,23 @@ func TestInvitation(t *testing.T) {
 	}
 	if err := os.WriteFile(c.InvitationPath(), text[:len(text)/8], 0o600); err != nil || !loadStrict(t, file).HasToJoin() {
 		t.Errorf("a damaged file is not asked for anew: %v", err)
+	}
+}
+
+// An inherited delay applies only to a node that configures neither mode nor apply_delay.
+func TestInheritedDelay(t *testing.T) {
+	host := loadStrict(t, write(t, threeNodes))
+	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for own, want := range map[string]string{"": "lagged 1h0m0s", "mode: hot": "hot 0s", "mode: lagged, apply_delay: 5m": "lagged 5m0s"} {
+		file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], "+own+"}")
+		if err := os.WriteFile(loadStrict(t, file).InvitationPath(), []byte(string(text)+config.InheritedDelay(time.Hour)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if c := loadStrict(t, file); fmt.Sprint(c.Mode, " ", c.ApplyDelay) != want {
+			t.Errorf("with %q: got %s %s, want %s", own, c.Mode, c.ApplyDelay, want)
+		}
 	}
 }

@@ -3,10 +3,12 @@ package config
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"gopkg.in/yaml.v3"
 )
@@ -51,6 +53,15 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 		}
 	}
 	return yaml.Marshal(root)
+}
+
+// InheritedDelay returns the lines that make an Invitation that of a lagged standby. It returns
+// none if delay is 0.
+func InheritedDelay(delay time.Duration) string {
+	if delay == 0 {
+		return ""
+	}
+	return fmt.Sprintf("mode: %s\napply_delay: %s\n", ModeLagged, delay)
 }
 
 func hasPeer(peers []Peer, name string) bool {
@@ -99,6 +110,9 @@ func (c *Config) applyStoredInvitation(o LoadOptions, p *problems) {
 // formed and name this node and at least one other.
 func (c *Config) withInvitation(in *file) (Config, bool) {
 	wanted := func(key string) bool {
+		if key == "mode" || key == "apply_delay" { // they are valid only as a pair
+			return c.sources["mode"].kind == "default" && c.sources["apply_delay"].kind == "default"
+		}
 		// sync.members is inherited only together with peers.
 		return matchesKey(key, invitationKeys) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0)
 	}

@@ -15,6 +15,7 @@ type Request struct {
 	Drain           time.Duration // how long From redirects clients after the switchover
 
 	addsTarget bool // To was not a member when this run began
+	added      bool // an active has accepted this run's request to add To
 }
 
 // Step is one part of a move.
@@ -42,6 +43,7 @@ func (r Request) Describe(s Step) string {
 type plan struct {
 	steps  []Step
 	active string
+	free   int64 // disk space on To, 0 if unknown
 	add    admin.AddNodeRequest
 	remove admin.RemoveNodeRequest
 }
@@ -50,13 +52,30 @@ func refused(format string, args ...any) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
 }
 
+// mayContinue reports whether To, which is a member of g beside From, has joined in order to
+// replace it. An active of release 0.3.0 does not record that, so there the number of members
+// decides.
+func (r Request) mayContinue(g admin.GroupPlacement, target admin.GroupMember) bool {
+	return target.Replaces == r.From || r.added || !g.RecordsMoves && (r.addsTarget || len(g.CurrentMembers()) > g.Size)
+}
+
+// otherMove returns a member that replaces another one, except by this move.
+func (r Request) otherMove(g admin.GroupPlacement) (other admin.GroupMember) {
+	for _, m := range g.Members {
+		if m.Replaces != "" && (m.Node != r.To || m.Replaces != r.From) {
+			other = m
+		}
+	}
+	return other
+}
+
 func (r Request) plan(p admin.Placement) (plan, error) {
 	g, exists := p.FindGroup(r.Group)
 	source, wasMember := g.FindMember(r.From)
 	target, listed := g.FindMember(r.To)
 	node, _ := p.FindNode(r.To)
 	added, removed := listed && target.Stage != admin.StageLeft, source.Stage == admin.StageLeft
-	switch {
+	switch other := r.otherMove(g); {
 	case !exists || len(p.Groups) < 2:
 		return plan{}, admin.UsageErrorf("%s is not one of several groups with slots; see replctl slots status, or use replctl node replace", r.Group)
 	case r.From == r.To:
@@ -64,11 +83,14 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	case !g.Open:
 		return plan{}, &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf("group %s has no reachable active; see replctl status %[1]s", r.Group)}
 	case !wasMember, removed && !added:
-		return plan{}, refused("%s is not a member of %s; see replctl slots status", r.From, r.Group)
+		return plan{}, finalError{refused("%s is not a member of %s; see replctl slots status", r.From, r.Group)}
+	case other.Node != "" && !removed:
+		return plan{}, finalError{refused("%[1]s is still moving from %[2]s to %[3]s; finish that with replctl group move %[1]s --from %[2]s --to %[3]s, "+
+			"or abandon it with replctl node remove %[3]s --group %[1]s", r.Group, other.Replaces, other.Node)}
 	case added && target.Witness != source.Witness,
-		!r.addsTarget && target.Stage == admin.StageMember && source.Stage == admin.StageMember && len(g.CurrentMembers()) <= g.Size:
-		return plan{}, refused("%s is already a member of %s; choose another node, use replctl switchover to change the active, "+
-			"or finish an interrupted move with replctl node remove %s --group %[2]s", r.To, r.Group, r.From)
+		target.Stage == admin.StageMember && source.Stage == admin.StageMember && !r.mayContinue(g, target):
+		return plan{}, finalError{refused("%s is already a member of %s; choose another node, use replctl switchover to change the active, "+
+			"or finish an interrupted move with replctl node remove %s --group %[2]s", r.To, r.Group, r.From)}
 	case target.Stage == admin.StageLeaving:
 		return plan{}, refused("%s is still leaving %s; see replctl slots status", r.To, r.Group)
 	case !node.Online:
@@ -76,11 +98,14 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	case node.Witness && !source.Witness:
 		return plan{}, refused("%s holds data of %s, but node %s has the role witness; choose a data node", r.From, r.Group, r.To)
 	}
-	next := plan{active: g.Active, add: admin.AddNodeRequest{Node: r.To, Witness: source.Witness}}
+	next := plan{active: g.Active, free: node.FreeBytes, add: admin.AddNodeRequest{Node: r.To, Witness: source.Witness}}
 	// A pair may have gained failover only through the target, and becomes a pair again.
 	members := g.CurrentMembers()
 	offline := slices.ContainsFunc(members, func(m admin.GroupMember) bool { return !m.Online })
-	next.remove = admin.RemoveNodeRequest{Node: r.From, WithoutFailover: r.addsTarget && len(members) <= 3 && !offline}
+	next.remove = admin.RemoveNodeRequest{Node: r.From, WithoutFailover: (r.addsTarget || target.Replaces != "") && len(members) <= 3 && !offline}
+	if g.RecordsMoves {
+		next.add.InPlaceOf, next.remove.ReplacedBy = r.From, r.To
+	}
 	if !added {
 		next.add.Addrs = []string{node.Addr}
 	}

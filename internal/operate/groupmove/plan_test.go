@@ -53,3 +53,28 @@ func TestMoveBelowConfiguredSize(t *testing.T) {
 		t.Errorf("got %+v, %v", p, err)
 	}
 }
+
+// If the active records moves, that record decides whether a member is the target of this one.
+func TestRecordedMove(t *testing.T) {
+	for _, x := range []struct{ members, want string }{
+		{"a b c", "[add remove delete]"},
+		{"a b c d:a", "[remove delete]"},
+		{"a b d:a", "[remove delete]"},
+		{"a b c d:b", "still moving from b to d"},
+		{"a b c e:a", "still moving from a to e"},
+		{"a c d", "d is already a member"},
+		{"a b c d", "d is already a member"},
+	} {
+		g := admin.GroupPlacement{Group: "g1", Active: "c", Open: true, Size: 3, RecordsMoves: true}
+		for member := range strings.FieldsSeq(x.members) {
+			name, replaces, _ := strings.Cut(member, ":")
+			g.Members = append(g.Members, admin.GroupMember{Node: name, Stage: admin.StageMember, Online: true, Replaces: replaces})
+		}
+		p, err := Request{Group: "g1", From: "a", To: "d", addsTarget: true}.plan(admin.Placement{
+			Groups: []admin.GroupPlacement{g, {Group: "g2"}}, Nodes: []admin.PlacementNode{{Node: "d", Online: true}},
+		})
+		if got := fmt.Sprint(p.steps, err); !strings.Contains(got, x.want) || err == nil && (p.add.InPlaceOf != "a" || p.remove.ReplacedBy != "d") {
+			t.Errorf("%+v: got %+v, %v", x, p, err)
+		}
+	}
+}

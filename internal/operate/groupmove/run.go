@@ -28,6 +28,10 @@ type Result struct {
 	Already bool   `json:"already,omitempty"` // the membership needed no change
 	Steps   []Step `json:"steps"`             // those that remained at the start
 	Kept    string `json:"kept,omitempty"`    // why StepDelete left the copy in place
+	// Delay is the apply delay that To inherits.
+	Delay time.Duration `json:"apply_delay_ns,omitempty"`
+	// Copy is the estimate from before To began to join.
+	Copy *admin.CopyEstimate `json:"copy,omitempty"`
 }
 
 // Plan returns the remaining steps of a move, or the reason to refuse it. It changes nothing.
@@ -36,13 +40,22 @@ func Plan(ctx context.Context, c *admin.Client, r Request) (Result, error) {
 	err := retry(ctx, startPatience, func(admin.Event) {}, func() error {
 		p, err := r.currentPlan(ctx, c)
 		result.Steps, result.Already = append([]Step{}, p.steps...), p.moved()
+		if final, ok := errors.AsType[finalError](err); ok {
+			return final.error // the placement may not show the end of the previous command yet
+		}
 		if err != nil || p.moved() || p.steps[0] != StepAdd {
 			return err
 		}
 		p.add.Plan = true
 		added, err := c.ForMember(r.Group, p.active).AddNode(ctx, p.add, nil)
-		if err == nil && !added.Allowed {
+		if result.Delay = added.Delay; err == nil && !added.Allowed {
 			return refused("%s", strings.Join(added.Reasons, "; "))
+		}
+		if result.Copy = added.Copy; added.Copy != nil {
+			added.Copy.FreeBytes = p.free
+		}
+		if why := added.Copy.Shortage(r.To); why != "" {
+			return refused("%s, or choose another node", why)
 		}
 		return err
 	})
@@ -57,6 +70,7 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 	}
 	result.Plan, r.addsTarget = false, slices.Contains(result.Steps, StepAdd)
 	var announced Step
+	changed := false // a step may have taken effect
 	for moved := result.Already; !moved; {
 		err := retry(ctx, stepPatience, progress, func() error {
 			p, err := r.currentPlan(ctx, c)
@@ -67,8 +81,16 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 				announced = p.steps[0]
 				progress(admin.Event{Message: r.Describe(announced)})
 			}
-			return r.runStep(ctx, c, p, progress)
+			err = r.runStep(ctx, c, p, progress)
+			changed = changed || codeOf(err) != admin.CodeRefused || p.add.Replaces != ""
+			return err
 		})
+		if codeOf(err) == admin.CodeRefused && !changed {
+			return result, err
+		}
+		if codeOf(err) == admin.CodeSeeding {
+			return result, fmt.Errorf("the move is incomplete: %w", err)
+		}
 		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
 			return result, fmt.Errorf("the move is incomplete: %v; repeat the command to continue it", err)
 		}
@@ -94,12 +116,13 @@ func (r Request) currentPlan(ctx context.Context, c *admin.Client) (plan, error)
 }
 
 // runStep runs the first step of p.
-func (r Request) runStep(ctx context.Context, c *admin.Client, p plan, progress func(admin.Event)) error {
+func (r *Request) runStep(ctx context.Context, c *admin.Client, p plan, progress func(admin.Event)) error {
 	watched, cancel := context.WithCancel(ctx)
 	defer cancel()
+	request := *r
 	go func() { // a frozen active never answers, and a source that dies blocks the target's vote
 		for sleep(watched, time.Second) == nil {
-			now, err := r.currentPlan(watched, c)
+			now, err := request.currentPlan(watched, c)
 			if err == nil && (now.active != p.active || now.add.Replaces != "" && p.add.Replaces == "") {
 				cancel()
 			}
@@ -110,6 +133,7 @@ func (r Request) runStep(ctx context.Context, c *admin.Client, p plan, progress 
 	switch p.steps[0] {
 	case StepAdd:
 		_, err = active.AddNode(watched, p.add, progress)
+		r.added = r.added || err == nil
 	case StepSwitchover:
 		_, err = active.Switchover(watched, admin.SwitchoverRequest{To: r.To, Reason: "group move"}, nil)
 		pause = max(pause, r.Drain)
@@ -130,7 +154,17 @@ func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
 			kept = fmt.Errorf("%s is unreachable; repeat the command when it runs", r.From)
 			return nil
 		}
-		if err = c.ForMember(r.Group, r.From).DeleteCopy(ctx); codeOf(err) == admin.CodeRefused {
+		var req admin.DeleteCopyRequest
+		if err == nil {
+			req.Delay, err = r.targetDelay(ctx, c)
+		}
+		if err == nil {
+			err = c.ForMember(r.Group, r.From).DeleteCopy(ctx, req)
+		}
+		if codeOf(err) == admin.CodeUsage {
+			err = refused("%s runs a release that cannot check whether the group has all of its records; upgrade it and repeat the command", r.From)
+		}
+		if codeOf(err) == admin.CodeRefused {
 			kept, err = err, nil
 		}
 		return err
@@ -138,7 +172,25 @@ func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
 	return errors.Join(kept, err)
 }
 
-// retry calls try until it succeeds, reports a usage error, or has failed for too long.
+// targetDelay returns the apply delay with which the target runs.
+func (r Request) targetDelay(ctx context.Context, c *admin.Client) (time.Duration, error) {
+	status, err := c.ForMember(r.Group, r.To).Status(ctx, true)
+	if err != nil || len(status.Nodes) == 0 {
+		return 0, err
+	}
+	return status.Nodes[0].ApplyDelay, nil
+}
+
+// finalError is a failure that repeating the step would not change.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+func isFinal(err error) bool {
+	return errors.As(err, new(finalError)) || codeOf(err) == admin.CodeUsage || codeOf(err) == admin.CodeSeeding
+}
+
+// retry calls try until it succeeds, fails finally, or has failed for too long.
 func retry(ctx context.Context, patience time.Duration, progress func(admin.Event), try func() error) error {
 	var failingSince time.Time
 	for last := ""; ; {
@@ -147,7 +199,7 @@ func retry(ctx context.Context, patience time.Duration, progress func(admin.Even
 		if last == "" || time.Since(began) > patience && err != nil && err.Error() != last {
 			failingSince = time.Now() // a long transfer may meet several failovers
 		}
-		if err == nil || codeOf(err) == admin.CodeUsage || time.Since(failingSince) > patience || sleep(ctx, pollInterval) != nil {
+		if err == nil || isFinal(err) || time.Since(failingSince) > patience || sleep(ctx, pollInterval) != nil {
 			return err
 		}
 		if err.Error() != last {

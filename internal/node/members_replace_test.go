@@ -1,0 +1,165 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+	"repld/internal/testutil/bubble"
+)
+
+// withSpare runs a, b and c with a as the active. The node d is known, but removed and stopped, and
+// has an empty disk.
+func withSpare(t *testing.T, tune func(name string, o *Options)) (*cluster, *member) {
+	t.Helper()
+	c := newCluster(t, 1, func(name string, o *Options) {
+		onRaft(o)
+		if tune != nil {
+			tune(name, o)
+		}
+	}, "a", "b", "c", "d")
+	c.start()
+	c.promote("a")
+	c.waitSettled("a")
+	c.mustRemove(c.nodes["a"], "d")
+	c.disks["d"] = vfs.NewMem()
+	return c, c.nodes["a"]
+}
+
+// startAdd runs a request in the background, and waits until its node has begun to join.
+func (m *member) startAdd(req admin.AddNodeRequest) <-chan error {
+	m.t.Helper()
+	result := make(chan error, 1)
+	go func() {
+		_, err := m.api().AddNode(m.t.Context(), req, ignore)
+		result <- err
+	}()
+	until(m.t, func() error {
+		if m.group.Members.Get().IsOut(req.Node) {
+			return fmt.Errorf("%s is not joining", req.Node)
+		}
+		return nil
+	})
+	return result
+}
+
+func (m *member) mustRefuseAdd(req admin.AddNodeRequest, words string) {
+	m.t.Helper()
+	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
+	defer cancel()
+	if _, err := m.api().AddNode(ctx, req, ignore); !strings.Contains(fmt.Sprint(err), words) {
+		m.t.Fatalf("%+v: got %v, want %q", req, err, words)
+	}
+}
+
+// R16: one new node replaces one old node, however the commands overlap, and over a change of the
+// active.
+func TestReplacementsKeepSize(t *testing.T) { bubble.Test(t, testReplacementsKeepSize) }
+func testReplacementsKeepSize(t *testing.T) {
+	c, a := withSpare(t, nil)
+	move := admin.AddNodeRequest{Node: "d", InPlaceOf: "c"}
+	sameTarget := []admin.AddNodeRequest{{Node: "d", InPlaceOf: "a"}, {Node: "d", Replaces: "a"}}
+	sameSource := admin.AddNodeRequest{Node: "e", Addrs: []string{"e:1"}, InPlaceOf: "c"}
+	added := a.startAdd(move)
+	a.mustRefuseAdd(sameTarget[0], "d is still replacing c")
+	c.start("d")
+	requireNoError(t, mustReceive(t, added, "the end of the addition"))
+
+	until(t, func() error {
+		_, err := a.api().Switchover(t.Context(), admin.SwitchoverRequest{To: "b"}, ignore)
+		return err
+	})
+	c.waitSettled("b")
+	b := c.nodes["b"]
+	for _, req := range append(sameTarget, sameSource) {
+		b.mustRefuseAdd(req, "d is still replacing c")
+	}
+	if _, err := b.api().RemoveNode(t.Context(), admin.RemoveNodeRequest{Node: "a", ReplacedBy: "d"}, ignore); !strings.Contains(fmt.Sprint(err), "d does not replace a") {
+		t.Fatalf("removal of another node: %v", err)
+	}
+	out := c.detach("c")
+	for range 2 {
+		_, err := b.api().AddNode(t.Context(), admin.AddNodeRequest{Node: "d", Replaces: "c"}, ignore)
+		requireNoError(t, err)
+	}
+	_ = mustReceive(t, out.ended, "the end of the replaced node")
+	for _, req := range sameTarget {
+		b.mustRefuseAdd(req, "d is already a member")
+	}
+	b.mustRefuseAdd(sameSource, "c is not a member")
+	if m := b.group.Members.Get(); !slices.Equal(m.Voters, []string{"a", "b", "d"}) || m.Intent.Replacement != (failover.Replacement{}) {
+		t.Errorf("the voters are %v, with the intent %+v", m.Voters, m.Intent)
+	}
+}
+
+// The successor of a lagged standby inherits the delay, even from a machine that this active has
+// never heard. A hot node does not replace it.
+func TestLaggedMemberStaysLagged(t *testing.T) { bubble.Test(t, testLaggedMemberStaysLagged) }
+func testLaggedMemberStaysLagged(t *testing.T) {
+	delays := map[string]time.Duration{"c": time.Hour}
+	c, a := withSpare(t, func(name string, o *Options) {
+		if o.ApplyDelay = delays[name]; o.ApplyDelay > 0 {
+			o.Mode = group.ModeLagged
+		}
+		o.Invitation = func(_ string, _ failover.Roster, delay time.Duration) ([]byte, error) {
+			return []byte(delay.String()), nil
+		}
+	})
+	until(t, func() error {
+		if a.group.Members.Get().Intent.Delays["c"].For == 0 {
+			return errors.New("the delay of c is not recorded")
+		}
+		return nil
+	})
+	c.stop("c")
+	c.stop("a")
+	c.start("a")
+	c.promote("a")
+	a = c.nodes["a"]
+	replace := admin.AddNodeRequest{Node: "d", Replaces: "c"}
+	replaced := a.startAdd(replace)
+	text, err := Join(t.Context(), c.options("d"), []string{"a"}, func([]byte) error { return nil })
+	if string(text) != "1h0m0s" {
+		t.Fatalf("the invitation has the delay %q: %v", text, err)
+	}
+	c.start("d") // as if its own configuration said hot
+	if err := mustReceive(t, replaced, "the refusal"); !strings.Contains(fmt.Sprint(err), "c is a lagged standby, but d is a hot one") {
+		t.Fatal(err)
+	}
+	c.stop("d")
+	delays["d"] = time.Hour
+	c.start("d")
+	until(t, func() error {
+		_, err := a.api().AddNode(t.Context(), replace, ignore)
+		return err
+	})
+	if m := a.group.Members.Get(); !m.IsOut("c") || m.Intent.Delays["d"].For != time.Hour {
+		t.Errorf("left: %v, intent: %+v", m.Left, m.Intent)
+	}
+}
+
+// R18: a joining node has no vote, so the forecast does not wait for it.
+func TestForecastWhileJoining(t *testing.T) { bubble.Test(t, testForecastWhileJoining) }
+func testForecastWhileJoining(t *testing.T) {
+	c, a := withSpare(t, func(name string, o *Options) {
+		withAutoFailover(o)
+		o.Failover.Priority = map[string]int{"a": 1}[name]
+	})
+	added := a.startAdd(admin.AddNodeRequest{Node: "d", InPlaceOf: "c"})
+	waitSuccessors(t, func() admin.ClusterStatus { return a.group.ClusterStatus(t.Context(), false) }, "b", "c")
+	epoch := uint64(a.group.Fence.Epoch())
+	c.network.partition()
+	c.stop("a")
+	c.network.heal()
+	c.nodes[c.waitElected(epoch)].mustSet("after")
+	_ = mustReceive(t, added, "the end of the command")
+}
