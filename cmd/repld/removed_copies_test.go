@@ -17,8 +17,17 @@ func TestMoveKeepsEarlierCopies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	unproven := errors.New("no proof")
+	err := deleteLatestCopy(c, func(string) error { return unproven })
+	if _, gone := os.Stat(filepath.Join(c.RemovedDir(), latestCopy, "second")); !errors.Is(err, unproven) || gone != nil {
+		t.Fatalf("without a proof: got %v, and %v", err, gone)
+	}
+	// The power failed during an earlier deletion.
+	if err := os.MkdirAll(filepath.Join(c.RemovedDir(), "deleting", "rest"), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for range 2 { // a move can be repeated
-		if err := deleteLatestCopy(c); err != nil {
+		if err := deleteLatestCopy(c, func(string) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		left, err := filepath.Glob(filepath.Join(c.RemovedDir(), "*", "*"))
