@@ -23,17 +23,21 @@ S3 credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
 const noArchiveMessage = "no archive specified: use --config or --socket of a node with archive.url, or --from URL and --of CLUSTER"
 
 // archiveFlags selects an archive.
-type archiveFlags struct{ url, cluster, group, keyFile string }
+type archiveFlags struct {
+	url, cluster, group, keyFile string
+	generation                   uint
+}
 
 func (f *archiveFlags) register(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
+	p.UintVar(&f.generation, "generation", 0, "if a shard has been restored in place, the `number` of its history in the archive, from 1 (default: the newest)")
 }
 
 func (f *archiveFlags) options() archive.Options {
-	return archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group}
+	return archive.Options{URL: f.url, KeyFile: f.keyFile, Cluster: f.cluster, Group: f.group, Generation: int(f.generation)}
 }
 
 // usesNodeArchive reports whether the local node supplies the unset flags. Complete flags must work

@@ -26,9 +26,10 @@ func (a *app) restoreCmd() *cobra.Command {
 	var o restore.Options
 	var lsn, epoch uint64
 	var at string
+	var shard shardRestoreFlags
 	latest := false
 	cmd := &cobra.Command{
-		Use:   "restore DIR",
+		Use:   "restore [DIR]",
 		Short: "Restore a data directory from an archive to a point in time",
 		Long: `Restore the newest usable backup before the recovery target into DIR, and replay the archived log up to
 the target. A log that is complete needs no backup. DIR must be empty or a new volume. The result is a new single-node cluster. It needs a
@@ -40,10 +41,14 @@ All groups are restored, each additional one to DIR/group-NAME. With --group, DI
 that group. --to-lsn, --epoch and --backup concern one group. The output names any group that is left
 out, and marks its directory so that it does not start empty.
 
-With --in-place, one lost group returns to its sharded cluster. First stop its members, move their
-directories of the group away, and give the group a new archive.url, since it starts a new history.
-Old members are not fenced. Stop unreachable ones permanently: if they return with their data, they
-can accept writes for the same slots.
+With --in-place and without DIR, one group of a sharded cluster is restored while the nodes run. The
+local node receives the copy and adds the group's other members, or those in --members. The group
+serves once it has a standby. A group that may still have data needs --force. Every node that learns
+of the restore moves its former copy to DATA/replaced. The group continues in a new generation of
+its archive.
+
+Former members that reach no other node are not fenced. Stop them permanently: if enough of them
+return together with their data, they can accept writes for the same slots.
 
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
@@ -51,11 +56,19 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 ` + archiveHelp,
 		Example: `  replctl restore /var/lib/repld --from file:///backup/repld --of shop --as shop-2 --node a --latest
   replctl restore /tmp/look --config repld.yml --as shop-look --to-time 2026-11-24T14:01:00Z
-  replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033`,
-		Args: cobra.ExactArgs(1),
+  replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033
+  replctl restore --in-place --group g1 --to-time 10m --force`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if o.InPlace {
+				return cobra.MaximumNArgs(1)(cmd, args)
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			o.ToLSN, o.Epoch, o.Dir = wal.LSN(lsn), wal.Epoch(epoch), filepath.Clean(args[0])
+			if o.ToLSN, o.Epoch = wal.LSN(lsn), wal.Epoch(epoch); len(args) > 0 {
+				o.Dir = filepath.Clean(args[0])
+			}
 			if o.ToTime, err = parseTime(at, a.now()); err != nil {
 				return usageError("--to-time: %v", err)
 			}
@@ -67,6 +80,17 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			}
 			if given != 1 {
 				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
+			}
+			if f.generation != 0 && a.group == "" {
+				return usageError("--generation concerns one group: give --group NAME")
+			}
+			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
+			// Keep the data private in any target directory.
+			defer platform.Umask(platform.Umask(0o077))
+			if o.InPlace {
+				return a.restoreShard(cmd.Context(), *f, o, shard, latest)
+			} else if shard.members != nil || shard.alone {
+				return usageError("--members and --alone need --in-place")
 			}
 			return a.restoreNode(cmd.Context(), *f, o, latest)
 		},
@@ -82,6 +106,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.StringVar(&o.Backup, "backup", "", "`id` of the backup to begin with (default: the newest that is usable)")
 	p.BoolVar(&o.Force, "force", false, "move existing contents of DIR to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
 	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
+	p.StringSliceVar(&shard.members, "members", nil, "with --in-place, the group's `nodes`, such as a,b,w:witness (default: its current members)")
+	p.BoolVar(&shard.alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
@@ -100,42 +126,37 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 		return err
 	}
 	o.Of, o.Node = plan.selected[0].archive.cluster, cmp.Or(o.Node, node)
-	isPartial, partialErr := migrate.CopyHasPartialImport, errPartialImport
-	if o.InPlace {
-		if o.Cluster, err = a.checkInPlaceRestore(o.Dir); err != nil {
-			return err
-		}
-		isPartial, partialErr = migrate.HasPartialImport, errPartialImportInPlace
-		plan.omitted, plan.misplaced = nil, "" // the other groups are running
-	} else if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
+	if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 	}
-	o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
-	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return isPartial(v) }
-	// Keep the data private in any target directory.
-	defer platform.Umask(platform.Umask(0o077))
+	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.CopyHasPartialImport(v) }
 	out, err := a.restoreGroups(ctx, o, plan)
 	if len(out.Groups) > 0 {
 		err = cmp.Or(a.emit(out, func(w io.Writer) {
 			for _, r := range out.Groups {
-				restoreText(w, r, latest, o.InPlace)
+				restoreText(w, r, latest)
+				fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
 			}
 			omittedText(w, out.Omitted, plan.misplaced)
 		}), err)
 	}
-	if errors.Is(err, restore.ErrNotEmpty) {
-		return &exitCodeError{code: exitRefused, err: err}
+	if err == nil && slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
+		return &exitCodeError{code: exitDegraded, err: errPartialImport}
 	}
-	if errors.Is(err, restore.ErrEndsEarly) {
+	return withRestoreCode(err)
+}
+
+// withRestoreCode gives the error of a restore its exit code.
+func withRestoreCode(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, restore.ErrNotEmpty):
+		return &exitCodeError{code: exitRefused, err: err}
+	case errors.Is(err, restore.ErrEndsEarly):
 		return &exitCodeError{code: exitDifference, err: err}
 	}
-	if err != nil {
-		return withDamageCode(err)
-	}
-	if slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
-		return &exitCodeError{code: exitDegraded, err: partialErr}
-	}
-	return nil
+	return withDamageCode(err)
 }
 
 var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +
@@ -146,7 +167,7 @@ var errPartialImportInPlace = errors.New("the recovery target is inside an impor
 	"group aborts it if the source was a file, and otherwise refuses clients until " +
 	"replctl import --cut-over; to avoid that, restore to a point before or after the import")
 
-func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
+func restoreText(w io.Writer, r restore.Result, latest bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
 	if !r.RecoveryPoint.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.RecoveryPoint.UTC().Format(time.RFC3339Nano))
@@ -169,10 +190,4 @@ func restoreText(w io.Writer, r restore.Result, latest, inPlace bool) {
 	if r.Aside != "" {
 		fmt.Fprintf(w, "  the previous contents were moved to %s\n", r.Aside)
 	}
-	if inPlace {
-		_, _ = fmt.Fprintln(w, "  old members are not fenced: permanently stop all that still have the group's data")
-		_, _ = fmt.Fprintf(w, "  start the group's nodes, then run replctl promote %s with the same --group\n", r.Node)
-		return
-	}
-	fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
 }

@@ -58,7 +58,7 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 		}
 		if !hasOnlyDefaultGroup(configured) {
 			for _, l := range configured {
-				g := archiveFlags{url: f.url, cluster: cmp.Or(f.cluster, l.Cluster), group: l.Group, keyFile: f.keyFile}
+				g := archiveFlags{url: f.url, cluster: cmp.Or(f.cluster, l.Cluster), group: l.Group, keyFile: f.keyFile, generation: f.generation}
 				if g.url == "" {
 					g.url, g.keyFile = l.ArchiveURL, cmp.Or(g.keyFile, l.ArchiveKeyFile)
 				}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 )
 
@@ -49,6 +47,7 @@ func (a *app) slotsStatusCmd() *cobra.Command {
   serving             it owns its slots
   down                it owns them, but has had no active for longer than a failover takes
   unclaimed, claimed  it waits for the other groups at the first start, or has lost its data
+  restoring           it has been restored, and waits for its first standby
   conflict            its data contradicts the configuration
   unknown             none of its data nodes answers
 
@@ -176,25 +175,4 @@ func (a *app) isSharded(ctx context.Context) (sharded bool) {
 		return nil
 	})
 	return sharded
-}
-
-// checkInPlaceRestore returns an error unless dir is the directory of a sharded group that this
-// node opens with its configured members.
-func (a *app) checkInPlaceRestore(dir string) (cluster string, err error) {
-	if a.config == "" || a.group == "" {
-		return "", usageError("--in-place needs --config and --group")
-	}
-	c, err := a.groupConfig()
-	if err != nil {
-		return "", err
-	}
-	switch abs, _ := filepath.Abs(dir); {
-	case !c.Sharded():
-		return "", usageError("--in-place is for one group of a sharded cluster; use --as NAME")
-	case abs != c.Data:
-		return "", usageError("with --in-place, DIR must be %s", c.Data)
-	case len(c.Join) > 0 || c.Role == config.RoleWitness:
-		return "", usageError("%s would wait to join %s: list it in peers and in the group's nodes, and move %s and %s away", c.Node, c.Group, c.Data, c.RemovedDir())
-	}
-	return c.Cluster, nil
 }

@@ -24,6 +24,7 @@ type groupSupervisor struct {
 	parent     *daemon
 	logLimiter *connlimit.LogLimiter
 	ready      chan struct{}
+	retry      map[string]chan struct{} // by group, capacity 1: reopen it now if it has failed
 }
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
@@ -35,6 +36,13 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	sharding, err := shardingOptions(c, d.logger)
 	if err != nil {
 		return nil, err
+	}
+	if sharding != nil {
+		sharding.InstallRestored = g.installRestored
+	}
+	g.retry = map[string]chan struct{}{}
+	for _, name := range c.GroupNames() {
+		g.retry[name] = make(chan struct{}, 1)
 	}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
 		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(), Sharding: sharding,
@@ -109,7 +117,7 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
 	stopped := false
-	return g.parent.supervise(ctx, func() (err error) {
+	return g.parent.supervise(ctx, g.retry[name], func() (err error) {
 		if stopped {
 			addStopped(-1)
 		}

@@ -38,6 +38,7 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 				}
 				return max(int64(u.AvailBytes), 1)
 			},
+			ReplacedFile: filepath.Join(c.Data, "replaced.json"),
 		},
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", c.Listen) },
 		Hosts:  hostNames(c),
@@ -71,14 +72,27 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 // followPlacement runs a sharded group whenever this node is one of its members, until ctx ends or
 // the group fails. It calls absent whenever the group runs elsewhere.
 func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*config.Config) *daemon, absent func()) (err error) {
+	replaced := false // the group's first members no longer apply
 	for err == nil && ctx.Err() == nil {
 		d := newDaemon(c)
-		if c.HasToJoin() {
+		var installed bool
+		switch installed, err = d.installRestored(); {
+		case installed, err != nil:
+			replaced = false
+		case c.HasToJoin(), replaced:
 			absent()
 			err = d.joinWhenMember(ctx)
-		} else if err = d.run(ctx); errors.Is(err, node.ErrRemoved) && !mayStillWrite(err) {
-			d.logger.Info("the group has left this node", "data", c.RemovedDir())
-			err = setCopyAside(c)
+			replaced = false
+		default:
+			err = d.runUnlessReplaced(ctx)
+			switch replaced = errors.Is(err, sharding.ErrReplaced); {
+			case mayStillWrite(err):
+			case replaced:
+				err = d.setReplacedAside()
+			case errors.Is(err, node.ErrRemoved):
+				d.logger.Info("the group has left this node", "data", c.RemovedDir())
+				err = setCopyAside(c)
+			}
 		}
 		if err == nil && ctx.Err() == nil {
 			c, err = d.load()
@@ -91,7 +105,7 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 const invitationTimeout = 3 * time.Second
 
 // joinWhenMember waits until the group lists this node, and stores its invitation. It returns nil
-// when ctx ends.
+// when ctx ends, or when a restored copy is ready.
 func (d *daemon) joinWhenMember(ctx context.Context) error {
 	for {
 		active, err := d.siblings.Directory().AwaitMembership(ctx, d.config.Group)

@@ -12,8 +12,8 @@ import (
 // supervise acts as a service manager for one part of the process. When run fails, it passes the
 // error to down and retries with exponential backoff. A removed node is retried only on SIGHUP,
 // because an operator must empty its directory first. A node that may still be writing is never
-// retried.
-func (p *program) supervise(ctx context.Context, run func() error, down func(error)) error {
+// retried. A value on retry, which may be nil, ends the backoff.
+func (p *program) supervise(ctx context.Context, retry <-chan struct{}, run func() error, down func(error)) error {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		began := time.Now()
 		err := run()
@@ -41,6 +41,7 @@ func (p *program) supervise(ctx context.Context, run func() error, down func(err
 		select {
 		case <-time.After(pause):
 		case <-sighup:
+		case <-retry:
 		case <-ctx.Done():
 			return nil
 		}

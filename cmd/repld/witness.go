@@ -72,7 +72,7 @@ func witnessFiles(dir string) (files []string, err error) {
 func (p *program) superviseWitness(ctx context.Context, from config.LoadOptions) {
 	logger := p.log.With("file", filepath.Base(from.File))
 	load := func() (*config.Config, error) { return config.Load(from) }
-	err := p.supervise(ctx, func() error {
+	err := p.supervise(ctx, nil, func() error {
 		c, err := load()
 		if err != nil {
 			return err

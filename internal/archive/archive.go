@@ -29,6 +29,9 @@ type Options struct {
 	Rate    int64  // transfer limit in bytes per second; 0 is unlimited
 	Store   Store  // instead of URL, for tests
 	Create  bool   // create the archive if it does not exist
+	// Generation selects one of the histories that a restored shard has had, from 1. The default is
+	// the newest.
+	Generation int
 }
 
 // Archive holds the backups and the archived log of one group.
@@ -58,6 +61,11 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	fingerprint, err := a.loadEncryptionKey()
 	if err != nil {
 		return nil, err
+	}
+	if a.o.Generation == 0 {
+		if a.o.Generation, err = a.newestGeneration(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := a.openMetadata(ctx, fingerprint); err != nil {
 		return nil, err
@@ -117,7 +125,9 @@ func (a *Archive) storedSize(n int64) int64 {
 }
 
 // objectKey returns the store key of a name in this archive.
-func (a *Archive) objectKey(name string) string { return path.Join(a.o.Cluster, a.o.Group, name) }
+func (a *Archive) objectKey(name string) string {
+	return path.Join(a.o.Cluster, a.o.Group, generationFolder(a.o.Generation), name)
+}
 
 // hasher returns the hash that computes content addresses.
 func (a *Archive) hasher() hash.Hash {

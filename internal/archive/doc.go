@@ -15,6 +15,8 @@
 //	  notes/protected-ID             expiry keeps that backup and the log after it
 //	  notes/reading-ID-NONCE         the same, for an hour after the note was last written
 //	  notes/expiring-ID-NONCE        for an hour, no reader begins: expiry may remove that backup
+//	  generations/N/                 this layout again, from N = 2, after each restore of a shard
+//	                                 into its own cluster; begins with its history/ID
 //
 // Notes are empty. They are hints in so far as every reader verifies what it reads.
 //

@@ -27,7 +27,10 @@ func Find(ctx context.Context, url, cluster string) ([]Location, error) {
 	for after := ""; ; {
 		err = s.List(ctx, prefix, after, func(i ObjectInfo) error {
 			parts := strings.SplitN(i.Key, "/", 3)
-			if len(parts) < 3 || parts[2] != metadataName && !isArchiveObject(parts[2]) {
+			if len(parts) < 3 {
+				return nil
+			}
+			if _, name := splitGeneration(parts[2]); name != metadataName && !isArchiveObject(name) {
 				return nil
 			}
 			all = append(all, Location{parts[0], parts[1]})

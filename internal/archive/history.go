@@ -21,18 +21,9 @@ var ErrForeign = errors.New("the archive holds another history")
 // HistoryID returns the id of the archive's history, by its label and the given backups. It returns
 // "" if none has an id, as in an archive of an earlier release, and ErrForeign if they disagree.
 func (a *Archive) HistoryID(ctx context.Context, backups ...Backup) (string, error) {
-	var ids []string
-	err := a.list(ctx, historyFolder, func(name string, _ ObjectInfo) error {
-		ids = append(ids, strings.TrimPrefix(name, historyFolder+"/"))
-		return nil
-	})
+	ids, err := a.historyIDs(ctx, backups)
 	if err != nil {
-		return "", fmt.Errorf("read the history id of the archive: %w", err)
-	}
-	for _, b := range backups {
-		if b.History != "" && !slices.Contains(ids, b.History) {
-			ids = append(ids, b.History)
-		}
+		return "", err
 	}
 	switch len(ids) {
 	case 0:
@@ -42,6 +33,35 @@ func (a *Archive) HistoryID(ctx context.Context, backups ...Backup) (string, err
 	}
 	return "", fmt.Errorf("%w: it mixes %s; move all but one out of %s (replctl backup list -o json names the history of each backup)",
 		ErrForeign, strings.Join(ids, " and "), a.objectKey(""))
+}
+
+func (a *Archive) historyIDs(ctx context.Context, backups []Backup) (ids []string, err error) {
+	err = a.list(ctx, historyFolder, func(name string, _ ObjectInfo) error {
+		ids = append(ids, strings.TrimPrefix(name, historyFolder+"/"))
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the history id of the archive: %w", err)
+	}
+	for _, b := range backups {
+		if b.History != "" && !slices.Contains(ids, b.History) {
+			ids = append(ids, b.History)
+		}
+	}
+	return ids, nil
+}
+
+// Owners returns the ids of all histories that have written to the archive. It reads the backups
+// only if the label has expired.
+func (a *Archive) Owners(ctx context.Context) ([]string, error) {
+	if ids, err := a.historyIDs(ctx, nil); ids != nil || err != nil {
+		return ids, err
+	}
+	backups, err := a.Backups(ctx)
+	if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
+		return nil, err
+	}
+	return a.historyIDs(ctx, backups)
 }
 
 // MatchHistoryID is History for a node of the history id. It returns ErrForeign if both ids are

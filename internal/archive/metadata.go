@@ -53,7 +53,7 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 		return fmt.Errorf("about.json of the archive: %w", err)
 	}
 	switch {
-	case have.Format != Format:
+	case have.Format != Format && have.Format != formatSuperseded:
 		return fmt.Errorf("%w: found %d, this version supports %d", ErrVersion, have.Format, Format)
 	case have.Cluster != o.Cluster || have.Group != o.Group:
 		return fmt.Errorf("about.json of the archive: %w: it belongs to cluster %q, group %q", ErrDamaged, have.Cluster, have.Group)

@@ -96,7 +96,7 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	for _, p := range o.Peers {
 		known = known || p.Name == f.Preferred && !p.Witness
 	}
-	if !known && !o.Joined {
+	if !known && !o.Joined && o.Slots == nil {
 		bad("node options: preferred active %q is not a data node", f.Preferred)
 	}
 }

@@ -34,6 +34,11 @@ func (n *Node) sendInvitation(peer replicate.PeerInfo, c net.Conn) {
 	if !member || m.Epoch != n.group.Fence.Epoch() || !n.group.Active() && !n.group.IsFollowing() {
 		return
 	}
+	if len(roster) < 3 && n.o.directory() != nil {
+		// The second member of a restored shard keeps this list, which must suffice for its
+		// settings.
+		roster = n.o.AllNodes().Without(m.Hearsay...)
+	}
 	var delay time.Duration
 	if d := m.Intent.Delays[peer.Node]; d.Inherited {
 		delay = d.For

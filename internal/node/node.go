@@ -72,6 +72,9 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	n := &Node{o: o, logger: o.Logger.With("node", o.Name), failed: make(chan struct{}), ready: make(chan struct{})}
 	n.o.Logger = n.logger
+	if d := o.directory(); d != nil {
+		n.o.Archive.Replaced = func(history string) bool { return d.IsReplaced(o.Group, history) }
+	}
 	defer func() {
 		if err != nil && n.lock != nil {
 			err = errors.Join(err, n.lock.Close())

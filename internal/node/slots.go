@@ -52,7 +52,8 @@ func (n *Node) slotTasks() []group.Task {
 	switch {
 	case n.slots != nil:
 		run := func(ctx context.Context) error { return n.slots.Run(ctx, n.server.PublishFromGroup) }
-		return append(n.o.placementTasks(n.members, n.alarms), group.Task{Name: "slots", Run: run})
+		return append(n.o.placementTasks(n.members, n.alarms),
+			group.Task{Name: "slots", Run: run}, group.Task{Name: "restored members", Run: n.slots.AddRestoredMembers})
 	case n.rejectsSlotRecord():
 		return []group.Task{{Name: "slots", Run: n.watchForSlotRecord}}
 	}

@@ -30,6 +30,8 @@ type ShardingOptions struct {
 	// DeleteCopy implements admin.PathDeleteCopy. It must keep a group directory for which check
 	// fails.
 	DeleteCopy func(group string, check func(dir string) error) error
+	// InstallRestored implements admin.PathInstallRestored.
+	InstallRestored func(ctx context.Context, group string, req admin.InstallRequest) error
 }
 
 func newDirectory(o sharding.Options) *sharding.Directory {
@@ -85,6 +87,12 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 		}
 		api.ServeHTTP(w, r)
 	})
+	for _, a := range g.o.Sharding.Groups {
+		install := func(ctx context.Context, req admin.InstallRequest) error {
+			return g.o.Sharding.InstallRestored(ctx, a.Group, req)
+		}
+		mux.Handle(admin.GroupPrefix+a.Group+admin.PathInstallRestored, admin.InstallHandler(g.o.Sharding.Logger, install))
+	}
 	mux.HandleFunc(admin.NodePrefix+"{node}/", func(w http.ResponseWriter, r *http.Request) {
 		name, next := r.PathValue("node"), local
 		if name != g.o.Node {

@@ -44,6 +44,7 @@ type Options struct {
 	CacheFile      string          // keeps the members of all groups over a restart; optional
 	MachinesFile   string          // keeps which machines have left over a restart; optional
 	FreeBytes      func() int64    // returns the free disk space, 0 if unknown; optional
+	ReplacedFile   string          // keeps the histories that restores have replaced; optional
 	TLS            *certs.Identity // nil for plain text
 	Dial           DialFunc
 	Logger         *slog.Logger
@@ -56,6 +57,8 @@ type Directory struct {
 	relays  map[string]*relay // by group
 	slotMap atomic.Pointer[slots.Map]
 	dropped atomic.Uint64
+	// replacing serializes changes of mu.replaced and of its file. It is locked before mu.
+	replacing sync.Mutex
 
 	savedMachines struct { // locked before mu
 		sync.Mutex
@@ -74,6 +77,9 @@ type Directory struct {
 		outages    map[string]*outage  // by group
 		reporters  map[string]bool     // by group; see ReportOutages
 		machines   map[string]standing // by node
+		replaced   replacedHistories
+		restored   map[string]string // by group: the history of a restored copy that is ready here
+		waiting    map[string]bool   // groups for which this node awaits an invitation
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
 	}
@@ -90,6 +96,7 @@ func NewDirectory(o Options) *Directory {
 	d.mu.Lock() // against the timers of the outages
 	defer d.mu.Unlock()
 	d.mu.machines = d.readMachines()
+	d.mu.replaced, d.mu.restored, d.mu.waiting = d.readReplaced(), map[string]string{}, map[string]bool{}
 	cached := d.readCache()
 	d.mu.confirmed = memberCache{}
 	maps.Copy(d.mu.confirmed, cached)
@@ -130,8 +137,9 @@ func (d *Directory) rebuildLocked() {
 	candidates := map[string][]report{}
 	add := func(from Endpoint, reports map[string]report) {
 		for name, r := range reports {
-			r.from = from
-			candidates[name] = append(candidates[name], r)
+			if r.from = from; !d.mu.replaced.has(name, r.History) {
+				candidates[name] = append(candidates[name], r)
+			}
 		}
 	}
 	add(d.o.Self, d.mu.local)
@@ -196,6 +204,10 @@ func (d *Directory) isDataNode(name string) bool {
 // caller has its data: nodes that have lost their volumes do not know where it has moved.
 func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 	g := d.mu.best[group].GroupPlacement
+	if g.State == admin.SlotsUnclaimed {
+		g.LastMembers = d.mu.confirmed[group]
+	}
+	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
 		if g.State == admin.SlotsUnclaimed && slices.Contains(d.mu.callers[name].serving, group) {
 			g.State = admin.SlotsConflict
@@ -263,7 +275,7 @@ func (d *Directory) otherHistory(own report) (node string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for from, result := range d.mu.polled {
-		if r := result.Groups[own.Group]; owns(own) && owns(r) && r.History != own.History {
+		if r := result.Groups[own.Group]; owns(own) && owns(r) && r.History != own.History && !d.mu.replaced.has(own.Group, r.History) {
 			node = max(node, from.Node)
 		}
 	}
@@ -285,18 +297,30 @@ func (d *Directory) await(ctx context.Context, group string, done func(report) b
 	return report{}, context.Cause(ctx)
 }
 
-// AwaitMembership waits until the active of a group lists this node, and returns its address.
+// AwaitMembership waits until the active of a group lists this node, and returns its address. It
+// returns [ErrReplaced] if a restored copy is ready on this node.
 func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr string, err error) {
-	r, err := d.await(ctx, group, func(r report) bool { return r.invites(d.o.Self.Node) })
+	d.setWaiting(group, true)
+	defer d.setWaiting(group, false)
+	r, err := d.await(ctx, group, func(r report) bool { return d.restoredCopyIsReady(group) || r.invites(d.o.Self.Node) })
+	if err == nil && d.restoredCopyIsReady(group) {
+		return "", ErrReplaced
+	}
 	return r.from.Addr, err
 }
 
-// AwaitRemoval returns election.ErrRemoved once this node's copy of a group is obsolete, or nil
-// when ctx ends. The group cannot tell a node that was down while all its peers moved away.
-func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) error {
-	obsolete := func(r report) bool { return r.supersedes(o.Own, members.Get(), o.AllNodes()) }
-	if _, err := d.await(ctx, o.Group, obsolete); err != nil {
-		return nil
-	}
-	return election.ErrRemoved
+// AwaitRemoval returns election.ErrRemoved or [ErrReplaced] once this node's copy of a group is
+// obsolete, or nil when ctx ends. The group cannot tell a node that was down while all its peers
+// moved away.
+func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) (why error) {
+	_, _ = d.await(ctx, o.Group, func(r report) bool { // fails only when ctx ends
+		switch own := members.Get(); {
+		case d.replacesCopy(r, own):
+			why = ErrReplaced
+		case r.supersedes(o.Own, own, o.AllNodes()):
+			why = election.ErrRemoved
+		}
+		return why != nil
+	})
+	return why
 }

@@ -24,4 +24,11 @@
 // and HTTP follows. Any node may read reports and status. Everything else, and the content of
 // reports, is accepted only from data nodes: those in the configuration, and those that a data node
 // reports as holding a group.
+//
+// # Restore
+//
+// A restored group begins a new history on one node, and names the histories that it replaces.
+// Directories pass that set on and store it. A process that knows a replaced history ignores its
+// reports and closes its own copy of it ([ErrReplaced]). The restored node adds each of the other
+// members once that node has no copy ([Owner.AddRestoredMembers]).
 package sharding

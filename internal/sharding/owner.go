@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
 	"repld/internal/redis/backend"
 )
 
@@ -40,6 +41,9 @@ type Owner struct {
 	refusal   atomic.Pointer[error] // nil while the group may serve
 	contact   func() backend.Contact
 	hasQuorum atomic.Bool // as of the last refresh
+	// awaitsStandby is set while a restored copy is the only one, so that no acknowledged write has
+	// fewer copies than configured (R1). It is owned by Run.
+	awaitsStandby bool
 }
 
 var _ backend.Cluster = (*Owner)(nil)
@@ -57,6 +61,9 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 		claim: claim{directory.o.Space, options.Group, *options.Slots}, contact: group.NewBackend(g).Contact,
 	}
 	o.refusal.Store(new(backend.ErrSlotsPending))
+	// AddRestoredMembers reports an error.
+	record, err := shardrestore.ReadRecord(options.FS, options.Dir)
+	o.awaitsStandby = err != nil || len(record.Add) > 0 && !record.Alone
 	g.Roster.PollAllPeers()
 	return o
 }
@@ -146,6 +153,9 @@ func (o *Owner) refresh(ctx context.Context) {
 			r.Problem, needsOperator = err.Error(), errors.Is(err, errDataLost) || errors.Is(err, errDataElsewhere)
 		}
 	}
+	if o.awaitsStandby = o.awaitsStandby && !hasStandby(r.GroupPlacement); o.awaitsStandby && r.State == admin.SlotsServing {
+		r.State, r.Problem = admin.SlotsRestoring, "it has been restored, and waits for its first standby; see replctl status "+r.Group
+	}
 	if r.Active == "" && r.Problem == "" {
 		r.Problem = "it has never had an active; see replctl status " + r.Group
 	}
@@ -162,7 +172,7 @@ func (o *Owner) refresh(ctx context.Context) {
 	r.Open = r.Open || r.Follows && o.claim.space == "" // a single group exchanges no reports
 	o.hasQuorum.Store(r.hasQuorum())
 	o.directory.setLocal(r.Group, &r)
-	mismatch := o.directory.mismatch()
+	mismatch := cmp.Or(o.directory.mismatch(), o.directory.replacedActive(r.Group))
 	setAlarm(o.alarms, alarmDirectory, mismatch != "", mismatch)
 }
 

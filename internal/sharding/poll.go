@@ -33,6 +33,9 @@ type pollResult struct {
 	// new disk to groups that have left all nodes in its configuration.
 	Sources  []Endpoint          `json:"sources"`
 	Machines map[string]standing `json:"machines,omitempty"`
+	// Replaced lists the histories that restores have replaced, as far as the process knows. It
+	// is nil if the process runs release 0.3.0.
+	Replaced replacedHistories `json:"replaced"`
 	err      error
 }
 
@@ -44,6 +47,7 @@ type caller struct {
 	// serving lists the groups with a complete record on a caller that is not a known data node.
 	// Such a caller is not trusted, so the list can only prevent a claim.
 	serving []string
+	waiting []string // groups of which it has no copy, and for which it awaits an invitation
 }
 
 // serveReports responds once the local reports differ from the version that the caller has seen.
@@ -51,7 +55,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	seen, _ := strconv.ParseUint(r.FormValue("seen"), 10, 64) // 0 is no version
 	ctx, cancel := context.WithTimeout(r.Context(), pollWait)
 	defer cancel()
-	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now()}
+	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now(), waiting: r.URL.Query()["waiting"]}
 	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]
@@ -60,6 +64,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
 		d.mu.callers[from.Node] = from
 		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local), Machines: maps.Clone(d.mu.machines)}, d.mu.changed
+		result.Replaced = d.mu.replaced
 		for _, a := range d.o.Groups {
 			if source := d.mu.best[a.Group].from; source.Node != "" && source != d.o.Self {
 				result.Sources = append(result.Sources, source)
@@ -82,6 +87,9 @@ func (d *Directory) poll(ctx context.Context, e Endpoint) {
 	var last pollResult
 	for ctx.Err() == nil {
 		next := d.fetchReports(ctx, e, last.Version)
+		if err := d.addReplaced(next.Replaced); err != nil {
+			d.o.Logger.Warn("could not store which histories have been replaced", "error", err)
+		}
 		d.mu.Lock()
 		if d.mu.polled[e] = next; next.Version != last.Version || !slices.Equal(next.Sources, last.Sources) {
 			d.learnStandingsLocked(e.Node, next.Machines)
@@ -130,6 +138,7 @@ func (d *Directory) pollQuery(seen uint64) url.Values {
 			query.Add("serving", name)
 		}
 	}
+	query["waiting"] = slices.Collect(maps.Keys(d.mu.waiting))
 	return query
 }
 

@@ -7,10 +7,11 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/base/strictjson"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
 )
 
 const (
-	recordSetting = "slots" // name of the replicated setting
+	recordSetting = shardrestore.SlotsSetting
 	recordVersion = 1
 	rangeOwned    = "owned"
 )

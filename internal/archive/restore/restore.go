@@ -48,6 +48,14 @@ type Options struct {
 	InPlace bool
 	// WithNode is set for an additional group that is restored because its whole node is.
 	WithNode bool
+
+	// Roster, if set, lists the nodes that the restored group knows. All but Node count as removed
+	// until they are added, so the group needs none of them to start.
+	Roster failover.Roster
+	// Files are further files of Dir, by name. No node starts before all of them exist.
+	Files map[string][]byte
+	// Reserve, if positive, is the disk space that must remain free after the backup is fetched.
+	Reserve int64
 }
 
 // Result describes a completed restore.
@@ -75,6 +83,8 @@ type Result struct {
 	PartialImport bool `json:"partial_import,omitempty"`
 	// Warnings name the backups that could not be used.
 	Warnings []string `json:"warnings,omitempty"`
+	// Generation is that of the archive, if the group has been restored into its cluster before.
+	Generation int `json:"generation,omitempty"`
 }
 
 // Run creates a data directory from the newest usable backup at or before the recovery target and
@@ -93,6 +103,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
 	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group}
+	if n := r.Archive.Generation(); n > 1 {
+		r.result.Generation = n
+	}
 	lock, err := r.lockAndPrepareDir()
 	if err != nil {
 		return r.result, err
@@ -142,6 +155,11 @@ func (r *restorer) run(ctx context.Context) error {
 		kind := archive.ErrNotFound
 		if !tried && len(r.result.Warnings) == 0 && r.Backup == "" {
 			kind = ErrNothingArchived
+		}
+		if n := r.Archive.Generation(); n > 1 {
+			// The group had data, so a restore of its node must not go on without it.
+			kind = archive.ErrNotFound
+			err = fmt.Errorf("%w; for a point before the group's last restore, use --group %s --generation %d", err, r.Group, n-1)
 		}
 		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}
@@ -198,6 +216,9 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 		r.result.Backup = ""
 		return path, err
 	}
+	if err := r.checkSpace(b.TotalSize()); err != nil {
+		return nil, err
+	}
 	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
 		b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
 	last := time.Now()
@@ -207,6 +228,16 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 			r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
 		}
 	})
+}
+
+// checkSpace refuses a backup that would take the reserve of a node that runs on the same disk.
+func (r *restorer) checkSpace(size int64) error {
+	usage, err := vfs.Default.GetDiskUsage(r.dir)
+	if r.Reserve <= 0 || err != nil || uint64(size+r.Reserve) <= usage.AvailBytes {
+		return nil // a file system that reports no usage fails when it is full
+	}
+	return fmt.Errorf("the backup has %d MiB and the node's reserve is %d MiB, but only %d MiB are free in %s; free space, or restore on another node",
+		size>>20, r.Reserve>>20, usage.AvailBytes>>20, r.Dir)
 }
 
 // checkEnd refuses a path that ends before the target, or before a damaged backup that it stands in
@@ -392,7 +423,7 @@ func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) err
 		return err
 	}
 	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
-	if _, err := failover.NewHistory(vfs.Default, r.dir); err != nil {
+	if err := r.beginHistory(); err != nil {
 		return err
 	}
 	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
@@ -407,6 +438,18 @@ func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) err
 		err = fence.SetVoter(true)
 	}
 	return errors.Join(err, fence.Close())
+}
+
+// beginHistory writes the membership record of the new history.
+func (r *restorer) beginHistory() error {
+	id, err := failover.NewHistory(vfs.Default, r.dir)
+	if err != nil || r.Roster == nil {
+		return err
+	}
+	return failover.WriteMembers(vfs.Default, r.dir, &failover.Members{
+		Cluster: failover.ClusterID{ID: id, Final: true}, Moved: true,
+		Roster: r.Roster, Left: slices.Sorted(slices.Values(r.Roster.Without(r.Node).Names())),
+	})
 }
 
 // applyPartialFrame appends the records of partialFrame up to the target to the new log, and
@@ -453,6 +496,11 @@ func (r *restorer) install(id datadir.Identity) error {
 	}
 	if r.WithNode {
 		if err := durable.ReplaceFile(fs, r.path(withNodeMarker), nil); err != nil {
+			return err
+		}
+	}
+	for name, content := range r.Files {
+		if err := durable.ReplaceFile(fs, r.path(name), content); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,8 @@ type ArchiveOptions struct {
 	// Where a blank node takes its first state from: active (default), archive.
 	Seed  string
 	Store archive.Store // instead of URL, for tests
+	// Replaced reports whether a restore has replaced a history of this group. It may be nil.
+	Replaced func(history string) bool
 
 	BackupEvery time.Duration // interval between scheduled backups, 0 = none
 	Retain      time.Duration // period that the schedule keeps restorable, 0 = delete nothing
@@ -91,6 +93,9 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 		return have, nil
 	}
 	ar, err := archive.Open(ctx, archive.Options{URL: a.o.Archive.URL, KeyFile: a.o.Archive.KeyFile, Cluster: a.o.Cluster, Group: a.o.Group, Rate: a.o.Archive.Rate, Store: a.o.Archive.Store, Create: true})
+	if err == nil {
+		ar, err = a.leaveReplacedHistory(ctx, ar)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open archive: %w", err)
 	}
@@ -160,7 +165,9 @@ func (a *Archiver) setFailure(err error) {
 	case err == nil && a.mu.failed != nil:
 		a.o.Logger.Info("log archiving resumed", "at", a.mu.at)
 	}
-	a.mu.failed = err
+	if a.mu.failed = err; errors.Is(err, archive.ErrForeign) {
+		a.mu.open = nil // a restore may turn out to have replaced that history
+	}
 	switch {
 	case err != nil:
 		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))

@@ -20,6 +20,9 @@ func (a *Archiver) HasHistory(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if ar.Generation() > 1 {
+		return true, nil
+	}
 	if found, err := ar.HasChunks(ctx); found || err != nil {
 		return found, err
 	}

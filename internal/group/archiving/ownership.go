@@ -50,6 +50,21 @@ func (a *Archiver) listAndCheckOwner(ctx context.Context, ar *archive.Archive) (
 	return l, nil
 }
 
+// leaveReplacedHistory returns the next generation of an archive whose history a restore has
+// replaced, and otherwise ar.
+func (a *Archiver) leaveReplacedHistory(ctx context.Context, ar *archive.Archive) (*archive.Archive, error) {
+	replaced, own := a.o.Archive.Replaced, a.o.HistoryID()
+	if replaced == nil || own == "" || replaced(own) {
+		return ar, nil
+	}
+	owners, err := ar.Owners(ctx)
+	if err != nil || len(owners) == 0 || slices.ContainsFunc(owners, func(id string) bool { return !replaced(id) }) {
+		return ar, err
+	}
+	a.o.Logger.Info("the restored group begins a new generation of its archive", "generation", ar.Generation()+1)
+	return ar.BeginGeneration(ctx, own)
+}
+
 // listTail lists the chunks from the end of this node's log on. It goes back to the start of that
 // log only if it must: to find a common position, or to fill a gap.
 func (a *Archiver) listTail(ctx context.Context, ar *archive.Archive, l *listing) (err error) {

@@ -205,6 +205,11 @@ func (s *Shipper) poll(ctx context.Context, overdue *overdueTimer) (err error) {
 	}
 	if err = s.appendNewFrames(ctx, s.source, overdue); err != nil {
 		s.source = nil // the archive may have been replaced
+		return err
+	}
+	superseded, err := s.source.Superseded(ctx)
+	if superseded {
+		return errors.New("the source group has been restored, and continues in another history; empty this group's directory to follow it")
 	}
 	return err
 }

@@ -26,6 +26,9 @@ const (
 	// PathRemoveMachine removes a machine that is a member of no group from the cluster: POST
 	// RemoveMachineRequest → Events. It belongs to the process.
 	PathRemoveMachine = "/v1/machines/remove"
+	// PathInstallRestored makes the node replace a group with the copy that replctl restore has
+	// prepared in its data directory. It returns once that copy is active: POST InstallRequest.
+	PathInstallRestored = "/v1/restored/install"
 	// NodePrefix, followed by a node name, sends a request to that node.
 	NodePrefix = "/nodes/"
 )
@@ -40,7 +43,22 @@ const (
 	SlotsClaimed   SlotState = "claimed"   // the group waits for the other groups to claim theirs
 	SlotsServing   SlotState = "serving"
 	SlotsConflict  SlotState = "conflict" // the group's state contradicts the configuration
+	// SlotsRestoring is the state of a restored group until it has a standby.
+	SlotsRestoring SlotState = "restoring"
 )
+
+// InstallRequest is the request of PathInstallRestored.
+type InstallRequest struct {
+	Plan bool `json:"plan,omitempty"` // only check that the cluster allows a restore
+}
+
+// InstallHandler serves PathInstallRestored.
+func InstallHandler(logger *slog.Logger, do func(context.Context, InstallRequest) error) http.Handler {
+	return streamHandler(&service{logger: logger}, true,
+		func(ctx context.Context, req InstallRequest, _ func(Event)) (Event, error) {
+			return Event{}, do(ctx, req)
+		})
+}
 
 // Placement is what one node knows about the groups that own slots, and where they run.
 type Placement struct {
@@ -62,6 +80,12 @@ type GroupPlacement struct {
 	// DownSince is set once no active has served the slots for longer than a failover takes. It is
 	// when the reporting node noticed the loss.
 	DownSince time.Time `json:"down_since,omitzero"`
+	// Histories lists the ids of the histories whose data the nodes have, or had when they last
+	// answered. There is more than one only in a conflict.
+	Histories []string `json:"histories,omitempty"`
+	// LastMembers lists the members that the group had when it last served, if Members comes from
+	// nodes without its data.
+	LastMembers []GroupMember `json:"last_members,omitempty"`
 	// Size is the configured number of members, which a move preserves.
 	Size    int           `json:"size,omitempty"`
 	Members []GroupMember `json:"members"`
@@ -205,6 +229,12 @@ func (c *Client) ForMember(group, node string) *Client {
 	other := c.ForGroup(group)
 	other.prefix = NodePrefix + url.PathEscape(node) + other.prefix
 	return other
+}
+
+// InstallRestored requests PathInstallRestored.
+func (c *Client) InstallRestored(ctx context.Context, req InstallRequest) error {
+	_, err := c.postAndStream(ctx, PathInstallRestored, req, nil)
+	return err
 }
 
 // ClaimSlots requests PathClaimSlots.

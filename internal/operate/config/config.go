@@ -101,10 +101,13 @@ type Config struct {
 	// SecurityWarnings lists the warnings about unauthorized access. They raise an alarm.
 	SecurityWarnings []string `key:"-"`
 
-	groupArchive Archive           // Archive of a group, also if this node is its witness
-	clientHost   string            // this node's client address in peers, if the group has moved
-	groupsYAML   *yaml.Node        // the groups list as written in the file
-	sources      map[string]source // key → where its value came from
+	groupArchive Archive // Archive of a group, also if this node is its witness
+	// firstNodes and firstWitnesses are the lists in the entry of a sharded group.
+	firstNodes, firstWitnesses []string
+
+	clientHost string            // this node's client address in peers, if the group has moved
+	groupsYAML *yaml.Node        // the groups list as written in the file
+	sources    map[string]source // key → where its value came from
 }
 
 // Peer is one node of the cluster.

@@ -54,7 +54,7 @@ func (c *Config) checkPreferred(p *problems) {
 	f := &c.Failover
 	known := slices.ContainsFunc(c.DataNodes(), func(x Peer) bool { return x.Name == f.Preferred })
 	switch {
-	case f.Preferred != "" && !known:
+	case f.Preferred != "" && !known && !c.Sharded(): // the members of a shard change
 		c.reportError(p, "failover.preferred", "%q is not among the peers that hold data", f.Preferred)
 	case f.Preferred == "" && f.TakeBack > 0:
 		c.reportError(p, "failover.take_back", "has no effect without failover.preferred")

@@ -33,7 +33,7 @@ func (c *Config) placeGroup(e groupEntry, process *Config, p *problems) {
 		return
 	}
 	first := slices.Concat(e.Nodes, e.Witnesses)
-	c.GroupSize = len(first)
+	c.GroupSize, c.firstNodes, c.firstWitnesses = len(first), e.Nodes, e.Witnesses
 	c.Peers = slices.DeleteFunc(c.Peers, func(x Peer) bool { return !slices.Contains(first, x.Name) })
 	moved := exists(c.InvitationPath()) || exists(c.RemovedDir()) && !exists(c.Data)
 	if hasPeer(c.Peers, c.Node) && !moved {
@@ -44,7 +44,7 @@ func (c *Config) placeGroup(e groupEntry, process *Config, p *problems) {
 	for _, x := range process.DataNodes() {
 		c.Join = append(slices.Clip(c.Join), x.Addr)
 	}
-	c.resetToDefaults([]string{"peers", "sync.members", "failover.preferred", "failover.take_back"})
+	c.resetToDefaults([]string{"peers", "sync.members"})
 	if process.Role != RoleWitness {
 		c.resetToDefaults([]string{"role"})
 	}

@@ -32,6 +32,7 @@ var kinds = []AlarmKind{
 	{"no-take-over", "No node would take over if the active failed.", "replctl status shows the cause and the fix."},
 	{"no-token", "The token (leader lock) cannot be read, so no node can be promoted.", "Start the missing voters, or check the token store."},
 	{"not-serving", "The active cannot answer reads or acknowledge writes.", "replctl status shows the cause and the fix."},
+	{"restored-members", "A restored group does not have all its members yet.", "replctl status names the nodes that it waits for."},
 	{"scrub", "The corruption scan could not read all of the log or state.", "Check the disk."},
 	{"service-differs", "A failover can lock clients out or stop the archive.", "Give all data nodes the same client and archive settings."},
 	{"shard-down", "A shard has had no active for longer than a failover takes.", "replctl slots status shows the cause and the fix."},

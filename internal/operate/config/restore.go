@@ -1,0 +1,52 @@
+package config
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"repld/internal/base/datadir"
+)
+
+// RestoringDir returns the directory in which replctl builds a restored copy of a sharded group.
+func (c *Config) RestoringDir() string { return c.besideData("restoring-" + c.Group) }
+
+// RestoredDir returns the name that RestoringDir gets once the node has admitted the copy. It
+// then replaces the group's directory.
+func (c *Config) RestoredDir() string { return c.besideData("restored-" + c.Group) }
+
+// ReplacedDir returns the directory that keeps the copies which restores have replaced.
+func (c *Config) ReplacedDir() string { return c.besideData(filepath.Join("replaced", c.Group)) }
+
+func (c *Config) besideData(name string) string { return filepath.Join(filepath.Dir(c.Data), name) }
+
+// MembersPath returns the directory of the group's membership record in the data directory dir.
+func (c *Config) MembersPath(dir string) string { return filepath.Join(dir, datadir.Groups, c.Group) }
+
+// FirstMembers returns the configured members of a sharded group, as NAME or NAME:witness.
+func (c *Config) FirstMembers() []string {
+	names := slices.Clone(c.firstNodes)
+	for _, name := range c.firstWitnesses {
+		names = append(names, name+":witness")
+	}
+	return names
+}
+
+// RestoredSettings returns the settings that the sharded group g of this process has with the given
+// members. A node that has joined its cluster takes those that it lacks from one of its groups.
+func (c *Config) RestoredSettings(g *Config, members []Peer) (*Config, error) {
+	restored := *g
+	switch i := slices.IndexFunc(c.Groups, func(other *Config) bool { return other.Sharded() && !other.HasToJoin() }); {
+	case !g.HasToJoin():
+	case len(c.Peers) > 0:
+		restored.Peers = members
+		restored.deriveDefaults()
+	case i >= 0:
+		restored = *c.Groups[i]
+		restored.Failover.Preferred = g.firstNodes[0]
+	default:
+		return nil, fmt.Errorf("node %s is a member of no group and has no peers, so it lacks the cluster's settings; "+
+			"restore %s on another data node, and then move it", c.Node, g.Group)
+	}
+	return &restored, nil
+}

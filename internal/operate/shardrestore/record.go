@@ -1,0 +1,78 @@
+// Package shardrestore holds what replctl and repld share when a shard is restored into its own
+// cluster: the record in the restored directory, and the choice of the members.
+package shardrestore
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+)
+
+// RecordFile is the name of the [Record] in the data directory of a restored group.
+const RecordFile = "restore.json"
+
+const maxRecordBytes = 64 << 10
+
+// Record says what a restored copy replaces, and which nodes it has yet to add.
+type Record struct {
+	Replaces []string `json:"replaces"` // history ids
+	// Forced is the operator's consent to replace histories that still serve.
+	Forced bool     `json:"forced,omitempty"`
+	Add    []Member `json:"add,omitempty"`
+	// Alone lets the node serve before it has a standby.
+	Alone bool `json:"alone,omitempty"`
+}
+
+// Member is a node of a restored group.
+type Member struct {
+	Name    string `json:"name"`
+	Addr    string `json:"addr"`
+	Witness bool   `json:"witness,omitempty"`
+}
+
+// Encode returns the content of RecordFile.
+func (r Record) Encode() []byte {
+	text, _ := json.Marshal(r) // strings and booleans cannot fail
+	return append(text, '\n')
+}
+
+// ReadRecord reads the record in dir. It is empty if the directory is not the result of a restore.
+func ReadRecord(files vfs.FS, dir string) (r Record, err error) {
+	path := files.PathJoin(dir, RecordFile)
+	text, err := durable.ReadFile(files, path, maxRecordBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	} else if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil {
+		return r, fmt.Errorf("read %s: %w; remove it if the restored group has all its members, or restore it again", path, err)
+	}
+	return r, nil
+}
+
+// WriteRecord replaces the record in dir atomically and durably.
+func WriteRecord(files vfs.FS, dir string, r Record) error {
+	return durable.ReplaceFile(files, files.PathJoin(dir, RecordFile), r.Encode())
+}
+
+// SlotsSetting is the name of the replicated setting that holds a group's slot record.
+const SlotsSetting = "slots"
+
+// CheckSlots returns an error unless the slot record of a restored copy is that of the group.
+func CheckSlots(record, space, group string) error {
+	var owner struct{ Space, Group string }
+	if err := json.Unmarshal([]byte(record), &owner); err != nil {
+		return fmt.Errorf("slot record of the restored copy: %w", err)
+	}
+	if owner.Space != space || owner.Group != group {
+		return fmt.Errorf("the archive holds group %s of slot space %q, not %s of %q; restore this group's own archive",
+			owner.Group, owner.Space, group, space)
+	}
+	return nil
+}

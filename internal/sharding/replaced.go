@@ -1,0 +1,259 @@
+package sharding
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/durable"
+	"repld/internal/group/election"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
+)
+
+// ErrReplaced means that a restore has replaced this node's copy of a group. It matches
+// election.ErrRemoved too.
+var ErrReplaced error = replacedError{}
+
+type replacedError struct{}
+
+func (replacedError) Error() string { return "a restore has replaced this copy of the group" }
+func (replacedError) Unwrap() error { return election.ErrRemoved }
+
+// replacedHistories lists, by group, the sorted ids of the histories that restores have replaced.
+// It only grows, and a restored history has a new id, so restores need no order. A value is not
+// modified after it is published.
+type replacedHistories map[string][]string
+
+// Limits of replacedHistories for each group.
+const (
+	maxHistoryID = 64
+	maxReplaced  = 512
+)
+
+func (r replacedHistories) has(group, id string) bool { return slices.Contains(r[group], id) }
+
+func (d *Directory) readReplaced() (all replacedHistories) {
+	if all = (replacedHistories{}); d.o.ReplacedFile == "" {
+		return all
+	}
+	text, err := durable.ReadFile(vfs.Default, d.o.ReplacedFile, maxReportBytes)
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.o.Logger.Warn("ignoring the replaced histories, which other nodes will report", "file", d.o.ReplacedFile, "error", err)
+	}
+	if err != nil || all == nil {
+		return replacedHistories{}
+	}
+	return all
+}
+
+// addReplaced stores and publishes more replaced histories. They take effect even if the disk
+// fails.
+func (d *Directory) addReplaced(more replacedHistories) (err error) {
+	d.replacing.Lock()
+	defer d.replacing.Unlock()
+	next, grown := replacedHistories{}, false
+	maps.Copy(next, d.mu.replaced) // written only under both locks
+	for group, ids := range more {
+		for _, id := range ids {
+			if d.Has(group) && id != "" && len(id) <= maxHistoryID && len(next[group]) < maxReplaced && !next.has(group, id) {
+				d.o.Logger.Warn("a restore has replaced a history", "group", group, "history", id)
+				next[group], grown = slices.Sorted(slices.Values(append(slices.Clone(next[group]), id))), true
+			}
+		}
+	}
+	if !grown {
+		return nil
+	}
+	if d.o.ReplacedFile != "" {
+		text, _ := json.Marshal(next) // strings cannot fail
+		err = durable.ReplaceFile(vfs.Default, d.o.ReplacedFile, text)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.replaced = next
+	d.mu.version++
+	d.rebuildLocked()
+	return err
+}
+
+// MarkReplaced records durably that a restore has replaced histories of a group, and tells the
+// other nodes.
+func (d *Directory) MarkReplaced(group string, histories ...string) error {
+	return d.addReplaced(replacedHistories{group: histories})
+}
+
+// IsReplaced reports whether a restore has replaced a history of a group.
+func (d *Directory) IsReplaced(group, history string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.replaced.has(group, history)
+}
+
+// reportsLocked returns the current reports of a group, also those of replaced histories.
+func (d *Directory) reportsLocked(group string) (all []report) {
+	if r, ok := d.mu.local[group]; ok {
+		r.from = d.o.Self
+		all = append(all, r)
+	}
+	for from, result := range d.mu.polled {
+		if r, ok := result.Groups[group]; ok {
+			r.from = from
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b report) int { return cmp.Compare(a.from.Node, b.from.Node) })
+	return all
+}
+
+// historiesLocked returns the ids in the matching reports of a group that have not been replaced.
+// It includes the last best report.
+func (d *Directory) historiesLocked(group string, match func(report) bool) (ids []string) {
+	for _, r := range append(d.reportsLocked(group), d.mu.best[group]) {
+		if r.History != "" && match(r) && !d.mu.replaced.has(group, r.History) && !slices.Contains(ids, r.History) {
+			ids = append(ids, r.History)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// CheckReleases refuses a restore of a running cluster that a node would not learn of.
+func (d *Directory) CheckReleases() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for from, result := range d.mu.polled {
+		if result.Version != 0 && result.Replaced == nil {
+			return refused("node %s runs a release that would keep serving the former data; upgrade it, "+
+				"or stop the group's nodes and give DIR (docs/operating/cluster-mode.md)", from.Node)
+		}
+	}
+	return nil
+}
+
+// AdmitRestore checks the record of a restored copy against the group as it is now, which may have
+// recovered or been restored while the copy was built. It returns the further histories to replace:
+// those that have no data.
+func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empty []string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, r := range d.reportsLocked(group) {
+		if r.hasRecord() && !d.mu.replaced.has(group, r.History) && !(record.Forced && slices.Contains(record.Replaces, r.History)) {
+			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
+		}
+	}
+	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
+}
+
+// CheckStopped returns an error if one of the histories of a group still runs: it has an active, or
+// several members that could elect one. It first waits until each known node has answered or failed
+// to.
+func (d *Directory) CheckStopped(ctx context.Context, group string, histories []string) error {
+	if !slices.ContainsFunc(histories, func(id string) bool { return !d.IsReplaced(group, id) }) {
+		return nil
+	}
+	for !d.hasPolledAll() {
+		select {
+		case <-time.After(pendingInterval):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	running := slices.DeleteFunc(d.reportsLocked(group), func(r report) bool {
+		return !slices.Contains(histories, r.History) || d.mu.replaced.has(group, r.History)
+	})
+	if len(running) > 1 || len(running) == 1 && running[0].Open {
+		return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
+			"stop its former members, restore it with --force, or move this directory away", running[0].from.Node)
+	}
+	return nil
+}
+
+func (d *Directory) hasPolledAll() bool {
+	nodes, _ := d.dataNodes()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(nodes, func(e Endpoint) bool {
+		result := d.mu.polled[e]
+		return result.Version == 0 && result.err == nil
+	})
+}
+
+// replacedActive describes a node that serves a replaced history of a group, or returns "".
+func (d *Directory) replacedActive(group string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, r := range d.reportsLocked(group) {
+		if r.Open && d.mu.replaced.has(group, r.History) && d.mu.polled[r.from].Replaced == nil && r.from != d.o.Self {
+			return fmt.Sprintf("node %s is active with data of %s that a restore has replaced; upgrade or stop it", r.from.Node, group)
+		}
+	}
+	return ""
+}
+
+// SetRestoredCopy gives the history of a restored copy that is ready on this node, or "" once there
+// is none. Meanwhile, [Directory.AwaitMembership] returns [ErrReplaced], and so does
+// [Directory.AwaitRemoval] for any other copy.
+func (d *Directory) SetRestoredCopy(group, history string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.restored[group] != history {
+		d.mu.restored[group] = history
+		d.rebuildLocked()
+	}
+}
+
+func (d *Directory) restoredCopyIsReady(group string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.restored[group] != ""
+}
+
+// AwaitHistory waits until a group has an active in the given history.
+func (d *Directory) AwaitHistory(ctx context.Context, group, history string) error {
+	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history })
+	if err != nil {
+		r, _ = d.lookup(group)
+		return fmt.Errorf("the restored copy of %s has not become active (state %s): %w; see replctl status %[1]s", group, r.State, err)
+	}
+	return nil
+}
+
+// replacesCopy reports whether a restore has made this node's copy obsolete, whose membership
+// record is own. best is the group's best report.
+//
+// That includes a blank copy which the restored group has not invited. It was opened with the
+// group's first members, and may have begun a token log with them.
+func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	group, id := best.Group, own.Cluster.ID
+	if ready := d.mu.restored[group]; ready != "" && ready != id || d.mu.replaced.has(group, id) {
+		return true
+	}
+	m, listed := best.FindMember(d.o.Self.Node)
+	blank := own.Epoch == 0 && (id == "" || id == best.History)
+	return len(d.mu.replaced[group]) > 0 && blank && best.Open && best.hasRecord() && (!listed || m.Stage == admin.StageLeft)
+}
+
+func (d *Directory) setWaiting(group string, waiting bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if delete(d.mu.waiting, group); waiting {
+		d.mu.waiting[group] = true
+	}
+}

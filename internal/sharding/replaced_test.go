@@ -1,0 +1,143 @@
+package sharding
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
+	"repld/internal/testutil/bubble"
+	"repld/wal"
+)
+
+func historyReport(history string, epoch wal.Epoch, members ...string) *report {
+	r := activeReport("g1", admin.SlotsServing, members...)
+	r.History, r.Epoch, r.MembersEpoch = history, epoch, epoch
+	return r
+}
+
+// pollInBackground lets from poll to until the test ends, and waits for the first answer.
+func pollInBackground(t *testing.T, from, to *Directory) {
+	from.transport(to.o.Self).RegisterProtocol("http", directPoll{from, to})
+	go from.poll(t.Context(), to.o.Self)
+	time.Sleep(time.Millisecond)
+}
+
+// A node learns of a restore from any data node and keeps that over a restart. A former member then
+// counts for nothing, even as an active with a higher epoch.
+func TestReplacedHistoryIsRefused(t *testing.T) { bubble.Test(t, testReplacedHistoryIsRefused) }
+func testReplacedHistoryIsRefused(t *testing.T) {
+	const former = "GOLDEN234567"
+	a, options := NewDirectory(twoGroupOptions("a")), twoGroupOptions("b")
+	options.ReplacedFile = filepath.Join(t.TempDir(), "replaced.json")
+	if err := a.MarkReplaced("g1", former); err != nil {
+		t.Fatal(err)
+	}
+	pollInBackground(t, NewDirectory(options), a)
+	stored, err := os.ReadFile(options.ReplacedFile)
+	golden, goldenErr := os.ReadFile("testdata/replaced.json")
+	if string(stored) != string(golden) || errors.Join(err, goldenErr) != nil {
+		t.Errorf("the stored form is %s (%v, %v)", stored, err, goldenErr)
+	}
+
+	b, restored := NewDirectory(options), historyReport("NEW", 2, "a")
+	receiveReport(b, historyReport(former, 9, "c", "b"))
+	if g := b.Placement().Groups[0]; g.Open || g.Active != "" {
+		t.Errorf("the former member is believed: %+v", g)
+	}
+	receiveReport(b, restored)
+	if g := b.Placement().Groups[0]; g.Active != "a" || b.otherHistory(*restored) != "" {
+		t.Errorf("the former member displaces the restored group: %+v", g)
+	}
+	if text := b.replacedActive("g1"); !strings.Contains(text, "node c is active") {
+		t.Errorf("no alarm about a former member of an older release: %q", text)
+	}
+}
+
+func TestReplacesCopy(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("b"))
+	alone, adding := historyReport("NEW", 2, "a"), historyReport("NEW", 2, "a", "b")
+	copyOf := func(history string, epoch wal.Epoch) *failover.Members {
+		return &failover.Members{Epoch: epoch, Cluster: failover.ClusterID{ID: history}}
+	}
+	if d.replacesCopy(*alone, copyOf("", 0)) || d.MarkReplaced("g1", "OLD") != nil {
+		t.Error("a blank copy is closed without a restore")
+	}
+	for name, tc := range map[string]struct {
+		best *report
+		own  *failover.Members
+		want bool
+	}{
+		"former copy":                 {&report{GroupPlacement: admin.GroupPlacement{Group: "g1"}}, copyOf("OLD", 9), true},
+		"blank":                       {alone, copyOf("", 0), true},
+		"blank, knows the id":         {alone, copyOf("NEW", 0), true},
+		"invited":                     {adding, copyOf("", 0), false},
+		"member":                      {adding, copyOf("NEW", 2), false},
+		"restored at the same time":   {alone, copyOf("RIVAL", 0), false},
+		"blank, and nothing restored": {activeReport("g1", admin.SlotsUnclaimed, "a"), copyOf("", 0), false},
+	} {
+		if got := d.replacesCopy(*tc.best, tc.own); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+	d.SetRestoredCopy("g1", "NEWER")
+	if !d.replacesCopy(*adding, copyOf("NEW", 2)) || d.replacesCopy(*adding, copyOf("NEWER", 0)) {
+		t.Error("a restored copy must close every copy but itself")
+	}
+}
+
+// R23: a group that has recovered, or was restored by someone else, is not replaced without
+// consent.
+func TestRestoreNeedsConsent(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("a"))
+	blank := historyReport("EMPTY", 1, "a")
+	blank.State = admin.SlotsUnclaimed
+	d.setLocal("g1", blank)
+	if empty, err := d.AdmitRestore("g1", shardrestore.Record{}); fmt.Sprint(empty, err) != "[EMPTY] <nil>" {
+		t.Errorf("without data: %v, %v", empty, err)
+	}
+	receiveReport(d, historyReport("LIVE", 3, "b"))
+	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1, Groups: d.mu.polled[Endpoint{"b", "b"}].Groups}
+	for _, r := range []shardrestore.Record{{Replaces: []string{"LIVE"}}, {Forced: true, Replaces: []string{"OLD"}}} {
+		if _, err := d.AdmitRestore("g1", r); err == nil {
+			t.Errorf("%+v is admitted", r)
+		}
+	}
+	if _, err := d.AdmitRestore("g1", shardrestore.Record{Forced: true, Replaces: []string{"LIVE"}}); err != nil {
+		t.Error(err)
+	}
+	if err := d.CheckStopped(t.Context(), "g1", []string{"LIVE"}); !strings.Contains(fmt.Sprint(err), "still runs on node b") {
+		t.Errorf("a copy from a stopped node replaces a running group: %v", err)
+	}
+	if err := d.CheckReleases(); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
+		t.Errorf("with a node of an older release: %v", err)
+	}
+}
+
+// A restored node adds a member only once that has no copy.
+func TestMemberIsInvitedWhenItWaits(t *testing.T) { bubble.Test(t, testMemberIsInvitedWhenItWaits) }
+func testMemberIsInvitedWhenItWaits(t *testing.T) {
+	a, b := NewDirectory(twoGroupOptions("a")), NewDirectory(twoGroupOptions("b"))
+	expect := func(want string) {
+		t.Helper()
+		time.Sleep(2 * pollTimeout)
+		if got := a.cannotInvite("g1", "b"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	expect("b is unreachable, and is added when it returns")
+	pollInBackground(t, b, a)
+	expect("b has not closed its former copy")
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() { _, _ = b.AwaitMembership(ctx, "g1") }()
+	expect("")
+	cancel()
+	expect("b has not closed its former copy")
+}

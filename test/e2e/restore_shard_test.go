@@ -1,0 +1,65 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+// TestRestoreShard restores a running group with one command on a node that init --add has written,
+// while a former member is down. It then goes back to the history that it has replaced.
+func TestRestoreShard(t *testing.T) {
+	s := newTwoShards(t)
+	s.startAll()
+	s.await("d", 0, "slots status", "")
+	set := func(value string) {
+		t.Helper()
+		if err := s.client().Set(t.Context(), "b", value, 0).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set("b")
+	out, err := s.try("b", 0, "status g1 -o json")
+	var status admin.ClusterStatus
+	if err != nil || json.Unmarshal([]byte(out), &status) != nil {
+		t.Fatal(out, err)
+	}
+	good := max(status.Nodes[0].Committed, status.Nodes[1].Committed)
+	set("mistake")
+	s.await("b", 0, "switchover a --group g1", "")
+	s.ctl("b", 0, "group move g1 --from a --to d --drain 0s") // also completes the archive
+	s.kill("b")
+	s.seeds = []string{strings.Replace(s.seeds[0], "127.0.0.3", "127.0.0.5", 1)}
+
+	restore := func(code int, flags string) {
+		t.Helper()
+		s.ctl("d", code, "restore --in-place --group g1 "+flags, "--config", s.file("d", "repld.yml"))
+	}
+	target := fmt.Sprint("--members a,d,c:witness --to-lsn ", good)
+	restore(5, target)
+	restore(0, target+" --force")
+	s.checkKeys("b")
+
+	s.start("b")
+	s.await("b", 0, "slots status", "a, c:witness, d\n")
+	s.await("b", 0, "status g1", "")
+	if kept, err := os.ReadDir(s.file("d", "data/replaced/g1")); len(kept) != 1 {
+		t.Errorf("the former copy on d: %v, %v", kept, err)
+	}
+
+	restore(5, "--latest --force")
+	restore(0, "--latest --force --generation 1")
+	if got, err := s.client().Get(t.Context(), "b").Result(); got != "mistake" {
+		t.Errorf("after the return to the first history, GET b = %q, %v", got, err)
+	}
+	s.await("a", 0, "backup check --group g1 --generation 3", "")
+	if kept, err := os.ReadDir(s.file("b", "data/replaced/g1")); len(kept) != 1 {
+		t.Errorf("the former copy on b: %v, %v", kept, err)
+	}
+}
