@@ -76,7 +76,20 @@ func (a *app) openArchive(ctx context.Context, f *archiveFlags) (*archive.Archiv
 	if _, err := a.fillArchiveFlags(ctx, f); err != nil {
 		return nil, err
 	}
-	return archive.Open(ctx, f.options())
+	ar, err := archive.Open(ctx, f.options())
+	if !errors.Is(err, archive.ErrNotFound) || a.group != "" || f.group != config.DefaultGroup {
+		return ar, err
+	}
+	needed := new(groupNeededError)
+	// If that fails too, the first error says enough.
+	found, _ := archive.Find(ctx, f.url, f.cluster)
+	for _, l := range found {
+		needed.groups = append(needed.groups, l.Group)
+	}
+	if len(found) == 0 || slices.Contains(needed.groups, config.DefaultGroup) {
+		return nil, err
+	}
+	return nil, needed
 }
 
 func (a *app) backupCmd() *cobra.Command {

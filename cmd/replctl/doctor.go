@@ -37,6 +37,7 @@ func (a *app) doctorCmd() *cobra.Command {
 The checks cover versions, mismatched settings, clocks, latency and packet loss, unreachable
 addresses, disks, limits, hooks, the archive, certificates that expire within 30 days, and whether
 failover would succeed now.
+With several groups, the table lists each problem once, and -o json has an entry for each group.
 
 Run it on any node, including a witness, even while others are down. If the local node is not
 running, it checks the configuration and whether the other nodes are reachable. It changes nothing,
@@ -46,22 +47,32 @@ The exit code is 0, or 3 if problems were found.`,
 		Example: "  replctl doctor\n  replctl doctor -o json | jq -r '.findings[].cure'",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			show := func(d diagnosis, err error) error {
-				if err != nil {
+			err := a.withNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				groups, err := a.groupsToVisit(ctx, c)
+				switch {
+				case err != nil:
 					return err
+				case groups != nil:
+					return a.diagnoseGroups(ctx, c, groups)
 				}
-				if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
-					return err
-				}
-				return exitSilently(exitDegraded)
-			}
-			err := a.forEachGroup(cmd.Context(), func(ctx context.Context, c *admin.Client) error { return show(diagnoseCluster(ctx, c)) })
+				return a.showDiagnosis(diagnoseCluster(ctx, c))
+			})
 			if notRunning(err) && a.config != "" {
-				return show(a.diagnoseOffline(cmd.Context()))
+				return a.showDiagnosis(a.diagnoseOffline(cmd.Context()))
 			}
 			return err
 		},
 	}
+}
+
+func (a *app) showDiagnosis(d diagnosis, err error) error {
+	if err != nil {
+		return err
+	}
+	if err := a.emit(d, func(w io.Writer) { diagnosisText(w, d) }); err != nil || len(d.Findings) == 0 {
+		return err
+	}
+	return exitSilently(exitDegraded)
 }
 
 // notRunning reports whether err means that no process is listening on the admin socket.
@@ -124,11 +135,7 @@ func diagnosisText(w io.Writer, d diagnosis) {
 		measurementTables(w, d.Nodes)
 	}
 	for i, f := range d.Findings {
-		where := ""
-		if f.Node != "" {
-			where = f.Node + ": "
-		}
-		fmt.Fprintf(w, "%d. %s%s\n   → %s\n", i+1, where, escape.Line(f.Message), escape.Line(f.Fix))
+		findingText(w, i+1, f, "")
 	}
 	var end []string
 	if len(d.Findings) == 0 {
@@ -140,6 +147,14 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	if len(end) > 0 {
 		fmt.Fprintln(w, strings.Join(end, "; "))
 	}
+}
+
+func findingText(w io.Writer, number int, f admin.Finding, suffix string) {
+	where := ""
+	if f.Node != "" {
+		where = f.Node + ": "
+	}
+	fmt.Fprintf(w, "%d. %s%s%s\n   → %s\n", number, where, escape.Line(f.Message), suffix, escape.Line(f.Fix))
 }
 
 // measurementTables prints the measurements of nodes and links.

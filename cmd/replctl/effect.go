@@ -154,6 +154,9 @@ func (a *app) emitLine(v any) error {
 	if err != nil {
 		return fmt.Errorf("encode record: %w", err)
 	}
+	if a.oneOfAll {
+		text = append(fmt.Appendf(nil, `{"group":%q,`, a.group), text[1:]...)
+	}
 	if a.format == formatYAML {
 		if text, err = escape.JSONToYAML(text); err != nil {
 			return err

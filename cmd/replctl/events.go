@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/escape"
 	"repld/internal/operate/events"
 )
 
@@ -123,19 +121,7 @@ func (a *app) showEvent(e events.Event) error {
 		_, err := fmt.Fprintf(a.out, "%s  %6d  %-13s  %s%s\n", e.Time.UTC().Format("2006-01-02 15:04:05.000"), e.Seq, e.Kind, e.Msg, attrsText(e.Attrs))
 		return err
 	}
-	text, err := json.Marshal(e)
-	if err != nil {
-		return err
-	}
-	if a.format == formatYAML {
-		if text, err = escape.JSONToYAML(text); err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(a.out, "---\n%s", text)
-		return err
-	}
-	_, err = fmt.Fprintf(a.out, "%s\n", text)
-	return err
+	return a.emitLine(e)
 }
 
 // attrsText is " name=value …" in the order of the names.

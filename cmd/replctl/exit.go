@@ -67,6 +67,8 @@ func exitCodeOf(err error) int {
 		return coded.code
 	case errors.As(err, &fault):
 		return exitCodeOfAPIError(fault.Code)
+	case errors.As(err, new(*groupNeededError)):
+		return exitUsage
 	}
 	return exitError
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ func (a *app) exportCmd() *cobra.Command {
 		Long: `Write a consistent snapshot of all keys to an RDB file without stopping clients. The local node
 exports its own state: use a standby to keep the load off the active, or a lagged standby to export
 an earlier state. FILE must not exist, and appears only when it is complete.
+If it covers several groups, each gets a file FILE-GROUP.rdb, and their snapshots differ in time.
 
 Redis and Valkey 7.0 and later can load the file: stop the server, replace its dump.rdb with the
 file, turn appendonly off, and start it.
@@ -30,8 +32,12 @@ Hash field TTLs need Redis 7.4 or later. If there are any, the export requires -
 			if reader != "7.0" && reader != "7.4" {
 				return usageError("--for %s: want 7.0 or 7.4", reader)
 			}
+			name := args[0]
+			if extension := filepath.Ext(name); a.oneOfAll {
+				name = strings.TrimSuffix(name, extension) + "-" + a.group + extension
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				return a.export(ctx, c, args[0], admin.ExportRequest{FieldTTLs: reader == "7.4"})
+				return a.export(ctx, c, name, admin.ExportRequest{FieldTTLs: reader == "7.4"})
 			})
 		},
 	}

@@ -61,7 +61,7 @@ func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *
 
 // forEachGroupOf is like forEachGroup, but skips the sharded groups that lack member, if it is set.
 func (a *app) forEachGroupOf(ctx context.Context, member string, fn func(ctx context.Context, c *admin.Client) error) error {
-	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
 		names, err := a.groupsToVisit(ctx, c)
 		if err != nil {
 			return err

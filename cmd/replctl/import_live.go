@@ -36,7 +36,7 @@ func (a *app) runLiveImport(ctx context.Context, address string, o importOptions
 		req.Do = admin.FollowHandBack
 		return a.sendFollowRequest(ctx, req)
 	}
-	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
 		r, status, err := a.beginLiveImport(ctx, c, req)
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func printLiveImport(w io.Writer, r admin.FollowResult) {
 
 // sendFollowRequest implements --status, --cut-over, --hand-back and --abort.
 func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) error {
-	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
 		if handled, err := a.controlShardedImport(ctx, c, req); handled {
 			return err
 		}

@@ -20,7 +20,7 @@ func (a *app) importGroups(ctx context.Context, c *admin.Client) (groups shardim
 		return nil, err
 	}
 	if _, hasSlots := p.FindGroup(a.group); len(p.Groups) < 2 || a.group != "" && !hasSlots {
-		return shardimport.Groups{{Follow: c.Follow}}, nil
+		return shardimport.Groups{{Follow: c.Follow}}, a.requireGroup(ctx, c)
 	}
 	for _, g := range p.Groups {
 		groups = append(groups, shardimport.Group{Name: g.Group, Follow: c.ForGroup(g.Group).Follow})

@@ -3,10 +3,15 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
@@ -48,15 +53,20 @@ func (a *app) groupLocations(ctx context.Context) (admin.Locations, error) {
 
 // selectGroup returns the entry of a group. "" selects the only group or the default group.
 func selectGroup(all []admin.Locations, group string) (admin.Locations, error) {
-	var names []string
+	needed := new(groupNeededError)
 	for _, l := range all {
 		if l.Group == cmp.Or(group, config.DefaultGroup) || group == "" && len(all) == 1 {
 			return l, nil
 		}
-		names = append(names, l.Group)
+		needed.groups = append(needed.groups, l.Group)
+		if _, err := os.Stat(filepath.Join(l.Data, datadir.Groups, l.Group, "wal")); errors.Is(err, fs.ErrNotExist) {
+			needed.elsewhere = append(needed.elsewhere, l.Group)
+		}
 	}
-	return admin.Locations{}, usageError(
-		"specify one of the configured groups: %s (use --group NAME)", strings.Join(names, ", "))
+	if group != "" {
+		return admin.Locations{}, usageError("specify one of the configured groups: %s (use --group NAME)", strings.Join(needed.groups, ", "))
+	}
+	return admin.Locations{}, needed
 }
 
 func hasOnlyDefaultGroup(all []admin.Locations) bool {

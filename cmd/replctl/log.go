@@ -132,8 +132,12 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 	}
 	groups, err := groupDirs(dir, a.group)
 	if len(groups) > 1 { // do not mix the records of several groups
+		needed := new(groupNeededError)
+		for _, g := range groups {
+			needed.groups = append(needed.groups, filepath.Base(g))
+		}
 		if groups, err = groupDirs(dir, config.DefaultGroup); err != nil {
-			return usageError("%s holds several groups: give --group NAME", dir)
+			return needed
 		}
 	}
 	if err != nil {

@@ -36,18 +36,30 @@ type app struct {
 	timeout   time.Duration
 	now       func() time.Time
 	byGroup   map[string]any // JSON or YAML results that forEachGroup collects
-	parsed    bool           // the command line was parsed successfully
-	bar       bool           // the cursor is at the end of a progress bar
+	// oneOfAll is set if the command runs for each group in turn, because it has no --group.
+	oneOfAll bool
+	parsed   bool // the command line was parsed successfully
+	bar      bool // the cursor is at the end of a progress bar
 }
 
 // execute runs one command line and returns the exit code.
 func execute(ctx context.Context, s ioStreams, args []string) int {
-	a := &app{ioStreams: ioStreams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
+	return newApp(s).run(ctx, args)
+}
+
+func newApp(s ioStreams) *app {
+	return &app{ioStreams: ioStreams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
+}
+
+func (a *app) run(ctx context.Context, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && !a.parsed {
 		err = usageError("%v", err) // cobra rejected the command line
+	}
+	if needed, ok := errors.AsType[*groupNeededError](err); ok {
+		err = a.withoutGroup(ctx, cmd, args, needed)
 	}
 	return a.reportError(err)
 }
@@ -94,7 +106,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 	f := root.PersistentFlags()
 	f.StringVar(&a.config, "config", os.Getenv("REPLD_CONFIG"), "configuration `file` of a node, to find its socket or data")
 	f.StringVar(&a.socket, "socket", os.Getenv("REPLD_ADMIN_SOCKET"), "admin socket `path` of a node")
-	f.StringVar(&a.group, "group", "", "`name` of the group, if the node has several (default: the only group, or the one named default)")
+	f.StringVar(&a.group, "group", "", "`name` of the group, if the node has several (default: the one named default; without it, a read-only command covers all)")
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
 	f.DurationVar(&a.timeout, "timeout", 0, "stop waiting after this time; an operation that the node has started continues (default: no limit)")
 	task := func(title string, commands ...*cobra.Command) {
@@ -183,8 +195,9 @@ func (a *app) withTimeout(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, a.timeout)
 }
 
-// withClient calls fn with an admin client and a context limited by --timeout.
-func (a *app) withClient(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+// withNode calls fn with an admin client and a context limited by --timeout. The client addresses
+// the group in --group, or else the whole node.
+func (a *app) withNode(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
 	c, err := a.client()
 	if err != nil {
 		return err
@@ -196,6 +209,16 @@ func (a *app) withClient(ctx context.Context, fn func(ctx context.Context, c *ad
 		return err
 	}
 	return fn(ctx, c)
+}
+
+// withClient is like withNode, for a request to one group.
+func (a *app) withClient(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
+		if err := a.requireGroup(ctx, c); err != nil {
+			return err
+		}
+		return fn(ctx, c)
+	})
 }
 
 func (a *app) versionCmd() *cobra.Command {

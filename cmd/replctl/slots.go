@@ -26,9 +26,9 @@ func (a *app) slotsCmd() *cobra.Command {
 	return cmd
 }
 
-// withPlacement is like withClient, for commands that need cluster mode.
+// withPlacement is like withNode, for commands that need cluster mode.
 func (a *app) withPlacement(ctx context.Context, fn func(context.Context, *admin.Client, admin.Placement) error) error {
-	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
 		p, err := c.Placement(ctx)
 		if exitCodeOf(err) == exitUsage {
 			return usageError("this node serves no hash slots; see replctl status, or create a cluster with replctl init --shards")

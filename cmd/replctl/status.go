@@ -40,7 +40,7 @@ With --local, 4 means only that this node is not the active; --ping is the healt
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group = cmp.Or(append(args, a.group)...)
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+			return a.withNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if ping {
 					_, err := c.Groups(ctx) // any node answers this, whatever its role
 					return err

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
+)
+
+// diagnoseGroups checks all groups of a node at once. A group that fails does not stop the others.
+func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []string) error {
+	all, errs := make([]diagnosis, len(groups)), make([]error, len(groups))
+	var asked sync.WaitGroup
+	for i, name := range groups {
+		asked.Go(func() { all[i], errs[i] = diagnoseCluster(ctx, c.ForGroup(name)) })
+	}
+	asked.Wait()
+	code, byGroup := exitOK, map[string]diagnosis{}
+	for i, name := range groups {
+		if errs[i] != nil {
+			code = cmp.Or(code, a.reportError(fmt.Errorf("group %s: %w", name, errs[i])))
+			continue
+		}
+		if byGroup[name] = all[i]; len(all[i].Findings) > 0 {
+			code = cmp.Or(code, exitDegraded)
+		}
+	}
+	return cmp.Or(a.emit(byGroup, func(w io.Writer) { groupDiagnosesText(w, groups, byGroup) }), exitSilently(code))
+}
+
+// groupDiagnosesText prints each node, link and finding once.
+func groupDiagnosesText(w io.Writer, groups []string, byGroup map[string]diagnosis) {
+	var checkups []admin.Checkup
+	var findings []doctor.SharedFinding
+	var successors [][]string
+	for _, name := range groups {
+		d := byGroup[name]
+		checkups, findings = append(checkups, d.Nodes...), doctor.MergeFindings(findings, name, d.Findings)
+		if len(d.Successors) > 0 {
+			successors = append(successors, []string{name, d.Active, strings.Join(d.Successors, " or ")})
+		}
+	}
+	if len(checkups) > 0 {
+		measurementTables(w, doctor.MergeCheckups(checkups))
+	}
+	if len(successors) > 0 {
+		writeTable(w, []string{"GROUP", "ACTIVE", "WOULD TAKE OVER"}, successors)
+		fmt.Fprintln(w)
+	}
+	for i, f := range findings {
+		suffix := " (" + strings.Join(f.Groups, ", ") + ")"
+		if slices.Equal(f.Groups, groups) {
+			suffix = " (all groups)"
+		}
+		findingText(w, i+1, f.Finding, suffix)
+	}
+	if len(findings) == 0 && len(byGroup) == len(groups) {
+		fmt.Fprintln(w, "no problems found")
+	}
+}
