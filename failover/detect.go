@@ -75,6 +75,8 @@ type peerView struct {
 	dead      bool // reconnecting was refused, so the process is gone
 	suspected bool
 	proven    bool // Suspected was emitted with Proof set
+	unseen    bool // Suspected was emitted with Unseen set
+	deferrals int  // late ticks that have not ended the present silence; see deferSuspicion
 }
 
 // election is the state of this node's candidacy.
@@ -182,9 +184,29 @@ func (d *Detector) advanceClock(now Mono) {
 				}
 			}
 		}
+		if now-d.clock > max(d.o.Interval, d.o.Suspect/10) {
+			d.deferSuspicion()
+		}
 	}
 	d.clock = now
 	d.epochChanges = slices.DeleteFunc(d.epochChanges, func(at Mono) bool { return d.now-at > backoffWindow })
+}
+
+// maxDeferrals limits deferSuspicion, so that a process whose every tick is late still detects a
+// failure.
+const maxDeferrals = 3
+
+// deferSuspicion leaves each peer one more interval after a late tick, because its responses may be
+// waiting to be read. Pauses come in series: the first one wakes all quiesced groups at once, and
+// that work causes the next.
+func (d *Detector) deferSuspicion() {
+	latest := d.now - d.o.Suspect + d.o.Interval
+	for _, p := range d.peers {
+		if !p.suspected && p.lastSeen < latest && p.deferrals < maxDeferrals {
+			p.lastSeen = latest
+			p.deferrals++
+		}
+	}
 }
 
 func (d *Detector) onHeartbeat(b Beat) {
@@ -201,14 +223,14 @@ func (d *Detector) onHeartbeat(b Beat) {
 // message of a killed process would cancel the proof of its death, and failover would have to wait
 // for the timeout.
 func (d *Detector) markAlive(node string, p *peerView) {
-	p.lastSeen, p.everSeen = d.now, true
+	p.lastSeen, p.everSeen, p.deferrals = d.now, true, 0
 	if p.lost && d.now-p.lostAt < d.o.Interval {
 		return
 	}
 	p.lost, p.dead = false, false
 	if p.suspected {
 		p.suspected, p.proven = false, false
-		d.emit(Recovered{Node: node})
+		d.emit(Recovered{Node: node, Unseen: p.unseen})
 	}
 }
 
@@ -244,8 +266,8 @@ func (d *Detector) updateSuspects() {
 			continue
 		}
 		if yes, why := d.peerUnresponsive(p); yes {
-			p.suspected, p.proven = true, p.dead
-			d.emit(Suspected{Node: n, Evidence: why, Proof: p.dead})
+			p.suspected, p.proven, p.unseen = true, p.dead, !p.everSeen
+			d.emit(Suspected{Node: n, Evidence: why, Proof: p.dead, Unseen: p.unseen})
 		}
 	}
 }

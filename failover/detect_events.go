@@ -166,9 +166,14 @@ type (
 		Node     string
 		Evidence string
 		Proof    bool // the process is known to be gone
+		// Unseen is set if Node has never responded to this detector. It may be starting or joining.
+		Unseen bool
 	}
 	// Recovered reports that a suspected Node is responding again.
-	Recovered struct{ Node string }
+	Recovered struct {
+		Node   string
+		Unseen bool // as in its Suspected
+	}
 	// AskVotes polls all other voters.
 	AskVotes struct {
 		Round uint64

@@ -83,3 +83,19 @@ func TestDozed(t *testing.T) {
 		}
 	}
 }
+
+// A series of pauses of this process causes no suspicion, although the first one wakes the group with
+// most of the timeout used up. A process that is late all the time still detects a failure.
+func TestPausesAfterWaking(t *testing.T) {
+	for _, pause := range []Mono{tenth * 3 / 2, 2 * tenth, 30 * tenth} {
+		d, now := stableDetector("b", func(*Beat) {}), 100*tenth
+		d.Step(Dozed{Now: now, Vouched: func(string) Mono { return now - 5*tenth }})
+		for ticks := 1; ticks <= maxDeferrals+1; ticks++ {
+			now += pause
+			d.Step(Clock{Now: now})
+			if suspects := d.Suspects(); (suspects != nil) != (ticks > maxDeferrals) {
+				t.Errorf("after %d pauses of %d ms, the suspects are %v", ticks, pause.Milliseconds(), suspects)
+			}
+		}
+	}
+}

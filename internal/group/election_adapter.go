@@ -232,9 +232,15 @@ func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
 func (g *electionAdapter) RecordAction(m failover.DetectorAction) {
 	switch m := m.(type) {
 	case failover.Suspected:
+		if m.Unseen {
+			g.events.Record(events.Peer, "waiting for the first heartbeat of a node", slog.String("peer", m.Node))
+			return
+		}
 		g.events.Record(events.Suspicion, "node suspected", slog.String("peer", m.Node), slog.String("evidence", m.Evidence), slog.Bool("proof", m.Proof))
 	case failover.Recovered:
-		g.events.Record(events.Suspicion, "node reachable again", slog.String("peer", m.Node))
+		if !m.Unseen {
+			g.events.Record(events.Suspicion, "node reachable again", slog.String("peer", m.Node))
+		}
 	case failover.AskVotes:
 		g.events.Record(events.Vote, "requesting votes", slog.Uint64("round", m.Round), slog.Uint64("epoch", uint64(m.Poll.Epoch)))
 	case failover.Promote:

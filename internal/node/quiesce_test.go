@@ -12,6 +12,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/heartbeat"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 	"repld/internal/testutil/bubble"
 )
 
@@ -370,6 +371,32 @@ func testQuiescedGroupRaisesAlarms(t *testing.T) {
 		alarm, stuck := g.nodes["a"].alarms.HasClusterWide("no-take-over"), sentinelView{g.w.roster, &g.w.o}.Topology().FailoverBlocker
 		if alarm != held || (stuck != "") != held {
 			t.Errorf("b is held: %t; alarm %t, the witness says %q", held, alarm, stuck)
+		}
+	}
+}
+
+// The groups of a machine open one after the other, and at other times than those of its peers. That
+// is no suspicion, and neither is anything in the idle time afterwards.
+func TestIdleGroupsSuspectNobody(t *testing.T) { bubble.Test(t, testIdleGroupsSuspectNobody) }
+func testIdleGroupsSuspectNobody(t *testing.T) {
+	all := startIdleGroups(t, 16, func(name string, o *Options) {
+		if listen := o.Listen; name == "b" {
+			o.Listen = func() (net.Listener, error) {
+				time.Sleep(time.Second)
+				return listen()
+			}
+		}
+	})
+	waitQuiesced(t, all...)
+	time.Sleep(70 * time.Second) // long enough for every periodic task to run
+	for i, g := range all {
+		for _, node := range g.nodes {
+			journal, _ := node.events.Since(0, 0)
+			for _, e := range journal {
+				if e.Kind == events.Suspicion {
+					t.Errorf("group %d: %s %v", i, e.Msg, e.Attrs)
+				}
+			}
 		}
 	}
 }

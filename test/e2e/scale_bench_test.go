@@ -6,12 +6,14 @@ import (
 	"bytes"
 	"encoding/csv"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/testutil/sharded"
 	"repld/internal/testutil/testenv"
@@ -96,6 +98,27 @@ func BenchmarkIdleShards(b *testing.B) {
 			b.ReportMetric(float64(residentBytes(b, pid))/1e6, "MB")
 		})
 	}
+}
+
+// BenchmarkIdleSuspicions counts the suspicions that 16 idle shards log from their start until five
+// minutes after they serve. It fails if there is one.
+func BenchmarkIdleSuspicions(b *testing.B) {
+	c := sharded.Start(b, sharded.Spec{Shards: 16})
+	time.Sleep(5 * time.Minute)
+	suspicions := 0
+	for _, n := range c.Nodes {
+		log, err := os.ReadFile(n.Log)
+		if err != nil {
+			b.Fatal(err)
+		}
+		for line := range strings.Lines(string(log)) {
+			if strings.Contains(line, "node suspected") {
+				suspicions++
+				b.Error(line)
+			}
+		}
+	}
+	b.ReportMetric(float64(suspicions), "suspicions")
 }
 
 func reportQuartiles(b *testing.B, samples []float64, unit string) {

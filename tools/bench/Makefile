@@ -136,7 +136,7 @@ bench-failover: build ## write downtime during failover, compared with Redis wit
 .PHONY: bench-cluster
 bench-cluster: ## cost of cluster mode, pause of a group move and of a switchover, idle shards (ROUNDS=20)
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'ClusterMode|MovePause' -benchtime $(or $(ROUNDS),20)x -timeout 30m
-	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench IdleShards -benchtime 1x -timeout 30m
+	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'IdleShards|IdleSuspicions' -benchtime 1x -timeout 30m
 
 .PHONY: bench-move
 bench-move: ## move a group of 2 GB under writes, with 16 groups; needs 20 GB of disk space

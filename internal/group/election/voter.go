@@ -204,7 +204,11 @@ func (v *Voter) Run(ctx context.Context) error {
 func (v *Voter) handleAction(m failover.DetectorAction) {
 	switch m := m.(type) {
 	case failover.Suspected:
-		v.o.Logger.Warn("node suspected", "peer", m.Node, "evidence", m.Evidence)
+		if m.Unseen {
+			v.o.Logger.Info("waiting for the first heartbeat of a node", "peer", m.Node)
+		} else {
+			v.o.Logger.Warn("node suspected", "peer", m.Node, "evidence", m.Evidence)
+		}
 		v.o.Node.OnSuspected(m.Node, m.Proof)
 		if m.Proof {
 			v.promise.Lock()
@@ -212,7 +216,9 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 			v.promise.Unlock()
 		}
 	case failover.Recovered:
-		v.o.Logger.Info("node reachable again", "peer", m.Node)
+		if !m.Unseen {
+			v.o.Logger.Info("node reachable again", "peer", m.Node)
+		}
 		v.promise.Lock()
 		v.promise.Alive(m.Node)
 		v.promise.Unlock()
