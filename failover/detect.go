@@ -23,7 +23,7 @@ type DetectorOptions struct {
 	Stagger  Mono // delay between candidates of successive rank
 	Backoff  Mono // maximum extra failover delay in a flapping cluster; 0 disables it
 
-	Preferred  string // node to fail back to by a switchover, or ""
+	Preferred  string // node to fail back to by a switchover, or ""; see Members.Preferred
 	TakeBack   Mono   // how long Preferred must be healthy before failback; 0 disables failback
 	PreferZone string // candidates in this zone go first
 }
@@ -509,7 +509,7 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 		if quiet, _ := d.peerUnresponsive(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
 			continue
 		}
-		if n == d.o.Preferred && d.o.TakeBack > 0 && !p.beat.Limited {
+		if d.o.TakeBack > 0 && !p.beat.Limited && d.self.Members.failsBackTo(p.beat, d.o.Preferred) {
 			return n, n + " is the preferred active", d.o.TakeBack
 		}
 		if c := pollOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {

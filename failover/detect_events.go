@@ -166,7 +166,8 @@ type (
 		Node     string
 		Evidence string
 		Proof    bool // the process is known to be gone
-		// Unseen is set if Node has never responded to this detector. It may be starting or joining.
+		// Unseen is set if Node has never responded to this detector. It may be starting or
+		// joining.
 		Unseen bool
 	}
 	// Recovered reports that a suspected Node is responding again.

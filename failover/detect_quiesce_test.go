@@ -84,8 +84,8 @@ func TestDozed(t *testing.T) {
 	}
 }
 
-// A series of pauses of this process causes no suspicion, although the first one wakes the group with
-// most of the timeout used up. A process that is late all the time still detects a failure.
+// A series of pauses of this process causes no suspicion, although the first one wakes the group
+// with most of the timeout used up. A process that is late all the time still detects a failure.
 func TestPausesAfterWaking(t *testing.T) {
 	for _, pause := range []Mono{tenth * 3 / 2, 2 * tenth, 30 * tenth} {
 		d, now := stableDetector("b", func(*Beat) {}), 100*tenth

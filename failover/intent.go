@@ -27,6 +27,10 @@ type Intent struct {
 	OldIncarnation string `json:"old_incarnation,omitempty"`
 	// Delays has an entry for each lagged member, by name.
 	Delays map[string]Delay `json:"delays,omitempty"`
+
+	Preferred Preference `json:"preferred,omitzero"` // see Members.Preferred
+	// Drained holds the process run (Beat.Run) of each node that an operator has drained.
+	Drained map[string]string `json:"drained,omitempty"`
 }
 
 // Replacement records that New joins in order to take the place of Old.
@@ -88,7 +92,7 @@ func (m *Members) Replacing() (r Replacement, pending bool) {
 
 // afterRemoval returns the intent once node has left. That completes or abandons its replacement.
 func (i Intent) afterRemoval(node string) Intent {
-	if node == i.Replacement.Old || node == i.Replacement.New {
+	if i = i.withoutPreferenceFor(node); node == i.Replacement.Old || node == i.Replacement.New {
 		i.Replacement, i.OldIncarnation = Replacement{}, ""
 	}
 	return i.WithDelay(node, Delay{})

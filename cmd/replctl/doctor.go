@@ -36,7 +36,7 @@ func (a *app) doctorCmd() *cobra.Command {
 		Long: `Check every node, its host and its links to the other nodes, and print each problem with its fix.
 The checks cover versions, mismatched settings, clocks, latency and packet loss, unreachable
 addresses, disks, limits, hooks, the archive, certificates that expire within 30 days, and whether
-failover would succeed now.
+failover would succeed now. In cluster mode, it also says when replctl rebalance would help.
 With several groups, the table lists each problem once, and -o json has an entry for each group.
 
 Run it on any node, including a witness, even while others are down. If the local node is not

@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
+	"repld/internal/operate/rebalance"
 )
 
 // diagnoseGroups checks all groups of a node at once. A group that fails does not stop the others.
@@ -21,11 +22,16 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 		asked.Go(func() { all[i], errs[i] = diagnoseCluster(ctx, c.ForGroup(name)) })
 	}
 	asked.Wait()
+	placement, _ := c.Placement(ctx) // empty unless the cluster is sharded
+	advice := rebalance.Advise(placement)
 	code, byGroup := exitOK, map[string]diagnosis{}
 	for i, name := range groups {
 		if errs[i] != nil {
 			code = cmp.Or(code, a.reportError(fmt.Errorf("group %s: %w", name, errs[i])))
 			continue
+		}
+		if f, ok := advice[name]; ok {
+			all[i].Findings = append(all[i].Findings, f)
 		}
 		if byGroup[name] = all[i]; len(all[i].Findings) > 0 {
 			code = cmp.Or(code, exitDegraded)

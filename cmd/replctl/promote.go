@@ -92,13 +92,16 @@ func (a *app) warnOfShippingGroups(ctx context.Context, c *admin.Client) {
 func (a *app) switchoverCmd() *cobra.Command {
 	var req admin.SwitchoverRequest
 	var at, off string
-	var all bool
+	var all, preferred bool
 	cmd := &cobra.Command{
 		Use:   "switchover [TO]",
 		Short: "Move the active role to a standby without data loss",
 		Long: `Switch over to TO (default: the best standby). The active pauses writes, TO catches up and takes
 over in a new epoch, and writes resume there. No acknowledged write is lost. If TO fails or does not
 catch up in time, the old active resumes.
+
+With failover.take_back, the role later returns to the preferred node. --prefer makes TO that node.
+--off drains a node: it receives no failback until it restarts, or a switchover names it.
 
 --at schedules the switchover for a time of day (15:04) or a timestamp (2006-01-02T15:04:05Z) within
 a week. The active keeps the schedule across restarts and shows it in status. When it is due, the
@@ -123,6 +126,9 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 			if all && a.group != "" || off != "" && off == req.To {
 				return usageError("--all cannot be combined with --group, and --off must differ from TO")
 			}
+			if preferred && (req.To == "" || at != "" || req.Cancel) {
+				return usageError("--prefer needs TO, and cannot be combined with --at or --cancel")
+			}
 			ask := a.withClient
 			if all {
 				ask = func(ctx context.Context, fn func(context.Context, *admin.Client) error) error {
@@ -130,6 +136,9 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				}
 			}
 			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				if off != "" && !req.Plan && !req.Cancel {
+					a.drain(ctx, c, off)
+				}
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err
 				}
@@ -140,14 +149,22 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				if err == nil && out.Scheduled != nil {
 					return a.emit(out, func(w io.Writer) { printScheduledSwitchover(w, out) })
 				}
-				return a.emitPromoteResult("switchover", out, err)
+				if err := a.emitPromoteResult("switchover", out, err); err != nil || req.Plan {
+					return err
+				}
+				if preferred {
+					return prefer(ctx, c, out.Node)
+				}
+				a.noteFailback(ctx, c, out.Node)
+				return nil
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	cmd.Flags().BoolVar(&all, "all", false, "switch over every group, one at a time")
-	cmd.Flags().StringVar(&off, "off", "", "switch over only if this `node` is the active")
+	cmd.Flags().StringVar(&off, "off", "", "drain this `node`: switch over only if it is the active, and suspend the failback to it")
+	cmd.Flags().BoolVar(&preferred, "prefer", false, "make TO the preferred node, so that no failback reverses the switchover")
 	cmd.Flags().StringVar(&at, "at", "", "schedule the switchover for this `time`")
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a scheduled switchover")
 	return cmd

@@ -100,7 +100,7 @@ func placementTables(w io.Writer, p admin.Placement) {
 		_, _ = fmt.Fprintln(w)
 		writeTable(w, []string{"NODE", "ADDRESS", "ACTIVE OF", "MEMBER OF"}, nodes)
 	}
-	for _, text := range problems {
+	for _, text := range append(problems, failbackNotes(p)...) {
 		_, _ = fmt.Fprintln(w, escape.Line(text))
 	}
 }

@@ -71,6 +71,7 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 	if !req.At.IsZero() {
 		return a.Schedule.Set(req)
 	}
+	a.endDrain(ctx, req.To)
 	r, err := a.Handover.Run(ctx, req.To, req.Reason, emit)
 	if errors.As(err, new(*failover.HandOverError)) { // writes are no longer paused
 		r, err = a.askForOutcome(ctx, r, err)

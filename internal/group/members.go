@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"slices"
 
 	"repld/failover"
 	"repld/internal/base/slots"
@@ -25,6 +26,7 @@ func (g *Group) newMembershipManager() *membership.Manager {
 			defer cancel()
 			return g.Peers.Status(ctx, node)
 		},
+		Preferred: g.o.Failover.Preferred, TakeBack: g.o.takeBack(),
 		TakeoverInput: func(ctx context.Context) failover.TakeoverInput {
 			return g.takeoverInput(ctx, g.o.Name)
 		},
@@ -70,6 +72,30 @@ func (a API) SetAddress(ctx context.Context, req admin.SetAddressRequest, emit f
 	}
 	end, err := a.forwardMembershipChange(ctx, admin.PathAddress, req, emit)
 	return admin.ValueOrZero(end.Address), err
+}
+
+var _ admin.FailbackHandler = API{}
+
+// Failback implements admin.FailbackHandler.
+func (a API) Failback(ctx context.Context, req admin.FailbackRequest, emit func(admin.Event)) (admin.Failback, error) {
+	if a.Active() {
+		return a.membership.ChangeFailback(ctx, req)
+	}
+	end, err := a.forwardMembershipChange(ctx, admin.PathFailback, req, emit)
+	return admin.ValueOrZero(end.Failback), err
+}
+
+// FailbackTarget describes where the active role returns to, as this node knows it.
+func (g *Group) FailbackTarget() admin.Failback { return g.membership.Failback() }
+
+// endDrain ends the drain of a node that an operator makes the active.
+func (g *Group) endDrain(ctx context.Context, node string) {
+	if !slices.Contains(g.FailbackTarget().Drained, node) {
+		return
+	}
+	if _, err := g.membership.ChangeFailback(ctx, admin.FailbackRequest{Undrain: node}); err != nil {
+		g.logger.Warn("could not end the drain of a node", "peer", node, "error", err)
+	}
 }
 
 func (a API) forwardMembershipChange(ctx context.Context, path string, req any, emit func(admin.Event)) (admin.Event, error) {

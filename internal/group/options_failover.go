@@ -135,6 +135,14 @@ func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger 
 	}
 }
 
+// takeBack returns the delay of a failback, or 0 if there is none.
+func (o *Options) takeBack() time.Duration {
+	if !o.autoFailover() {
+		return 0
+	}
+	return o.Failover.TakeBack
+}
+
 // autoFailover reports whether the nodes elect a new active automatically.
 func (o *Options) autoFailover() bool {
 	return o.Failover.Mode == FailoverAutomatic && len(o.Peers) > 0

@@ -51,7 +51,7 @@ func (g *Group) lacksActiveService() bool {
 // isFallbackStandby reports whether a standby is lagged, or lacks part of this node's service.
 func (g *Group) isFallbackStandby(standby string) bool {
 	b, _ := g.Voter.LastHeartbeat(standby)
-	return b.Lagged || len(b.Service.Lacks(g.o.Service())) > 0
+	return b.Lagged || g.Members.Get().IsDrained(b) || len(b.Service.Lacks(g.o.Service())) > 0
 }
 
 // failoverProblems returns the problems that SENTINEL CKQUORUM reports for a forecast, or "" if

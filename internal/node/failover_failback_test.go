@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/admin"
 	"repld/internal/testutil/bubble"
 )
 
@@ -32,5 +35,102 @@ func testPreferredTakesBack(t *testing.T) {
 	}
 	if got := c.nodes["a"].get("k"); got != "newer" {
 		t.Fatalf("k is %q", got)
+	}
+}
+
+const takeBack = 3 * time.Second
+
+// startPreferring starts a cluster whose active is its preferred node, a.
+func startPreferring(t *testing.T) *cluster {
+	c, _ := newAutoCluster(t, func(_ string, o *Options) { o.Failover.Preferred, o.Failover.TakeBack = "a", takeBack })
+	c.start()
+	c.waitSettled(c.waitElected(0))
+	c.switchOverTo("a")
+	return c
+}
+
+func (c *cluster) switchOverTo(node string) {
+	c.t.Helper()
+	_, err := c.nodes[c.waitElected(0)].switchover(admin.SwitchoverRequest{To: node})
+	requireNoError(c.t, err)
+	c.waitSettled(node)
+}
+
+func (c *cluster) changeFailback(at string, req admin.FailbackRequest) {
+	c.t.Helper()
+	_, err := c.nodes[at].group.API().Failback(c.t.Context(), req, func(admin.Event) {})
+	requireNoError(c.t, err)
+}
+
+// expectActiveAfterFailback waits until any failback has happened.
+func (c *cluster) expectActiveAfterFailback(want string) {
+	c.t.Helper()
+	time.Sleep(takeBack + 2*time.Second)
+	if got := c.waitElected(0); got != want {
+		c.t.Fatalf("the active is %s, want %s", got, want)
+	}
+}
+
+// A drain outlasts changes of the active, and ends when the drained node restarts.
+func TestDrainSuspendsFailback(t *testing.T) { bubble.Test(t, testDrainSuspendsFailback) }
+func testDrainSuspendsFailback(t *testing.T) {
+	c := startPreferring(t)
+	c.changeFailback("b", admin.FailbackRequest{Drain: "a"})
+	c.switchOverTo("b")
+	r, err := c.nodes["b"].switchover(admin.SwitchoverRequest{})
+	if err != nil || r.Node != "c" {
+		t.Fatalf("a switchover without a target chose %s: %v", r.Node, err)
+	}
+	c.expectActiveAfterFailback("c")
+	c.stop("a")
+	c.start("a")
+	c.expectActiveAfterFailback("a")
+
+	c.changeFailback("a", admin.FailbackRequest{Drain: "a"})
+	c.switchOverTo("b")
+	c.switchOverTo("a") // ends the drain too
+	c.switchOverTo("b")
+	c.expectActiveAfterFailback("a")
+}
+
+// An operator's preference overrides the configuration, also after all nodes have restarted.
+func TestPreferenceIsRecorded(t *testing.T) { bubble.Test(t, testPreferenceIsRecorded) }
+func testPreferenceIsRecorded(t *testing.T) {
+	c := startPreferring(t)
+	c.changeFailback("b", admin.FailbackRequest{Prefer: "c"})
+	c.expectActiveAfterFailback("c")
+	for _, node := range []string{"c", "a", "b"} {
+		c.stop(node)
+		c.start(node)
+		c.waitSettled(c.waitElected(0))
+	}
+	c.switchOverTo("a")
+	c.expectActiveAfterFailback("c")
+}
+
+// The node that replaces the preferred one takes its preference, and no failback interrupts that.
+func TestReplacementInheritsPreference(t *testing.T) {
+	bubble.Test(t, testReplacementInheritsPreference)
+}
+func testReplacementInheritsPreference(t *testing.T) {
+	c := startPreferring(t)
+	ctx, quiet := t.Context(), func(admin.Event) {}
+	removed := c.detach("c")
+	_, err := c.nodes["a"].remove("c", true)
+	requireNoError(t, err)
+	_ = mustReceive(t, removed.ended, "the end of a removed node")
+	c.disks["c"] = vfs.NewMem()
+	c.start("c")
+	_, err = c.nodes["a"].group.API().AddNode(ctx, admin.AddNodeRequest{Node: "c", InPlaceOf: "a"}, quiet)
+	requireNoError(t, err)
+	c.switchOverTo("b")
+	c.expectActiveAfterFailback("b")
+	removed = c.detach("a")
+	_, err = c.nodes["b"].remove("a", true)
+	requireNoError(t, err)
+	_ = mustReceive(t, removed.ended, "the end of a removed node")
+	time.Sleep(takeBack + 2*time.Second)
+	if !c.nodes["c"].active() {
+		t.Errorf("c is not the active: %s", c)
 	}
 }

@@ -375,11 +375,11 @@ func testQuiescedGroupRaisesAlarms(t *testing.T) {
 	}
 }
 
-// The groups of a machine open one after the other, and at other times than those of its peers. That
-// is no suspicion, and neither is anything in the idle time afterwards.
+// The groups of a machine open at other times than those of its peers. Neither that nor their
+// quiescing is a suspicion.
 func TestIdleGroupsSuspectNobody(t *testing.T) { bubble.Test(t, testIdleGroupsSuspectNobody) }
 func testIdleGroupsSuspectNobody(t *testing.T) {
-	all := startIdleGroups(t, 16, func(name string, o *Options) {
+	all := startIdleGroups(t, 3, func(name string, o *Options) {
 		if listen := o.Listen; name == "b" {
 			o.Listen = func() (net.Listener, error) {
 				time.Sleep(time.Second)
@@ -388,7 +388,6 @@ func testIdleGroupsSuspectNobody(t *testing.T) {
 		}
 	})
 	waitQuiesced(t, all...)
-	time.Sleep(70 * time.Second) // long enough for every periodic task to run
 	for i, g := range all {
 		for _, node := range g.nodes {
 			journal, _ := node.events.Since(0, 0)

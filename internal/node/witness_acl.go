@@ -24,6 +24,7 @@ var (
 		// Operator requests that the witness proxies.
 		peers.PathAdmin + admin.PathStatus, peers.PathAdmin + admin.PathPromote, peers.PathAdmin + admin.PathDemote, peers.PathAdmin + admin.PathSwitchover, peers.PathAdmin + admin.PathVerify, peers.PathAdmin + admin.PathHistory, peers.PathAdmin + admin.PathCheckup,
 		peers.PathAdmin + admin.PathPause, peers.PathAdmin + admin.PathDrill, peers.PathAdmin + admin.PathBackup, peers.PathAdmin + admin.PathCheckpoints, peers.PathAdmin + admin.PathReceipt,
+		peers.PathAdmin + admin.PathFailback,
 	}
 )
 

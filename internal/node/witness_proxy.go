@@ -13,7 +13,7 @@ import (
 
 // proxiedPaths are the admin requests that a witness proxies to a data node. None of them reads
 // keys or replaces data, which a witness's certificate must not allow.
-var proxiedPaths = []string{admin.PathPause, admin.PathDrill, admin.PathBackup, admin.PathCheckpoints, admin.PathReceipt}
+var proxiedPaths = []string{admin.PathPause, admin.PathDrill, admin.PathBackup, admin.PathCheckpoints, admin.PathReceipt, admin.PathFailback}
 
 // withProxy sends requests for proxiedPaths to a data node, and all others to own.
 func (w *Witness) withProxy(own http.Handler) http.Handler {

@@ -87,7 +87,7 @@ func (d *Directory) poll(ctx context.Context, e Endpoint) {
 	var last pollResult
 	for ctx.Err() == nil {
 		next := d.fetchReports(ctx, e, last.Version)
-		if err := d.addReplaced(next.Replaced); err != nil {
+		if err := d.addReplaced(d.credible(e.Node, next.Replaced)); err != nil {
 			d.o.Logger.Warn("could not store which histories have been replaced", "error", err)
 		}
 		d.mu.Lock()

@@ -89,6 +89,20 @@ func (d *Directory) addReplaced(more replacedHistories) (err error) {
 	return err
 }
 
+// credible returns what a node may say about restores. A machine that has left all groups has no
+// rights, so it cannot close a history that serves.
+func (d *Directory) credible(node string, all replacedHistories) replacedHistories {
+	if len(all) == 0 || !d.hasLeft(node) {
+		return all
+	}
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(group string, ids []string) bool {
+		r, _ := d.lookup(group)
+		return r.State != admin.SlotsUnknown && r.hasRecord() && slices.Contains(ids, r.History)
+	})
+	return all
+}
+
 // MarkReplaced records durably that a restore has replaced histories of a group, and tells the
 // other nodes.
 func (d *Directory) MarkReplaced(group string, histories ...string) error {

@@ -42,6 +42,7 @@ func (o *Owner) describeGroup() report {
 	r.Applied = map[string]uint64{}
 	r.RecordsMoves = true
 	replacement, _ := record.Replacing()
+	r.Failback = o.group.FailbackTarget()
 	profiles := map[string]peers.Profile{self.Node: self}
 	for _, p := range o.group.Roster.All() {
 		profiles[p.Node] = p.Profile

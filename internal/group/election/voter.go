@@ -423,6 +423,9 @@ func (v *Voter) ActiveInMaintenance() (node string) {
 // LastHeartbeat returns the newest heartbeat of a peer, or false if there is none.
 func (v *Voter) LastHeartbeat(peer string) (failover.Beat, bool) { return v.peerStates.last(peer) }
 
+// RunID returns the value of failover.Beat.Run in this node's heartbeats.
+func (v *Voter) RunID() string { return v.sequencer.run }
+
 // SendHeartbeatsNow wakes the group and sends heartbeats immediately.
 func (v *Voter) SendHeartbeatsNow() {
 	v.o.Activity.Wake()

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,9 @@ type Options struct {
 	EstimateCopy func() *admin.CopyEstimate
 	// Status returns the status of a node, which may be this one.
 	Status func(ctx context.Context, node string) admin.NodeStatus
+
+	Preferred string        // as configured
+	TakeBack  time.Duration // 0 if there is no failback
 
 	Active   func() bool
 	SyncSets func() []wal.SyncSet // returns the sync sets in effect
@@ -134,6 +138,9 @@ func (c *Manager) compareAndSwapRecord(was, next *failover.Members) error {
 	written := false
 	err := c.Members.Change(func(now *failover.Members) *failover.Members {
 		if now.Newer(was) || !c.ownsRecord(now) || now.Intent.Replacement != was.Intent.Replacement {
+			return now
+		}
+		if now.Intent.Preferred != was.Intent.Preferred || !maps.Equal(now.Intent.Drained, was.Intent.Drained) {
 			return now
 		}
 		written = true

@@ -43,6 +43,7 @@ func (c *Manager) recordAddition(ctx context.Context, next *failover.Members, re
 	if want.Old != "" && !next.IsOut(want.Old) {
 		old := c.delayOf(ctx, next, want.Old)
 		i, inherited = i.WithDelay(want.Old, old), failover.Delay{For: old.For, Inherited: true}
+		i = c.withInheritedPreference(next, i, want.Old)
 		i.Replacement = want
 		i.OldIncarnation = next.Incarnations[want.Old].Present
 	} else if i.Replacement.New == req.Node || i.Replacement.Old == req.Node {

@@ -89,6 +89,7 @@ type GroupPlacement struct {
 	// Size is the configured number of members, which a move preserves.
 	Size    int           `json:"size,omitempty"`
 	Members []GroupMember `json:"members"`
+	Failback
 
 	// RecordsMoves is false if the reporting node runs release 0.3.0, whose membership does not say
 	// who replaces whom.

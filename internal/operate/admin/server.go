@@ -60,6 +60,7 @@ func NewHandler(h Handler, logger *slog.Logger) http.Handler {
 	serveUsage(mux, s, h)
 	serveMembership(mux, s, h)
 	serveUpgrade(mux, s, h)
+	serveFailback(mux, s, h)
 	serveCompact(mux, s, h)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusNotFound, &Error{Code: CodeUsage, Message: "no such path: " + r.URL.Path})

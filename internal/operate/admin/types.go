@@ -384,6 +384,7 @@ type Event struct {
 	Pause   *PauseFailoverResult `json:"pause,omitempty"`
 	Receipt *ReceiptResult       `json:"receipt,omitempty"`
 
+	Failback    *Failback          `json:"failback,omitempty"`
 	Checkpoints *CheckpointsResult `json:"checkpoints,omitempty"`
 	Usage       *UsageResult       `json:"usage,omitempty"`
 	Drill       *DrillResult       `json:"drill,omitempty"`

@@ -37,7 +37,7 @@ type Result struct {
 // Plan returns the remaining steps of a move, or the reason to refuse it. It changes nothing.
 func Plan(ctx context.Context, c *admin.Client, r Request) (Result, error) {
 	result := Result{Group: r.Group, From: r.From, To: r.To, Plan: true}
-	err := retry(ctx, startPatience, func(admin.Event) {}, func() error {
+	err := Retry(ctx, startPatience, func(admin.Event) {}, func() error {
 		p, err := r.currentPlan(ctx, c)
 		result.Steps, result.Already = append([]Step{}, p.steps...), p.moved()
 		if final, ok := errors.AsType[finalError](err); ok {
@@ -72,7 +72,7 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 	var announced Step
 	changed := false // a step may have taken effect
 	for moved := result.Already; !moved; {
-		err := retry(ctx, stepPatience, progress, func() error {
+		err := Retry(ctx, stepPatience, progress, func() error {
 			p, err := r.currentPlan(ctx, c)
 			if moved = p.moved(); err != nil || moved {
 				return err
@@ -148,7 +148,7 @@ func (r *Request) runStep(ctx context.Context, c *admin.Client, p plan, progress
 
 // deleteCopy deletes the source's copy once that node has closed it.
 func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
-	err := retry(ctx, stepPatience, func(admin.Event) {}, func() error {
+	err := Retry(ctx, stepPatience, func(admin.Event) {}, func() error {
 		placement, err := c.Placement(ctx)
 		if node, _ := placement.FindNode(r.From); err == nil && !node.Online {
 			kept = fmt.Errorf("%s is unreachable; repeat the command when it runs", r.From)
@@ -190,8 +190,8 @@ func isFinal(err error) bool {
 	return errors.As(err, new(finalError)) || codeOf(err) == admin.CodeUsage || codeOf(err) == admin.CodeSeeding
 }
 
-// retry calls try until it succeeds, fails finally, or has failed for too long.
-func retry(ctx context.Context, patience time.Duration, progress func(admin.Event), try func() error) error {
+// Retry calls try until it succeeds, fails finally, or has failed for too long.
+func Retry(ctx context.Context, patience time.Duration, progress func(admin.Event), try func() error) error {
 	var failingSince time.Time
 	for last := ""; ; {
 		began := time.Now()

@@ -106,7 +106,8 @@ groups: # with their first members; replctl slots status shows the current ones
 {{- range .Groups}}
   - {name: {{.Name}}, slots: {{printf "%q" .Slots}}, nodes: {{list .Nodes}}
 {{- with .Witnesses}}, witnesses: {{list .}}{{end}}, client: {tcp: {{here $.Host .Port}}}
-{{- if eq (index .Nodes 0) $.Node.Name}}, failover: {priority: 1}{{end}}}
+{{- if not $.Join}}, failover: {preferred: {{index .Nodes 0}}, take_back: 5m
+{{- if eq (index .Nodes 0) $.Node.Name}}, priority: 1{{end}}}{{end}}}
 {{- end}}
 {{- end}}
 `))

@@ -39,6 +39,8 @@ func (s Selection) Members() (members []Member, err error) {
 			return nil, admin.UsageErrorf("the address of node %q is not known; start it, or name the members of %s with --members", name, s.Group)
 		case slices.ContainsFunc(members, func(other Member) bool { return other.Name == name }):
 			return nil, admin.UsageErrorf("--members names %s twice", name)
+		case node.Removed:
+			return nil, admin.UsageErrorf("node %s has been removed from the cluster; choose another one", name)
 		case node.Witness && !witness:
 			return nil, admin.UsageErrorf("node %s has the role witness; name it as %[1]s%s", name, witnessSuffix)
 		case witness:

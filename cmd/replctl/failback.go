@@ -1,0 +1,55 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"repld/internal/operate/admin"
+)
+
+// drain suspends the failback to a node that is about to give up its role. The switchover matters
+// more, so a failure is only a warning.
+func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
+	switch _, err := c.Failback(ctx, admin.FailbackRequest{Drain: node}); exitCodeOf(err) {
+	case exitOK, exitNoActive:
+	case exitUsage:
+		fmt.Fprintf(a.err, "WARNING: the active runs an older release; if %s is its preferred node, stop it before failover.take_back has passed\n", node)
+	default:
+		fmt.Fprintf(a.err, "WARNING: the failback to %s is not suspended: %v\n", node, err)
+	}
+}
+
+// prefer makes the new active the preferred node.
+func prefer(ctx context.Context, c *admin.Client, active string) error {
+	// Not wrapped: the switchover has happened.
+	if _, err := c.Failback(ctx, admin.FailbackRequest{Prefer: active}); err != nil {
+		return fmt.Errorf("%s is the active, but not the preferred node: %v", active, err)
+	}
+	return nil
+}
+
+// noteFailback says if a failback will reverse the switchover to active.
+func (a *app) noteFailback(ctx context.Context, c *admin.Client, active string) {
+	f, err := c.Failback(ctx, admin.FailbackRequest{})
+	if err == nil && f.Preferred != "" && f.Preferred != active && !slices.Contains(f.Drained, f.Preferred) {
+		fmt.Fprintf(a.err, "note: the role returns to %s once that node has been healthy for %s; to keep it on %s, use --prefer\n", f.Preferred, f.After, active)
+	}
+}
+
+// failbackNotes describes the groups that do not run on their preferred node, and the drained
+// nodes.
+func failbackNotes(p admin.Placement) (notes []string) {
+	var drained []string
+	for _, g := range p.Groups {
+		drained = append(drained, g.Drained...)
+		m, _ := g.FindMember(g.Preferred)
+		if g.Open && m.Stage == admin.StageMember && g.Preferred != g.Active && !slices.Contains(g.Drained, g.Preferred) {
+			notes = append(notes, fmt.Sprintf("group %s: fails back to %s after %s", g.Group, g.Preferred, g.After))
+		}
+	}
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(drained))) {
+		notes = append(notes, fmt.Sprintf("node %[1]s: drained until it restarts, or until replctl rebalance --undrain %[1]s", node))
+	}
+	return notes
+}

@@ -1,0 +1,27 @@
+package failover
+
+import "testing"
+
+func TestFailsBackTo(t *testing.T) {
+	m := &Members{Voters: []string{"a", "b", "c"}, Intent: Intent{Preferred: Preference{Node: "b", Configured: "a"}}}
+	joining := *m
+	joining.Joining.Node = "d"
+	for name, tc := range map[string]struct {
+		active     *Members
+		configured string
+		standby    Beat
+		want       bool
+	}{
+		"without a record":             {nil, "a", Beat{Node: "a"}, true},
+		"recorded":                     {m, "a", Beat{Node: "b", Members: m}, true},
+		"overridden":                   {m, "a", Beat{Node: "a", Members: m}, false},
+		"the setting has changed":      {m, "c", Beat{Node: "c", Members: m}, true},
+		"an older release":             {m, "a", Beat{Node: "b", Members: &Members{}}, false},
+		"an older release, configured": {&Members{}, "a", Beat{Node: "a"}, true},
+		"while a node is seeded":       {&joining, "a", Beat{Node: "b", Members: m}, false},
+	} {
+		if got := tc.active.failsBackTo(tc.standby, tc.configured); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
