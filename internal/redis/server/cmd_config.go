@@ -18,11 +18,10 @@ func (s *Server) serverParams() map[string]params.Param {
 	if o.Cluster != nil {
 		clusterEnabled = "yes"
 	}
-	return map[string]params.Param{
-		"cluster-enabled":               params.ReadOnlyParam(clusterEnabled),
-		"cluster-require-full-coverage": params.ReadOnlyParam("no"),
-		"maxclients":                    params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
-		"timeout":                       params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.conns.SetIdleTimeout(time.Duration(v) * time.Second) }),
+	all := map[string]params.Param{
+		"cluster-enabled": params.ReadOnlyParam(clusterEnabled),
+		"maxclients":      params.IntParam(int64(o.MaxClients), 1, 1<<32-1, s.setMaxClients),
+		"timeout":         params.IntParam(int64(o.IdleTimeout/time.Second), 0, 1<<31-1, func(v int64) { s.conns.SetIdleTimeout(time.Duration(v) * time.Second) }),
 		"slowlog-log-slower-than": params.IntParam(o.SlowlogThreshold.Microseconds(), -1, math.MaxInt64/1000, func(v int64) {
 			s.slowlog.Threshold.Store(v * int64(time.Microsecond))
 		}),
@@ -34,6 +33,10 @@ func (s *Server) serverParams() map[string]params.Param {
 		"busy-reply-threshold":    busy,
 		"proto-max-bulk-len":      params.ReadOnlyParam(strconv.Itoa(o.Limits.MaxBulk)),
 	}
+	if o.Cluster != nil {
+		all["cluster-require-full-coverage"] = params.ReadOnlyParam("no")
+	}
+	return all
 }
 
 // Configure updates numeric CONFIG parameters to match the node's current settings. It sets all of
