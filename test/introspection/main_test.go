@@ -1,0 +1,16 @@
+//go:build e2e
+
+package introspection
+
+import (
+	"os"
+	"testing"
+
+	"repld/internal/testutil/cluster"
+)
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	cluster.Cleanup()
+	os.Exit(code)
+}
