@@ -195,6 +195,10 @@ func (c *counter) read(out io.Reader) {
 			c.ok(v)
 		case kind == "err":
 			c.failed(rest)
+		case kind == "wrong":
+			c.mu.Lock()
+			c.wrong = rest
+			c.mu.Unlock()
 		}
 	}
 }

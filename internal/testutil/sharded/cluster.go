@@ -2,6 +2,7 @@ package sharded
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -23,6 +24,8 @@ type Spec struct {
 	Repld   string        // path of the binary, beside replctl; "" = that of cluster.Binary
 	// ForwardListener sets client.forward_listen; only without cluster mode.
 	ForwardListener bool
+	// NoClientCertificates removes client.tls_ca.
+	NoClientCertificates bool
 }
 
 // Cluster is a running cluster. It ends with the test, and its files are kept if the test fails.
@@ -43,8 +46,16 @@ type Node struct {
 // Start starts a cluster and waits until it is healthy.
 func Start(t testing.TB, spec Spec) *Cluster {
 	t.Helper()
+	settings := func(n *harness.Node) harness.Settings {
+		s := harness.Settings{}
+		maps.Copy(s, cluster.WithSuspect(spec.Suspect)(n))
+		if spec.NoClientCertificates {
+			s["client.tls_ca"] = ""
+		}
+		return s
+	}
 	c := &Cluster{t: t, Cluster: cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Init: harness.Init{
-		Shards: spec.Shards, ForwardListener: spec.ForwardListener, Settings: cluster.WithSuspect(spec.Suspect),
+		Shards: spec.Shards, ForwardListener: spec.ForwardListener, Settings: settings,
 	}})}
 	for _, n := range c.Cluster.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{n, t})
