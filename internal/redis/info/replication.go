@@ -80,7 +80,7 @@ func (t *replyBuilder) writeStandbyFields() {
 	}
 	t.linef("slave_priority:%d", replicaPriority(t.details()))
 	t.linef("slave_read_only:1")
-	t.linef("replica_announced:%d", oneIf(t.st.ReadsAllowed && t.st.Mode == "hot"))
+	t.linef("replica_announced:%d", oneIf((t.st.ReadsAllowed || t.c.Shared.ClusterMode()) && t.st.Mode == "hot"))
 	t.linef("connected_slaves:0")
 }
 

@@ -18,6 +18,8 @@ func clusterCommands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: 2, Flags: commands.Stale | commands.Unbatched,
 			Tips: tips, Doc: doc, Do: inClusterMode(func(c *call) { write(c.topology(), c.W) })}
 	}
+	myShardID := topology("myshardid", varies, "Cluster mode: returns this group's id.", (*info.Topology).WriteMyShardID)
+	myShardID.Since = "7.2.0"
 	replicas := func(name, doc string) *commands.Command {
 		return &commands.Command{Name: name, Arity: 3, Flags: commands.Admin | commands.Stale | commands.Unbatched,
 			Tips: varies, Doc: doc, Do: inClusterMode(func(c *call) {
@@ -40,7 +42,7 @@ func clusterCommands() []*commands.Command {
 				topology("slots", varies, "Cluster mode: maps slots to nodes.", (*info.Topology).WriteSlots),
 				topology("shards", varies, "Cluster mode: lists the groups.", (*info.Topology).WriteShards),
 				topology("myid", "", "Cluster mode: returns this node's id.", (*info.Topology).WriteMyID),
-				topology("myshardid", varies, "Cluster mode: returns this group's id.", (*info.Topology).WriteMyShardID),
+				myShardID,
 				replicas("replicas", "Cluster mode: lists the standbys of an active."),
 				replicas("slaves", "Same as CLUSTER REPLICAS."),
 				topology("links", varies, "Cluster mode: returns no links.", (*info.Topology).WriteLinks),

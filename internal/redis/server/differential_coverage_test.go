@@ -14,10 +14,11 @@ import (
 // cover. The key is the test that compares them with Redis, or the reason why none can.
 var comparisonExemptions = map[string]string{
 	"TestFunctionsEqualRedis, TestLibraryDumpAndRestore":                     "fcall fcall_ro function|load function|delete function|dump function|restore function|stats function|kill",
+	"TestClusterEqualsRedis, and test/introspection":                         "cluster|replicas cluster|slaves",
 	"TestTrackingAsRedis":                                                    "client|tracking",
 	"TestDumpsLikeRedis":                                                     "dump restore",
 	"real replicas and Sentinels send them in test/migration":                "replconf psync sync replicaof slaveof",
-	"each server tells of itself":                                            "client|id client|info command|count command|docs command|list info memory|stats time lastsave monitor slowlog|len acl|users acl|list acl|cat acl|getuser acl|genpass acl|log",
+	"each server tells of itself":                                            "cluster|myshardid client|id client|info command|count command|docs command|list info memory|stats time lastsave monitor slowlog|len acl|users acl|list acl|cat acl|getuser acl|genpass acl|log",
 	"not answered, or the last answer: a comparison of replies cannot go on": "client|reply quit",
 	"different by design: docs/commands.md":                                  "save bgsave waitaof failover debug config|rewrite acl|setuser acl|deluser acl|load acl|save",
 	"Redis does not have it":                                                 "kv.range",
