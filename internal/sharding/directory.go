@@ -149,6 +149,9 @@ func (d *Directory) rebuildLocked() {
 	m := new(slots.Map)
 	for _, a := range d.o.Groups {
 		best := d.mu.best[a.Group].expired()
+		if d.mu.replaced.has(a.Group, best.History) {
+			best.Active, best.Members = "", nil // no client is sent to a former member
+		}
 		former := func(r report) bool { return r.isFromFormerMember(d.mu.confirmed[a.Group], best) }
 		if all := slices.DeleteFunc(candidates[a.Group], former); len(all) > 0 {
 			best = bestReport(all, best.History)

@@ -120,6 +120,18 @@ func TestSlotMapKeepsItsHistory(t *testing.T) {
 	}
 }
 
+// A node does not fall back on the members of a history that a restore has replaced.
+func TestSlotMapForgetsReplacedHistory(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("x"))
+	setReports(d, "a: old 9 a a b c")
+	if err := d.MarkReplaced("g1", "old"); err != nil {
+		t.Fatal(err)
+	}
+	if got := describeG1(d); got != "none" {
+		t.Errorf("clients are sent to %s", got)
+	}
+}
+
 // startReporter runs ReportOutages for a group until stop is called.
 func startReporter(t *testing.T, d *Directory, group string) (_ *alarms.Registry, stop func()) {
 	journal, err := events.Open(events.Options{FS: vfs.NewMem(), Dir: "events", Logger: slog.New(slog.DiscardHandler)})
