@@ -17,7 +17,9 @@ import (
 	"repld/internal/testutil/cluster"
 	"repld/internal/testutil/cluster/harness"
 	"repld/internal/testutil/sharded"
+	"repld/internal/torture/serial"
 	"repld/internal/torture/workload"
+	"repld/wal"
 )
 
 // initTopology is a cluster as replctl init writes it, with TLS, client certificates, restricted
@@ -48,27 +50,13 @@ var oneGroup = initTopology{
 	},
 }
 
-// twoShards is cluster mode on four nodes, with clients that follow MOVED.
-var twoShards = initTopology{
-	spec:       sharded.Spec{Shards: 2},
-	addClients: (*initRun).addClusterClients,
-	faults: []initFault{
-		{"move of the active", (*initRun).moveActive},
-		{"move and kill", func(r *initRun, g *sharded.Group) { r.moveWithFault(g, r.kill) }},
-		{"pause", func(r *initRun, g *sharded.Group) { r.pause(g.Active()) }},
-		{"kill", func(r *initRun, g *sharded.Group) { r.kill(g.Active()) }},
-		{"move and pause", func(r *initRun, g *sharded.Group) { r.moveWithFault(g, r.pause) }},
-		{"switchover", (*initRun).switchOver},
-		{"move from a dead node", (*initRun).moveFromDeadNode},
-	},
-}
-
 // initRun checks the histories of the clients of an initTopology.
 type initRun struct {
 	*sharded.Cluster
 	initTopology
 	t          *testing.T
 	departures int // workers that left while they waited
+	staleReads int // that replicas have answered
 	rnd        *rand.Rand
 	row        Row
 	loads      []*groupLoad // of the current round
@@ -80,12 +68,20 @@ type groupLoad struct {
 	*workload.Load
 	group  string
 	routes []workload.Route
+	// replicas are the routes of the read-only clients, which reach the group only through a
+	// member.
+	replicas map[*sharded.Node]workload.Route
+	// planned is the epoch in which a planned change of the group began, or 0.
+	planned wal.Epoch
 }
 
 func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.Duration, seed uint64) {
 	deadline := time.Now().Add(budget)
 	t.Logf("REPLD_SEED=%d", seed)
 	r := &initRun{initTopology: topology, t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
+	if i := slices.IndexFunc(r.faults, func(f initFault) bool { return f.name == os.Getenv("REPLD_SERIAL_FAULT") }); i > 0 {
+		r.faults = slices.Concat(r.faults[i:], r.faults[:i])
+	}
 	r.spec.Repld = filepath.Join(bin, "repld")
 	r.spec.ForwardListener = r.spec.ForwardListener && hasSetting(t, r.spec.Repld, "client.forward_listen")
 	t.Logf("%+v", r.spec)
@@ -99,10 +95,14 @@ func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.
 		}
 	}
 	r.verifyData()
-	t.Logf("rounds=%d checked=%d acked=%d jobs=%d departures=%d refused=%d unknown=%d lost=%d", r.row.Rounds,
-		r.row.Checked, r.row.Acked, r.row.Jobs, r.departures, r.row.Refused, r.row.Unknown, r.row.Lost)
-	if r.row.Acked == 0 || r.row.Jobs == 0 || r.departures == 0 {
-		t.Error("the run lacks writes, jobs or workers that left")
+	if r.spec.Archive {
+		r.restoreShards()
+		r.verifyData()
+	}
+	t.Logf("rounds=%d checked=%d acked=%d jobs=%d departures=%d replica-reads=%d refused=%d unknown=%d lost=%d", r.row.Rounds,
+		r.row.Checked, r.row.Acked, r.row.Jobs, r.departures, r.staleReads, r.row.Refused, r.row.Unknown, r.row.Lost)
+	if r.row.Acked == 0 || r.row.Jobs == 0 || r.departures == 0 || r.spec.Shards > 0 && r.staleReads == 0 {
+		t.Error("the run lacks writes, jobs, workers that left or replica reads")
 	}
 }
 
@@ -140,7 +140,7 @@ func (r *initRun) runRound() {
 // login returns a route with the credentials of a user, and no address.
 func (r *initRun) login(name, user string) workload.Route {
 	u := r.User(user)
-	return workload.Route{Name: name, User: u.Name, Password: u.Password, TLS: u.TLS}
+	return workload.Route{Name: name, User: u.Name, Password: u.Password, TLS: u.TLS, Dial: r.Dial}
 }
 
 // newRoute returns a route that finds the active over TLS: through Sentinel or, in cluster mode,
@@ -171,13 +171,6 @@ func (r *initRun) addWriters(l *groupLoad, route workload.Route) {
 	l.routes = append(l.routes, route)
 	l.Start(r.t.Context(), route)
 	l.StartDepartures(r.t.Context(), route)
-}
-
-// addClusterClients adds two routes at first, and one in each later call.
-func (r *initRun) addClusterClients(l *groupLoad) {
-	for want := max(2, len(l.routes)+1); len(l.routes) < want; {
-		r.addWriters(l, r.newRoute(fmt.Sprint("cluster-", len(l.routes)), "app"))
-	}
 }
 
 // addClientsOfEachKind adds a route through Sentinel. The first call also adds one through each
@@ -217,7 +210,16 @@ func (r *initRun) awaitClients() {
 		for _, route := range l.routes {
 			r.retry(func() error { return l.Progress(route, since) })
 		}
+		for n, route := range l.replicas {
+			if slices.Contains(r.group(l).Members(), n) {
+				r.retry(func() error { return l.Progress(route, since) })
+			}
+		}
 	}
+}
+
+func (r *initRun) group(l *groupLoad) *sharded.Group {
+	return r.Groups[slices.IndexFunc(r.Groups, func(g *sharded.Group) bool { return g.Name == l.group })]
 }
 
 // retry repeats an attempt until it succeeds, unless it finds lost or differing data.
@@ -251,7 +253,11 @@ func (r *initRun) checkHistories() {
 			if txn.Abandoned {
 				r.departures++
 			}
+			if txn.Stale && txn.Outcome == serial.Committed {
+				r.staleReads++
+			}
 		}
+		r.checkPlannedChange(l, history)
 	}
 }
 
@@ -298,32 +304,3 @@ func (r *initRun) standby(g *sharded.Group) *sharded.Node {
 }
 
 func (r *initRun) switchOver(g *sharded.Group) { g.Switchover(r.standby(g)) }
-
-func (r *initRun) moveActive(g *sharded.Group) {
-	g.Move(g.Active(), r.RunningNode(g.Members()...))
-}
-
-func (r *initRun) moveFromDeadNode(g *sharded.Group) {
-	from, to := pickOne(r.rnd, g.Members()), r.RunningNode(g.Members()...)
-	r.t.Logf("  kill %s and move to %s", from.Name, to.Name)
-	from.Kill()
-	g.Active()
-	g.Move(from, to)
-	from.Start()
-}
-
-// moveWithFault requires a move to continue over a fault of its source, its target or the active.
-func (r *initRun) moveWithFault(g *sharded.Group, fault func(*sharded.Node)) {
-	active, members := g.Active(), g.Members()
-	from, to := pickOne(r.rnd, append(members, active)), r.RunningNode(members...)
-	victim := pickOne(r.rnd, []*sharded.Node{from, to, active})
-	r.t.Logf("  move from %s to %s; the active is %s", from.Name, to.Name, active.Name)
-	result := g.StartMove(from, to, r.RunningNode(victim))
-	r.randomDelay()
-	fault(victim)
-	if err := <-result; err != nil {
-		r.t.Fatal(err)
-	}
-	r.WaitHealthy()
-	g.Move(from, to) // deletes the source's copy if the source was unreachable
-}

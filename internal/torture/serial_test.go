@@ -19,8 +19,8 @@ const serialPace = 5 * time.Millisecond
 
 // TestSerial checks R1, R13, R14, R20, R21 and R25 as clients observe them, on all topologies at
 // once. A slow machine completes fewer rounds. REPLD_SERIAL_TIME sets the duration,
-// REPLD_SERIAL_FAULT the first fault (except on the clusters of replctl init), and REPLD_SERIAL_BIN
-// a folder with the repld and replctl to test.
+// REPLD_SERIAL_FAULT the first fault, and REPLD_SERIAL_BIN a folder with the repld and replctl to
+// test.
 func TestSerial(t *testing.T) {
 	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
 	if err != nil {

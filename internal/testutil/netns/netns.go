@@ -115,6 +115,17 @@ func (h *Host) Unplug(network int) error {
 	return ip("-n %s link set port%d-%d nomaster", h.net.Switch.namespace, network, h.port)
 }
 
+// Block silently drops what the machine sends to another one on network 0, until [Host.Unblock].
+// The packets go to a hardware address that no machine has.
+func (h *Host) Block(to *Host) error {
+	return ip("-n %s neighbor replace %s lladdr 02:00:00:00:00:01 dev eth0 nud permanent", h.namespace, to.IP)
+}
+
+// Unblock ends [Host.Block].
+func (h *Host) Unblock(to *Host) error {
+	return ip("-n %s neighbor delete %s dev eth0", h.namespace, to.IP)
+}
+
 // Command returns a command that runs on the machine. No wrapper process remains, so signals reach
 // the program itself. It avoids `ip netns exec`, whose mount namespace would keep unmounted file
 // systems alive and defeat simulated power losses.

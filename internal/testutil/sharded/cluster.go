@@ -26,6 +26,8 @@ type Spec struct {
 	ForwardListener bool
 	// NoClientCertificates removes client.tls_ca.
 	NoClientCertificates bool
+	Archive              bool
+	Network              harness.Network
 }
 
 // Cluster is a running cluster. It ends with the test, and its files are kept if the test fails.
@@ -54,8 +56,8 @@ func Start(t testing.TB, spec Spec) *Cluster {
 		}
 		return s
 	}
-	c := &Cluster{t: t, Cluster: cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Init: harness.Init{
-		Shards: spec.Shards, ForwardListener: spec.ForwardListener, Settings: settings,
+	c := &Cluster{t: t, Cluster: cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Network: spec.Network, Init: harness.Init{
+		Shards: spec.Shards, Archive: spec.Archive, ForwardListener: spec.ForwardListener, Settings: settings,
 	}})}
 	for _, n := range c.Cluster.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{n, t})

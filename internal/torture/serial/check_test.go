@@ -22,6 +22,29 @@ func abandoned(start, end time.Duration) Txn {
 	return t
 }
 
+func stale(t Txn) Txn {
+	t.Stale = true
+	return t
+}
+
+// A read on a replica may be old, but must show a state that has existed.
+func TestStaleReads(t *testing.T) {
+	writes := []Txn{done(3, 4, add("x", 7, 1)), done(5, 6, incr(1))}
+	for name, tc := range map[string]struct {
+		read  Txn
+		valid bool
+	}{
+		"empty":           {done(7, 8, read("x"), get(0)), true},
+		"first write":     {done(7, 8, read("x", 7), get(0)), true},
+		"only the second": {done(7, 8, read("x"), get(1)), false},
+		"the future":      {done(1, 2, read("x", 7), get(0)), false},
+	} {
+		if got := Check(append(slices.Clone(writes), stale(tc.read))); (got == nil) != tc.valid {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
 func piped(t Txn) Txn {
 	t.Pipeline = 1
 	return t

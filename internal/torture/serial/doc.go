@@ -10,7 +10,7 @@
 //	write-write  the second wrote a later version of a key than the first
 //	write-read   the second read the version that the first wrote
 //	read-write   the second wrote a later version than the first read
-//	real time    the first was acknowledged before the second was sent
+//	real time    the first was acknowledged before the second, unless stale, was sent
 //	pipeline     the first was acknowledged, and precedes the second in one pipeline (R21)
 //
 // A cycle proves that no serial order explains the replies. Inferring dependencies from list

@@ -76,8 +76,9 @@ func (g *graph) addRealTimeOrder() {
 		}
 	}
 	for i, t := range g.history {
-		own, _ := slices.BinarySearch(starts, t.Start)
-		g.add(edge{from: chain + own, to: i, reason: realTime})
+		if own, _ := slices.BinarySearch(starts, t.Start); !t.Stale {
+			g.add(edge{from: chain + own, to: i, reason: realTime})
+		}
 		next, _ := slices.BinarySearch(starts, t.End+1)
 		if t.Outcome == Committed && next < len(starts) {
 			g.add(edge{from: i, to: chain + next, reason: realTime})

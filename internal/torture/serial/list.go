@@ -12,7 +12,9 @@ func (c *checker) checkList(key string, accesses []access) {
 		c.graph.addVersionOrder(key, vs)
 		return
 	}
-	c.checkAppendsSurvive(accesses, slices.MaxFunc(reads, byStart))
+	if fresh := slices.DeleteFunc(slices.Clone(reads), func(a access) bool { return a.txn.Stale }); len(fresh) > 0 {
+		c.checkAppendsSurvive(accesses, slices.MaxFunc(fresh, byStart))
+	}
 
 	longest := slices.MaxFunc(reads, func(a, b access) int { return len(a.Values) - len(b.Values) })
 	for _, r := range reads {

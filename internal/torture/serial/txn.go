@@ -96,6 +96,9 @@ type Txn struct {
 	// Abandoned marks a Pop with an Unknown outcome whose client closed the connection. End is then
 	// a time by which the server had received the close.
 	Abandoned bool `json:"abandoned,omitempty"`
+	// Stale marks a read on a replica. It must see the state after some prefix of the serial order,
+	// which may lack writes that were acknowledged before it began.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // String describes the transaction.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,8 @@ type Route struct {
 
 	User, Password string
 	TLS            *tls.Config // not used on a socket
+	// Dial connects to the addresses of Cluster. The default dials from this process.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // open returns a client that does not retry.
@@ -50,7 +53,7 @@ func (r Route) open(timeout time.Duration) *redis.Client {
 	}
 	switch {
 	case r.Cluster != nil:
-		return r.Cluster.open(o, r.TLS)
+		return r.Cluster.open(o, r)
 	case r.Socket != "":
 		o.Network, o.Addr = "unix", r.Socket
 	default:
@@ -108,7 +111,7 @@ func (c *client) execute(ctx context.Context, requests ...request) (_ []serial.T
 	for i, r := range requests {
 		t := serial.Txn{
 			Client: c.route.Name, Pipeline: id, Start: start, End: end,
-			Outcome: serial.Committed, Ops: r.ops,
+			Outcome: serial.Committed, Ops: r.ops, Stale: c.route.Cluster != nil && c.route.Cluster.ReadOnly,
 		}
 		reply, err := replies[i].Result()
 		if reply == nil && err == nil { // go-redis leaves a command unset after some dial errors

@@ -12,9 +12,25 @@ func (l *Load) newJob(key string) serial.Op {
 	return serial.Op{Verb: serial.Push, Key: key, Value: l.nextID()}
 }
 
-func blockingPop(key string) request {
+func blockingPop(key string) request { return blockingPopFor(key, "0.1") }
+
+func blockingPopFor(key, seconds string) request {
 	decode := func(op *serial.Op, reply any) error { return decodeJob(op, reply, 1) }
-	return custom(serial.Op{Verb: serial.Pop, Key: key}, decode, "BLPOP", key, "0.1")
+	return custom(serial.Op{Verb: serial.Pop, Key: key}, decode, "BLPOP", key, seconds)
+}
+
+const blockedWorkers = 3
+
+func (l *Load) workersKey() string { return l.o.Prefix + "workers" }
+
+func (c *client) feedWorkers(ctx context.Context) error {
+	_, err := c.send(ctx, single(c.load.newJob(c.load.workersKey())))
+	return err
+}
+
+func (c *client) waitForJob(ctx context.Context) error {
+	_, err := c.send(ctx, blockingPopFor(c.load.workersKey(), "1"))
+	return err
 }
 
 // processJobs pushes a job to the list and to the stream, and takes two from each. The queues are

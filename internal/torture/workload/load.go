@@ -76,6 +76,20 @@ func (l *Load) StartDepartures(ctx context.Context, route Route) {
 	l.startClient(ctx, route, (*client).replaceWorkers)
 }
 
+// StartWorkers adds a client on a route that pushes jobs, and more workers than it keeps busy, so
+// that some are blocked at any time.
+func (l *Load) StartWorkers(ctx context.Context, route Route) {
+	l.startClient(ctx, route, (*client).feedWorkers)
+	for range blockedWorkers {
+		l.startClient(ctx, route, (*client).waitForJob)
+	}
+}
+
+// StartReplicaReader adds a client on a route whose [Redirector] is read-only.
+func (l *Load) StartReplicaReader(ctx context.Context, route Route) {
+	l.startClient(ctx, route, (*client).readSnapshot)
+}
+
 // StartReader adds a client on a route whose user may only read.
 func (l *Load) StartReader(ctx context.Context, route Route) {
 	l.startClient(ctx, route, (*client).readWithoutPermissionToWrite)

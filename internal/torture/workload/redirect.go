@@ -18,30 +18,56 @@ const dialTimeout = time.Second
 // because it repeats commands whose outcome is unknown.
 type Redirector struct {
 	Seeds []string
+	// ReadOnly sends READONLY on each connection, and stays with the seeds instead of following
+	// MOVED.
+	ReadOnly bool
 
 	target    atomic.Pointer[string]
 	seedsUsed atomic.Int64
 }
 
-func (r *Redirector) open(o *redis.Options, config *tls.Config) *redis.Client {
-	o.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dial(ctx, config) }
+func (r *Redirector) open(o *redis.Options, route Route) *redis.Client {
+	o.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return r.dial(ctx, route) }
+	if r.ReadOnly {
+		o.OnConnect = func(ctx context.Context, c *redis.Conn) error { return c.ReadOnly(ctx).Err() }
+		return redis.NewClient(o)
+	}
 	client := redis.NewClient(o)
 	client.AddHook(movedHook{r})
 	return client
 }
 
-func (r *Redirector) dial(ctx context.Context, config *tls.Config) (net.Conn, error) {
+func (r *Redirector) dial(ctx context.Context, route Route) (net.Conn, error) {
 	addr := r.target.Load()
 	if addr == nil {
 		addr = &r.Seeds[int(r.seedsUsed.Add(1))%len(r.Seeds)]
 		r.target.CompareAndSwap(nil, addr)
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}
-	conn, err := dialer.DialContext(ctx, "tcp", *addr)
+	conn, err := route.dialTLS(ctx, *addr)
 	if err != nil {
 		r.target.CompareAndSwap(addr, nil)
 	}
 	return conn, err
+}
+
+func (r Route) dialTLS(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if r.Dial == nil {
+		r.Dial = new(net.Dialer).DialContext
+	}
+	raw, err := r.Dial(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	config := r.TLS.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(addr) // the address was just dialed
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // movedHook is a redis.Hook that passes the addresses in MOVED replies to a Redirector.

@@ -57,6 +57,11 @@ func (c *client) readWithoutPermissionToWrite(ctx context.Context) error {
 	write, _ := c.execute(ctx, single(c.randomOp(serial.Append)))
 	write[0].Outcome = serial.Refused
 	c.load.record(write)
+	return c.readSnapshot(ctx)
+}
+
+// readSnapshot reads a list and a counter in one transaction.
+func (c *client) readSnapshot(ctx context.Context) error {
 	_, err := c.send(ctx, multi(c.randomOp(serial.Read), c.randomOp(serial.Get)))
 	return err
 }

@@ -67,11 +67,15 @@ func (n *Node) OverForwardListener(u User) Endpoint {
 }
 
 func (c *Cluster) endpoint(network, addr string, u User) Endpoint {
-	e := Endpoint{Network: network, Addr: addr, User: u, dial: new(net.Dialer).DialContext}
+	return Endpoint{Network: network, Addr: addr, User: u, dial: c.Dial}
+}
+
+// Dial connects from the machine of the clients.
+func (c *Cluster) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if c.Net != nil && network == "tcp" {
-		e.dial = c.Net.Host(clientMachine).Dial
+		return c.Net.Host(clientMachine).Dial(ctx, network, addr)
 	}
-	return e
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
 // Dial opens a connection and completes the TLS handshake, if there is one. It does not send AUTH.
