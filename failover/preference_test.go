@@ -1,6 +1,20 @@
 package failover
 
-import "testing"
+import (
+	"encoding/json"
+	"testing"
+)
+
+func TestStoredPreference(t *testing.T) {
+	const stored = `{"epoch":2,"change":3,"preferred":{"node":"d","configured":"a"},"drained":{"b":"RUN"}}`
+	var m Members
+	if err := json.Unmarshal([]byte(stored), &m.Intent); err != nil {
+		t.Fatal(err)
+	}
+	if m.Preferred("a") != "d" || !m.IsDrained(Beat{Node: "b", Run: "RUN"}) || m.IsDrained(Beat{Node: "b", Run: "NEXT"}) {
+		t.Errorf("the stored form is read as %+v", m.Intent)
+	}
+}
 
 func TestFailsBackTo(t *testing.T) {
 	m := &Members{Voters: []string{"a", "b", "c"}, Intent: Intent{Preferred: Preference{Node: "b", Configured: "a"}}}

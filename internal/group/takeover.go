@@ -48,7 +48,8 @@ func (g *Group) lacksActiveService() bool {
 	return len(g.o.Service().Lacks(g.autoPromoter.activeService.Load())) > 0
 }
 
-// isFallbackStandby reports whether a standby is lagged, or lacks part of this node's service.
+// isFallbackStandby reports whether a standby is lagged or drained, or lacks part of this node's
+// service.
 func (g *Group) isFallbackStandby(standby string) bool {
 	b, _ := g.Voter.LastHeartbeat(standby)
 	return b.Lagged || g.Members.Get().IsDrained(b) || len(b.Service.Lacks(g.o.Service())) > 0

@@ -63,3 +63,24 @@ func TestRestoreShard(t *testing.T) {
 		t.Errorf("the former copy on b: %v, %v", kept, err)
 	}
 }
+
+// R1: a restored copy acknowledges nothing while it is the only one. A member that returns with its
+// former copy sets that aside, and becomes the standby.
+func TestRestoredShardWaitsForStandby(t *testing.T) {
+	s := newTwoShards(t)
+	s.startAll()
+	s.await("b", 0, "slots status", "")
+	if err := s.client().Set(t.Context(), "b", "b", 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	s.await("b", 0, "switchover a --group g1", "")
+	s.ctl("a", 0, "backup create --group g1")
+	s.kill("a", "b", "c", "d")
+	s.ctl("a", 0, "restore --in-place --latest --force --group g1", "--config", s.file("a", "repld.yml"), s.file("a", "data/group-g1"))
+	s.start("a")
+	s.start("c")
+	s.await("a", 4, "slots status", "waits for its first standby")
+	s.start("b")
+	s.await("b", 0, "slots status", "a, b, c:witness\n")
+	s.checkKeys("b")
+}
