@@ -117,7 +117,7 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 	$(MAKE) fuzz-seeded
 
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
-	$(TESTRUN) -tier e2e -alone repld/internal/torture ./test/e2e ./... -- -timeout 45m
+	$(TESTRUN) -tier e2e -alone repld/test/torture ./test/e2e ./... -- -timeout 45m
 	$(MAKE) -j1 demo redis-suite torture
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // fileWorld is a directory on shared storage. After Cut, a store's file operations hang, as on a

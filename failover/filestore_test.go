@@ -12,7 +12,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

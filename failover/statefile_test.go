@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/testutil/crashmem"
-	"repld/internal/testutil/faultfs"
-	"repld/internal/testutil/seed"
+	"repld/test/support/crashmem"
+	"repld/test/support/faultfs"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // memConn writes to a buffer and reads from one.

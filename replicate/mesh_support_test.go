@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

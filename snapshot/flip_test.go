@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // writeSnapshotDir creates a directory with files and a manifest, as Complete would.

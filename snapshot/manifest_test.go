@@ -12,7 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

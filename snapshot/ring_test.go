@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"repld/internal/kv"
-	"repld/internal/testutil/crashmem"
 	"repld/snapshot"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

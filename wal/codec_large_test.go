@@ -8,7 +8,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"repld/internal/base/largevalue"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // mixedPayload returns alternating runs of compressible text, random bytes and long repetitions.

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // crasher simulates a power failure before every operation that changes the disk, and checks

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // faultyFS fails all operations of one kind while it is enabled.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func fuzzFrames(f *testing.F) [][]byte {

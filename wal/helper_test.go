@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"repld/internal/base/durable"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"repld/internal/base/durable"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // intactLog returns a closed log of several segments. Some of its writes have several frames, and

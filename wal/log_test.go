@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 func TestAppendReopenRead(t *testing.T) {

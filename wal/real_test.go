@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // TestRealFiles exercises the full lifecycle of a log on the real file system.

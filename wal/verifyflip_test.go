@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // verifyDetectsChange reports whether Verify detects that the log was modified.

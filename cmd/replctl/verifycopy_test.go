@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/testutil/seed"
 	"repld/snapshot"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // TestHeld runs itself again in a new network namespace, so that it changes no address of the host.

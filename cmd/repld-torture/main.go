@@ -1,5 +1,5 @@
 // Command repld-torture injects faults into real repld processes and checks that no acknowledged
-// write is lost. `replctl torture` and `make torture` run it; see internal/torture and
+// write is lost. `replctl torture` and `make torture` run it; see test/torture and
 // docs/operating/torture.md.
 //
 // The last line that it prints is
@@ -26,7 +26,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
-	"repld/internal/torture"
+	"repld/test/torture"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"repld/internal/torture"
+	"repld/test/torture"
 )
 
 // replctlOutput is the output of -o replctl. cmd/replctl decodes it and prints it in its own

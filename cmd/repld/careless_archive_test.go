@@ -16,7 +16,7 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // archiveSeeds run by default: a single node, a pair, and three nodes with automatic failover and

@@ -24,9 +24,9 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
-	"repld/internal/testutil/memnet"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
+	"repld/test/support/memnet"
 )
 
 // simSettings are the parts of a configuration file that the operator gets wrong.

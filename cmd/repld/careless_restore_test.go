@@ -15,7 +15,7 @@ import (
 
 	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

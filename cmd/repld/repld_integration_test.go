@@ -21,7 +21,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/testutil/freeport"
+	"repld/test/support/freeport"
 )
 
 func TestNotify(t *testing.T) {

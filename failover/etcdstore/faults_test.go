@@ -9,7 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/torture/faultproxy"
+	"repld/test/torture/faultproxy"
 )
 
 // world is a real etcd that each store reaches through a proxy of its own.

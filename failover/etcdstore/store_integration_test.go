@@ -15,8 +15,8 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/freeport"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/freeport"
+	"repld/test/support/testenv"
 )
 
 // server is a real single-member etcd with its own ports and directory.

@@ -17,7 +17,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // TestMain runs more tests in parallel, because they mostly wait.

@@ -11,7 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // world is a cluster of voters.

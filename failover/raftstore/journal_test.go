@@ -14,8 +14,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/durable"
-	"repld/internal/testutil/faultfs"
-	"repld/internal/testutil/seed"
+	"repld/test/support/faultfs"
+	"repld/test/support/seed"
 )
 
 // journalDisk returns a disk with a durable journal directory.

@@ -19,7 +19,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 func TestConformance(t *testing.T) {

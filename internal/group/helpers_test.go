@@ -14,8 +14,8 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/memnet"
 	"repld/replicate"
+	"repld/test/support/memnet"
 )
 
 // openStoppedGroup opens node a of a cluster of a, b and c without running it, so only the test

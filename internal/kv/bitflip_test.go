@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func wholeFile(t testing.TB, fs vfs.FS, path string) []byte {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/kv/layout"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

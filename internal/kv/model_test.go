@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // rangesOf divides rows as a snapshot would.

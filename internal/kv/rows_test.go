@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

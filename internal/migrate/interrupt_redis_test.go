@@ -18,7 +18,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/psyncclient"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // migration is a model with a real Redis behind a relay. Each relayed command is a step, and is

@@ -15,7 +15,7 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

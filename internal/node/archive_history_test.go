@@ -10,7 +10,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // archivingNode runs a new single node up to an epoch. It archives into the folder that dir names

@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // The schedule continues on the next active, keeps the retention period restorable, and raises an

@@ -14,7 +14,7 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A log-shipping standby is seeded from a backup and follows the archive, across a restart, without

@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A promotion that is interrupted while detaching from the archive leaves an alarm until the next

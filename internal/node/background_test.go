@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/group/writes"
 	"repld/internal/kv"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 func (m *member) backlog(work kv.Work) (b kv.Backlog) {

@@ -9,7 +9,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/group"
 	"repld/internal/kv"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // hsetWithExpiry sets fields that expire.

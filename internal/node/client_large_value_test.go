@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/base/largevalue"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A value larger than the write queue does not block other writes. They are appended after it

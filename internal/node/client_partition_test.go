@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // These tests run in simulated time.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // WAIT refers to the connection's last write, not to a record that another active wrote at the same

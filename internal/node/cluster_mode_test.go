@@ -16,7 +16,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // These tests run one group in cluster mode, in simulated time. The key k is in slot 7629.

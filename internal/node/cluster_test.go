@@ -15,8 +15,8 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

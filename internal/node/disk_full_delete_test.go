@@ -9,8 +9,8 @@ import (
 
 	"repld/internal/group/diskspace"
 	"repld/internal/kv"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
 )
 
 // The disks of both nodes are full of keys. Deletes are allowed while other writes are rejected,

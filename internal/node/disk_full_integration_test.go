@@ -17,7 +17,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/group/diskspace"
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // fillableDisk is a disk that the test can fill and empty, as another program would.

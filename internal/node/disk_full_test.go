@@ -8,8 +8,8 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/diskspace"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
 )
 
 // A standby with a nearly full disk stops receiving the log, reports that, and catches up once

@@ -6,8 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 )
 
 // A state whose position is not in the log's history is invalid, even if the log is long enough. It

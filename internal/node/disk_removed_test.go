@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // If its data directory is deleted, the active exits with the cause, so that another node can take

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
 	"repld/replicate"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // corruptFile overwrites bytes of a file that a node has open.

@@ -18,8 +18,8 @@ import (
 	"repld/internal/group/drill"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/crashmem"
-	"repld/internal/testutil/freeport"
+	"repld/test/support/crashmem"
+	"repld/test/support/freeport"
 )
 
 func (m *member) runDrill(t *testing.T) (admin.DrillResult, error) {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/memnet"
+	"repld/test/support/bubble"
+	"repld/test/support/memnet"
 )
 
 // fabric is a simulated network that can silently drop packets in one direction, and can stall

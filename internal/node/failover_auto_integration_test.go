@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/internal/group/healthcheck"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A node whose application does not answer hands over to one whose application does.

@@ -14,7 +14,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // newAutoCluster returns a cluster of a, b and c with automatic failover, on a simulated network.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.

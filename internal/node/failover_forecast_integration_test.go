@@ -11,7 +11,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // No node can take over while the shared token directory rejects writes. Status and drill report

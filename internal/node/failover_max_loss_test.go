@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // With sync 0 no standby can prove that it is complete, so there is no automatic failover unless

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // If the active is dead and no node takes over, some node raises the alarm and later clears it, and

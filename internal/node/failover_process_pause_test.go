@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A process that was paused as a standby does not reconfirm its epoch after a later promotion,

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // resource is an exclusive resource, such as a virtual IP.

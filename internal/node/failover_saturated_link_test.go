@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // narrowLink is a shared FIFO link with limited bandwidth. Like a router, it has a long queue that

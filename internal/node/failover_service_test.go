@@ -11,7 +11,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R18: status, doctor and Sentinel report a standby without the active's client port. Neither a

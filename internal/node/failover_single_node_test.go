@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // unavailableStore is a token store that does not answer for a while.

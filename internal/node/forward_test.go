@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A command in flight to an unresponsive active is answered with an unknown outcome as soon as

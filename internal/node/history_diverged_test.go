@@ -10,7 +10,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

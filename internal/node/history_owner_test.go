@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // restrictedStore skips SetOwner until access is granted, as the etcd store does.

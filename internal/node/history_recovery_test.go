@@ -11,8 +11,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 )
 
 // R23: promoting a node that refuses the active's log fails before the active is fenced.

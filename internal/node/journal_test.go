@@ -8,7 +8,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // kinds counts a node's events by kind.

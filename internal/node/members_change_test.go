@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // The last survivor removes the lost voters and adds a node, and accepts writes after each step.

@@ -13,7 +13,7 @@ import (
 
 	"repld/internal/group/election"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // remove runs `replctl node remove` on m.

@@ -14,7 +14,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // withSpare runs a, b and c with a as the active. The node d is known, but removed and stopped, and

@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // withWitness runs data nodes and the witness w, with a as the active.

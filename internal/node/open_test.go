@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // Only the owning node and cluster can open a data directory, one process at a time. A rejected

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A point-in-time promotion with an invalid target does not put the standby on hold.

@@ -14,7 +14,7 @@ import (
 
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R5, R11: b's directory is restored from an older copy while all nodes are down. The copy looks

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

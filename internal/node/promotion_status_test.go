@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // Every node's status lists the nodes that can be promoted without data loss, both while the

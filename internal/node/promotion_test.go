@@ -13,8 +13,8 @@ import (
 	"repld/failover"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/bubble"
+	"repld/test/support/crashmem"
 	"repld/wal"
 )
 

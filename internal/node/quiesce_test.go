@@ -13,7 +13,7 @@ import (
 	"repld/internal/group/heartbeat"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // These tests run in simulated time, so a sleep is instant and reaches an exact point of the

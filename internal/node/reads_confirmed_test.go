@@ -7,7 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/clocks"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R14: a hypervisor pauses a VM together with its clocks, so the active's lease appears valid after

@@ -10,7 +10,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/sharding"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R9: the copy of a node that has left may be deleted only if the group has all of its records,

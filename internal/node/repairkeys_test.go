@@ -8,7 +8,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // Chunks without an owner are the same on every node, so only the check of the rows finds them.

@@ -11,8 +11,8 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
 	"repld/snapshot"
+	"repld/test/support/bubble"
 )
 
 // R23: an operator reseeds the lagged standby by mistake, interrupts the command and holds the

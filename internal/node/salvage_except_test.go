@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // checkExceptedSalvage runs suffix, promotes the lagged standby to the moment before it, and

@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/group/eviction"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // salvageCase is a rollback followed by a salvage. Commands are separated by semicolons. In them,

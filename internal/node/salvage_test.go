@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // salvageLines runs lines such as "hset KEY PREFIX COUNT", "rename FROM TO", "del KEY" and "flush".

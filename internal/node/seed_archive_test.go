@@ -20,7 +20,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // newSeedingCluster returns an archiving cluster with short logs, a backup and later writes. Node c

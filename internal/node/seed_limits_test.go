@@ -13,8 +13,8 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
 )
 
 const (

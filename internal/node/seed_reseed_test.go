@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R23: whether the active fails before a reseed or during the transfer, the standby keeps its state

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // R14: an isolated active names itself only while its lease is valid, and no node names it once

@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/group/peers"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // fakePeerRoles is the view of node a, a standby of b in epoch 2.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/group/eviction"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 func (c inlineClient) doArgs(args ...string) string {

@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/group/eviction"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // inlineClient sends inline commands and returns their replies as text.

@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/sharding"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A member without configured slots refuses clients once a slot record arrives, although an earlier

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"repld/internal/base/unixsocket"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/freeport"
-	"repld/internal/testutil/memnet"
+	"repld/test/support/bubble"
+	"repld/test/support/freeport"
+	"repld/test/support/memnet"
 )
 
 // socket is a node's listener: a kernel socket, or an in-memory one in simulated time.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/group"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // withApplyDelay makes b a lagged standby.

@@ -15,9 +15,9 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
-	"repld/internal/testutil/faultfs"
 	"repld/snapshot"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
 )
 
 // checkpoint makes the node take a checkpoint.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A state that still has readers is not replaced, and the node keeps running (R12).

@@ -8,8 +8,8 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/store"
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/bubble"
 	"repld/snapshot"
+	"repld/test/support/bubble"
 )
 
 // While a snapshot install waits for a reader of the state, nothing else blocks. New readers are

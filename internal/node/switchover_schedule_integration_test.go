@@ -13,7 +13,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // If the target is not ready, here because its hook refuses, the switchover is retried. That is

@@ -11,7 +11,7 @@ import (
 	"repld/internal/group/switchover"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // Writes block on the dead standby of a pair. An operator lowers k on the current active, and the

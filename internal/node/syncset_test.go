@@ -14,8 +14,8 @@ import (
 	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/bubble"
 	"repld/replicate"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // onRaft selects the embedded Raft token store.

@@ -13,7 +13,7 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // tamperRow changes a row of a stopped node's state, bypassing the log. An empty value deletes the

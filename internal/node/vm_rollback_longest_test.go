@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

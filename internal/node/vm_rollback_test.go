@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

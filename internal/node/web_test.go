@@ -11,7 +11,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // startSingleNode runs a node without peers on a file system in memory until the test ends, and

@@ -15,7 +15,7 @@ import (
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // A witness's certificate gives no access to data. Streams and calls that carry data are rejected

@@ -11,7 +11,7 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // newWitnessCluster returns a cluster of data nodes and the witness w, all of which store the

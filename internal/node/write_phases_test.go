@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // Each phase of a write shows in INFO and in the metrics.

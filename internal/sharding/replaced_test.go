@@ -13,7 +13,7 @@ import (
 	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

@@ -14,7 +14,7 @@ import (
 	"repld/internal/redis/commands/str"
 	"repld/internal/redis/commands/stream"
 	"repld/internal/redis/commands/zset"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // live is the number of elements that a workload keeps.

@@ -24,7 +24,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/client"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // serverCertificate creates a certificate for 127.0.0.1 in dir and returns a pool that trusts it.

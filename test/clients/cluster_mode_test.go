@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
+	"repld/test/support/testenv"
 )
 
 // TestClusterMode runs unmodified cluster clients and job queues, all at once, while their group's

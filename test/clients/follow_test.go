@@ -17,8 +17,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
 )
 
 // counter tracks the replies to one client's sequential increments.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // pinnedClient returns a client with a single connection to a node's socket. It never reconnects or

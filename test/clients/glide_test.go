@@ -15,11 +15,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/devcluster"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/freeport"
-	"repld/internal/testutil/proc"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/freeport"
+	"repld/test/support/proc"
+	"repld/test/support/testenv"
 )
 
 // valkey-glide has no Sentinel support, connects only to a node that calls itself a master, and

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/client"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestIdempotentWritesSurviveKill checks that a write with an idempotency key executes exactly once

@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestRepeatedPipelines covers go-redis's default of resending a whole pipeline when the first

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
 )
 
 // TestReplicaReads runs cluster clients that read from replicas and scan all shards, over a

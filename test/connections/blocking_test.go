@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // blockingCommand is a command that waits for the key K. The keys K and D have the same slot.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // TestConnections runs every check over every kind of connection (R25).

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"repld/internal/operate/certs"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/cluster"
+	"repld/test/support/difftest"
 )
 
 func TestMain(m *testing.M) {

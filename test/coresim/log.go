@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"repld/internal/torture/invariant"
+	"repld/test/torture/invariant"
 	"repld/wal"
 )
 

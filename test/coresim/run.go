@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	"repld/internal/torture/invariant"
+	"repld/test/torture/invariant"
 )
 
 // Result is how a run ended.

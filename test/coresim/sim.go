@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 
 	"repld/failover"
-	"repld/internal/torture/invariant"
+	"repld/test/torture/invariant"
 	"repld/wal"
 )
 

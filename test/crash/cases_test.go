@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // crashCase is one power loss during a recorded workload.

@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/node"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // diskFault is a fault injected under a running node.

@@ -17,7 +17,7 @@ import (
 	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // solo is a recorded workload on a single node.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // checkRecovery starts both nodes on the images of a crash before operation n and promotes the

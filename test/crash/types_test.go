@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
-	"repld/internal/torture/history"
+	"repld/test/torture/history"
 	"repld/wal"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // binaries returns the directory of the static binaries.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 const (

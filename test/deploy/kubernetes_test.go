@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // TestKubernetes runs the manual's examples on a Kubernetes cluster with three kubelets.

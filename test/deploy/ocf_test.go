@@ -14,8 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/freeport"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/freeport"
+	"repld/test/support/testenv"
 )
 
 // Exit codes of an OCF agent.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/netns"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/netns"
+	"repld/test/support/testenv"
 )
 
 const virtualIP = "10.77.0.50"

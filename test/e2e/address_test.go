@@ -24,9 +24,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"repld/internal/operate/vip"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/netns"
-	"repld/internal/testutil/proc"
+	"repld/test/support/cluster"
+	"repld/test/support/netns"
+	"repld/test/support/proc"
 )
 
 const sharedAddress = "10.77.0.50"

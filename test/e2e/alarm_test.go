@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestNoActiveRaisesAlarm kills the active while no node takes over. The on_alarm hook must run,

@@ -21,8 +21,8 @@ import (
 
 	"repld/failover/raftstore"
 	"repld/internal/operate/certs"
-	"repld/internal/testutil/cluster"
 	"repld/replicate"
+	"repld/test/support/cluster"
 )
 
 var updateAnswers = flag.Bool("update", false, "rewrite docs/operating/answers.md")

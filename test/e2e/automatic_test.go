@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestAutomaticKill checks R1, R2 and R5 with automatic failover. It kills the active at random

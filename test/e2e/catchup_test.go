@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestCatchUp checks that a standby catches up while 16 clients write, after it was wiped or fell a

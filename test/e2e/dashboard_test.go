@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestDashboard checks that a real Prometheus scraping a cluster loads the alert rules and returns

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/cluster"
+	"repld/test/support/difftest"
 )
 
 // TestDifferential checks that a replicated node and a real redis-server give the same reply to

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // doctor runs replctl doctor on a node and returns the findings and the exit code.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestExamples runs examples/README.md and the clients page against a cluster made by init, with

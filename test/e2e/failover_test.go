@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/seed"
+	"repld/test/support/cluster"
+	"repld/test/support/seed"
 	"repld/wal"
 )
 

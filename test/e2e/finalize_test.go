@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // Data of c37610b stays readable for that release until the upgrade is finalized. It is then

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestFunctionLibrariesReplicate checks that a function library is available on a standby that

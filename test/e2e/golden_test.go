@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestGoldenCluster starts this version on the directories and configuration files of a cluster of

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
 )
 
 // BenchmarkLargeMove moves the active of a group of 2 GB, one of 16 with default settings, while a

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/sharded"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/sharded"
 )
 
 // TestEmptyAndRemoveMachine moves both groups away from a lagged machine, and removes it.

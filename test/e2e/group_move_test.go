@@ -17,7 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // twoShards is a cluster of the nodes a, b and c with the groups g1 and g2, and a spare node d.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // idleCost returns the CPU usage of idle processes, in percent of one core. The measurement

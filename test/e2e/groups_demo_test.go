@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestActiveActive implements make demo-groups. Group orders is active on a, and carts on b. When a

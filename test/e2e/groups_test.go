@@ -17,7 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestGroups checks that each group has its own data, Sentinel name and metrics, and fails over

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/netns"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/netns"
+	"repld/test/support/testenv"
 )
 
 // machine is a host with its own root file system. All machines share /backup/repld.

@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 func TestMain(m *testing.M) {

@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"repld/internal/testutil/sharded"
+	"repld/test/support/sharded"
 )
 
 // The file descriptors that the groups of a node reserve must leave enough for TCP clients.

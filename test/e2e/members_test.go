@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // replctl runs replctl against a node's admin socket.

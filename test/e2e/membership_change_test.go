@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // expectReplctl runs replctl and checks that it prints want. A leading "!" means that a refusal is

@@ -16,8 +16,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestPackage installs the deb into a root file system that has only what the package scripts need,

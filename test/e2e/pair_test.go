@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestPairWithDefaults runs two data nodes and a witness with automatic failover and default

@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 	"repld/wal"
 )
 

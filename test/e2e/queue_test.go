@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestQueueOverFailovers has workers block for jobs on a forwarding node while the active is

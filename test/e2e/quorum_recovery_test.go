@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestLastSurvivor leaves one data node running out of two data nodes and a witness. Without

@@ -10,8 +10,8 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/rebalance"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
 )
 
 // TestRebalance piles the actives of a cluster from replctl init on one node, adds a machine, and

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestRedisTools checks that the modes of redis-cli and a default redis-benchmark run work against

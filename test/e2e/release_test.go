@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestUpgradeFromRelease performs a rolling upgrade from each release under writes, with

@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestReload checks that SIGHUP applies passwords, limits and hooks immediately, and that the

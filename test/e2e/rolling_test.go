@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestRollingRestarts restarts the nodes one at a time while clients send 500 writes per second

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 var repairRunbooks = []runbook{

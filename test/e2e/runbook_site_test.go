@@ -19,9 +19,9 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/netns"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/netns"
 )
 
 // site is a cluster as replctl init writes it, on isolated machines that have the paths and

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestSaturatedCPU checks that CPU starvation causes no failover with the default settings. Four

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/sharded"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/sharded"
+	"repld/test/support/testenv"
 )
 
 // BenchmarkClusterMode measures the throughput of one group in cluster mode, relative to one

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"testing"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/sharded"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/sharded"
+	"repld/test/support/testenv"
 )
 
 // TestScaleDemo is make demo-scale. Four groups spread from three nodes to four while 16 clients

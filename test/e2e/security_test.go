@@ -18,7 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestNothingLeaks runs a real process with known secrets. Its files must be private, its sockets

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // sharedWitness is a process of `repld witness`.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // shellBlock is a block of commands in a page, with the output that the page shows after it.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // Release c37610b would serve every key from one shard. It refuses the configuration by name, and

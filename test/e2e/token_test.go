@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestRaftKillActive checks R1, R2, R5 and R15 with real processes and the embedded Raft token

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // waitLong is the timeout for operations that are normally quick.

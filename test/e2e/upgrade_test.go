@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestRollingUpgrade checks the guarantees in docs/operating/upgrade.md against a synthetic next

@@ -13,8 +13,8 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/kv"
-	"repld/internal/testutil/testenv"
 	"repld/snapshot"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

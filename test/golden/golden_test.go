@@ -27,8 +27,8 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/node"
-	"repld/internal/testutil/memnet"
 	"repld/snapshot"
+	"repld/test/support/memnet"
 	"repld/wal"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // fill writes the same data to any group, and waits until the replicas have it.

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/difftest"
+	"repld/test/support/testenv"
 )
 
 const patience = 30 * time.Second

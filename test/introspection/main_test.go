@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 func TestMain(m *testing.M) {

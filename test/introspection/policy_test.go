@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // policies returns the request and response policy of each command and subcommand.

@@ -22,10 +22,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/base/slots"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/proc"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/proc"
+	"repld/test/support/testenv"
 )
 
 const (

@@ -37,13 +37,13 @@ var layers = map[string][]string{
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate"},
-	"internal/torture":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
+	"test/torture":        {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/torture"},
+		"internal/sharding", "internal/migrate", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.
-var nonProduct = []string{"test", "tools", "internal/testutil"}
+var nonProduct = []string{"test", "tools", "test/support"}
 
 func layerOf(pkg string) string {
 	layer := ""
@@ -72,7 +72,7 @@ func TestImportDirection(t *testing.T) {
 		}
 		for _, imp := range imports {
 			inner, ours := strings.CutPrefix(imp, "repld/")
-			if layer == "internal/torture" && layerOf(inner) == "internal/testutil" {
+			if layer == "test/torture" && layerOf(inner) == "test/support" {
 				continue // the torture is a test tool
 			}
 			if ours && !mayImport(layer, inner) {
@@ -116,7 +116,7 @@ func TestCrashableDisks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(text), "vfs."+"NewCrashableMem(") && filepath.Dir(path) != "internal/testutil/crashmem" {
+		if strings.Contains(string(text), "vfs."+"NewCrashableMem(") && filepath.Dir(path) != "test/support/crashmem" {
 			t.Errorf("%s: take crashmem.New, or the test hangs now and then", path)
 		}
 	})

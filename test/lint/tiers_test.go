@@ -20,7 +20,7 @@ func source(t *testing.T, path string) string {
 func TestOnlyTestenvSkips(t *testing.T) {
 	skip := regexp.MustCompile(`\b(t|b|f|tb)\.Skip(f|Now)?\(`)
 	walk(t, func(path string) {
-		if filepath.Dir(path) != "internal/testutil/testenv" && skip.MatchString(source(t, path)) {
+		if filepath.Dir(path) != "test/support/testenv" && skip.MatchString(source(t, path)) {
 			t.Errorf("%s skips a test: use package testenv, which fails in CI", path)
 		}
 	})

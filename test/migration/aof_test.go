@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // newerWrites are writes of Redis 8.8 and Valkey 9.1. Each server rejects those that it lacks.

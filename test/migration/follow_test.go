@@ -19,7 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // writers change all types on a server, and count what was acknowledged.

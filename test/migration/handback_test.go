@@ -17,7 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // startCounter increments a counter until end is called, which returns the numbers of acked and

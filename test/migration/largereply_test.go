@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // A live import applies a command whatever the size of its reply, and the commands after it.

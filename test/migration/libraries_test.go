@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/internal/redis/rdb"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // libraryCode returns a library with one function, which returns the library's name.

@@ -21,8 +21,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/redis/rdb"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // fillMany is a script that creates a range of keys, cycling through all types.

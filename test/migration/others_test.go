@@ -15,8 +15,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestOtherServers repeats the tests with other versions of Redis and Valkey. OTHERS names folders

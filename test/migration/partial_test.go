@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // R24: no node serves a stalled import, and the import does not continue after it was undone.

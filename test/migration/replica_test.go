@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/seed"
+	"repld/test/support/cluster"
+	"repld/test/support/difftest"
+	"repld/test/support/seed"
 )
 
 // startActive starts a node that takes writes, over TCP too.

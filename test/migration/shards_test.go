@@ -18,7 +18,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // redisCluster is a Redis Cluster of three shards. The first has a replica.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // runInBackground runs a program until the test ends.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/testutil/freeport"
+	"repld/test/support/freeport"
 )
 
 // result is the outcome of one test. Test names are not unique.

@@ -22,7 +22,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // units are the parts of the Redis suite that test client-visible behavior. The others start their

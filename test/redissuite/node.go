@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/freeport"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/freeport"
 )
 
 // startTimeout is how long a node may take until it answers.

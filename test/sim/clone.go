@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"repld/internal/node"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

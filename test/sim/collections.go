@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/torture/history"
+	"repld/test/torture/history"
 )
 
 // collectionTag is part of the name of every key that collection clients and workers use.

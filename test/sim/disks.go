@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // Parameters of a healthy disk.

@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"repld/internal/kv/layout"
-	"repld/internal/torture/history"
-	"repld/internal/torture/invariant"
+	"repld/test/torture/history"
+	"repld/test/torture/invariant"
 	"repld/wal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // TestTwoGroups lives those of DrawGroups (R1, R2, R13, R14, R21): two seeds, or REPLD_SEEDS.

@@ -19,8 +19,8 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
-	"repld/internal/testutil/memnet"
+	"repld/test/support/faultfs"
+	"repld/test/support/memnet"
 )
 
 // host is a machine with a disk, on which one process runs at a time.

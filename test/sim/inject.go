@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // inject executes one event on the simulation's main goroutine. It blocks only for Clone.

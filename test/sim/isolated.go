@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"repld/internal/torture/history"
+	"repld/test/torture/history"
 )
 
 // startIsolatedClients runs clients on an active that has just been isolated. A blocked worker

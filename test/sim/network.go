@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/testutil/memnet"
+	"repld/test/support/memnet"
 )
 
 // network connects nodes in memory. Each direction between two nodes can be cut separately.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"repld/internal/torture/history"
+	"repld/test/torture/history"
 )
 
 // pipeliner is a client that stays at the socket of one node, whatever its role. Each of its

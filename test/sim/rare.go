@@ -2,7 +2,7 @@ package sim
 
 import (
 	"repld/internal/kv"
-	"repld/internal/torture/history"
+	"repld/test/torture/history"
 	"repld/wal"
 )
 

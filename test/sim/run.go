@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
-	"repld/internal/torture/history"
+	"repld/test/support/faultfs"
+	"repld/test/torture/history"
 )
 
 // clients is the name of all clients in the network.

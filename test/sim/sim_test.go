@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 )
 
 // runInBubble runs one simulation in its own bubble.

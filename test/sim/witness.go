@@ -10,7 +10,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 )
 
 // witnessName is the witness' name in the network.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // contents is all that clients can read from a server.

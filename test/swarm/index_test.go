@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // Large collections of release c37610b answer as in Redis before, during and after their

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/seed"
+	"repld/test/support/cluster"
+	"repld/test/support/seed"
 )
 
 func TestMain(m *testing.M) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by

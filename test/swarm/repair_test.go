@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/cluster"
+	"repld/test/support/cluster"
 )
 
 // Keys that release c37610b has damaged open, are reported by name, and can be repaired. That

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestRoundTrip checks that every way in which data travels gives the contents of the active. A

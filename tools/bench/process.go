@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"repld/internal/testutil/proc"
+	"repld/test/support/proc"
 )
 
 // process is a server under test.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/testutil/freeport"
+	"repld/test/support/freeport"
 )
 
 // system is a system under test.

@@ -20,7 +20,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster/harness"
+	"repld/test/support/cluster/harness"
 	"repld/wal"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/testutil/cluster/harness"
-	"repld/internal/testutil/netns"
-	"repld/internal/testutil/proc"
+	"repld/test/support/cluster/harness"
+	"repld/test/support/netns"
+	"repld/test/support/proc"
 )
 
 // machines simulates the hosts of a system with network namespaces. Without permission to create

@@ -16,7 +16,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/operate/certs"
-	"repld/internal/testutil/cluster/harness"
+	"repld/test/support/cluster/harness"
 	"repld/wal"
 )
 

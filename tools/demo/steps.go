@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/cluster/harness"
+	"repld/test/support/cluster/harness"
 	"repld/wal"
 )
 

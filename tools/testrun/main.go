@@ -1,7 +1,7 @@
 // Command testrun runs the tests of one tier and prints a summary of skipped, flaky and failed
 // tests.
 //
-//	testrun -tier e2e -alone repld/internal/torture ./... -- -timeout 20m
+//	testrun -tier e2e -alone repld/test/torture ./... -- -timeout 20m
 //
 // Arguments after "--" go to go test. A test whose only failures are marked by package testenv (a
 // failed set-up or a wait that timed out) is run once more, alone. Nothing else is retried.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // result is the outcome of a package, a test or a subtest.

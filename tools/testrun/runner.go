@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 var errFailed = errors.New("tests failed")

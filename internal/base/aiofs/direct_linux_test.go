@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // TestWriteSync checks the file contents for any alignment and order of writes, including a mix

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // The error from Lock distinguishes a directory that another process uses from one that another

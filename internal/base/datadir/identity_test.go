@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // The identity file survives corruption of one copy, and another node's directory is rejected (D11,

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/testutil/crashmem"
+	"repld/test/support/crashmem"
 )
 
 // A file survives a power failure only if its directories have been synced.

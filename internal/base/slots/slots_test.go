@@ -3,7 +3,7 @@ package slots
 import (
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func TestOf(t *testing.T) {

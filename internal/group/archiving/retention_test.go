@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/testutil/bubble"
+	"repld/test/support/bubble"
 	"repld/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"repld/internal/kv"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // Each value that has rows is converted completely and in bounded records, even if it is renamed or

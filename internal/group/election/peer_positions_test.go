@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

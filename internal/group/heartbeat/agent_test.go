@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // testNode is an agent together with the callbacks that it has received.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // An unlisted user is refused with a message even if the file permissions allow the connection. A

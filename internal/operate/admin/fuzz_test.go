@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // FuzzEvents: whatever a node sends, the client ends with a Done event or an *Error, and never

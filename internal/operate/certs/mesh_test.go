@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/testenv"
 	"repld/replicate"
+	"repld/test/support/testenv"
 )
 
 const patience = 20 * time.Second

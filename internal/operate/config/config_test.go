@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"repld/internal/operate/config"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func write(t *testing.T, text string) string {

@@ -10,7 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // nasty holds strings that have a special meaning to terminals, YAML 1.1 parsers, spreadsheets or

@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

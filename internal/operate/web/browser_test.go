@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"repld/internal/redis/commands/hash"
 	"repld/internal/redis/rdbconv"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // TestDumpFieldExpiry checks that DUMP and RESTORE preserve the expiry of hash fields.

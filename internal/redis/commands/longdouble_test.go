@@ -3,7 +3,7 @@ package commands
 import (
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // FuzzExtended checks that every accepted number can be formatted and parsed again.

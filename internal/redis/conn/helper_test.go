@@ -17,7 +17,7 @@ import (
 	"repld/internal/base/connlimit"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // echoSession replies to each command with its name. The command MISS needs the disk twice.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // playbackConn is a connection that plays back the active's bytes and records what is written to

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // referenceMatch is the recursive algorithm that Redis uses.

@@ -17,7 +17,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func encode(lines ...string) (text string) {

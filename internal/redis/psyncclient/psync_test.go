@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func TestParse(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // buildFile returns an RDB file of the given version with a correct checksum.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 func TestLibraries(t *testing.T) {

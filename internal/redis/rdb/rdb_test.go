@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/collection"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 var objects = []*Object{

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // read feeds the pieces and returns every command as a quoted line, and the error that ended the

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/difftest"
+	"repld/test/support/testenv"
 )
 
 // TestGeneratedProgramsEqualRedis compares the replies to random programs byte for byte.

@@ -9,7 +9,7 @@ import (
 
 	"repld/internal/lua"
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 // runCapped compiles and runs text, converts its result to a reply, and converts that back. It

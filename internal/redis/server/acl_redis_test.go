@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/seed"
+	"repld/test/support/difftest"
+	"repld/test/support/seed"
 )
 
 // aclRedis queries the permissions of a user on a real redis-server.

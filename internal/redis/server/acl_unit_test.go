@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"repld/internal/testutil/seed"
+	"repld/test/support/seed"
 )
 
 var hashed = sha256.Sum256([]byte("r"))

@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // fakeCluster has groups with equal shares of the slots. The first is the server's own. With two

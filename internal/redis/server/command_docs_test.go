@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // documentedCommands returns a line for each command in COMMAND DOCS: its name and its keywords.

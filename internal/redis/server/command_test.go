@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // words returns the sorted flags, categories or tips of a description, so that they compare as

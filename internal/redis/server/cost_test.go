@@ -10,7 +10,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // costFixture returns a function that measures a command line on a state with n keys, collections

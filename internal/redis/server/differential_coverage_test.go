@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/commands"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // comparisonExemptions lists the commands that neither the random nor the fixed differential tests

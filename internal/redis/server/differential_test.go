@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // TestDifferential compares every reply with a real redis-server, byte for byte. The seed is fixed;

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // dumpFixtures returns commands that create keys in all Redis encodings, and for each key the

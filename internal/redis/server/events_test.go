@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // startNotifiedServer is like startServer, with a Backend that notifies the server of applied

@@ -13,7 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 	"repld/wal"
 )
 

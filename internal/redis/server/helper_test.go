@@ -15,7 +15,7 @@ import (
 
 	"repld/internal/base/unixsocket"
 	"repld/internal/redis/backend"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // startServer serves o, whose Backend must be set, on a unix socket and returns its path.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // TestNewer checks newerExamples. If NEWER names a redis-server, as in make test-others, the

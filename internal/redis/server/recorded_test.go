@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/testenv"
+	"repld/test/support/difftest"
+	"repld/test/support/testenv"
 )
 
 // currentServers maps a directory of testdata, which holds what a server answered, to the

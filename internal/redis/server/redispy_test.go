@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // redis-py sends a whole pipeline before it reads the first reply, and takes LOADING for a lost

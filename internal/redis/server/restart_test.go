@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
-	"repld/internal/testutil/difftest"
-	"repld/internal/testutil/faultfs"
+	"repld/test/support/difftest"
+	"repld/test/support/faultfs"
 	"repld/wal"
 )
 

@@ -5,7 +5,7 @@ package server
 import (
 	"testing"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 func TestSameAsRedis(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // scripts are run here and by Redis, one after the other on the same keys.

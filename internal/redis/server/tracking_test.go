@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"repld/internal/testutil/difftest"
+	"repld/test/support/difftest"
 )
 
 // trackingSteps run against both servers. Each line has a connection and a command; ID stands for

@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/collection"
 	"repld/internal/kv"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // modelField is a hash field as a client sees it.

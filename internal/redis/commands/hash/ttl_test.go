@@ -7,7 +7,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/commands/list"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // TestFieldExpiry checks the field expiry commands against the Redis documentation, including

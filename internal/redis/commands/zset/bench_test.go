@@ -9,7 +9,7 @@ import (
 
 	"repld/internal/redis/commands/list"
 	"repld/internal/redis/commands/set"
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // BenchmarkRanks runs the commands that find an element by rank, at two sizes and without a

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"repld/internal/testutil/commandtest"
+	"repld/test/support/commandtest"
 )
 
 // ZREMRANGEBYSCORE keeps exactly the members outside of open, infinite and negative-zero bounds.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"repld/internal/testutil/testenv"
+	"repld/test/support/testenv"
 )
 
 // TestSample fails in the way that FAILURE names. Its second run passes, unless that is "twice".

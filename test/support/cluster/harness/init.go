@@ -1,0 +1,206 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"repld/internal/operate/setup"
+	"repld/test/support/freeport"
+)
+
+// ClusterName is the name of an initialized cluster, and of its master in Sentinel.
+const ClusterName = "shop"
+
+// Offsets from the first reserved port. All nodes use the same ports, on their own addresses.
+const (
+	peerPort = iota
+	sentinelPort
+	forwardPort
+	firstClientPort
+)
+
+// Init holds the arguments of replctl init, and what an operator changes afterwards.
+type Init struct {
+	Shards  int      // 0 turns cluster mode off
+	Users   []string // NAME or NAME:read; default: app and report:read
+	Archive bool     // archive to [Cluster.ArchiveURL]
+	// ForwardListener sets client.forward_listen on each data node.
+	ForwardListener bool
+	// Settings returns changes to a node's configuration; it may be nil.
+	Settings func(*Node) Settings
+}
+
+// Settings maps names of settings, such as "wal.segment_size", to values.
+type Settings map[string]any
+
+// Group is a group that replctl init has created.
+type Group struct {
+	Name string
+	Port int // for clients, on each member
+}
+
+// Initialize runs replctl init for the declared nodes, starts them, and waits until the cluster is
+// healthy.
+func (c *Cluster) Initialize(ctx context.Context) (err error) {
+	groups := max(c.spec.Init.Shards, 1)
+	if c.firstPort, err = freeport.Range(firstClientPort + groups); err != nil {
+		return fmt.Errorf("find free ports: %w", err)
+	}
+	for i := range groups {
+		c.Groups = append(c.Groups, Group{fmt.Sprint("g", i+1), c.firstPort + firstClientPort + i})
+	}
+	if groups == 1 {
+		c.Groups[0].Name = "default"
+	}
+	args := c.initFlags()
+	for i, n := range c.Nodes {
+		n.assignInitAddresses(i)
+		args = append(args, n.initArgument())
+	}
+	if err := c.initAndLaunch(ctx, args, c.Nodes...); err != nil {
+		return err
+	}
+	return c.WaitHealthy(ctx)
+}
+
+// Add runs replctl init --add, and launches the new node. It is a member of no group until replctl
+// node add or replctl group move makes it one.
+func (c *Cluster) Add(ctx context.Context, spec NodeSpec) (*Node, error) {
+	n, err := c.Declare(spec)
+	if err != nil {
+		return nil, err
+	}
+	n.assignInitAddresses(len(c.Nodes) - 1)
+	n.Joined = true
+	return n, c.initAndLaunch(ctx, []string{"--add", n.initArgument()}, n)
+}
+
+// InitPath returns a path in the folder that replctl init writes.
+func (c *Cluster) InitPath(elem ...string) string {
+	return filepath.Join(c.Dir, ClusterName, filepath.Join(elem...))
+}
+
+// ArchiveURL returns the location of the archive that [Init.Archive] turns on.
+func (c *Cluster) ArchiveURL() string { return "file://" + c.archiveDir() }
+
+func (c *Cluster) archiveDir() string { return filepath.Join(c.Dir, "archive") }
+
+func (c *Cluster) initFlags() []string {
+	port := func(offset int) string { return strconv.Itoa(c.firstPort + offset) }
+	flags := []string{
+		"--shards", strconv.Itoa(c.spec.Init.Shards), "--port", port(peerPort),
+		"--sentinel-port", port(sentinelPort), "--client-port", port(firstClientPort),
+	}
+	for _, user := range c.spec.Init.Users {
+		flags = append(flags, "--user", user)
+	}
+	if c.spec.Init.Archive {
+		flags = append(flags, "--archive", c.ArchiveURL())
+	}
+	return flags
+}
+
+func (c *Cluster) initAndLaunch(ctx context.Context, args []string, nodes ...*Node) error {
+	if c.spec.Init.Archive {
+		if err := os.MkdirAll(c.archiveDir(), 0o700); err != nil {
+			return err
+		}
+	}
+	args = append([]string{"init", ClusterName, "--dir", c.InitPath()}, args...)
+	if _, err := c.Replctl(ctx, args...); err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if err := os.MkdirAll(filepath.Dir(n.Socket), 0o700); err != nil {
+			return err
+		}
+		if err := n.Configure(n.initSettings()); err != nil {
+			return err
+		}
+		if err := n.Launch(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// assignInitAddresses gives the node at this index its own host, which replctl init requires.
+func (n *Node) assignInitAddresses(index int) {
+	c := n.cluster
+	if n.Machine == nil {
+		n.Host = fmt.Sprint("127.0.0.", 2+index)
+	}
+	n.ConfigFile = c.InitPath(n.Name, setup.ConfigFile)
+	// The sockets of shards are beside this one, so each node needs its own directory.
+	n.Socket = filepath.Join(c.SocketDir, n.Name+".run", "client.sock")
+	n.Addr, n.SentinelAddr = n.hostPort(c.firstPort+peerPort), n.hostPort(c.firstPort+sentinelPort)
+	if n.Witness {
+		return
+	}
+	n.TCP = n.hostPort(c.firstPort + firstClientPort)
+	if c.spec.Init.ForwardListener {
+		n.ForwardAddr = n.hostPort(c.firstPort + forwardPort)
+	}
+}
+
+func (n *Node) initArgument() string {
+	if n.Witness {
+		return n.Name + "=" + n.Host + ":witness"
+	}
+	return n.Name + "=" + n.Host
+}
+
+// initSettings returns the differences from the file that replctl init has written.
+func (n *Node) initSettings() Settings {
+	s := Settings{"data": n.Dir, "admin.socket": n.AdminSocket(), "admin.http": ""}
+	if !n.Witness {
+		s["client.socket"] = n.Socket
+	}
+	if n.ForwardAddr != "" {
+		s["client.forward_listen"] = n.ForwardAddr
+	}
+	if more := n.cluster.spec.Init.Settings; more != nil {
+		maps.Copy(s, more(n))
+	}
+	return s
+}
+
+// Configure changes settings in the configuration file. The node reads them at its next start or
+// reload.
+func (n *Node) Configure(settings Settings) error {
+	config := map[string]any{}
+	text, err := os.ReadFile(n.ConfigFile)
+	if err := errors.Join(err, yaml.Unmarshal(text, &config)); err != nil {
+		return n.describe("configuration", err)
+	}
+	for name, value := range settings {
+		set(config, name, value)
+	}
+	if text, err = yaml.Marshal(config); err != nil {
+		return n.describe("configuration", err)
+	}
+	return n.WriteConfig(string(text))
+}
+
+// set stores a value under a dotted name, and creates the sections on the way.
+func set(section map[string]any, name string, value any) {
+	key, rest, nested := strings.Cut(name, ".")
+	if !nested {
+		section[key] = value
+		return
+	}
+	inner, ok := section[key].(map[string]any)
+	if !ok {
+		inner = map[string]any{}
+		section[key] = inner
+	}
+	set(inner, rest, value)
+}

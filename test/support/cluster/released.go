@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"repld/test/support/testenv"
+)
+
+var buildingRelease sync.Mutex
+
+// Released returns the path of repld as built from a released commit. Each commit is built once in
+// a test process.
+func Released(t testing.TB, commit string) string {
+	t.Helper()
+	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		testenv.Missing(t, "git-history", "commit %s is missing: run git fetch --unshallow", commit)
+	}
+	path := Binary(t, "repld") + "-" + commit
+	buildingRelease.Lock()
+	defer buildingRelease.Unlock()
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
+		go build -C "$2" -ldflags '-w -X main.version=released' -o "$3" ./cmd/repld`
+	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path)
+	if out, err := build.CombinedOutput(); err != nil {
+		testenv.SetupFailed(t, "build %s: %v\n%s", filepath.Base(path), err, out)
+	}
+	return path
+}
