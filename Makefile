@@ -150,8 +150,8 @@ sim: ## run SEEDS (2000) cluster simulations, starting at seed FROM (1), in two 
 	  REPLD_SEEDS=$$half REPLD_FROM=$$(($(FROM) + half)) $(CURDIR)/bin/sim.test -test.run 'TestSeeds$$' -test.v -test.timeout 3h; second=$$?; \
 	  wait $$first && exit $$second
 
-mutants: ## run the mutation tests in test/mutants (MUTANTS='-run commit' for some); a full run updates docs/faults.md
-	go run ./tools/mutants $(or $(MUTANTS),-o docs/faults.md)
+mutants: ## run the mutation tests in test/mutants (MUTANTS='-run commit' for some); a full run updates test/mutants/RESULTS.md
+	go run ./tools/mutants $(or $(MUTANTS),-o test/mutants/RESULTS.md)
 
 # Pinned tools that are not dependencies of the module.
 GOLANGCI_LINT := bin/tools/golangci-lint@2.12.2/bin/golangci-lint
@@ -222,7 +222,7 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 	@$(BUILD) -o bin/ ./tools/s3store
 	@bin/repld-torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
-faults-report: ## run every test that asserts a row of the fault catalogue; writes docs/faults.md
+faults-report: ## run every test that asserts a row of the fault catalogue; writes test/RESULTS.md
 	go run ./tools/faultsreport
 
 clean: ## remove build output and temporary files

@@ -177,7 +177,7 @@ limits:
   bulk_rate: 0                    # bytes/s for snapshots and catch-up; 0: adapt to client load
   digest_rate: 0                  # bytes/s for `replctl verify`; 0: adapt to client load
   commit_timeout: 10s             # a write that is not committed in this time gets -UNKNOWN
-  stall: 5s                       # the node steps down if disk I/O stalls for longer
+  stall: 5s                       # the node exits if disk I/O stalls for longer
   # Number of processors to use; 0 means half of them. Compactions and uncached reads may use all.
   processors: 0
   script: 10s                     # a longer script is aborted and its writes are discarded

@@ -25,27 +25,27 @@ import (
 	"repld/test/support/cluster"
 )
 
-var updateAnswers = flag.Bool("update", false, "rewrite docs/operating/answers.md")
+var updateAnswers = flag.Bool("update", false, "rewrite testdata/answers.md")
 
-const answersDoc = "../../docs/operating/answers.md"
+const answersDoc = "testdata/answers.md"
 
 const answersHead = `# Access by listener
 
 This table shows how each listener of a running node responds to each kind of client.
 ` + "`go test -tags e2e ./test/e2e -run TestAnswers -update`" + ` generates it.
-[Security](security.md) explains the settings.
+[Security](../../../docs/operating/security.md) explains the settings.
 
 The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user
 ` + "`shop`" + ` (` + "`~cart:* +@read +@write +@connection -@dangerous`" + `), no password, and a witness.
 The rows of the slot directory come from a second cluster, with two groups in
-[cluster mode](cluster-mode.md).
+[cluster mode](../../../docs/operating/cluster-mode.md).
 
 | Listener | Client | Request | Response |
 |---|---|---|---|
 `
 
 // TestAnswers probes every listener with each kind of credential and compares the responses with
-// the table in the manual.
+// the table in testdata.
 func TestAnswers(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

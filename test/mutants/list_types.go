@@ -51,10 +51,10 @@ var typeMutants = []Mutant{
 	{Name: "pending-not-counted-down", Rule: "R7", Critical: false, File: "internal/collection/consumer_group.go",
 		Find:    "	g.Pending--\n",
 		Replace: "", Layers: layers(collectionTests.only("TestStream"))},
-	{Name: "script-needs-its-keys-named", Rule: "R17", Critical: false, File: "internal/redis/commands/scriptrun.go",
+	{Name: "script-needs-its-keys-named", Rule: "Redis", Critical: false, File: "internal/redis/commands/scriptrun.go",
 		Find:    "	return r.slotRefusal(cmd, args)",
 		Replace: "	if len(r.outer.Args) > 2 && string(r.outer.Args[2]) == \"0\" {\n		return \"ERR undeclared key\"\n	}\n	return r.slotRefusal(cmd, args)", Layers: layers(trapTests.only("TestScriptServesWaiters"))},
-	{Name: "script-gets-errors-as-texts", Rule: "R17", Critical: false, File: "internal/redis/script/redis.go",
+	{Name: "script-gets-errors-as-texts", Rule: "Redis", Critical: false, File: "internal/redis/script/redis.go",
 		Find:    "	return l.Return(t)\n",
 		Replace: "	return l.Return(lua.String(text))\n", Layers: layers(trapTests.only("TestErrorsReachScripts"))},
 }

@@ -1,6 +1,6 @@
-// Command faultsreport generates the table in docs/faults.md. For each row of the fault catalogue,
-// it lists how the fault is injected, which tests cover it, and the result of running those tests.
-// `make faults-report` runs it.
+// Command faultsreport generates the table in test/RESULTS.md. For each row of the fault catalogue
+// (docs/faults.md), it lists how the fault is injected, which tests cover it, and the result of
+// running those tests. `make faults-report` runs it.
 //
 // The doc comment of a test or fuzz target declares the rows that it covers and how it injects each
 // fault:
@@ -24,7 +24,7 @@ import (
 
 func main() {
 	root := flag.String("root", ".", "root directory of the module")
-	out := flag.String("o", "docs/faults.md", "file to update; text outside the report markers is kept")
+	out := flag.String("o", "test/RESULTS.md", "file to update; text outside the report markers is kept")
 	list := flag.Bool("list", false, "list the tests for each fault without running them")
 	short := flag.Bool("short", false, "run the tests with -short")
 	packages := flag.String("packages", "", "run only the tests in directories that match this regular expression; the others keep their previous results")

@@ -106,3 +106,16 @@ func TestReport(t *testing.T) {
 		}
 	}
 }
+
+// TestManualListsCatalogue checks that the manual has every row of the catalogue.
+func TestManualListsCatalogue(t *testing.T) {
+	page, err := os.ReadFile("../../docs/faults.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range catalogue {
+		if line := "| " + r.ID + " | " + r.Fault + " | " + r.Required + " |"; !strings.Contains(string(page), line) {
+			t.Errorf("docs/faults.md lacks the row %s", line)
+		}
+	}
+}

@@ -6,7 +6,7 @@
 //	mutants -part 2/5           run the second of five shards
 //	mutants -for 80s            run a daily random sample for that long, as CI does
 //	mutants -missed             run only those that the -o file does not list as caught
-//	mutants -o docs/faults.md   also update their rows in that file's table
+//	mutants -o FILE             also update their rows in that file's table
 //
 // The last line of output is caught=C/P critical=C/P. The exit code is 1 if a critical mutant
 // survived or fewer than 95% of all were caught. It is 2 if a mutant no longer applies to the code,
