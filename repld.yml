@@ -251,7 +251,7 @@ verify:
   every: 24h                      # 0s: only on request (replctl verify)
   rate: 8MiB                      # bytes/s on each node; 0: adapt to client load
 
-# Recovery objectives that failover drills check. See docs/operating/drill.md.
+# Recovery objectives that failover drills check. See docs/operating/verify.md.
 objectives:
   rto: 2s                         # maximum time until a new active replies; 0s: no objective
   rpo: 0s                         # maximum period of lost writes
@@ -275,7 +275,7 @@ checkpoints:
   bytes: 0
 
 # A log-shipping standby replays another cluster's archive. It has its own cluster name and no
-# peers, and is promoted manually. See docs/operating/log-shipping.md.
+# peers, and is promoted manually. See docs/operating/backup-and-restore.md.
 ship:
   # url: s3://bucket/prefix?endpoint=host:port # source archive; default: none
   # of: shop                      # name of the source cluster

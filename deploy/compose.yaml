@@ -1,4 +1,4 @@
-# Three data nodes on one machine. See docs/operating/containers.md: `replctl init` must first
+# Three data nodes on one machine. See docs/operating/platforms.md: `replctl init` must first
 # create the directory shop next to this file.
 x-node: &node
   image: ${IMAGE:-localhost/repld:0.4.0}

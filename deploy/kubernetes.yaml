@@ -1,4 +1,4 @@
-# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.
+# Generated from deploy/helm/repld by `make manifest`. See docs/operating/platforms.md.
 ---
 # Source: repld/templates/disruption-budget.yaml
 apiVersion: policy/v1

@@ -18,7 +18,7 @@ image: packages ## the container image, built by Podman from the packages' binar
 	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
 
 manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart
-	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.' >bin/kubernetes.yaml
+	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/platforms.md.' >bin/kubernetes.yaml
 	$(HELM) template repld deploy/helm/repld >>bin/kubernetes.yaml
 	mv bin/kubernetes.yaml deploy/
 

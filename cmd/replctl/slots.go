@@ -130,7 +130,7 @@ away: if they return with their data, they can accept writes for the same slots.
 				case g.State == admin.SlotsUnknown:
 					return &exitCodeError{exitNoActive, fmt.Errorf("no node runs group %s. If its members have lost their data, restore it. Without a backup, "+
 						"stop the first members that the configuration lists, move DATA/removed/%[1]s out of their DATA, start them, and repeat this command "+
-						"(docs/operating/restore-a-shard.md)", g.Group)}
+						"(docs/operating/cluster-mode.md)", g.Group)}
 				case !g.Open:
 					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
 				}

@@ -1,5 +1,5 @@
 // Command repld-address assigns the cluster's virtual IP address to this host while the local node
-// is the active. See docs/operating/address.md.
+// is the active. See docs/operating/clients.md.
 package main
 
 import (

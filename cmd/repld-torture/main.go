@@ -1,6 +1,6 @@
 // Command repld-torture injects faults into real repld processes and checks that no acknowledged
 // write is lost. `replctl torture` and `make torture` run it; see test/torture and
-// docs/operating/torture.md.
+// docs/operating/verify.md.
 //
 // The last line that it prints is
 //

@@ -27,6 +27,8 @@ contents:
   - {src: bin/root/usr/share/fish/vendor_completions.d/*, dst: /usr/share/fish/vendor_completions.d/}
   - {src: LICENSE, dst: /usr/share/doc/repld/copyright}
   - {src: repld.yml, dst: /usr/share/doc/repld/repld.yml}
+  - {src: docs/*.md, dst: /usr/share/doc/repld/}
+  - {src: docs/reference/*.md, dst: /usr/share/doc/repld/reference/}
   - {src: docs/operating/*.md, dst: /usr/share/doc/repld/operating/}
   - {src: deploy/alert-rules.yml, dst: /usr/share/doc/repld/alert-rules.yml}
   - {src: deploy/hooks/point-here, dst: /usr/share/doc/repld/point-here}

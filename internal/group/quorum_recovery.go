@@ -115,7 +115,7 @@ func newVotersProblem(c admin.ClusterStatus) string {
 	}
 	return fmt.Sprintf("the token log has no majority, because these voters have lost their part of it: %s; start any other voter, or, "+
 		"if the disks are lost for good, stop every node, move DATA/groups/%s/token/raft away on %s, and start them again "+
-		"(docs/operating/token-stores-and-witness.md)", strings.Join(waiting, ", "), cmp.Or(c.Group, Default), strings.Join(voting, ", "))
+		"(docs/operating/automatic-failover.md)", strings.Join(waiting, ", "), cmp.Or(c.Group, Default), strings.Join(voting, ", "))
 }
 
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be

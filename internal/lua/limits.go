@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// Limits of the compiler. docs/scripts.md lists these and the next for users.
+// Limits of the compiler. docs/reference/scripts.md lists these and the next for users.
 const (
 	maxTokens       = 1 << 20
 	maxSyntaxLevels = 200

@@ -65,7 +65,7 @@ func (d *Directory) describeOutageLocked(g *admin.GroupPlacement) {
 	g.DownSince = o.since
 	switch r := d.mu.best[g.Group]; {
 	case r.from.Node == "":
-		g.Problem += "; start them, or restore the group if they have lost its data (docs/operating/restore-a-shard.md)"
+		g.Problem += "; start them, or restore the group if they have lost its data (docs/operating/cluster-mode.md)"
 	case g.Problem != "":
 	case !r.hasQuorum():
 		g.Problem = fmt.Sprintf("it has no active, and %s reaches no majority of its members; see replctl status %s", r.from.Node, g.Group)

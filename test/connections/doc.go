@@ -2,5 +2,5 @@
 // processes of the real binary. The tests need the build tag e2e.
 //
 // The table kinds declares the connections. Every check runs over each of them, unless it names a
-// difference that docs/operating/connections.md lists.
+// difference that docs/reference/compatibility.md lists.
 package connections

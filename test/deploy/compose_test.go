@@ -31,7 +31,7 @@ func TestCompose(t *testing.T) {
 		}
 
 		run(t, "cp", "../../deploy/compose.yaml", dir)
-		shell(t, dir, documented(t, "containers.md", "Compose"))
+		shell(t, dir, documented(t, "platforms.md", "Compose"))
 
 		// Resolve names like a container of the same network.
 		dns := run(t, "podman", "network", "inspect", "test_default", "--format", "{{(index .Subnets 0).Gateway}}")

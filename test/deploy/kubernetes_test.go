@@ -50,7 +50,7 @@ func TestKubernetes(t *testing.T) {
 func deployAsDocumented(t *testing.T, heading string) (dir string) {
 	dir = t.TempDir()
 	run(t, "cp", "-r", "../../deploy", dir)
-	shell(t, dir, documented(t, "kubernetes.md", heading))
+	shell(t, dir, documented(t, "platforms.md", heading))
 	return dir
 }
 

@@ -26,7 +26,7 @@ func TestPacemakerReplicated(t *testing.T) {
 	withPacemaker(t, func(p *pacemaker) {
 		shell(t, p.dir, "replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 --also "+virtualIP+`
 			sed -i 's/mode: automatic/mode: manual/; s/ tcp: .*/ tcp: ":6379"/' shop/?/repld.yml`)
-		p.test(documented(t, "pacemaker.md", "A replicated cluster"))
+		p.test(documented(t, "platforms.md", "A replicated cluster"))
 	})
 }
 
@@ -44,7 +44,7 @@ func TestPacemakerSharedStorage(t *testing.T) {
 		run(t, "losetup", "--detach", device)
 		shell(t, p.dir, "id repld || useradd --system repld; mount --mkdir "+device+` disk
 			install -d -o repld -m 700 disk/data; umount disk`)
-		p.test(strings.ReplaceAll(documented(t, "pacemaker.md", "One node on shared storage"), "/dev/drbd0", device))
+		p.test(strings.ReplaceAll(documented(t, "platforms.md", "One node on shared storage"), "/dev/drbd0", device))
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 	"repld/test/support/testenv"
 )
 
-// TestExamples runs examples/README.md and the clients page against a cluster made by init, with
+// TestExamples runs examples/README.md and docs/applications.md on a cluster made by init, with
 // the socket of its standby. The examples are built in a module outside the repository. It then
 // kills the active under the job queue.
 func TestExamples(t *testing.T) {
@@ -35,7 +35,7 @@ ln -s %q repld; cp -r repld/examples app; cd app; go mod init example.com/app
 app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].Process.Pid)}
 
 	var blocks []shellBlock
-	for _, b := range shellBlocks(t, "docs/operating/clients.md") {
+	for _, b := range shellBlocks(t, "docs/applications.md") {
 		blocks = append(blocks, shellBlock{commands: b.commands + "cd $app\n"})
 	}
 	blocks = append(blocks, shellBlocks(t, "examples/README.md")...)

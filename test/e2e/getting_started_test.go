@@ -101,7 +101,7 @@ done; sleep`}.run(t, blocks)
 
 // TestGettingStartedIsCovered fails if another getting-started page gets a shell block.
 func TestGettingStartedIsCovered(t *testing.T) {
-	covered := []string{"tour.md", "operating/install-and-configure.md", "operating/clients.md"}
+	covered := []string{"tour.md", "operating/install-and-configure.md", "applications.md"}
 	_, section, _ := strings.Cut(read(t, "../../docs/README.md"), "## Getting started")
 	section, _, _ = strings.Cut(section, "\n## ")
 	links := regexp.MustCompile(`\]\(([^)]+\.md)\)`).FindAllStringSubmatch(section, -1)

@@ -72,7 +72,7 @@ var archiveRunbooks = []runbook{
 		a.awaitArchive()
 		a.finish()
 	}},
-	{"log-shipping", in("log-shipping.md", "Set up the standby", "Promote the standby"), func(s *site) {
+	{"log-shipping", in("backup-and-restore.md", "Set up the standby", "Promote the standby"), func(s *site) {
 		a, _ := s.start("a", quickArchive)
 		z, setUp, steps := s.host("z"), s.section("Set up the standby"), s.section("Promote the standby")
 		a.do(setUp.says("replctl backup create"))

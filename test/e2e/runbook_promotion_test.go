@@ -84,9 +84,9 @@ var promotionRunbooks = []runbook{
 		s.startStopped()
 		b.finish()
 	}},
-	{"maintenance", in("switchover-and-maintenance.md", "Before you start", "Switch over", "Maintenance of a host", "Schedule a switchover"), func(s *site) {
+	{"maintenance", in("promote.md", "Before a switchover", "Switch over", "Maintenance of a host", "Schedule a switchover"), func(s *site) {
 		a, b := s.start("abc")
-		before, steps, schedule := s.section("Before you start"), s.section("Maintenance of a host"), s.section("Schedule a switchover")
+		before, steps, schedule := s.section("Before a switchover"), s.section("Maintenance of a host"), s.section("Schedule a switchover")
 		a.until(before.says("replctl status"), `(?m)^b .*stream +yes`)
 		a.do(before.says("replctl pause"))
 		a.doRest(s.section("Switch over"))
@@ -102,7 +102,7 @@ var promotionRunbooks = []runbook{
 		b.until(schedule.says("replctl events --kind promotion"), "kernel")
 		b.finish()
 	}},
-	{"maintenance-of-pair", in("switchover-and-maintenance.md", "Two nodes"), func(s *site) {
+	{"maintenance-of-pair", in("promote.md", "Two nodes"), func(s *site) {
 		a, b := s.start("ab")
 		page := s.section("Two nodes")
 		a.do(page.next())

@@ -13,7 +13,7 @@ import (
 )
 
 var repairRunbooks = []runbook{
-	{"quarantined-records", in("rejoin-and-reseed.md", "The old active returns", "Quarantined records", "Reapply the writes"), func(s *site) {
+	{"quarantined-records", in("repair.md", "The old active returns", "Quarantined records", "Reapply the writes"), func(s *site) {
 		a, b := diverge(s, func(a *host) { a.redis("MSET cart:3 figs cart:4 nuts", "OK") })
 		records, reapply := s.section("Quarantined records"), s.section("Reapply the writes")
 		b.do(s.section("The old active returns").says("replctl checkpoints a"))
@@ -26,7 +26,7 @@ var repairRunbooks = []runbook{
 		b.redis("GET cart:3", "figs")
 		b.finish()
 	}},
-	{"quarantined-state", in("rejoin-and-reseed.md", "Read a quarantined state"), func(s *site) {
+	{"quarantined-state", in("repair.md", "Read a quarantined state"), func(s *site) {
 		a, b := diverge(s, func(a *host) {
 			a.redis("SET cart:3 figs", "OK")
 			a.must(clientCLI + "-r 12 EVAL \"local t = {} for i = 1, 20000 do t[i] = math.random(1e9) .. redis.call('TIME')[2] end return redis.call('SET', 'filler', table.concat(t))\" 0")
@@ -37,7 +37,7 @@ var repairRunbooks = []runbook{
 		a.until("redis-cli -s /tmp/old/client.sock GET cart:3", "^figs$")
 		b.finish()
 	}},
-	{"reseed", in("rejoin-and-reseed.md", "Seed an empty node", "Reseed a standby"), func(s *site) {
+	{"reseed", in("repair.md", "Seed an empty node", "Reseed a standby"), func(s *site) {
 		a, _ := s.start("abc", quickArchive, s.section("Seed an empty node").yaml)
 		c, page := s.host("c"), s.section("Reseed a standby")
 		id := a.find(a.do("replctl backup create"), `\b[0-9a-f]{12}\b`)
@@ -49,7 +49,7 @@ var repairRunbooks = []runbook{
 		c.until(s.section("Seed an empty node").says("replctl status"), "seed: .*archive")
 		a.finish()
 	}},
-	{"damaged-log", in("damage-and-full-disk.md", "Startup fails with `log is damaged`"), func(s *site) {
+	{"damaged-log", in("repair.md", "Startup fails with `log is damaged`"), func(s *site) {
 		a, b := s.start("abc", manualFailover, "wal: {codec: none}")
 		steps := s.section("Startup fails with `log is damaged`")
 		a.redis("SET victim 1", "OK")
@@ -64,7 +64,7 @@ var repairRunbooks = []runbook{
 		a.startService()
 		b.finish()
 	}},
-	{"damaged-state", in("damage-and-full-disk.md", "Epoch file, identity, state"), func(s *site) {
+	{"damaged-state", in("repair.md", "Epoch file, identity, state"), func(s *site) {
 		a, _ := s.start("a")
 		a.do("systemctl stop repld")
 		a.damage("state/*.sst", "")
@@ -73,7 +73,7 @@ var repairRunbooks = []runbook{
 		a.startService()
 		a.finish()
 	}},
-	{"full-disk", in("damage-and-full-disk.md", "Full disk"), func(s *site) {
+	{"full-disk", in("repair.md", "Full disk"), func(s *site) {
 		s.initialize("ab", "disk: {reserve: 16MiB}")
 		s.host("a").mount("tmpfs", "var/lib/repld", "tmpfs", 0, "size=96m")
 		a, b := s.startInitialized("ab")

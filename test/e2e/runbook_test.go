@@ -26,21 +26,18 @@ func in(page string, titles ...string) (names []string) {
 }
 
 var runbookPages = []string{
-	"emergency.md", "promote.md", "switchover-and-maintenance.md", "backup-and-restore.md", "log-shipping.md",
-	"time-travel.md", "members.md", "rejoin-and-reseed.md", "damage-and-full-disk.md",
+	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
 }
 
 var runbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
-	"promote.md#When a promotion is refused":        "explains messages, and links to the procedures",
-	"switchover-and-maintenance.md#Errors":          "explains messages",
-	"backup-and-restore.md#Backup and restore":      "introduces the page, and links to the procedures",
-	"backup-and-restore.md#Monitor archiving":       "describes fields of the status",
-	"log-shipping.md#Troubleshooting":               "explains messages",
-	"members.md#Add, replace and remove nodes":      "lists the commands of the other sections",
-	"rejoin-and-reseed.md#Rejoin and reseed a node": "lists the procedures of the other sections",
+	"promote.md#When a promotion is refused":   "explains messages, and links to the procedures",
+	"backup-and-restore.md#Monitor archiving":  "describes fields of the status",
+	"members.md#Add, replace and remove nodes": "introduces the page",
+	"members.md#Change peers by editing files": "edits files; TestPeersChangedNodeByNode in internal/node does that",
+	"repair.md#Repair a node":                  "lists the procedures of the other sections",
 }
 
 // TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at

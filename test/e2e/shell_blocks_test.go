@@ -36,10 +36,11 @@ type readerShell struct {
 }
 
 // shellPrelude stops at the first failure. replctl status may report a cluster that has no active
-// yet, or is degraded. The binaries of make build are already in PATH.
+// yet, or is degraded. The binaries of make build are already in PATH, and the tiers run
+// what make demo and make test do.
 const shellPrelude = `set -o pipefail
 trap 'code=$?; [[ $code:$BASH_COMMAND == [34]:replctl*status ]] || exit $code' ERR
-make() { [ "$*" = build ]; }
+make() { [[ $* =~ ^(build|demo|test)$ ]]; }
 poll() { until "$@" > /dev/null 2>&1; do command sleep 0.1; done; }
 `
 

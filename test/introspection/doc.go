@@ -3,7 +3,8 @@
 // get the same clients and the same commands, and repld reports the version of that Redis.
 //
 // A field must be equal unless a rule in the test says otherwise, and may be missing only if
-// docs/commands.md lists it. NEWER names another redis-server than the one on the path.
+// docs/reference/compatibility.md lists it. NEWER names another redis-server than the one on the
+// path.
 //
 // In the e2e tier, three shards with two replicas each are compared with a Redis Cluster: healthy,
 // with a node being seeded, with a shard down, and on a node that is cut off.

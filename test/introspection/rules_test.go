@@ -63,7 +63,7 @@ func compare(what string, repld, redis fields, omitted string, rules []rule) err
 
 // omittedFields returns the patterns in the first column of the manual's table of omitted fields.
 func omittedFields(t *testing.T) (patterns string) {
-	manual, err := os.ReadFile("../../docs/commands.md")
+	manual, err := os.ReadFile("../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ var units = []string{
 }
 
 // minPassed is the minimum number of passing tests in a full run. It detects tests that silently
-// stop running. docs/commands.md quotes it.
+// stop running. docs/reference/compatibility.md quotes it.
 const minPassed = 1650
 
 // unitTimeout bounds the run of one unit (R12).

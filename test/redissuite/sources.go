@@ -11,7 +11,7 @@ import (
 )
 
 // The Redis version whose tests are run. It ships with Debian 12 and is the reference for
-// docs/commands.md.
+// docs/reference/compatibility.md.
 const (
 	version = "7.0.15"
 	release = "bookworm"

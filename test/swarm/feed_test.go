@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// feedCopy builds contents from the change feed, as docs/operating/change-feed.md describes it.
+// feedCopy builds contents from the change feed, as docs/reference/change-feed.md describes it.
 type feedCopy struct {
 	source *server
 	id     string

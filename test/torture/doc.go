@@ -1,6 +1,6 @@
 // Package torture injects faults into real repld processes and checks that no acknowledged write is
 // lost. It works inside one directory and uses whichever fault-injection tools the machine has.
-// Operators run it with `replctl torture`; see docs/operating/torture.md.
+// Operators run it with `replctl torture`; see docs/operating/verify.md.
 //
 // # Structure of a run
 //

@@ -1,4 +1,4 @@
-# See docs/operating/kubernetes.md. All objects are named after the release.
+# See docs/operating/platforms.md. All objects are named after the release.
 
 cluster: shop          # the name given to replctl init
 replicas: 3            # data nodes: at least 3, or 2 with a witness

@@ -61,7 +61,7 @@ func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) 
 	case act == nil || act.Error != "":
 		return refused("the active returned no digest")
 	case from.Position != act.Position:
-		return refused("the log of %s differs from the active's; see docs/operating/rejoin-and-reseed.md", node)
+		return refused("the log of %s differs from the active's; see docs/operating/repair.md", node)
 	case !sameState(*from, *act):
 		return refused("%s differs from the active, %s. The active is never repaired: if %s is right, switch over to it, then repair %s from it", node, active, node, active)
 	}

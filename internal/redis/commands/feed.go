@@ -6,7 +6,7 @@ import "bytes"
 // feed.
 const FeedName = "repld:log"
 
-const errFeed = "ERR " + FeedName + " is the stream of all changes: it is read by XREAD, alone, outside of transactions and scripts. See docs/operating/change-feed.md"
+const errFeed = "ERR " + FeedName + " is the stream of all changes: it is read by XREAD, alone, outside of transactions and scripts. See docs/reference/change-feed.md"
 
 // IsFeedKey reports whether key names the change feed.
 func IsFeedKey(key []byte) bool {

@@ -1,5 +1,5 @@
 // Package feed implements the change feed (change data capture). It delivers each committed change
-// to a group's keys once and in order, as specified in docs/operating/change-feed.md.
+// to a group's keys once and in order, as specified in docs/reference/change-feed.md.
 //
 //	log ─► visible frames ─► page (decoded once for all readers) ─► Read (filtered by Query)
 //

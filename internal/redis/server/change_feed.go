@@ -11,7 +11,7 @@ import (
 )
 
 // XREAD on repld:log reads the change feed from this node's log, whatever the node's role. See
-// docs/operating/change-feed.md.
+// docs/reference/change-feed.md.
 
 // initFeed sets up the change feed if the Backend has a log. Feed reads use their own Command,
 // because they neither read the state nor block on a key.

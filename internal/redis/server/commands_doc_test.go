@@ -11,15 +11,15 @@ import (
 	"repld/internal/redis/commands"
 )
 
-var update = cmdline.Bool("update", false, "rewrite the table in docs/commands.md")
+var update = cmdline.Bool("update", false, "rewrite the table in docs/reference/commands.md")
 
 const (
-	commandsDoc = "../../../docs/commands.md"
+	commandsDoc = "../../../docs/reference/commands.md"
 	tableBegin  = "<!-- table: go test ./internal/redis/server -run TestCommandsDocument -update -->\n"
 	tableEnd    = "<!-- end of table -->\n"
 )
 
-// TestCommandsDocument checks that docs/commands.md lists exactly the commands in the table.
+// TestCommandsDocument checks that the reference lists exactly the commands in the table.
 func TestCommandsDocument(t *testing.T) {
 	have, err := os.ReadFile(commandsDoc)
 	if err != nil {

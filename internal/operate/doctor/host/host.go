@@ -144,7 +144,7 @@ func (l *checker) checkCertificates() {
 		}
 		fix := fmt.Sprintf("replctl certs renew %s --dir CA_DIRECTORY, then copy %s.crt to %s; no restart is needed", l.o.Node, l.o.Node, f.Path)
 		if all[0].IsCA {
-			fix = "rotate the CA: docs/operating/security.md, Renew"
+			fix = "rotate the CA: docs/operating/security.md, Certificate rotation"
 		}
 		when := fmt.Sprintf("expires in %.0f days", left.Hours()/24)
 		if left <= 0 {
