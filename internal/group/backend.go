@@ -229,9 +229,9 @@ func (b *Backend) Status() backend.Status {
 // has published it. Cluster mode prefers the latter, as its slot map does.
 func (b *Backend) clientAddr(node string) string {
 	if b.o.Slots != nil {
-		return cmp.Or(b.Roster.ClientAddr(node), b.o.ClientAddr(node))
+		return cmp.Or(b.Roles.ClientAddr(node), b.o.ClientAddr(node))
 	}
-	return cmp.Or(b.o.ClientAddr(node), b.Roster.ClientAddr(node))
+	return cmp.Or(b.o.ClientAddr(node), b.Roles.ClientAddr(node))
 }
 
 func redisStandbys(served []replicate.StandbyStatus, clientAddr func(node string) string) []backend.StandbyStatus {

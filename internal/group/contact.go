@@ -23,7 +23,7 @@ func (b *Backend) Contact() backend.Contact {
 	if b.ship != nil { // a log-shipping standby has no active to lose contact with
 		return backend.Contact{Active: true, Log: true}
 	}
-	active, ok := b.Roster.Active()
+	active, ok := b.Roles.Active()
 	if !ok || active.Lapsed && !b.leases.leaseOptional() {
 		return backend.Contact{}
 	}

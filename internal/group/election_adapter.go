@@ -42,7 +42,7 @@ func (g *Group) initFailover(mesh *replicate.Mesh) error {
 		return err
 	}
 	g.Voter = v
-	g.Roster.EnableQuiescing(o.activity, v.LastAlive)
+	g.Roles.EnableQuiescing(o.activity, v.LastAlive)
 	g.prePromote = &prePromoteHook{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Active}
 	g.autoPromoter = &autoPromoter{o: o, mayShrink: g.mayStartWithSmallerSyncSet, hook: g.prePromote, runner: g.Runner, voter: v, log: g.Log, logger: g.logger}
 	g.leases = &leasePolicy{o: o, lease: g.Lease, voter: v, fence: g.Fence, runner: g.Runner, active: g.Active, majorityLease: g.leaseNeedsMajority, lossAllowed: &g.autoPromoter.lossAllowed, logger: g.logger}

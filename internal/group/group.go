@@ -80,7 +80,7 @@ type Group struct {
 	// Peers and log replication.
 	Peers     *peers.Client // data nodes only
 	witnesses *peers.Client
-	Roster    *peers.Roster
+	Roles     *peers.RoleTracker
 	Sender    *replicate.Sender
 	serving   servingEpoch
 	syncSet   *syncset.Manager

@@ -191,7 +191,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 	h.o.Observer.Opened(epoch, h.Log)
 	h.Gate.open.Store(true)
 	h.Seq.AdmitWrites()
-	h.Roster.RoleChanged()
+	h.Roles.RoleChanged()
 	if h.Fence.Epoch() != epoch {
 		// The epoch advanced after the check above, and onEpochAdvanced may have found the gate
 		// still closed.

@@ -137,7 +137,7 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Slots: o.Slots, Logger: g.logger,
 	})
-	g.Roster = peers.NewRoster(g.rosterProfile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
+	g.Roles = peers.NewRoleTracker(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
 	g.Gate = g.newWriteGate()
 	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func (g *Group) PeerHandler(forwarded http.Handler) http.Handler {
 	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (SurveyResponse, error) { return g.surveyResponse(), nil }))
 	mux.HandleFunc("POST "+peers.PathFence, peers.JSONHandler(g.grantEpoch))
 	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) { return g.NodeStatus(), nil }))
-	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(g.Roster.HandlePoll))
+	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(g.Roles.HandlePoll))
 	mux.HandleFunc("POST "+peers.PathMark, peers.JSONHandler(func(ctx context.Context, r peers.DigestMarkRequest) (a peers.DigestMarkResponse, err error) {
 		a.LSN, err = g.AppendDigestMark(ctx, r.ID)
 		return a, err

@@ -6,8 +6,8 @@ import (
 	"repld/wal"
 )
 
-// rosterProfile returns the role and addresses that this node publishes to its peers.
-func (g *Group) rosterProfile() peers.Profile {
+// profile returns the role and addresses that this node publishes to its peers.
+func (g *Group) profile() peers.Profile {
 	st := g.Fence.State()
 	m := peers.Profile{
 		Node: g.o.Name, Incarnation: g.node.Identity.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Client: g.o.AdvertisedAddr, Sentinel: g.o.Announce,

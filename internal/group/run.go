@@ -33,7 +33,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "token store", Run: g.runTokenStore},
 		{Name: "follower", Run: g.Follower.run},
 		{Name: "gossip", Run: g.Gossip.run},
-		{Name: "roster", Run: g.Roster.Run},
+		{Name: "role tracker", Run: g.Roles.Run},
 		{Name: "size limit", Run: g.evictor.RunLimitUpdates},
 		{Name: "background jobs", Run: g.jobs.Run},
 		{Name: "import", Run: g.importer.Run},
@@ -83,7 +83,7 @@ func (g *Group) Tasks() (role, services []Task) {
 
 // PeerConnected notifies the group that a session with a peer was established.
 func (g *Group) PeerConnected() {
-	g.Roster.Refresh()
+	g.Roles.Refresh()
 	g.Gossip.onPeerConnected()
 }
 

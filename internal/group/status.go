@@ -151,7 +151,7 @@ func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStat
 		o := AddTakeoverForecast(&c, g.takeoverInput(ctx, c.Active))
 		if was := g.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
 			// The cluster monitor gets here every few seconds.
-			g.o.activity.Wake() // so that the peers' rosters poll again
+			g.o.activity.Wake() // so that the peers' role trackers poll again
 		}
 	}
 	return c

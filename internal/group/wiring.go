@@ -66,7 +66,7 @@ func (g *Group) openHold() error {
 func (g *Group) newWriteGate() *writeGate {
 	serves := func() bool { return g.Active() && (g.leases.leaseOptional() || g.Voter.RenewLease(g.Lease)) }
 	return &writeGate{
-		node: g.o.Name, notifier: &g.notifier, roster: g.Roster,
+		node: g.o.Name, notifier: &g.notifier, roles: g.Roles,
 		resource: &resourceState{resource: g.o.Resource, serves: serves, alarms: g.Alarms, logger: g.logger, gateClosed: make(chan struct{}, 1)},
 	}
 }

@@ -14,7 +14,7 @@ type writeGate struct {
 	node     string
 	notifier *clientNotifier
 	resource *resourceState
-	roster   *peers.Roster
+	roles    *peers.RoleTracker
 
 	open        atomic.Bool
 	openedEpoch atomic.Uint64 // epoch in which the gate was last opened
@@ -31,7 +31,7 @@ func (g *writeGate) close() {
 		g.closedEpoch.Store(g.openedEpoch.Load())
 		g.notifier.steppedDown()
 	}
-	g.roster.RoleChanged()
+	g.roles.RoleChanged()
 }
 
 // DisconnectAfterFailover closes all client connections once this node has stepped down and another
@@ -40,9 +40,9 @@ func (g *writeGate) close() {
 // outcome at the step-down (R13).
 func (g *writeGate) DisconnectAfterFailover(ctx context.Context, clients Server) error {
 	for {
-		news := g.roster.Changed()
+		news := g.roles.Changed()
 		if left := g.closedEpoch.Load(); left != 0 {
-			m, ok := g.roster.Active()
+			m, ok := g.roles.Active()
 			switch {
 			case !ok:
 			case m.Node == g.node:

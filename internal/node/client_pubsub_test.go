@@ -85,9 +85,9 @@ func testMessagesOnAllNodes(t *testing.T) {
 			l.expect(message(name))
 		}
 	}
-	// Roster updates that do not change the active leave the subscriber count intact.
+	// Role updates that do not change the active leave the subscriber count intact.
 	for range 200 {
-		c.nodes["c"].group.Roster.RoleChanged()
+		c.nodes["c"].group.Roles.RoleChanged()
 		writers["b"].send("PUBLISH n x\r\n")
 		writers["b"].expect(":3\r\n")
 	}

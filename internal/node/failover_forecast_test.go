@@ -67,7 +67,7 @@ func testWitnessDown(t *testing.T) {
 		return nil
 	})
 	until(t, func() error { // monitoring and Sentinel report it too
-		if p := (sentinelView{c.nodes[standby].group.Roster, &c.nodes[standby].o}).Topology(); !strings.Contains(p.FailoverBlocker, "start w") {
+		if p := (sentinelView{c.nodes[standby].group.Roles, &c.nodes[standby].o}).Topology(); !strings.Contains(p.FailoverBlocker, "start w") {
 			return fmt.Errorf("Sentinel clients are told %q", p.FailoverBlocker)
 		}
 		page := httptest.NewRecorder()

@@ -34,7 +34,7 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 		for tool, got := range map[string]string{
 			"status":   fmt.Sprint(st.Alarms),
 			"doctor":   fmt.Sprint(doctor.Diagnose(st, nil)),
-			"sentinel": sentinelView{a.group.Roster, &a.o}.Topology().FailoverBlocker,
+			"sentinel": sentinelView{a.group.Roles, &a.o}.Topology().FailoverBlocker,
 		} {
 			if !strings.Contains(got, want) {
 				return fmt.Errorf("%s says %q, want %q", tool, got, want)

@@ -111,7 +111,7 @@ func (f *forwarder) Active() bool { return f.Group.Active() }
 
 // Open implements forward.Forwarder.
 func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error) {
-	m, ok := f.Roster.Active()
+	m, ok := f.Roles.Active()
 	switch {
 	case !ok:
 		return nil, 0, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
@@ -132,7 +132,7 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 	}
 	f.links.open[l] = true
 	f.links.Unlock()
-	if now, ok := f.Roster.Active(); ok && now.Node != m.Node {
+	if now, ok := f.Roles.Active(); ok && now.Node != m.Node {
 		// Run may have closed the old links before this one was registered.
 		_ = l.Close()
 		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
@@ -142,12 +142,12 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 
 // IsStaleLink implements forward.Forwarder.
 func (f *forwarder) IsStaleLink(l net.Conn) bool {
-	m, ok := f.Roster.Active()
+	m, ok := f.Roles.Active()
 	return ok && m.Node != l.(*forwardLink).to
 }
 
 // Changed implements forward.Forwarder.
-func (f *forwarder) Changed() <-chan struct{} { return f.Roster.Changed() }
+func (f *forwarder) Changed() <-chan struct{} { return f.Roles.Changed() }
 
 // formerActiveGrace is how long a former active that is not suspected may take to answer the
 // commands in flight. In a switchover it rejects the waiting commands, so that the new active
@@ -164,8 +164,8 @@ func (f *forwarder) run(ctx context.Context) error {
 	defer alarms.Stop()
 	graceFor := "" // the new active for which the grace period is running
 	for {
-		changed := f.Roster.Changed()
-		m, ok := f.Roster.Active()
+		changed := f.Roles.Changed()
+		m, ok := f.Roles.Active()
 		if ok && f.links.closeExcept(m.Node, func(n string) bool { return !f.Voter.Suspected(n) }) > 0 && graceFor != m.Node {
 			graceFor = m.Node
 			late.Reset(formerActiveGrace)
@@ -175,7 +175,7 @@ func (f *forwarder) run(ctx context.Context) error {
 		case <-alarms.C:
 			f.clearOldStandbys()
 		case <-late.C:
-			if m, ok := f.Roster.Active(); ok && m.Node == graceFor {
+			if m, ok := f.Roles.Active(); ok && m.Node == graceFor {
 				f.links.closeExcept(m.Node, func(string) bool { return false })
 			}
 			graceFor = ""

@@ -174,7 +174,7 @@ func (n *Node) newServers() (err error) {
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.admin = admin.NewHandler(n.newAdminAPI(), n.logger)
 	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
-	return n.sentinelService.open(&n.o, n.group.Roster, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)
+	return n.sentinelService.open(&n.o, n.group.Roles, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)
 }
 
 // clientLoad implements group.NodeDeps.Load.

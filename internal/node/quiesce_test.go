@@ -118,7 +118,7 @@ func (g idleGroup) waitLeaseExpired(t *testing.T, active string) {
 func (g idleGroup) sentinelMaster(node string) string {
 	view := sentinelView{g.w.roster, &g.w.o}
 	if m := g.nodes[node]; m != nil {
-		view = sentinelView{m.group.Roster, &m.o}
+		view = sentinelView{m.group.Roles, &m.o}
 	}
 	if p := view.Topology(); p.HasQuorum && p.Writable {
 		return p.Active.Node

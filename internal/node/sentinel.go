@@ -27,13 +27,13 @@ type SentinelOptions struct {
 }
 
 // sentinelView is the view of the group that this node gives Sentinel clients. It uses only what a
-// majority has reported within the roster's window. An active is named only while it reports a live
+// majority has reported within the tracker's window. An active is named only while it reports a live
 // lease. A node always knows its own lease, so an isolated active stops naming itself before
 // another node can be promoted. After a process pause all reports are outside the window, so no
 // active is named until the peers have been queried again (P3).
 type sentinelView struct {
-	roster peerRoles
-	o      *Options
+	roles peerRoles
+	o     *Options
 }
 
 // peerRoles provides the last reported roles of all nodes.
@@ -47,18 +47,18 @@ type peerRoles interface {
 var _ sentinel.View = sentinelView{}
 
 // Changed implements sentinel.View.
-func (v sentinelView) Changed() <-chan struct{} { return v.roster.Changed() }
+func (v sentinelView) Changed() <-chan struct{} { return v.roles.Changed() }
 
 // Topology implements sentinel.View.
 func (v sentinelView) Topology() sentinel.Topology {
-	me, others := v.roster.LocalProfile(), v.roster.All()
+	me, others := v.roles.LocalProfile(), v.roles.All()
 	p := sentinel.Topology{Voters: len(v.o.OtherNodes()) + 1, ReachableVoters: 1, Epoch: uint64(me.Epoch), Self: sentinelInstance(me, 0, false)}
 	present := v.o.PeerNames()
 	others = slices.DeleteFunc(slices.Clone(others), func(h peers.TimedProfile) bool { return !slices.Contains(present, h.Node) })
 	fresh := []peers.Profile{me}
 	for _, h := range others {
 		silent := time.Since(h.RequestedAt)
-		down := silent > v.roster.MaxProfileAge()
+		down := silent > v.roles.MaxProfileAge()
 		if h.Sentinel != "" {
 			p.Peers = append(p.Peers, sentinelInstance(h.Profile, silent, down))
 		}
@@ -97,7 +97,7 @@ func (v sentinelView) Topology() sentinel.Topology {
 func (v sentinelView) readableReplica(h peers.TimedProfile, p *sentinel.Topology) (sentinel.Instance, bool) {
 	i := v.clientInstance(h.Profile)
 	i.SinceLastSeen = time.Since(h.RequestedAt)
-	i.Down = i.SinceLastSeen > v.roster.MaxProfileAge() || !h.Linked || uint64(h.Epoch) != p.Epoch
+	i.Down = i.SinceLastSeen > v.roles.MaxProfileAge() || !h.Linked || uint64(h.Epoch) != p.Epoch
 	return i, h.Mode == string(group.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
 }
 
@@ -158,18 +158,18 @@ type sentinelService struct {
 
 // open registers the group with a Sentinel server: the shared one if the process hosts several
 // groups, or else a new one.
-func (g *sentinelService) open(o *Options, roster *peers.Roster, renew func(), api admin.Handler, limiter *connlimit.LogLimiter, logger *slog.Logger) (err error) {
+func (g *sentinelService) open(o *Options, roles *peers.RoleTracker, renew func(), api admin.Handler, limiter *connlimit.LogLimiter, logger *slog.Logger) (err error) {
 	s := o.Sentinel
 	if o.Groups != nil {
 		g.sentinel = o.Groups.sentinel
 	} else {
-		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roster.MaxProfileAge(), Files: o.Files, LogLimiter: limiter, Logger: logger})
+		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roles.MaxProfileAge(), Files: o.Files, LogLimiter: limiter, Logger: logger})
 		if err != nil {
 			return err
 		}
 		g.sentinelTask.End = g.sentinel.Close
 	}
-	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roster, o}, Activity: o.ActivitySignal(), Refresh: renew, Failover: s.failoverHandler(o.Name, api)}
+	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roles, o}, Activity: o.ActivitySignal(), Refresh: renew, Failover: s.failoverHandler(o.Name, api)}
 	if o.Groups == nil {
 		g.sentinel.Watch(watched) // for clients that connect before Run
 	}

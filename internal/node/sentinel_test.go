@@ -23,7 +23,7 @@ func testSentinelFollowsTheLease(t *testing.T) {
 	c.start()
 	old := c.waitElected(0)
 	c.waitSettled(old)
-	view := func(n string) sentinelView { return sentinelView{c.nodes[n].group.Roster, &c.nodes[n].o} }
+	view := func(n string) sentinelView { return sentinelView{c.nodes[n].group.Roles, &c.nodes[n].o} }
 	named := func(n string) string {
 		if p := view(n).Topology(); p.HasQuorum && p.Writable {
 			return p.Active.Node

@@ -65,7 +65,7 @@ const slotRecordInterval = 5 * time.Second
 
 func (n *Node) watchForSlotRecord(ctx context.Context) error {
 	for {
-		roles := n.group.Roster.Changed()
+		roles := n.group.Roles.Changed()
 		if err := sharding.CheckNoSlots(n.group); err != nil {
 			return err
 		}

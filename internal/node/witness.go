@@ -47,7 +47,7 @@ type Witness struct {
 	raft       *raftstore.Store // nil with an external token store
 	voter      *election.Voter
 	peers      *peers.Client
-	roster     *peers.Roster
+	roster     *peers.RoleTracker
 	alarms     *alarms.Registry
 	events     *events.Log
 	hooks      *hooks.Runner
@@ -206,7 +206,7 @@ func (w *Witness) openComponents() (err error) {
 		w.roster.RoleChanged()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
-	w.roster = peers.NewRoster(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Gossip)
+	w.roster = peers.NewRoleTracker(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Gossip)
 	if err := w.newVoter(); err != nil {
 		return err
 	}

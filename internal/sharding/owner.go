@@ -64,7 +64,7 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 	// AddRestoredMembers reports an error.
 	record, err := shardrestore.ReadRecord(options.FS, options.Dir)
 	o.awaitsStandby = err != nil || len(record.Add) > 0 && !record.Alone
-	g.Roster.PollAllPeers()
+	g.Roles.PollAllPeers()
 	return o
 }
 
@@ -98,7 +98,7 @@ func (o *Owner) Active() (endpoint string, serving bool) {
 // remoteActive returns the active of the current epoch, if it is another node that responds.
 func (o *Owner) remoteActive() (peers.Profile, bool) {
 	g := o.group
-	p, ok := g.Roster.Active()
+	p, ok := g.Roles.Active()
 	return p, ok && p.Epoch >= g.Fence.Epoch() && g.Peers.Mesh.Speaks(p.Node, 0) && !g.Voter.Suspected(p.Node)
 }
 
@@ -121,7 +121,7 @@ func (o *Owner) Run(ctx context.Context, deliver func(channel, payload []byte)) 
 	defer inbox.Store(nil)
 	defer o.directory.setLocal(o.claim.group, nil)
 	for {
-		roles, members, interval := o.group.Roster.Changed(), o.group.Members.Changed(), servingInterval
+		roles, members, interval := o.group.Roles.Changed(), o.group.Members.Changed(), servingInterval
 		o.refresh(ctx)
 		if _, err := o.Owned(); errors.Is(err, backend.ErrSlotsPending) {
 			interval = pendingInterval

@@ -32,7 +32,7 @@ type report struct {
 
 // describeGroup returns this node's report, without the state of the slots.
 func (o *Owner) describeGroup() report {
-	self, record, nodes := o.group.Roster.LocalProfile(), o.group.Members.Get(), o.options.AllNodes()
+	self, record, nodes := o.group.Roles.LocalProfile(), o.group.Members.Get(), o.options.AllNodes()
 	r := report{History: record.Cluster.ID, MembersEpoch: record.Epoch, MembersChange: record.Change}
 	r.from = o.directory.o.Self
 	r.Group, r.Epoch, r.Active, r.Open = o.claim.group, self.Epoch, self.Holder, self.Open
@@ -44,7 +44,7 @@ func (o *Owner) describeGroup() report {
 	replacement, _ := record.Replacing()
 	r.Failback = o.group.FailbackTarget()
 	profiles := map[string]peers.Profile{self.Node: self}
-	for _, p := range o.group.Roster.All() {
+	for _, p := range o.group.Roles.All() {
 		profiles[p.Node] = p.Profile
 	}
 	for _, m := range membership.List(record, nodes.Without(record.Hearsay...)) {

@@ -38,9 +38,9 @@ type Profile struct {
 	Version uint64 `json:"version"`
 }
 
-// rosterRequest is a long poll for a node's profile. The node responds as soon as its version
+// profileRequest is a long poll for a node's profile. The node responds as soon as its version
 // differs from Seen, or after an interval.
-type rosterRequest struct {
+type profileRequest struct {
 	Seen uint64 `json:"seen"`
 }
 
@@ -51,13 +51,13 @@ type TimedProfile struct {
 	RequestedAt time.Time
 }
 
-// Roster tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns of a
-// role change in half a round trip and notices an unresponsive peer. The roster only informs
+// RoleTracker tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns of a
+// role change in half a round trip and notices an unresponsive peer. The tracker only informs
 // clients; it does not decide which node may write. A node without a Sentinel API polls only the
 // peers that it needs.
-type Roster struct {
+type RoleTracker struct {
 	self        func() Profile // returns the local profile, without Version
-	ask         func(ctx context.Context, peer string, in rosterRequest, out *Profile) error
+	ask         func(ctx context.Context, peer string, in profileRequest, out *Profile) error
 	names       func() ([]string, <-chan struct{}) // returns the peer names
 	redirectsTo func(peer string) bool
 	interval    time.Duration
@@ -76,11 +76,11 @@ type Roster struct {
 	}
 }
 
-// NewRoster returns a Roster. redirectsTo reports whether this node would direct its clients to a
+// NewRoleTracker returns a RoleTracker. redirectsTo reports whether this node would direct its clients to a
 // peer if that peer were the active.
-func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) bool, interval time.Duration) *Roster {
-	r := &Roster{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval}
-	r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
+func NewRoleTracker(self func() Profile, p *Client, redirectsTo func(peer string) bool, interval time.Duration) *RoleTracker {
+	r := &RoleTracker{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval}
+	r.ask = func(ctx context.Context, peer string, in profileRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
 	r.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
@@ -92,30 +92,30 @@ func NewRoster(self func() Profile, p *Client, redirectsTo func(peer string) boo
 
 // EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
 // group, so its last profile is considered current as of the time that lastAlive returns.
-func (r *Roster) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string) time.Time) {
+func (r *RoleTracker) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string) time.Time) {
 	r.activity, r.lastAlive = activity, lastAlive
 }
 
-// PollAllPeers makes the roster track every peer, for cluster clients. Call it before Run.
-func (r *Roster) PollAllPeers() { r.pollAll = true }
+// PollAllPeers makes the tracker poll every peer, for cluster clients. Call it before Run.
+func (r *RoleTracker) PollAllPeers() { r.pollAll = true }
 
-// Refresh makes the roster ask each data node for its profile once. It is called when a peer
+// Refresh makes the tracker ask each data node for its profile once. It is called when a peer
 // connects, because the peer may have restarted with another client address.
-func (r *Roster) Refresh() {
+func (r *RoleTracker) Refresh() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.mu.refreshed)
 }
 
 // ClientAddr returns the last client address that a peer has published, or "".
-func (r *Roster) ClientAddr(peer string) string {
+func (r *RoleTracker) ClientAddr(peer string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.by[peer].Client
 }
 
-// RoleChanged notifies the roster that this node's role has changed.
-func (r *Roster) RoleChanged() {
+// RoleChanged notifies the tracker that this node's role has changed.
+func (r *RoleTracker) RoleChanged() {
 	if r == nil {
 		return // the node is still being opened
 	}
@@ -128,20 +128,20 @@ func (r *Roster) RoleChanged() {
 	r.notifyLocked()
 }
 
-func (r *Roster) notifyLocked() {
+func (r *RoleTracker) notifyLocked() {
 	close(r.mu.news)
 	r.mu.news = make(chan struct{})
 }
 
-// Changed returns a channel that is closed at the next change of the roster.
-func (r *Roster) Changed() <-chan struct{} {
+// Changed returns a channel that is closed at the next change of a role.
+func (r *RoleTracker) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.mu.news
 }
 
 // HandlePoll responds to a peer's long poll.
-func (r *Roster) HandlePoll(ctx context.Context, req rosterRequest) (Profile, error) {
+func (r *RoleTracker) HandlePoll(ctx context.Context, req profileRequest) (Profile, error) {
 	r.mu.Lock()
 	own, same := r.mu.own, r.mu.version == req.Seen
 	r.mu.Unlock()
@@ -159,7 +159,7 @@ func (r *Roster) HandlePoll(ctx context.Context, req rosterRequest) (Profile, er
 }
 
 // LocalProfile returns this node's profile.
-func (r *Roster) LocalProfile() Profile {
+func (r *RoleTracker) LocalProfile() Profile {
 	r.mu.Lock()
 	version := r.mu.version // read first, so that a concurrent change ends the next poll at once
 	r.mu.Unlock()
@@ -169,12 +169,12 @@ func (r *Roster) LocalProfile() Profile {
 }
 
 // Run polls the peers until ctx is done.
-func (r *Roster) Run(ctx context.Context) error {
+func (r *RoleTracker) Run(ctx context.Context) error {
 	workers.RunPerKey(ctx, r.names, r.pollPeer)
 	return nil
 }
 
-func (r *Roster) pollPeer(ctx context.Context, name string) {
+func (r *RoleTracker) pollPeer(ctx context.Context, name string) {
 	var seen uint64
 	for ctx.Err() == nil {
 		if !r.needsProfile(name) {
@@ -185,7 +185,7 @@ func (r *Roster) pollPeer(ctx context.Context, name string) {
 		asked := time.Now()
 		call, cancel := context.WithTimeout(ctx, r.interval+SurveyTimeout)
 		var m Profile
-		err := r.ask(call, name, rosterRequest{Seen: seen}, &m)
+		err := r.ask(call, name, profileRequest{Seen: seen}, &m)
 		cancel()
 		if err == nil && m.Node == name {
 			seen = m.Version
@@ -205,7 +205,7 @@ func (r *Roster) pollPeer(ctx context.Context, name string) {
 }
 
 // waitQuiesced keeps a peer's last profile current until the group wakes.
-func (r *Roster) waitQuiesced(ctx context.Context, peer string) {
+func (r *RoleTracker) waitQuiesced(ctx context.Context, peer string) {
 	r.mu.Lock()
 	r.mu.standing[peer] = true
 	r.mu.Unlock()
@@ -219,7 +219,7 @@ func (r *Roster) waitQuiesced(ctx context.Context, peer string) {
 	delete(r.mu.standing, peer)
 }
 
-func (r *Roster) profileLocked(peer string) TimedProfile {
+func (r *RoleTracker) profileLocked(peer string) TimedProfile {
 	h := r.mu.by[peer]
 	if r.mu.standing[peer] {
 		if at := r.lastAlive(peer); at.After(h.RequestedAt) {
@@ -232,7 +232,7 @@ func (r *Roster) profileLocked(peer string) TimedProfile {
 // needsProfile reports whether this node uses a peer's profile. Sentinel clients need all nodes.
 // Other clients only need to find the active, and only while that is another node. The active
 // only lists the addresses of its standbys, for which one profile is enough.
-func (r *Roster) needsProfile(peer string) bool {
+func (r *RoleTracker) needsProfile(peer string) bool {
 	me := r.self()
 	r.mu.Lock()
 	refreshed := r.mu.refreshed[peer]
@@ -242,7 +242,7 @@ func (r *Roster) needsProfile(peer string) bool {
 
 // waitUntilNeeded waits until a peer's profile is needed. On an active that happens before its
 // successor opens, because the successor fences it first.
-func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
+func (r *RoleTracker) waitUntilNeeded(ctx context.Context, peer string) {
 	// There is no notification when a witness becomes a data node.
 	t := r.activity.Ticker(r.interval, doze.QuiescedInterval)
 	defer t.Stop()
@@ -262,7 +262,7 @@ func (r *Roster) waitUntilNeeded(ctx context.Context, peer string) {
 	}
 }
 
-func (r *Roster) storeProfile(h TimedProfile) {
+func (r *RoleTracker) storeProfile(h TimedProfile) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.by[h.Node]
@@ -273,7 +273,7 @@ func (r *Roster) storeProfile(h TimedProfile) {
 }
 
 // All returns the last profile of each peer, however old, sorted by name.
-func (r *Roster) All() []TimedProfile {
+func (r *RoleTracker) All() []TimedProfile {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var all []TimedProfile
@@ -284,11 +284,11 @@ func (r *Roster) All() []TimedProfile {
 }
 
 // MaxProfileAge returns the maximum age at which a profile is considered current.
-func (r *Roster) MaxProfileAge() time.Duration { return 5 * r.interval }
+func (r *RoleTracker) MaxProfileAge() time.Duration { return 5 * r.interval }
 
 // Active returns the node that accepts writes: the open node with the highest epoch among the
 // profiles that are no older than Window.
-func (r *Roster) Active() (m Profile, ok bool) {
+func (r *RoleTracker) Active() (m Profile, ok bool) {
 	best := r.LocalProfile()
 	if !best.Open {
 		best = Profile{}

@@ -11,7 +11,7 @@ import (
 
 // A node without a Sentinel API never polls a witness, and asks a data node only once while it is
 // the active. It starts polling as soon as it steps down.
-func TestRosterPollsOnlyNeededPeers(t *testing.T) {
+func TestRoleTrackerPollsOnlyNeededPeers(t *testing.T) {
 	for _, c := range []struct {
 		sentinel     string
 		open, closed []string
@@ -21,9 +21,9 @@ func TestRosterPollsOnlyNeededPeers(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var closed, polling atomic.Bool
-			r := NewRoster(func() Profile { return Profile{Open: !closed.Load(), Sentinel: c.sentinel} }, new(Client), func(peer string) bool { return peer != "w" }, time.Hour)
+			r := NewRoleTracker(func() Profile { return Profile{Open: !closed.Load(), Sentinel: c.sentinel} }, new(Client), func(peer string) bool { return peer != "w" }, time.Hour)
 			r.names = func() ([]string, <-chan struct{}) { return []string{"b", "w"}, nil }
-			r.ask = func(ctx context.Context, peer string, in rosterRequest, out *Profile) error {
+			r.ask = func(ctx context.Context, peer string, in profileRequest, out *Profile) error {
 				if *out = (Profile{Node: peer, Version: 1}); in.Seen == out.Version {
 					polling.Store(true)
 					<-ctx.Done()
@@ -54,13 +54,13 @@ func TestRosterPollsOnlyNeededPeers(t *testing.T) {
 }
 
 // The active learns the client address of a standby, and the new one after that has restarted.
-func TestRosterRefreshesClientAddr(t *testing.T) {
+func TestRoleTrackerRefreshesClientAddr(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var addr atomic.Value
 		addr.Store("b:6379")
-		r := NewRoster(func() Profile { return Profile{Open: true} }, new(Client), func(string) bool { return true }, time.Second)
+		r := NewRoleTracker(func() Profile { return Profile{Open: true} }, new(Client), func(string) bool { return true }, time.Second)
 		r.names = func() ([]string, <-chan struct{}) { return []string{"b"}, nil }
-		r.ask = func(_ context.Context, peer string, _ rosterRequest, out *Profile) error {
+		r.ask = func(_ context.Context, peer string, _ profileRequest, out *Profile) error {
 			*out = Profile{Node: peer, Client: addr.Load().(string)}
 			return nil
 		}
