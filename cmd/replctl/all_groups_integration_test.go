@@ -139,9 +139,9 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 func TestOutputOfAllGroups(t *testing.T) {
 	const receipt = `{"done":true,"receipt":{"nodes":[{"node":"a","verdict":%q}]}}`
 	n := startTwoGroupNode(t, map[string]string{
-		"/groups/g1" + admin.PathHistory: `[]`, "/groups/g2" + admin.PathHistory: `[]`,
-		"/groups/g2" + admin.PathEvents:  `{"seq":7,"kind":"role"}`,
-		"/groups/g1" + admin.PathReceipt: fmt.Sprintf(receipt, "not-in"), "/groups/g2" + admin.PathReceipt: fmt.Sprintf(receipt, "in"),
+		"/groups/g1" + admin.EpochHistory.Path: `[]`, "/groups/g2" + admin.EpochHistory.Path: `[]`,
+		"/groups/g2" + admin.PathEvents:        `{"seq":7,"kind":"role"}`,
+		"/groups/g1" + admin.CheckReceipt.Path: fmt.Sprintf(receipt, "not-in"), "/groups/g2" + admin.CheckReceipt.Path: fmt.Sprintf(receipt, "in"),
 	})
 	for _, tc := range []struct {
 		line, want string

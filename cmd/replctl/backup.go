@@ -118,7 +118,7 @@ turn, unless --group selects one.`,
 				req.Node = args[0]
 			}
 			return a.forEachShard(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Backup(ctx, req, a.showProgress)
+				out, err := admin.Backup.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

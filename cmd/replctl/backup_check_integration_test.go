@@ -43,7 +43,7 @@ func TestBackupCheckNeedsArchiver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &http.Server{Handler: admin.NewHandler(&fakeCluster{status: status}, nil)}
+	server := &http.Server{Handler: (&fakeCluster{status: status}).server()}
 	done := make(chan struct{})
 	go func() { defer close(done); _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close(); <-done })

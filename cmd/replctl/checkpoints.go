@@ -30,7 +30,7 @@ configuration sets their interval and number.
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Checkpoints(ctx, req, a.showProgress)
+				out, err := admin.Checkpoints.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

@@ -30,7 +30,7 @@ func (a *app) compactCmd() *cobra.Command {
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Compact(ctx, req, a.showProgress)
+				out, err := admin.Compact.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

@@ -92,7 +92,7 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 		var out []admin.DivergedSuffix
 		err := a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
 			var err error
-			out, err = c.DivergedSuffixes(ctx)
+			out, err = admin.DivergedSuffixes.Call(ctx, c, admin.None{})
 			return err
 		})
 		return out, err

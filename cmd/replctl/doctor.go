@@ -81,7 +81,7 @@ func notRunning(err error) bool {
 }
 
 func diagnoseCluster(ctx context.Context, c *admin.Client) (diagnosis, error) {
-	all, err := c.Checkups(ctx)
+	all, err := admin.Checkups.Call(ctx, c, admin.Scope{})
 	if err != nil {
 		return diagnosis{}, err
 	}

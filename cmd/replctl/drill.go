@@ -33,7 +33,7 @@ The exit code is 0, 3 (an objective was missed) or 1 (the drill did not complete
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Drill(ctx, req, a.showProgress)
+				out, err := admin.Drill.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

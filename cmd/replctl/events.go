@@ -160,7 +160,7 @@ accepted. The exit code is 0, or 1 if the node is unreachable.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []admin.Epoch
 			err := a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) (err error) {
-				all, err = c.EpochHistory(ctx)
+				all, err = admin.EpochHistory.Call(ctx, c, admin.Scope{})
 				return err
 			})
 			if err != nil {

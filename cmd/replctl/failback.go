@@ -11,7 +11,7 @@ import (
 // drain suspends the failback to a node that is about to give up its role. The switchover matters
 // more, so a failure is only a warning.
 func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
-	switch _, err := c.Failback(ctx, admin.FailbackRequest{Drain: node}); exitCodeOf(err) {
+	switch _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Drain: node}, nil); exitCodeOf(err) {
 	case exitOK, exitNoActive:
 	case exitUsage:
 		fmt.Fprintf(a.err, "WARNING: the active runs an older release; if %s is its preferred node, stop it before failover.take_back has passed\n", node)
@@ -23,7 +23,7 @@ func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
 // prefer makes the new active the preferred node.
 func prefer(ctx context.Context, c *admin.Client, active string) error {
 	// Not wrapped: the switchover has happened.
-	if _, err := c.Failback(ctx, admin.FailbackRequest{Prefer: active}); err != nil {
+	if _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Prefer: active}, nil); err != nil {
 		return fmt.Errorf("%s is the active, but not the preferred node: %v", active, err)
 	}
 	return nil
@@ -31,7 +31,7 @@ func prefer(ctx context.Context, c *admin.Client, active string) error {
 
 // noteFailback says if a failback will reverse the switchover to active.
 func (a *app) noteFailback(ctx context.Context, c *admin.Client, active string) {
-	f, err := c.Failback(ctx, admin.FailbackRequest{})
+	f, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{}, nil)
 	if err == nil && f.Preferred != "" && f.Preferred != active && !slices.Contains(f.Drained, f.Preferred) {
 		fmt.Fprintf(a.err, "note: the role returns to %s once that node has been healthy for %s; to keep it on %s, use --prefer\n", f.Preferred, f.After, active)
 	}

@@ -20,13 +20,11 @@ import (
 	"repld/wal"
 )
 
-// fakeCluster is an admin.Handler with fixed responses. A transcript selects one by name.
+// fakeCluster is a node with fixed responses. A transcript selects one by name.
 type fakeCluster struct {
 	status  admin.ClusterStatus
 	promote func(admin.PromoteRequest) (admin.PromoteResult, error)
 	verify  admin.VerifyResult
-
-	admin.RecoveryHandler // only Hold is implemented
 }
 
 func at(epoch wal.Epoch, lsn wal.LSN) wal.Position {
@@ -102,7 +100,32 @@ func fakeClusters() map[string]*fakeCluster {
 	}
 }
 
-func (s *fakeCluster) Status(context.Context, bool) (admin.ClusterStatus, error) {
+// server returns the admin API of the node, which runs every request itself.
+func (s *fakeCluster) server() *admin.Server {
+	api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+	admin.Status.Handle(api, s.Status)
+	answerLocally(admin.Promote).Handle(api, s.Promote)
+	answerLocally(admin.HoldReplay).Handle(api, s.Hold)
+	answerLocally(admin.Demote).Handle(api, s.Demote)
+	admin.Switchover.Handle(api, s.Switchover)
+	admin.Verify.Handle(api, s.Verify)
+	admin.DivergedSuffixes.Handle(api, s.DivergedSuffixes)
+	admin.EpochHistory.Handle(api, s.History)
+	admin.LogFrames.Handle(api, func(context.Context, admin.LogRange) ([]admin.LogFrame, error) {
+		return nil, errors.New("not here")
+	})
+	admin.HandleReady(api, func() error { return nil })
+	admin.HandleEvents(api, s.Events)
+	return api
+}
+
+// answerLocally returns op without its forwarding, so that one fake stands for all nodes.
+func answerLocally[Req, Res any](op admin.Op[Req, Res]) admin.Op[Req, Res] {
+	op.RunsOn = admin.ReceivingNode
+	return op
+}
+
+func (s *fakeCluster) Status(context.Context, admin.Scope) (admin.ClusterStatus, error) {
 	return s.status, nil
 }
 func (s *fakeCluster) Promote(_ context.Context, r admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
@@ -122,8 +145,8 @@ func (s *fakeCluster) Promote(_ context.Context, r admin.PromoteRequest, emit fu
 func (s *fakeCluster) Hold(_ context.Context, r admin.HoldReplayRequest, _ func(admin.Event)) (admin.HoldReplayResult, error) {
 	return admin.HoldReplayResult{Node: r.Node, Hold: &admin.ReplayHold{Reason: r.Reason}}, nil
 }
-func (s *fakeCluster) Demote(context.Context, admin.DemoteRequest, func(admin.Event)) error {
-	return nil
+func (s *fakeCluster) Demote(context.Context, admin.DemoteRequest, func(admin.Event)) (admin.None, error) {
+	return admin.None{}, nil
 }
 func (s *fakeCluster) Switchover(_ context.Context, r admin.SwitchoverRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
 	if s.status.Active == "" {
@@ -144,17 +167,13 @@ func (s *fakeCluster) Switchover(_ context.Context, r admin.SwitchoverRequest, _
 func (s *fakeCluster) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
 	return s.verify, nil
 }
-func (s *fakeCluster) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
+func (s *fakeCluster) DivergedSuffixes(context.Context, admin.None) ([]admin.DivergedSuffix, error) {
 	if s.status.Nodes[0].Diverged == 0 {
 		return nil, nil
 	}
 	return []admin.DivergedSuffix{{Node: "a", Name: "1-1205-1230", Path: "/none", From: at(1, 1204), To: at(1, 1230), Records: 26, Bytes: 4096, Reason: "not in epoch 2 of b",
 		Time: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}}, nil
 }
-func (s *fakeCluster) LogFrames(context.Context, wal.LSN, wal.LSN) ([]admin.LogFrame, error) {
-	return nil, errors.New("not here")
-}
-func (s *fakeCluster) Ready(context.Context) error { return nil }
 
 // Events returns a role change, three alarms and another role change, and no later events.
 func (s *fakeCluster) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
@@ -167,7 +186,7 @@ func (s *fakeCluster) Events(seq uint64, limit int) ([]events.Event, <-chan stru
 }
 
 // History returns one epoch, with node c unreachable.
-func (s *fakeCluster) History(context.Context, bool) ([]admin.Epoch, error) {
+func (s *fakeCluster) History(context.Context, admin.Scope) ([]admin.Epoch, error) {
 	return []admin.Epoch{{Epoch: 1, Holder: "a", Start: 1, Records: 7, Reason: "first", Source: "log", Unreachable: []string{"c"}}}, nil
 }
 
@@ -183,7 +202,7 @@ func TestGolden(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server := &http.Server{Handler: admin.NewHandler(s, nil)}
+		server := &http.Server{Handler: s.server()}
 		done := make(chan struct{})
 		go func() { defer close(done); _ = server.Serve(l) }()
 		t.Cleanup(func() { server.Close(); <-done })

@@ -51,7 +51,7 @@ func (a *app) sendHoldRequest(ctx context.Context, req admin.HoldReplayRequest, 
 		req.Node = args[0]
 	}
 	return a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		out, err := c.HoldReplay(ctx, req)
+		out, err := admin.HoldReplay.Call(ctx, c, req, nil)
 		if err != nil {
 			return err
 		}

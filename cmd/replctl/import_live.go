@@ -114,7 +114,7 @@ func (a *app) sendFollowRequest(ctx context.Context, req admin.FollowRequest) er
 		if handled, err := a.controlShardedImport(ctx, c, req); handled {
 			return err
 		}
-		r, err := c.Follow(ctx, req, a.showProgress)
+		r, err := admin.Follow.Call(ctx, c, req, a.showProgress)
 		if err != nil {
 			return err
 		}

@@ -20,10 +20,10 @@ func (a *app) importGroups(ctx context.Context, c *admin.Client) (groups shardim
 		return nil, err
 	}
 	if _, hasSlots := p.FindGroup(a.group); len(p.Groups) < 2 || a.group != "" && !hasSlots {
-		return shardimport.Groups{{Follow: c.Follow}}, a.requireGroup(ctx, c)
+		return shardimport.Groups{{Follow: followThrough(c)}}, a.requireGroup(ctx, c)
 	}
 	for _, g := range p.Groups {
-		groups = append(groups, shardimport.Group{Name: g.Group, Follow: c.ForGroup(g.Group).Follow})
+		groups = append(groups, shardimport.Group{Name: g.Group, Follow: followThrough(c.ForGroup(g.Group))})
 	}
 	slices.SortFunc(groups, func(x, y shardimport.Group) int { return strings.Compare(x.Name, y.Name) })
 	return groups, nil
@@ -41,9 +41,9 @@ func (a *app) beginLiveImport(ctx context.Context, c *admin.Client, req admin.Fo
 	case err != nil:
 		return r, nil, err
 	case len(groups) == 1:
-		r, err = c.Follow(ctx, req, a.showProgress)
+		r, err = admin.Follow.Call(ctx, c, req, a.showProgress)
 		return r, func(ctx context.Context) (admin.FollowResult, error) {
-			return c.Follow(ctx, admin.FollowRequest{Do: admin.FollowStatus}, nil)
+			return admin.Follow.Call(ctx, c, admin.FollowRequest{Do: admin.FollowStatus}, nil)
 		}, withMergeHint(err)
 	case a.group != "":
 		return r, nil, errImportCoversAllGroups
@@ -93,4 +93,10 @@ func (a *app) controlShardedImport(ctx context.Context, c *admin.Client, req adm
 		return true, a.emitLiveImport(r)
 	}
 	return true, a.emit(r, func(w io.Writer) { fmt.Fprintln(w, text) })
+}
+
+func followThrough(c *admin.Client) admin.Func[admin.FollowRequest, admin.FollowResult] {
+	return func(ctx context.Context, req admin.FollowRequest, on func(admin.Event)) (admin.FollowResult, error) {
+		return admin.Follow.Call(ctx, c, req, on)
+	}
 }

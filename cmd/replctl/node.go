@@ -119,7 +119,7 @@ are reachable, or the cluster would lose its ability to fail over.`,
 				return err
 			}
 			return a.forEachGroupOf(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
-				out, err := c.RemoveNode(ctx, req, a.showProgress)
+				out, err := admin.RemoveNode.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

@@ -51,7 +51,7 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 		}
 		req.AllGroups = a.group == ""
 		return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
-			out, err := c.AddNode(ctx, req, a.showProgress)
+			out, err := admin.AddNode.Call(ctx, c, req, a.showProgress)
 			if err != nil {
 				return err
 			}
@@ -118,7 +118,7 @@ the new address.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.Addrs = args[0], args[1:]
 			return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
-				out, err := c.SetAddress(ctx, req, a.showProgress)
+				out, err := admin.SetAddress.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

@@ -18,7 +18,7 @@ func (a *app) removeIdleMachine(ctx context.Context, req admin.RemoveNodeRequest
 		if !isIdleMachine(p, req.Node) {
 			return nil
 		}
-		if err := c.RemoveMachine(ctx, admin.RemoveMachineRequest{Node: req.Node, Plan: req.Plan}); err != nil {
+		if _, err := admin.RemoveMachine.Call(ctx, c, admin.RemoveMachineRequest{Node: req.Node, Plan: req.Plan}, nil); err != nil {
 			return err
 		}
 		names, err := c.Groups(ctx) // the machine may be in groups without slots

@@ -46,7 +46,7 @@ func (a *app) resumeCmd() *cobra.Command {
 
 func (a *app) sendPauseRequest(ctx context.Context, req admin.PauseFailoverRequest) error {
 	return a.forEachGroup(ctx, func(ctx context.Context, c *admin.Client) error {
-		out, err := c.PauseFailover(ctx, req)
+		out, err := admin.PauseFailover.Call(ctx, c, req, nil)
 		if err != nil {
 			return err
 		}

@@ -59,7 +59,7 @@ also matches deleting all keys).`,
 						return err
 					}
 				}
-				out, err := c.Promote(ctx, req, a.showProgress)
+				out, err := admin.Promote.Call(ctx, c, req, a.showProgress)
 				if err := a.emitPromoteResult("promote", out, err); err != nil {
 					return err
 				}
@@ -142,7 +142,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err
 				}
-				out, err := c.Switchover(ctx, req, a.showProgress)
+				out, err := admin.Switchover.Call(ctx, c, req, a.showProgress)
 				if req.Cancel && err == nil {
 					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { printCanceledSwitchover(w, out.Scheduled) })
 				}
@@ -217,7 +217,7 @@ func (a *app) demoteCmd() *cobra.Command {
 				req.Node = args[0]
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				if err := c.Demote(ctx, req, a.showProgress); err != nil {
+				if _, err := admin.Demote.Call(ctx, c, req, a.showProgress); err != nil {
 					return err
 				}
 				return a.emit(map[string]bool{"demoted": true}, func(w io.Writer) {
@@ -235,7 +235,7 @@ func (a *app) demoteCmd() *cobra.Command {
 func (a *app) confirmLoss(ctx context.Context, c *admin.Client, req admin.PromoteRequest) error {
 	plan := req
 	plan.Plan = true
-	out, err := c.Promote(ctx, plan, a.showProgress)
+	out, err := admin.Promote.Call(ctx, c, plan, a.showProgress)
 	var fault *admin.Error
 	if err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeRefused) {
 		return err

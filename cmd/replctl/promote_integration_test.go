@@ -14,7 +14,7 @@ import (
 )
 
 // abortingNode ends the connection of each promotion or switchover that is not a dry run.
-type abortingNode struct{ *fakeCluster }
+type abortingNode struct{}
 
 func (abortingNode) Promote(_ context.Context, req admin.PromoteRequest, _ func(admin.Event)) (admin.PromoteResult, error) {
 	if !req.Plan {
@@ -34,7 +34,10 @@ func TestLostConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &http.Server{Handler: admin.NewHandler(abortingNode{fakeClusters()["healthy"]}, nil)}
+	api := fakeClusters()["healthy"].server()
+	answerLocally(admin.Promote).Handle(api, abortingNode{}.Promote)
+	admin.Switchover.Handle(api, abortingNode{}.Switchover)
+	server := &http.Server{Handler: api}
 	go func() { _ = server.Serve(listener) }() // it ends with Close
 	defer server.Close()
 	for _, line := range []string{"promote b", "switchover b", "promote b --to-lsn 7 --yes"} {

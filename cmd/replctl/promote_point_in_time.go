@@ -77,13 +77,13 @@ func (m *recoveryTargetFlags) fillRequest(req *admin.PromoteRequest, now time.Ti
 // decides, and promotes it after confirmation. After any failure the node stays on hold for another
 // attempt. Its log then keeps growing, so a reminder is printed.
 func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) error {
-	held, err := c.HoldReplay(ctx, admin.HoldReplayRequest{Node: req.Node, Reason: "promotion to a moment"})
+	held, err := admin.HoldReplay.Call(ctx, c, admin.HoldReplayRequest{Node: req.Node, Reason: "promotion to a moment"}, nil)
 	if err != nil {
 		return err
 	}
 	req, err = a.confirmRollback(ctx, c, req, yes)
 	if err == nil {
-		out, fault := c.Promote(ctx, req, a.showProgress)
+		out, fault := admin.Promote.Call(ctx, c, req, a.showProgress)
 		err = a.emitPromoteResult("promote", out, fault)
 		if answer := (*admin.Error)(nil); fault != nil && (!errors.As(fault, &answer) || answer.Unanswered) {
 			return err // the promotion may go on, and then ends the hold
@@ -103,7 +103,7 @@ func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req adm
 func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
 	plan := req
 	plan.Plan = true
-	out, err := c.Promote(ctx, plan, a.showProgress)
+	out, err := admin.Promote.Call(ctx, c, plan, a.showProgress)
 	if err != nil {
 		printNotes(a.err, out)
 		return req, err

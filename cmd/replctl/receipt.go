@@ -35,7 +35,7 @@ The exit code is 0 if all nodes report in, 6 if any node reports not-in, and 1 o
 				return usageError("%v", err)
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.CheckReceipt(ctx, admin.ReceiptRequest{Receipt: args[0]})
+				out, err := admin.CheckReceipt.Call(ctx, c, admin.ReceiptRequest{Receipt: args[0]}, nil)
 				if err != nil {
 					return err
 				}

@@ -45,7 +45,7 @@ itself automatically, from the source set in archive.seed.`,
 				return usageError("--backup needs --from-archive")
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Reseed(ctx, req, a.showProgress)
+				out, err := admin.Reseed.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

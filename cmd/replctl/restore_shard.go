@@ -119,7 +119,7 @@ func (s *shardRestore) plan(ctx context.Context, named []string, toOwnEnd bool) 
 	} else if err != nil {
 		return err
 	}
-	if err := s.node.ForGroup(s.group).InstallRestored(ctx, admin.InstallRequest{Plan: true}); exitCodeOf(err) == exitUsage {
+	if _, err := admin.InstallRestored.Call(ctx, s.node.ForGroup(s.group), admin.InstallRequest{Plan: true}, nil); exitCodeOf(err) == exitUsage {
 		return fmt.Errorf("node %s runs an older release than replctl; restart it, or stop all members and give the directory %s", c.Node, c.Data)
 	} else if err != nil {
 		return err
@@ -273,7 +273,7 @@ const (
 
 // install has the node replace the group with the copy.
 func (s *shardRestore) install(ctx context.Context) error {
-	err := s.node.ForGroup(s.group).InstallRestored(ctx, admin.InstallRequest{})
+	_, err := admin.InstallRestored.Call(ctx, s.node.ForGroup(s.group), admin.InstallRequest{}, nil)
 	switch exitCodeOf(err) {
 	case exitOK:
 		return nil

@@ -60,7 +60,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req.Name = args[0]
 		return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-			out, err := c.Salvage(ctx, req, a.showProgress)
+			out, err := admin.Salvage.Call(ctx, c, req, a.showProgress)
 			if err != nil {
 				return err
 			}

@@ -134,7 +134,7 @@ away: if they return with their data, they can accept writes for the same slots.
 				case !g.Open:
 					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
 				}
-				if err := c.ForMember(g.Group, g.Active).ClaimSlots(ctx); err != nil {
+				if _, err := admin.ClaimSlots.Call(ctx, c.ForMember(g.Group, g.Active), admin.None{}, nil); err != nil {
 					return err
 				}
 				g.State, g.Problem = admin.SlotsServing, ""

@@ -40,7 +40,7 @@ func (a *app) finalizeCmd() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.FinalizeUpgrade(ctx, req)
+				out, err := admin.FinalizeUpgrade.Call(ctx, c, req, nil)
 				if err != nil {
 					return err
 				}

@@ -36,7 +36,7 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 				return usageError("--%v", err)
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				out, err := c.Usage(ctx, req, a.showProgress)
+				out, err := admin.Usage.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

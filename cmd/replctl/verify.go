@@ -62,7 +62,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				req.WaitSeconds, req.BytesPerSec = wait.Seconds(), bytes
-				out, err := c.Verify(ctx, req, a.showProgress)
+				out, err := admin.Verify.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}

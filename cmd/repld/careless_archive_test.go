@@ -143,7 +143,7 @@ func (o *archiveOperator) backup(h *simHost) string {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	result, err := h.process.admin.Backup(ctx, admin.BackupRequest{}, ignoreEvent)
+	result, err := admin.Backup.Call(ctx, h.process.admin, admin.BackupRequest{}, ignoreEvent)
 	o.logf("at %s: backup %s at %s: %v", h.name, result.ID, result.Position, err)
 	return result.ID
 }
@@ -304,7 +304,7 @@ func (o *archiveOperator) logShipping() {
 	if h.process == nil {
 		o.t.Fatal("the log-shipping standby does not start")
 	}
-	_, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{AllowDataLoss: true}, ignoreEvent)
+	_, err := admin.Promote.Call(context.Background(), h.process.admin, admin.PromoteRequest{AllowDataLoss: true}, ignoreEvent)
 	o.must(err)
 	o.account(h)
 	o.kill(h)

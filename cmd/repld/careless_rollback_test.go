@@ -39,10 +39,10 @@ func (o *archiveOperator) lastSurvivor() {
 	}
 	o.start(h)
 	time.Sleep(5 * time.Second)
-	if _, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{Sync: alone.Sync}, ignoreEvent); err == nil {
+	if _, err := admin.Promote.Call(context.Background(), h.process.admin, admin.PromoteRequest{Sync: alone.Sync}, ignoreEvent); err == nil {
 		o.failWithStatus("a survivor that lacks acknowledged writes is promoted without consent")
 	}
-	_, err := h.process.admin.Promote(context.Background(), alone, ignoreEvent)
+	_, err := admin.Promote.Call(context.Background(), h.process.admin, alone, ignoreEvent)
 	o.must(err)
 	time.Sleep(10 * time.Second) // an active without a lease would step down
 	o.account(h)
@@ -56,7 +56,7 @@ func (o *archiveOperator) holdStandby() (*simHost, admin.HoldReplayResult) {
 	}
 	end := active.status().End
 	o.await("the standby does not apply the log", func() bool { return h.status().Applied.LSN >= end.LSN })
-	held, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{})
+	held, err := admin.HoldReplay.Call(context.Background(), h.process.admin, admin.HoldReplayRequest{}, nil)
 	o.must(err)
 	o.logf("OPERATION: %s is held at %s", h.name, held.Applied)
 	return h, held
@@ -77,7 +77,7 @@ func (o *archiveOperator) hold() {
 	if s := h.status(); s.Hold == nil || s.Blank || s.Applied != held.Applied {
 		o.failWithStatus(fmt.Sprintf("%s was held at %s, and is at %s with the hold %v", h.name, held.Applied, s.Applied, s.Hold))
 	}
-	_, err := h.process.admin.HoldReplay(context.Background(), admin.HoldReplayRequest{Release: true})
+	_, err := admin.HoldReplay.Call(context.Background(), h.process.admin, admin.HoldReplayRequest{Release: true}, nil)
 	o.must(err)
 }
 
@@ -107,7 +107,7 @@ func (o *archiveOperator) rollback(mistake, effect, except string) {
 	}
 	end := active.status().End
 	o.await("the held standby does not receive the log", func() bool { return h.status().Durable.LSN >= end.LSN })
-	result, err := h.process.admin.Promote(context.Background(), admin.PromoteRequest{Before: effect, AcceptCut: true}, ignoreEvent)
+	result, err := admin.Promote.Call(context.Background(), h.process.admin, admin.PromoteRequest{Before: effect, AcceptCut: true}, ignoreEvent)
 	o.must(err)
 	o.logf("%s is promoted at LSN %d", h.name, result.Moment.LSN)
 	o.account(h, lossAfter(result.Moment.LSN))
@@ -121,7 +121,7 @@ func (o *archiveOperator) rollback(mistake, effect, except string) {
 
 // salvage reapplies the records that h has quarantined last.
 func (o *archiveOperator) salvage(h *simHost, except string) {
-	all, err := h.process.admin.DivergedSuffixes(context.Background())
+	all, err := admin.DivergedSuffixes.Call(context.Background(), h.process.admin, admin.None{})
 	o.must(err)
 	all = slices.DeleteFunc(all, func(s admin.DivergedSuffix) bool { return s.Node != h.name })
 	if len(all) == 0 {
@@ -129,7 +129,7 @@ func (o *archiveOperator) salvage(h *simHost, except string) {
 	}
 	last := slices.MaxFunc(all, func(x, y admin.DivergedSuffix) int { return x.Time.Compare(y.Time) })
 	request := admin.SalvageRequest{Name: last.Name, Except: except, Apply: true}
-	result, err := h.process.admin.Salvage(context.Background(), request, ignoreEvent)
+	result, err := admin.Salvage.Call(context.Background(), h.process.admin, request, ignoreEvent)
 	o.must(err)
 	o.logf("salvage: %+v", result.Items)
 	if !slices.ContainsFunc(result.Items, func(i admin.SalvageItem) bool { return i.Key == "members" && i.Reason != "" }) {

@@ -207,16 +207,16 @@ func (o *operator) order(at *simHost, timeout time.Duration, request any) {
 	var err error
 	switch client, quiet := at.process.admin, func(admin.Event) {}; r := request.(type) {
 	case admin.PromoteRequest:
-		_, err = client.Promote(ctx, r, quiet)
+		_, err = admin.Promote.Call(ctx, client, r, quiet)
 		o.logf("at %s: promote %s, sync 0 %t: %v", at.name, r.Node, r.Sync != nil, err)
 	case admin.SwitchoverRequest:
-		_, err = client.Switchover(ctx, r, quiet)
+		_, err = admin.Switchover.Call(ctx, client, r, quiet)
 		o.logf("at %s: switchover %s: %v", at.name, r.To, err)
 	case admin.ReseedRequest:
-		_, err = client.Reseed(ctx, r, quiet)
+		_, err = admin.Reseed.Call(ctx, client, r, quiet)
 		o.logf("at %s: reseed %s: %v", at.name, r.Node, err)
 	case admin.DemoteRequest:
-		err = client.Demote(ctx, r, quiet)
+		_, err = admin.Demote.Call(ctx, client, r, quiet)
 		o.logf("at %s: demote %s: %v", at.name, r.Node, err)
 	}
 }

@@ -30,7 +30,7 @@ import (
 // installTimeout is how long a restored copy may take to replace the group and become active.
 const installTimeout = 2 * time.Minute
 
-// installRestored implements admin.PathInstallRestored.
+// installRestored implements [admin.InstallRestored].
 func (g *groupSupervisor) installRestored(ctx context.Context, group string, req admin.InstallRequest) error {
 	c, err := g.parent.config.ForGroup(group)
 	if err != nil {

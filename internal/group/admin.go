@@ -8,63 +8,164 @@ import (
 	"log/slog"
 
 	"repld/failover"
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/replicate"
 	"repld/wal"
 )
 
-// API is the admin.Handler of a node.
+// API has the handlers of a data node's admin operations.
 type API struct{ *Group }
 
 // API returns the admin API of this group.
-func (g *Group) API() API { return API{g} }
+func (g *Group) API() *admin.Server { return g.admin }
 
-var (
-	_ admin.Handler             = API{}
-	_ admin.RecoveryHandler     = API{}
-	_ admin.ReceiptDrillHandler = API{}
-	_ admin.Auditor             = API{}
-)
+func (g *Group) newAdminServer() *admin.Server {
+	a := API{g}
+	s := admin.NewServer(admin.Options{
+		Node: g.o.Name, Active: g.Active, RemoteHolder: g.RemoteEpochHolder, Peers: g.Peers, Audit: a.Audit, Logger: g.o.Logger,
+	})
+	admin.Promote.Handle(s, a.Promote)
+	admin.Promote.Intercept(s, a.aroundPromote)
+	admin.Demote.Handle(s, a.Demote)
+	admin.Switchover.Handle(s, a.Switchover)
+	admin.Switchover.Intercept(s, a.aroundSwitchover)
+	admin.PauseFailover.Handle(s, a.Pause)
+	admin.ChangeFailback.Handle(s, a.Failback)
+	admin.AddNode.Handle(s, a.AddNode)
+	admin.AddNode.Intercept(s, a.aroundAddNode)
+	admin.RemoveNode.Handle(s, g.membership.RemoveNode)
+	admin.SetAddress.Handle(s, g.membership.SetAddress)
+	admin.FinalizeUpgrade.Handle(s, a.FinalizeUpgrade)
+	admin.FinalizeUpgrade.Intercept(s, a.aroundFinalize)
+	admin.Verify.Handle(s, g.verifier.Verify)
+	admin.CheckReceipt.Handle(s, a.Receipt)
+	admin.Drill.Handle(s, a.Drill)
+	admin.HoldReplay.Handle(s, a.Hold)
+	admin.Salvage.Handle(s, g.History.Salvage)
+	admin.Salvage.Intercept(s, a.aroundSalvage)
+	admin.Backup.Handle(s, a.Backup)
+	admin.Checkpoints.Handle(s, a.Checkpoints)
+	admin.Reseed.Handle(s, a.Reseed)
+	admin.Usage.Handle(s, a.Usage)
+	admin.Usage.Intercept(s, aroundUsage)
+	admin.Compact.Handle(s, a.Compact)
 
-// Status implements admin.Handler.
-func (a API) Status(ctx context.Context, local bool) (admin.ClusterStatus, error) {
-	return a.ClusterStatus(ctx, local), nil
+	admin.Status.Handle(s, func(ctx context.Context, of admin.Scope) (admin.ClusterStatus, error) {
+		return g.ClusterStatus(ctx, of.Local), nil
+	})
+	admin.HandleReady(s, g.Ready)
+	admin.HandleEvents(s, g.events.Since)
+	admin.Checkups.Handle(s, a.Checkups)
+	admin.EpochHistory.Handle(s, func(ctx context.Context, of admin.Scope) ([]admin.Epoch, error) {
+		return g.History.Epochs(ctx, of.Local)
+	})
+	admin.DivergedSuffixes.Handle(s, a.DivergedSuffixes)
+	admin.LogFrames.Handle(s, func(_ context.Context, r admin.LogRange) ([]admin.LogFrame, error) {
+		return g.History.DescribeFrames(r.From, r.To)
+	})
+	return s
 }
 
-// Demote implements admin.Handler.
-func (a API) Demote(ctx context.Context, req admin.DemoteRequest, emit func(admin.Event)) error {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		_, err := a.forward(ctx, other, admin.PathDemote, req, emit)
-		return err
+type (
+	promoteFunc    = admin.Func[admin.PromoteRequest, admin.PromoteResult]
+	switchoverFunc = admin.Func[admin.SwitchoverRequest, admin.PromoteResult]
+	addNodeFunc    = admin.Func[admin.AddNodeRequest, admin.AddNodeResult]
+	finalizeFunc   = admin.Func[admin.FinalizeRequest, admin.FinalizeResult]
+	salvageFunc    = admin.Func[admin.SalvageRequest, admin.SalvageResult]
+	usageFunc      = admin.Func[admin.UsageRequest, admin.UsageResult]
+)
+
+// aroundPromote finds out the outcome of a forwarded promotion whose answer is lost (R13).
+func (a API) aroundPromote(next promoteFunc) promoteFunc {
+	return func(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+		before := a.Fence.Epoch()
+		r, err := next(ctx, req, emit)
+		if answerLost(err) && !req.Plan {
+			r = admin.PromoteResult{Node: req.Node, Previous: before, LossSummary: "see replctl history"}
+			return a.askForOutcome(ctx, r, err)
+		}
+		return r, err
 	}
+}
+
+// aroundSwitchover does the same for a switchover. It also cancels a scheduled one, which needs no
+// active if this node holds the epoch.
+func (a API) aroundSwitchover(next switchoverFunc) switchoverFunc {
+	return func(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+		if req.Cancel && a.RemoteEpochHolder() == "" {
+			return a.Schedule.Cancel()
+		}
+		before := a.Fence.Epoch()
+		r, err := next(ctx, req, emit)
+		if answerLost(err) && !req.Plan && !req.Cancel && req.At.IsZero() {
+			r = admin.PromoteResult{Node: req.To, Previous: before, LossSummary: "see replctl history"}
+			return a.askForOutcome(ctx, r, err)
+		}
+		return r, err
+	}
+}
+
+// aroundAddNode records that an operator has added a data node, also on a standby that forwards.
+func (a API) aroundAddNode(next addNodeFunc) addNodeFunc {
+	return func(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
+		if !req.Plan && !req.Witness {
+			if err := a.Members.ConfirmDataRole(req.Node); err != nil {
+				return admin.AddNodeResult{}, err
+			}
+		}
+		return next(ctx, req, emit)
+	}
+}
+
+// aroundFinalize refuses on behalf of an active that is too old to know the latest state version.
+func (a API) aroundFinalize(next finalizeFunc) finalizeFunc {
+	return func(ctx context.Context, req admin.FinalizeRequest, emit func(admin.Event)) (admin.FinalizeResult, error) {
+		active := a.RemoteEpochHolder()
+		if active != "" && !a.Peers.Mesh.Speaks(active, protocolFor(kv.LatestVersion)) {
+			if err := a.format.checkVersion(kv.LatestVersion); err != nil {
+				return admin.FinalizeResult{}, finalizeRefused(kv.LatestVersion, err)
+			}
+		}
+		return next(ctx, req, emit)
+	}
+}
+
+// aroundSalvage tells the active which node has the records: by default, the one that forwards.
+func (a API) aroundSalvage(next salvageFunc) salvageFunc {
+	return func(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
+		if !a.Active() {
+			req.Node = cmp.Or(req.Node, a.o.Name)
+		}
+		return next(ctx, req, emit)
+	}
+}
+
+// aroundUsage validates the request on the node that receives it.
+func aroundUsage(next usageFunc) usageFunc {
+	return func(ctx context.Context, req admin.UsageRequest, emit func(admin.Event)) (admin.UsageResult, error) {
+		if err := req.Normalize(); err != nil {
+			return admin.UsageResult{}, err
+		}
+		return next(ctx, req, emit)
+	}
+}
+
+// Demote serves [admin.Demote].
+func (a API) Demote(ctx context.Context, req admin.DemoteRequest, _ func(admin.Event)) (none admin.None, _ error) {
 	if a.Runner.Role() == failover.RoleStandby {
 		e := &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf("node %s is not active, nothing was changed", a.o.Name)}
 		if active := a.RemoteEpochHolder(); active != "" {
 			e.Code, e.Message = admin.CodeRefused, fmt.Sprintf("%s; epoch %d is held by %s", e.Message, a.Fence.Epoch(), active)
 		}
-		return e
+		return none, e
 	}
-	return toAdminError(a.Runner.Demote(ctx, req.Reason))
+	return none, toAdminError(a.Runner.Demote(ctx, req.Reason))
 }
 
-// Switchover implements admin.Handler. A standby forwards the request to the active.
+// Switchover serves [admin.Switchover].
 func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if req.Cancel && a.RemoteEpochHolder() == "" {
-		return a.Schedule.Cancel()
-	}
-	if !a.Active() {
-		active := a.RemoteEpochHolder()
-		if active == "" {
-			return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot switch over: there is no active node; use replctl promote"}
-		}
-		before := a.Fence.Epoch()
-		end, err := a.forward(ctx, active, admin.PathSwitchover, req, emit)
-		if answerLost(err) && !req.Plan && !req.Cancel && req.At.IsZero() {
-			return a.askForOutcome(ctx, admin.PromoteResult{Node: req.To, Previous: before, LossSummary: "see replctl history"}, err)
-		}
-		return admin.ValueOrZero(end.Promote), err
-	}
 	if req.Plan {
 		return a.Handover.Plan(req.To)
 	}
@@ -82,13 +183,8 @@ func (a API) Switchover(ctx context.Context, req admin.SwitchoverRequest, emit f
 	return r, toAdminError(err)
 }
 
-// Verify implements admin.Handler.
-func (a API) Verify(ctx context.Context, req admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
-	return a.verifier.Verify(ctx, req, emit)
-}
-
-// DivergedSuffixes implements admin.Handler.
-func (a API) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
+// DivergedSuffixes serves [admin.DivergedSuffixes].
+func (a API) DivergedSuffixes(context.Context, admin.None) ([]admin.DivergedSuffix, error) {
 	saved, err := wal.ListDiverged(a.o.FS, a.Path("diverged"))
 	if err != nil {
 		return nil, err
@@ -103,14 +199,6 @@ func (a API) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
 	return all, nil
 }
 
-// LogFrames implements admin.Handler.
-func (a API) LogFrames(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
-	return a.Group.History.DescribeFrames(from, to)
-}
-
-// Ready implements admin.Handler.
-func (a API) Ready(context.Context) error { return a.Group.Ready() }
-
 // Ready returns nil if this node is the active, or a streaming standby that is a data voter, so
 // that another node can be stopped. Otherwise it returns the reason.
 func (g *Group) Ready() error {
@@ -124,20 +212,6 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("node %s is still catching up and is not an in-sync standby yet", g.o.Name)
 	}
 	return nil
-}
-
-// remoteTarget returns the node that a request names, or "" if it names this node or none. It
-// clears the name of a remote node, so that the request runs locally once it is forwarded.
-func (a API) remoteTarget(named *string) (node string) {
-	if *named != a.o.Name {
-		node, *named = *named, ""
-	}
-	return node
-}
-
-// forward sends a request to another node's admin API and relays its events to emit.
-func (a API) forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error) {
-	return a.Peers.Forward(ctx, peer, path, req, emit)
 }
 
 // toAdminError converts an error of the role state machine to an admin.Error, whose code replctl
@@ -155,62 +229,28 @@ func toAdminError(err error) error {
 	return &admin.Error{Code: admin.CodeFailed, Message: err.Error()}
 }
 
-var _ admin.Journal = API{}
-
-// Events implements admin.Journal.
-func (a API) Events(seq uint64, limit int) ([]events.Event, <-chan struct{}) {
-	return a.events.Since(seq, limit)
-}
-
-// History implements admin.Journal.
-func (a API) History(ctx context.Context, local bool) ([]admin.Epoch, error) {
-	return a.Group.History.Epochs(ctx, local)
-}
-
-// Receipt implements admin.ReceiptDrillHandler.
+// Receipt serves [admin.CheckReceipt].
 func (a API) Receipt(ctx context.Context, req admin.ReceiptRequest, _ func(admin.Event)) (admin.ReceiptResult, error) {
 	return a.Group.History.CheckReceipt(ctx, req)
 }
 
-// Salvage implements admin.Handler. A standby forwards the request to the active.
-func (a API) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
-	if a.Active() {
-		return a.Group.History.Salvage(ctx, req, emit)
-	}
-	active := a.RemoteEpochHolder()
-	if active == "" {
-		return admin.SalvageResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot salvage: there is no active node; see replctl status"}
-	}
-	req.Node = cmp.Or(req.Node, a.o.Name)
-	end, err := a.forward(ctx, active, admin.PathSalvage, req, emit)
-	return admin.ValueOrZero(end.Salvage), err
-}
-
-// Backup implements admin.Handler.
+// Backup serves [admin.Backup].
 func (a API) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathBackup, req, emit)
-		return admin.ValueOrZero(end.Backup), err
-	}
 	if !a.o.Archive.Enabled() {
 		return admin.BackupResult{}, admin.UsageErrorf("node %s has no archive: set archive.url in its configuration", a.o.Name)
 	}
 	return a.Archiver.Backup(ctx, req, emit)
 }
 
-// Reseed implements admin.RecoveryHandler.
+// Reseed serves [admin.Reseed].
 func (a API) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(admin.Event)) (admin.ReseedResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathReseed, req, emit)
-		return admin.ValueOrZero(end.Reseed), err
-	}
 	if a.ship != nil {
 		return admin.ReseedResult{Node: a.o.Name}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed: node %s is a log-shipping standby; to reseed it, stop it and empty its data directory", a.o.Name)}
 	}
 	return a.seeder.Reseed(ctx, req, emit)
 }
 
-// Audit implements admin.Auditor. It records each mutating request in the process log and the event
+// Audit is [admin.Options.Audit]. It records each mutating request in the process log and the event
 // journal, with the caller and the epochs before and after.
 func (a API) Audit(who admin.Caller, verb, request string) func(error) {
 	before := a.Fence.Epoch()

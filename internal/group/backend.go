@@ -188,7 +188,7 @@ func countsForWait(s replicate.StandbyStatus) bool { return s.Purpose == replica
 // Switchover implements backend.Backend. It writes an audit entry, as an operator's switchover
 // does.
 func (b *Backend) Switchover(ctx context.Context, to string) error {
-	done := API{b.Group}.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
+	done := b.admin.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
 	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
 	done(err)
 	return err

@@ -8,13 +8,9 @@ import (
 	"repld/snapshot"
 )
 
-// Checkpoints implements admin.RecoveryHandler. It lists this node's checkpoints, after creating
+// Checkpoints serves [admin.Checkpoints]. It lists this node's checkpoints, after creating
 // one if requested.
-func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, emit func(admin.Event)) (admin.CheckpointsResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathCheckpoints, req, emit)
-		return admin.ValueOrZero(end.Checkpoints), err
-	}
+func (a API) Checkpoints(ctx context.Context, req admin.CheckpointsRequest, _ func(admin.Event)) (admin.CheckpointsResult, error) {
 	if req.Create {
 		if _, err := a.Store.Ring.Take(ctx); err != nil {
 			return admin.CheckpointsResult{}, err

@@ -5,28 +5,15 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 )
 
-var _ admin.CompactHandler = API{}
-
-// compactProtocolVersion is the first peer protocol version whose nodes have Compact.
-const compactProtocolVersion = 5
-
 // compactionStep is the most that Compact rewrites between two reports of its progress.
 const compactionStep = 256 << 20
 
-// Compact implements admin.CompactHandler.
+// Compact serves [admin.Compact].
 func (a API) Compact(ctx context.Context, req admin.CompactRequest, emit func(admin.Event)) (admin.CompactResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		if peers.Connected(a.Peers.Mesh, other) && !a.Peers.Mesh.Speaks(other, compactProtocolVersion) {
-			return admin.CompactResult{}, &admin.Error{Code: admin.CodeRefused, Message: "node " + other + " runs an older version without this command: upgrade it"}
-		}
-		end, err := a.forward(ctx, other, admin.PathCompact, req, emit)
-		return admin.ValueOrZero(end.Compact), err
-	}
 	result := admin.CompactResult{Node: a.o.Name}
 	room := int64(compactionStep)
 	if disk, err := a.o.FS.GetDiskUsage(a.o.Dir); err == nil {

@@ -22,10 +22,8 @@ const checkupProtocolVersion = 3
 // dialCheckTimeout limits one test connection to another node.
 const dialCheckTimeout = 2 * time.Second
 
-var _ admin.DiagnosticsHandler = API{}
-
-// Checkups implements admin.DiagnosticsHandler.
-func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) {
+// Checkups serves [admin.Checkups].
+func (a API) Checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
 		c := Diagnose(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
 		c.Findings = append(c.Findings, a.diagnoseSizeLimit()...)
@@ -34,7 +32,7 @@ func (a API) Checkups(ctx context.Context, local bool) ([]admin.Checkup, error) 
 		}
 		return c
 	}
-	return GatherCheckups(ctx, a.o, own, a.Peers, local), nil
+	return GatherCheckups(ctx, a.o, own, a.Peers, of.Local), nil
 }
 
 // GatherCheckups runs diagnostics on this node and, unless local is set, on all other nodes
@@ -57,11 +55,11 @@ func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) a
 }
 
 func requestCheckup(ctx context.Context, others *peers.Client, peer string) admin.Checkup {
-	if peers.Connected(others.Mesh, peer) && !others.Mesh.Speaks(peer, checkupProtocolVersion) {
+	if others.IsOlderThan(peer, checkupProtocolVersion) {
 		return admin.Checkup{Node: peer, Error: "the node runs an older version that does not support diagnostics"}
 	}
 	var c []admin.Checkup
-	if err := others.Call(ctx, peer, peers.PathAdmin+admin.PathCheckup+"?local=1", nil, &c); err != nil {
+	if err := others.Call(ctx, peer, peers.PathAdmin+admin.Checkups.URL(admin.Scope{Local: true}), nil, &c); err != nil {
 		return admin.Checkup{Node: peer, Error: err.Error()}
 	}
 	if len(c) != 1 {

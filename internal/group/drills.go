@@ -8,7 +8,7 @@ import (
 	"repld/wal"
 )
 
-// Drill implements admin.ReceiptDrillHandler. If the request names no node, the drill runs on this
+// Drill serves [admin.Drill]. If the request names no node, the drill runs on this
 // node if it is a standby, and otherwise on the first connected standby.
 func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.Event)) (admin.DrillResult, error) {
 	node := req.Node
@@ -23,8 +23,7 @@ func (a API) Drill(ctx context.Context, req admin.DrillRequest, emit func(admin.
 		}
 	}
 	if node != "" && node != a.o.Name {
-		end, err := a.forward(ctx, node, admin.PathDrill, admin.DrillRequest{Node: node}, emit)
-		return admin.ValueOrZero(end.Drill), err
+		return admin.Drill.Forward(ctx, a.admin, node, admin.DrillRequest{Node: node}, emit)
 	}
 	return a.Drills.Drill(ctx, false, func(line string) { emit(admin.Event{Message: line}) })
 }

@@ -27,6 +27,7 @@ import (
 	"repld/internal/group/syncset"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/replicate"
@@ -129,6 +130,8 @@ type Group struct {
 	verifier *verify.Verifier
 	History  *history.History
 	Drills   *drill.Runner
+
+	admin *admin.Server
 }
 
 // dataNodes returns all data nodes, this one first. It includes nodes whose data role is

@@ -160,13 +160,9 @@ func (h *applyHold) Release() error {
 	return nil
 }
 
-// Hold implements admin.Handler. When a hold request returns, the applier is paused and the hold is
-// durable.
-func (a API) Hold(ctx context.Context, req admin.HoldReplayRequest, emit func(admin.Event)) (admin.HoldReplayResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathHold, req, emit)
-		return admin.ValueOrZero(end.Hold), err
-	}
+// Hold serves [admin.HoldReplay]. When a hold request returns, the applier is paused and the hold
+// is durable.
+func (a API) Hold(ctx context.Context, req admin.HoldReplayRequest, _ func(admin.Event)) (admin.HoldReplayResult, error) {
 	var err error
 	if req.Release {
 		err = a.Group.Hold.Release()

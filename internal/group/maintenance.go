@@ -59,7 +59,7 @@ func (m *maintenance) Status() *admin.FailoverPause {
 // pauseConfirmTimeout is how long Pause waits for the other nodes to persist the setting.
 const pauseConfirmTimeout = 2 * time.Second
 
-// Pause implements admin.MaintenanceHandler. When it returns, the setting is durable on this node
+// Pause serves [admin.PauseFailover]. When it returns, the setting is durable on this node
 // and on the nodes that the result lists as confirmed.
 func (a API) Pause(ctx context.Context, req admin.PauseFailoverRequest, _ func(admin.Event)) (admin.PauseFailoverResult, error) {
 	if err := a.Maintenance.SetByOperator(!req.Resume, req.Reason); err != nil {

@@ -37,54 +37,6 @@ func (g *Group) newMembershipManager() *membership.Manager {
 	}}
 }
 
-var _ admin.MembershipHandler = API{}
-
-// RemoveNode implements admin.MembershipHandler.
-func (a API) RemoveNode(ctx context.Context, req admin.RemoveNodeRequest, emit func(admin.Event)) (admin.RemoveNodeResult, error) {
-	if a.Active() {
-		return a.membership.RemoveNode(ctx, req, emit)
-	}
-	end, err := a.forwardMembershipChange(ctx, admin.PathRemove, req, emit)
-	return admin.ValueOrZero(end.Remove), err
-}
-
-// AddNode implements admin.MembershipHandler.
-func (a API) AddNode(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
-	if !req.Plan && !req.Witness {
-		if err := a.Members.ConfirmDataRole(req.Node); err != nil {
-			return admin.AddNodeResult{}, err
-		}
-	}
-	if a.Active() {
-		if was, known := a.o.AllNodes().Find(req.Node); req.AllGroups && a.o.ExplicitPlacement && req.Replaces == "" && (!known || was.Witness) {
-			req.Witness = true
-		}
-		return a.membership.AddNode(ctx, req, emit)
-	}
-	end, err := a.forwardMembershipChange(ctx, admin.PathAdd, req, emit)
-	return admin.ValueOrZero(end.Add), err
-}
-
-// SetAddress implements admin.MembershipHandler.
-func (a API) SetAddress(ctx context.Context, req admin.SetAddressRequest, emit func(admin.Event)) (admin.SetAddressResult, error) {
-	if a.Active() {
-		return a.membership.SetAddress(ctx, req, emit)
-	}
-	end, err := a.forwardMembershipChange(ctx, admin.PathAddress, req, emit)
-	return admin.ValueOrZero(end.Address), err
-}
-
-var _ admin.FailbackHandler = API{}
-
-// Failback implements admin.FailbackHandler.
-func (a API) Failback(ctx context.Context, req admin.FailbackRequest, emit func(admin.Event)) (admin.Failback, error) {
-	if a.Active() {
-		return a.membership.ChangeFailback(ctx, req)
-	}
-	end, err := a.forwardMembershipChange(ctx, admin.PathFailback, req, emit)
-	return admin.ValueOrZero(end.Failback), err
-}
-
 // FailbackTarget describes where the active role returns to, as this node knows it.
 func (g *Group) FailbackTarget() admin.Failback { return g.membership.Failback() }
 
@@ -98,10 +50,16 @@ func (g *Group) endDrain(ctx context.Context, node string) {
 	}
 }
 
-func (a API) forwardMembershipChange(ctx context.Context, path string, req any, emit func(admin.Event)) (admin.Event, error) {
-	active := a.RemoteEpochHolder()
-	if active == "" {
-		return admin.Event{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot change the membership: there is no active node; run replctl promote first"}
+// AddNode serves [admin.AddNode].
+func (a API) AddNode(ctx context.Context, req admin.AddNodeRequest, emit func(admin.Event)) (admin.AddNodeResult, error) {
+	was, known := a.o.AllNodes().Find(req.Node)
+	if req.AllGroups && a.o.ExplicitPlacement && req.Replaces == "" && (!known || was.Witness) {
+		req.Witness = true
 	}
-	return a.forward(ctx, active, path, req, emit)
+	return a.membership.AddNode(ctx, req, emit)
+}
+
+// Failback serves [admin.ChangeFailback].
+func (a API) Failback(ctx context.Context, req admin.FailbackRequest, _ func(admin.Event)) (admin.Failback, error) {
+	return a.membership.ChangeFailback(ctx, req)
 }

@@ -142,6 +142,7 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err
 	}
+	g.admin = g.newAdminServer()
 	g.logStartupState()
 	return g, nil
 }

@@ -116,8 +116,8 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 
 // EnableQuiescing lets the idle group quiesce and share the given heartbeat rotation with other
 // groups. It has no effect if the timing settings rule that out. MaxLoss.Time does, because it is
-// measured from the last heartbeat. So does a [peers.RoleTracker.MaxProfileAge] so short that a reply
-// expires before the rotation's next heartbeat refreshes it.
+// measured from the last heartbeat. So does a [peers.RoleTracker.MaxProfileAge] so short that a
+// reply expires before the rotation's next heartbeat refreshes it.
 func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
 	if o.QuiesceAfter > 0 && len(o.Peers) > 0 && o.DetectorOptions().MayDoze() && o.Gossip >= o.Heartbeat && o.Failover.MaxLoss.Time == 0 {
 		o.activity, o.roundRobin = doze.NewSignal(), roundRobin

@@ -47,16 +47,8 @@ type promotion struct {
 	notes, changes []string
 }
 
-// Promote implements admin.Handler.
+// Promote serves [admin.Promote].
 func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		before := a.Fence.Epoch()
-		end, err := a.forward(ctx, other, admin.PathPromote, req, emit)
-		if answerLost(err) && !req.Plan {
-			return a.askForOutcome(ctx, admin.PromoteResult{Node: other, Previous: before, LossSummary: "see replctl history"}, err)
-		}
-		return admin.ValueOrZero(end.Promote), err
-	}
 	if k := req.Sync; k != nil && (*k < 0 || *k > len(a.o.syncMembers())) {
 		return admin.PromoteResult{}, admin.UsageErrorf("sync %d: the sync set has %d members", *k, len(a.o.syncMembers()))
 	}

@@ -11,24 +11,9 @@ import (
 	"repld/internal/operate/admin"
 )
 
-var _ admin.UpgradeHandler = API{}
-
-// FinalizeUpgrade implements admin.UpgradeHandler. A standby forwards the request to the active.
-func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, emit func(admin.Event)) (admin.FinalizeResult, error) {
-	if a.Active() {
-		return a.RaiseStateVersion(ctx, kv.LatestVersion, req.Plan)
-	}
-	active := a.RemoteEpochHolder()
-	switch {
-	case active == "":
-		return admin.FinalizeResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot finalize the upgrade: there is no active node; see replctl status"}
-	case !a.Peers.Mesh.Speaks(active, protocolFor(kv.LatestVersion)):
-		if err := a.format.checkVersion(kv.LatestVersion); err != nil {
-			return admin.FinalizeResult{}, finalizeRefused(kv.LatestVersion, err)
-		}
-	}
-	end, err := a.forward(ctx, active, admin.PathFinalize, req, emit)
-	return admin.ValueOrZero(end.Finalize), err
+// FinalizeUpgrade serves [admin.FinalizeUpgrade].
+func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, _ func(admin.Event)) (admin.FinalizeResult, error) {
+	return a.RaiseStateVersion(ctx, kv.LatestVersion, req.Plan)
 }
 
 // RaiseStateVersion raises the state to at least the given version. The node must be the active.

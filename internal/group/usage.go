@@ -12,14 +12,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-var _ admin.UsageHandler = API{}
-
-// Usage implements admin.UsageHandler. It scans a snapshot, and yields to clients as a digest does.
+// Usage serves [admin.Usage]. It scans a snapshot, and yields to clients as a digest does.
 func (a API) Usage(ctx context.Context, req admin.UsageRequest, emit func(admin.Event)) (admin.UsageResult, error) {
-	if other := a.remoteTarget(&req.Node); other != "" {
-		end, err := a.forward(ctx, other, admin.PathUsage, req, emit)
-		return admin.ValueOrZero(end.Usage), err
-	}
 	status := a.NodeStatus()
 	st, err := a.State.Acquire()
 	if err != nil {

@@ -18,19 +18,8 @@ import (
 
 // Group is the replication group whose data a Handler imports and exports.
 type Group interface {
-	// Active reports whether this node accepts client writes.
-	Active() bool
-	// RemoteEpochHolder returns the other node that holds the epoch, or "" if there is none.
-	RemoteEpochHolder() string
 	// View returns a view of the committed state, as a client would see it.
 	View(now time.Time) (backend.View, error)
-}
-
-// Forwarder sends a request to another node's admin API. It relays the events to emit and returns
-// the final one.
-type Forwarder interface {
-	Forward(ctx context.Context, peer, path string, req any, emit func(admin.Event)) (admin.Event, error)
-	ForwardBody(ctx context.Context, peer, path string, body io.Reader, emit func(admin.Event)) (admin.Event, error)
 }
 
 // Handler serves the import and export calls of the admin API. All fields are required.
@@ -38,22 +27,18 @@ type Handler struct {
 	Node     string // the name of this node
 	Importer *Importer
 	Group    Group
-	Peers    Forwarder
 	Applied  func() wal.Position // returns the position of the state
 }
 
-var _ admin.ImportExportHandler = (*Handler)(nil)
+// Register makes s serve the calls.
+func (h *Handler) Register(s *admin.Server) {
+	admin.HandleImport(s, h.importFile)
+	admin.HandleExport(s, h.exportFile)
+	admin.Follow.Handle(s, h.follow)
+}
 
-// Import implements admin.ImportExportHandler. A standby forwards the file to the active.
-func (h *Handler) Import(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
-	if !h.Group.Active() {
-		active := h.Group.RemoteEpochHolder()
-		if active == "" {
-			return admin.ImportResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot import: there is no active node; see replctl status"}
-		}
-		end, err := h.Peers.ForwardBody(ctx, active, req.Path(), file, func(admin.Event) {})
-		return admin.ValueOrZero(end.Import), err
-	}
+// importFile loads an RDB file on the active.
+func (h *Handler) importFile(ctx context.Context, req admin.ImportRequest, file io.Reader) (admin.ImportResult, error) {
 	began := time.Now()
 	done, err := h.Importer.LoadRDB(ctx, file, FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
 	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
@@ -63,8 +48,8 @@ func (h *Handler) Import(ctx context.Context, req admin.ImportRequest, file io.R
 	return out, err
 }
 
-// Export implements admin.ImportExportHandler.
-func (h *Handler) Export(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
+// exportFile writes a snapshot of this node's state as an RDB file.
+func (h *Handler) exportFile(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
 	out := admin.ExportResult{Node: h.Node}
 	v, err := h.Group.View(time.Now())
 	if err != nil {
@@ -81,16 +66,8 @@ func (h *Handler) Export(_ context.Context, req admin.ExportRequest, file io.Wri
 	return out, errors.Join(err, v.Close())
 }
 
-// Follow implements admin.ImportExportHandler. A standby forwards the request to the active.
-func (h *Handler) Follow(ctx context.Context, req admin.FollowRequest, emit func(admin.Event)) (out admin.FollowResult, err error) {
-	if !h.Group.Active() {
-		active := h.Group.RemoteEpochHolder()
-		if active == "" {
-			return out, &admin.Error{Code: admin.CodeNoActive, Message: "cannot run a live import: there is no active node; see replctl status"}
-		}
-		end, err := h.Peers.Forward(ctx, active, admin.PathFollow, req, emit)
-		return admin.ValueOrZero(end.Follow), err
-	}
+// follow controls a live import on the active.
+func (h *Handler) follow(ctx context.Context, req admin.FollowRequest, emit func(admin.Event)) (out admin.FollowResult, err error) {
 	source := psyncclient.Source{Addr: req.Addr, User: req.User, PasswordFile: req.PasswordFile, TLS: req.TLS, CA: req.CA, Announce: req.Announce}
 	say := func(line string) { emit(admin.Event{Message: line}) }
 	if req.Announce != "" && !isHostPort(req.Announce) {

@@ -143,10 +143,10 @@ func testCopyDoesNotTakeOverArchive(t *testing.T) {
 	c.start("a")
 	a := c.nodes["a"]
 	until(t, func() error { return a.set("copy", "v") })
-	if _, err := a.api().Backup(t.Context(), admin.BackupRequest{}, ignore); err == nil {
+	if _, err := admin.Backup.Run(t.Context(), a.api(), admin.BackupRequest{}, ignore); err == nil {
 		t.Fatal("the copy has made a backup")
 	}
-	if _, err := a.api().Backup(t.Context(), admin.BackupRequest{AllowDataLoss: true}, ignore); err != nil {
+	if _, err := admin.Backup.Run(t.Context(), a.api(), admin.BackupRequest{AllowDataLoss: true}, ignore); err != nil {
 		t.Fatal(err)
 	}
 	a.mustSet("later")

@@ -43,7 +43,7 @@ func testArchiveMixedByEarlierRelease(t *testing.T) {
 	c.start()
 	a := c.nodes["a"]
 	a.mustSet("more")
-	if _, err := a.api().Backup(ctx, admin.BackupRequest{}, ignore); err == nil {
+	if _, err := admin.Backup.Run(ctx, a.api(), admin.BackupRequest{}, ignore); err == nil {
 		t.Fatal("the active made a backup that a restore would not use")
 	}
 	a.waitForAlarmText("another history")

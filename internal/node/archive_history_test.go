@@ -63,7 +63,7 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 	dr.start()
 	rebuilt.nodes["a"].waitForAlarmText(oldID + ", than this node, which has " + newID)
 	dr.nodes["z"].waitForAlarmText(newID + ", than this node, which has " + oldID)
-	if _, err := rebuilt.nodes["a"].api().Backup(t.Context(), admin.BackupRequest{}, ignore); err == nil {
+	if _, err := admin.Backup.Run(t.Context(), rebuilt.nodes["a"].api(), admin.BackupRequest{}, ignore); err == nil {
 		t.Error("the rebuilt cluster made a backup in the old archive")
 	}
 

@@ -29,7 +29,7 @@ func testScheduledBackups(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := a.api().Switchover(t.Context(), admin.SwitchoverRequest{To: "b"}, ignore)
+	_, err := admin.Switchover.Run(t.Context(), a.api(), admin.SwitchoverRequest{To: "b"}, ignore)
 	requireNoError(t, err)
 
 	ar := c.openArchive(t, dir, "")

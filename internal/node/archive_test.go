@@ -50,7 +50,7 @@ func (m *member) backup(t *testing.T) admin.BackupResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	r, err := m.api().Backup(ctx, admin.BackupRequest{}, ignore)
+	r, err := admin.Backup.Run(ctx, m.api(), admin.BackupRequest{}, ignore)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -488,7 +488,7 @@ func testArchiveOfAnotherCluster(t *testing.T) {
 			return nil
 		})
 		for _, n := range c.names {
-			if _, err := c.nodes[n].api().Backup(t.Context(), admin.BackupRequest{}, ignore); err == nil {
+			if _, err := admin.Backup.Run(t.Context(), c.nodes[n].api(), admin.BackupRequest{}, ignore); err == nil {
 				t.Errorf("%s made a backup in the other one's archive", n)
 			}
 		}

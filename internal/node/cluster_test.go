@@ -343,5 +343,5 @@ func (w *testNetwork) heal() {
 
 // compareDigests makes all nodes compute a digest of their state at the same log position.
 func (m *member) compareDigests(ctx context.Context) (admin.VerifyResult, error) {
-	return m.group.API().Verify(ctx, admin.VerifyRequest{}, func(admin.Event) {})
+	return admin.Verify.Run(ctx, m.group.API(), admin.VerifyRequest{}, nil)
 }

@@ -126,10 +126,10 @@ func TestDrill(t *testing.T) {
 	// A drill requested on the active runs on a standby.
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if r, err := a.api().Drill(ctx, admin.DrillRequest{}, ignore); err != nil || r.Node == "a" {
+	if r, err := admin.Drill.Run(ctx, a.api(), admin.DrillRequest{}, ignore); err != nil || r.Node == "a" {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if r, err := a.api().Drill(ctx, admin.DrillRequest{Node: "c"}, ignore); err != nil || r.Node != "c" {
+	if r, err := admin.Drill.Run(ctx, a.api(), admin.DrillRequest{Node: "c"}, ignore); err != nil || r.Node != "c" {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -215,7 +215,7 @@ func testPauseAndResume(t *testing.T) {
 	c.stop(away)
 	pause := func(n string, resume bool) admin.PauseFailoverResult {
 		t.Helper()
-		r, err := c.nodes[n].group.API().Pause(t.Context(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil)
+		r, err := admin.PauseFailover.Run(t.Context(), c.nodes[n].group.API(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -266,7 +266,7 @@ func testConsentDuringMaintenance(t *testing.T) {
 	epoch := c.nodes[old].epoch()
 	pause := func(n string, resume bool) {
 		t.Helper()
-		if _, err := (c.nodes[n].group.API()).Pause(t.Context(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil); err != nil {
+		if _, err := admin.PauseFailover.Run(t.Context(), c.nodes[n].group.API(), admin.PauseFailoverRequest{Resume: resume, Reason: "test"}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -58,7 +58,7 @@ func (c *cluster) switchOverTo(node string) {
 
 func (c *cluster) changeFailback(at string, req admin.FailbackRequest) {
 	c.t.Helper()
-	_, err := c.nodes[at].group.API().Failback(c.t.Context(), req, func(admin.Event) {})
+	_, err := admin.ChangeFailback.Run(c.t.Context(), c.nodes[at].group.API(), req, nil)
 	requireNoError(c.t, err)
 }
 
@@ -121,7 +121,7 @@ func testReplacementInheritsPreference(t *testing.T) {
 	_ = mustReceive(t, removed.ended, "the end of a removed node")
 	c.disks["c"] = vfs.NewMem()
 	c.start("c")
-	_, err = c.nodes["a"].group.API().AddNode(ctx, admin.AddNodeRequest{Node: "c", InPlaceOf: "a"}, quiet)
+	_, err = admin.AddNode.Run(ctx, c.nodes["a"].group.API(), admin.AddNodeRequest{Node: "c", InPlaceOf: "a"}, quiet)
 	requireNoError(t, err)
 	c.switchOverTo("b")
 	c.expectActiveAfterFailback("b")

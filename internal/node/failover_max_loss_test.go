@@ -52,7 +52,7 @@ func testMaxLoss(t *testing.T) {
 		for _, n := range c.names {
 			var e admin.Epoch
 			until(t, func() error {
-				all, err := c.nodes[n].group.API().History(t.Context(), false)
+				all, err := admin.EpochHistory.Run(t.Context(), c.nodes[n].group.API(), admin.Scope{})
 				if err != nil {
 					return err
 				}

@@ -69,7 +69,7 @@ func testWitnessWithOtherView(t *testing.T) {
 	c.start("a", "b")
 	if c.waitElected(0) == "b" {
 		c.waitSettled("b")
-		_, err := c.nodes["b"].group.API().Switchover(t.Context(), admin.SwitchoverRequest{To: "a"}, ignore)
+		_, err := admin.Switchover.Run(t.Context(), c.nodes["b"].group.API(), admin.SwitchoverRequest{To: "a"}, ignore)
 		requireNoError(t, err)
 	}
 	c.waitSettled("a")

@@ -355,7 +355,7 @@ func TestHistoryTokenStore(t *testing.T) {
 		if r, err := a.promote(admin.PromoteRequest{}); err == nil {
 			t.Errorf("promote succeeds: %+v", r)
 		}
-		if r, err := a.api().Switchover(t.Context(), admin.SwitchoverRequest{To: "a"}, ignore); err == nil {
+		if r, err := admin.Switchover.Run(t.Context(), a.api(), admin.SwitchoverRequest{To: "a"}, ignore); err == nil {
 			t.Errorf("switchover succeeds: %+v", r)
 		}
 	})
@@ -400,7 +400,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 	}
 	bubble.Run(t, "then demoted", func(t *testing.T) {
 		a := interrupted(t)
-		if err := a.api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
+		if _, err := admin.Demote.Run(t.Context(), a.api(), admin.DemoteRequest{}, ignore); err != nil {
 			t.Fatal(err)
 		}
 		a.refusesPromotion("1 of [b]")
@@ -433,7 +433,7 @@ func TestInvitation(t *testing.T) {
 		if !joins(nil) || joins(errors.New("damaged")) {
 			t.Error("Join does not go by the check of the invitation")
 		}
-		if err := c.nodes["a"].api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
+		if _, err := admin.Demote.Run(t.Context(), c.nodes["a"].api(), admin.DemoteRequest{}, ignore); err != nil {
 			t.Fatal(err)
 		}
 		if joins(nil) {

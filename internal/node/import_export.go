@@ -13,21 +13,10 @@ import (
 	"repld/internal/redis/rdbconv"
 )
 
-// adminAPI is the group's admin API, extended with import and export.
-type adminAPI struct {
-	group.API
-	admin.ImportExportHandler
-}
-
-// admin.NewHandler discovers this optional interface at run time.
-var _ admin.ImportExportHandler = adminAPI{}
-
-func (n *Node) newAdminAPI() adminAPI {
-	g := n.group
-	return adminAPI{g.API(), &migrate.Handler{
-		Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(g), Peers: g.Peers,
-		Applied: g.State.Applied,
-	}}
+// serveImportExport adds import and export to the group's admin API.
+func (n *Node) serveImportExport() {
+	h := migrate.Handler{Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(n.group), Applied: n.group.State.Applied}
+	h.Register(n.group.API())
 }
 
 // alarmImport is raised while a live import cannot replicate from its Redis source.

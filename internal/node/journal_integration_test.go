@@ -39,7 +39,7 @@ func TestAudit(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, func() error {
-		_, err := client.Promote(t.Context(), admin.PromoteRequest{Node: "b", Reason: "drill"}, nil)
+		_, err := admin.Promote.Call(t.Context(), client, admin.PromoteRequest{Node: "b", Reason: "drill"}, nil)
 		return err
 	})
 	audits := func(name string) (out []events.Event) {

@@ -37,7 +37,7 @@ func testHistory(t *testing.T) {
 		for _, name := range c.names {
 			var all []admin.Epoch
 			until(t, func() (err error) {
-				if all, err = (c.nodes[name].group.API()).History(t.Context(), false); err != nil {
+				if all, err = admin.EpochHistory.Run(t.Context(), c.nodes[name].group.API(), admin.Scope{}); err != nil {
 					return err
 				}
 				for _, e := range all {
@@ -81,7 +81,7 @@ func testHistoryNamesUnreachableNodes(t *testing.T) {
 	unheard := func(want ...string) {
 		t.Helper()
 		until(t, func() error {
-			all, err := c.nodes["a"].api().History(t.Context(), false)
+			all, err := admin.EpochHistory.Run(t.Context(), c.nodes["a"].api(), admin.Scope{})
 			if err != nil || len(all) == 0 || !slices.Equal(all[0].Unreachable, want) {
 				return fmt.Errorf("%+v, %v; want %v unheard", all, err, want)
 			}

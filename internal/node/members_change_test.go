@@ -64,7 +64,7 @@ func testAddEndsWhenWithdrawn(t *testing.T) {
 	_, a := withWitness(t, nil, "a", "b")
 	result := make(chan error, 1)
 	go func() {
-		_, err := a.group.API().AddNode(t.Context(), admin.AddNodeRequest{Node: "d", Addrs: []string{"d:1"}}, ignore)
+		_, err := admin.AddNode.Run(t.Context(), a.group.API(), admin.AddNodeRequest{Node: "d", Addrs: []string{"d:1"}}, ignore)
 		result <- err
 	}()
 	until(t, func() error {
@@ -89,7 +89,7 @@ func testAddEndsWithoutProgress(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = mustReceive(t, out.ended, "the end of the removed node")
-	_, err := a.group.API().AddNode(t.Context(), admin.AddNodeRequest{Node: "d", Addrs: []string{"d:1"}}, ignore)
+	_, err := admin.AddNode.Run(t.Context(), a.group.API(), admin.AddNodeRequest{Node: "d", Addrs: []string{"d:1"}}, ignore)
 	if err == nil || !strings.Contains(err.Error(), "no connection to d at d:1") {
 		t.Errorf("node add: %v", err)
 	}

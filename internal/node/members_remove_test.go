@@ -20,7 +20,7 @@ import (
 func (m *member) remove(node string, without bool) (admin.RemoveNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	return m.group.API().RemoveNode(ctx, admin.RemoveNodeRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+	return admin.RemoveNode.Run(ctx, m.group.API(), admin.RemoveNodeRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
 }
 
 // R1, R5, R6, R16: nodes are removed one by one, and the last one still accepts writes. A removed
@@ -163,5 +163,5 @@ func testNodeLeavesWhileAway(t *testing.T) {
 func (m *member) add(node string) (admin.AddNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	return m.group.API().AddNode(ctx, admin.AddNodeRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
+	return admin.AddNode.Run(ctx, m.group.API(), admin.AddNodeRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
 }

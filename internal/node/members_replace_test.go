@@ -40,7 +40,7 @@ func (m *member) startAdd(req admin.AddNodeRequest) <-chan error {
 	m.t.Helper()
 	result := make(chan error, 1)
 	go func() {
-		_, err := m.api().AddNode(m.t.Context(), req, ignore)
+		_, err := admin.AddNode.Run(m.t.Context(), m.api(), req, ignore)
 		result <- err
 	}()
 	until(m.t, func() error {
@@ -56,7 +56,7 @@ func (m *member) mustRefuseAdd(req admin.AddNodeRequest, words string) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
-	if _, err := m.api().AddNode(ctx, req, ignore); !strings.Contains(fmt.Sprint(err), words) {
+	if _, err := admin.AddNode.Run(ctx, m.api(), req, ignore); !strings.Contains(fmt.Sprint(err), words) {
 		m.t.Fatalf("%+v: got %v, want %q", req, err, words)
 	}
 }
@@ -75,7 +75,7 @@ func testReplacementsKeepSize(t *testing.T) {
 	requireNoError(t, mustReceive(t, added, "the end of the addition"))
 
 	until(t, func() error {
-		_, err := a.api().Switchover(t.Context(), admin.SwitchoverRequest{To: "b"}, ignore)
+		_, err := admin.Switchover.Run(t.Context(), a.api(), admin.SwitchoverRequest{To: "b"}, ignore)
 		return err
 	})
 	c.waitSettled("b")
@@ -83,12 +83,12 @@ func testReplacementsKeepSize(t *testing.T) {
 	for _, req := range append(sameTarget, sameSource) {
 		b.mustRefuseAdd(req, "d is still replacing c")
 	}
-	if _, err := b.api().RemoveNode(t.Context(), admin.RemoveNodeRequest{Node: "a", ReplacedBy: "d"}, ignore); !strings.Contains(fmt.Sprint(err), "d does not replace a") {
+	if _, err := admin.RemoveNode.Run(t.Context(), b.api(), admin.RemoveNodeRequest{Node: "a", ReplacedBy: "d"}, ignore); !strings.Contains(fmt.Sprint(err), "d does not replace a") {
 		t.Fatalf("removal of another node: %v", err)
 	}
 	out := c.detach("c")
 	for range 2 {
-		_, err := b.api().AddNode(t.Context(), admin.AddNodeRequest{Node: "d", Replaces: "c"}, ignore)
+		_, err := admin.AddNode.Run(t.Context(), b.api(), admin.AddNodeRequest{Node: "d", Replaces: "c"}, ignore)
 		requireNoError(t, err)
 	}
 	_ = mustReceive(t, out.ended, "the end of the replaced node")
@@ -139,7 +139,7 @@ func testLaggedMemberStaysLagged(t *testing.T) {
 	delays["d"] = time.Hour
 	c.start("d")
 	until(t, func() error {
-		_, err := a.api().AddNode(t.Context(), replace, ignore)
+		_, err := admin.AddNode.Run(t.Context(), a.api(), replace, ignore)
 		return err
 	})
 	if m := a.group.Members.Get(); !m.IsOut("c") || m.Intent.Delays["d"].For != time.Hour {

@@ -70,7 +70,7 @@ func testDeadStandbyBlocks(t *testing.T) {
 	c, a := withWitness(t, nil, "a", "b")
 	for _, req := range []admin.AddNodeRequest{{Node: "w"}, {Node: "x", Addrs: []string{"x:1"}, Witness: true}} {
 		req.Replaces, req.Plan = "b", true
-		if r, err := a.group.API().AddNode(context.Background(), req, nil); err != nil || r.Allowed || !strings.Contains(fmt.Sprint(r.Reasons), "a copy would be lost") {
+		if r, err := admin.AddNode.Run(context.Background(), a.group.API(), req, nil); err != nil || r.Allowed || !strings.Contains(fmt.Sprint(r.Reasons), "a copy would be lost") {
 			t.Errorf("%s in the place of b: %+v, %v", req.Node, r, err)
 		}
 	}

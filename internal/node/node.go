@@ -46,7 +46,6 @@ type Node struct {
 	importer   *migrate.Importer
 	server     *server.Server
 	slots      *sharding.Owner // nil if cluster mode is off
-	admin      http.Handler
 	events     *events.Log
 	alarms     *alarms.Registry
 	logLimiter *connlimit.LogLimiter
@@ -172,7 +171,7 @@ func (n *Node) newServers() (err error) {
 	}
 	n.group.SetServer(n.server)
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
-	n.admin = admin.NewHandler(n.newAdminAPI(), n.logger)
+	n.serveImportExport()
 	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
 	return n.sentinelService.open(&n.o, n.group.Roles, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)
 }
@@ -208,7 +207,7 @@ func (n *Node) peerChanged(name string, up bool) {
 
 // AdminHandler returns the handler of the admin socket, which serves the admin API and, under
 // /debug/pprof/, Go's profiles.
-func (n *Node) AdminHandler() http.Handler { return adminMux(n.withSlotRoutes(n.admin)) }
+func (n *Node) AdminHandler() http.Handler { return adminMux(n.withSlotRoutes(n.group.API())) }
 
 func adminMux(api http.Handler) http.Handler {
 	mux := http.NewServeMux()
@@ -247,7 +246,7 @@ func (n *Node) SetACL(a *acl.List) int { return n.server.SetACL(a) }
 
 // Promote makes this node the active, as replctl promote does.
 func (n *Node) Promote(ctx context.Context, req admin.PromoteRequest) (admin.PromoteResult, error) {
-	return n.group.API().Promote(ctx, req, func(admin.Event) {})
+	return admin.Promote.Run(ctx, n.group.API(), req, nil)
 }
 
 // Status returns this node's view of the cluster. If local is set, it covers only this node.
@@ -257,7 +256,7 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 
 // tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
 func (n *Node) tasks() []group.Task {
-	peerHTTP := &http.Server{Handler: restrictCallsByRole(&n.o, n.group.PeerHandler(n.admin)), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
+	peerHTTP := &http.Server{Handler: restrictCallsByRole(&n.o, n.group.PeerHandler(n.group.API())), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
 	role, services := n.group.Tasks()
 	tasks := []group.Task{
 		{Name: "events", Run: n.events.Run},

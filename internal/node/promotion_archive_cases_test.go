@@ -165,7 +165,7 @@ func TestShippedPromotionWithSlowArchiveAndGap(t *testing.T) {
 		a.setArchived("after")
 		c.stop("a")
 		store.onChunk.Store(new(func() { time.Sleep(archiving.PromotionPatience / 2) }))
-		_, err := z.api().Promote(t.Context(), alone, func(admin.Event) {})
+		_, err := admin.Promote.Run(t.Context(), z.api(), alone, nil)
 		requireNoError(t, err)
 		z.mustHave("4")
 	})
@@ -192,7 +192,7 @@ func TestHoldDuringPromotion(t *testing.T) {
 		c.nodes["a"].mustSet("mistake")
 		lagged := c.nodes["c"]
 		held := errors.New("not tried")
-		_, err := lagged.api().Promote(t.Context(), admin.PromoteRequest{}, func(e admin.Event) {
+		_, err := admin.Promote.Run(t.Context(), lagged.api(), admin.PromoteRequest{}, func(e admin.Event) {
 			if strings.Contains(e.Message, "committing its first record") {
 				held = lagged.group.Hold.Begin("test")
 			}

@@ -15,13 +15,13 @@ func testDemoteStandby(t *testing.T) {
 	c := startThreeNodes(t, nil)
 	c.waitSettled("a")
 	var fault *admin.Error
-	if err := c.nodes["b"].api().Demote(t.Context(), admin.DemoteRequest{}, ignore); !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
+	if _, err := admin.Demote.Run(t.Context(), c.nodes["b"].api(), admin.DemoteRequest{}, ignore); !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
 		t.Fatalf("with an active: %v, %+v", err, fault)
 	}
-	if err := c.nodes["a"].api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
+	if _, err := admin.Demote.Run(t.Context(), c.nodes["a"].api(), admin.DemoteRequest{}, ignore); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.nodes["a"].api().Demote(t.Context(), admin.DemoteRequest{}, ignore); !errors.As(err, &fault) || fault.Code != admin.CodeNoActive {
+	if _, err := admin.Demote.Run(t.Context(), c.nodes["a"].api(), admin.DemoteRequest{}, ignore); !errors.As(err, &fault) || fault.Code != admin.CodeNoActive {
 		t.Fatalf("without: %v, %+v", err, fault)
 	}
 }

@@ -24,7 +24,7 @@ func laggedC(name string, o *Options) {
 	}
 }
 
-func (m *member) api() group.API { return m.group.API() }
+func (m *member) api() *admin.Server { return m.group.API() }
 
 func ignore(admin.Event) {}
 
@@ -32,7 +32,7 @@ func (m *member) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageRe
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	r, err := m.api().Salvage(ctx, req, ignore)
+	r, err := admin.Salvage.Run(ctx, m.api(), req, ignore)
 	if err != nil {
 		t.Fatalf("salvage: %v", err)
 	}
@@ -120,7 +120,7 @@ func testPromoteToPointInTime(t *testing.T) {
 	}
 
 	n.mustPut(t, "order:3", "changed since")
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}
@@ -150,7 +150,7 @@ func testPromoteToPointInTime(t *testing.T) {
 	})
 	// The old active has quarantined its own suffix. Salvaging it finds only the conflict.
 	var old []admin.DivergedSuffix
-	if old, err = c.nodes["a"].api().DivergedSuffixes(t.Context()); err != nil || len(old) != 1 {
+	if old, err = admin.DivergedSuffixes.Run(t.Context(), c.nodes["a"].api(), admin.None{}); err != nil || len(old) != 1 {
 		t.Fatalf("a set aside %+v, %v", old, err)
 	}
 	again := n.salvage(t, admin.SalvageRequest{Node: "a", Name: old[0].Name, Keys: "order:*", Apply: true})
@@ -269,7 +269,7 @@ func testHold(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := c.nodes["c"].api().Hold(t.Context(), admin.HoldReplayRequest{Reason: "a look"}, ignore); err != nil {
+	if _, err := admin.HoldReplay.Run(t.Context(), c.nodes["c"].api(), admin.HoldReplayRequest{Reason: "a look"}, ignore); err != nil {
 		t.Fatal(err)
 	}
 	at := c.nodes["c"].applied()
@@ -290,7 +290,7 @@ func testHold(t *testing.T) {
 		t.Fatal("a hot standby was promoted to a moment that it has passed")
 	}
 	until(t, func() error { // c has just started: b may not have a session with it yet
-		_, err := c.nodes["b"].api().Hold(t.Context(), admin.HoldReplayRequest{Node: "c", Release: true}, ignore)
+		_, err := admin.HoldReplay.Run(t.Context(), c.nodes["b"].api(), admin.HoldReplayRequest{Node: "c", Release: true}, ignore)
 		return err
 	})
 	until(t, func() error {

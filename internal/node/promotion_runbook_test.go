@@ -103,7 +103,7 @@ func TestSwitchoverReportsOutcome(t *testing.T) {
 			a.mustSet("k")
 			c.waitSettled("a")
 			interrupted := make(chan struct{})
-			_, err := a.api().Switchover(t.Context(), admin.SwitchoverRequest{To: "b"}, func(e admin.Event) {
+			_, err := admin.Switchover.Run(t.Context(), a.api(), admin.SwitchoverRequest{To: "b"}, func(e admin.Event) {
 				if !strings.Contains(e.Message, "has everything") {
 					return
 				}
@@ -129,7 +129,7 @@ func TestForwardedPromotionReportsOutcome(t *testing.T) {
 	for _, step := range []string{"taking the token", "fencing the other", "committing its first"} {
 		bubble.Run(t, step, func(t *testing.T) {
 			c := startThreeNodes(t, nil)
-			r, err := c.nodes["c"].api().Promote(t.Context(), admin.PromoteRequest{Node: "b"}, func(e admin.Event) {
+			r, err := admin.Promote.Run(t.Context(), c.nodes["c"].api(), admin.PromoteRequest{Node: "b"}, func(e admin.Event) {
 				if strings.Contains(e.Message, step) {
 					c.network.partition()
 					c.network.heal()

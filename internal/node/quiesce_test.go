@@ -364,7 +364,7 @@ func testQuiescedGroupRaisesAlarms(t *testing.T) {
 	g := startIdleGroups(t, 1, nil)[0]
 	for _, held := range []bool{true, false} {
 		waitQuiesced(t, g)
-		if _, err := g.nodes["b"].group.API().Hold(t.Context(), admin.HoldReplayRequest{Release: !held}, nil); err != nil {
+		if _, err := admin.HoldReplay.Run(t.Context(), g.nodes["b"].group.API(), admin.HoldReplayRequest{Release: !held}, nil); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second) // one check, plus the alarm's minimum duration

@@ -56,7 +56,7 @@ func testReceiptOfHistories(t *testing.T) {
 		}
 	}
 	until(t, func() error { // b and c may not be connected yet
-		r, err := b.api().Receipt(t.Context(), admin.ReceiptRequest{Receipt: kept.String()}, ignore)
+		r, err := admin.CheckReceipt.Run(t.Context(), b.api(), admin.ReceiptRequest{Receipt: kept.String()}, ignore)
 		if err != nil || len(r.Nodes) != 3 {
 			t.Fatalf("%+v, %v", r, err)
 		}
@@ -75,7 +75,7 @@ func testReceiptOfHistories(t *testing.T) {
 	if v, why := b.inHistory(wal.Position{Epoch: kept.Epoch, LSN: kept.LSN + 1000, Hash: 1}); v != backend.VerdictUnknown {
 		t.Errorf("not come so far: %s, %s", v, why)
 	}
-	if _, err := b.api().Receipt(t.Context(), admin.ReceiptRequest{Receipt: "nonsense"}, ignore); err == nil {
+	if _, err := admin.CheckReceipt.Run(t.Context(), b.api(), admin.ReceiptRequest{Receipt: "nonsense"}, ignore); err == nil {
 		t.Error("nonsense was taken for a receipt")
 	}
 

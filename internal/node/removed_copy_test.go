@@ -36,7 +36,7 @@ func testRemovedCopyNeedsProof(t *testing.T) {
 			if forge { // another history that has used the same epoch number
 				req.Log.List[len(req.Log.List)-1].First.Hash++
 			}
-			return b.group.API().Contains(t.Context(), req)
+			return b.group.Contains(t.Context(), req)
 		})
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("the copy of %s: got %v, want %q", node, err, want)

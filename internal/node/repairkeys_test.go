@@ -26,10 +26,10 @@ func TestRepairOrphanedChunks(t *testing.T) {
 			t.Fatalf("verify: %+v, %v", v, err)
 		}
 		repair := admin.VerifyRequest{RepairKeys: true}
-		if _, err := c.nodes["b"].api().Verify(t.Context(), repair, ignore); !refused(err) {
+		if _, err := admin.Verify.Run(t.Context(), c.nodes["b"].api(), repair, ignore); !refused(err) {
 			t.Errorf("repair on a standby: %v", err)
 		}
-		if v, err = a.api().Verify(t.Context(), repair, ignore); err != nil || !v.OK || len(v.RepairedKeys) != 1 {
+		if v, err = admin.Verify.Run(t.Context(), a.api(), repair, ignore); err != nil || !v.OK || len(v.RepairedKeys) != 1 {
 			t.Errorf("repair: %+v, %v", v, err)
 		}
 		if n, _ := a.fields("sound"); n != 200 {

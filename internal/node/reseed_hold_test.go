@@ -32,7 +32,7 @@ func testHoldCancelsReseed(t *testing.T) {
 	defer interrupt()
 	result := make(chan error, 1)
 	go func() {
-		_, err := lagged.api().Reseed(ctx, admin.ReseedRequest{}, ignore)
+		_, err := admin.Reseed.Run(ctx, lagged.api(), admin.ReseedRequest{}, ignore)
 		result <- err
 	}()
 	until(t, func() error {
@@ -45,7 +45,7 @@ func testHoldCancelsReseed(t *testing.T) {
 	if err := mustReceive(t, result, "the end of the command"); err == nil {
 		t.Fatal("the reseed ended before it was interrupted")
 	}
-	held, err := lagged.api().Hold(t.Context(), admin.HoldReplayRequest{}, ignore)
+	held, err := admin.HoldReplay.Run(t.Context(), lagged.api(), admin.HoldReplayRequest{}, ignore)
 	requireNoError(t, err)
 
 	a.mustSet("after")

@@ -159,7 +159,7 @@ func testSalvageCollections(t *testing.T) {
 	}
 	n.hset("mine", fieldNames("m", 200)...) // reuses an id from the quarantined suffix
 	n.hset("touched", "since")
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}

@@ -53,7 +53,7 @@ func testSalvageDatabases(t *testing.T) {
 	if got := n.getInDB(3, "k"); got != "three" {
 		t.Fatalf("after the cut database 3 has %q", got)
 	}
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	if err != nil || len(saved) != 1 {
 		t.Fatalf("set aside: %+v, %v", saved, err)
 	}
@@ -78,7 +78,7 @@ func testSalvageSlots(t *testing.T) {
 	c.waitSettled("a")
 	_, err := n.promote(admin.PromoteRequest{Before: "SET b", AcceptCut: true})
 	requireNoError(t, err)
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	requireNoError(t, err)
 	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Apply: true}); r.Apply != 1 || r.Conflicts != 2 {
 		t.Errorf("salvage %+v", r)

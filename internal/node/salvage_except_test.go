@@ -22,7 +22,7 @@ func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix 
 		nodes.waitSettled("a")
 		_, err := lagged.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 		requireNoError(t, err)
-		saved, err := lagged.api().DivergedSuffixes(t.Context())
+		saved, err := admin.DivergedSuffixes.Run(t.Context(), lagged.api(), admin.None{})
 		requireNoError(t, err)
 		req := admin.SalvageRequest{Name: saved[0].Name, Except: except, Apply: true}
 		for range 2 {

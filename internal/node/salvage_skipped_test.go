@@ -63,7 +63,7 @@ func (c salvageCase) run(t *testing.T) {
 		}
 		client = n.inlineClient()
 	}
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	requireNoError(t, err)
 	for _, apply := range []bool{false, true, true} {
 		var conflicts []string
@@ -237,7 +237,7 @@ func testSalvageSkipsKeptRecords(t *testing.T) {
 	lost := uint64(a.logEnd().LSN - cut)
 	_, err := n.promote(admin.PromoteRequest{ToLSN: cut, AcceptCut: true})
 	requireNoError(t, err)
-	saved, err := n.api().DivergedSuffixes(t.Context())
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	requireNoError(t, err)
 	if r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Apply: true}); r.Same != 0 || r.Conflicts != 0 || r.Apply == 0 || r.Apply > lost {
 		t.Errorf("want only the keys of the last %d records: %+v", lost, r)

@@ -62,7 +62,7 @@ func TestSalvageWholeKeys(t *testing.T) {
 				_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 				requireNoError(t, err)
 				n.salvageLines(c.since)
-				saved, err := n.api().DivergedSuffixes(t.Context())
+				saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 				requireNoError(t, err)
 				for range 2 {
 					r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Keys: c.keys, Except: c.except, Apply: true})

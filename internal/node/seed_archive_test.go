@@ -375,7 +375,7 @@ func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResul
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	r, err := m.api().Reseed(ctx, req, ignore)
+	r, err := admin.Reseed.Run(ctx, m.api(), req, ignore)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -409,7 +409,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	try := func(n *member, req admin.ReseedRequest) error {
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		_, err := n.api().Reseed(ctx, req, ignore)
+		_, err := admin.Reseed.Run(ctx, n.api(), req, ignore)
 		return err
 	}
 	for _, req := range []admin.ReseedRequest{{}, {Archive: true}, {Node: "a", Archive: true}} {
@@ -462,7 +462,7 @@ func testReseedOfLagged(t *testing.T) {
 	a.backup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if _, err := lag.api().Reseed(ctx, admin.ReseedRequest{Archive: true, Only: true}, ignore); !refused(err) {
+	if _, err := admin.Reseed.Run(ctx, lag.api(), admin.ReseedRequest{Archive: true, Only: true}, ignore); !refused(err) {
 		t.Fatalf("a backup that is ahead of the delay: %v", err)
 	}
 	if at := lag.applied().LSN; at >= a.applied().LSN {

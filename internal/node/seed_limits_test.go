@@ -148,7 +148,7 @@ func TestSnapshotMustFit(t *testing.T) { bubble.Test(t, testSnapshotMustFit) }
 func testSnapshotMustFit(t *testing.T) {
 	disks := map[string]*faultfs.Disk{}
 	c, a := withTrimmedLog(t, disks)
-	plan, err := a.api().AddNode(t.Context(), admin.AddNodeRequest{Node: "d", Plan: true}, ignore)
+	plan, err := admin.AddNode.Run(t.Context(), a.api(), admin.AddNodeRequest{Node: "d", Plan: true}, ignore)
 	if e := plan.Copy; err != nil || e.Bytes < 1<<20 || e.NeededBytes <= e.Bytes || e.Rate != seedRate || e.RateAssumed {
 		t.Fatalf("the plan is %+v: %v", e, err)
 	}
@@ -169,7 +169,7 @@ func testSnapshotMustFit(t *testing.T) {
 
 	disk.SetCapacity(disk.Used() + 1<<20)
 	for _, req := range []admin.ReseedRequest{{Plan: true}, {}} {
-		if _, err := c.nodes["d"].api().Reseed(t.Context(), req, ignore); !strings.Contains(fmt.Sprint(err), "nothing was changed: the copy needs") {
+		if _, err := admin.Reseed.Run(t.Context(), c.nodes["d"].api(), req, ignore); !strings.Contains(fmt.Sprint(err), "nothing was changed: the copy needs") {
 			t.Errorf("reseed %+v: %v", req, err)
 		}
 	}
@@ -183,7 +183,7 @@ func testReseedFailsWithCause(t *testing.T) {
 	defer a.writeAt(2 * seedRate)()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if _, err := c.nodes["c"].api().Reseed(ctx, admin.ReseedRequest{}, ignore); !strings.Contains(fmt.Sprint(err), "wal.retain") {
+	if _, err := admin.Reseed.Run(ctx, c.nodes["c"].api(), admin.ReseedRequest{}, ignore); !strings.Contains(fmt.Sprint(err), "wal.retain") {
 		t.Errorf("reseed: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ func TestReseedKeepsLastCopy(t *testing.T) {
 			}
 			result := make(chan error, 1)
 			go func() {
-				_, err := b.api().Reseed(t.Context(), admin.ReseedRequest{}, ignore)
+				_, err := admin.Reseed.Run(t.Context(), b.api(), admin.ReseedRequest{}, ignore)
 				result <- err
 			}()
 			if when == "during" {

@@ -27,8 +27,8 @@ type SentinelOptions struct {
 }
 
 // sentinelView is the view of the group that this node gives Sentinel clients. It uses only what a
-// majority has reported within the tracker's window. An active is named only while it reports a live
-// lease. A node always knows its own lease, so an isolated active stops naming itself before
+// majority has reported within the tracker's window. An active is named only while it reports a
+// live lease. A node always knows its own lease, so an isolated active stops naming itself before
 // another node can be promoted. After a process pause all reports are outside the window, so no
 // active is named until the peers have been queried again (P3).
 type sentinelView struct {
@@ -134,17 +134,14 @@ func tcpAddr(addr string) string {
 
 // failoverHandler returns the handler of SENTINEL FAILOVER, a switchover that api forwards to the
 // active. It returns nil if the command is disabled.
-func (o *SentinelOptions) failoverHandler(node string, api admin.Handler) func(context.Context) error {
+func (o *SentinelOptions) failoverHandler(node string, api *admin.Server) func(context.Context) error {
 	if !o.Failover {
 		return nil
 	}
 	return func(ctx context.Context) error {
 		req := admin.SwitchoverRequest{Reason: "SENTINEL FAILOVER"}
-		done := func(error) {}
-		if a, ok := api.(admin.Auditor); ok {
-			done = a.Audit(admin.Caller{Node: node, For: "a Sentinel client"}, "switchover", req.Reason)
-		}
-		_, err := api.Switchover(ctx, req, func(admin.Event) {})
+		done := api.Audit(admin.Caller{Node: node, For: "a Sentinel client"}, "switchover", req.Reason)
+		_, err := admin.Switchover.Run(ctx, api, req, nil)
 		done(err)
 		return err
 	}
@@ -158,7 +155,7 @@ type sentinelService struct {
 
 // open registers the group with a Sentinel server: the shared one if the process hosts several
 // groups, or else a new one.
-func (g *sentinelService) open(o *Options, roles *peers.RoleTracker, renew func(), api admin.Handler, limiter *connlimit.LogLimiter, logger *slog.Logger) (err error) {
+func (g *sentinelService) open(o *Options, roles *peers.RoleTracker, renew func(), api *admin.Server, limiter *connlimit.LogLimiter, logger *slog.Logger) (err error) {
 	s := o.Sentinel
 	if o.Groups != nil {
 		g.sentinel = o.Groups.sentinel

@@ -89,7 +89,7 @@ func (c *cluster) requireExactByteCount(active string) {
 		c.t.Fatalf("verification: %+v, %v", v, err)
 	}
 	for _, name := range c.names {
-		u, err := c.nodes[active].group.API().Usage(c.t.Context(), admin.UsageRequest{Node: name}, func(admin.Event) {})
+		u, err := admin.Usage.Run(c.t.Context(), c.nodes[active].group.API(), admin.UsageRequest{Node: name}, nil)
 		if err != nil || u.Node != name || u.Total.Bytes != u.SizeLimit.Used {
 			c.t.Fatalf("node %s: the keys have %d bytes, the count is %+v: %v", name, u.Total.Bytes, u.SizeLimit, err)
 		}

@@ -101,11 +101,13 @@ func (n *Node) withSlotRoutes(api http.Handler) http.Handler {
 	if n.slots == nil {
 		return api
 	}
+	audited := admin.Options{Audit: n.group.API().Audit, Logger: n.logger}
+	claim := func(ctx context.Context, _ admin.None) error { return n.slots.ClaimAfterDataLoss(ctx) }
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.Handle("GET "+admin.PathPlacement, placementHandler(n.slots.Placement))
-	mux.Handle(admin.PathClaimSlots, admin.ActionHandler(n.group.API(), n.logger, n.slots.ClaimAfterDataLoss))
-	mux.Handle("POST "+admin.PathContains, peers.JSONHandler(n.group.API().Contains))
+	mux.Handle(admin.ClaimSlots.Path, admin.ClaimSlots.Handler(audited, claim))
+	mux.Handle("POST "+admin.PathContains, peers.JSONHandler(n.group.Contains))
 	return mux
 }
 

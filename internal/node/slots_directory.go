@@ -27,10 +27,10 @@ type ShardingOptions struct {
 
 	Listen func() (net.Listener, error) // opens the peer port
 	Hosts  []string                     // see Options.Hosts
-	// DeleteCopy implements admin.PathDeleteCopy. It must keep a group directory for which check
+	// DeleteCopy implements [admin.DeleteCopy]. It must keep a group directory for which check
 	// fails.
 	DeleteCopy func(group string, check func(dir string) error) error
-	// InstallRestored implements admin.PathInstallRestored.
+	// InstallRestored implements [admin.InstallRestored].
 	InstallRestored func(ctx context.Context, group string, req admin.InstallRequest) error
 }
 
@@ -62,10 +62,10 @@ func (g *Groups) localSlotGroups() http.Handler {
 	mux := http.NewServeMux()
 	for _, a := range o.Groups {
 		mux.Handle(admin.GroupPrefix+a.Group+"/", local)
-		deleteCopy := admin.RequestHandler(nil, o.Logger, func(ctx context.Context, req admin.DeleteCopyRequest) error {
+		deleteCopy := admin.DeleteCopy.Handler(admin.Options{Logger: o.Logger}, func(ctx context.Context, req admin.DeleteCopyRequest) error {
 			return o.DeleteCopy(a.Group, func(dir string) error { return g.directory.CheckRemovedCopy(ctx, a.Group, dir, req.Delay) })
 		})
-		mux.Handle(admin.GroupPrefix+a.Group+admin.PathDeleteCopy, deleteCopy)
+		mux.Handle(admin.GroupPrefix+a.Group+admin.DeleteCopy.Path, deleteCopy)
 	}
 	return mux
 }
@@ -76,9 +76,10 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 		return api
 	}
 	mux, local := http.NewServeMux(), g.localSlotGroups()
+	logged := admin.Options{Logger: g.o.Sharding.Logger}
 	mux.Handle("/", api)
 	mux.Handle("GET "+admin.PathPlacement, placementHandler(g.directory.Placement))
-	mux.Handle(admin.PathRemoveMachine, admin.RequestHandler(nil, g.o.Sharding.Logger, g.directory.RemoveMachine))
+	mux.Handle(admin.RemoveMachine.Path, admin.RemoveMachine.Handler(logged, g.directory.RemoveMachine))
 	mux.HandleFunc(admin.GroupPrefix+"{group}/", func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("group")
 		if to, ok := g.directory.RemoteMember(name); ok && !r.URL.Query().Has("local") && g.needsRemote(name) {
@@ -91,7 +92,7 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 		install := func(ctx context.Context, req admin.InstallRequest) error {
 			return g.o.Sharding.InstallRestored(ctx, a.Group, req)
 		}
-		mux.Handle(admin.GroupPrefix+a.Group+admin.PathInstallRestored, admin.InstallHandler(g.o.Sharding.Logger, install))
+		mux.Handle(admin.GroupPrefix+a.Group+admin.InstallRestored.Path, admin.InstallRestored.Handler(logged, install))
 	}
 	mux.HandleFunc(admin.NodePrefix+"{node}/", func(w http.ResponseWriter, r *http.Request) {
 		name, next := r.PathValue("node"), local

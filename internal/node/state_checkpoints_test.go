@@ -23,7 +23,7 @@ import (
 // checkpoint makes the node take a checkpoint.
 func (m *member) checkpoint(t *testing.T) admin.Checkpoint {
 	t.Helper()
-	r, err := m.api().Checkpoints(t.Context(), admin.CheckpointsRequest{Create: true}, ignore)
+	r, err := admin.Checkpoints.Run(t.Context(), m.api(), admin.CheckpointsRequest{Create: true}, ignore)
 	if err != nil || len(r.Checkpoints) == 0 {
 		t.Fatalf("checkpoints %+v: %v", r, err)
 	}

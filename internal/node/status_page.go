@@ -10,15 +10,18 @@ import (
 )
 
 // pageSource supplies the status page with data from a data node or a witness.
-type pageSource struct{ admin.Handler }
+type pageSource struct {
+	api     *admin.Server
+	journal *events.Log
+}
 
-func statusPage(h admin.Handler, hosts []string) http.Handler {
-	return web.Handler(web.Options{Source: pageSource{h}, Hosts: hosts})
+func statusPage(api *admin.Server, journal *events.Log, hosts []string) http.Handler {
+	return web.Handler(web.Options{Source: pageSource{api, journal}, Hosts: hosts})
 }
 
 // Status implements web.Source.
 func (s pageSource) Status(ctx context.Context) admin.ClusterStatus {
-	c, err := s.Handler.Status(ctx, false)
+	c, err := admin.Status.Run(ctx, s.api, admin.Scope{})
 	if err != nil {
 		return admin.ClusterStatus{}
 	}
@@ -27,18 +30,11 @@ func (s pageSource) Status(ctx context.Context) admin.ClusterStatus {
 
 // History implements web.Source.
 func (s pageSource) History(ctx context.Context) ([]admin.Epoch, error) {
-	if j, ok := s.Handler.(admin.Journal); ok {
-		return j.History(ctx, false)
-	}
-	return nil, nil
+	return admin.EpochHistory.Run(ctx, s.api, admin.Scope{})
 }
 
 // Events implements web.Source.
 func (s pageSource) Events(limit int) []events.Event {
-	j, ok := s.Handler.(admin.Journal)
-	if !ok {
-		return nil
-	}
-	all, _ := j.Events(0, limit)
+	all, _ := s.journal.Since(0, limit)
 	return all
 }

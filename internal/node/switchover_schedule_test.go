@@ -15,7 +15,7 @@ import (
 )
 
 func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
-	return m.group.API().Switchover(m.t.Context(), req, func(admin.Event) {})
+	return admin.Switchover.Run(m.t.Context(), m.group.API(), req, nil)
 }
 
 // outcome waits until the event journal has the result of a scheduled switchover.

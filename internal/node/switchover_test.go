@@ -81,7 +81,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	if now := c.nodes["b"].epoch(); now != epoch+1 {
 		t.Fatalf("epoch %d after %d", now, epoch)
 	}
-	history, err := c.nodes["b"].group.API().History(t.Context(), true)
+	history, err := admin.EpochHistory.Run(t.Context(), c.nodes["b"].group.API(), admin.Scope{Local: true})
 	if err != nil {
 		t.Fatal(err)
 	}

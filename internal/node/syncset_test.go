@@ -153,7 +153,9 @@ func testShrink(t *testing.T) {
 		}
 		return nil
 	})
-	requireNoError(t, b.api().Demote(t.Context(), admin.DemoteRequest{}, ignore))
+	if _, err := admin.Demote.Run(t.Context(), b.api(), admin.DemoteRequest{}, ignore); err != nil {
+		t.Fatal(err)
+	}
 	c.promote("b")
 	c.waitSyncRestored("b", 1)
 	if alarm := b.alarm(syncset.AlarmToken); alarm != "" {

@@ -42,7 +42,7 @@ func (c *cluster) tamperRow(name, row, value string) {
 func (m *member) verify(t *testing.T, req admin.VerifyRequest) (admin.VerifyResult, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	return m.api().Verify(ctx, req, ignore)
+	return admin.Verify.Run(ctx, m.api(), req, ignore)
 }
 
 // expectReplicasEqual verifies until all nodes answer, and expects them to be equal.

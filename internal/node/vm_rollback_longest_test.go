@@ -31,7 +31,7 @@ func promoteAfterVMRollback(t *testing.T, candidate string, req admin.PromoteReq
 		t.Fatal(err)
 	}
 	a := c.nodes["a"]
-	if err := a.api().Demote(t.Context(), admin.DemoteRequest{}, ignore); err != nil {
+	if _, err := admin.Demote.Run(t.Context(), a.api(), admin.DemoteRequest{}, ignore); err != nil {
 		t.Fatal(err)
 	}
 	writeMarks(t, a.group.Log, forgotten.LSN+1)

@@ -54,7 +54,7 @@ func (n *Node) MonitoringHandler() http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
-	mux.Handle("/", statusPage(n.group.API(), n.o.Hosts))
+	mux.Handle("/", statusPage(n.group.API(), n.events, n.o.Hosts))
 	health := func(path string, ok func() bool) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
 			if !ok() {

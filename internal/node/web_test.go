@@ -64,7 +64,7 @@ func testWeb(t *testing.T) {
 			t.Errorf("%s answers %d, want %d", path, code, want)
 		}
 	}
-	for _, path := range []string{admin.PathPromote, admin.PathDemote, admin.PathSwitchover, admin.PathStatus} {
+	for _, path := range []string{admin.Promote.Path, admin.Demote.Path, admin.Switchover.Path, admin.Status.Path} {
 		if code, _ := get("POST", path); code != 404 {
 			t.Errorf("%s is served over TCP: %d", path, code)
 		}

@@ -53,7 +53,7 @@ type Witness struct {
 	hooks      *hooks.Runner
 	logLimiter *connlimit.LogLimiter
 	sentinelService
-	admin http.Handler
+	admin *admin.Server
 
 	peerPositions election.PeerPositions
 	maintenance   maintenancefile.Maintenance
@@ -210,8 +210,8 @@ func (w *Witness) openComponents() (err error) {
 	if err := w.newVoter(); err != nil {
 		return err
 	}
-	w.admin = admin.NewHandler(witnessAPI{w}, w.logger)
-	return w.sentinelService.open(o, w.roster, nil, witnessAPI{w}, w.logLimiter, w.logger)
+	w.admin = w.newAdminServer()
+	return w.sentinelService.open(o, w.roster, nil, w.admin, w.logLimiter, w.logger)
 }
 
 func (w *Witness) newVoter() (err error) {

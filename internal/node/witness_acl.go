@@ -19,12 +19,14 @@ import (
 // is restricted to data nodes unless it is listed here.
 var (
 	witnessStreams = []string{peers.StreamHTTP, raftstore.KindRaft, raftstore.KindCall}
-	witnessCalls   = []string{
-		peers.PathState, peers.PathSurvey, peers.PathStatus, peers.PathRoster,
-		// Operator requests that the witness proxies.
-		peers.PathAdmin + admin.PathStatus, peers.PathAdmin + admin.PathPromote, peers.PathAdmin + admin.PathDemote, peers.PathAdmin + admin.PathSwitchover, peers.PathAdmin + admin.PathVerify, peers.PathAdmin + admin.PathHistory, peers.PathAdmin + admin.PathCheckup,
-		peers.PathAdmin + admin.PathPause, peers.PathAdmin + admin.PathDrill, peers.PathAdmin + admin.PathBackup, peers.PathAdmin + admin.PathCheckpoints, peers.PathAdmin + admin.PathReceipt,
-		peers.PathAdmin + admin.PathFailback,
+	witnessCalls   = []string{peers.PathState, peers.PathSurvey, peers.PathStatus, peers.PathRoster}
+	// witnessAdminCalls are the operator's requests that a witness may pass on. None of them reads
+	// keys or replaces data. The list is not derived from the declarations in package admin, so
+	// that a mistake there gives no access.
+	witnessAdminCalls = []string{
+		admin.Status.Path, admin.EpochHistory.Path, admin.Checkups.Path,
+		admin.Promote.Path, admin.Demote.Path, admin.Switchover.Path, admin.PauseFailover.Path, admin.ChangeFailback.Path,
+		admin.Verify.Path, admin.CheckReceipt.Path, admin.Drill.Path, admin.Backup.Path, admin.Checkpoints.Path,
 	}
 )
 
@@ -50,12 +52,22 @@ func restrictStreamsByRole(m *replicate.MeshOptions, o *Options, limiter *connli
 	}
 }
 
+// witnessMayCall reports whether a witness may request path on the peer port.
+func witnessMayCall(path string) bool {
+	if call, ok := strings.CutPrefix(path, peers.PathAdmin); ok {
+		return slices.Contains(witnessAdminCalls, call)
+	}
+	return slices.Contains(witnessCalls, path)
+}
+
 // restrictCallsByRole rejects calls that the caller's role does not allow.
 func restrictCallsByRole(o *Options, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := admin.CallerOf(r.Context()).Node
-		if !slices.Contains(witnessCalls, r.URL.Path) && !o.isDataPeer(from) {
-			peers.WriteError(w, http.StatusForbidden, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("node %s is a witness: %s is restricted to data nodes", from, strings.TrimPrefix(r.URL.Path, peers.PathAdmin))})
+		if !witnessMayCall(r.URL.Path) && !o.isDataPeer(from) {
+			call := strings.TrimPrefix(r.URL.Path, peers.PathAdmin)
+			refusal := admin.RefusedErrorf("node %s is a witness: %s is restricted to data nodes", from, call)
+			peers.WriteError(w, http.StatusForbidden, refusal)
 			return
 		}
 		next.ServeHTTP(w, r)

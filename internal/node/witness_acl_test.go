@@ -63,7 +63,7 @@ func expectNoDataAccess(t *testing.T, w *Witness) {
 		}
 		_ = s.Close()
 	}
-	for _, path := range []string{peers.PathFrames + "?lsn=0&hash=0&to=1", history.PeerSuffix + "x", peers.PathAdmin + admin.PathLog, peers.PathAdmin + admin.PathDiverged, peers.PathAdmin + admin.PathEvents} {
+	for _, path := range []string{peers.PathFrames + "?lsn=0&hash=0&to=1", history.PeerSuffix + "x", peers.PathAdmin + admin.LogFrames.Path, peers.PathAdmin + admin.DivergedSuffixes.Path, peers.PathAdmin + admin.PathEvents} {
 		r, err := w.peers.Get(t.Context(), "a", path)
 		var refused *peers.Error
 		if !errors.As(err, &refused) || refused.Status != http.StatusForbidden {

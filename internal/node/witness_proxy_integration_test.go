@@ -27,22 +27,22 @@ func TestWitnessProxiesRequests(t *testing.T) {
 	c.start("a", "b")
 	c.promote("a")
 	until(t, func() error {
-		_, err := person.PauseFailover(t.Context(), admin.PauseFailoverRequest{Reason: "new switch"})
+		_, err := admin.PauseFailover.Call(t.Context(), person, admin.PauseFailoverRequest{Reason: "new switch"}, nil)
 		return err
 	})
 	if m := c.nodes["a"].group.Maintenance.Status(); m == nil || m.Reason != "new switch" {
 		t.Errorf("the active is not paused: %+v", m)
 	}
-	if out, err := person.Checkpoints(t.Context(), admin.CheckpointsRequest{Node: "b"}, nil); err != nil || out.Node != "b" {
+	if out, err := admin.Checkpoints.Call(t.Context(), person, admin.CheckpointsRequest{Node: "b"}, nil); err != nil || out.Node != "b" {
 		t.Errorf("checkpoints of b: %+v, %v", out, err)
 	}
-	if all, err := person.EpochHistory(t.Context()); err != nil || len(all) == 0 || all[0].Holder != "a" {
+	if all, err := admin.EpochHistory.Call(t.Context(), person, admin.Scope{}); err != nil || len(all) == 0 || all[0].Holder != "a" {
 		t.Errorf("history: %+v, %v", all, err)
 	}
-	if all, err := (witnessAPI{w}).History(t.Context(), true); err != nil || len(all) > 0 {
+	if all, err := admin.EpochHistory.Run(t.Context(), w.admin, admin.Scope{Local: true}); err != nil || len(all) > 0 {
 		t.Errorf("the witness asks a node that asks it: %+v, %v", all, err)
 	}
-	if _, err := person.LogFrames(t.Context(), 1, 1); err == nil {
+	if _, err := admin.LogFrames.Call(t.Context(), person, admin.LogRange{From: 1, To: 1}); err == nil {
 		t.Error("a witness shows the log")
 	}
 }

@@ -118,12 +118,12 @@ func testWitness(t *testing.T) {
 	c.start("a")
 	c.waitSettled("b")
 	c.waitSyncRestored("b", 1)
-	if _, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{}, func(admin.Event) {}); err == nil {
+	if _, err := admin.Promote.Run(t.Context(), again.admin, admin.PromoteRequest{}, nil); err == nil {
 		t.Fatal("a witness was promoted")
 	}
 	// Commands that need data are forwarded once the witness has a session.
 	until(t, func() error {
-		_, err := (witnessAPI{again}).Promote(t.Context(), admin.PromoteRequest{Node: "a"}, func(admin.Event) {})
+		_, err := admin.Promote.Run(t.Context(), again.admin, admin.PromoteRequest{Node: "a"}, nil)
 		return err
 	})
 	c.waitSettled("a")

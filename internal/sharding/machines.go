@@ -92,7 +92,7 @@ func (d *Directory) hasLeft(node string) bool {
 	return d.hasLeftLocked(node)
 }
 
-// RemoveMachine implements [admin.PathRemoveMachine].
+// RemoveMachine implements [admin.RemoveMachine].
 func (d *Directory) RemoveMachine(_ context.Context, req admin.RemoveMachineRequest) error {
 	if !certs.ValidNodeName(req.Node) {
 		return admin.UsageErrorf("%q is not a valid node name (%s)", req.Node, certs.NodeNameRule)

@@ -80,7 +80,7 @@ func (o *Owner) addNextMember(ctx context.Context, missing []shardrestore.Member
 		// The request waits until the node has joined, and says so in its first event.
 		ctx, cancel := context.WithTimeout(ctx, addTimeout)
 		request := admin.AddNodeRequest{Node: m.Name, Addrs: []string{m.Addr}, Witness: m.Witness}
-		_, err := o.group.API().AddNode(ctx, request, func(admin.Event) { cancel() })
+		_, err := admin.AddNode.Run(ctx, o.group.API(), request, func(admin.Event) { cancel() })
 		begun := err == nil || o.group.Members.Get().Joins(m.Name)
 		if cancel(); begun {
 			return m.Name + " is " + admin.StageJoining

@@ -80,7 +80,7 @@ func switchover(t *testing.T, from, to *cluster.Node) {
 	a := from.Admin()
 	defer a.Close()
 	cluster.Until(t, limit, func() error { // refused until the target has caught up
-		_, err := a.Switchover(ctx, admin.SwitchoverRequest{To: to.Name, Reason: "test"}, nil)
+		_, err := admin.Switchover.Call(ctx, a, admin.SwitchoverRequest{To: to.Name, Reason: "test"}, nil)
 		return err
 	})
 }

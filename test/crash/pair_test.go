@@ -129,7 +129,7 @@ func (p *pair) runWorkload() error {
 			return nil
 		}},
 		{"switchover", func() error {
-			return p.retry("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
+			return p.retry("switchover to a", func() error { return b.post(admin.Switchover.Path, admin.SwitchoverRequest{To: "a"}) })
 		}},
 		{"settling again", func() error { return p.waitSettled("a") }},
 		{"replicated writes again", func() error {
@@ -159,7 +159,7 @@ func (p *pair) runWorkload() error {
 		}},
 		{"follows again", func() error { return errors.Join(p.write(b, 4), p.waitSettled("b")) }},
 		{"promotion of the seeded one", func() error {
-			return p.retry("switchover to a", func() error { return b.post(admin.PathSwitchover, admin.SwitchoverRequest{To: "a"}) })
+			return p.retry("switchover to a", func() error { return b.post(admin.Switchover.Path, admin.SwitchoverRequest{To: "a"}) })
 		}},
 		{"last writes", func() error { return errors.Join(p.waitSettled("a"), p.write(a, 4)) }},
 		{"last stop", func() error { return errors.Join(a.stop(), b.stop()) }},

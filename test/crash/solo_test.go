@@ -122,7 +122,7 @@ func (s *solo) runWorkload() {
 	s.must(s.host.stop())
 	s.start()
 	s.write(6, 3)
-	s.must(s.host.post(admin.PathDemote, admin.DemoteRequest{Reason: "test"}))
+	s.must(s.host.post(admin.Demote.Path, admin.DemoteRequest{Reason: "test"}))
 	s.must(s.host.promote(admin.PromoteRequest{Reason: "test"}))
 	s.must(s.host.waitActive())
 	s.model.epoch("a", s.host.status().Epoch)

@@ -29,8 +29,8 @@ func directoryAnswers(t *testing.T, row func(listener, who, sends, answer string
 	type request struct{ method, path, body string }
 	requests := []request{
 		{"GET", "/reports", ""},
-		{"GET", admin.GroupPrefix + "g1" + admin.PathStatus, ""},
-		{"POST", admin.GroupPrefix + "g1" + admin.PathVerify, "{}"},
+		{"GET", admin.GroupPrefix + "g1" + admin.Status.Path, ""},
+		{"POST", admin.GroupPrefix + "g1" + admin.Verify.Path, "{}"},
 		{"POST", "/publish/g1", "[]"},
 	}
 	to := sharding.Endpoint{Node: "a", Addr: s.loadConfig("a").PeerAddr()}

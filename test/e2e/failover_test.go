@@ -169,7 +169,7 @@ func TestDivergedSuffix(t *testing.T) {
 	a.WaitCaughtUp(b, 30*time.Second)
 	adm := a.Admin()
 	defer adm.Close()
-	saved, err := adm.DivergedSuffixes(ctx)
+	saved, err := admin.DivergedSuffixes.Call(ctx, adm, admin.None{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func TestDivergedSuffix(t *testing.T) {
 	}
 	// Verify writes a record, which can time out on a slow disk.
 	cluster.Until(t, time.Minute, func() error {
-		v, err := adm.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+		v, err := admin.Verify.Call(ctx, adm, admin.VerifyRequest{WaitSeconds: 60}, nil)
 		if err == nil && !v.OK {
 			t.Fatalf("copies differ: %v %+v", v.Notes, v.Nodes)
 		}
@@ -230,7 +230,7 @@ func TestSwitchover(t *testing.T) {
 		adm := active.Admin()
 		var r admin.PromoteResult
 		cluster.Until(t, 30*time.Second, func() (err error) {
-			r, err = adm.Switchover(context.Background(), admin.SwitchoverRequest{To: name}, nil)
+			r, err = admin.Switchover.Call(context.Background(), adm, admin.SwitchoverRequest{To: name}, nil)
 			return err
 		})
 		adm.Close()

@@ -87,7 +87,7 @@ func TestReload(t *testing.T) {
 	if err := after.WithTimeout(time.Minute).Eval(t.Context(), "while true do end", nil).Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR") {
 		t.Errorf("a script without an end: %v", err)
 	}
-	if err := a.Demote(t.Context(), admin.DemoteRequest{Reason: "test"}, nil); err != nil {
+	if _, err := admin.Demote.Call(t.Context(), a, admin.DemoteRequest{Reason: "test"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error {

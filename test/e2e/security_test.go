@@ -127,7 +127,7 @@ hooks: {on_role_change: [/bin/cat]}
 	})
 	_ = reader.Close()
 	a := admin.NewClient(in("run/admin.sock"))
-	if _, err := a.Promote(ctx, admin.PromoteRequest{Reason: "drill"}, nil); err != nil {
+	if _, err := admin.Promote.Call(ctx, a, admin.PromoteRequest{Reason: "drill"}, nil); err != nil {
 		t.Error(err)
 	}
 	a.Close()

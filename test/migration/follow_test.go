@@ -91,7 +91,7 @@ func waitImportCaughtUp(t testing.TB, c *cluster.Cluster) {
 				continue
 			}
 			a := n.Admin()
-			r, err := a.Follow(context.Background(), admin.FollowRequest{Do: admin.FollowStatus}, nil)
+			r, err := admin.Follow.Call(context.Background(), a, admin.FollowRequest{Do: admin.FollowStatus}, nil)
 			a.Close()
 			if err != nil || !r.Linked || r.Behind != 0 {
 				return fmt.Errorf("%+v, %w", r, errors.Join(err, errors.New("not close")))
@@ -185,7 +185,7 @@ func TestCutOverKilled(t *testing.T) {
 		go func() {
 			client := a.Admin()
 			defer client.Close()
-			_, err := client.Follow(ctx, admin.FollowRequest{Do: admin.FollowCutOver}, nil)
+			_, err := admin.Follow.Call(ctx, client, admin.FollowRequest{Do: admin.FollowCutOver}, nil)
 			asked <- err
 		}()
 		// Randomizes the time of the kill.
@@ -339,7 +339,7 @@ func TestAnotherStream(t *testing.T) {
 	}
 	operator := a.Admin()
 	defer operator.Close()
-	if r, err := operator.Follow(t.Context(), admin.FollowRequest{Do: admin.FollowStatus}, nil); err != nil || r.Behind >= 0 {
+	if r, err := admin.Follow.Call(t.Context(), operator, admin.FollowRequest{Do: admin.FollowStatus}, nil); err != nil || r.Behind >= 0 {
 		t.Errorf("the distance to another stream: %+v, %v", r, err)
 	}
 	if out, err := replctl(t, a, "import", "--cut-over"); err == nil || !strings.Contains(out+err.Error(), "new replication ID") {

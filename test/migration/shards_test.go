@@ -252,7 +252,7 @@ func TestRedisClusterIntoPlainGroup(t *testing.T) {
 	defer api.Close()
 	var state admin.ShardedImport
 	for _, action := range []string{admin.FollowInspect, admin.FollowCatchUp, admin.FollowSeal} {
-		r, err := api.Follow(t.Context(), admin.FollowRequest{Do: action, ID: state.ID, Offsets: state.Offsets}, nil)
+		r, err := admin.Follow.Call(t.Context(), api, admin.FollowRequest{Do: action, ID: state.ID, Offsets: state.Offsets}, nil)
 		if err != nil {
 			t.Fatal(action, err)
 		}

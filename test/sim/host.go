@@ -351,15 +351,15 @@ func (p *process) status() admin.NodeStatus {
 }
 
 // post sends a request to the process's admin API.
-func (p *process) post(ctx context.Context, to string, req any) (admin.Event, error) {
+func (p *process) post(ctx context.Context, to string, req any) (outcome, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return admin.Event{}, err
+		return outcome{}, err
 	}
 	w := httptest.NewRecorder()
 	p.node.AdminHandler().ServeHTTP(w, httptest.NewRequest("POST", to, bytes.NewReader(body)).WithContext(ctx))
 	for lines := json.NewDecoder(w.Body); ; {
-		var e admin.Event
+		var e outcome
 		if err := lines.Decode(&e); err != nil {
 			return e, fmt.Errorf("%s: %w", to, err)
 		}
@@ -370,4 +370,10 @@ func (p *process) post(ctx context.Context, to string, req any) (admin.Event, er
 			return e, nil
 		}
 	}
+}
+
+// outcome is the last event of an admin request, with the only result that the simulation reads.
+type outcome struct {
+	admin.Event
+	Verify *admin.VerifyResult `json:"verify"`
 }

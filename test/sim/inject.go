@@ -122,7 +122,7 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		l.promoteAsync(h, admin.PromoteRequest{AllowDataLoss: true, Reason: consentReason + "by hand"})
 		done()
 	case Switchover:
-		l.post(h, admin.PathSwitchover, admin.SwitchoverRequest{To: h.name})
+		l.post(h, admin.Switchover.Path, admin.SwitchoverRequest{To: h.name})
 		done()
 	case NoWitness:
 		l.witness.down(faultfs.Random(r.Uint64()), e.For, done)
@@ -136,8 +136,8 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		lasting(callAll(undo))
 	case Pause:
 		l.count(func(s *Stats) { s.Paused++ })
-		l.post(h, admin.PathPause, admin.PauseFailoverRequest{Reason: "for a test"})
-		l.after(e.For, func() { l.post(h, admin.PathPause, admin.PauseFailoverRequest{Resume: true}) })
+		l.post(h, admin.PauseFailover.Path, admin.PauseFailoverRequest{Reason: "for a test"})
+		l.after(e.For, func() { l.post(h, admin.PauseFailover.Path, admin.PauseFailoverRequest{Resume: true}) })
 		done()
 	case Join:
 		l.goroutines.Go(func() { l.join(h, peer, e.Arg == 1) })
@@ -147,7 +147,7 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		done()
 	case Demote:
 		if a := l.active(); a != nil {
-			l.post(a, admin.PathDemote, admin.DemoteRequest{Reason: "for a test"})
+			l.post(a, admin.Demote.Path, admin.DemoteRequest{Reason: "for a test"})
 		}
 		done()
 	}
@@ -330,7 +330,7 @@ func (l *simulation) post(h *host, to string, req any) {
 		switch {
 		case err != nil:
 			l.log.logf("%s at %s: %v", to, h.name, err)
-		case to == admin.PathSwitchover:
+		case to == admin.Switchover.Path:
 			l.count(func(s *Stats) { s.Switchovers++ })
 		}
 	})

@@ -74,9 +74,9 @@ func (l *simulation) join(h, old *host, replace bool) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		if a.name == req.Replaces {
 			// If this fails, the next command is refused.
-			_, _ = p.post(ctx, admin.PathSwitchover, admin.SwitchoverRequest{})
+			_, _ = p.post(ctx, admin.Switchover.Path, admin.SwitchoverRequest{})
 		}
-		_, err := p.post(ctx, admin.PathAdd, req)
+		_, err := p.post(ctx, admin.AddNode.Path, req)
 		cancel()
 		if l.log.logf("%+v at %s: %v", req, a.name, err); err == nil {
 			return

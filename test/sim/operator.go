@@ -81,7 +81,7 @@ func (l *simulation) resume() {
 		for !l.stopping() {
 			for _, p := range l.up() {
 				if f := p.status().Failover; f != nil && f.Paused != nil {
-					l.post(p.h, admin.PathPause, admin.PauseFailoverRequest{Resume: true})
+					l.post(p.h, admin.PauseFailover.Path, admin.PauseFailoverRequest{Resume: true})
 				}
 			}
 			l.sleep(2 * time.Second)

@@ -28,7 +28,7 @@ func (l *simulation) remove(h *host) {
 	l.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		if _, err := p.post(ctx, admin.PathRemove, admin.RemoveNodeRequest{Node: h.name, WithoutFailover: true}); err != nil {
+		if _, err := p.post(ctx, admin.RemoveNode.Path, admin.RemoveNodeRequest{Node: h.name, WithoutFailover: true}); err != nil {
 			l.log.logf("%s is not removed at %s: %v", h.name, a.name, err)
 			return
 		}

@@ -302,7 +302,7 @@ func (l *simulation) compare(again bool) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute+2*l.c.Lag)
 	defer cancel()
-	e, err := a.running().post(ctx, admin.PathVerify, admin.VerifyRequest{})
+	e, err := a.running().post(ctx, admin.Verify.Path, admin.VerifyRequest{})
 	if agree := err == nil && e.Verify != nil && e.Verify.OK; !agree {
 		if again && l.anyCorrupted() {
 			return false

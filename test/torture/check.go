@@ -106,7 +106,7 @@ func (p *scenarioRun) verify() error {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 2*time.Minute)
 	defer cancel()
-	v, err := p.active.Admin().Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+	v, err := admin.Verify.Call(ctx, p.active.Admin(), admin.VerifyRequest{WaitSeconds: 60}, nil)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

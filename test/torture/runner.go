@@ -173,7 +173,7 @@ func (p *scenarioRun) promoteWith(n *node, req admin.PromoteRequest) error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		req.Reason = "torture"
-		r, err := n.Admin().Promote(ctx, req, nil)
+		r, err := admin.Promote.Call(ctx, n.Admin(), req, nil)
 		if err != nil && len(r.Reasons) > 0 {
 			err = fmt.Errorf("%w: %s", err, strings.Join(r.Reasons, "; "))
 		}

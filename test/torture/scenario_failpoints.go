@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/internal/operate/admin"
 )
 
 func failpointScenario() scenario {
@@ -189,7 +190,7 @@ func (p *scenarioRun) tryPromote(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	if _, err := n.Admin().Promote(ctx, promoteRequest, nil); err != nil {
+	if _, err := admin.Promote.Call(ctx, n.Admin(), promoteRequest, nil); err != nil {
 		return err
 	}
 	p.active = n

@@ -44,7 +44,7 @@ func (p *scenarioRun) switchover(to *node) error {
 	err := p.awaitProgress(60*time.Second, "switchover to "+to.Name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
-		_, err := p.active.Admin().Switchover(ctx, admin.SwitchoverRequest{To: to.Name, Reason: "torture"}, nil)
+		_, err := admin.Switchover.Call(ctx, p.active.Admin(), admin.SwitchoverRequest{To: to.Name, Reason: "torture"}, nil)
 		if s, statusErr := to.Status(ctx); statusErr == nil && s.Role == admin.RoleActive {
 			return nil // it succeeded even if the reply was lost
 		}

@@ -101,9 +101,9 @@ func (p *scenarioRun) retryReplace(group string, old, spare *node) error {
 		defer cancel()
 		if st, _ := at.Status(ctx, false); st.Active == old.Name {
 			// If this fails, the next command is refused.
-			_, _ = at.Switchover(ctx, admin.SwitchoverRequest{}, nil)
+			_, _ = admin.Switchover.Call(ctx, at, admin.SwitchoverRequest{}, nil)
 		}
-		_, err := at.AddNode(ctx, admin.AddNodeRequest{Node: spare.Name, Addrs: []string{spare.Addr}, Replaces: old.Name}, nil)
+		_, err := admin.AddNode.Call(ctx, at, admin.AddNodeRequest{Node: spare.Name, Addrs: []string{spare.Addr}, Replaces: old.Name}, nil)
 		return err
 	})
 }

@@ -137,7 +137,7 @@ func (p *scenarioRun) promoteOnBothSides(x *firewall) error {
 	defer cancel()
 	alone := make(chan error, 1)
 	go func() {
-		r, err := old.Admin().Promote(ctx, promoteRequest, nil)
+		r, err := admin.Promote.Call(ctx, old.Admin(), promoteRequest, nil)
 		if err == nil && !r.Already {
 			err = fmt.Errorf("isolated node %s was promoted to epoch %d (H8)", old.Name, r.Epoch)
 			alone <- err
@@ -178,7 +178,7 @@ func (p *scenarioRun) isolateStandby(x *firewall) error {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 	defer cancel()
-	r, err := victim.Admin().Promote(ctx, promoteRequest, nil)
+	r, err := admin.Promote.Call(ctx, victim.Admin(), promoteRequest, nil)
 	var refused *admin.Error
 	if err == nil {
 		return fmt.Errorf("isolated node %s was promoted to epoch %d (H8)", victim.Name, r.Epoch)

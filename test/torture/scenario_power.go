@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/failpoint"
+	"repld/internal/operate/admin"
 	"repld/test/support/proc"
 	"repld/wal"
 )
@@ -94,7 +95,7 @@ func (p *scenarioRun) startPromotion(n *node) func() (wal.Epoch, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		_, _ = n.Admin().Promote(ctx, promoteRequest, nil) // usually interrupted by the power cut
+		_, _ = admin.Promote.Call(ctx, n.Admin(), promoteRequest, nil) // usually interrupted by the power cut
 	}()
 	p.pause(p.randomDuration(60 * time.Millisecond))
 	return func() (wal.Epoch, error) {

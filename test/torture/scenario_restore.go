@@ -232,7 +232,7 @@ func (c *restoreRun) addRecoveryPoint() error {
 	err := c.until(60*time.Second, "the active reports its digest", func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, 30*time.Second)
 		defer cancel()
-		v, err := c.active.Admin().Verify(ctx, admin.VerifyRequest{}, nil)
+		v, err := admin.Verify.Call(ctx, c.active.Admin(), admin.VerifyRequest{}, nil)
 		if err != nil {
 			return err
 		}
@@ -263,7 +263,7 @@ func (c *restoreRun) backup(faults bool) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	go func() {
-		_, err := n.Admin().Backup(ctx, admin.BackupRequest{Note: "torture"}, nil)
+		_, err := admin.Backup.Call(ctx, n.Admin(), admin.BackupRequest{Note: "torture"}, nil)
 		made <- err
 	}()
 	if victim > 0 {
@@ -295,7 +295,7 @@ func (c *restoreRun) backup(faults bool) error {
 		return nil
 	}
 	return c.until(60*time.Second, "a backup succeeds", func() error {
-		_, err := n.Admin().Backup(ctx, admin.BackupRequest{Note: "torture, again"}, nil)
+		_, err := admin.Backup.Call(ctx, n.Admin(), admin.BackupRequest{Note: "torture, again"}, nil)
 		return err
 	})
 }

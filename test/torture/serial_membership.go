@@ -86,7 +86,7 @@ func (r *serialRound) beginAdd(at, m *member) {
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 			defer cancel()
 			request := admin.AddNodeRequest{Node: m.Name, Addrs: []string{m.Addr}, AllGroups: true}
-			_, err := at.Admin().ForGroup(group).AddNode(ctx, request, func(admin.Event) { cancel() })
+			_, err := admin.AddNode.Call(ctx, at.Admin().ForGroup(group), request, func(admin.Event) { cancel() })
 			r.log.Info("add interrupted", "group", group, "error", err)
 		})
 	}

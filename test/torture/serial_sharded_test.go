@@ -147,7 +147,7 @@ func (r *initRun) awaitAllCopies() {
 
 func (r *initRun) epochs(g *sharded.Group) (all []admin.Epoch) {
 	r.retry(func() (err error) {
-		all, err = g.Active().ForGroup(g.Name).Admin().EpochHistory(r.t.Context())
+		all, err = admin.EpochHistory.Call(r.t.Context(), g.Active().ForGroup(g.Name).Admin(), admin.Scope{})
 		return err
 	})
 	return all
@@ -184,7 +184,7 @@ func (r *initRun) restoreShards() {
 		active := g.Active()
 		var live admin.NodeDigest
 		r.retry(func() error {
-			result, err := active.ForGroup(g.Name).Admin().Verify(r.t.Context(), admin.VerifyRequest{}, nil)
+			result, err := admin.Verify.Call(r.t.Context(), active.ForGroup(g.Name).Admin(), admin.VerifyRequest{}, nil)
 			if err == nil && !result.OK {
 				return fmt.Errorf("the copies were not compared: %+v", result)
 			} else if err == nil {

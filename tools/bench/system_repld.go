@@ -95,7 +95,7 @@ func (r *deployment) cluster(ctx context.Context, o options, dir string, data in
 	// A new cluster rejects the promotion until all nodes have connected.
 	var last error
 	err := poll(ctx, r, func(ctx context.Context) bool {
-		_, last = nodes[0].admin.Promote(ctx, admin.PromoteRequest{Reason: "benchmark"}, nil)
+		_, last = admin.Promote.Call(ctx, nodes[0].admin, admin.PromoteRequest{Reason: "benchmark"}, nil)
 		return last == nil
 	})
 	if err != nil {

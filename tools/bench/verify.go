@@ -79,7 +79,7 @@ func loadDuringVerify(ctx context.Context, c *admin.Client, rate int64, run *dep
 		defer close(ended)
 		first := true
 		for !over.Load() && ctx.Err() == nil {
-			v, err := c.Verify(ctx, admin.VerifyRequest{BytesPerSec: rate, WaitSeconds: time.Hour.Seconds()}, func(admin.Event) {
+			v, err := admin.Verify.Call(ctx, c, admin.VerifyRequest{BytesPerSec: rate, WaitSeconds: time.Hour.Seconds()}, func(admin.Event) {
 				if first {
 					first = false
 					close(began)

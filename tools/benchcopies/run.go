@@ -51,7 +51,7 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, b.stop()) }()
-	if _, err := b.admin.Backup(ctx, admin.BackupRequest{Note: "empty"}, nil); err != nil {
+	if _, err := admin.Backup.Call(ctx, b.admin, admin.BackupRequest{Note: "empty"}, nil); err != nil {
 		return r, err
 	}
 	b.logf("loading %d keys of %d bytes", b.keys(), valueBytes)
@@ -268,7 +268,7 @@ func (b *bench) waitArchived(ctx context.Context, to wal.LSN) error {
 // backup makes a backup and measures the node's memory.
 func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, err error) {
 	above, err = b.memoryGrowth(func() error {
-		r, err = b.admin.Backup(ctx, admin.BackupRequest{}, nil)
+		r, err = admin.Backup.Call(ctx, b.admin, admin.BackupRequest{}, nil)
 		return err
 	})
 	return r, above, err
@@ -296,7 +296,7 @@ func (b *bench) memoryGrowth(do func() error) (int64, error) {
 // (state.cache).
 func (b *bench) measureVerify(ctx context.Context) (int64, error) {
 	pass := func() error {
-		v, err := b.admin.Verify(ctx, admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
+		v, err := admin.Verify.Call(ctx, b.admin, admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
 		if err == nil && !v.OK {
 			err = fmt.Errorf("verify: %v", v.Notes)
 		}

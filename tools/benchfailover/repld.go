@@ -162,6 +162,6 @@ func (c *repldCluster) switchover() error {
 	defer cancel()
 	api := admin.NewClient(c.admin(a))
 	defer api.Close()
-	_, err = api.Switchover(ctx, admin.SwitchoverRequest{Reason: "benchmark"}, nil)
+	_, err = admin.Switchover.Call(ctx, api, admin.SwitchoverRequest{Reason: "benchmark"}, nil)
 	return err
 }

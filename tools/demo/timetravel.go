@@ -248,7 +248,7 @@ func (d *demo) salvageAll(ctx context.Context) (salvaged, conflicts uint64, err 
 // salvage runs replctl salvage apply on a node's most recently quarantined records.
 func (d *demo) salvage(ctx context.Context, name string) (admin.SalvageResult, error) {
 	var r admin.SalvageResult
-	all, err := d.nodes[name].Admin().DivergedSuffixes(ctx)
+	all, err := admin.DivergedSuffixes.Call(ctx, d.nodes[name].Admin(), admin.None{})
 	if err != nil || len(all) == 0 {
 		return r, fmt.Errorf("%s has set nothing aside: %w", name, err)
 	}

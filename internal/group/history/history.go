@@ -86,7 +86,7 @@ func (h *History) mergePeerEpochs(ctx context.Context, known map[wal.Epoch]admin
 	answers, errs := make([][]admin.Epoch, len(others)), make([]error, len(others))
 	for i, p := range others {
 		all.Go(func() {
-			errs[i] = h.o.Peers.Call(ctx, p, peers.PathAdmin+admin.PathHistory+"?local=1", nil, &answers[i])
+			errs[i] = h.o.Peers.Call(ctx, p, peers.PathAdmin+admin.EpochHistory.URL(admin.Scope{Local: true}), nil, &answers[i])
 		})
 	}
 	all.Wait()

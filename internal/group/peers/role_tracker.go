@@ -51,8 +51,8 @@ type TimedProfile struct {
 	RequestedAt time.Time
 }
 
-// RoleTracker tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns of a
-// role change in half a round trip and notices an unresponsive peer. The tracker only informs
+// RoleTracker tracks the roles of all nodes. It keeps a long poll open to each peer, so it learns
+// of a role change in half a round trip and notices an unresponsive peer. The tracker only informs
 // clients; it does not decide which node may write. A node without a Sentinel API polls only the
 // peers that it needs.
 type RoleTracker struct {
@@ -76,8 +76,8 @@ type RoleTracker struct {
 	}
 }
 
-// NewRoleTracker returns a RoleTracker. redirectsTo reports whether this node would direct its clients to a
-// peer if that peer were the active.
+// NewRoleTracker returns a RoleTracker. redirectsTo reports whether this node would direct its
+// clients to a peer if that peer were the active.
 func NewRoleTracker(self func() Profile, p *Client, redirectsTo func(peer string) bool, interval time.Duration) *RoleTracker {
 	r := &RoleTracker{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval}
 	r.ask = func(ctx context.Context, peer string, in profileRequest, out *Profile) error {

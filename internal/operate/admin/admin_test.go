@@ -29,35 +29,35 @@ type fakeHandler struct {
 	demoted  admin.DemoteRequest
 }
 
-func (f *fakeHandler) Status(_ context.Context, local bool) (admin.ClusterStatus, error) {
-	f.local = local
-	return admin.ClusterStatus{Cluster: "shop", ReportedBy: "a", Nodes: []admin.NodeStatus{{Node: "a", Durable: wal.Position{Epoch: 1, LSN: 7, Hash: 0xfedcba9876543210}}}}, nil
+// server returns the admin API of an active named node.
+func (f *fakeHandler) server(node string) *admin.Server {
+	s := admin.NewServer(admin.Options{Node: node, Active: func() bool { return true }})
+	admin.Status.Handle(s, func(_ context.Context, of admin.Scope) (admin.ClusterStatus, error) {
+		f.local = of.Local
+		own := admin.NodeStatus{Node: "a", Durable: wal.Position{Epoch: 1, LSN: 7, Hash: 0xfedcba9876543210}}
+		return admin.ClusterStatus{Cluster: "shop", ReportedBy: "a", Nodes: []admin.NodeStatus{own}}, nil
+	})
+	admin.Promote.Handle(s, func(_ context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+		return f.promote(req, emit)
+	})
+	admin.Demote.Handle(s, func(_ context.Context, req admin.DemoteRequest, _ func(admin.Event)) (admin.None, error) {
+		f.demoted = req
+		return admin.None{}, nil
+	})
+	admin.Switchover.Handle(s, func(context.Context, admin.SwitchoverRequest, func(admin.Event)) (admin.PromoteResult, error) {
+		return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "no active"}
+	})
+	admin.Verify.Handle(s, func(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
+		return f.verify, nil
+	})
+	admin.DivergedSuffixes.Handle(s, func(context.Context, admin.None) ([]admin.DivergedSuffix, error) { return nil, nil })
+	admin.LogFrames.Handle(s, func(_ context.Context, r admin.LogRange) ([]admin.LogFrame, error) {
+		f.from, f.to = r.From, r.To
+		return []admin.LogFrame{{First: r.From, Last: r.To}}, nil
+	})
+	admin.HandleReady(s, func() error { return f.ready })
+	return s
 }
-
-func (f *fakeHandler) Promote(_ context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	return f.promote(req, emit)
-}
-
-func (f *fakeHandler) Demote(_ context.Context, req admin.DemoteRequest, _ func(admin.Event)) error {
-	f.demoted = req
-	return nil
-}
-
-func (f *fakeHandler) Switchover(context.Context, admin.SwitchoverRequest, func(admin.Event)) (admin.PromoteResult, error) {
-	return admin.PromoteResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "no active"}
-}
-
-func (f *fakeHandler) Verify(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {
-	return f.verify, nil
-}
-func (f *fakeHandler) DivergedSuffixes(context.Context) ([]admin.DivergedSuffix, error) {
-	return nil, nil
-}
-func (f *fakeHandler) LogFrames(_ context.Context, from, to wal.LSN) ([]admin.LogFrame, error) {
-	f.from, f.to = from, to
-	return []admin.LogFrame{{First: from, Last: to}}, nil
-}
-func (f *fakeHandler) Ready(context.Context) error { return f.ready }
 
 // serve starts h on a unix socket and returns its path.
 func serve(t *testing.T, h http.Handler) string {
@@ -76,7 +76,7 @@ func serve(t *testing.T, h http.Handler) string {
 
 func client(t *testing.T, f *fakeHandler) *admin.Client {
 	t.Helper()
-	c := admin.NewClient(serve(t, admin.NewHandler(f, nil)))
+	c := admin.NewClient(serve(t, f.server("b")))
 	t.Cleanup(c.Close)
 	return c
 }
@@ -88,10 +88,10 @@ func TestQueries(t *testing.T) {
 	if err != nil || st.Cluster != "shop" || !f.local || st.Nodes[0].Durable.Hash != 0xfedcba9876543210 {
 		t.Fatalf("status: %+v, local %v, %v", st, f.local, err)
 	}
-	if out, err := c.LogFrames(t.Context(), 3, 9); err != nil || len(out) != 1 || f.from != 3 || f.to != 9 {
+	if out, err := admin.LogFrames.Call(t.Context(), c, admin.LogRange{From: 3, To: 9}); err != nil || len(out) != 1 || f.from != 3 || f.to != 9 {
 		t.Fatalf("log: %+v %v", out, err)
 	}
-	if out, err := c.DivergedSuffixes(t.Context()); err != nil || len(out) != 0 {
+	if out, err := admin.DivergedSuffixes.Call(t.Context(), c, admin.None{}); err != nil || len(out) != 0 {
 		t.Fatalf("diverged: %+v %v", out, err)
 	}
 	if err := c.Ready(t.Context()); err != nil {
@@ -112,7 +112,7 @@ func TestPromoteRefused(t *testing.T) {
 	}}
 	c := client(t, f)
 	var lines []string
-	out, err := c.Promote(t.Context(), admin.PromoteRequest{Node: "b"}, func(e admin.Event) { lines = append(lines, e.Message) })
+	out, err := admin.Promote.Call(t.Context(), c, admin.PromoteRequest{Node: "b"}, func(e admin.Event) { lines = append(lines, e.Message) })
 	var fault *admin.Error
 	if !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
 		t.Fatalf("error %v, want code refused", err)
@@ -129,7 +129,7 @@ func TestStreamEndsEarly(t *testing.T) {
 	})
 	c := admin.NewClient(serve(t, h))
 	defer c.Close()
-	_, err := c.Promote(t.Context(), admin.PromoteRequest{}, nil)
+	_, err := admin.Promote.Call(t.Context(), c, admin.PromoteRequest{}, nil)
 	var fault *admin.Error
 	if !errors.As(err, &fault) || fault.Code != admin.CodeFailed || !strings.Contains(fault.Message, "before the node reported") {
 		t.Fatalf("error %v", err)
@@ -154,17 +154,17 @@ func TestRequestFromDisconnectedClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	body := `{"reason":"old"}`
-	_, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", admin.PathPromote, len(body), body)
+	_, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", admin.Promote.Path, len(body), body)
 	if err = errors.Join(err, conn.Close()); err != nil {
 		t.Fatal(err)
 	}
-	s := &http.Server{Handler: admin.NewHandler(f, nil)} // the node wakes up
+	s := &http.Server{Handler: f.server("b")} // the node wakes up
 	done := make(chan struct{})
 	go func() { defer close(done); _ = s.Serve(l) }()
 	t.Cleanup(func() { s.Close(); <-done })
 	c := admin.NewClient(path)
 	defer c.Close()
-	if _, err := c.Promote(t.Context(), admin.PromoteRequest{Reason: "new"}, nil); err != nil {
+	if _, err := admin.Promote.Call(t.Context(), c, admin.PromoteRequest{Reason: "new"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Shutdown(t.Context()); err != nil { // both were answered
@@ -178,33 +178,33 @@ func TestRequestFromDisconnectedClient(t *testing.T) {
 func TestOtherOperations(t *testing.T) {
 	f := &fakeHandler{verify: admin.VerifyResult{OK: true}}
 	c := client(t, f)
-	if err := c.Demote(t.Context(), admin.DemoteRequest{Node: "a", Reason: "test"}, nil); err != nil || f.demoted.Reason != "test" {
+	if _, err := admin.Demote.Call(t.Context(), c, admin.DemoteRequest{Node: "b", Reason: "test"}, nil); err != nil || f.demoted.Reason != "test" {
 		t.Fatalf("demote: %+v %v", f.demoted, err)
 	}
-	if out, err := c.Verify(t.Context(), admin.VerifyRequest{}, nil); err != nil || !out.OK {
+	if out, err := admin.Verify.Call(t.Context(), c, admin.VerifyRequest{}, nil); err != nil || !out.OK {
 		t.Fatalf("verify: %+v %v", out, err)
 	}
 	var fault *admin.Error
-	if _, err := c.Switchover(t.Context(), admin.SwitchoverRequest{}, nil); !errors.As(err, &fault) || fault.Code != admin.CodeNoActive {
+	if _, err := admin.Switchover.Call(t.Context(), c, admin.SwitchoverRequest{}, nil); !errors.As(err, &fault) || fault.Code != admin.CodeNoActive {
 		t.Fatalf("switchover: %v", err)
 	}
 }
 
 func TestServerRefuses(t *testing.T) {
-	h := admin.NewHandler(&fakeHandler{}, nil)
+	h := new(fakeHandler).server("b")
 	for _, tc := range []struct {
 		name, method, path, body string
 		status                   int
 		says                     string
 	}{
-		{"method", "GET", admin.PathPromote, "", 405, "takes POST"},
-		{"method of a question", "DELETE", admin.PathStatus, "", 405, "takes GET"},
-		{"unknown field", "POST", admin.PathPromote, `{"force":true}`, 400, `unknown field`},
-		{"two values", "POST", admin.PathDemote, `{} {}`, 400, "more than one"},
-		{"too large", "POST", admin.PathDemote, `{"reason":"` + strings.Repeat("x", 70<<10) + `"}`, 400, "too large"},
-		{"long reason", "POST", admin.PathDemote, `{"reason":"` + strings.Repeat("x", 2<<10) + `"}`, 400, "reason of 2048 bytes"},
-		{"not json", "POST", admin.PathDemote, `plan`, 400, "decode request"},
-		{"lsn", "GET", admin.PathLog + "?from=-1", "", 400, "not an LSN"},
+		{"method", "GET", admin.Promote.Path, "", 405, "takes POST"},
+		{"method of a question", "DELETE", admin.Status.Path, "", 405, "takes GET"},
+		{"unknown field", "POST", admin.Promote.Path, `{"force":true}`, 400, `unknown field`},
+		{"two values", "POST", admin.Demote.Path, `{} {}`, 400, "more than one"},
+		{"too large", "POST", admin.Demote.Path, `{"reason":"` + strings.Repeat("x", 70<<10) + `"}`, 400, "too large"},
+		{"long reason", "POST", admin.Demote.Path, `{"reason":"` + strings.Repeat("x", 2<<10) + `"}`, 400, "reason of 2048 bytes"},
+		{"not json", "POST", admin.Demote.Path, `plan`, 400, "decode request"},
+		{"lsn", "GET", admin.LogFrames.Path + "?from=-1", "", 400, "not an LSN"},
 		{"path", "GET", "/v2/status", "", 404, "no such path"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

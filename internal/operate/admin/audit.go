@@ -9,12 +9,6 @@ import (
 	"repld/internal/base/platform"
 )
 
-// Auditor is an optional extension of Handler that keeps an audit trail.
-type Auditor interface {
-	// Audit is called before a mutating request runs. done is called with the outcome.
-	Audit(who Caller, verb, request string) (done func(err error))
-}
-
 // Caller identifies the sender of a request: a local process, identified by its socket credentials,
 // or another node that forwards a request.
 type Caller struct {

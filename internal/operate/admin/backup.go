@@ -1,14 +1,10 @@
 package admin
 
 import (
-	"context"
 	"time"
 
 	"repld/wal"
 )
-
-// PathBackup makes a backup: POST BackupRequest → Events; Result is a BackupResult.
-const PathBackup = "/v1/backup"
 
 // BackupRequest asks Node (by default, the receiving node) to back up its state to its archive.
 type BackupRequest struct {
@@ -63,13 +59,4 @@ func (s ClusterStatus) LastBackup() (last LastBackup) {
 		}
 	}
 	return last
-}
-
-// Backup asks a node to back up its state to its archive.
-func (c *Client) Backup(ctx context.Context, req BackupRequest, on func(Event)) (BackupResult, error) {
-	end, err := c.postAndStream(ctx, PathBackup, req, on)
-	if end.Backup == nil {
-		return BackupResult{}, missingResultError(c.name, err)
-	}
-	return *end.Backup, err
 }

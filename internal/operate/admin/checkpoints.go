@@ -1,15 +1,10 @@
 package admin
 
 import (
-	"context"
 	"time"
 
 	"repld/wal"
 )
-
-// PathCheckpoints lists the checkpoints that a node keeps: POST CheckpointsRequest → Events; Result
-// is a CheckpointsResult.
-const PathCheckpoints = "/v1/checkpoints"
 
 // CheckpointsRequest asks Node (by default, the receiving node) to list its checkpoints. If Create
 // is set, the node creates one first.
@@ -45,13 +40,4 @@ type CheckpointStatus struct {
 	Newest  wal.Position  `json:"newest"`
 	Created time.Time     `json:"created,omitzero"` // creation time of the newest checkpoint
 	Extra   int64         `json:"extra_bytes"`
-}
-
-// Checkpoints lists the checkpoints of a node.
-func (c *Client) Checkpoints(ctx context.Context, req CheckpointsRequest, on func(Event)) (CheckpointsResult, error) {
-	end, err := c.postAndStream(ctx, PathCheckpoints, req, on)
-	if end.Checkpoints == nil {
-		return CheckpointsResult{}, missingResultError(c.name, err)
-	}
-	return *end.Checkpoints, err
 }

@@ -1,13 +1,6 @@
 package admin
 
-import (
-	"context"
-	"net/http"
-	"time"
-)
-
-// PathCheckup serves the diagnostics that replctl doctor evaluates.
-const PathCheckup = "/v1/checkup" // GET → []Checkup, of all nodes (?local=1: only this one)
+import "time"
 
 // CheckupTimeout limits how long a node spends checking itself and its links to other nodes.
 const CheckupTimeout = 5 * time.Second
@@ -67,28 +60,4 @@ type Finding struct {
 	Subject string `json:"about"`          // stable identifier, unlike Message
 	Message string `json:"says"`
 	Fix     string `json:"cure"` // a command to run or a setting to change
-}
-
-// DiagnosticsHandler is an optional extension of Handler that collects diagnostics from one or all
-// nodes. NewHandler serves it if the Handler implements it.
-type DiagnosticsHandler interface {
-	Checkups(ctx context.Context, local bool) ([]Checkup, error)
-}
-
-func serveDiagnostics(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(DiagnosticsHandler); ok {
-		mux.HandleFunc(PathCheckup, s.jsonGETHandler(func(r *http.Request) (any, error) {
-			local, err := boolParam(r, "local")
-			if err != nil {
-				return nil, err
-			}
-			return h.Checkups(r.Context(), local)
-		}))
-	}
-}
-
-// Checkups returns the diagnostics of all nodes, including the links between them.
-func (c *Client) Checkups(ctx context.Context) ([]Checkup, error) {
-	var out []Checkup
-	return out, c.getJSON(ctx, PathCheckup, &out)
 }

@@ -10,9 +10,8 @@ import (
 )
 
 // readEvents reads one JSON event per line until one has Done set. It fails if a line exceeds
-// maxEventBytes or the stream ends early. If the final event carries a code, readEvents returns
-// both the event and an *Error.
-func readEvents(r io.Reader, on func(Event)) (Event, error) {
+// maxEventBytes or the stream ends early. It returns the last line, also if that reports a failure.
+func readEvents(r io.Reader, on func(Event)) (last []byte, err error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 4096), maxEventBytes)
 	for lines.Scan() {
@@ -21,10 +20,10 @@ func readEvents(r io.Reader, on func(Event)) (Event, error) {
 		}
 		var e Event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return Event{}, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", err)}
+			return nil, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", err)}
 		}
 		if e.Done {
-			return e, eventError(e)
+			return lines.Bytes(), eventError(e)
 		}
 		if on != nil {
 			on(e)
@@ -34,8 +33,27 @@ func readEvents(r io.Reader, on func(Event)) (Event, error) {
 	if cause == nil {
 		cause = io.ErrUnexpectedEOF
 	}
-	return Event{}, &Error{Code: CodeFailed, Unanswered: true,
+	return nil, &Error{Code: CodeFailed, Unanswered: true,
 		Message: fmt.Sprintf("the connection closed before the node reported the outcome (check replctl status): %v", cause)}
+}
+
+// decodeResult returns the result under field in the last event, together with the call's failure
+// err. from names the sender in errors.
+func decodeResult[Res any](from, field string, last []byte, err error) (res Res, _ error) {
+	if field == "" || last == nil {
+		return res, err
+	}
+	var fields map[string]json.RawMessage
+	invalid := json.Unmarshal(last, &fields)
+	if text := fields[field]; text != nil && string(text) != "null" {
+		invalid = json.Unmarshal(text, &res)
+	} else if invalid == nil && err == nil {
+		return res, &Error{Code: CodeFailed, Message: from + " returned no result"}
+	}
+	if invalid != nil {
+		return res, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", invalid)}
+	}
+	return res, err
 }
 
 func eventError(e Event) error {
@@ -65,11 +83,12 @@ func newEventWriter(w http.ResponseWriter) *eventWriter {
 	return e
 }
 
-func (e *eventWriter) emit(ev Event) {
+func (e *eventWriter) emit(ev Event) { e.writeLine(json.Marshal(ev)) }
+
+func (e *eventWriter) writeLine(text []byte, err error) {
 	if e.failed {
 		return
 	}
-	text, err := json.Marshal(ev)
 	if err == nil {
 		_, err = e.w.Write(append(text, '\n'))
 	}
@@ -83,12 +102,19 @@ func (e *eventWriter) recordResult(err error) {
 	e.failed = err != nil && !errors.Is(err, http.ErrNotSupported)
 }
 
-// finish sends the last event, with err as its failure.
-func (e *eventWriter) finish(ev Event, err error) {
-	ev.Done = true
-	if err != nil {
-		fault := asError(err)
+// finish sends the last event, with failure if that is not nil, and with result under field if that
+// is not empty.
+func (e *eventWriter) finish(field string, result any, failure error) {
+	ev := Event{Done: true}
+	if failure != nil {
+		fault := asError(failure)
 		ev.Code, ev.Error = fault.Code, fault.Message
 	}
-	e.emit(ev)
+	text, err := json.Marshal(ev)
+	if err == nil && field != "" {
+		var value []byte
+		value, err = json.Marshal(result)
+		text = fmt.Appendf(text[:len(text)-1], ",%q:%s}", field, value) // before the closing brace
+	}
+	e.writeLine(text, err)
 }

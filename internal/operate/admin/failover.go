@@ -1,13 +1,6 @@
 package admin
 
-import (
-	"context"
-	"net/http"
-	"time"
-)
-
-// PathPause pauses automatic failover for maintenance, or resumes it.
-const PathPause = "/v1/pause" // POST PauseFailoverRequest → Events; Result is a PauseFailoverResult
+import "time"
 
 // PauseFailoverRequest pauses automatic failover on all nodes, or resumes it if Resume is set.
 type PauseFailoverRequest struct {
@@ -60,28 +53,4 @@ func (s ScheduledSwitchover) TargetText() string {
 		return "the best standby"
 	}
 	return s.To
-}
-
-// MaintenanceHandler is an optional extension of Handler that pauses automatic failover. NewHandler
-// serves it if the Handler implements it.
-type MaintenanceHandler interface {
-	Pause(ctx context.Context, req PauseFailoverRequest, emit func(Event)) (PauseFailoverResult, error)
-}
-
-func serveMaintenance(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(MaintenanceHandler); ok {
-		mux.HandleFunc(PathPause, streamHandler(s, true, func(ctx context.Context, r PauseFailoverRequest, emit func(Event)) (Event, error) {
-			out, err := h.Pause(ctx, r, emit)
-			return Event{Pause: &out}, err
-		}))
-	}
-}
-
-// PauseFailover pauses or resumes automatic failover.
-func (c *Client) PauseFailover(ctx context.Context, req PauseFailoverRequest) (PauseFailoverResult, error) {
-	end, err := c.postAndStream(ctx, PathPause, req, nil)
-	if end.Pause == nil {
-		return PauseFailoverResult{}, missingResultError(c.name, err)
-	}
-	return *end.Pause, err
 }

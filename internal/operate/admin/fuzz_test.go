@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"testing"
 
@@ -15,16 +16,18 @@ func FuzzEvents(f *testing.F) {
 	seed.Add(f, []byte(`{"done":true,"code":"refused","error":"no"}`))
 	seed.Add(f, []byte("\n\n{"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		end, err := readEvents(bytes.NewReader(b), func(e Event) {
+		last, err := readEvents(bytes.NewReader(b), func(e Event) {
 			if e.Done {
 				t.Fatal("done event handed out as progress")
 			}
 		})
+		_, err = decodeResult[PromoteResult]("a", Promote.Field, last, err)
 		var fault *Error
 		if err != nil && !errors.As(err, &fault) {
 			t.Fatalf("untyped error %v", err)
 		}
-		if err == nil && !end.Done {
+		var end Event
+		if err == nil && (json.Unmarshal(last, &end) != nil || !end.Done) {
 			t.Fatal("success without a done event")
 		}
 	})

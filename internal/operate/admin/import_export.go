@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"repld/wal"
@@ -18,7 +17,6 @@ import (
 const (
 	// POST an RDB file, with an ImportRequest in the query → Events; Result is an ImportResult.
 	PathImport = "/v1/import"
-	PathFollow = "/v1/follow" // POST FollowRequest → Events; Result is a FollowResult
 	// GET, with an ExportRequest in the query → an RDB file; the trailer trailerExport is an
 	// ExportResult.
 	PathExport = "/v1/export"
@@ -109,9 +107,6 @@ type FollowRequest struct {
 	Offsets string `json:"offsets,omitempty"`
 }
 
-// asks reports whether the request is a read-only query, which is neither logged nor audited.
-func (r FollowRequest) asks() bool { return r.Do == FollowStatus || r.Do == FollowInspect }
-
 // FollowResult reports the progress of a live import.
 type FollowResult struct {
 	Done       bool   `json:"done,omitempty"` // the import was cut over or aborted
@@ -130,23 +125,24 @@ type FollowResult struct {
 	Sharded *ShardedImport `json:"sharded,omitempty"`
 }
 
-// ImportExportHandler is an optional extension of Handler that migrates data from and to Redis.
-// NewHandler serves it if the Handler implements it.
-type ImportExportHandler interface {
-	// Import loads a whole RDB file into the state.
-	Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error)
-	// Follow starts, reports on or ends a live import from a running Redis.
-	Follow(ctx context.Context, req FollowRequest, emit func(Event)) (FollowResult, error)
-	// Export writes a consistent snapshot of the state as an RDB file.
-	Export(ctx context.Context, req ExportRequest, file io.Writer) (ExportResult, error)
-}
+// importField is the key of an [ImportResult] in the last event.
+const importField = "import"
 
-func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(ImportExportHandler)
-	if !ok {
-		return
+// HandleImport makes s serve [PathImport]. load runs on the active, and loads the whole file into
+// the state. Any other node forwards the file.
+func HandleImport(s *Server, load func(context.Context, ImportRequest, io.Reader) (ImportResult, error)) {
+	run := func(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error) {
+		active, err := s.o.remoteActive("cannot import: there is no active node; see replctl status")
+		switch {
+		case err != nil:
+			return ImportResult{}, err
+		case active == "":
+			return load(ctx, req, file)
+		}
+		last, err := s.o.Peers.Forward(ctx, active, req.url(), file, func(Event) {})
+		return decodeResult[ImportResult]("node "+active, importField, last, err)
 	}
-	mux.HandleFunc(PathImport, func(w http.ResponseWriter, r *http.Request) {
+	s.routes[PathImport] = route{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !requireMethod(w, r, http.MethodPost) {
 			return
 		}
@@ -158,42 +154,38 @@ func serveImportExport(mux *http.ServeMux, s *service, handler Handler) {
 			writeError(w, http.StatusBadRequest, &Error{Code: CodeUsage, Message: err.Error()})
 			return
 		}
-		audited := func(error) {}
-		if a, ok := s.h.(Auditor); ok {
-			audited = a.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
-		}
-		events := newEventWriter(w)
-		out, err := h.Import(r.Context(), req, r.Body)
-		audited(err)
-		s.logger.Info("admin request done", "path", r.URL.Path, "request", requestText(req), "err", err)
-		events.finish(Event{Import: &out}, err)
+		done, events := s.o.record(r, req), newEventWriter(w)
+		out, err := run(r.Context(), req, r.Body)
+		done(err)
+		events.finish(importField, out, err)
 		// Drain the upload, so that the sender can read the response.
 		_, _ = io.Copy(io.Discard, r.Body)
-	})
-	mux.HandleFunc(PathFollow, streamHandler(s, true, func(ctx context.Context, r FollowRequest, emit func(Event)) (Event, error) {
-		out, err := h.Follow(ctx, r, emit)
-		return Event{Follow: &out}, err
-	}))
-	mux.HandleFunc(PathExport, func(w http.ResponseWriter, r *http.Request) {
+	})}
+}
+
+// HandleExport makes s serve [PathExport]. save writes a consistent snapshot of this node's state.
+func HandleExport(s *Server, save func(context.Context, ExportRequest, io.Writer) (ExportResult, error)) {
+	s.routes[PathExport] = route{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
-		times, err := boolParam(r, "times")
+		times, err := boolParam(r.URL.Query(), "times")
 		if err != nil {
-			writeError(w, http.StatusBadRequest, asError(err))
+			writeFailure(w, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Trailer", trailerExport)
-		out, err := h.Export(r.Context(), ExportRequest{FieldTTLs: times}, w)
+		out, err := save(r.Context(), ExportRequest{FieldTTLs: times}, w)
 		if err != nil {
 			out.Error = err.Error()
 		}
 		w.Header().Set(trailerExport, url.QueryEscape(requestText(out)))
-	})
+	})}
 }
 
-func (r ImportRequest) query() string {
+// url returns the path of the request with its parameters.
+func (r ImportRequest) url() string {
 	q := url.Values{"name": {r.Name}}
 	if r.Merge {
 		q.Set("merge", "1")
@@ -201,11 +193,8 @@ func (r ImportRequest) query() string {
 	if r.LeaveOut {
 		q.Set("leave_out", "1")
 	}
-	return q.Encode()
+	return PathImport + "?" + q.Encode()
 }
-
-// Path returns the URL path and query of the request, for use when forwarding it.
-func (r ImportRequest) Path() string { return PathImport + "?" + r.query() }
 
 func parseImportQuery(q url.Values) (r ImportRequest, err error) {
 	for name := range q {
@@ -228,29 +217,8 @@ func parseImportQuery(q url.Values) (r ImportRequest, err error) {
 
 // Import sends an RDB file to the active.
 func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) (ImportResult, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://repld"+c.prefix+req.Path(), io.NopCloser(file))
-	if err != nil {
-		return ImportResult{}, fmt.Errorf("request to %s: %w", c.name, err)
-	}
-	resp, err := c.do(r)
-	if err != nil {
-		return ImportResult{}, err
-	}
-	defer resp.Body.Close()
-	end, err := readEvents(resp.Body, nil)
-	if end.Import == nil {
-		return ImportResult{}, missingResultError(c.name, err)
-	}
-	return *end.Import, err
-}
-
-// Follow performs one of the Follow… actions.
-func (c *Client) Follow(ctx context.Context, req FollowRequest, on func(Event)) (FollowResult, error) {
-	end, err := c.postAndStream(ctx, PathFollow, req, on)
-	if end.Follow == nil {
-		return FollowResult{}, missingResultError(c.name, err)
-	}
-	return *end.Follow, err
+	last, err := c.post(ctx, req.url(), "", io.NopCloser(file), nil)
+	return decodeResult[ImportResult](c.name, importField, last, err)
 }
 
 // Export copies the node's state into file.

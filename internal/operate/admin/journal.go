@@ -14,20 +14,9 @@ import (
 	"repld/wal"
 )
 
-// Paths of the event journal and the epoch history.
-const (
-	PathEvents  = "/v1/events"  // GET ?since=SEQ&limit=N&follow=1 → one JSON events.Event per line
-	PathHistory = "/v1/history" // GET → []Epoch (?local=1: no peers asked)
-)
-
-// Journal is an optional extension of Handler that serves past events and epochs.
-type Journal interface {
-	// Events returns the events after seq, oldest first, and a channel that is closed when more
-	// arrive. If limit is not 0, it returns only the newest limit events.
-	Events(seq uint64, limit int) ([]events.Event, <-chan struct{})
-	// History lists the epochs, oldest first. If local is set, it does not query other nodes.
-	History(ctx context.Context, local bool) ([]Epoch, error)
-}
+// PathEvents streams the event journal: GET ?since=SEQ&limit=N&follow=1 → one JSON [events.Event]
+// per line.
+const PathEvents = "/v1/events"
 
 // Epoch describes one grant of the token that was, or may have been, used.
 type Epoch struct {
@@ -52,42 +41,30 @@ type Epoch struct {
 	Unreachable []string `json:"unheard,omitempty"`
 }
 
-// serveJournal registers the journal endpoints if the handler implements Journal.
-func (s *service) serveJournal(mux *http.ServeMux) {
-	j, ok := s.h.(Journal)
-	if !ok {
-		return
-	}
-	mux.HandleFunc(PathHistory, s.jsonGETHandler(func(r *http.Request) (any, error) {
-		local, err := boolParam(r, "local")
-		if err != nil {
-			return nil, err
-		}
-		out, err := j.History(r.Context(), local)
-		if out == nil {
-			out = []Epoch{}
-		}
-		return out, err
-	}))
-	mux.HandleFunc(PathEvents, func(w http.ResponseWriter, r *http.Request) {
+// Journal returns the events after seq, oldest first, and a channel that is closed when more
+// arrive. If limit is not 0, it returns only the newest limit events.
+type Journal func(seq uint64, limit int) ([]events.Event, <-chan struct{})
+
+// HandleEvents makes s serve [PathEvents] from j.
+func HandleEvents(s *Server, j Journal) {
+	s.routes[PathEvents] = route{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
 		if err := streamEvents(w, r, j); err != nil {
-			fault := asError(err)
-			writeError(w, httpStatusOf(fault.Code), fault)
+			writeFailure(w, err)
 		}
-	})
+	})}
 }
 
 // streamEvents writes all existing events and, with follow, new ones until the client disconnects.
 // It returns an error only for an invalid request, before it has written anything.
 func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
-	since, err := lsnParam(r, "since") // a sequence number parses like an LSN
+	since, err := lsnParam(r.URL.Query(), "since") // a sequence number parses like an LSN
 	if err != nil {
 		return err
 	}
-	follow, err := boolParam(r, "follow")
+	follow, err := boolParam(r.URL.Query(), "follow")
 	if err != nil {
 		return err
 	}
@@ -101,7 +78,7 @@ func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
 	out := json.NewEncoder(w)
 	at := uint64(since)
 	for {
-		all, more := j.Events(at, limit)
+		all, more := j(at, limit)
 		for _, e := range all {
 			if out.Encode(e) != nil {
 				return nil // the client disconnected
@@ -121,12 +98,6 @@ func streamEvents(w http.ResponseWriter, r *http.Request, j Journal) error {
 			return nil
 		}
 	}
-}
-
-// EpochHistory asks for the epochs of the cluster, oldest first.
-func (c *Client) EpochHistory(ctx context.Context) ([]Epoch, error) {
-	var out []Epoch
-	return out, c.getJSON(ctx, PathHistory, &out)
 }
 
 // EventsRequest selects events from the journal.

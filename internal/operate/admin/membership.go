@@ -1,16 +1,10 @@
 package admin
 
 import (
-	"context"
-	"net/http"
 	"time"
 
 	"repld/wal"
 )
-
-// PathRemove removes a node from the cluster: POST RemoveNodeRequest → Events; Result is a
-// RemoveNodeResult.
-const PathRemove = "/v1/nodes/remove"
 
 // RemoveNodeRequest permanently removes Node from the cluster.
 type RemoveNodeRequest struct {
@@ -38,9 +32,6 @@ type RemoveNodeResult struct {
 	// The removed node was reachable and was notified.
 	Notified bool `json:"told"`
 }
-
-// PathAdd adds a node to the cluster: POST AddNodeRequest → Events; Result is an AddNodeResult.
-const PathAdd = "/v1/nodes/add"
 
 // AddNodeRequest adds Node, which starts with an empty data directory.
 type AddNodeRequest struct {
@@ -76,10 +67,6 @@ type AddNodeResult struct {
 	Copy *CopyEstimate `json:"copy,omitempty"`
 }
 
-// PathAddress changes a node's addresses: POST SetAddressRequest → Events; Result is an
-// SetAddressResult.
-const PathAddress = "/v1/nodes/address"
-
 // SetAddressRequest sets the addresses at which other nodes reach Node.
 type SetAddressRequest struct {
 	Node  string   `json:"node"`
@@ -113,57 +100,4 @@ type Member struct {
 	Stage      string `json:"stage"`           // one of the Stage… values
 	Vote       bool   `json:"vote"`            // the node votes in elections
 	WaitingFor string `json:"waits,omitempty"` // what the pending membership change is waiting for
-}
-
-// MembershipHandler is an optional extension of Handler that changes the cluster membership.
-// NewHandler serves it if the Handler implements it.
-type MembershipHandler interface {
-	RemoveNode(ctx context.Context, req RemoveNodeRequest, emit func(Event)) (RemoveNodeResult, error)
-	AddNode(ctx context.Context, req AddNodeRequest, emit func(Event)) (AddNodeResult, error)
-	SetAddress(ctx context.Context, req SetAddressRequest, emit func(Event)) (SetAddressResult, error)
-}
-
-func serveMembership(mux *http.ServeMux, s *service, handler Handler) {
-	if h, ok := handler.(MembershipHandler); ok {
-		mux.HandleFunc(PathRemove, streamHandler(s, true, func(ctx context.Context, r RemoveNodeRequest, emit func(Event)) (Event, error) {
-			out, err := h.RemoveNode(ctx, r, emit)
-			return Event{Remove: &out}, err
-		}))
-		mux.HandleFunc(PathAdd, streamHandler(s, true, func(ctx context.Context, r AddNodeRequest, emit func(Event)) (Event, error) {
-			out, err := h.AddNode(ctx, r, emit)
-			return Event{Add: &out}, err
-		}))
-		mux.HandleFunc(PathAddress, streamHandler(s, true, func(ctx context.Context, r SetAddressRequest, emit func(Event)) (Event, error) {
-			out, err := h.SetAddress(ctx, r, emit)
-			return Event{Address: &out}, err
-		}))
-	}
-}
-
-// RemoveNode removes a node from the cluster. A refusal returns the result with its reasons and an
-// *Error with CodeRefused.
-func (c *Client) RemoveNode(ctx context.Context, req RemoveNodeRequest, on func(Event)) (RemoveNodeResult, error) {
-	end, err := c.postAndStream(ctx, PathRemove, req, on)
-	if end.Remove == nil {
-		return RemoveNodeResult{}, missingResultError(c.name, err)
-	}
-	return *end.Remove, err
-}
-
-// AddNode adds a node to the cluster.
-func (c *Client) AddNode(ctx context.Context, req AddNodeRequest, on func(Event)) (AddNodeResult, error) {
-	end, err := c.postAndStream(ctx, PathAdd, req, on)
-	if end.Add == nil {
-		return AddNodeResult{}, missingResultError(c.name, err)
-	}
-	return *end.Add, err
-}
-
-// SetAddress changes a node's addresses.
-func (c *Client) SetAddress(ctx context.Context, req SetAddressRequest, on func(Event)) (SetAddressResult, error) {
-	end, err := c.postAndStream(ctx, PathAddress, req, on)
-	if end.Address == nil {
-		return SetAddressResult{}, missingResultError(c.name, err)
-	}
-	return *end.Address, err
 }

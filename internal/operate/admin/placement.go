@@ -2,8 +2,6 @@ package admin
 
 import (
 	"context"
-	"log/slog"
-	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -15,20 +13,9 @@ import (
 const (
 	// PathPlacement returns the Placement (GET). It belongs to the process, not to a group.
 	PathPlacement = "/v1/slots"
-	// PathClaimSlots makes the active of a group that lost its data serve again, empty (POST).
-	PathClaimSlots = "/v1/slots/init"
-	// PathDeleteCopy deletes the data of a group from which the node was removed, if the group has
-	// all of its records: POST DeleteCopyRequest → Events.
-	PathDeleteCopy = "/v1/removed/delete"
 	// PathContains asks the active of a group whether it has the records of a removed copy: POST
 	// ContainsRequest → ContainsResult. Any node may ask.
 	PathContains = "/v1/removed/contains"
-	// PathRemoveMachine removes a machine that is a member of no group from the cluster: POST
-	// RemoveMachineRequest → Events. It belongs to the process.
-	PathRemoveMachine = "/v1/machines/remove"
-	// PathInstallRestored makes the node replace a group with the copy that replctl restore has
-	// prepared in its data directory. It returns once that copy is active: POST InstallRequest.
-	PathInstallRestored = "/v1/restored/install"
 	// NodePrefix, followed by a node name, sends a request to that node.
 	NodePrefix = "/nodes/"
 )
@@ -47,17 +34,9 @@ const (
 	SlotsRestoring SlotState = "restoring"
 )
 
-// InstallRequest is the request of PathInstallRestored.
+// InstallRequest is the request of [InstallRestored].
 type InstallRequest struct {
 	Plan bool `json:"plan,omitempty"` // only check that the cluster allows a restore
-}
-
-// InstallHandler serves PathInstallRestored.
-func InstallHandler(logger *slog.Logger, do func(context.Context, InstallRequest) error) http.Handler {
-	return streamHandler(&service{logger: logger}, true,
-		func(ctx context.Context, req InstallRequest, _ func(Event)) (Event, error) {
-			return Event{}, do(ctx, req)
-		})
 }
 
 // Placement is what one node knows about the groups that own slots, and where they run.
@@ -206,18 +185,6 @@ func (m GroupMember) String() string {
 	return text
 }
 
-// ActionHandler is a RequestHandler for a request without arguments.
-func ActionHandler(h Handler, logger *slog.Logger, do func(context.Context) error) http.Handler {
-	return RequestHandler(h, logger, func(ctx context.Context, _ struct{}) error { return do(ctx) })
-}
-
-// RequestHandler serves a mutating request that has no result. It is audited if h, which may be
-// nil, is an Auditor.
-func RequestHandler[R any](h Handler, logger *slog.Logger, do func(context.Context, R) error) http.Handler {
-	return streamHandler(&service{h: h, logger: logger}, true,
-		func(ctx context.Context, req R, _ func(Event)) (Event, error) { return Event{}, do(ctx, req) })
-}
-
 // Placement returns the groups that own slots. A node without slots returns CodeUsage.
 func (c *Client) Placement(ctx context.Context) (out Placement, err error) {
 	err = (&Client{http: c.http, name: c.name}).getJSON(ctx, PathPlacement, &out)
@@ -230,28 +197,4 @@ func (c *Client) ForMember(group, node string) *Client {
 	other := c.ForGroup(group)
 	other.prefix = NodePrefix + url.PathEscape(node) + other.prefix
 	return other
-}
-
-// InstallRestored requests PathInstallRestored.
-func (c *Client) InstallRestored(ctx context.Context, req InstallRequest) error {
-	_, err := c.postAndStream(ctx, PathInstallRestored, req, nil)
-	return err
-}
-
-// ClaimSlots requests PathClaimSlots.
-func (c *Client) ClaimSlots(ctx context.Context) error {
-	_, err := c.postAndStream(ctx, PathClaimSlots, struct{}{}, nil)
-	return err
-}
-
-// DeleteCopy requests PathDeleteCopy.
-func (c *Client) DeleteCopy(ctx context.Context, req DeleteCopyRequest) error {
-	_, err := c.postAndStream(ctx, PathDeleteCopy, req, nil)
-	return err
-}
-
-// RemoveMachine requests PathRemoveMachine.
-func (c *Client) RemoveMachine(ctx context.Context, req RemoveMachineRequest) error {
-	_, err := c.postAndStream(ctx, PathRemoveMachine, req, nil)
-	return err
 }

@@ -6,12 +6,6 @@ import (
 	"repld/wal"
 )
 
-// Paths for point-in-time recovery.
-const (
-	PathHold    = "/v1/hold"    // POST HoldReplayRequest → Events; Result is a HoldReplayResult
-	PathSalvage = "/v1/salvage" // POST SalvageRequest → Events; Result is a SalvageResult
-)
-
 // RecoveryTarget is the point in a node's own log at which a point-in-time promotion ends the
 // history.
 type RecoveryTarget struct {

@@ -1,17 +1,9 @@
 package admin
 
 import (
-	"context"
-	"net/http"
 	"time"
 
 	"repld/wal"
-)
-
-// Paths of receipts and drills.
-const (
-	PathReceipt = "/v1/receipt" // POST ReceiptRequest → Events; Result is a ReceiptResult
-	PathDrill   = "/v1/drill"   // POST DrillRequest → Events; Result is a DrillResult
 )
 
 // DrillRequest asks Node (empty: a standby) to promote a fork of itself in a sandbox.
@@ -53,16 +45,6 @@ type DrillResult struct {
 	Took         float64 `json:"took"`
 }
 
-// Drill asks a standby to promote a fork of itself. on, which may be nil, is called for each line
-// of progress.
-func (c *Client) Drill(ctx context.Context, req DrillRequest, on func(Event)) (DrillResult, error) {
-	end, err := c.postAndStream(ctx, PathDrill, req, on)
-	if end.Drill == nil {
-		return DrillResult{}, missingResultError(c.name, err)
-	}
-	return *end.Drill, err
-}
-
 // ReceiptRequest asks whether a receipt (EPOCH/LSN/HASH) is part of the cluster's history.
 type ReceiptRequest struct {
 	Receipt string `json:"receipt"`
@@ -79,38 +61,4 @@ type ReceiptVerdict struct {
 type ReceiptResult struct {
 	Receipt string           `json:"receipt"`
 	Nodes   []ReceiptVerdict `json:"nodes"`
-}
-
-// ReceiptDrillHandler is an optional extension of Handler that checks receipts and runs drills.
-// NewHandler serves it if the Handler implements it.
-type ReceiptDrillHandler interface {
-	// Receipt reports for each node whether a receipt is part of its history.
-	Receipt(ctx context.Context, req ReceiptRequest, emit func(Event)) (ReceiptResult, error)
-	// Drill promotes a fork of a standby and measures how long that takes. Objectives that are
-	// missed are a result with OK false, not an error.
-	Drill(ctx context.Context, req DrillRequest, emit func(Event)) (DrillResult, error)
-}
-
-func serveReceiptsAndDrills(mux *http.ServeMux, s *service, handler Handler) {
-	h, ok := handler.(ReceiptDrillHandler)
-	if !ok {
-		return
-	}
-	mux.HandleFunc(PathReceipt, streamHandler(s, false, func(ctx context.Context, r ReceiptRequest, emit func(Event)) (Event, error) {
-		out, err := h.Receipt(ctx, r, emit)
-		return Event{Receipt: &out}, err
-	}))
-	mux.HandleFunc(PathDrill, streamHandler(s, false, func(ctx context.Context, r DrillRequest, emit func(Event)) (Event, error) {
-		out, err := h.Drill(ctx, r, emit)
-		return Event{Drill: &out}, err
-	}))
-}
-
-// CheckReceipt asks all nodes whether a receipt is part of their history.
-func (c *Client) CheckReceipt(ctx context.Context, req ReceiptRequest) (ReceiptResult, error) {
-	end, err := c.postAndStream(ctx, PathReceipt, req, nil)
-	if end.Receipt == nil {
-		return ReceiptResult{}, missingResultError(c.name, err)
-	}
-	return *end.Receipt, err
 }

@@ -1,14 +1,10 @@
 package admin
 
 import (
-	"context"
 	"time"
 
 	"repld/wal"
 )
-
-// PathReseed replaces a standby's state: POST ReseedRequest → Events; Result is a ReseedResult.
-const PathReseed = "/v1/reseed"
 
 // ReseedRequest asks the standby Node (by default, the receiving node) to replace its state with a
 // copy from the active or from its archive.
@@ -49,13 +45,4 @@ type SeedStatus struct {
 	Bytes    int64        `json:"bytes,omitempty"` // bytes received out of Total, while running
 	Total    int64        `json:"total,omitempty"`
 	Note     string       `json:"note,omitempty"` // why the archive was not used, or only in part
-}
-
-// Reseed asks a standby to replace its state.
-func (c *Client) Reseed(ctx context.Context, req ReseedRequest, on func(Event)) (ReseedResult, error) {
-	end, err := c.postAndStream(ctx, PathReseed, req, on)
-	if end.Reseed == nil {
-		return ReseedResult{}, missingResultError(c.name, err)
-	}
-	return *end.Reseed, err
 }

@@ -8,11 +8,9 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"repld/internal/base/strictjson"
-	"repld/wal"
 )
 
 const (
@@ -21,150 +19,134 @@ const (
 	maxReasonBytes = 1 << 10
 )
 
-// NewHandler serves the admin API from h. It logs each mutating request with its outcome.
-//
-// Mutating operations are detached from the request's context, so that a client that disconnects
-// during a promotion does not leave the cluster without an active. Verify and queries are canceled
-// when their client disconnects.
-func NewHandler(h Handler, logger *slog.Logger) http.Handler {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
-	s := &service{h: h, logger: logger}
-	mux := http.NewServeMux()
-	mux.HandleFunc(PathStatus, s.jsonGETHandler(s.status))
-	mux.HandleFunc(PathDiverged, s.jsonGETHandler(s.diverged))
-	mux.HandleFunc(PathLog, s.jsonGETHandler(s.logFrames))
-	mux.HandleFunc(PathReady, s.jsonGETHandler(s.ready))
-	mux.HandleFunc(PathPromote, streamHandler(s, true, func(ctx context.Context, r PromoteRequest, emit func(Event)) (Event, error) {
-		out, err := h.Promote(ctx, r, emit)
-		return Event{Promote: &out}, err
-	}))
-	mux.HandleFunc(PathSwitchover, streamHandler(s, true, func(ctx context.Context, r SwitchoverRequest, emit func(Event)) (Event, error) {
-		out, err := h.Switchover(ctx, r, emit)
-		return Event{Promote: &out}, err
-	}))
-	mux.HandleFunc(PathDemote, streamHandler(s, true, func(ctx context.Context, r DemoteRequest, emit func(Event)) (Event, error) {
-		return Event{}, h.Demote(ctx, r, emit)
-	}))
-	mux.HandleFunc(PathVerify, streamHandler(s, false, func(ctx context.Context, r VerifyRequest, emit func(Event)) (Event, error) {
-		out, err := h.Verify(ctx, r, emit)
-		return Event{Verify: &out}, err
-	}))
-	serveRecovery(mux, s, h)
-	serveReceiptsAndDrills(mux, s, h)
-	serveImportExport(mux, s, h)
-	s.serveJournal(mux)
-	serveMaintenance(mux, s, h)
-	serveDiagnostics(mux, s, h)
-	serveUsage(mux, s, h)
-	serveMembership(mux, s, h)
-	serveUpgrade(mux, s, h)
-	serveFailback(mux, s, h)
-	serveCompact(mux, s, h)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, http.StatusNotFound, &Error{Code: CodeUsage, Message: "no such path: " + r.URL.Path})
-	})
-	return mux
+// Options configure a [Server].
+type Options struct {
+	Node string // the name of this node
+	// Witness is set on a witness, which runs no operation.
+	Witness *WitnessOptions
+
+	// Active reports whether this node accepts client writes. Default: it does not.
+	Active func() bool
+	// RemoteHolder returns the other node that holds the epoch, or "". Default: there is none.
+	RemoteHolder func() string
+	Peers        Peers // required if a request can concern another node
+
+	// Audit is called before a mutating request runs, and done with its outcome. Default: none.
+	Audit  func(who Caller, verb, request string) (done func(err error))
+	Logger *slog.Logger // default: discard
 }
 
-type service struct {
-	h      Handler
-	logger *slog.Logger
+// WitnessOptions describe the group of a witness, for its refusals.
+type WitnessOptions struct {
+	Group     string
+	DataNodes func() []string
 }
 
-func (s *service) status(r *http.Request) (any, error) {
-	local, err := boolParam(r, "local")
-	if err != nil {
-		return nil, err
-	}
-	return s.h.Status(r.Context(), local)
+// Peers reaches the admin API of the other nodes.
+type Peers interface {
+	// Forward posts body to path on a node, and passes its progress events to emit. It returns the
+	// last event as it was sent, if there was one, and the failure that it reports.
+	Forward(ctx context.Context, node, path string, body io.Reader, emit func(Event)) (last []byte, err error)
+	// IsOlderThan reports whether a node is known to lack a version of the peer protocol.
+	IsOlderThan(node string, protocol int) bool
 }
 
-func (s *service) diverged(r *http.Request) (any, error) {
-	out, err := s.h.DivergedSuffixes(r.Context())
-	if out == nil {
-		out = []DivergedSuffix{}
+func (o *Options) ensureDefaults() {
+	if o.Active == nil {
+		o.Active = func() bool { return false }
 	}
-	return out, err
-}
-
-func (s *service) logFrames(r *http.Request) (any, error) {
-	from, err := lsnParam(r, "from")
-	if err != nil {
-		return nil, err
+	if o.RemoteHolder == nil {
+		o.RemoteHolder = func() string { return "" }
 	}
-	to, err := lsnParam(r, "to")
-	if err != nil {
-		return nil, err
+	if o.Audit == nil {
+		o.Audit = func(Caller, string, string) func(error) { return func(error) {} }
 	}
-	out, err := s.h.LogFrames(r.Context(), from, to)
-	if out == nil {
-		out = []LogFrame{}
-	}
-	return out, err
-}
-
-func (s *service) ready(r *http.Request) (any, error) {
-	if err := s.h.Ready(r.Context()); err != nil {
-		return nil, &Error{Code: CodeDegraded, Message: err.Error()}
-	}
-	return map[string]bool{"ready": true}, nil
-}
-
-// jsonGETHandler returns a handler that responds to a GET with one JSON document.
-func (s *service) jsonGETHandler(ask func(r *http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if !requireMethod(w, r, http.MethodGet) {
-			return
-		}
-		out, err := ask(r)
-		if err != nil {
-			fault := asError(err)
-			writeError(w, httpStatusOf(fault.Code), fault)
-			return
-		}
-		writeJSON(w, http.StatusOK, out)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
 	}
 }
 
-// streamHandler returns a handler that responds to a POST with a stream of events. If detach is
-// set, the operation continues after the client disconnects.
-func streamHandler[R any](s *service, detach bool, do func(ctx context.Context, req R, emit func(Event)) (Event, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if !requireMethod(w, r, http.MethodPost) {
-			return
-		}
-		var req R
-		if err := decodeRequest(w, r, &req); err != nil {
-			writeError(w, http.StatusBadRequest, &Error{Code: CodeUsage, Message: err.Error()})
-			return
-		}
-		ctx := r.Context()
-		if detach {
-			ctx = context.WithoutCancel(ctx)
-		}
-		events := newEventWriter(w)
-		if detach && (events.failed || r.Context().Err() != nil) {
-			s.logger.Warn("admin request not executed: the client has disconnected", "path", r.URL.Path, "request", requestText(req))
-			// The request may be stale: this process may have been frozen while the client retried
-			// on another node.
-			return
-		}
-		if q, ok := any(req).(interface{ asks() bool }); ok && q.asks() {
-			end, err := do(ctx, req, events.emit)
-			events.finish(end, err)
-			return
-		}
-		audited := func(error) {}
-		if a, ok := s.h.(Auditor); ok {
-			audited = a.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), requestText(req))
-		}
-		end, err := do(ctx, req, events.emit)
+// remoteActive returns the node that is taken to be the active, or "" if it is this one. If there
+// is none, it fails with the given message.
+func (o *Options) remoteActive(ifNone string) (string, error) {
+	if o.Active() {
+		return "", nil
+	}
+	if holder := o.RemoteHolder(); holder != "" {
+		return holder, nil
+	}
+	return "", &Error{Code: CodeNoActive, Message: ifNone}
+}
+
+// record begins the audit of a mutating request. done completes it and logs the outcome.
+func (o *Options) record(r *http.Request, req any) (done func(error)) {
+	text := requestText(req)
+	audited := o.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), text)
+	return func(err error) {
 		audited(err)
-		s.logger.Info("admin request done", "path", r.URL.Path, "request", requestText(req), "err", err)
-		events.finish(end, err)
+		o.Logger.Info("admin request done", "path", r.URL.Path, "request", text, "err", err)
 	}
+}
+
+func (o *Options) errHoldsNoData(remedy string) error {
+	return UsageErrorf("node %s is a witness and holds no data: %s", o.Node, remedy)
+}
+
+// Server serves the admin API of one group on one node. Add its handlers with [Op.Handle] and
+// [Query.Handle] before the first request. It is then safe for concurrent use.
+type Server struct {
+	o      Options
+	routes map[string]route // by path
+}
+
+// route serves one path.
+type route struct {
+	http.Handler
+	run any // the function behind the handler, for callers in the process
+}
+
+// NewServer returns a server without handlers. That of a witness forwards and refuses as declared.
+func NewServer(o Options) *Server {
+	o.ensureDefaults()
+	s := &Server{o: o, routes: map[string]route{}}
+	if o.Witness != nil {
+		for _, d := range declarations {
+			d.serveOnWitness(s)
+		}
+	}
+	return s
+}
+
+// ServeHTTP implements [http.Handler].
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if route, ok := s.routes[r.URL.Path]; ok {
+		route.ServeHTTP(w, r)
+		return
+	}
+	writeError(w, http.StatusNotFound, asError(s.errNotServed(r.URL.Path)))
+}
+
+// Audit records a request that did not arrive over HTTP, such as a FAILOVER command. Call done with
+// its outcome.
+func (s *Server) Audit(who Caller, verb, request string) (done func(error)) {
+	return s.o.Audit(who, verb, request)
+}
+
+func (s *Server) errNotServed(path string) error {
+	if s.o.Witness != nil {
+		return UsageErrorf("node %s is a witness and does not serve %s: run the command on a data node", s.o.Node, path)
+	}
+	return UsageErrorf("no such path: %s", path)
+}
+
+// HandleReady makes s answer [Ready]. check returns why the node is not ready, or nil.
+func HandleReady(s *Server, check func() error) {
+	Ready.Handle(s, func(context.Context, None) (map[string]bool, error) {
+		if err := check(); err != nil {
+			return nil, &Error{Code: CodeDegraded, Message: err.Error()}
+		}
+		return map[string]bool{"ready": true}, nil
+	})
 }
 
 func requestText(req any) string {
@@ -180,7 +162,8 @@ func requireMethod(w http.ResponseWriter, r *http.Request, method string) bool {
 		return true
 	}
 	w.Header().Set("Allow", method)
-	writeError(w, http.StatusMethodNotAllowed, &Error{Code: CodeUsage, Message: r.URL.Path + " takes " + method + ", not " + r.Method})
+	wrong := &Error{Code: CodeUsage, Message: r.URL.Path + " takes " + method + ", not " + r.Method}
+	writeError(w, http.StatusMethodNotAllowed, wrong)
 	return false
 }
 
@@ -207,30 +190,6 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, into any) error {
 	return nil
 }
 
-func lsnParam(r *http.Request, name string) (wal.LSN, error) {
-	text := r.URL.Query().Get(name)
-	if text == "" {
-		return 0, nil
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		return 0, &Error{Code: CodeUsage, Message: fmt.Sprintf("%s=%q is not an LSN", name, text)}
-	}
-	return wal.LSN(n), nil
-}
-
-func boolParam(r *http.Request, name string) (bool, error) {
-	text := r.URL.Query().Get(name)
-	if text == "" {
-		return false, nil
-	}
-	v, err := strconv.ParseBool(text)
-	if err != nil {
-		return false, &Error{Code: CodeUsage, Message: fmt.Sprintf("%s=%q is not a boolean", name, text)}
-	}
-	return v, nil
-}
-
 // asError converts err to an *Error. An error without a code gets CodeFailed.
 func asError(err error) *Error {
 	var fault *Error
@@ -250,6 +209,12 @@ func httpStatusOf(code string) int {
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
+}
+
+// writeFailure answers with err, and the status that its code implies.
+func writeFailure(w http.ResponseWriter, err error) {
+	fault := asError(err)
+	writeError(w, httpStatusOf(fault.Code), fault)
 }
 
 func writeError(w http.ResponseWriter, status int, e *Error) { writeJSON(w, status, e) }

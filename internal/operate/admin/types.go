@@ -6,21 +6,6 @@ import (
 	"repld/wal"
 )
 
-// Paths of the admin API. Requests and responses are JSON. A long-running operation responds with a
-// stream of Events, one per line, the last of which has Done set.
-const (
-	// GET  → ClusterStatus (?local=1: only this node, no peers asked).
-	PathStatus     = "/v1/status"
-	PathPromote    = "/v1/promote"    // POST PromoteRequest → Events; Result is a PromoteResult
-	PathDemote     = "/v1/demote"     // POST DemoteRequest → Events
-	PathSwitchover = "/v1/switchover" // POST SwitchoverRequest → Events; Result is a PromoteResult
-	PathVerify     = "/v1/verify"     // POST VerifyRequest → Events; Result is a VerifyResult
-	PathDiverged   = "/v1/diverged"   // GET → []Diverged
-	PathLog        = "/v1/log"        // GET ?from=LSN&to=LSN → []LogFrame, bounded
-	// GET → 200 if the node is an active that serves clients, or an in-sync standby.
-	PathReady = "/readyz"
-)
-
 // Role names as they appear in JSON, logs and tables.
 const (
 	RoleActive    = "active"
@@ -365,34 +350,14 @@ type DivergedSuffix struct {
 	Time    time.Time    `json:"time"`
 }
 
-// Event is one line of a streamed response. It reports progress or, if Done is set, the result.
+// Event is one line of a streamed response. It reports progress or, if Done is set, the outcome.
+// The last line also has the result, under the key [Op.Field].
 type Event struct {
 	Message string  `json:"message,omitempty"`
 	Percent float64 `json:"percent,omitempty"`
 	Done    bool    `json:"done,omitempty"`
 	Code    string  `json:"code,omitempty"` // one of the Code… values on failure
 	Error   string  `json:"error,omitempty"`
-
-	Remove  *RemoveNodeResult    `json:"remove,omitempty"`
-	Add     *AddNodeResult       `json:"add,omitempty"`
-	Address *SetAddressResult    `json:"address,omitempty"`
-	Promote *PromoteResult       `json:"promote,omitempty"`
-	Verify  *VerifyResult        `json:"verify,omitempty"`
-	Hold    *HoldReplayResult    `json:"hold,omitempty"`
-	Salvage *SalvageResult       `json:"salvage,omitempty"`
-	Backup  *BackupResult        `json:"backup,omitempty"`
-	Pause   *PauseFailoverResult `json:"pause,omitempty"`
-	Receipt *ReceiptResult       `json:"receipt,omitempty"`
-
-	Failback    *Failback          `json:"failback,omitempty"`
-	Checkpoints *CheckpointsResult `json:"checkpoints,omitempty"`
-	Usage       *UsageResult       `json:"usage,omitempty"`
-	Drill       *DrillResult       `json:"drill,omitempty"`
-	Reseed      *ReseedResult      `json:"reseed,omitempty"`
-	Import      *ImportResult      `json:"import,omitempty"`
-	Follow      *FollowResult      `json:"follow,omitempty"`
-	Finalize    *FinalizeResult    `json:"finalize,omitempty"`
-	Compact     *CompactResult     `json:"compact,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.

@@ -2,16 +2,11 @@ package admin
 
 import (
 	"cmp"
-	"context"
-	"net/http"
 	"strings"
 	"unicode"
 
 	"repld/wal"
 )
-
-// PathUsage reports what uses a node's disk: POST UsageRequest → Events; Result is a UsageResult.
-const PathUsage = "/v1/usage"
 
 // Defaults and limits of a UsageRequest.
 const (
@@ -96,35 +91,4 @@ type SizeLimitStatus struct {
 	EvictKeys      []string `json:"evict_keys,omitempty"`
 	EvictDatabases []int    `json:"evict_databases,omitempty"`
 	Evicted        uint64   `json:"evicted_keys"` // by this node since it started
-}
-
-// UsageHandler is an optional extension of Handler for nodes that hold data.
-type UsageHandler interface {
-	Usage(ctx context.Context, req UsageRequest, emit func(Event)) (UsageResult, error)
-}
-
-func serveUsage(mux *http.ServeMux, s *service, handler Handler) {
-	mux.HandleFunc(PathUsage, streamHandler(s, false, func(ctx context.Context, r UsageRequest, emit func(Event)) (Event, error) {
-		h, ok := handler.(UsageHandler)
-		if !ok {
-			return Event{}, UsageErrorf("a witness has no access to keys: run replctl usage on a data node")
-		}
-		if err := r.Normalize(); err != nil {
-			return Event{}, err
-		}
-		out, err := h.Usage(ctx, r, emit)
-		if err != nil {
-			return Event{}, err
-		}
-		return Event{Usage: &out}, nil
-	}))
-}
-
-// Usage measures the keys of a node.
-func (c *Client) Usage(ctx context.Context, req UsageRequest, on func(Event)) (UsageResult, error) {
-	end, err := c.postAndStream(ctx, PathUsage, req, on)
-	if end.Usage == nil {
-		return UsageResult{}, missingResultError(c.name, err)
-	}
-	return *end.Usage, err
 }

@@ -47,7 +47,7 @@ func Plan(ctx context.Context, c *admin.Client, r Request) (Result, error) {
 			return err
 		}
 		p.add.Plan = true
-		added, err := c.ForMember(r.Group, p.active).AddNode(ctx, p.add, nil)
+		added, err := admin.AddNode.Call(ctx, c.ForMember(r.Group, p.active), p.add, nil)
 		if result.Delay = added.Delay; err == nil && !added.Allowed {
 			return refused("%s", strings.Join(added.Reasons, "; "))
 		}
@@ -132,13 +132,13 @@ func (r *Request) runStep(ctx context.Context, c *admin.Client, p plan, progress
 	var err error
 	switch p.steps[0] {
 	case StepAdd:
-		_, err = active.AddNode(watched, p.add, progress)
+		_, err = admin.AddNode.Call(watched, active, p.add, progress)
 		r.added = r.added || err == nil
 	case StepSwitchover:
-		_, err = active.Switchover(watched, admin.SwitchoverRequest{To: r.To, Reason: "group move"}, nil)
+		_, err = admin.Switchover.Call(watched, active, admin.SwitchoverRequest{To: r.To, Reason: "group move"}, nil)
 		pause = max(pause, r.Drain)
 	default:
-		_, err = active.RemoveNode(watched, p.remove, progress)
+		_, err = admin.RemoveNode.Call(watched, active, p.remove, progress)
 	}
 	if err != nil && watched.Err() == nil {
 		return err
@@ -159,7 +159,7 @@ func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
 			req.Delay, err = r.targetDelay(ctx, c)
 		}
 		if err == nil {
-			err = c.ForMember(r.Group, r.From).DeleteCopy(ctx, req)
+			_, err = admin.DeleteCopy.Call(ctx, c.ForMember(r.Group, r.From), req, nil)
 		}
 		if codeOf(err) == admin.CodeUsage {
 			err = refused("%s runs a release that cannot check whether the group has all of its records; upgrade it and repeat the command", r.From)

@@ -32,11 +32,11 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 func runStep(ctx context.Context, group *admin.Client, s Step) (err error) {
 	switch s.Action {
 	case ActionUndrain:
-		_, err = group.Failback(ctx, admin.FailbackRequest{Undrain: s.To})
+		_, err = admin.ChangeFailback.Call(ctx, group, admin.FailbackRequest{Undrain: s.To}, nil)
 	case ActionPrefer:
-		_, err = group.Failback(ctx, admin.FailbackRequest{Prefer: s.To})
+		_, err = admin.ChangeFailback.Call(ctx, group, admin.FailbackRequest{Prefer: s.To}, nil)
 	default:
-		_, err = group.Switchover(ctx, admin.SwitchoverRequest{To: s.To, Reason: "rebalance"}, nil)
+		_, err = admin.Switchover.Call(ctx, group, admin.SwitchoverRequest{To: s.To, Reason: "rebalance"}, nil)
 	}
 	return err
 }

@@ -397,7 +397,7 @@ func (n *Node) Promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
 	defer cancel()
 	a := n.Admin()
 	defer a.Close()
-	return a.Promote(ctx, req, nil)
+	return admin.Promote.Call(ctx, a, req, nil)
 }
 
 // MustPromote promotes the node or fails the test.
@@ -418,7 +418,7 @@ func (n *Node) MustSwitchover(to string) {
 	a := n.Admin()
 	defer a.Close()
 	Until(n.c.t, time.Minute, func() error {
-		_, err := a.Switchover(n.c.t.Context(), admin.SwitchoverRequest{To: to, Reason: "test"}, nil)
+		_, err := admin.Switchover.Call(n.c.t.Context(), a, admin.SwitchoverRequest{To: to, Reason: "test"}, nil)
 		var fault *admin.Error
 		if !errors.As(err, &fault) || fault.Code != admin.CodeRefused {
 			n.must("switchover from", err)
@@ -466,7 +466,7 @@ func (n *Node) Verify() admin.VerifyResult {
 	defer cancel()
 	a := n.Admin()
 	defer a.Close()
-	v, err := a.Verify(ctx, admin.VerifyRequest{WaitSeconds: 60}, nil)
+	v, err := admin.Verify.Call(ctx, a, admin.VerifyRequest{WaitSeconds: 60}, nil)
 	n.must("verify on", err)
 	if !v.OK {
 		n.c.t.Fatalf("copies differ: %v %+v", v.Notes, v.Nodes)
