@@ -24,6 +24,7 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/config"
+	"repld/internal/operate/settings"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -339,7 +340,7 @@ func parseRate(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	n, err := config.ParseSize(text)
+	n, err := settings.ParseSize(text)
 	if err != nil {
 		return 0, usageError("--rate: %v", err)
 	}

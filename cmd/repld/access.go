@@ -63,7 +63,7 @@ func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, gro
 // own files.
 func (d *daemon) budgetFileDescriptors(o *node.Options) {
 	_, reserved := connlimit.SplitFDLimit()
-	o.Files, o.OpenFiles = d.files, min(reserved/2, maxStateFiles)
+	o.Files, o.State.OpenFiles = d.files, min(reserved/2, o.State.OpenFiles)
 	o.Client.MaxClients = d.maxClients(d.config)
 }
 
@@ -76,9 +76,6 @@ func (d *daemon) maxClients(c *config.Config) int {
 	d.logger.Warn("client.max_clients is capped by the open file limit; raise the limit (ulimit -n, LimitNOFILE)", "max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
 	return connections
 }
-
-// maxStateFiles caps the state's open files. It exceeds the largest number of level 0 tables.
-const maxStateFiles = 2048
 
 // loadACL parses the ACL file, or returns nil if there is none.
 func loadACL(c *config.Config) (*acl.List, error) {

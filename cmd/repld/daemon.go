@@ -16,7 +16,7 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/server"
 )
 
@@ -61,7 +61,7 @@ type groupMember interface {
 	node.HostedGroup
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
-	SetHooks(o hooks.Options)
+	SetHooks(o settings.Hooks)
 }
 
 // open opens the node that is configured.
@@ -88,7 +88,7 @@ func (d *daemon) open() (err error) {
 	}
 	d.budgetFileDescriptors(&o)
 	if d.siblings != nil {
-		o.Groups, o.OpenFiles = d.siblings.Groups, o.OpenFiles/len(d.siblings.parent.config.Groups)
+		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.stop // SHUTDOWN from a client is a clean stop too

@@ -50,7 +50,7 @@ func (d *daemon) joinCluster(ctx context.Context) (err error) {
 // joinOptions returns the options that node.Join needs.
 func (d *daemon) joinOptions() (o node.Options, err error) {
 	c := d.config
-	o.Options = group.Options{Cluster: c.Cluster, Name: c.Node, Group: c.Group, Logger: d.logger}
+	o.Options = groupOptions(c, d.logger)
 	if c.TLS.Enabled() {
 		o.TLS, err = loadTLSIdentity(c, d.logger)
 	}

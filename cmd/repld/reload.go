@@ -5,10 +5,8 @@ import (
 	"strings"
 
 	"repld/failover/etcdstore"
-	"repld/internal/group/eviction"
+	"repld/internal/group"
 	"repld/internal/node"
-	"repld/internal/operate/config"
-	"repld/internal/operate/hooks"
 	"repld/internal/redis/server"
 )
 
@@ -45,7 +43,7 @@ func (d *daemon) reload() {
 		if users != nil && before.Client.ACL != "" {
 			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
 		}
-		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate), Size: sizeLimit(now)}
+		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate), Size: group.SizeLimit(now.Limits, now.Evict)}
 		if err := d.data.SetLimits(limits); err != nil {
 			d.logger.Error("client limits not reloaded", "error", err)
 		}
@@ -53,7 +51,7 @@ func (d *daemon) reload() {
 	if now.Limits.Processors != before.Limits.Processors {
 		d.limitProcessors(now)
 	}
-	d.member.SetHooks(hookOptions(now))
+	d.member.SetHooks(now.Hooks)
 	if s, ok := d.token.(*etcdstore.Store); ok {
 		if err := s.SetPassword(now.Token.Etcd.Password); err != nil {
 			d.logger.Warn("connection to etcd with the old password not closed cleanly", "error", err)
@@ -66,12 +64,4 @@ func (d *daemon) reload() {
 	if len(waiting) > 0 {
 		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))
 	}
-}
-
-func sizeLimit(c *config.Config) eviction.Limit {
-	return eviction.Limit{Bytes: int64(c.Limits.Size), Keys: c.Evict.Keys, Databases: c.Evict.Databases}
-}
-
-func hookOptions(c *config.Config) hooks.Options {
-	return hooks.Options{OnRoleChange: c.Hooks.OnRoleChange, OnAlarm: c.Hooks.OnAlarm, PrePromote: c.Hooks.PrePromote, Timeout: c.Hooks.Timeout}
 }

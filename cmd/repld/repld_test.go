@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"repld/internal/operate/config"
-	"repld/wal"
 )
 
 func run(args ...string) (out, errOut string, code int) {
@@ -117,10 +116,10 @@ limits: {queue_bytes: 1MiB, stall: 3s}
 	if !slices.Equal(o.Sync.Members, []string{"a", "b", "c"}) || o.Sync.K != 1 || len(o.Peers) != 2 || o.Peers[0].Client != "127.0.0.1:6379" {
 		t.Errorf("sync %+v, peers %+v", o.Sync, o.Peers)
 	}
-	if o.Codec != wal.CodecZstd || o.QueueBytes != 1<<20 || o.StallLimit != 3*time.Second || o.Client.Limits.MaxBulk != 512<<20 {
+	if o.WAL.Codec != "zstd" || o.Limits.QueueBytes != 1<<20 || o.Limits.Stall != 3*time.Second || o.Client.Limits.MaxBulk != 512<<20 {
 		t.Errorf("options %+v", o)
 	}
-	o.EnsureDefaults()
+	o.Complete()
 	if err := o.Validate(); err != nil {
 		t.Error(err)
 	}

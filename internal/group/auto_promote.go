@@ -48,7 +48,7 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 	if !errors.As(err, &refused) {
 		return err
 	}
-	if !a.o.Failover.MaxLoss.isSet() {
+	if !a.o.Failover.AllowsLoss() {
 		return err
 	}
 	if old := a.voter.ActiveInMaintenance(); old != "" {
@@ -72,7 +72,7 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 // checkMaxLoss describes the data loss that plan p may cause and reports whether it is within
 // max_loss.
 func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
-	m, now := a.o.Failover.MaxLoss, a.o.Clock()
+	f, now := &a.o.Failover, a.o.Clock()
 	if a.knownLag.ActiveEndLSN() == 0 {
 		return "the loss is unknown, because this node has received no heartbeat from the old active since it started", false
 	}
@@ -83,7 +83,9 @@ func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
 	}
 	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
 	summary = fmt.Sprintf("%d records known to be missing, about %d bytes; last fully caught up %s ago", records, bytes, age.Round(time.Millisecond))
-	ok = (m.Records == 0 || records <= m.Records) && (m.Bytes == 0 || bytes <= m.Bytes) && (m.Time == 0 || age <= m.Time)
+	ok = (f.MaxLossRecords == 0 || records <= uint64(max(0, f.MaxLossRecords))) &&
+		(f.MaxLossBytes == 0 || bytes <= int64(f.MaxLossBytes)) &&
+		(f.MaxLossTime == 0 || age <= f.MaxLossTime)
 	return summary, ok
 }
 
@@ -118,7 +120,7 @@ func (a *autoPromoter) runPrePromoteHook(ctx context.Context, vacant failover.Mo
 	}
 	now := a.o.Clock()
 	took := time.Duration(now - began)
-	if took <= 2*a.o.Heartbeat {
+	if took <= 2*a.o.Heartbeat.Interval {
 		return nil
 	}
 	w.until[kind] = now + 3*failover.Mono(took) + hookDecisionTTL

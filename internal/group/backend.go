@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/wal"
@@ -108,12 +109,12 @@ func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, don
 // It waits for the lease as long as a write waits for its acks.
 func (b *Backend) ConfirmActive() bool {
 	b.o.activity.Wake()
-	return (!b.Guard.Paused() || b.Gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.CommitTimeout)
+	return (!b.Guard.Paused() || b.Gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.Limits.CommitTimeout)
 }
 
 // TryConfirmActive implements backend.Backend.
 func (b *Backend) TryConfirmActive() bool {
-	return !b.Guard.Paused() && (!b.o.Failover.ConfirmedReads && b.Lease.Live() || b.leases.leaseOptional())
+	return !b.Guard.Paused() && (b.o.Reads != settings.ReadsConfirmed && b.Lease.Live() || b.leases.leaseOptional())
 }
 
 // Ready implements backend.Backend.
@@ -124,7 +125,7 @@ func (b *Backend) ReadyToRead() bool {
 	if !b.Active() {
 		return true // a standby replies or refuses without blocking
 	}
-	return !b.Guard.Paused() && !b.o.Failover.ConfirmedReads && (b.Lease.Live() || b.leases.leaseOptional())
+	return !b.Guard.Paused() && b.o.Reads != settings.ReadsConfirmed && (b.Lease.Live() || b.leases.leaseOptional())
 }
 
 // EndWait implements backend.Backend.

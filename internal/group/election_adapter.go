@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -110,7 +111,7 @@ func (g *Group) heartbeatState() failover.Self {
 	return failover.Self{
 		Beat: failover.Beat{
 			Node: g.o.Name, Inc: g.node.Identity.Incarnation, Role: role, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, g.Commit.LSN()),
-			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Info() != nil, Unfit: cmp.Or(admin.ValueOrZero(g.blockers.hookProblem.Load()), g.State.MissingReason()),
+			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == settings.ModeLagged, Held: g.Hold.Info() != nil, Unfit: cmp.Or(admin.ValueOrZero(g.blockers.hookProblem.Load()), g.State.MissingReason()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Failure(), Full: g.Seq.DiskFull(), Paused: g.Maintenance.Get(), Linked: peers.ConnectedPeers(g.Peers.Mesh), Members: g.Members.Get(),
 			Delay: failover.Mono(g.o.ApplyDelay), Service: g.o.Service(), Limited: st.Holder() != g.o.Name && g.lacksActiveService(),
 		},
@@ -214,7 +215,7 @@ func (g *Group) mayStartWithSmallerSyncSet() bool {
 // SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
 // automatic mode). A failure is only logged, because the other nodes then hold an election.
 func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
-	if g.o.Failover.Mode != FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.Maintenance.Get().On {
+	if g.o.Failover.Mode != settings.FailoverAutomatic || len(g.o.Peers) == 0 || !g.Active() || g.Maintenance.Get().On {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)

@@ -221,7 +221,7 @@ func (g *Group) startEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, 
 	g.expirer.BeginEpoch(newest)
 	w, err := g.Log.NewWriter(wal.WriterOptions{
 		Now:   clocks.NewFrameClock(newest, g.Voter.Clocks.Now).Now,
-		Epoch: start.Epoch, Codec: g.o.Codec, Committed: g.Commit.LSN, OnDurable: g.onDurable, OnFrame: g.phases.ObserveFrame, QueueBytes: g.o.QueueBytes, Pace: framePace, Gather: groupCommitDelay,
+		Epoch: start.Epoch, Codec: g.o.WAL.codec(), Committed: g.Commit.LSN, OnDurable: g.onDurable, OnFrame: g.phases.ObserveFrame, QueueBytes: int(g.o.Limits.QueueBytes), Pace: framePace, Gather: groupCommitDelay,
 		OnError: func(err error) { g.Runner.Failed(fmt.Errorf("log: %w", err)) },
 	})
 	if err != nil {

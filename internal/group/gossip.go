@@ -60,17 +60,17 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
-	t := g.o.activity.Ticker(g.o.Gossip, doze.QuiescedInterval)
+	t := g.o.activity.Ticker(g.o.Heartbeat.Epochs, doze.QuiescedInterval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {
 		case <-t.C:
 			if n%stableGossipTicks == 0 || !g.peersAgreeOnEpoch() {
-				g.ExchangeEpochs(ctx, g.o.Gossip*5, nil)
+				g.ExchangeEpochs(ctx, g.o.Heartbeat.Epochs*5, nil)
 			}
 			g.resumeFollowing()
 		case <-g.peerConnected:
-			g.ExchangeEpochs(ctx, g.o.Gossip*5, nil)
+			g.ExchangeEpochs(ctx, g.o.Heartbeat.Epochs*5, nil)
 		case <-ctx.Done():
 			return nil
 		}

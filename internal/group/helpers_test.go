@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/test/support/memnet"
 )
@@ -22,14 +23,15 @@ import (
 // changes it.
 func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	t.Helper()
-	o := Options{
-		Cluster: "shop", Name: "a", Dir: "data", FS: vfs.NewMem(), Sync: SyncOptions{K: k}, CacheBytes: 4 << 20, SegmentBytes: 256 << 10,
-		Peers: []Peer{{Name: "b", Addr: "b"}, {Name: "c", Addr: "c"}}, Failover: FailoverOptions{LocalReads: true},
-	}
+	o := DefaultOptions()
+	o.Cluster, o.Name, o.Dir, o.FS = "shop", "a", "data", vfs.NewMem()
+	o.Peers = []Peer{{Name: "b", Addr: "b"}, {Name: "c", Addr: "c"}}
+	o.Sync.K, o.Reads = k, settings.ReadsLocal
+	o.State.Cache, o.WAL.SegmentSize, o.Disk.Reserve = 4<<20, 256<<10, 0
 	if tune != nil {
 		tune(&o)
 	}
-	o.EnsureDefaults()
+	o.Complete()
 	fail := func(err error) { t.Errorf("the node stops: %v", err) }
 	id, err := datadir.NewIdentity(o.Cluster, o.Name, time.Now())
 	check(t, err)

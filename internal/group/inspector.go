@@ -3,6 +3,7 @@ package group
 import (
 	"time"
 
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 )
 
@@ -20,8 +21,8 @@ func (b *Backend) Details() backend.Details {
 	sent := b.Sender.Totals()
 	d := backend.Details{
 		DiskFull: b.Seq.DiskFull(), SwitchingOver: b.Handover.InProgress(), WatchedKeys: b.Seq.WatchedKeys(),
-		Electable: b.o.Mode == ModeHot && b.Fence.State().Voter, Priority: b.o.Failover.Priority,
-		LogStart: b.Log.Start().LSN + 1, LogBudget: b.o.LogBudget,
+		Electable: b.o.Mode == settings.ModeHot && b.Fence.State().Voter, Priority: b.o.Failover.Priority,
+		LogStart: b.Log.Start().LSN + 1, LogBudget: int64(b.o.WAL.Retain),
 		Totals: backend.Totals{
 			ExpiredKeys: b.expirer.ExpiredKeyCount(), ExpiredFields: b.expirer.ExpiredFieldCount(),
 			EvictedKeys: b.evictor.EvictedKeyCount(),

@@ -65,7 +65,7 @@ func (a API) Pause(ctx context.Context, req admin.PauseFailoverRequest, _ func(a
 	if err := a.Maintenance.SetByOperator(!req.Resume, req.Reason); err != nil {
 		return admin.PauseFailoverResult{}, err
 	}
-	r := admin.PauseFailoverResult{Mode: string(a.o.Failover.Mode), Paused: a.Maintenance.Status(), Confirmed: []string{a.o.Name}}
+	r := admin.PauseFailoverResult{Mode: a.o.Failover.Mode, Paused: a.Maintenance.Status(), Confirmed: []string{a.o.Name}}
 	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
 	defer cancel()
 	current := a.Maintenance.Get()

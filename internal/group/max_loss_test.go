@@ -6,6 +6,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -17,20 +18,20 @@ func TestCheckMaxLoss(t *testing.T) {
 	p := failover.Plan{Target: wal.Position{LSN: 100}}
 	for _, x := range []struct {
 		name  string
-		limit MaxLoss
+		limit settings.Failover
 		end   wal.LSN // last LSN that the active reported
 		ago   time.Duration
 		ok    bool
 	}{
-		{"nothing is missing", MaxLoss{Records: 10}, 100, 0, true},
-		{"as many as allowed", MaxLoss{Records: 10}, 110, 0, true},
-		{"one more", MaxLoss{Records: 10}, 111, 0, false},
-		{"recent enough", MaxLoss{Time: time.Second}, 100, time.Second, true},
-		{"too long ago", MaxLoss{Time: time.Second}, 100, time.Second + 1, false},
-		{"few, but too long ago", MaxLoss{Records: 10, Time: time.Second}, 101, 2 * time.Second, false},
-		{"recent, but too many", MaxLoss{Records: 10, Time: time.Minute}, 200, 0, false},
+		{"nothing is missing", settings.Failover{MaxLossRecords: 10}, 100, 0, true},
+		{"as many as allowed", settings.Failover{MaxLossRecords: 10}, 110, 0, true},
+		{"one more", settings.Failover{MaxLossRecords: 10}, 111, 0, false},
+		{"recent enough", settings.Failover{MaxLossTime: time.Second}, 100, time.Second, true},
+		{"too long ago", settings.Failover{MaxLossTime: time.Second}, 100, time.Second + 1, false},
+		{"few, but too long ago", settings.Failover{MaxLossRecords: 10, MaxLossTime: time.Second}, 101, 2 * time.Second, false},
+		{"recent, but too many", settings.Failover{MaxLossRecords: 10, MaxLossTime: time.Minute}, 200, 0, false},
 	} {
-		g.o.Failover.MaxLoss = x.limit
+		g.o.Failover = x.limit
 		g.autoPromoter.knownLag = election.KnownLag{}
 		g.autoPromoter.knownLag.Observe(100, 100, now-failover.Mono(x.ago)) // fully caught up
 		g.autoPromoter.knownLag.Observe(x.end, 100, now)
@@ -43,8 +44,8 @@ func TestCheckMaxLoss(t *testing.T) {
 		}
 	}
 	g.autoPromoter.knownLag = election.KnownLag{}
-	for _, m := range []MaxLoss{{Time: 365 * 24 * time.Hour}, {Records: 1 << 40}, {Bytes: 1 << 40}} {
-		g.o.Failover.MaxLoss = m
+	for _, m := range []settings.Failover{{MaxLossTime: 365 * 24 * time.Hour}, {MaxLossRecords: 1 << 40}, {MaxLossBytes: 1 << 40}} {
+		g.o.Failover = m
 		if said, ok := g.autoPromoter.checkMaxLoss(p); ok {
 			t.Errorf("an active that was never heard, %+v: %s", m, said)
 		}

@@ -6,6 +6,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -29,7 +30,7 @@ type settingsWriter struct {
 func (t *settingsWriter) beginEpoch(epoch wal.Epoch) error {
 	f := t.o.Failover
 	err := t.members.Change(func(now *failover.Members) *failover.Members {
-		return now.Begin(epoch, t.o.Name, append(t.o.PeerNames(), t.o.Name), f.Mode == FailoverAutomatic && len(t.o.Peers) > 0, f.Lease)
+		return now.Begin(epoch, t.o.Name, append(t.o.PeerNames(), t.o.Name), f.Mode == settings.FailoverAutomatic && len(t.o.Peers) > 0, f.Lease)
 	})
 	if err == nil {
 		t.lease.RequireFormerVoters(t.members.Get().Asked(t.o.Name))

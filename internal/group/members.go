@@ -14,7 +14,7 @@ import (
 func (g *Group) newMembershipManager() *membership.Manager {
 	return &membership.Manager{Options: membership.Options{
 		Node: g.o.Name, Group: g.o.Group, AllNodes: g.o.AllNodes, Members: g.Members, Lease: g.Lease, Voter: g.Voter, Fence: g.Fence, Token: g.Token, Raft: g.Raft, Mesh: g.Peers.Mesh, Sender: g.Sender,
-		K: g.o.Sync.K, Timeout: g.o.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextEpochSyncSet, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.usesShrinkPolicy,
+		K: g.o.Sync.K, Timeout: g.o.Limits.CommitTimeout, Logger: g.logger, Active: g.Active, SyncSets: g.syncSets, NextSync: g.nextEpochSyncSet, ExcludedFromSync: g.o.excludedFromSync, Shrinks: g.o.usesShrinkPolicy,
 		Sharded:    g.o.Slots != nil && g.o.Slots.Len() < slots.Count,
 		DrainLinks: func(ctx context.Context, node string) func() { return g.notifier.drainLinks(ctx, node) },
 		ApplyDelay: g.o.ApplyDelay, EstimateCopy: g.estimateNewCopy,

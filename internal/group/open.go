@@ -15,7 +15,6 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
-	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/history"
@@ -97,9 +96,9 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	owned, _ := o.Token.(failover.OwnedStore)
 	g.ownToken = node.Origin.WrapTokenStore(o.Cluster+"/"+o.Group, g.Token, owned)
 	g.blockers = &promotionBlockers{checkOwner: g.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
-	g.Guard = clocks.NewPauseGuard(o.PauseLimit)
+	g.Guard = clocks.NewPauseGuard(o.Heartbeat.Pause)
 	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
-	g.digests = verify.NewDigests(o.Name, o.DigestRate, g.logger)
+	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
 	g.digests.Busy = writes.NewLoadSignal(g.operationCount).Busy
 	g.phases = writes.NewPhases()
 	g.Commit = writes.NewCommit(g.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
@@ -116,16 +115,16 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	if err := g.recoverHistoryGuard(); err != nil {
 		return nil, err
 	}
-	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.QueueBytes), o.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Holder()), o.activity)
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.Limits.QueueBytes), o.Limits.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Holder()), o.activity)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
 	g.Peers, g.witnesses = peers.New(node.Mesh, g.o.DataPeers), peers.New(node.Mesh, g.o.WitnessPeers)
 	g.openArchiving()
 	g.Drills = g.newDrillRunner()
-	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.ScrubEvery, Rate: o.ScrubRate, Store: g.Store, Peers: g.Peers, Counter: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
+	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.Scrub.Every, Rate: int64(o.Scrub.Rate), Store: g.Store, Peers: g.Peers, Counter: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
 	g.verifier = verify.New(verify.Options{
-		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: o.Verify.Rate, DigestRate: o.DigestRate, ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Activity: o.activity,
+		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: int64(o.Verify.Rate), DigestRate: int64(o.Limits.DigestRate), ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Activity: o.activity,
 		Head: func(peer string) (wal.Position, bool) {
 			b, heard := g.Voter.LastHeartbeat(peer)
 			return b.Position, heard
@@ -137,7 +136,7 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events: g.events, Peers: g.Peers, Group: g, Slots: o.Slots, Logger: g.logger,
 	})
-	g.Roles = peers.NewRoleTracker(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Gossip)
+	g.Roles = peers.NewRoleTracker(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Heartbeat.Epochs)
 	g.Gate = g.newWriteGate()
 	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err
@@ -166,18 +165,18 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 	o := g.o
 	g.Repairs = repair.NewCounter(g.Alarms, g.logger)
 	r := repair.New(repair.Options{
-		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
+		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.WAL.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
 		MayDiscard: g.mayDiscardDamaged,
 	})
 	defer r.Disconnect()
 	g.Store, err = store.Open(store.Options{
 		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.IncarnationBytes(), Alone: len(o.DataPeers()) == 0,
-		Log: wal.Options{SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes, MemoryBytes: o.MemoryTail},
+		Log: wal.Options{SegmentBytes: int64(o.WAL.SegmentSize), MaxFrameBytes: o.WAL.MaxFrameBytes, MemoryBytes: int64(o.WAL.MemoryTail)},
 		State: kv.Options{
-			CacheBytes: o.CacheBytes, MemTableBytes: o.MemTableBytes, MaxRecordRows: o.MaxRecordRows,
-			OpenFiles: o.OpenFiles, OnFetch: o.OnFetch, StallLimit: o.StallLimit,
+			CacheBytes: int64(o.State.Cache), MemTableBytes: int64(o.State.Memtable), MaxRecordRows: o.Limits.WriteRows,
+			OpenFiles: o.State.OpenFiles, OnFetch: o.State.OnFetch, StallLimit: o.Limits.Stall,
 		},
-		DrainTimeout: o.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: o.LogBudget, Headroom: diskspace.Headroom(o.DiskReserve), Trim: o.Trim, Checkpoints: o.Checkpoints, DigestRate: o.DigestRate,
+		DrainTimeout: o.Limits.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: int64(o.WAL.Retain), Headroom: o.headroom(), Trim: o.WAL.TrimEvery, Checkpoints: o.Checkpoints, DigestRate: int64(o.Limits.DigestRate),
 		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
 		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
 	})
@@ -195,7 +194,7 @@ func (g *Group) openStore(id datadir.Identity) (err error) {
 // openArchiving creates the components that use an archive.
 func (g *Group) openArchiving() {
 	o := archiving.Options{
-		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Headroom: diskspace.Headroom(g.o.DiskReserve), ApplyDelay: g.o.ApplyDelay,
+		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Headroom: g.o.headroom(), ApplyDelay: g.o.ApplyDelay,
 		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
 		HistoryID: func() string { return g.Members.Get().HistoryID() },
 		History:   func() origin.History { return g.node.Origin.History(g.Log) },
@@ -215,7 +214,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
 		MayServe: g.checkCanServeStream, OnAck: g.onStandbyAck, OnRegress: g.onAckRetracted, OnStale: g.onStaleEpoch, OnSetBack: g.onVMRollback,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
-		Heartbeat: g.o.Heartbeat, Bell: g.o.activity, BulkRate: g.o.BulkRate, Logger: g.logger,
+		Heartbeat: g.o.Heartbeat.Interval, Bell: g.o.activity, BulkRate: int64(g.o.Limits.BulkRate), Logger: g.logger,
 	})
 	if err != nil {
 		return err
@@ -226,9 +225,9 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
 		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.ReseedReason,
 		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
-		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
+		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: int64(g.o.Disk.Reserve), FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
-		MayReplaceState: g.Store.CheckReplaceable, SnapshotHeadroom: diskspace.Headroom(g.o.DiskReserve),
+		MayReplaceState: g.Store.CheckReplaceable, SnapshotHeadroom: g.o.headroom(),
 		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
 		Logger: g.logger,
 	})

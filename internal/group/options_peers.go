@@ -7,6 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
+	"repld/internal/operate/settings"
 	"repld/replicate"
 )
 
@@ -102,7 +103,7 @@ func (o *Options) excludedFromSync(node string) bool {
 // That is safe because a node records a smaller sync set before using it (R6).
 func (o *Options) usesShrinkPolicy(without string) bool {
 	standbys := slices.DeleteFunc(o.syncCandidates(), func(n string) bool { return n == without })
-	return o.Sync.Policy == PolicyShrink || o.Sync.Policy == PolicyAuto && len(standbys) <= 1
+	return o.Sync.Policy == settings.PolicyShrink || o.Sync.Policy == settings.PolicyAuto && len(standbys) <= 1
 }
 
 // MeshPeers returns the peers that this node connects to. Removed nodes are included, because they

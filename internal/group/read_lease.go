@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 )
 
@@ -61,7 +62,7 @@ const readWaitLeases = 3
 // mayRead reports whether the active may serve reads. If reads need a lease, it waits up to limit
 // for one.
 func (l *leasePolicy) mayRead(limit time.Duration) bool {
-	return l.o.Failover.LocalReads || l.awaitLease(limit)
+	return l.o.Reads == settings.ReadsLocal || l.awaitLease(limit)
 }
 
 // mayAnswerWrites reports whether the active may reply to writes and to the reads batched with
@@ -73,13 +74,15 @@ func (l *leasePolicy) mayAnswerWrites(limit time.Duration) bool {
 
 // leaseOptional reports whether writes are acknowledged without a lease. That is the case if reads
 // need no lease and failover is manual, where the operator stops the old active before promoting.
-func (l *leasePolicy) leaseOptional() bool { return l.o.Failover.LocalReads && !l.majorityLease() }
+func (l *leasePolicy) leaseOptional() bool {
+	return l.o.Reads == settings.ReadsLocal && !l.majorityLease()
+}
 
 // awaitLease reports whether the active has its lease or regains it within limit. With `reads:
 // confirmed`, a majority must confirm every call, because a lease depends on the clock and a
 // hypervisor can stop all clocks of a machine.
 func (l *leasePolicy) awaitLease(limit time.Duration) bool {
-	if l.o.Failover.ConfirmedReads {
+	if l.o.Reads == settings.ReadsConfirmed {
 		return l.lease.AwaitFreshAcks(context.Background(), limit, l.active, l.voter.SendHeartbeatsNow)
 	}
 	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)

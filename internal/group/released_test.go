@@ -7,6 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/heartbeat"
+	"repld/internal/operate/settings"
 )
 
 // R2, R14: a reply is sent without contacting peers only while the lease is valid or not required,
@@ -14,21 +15,23 @@ import (
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		o               FailoverOptions
+		mode            string
+		reads           settings.Reads
 		leased, without bool // whether a reply is sent with and without a lease
 	}{
-		"manual, linearizable":    {o: FailoverOptions{}, leased: true},
-		"manual, local":           {o: FailoverOptions{LocalReads: true}, leased: true, without: true},
-		"manual, confirmed":       {o: FailoverOptions{ConfirmedReads: true}},
-		"automatic, linearizable": {o: FailoverOptions{Mode: FailoverAutomatic}, leased: true},
-		"automatic, local":        {o: FailoverOptions{Mode: FailoverAutomatic, LocalReads: true}, leased: true},
-		"automatic, confirmed":    {o: FailoverOptions{Mode: FailoverAutomatic, ConfirmedReads: true}},
+		"manual, linearizable":    {settings.FailoverManual, settings.ReadsLinearizable, true, false},
+		"manual, local":           {settings.FailoverManual, settings.ReadsLocal, true, true},
+		"manual, confirmed":       {settings.FailoverManual, settings.ReadsConfirmed, false, false},
+		"automatic, linearizable": {settings.FailoverAutomatic, settings.ReadsLinearizable, true, false},
+		"automatic, local":        {settings.FailoverAutomatic, settings.ReadsLocal, true, false},
+		"automatic, confirmed":    {settings.FailoverAutomatic, settings.ReadsConfirmed, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var now atomic.Int64
 			now.Store(int64(time.Hour))
 			g := openStoppedGroup(t, 1, func(o *Options) {
-				o.Failover, o.PauseLimit, o.Clock = c.o, time.Hour, func() failover.Mono { return failover.Mono(now.Load()) }
+				o.Failover.Mode, o.Reads, o.Heartbeat.Pause = c.mode, c.reads, time.Hour
+				o.Clock = func() failover.Mono { return failover.Mono(now.Load()) }
 			})
 			want := func(when string, released bool) {
 				t.Helper()

@@ -34,7 +34,7 @@ func (g *Group) ReplaceState(_ context.Context, reason, askedBy string) error {
 		return refuse("the node is %s, and only a standby's state can be replaced", g.Runner.Role())
 	}
 	if err := g.Store.QuarantineState(why); errors.Is(err, store.ErrBusy) {
-		return refuse("it is still being read after %s: try again", g.o.CommitTimeout)
+		return refuse("it is still being read after %s: try again", g.o.Limits.CommitTimeout)
 	} else if errors.Is(err, store.ErrHeld) {
 		g.State.SetMissing("")
 		return refuse("%v", err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -15,7 +16,7 @@ import (
 // committed LSN (R12).
 func TestReplayProgress(t *testing.T) {
 	t.Parallel()
-	g := openStoppedGroup(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = ModeLagged, time.Hour })
+	g := openStoppedGroup(t, 1, func(o *Options) { o.Mode, o.ApplyDelay = settings.ModeLagged, time.Hour })
 	for range 6 { // one frame per record
 		w, err := g.Log.NewWriter(wal.WriterOptions{Epoch: 1})
 		check(t, err)

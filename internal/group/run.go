@@ -9,7 +9,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 )
 
 // Task is a long-running goroutine of a node or a group.
@@ -47,8 +47,10 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},
-		{Name: "watchdog", Run: func(ctx context.Context) error { return store.WatchLogStalls(ctx, g.Log, g.o.StallLimit, g.o.activity) }},
-		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.TimeOutWaiters(ctx, g.o.CommitTimeout) }},
+		{Name: "watchdog", Run: func(ctx context.Context) error {
+			return store.WatchLogStalls(ctx, g.Log, g.o.Limits.Stall, g.o.activity)
+		}},
+		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.TimeOutWaiters(ctx, g.o.Limits.CommitTimeout) }},
 	}
 	switch {
 	case g.ship != nil:
@@ -121,7 +123,7 @@ func (g *Group) runTokenStore(ctx context.Context) error {
 }
 
 // SetHooks replaces the configured hooks.
-func (g *Group) SetHooks(o hooks.Options) { g.hooks.SetOptions(o) }
+func (g *Group) SetHooks(o settings.Hooks) { g.hooks.SetOptions(o) }
 
 // SetServer sets the Redis server that is notified of changes.
 func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }

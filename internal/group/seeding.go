@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/group/diskspace"
 	"repld/internal/operate/admin"
 	"repld/replicate"
 	"repld/snapshot"
@@ -34,12 +33,12 @@ func isSeedingFailure(err error) bool {
 // estimateNewCopy predicts the seeding of an empty node that is configured like this one.
 func (g *Group) estimateNewCopy() *admin.CopyEstimate {
 	s := g.NodeStatus()
-	bytes, log := s.StateBytes, 2*g.o.SegmentBytes
+	bytes, log := s.StateBytes, 2*int64(g.o.WAL.SegmentSize)
 	if s.Start.LSN == 0 { // it copies the log instead of a snapshot
 		bytes, log = 0, log+s.LogBytes
 		for _, segment := range g.Log.Segments() {
 			bytes += segment.Bytes
 		}
 	}
-	return admin.EstimateCopy(s, bytes, snapshot.SpaceNeeded(s.StateBytes, diskspace.Headroom(g.o.DiskReserve))+g.o.DiskReserve+log)
+	return admin.EstimateCopy(s, bytes, snapshot.SpaceNeeded(s.StateBytes, g.o.headroom())+int64(g.o.Disk.Reserve)+log)
 }

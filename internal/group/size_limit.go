@@ -17,13 +17,13 @@ const peerSizeLimit = "/peer/v1/size-limit"
 
 func (g *Group) newEvictor() *eviction.Evictor {
 	return eviction.New(eviction.Options{
-		Limit: g.o.SizeLimit, PeerLimits: g.peerSizeLimits, Seq: g.Seq, State: g.State, Now: g.clocks.Now,
+		Limit: SizeLimit(g.o.Limits, g.o.Evict), PeerLimits: g.peerSizeLimits, Seq: g.Seq, State: g.State, Now: g.clocks.Now,
 		Active: g.Active, Suspended: g.importer.ExpirySuspended, Evicted: g.notifier.keyEvicted,
 		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
 	})
 }
 
-// ReloadSizeLimit replaces Options.SizeLimit.
+// ReloadSizeLimit replaces the configured [SizeLimit].
 func (g *Group) ReloadSizeLimit(l eviction.Limit) { g.evictor.Reload(l) }
 
 func (g *Group) handleSizeLimit(context.Context, struct{}) (eviction.Limit, error) {
@@ -74,7 +74,7 @@ func (g *Group) diagnoseSizeLimit() []admin.Finding {
 	if err != nil {
 		return nil // the file system does not report its size
 	}
-	space := int64(disk.AvailBytes) + g.Store.StateDiskBytes() + g.Log.Bytes() - g.o.LogBudget
+	space := int64(disk.AvailBytes) + g.Store.StateDiskBytes() + g.Log.Bytes() - int64(g.o.WAL.Retain)
 	return doctor.CheckSizeLimit(g.o.Name, max(g.sizeStatus().Limit.Bytes, g.evictor.Configured().Bytes), space)
 }
 

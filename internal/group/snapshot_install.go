@@ -61,7 +61,7 @@ func (g *Group) stopSnapshot() error {
 	if r := g.Receiver.Status(); r.Running && r.State == replicate.StateSnapshot {
 		g.Follower.restart()
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), g.o.CommitTimeout,
+	ctx, cancel := context.WithTimeoutCause(context.Background(), g.o.Limits.CommitTimeout,
 		errors.New("the node is held, but may still be installing a snapshot: see replctl status"))
 	defer cancel()
 	return g.Follower.waitStopped(ctx)

@@ -178,7 +178,7 @@ func (g *Group) promoteResult(p failover.Plan) admin.PromoteResult {
 
 // failoverStatus returns this node's failure detection and lease status, or nil if it has no peers.
 func (g *Group) failoverStatus() *admin.FailoverStatus {
-	f := &admin.FailoverStatus{Mode: string(g.o.Failover.Mode), Paused: g.Maintenance.Status(), Suspects: g.Voter.Suspects(), Sick: g.probe.Failure(), Scheduled: g.Schedule.Get()}
+	f := &admin.FailoverStatus{Mode: g.o.Failover.Mode, Paused: g.Maintenance.Status(), Suspects: g.Voter.Suspects(), Sick: g.probe.Failure(), Scheduled: g.Schedule.Get()}
 	if len(g.o.Peers) == 0 {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -25,12 +26,12 @@ type SurveyResponse struct {
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
 func (g *Group) takeoverStatus() failover.FailoverStatus {
 	s := failover.FailoverStatus{
-		Automatic: g.o.Failover.Mode == FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayStartWithSmallerSyncSet(),
+		Automatic: g.o.Failover.Mode == settings.FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == settings.ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayStartWithSmallerSyncSet(),
 		Unfit: admin.ValueOrZero(g.blockers.hookProblem.Load()), Unwritten: admin.ValueOrZero(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
 		Service: g.o.Service(),
 	}
 	s.Nodes, s.Witnesses = g.o.NodesByRole()
-	if g.o.Failover.MaxLoss.isSet() && g.RemoteEpochHolder() != "" {
+	if g.o.Failover.AllowsLoss() && g.RemoteEpochHolder() != "" {
 		if loss, ok := g.autoPromoter.checkMaxLoss(failover.Plan{Target: g.Log.Durable()}); ok {
 			s.Consents = loss
 		}
@@ -107,7 +108,7 @@ func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyRe
 		var a SurveyResponse
 		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
 		if a.Stand == nil { // not reported: assume that all nodes have the same configuration
-			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == FailoverAutomatic, Shrink: o.usesShrinkPolicy("") && token.Shared(),
+			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == settings.FailoverAutomatic, Shrink: o.usesShrinkPolicy("") && token.Shared(),
 				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
 		}
 		mu.Lock()

@@ -29,7 +29,7 @@ func (a API) Usage(ctx context.Context, req admin.UsageRequest, emit func(admin.
 	defer cancel(nil)
 
 	report, scanned, shown := usage.NewReport(req), int64(0), time.Now()
-	err = sn.WalkKeySizes(ctx, a.o.DigestRate, []byte(req.Prefix), func(k kv.KeySize) {
+	err = sn.WalkKeySizes(ctx, int64(a.o.Limits.DigestRate), []byte(req.Prefix), func(k kv.KeySize) {
 		report.Add(k)
 		if scanned++; time.Since(shown) < time.Second {
 			return

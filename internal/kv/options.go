@@ -16,6 +16,9 @@ const (
 	MaxValueBytes = 512 << 20
 )
 
+// DefaultOpenFiles exceeds the largest number of level 0 tables.
+const DefaultOpenFiles = 2048
+
 // Options configure a Store.
 type Options struct {
 	// FS is the file system; default vfs.Default.
@@ -80,7 +83,7 @@ func (o *Options) EnsureDefaults() {
 		o.CacheBytes = 64 << 20
 	}
 	if o.OpenFiles == 0 {
-		o.OpenFiles = 2048
+		o.OpenFiles = DefaultOpenFiles
 	}
 	if o.MemTableBytes == 0 {
 		o.MemTableBytes = 16 << 20

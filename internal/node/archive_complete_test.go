@@ -34,7 +34,7 @@ func newFaultyStore(t *testing.T) *faultyStore {
 func startArchivingNode(t *testing.T, store archive.Store, interval time.Duration) *cluster {
 	t.Helper()
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: interval}
+		o.Archive.Store, o.Archive.Interval = store, interval
 	}, "a")
 	c.start()
 	until(t, func() error { return c.nodes["a"].set("started", "v") })
@@ -100,7 +100,7 @@ func testHandOverCompletesArchive(t *testing.T) {
 	store := newFaultyStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		if name == "a" {
-			o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Second}
+			o.Archive.Store, o.Archive.Interval = store, 10*time.Second
 		}
 	})
 	a := c.nodes["a"]

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/wal"
@@ -56,7 +55,7 @@ func testShippingReportsExpiredLog(t *testing.T) {
 	source := archivingNode(t, &dir, 1)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Cluster = "shop-dr"
-		o.Ship = archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Second}
+		o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+dir, "shop", time.Second
 	}, "z")
 	dr.start()
 	until(t, func() error {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 )
@@ -18,7 +17,7 @@ import (
 func archivingNode(t *testing.T, dir *string, epoch int) *cluster {
 	t.Helper()
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{URL: "file://" + *dir, Interval: 10 * time.Millisecond}
+		o.Archive.URL, o.Archive.Interval = "file://"+*dir, 10*time.Millisecond
 	}, "a")
 	for range epoch {
 		c.stop("a")
@@ -44,7 +43,8 @@ func testRebuiltClusterAndOldCopies(t *testing.T) {
 	old.stop("a")
 	source, target := oldDir, newDir
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + source, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster = "shop-dr"
+		o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+source, "shop", 10*time.Millisecond
 	}, "z")
 	dr.start()
 	until(t, func() error {

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/test/support/bubble"
@@ -32,7 +31,8 @@ func testLogShipping(t *testing.T) {
 	veto := filepath.Join(t.TempDir(), "veto")
 	dr := newCluster(t, 0, func(_ string, o *Options) {
 		o.Hooks.PrePromote = []string{"/bin/sh", "-c", "echo asked; test ! -e " + veto}
-		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster = "shop-dr"
+		o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+dir, "shop", 10*time.Millisecond
 	}, "z")
 	dr.start()
 	same := func() {

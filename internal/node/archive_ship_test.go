@@ -19,7 +19,8 @@ func testShippedPromotionInterrupted(t *testing.T) {
 	a.mustSet("k")
 	a.backup(t)
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster = "shop-dr"
+		o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+dir, "shop", 10*time.Millisecond
 	}, "z")
 	dr.start()
 	z := dr.nodes["z"]

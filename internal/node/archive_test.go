@@ -17,10 +17,10 @@ import (
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
-	"repld/internal/group"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/groupopts"
 	"repld/wal"
 )
 
@@ -29,7 +29,7 @@ func newArchivingCluster(t *testing.T, more func(name string, o *Options)) (*clu
 	t.Helper()
 	dir := t.TempDir()
 	c := startThreeNodes(t, func(name string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{URL: "file://" + dir, Interval: 20 * time.Millisecond}
+		o.Archive.URL, o.Archive.Interval = "file://"+dir, 20*time.Millisecond
 		if more != nil {
 			more(name, o)
 		}
@@ -84,7 +84,8 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 	if _, err := restore.Run(t.Context(), o); !errors.Is(err, restore.ErrNotEmpty) {
 		t.Fatalf("restore over data: %v", err)
 	}
-	options := Options{Options: group.Options{Cluster: o.Cluster, Name: o.Node, Dir: o.Dir, SegmentBytes: 256 << 10}}
+	options := Options{Options: groupopts.New(o.Cluster, o.Node, o.Dir)}
+	options.WAL.SegmentSize = 256 << 10
 	wrong := options
 	wrong.Cluster = "shop"
 	if n, err := Open(wrong); err == nil {
@@ -187,7 +188,7 @@ func testArchiveOutage(t *testing.T) {
 	}
 	f := &faultyStore{Store: store}
 	c := startThreeNodes(t, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
+		o.Archive.Store, o.Archive.Interval = f, 10*time.Millisecond
 	})
 	a := c.nodes["a"]
 	a.backup(t)
@@ -234,8 +235,8 @@ func testArchiveGap(t *testing.T) {
 	}
 	f := &faultyStore{Store: store}
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: f, Interval: 10 * time.Millisecond}
-		o.SegmentBytes, o.LogBudget, o.Trim, o.Codec = 64<<10, 64<<10, 10*time.Millisecond, wal.CodecNone
+		o.Archive.Store, o.Archive.Interval = f, 10*time.Millisecond
+		o.WAL.SegmentSize, o.WAL.Retain, o.WAL.TrimEvery, o.WAL.Codec = 64<<10, 64<<10, 10*time.Millisecond, "none"
 	}, "a")
 	c.start()
 	a := c.nodes["a"]
@@ -355,7 +356,7 @@ func testRestoreInterrupted(t *testing.T) {
 			done = true
 			continue
 		}
-		if _, err := Open(Options{Options: group.Options{Cluster: "x", Name: "r", Dir: target}}); !errors.Is(err, restore.ErrUnfinished) {
+		if _, err := Open(Options{Options: groupopts.New("x", "r", target)}); !errors.Is(err, restore.ErrUnfinished) {
 			t.Fatalf("a node in a half-restored directory: %v", err)
 		}
 	}
@@ -410,7 +411,8 @@ func testRestoreAfterCut(t *testing.T) {
 		}
 	}
 	dr := newCluster(t, 0, func(_ string, o *Options) {
-		o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: 10 * time.Millisecond}
+		o.Cluster = "shop-dr"
+		o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+dir, "shop", 10*time.Millisecond
 	}, "z")
 	dr.start()
 	until(t, func() error {
@@ -469,7 +471,7 @@ func testArchiveOfAnotherCluster(t *testing.T) {
 	}
 	old.nodes["a"].waitArchived(t, old.nodes["a"].logEnd().LSN)
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{URL: "file://" + dir, Interval: 10 * time.Millisecond}
+		o.Archive.URL, o.Archive.Interval = "file://"+dir, 10*time.Millisecond
 	}, "a", "b")
 	c.start()
 	until(t, func() error {

@@ -14,7 +14,9 @@ import (
 // Faults: R7 (a value larger than the queue, while the standby is down)
 func TestLargeValueDoesNotBlockWrites(t *testing.T) { bubble.Test(t, testLargeValueDoesNotBlockWrites) }
 func testLargeValueDoesNotBlockWrites(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.QueueBytes, o.CommitTimeout = largevalue.Threshold/2, waitTimeout }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) {
+		o.Limits.QueueBytes, o.Limits.CommitTimeout = largevalue.Threshold/2, waitTimeout
+	}, "a", "b")
 	c.start()
 	c.promote("a")
 	c.waitSettled("a")

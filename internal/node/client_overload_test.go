@@ -46,7 +46,7 @@ const (
 func runOverload(t *testing.T, limit time.Duration) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
-		o.QueueBytes, o.CommitTimeout = overloadQueue, limit
+		o.Limits.QueueBytes, o.Limits.CommitTimeout = overloadQueue, limit
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
 	}, "a", "b")
 	c.start()

@@ -41,7 +41,8 @@ func (m *member) trackingClient(t *testing.T) *client {
 // forwardingCluster starts three nodes that forward, and names the active and a standby.
 func forwardingCluster(t *testing.T) (c *cluster, f *fabric, active, standby string) {
 	c, f = newAutoCluster(t, func(_ string, o *Options) {
-		o.Forward, o.Heartbeat, o.Gossip = true, 0, 0
+		o.Forward = true
+		useDefaultHeartbeats(o)
 	})
 	c.start()
 	active = c.waitElected(0)

@@ -52,7 +52,7 @@ func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterA
 func testWaitAfterAnUnknownOutcome(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
-		o.CommitTimeout = 500 * time.Millisecond
+		o.Limits.CommitTimeout = 500 * time.Millisecond
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
 	}, "a", "b", "c")
 	c.start()

@@ -14,8 +14,10 @@ import (
 	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/test/support/bubble"
+	"repld/test/support/groupopts"
 	"repld/test/support/testenv"
 	"repld/wal"
 )
@@ -53,7 +55,7 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 	}
 	c.tune = func(name string, o *Options) {
 		o.Sync.K = k
-		o.CacheBytes = 4 << 20 // many nodes run at once
+		o.State.Cache = 4 << 20 // many nodes run at once
 		if tune != nil {
 			tune(name, o)
 		}
@@ -73,13 +75,11 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 }
 
 func (c *cluster) options(name string) Options {
-	o := Options{
-		Options: group.Options{
-			Cluster: "shop", Name: name, Dir: "data", FS: c.disks[name], SegmentBytes: 256 << 10, StandbyReads: true,
-			Gossip: 50 * time.Millisecond, Heartbeat: 50 * time.Millisecond,
-			Sync: group.SyncOptions{ShrinkAfter: 200 * time.Millisecond}, Failover: group.FailoverOptions{LocalReads: true},
-		},
-	}
+	o := Options{Options: groupopts.New("shop", name, "data")}
+	o.FS, o.WAL.SegmentSize = c.disks[name], 256<<10
+	o.Reads, o.StandbyReads = settings.ReadsLocal, true
+	o.Heartbeat.Interval, o.Heartbeat.Epochs = 50*time.Millisecond, 50*time.Millisecond
+	o.Sync.ShrinkAfter = 200 * time.Millisecond
 	for _, p := range c.names {
 		if p != name {
 			o.Peers = append(o.Peers, group.Peer{Name: p, Addr: p})
@@ -90,6 +90,33 @@ func (c *cluster) options(name string) Options {
 	}
 	c.tune(name, &o)
 	return o
+}
+
+// useElections selects automatic failover without backoff, and reads that need the lease.
+func useElections(o *Options, startup time.Duration) {
+	o.Failover.Mode, o.Failover.Backoff, o.Failover.Startup = settings.FailoverAutomatic, 0, startup
+	o.Reads = settings.ReadsLinearizable
+}
+
+// useManualFailover selects manual failover with the given lease and suspect timeout, and reads
+// that need the lease.
+func useManualFailover(o *Options, lease time.Duration) {
+	o.Failover = settings.Default[settings.Failover]()
+	o.Failover.Lease, o.Heartbeat.Suspect, o.Reads = lease, lease, settings.ReadsLinearizable
+}
+
+// useDefaultHeartbeats undoes the short intervals of a test cluster.
+func useDefaultHeartbeats(o *Options) {
+	usual := settings.Default[settings.Heartbeat]()
+	o.Heartbeat.Interval, o.Heartbeat.Epochs = usual.Interval, usual.Epochs
+}
+
+// readsOf returns local or linearizable reads.
+func readsOf(local bool) settings.Reads {
+	if local {
+		return settings.ReadsLocal
+	}
+	return settings.ReadsLinearizable
 }
 
 // open opens a node without running it. The caller closes it.

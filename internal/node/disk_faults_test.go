@@ -10,8 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
-	"repld/wal"
 )
 
 // newFaultyFS wraps fs. Matching operations fail with err, or block if err is nil.
@@ -61,9 +59,9 @@ func TestDiskFault(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newCluster(t, 0, func(_ string, o *Options) {
-				o.StallLimit, o.CommitTimeout, o.MemTableBytes, o.Codec = 500*time.Millisecond, 300*time.Millisecond, 256<<10, wal.CodecNone
+				o.Limits.Stall, o.Limits.CommitTimeout, o.State.Memtable, o.WAL.Codec = 500*time.Millisecond, 300*time.Millisecond, 256<<10, "none"
 				if c.err != nil { // nothing hangs, so do not let a busy machine stop the node first
-					o.StallLimit = 3 * time.Second
+					o.Limits.Stall = 3 * time.Second
 				}
 			}, "a")
 			disk := newFaultyFS(t, l.disks["a"], c.err, c.match)

@@ -20,7 +20,7 @@ func TestDeleteOnFullDisk(t *testing.T) { bubble.Test(t, testDeleteOnFullDisk) }
 func testDeleteOnFullDisk(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.DiskReserve = 8 << 20
+		o.Disk.Reserve = 8 << 20
 	}, "a", "b")
 	disks := map[string]*faultfs.Disk{"a": faultfs.NewDisk(), "b": faultfs.NewDisk()}
 	for name, d := range disks {

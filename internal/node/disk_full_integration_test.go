@@ -67,8 +67,8 @@ func TestDiskFull(t *testing.T) {
 	realClocks(t)
 	r := tmpfs(t)
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
-		o.SegmentBytes, o.MemTableBytes, o.LogBudget = 1<<20, 512<<10, 8<<20
+		o.FS, o.Dir, o.Disk.Reserve = r.fs, r.dir, 8<<20
+		o.WAL.SegmentSize, o.State.Memtable, o.WAL.Retain = 1<<20, 512<<10, 8<<20
 	}, "a")
 	c.start()
 	a := c.nodes["a"]
@@ -122,8 +122,8 @@ func TestOutOfInodes(t *testing.T) {
 	realClocks(t)
 	r := tmpfs(t)
 	c := newCluster(t, 0, func(_ string, o *Options) {
-		o.FS, o.Dir, o.DiskReserve = r.fs, r.dir, 8<<20
-		o.SegmentBytes, o.MemTableBytes = 1<<20, 512<<10
+		o.FS, o.Dir, o.Disk.Reserve = r.fs, r.dir, 8<<20
+		o.WAL.SegmentSize, o.State.Memtable = 1<<20, 512<<10
 	}, "a")
 	c.start()
 	a := c.nodes["a"]

@@ -8,6 +8,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/diskspace"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
 )
@@ -22,7 +23,7 @@ func testDiskFullStandby(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withTinyFiles(name, o)
 		if name == "b" {
-			o.DiskReserve = 4 << 20
+			o.Disk.Reserve = 4 << 20
 		}
 	}, "a", "b")
 	c.disks["b"] = disk
@@ -51,7 +52,7 @@ func testStartOnFullDisk(t *testing.T) {
 	disk, reserve := faultfs.NewDisk(), int64(0)
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.DiskReserve = reserve
+		o.Disk.Reserve = settings.Size(reserve)
 	}, "a")
 	c.disks["a"] = disk
 	c.start()

@@ -26,7 +26,7 @@ import (
 
 // withTinyFiles makes segments and memtables small, so that little data makes several files.
 func withTinyFiles(_ string, o *Options) {
-	o.SegmentBytes, o.MemTableBytes, o.RepairWait = 8<<10, 64<<10, waitTimeout
+	o.WAL.SegmentSize, o.State.Memtable, o.WAL.RepairWait = 8<<10, 64<<10, waitTimeout
 }
 
 // fillKeys writes keys with values that do not compress.
@@ -150,7 +150,7 @@ func testRepairWithoutPeers(t *testing.T) {
 	editFile(t, c.disks["b"], segments[1], func(b []byte) []byte { b[1000] ^= 1; return b })
 	c.network.partition()
 	o := c.options("b")
-	o.RepairWait = 200 * time.Millisecond
+	o.WAL.RepairWait = 200 * time.Millisecond
 	_, err := Open(o)
 	if !errors.Is(err, wal.ErrCorrupt) || !strings.Contains(err.Error(), segments[1]) || !strings.Contains(err.Error(), "no peer could repair it") {
 		t.Fatalf("%v", err)
@@ -179,7 +179,7 @@ func testUnrepairableLogIsQuarantined(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withTinyFiles(name, o)
 		if name != "b" {
-			o.LogBudget, o.Trim = 16<<10, 10*time.Millisecond
+			o.WAL.Retain, o.WAL.TrimEvery = 16<<10, 10*time.Millisecond
 		}
 	})
 	c.nodes["a"].fillKeys(0, 60)
@@ -241,7 +241,7 @@ func TestStateRebuilt(t *testing.T) {
 			c := startThreeNodes(t, func(name string, o *Options) {
 				withTinyFiles(name, o)
 				if trimmed {
-					o.LogBudget, o.Trim = 24<<10, 10*time.Millisecond
+					o.WAL.Retain, o.WAL.TrimEvery = 24<<10, 10*time.Millisecond
 				}
 			})
 			c.nodes["a"].fillKeys(0, 150)
@@ -312,7 +312,7 @@ func testSingleNodeRebuildsState(t *testing.T) {
 		c := newCluster(t, 0, func(name string, o *Options) {
 			withTinyFiles(name, o)
 			if trimmed {
-				o.LogBudget, o.Trim = 24<<10, 10*time.Millisecond
+				o.WAL.Retain, o.WAL.TrimEvery = 24<<10, 10*time.Millisecond
 			}
 		}, "a")
 		c.start()
@@ -353,7 +353,7 @@ func TestSingleNodeKeepsCorruptState(t *testing.T) { bubble.Test(t, testSingleNo
 func testSingleNodeKeepsCorruptState(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.LogBudget, o.Trim, o.ScrubRate = 24<<10, 10*time.Millisecond, -1
+		o.WAL.Retain, o.WAL.TrimEvery, o.Scrub.Rate = 24<<10, 10*time.Millisecond, 0
 	}, "a")
 	c.start()
 	c.nodes["a"].fillKeys(0, 120)

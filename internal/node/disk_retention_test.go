@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/test/support/bubble"
 	"repld/test/support/crashmem"
@@ -18,7 +19,7 @@ import (
 // withSmallLog configures a log of a few small segments whose size does not depend on the content.
 func withSmallLog(budget int64) func(string, *Options) {
 	return func(_ string, o *Options) {
-		o.LogBudget, o.SegmentBytes, o.Codec, o.Trim = budget, 64<<10, wal.CodecNone, 20*time.Millisecond
+		o.WAL.Retain, o.WAL.SegmentSize, o.WAL.Codec, o.WAL.TrimEvery = settings.Size(budget), 64<<10, "none", 20*time.Millisecond
 	}
 }
 
@@ -86,7 +87,7 @@ func testTrimKeepsWhatIsNeeded(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withSmallLog(budget)(name, o)
-		o.Trim = time.Hour // the test trims
+		o.WAL.TrimEvery = time.Hour // the test trims
 	}, "a")
 	c.start()
 	a := c.nodes["a"]
@@ -154,7 +155,7 @@ func testSeedingUnderLoad(t *testing.T) {
 	const budget = 512 << 10
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withSmallLog(budget)(name, o)
-		o.BulkRate, o.Trim = 512<<10, 200*time.Millisecond
+		o.Limits.BulkRate, o.WAL.TrimEvery = 512<<10, 200*time.Millisecond
 	}, "a", "b")
 	c.start("a", "b")
 	c.promote("a")

@@ -35,7 +35,7 @@ func TestScrubRepairs(t *testing.T) { bubble.Test(t, testScrubRepairs) }
 func testScrubRepairs(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.ScrubEvery, o.ScrubRate = 20*time.Millisecond, -1
+		o.Scrub.Every, o.Scrub.Rate = 20*time.Millisecond, 0
 	})
 	for _, name := range []string{"b", "a"} { // a standby, and the active
 		c.nodes["a"].fillKeys(0, 60)
@@ -67,7 +67,7 @@ func TestScrubState(t *testing.T) { bubble.Test(t, testScrubState) }
 func testScrubState(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.ScrubEvery, o.ScrubRate = time.Hour, -1
+		o.Scrub.Every, o.Scrub.Rate = time.Hour, 0
 	})
 	c.nodes["a"].fillKeys(0, 60)
 	c.waitSettled("a")
@@ -101,7 +101,7 @@ func TestScrubDoesNotBlockStateReplacement(t *testing.T) {
 func testScrubDoesNotBlockStateReplacement(t *testing.T) {
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.CommitTimeout = 50 * time.Millisecond // how long readers may hold a state
+		o.Limits.CommitTimeout = 50 * time.Millisecond // how long readers may hold a state
 	}, "a")
 	c.start()
 	c.nodes["a"].fillKeys(0, 60)

@@ -9,15 +9,18 @@ import (
 )
 
 // openDrillFork opens the isolated node of a drill. It copies the options that affect timing, and
-// none that would let it contact anything else.
-func openDrillFork(o *group.Options, s drill.Sandbox) (drill.ForkedNode, error) {
-	return Open(Options{
-		Options: group.Options{
-			Cluster: s.Cluster, Name: "drill", Group: o.Group, Dir: s.Dir, FS: s.FS, Version: o.Version, Codec: o.Codec, SegmentBytes: o.SegmentBytes, MaxFrameBytes: o.MaxFrameBytes,
-			CacheBytes: min(o.CacheBytes, 32<<20), MemTableBytes: min(o.MemTableBytes, 16<<20), StallLimit: o.StallLimit, LogBudget: o.LogBudget,
-			Verify: group.VerifyOptions{Every: -1}, Drill: group.DrillOptions{}, Logger: s.Logger, Sandbox: true,
-		},
-	})
+// none that would let it contact anything else. It reserves no disk space and has no periodic
+// checkpoints or verification.
+func openDrillFork(from *group.Options, s drill.Sandbox) (drill.ForkedNode, error) {
+	o := group.DefaultOptions()
+	o.Cluster, o.Name, o.Group, o.Version = s.Cluster, "drill", from.Group, from.Version
+	o.Dir, o.FS, o.Logger, o.Sandbox = s.Dir, s.FS, s.Logger, true
+	o.WAL.Codec, o.WAL.SegmentSize, o.WAL.Retain = from.WAL.Codec, from.WAL.SegmentSize, from.WAL.Retain
+	o.WAL.MaxFrameBytes = from.WAL.MaxFrameBytes
+	o.State.Cache, o.State.Memtable = min(from.State.Cache, 32<<20), min(from.State.Memtable, 16<<20)
+	o.Limits.Stall = from.Limits.Stall
+	o.Disk.Reserve, o.Checkpoints.Every, o.Verify.Every = 0, 0, 0
+	return Open(Options{Options: o})
 }
 
 // DrillStats implements drill.ForkedNode.

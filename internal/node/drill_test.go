@@ -14,7 +14,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/group"
 	"repld/internal/group/drill"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -86,7 +85,7 @@ func TestDrill(t *testing.T) {
 	realClocks(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Drill = group.DrillOptions{RTO: time.Minute}
+		o.Objectives.RTO = time.Minute
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 2000)
@@ -139,7 +138,7 @@ func TestDrill(t *testing.T) {
 func TestDrillMisses(t *testing.T) {
 	realClocks(t)
 	rto := time.Nanosecond
-	c := startThreeNodes(t, func(_ string, o *Options) { o.Drill = group.DrillOptions{RTO: rto} })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Objectives.RTO = rto })
 	c.nodes["a"].load(t, 200)
 	c.waitSettled("a")
 	b := c.nodes["b"]
@@ -173,7 +172,7 @@ func TestDrillMisses(t *testing.T) {
 func TestDrillCommand(t *testing.T) {
 	realClocks(t)
 	c := startThreeNodes(t, func(_ string, o *Options) {
-		o.Drill = group.DrillOptions{RTO: time.Minute, Command: []string{"/bin/sh", "-c", "cat; exit 7"}}
+		o.Objectives.RTO, o.Drill.Command = time.Minute, []string{"/bin/sh", "-c", "cat; exit 7"}
 	})
 	c.waitSettled("a")
 	r, err := c.nodes["b"].runDrill(t)
@@ -192,7 +191,7 @@ func TestDrillKilled(t *testing.T) {
 	mem, clones := crashmem.New(), map[string]*crashmem.FS{}
 	c := newCluster(t, 1, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Drill = group.DrillOptions{RTO: time.Minute}
+		o.Objectives.RTO = time.Minute
 		if name == "c" {
 			o.Drill.Stage = func(stage string) {
 				clones[stage] = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})

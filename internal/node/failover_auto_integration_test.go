@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/healthcheck"
 	"repld/test/support/bubble"
 )
 
@@ -18,7 +17,7 @@ func testUnhealthyApplication(t *testing.T) {
 	dir := t.TempDir()
 	// A node's health check fails while a file with its name exists.
 	c, _ := newAutoCluster(t, func(name string, o *Options) {
-		o.Probe = healthcheck.Options{Command: []string{"test", "!", "-e", filepath.Join(dir, name)}, Interval: 20 * time.Millisecond, Failures: 1}
+		o.Probe.Command, o.Probe.Interval, o.Probe.Failures = []string{"test", "!", "-e", filepath.Join(dir, name)}, 20*time.Millisecond, 1
 	})
 	c.start()
 	active := c.waitElected(0)

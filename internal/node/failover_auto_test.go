@@ -32,7 +32,7 @@ func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster,
 		}
 		o.Token = store
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second}
+		useElections(o, 30*time.Second)
 		if tune != nil {
 			tune(name, o)
 		}
@@ -259,7 +259,7 @@ func testPauseAndResume(t *testing.T) {
 // maintenance has ended.
 func TestConsentDuringMaintenance(t *testing.T) { bubble.Test(t, testConsentDuringMaintenance) }
 func testConsentDuringMaintenance(t *testing.T) {
-	c, f := newAutoCluster(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLoss = 0, group.MaxLoss{Records: 1000} })
+	c, f := newAutoCluster(t, func(_ string, o *Options) { o.Sync.K, o.Failover.MaxLossRecords = 0, 1000 })
 	c.start()
 	old := c.waitElected(0)
 	c.waitSettled(old)
@@ -312,7 +312,7 @@ func testPromotionOutlastsTheOldLease(t *testing.T) {
 	f := newFabric()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
-		o.Failover = group.FailoverOptions{Suspect: 4 * time.Second, Lease: 4 * time.Second}
+		useManualFailover(o, 4*time.Second)
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")
@@ -331,7 +331,7 @@ func testPromotionOutlastsTheOldLease(t *testing.T) {
 func TestLeaseInManualMode(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		bubble.Run(t, fmt.Sprintf("local=%t", local), func(t *testing.T) {
-			c := newCluster(t, 1, func(_ string, o *Options) { o.Failover.LocalReads = local }, "a", "b")
+			c := newCluster(t, 1, func(_ string, o *Options) { o.Reads = readsOf(local) }, "a", "b")
 			c.start()
 			c.promote("a")
 			c.waitSettled("a")
@@ -437,12 +437,12 @@ func testFailoverOptions(t *testing.T) {
 		"not a data node":          func(o *Options) { o.Failover.Preferred = "z" },
 		"lease 100ms":              func(o *Options) { o.Failover.Lease = 100 * time.Millisecond },
 		"longer than the suspect":  func(o *Options) { o.Failover.Lease = time.Hour },
-		"suspect timeout 120ms is": func(o *Options) { o.Failover.Suspect = 120 * time.Millisecond },
+		"suspect timeout 120ms is": func(o *Options) { o.Heartbeat.Suspect = 120 * time.Millisecond },
 	} {
 		c, _ := newAutoCluster(t, nil)
 		o := c.options("a")
 		change(&o)
-		o.EnsureDefaults()
+		o.Complete()
 		if err := o.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/test/support/faultfs"
 )
@@ -25,8 +24,8 @@ func TestTokenDirectoryReadOnly(t *testing.T) {
 		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: shared, Dir: "token", Shared: true})
 		requireNoError(t, err)
 		o.Token, o.CloseToken = store, store.Close
-		o.Failover.Suspect = 4 * time.Second // keep a busy machine from causing a failover
-		o.Drill = group.DrillOptions{RTO: time.Minute}
+		o.Heartbeat.Suspect = 4 * time.Second // keep a busy machine from causing a failover
+		o.Objectives.RTO = time.Minute
 	}, "a", "b", "c")
 	c.start()
 	active := c.waitElected(0)

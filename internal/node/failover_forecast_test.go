@@ -10,14 +10,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
 // withAutoFailover enables automatic failover.
 func withAutoFailover(o *Options) {
-	o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, LocalReads: true}
+	useElections(o, 30*time.Second)
+	o.Reads = settings.ReadsLocal
 }
 
 // waitSuccessors waits until the status lists want as the nodes that would take over automatically,
@@ -38,7 +39,7 @@ func waitSuccessors(t *testing.T, asked func() admin.ClusterStatus, want ...stri
 func TestWitnessDown(t *testing.T) { bubble.Test(t, testWitnessDown) }
 func testWitnessDown(t *testing.T) {
 	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 		withAutoFailover(o)
 	}, "a", "b")
 	w, stop := c.witness(vfs.NewMem())
@@ -109,7 +110,7 @@ func testMissingHookProgram(t *testing.T) {
 // A node is ready only once it counts and other nodes can be stopped, not while it is being seeded.
 func TestReadyOnlyAfterSeeding(t *testing.T) { bubble.Test(t, testReadyOnlyAfterSeeding) }
 func testReadyOnlyAfterSeeding(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.BulkRate = 1 << 20 }, "a", "b", "c")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Limits.BulkRate = 1 << 20 }, "a", "b", "c")
 	c.start()
 	c.promote("a")
 	c.waitSettled("a")

@@ -18,7 +18,7 @@ func testMaxLoss(t *testing.T) {
 		c, f := newAutoCluster(t, func(_ string, o *Options) {
 			o.Sync.K = 0
 			if consent {
-				o.Failover.MaxLoss.Records = 1000
+				o.Failover.MaxLossRecords = 1000
 			}
 		})
 		c.start()

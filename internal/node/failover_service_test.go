@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -60,7 +60,7 @@ func TestWitnessWithOtherView(t *testing.T) { bubble.Test(t, testWitnessWithOthe
 func testWitnessWithOtherView(t *testing.T) {
 	c := newWitnessCluster(t, 1, func(name string, o *Options) {
 		withAutoFailover(o)
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 		if name == "w" {
 			o.Peers[1].Witness = true // b
 		}

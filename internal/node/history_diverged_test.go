@@ -8,9 +8,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/groupopts"
 	"repld/wal"
 )
 
@@ -28,7 +29,7 @@ func (m *member) quarantined() []wal.Diverged {
 func (m *member) writeUntilTrimmed(lsn wal.LSN) {
 	m.t.Helper()
 	until(m.t, func() error {
-		m.fill(m.o.LogBudget)
+		m.fill(int64(m.o.WAL.Retain))
 		if at := m.logStart().LSN; at <= lsn {
 			return fmt.Errorf("the log of %s begins at %d", m.o.Name, at)
 		}
@@ -102,7 +103,8 @@ func TestDiscardedRecordsAreQuarantined(t *testing.T) {
 				}
 				return
 			}
-			o := Options{Options: group.Options{Cluster: "shop", Name: "reader", Dir: "data", FS: vfs.NewMem(), StandbyReads: true, Failover: group.FailoverOptions{LocalReads: true}}}
+			o := Options{Options: groupopts.New("shop", "reader", "data")}
+			o.FS, o.StandbyReads, o.Reads = vfs.NewMem(), true, settings.ReadsLocal
 			into := o.FS.PathJoin(o.Dir, "groups", "default", "state.new")
 			if ok, err := vfs.Clone(a.o.FS, o.FS, state, into); !ok || err != nil {
 				t.Fatal(ok, err)

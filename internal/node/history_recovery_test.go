@@ -191,7 +191,7 @@ func TestHistoryConflictKeepsDamagedLog(t *testing.T) {
 		segments := filesOf(t, disk, walDir, ".seg")
 		editFile(t, disk, segments[1], func(b []byte) []byte { clear(b[300:3000]); return b })
 		o := c.options("a")
-		o.RepairWait = 4 * time.Second
+		o.WAL.RepairWait = 4 * time.Second
 		n, err := Open(o)
 		if err == nil {
 			requireNoError(t, n.Close())

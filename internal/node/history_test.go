@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/groupopts"
 )
 
 const defaultGroupDir = "data/groups/default"
@@ -439,7 +439,8 @@ func TestInvitation(t *testing.T) {
 		if joins(nil) {
 			t.Error("a former active invites")
 		}
-		o := group.Options{Cluster: "shop", Name: "e", Dir: "data", FS: vfs.NewMem(), Joined: true}
+		o := groupopts.New("shop", "e", "data")
+		o.FS, o.Joined = vfs.NewMem(), true
 		if n, err := Open(Options{Options: o}); err == nil {
 			t.Errorf("a node that has to join opens without peers (close: %v)", n.Close())
 		}

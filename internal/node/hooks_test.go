@@ -16,6 +16,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 )
 
 // A failing pre_promote hook aborts a promotion without side effects. Role changes and alarms reach
@@ -28,7 +29,7 @@ func TestHooks(t *testing.T) {
 	sh := func(script string) []string { return []string{"/bin/sh", "-c", script} }
 	c := newCluster(t, 1, func(name string, o *Options) {
 		if name == "b" {
-			o.Hooks = hooks.Options{
+			o.Hooks = settings.Hooks{
 				OnRoleChange: sh("cat >> " + said), OnAlarm: sh("sleep 1000"), Timeout: 5 * time.Second,
 				PrePromote: sh(`read in; echo "asked: $in"; test ! -e ` + veto),
 			}
@@ -97,9 +98,10 @@ func TestHooksVetoAndNotify(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		switch name {
 		case "b":
-			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sleep", "1000"}, Timeout: 200 * time.Millisecond}
+			o.Hooks = settings.Hooks{PrePromote: []string{"/bin/sleep", "1000"}, Timeout: 200 * time.Millisecond}
 		case "c":
-			o.Hooks = hooks.Options{PrePromote: []string{"/bin/false"}, OnAlarm: []string{"/bin/sh", "-c", "cat >> " + said + "; echo >> " + said}}
+			o.Hooks = settings.Hooks{Timeout: o.Hooks.Timeout, PrePromote: []string{"/bin/false"},
+				OnAlarm: []string{"/bin/sh", "-c", "cat >> " + said + "; echo >> " + said}}
 		}
 	}, "a", "b", "c")
 	c.start()
@@ -153,8 +155,8 @@ func TestSlowHookAsksVotersAgain(t *testing.T) {
 	gate, asked, ended := filepath.Join(dir, "gate"), filepath.Join(dir, "asked"), filepath.Join(dir, "ended")
 	c, f := newAutoCluster(t, func(_ string, o *Options) {
 		// Long timeouts keep a busy machine from causing a failover.
-		o.Failover.StepDown, o.Failover.Suspect, o.Failover.Lease = waitTimeout, 2*time.Second, 2*time.Second
-		o.Hooks = hooks.Options{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
+		o.Failover.StepDown, o.Heartbeat.Suspect, o.Failover.Lease = waitTimeout, 2*time.Second, 2*time.Second
+		o.Hooks = settings.Hooks{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c", fmt.Sprintf("test -e %s || exit 0; echo >> %s; while test -e %s; do sleep 0.02; done; touch %s", gate, asked, gate, ended)}}
 	})
 	c.start()
 	old := c.waitElected(0)

@@ -74,7 +74,7 @@ func (n *Node) checkSpoolSpace(bytes int64) error {
 	if err != nil {
 		return err
 	}
-	if least := uint64(2*n.o.DiskReserve + 64<<20); free.AvailBytes < least {
+	if least := uint64(2*n.o.Disk.Reserve + 64<<20); free.AvailBytes < least {
 		return fmt.Errorf("only %d MiB of disk space is free, with %d MiB of data from the source buffered on disk; free up disk space", free.AvailBytes>>20, bytes>>20)
 	}
 	return nil

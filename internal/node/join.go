@@ -54,7 +54,6 @@ func (n *Node) sendInvitation(peer replicate.PeerInfo, c net.Conn) {
 // Join polls the nodes at addrs until one returns its Options.Invitation or ctx ends. It needs only
 // the names and TLS settings of o. An invitation that check rejects is ignored.
 func Join(ctx context.Context, o Options, addrs []string, check func([]byte) error) ([]byte, error) {
-	o.EnsureDefaults()
 	m := replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Dial: o.Dial}
 	if o.TLS != nil {
 		m.WrapServer, m.WrapClient, m.Authenticate = o.TLS.WrapServer, o.TLS.WrapClient, certs.Verify

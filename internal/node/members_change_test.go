@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -19,7 +19,7 @@ func testSurvivorChangesMembership(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) {
 		onRaft(o)
 		withAutoFailover(o)
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 	}, "a", "b", "c")
 	c.start()
 	active := c.waitElected(0)

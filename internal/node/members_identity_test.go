@@ -29,7 +29,7 @@ func (m *member) waitForAlarmText(words string) {
 // Faults: H1 (a cloned node that runs twice)
 func TestClonedStandby(t *testing.T) { bubble.Test(t, testClonedStandby) }
 func testClonedStandby(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = time.Second }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Limits.CommitTimeout = time.Second }, "a", "b")
 	c.start()
 	c.promote("b")
 	c.nodes["b"].mustSet("one")
@@ -85,7 +85,7 @@ func testCloneConnectsFirst(t *testing.T) {
 	elsewhere := false
 	var c *cluster
 	c = newCluster(t, 1, func(_ string, o *Options) {
-		o.CommitTimeout = time.Second
+		o.Limits.CommitTimeout = time.Second
 		if elsewhere {
 			o.Listen = c.network.listen("elsewhere")
 		}
@@ -135,7 +135,7 @@ func (c *cluster) copyOfDisk(name string) vfs.FS {
 // Faults: H1, H2 (the old machine of a node that was replaced)
 func TestReplacedDiskReturns(t *testing.T) { bubble.Test(t, testReplacedDiskReturns) }
 func testReplacedDiskReturns(t *testing.T) {
-	c := startThreeNodes(t, func(_ string, o *Options) { o.CommitTimeout = time.Second })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Limits.CommitTimeout = time.Second })
 	known := func() {
 		t.Helper()
 		until(t, func() error {

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -108,7 +108,7 @@ func testLaggedMemberStaysLagged(t *testing.T) {
 	delays := map[string]time.Duration{"c": time.Hour}
 	c, a := withSpare(t, func(name string, o *Options) {
 		if o.ApplyDelay = delays[name]; o.ApplyDelay > 0 {
-			o.Mode = group.ModeLagged
+			o.Mode = settings.ModeLagged
 		}
 		o.Invitation = func(_ string, _ failover.Roster, delay time.Duration) ([]byte, error) {
 			return []byte(delay.String()), nil

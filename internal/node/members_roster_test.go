@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -51,8 +51,9 @@ func expectRefusal(t *testing.T, words string, command func() error) {
 func TestPolicyFollowsRoster(t *testing.T) { bubble.Test(t, testPolicyFollowsRoster) }
 func testPolicyFollowsRoster(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) {
-		o.Sync.Policy = group.PolicyAuto
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: waitTimeout, Priority: map[string]int{"a": 1}[o.Name]}
+		o.Sync.Policy = settings.PolicyAuto
+		useElections(o, waitTimeout)
+		o.Failover.Priority = map[string]int{"a": 1}[o.Name]
 	}, "a", "b", "c")
 	c.mustRemove(a, "c") // b could take over only by shrink
 	c.stop("b")

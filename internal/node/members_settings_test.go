@@ -37,9 +37,9 @@ func testModeChangedNodeByNode(t *testing.T) {
 	c, f := newAutoCluster(t, func(name string, o *Options) {
 		o.Sync.K = 0
 		o.Failover.StepDown = 3 * time.Second
-		o.Failover.MaxLoss.Records = 1000
+		o.Failover.MaxLossRecords = 1000
 		if name == "a" && !changed {
-			o.Failover = group.FailoverOptions{Mode: group.FailoverManual, Suspect: 2 * time.Second, Lease: 2 * time.Second}
+			useManualFailover(o, 2*time.Second)
 		}
 	})
 	c.start()
@@ -86,8 +86,9 @@ func testPeersChangedNodeByNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Token, o.Listen, o.Dial = store, f.listen(name), f.dialer(name)
-		o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, Startup: 30 * time.Second, StepDown: 3 * time.Second}
-		o.Failover.MaxLoss.Records = 1000
+		useElections(o, 30*time.Second)
+		o.Failover.StepDown = 3 * time.Second
+		o.Failover.MaxLossRecords = 1000
 		if !grown[name] {
 			o.Peers = slices.DeleteFunc(o.Peers, func(p group.Peer) bool { return p.Name == "d" || p.Name == "e" })
 		}
@@ -148,9 +149,9 @@ func testFormerVotersAreAsked(t *testing.T) {
 	alone := false
 	c, _ := newAutoCluster(t, func(_ string, o *Options) {
 		o.Sync.K = 0
-		o.CommitTimeout = time.Second
+		o.Limits.CommitTimeout = time.Second
 		if alone {
-			o.Failover = group.FailoverOptions{Mode: group.FailoverManual, Suspect: time.Second, Lease: time.Second}
+			useManualFailover(o, time.Second)
 		}
 	})
 	c.start()

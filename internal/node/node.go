@@ -65,7 +65,7 @@ type Node struct {
 // Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or
 // Close.
 func Open(o Options) (_ *Node, err error) {
-	o.EnsureDefaults()
+	o.Complete()
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
@@ -311,7 +311,7 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.ready)
 	select {
 	case <-ctx.Done():
-		n.group.SwitchoverOnShutdown(n.o.StallLimit)
+		n.group.SwitchoverOnShutdown(n.o.Limits.Stall)
 	case <-n.failed:
 	}
 	n.group.MarkStopping()
@@ -324,7 +324,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	// A hung disk would also hang the shutdown. Return the error after a timeout and rely on
 	// recovery (R10, R12).
-	late := time.NewTimer(n.o.StallLimit + failedStopGrace)
+	late := time.NewTimer(n.o.Limits.Stall + failedStopGrace)
 	defer late.Stop()
 	select {
 	case err := <-ended:
@@ -366,7 +366,7 @@ const stopTimeout = 10 * time.Second
 // stopClients lets running batches finish and then refuses writes.
 func (n *Node) stopClients() {
 	n.group.SetWriteRefusal(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
-	ctx, cancel := context.WithTimeout(context.Background(), n.o.StallLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), n.o.Limits.Stall)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.logger.Warn("client requests did not finish before shutdown", "error", err)

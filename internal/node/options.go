@@ -13,7 +13,8 @@ import (
 	"repld/internal/redis/server"
 )
 
-// Options configures a Node and its group. Zero fields take their defaults.
+// Options configures a [Node] or a [Witness]. The embedded options start from
+// [group.DefaultOptions].
 type Options struct {
 	group.Options
 
@@ -44,9 +45,9 @@ type Options struct {
 	UnsafeSettings []string
 }
 
-// EnsureDefaults fills in the fields that are zero.
-func (o *Options) EnsureDefaults() {
-	o.Options.EnsureDefaults()
+// Complete sets the fields that follow from others.
+func (o *Options) Complete() {
+	o.Options.Complete()
 	o.Announce = o.Sentinel.Announce
 	if o.Groups != nil && len(o.Groups.entries) > 1 {
 		o.EnableQuiescing(&o.Groups.roundRobin)

@@ -21,7 +21,7 @@ func startWithArchive(t *testing.T, interval time.Duration, names ...string) (*c
 	dir, _ := newDirStore(t)
 	store := &interceptedStore{Store: dir}
 	c := newCluster(t, min(1, len(names)-1), func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: interval}
+		o.Archive.Store, o.Archive.Interval = store, interval
 	}, names...)
 	c.start()
 	if len(names) > 1 {
@@ -149,7 +149,8 @@ func TestShippedPromotionWithSlowArchiveAndGap(t *testing.T) {
 		a := c.nodes["a"]
 		a.setArchived("first")
 		dr := newCluster(t, 0, func(_ string, o *Options) {
-			o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{Store: store, SourceCluster: "shop", Every: time.Hour}
+			o.Cluster = "shop-dr"
+			o.Ship.Store, o.Ship.Of, o.Ship.Every = store, "shop", time.Hour
 		}, "z")
 		dr.start()
 		z := dr.nodes["z"]
@@ -295,7 +296,7 @@ func TestRollbackQuarantinesArchivedRecords(t *testing.T) {
 		bubble.Run(t, req.Before, func(t *testing.T) {
 			dir, _ := newDirStore(t)
 			c := startThreeNodes(t, func(name string, o *Options) {
-				o.Archive = archiving.ArchiveOptions{Store: dir, Interval: 20 * time.Millisecond}
+				o.Archive.Store, o.Archive.Interval = dir, 20*time.Millisecond
 				laggedC(name, o)
 			})
 			a := c.nodes["a"]

@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/wal"
@@ -48,7 +47,7 @@ func staleSurvivor(t *testing.T, tune func(*Options)) (c *member, store *interce
 	dir, _ := newDirStore(t)
 	store = &interceptedStore{Store: dir}
 	all := startThreeNodes(t, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 20 * time.Millisecond}
+		o.Archive.Store, o.Archive.Interval = store, 20*time.Millisecond
 		tune(o)
 	})
 	all.nodes["a"].mustSet("first")
@@ -143,7 +142,8 @@ func TestShippedPromotionTakesArchive(t *testing.T) {
 			a.mustSet("first")
 			a.backup(t)
 			dr := newCluster(t, 0, func(_ string, o *Options) {
-				o.Cluster, o.Ship = "shop-dr", archiving.ShipOptions{URL: "file://" + dir, SourceCluster: "shop", Every: time.Hour}
+				o.Cluster = "shop-dr"
+				o.Ship.URL, o.Ship.Of, o.Ship.Every = "file://"+dir, "shop", time.Hour
 			}, "z")
 			dr.start()
 			z := dr.nodes["z"]
@@ -205,7 +205,7 @@ func TestArchiveDoesNotVouchForOlderCopy(t *testing.T) {
 func testArchiveDoesNotVouchForOlderCopy(t *testing.T) {
 	store, _ := newDirStore(t)
 	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 20 * time.Millisecond}
+		o.Archive.Store, o.Archive.Interval = store, 20*time.Millisecond
 	}, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/test/support/bubble"
 	"repld/wal"
@@ -20,7 +20,7 @@ import (
 // laggedC makes c the lagged standby of a cluster.
 func laggedC(name string, o *Options) {
 	if name == "c" {
-		o.Mode, o.ApplyDelay = group.ModeLagged, time.Hour
+		o.Mode, o.ApplyDelay = settings.ModeLagged, time.Hour
 	}
 }
 

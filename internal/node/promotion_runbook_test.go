@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -28,7 +29,7 @@ func testShrinkByDeletingPeers(t *testing.T) {
 	for _, name := range []string{"b", "c", "a"} {
 		c.stop(name)
 	}
-	alone := newCluster(t, 0, func(_ string, o *Options) { o.Failover.LocalReads = false }, "a")
+	alone := newCluster(t, 0, func(_ string, o *Options) { o.Reads = settings.ReadsLinearizable }, "a")
 	alone.disks["a"] = c.disks["a"]
 	alone.start()
 	a := alone.nodes["a"]
@@ -151,7 +152,7 @@ func TestForwardedPromotionReportsOutcome(t *testing.T) {
 func TestStatusShowsNoService(t *testing.T) {
 	for want, localReads := range map[string]bool{"lease": false, "synchronous standbys": true} {
 		bubble.Run(t, want, func(t *testing.T) {
-			c := startThreeNodes(t, func(_ string, o *Options) { o.Failover.LocalReads = localReads })
+			c := startThreeNodes(t, func(_ string, o *Options) { o.Reads = readsOf(localReads) })
 			expect := func(want string) {
 				until(t, func() error {
 					if got := c.nodes["a"].nodeStatus().NotServing; !strings.Contains(got, want) || want == "" && got != "" {

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/heartbeat"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -54,10 +55,12 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 				c, err := dial(ctx, to)
 				return countingConn{c, g.written}, err
 			}
-			o.Heartbeat, o.Gossip, o.Raft.Election, o.QuiesceAfter = 0, 0, 0, quiesceAfter
+			useDefaultHeartbeats(o)
+			o.Raft.Election, o.Heartbeat.Doze = 0, quiesceAfter
 			o.Clock = func() failover.Mono { return failover.Mono(time.Since(began)) }
-			o.Failover = group.FailoverOptions{Mode: group.FailoverAutomatic, Backoff: -1, StepDown: time.Second}
-			if o.Sync.Policy, o.Forward = group.PolicyShrink, true; i == 1 {
+			useElections(o, o.Failover.Startup)
+			o.Failover.StepDown = time.Second
+			if o.Sync.Policy, o.Forward = settings.PolicyShrink, true; i == 1 {
 				// This group renews its lease every second.
 				o.Resource = nodeResource{g.address, name}
 			}
@@ -65,7 +68,7 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 			if tune != nil {
 				tune(name, o)
 			}
-			o.EnsureDefaults()
+			o.Complete()
 			o.EnableQuiescing(turns[name])
 		}, "a", "b")
 		g.start("a", "b")
@@ -339,10 +342,10 @@ func testOneQuiescedGroupPartitioned(t *testing.T) {
 // the last heartbeat, or if its timeouts leave no time to wake.
 func TestQuiescePreconditions(t *testing.T) {
 	for name, tune := range map[string]func(o *Options){
-		"told not to":     func(o *Options) { o.QuiesceAfter = -1 },
-		"max_loss_time":   func(o *Options) { o.Failover.MaxLoss.Time = time.Second },
-		"short memory":    func(o *Options) { o.Gossip = 20 * time.Millisecond },
-		"short suspicion": func(o *Options) { o.Failover.Suspect, o.Failover.Lease = 400*time.Millisecond, 400*time.Millisecond },
+		"told not to":     func(o *Options) { o.Heartbeat.Doze = 0 },
+		"max_loss_time":   func(o *Options) { o.Failover.MaxLossTime = time.Second },
+		"short memory":    func(o *Options) { o.Heartbeat.Epochs = 20 * time.Millisecond },
+		"short suspicion": func(o *Options) { o.Heartbeat.Suspect, o.Failover.Lease = 400*time.Millisecond, 400*time.Millisecond },
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
 			g := startIdleGroups(t, 1, func(node string, o *Options) {

@@ -7,6 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/clocks"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -20,7 +21,7 @@ func TestConfirmedReads(t *testing.T) { bubble.Test(t, testConfirmedReads) }
 func testConfirmedReads(t *testing.T) {
 	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()
 	c, f := newAutoCluster(t, func(name string, o *Options) {
-		o.Failover.ConfirmedReads = true
+		o.Reads = settings.ReadsConfirmed
 		o.Clock = func() failover.Mono {
 			if at := still[name].Load(); at != 0 {
 				return failover.Mono(at)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -31,9 +32,9 @@ func ask(t *testing.T, conn net.Conn, command string) string {
 func TestLocalReadsLeaseWrites(t *testing.T) { bubble.Test(t, testLocalReadsLeaseWrites) }
 func testLocalReadsLeaseWrites(t *testing.T) {
 	c, f := newAutoCluster(t, func(_ string, o *Options) {
-		o.Sync.K, o.Failover.MaxLoss.Records, o.Failover.LocalReads = 0, 1000, true
+		o.Sync.K, o.Failover.MaxLossRecords, o.Reads = 0, 1000, settings.ReadsLocal
 		o.Failover.StepDown = time.Hour // so that nothing but the lease stops it
-		o.CommitTimeout = time.Second
+		o.Limits.CommitTimeout = time.Second
 	})
 	c.start()
 	old := c.waitElected(0)

@@ -4,14 +4,14 @@ import (
 	"time"
 
 	"repld/internal/group/eviction"
-	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 )
 
 // SetHooks replaces the hook programs.
-func (n *Node) SetHooks(o hooks.Options) { n.group.SetHooks(o) }
+func (n *Node) SetHooks(o settings.Hooks) { n.group.SetHooks(o) }
 
 // SetHooks replaces the hook programs. A witness runs only the alarm hook.
-func (w *Witness) SetHooks(o hooks.Options) { w.hooks.SetOptions(o) }
+func (w *Witness) SetHooks(o settings.Hooks) { w.hooks.SetOptions(o) }
 
 // Limits holds the limits that can be changed at run time. See Options for their meaning.
 type Limits struct {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/snapshot"
 	"repld/test/support/bubble"
 )
@@ -21,7 +21,7 @@ func TestHoldCancelsReseed(t *testing.T) { bubble.Test(t, testHoldCancelsReseed)
 func testHoldCancelsReseed(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {
 		if name == "c" {
-			o.Mode, o.ApplyDelay = group.ModeLagged, time.Hour
+			o.Mode, o.ApplyDelay = settings.ModeLagged, time.Hour
 		}
 	})
 	a, lagged := c.nodes["a"], c.nodes["c"]

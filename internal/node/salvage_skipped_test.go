@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/eviction"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -43,7 +43,7 @@ func (c salvageCase) run(t *testing.T) {
 	nodes := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
 		if c.limit > 0 {
-			o.SizeLimit = eviction.Limit{Bytes: c.limit, Keys: []string{"*"}}
+			o.Limits.Size, o.Evict.Keys = settings.Size(c.limit), []string{"*"}
 		}
 	})
 	nodes.waitSettled("a")

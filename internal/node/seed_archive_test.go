@@ -18,7 +18,6 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/durable"
-	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 )
@@ -29,7 +28,7 @@ func newSeedingCluster(t *testing.T, store archive.Store, more func(name string,
 	t.Helper()
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withSmallLog(128<<10)(name, o)
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive.Store, o.Archive.Interval, o.Archive.Seed = store, 10*time.Millisecond, "archive"
 		if more != nil {
 			more(name, o)
 		}
@@ -260,7 +259,7 @@ func TestSeedOfAnotherHistory(t *testing.T) {
 			store, _ := newDirStore(t)
 			c := newCluster(t, 0, func(name string, o *Options) {
 				if name != "b" {
-					o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+					o.Archive.Store, o.Archive.Interval, o.Archive.Seed = store, 10*time.Millisecond, "archive"
 				}
 			}, "a", "b", "c")
 			c.start()
@@ -333,7 +332,7 @@ func TestReseedFromArchive(t *testing.T) {
 			store, _ := newDirStore(t)
 			c := startThreeNodes(t, func(name string, o *Options) {
 				withSmallLog(tc.budget)(name, o)
-				o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+				o.Archive.Store, o.Archive.Interval = store, 10*time.Millisecond
 			})
 			a := c.nodes["a"]
 			a.load(t, 2000)
@@ -389,7 +388,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 	store, dir := newDirStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		if name != "c" {
-			o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond}
+			o.Archive.Store, o.Archive.Interval = store, 10*time.Millisecond
 		}
 	})
 	a, b := c.nodes["a"], c.nodes["b"]
@@ -454,7 +453,7 @@ func testReseedOfLagged(t *testing.T) {
 	store, _ := newDirStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
-		o.Archive = archiving.ArchiveOptions{Store: store, Interval: 10 * time.Millisecond, Seed: "archive"}
+		o.Archive.Store, o.Archive.Interval, o.Archive.Seed = store, 10*time.Millisecond, "archive"
 	})
 	a, lag := c.nodes["a"], c.nodes["c"]
 	a.load(t, 100)

@@ -27,7 +27,7 @@ func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *me
 	t.Helper()
 	c, a := withSpare(t, func(name string, o *Options) {
 		withSmallLog(seedLogBudget)(name, o)
-		o.BulkRate, o.Trim = seedRate, 100*time.Millisecond
+		o.Limits.BulkRate, o.WAL.TrimEvery = seedRate, 100*time.Millisecond
 		if disk := disks[name]; disk != nil {
 			o.FS = disk
 		}

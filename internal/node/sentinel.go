@@ -13,6 +13,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/sentinel"
 	"repld/internal/redis/server"
 )
@@ -98,7 +99,7 @@ func (v sentinelView) readableReplica(h peers.TimedProfile, p *sentinel.Topology
 	i := v.clientInstance(h.Profile)
 	i.SinceLastSeen = time.Since(h.RequestedAt)
 	i.Down = i.SinceLastSeen > v.roles.MaxProfileAge() || !h.Linked || uint64(h.Epoch) != p.Epoch
-	return i, h.Mode == string(group.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
+	return i, h.Mode == string(settings.ModeHot) && h.Reads && h.Node != p.Active.Node && i.Addr != ""
 }
 
 func (v sentinelView) clientInstance(m peers.Profile) sentinel.Instance {

@@ -18,7 +18,7 @@ func TestSentinelFollowsTheLease(t *testing.T) { bubble.Test(t, testSentinelFoll
 func testSentinelFollowsTheLease(t *testing.T) {
 	c, f := newAutoCluster(t, func(name string, o *Options) {
 		o.AdvertisedAddr, o.Sentinel.Announce = name+":6379", name+":26379"
-		o.Gossip = time.Second // so that its view of a majority is fresh for longer than the lease
+		o.Heartbeat.Epochs = time.Second // so that its view of a majority outlasts the lease
 	})
 	c.start()
 	old := c.waitElected(0)

@@ -48,7 +48,7 @@ func TestUncommittedIsBounded(t *testing.T) { bubble.Test(t, testUncommittedIsBo
 func testUncommittedIsBounded(t *testing.T) {
 	const limit, size = 256 << 10, 48 << 10
 	c := newCluster(t, 1, func(_ string, o *Options) {
-		o.QueueBytes, o.CommitTimeout, o.Codec = limit, 150*time.Millisecond, wal.CodecNone
+		o.Limits.QueueBytes, o.Limits.CommitTimeout, o.WAL.Codec = limit, 150*time.Millisecond, "none"
 	}, "a", "b")
 	c.start()
 	c.promote("a")

@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/group/eviction"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -102,7 +103,7 @@ func TestQueueAndLockBesideCache(t *testing.T) { bubble.Test(t, testQueueAndLock
 func testQueueAndLockBesideCache(t *testing.T) {
 	const limit = 256 << 10
 	c, network := newAutoCluster(t, func(_ string, o *Options) {
-		o.SizeLimit = eviction.Limit{Bytes: limit, Keys: []string{"cache:*"}, Databases: []int{0}}
+		o.Limits.Size, o.Evict = settings.Size(limit), settings.Evict{Keys: []string{"cache:*"}, Databases: []int{0}}
 	})
 	c.start()
 	active := c.waitElected(0)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -13,7 +13,7 @@ import (
 func withApplyDelay(delay time.Duration) func(string, *Options) {
 	return func(name string, o *Options) {
 		if name == "b" {
-			o.Mode, o.ApplyDelay = group.ModeLagged, delay
+			o.Mode, o.ApplyDelay = settings.ModeLagged, delay
 		}
 	}
 }

@@ -221,8 +221,8 @@ func testCheckpointsGoFirst(t *testing.T) {
 	disk.SetCapacity(1 << 30)
 	c := newCluster(t, 0, func(name string, o *Options) {
 		withTinyFiles(name, o)
-		o.DiskReserve = 4 << 20
-		o.Checkpoints = store.CheckpointOptions{Every: 20 * time.Millisecond, Count: 2}
+		o.Disk.Reserve = 4 << 20
+		o.Checkpoints.Every, o.Checkpoints.Count = 20*time.Millisecond, 2
 	}, "a")
 	c.disks["a"] = disk
 	c.start()

@@ -38,7 +38,7 @@ func (m *member) stalledClient(t *testing.T, keys int) net.Conn {
 func TestStateReplacedBesideSlowReader(t *testing.T) {
 	realClocks(t)
 	c := startThreeNodes(t, func(_ string, o *Options) {
-		o.CommitTimeout = time.Second
+		o.Limits.CommitTimeout = time.Second
 		o.Client.MaxOutputBytes = 1 << 20 // so that the pipeline stops in its middle
 	})
 	for i := range 20 {

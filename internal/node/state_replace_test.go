@@ -13,7 +13,7 @@ import (
 // A state that still has readers is not replaced, and the node keeps running (R12).
 func TestStateInUseStays(t *testing.T) { bubble.Test(t, testStateInUseStays) }
 func testStateInUseStays(t *testing.T) {
-	c := startThreeNodes(t, func(_ string, o *Options) { o.CommitTimeout = 300 * time.Millisecond })
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Limits.CommitTimeout = 300 * time.Millisecond })
 	c.nodes["a"].mustSet("before")
 	c.waitSettled("a")
 	b := c.nodes["b"]

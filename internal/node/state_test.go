@@ -70,7 +70,7 @@ func testStateGate(t *testing.T) {
 // completes the install (R12). The old state is closed once the reader releases it.
 func TestInstallBlockedByReader(t *testing.T) { bubble.Test(t, testInstallBlockedByReader) }
 func testInstallBlockedByReader(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 50 * time.Millisecond }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Limits.CommitTimeout = 50 * time.Millisecond }, "a", "b")
 	n := c.open("a")
 	v, err := group.NewBackend(n.group).View(time.Now())
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -23,7 +23,7 @@ func testScheduleWaits(t *testing.T) {
 	asked := filepath.Join(t.TempDir(), "asked")
 	c := startThreeNodes(t, func(name string, o *Options) {
 		if name == "b" { // refuses the first time
-			o.Hooks = hooks.Options{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: waitTimeout}
+			o.Hooks = settings.Hooks{PrePromote: []string{"/bin/sh", "-c", "test -e " + asked + " || { touch " + asked + "; false; }"}, Timeout: waitTimeout}
 		}
 	})
 	a := c.nodes["a"]

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 )
 
 // The target's hook runs before writes are paused. A veto aborts the switchover without side
@@ -22,7 +22,7 @@ func TestSwitchoverPreparesFirst(t *testing.T) {
 	asked, reply := filepath.Join(dir, "asked"), filepath.Join(dir, "reply")
 	c := newCluster(t, 1, func(name string, o *Options) {
 		if name == "b" {
-			o.Hooks = hooks.Options{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c",
+			o.Hooks = settings.Hooks{Timeout: waitTimeout, PrePromote: []string{"/bin/sh", "-c",
 				"echo asked >> " + asked + "; while ! test -s " + reply + "; do sleep 0.01; done; test $(cat " + reply + ") = yes"}}
 		}
 	}, "a", "b", "c")

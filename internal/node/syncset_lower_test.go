@@ -32,7 +32,7 @@ func TestLowerSyncOnActive(t *testing.T) {
 				t.Cleanup(func() { _ = store.Close() }) // after the nodes, which use it
 				token = store
 			}
-			c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.CommitTimeout = token, 2*time.Second }, "a", "b")
+			c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Limits.CommitTimeout = token, 2*time.Second }, "a", "b")
 			c.start()
 			c.promote("a")
 			c.waitSettled("a")

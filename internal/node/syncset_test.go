@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/test/support/bubble"
@@ -41,7 +41,7 @@ func (c *cluster) waitSyncRestored(active string, k int) {
 // standby is back (R6, R12).
 func TestGrowBack(t *testing.T) { bubble.Test(t, testGrowBack) }
 func testGrowBack(t *testing.T) {
-	c := newCluster(t, 1, func(_ string, o *Options) { o.CommitTimeout = 500 * time.Millisecond }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Limits.CommitTimeout = 500 * time.Millisecond }, "a", "b")
 	c.start()
 	c.promote("a")
 	c.nodes["a"].mustSet("first")
@@ -91,7 +91,7 @@ func testShrink(t *testing.T) {
 		}
 		return rec.Sync
 	}
-	c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Sync.Policy = token, group.PolicyShrink }, "a", "b")
+	c := newCluster(t, 1, func(_ string, o *Options) { o.Token, o.Sync.Policy = token, settings.PolicyShrink }, "a", "b")
 	c.start()
 	c.promote("a")
 	c.waitSettled("a")
@@ -168,9 +168,9 @@ func testShrink(t *testing.T) {
 func TestShrinkWithoutWrites(t *testing.T) { bubble.Test(t, testShrinkWithoutWrites) }
 func testShrinkWithoutWrites(t *testing.T) {
 	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 		withAutoFailover(o)
-		o.Failover.LocalReads = false
+		o.Reads = settings.ReadsLinearizable
 		o.Failover.StepDown = waitTimeout
 	}, "a", "b")
 	c.witness(vfs.NewMem())

@@ -9,6 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group"
+	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/test/support/bubble"
 )
@@ -66,7 +67,7 @@ func TestRaftTokenLost(t *testing.T) { bubble.Test(t, testRaftTokenLost) }
 func testRaftTokenLost(t *testing.T) {
 	c := newCluster(t, 2, func(_ string, o *Options) {
 		onRaft(o)
-		o.Sync.Policy, o.CommitTimeout = group.PolicyShrink, time.Second
+		o.Sync.Policy, o.Limits.CommitTimeout = settings.PolicyShrink, time.Second
 	}, "a", "b", "c")
 	c.start()
 	c.promote("a")

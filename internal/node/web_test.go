@@ -9,16 +9,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/group"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/groupopts"
 )
 
 // startSingleNode runs a node without peers on a file system in memory until the test ends, and
 // returns it once it is active.
 func startSingleNode(t *testing.T, fs vfs.FS) *Node {
 	t.Helper()
-	n, err := Open(Options{Options: group.Options{Cluster: "shop", Name: "a", Dir: "data", FS: fs, SegmentBytes: 256 << 10}})
+	o := groupopts.New("shop", "a", "data")
+	o.FS, o.WAL.SegmentSize = fs, 256<<10
+	n, err := Open(Options{Options: o})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -68,7 +69,7 @@ type Witness struct {
 // OpenWitness locks the data directory and recovers epoch and token log. The caller calls Run next,
 // or Close.
 func OpenWitness(o Options) (_ *Witness, err error) {
-	o.EnsureDefaults()
+	o.Complete()
 	o.Own.Witness = true
 	if err := o.validateWitness(); err != nil {
 		return nil, err
@@ -206,7 +207,7 @@ func (w *Witness) openComponents() (err error) {
 		w.roster.RoleChanged()
 	})
 	w.peers = peers.New(w.mesh, o.DataPeers)
-	w.roster = peers.NewRoleTracker(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Gossip)
+	w.roster = peers.NewRoleTracker(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Heartbeat.Epochs)
 	if err := w.newVoter(); err != nil {
 		return err
 	}
@@ -297,7 +298,7 @@ func (w *Witness) surveyResponse() group.SurveyResponse {
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
 	a.LeaseOf, a.LeaseLeft = w.voter.OutstandingLease(a.Epoch)
 	a.Seen = w.peerPositions.All()
-	s := failover.FailoverStatus{Automatic: w.o.Failover.Mode == group.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.NonVotingReason(group.TokenStatus(w.raft))}
+	s := failover.FailoverStatus{Automatic: w.o.Failover.Mode == settings.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.NonVotingReason(group.TokenStatus(w.raft))}
 	s.Nodes, s.Witnesses = w.o.NodesByRole()
 	return group.SurveyResponse{Answer: a, Stand: &s}
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/group"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
 
@@ -133,7 +133,7 @@ func testWitness(t *testing.T) {
 // token log has recorded that, and the dropped standby cannot be promoted without it (R1, R5, R6).
 func TestShrinkWithWitness(t *testing.T) { bubble.Test(t, testShrinkWithWitness) }
 func testShrinkWithWitness(t *testing.T) {
-	c := newWitnessCluster(t, 1, func(_ string, o *Options) { o.Sync.Policy = group.PolicyShrink }, "a", "b")
+	c := newWitnessCluster(t, 1, func(_ string, o *Options) { o.Sync.Policy = settings.PolicyShrink }, "a", "b")
 	w, _ := c.witness(vfs.NewMem())
 	c.start("a", "b")
 	c.promote("a")
@@ -171,9 +171,9 @@ func testShrinkWithWitness(t *testing.T) {
 func TestWitnessAutomatic(t *testing.T) { bubble.Test(t, testWitnessAutomatic) }
 func testWitnessAutomatic(t *testing.T) {
 	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
-		o.Failover.Mode = group.FailoverAutomatic
+		o.Failover.Mode = settings.FailoverAutomatic
 		o.Failover.Startup = time.Second
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")
@@ -201,7 +201,7 @@ func testWitnessAutomatic(t *testing.T) {
 func TestRestartBesideBlankStandby(t *testing.T) { bubble.Test(t, testRestartBesideBlankStandby) }
 func testRestartBesideBlankStandby(t *testing.T) {
 	c := newWitnessCluster(t, 1, func(_ string, o *Options) {
-		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = group.FailoverAutomatic, time.Second, group.PolicyShrink
+		o.Failover.Mode, o.Failover.Startup, o.Sync.Policy = settings.FailoverAutomatic, time.Second, settings.PolicyShrink
 	}, "a", "b")
 	c.witness(vfs.NewMem())
 	c.start("a", "b")

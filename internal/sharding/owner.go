@@ -53,7 +53,7 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 	if directory == nil {
 		directory = NewDirectory(Options{
 			Cluster: options.Cluster, Self: Endpoint{options.Name, options.Own.Addr}, Logger: options.Logger,
-			Groups: []Assignment{{Group: options.Group, Slots: options.Slots, Detection: options.Failover.Suspect + options.Failover.Lease}},
+			Groups: []Assignment{{Group: options.Group, Slots: options.Slots, Detection: options.Heartbeat.Suspect + options.Failover.Lease}},
 		})
 	}
 	o := &Owner{

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"repld/failover"
-	"repld/internal/group"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -53,7 +53,7 @@ func (o *Owner) describeGroup() report {
 		member := admin.GroupMember{Node: m.Node, Addr: m.Addr, Witness: node.Witness, Stage: m.Stage}
 		member.Online = m.Node == self.Node || answered && m.Stage != admin.StageLeft && !o.group.Voter.Suspected(m.Node)
 		if !node.Witness {
-			member.Client, member.Lagged = cmp.Or(profile.Client, node.Client), profile.Mode == string(group.ModeLagged)
+			member.Client, member.Lagged = cmp.Or(profile.Client, node.Client), profile.Mode == string(settings.ModeLagged)
 			member.Loading, member.StandbyReads = answered && !profile.Voter, profile.Reads
 			if answered {
 				r.Applied[m.Node] = uint64(profile.Applied)

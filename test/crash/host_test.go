@@ -21,6 +21,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
+	"repld/test/support/groupopts"
 )
 
 // waitTimeout bounds the wait for something that must happen.
@@ -42,13 +43,11 @@ type host struct {
 }
 
 func (h *host) options() node.Options {
-	o := node.Options{
-		Options: group.Options{
-			Cluster: "shop", Name: h.name, Dir: "data", FS: h.fs, StandbyReads: true, Sync: group.SyncOptions{K: h.k},
-			SegmentBytes: 16 << 10, LogBudget: 48 << 10, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
-			StallLimit: time.Second, Trim: 10 * time.Millisecond, Gossip: 20 * time.Millisecond, Heartbeat: 20 * time.Millisecond,
-		},
-	}
+	o := node.Options{Options: groupopts.New("shop", h.name, "data")}
+	o.FS, o.StandbyReads, o.Sync.K, o.Limits.Stall = h.fs, true, h.k, time.Second
+	o.WAL.SegmentSize, o.WAL.Retain, o.WAL.TrimEvery = 16<<10, 48<<10, 10*time.Millisecond
+	o.State.Memtable, o.State.Cache = 64<<10, 1<<20
+	o.Heartbeat.Interval, o.Heartbeat.Epochs = 20*time.Millisecond, 20*time.Millisecond
 	if os.Getenv("CRASHLIFE_LOG") != "" {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}

@@ -24,10 +24,10 @@ import (
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
-	"repld/internal/group"
 	"repld/internal/kv"
 	"repld/internal/node"
 	"repld/snapshot"
+	"repld/test/support/groupopts"
 	"repld/test/support/memnet"
 	"repld/wal"
 )
@@ -45,7 +45,9 @@ type expected struct {
 }
 
 func options(dir string) node.Options {
-	return node.Options{Options: group.Options{Cluster: "golden", Name: "a", Dir: dir, SegmentBytes: 64 << 10, Verify: group.VerifyOptions{Every: -1}}}
+	o := groupopts.New("golden", "a", dir)
+	o.WAL.SegmentSize, o.Verify.Every = 64<<10, 0
+	return node.Options{Options: o}
 }
 
 // run runs a node on dir while do talks to it as a client.

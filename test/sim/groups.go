@@ -64,8 +64,8 @@ func (l *simulation) allowDozing(o *node.Options) {
 	if turns == nil {
 		return
 	}
-	o.QuiesceAfter = 2 * time.Second
-	o.EnsureDefaults()
+	o.Heartbeat.Doze = 2 * time.Second
+	o.Complete()
 	o.EnableQuiescing(turns)
 	if bell, wait := o.ActivitySignal(), time.Until(l.began.Add(l.c.Idle.To-5*time.Second)); wait > 0 {
 		l.after(wait, func() {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,7 +20,9 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/faultfs"
+	"repld/test/support/groupopts"
 	"repld/test/support/memnet"
 )
 
@@ -80,41 +83,51 @@ func (h *host) options(p *process) node.Options {
 		c = c.reconfigured()
 	}
 	o := node.Options{
-		Options: group.Options{
-			Cluster: "shop", Name: h.name, Dir: "data", FS: p.fs, Sync: group.SyncOptions{K: c.K, ShrinkAfter: 3 * time.Second},
-			SegmentBytes: c.Segment, LogBudget: c.Retain, MemTableBytes: c.MemTable, CacheBytes: 256 << 10, OnFetch: p.awaitRead, MemoryTail: c.Memory, Codec: c.Codec,
-			StallLimit: stallLimit, CommitTimeout: commitTimeout, Trim: 2 * time.Second, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat, PauseLimit: 4 * c.Heartbeat,
-			Observer: p.probe,
-			Logger:   slog.New(slog.NewTextHandler(h.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
-		},
+		Options:  groupopts.New("shop", h.name, "data"),
 		Listen:   p.net.listen,
 		Dial:     p.net.dial,
 		Sentinel: node.SentinelOptions{Tick: time.Second},
 	}
-	o.DiskReserve, o.RepairWait = diskReserve, 3*time.Second
+	o.FS, o.Observer = p.fs, p.probe
+	o.Logger = slog.New(slog.NewTextHandler(h.l.log, &slog.HandlerOptions{Level: slog.LevelInfo}))
+	o.Sync.K, o.Sync.ShrinkAfter = c.K, 3*time.Second
+	o.WAL.WAL = settings.WAL{
+		Codec:       c.Codec.String(),
+		SegmentSize: settings.Size(c.Segment),
+		Retain:      settings.Size(c.Retain),
+		MemoryTail:  cmp.Or(settings.Size(c.Memory), o.WAL.MemoryTail),
+	}
+	o.WAL.TrimEvery = 2 * time.Second
+	o.State.Memtable, o.State.Cache, o.State.OnFetch = settings.Size(c.MemTable), 256<<10, p.awaitRead
+	o.Limits.Stall, o.Limits.CommitTimeout = stallLimit, commitTimeout
+	o.Heartbeat.Interval, o.Heartbeat.Epochs, o.Heartbeat.Pause = c.Heartbeat, 4*c.Heartbeat, 4*c.Heartbeat
+	o.Disk.Reserve, o.WAL.RepairWait = diskReserve, 3*time.Second
 	if c.Scrub {
-		o.ScrubEvery = 5 * time.Second
+		o.Scrub.Every = 5 * time.Second
 	}
 	o.Clock = h.l.clock(h.id)
 	if h.id < len(c.Skews) {
 		o.Skew = c.Skews[h.id]
 	}
-	o.Failover.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
+	o.Heartbeat.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
 	if c.Auto {
-		o.Failover.Mode = group.FailoverAutomatic
+		o.Failover.Mode = settings.FailoverAutomatic
 	}
 	if c.MaxLoss {
-		o.Failover.MaxLoss = group.MaxLoss{Records: 1000}
+		o.Failover.MaxLossRecords = 1000
 	}
 	if c.Shrink {
-		o.Sync.Policy = group.PolicyShrink
+		o.Sync.Policy = settings.PolicyShrink
 	}
-	o.Failover.LocalReads, o.Forward = c.LocalReads, c.Forward
+	if c.LocalReads {
+		o.Reads = settings.ReadsLocal
+	}
+	o.Forward = c.Forward
 	if c.Hook {
 		o.Hooks.PrePromote = []string{"true"}
 	}
 	if c.Lagged == h.id {
-		o.Mode, o.ApplyDelay = group.ModeLagged, c.Lag
+		o.Mode, o.ApplyDelay = settings.ModeLagged, c.Lag
 	}
 	h.l.configureToken(&o)
 	if c.Witness {

@@ -10,7 +10,9 @@ import (
 	"repld/internal/group"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/faultfs"
+	"repld/test/support/groupopts"
 )
 
 // witnessName is the witness' name in the network.
@@ -42,16 +44,16 @@ type witnessProcess struct {
 func (w *witness) options(p *witnessProcess, fs *faultfs.FS) node.Options {
 	c := w.l.c
 	o := node.Options{
-		Options: group.Options{
-			Cluster: "shop", Name: witnessName, Dir: "data", FS: fs, Heartbeat: c.Heartbeat, Gossip: 4 * c.Heartbeat,
-			Clock: w.l.clock(c.Nodes), Logger: slog.New(slog.NewTextHandler(w.l.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
-		},
-		Listen: p.net.listen,
-		Dial:   p.net.dial,
+		Options: groupopts.New("shop", witnessName, "data"),
+		Listen:  p.net.listen,
+		Dial:    p.net.dial,
 	}
-	o.Failover.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
+	o.FS, o.Clock = fs, w.l.clock(c.Nodes)
+	o.Logger = slog.New(slog.NewTextHandler(w.l.log, &slog.HandlerOptions{Level: slog.LevelInfo}))
+	o.Heartbeat.Interval, o.Heartbeat.Epochs = c.Heartbeat, 4*c.Heartbeat
+	o.Heartbeat.Suspect, o.Failover.Lease = 5*c.Heartbeat, 5*c.Heartbeat
 	if c.Auto {
-		o.Failover.Mode = group.FailoverAutomatic
+		o.Failover.Mode = settings.FailoverAutomatic
 	}
 	w.l.configureToken(&o)
 	for i := range c.Nodes - c.LateNodes {

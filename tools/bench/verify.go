@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
+	"repld/internal/operate/settings"
 )
 
 // verifyRun measures how much a consistency check slows the clients of an active with one
@@ -21,7 +21,7 @@ func verifyRun(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	size, err := config.ParseSize(o.verifyRate)
+	size, err := settings.ParseSize(o.verifyRate)
 	if err != nil {
 		return fmt.Errorf("-verify-rate: %w", err)
 	}

@@ -1,7 +1,6 @@
 package archiving
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,41 +11,27 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
 // ArchiveOptions configure the archive, which stores backups and the log outside the cluster.
 type ArchiveOptions struct {
-	URL      string        // see archive.OpenStore; empty: no archive
-	KeyFile  string        // key for client-side encryption; empty: none
-	Interval time.Duration // maximum age of a record before it is archived. Default 10 s
-	Role     string        // which nodes archive the log: active (default), standby, any
-	Rate     int64         // bytes/s of backups and archiving, 0 = unlimited
-	// Where a blank node takes its first state from: active (default), archive.
-	Seed  string
+	settings.Archive
 	Store archive.Store // instead of URL, for tests
 	// Replaced reports whether a restore has replaced a history of this group. It may be nil.
 	Replaced func(history string) bool
 
-	BackupEvery time.Duration // interval between scheduled backups, 0 = none
-	Retain      time.Duration // period that the schedule keeps restorable, 0 = delete nothing
-
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
-	// replicates from the candidate instead of seeding from the archive. Default 1 s.
+	// replicates from the candidate instead of seeding from the archive.
 	CandidateWait time.Duration
-	// FinishTimeout limits the upload of the rest of the log at a shutdown. Default and maximum 8
-	// s.
+	// FinishTimeout limits the upload of the rest of the log at a shutdown. It must not exceed
+	// [MaxFinishTimeout].
 	FinishTimeout time.Duration
 }
 
 // Enabled reports whether an archive is configured.
 func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
-
-// EnsureDefaults fills in the fields that are zero.
-func (o *ArchiveOptions) EnsureDefaults() {
-	o.Interval, o.Role, o.Seed, o.CandidateWait = cmp.Or(o.Interval, 10*time.Second), cmp.Or(o.Role, "active"), cmp.Or(o.Seed, "active"), cmp.Or(o.CandidateWait, time.Second)
-	o.FinishTimeout = min(cmp.Or(o.FinishTimeout, defaultFinishTimeout), defaultFinishTimeout)
-}
 
 // NewArchiver returns an Archiver that does nothing until it is run.
 func NewArchiver(o Options) *Archiver { return &Archiver{o: o, gapFound: make(chan struct{}, 1)} }
@@ -92,7 +77,7 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	if have != nil {
 		return have, nil
 	}
-	ar, err := archive.Open(ctx, archive.Options{URL: a.o.Archive.URL, KeyFile: a.o.Archive.KeyFile, Cluster: a.o.Cluster, Group: a.o.Group, Rate: a.o.Archive.Rate, Store: a.o.Archive.Store, Create: true})
+	ar, err := archive.Open(ctx, archive.Options{URL: a.o.Archive.URL, KeyFile: a.o.Archive.KeyFile, Cluster: a.o.Cluster, Group: a.o.Group, Rate: int64(a.o.Archive.Rate), Store: a.o.Archive.Store, Create: true})
 	if err == nil {
 		ar, err = a.leaveReplacedHistory(ctx, ar)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/group/store"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
@@ -37,7 +38,8 @@ func TestArchiveClockWentBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := NewArchiver(Options{
-		Archive: ArchiveOptions{URL: "file:///x", Role: "any", Interval: 10 * time.Millisecond}, Store: &store.Store{Log: log}, Committed: allCommitted{log},
+		Archive: ArchiveOptions{Archive: settings.Archive{URL: "file:///x", Role: "any", Interval: 10 * time.Millisecond}},
+		Store:   &store.Store{Log: log}, Committed: allCommitted{log},
 	})
 	if lsn, ok := a.FirstNeededLSN(); !ok || lsn != 1 {
 		t.Errorf("the archive wants the log from LSN %d, %t", lsn, ok)

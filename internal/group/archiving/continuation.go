@@ -55,7 +55,7 @@ func (a *Archiver) Continuation(ctx context.Context, from wal.Position) Continua
 // Continuation is like [Archiver.Continuation] for the archive of the source cluster.
 func (s *Shipper) Continuation(ctx context.Context, from wal.Position) Continuation {
 	o := s.from
-	at := archive.Options{URL: o.URL, KeyFile: o.KeyFile, Cluster: o.SourceCluster, Group: s.o.Group, Store: o.Store}
+	at := archive.Options{URL: o.URL, KeyFile: o.KeyFile, Cluster: o.Of, Group: s.o.Group, Store: o.Store}
 	return findContinuation(ctx, at, "", from)
 }
 

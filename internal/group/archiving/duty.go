@@ -126,5 +126,5 @@ func (a *Archiver) describeOwed() string {
 	return fmt.Sprintf("up to LSN %d", owed)
 }
 
-// defaultFinishTimeout is below the time that a node gives each of its tasks to stop.
-const defaultFinishTimeout = 8 * time.Second
+// MaxFinishTimeout is below the time that a node gives each of its tasks to stop.
+const MaxFinishTimeout = 8 * time.Second

@@ -67,7 +67,7 @@ func (c countingWriter) Write(b []byte) (int, error) {
 // openArchive opens this cluster's archive for reading. It does not create a missing archive.
 func (o *Options) openArchive(ctx context.Context) (*archive.Archive, error) {
 	a := o.Archive
-	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: a.Rate, Store: a.Store})
+	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: int64(a.Rate), Store: a.Store})
 }
 
 // warnOfBackup is the Warn function of [archive.BaseOptions].

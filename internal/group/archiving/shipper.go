@@ -12,19 +12,14 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
 
 // ShipOptions make a node without peers a log-shipping standby: its log and state come from another
 // cluster's archive, and from nowhere else.
 type ShipOptions struct {
-	URL     string // archive URL; empty disables log shipping
-	KeyFile string
-	// Cluster that wrote the archive; must differ from this node's (R11).
-	SourceCluster string
-	Backup        string        // id of the backup that seeds this node; "" for any
-	Every         time.Duration // poll interval; default 5 s
-	Rate          int64         // bytes/s, 0 = unlimited
+	settings.Ship               // Of must differ from this node's cluster (R11)
 	Store         archive.Store // instead of URL, for tests
 }
 
@@ -77,7 +72,7 @@ func (s *Shipper) Shipping() bool {
 }
 
 // Source returns the name of the source cluster and the URL of its archive.
-func (s *Shipper) Source() (cluster, url string) { return s.from.SourceCluster, s.from.URL }
+func (s *Shipper) Source() (cluster, url string) { return s.from.Of, s.from.URL }
 
 // Run follows the archive until ctx ends or the node is promoted.
 func (s *Shipper) Run(ctx context.Context) {
@@ -130,7 +125,7 @@ func (s *Shipper) recordResult(err error) {
 		return
 	}
 	s.o.Logger.Warn("log shipping failed", "error", err)
-	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.SourceCluster, err)
+	text := fmt.Sprintf("log shipping from the archive of %s is failing: %v", s.from.Of, err)
 	if errors.Is(err, archive.ErrGap) {
 		text += " (empty the data directory to have this node seeded from the newest backup)"
 	}
@@ -197,7 +192,7 @@ func (s *Shipper) poll(ctx context.Context, overdue *overdueTimer) (err error) {
 	}
 	if s.source == nil {
 		o := archive.Options{
-			URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.SourceCluster, Group: s.o.Group, Rate: s.from.Rate, Store: s.from.Store,
+			URL: s.from.URL, KeyFile: s.from.KeyFile, Cluster: s.from.Of, Group: s.o.Group, Rate: int64(s.from.Rate), Store: s.from.Store,
 		}
 		if s.source, err = archive.Open(ctx, o); err != nil {
 			return err
@@ -292,7 +287,7 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive, overdue *ov
 func (s *Shipper) FillStatus(out *admin.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Source, out.Link, out.ShipSource = secret.RedactURL(s.from.URL), "archive", s.from.SourceCluster
+	out.Source, out.Link, out.ShipSource = secret.RedactURL(s.from.URL), "archive", s.from.Of
 	if s.mu.failed != nil {
 		out.Link = "archive: not followed"
 	}
@@ -306,7 +301,7 @@ func (s *Shipper) FillStatus(out *admin.NodeStatus) {
 func (s *Shipper) StopForPromotion(ctx context.Context, epoch wal.Epoch) (err error) {
 	defer func() {
 		if err != nil {
-			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.SourceCluster, err))
+			s.o.Alarms.Raise(AlarmShip, fmt.Sprintf("log shipping from the archive of %s has stopped because a promotion was interrupted; promote this node again, or restart it to resume log shipping (%v)", s.from.Of, err))
 		} else {
 			s.o.Alarms.Clear(AlarmShip)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/group/alarms"
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 )
 
 // A promotion that is canceled before log shipping has stopped raises an alarm that explains what
@@ -19,7 +20,7 @@ func TestInterruptedEndRaisesAlarm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewShipper(Options{Alarms: alarms.New(journal)}, ShipOptions{SourceCluster: "shop"})
+	s := NewShipper(Options{Alarms: alarms.New(journal)}, ShipOptions{Ship: settings.Ship{Of: "shop"}})
 	s.mu.cancel, s.mu.done = func() {}, make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

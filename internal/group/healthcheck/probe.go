@@ -2,7 +2,6 @@ package healthcheck
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,36 +16,19 @@ import (
 	"time"
 
 	"repld/internal/base/secret"
+	"repld/internal/operate/settings"
 )
-
-// Options configure the application health check. At most one of RESP, Command and HTTP may be set.
-// If none is, the check is disabled.
-type Options struct {
-	RESP     string        // command, like PING, sent to Addr; an error or no reply is a failure
-	Addr     string        // host:port or the path of a unix socket; for RESP
-	Command  []string      // program and arguments; an exit code other than 0 is a failure
-	HTTP     string        // URL; a status other than 2xx is a failure
-	Interval time.Duration // default 2 s
-	Timeout  time.Duration // per check. Default 1 s
-	Failures int           // consecutive failures that mark the application unhealthy. Default 3
-}
-
-// ensureDefaults fills in the fields that are zero.
-func (o *Options) ensureDefaults() {
-	o.Interval, o.Timeout, o.Failures = cmp.Or(o.Interval, 2*time.Second), cmp.Or(o.Timeout, time.Second), cmp.Or(o.Failures, 3)
-}
 
 // Probe checks the application on this host. An active with an unhealthy application switches over
 // to a node with a healthy one. A standby with an unhealthy application ranks last among
 // candidates.
 type Probe struct {
-	o       Options
+	o       settings.Probe
 	logger  *slog.Logger
 	failure atomic.Pointer[string] // why the application is unhealthy; otherwise nil or ""
 }
 
-func New(o Options, logger *slog.Logger) *Probe {
-	o.ensureDefaults()
+func New(o settings.Probe, logger *slog.Logger) *Probe {
 	return &Probe{o: o, logger: logger}
 }
 

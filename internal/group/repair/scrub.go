@@ -57,7 +57,7 @@ const (
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
 	Every   time.Duration // scrub interval
-	Rate    int64         // bytes/s that are read; negative: unlimited
+	Rate    int64         // bytes/s that are read; 0: unlimited
 	Store   *store.Store
 	Peers   *peers.Client
 	Counter *Counter

@@ -15,14 +15,6 @@ import (
 	"repld/wal"
 )
 
-// CheckpointOptions configure the state checkpoints that a node keeps for itself.
-type CheckpointOptions struct {
-	Every time.Duration // interval; 0 = only on request (the default)
-	Count int           // default 3
-	Age   time.Duration // maximum age; 0 = unlimited. The newest is always kept
-	Bytes int64         // maximum disk space in addition to the state; 0 = unlimited
-}
-
 // Subdirectories of the group: the checkpoint ring, the state that is about to replace the current
 // one (see SwapState), and the directories in which that state is built.
 const (
@@ -45,7 +37,7 @@ func (s *Store) openCheckpointRing() (err error) {
 	rate := cmp.Or(s.o.DigestRate, checkpointRate)
 	c := s.o.Checkpoints
 	s.Ring, err = snapshot.OpenRing(snapshot.RingOptions{
-		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path("state"), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State}, Count: c.Count, Age: c.Age, Bytes: c.Bytes, Rate: rate, Logger: s.o.Logger,
+		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path("state"), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State}, Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
 		Digest: func(ctx context.Context, dir string) (wal.Hash, int64, error) {
 			d, keys, err := kv.DigestDir(ctx, s.o.FS, dir, rate)
 			return d.Hash, keys, err

@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -35,7 +36,7 @@ type Options struct {
 	LogBudget    int64            // bytes of log kept on disk
 	Headroom     int64            // bytes that the log for seeding leaves free on the disk
 	Trim         time.Duration    // interval of log trimming
-	Checkpoints  CheckpointOptions
+	Checkpoints  settings.Checkpoints
 	DigestRate   int64 // bytes/s that digests of checkpoints read; 0: a default
 
 	Committed   CommitTracker

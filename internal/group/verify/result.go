@@ -111,7 +111,7 @@ func (v *Verifier) recordResult(found admin.Verification) {
 // record and a rate-limited read of each state.
 func (v *Verifier) Run(ctx context.Context) error {
 	o := v.o
-	if o.Every < 0 {
+	if o.Every == 0 {
 		return nil
 	}
 	t := time.NewTicker(min(verifyPollInterval, max(o.Every/4, time.Millisecond)))
@@ -133,7 +133,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		if time.Now().Before(due) {
 			continue
 		}
-		req := admin.VerifyRequest{BytesPerSec: max(0, o.Rate), WaitSeconds: v.periodicVerifyTimeout(o.Rate).Seconds()}
+		req := admin.VerifyRequest{BytesPerSec: o.Rate, WaitSeconds: v.periodicVerifyTimeout(o.Rate).Seconds()}
 		if _, err := v.verifyOnce(ctx, req, true, func(admin.Event) {}); err != nil && ctx.Err() == nil {
 			v.o.Logger.Warn("periodic verification failed", "error", err)
 		}

@@ -28,8 +28,8 @@ import (
 type Options struct {
 	Node       string
 	Others     func() []string // returns the other data nodes
-	Every      time.Duration   // interval of periodic verifications; negative: never
-	Rate       int64           // their read rate per node, in bytes/s; negative: unlimited
+	Every      time.Duration   // interval of periodic verifications; 0: never
+	Rate       int64           // their read rate per node, in bytes/s; 0: adapt to client load
 	DigestRate int64           // this node's maximum read rate for any digest; 0: unlimited
 	ApplyDelay time.Duration   // of this node
 	Store      *store.Store

@@ -14,8 +14,8 @@ func TestAutoCache(t *testing.T) {
 	}
 	var c Config
 	for _, f := range fields(&c) {
-		if f.value.Type() == typeSize && (f.setText("auto") == nil) != (f.key == "state.cache") {
-			t.Errorf("%s: only state.cache accepts auto", f.key)
+		if f.Value.Type() == typeSize && (f.setText("auto") == nil) != (f.Key == "state.cache") {
+			t.Errorf("%s: only state.cache accepts auto", f.Key)
 		}
 	}
 	if want := autoCache(platform.Memory()); c.State.Cache != want {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"repld/internal/operate/certs"
+	"repld/internal/operate/settings"
 )
 
 const (
@@ -20,11 +21,11 @@ const (
 	maxSocketPath   = 107 // sun_path of Linux without the final zero
 	maxPasswordFile = 4 << 10
 	maxACLFile      = 1 << 20
-	minBulk         = Size(1 << 10)
-	maxBulk         = Size(512 << 20)
-	minSegment      = Size(4 << 10)  // limit of package wal
-	minMemtable     = Size(64 << 10) // limits of package kv
-	maxMemtable     = Size(1 << 30)
+	minBulk         = settings.Size(1 << 10)
+	maxBulk         = settings.Size(512 << 20)
+	minSegment      = settings.Size(4 << 10)  // limit of package wal
+	minMemtable     = settings.Size(64 << 10) // limits of package kv
+	maxMemtable     = settings.Size(1 << 30)
 	minWriteRows    = 100_000
 )
 
@@ -58,13 +59,13 @@ func (c *Config) deriveDefaults() {
 		c.Sync.K = 1
 	}
 	if c.Sync.ShrinkAfter == 0 {
-		c.Sync.ShrinkAfter = c.Limits.CommitTimeout / 2
+		c.Sync.ShrinkAfter = c.Limits.DefaultShrinkAfter()
 	}
 	if c.Sync.Policy == "" {
-		c.Sync.Policy = PolicyBlock
+		c.Sync.Policy = settings.PolicyBlock
 		if len(c.DataNodes()) == 2 && c.Token.IsShared() {
 			// After a failover, no standby is left to acknowledge writes.
-			c.Sync.Policy = PolicyShrink
+			c.Sync.Policy = settings.PolicyShrink
 		}
 	}
 }
@@ -267,10 +268,10 @@ func (c *Config) checkTLS(p *problems) {
 }
 
 func (c *Config) checkMode(p *problems) {
-	if c.Mode == ModeLagged && c.ApplyDelay == 0 && !p.unparsed["apply_delay"] {
+	if c.Mode == settings.ModeLagged && c.ApplyDelay == 0 && !p.unparsed["apply_delay"] {
 		c.reportError(p, "mode", "lagged needs apply_delay greater than zero")
 	}
-	if c.Mode == ModeHot && c.ApplyDelay > 0 {
+	if c.Mode == settings.ModeHot && c.ApplyDelay > 0 {
 		c.reportError(p, "apply_delay", "%v contradicts mode hot, which applies writes immediately: set mode: lagged", c.ApplyDelay)
 	}
 }
@@ -302,10 +303,10 @@ func (c *Config) checkSync(p *problems) {
 	case c.Sync.K > maxK:
 		c.reportError(p, "sync.k", "%d standbys can never acknowledge a write: the active does not count, which leaves %d of the %d members", c.Sync.K, maxK, len(members))
 	}
-	if c.Sync.Policy == PolicyShrink && !c.Token.IsShared() {
+	if c.Sync.Policy == settings.PolicyShrink && !c.Token.IsShared() {
 		c.reportError(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a shared token store, a node being promoted cannot know that the sync set was reduced (R6)")
 	}
-	if c.SyncPolicy() == PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
+	if c.SyncPolicy() == settings.PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
 		c.reportError(p, "sync.shrink_after", "has no effect with sync.policy block")
 	}
 }

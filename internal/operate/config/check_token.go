@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/internal/base/secret"
+	"repld/internal/operate/settings"
 )
 
 // minElection is the lowest election timeout allowed. Scheduling delays on a busy machine can
@@ -93,7 +94,7 @@ func (c *Config) checkWitness(p *problems) {
 			c.reportError(p, key, "has no effect on a witness, which serves no clients and holds no data")
 		}
 	}
-	if c.Mode == ModeLagged {
+	if c.Mode == settings.ModeLagged {
 		c.reportError(p, "mode", "lagged has no effect on a witness, which holds no data")
 	}
 }

@@ -26,17 +26,17 @@ var clusterWideKeys = []string{
 func (c *Config) ClusterWideSettings() map[string]string {
 	out := map[string]string{}
 	for _, f := range fields(c) {
-		if !slices.Contains(clusterWideKeys, f.key) || c.unusedReason(f.key) != "" || f.key == "sync.members" && c.sources[f.key].kind == "default" {
+		if !slices.Contains(clusterWideKeys, f.Key) || c.unusedReason(f.Key) != "" || f.Key == "sync.members" && c.sources[f.Key].kind == "default" {
 			continue
 		}
 		n := f.yamlNode()
 		if n == nil {
-			out[f.key] = ""
+			out[f.Key] = ""
 			continue
 		}
-		out[f.key] = n.Value
+		out[f.Key] = n.Value
 		for _, item := range n.Content {
-			out[f.key] = strings.TrimPrefix(out[f.key]+","+item.Value, ",")
+			out[f.Key] = strings.TrimPrefix(out[f.Key]+","+item.Value, ",")
 		}
 	}
 	if _, read := out["sync.policy"]; read {

@@ -8,9 +8,9 @@
 //	file                  sync: {k: 1}
 //	default               the `default` tag of the field in Config
 //
-// The fields of Config and their tags are the only list of settings. Flags, environment variable
-// names, the check for unknown keys, `repld print-config` and the decoder are all derived from
-// them.
+// The fields of [Config] and their tags, which package settings explains, are the only list of
+// settings. Flags, environment variable names, the check for unknown keys, `repld print-config` and
+// the decoder are all derived from them.
 //
 // Load returns either a Config in which every field is ready to use, or an *Error that lists all
 // problems, each with its key and location (file:line, environment variable or flag). Unknown keys,

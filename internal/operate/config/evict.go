@@ -1,18 +1,15 @@
 package config
 
-import "slices"
+import (
+	"slices"
 
-// Evict selects the keys that may be deleted to stay below limits.size. A key must have a TTL, and
-// match every list that is set.
-type Evict struct {
-	Keys      []string `key:"keys" doc:"glob patterns of the keys that may be evicted near limits.size, if they have a TTL"`
-	Databases []int    `key:"databases" doc:"databases whose keys may be evicted near limits.size, if they have a TTL; with evict.keys, a key must match both"`
-}
+	"repld/internal/operate/settings"
+)
 
 const (
 	databases = 16
 	// minSizeLimit catches a forgotten unit, which would evict the whole cache.
-	minSizeLimit = Size(64 << 10)
+	minSizeLimit = settings.Size(64 << 10)
 )
 
 func (c *Config) checkEviction(p *problems) {

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"time"
+
+	"repld/internal/operate/settings"
 )
 
 // checkFailover rejects settings that cannot work or would cause needless failovers.
@@ -37,7 +39,7 @@ func (c *Config) checkFailover(p *problems) {
 	if f.MaxLossRecords < 0 {
 		c.reportError(p, "failover.max_loss_records", "%d is negative", f.MaxLossRecords)
 	}
-	if f.Mode != "automatic" {
+	if f.Mode != settings.FailoverAutomatic {
 		return
 	}
 	switch n := len(c.Peers); {

@@ -83,27 +83,10 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 	return f
 }
 
-// values returns the file's settings for viper, nested as in the file.
-func (f *file) values() map[string]any {
-	out := map[string]any{}
-	for key, n := range f.nodes {
-		var v any
-		if n.Decode(&v) != nil {
-			v = n.Value // reported when the setting is decoded
-		}
-		section, name, nested := strings.Cut(key, ".")
-		if !nested {
-			out[key] = v
-			continue
-		}
-		inner, ok := out[section].(map[string]any)
-		if !ok {
-			inner = map[string]any{}
-			out[section] = inner
-		}
-		inner[name] = v
-	}
-	return out
+// input returns the value of a setting that the file has.
+func (f *file) input(key string) input {
+	n := f.nodes[key]
+	return input{from: f.sourceOf(n), text: n.Value, node: n}
 }
 
 // indexKeys records the locations of all keys below n and reports unknown keys.
@@ -129,7 +112,7 @@ func (f *file) indexKeys(n *yaml.Node, prefix string, known []field, p *problems
 			f.groups = v
 		case hasField(known, key):
 			f.nodes[key] = v
-		case slices.ContainsFunc(known, func(x field) bool { return strings.HasPrefix(x.key, key+".") }):
+		case slices.ContainsFunc(known, func(x field) bool { return strings.HasPrefix(x.Key, key+".") }):
 			f.indexKeys(v, key+".", known, p)
 		default:
 			p.add(key, f.sourceOf(k), "unknown key%s", suggestKey(key, known))
@@ -146,7 +129,7 @@ func isExplicitNull(n *yaml.Node) bool {
 func (f *file) sourceOf(n *yaml.Node) source { return source{kind: "file", name: f.name, line: n.Line} }
 
 func hasField(known []field, key string) bool {
-	return slices.ContainsFunc(known, func(x field) bool { return x.key == key })
+	return slices.ContainsFunc(known, func(x field) bool { return x.Key == key })
 }
 
 // describeYAMLNode names a node's type and value for messages.
@@ -174,10 +157,10 @@ func describeYAMLNode(n *yaml.Node) string {
 func suggestKey(key string, known []field) string {
 	best, at := "", 4 // suggest only keys within three edits
 	for _, f := range known {
-		section, name, nested := strings.Cut(f.key, ".")
-		candidates := map[string]string{f.key: f.key, section: section}
+		section, name, nested := strings.Cut(f.Key, ".")
+		candidates := map[string]string{f.Key: f.Key, section: section}
 		if nested {
-			candidates[name] = f.key
+			candidates[name] = f.Key
 		}
 		for text, says := range candidates {
 			if d := editDistance(key, text); d < at || (d == at && says < best) {

@@ -7,13 +7,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 
-	"repld/internal/base/datadir"
-
 	"gopkg.in/yaml.v3"
+
+	"repld/internal/base/datadir"
+	"repld/internal/operate/settings"
 )
 
 // DefaultGroup is the name of the only group if the file has no groups list.
@@ -33,7 +33,7 @@ var (
 	uniquePerGroupKeys = []string{"data", "client.socket", "client.tcp", "client.announce", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"}
 	// sharedBudgets maps the sizes and rates that are divided equally among groups to the minimum
 	// share of a group.
-	sharedBudgets = map[string]Size{
+	sharedBudgets = map[string]settings.Size{
 		"state.cache": 1 << 20, "state.memtable": 4 << 20, "wal.segment_size": 4 << 20, "wal.retain": 32 << 20, "wal.memory_tail": 1 << 20, "disk.reserve": 16 << 20, "limits.queue_bytes": 8 << 20,
 		"limits.bulk_rate": 1, "limits.digest_rate": 1, "scrub.rate": 1, "verify.rate": 1, "archive.rate": 1, "ship.rate": 1, "checkpoints.bytes": 1,
 	}
@@ -110,10 +110,10 @@ func readGroupEntries(in *file, p *problems) (all []groupEntry) {
 	}
 	for _, item := range list.Content {
 		e := groupEntry{file: newFile(in.name)}
-		own := appendFields(nil, "", reflect.ValueOf(&e).Elem())
+		own := fields(&e)
 		e.file.indexKeys(item, "", append(fields(&Config{}), own...), p)
 		for _, f := range own {
-			if n := e.file.nodes[f.key]; n != nil {
+			if n := e.file.nodes[f.Key]; n != nil {
 				f.setFromYAML(n, e.file, p)
 			}
 		}
@@ -142,9 +142,9 @@ func (c *Config) buildGroupConfig(e groupEntry, groups int, o LoadOptions, p *pr
 	g.Group, g.Groups, g.groupsYAML, g.Warnings, g.sources, g.Peers = e.Name, nil, nil, nil, maps.Clone(c.sources), slices.Clone(c.Peers)
 	g.Admin.Socket = pathOrDefault(c.Admin.Socket, c.Data, "admin.sock")
 	for _, f := range fields(g) {
-		if least, is := sharedBudgets[f.key]; is {
-			all := f.value.Int()
-			f.value.SetInt(min(all, max(all/int64(groups), int64(least))))
+		if least, is := sharedBudgets[f.Key]; is {
+			all := f.Value.Int()
+			f.Value.SetInt(min(all, max(all/int64(groups), int64(least))))
 		}
 	}
 	if e.Name != DefaultGroup && c.Data != "" {
@@ -169,10 +169,9 @@ func (c *Config) buildGroupConfig(e groupEntry, groups int, o LoadOptions, p *pr
 // resetToDefaults resets the given settings to their defaults.
 func (c *Config) resetToDefaults(keys []string) {
 	for _, f := range fields(c) {
-		if matchesKey(f.key, keys) {
-			f.value.SetZero()
-			c.sources[f.key] = source{kind: "default"}
-			c.setField(f, f.def, c.sources[f.key], nil, &problems{unparsed: map[string]bool{}})
+		if matchesKey(f.Key, keys) {
+			f.Reset()
+			c.sources[f.Key] = source{kind: "default"}
 		}
 	}
 }
@@ -214,12 +213,12 @@ func (c *Config) checkGroups(at source, p *problems) {
 	owners := map[[2]string]string{}
 	for _, g := range c.Groups {
 		for _, f := range fields(g) {
-			what := [2]string{f.key, f.value.String()}
-			if f.key == "sentinel.name" && g.Sentinel.Listen != "" {
+			what := [2]string{f.Key, f.Value.String()}
+			if f.Key == "sentinel.name" && g.Sentinel.Listen != "" {
 				what[1] = g.SentinelName()
 			}
-			if other, taken := owners[what]; taken && what[1] != "" && matchesKey(f.key, uniquePerGroupKeys) {
-				p.add(f.key, at, "groups %s and %s both have %s", other, g.Group, what[1])
+			if other, taken := owners[what]; taken && what[1] != "" && matchesKey(f.Key, uniquePerGroupKeys) {
+				p.add(f.Key, at, "groups %s and %s both have %s", other, g.Group, what[1])
 			}
 			owners[what] = g.Group
 		}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"repld/internal/operate/settings"
 )
 
 // invitationKeys lists the settings that a joining node inherits from the cluster unless it sets
@@ -45,11 +47,11 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode, HeadComment: "Received from node " + c.Node + ". This node's own configuration takes precedence. Delete this file to fetch it again."}
 	for _, f := range fields(&theirs) {
-		if f.key == "sync.policy" && c.SyncPolicy() == PolicyAuto {
+		if f.Key == "sync.policy" && c.SyncPolicy() == settings.PolicyAuto {
 			continue // the joining node also derives it from the membership
 		}
-		if n := f.yamlNode(); n != nil && matchesKey(f.key, invitationKeys) {
-			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, n)
+		if n := f.yamlNode(); n != nil && matchesKey(f.Key, invitationKeys) {
+			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.Key}, n)
 		}
 	}
 	return yaml.Marshal(root)
@@ -61,7 +63,7 @@ func InheritedDelay(delay time.Duration) string {
 	if delay == 0 {
 		return ""
 	}
-	return fmt.Sprintf("mode: %s\napply_delay: %s\n", ModeLagged, delay)
+	return fmt.Sprintf("mode: %s\napply_delay: %s\n", settings.ModeLagged, delay)
 }
 
 func hasPeer(peers []Peer, name string) bool {

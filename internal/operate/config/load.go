@@ -10,6 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
+	"gopkg.in/yaml.v3"
+
+	"repld/internal/operate/settings"
 )
 
 const envPrefix = "REPLD"
@@ -31,11 +34,11 @@ type LoadOptions struct {
 // AddFlags adds a flag for each setting to set, named after its key: --sync-k for sync.k.
 func AddFlags(set *pflag.FlagSet) {
 	for _, f := range fields(&Config{}) {
-		set.String(f.flagName(), f.def, f.doc)
+		set.String(f.flagName(), f.Default, f.Doc)
 		flag := set.Lookup(f.flagName())
 		flag.DefValue = "" // the usage text gives the default where it is not obvious
-		if f.def != "" && f.def != "false" && f.def != "auto" && f.def != "0" && f.def != "0s" {
-			flag.Usage += " (default " + f.def + ")"
+		if f.Default != "" && f.Default != "false" && f.Default != "auto" && f.Default != "0" && f.Default != "0s" {
+			flag.Usage += " (default " + f.Default + ")"
 		}
 		if f.describeType() == "true or false" {
 			flag.NoOptDefVal = "true"
@@ -60,14 +63,12 @@ func Load(o LoadOptions) (*Config, error) {
 			return nil, p.err()
 		}
 	}
-	v, err := mergeSources(all, in, o.Flags)
+	merged, err := mergeSources(all, in, o.Flags)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range all {
-		from := settingSource(f, in, o.Flags)
-		c.sources[f.key] = from
-		c.setField(f, v.GetString(f.key), from, in, p)
+		c.setField(f, effectiveInput(merged, f), in, p)
 	}
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)
@@ -98,93 +99,85 @@ func (c *Config) completeAndCheck(o LoadOptions, p *problems) {
 	}
 }
 
-// mergeSources uses viper to merge flags, environment, file and defaults in order of precedence.
+// input is the value of a setting as one source gives it.
+type input struct {
+	from source
+	text string
+	node *yaml.Node // set if the source is a file
+}
+
+// mergeSources gives viper one layer for each source. Every value but those of the environment is
+// an [input], so the value that takes precedence also tells where it came from.
 func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, error) {
 	v := viper.New()
-	v.SetEnvPrefix(envPrefix)
-	v.SetEnvKeyReplacer(strings.NewReplacer(".", "_"))
 	v.AllowEmptyEnv(true)
-	v.AutomaticEnv()
-	if in != nil {
-		if err := v.MergeConfigMap(in.values()); err != nil {
-			return nil, fmt.Errorf("read configuration %s: %w", in.name, err)
-		}
-	}
+	fromFile := map[string]any{}
 	for _, f := range all {
-		v.SetDefault(f.key, f.def)
-		if flags == nil {
-			continue
+		v.SetDefault(f.Key, input{from: source{kind: "default"}})
+		if in != nil && in.nodes[f.Key] != nil {
+			fromFile[f.Key] = in.input(f.Key)
 		}
-		if flag := flags.Lookup(f.flagName()); flag != nil {
-			if err := v.BindPFlag(f.key, flag); err != nil {
-				return nil, fmt.Errorf("bind flag %s: %w", flag.Name, err)
-			}
+		// With AutomaticEnv, a variable such as REPLD_LOG would hide the whole section.
+		if err := v.BindEnv(f.Key, f.envName()); err != nil {
+			return nil, fmt.Errorf("bind %s: %w", f.envName(), err)
+		}
+		if flags != nil && flags.Changed(f.flagName()) {
+			v.Set(f.Key, input{from: source{kind: "flag", name: f.flagName()}, text: flags.Lookup(f.flagName()).Value.String()})
 		}
 	}
-	return v, nil
+	return v, v.MergeConfigMap(fromFile)
 }
 
-// settingSource says which of the sources viper took f from.
-func settingSource(f field, in *file, flags *pflag.FlagSet) source {
-	if flags != nil {
-		if flag := flags.Lookup(f.flagName()); flag != nil && flag.Changed {
-			return source{kind: "flag", name: flag.Name}
-		}
+// effectiveInput returns the value of f that takes precedence in the result of [mergeSources].
+func effectiveInput(merged *viper.Viper, f field) input {
+	if x, ok := merged.Get(f.Key).(input); ok {
+		return x
 	}
-	if _, ok := os.LookupEnv(f.envName()); ok {
-		return source{kind: "env", name: f.envName()}
-	}
-	if in != nil && in.nodes[f.key] != nil {
-		return in.sourceOf(in.nodes[f.key])
-	}
-	return source{kind: "default"}
+	return input{from: source{kind: "env", name: f.envName()}, text: merged.GetString(f.Key)}
 }
 
-// setField decodes f. A value from the file is decoded from its YAML node, because viper does not
-// keep its location and exact text.
-func (c *Config) setField(f field, text string, from source, in *file, p *problems) {
+// setField decodes x into f and records its source. in is the file that x may come from.
+func (c *Config) setField(f field, x input, in *file, p *problems) {
 	before := len(p.list)
-	defer func() { p.unparsed[f.key] = len(p.list) > before }()
-	switch from.kind {
-	case "file":
-		f.setFromYAML(in.nodes[f.key], in, p)
+	defer func() { p.unparsed[f.Key] = len(p.list) > before }()
+	c.sources[f.Key] = x.from
+	switch x.from.kind {
 	case "default":
-		if f.def == "" || f.def == "auto" {
-			return
-		}
-		fallthrough
+		f.Reset()
+		return
+	case "file":
+		f.setFromYAML(x.node, in, p)
 	default:
-		if err := f.setText(text); err != nil {
-			p.add(f.key, from, "%v", err)
+		if err := f.setText(x.text); err != nil {
+			p.add(f.Key, x.from, "%v", err)
 			return
 		}
 	}
-	if f.value.Type() == typeSize {
-		c.checkSizeUnit(f, text, from, p)
+	if f.Value.Type() == typeSize {
+		c.checkSizeUnit(f, x.text, p)
 	}
-	if f.path && f.value.String() != "" {
-		if s := f.value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
-			c.reportWarning(p, f.key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
+	if f.IsPath && f.Value.String() != "" {
+		if s := f.Value.String(); strings.HasPrefix(s, "~") || strings.Contains(s, "$") {
+			c.reportWarning(p, f.Key, "%s is used literally, because ~ and $ are not expanded: use the full path", s)
 		}
-		f.value.SetString(c.absPath(f.value.String(), from))
+		f.Value.SetString(c.absPath(f.Value.String(), x.from))
 	}
 }
 
 // overlay applies the settings of another file whose keys are accepted by wanted.
 func (c *Config) overlay(in *file, wanted func(key string) bool, p *problems) {
 	for _, f := range fields(c) {
-		if n := in.nodes[f.key]; n != nil && wanted(f.key) {
-			c.sources[f.key] = in.sourceOf(n)
-			c.setField(f, n.Value, in.sourceOf(n), in, p)
+		if in.nodes[f.Key] != nil && wanted(f.Key) {
+			c.setField(f, in.input(f.Key), in, p)
 		}
 	}
 }
 
 // checkSizeUnit warns about a size that probably lacks its unit.
-func (c *Config) checkSizeUnit(f field, text string, from source, p *problems) {
-	usual, err := ParseSize(f.def)
-	if n, bare := strconv.Atoi(text); from.kind != "default" && bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
-		c.reportWarning(p, f.key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
+func (c *Config) checkSizeUnit(f field, text string, p *problems) {
+	usual, err := settings.ParseSize(f.Default)
+	if n, bare := strconv.Atoi(text); bare == nil && err == nil && usual >= 1<<20 && n > 0 && n < 64<<10 {
+		c.reportWarning(p, f.Key, "%s has no unit and means bytes; did you mean %sMiB?", text, text)
 	}
 }
 

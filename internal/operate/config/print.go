@@ -11,6 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"repld/internal/base/secret"
+	"repld/internal/operate/settings"
 )
 
 // Redacted returns a copy without secrets, for use in logs and responses.
@@ -34,21 +35,21 @@ func (c *Config) EffectiveYAML() ([]byte, error) {
 	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.unusedSettings()
 	for _, f := range fields(c) {
 		n := f.yamlNode()
-		if c.fromInvitation(f.key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.key].kind == "default" {
+		if c.fromInvitation(f.Key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.Key].kind == "default" {
 			// An explicit value would override the one derived from the cluster or for a group.
 			continue
 		}
-		if n == nil || (f.key == "sync.shrink_after" && c.Sync.Policy == PolicyBlock) || (idle[f.key] != "" && c.sources[f.key].kind == "default") {
+		if n == nil || (f.Key == "sync.shrink_after" && c.Sync.Policy == settings.PolicyBlock) || (idle[f.Key] != "" && c.sources[f.Key].kind == "default") {
 			continue // Load would reject an explicit value
 		}
 		into := root
-		section, name, nested := strings.Cut(f.key, ".")
+		section, name, nested := strings.Cut(f.Key, ".")
 		if nested {
 			into = ensureChildMapping(root, section)
 		} else {
-			name = f.key
+			name = f.Key
 		}
-		comment := c.sources[f.key].String()
+		comment := c.sources[f.Key].String()
 		if comment == "" {
 			comment = "default"
 		}
@@ -97,10 +98,10 @@ func (f field) yamlNode() *yaml.Node {
 	scalar := func(text, tag string) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: text, Tag: tag}
 	}
-	switch v := f.value.Interface().(type) {
+	switch v := f.Value.Interface().(type) {
 	case time.Duration:
 		return scalar(v.String(), "!!str")
-	case Size:
+	case settings.Size:
 		return scalar(v.String(), "")
 	case fs.FileMode:
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprintf("%04o", v), Tag: "!!int"}
@@ -125,16 +126,16 @@ func (f field) yamlNode() *yaml.Node {
 	case []Peer:
 		return peersYAML(v)
 	}
-	switch f.value.Kind() {
+	switch f.Value.Kind() {
 	case reflect.Bool:
-		return scalar(strconv.FormatBool(f.value.Bool()), "!!bool")
+		return scalar(strconv.FormatBool(f.Value.Bool()), "!!bool")
 	case reflect.Int:
-		return scalar(strconv.FormatInt(f.value.Int(), 10), "!!int")
+		return scalar(strconv.FormatInt(f.Value.Int(), 10), "!!int")
 	}
-	if f.value.String() == "" {
+	if f.Value.String() == "" {
 		return nil
 	}
-	return scalar(secret.RedactURL(f.value.String()), "!!str")
+	return scalar(secret.RedactURL(f.Value.String()), "!!str")
 }
 
 func peersYAML(peers []Peer) *yaml.Node {

@@ -27,16 +27,16 @@ func (c *Config) Reload(next *Config) (now *Config, waiting []string) {
 	for i, f := range fields(now) {
 		n := later[i]
 		// A derived default changes with the settings that it depends on.
-		chosen := c.sources[f.key].kind != "default" || next.sources[f.key].kind != "default"
-		if reflect.DeepEqual(f.value.Interface(), n.value.Interface()) || !chosen {
+		chosen := c.sources[f.Key].kind != "default" || next.sources[f.Key].kind != "default"
+		if reflect.DeepEqual(f.Value.Interface(), n.Value.Interface()) || !chosen {
 			continue
 		}
-		if matchesKey(f.key, reloadableKeys) && (!strings.HasSuffix(f.key, "_file") || (f.value.String() == "") == (n.value.String() == "")) {
-			f.value.Set(n.value)
-			now.sources[f.key] = next.sources[f.key]
+		if matchesKey(f.Key, reloadableKeys) && (!strings.HasSuffix(f.Key, "_file") || (f.Value.String() == "") == (n.Value.String() == "")) {
+			f.Value.Set(n.Value)
+			now.sources[f.Key] = next.sources[f.Key]
 			continue
 		}
-		waiting = append(waiting, f.key)
+		waiting = append(waiting, f.Key)
 	}
 	return now, waiting
 }

@@ -6,53 +6,34 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"repld/internal/operate/settings"
 )
 
-// field is one setting: where it lives in a Config, and what its tags say.
-type field struct {
-	key   string // as in the file, with dots: sync.k
-	value reflect.Value
-	def   string
-	doc   string
-	oneOf []string
-	path  bool // made absolute
-	zero  bool // 0 is allowed
-}
+// field is a setting with the names and forms that it has in flags, the environment and the file.
+type field struct{ settings.Field }
 
 var (
 	typeDuration = reflect.TypeFor[time.Duration]()
-	typeSize     = reflect.TypeFor[Size]()
+	typeSize     = reflect.TypeFor[settings.Size]()
 	typeMode     = reflect.TypeFor[fs.FileMode]()
 	typePeers    = reflect.TypeFor[[]Peer]()
 	typeNames    = reflect.TypeFor[[]string]()
 	typeNumbers  = reflect.TypeFor[[]int]()
 )
 
-// fields lists the settings of c in the order of the struct.
-func fields(c *Config) []field { return appendFields(nil, "", reflect.ValueOf(c).Elem()) }
-
-func appendFields(out []field, prefix string, v reflect.Value) []field {
-	for i := range v.NumField() {
-		t := v.Type().Field(i)
-		key := t.Tag.Get("key")
-		if key == "" || key == "-" {
-			continue
-		}
-		if t.Type.Kind() == reflect.Struct {
-			out = appendFields(out, prefix+key+".", v.Field(i))
-			continue
-		}
-		out = append(out, field{
-			key: prefix + key, value: v.Field(i), def: t.Tag.Get("default"), doc: t.Tag.Get("doc"),
-			oneOf: strings.Fields(t.Tag.Get("oneof")), path: t.Tag.Get("kind") == "path", zero: t.Tag.Get("zero") == "ok",
-		})
+// fields lists the settings of the struct that section points to, in the order of its fields.
+func fields(section any) []field {
+	var out []field
+	for _, f := range settings.Fields(section) {
+		out = append(out, field{f})
 	}
 	return out
 }
 
 // describeType describes the field's expected type for messages.
 func (f field) describeType() string {
-	switch f.value.Type() {
+	switch f.Value.Type() {
 	case typeDuration:
 		return "a duration like 200ms"
 	case typeSize:
@@ -66,7 +47,7 @@ func (f field) describeType() string {
 	case typeNumbers:
 		return "a list of whole numbers"
 	}
-	switch f.value.Kind() {
+	switch f.Value.Kind() {
 	case reflect.Bool:
 		return "true or false"
 	case reflect.Int:
@@ -76,11 +57,11 @@ func (f field) describeType() string {
 }
 
 func (f field) flagName() string {
-	return strings.NewReplacer(".", "-", "_", "-").Replace(f.key)
+	return strings.NewReplacer(".", "-", "_", "-").Replace(f.Key)
 }
 
 func (f field) envName() string {
-	return envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(f.key, ".", "_"))
+	return envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(f.Key, ".", "_"))
 }
 
 // matchesKey reports whether key is in keys. An entry that ends with a dot or an underscore is a

@@ -1,6 +1,10 @@
 package config
 
-import "slices"
+import (
+	"slices"
+
+	"repld/internal/operate/settings"
+)
 
 // checkTakeOver reports configurations in which automatic failover could never succeed (R18). The
 // nodes check for obstacles that arise at run time.
@@ -22,7 +26,7 @@ func (c *Config) checkTakeOver(p *problems) {
 	if f.MaxLossTime > 0 && f.MaxLossTime <= c.Heartbeat.Suspect {
 		c.reportWarning(p, "failover.max_loss_time", "%v elapses before a failure of the active is detected (heartbeat.suspect is %v): use a longer time, such as 1s", f.MaxLossTime, c.Heartbeat.Suspect)
 	}
-	if c.Sync.Policy == PolicyShrink {
+	if c.Sync.Policy == settings.PolicyShrink {
 		return
 	}
 	for _, gone := range c.OtherPeers() {

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+
+	"repld/internal/operate/settings"
 )
 
 // unusedRules lists the conditions under which settings have no effect, which would mislead an
@@ -18,7 +20,7 @@ var unusedRules = []struct {
 	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node has no peers", []string{
 		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
 	}},
-	{func(c *Config) bool { return c.Failover.Mode != "automatic" }, "failover.mode is manual, so only an operator promotes", []string{
+	{func(c *Config) bool { return c.Failover.Mode != settings.FailoverAutomatic }, "failover.mode is manual, so only an operator promotes", []string{
 		"failover.step_down", "failover.startup", "failover.backoff", "failover.priority", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 	}},
 	{func(c *Config) bool { return c.Token.Store != StoreRaft }, "it is for token.store raft", []string{"token.election"}},
@@ -49,11 +51,9 @@ func (c *Config) unusedSettings() map[string]string {
 	out, declared := map[string]string{}, fields(&Config{})
 	for i, f := range fields(c) {
 		d := declared[i]
-		if d.def != "" && d.def != "auto" {
-			_ = d.setText(d.def) // as Load does
-		}
-		if !reflect.DeepEqual(d.value.Interface(), f.value.Interface()) {
-			out[f.key] = c.unusedReason(f.key)
+		d.Reset()
+		if !reflect.DeepEqual(d.Value.Interface(), f.Value.Interface()) {
+			out[f.Key] = c.unusedReason(f.Key)
 		}
 	}
 	return out

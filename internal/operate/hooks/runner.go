@@ -1,24 +1,14 @@
 package hooks
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/operate/events"
+	"repld/internal/operate/settings"
 	"repld/wal"
 )
-
-// Options are programs to run, each with its arguments.
-type Options struct {
-	OnRoleChange []string // after each change of this node's role
-	OnAlarm      []string // after an alarm is raised or cleared on this node
-	PrePromote   []string // before this node is promoted; a failure aborts the promotion
-	// time after which a hook is killed and counts as failed. Default 10 s.
-	Timeout time.Duration
-}
 
 // Input is the JSON object that a hook receives.
 type Input struct {
@@ -38,7 +28,7 @@ type Input struct {
 
 // Runner runs the operator's programs for a node.
 type Runner struct {
-	o        atomic.Pointer[Options]
+	o        atomic.Pointer[settings.Hooks]
 	identity Input // cluster, group and node
 	events   *events.Log
 	startSeq uint64 // last event before this process started
@@ -46,21 +36,21 @@ type Runner struct {
 }
 
 // NewRunner makes the runner of a node. who names the cluster, the group and the node.
-func NewRunner(o Options, who Input, journal *events.Log, logger *slog.Logger) *Runner {
+func NewRunner(o settings.Hooks, who Input, journal *events.Log, logger *slog.Logger) *Runner {
 	r := &Runner{identity: who, events: journal, startSeq: journal.LastSeq(), logger: logger}
 	r.SetOptions(o)
 	return r
 }
 
 // SetOptions replaces the options. It does not affect a running hook.
-func (r *Runner) SetOptions(o Options) { r.o.Store(&o) }
+func (r *Runner) SetOptions(o settings.Hooks) { r.o.Store(&o) }
 
 // Options returns the current options.
-func (r *Runner) Options() Options { return *r.o.Load() }
+func (r *Runner) Options() settings.Hooks { return *r.o.Load() }
 
 // runHook runs a hook and records the outcome in the journal.
 func (r *Runner) runHook(ctx context.Context, name string, command []string, in Input) error {
-	h := Hook{Name: name, Command: command, Timeout: cmp.Or(r.Options().Timeout, 10*time.Second), Cluster: r.identity.Cluster, Node: r.identity.Node}
+	h := Hook{Name: name, Command: command, Timeout: r.Options().Timeout, Cluster: r.identity.Cluster, Node: r.identity.Node}
 	in.Hook, in.Cluster, in.Group, in.Node = name, r.identity.Cluster, r.identity.Group, r.identity.Node
 	res, err := h.Run(ctx, in)
 	attrs := []slog.Attr{slog.String("hook", name), slog.Bool("ok", err == nil), slog.Float64("took_ms", float64(res.Took.Microseconds())/1000), slog.String("output", res.Output)}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -14,6 +15,8 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
+	"repld/internal/operate/settings"
+	"repld/test/support/groupopts"
 )
 
 // inProcess runs a node in this process, on real files and sockets.
@@ -83,19 +86,20 @@ func (p *inProcess) Launch() error {
 func (n *Node) options() node.Options {
 	s := n.c.Spec
 	o := node.Options{
-		Options: group.Options{
-			Cluster: "test", Name: n.Name, Dir: n.Dir, StandbyReads: s.StandbyReads, ApplyDelay: n.spec.Delay, Sync: group.SyncOptions{K: s.K},
-			SegmentBytes: s.Segment, LogBudget: s.Retain, CommitTimeout: s.Commit, StallLimit: s.Stall,
-		},
-		Listen: func() (net.Listener, error) { return net.Listen("tcp", n.Addr) },
+		Options: groupopts.New("test", n.Name, n.Dir),
+		Listen:  func() (net.Listener, error) { return net.Listen("tcp", n.Addr) },
 	}
+	o.StandbyReads, o.ApplyDelay, o.Sync.K = s.StandbyReads, n.spec.Delay, s.K
+	o.WAL.SegmentSize = cmp.Or(settings.Size(s.Segment), o.WAL.SegmentSize)
+	o.WAL.Retain = cmp.Or(settings.Size(s.Retain), o.WAL.Retain)
+	o.Limits.CommitTimeout, o.Limits.Stall = cmp.Or(s.Commit, o.Limits.CommitTimeout), cmp.Or(s.Stall, o.Limits.Stall)
 	o.Client.RedisVersion = s.RedisVersion
 	o.Forward, o.Client.ForwardWait = s.Forward, time.Minute
 	if s.Sentinel {
 		o.AdvertisedAddr, o.Sentinel.Announce = n.TCP, n.SentinelAddr
 	}
 	if n.spec.Delay > 0 {
-		o.Mode = group.ModeLagged
+		o.Mode = settings.ModeLagged
 	}
 	for _, p := range n.c.Others(n.Name) {
 		o.Peers = append(o.Peers, group.Peer{Name: p.Name, Addr: p.Addr})
