@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"repld/internal/operate/config"
+	"repld/internal/operate/settings"
 	"repld/test/support/seed"
 )
 
@@ -122,6 +123,31 @@ func TestPrecedence(t *testing.T) {
 	}
 	if values(t, again) != values(t, c) {
 		t.Errorf("printed settings load as\n%s\nwant\n%s", values(t, again), values(t, c))
+	}
+}
+
+// A variable that is named like a section, such as a token for another program, is only a warning.
+func TestVariableNamedLikeSection(t *testing.T) {
+	t.Setenv("REPLD_TOKEN", "x")
+	t.Setenv("REPLD_LOG", "debug")
+	t.Setenv("REPLD_LOG_FORMAT", "json")
+	c, err := config.Load(config.LoadOptions{File: write(t, "cluster: shop\nnode: a\ndata: d\n")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Token.Store != config.StoreFile || c.Log != (config.Log{Level: "info", Format: "json"}) || len(c.Warnings) != 2 {
+		t.Errorf("token %+v, log %+v, warnings %q", c.Token, c.Log, c.Warnings)
+	}
+}
+
+// A setting whose description gives 0 a meaning accepts it.
+func TestDocumentedZeroIsAccepted(t *testing.T) {
+	for _, f := range settings.Fields(&config.Config{}) {
+		if strings.Contains(f.Doc, " 0: ") || strings.Contains(f.Doc, " 0s: ") {
+			if err := f.SetText("0"); err != nil {
+				t.Errorf("%s: %v", f.Key, err)
+			}
+		}
 	}
 }
 

@@ -105,7 +105,7 @@ type Heartbeat struct {
 	Suspect  time.Duration `key:"suspect" default:"500ms" doc:"time without heartbeats after which a node is considered failed"`
 	Epochs   time.Duration `key:"epochs" default:"200ms" doc:"interval at which nodes exchange their epochs"`
 	Pause    time.Duration `key:"pause" default:"400ms" doc:"an active that stalls for longer than this checks with its peers before it acknowledges another write"`
-	Doze     time.Duration `key:"doze" default:"5s" doc:"with several groups: idle time after which a group slows its heartbeats and periodic checks; 0: never"`
+	Doze     time.Duration `key:"doze" default:"5s" zero:"ok" doc:"with several groups: idle time after which a group slows its heartbeats and periodic checks; 0: never"`
 }
 
 // Failover configures which node takes over, and when.
