@@ -32,7 +32,7 @@ type Client struct {
 	Monitoring       atomic.Bool
 	Replica          atomic.Bool
 	NoEvict, NoTouch atomic.Bool // only reported
-	// See trackingState.describe in package server.
+	// See tracker.describe in package server.
 	TrackingInfo func() (flags string, redirect int64)
 	Names        struct {
 		sync.Mutex

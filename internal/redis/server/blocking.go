@@ -12,9 +12,13 @@ import (
 	"repld/internal/redis/info"
 )
 
-// blockedState is the session state of a command that is blocked. Such a command is alone in its
-// batch.
-type blockedState struct {
+// blocker holds a session's command while it waits: for keys, for standbys, for the change feed or
+// for the end of a pause. Such a command is alone in its batch. Other goroutines may only end the
+// wait, and it ends exactly once, so a command is either served or interrupted.
+type blocker struct {
+	s       *Session
+	retryFn func(backend.Sequence, string) backend.Attempt // retry, bound once
+
 	wait atomic.Pointer[wait] // nil if no command is blocked; read by other goroutines
 
 	// Set if the command is blocked on keys of this node.
@@ -36,21 +40,22 @@ type keyWait struct {
 	timer  *time.Timer // nil without a timeout
 }
 
-// Wait implements commands.Host. It is called under the sequencer lock.
-func (s *Session) Wait(r commands.BlockRequest) bool {
-	if s.mode != modeSubmit || s.current.timedOut || s.call.Txn.ForbidRestart() != nil {
+// blockOnKeys blocks the current command, if that is allowed. It is called under the sequencer
+// lock.
+func (b *blocker) blockOnKeys(r commands.BlockRequest) bool {
+	s := b.s
+	if s.mode != modeSubmit || s.submission.current.timedOut || s.call.Txn.ForbidRestart() != nil {
 		return false
 	}
-	p := &s.blockState
-	if p.foundNothing = true; p.onKeys != nil {
+	if b.foundNothing = true; b.onKeys != nil {
 		return true // the command keeps its queue position and its timer
 	}
-	k := &keyWait{waiter: backend.Waiter{Try: s.tryFn, Done: s.doneFn, Kind: r.Kind}}
-	p.onKeys, p.writeTimeoutReply, p.since = k, r.OnTimeout, s.now
-	s.seq.Wait(s.call.DB, r.Keys, &k.waiter)
+	k := &keyWait{waiter: backend.Waiter{Try: b.retryFn, Done: s.submission.doneFn, Kind: r.Kind}}
+	b.onKeys, b.writeTimeoutReply, b.since = k, r.OnTimeout, s.clock.now
+	s.submission.seq.Wait(s.call.DB, r.Keys, &k.waiter)
 	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }
-	s.recordWait(&k.waiter, r.Timeout)
-	s.markBlocked(&k.wait)
+	b.recordWait(&k.waiter, r.Timeout)
+	b.markBlocked(&k.wait)
 	switch {
 	case r.RetryAfter > 0 && (r.Timeout == 0 || r.RetryAfter < r.Timeout):
 		k.timer = time.AfterFunc(r.RetryAfter, func() { s.srv.opts.Backend.EndWait(&k.waiter, errRetryDue) })
@@ -60,66 +65,67 @@ func (s *Session) Wait(r commands.BlockRequest) bool {
 	return true
 }
 
-// retryBlocked executes the blocked command again. The sequencer calls it when one of its keys may
+// retry executes the blocked command again. The sequencer calls it when one of its keys may
 // have data.
-func (s *Session) retryBlocked(seq backend.Sequence, key string) (result backend.Attempt) {
-	if s.seq != nil {
+func (b *blocker) retry(seq backend.Sequence, key string) (result backend.Attempt) {
+	s := b.s
+	if s.submission.seq != nil {
 		return backend.NotTried // its own change: XREADGROUP wrote its consumer and blocked
 	}
-	k := s.blockState.onKeys
+	k := b.onKeys
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.ended() != nil {
 		return backend.NotTried
 	}
-	s.seq, s.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, key
+	s.submission.seq, s.submission.epoch, s.call.Blocked, s.call.ReadyKey = seq, seq.Epoch(), true, key
 	defer func() {
-		s.seq, s.call.Blocked = nil, false
+		s.submission.seq, s.call.Blocked = nil, false
 		if v := recover(); v != nil {
-			s.panicked, result = v, backend.Served
+			s.submission.panicked, result = v, backend.Served
 		}
 		k.mu.over = result == backend.Served
 	}()
-	s.readClocks()
-	s.blockState.foundNothing = false
-	s.out.Truncate(s.base)
-	s.runCommand(&s.batch[0])
-	if s.blockState.foundNothing && s.panicked == nil {
+	s.clock.read()
+	b.foundNothing = false
+	s.out.Truncate(s.submission.base)
+	s.runCommand(&s.batch.entries[0])
+	if b.foundNothing && s.submission.panicked == nil {
 		return backend.FoundNothing
 	}
 	return backend.Served
 }
 
 // stillBlocked reports whether the command that has just run found no data and is blocked.
-func (p *blockedState) stillBlocked() bool { return p.onKeys != nil && p.foundNothing }
+func (b *blocker) stillBlocked() bool { return b.onKeys != nil && b.foundNothing }
 
-// finishBlocked clears the blocked state and handles err, the result of the submission. It returns
+// finish clears the blocked state and handles err, the result of the submission. It returns
 // false if the caller should complete the batch normally.
-func (s *Session) finishBlocked(err error) (over bool) {
-	p := &s.blockState
-	if p.onKeys != nil {
-		err = s.endKeyWait(p.onKeys, err)
+func (b *blocker) finish(err error) (over bool) {
+	s := b.s
+	if b.onKeys != nil {
+		err = b.endKeyWait(b.onKeys, err)
 		s.info.SetWait(info.Wait{})
 	} else if err != backend.ErrWaitCanceled {
 		return false
 	}
-	e := &s.batch[0]
+	e := &s.batch.entries[0]
 	switch {
 	case errors.Is(err, errBlockTimeout) && e.cmd.Name == "repld.once":
 		// Another connection may have waited with the same id, and taken an element.
-		e.timedOut, s.next, s.evaluated = true, 0, false
+		e.timedOut, s.batch.next, s.submission.evaluated = true, 0, false
 		s.call.InvalidateStatus()
 		return true
 	case errors.Is(err, errBlockTimeout):
-		s.answerBlocked(e, p.writeTimeoutReply)
+		b.answer(e, b.writeTimeoutReply)
 	case errors.Is(err, errUnblocked):
-		s.answerBlocked(e, func() { s.out.Error(unblockedReply) })
-	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && s.mayForward():
-		if shorter, over := s.reduceTimeout(e, time.Since(p.since)); over {
-			s.answerBlocked(e, p.writeTimeoutReply)
+		b.answer(e, func() { s.out.Error(unblockedReply) })
+	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && s.fwd.enabled():
+		if shorter, over := b.reduceTimeout(e, time.Since(b.since)); over {
+			b.answer(e, b.writeTimeoutReply)
 		} else {
 			// The next Step runs it again, or forwards it to the new active.
-			e.args, s.next, s.evaluated = shorter, 0, false
+			e.args, s.batch.next, s.submission.evaluated = shorter, 0, false
 			s.call.InvalidateStatus()
 			return true
 		}
@@ -141,7 +147,7 @@ func (s *Session) finishBlocked(err error) (over bool) {
 
 // endKeyWait ends k after the Backend has reported err, and returns the reason that counts. A wait
 // that had ended early keeps its reason, even if a timer or a role change removed its waiter.
-func (s *Session) endKeyWait(k *keyWait, err error) error {
+func (b *blocker) endKeyWait(k *keyWait, err error) error {
 	if k.timer != nil {
 		k.timer.Stop()
 	}
@@ -151,25 +157,26 @@ func (s *Session) endKeyWait(k *keyWait, err error) error {
 	}
 	k.mu.over = true
 	k.mu.Unlock()
-	s.blockState.onKeys = nil
-	s.markUnblocked()
+	b.onKeys = nil
+	b.markUnblocked()
 	return err
 }
 
 // reduceTimeout subtracts waited from the timeout of a blocking command, also inside REPLD.ONCE.
 // over reports whether the timeout has expired.
-func (s *Session) reduceTimeout(e *batchEntry, waited time.Duration) (args [][]byte, over bool) {
+func (b *blocker) reduceTimeout(e *batchEntry, waited time.Duration) (args [][]byte, over bool) {
 	if e.cmd.Name != "repld.once" {
 		return e.cmd.ReduceTimeout(e.args, waited)
 	}
 	// Never report a timeout, because only the active knows whether the ID already has a result.
-	inner, _ := s.srv.shared.Table.Lookup(e.args[3:])
+	inner, _ := b.s.srv.shared.Table.Lookup(e.args[3:])
 	args, _ = inner.ReduceTimeout(e.args[3:], waited)
 	return slices.Concat(e.args[:3], args), false
 }
 
-func (s *Session) answerBlocked(e *batchEntry, write func()) {
-	s.out.Truncate(s.base)
+func (b *blocker) answer(e *batchEntry, write func()) {
+	s := b.s
+	s.out.Truncate(s.submission.base)
 	e.from = s.out.Len()
 	write()
 	e.cmd.Stats.Calls.Add(1)
@@ -182,14 +189,9 @@ func (s *Session) answerBlocked(e *batchEntry, write func()) {
 	e.to = s.out.Len()
 }
 
-// mayBlockOnKey reports whether the batch is a single command that may block on a key. If its
-// outcome is unknown, the connection is closed without a reply; see finishBlocked.
-func (s *Session) mayBlockOnKey() bool {
-	return len(s.batch) == 1 && s.batch[0].mayBlock
-}
-
-// mayTakeFromKey reports whether the batch is a blocking command that removes what it returns, or
-// assigns it to a consumer.
-func (s *Session) mayTakeFromKey() bool {
-	return s.mayBlockOnKey() && s.batch[0].cmd.Has(commands.Write)
+// recordWait publishes what the current command is blocked on.
+func (b *blocker) recordWait(w *backend.Waiter, timeout time.Duration) {
+	s := b.s
+	s.info.SetWait(info.Wait{Keys: w.Keys(), HasTimeout: timeout > 0, NeedsKey: s.call.Cmd.Name == "xreadgroup"})
+	s.recordUsage()
 }

@@ -34,7 +34,7 @@ func (s *Server) Feed() *feed.Feed { return s.feed }
 // cmdReadFeed implements XREAD on the change feed.
 func cmdReadFeed(c *call) error {
 	q := feed.Query{Database: c.DB}
-	if u := c.s.user; u != nil {
+	if u := c.s.identity.user; u != nil {
 		q.Allowed = func(key []byte) bool { return u.MayAccessKey(key, true, false) }
 	}
 	name, err := feed.ParseQuery(&c.Call, &q)
@@ -44,12 +44,12 @@ func cmdReadFeed(c *call) error {
 	c.s.srv.watchIsolation()
 	ctx := c.s.info.CloseCtx
 	if q.Block {
-		w, waiting, cancel := c.s.newWait(waitForFeed)
+		w, waiting, cancel := c.s.blocker.newWait(waitForFeed)
 		defer cancel()
-		defer c.s.markUnblocked()
+		defer c.s.blocker.markUnblocked()
 		ctx = waiting
 		// Not earlier: a write made after the reader shows as blocked must reach it.
-		q.OnStart = func() { c.s.markBlocked(w) }
+		q.OnStart = func() { c.s.blocker.markBlocked(w) }
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
 	switch context.Cause(ctx) {
@@ -96,7 +96,7 @@ func cmdPosition(c *call) error {
 		return err
 	}
 	if p.Epoch == 0 {
-		p.Epoch = c.s.epoch
+		p.Epoch = c.s.submission.epoch
 	}
 	c.W.BulkString(feed.IDAfter(p).String())
 	return nil

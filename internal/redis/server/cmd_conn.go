@@ -9,7 +9,7 @@ import (
 )
 
 func cmdPing(c *call) error {
-	if c.s.subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // formatted like a message
+	if c.s.info.Subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // formatted like a message
 		c.W.Array(2)
 		c.W.BulkString("pong")
 		c.W.Bulk(slices.Concat(c.Args[1:]...))
@@ -39,7 +39,7 @@ func cmdQuit(c *call) error {
 
 func cmdReset(c *call) error {
 	s := c.s
-	s.tx.discard(s)
+	s.tx.discard()
 	c.unsubscribeAll()
 	s.StopPushes()
 	s.replyOff, s.skipOne, s.receipts, s.readOnly = false, false, false, false
@@ -49,7 +49,7 @@ func cmdReset(c *call) error {
 	s.info.NoTouch.Store(false)
 	s.setProto(2)
 	s.setUser(nil)
-	s.setAuthed(!s.mustLogin())
+	s.setAuthed(!s.identity.mustLogin())
 	c.W.Simple("RESET")
 	return nil
 }
@@ -108,7 +108,7 @@ func cmdHello(c *call) error {
 			return c.failLogin(user)
 		}
 	}
-	if !s.authed {
+	if !s.identity.authed {
 		return c.Fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	if name != nil {
@@ -141,7 +141,7 @@ func (c *call) replyHello() {
 	w.BulkString("mode")
 	w.BulkString(info.ServerMode(c.Shared.ClusterMode()))
 	w.BulkString("role")
-	if c.s.forwardMode == forwardAsActive || c.groupStatus().Role == backend.RoleActive {
+	if c.s.fwd.mode == forwardAsActive || c.groupStatus().Role == backend.RoleActive {
 		w.BulkString("master")
 	} else {
 		w.BulkString("replica")

@@ -90,7 +90,7 @@ func debugLastLSN(c *call) error {
 }
 
 func debugObject(c *call) error {
-	if err := c.s.OpenView(false); err != nil {
+	if err := c.s.reads.open(false); err != nil {
 		return err
 	}
 	defer func() { c.View = nil }()

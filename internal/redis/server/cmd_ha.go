@@ -75,7 +75,7 @@ func (c *call) replyAcked(want int, timeout time.Duration) error {
 		n = countAcked(st, last.LSN)
 	}
 	if n < want && !c.InExec && last.LSN != unknownLSN {
-		w, ctx, end := s.beginWait(waitForData)
+		w, ctx, end := s.blocker.beginWait(waitForData)
 		defer end()
 		ctx, cancel := context.WithTimeout(ctx, min(cmp.Or(timeout, maxWait), maxWait))
 		defer cancel()

@@ -29,7 +29,9 @@ func (c *call) describeServer(write func(*commands.Call, info.Sources) error) er
 
 func cmdRole(c *call) error { return info.WriteRoleReply(c.W, c.groupStatus()) }
 
-func cmdSlowlogGet(c *call) error   { return c.s.srv.slowlog.Get(&c.Call, c.s.user.MaySeeSlowlogArgs) }
+func cmdSlowlogGet(c *call) error {
+	return c.s.srv.slowlog.Get(&c.Call, c.s.identity.user.MaySeeSlowlogArgs)
+}
 func cmdSlowlogLen(c *call) error   { return c.s.srv.slowlog.Len(&c.Call) }
 func cmdSlowlogReset(c *call) error { return c.s.srv.slowlog.Reset(&c.Call) }
 

@@ -63,7 +63,7 @@ func subscriptionKind(name string) pubsub.Kind {
 // confirmSubscription writes the confirmation of a subscribe or unsubscribe, with the new number of
 // subscriptions.
 func (c *call) confirmSubscription(kind pubsub.Kind, name []byte) {
-	l := &c.s.pushes
+	names := &c.s.subscriptions.names
 	c.W.Push(3)
 	c.W.BulkString(c.Cmd.Name)
 	if name == nil {
@@ -72,21 +72,22 @@ func (c *call) confirmSubscription(kind pubsub.Kind, name []byte) {
 		c.W.Bulk(name)
 	}
 	if kind == pubsub.Shard {
-		c.W.Int(int64(len(l.subscriptions[pubsub.Shard])))
+		c.W.Int(int64(len(names[pubsub.Shard])))
 	} else {
-		c.W.Int(int64(len(l.subscriptions[pubsub.Channel]) + len(l.subscriptions[pubsub.Pattern])))
+		c.W.Int(int64(len(names[pubsub.Channel]) + len(names[pubsub.Pattern])))
 	}
 }
 
 func cmdSubscribe(c *call) error {
 	kind := subscriptionKind(c.Cmd.Name)
-	if c.s.pusher == nil || c.InExec && kind == pubsub.Shard { // Redis allows the others in MULTI
+	// Redis allows the other kinds in MULTI.
+	if c.s.pushes.open == nil || c.InExec && kind == pubsub.Shard {
 		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " isn't allowed for a DENY BLOCKING client")
 	}
 	c.s.awaitRelay()
 	c.s.changeSubscriptions(func() {
 		for _, name := range c.Args[1:] {
-			c.s.subscribe(kind, name)
+			c.s.subscriptions.add(kind, name)
 			c.confirmSubscription(kind, name)
 		}
 	})
@@ -100,7 +101,7 @@ func cmdUnsubscribe(c *call) error {
 	}
 	names := c.Args[1:]
 	if len(names) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(c.s.pushes.subscriptions[kind])) {
+		for _, name := range slices.Sorted(maps.Keys(c.s.subscriptions.names[kind])) {
 			names = append(names, []byte(name))
 		}
 	}
@@ -109,7 +110,7 @@ func cmdUnsubscribe(c *call) error {
 			c.confirmSubscription(kind, nil)
 		}
 		for _, name := range names {
-			c.s.unsubscribe(kind, string(name))
+			c.s.subscriptions.remove(kind, string(name))
 			c.writeHeldMessages()
 			c.confirmSubscription(kind, name)
 		}
@@ -119,8 +120,8 @@ func cmdUnsubscribe(c *call) error {
 
 // unsubscribeAll ends all subscriptions, for RESET.
 func (c *call) unsubscribeAll() {
-	if c.s.subscribed() {
-		c.s.changeSubscriptions(c.s.dropSubscriptions)
+	if c.s.info.Subscribed() {
+		c.s.changeSubscriptions(c.s.subscriptions.removeAll)
 		c.writeHeldMessages()
 	}
 }
@@ -132,13 +133,13 @@ func (c *call) writeHeldMessages() {
 	switch {
 	case !c.InExec:
 		c.W.Raw(c.s.pushes.takePending())
-	case c.W.Proto() == 2 && !c.s.subscribed():
+	case c.W.Proto() == 2 && !c.s.info.Subscribed():
 		c.s.pushes.takePending()
 	}
 }
 
 func cmdPublish(c *call) error {
-	c.W.Int(int64(c.s.publish(subscriptionKind(c.Cmd.Name), c.Args[1], c.Args[2])))
+	c.W.Int(int64(c.s.published.add(subscriptionKind(c.Cmd.Name), c.Args[1], c.Args[2])))
 	return nil
 }
 

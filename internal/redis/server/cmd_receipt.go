@@ -35,7 +35,7 @@ func cmdReceipt(c *call) error {
 	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Unbatched|commands.Blocking|commands.WaitsForKey) || cmd.Do == nil || cmd.Name == "repld.receipt" || (cmd.Has(commands.NoMulti) && cmd.Name != "repld.once"):
 		return c.Fail("ERR REPLD.RECEIPT requires a write command and does not support '" + cmd.Full + "'")
 	}
-	c.s.current.receipt = true
+	c.s.submission.current.receipt = true
 	outer, outerArgs := c.Cmd, c.Args
 	c.Cmd, c.Args = cmd, args
 	c.BeginOOMCheck(cmd)
@@ -53,7 +53,7 @@ func cmdReceipts(c *call) error {
 		return c.Fail("ERR this server does not support receipts")
 	case !on && !c.ArgIs(1, "off"):
 		return c.Fail("ERR syntax error: REPLD.RECEIPTS ON or OFF")
-	case on && (c.s.srv.opts.Forward != nil || c.s.mayForward()):
+	case on && (c.s.srv.opts.Forward != nil || c.s.fwd.enabled()):
 		return c.Fail("ERR REPLD.RECEIPTS is not supported on a node that forwards commands: put REPLD.RECEIPT before each command")
 	}
 	c.s.receipts = on
@@ -79,16 +79,17 @@ func cmdHistory(c *call) error {
 }
 
 // addReceipts adds the requested receipts to the replies of a committed batch.
-func (s *Session) addReceipts() {
+func (sub *submission) addReceipts() {
+	s := sub.s
 	any := false
-	for i := range s.batch[:s.next] {
-		any = any || s.batch[i].receipt
+	for i := range s.batch.entries[:s.batch.next] {
+		any = any || s.batch.entries[i].receipt
 	}
 	h, can := s.srv.opts.Backend.(backend.ReceiptChecker)
 	if !any || !can {
 		return
 	}
-	lsn := s.result.LSN
+	lsn := sub.result.LSN
 	if lsn == 0 {
 		lsn = s.srv.opts.Backend.Status().Applied
 	}
@@ -96,11 +97,11 @@ func (s *Session) addReceipts() {
 	if err != nil {
 		s.srv.opts.Logger.Warn("failed to create a receipt", "client", s.info.ID, "lsn", lsn, "error", err)
 	}
-	replies := append([]byte(nil), s.out.Bytes()[s.base:]...)
-	s.out.Truncate(s.base)
-	for i := range s.batch[:s.next] {
-		e := &s.batch[i]
-		reply := replies[e.from-s.base : e.to-s.base]
+	replies := append([]byte(nil), s.out.Bytes()[sub.base:]...)
+	s.out.Truncate(sub.base)
+	for i := range s.batch.entries[:s.batch.next] {
+		e := &s.batch.entries[i]
+		reply := replies[e.from-sub.base : e.to-sub.base]
 		e.from = s.out.Len()
 		if e.receipt && len(reply) > 0 && reply[0] != '-' {
 			s.out.Array(2)

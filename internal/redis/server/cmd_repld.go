@@ -28,7 +28,7 @@ func cmdEpoch(c *call) error {
 			return c.Fail("STALE node " + st.Node + " knows epoch " + resp.FormatInt(int64(st.Epoch)) + ", the client has seen " + resp.FormatInt(seen))
 		}
 	}
-	c.s.fwd.reported = c.s.mayForward()
+	c.s.fwd.reported = c.s.fwd.enabled()
 	c.W.Map(5)
 	c.W.BulkString("forwards") // whether this connection's commands go to the active
 	c.W.Bool(c.s.fwd.reported)

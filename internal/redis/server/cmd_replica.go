@@ -35,7 +35,7 @@ func cmdReplconf(c *call) error { return c.s.replConf.Configure(&c.Call) }
 func cmdSync(c *call) error {
 	s := c.s
 	switch {
-	case s.user != nil && !s.user.MayReadAll():
+	case s.identity.user != nil && !s.identity.user.MayReadAll():
 		return c.Fail("NOPERM a replica receives all keys, so its user needs %R~*")
 	case s.hijack == nil || s.AcceptsPush():
 		return c.Fail("ERR a replica needs a dedicated connection")
@@ -50,7 +50,7 @@ func cmdSync(c *call) error {
 	return err
 }
 
-// sentinelUpstream calls SentinelUpstream if the Backend is a backend.Importer.
+// sentinelUpstream returns the source of a live import whose Sentinels may trigger the cut-over.
 func (s *Server) sentinelUpstream() (up backend.Upstream, ok bool) {
 	if i, ok := s.opts.Backend.(backend.Importer); ok {
 		return i.SentinelUpstream()

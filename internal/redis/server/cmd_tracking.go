@@ -52,7 +52,7 @@ const errOtherMode = "before disabling tracking for this client, and then re-ena
 
 // conflictReason returns an error text if the options conflict with each other or with the
 // session's current tracking mode, and "" otherwise.
-func (w *trackingOptions) conflictReason(t *trackingState) string {
+func (w *trackingOptions) conflictReason(t *tracker) string {
 	on, m := t.subscriber != nil, &w.mode
 	switch {
 	case !m.Broadcast && len(m.Prefixes) > 0:
@@ -88,13 +88,13 @@ func cmdClientTracking(c *call) error {
 	if err != nil {
 		return err
 	}
-	t := &c.s.pushes.trackingState
+	t := &c.s.tracker
 	switch {
 	case c.ArgIs(2, "off"):
-		c.s.disableTracking()
+		c.s.tracker.disable()
 	case !c.ArgIs(2, "on"):
 		return c.Fail(commands.SyntaxError)
-	case c.s.pusher == nil:
+	case c.s.pushes.open == nil:
 		return c.Fail("ERR CLIENT TRACKING is not allowed on a link between nodes")
 	default:
 		if problem := w.conflictReason(t); problem != "" {
@@ -107,7 +107,7 @@ func cmdClientTracking(c *call) error {
 		t.optIn, t.optOut, t.cachingOverride = w.optIn, w.optOut, false
 		t.redirectID.Store(w.redirectID)
 		t.redirectBroken.Store(false)
-		c.s.enableTracking(w.mode)
+		t.enable(w.mode, c.s.identity.user)
 	}
 	c.W.OK()
 	return nil
@@ -115,7 +115,7 @@ func cmdClientTracking(c *call) error {
 
 // cmdClientCaching implements CLIENT CACHING YES | NO.
 func cmdClientCaching(c *call) error {
-	t, yes := &c.s.pushes.trackingState, c.ArgIs(2, "yes")
+	t, yes := &c.s.tracker, c.ArgIs(2, "yes")
 	switch {
 	case t.subscriber == nil:
 		return c.Fail("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
@@ -133,7 +133,7 @@ func cmdClientCaching(c *call) error {
 
 // redirectClientID returns the ID of the client that receives the invalidations. As in Redis, 0
 // means this client and -1 means that tracking is off.
-func (t *trackingState) redirectClientID() int64 {
+func (t *tracker) redirectClientID() int64 {
 	if t.subscriber == nil {
 		return -1
 	}
@@ -141,12 +141,12 @@ func (t *trackingState) redirectClientID() int64 {
 }
 
 func cmdClientGetRedir(c *call) error {
-	c.W.Int(c.s.pushes.trackingState.redirectClientID())
+	c.W.Int(c.s.tracker.redirectClientID())
 	return nil
 }
 
 func cmdClientTrackingInfo(c *call) error {
-	t := &c.s.pushes.trackingState
+	t := &c.s.tracker
 	flags := []string{"on"}
 	for _, f := range []struct {
 		name string

@@ -65,9 +65,9 @@ func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
 	if err != nil {
 		return err
 	}
-	session.markAuthenticated = func() { limiter.MarkAuthenticated(nc) }
-	if session.authed {
-		session.markAuthenticated()
+	session.identity.markAuthenticated = func() { limiter.MarkAuthenticated(nc) }
+	if session.identity.authed {
+		session.identity.markAuthenticated()
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *Server) invalidateCaches() {
 	s.tracking.InvalidateAll()
 	all := tracking.NewInvalidation().Encode(3)
 	for _, session := range s.sessions() {
-		t := &session.pushes.trackingState
+		t := &session.tracker
 		if t.visibleMode.Load() != 0 && t.redirectID.Load() == 0 && session.info.Proto.Load() == 3 {
 			session.pushes.pushBeforeReply(all)
 		}
@@ -93,7 +93,7 @@ func (s *Server) invalidateCaches() {
 
 func (s *Server) endFeedReads() {
 	for _, session := range s.sessions() {
-		if w := session.blockState.wait.Load(); w != nil && w.kind == waitForFeed {
+		if w := session.blocker.wait.Load(); w != nil && w.kind == waitForFeed {
 			w.interrupt(errCutOff)
 		}
 	}
@@ -102,7 +102,7 @@ func (s *Server) endFeedReads() {
 func (s *Server) closeSubscribers() {
 	closed := 0
 	for _, session := range s.sessions() {
-		if session.subscribed() && session.info.Close() {
+		if session.info.Subscribed() && session.info.Close() {
 			closed++
 		}
 	}

@@ -16,9 +16,8 @@
 // not run under the lock unless they are inside EXEC. A batch ends early when the ACL user changes,
 // and when its records get large, because the Backend checks capacity only between batches.
 //
-// A [Session] is a state machine that is independent of its socket: package conn drives it
-// for a client, and a [linkHandler] for a standby. While this node is a standby itself, the
-// session's [forwarder] executes the batches that need the active.
+// A [Session] is a state machine that is independent of its socket: package conn drives it for a
+// client, and a [linkHandler] for a standby. Its comment describes the types that it consists of.
 //
 // # Guarantees
 //

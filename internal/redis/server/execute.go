@@ -6,15 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/base/failpoint"
-	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
-)
-
-var (
-	// Aborts the record; SettleBatch raises the panic.
-	errPanicked = errors.New("the command's code panicked")
 )
 
 // runCommand executes one command of the batch and accounts for it.
@@ -24,15 +17,15 @@ func (s *Session) runCommand(e *batchEntry) {
 	s.skipOne, s.muted = false, false
 	s.info.SetLastCommand(e.cmd)
 	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
-	published := len(s.published)
+	published := len(s.published.messages)
 	s.call.ScriptTime.BeginExecution(int(restarts))
 	executed := s.processCommand(e)
 	if e.restarts != restarts {
-		s.deferred[0].args, s.call.RandState, s.published = args, random, s.published[:published]
+		s.batch.deferred[0].args, s.call.RandState, s.published.messages = args, random, s.published.messages[:published]
 		s.call.Counts.Discard()
 		return
 	}
-	if s.blockState.stillBlocked() {
+	if s.blocker.stillBlocked() {
 		s.call.Counts.Discard()
 		s.pushes.release() // there is no reply yet that a message could overtake
 	}
@@ -40,7 +33,7 @@ func (s *Session) runCommand(e *batchEntry) {
 	failed := s.countError(from)
 	if e.size+s.out.Len()-from > largeValue && e.cmd != nil {
 		s.srv.large.addIfLarge(e, s.out.Len()-from)
-		s.hasLargeData = true
+		s.batch.hasLargeData = true
 	}
 	e.quiet = s.muted || e.quiet && !s.wantsReply(e)
 	if e.quiet {
@@ -61,25 +54,23 @@ func (s *Session) wantsReply(e *batchEntry) bool {
 // recordCommandStats updates the statistics for a command. A rejected or queued command does not
 // count as executed, and a blocked command counts when it is answered.
 func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
-	end := time.Since(s.srv.started) // reads only the monotonic clock, which is cheaper
-	took := end - s.clock
-	if s.clock = end; end-s.clockRead >= maxClockAge {
-		s.readClocks()
-		if s.streamed == nil {
-			s.closeView() // it keeps the time at which it was opened
-		}
+	took, reread := s.clock.endCommand()
+	if reread && s.streamed == nil {
+		s.reads.close() // the view keeps the time at which it was opened
 	}
-	s.updateTracking(e)
+	if s.tracker.endCommand(e.cmd, s.tx.open) && s.mode == modeView {
+		s.tracker.recordForwardedWrite(s.fwd.written)
+	}
 	s.srv.stats.Commands.Add(1)
 	if failed {
 		s.srv.stats.Errors.Add(1)
 		s.blockWrites(e)
-		s.noteRedirect(s.out.Bytes()[e.from:e.to])
+		s.router.noteRedirect(s.out.Bytes()[e.from:e.to])
 	}
-	if !executed || s.blockState.stillBlocked() {
+	if !executed || s.blocker.stillBlocked() {
 		return
 	}
-	s.feedMonitors(e.cmd, e.args, e.db)
+	s.srv.monitors.feed(s, e.cmd, e.args, e.db)
 	if failed {
 		e.cmd.Stats.Failed.Add(1)
 	}
@@ -87,8 +78,8 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	e.cmd.Stats.Nanos.Add(uint64(took))
 	if s.srv.slowlog.IsSlow(took) && !e.cmd.Has(commands.SkipSlowlog) {
 		user := "" // not "default", which may be a restricted user's name
-		if s.user != nil {
-			user = s.user.Name
+		if s.identity.user != nil {
+			user = s.identity.user.Name
 		}
 		s.srv.slowlog.Add(&s.info, user, e.cmd, e.args, time.Now(), took)
 	}
@@ -102,9 +93,11 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	if text := s.rejectReason(e); text != "" {
 		e.local = true
 		s.srv.countRejected(e.cmd)
-		s.logRejection(e, text)
+		if strings.HasPrefix(text, "NOPERM ") {
+			s.identity.logDenied(e.cmd, e.args, aclContext(s.tx.open))
+		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
-			s.tx.discard(s)
+			s.tx.discard()
 			if !isRoutingError(text) {
 				text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 			}
@@ -116,10 +109,10 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	}
 	if s.tx.open && !e.cmd.Has(commands.Control) {
 		e.local = true
-		s.queueForExec(e)
+		s.tx.queue(e)
 		return false
 	}
-	if e.cmd.Has(commands.Unbatched) && len(s.batch) > 1 {
+	if e.cmd.Has(commands.Unbatched) && len(s.batch.entries) > 1 {
 		// collectBatch must prevent this: the command could block under the lock.
 		panic("command " + e.cmd.Full + " in a batch with others")
 	}
@@ -139,19 +132,19 @@ func (s *Session) rejectReason(e *batchEntry) string {
 		return unknownCommand(e.args)
 	case !e.cmd.ArityOK(len(e.args)):
 		return "ERR wrong number of arguments for '" + e.cmd.Full + "' command"
-	case !s.authed && !e.cmd.Has(commands.NoAuth):
+	case !s.identity.authed && !e.cmd.Has(commands.NoAuth):
 		return "NOAUTH Authentication required."
-	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.ChangesConn) && s.mayForward()):
+	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.ChangesConn) && s.fwd.enabled()):
 		return "ERR Command not allowed inside a transaction"
 	case e.size > maxRecordBytes && e.cmd.Has(commands.Write):
 		return errLargeRecord
-	case s.subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
+	case s.info.Subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
 		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
-	if text := s.Refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil {
+	if text := s.identity.refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil {
 		return text
 	}
-	return s.routingError(e)
+	return s.router.errorFor(e)
 }
 
 // unknownCommand returns the error reply for an unknown command. It quotes about the first 128
@@ -177,12 +170,12 @@ func (s *Session) execute(e *batchEntry) {
 	ran := true
 	switch {
 	case e.cmd.Name == "exec":
-		err = s.handleExec(e)
+		err = s.tx.exec(e)
 	case e.cmd.Has(commands.Sequence) && s.tx.open:
 		e.local = true
 		err = cmdWatch(c)
 	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
-		err = s.runAsRecord(e)
+		err = s.submission.runAsRecord(e)
 	case e.cmd.OnStandby != nil && s.refusedAsStandby():
 		e.receipt = false
 		err = e.cmd.OnStandby(&c.Call)
@@ -214,7 +207,7 @@ func (s *Session) execute(e *batchEntry) {
 // refusedAsStandby reports whether the batch was refused because this node is not the active, and
 // nobody will send it there.
 func (s *Session) refusedAsStandby() bool {
-	return s.refusal != nil && s.refusal.Code == "READONLY" && s.refusal != s.writeBlock && !s.relayed && !s.mayForward()
+	return s.refusal != nil && s.refusal.Code == "READONLY" && s.refusal != s.writeBlock && !s.relayed && !s.fwd.enabled()
 }
 
 // replyIfError replaces the output from offset from with an error reply if the state or the Backend
@@ -248,112 +241,34 @@ func (s *Session) replyIfError(from int, err error) {
 // pinned view from the start, so that it never runs again after it was killed or timed out.
 func (s *Session) executeRead(e *batchEntry) (err error) {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
-	if err := s.OpenView(s.ScriptBudget() == 0 && e.cmd.RunsScript()); err != nil {
+	if err := s.reads.open(s.scriptBudget() == 0 && e.cmd.RunsScript()); err != nil {
 		return err
 	}
-	defer s.endViewReads(&err)
+	defer s.reads.end(&err)
 	s.beginViewReads()
-	for from, published := s.out.Len(), len(s.published); ; {
-		before := s.view.ChangeCounter()
+	for from, published := s.out.Len(), len(s.published.messages); ; {
+		before := s.reads.view.ChangeCounter()
 		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.MultiRow || before%2 == 0 && s.view.ChangeCounter() == before || mustRestart(err) {
+		if !several && !c.MultiRow || before%2 == 0 && s.reads.view.ChangeCounter() == before || mustRestart(err) {
 			return err
 		}
 		s.out.Truncate(from)
-		s.published = s.published[:published]
+		s.published.messages = s.published.messages[:published]
 		c.Counts.Discard()
-		if err := s.view.Pin(); err != nil {
+		if err := s.reads.view.Pin(); err != nil {
 			return err
 		}
 	}
 }
 
-// OpenView sets the call's view to the committed state. If pin is true, all following reads see the
-// same state.
-func (s *Session) OpenView(pin bool) error {
-	if s.view == nil && s.viewErr == nil {
-		s.pushes.seenLSN = s.srv.tracking.NextLSN()
-		if s.view, s.viewErr = s.srv.opts.Backend.View(s.wall); s.viewErr == nil {
-			s.view.LinearizeExpiry()
-		}
+// readOnlyVariant returns the read-only command that can run e, if e is a script that declares that
+// it does not write. Otherwise it returns nil.
+func (s *Session) readOnlyVariant(e *batchEntry) *commands.Command {
+	if e.cmd.Group != "scripting" || !e.cmd.Has(commands.Write) || s.reads.open(false) != nil {
+		return nil
 	}
-	if s.viewErr != nil {
-		return s.viewErr
-	}
-	if pin {
-		if err := s.view.Pin(); err != nil {
-			return err
-		}
-	}
-	s.view.SelectDB(s.call.DB)
-	s.call.View = s.view
-	return nil
-}
-
-// runAsRecord evaluates e, under the sequencer lock, as one atomic write.
-func (s *Session) runAsRecord(e *batchEntry) error {
-	s.current = e
-	db, published := s.call.DB, len(s.published)
-	err := s.seq.Record(s.wall, s.recordFn)
-	if err != nil {
-		e.effects, s.call.DB, s.published = false, db, s.published[:published]
-		if s.blockState.stillBlocked() {
-			// XREADGROUP could not record its consumer, but waits anyway. Its only reply comes
-			// when it is unblocked.
-			return nil
-		}
-	}
-	return err
-}
-
-// executeCurrent executes s.current.
-func (s *Session) executeCurrent() error {
-	if s.current.cmd.Name == "exec" {
-		return s.runTransaction()
-	}
-	return s.current.cmd.Do(&s.call.Call)
-}
-
-// executeInTxn executes s.current in t. It recovers from a panic and aborts the record, so that the
-// panic does not reach the sequencer.
-func (s *Session) executeInTxn(t *kv.Txn) (err error) {
-	c, published, from := &s.call, len(s.published), s.out.Len()
-	c.Txn, c.View = t, t
-	t.SelectDB(c.DB)
-	c.NowMs = t.LinearizeExpiry()
-	c.BeginOOMCheck(s.current.cmd)
-	s.beginTxnReads(t)
-	defer func() {
-		c.Txn, c.View = nil, nil
-		if v, miss := recover(), t.Missed(); miss != nil {
-			err = miss // whatever followed the miss was based on incomplete data
-		} else if v != nil {
-			s.panicked, err = v, errPanicked
-		}
-	}()
-	for _, u := range s.uploads.list {
-		t.AttachUpload(u)
-	}
-	failpoint.Hit(failpoint.Command)
-	if e := s.current; e.id == nil {
-		err = s.executeCurrent()
-	} else {
-		err = s.executeForwardedOnce(e)
-	}
-	if c.W.Overflow() {
-		return c.OutputLimitError() // abort, because the client could not learn the result
-	}
-	if err != nil && !errors.Is(err, commands.ErrReplied) {
-		return err
-	}
-	if s.relayed && t.Missed() == nil {
-		if err := s.recordForwarded(t, s.out.Bytes()[from:], len(s.published) > published); err != nil {
-			return err
-		}
-	}
-	n := t.Size()
-	s.current.effects = n > 0
-	s.recordedBytes += n
-	return nil
+	s.call.Cmd, s.call.Args = e.cmd, e.args
+	defer func() { s.call.View = nil }()
+	return s.call.ReadOnlyVariant()
 }

@@ -28,7 +28,7 @@ type fakeBackend struct {
 
 	mu struct { // the sequencer lock
 		sync.Mutex
-		seq     *kv.Sequencer
+		seq     *kv.Evaluator
 		end     wal.Position
 		records []wal.Record
 		waits   backend.WaitTable
@@ -87,7 +87,7 @@ func newFakeWith(t testing.TB, o kv.Options) *fakeBackend {
 func (f *fakeBackend) startSequencer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.seq = f.store.NewSequencer()
+	f.mu.seq = f.store.NewEvaluator()
 	f.mu.seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
 	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
 		f.watches.Touch(db, key, how, f.mu.seq)

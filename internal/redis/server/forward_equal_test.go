@@ -221,7 +221,7 @@ func serveOpaque(t *testing.T, s *Server, path string) string {
 func awaitPaused(t *testing.T, s *Server, want int) {
 	t.Helper()
 	eventually(t, "the number of paused links is right", func() bool {
-		return len(slices.DeleteFunc(s.sessions(), func(s *Session) bool { return !s.blocked() })) == want
+		return len(slices.DeleteFunc(s.sessions(), func(s *Session) bool { return !s.blocker.blocked() })) == want
 	})
 }
 

@@ -20,22 +20,23 @@ const (
 	forwardAsActive
 )
 
-// mayForward reports whether the session forwards its commands while this node is a standby. Such a
+// enabled reports whether the session forwards its commands while this node is a standby. Such a
 // connection can stay open when roles change.
-func (s *Session) mayForward() bool { return s.forwardMode != forwardNever }
+func (f *forwarder) enabled() bool { return f.mode != forwardNever }
 
 // onStandby reports whether the session now forwards the commands that need the active. In cluster
 // mode the role is part of the route, so that no command is forwarded or executed by the rules of
 // the other role.
-func (s *Session) onStandby() bool {
+func (f *forwarder) onStandby() bool {
+	s := f.s
 	if s.srv.opts.Cluster != nil {
-		return s.route.standby
+		return s.router.route.standby
 	}
-	return s.mayForward() && !s.srv.active.Active()
+	return f.enabled() && !s.srv.active.Active()
 }
 
 // needsActive reports whether only the active can execute cmd for this session.
-func (s *Session) needsActive(cmd *commands.Command) bool {
+func (f *forwarder) needsActive(cmd *commands.Command) bool {
 	switch {
 	case cmd == nil:
 		return false
@@ -46,35 +47,38 @@ func (s *Session) needsActive(cmd *commands.Command) bool {
 	case "exec":
 		return true
 	case "script|kill", "function|kill":
-		return !s.srv.shared.Scripts.Running()
+		return !f.s.srv.shared.Scripts.Running()
 	case "info", "role":
-		return s.forwardMode == forwardAsActive
+		return f.mode == forwardAsActive
 	}
 	return false
 }
 
 // mustForward reports whether the batch in progress has to be executed by another node.
-func (s *Session) mustForward() bool {
-	if !s.onStandby() || s.readsOnStandby() {
+func (f *forwarder) mustForward() bool {
+	s := f.s
+	if !f.onStandby() || s.router.readsOnStandby() {
 		return false
 	}
-	return s.findInBatch(len(s.batch), func(e *batchEntry) bool { return s.needsActive(e.cmd) }) < len(s.batch)
+	return s.batch.find(len(s.batch.entries), func(e *batchEntry) bool { return f.needsActive(e.cmd) }) < len(s.batch.entries)
 }
 
 // canReadLocally opens the view for a read-only batch that could be forwarded. It returns false if
 // that fails because this node has just stopped being the active.
-func (s *Session) canReadLocally() bool {
-	if !s.mayForward() || !s.batchHas(commands.Read) || s.OpenView(false) == nil || s.srv.active.Active() {
+func (f *forwarder) canReadLocally() bool {
+	s := f.s
+	if !f.enabled() || !s.batch.has(commands.Read) || s.reads.open(false) == nil || s.srv.active.Active() {
 		return true
 	}
-	s.viewErr = nil
+	s.reads.err = nil
 	return false
 }
 
-// retainForForwarding reports whether a refused batch should be forwarded instead. None of its
+// retainRefused reports whether a refused batch should be forwarded instead. None of its
 // commands may have been executed here.
-func (s *Session) retainForForwarding(refusal *resp.Error) bool {
-	if !s.mayForward() || s.evaluated || refusal.Code != "READONLY" || s.srv.active.Active() {
+func (f *forwarder) retainRefused(refusal *resp.Error) bool {
+	s := f.s
+	if !f.enabled() || s.submission.evaluated || refusal.Code != "READONLY" || s.srv.active.Active() {
 		return false
 	}
 	s.call.InvalidateStatus()

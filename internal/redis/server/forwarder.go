@@ -22,6 +22,7 @@ import (
 // [forwarder.recoverAnswer].
 type forwarder struct {
 	s     *Session
+	mode  forwardMode
 	links forward.Client
 
 	reported  bool    // REPLD.EPOCH told the client that its commands are forwarded
@@ -42,29 +43,29 @@ type forwarder struct {
 func (f *forwarder) run(ctx context.Context) {
 	s := f.s
 	s.mode, s.miss = modeView, nil
-	s.readClocks()
-	if first := &s.batch[s.next]; (s.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
-		w, waitCtx, end := s.beginWait(waitForData)
+	s.clock.read()
+	if first := &s.batch.entries[s.batch.next]; (s.batch.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
+		w, waitCtx, end := s.blocker.beginWait(waitForData)
 		f.wait, f.waitCtx, f.tried, f.sent = w, waitCtx, false, false
 		defer func() {
 			end()
 			f.wait, f.waitCtx = nil, nil
 		}()
 	}
-	for s.next < len(s.batch) && !s.closing {
-		e := &s.batch[s.next]
+	for s.batch.unfinished() && !s.closing {
+		e := &s.batch.entries[s.batch.next]
 		if !f.runsOnActive(e) {
-			s.next++
+			s.batch.next++
 			f.runLocal(e)
 			continue
 		}
 		if here := f.forwardCommands(ctx, f.requestEnd()); here {
-			s.deferRestOfBatch()
+			s.batch.deferRest()
 			f.links.CloseLink()
 			return
 		}
 		if s.out.Len() > commands.ChunkBytes {
-			s.deferRestOfBatch() // send these replies first
+			s.batch.deferRest() // send these replies first
 		}
 	}
 	s.finishBatch()
@@ -79,16 +80,16 @@ func (f *forwarder) runsOnActive(e *batchEntry) bool {
 	if e.cmd.Name == "exec" {
 		return s.tx.open && !s.tx.dirty && !s.tx.watching && !f.links.WatchLost()
 	}
-	return !s.tx.open && s.needsActive(e.cmd)
+	return !s.tx.open && f.needsActive(e.cmd)
 }
 
 // requestEnd returns the end index of the commands, from the next one on, that are forwarded in one
 // request.
 func (f *forwarder) requestEnd() int {
 	s := f.s
-	first := &s.batch[s.next]
+	first := &s.batch.entries[s.batch.next]
 	saves, publishes := false, false
-	return max(s.next+1, s.findInBatch(len(s.batch), func(e *batchEntry) bool {
+	return max(s.batch.next+1, s.batch.find(len(s.batch.entries), func(e *batchEntry) bool {
 		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
 		}
@@ -116,11 +117,11 @@ func (f *forwarder) runLocal(e *batchEntry) {
 // them had changed.
 func (f *forwarder) abortExec(e *batchEntry) {
 	f.answer(e, f.s.out.NullArray)
-	f.s.tx.discard(f.s)
+	f.s.tx.discard()
 }
 
 // forwardCommands forwards the commands up to end, all of which must run on the active, and writes
-// their replies. It returns true if this node has become the active; s.next is then the first
+// their replies. It returns true if this node has become the active; s.batch.next is then the first
 // unanswered command. It returns early if much output is pending, or if a blocking command must be
 // sent again.
 func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
@@ -129,7 +130,7 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	defer cancel()
 	began := time.Now()
 	var last *resp.Error
-	for s.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
+	for s.batch.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
 		changed := s.srv.active.Changed()
 		if s.srv.active.Active() {
 			return true
@@ -139,29 +140,29 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			return false
 		}
 		var refusal *resp.Error
-		first := s.next
+		first := s.batch.next
 		f.sent = f.sent && f.wait != nil
 		l, err := f.linkFor(limited, end)
 		if err == nil {
 			var ok bool
-			if refusal, ok = f.try(ctx, l, end); ok || s.next == end {
+			if refusal, ok = f.try(ctx, l, end); ok || s.batch.next == end {
 				continue
 			}
 			last = cmp.Or(refusal, last)
 		}
 		f.tried = true
-		if e := &s.batch[s.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
-			s.next++
+		if e := &s.batch.entries[s.batch.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
+			s.batch.next++
 			f.abortExec(e) // no part of the transaction was executed
 			return false
 		}
-		if err == nil && s.mayBlockOnKey() {
+		if err == nil && s.batch.mayBlockOnKey() {
 			f.prepareBlockingRetry(ctx, began, changed, last != nil)
 			return false
 		}
 		// A client that has left may send its commands again elsewhere. They are tried again only
 		// if that is harmless, or if they have merely met a link that was already closed.
-		held := s.next == first && (err != nil || refusal != nil || f.sent && f.anyEffects(end))
+		held := s.batch.next == first && (err != nil || refusal != nil || f.sent && f.anyEffects(end))
 		s.presence.Watch()
 		if !forward.AwaitRetry(limited, changed) || held && f.wait == nil && s.presence.Left() {
 			if !f.answerIfInterrupted() {
@@ -198,8 +199,8 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 		s.closing = true
 		return nil, true
 	}
-	first := s.next
-	if text := f.unsupportedByActive(l, &s.batch[first]); text != "" {
+	first := s.batch.next
+	if text := f.unsupportedByActive(l, &s.batch.entries[first]); text != "" {
 		f.links.Release()
 		f.failCommands(first+1, text, text)
 		return nil, true
@@ -212,7 +213,7 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 		f.links.Release()
 		return nil, true
 	}
-	end = s.findInBatch(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
+	end = s.batch.find(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
 	refusal, err := f.roundTrip(ctx, l, end)
 	switch {
 	case l.SendClosed():
@@ -230,7 +231,7 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 }
 
 func (f *forwarder) onlyReads(end int) bool {
-	return f.s.findInBatch(end, func(e *batchEntry) bool {
+	return f.s.batch.find(end, func(e *batchEntry) bool {
 		return e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && f.s.tx.writes
 	}) == end
 }
@@ -252,8 +253,8 @@ func (f *forwarder) refuseRest(end int, last *resp.Error) {
 // failCommands answers the commands up to end with one error for writes and one for reads.
 func (f *forwarder) failCommands(end int, write, read string) {
 	s := f.s
-	for ; s.next < end; s.next++ {
-		e := &s.batch[s.next]
+	for ; s.batch.next < end; s.batch.next++ {
+		e := &s.batch.entries[s.batch.next]
 		text := read
 		if e.cmd.Has(commands.Write|commands.NoRetry) || e.cmd.Name == "exec" {
 			text = write
@@ -268,7 +269,7 @@ func (f *forwarder) failCommands(end int, write, read string) {
 			s.out.Error(text)
 		})
 		if e.cmd.Name == "exec" {
-			s.tx.discard(s)
+			s.tx.discard()
 		}
 		if e.cmd.Has(commands.Sequence) && text == unknownRead {
 			f.links.LoseWatch() // a pipelined EXEC must not run without its WATCH
@@ -291,7 +292,7 @@ func (f *forwarder) answer(e *batchEntry, write func()) {
 	}
 	e.from, e.to = from, s.out.Len()
 	if f.wait != nil {
-		s.excludeWait()
+		s.clock.excludeWait()
 	}
 	s.recordCommandStats(e, e.cmd != nil, failed)
 }

@@ -23,7 +23,7 @@ func (f *forwarder) answerIfInterrupted() bool {
 	if f.wait == nil {
 		return false
 	}
-	e := &s.batch[s.next]
+	e := &s.batch.entries[s.batch.next]
 	switch why := f.wait.ended(); {
 	case why == nil, why == backend.ErrWaitCanceled && !f.tried && !f.hasEffects(e):
 		return false
@@ -36,7 +36,7 @@ func (f *forwarder) answerIfInterrupted() bool {
 	default:
 		s.closing = true
 	}
-	s.next++
+	s.batch.next++
 	return true
 }
 
@@ -60,17 +60,17 @@ func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, c
 	if f.answerIfInterrupted() {
 		return
 	}
-	e := &s.batch[s.next]
+	e := &s.batch.entries[s.batch.next]
 	if _, ids := lastIDArgs(e); f.sent && len(ids) > 0 {
 		// The next active would resolve "$" again, and skip the entries added meanwhile.
-		s.next, s.closing = s.next+1, true
+		s.batch.next, s.closing = s.batch.next+1, true
 		return
 	}
 	var over bool
-	e.args, over = s.reduceTimeout(e, time.Since(began))
+	e.args, over = s.blocker.reduceTimeout(e, time.Since(began))
 	if over && (refused || e.overdue || !f.hasEffects(e)) {
 		f.answer(e, s.out.NullArray)
-		s.next++
+		s.batch.next++
 		return
 	}
 	e.overdue = over
@@ -101,7 +101,7 @@ func lastIDArgs(e *batchEntry) (keys []string, ids []int) {
 // are. It fails only if l has failed.
 func (f *forwarder) resolveLastIDs(ctx context.Context, l *forward.Link) error {
 	s := f.s
-	e := &s.batch[s.next]
+	e := &s.batch.entries[s.batch.next]
 	keys, ids := lastIDArgs(e)
 	if len(keys) == 0 {
 		return nil

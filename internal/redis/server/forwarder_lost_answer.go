@@ -32,20 +32,20 @@ func (f *forwarder) hasEffects(e *batchEntry) bool {
 	return e.cmd.Has(effects)
 }
 
-// anyEffects reports whether a command from s.next to end may write or publish.
-func (f *forwarder) anyEffects(end int) bool { return f.s.findInBatch(end, f.hasEffects) < end }
+// anyEffects reports whether a command from s.batch.next to end may write or publish.
+func (f *forwarder) anyEffects(end int) bool { return f.s.batch.find(end, f.hasEffects) < end }
 
-// recoverAnswer is called when the commands from first to end were sent on l, and those from s.next
-// on got no reply. It answers all commands that must not run again. Any remaining commands had no
-// effect.
+// recoverAnswer is called when the commands from first to end were sent on l, and those from
+// s.batch.next on got no reply. It answers all commands that must not run again. Any remaining
+// commands had no effect.
 func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, first, end int, cause error) {
 	s := f.s
 	if !f.anyEffects(end) {
 		return
 	}
 	// The reply to a transaction is that of its last command. It is alone in its request.
-	index := s.next - first + f.wireCommandCount(&s.batch[first]) - 1
-	if q := l.LastRequestQuery(index, end-s.next); q.Number != 0 {
+	index := s.batch.next - first + f.wireCommandCount(&s.batch.entries[first]) - 1
+	if q := l.LastRequestQuery(index, end-s.batch.next); q.Number != 0 {
 		ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 		defer cancel()
 		o, err := f.links.AwaitOutcome(ctx, q)
@@ -73,7 +73,7 @@ func (f *forwarder) writeSavedReplies(o forward.Outcome) {
 		if unknown < 0 {
 			unknown = len(rest)
 		}
-		f.answerUnknown(f.s.next+unknown, errNoSavedReply)
+		f.answerUnknown(f.s.batch.next+unknown, errNoSavedReply)
 		rest = rest[unknown:]
 	}
 	if len(o.Replies) > 0 {
@@ -82,14 +82,14 @@ func (f *forwarder) writeSavedReplies(o forward.Outcome) {
 }
 
 // answerUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
-// blocking command it closes the connection instead; see [Session.finishBlocked].
+// blocking command it closes the connection instead; see [blocker.finish].
 func (f *forwarder) answerUnknown(end int, why error) {
 	s := f.s
 	s.lastWrite = forward.LastWritePos{LSN: unknownLSN}
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
-	if s.mayBlockOnKey() {
-		s.next, s.closing = end, true
+	if s.batch.mayBlockOnKey() {
+		s.batch.next, s.closing = end, true
 		return
 	}
 	if _, selects := s.tx.selectedDB(); selects || s.tx.local > 0 {

@@ -26,7 +26,7 @@ func (f *forwarder) unsupportedByActive(l *forward.Link, e *batchEntry) string {
 	switch {
 	case l.Version < forward.VersionEpochs && (s.call.DB != 0 || selects):
 		return errOldActive
-	case s.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
+	case s.identity.user.ScriptsRestricted() && s.runsScript(e.cmd, e.args):
 		return errUncheckedScript
 	}
 	return ""

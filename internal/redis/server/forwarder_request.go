@@ -13,12 +13,12 @@ import (
 	"repld/wal"
 )
 
-// roundTrip sends the commands from s.next to end and receives the replies of those that were
+// roundTrip sends the commands from s.batch.next to end and receives the replies of those that were
 // executed. refusal gives the reason why the others were not, unless the answer was full.
 func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
 	s := f.s
 	defer context.AfterFunc(ctx, l.Abort)()
-	s.trackForwarded(end)
+	f.trackKeys(end)
 	writes := !f.onlyReads(end)
 	head, err := f.exchange(l, end)
 	if err != nil {
@@ -27,8 +27,8 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 	f.updateWritePos(head.Last)
 	f.written = head.Written
 	lengths := head.Lengths
-	for s.next < end {
-		n := f.wireCommandCount(&s.batch[s.next])
+	for s.batch.next < end {
+		n := f.wireCommandCount(&s.batch.entries[s.batch.next])
 		if n > len(lengths) {
 			break
 		}
@@ -49,7 +49,7 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 		f.awaitOwnInvalidations(head.Last.LSN)
 	}
 	switch {
-	case head.Refusal == "" && s.next < end:
+	case head.Refusal == "" && s.batch.next < end:
 		return nil, errors.New("the active answered too few commands")
 	case head.Refusal == "", head.Refusal == forward.AnswerFull:
 		return nil, nil
@@ -58,8 +58,8 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 	return &resp.Error{Code: code, Message: text}, nil
 }
 
-// exchange sends the commands from s.next to end and waits for the header of the answer. If the
-// client leaves or is unblocked meanwhile, it tells the active (R25).
+// exchange sends the commands from s.batch.next to end and waits for the header of the answer. If
+// the client leaves or is unblocked meanwhile, it tells the active (R25).
 func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, error) {
 	err := f.send(l, end)
 	f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
@@ -84,19 +84,19 @@ func (f *forwarder) pollClient() bool {
 	return f.s.presence.Left()
 }
 
-// send writes a request with the commands from s.next to end.
+// send writes a request with the commands from s.batch.next to end.
 func (f *forwarder) send(l *forward.Link, end int) error {
 	s := f.s
-	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.user.Rights()}
-	for i := s.next; i < end; i++ {
-		r.Commands += f.wireCommandCount(&s.batch[i])
+	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.user.Rights()}
+	for i := s.batch.next; i < end; i++ {
+		r.Commands += f.wireCommandCount(&s.batch.entries[i])
 	}
-	if l.Version >= forward.VersionOutcomes && s.findInBatch(end, f.wantsSavedReply) < end {
+	if l.Version >= forward.VersionOutcomes && s.batch.find(end, f.wantsSavedReply) < end {
 		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
 	}
 	return l.Send(r, func(b []byte) []byte {
-		for i := s.next; i < end; i++ {
-			e := &s.batch[i]
+		for i := s.batch.next; i < end; i++ {
+			e := &s.batch.entries[i]
 			if e.cmd.Name == "exec" {
 				b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
 				for _, q := range s.tx.queued {
@@ -122,19 +122,19 @@ func (f *forwarder) wireCommandCount(e *batchEntry) int {
 // relayReply answers the next command with the active's reply.
 func (f *forwarder) relayReply(reply []byte) {
 	s := f.s
-	e := &s.batch[s.next]
+	e := &s.batch.entries[s.batch.next]
 	if f.waitWasCutShort(e, reply) {
 		f.tried = true
 		f.answerIfInterrupted()
 		return
 	}
-	s.next++
+	s.batch.next++
 	if e.cmd.Name == "exec" {
 		f.relayExecReply(e, reply)
 		return
 	}
 	if e.mayBlock && readsKeys(e.cmd) {
-		s.trackReads(e.cmd, e.args, true) // its keys were not tracked while it was blocked
+		s.tracker.trackReads(e.cmd, e.args, true) // its keys were not tracked while it was blocked
 	}
 	// The active refuses a write in the header of its answer, never in a reply.
 	e.scriptError = e.cmd.Has(commands.Write) && s.runsScript(e.cmd, e.args)
@@ -164,7 +164,7 @@ func (f *forwarder) relayExecReply(e *batchEntry, reply []byte) {
 		s.call.DB = db
 	}
 	f.links.SetWatching(false) // EXEC has unwatched the keys on the active
-	s.tx.discard(s)
+	s.tx.discard()
 }
 
 // completeTransaction executes the queued commands that concern the connection, and merges their
@@ -197,11 +197,11 @@ func (f *forwarder) writePosFor(end int) forward.LastWritePos {
 	if s.lastWrite.LSN != unknownLSN {
 		return s.lastWrite
 	}
-	for i := s.next; i < end; i++ {
-		if s.batch[i].cmd.IsWait() {
+	for i := s.batch.next; i < end; i++ {
+		if s.batch.entries[i].cmd.IsWait() {
 			return s.lastWrite
 		}
-		if s.batch[i].cmd.Has(commands.Write) || s.batch[i].cmd.Name == "exec" {
+		if s.batch.entries[i].cmd.Has(commands.Write) || s.batch.entries[i].cmd.Name == "exec" {
 			break
 		}
 	}
@@ -223,7 +223,7 @@ const maxApplyWait = time.Second
 // invalidated what it changed. The client would otherwise read its old value from its cache. If
 // this node is too far behind, it invalidates all of the client's keys instead.
 func (f *forwarder) awaitOwnInvalidations(lsn wal.LSN) {
-	s, t := f.s, &f.s.pushes.trackingState
+	s, t := f.s, &f.s.tracker
 	if t.subscriber == nil || t.mode.NoLoop || lsn == unknownLSN || s.call.groupStatus().Mode == "lagged" {
 		return // on a lagged standby, each read is invalidated at once
 	}
@@ -238,5 +238,38 @@ func (f *forwarder) awaitOwnInvalidations(lsn wal.LSN) {
 		}
 	}
 	f.unapplied = lsn
-	s.Invalidate(tracking.NewInvalidation())
+	s.tracker.Invalidate(tracking.NewInvalidation())
+}
+
+// trackKeys is called before the commands up to end are forwarded. This node sends the
+// invalidations when it applies the changes. As on the active, they follow the reply.
+func (f *forwarder) trackKeys(end int) {
+	s := f.s
+	t := &s.tracker
+	if t.subscriber == nil {
+		return
+	}
+	lagged := s.call.groupStatus().Mode == "lagged"
+	for i := s.batch.next; i < end; i++ {
+		e := &s.batch.entries[i]
+		if e.mayBlock {
+			break // messages must not wait with it; see relayReply
+		}
+		if f.hasEffects(e) {
+			s.pushes.hold()
+		}
+		// Only a script's declared keys are known here.
+		cmd, args := s.srv.shared.Table.Unwrap(e.cmd, e.args)
+		if cmd != nil && (readsKeys(cmd) || cmd.RunsScript()) {
+			s.tracker.trackReads(cmd, args, lagged)
+		}
+		if e.cmd.Name == "exec" {
+			for _, q := range s.tx.queued {
+				if readsKeys(q.cmd) || q.runsScript() {
+					s.tracker.trackReads(q.cmd, q.args, lagged)
+				}
+			}
+		}
+		t.cachingOverride = false // the override applies only to the first command
+	}
 }

@@ -32,8 +32,9 @@ func unwrapOnceCommand(args [][]byte) (command [][]byte, id []byte) {
 }
 
 // executeForwardedOnce executes a command that an older standby has forwarded with an id.
-func (s *Session) executeForwardedOnce(e *batchEntry) error {
-	err := s.call.executeOnce(e.id, forwardedTTLMillis, e.cmd, e.args, s.executeCurrent)
+func (sub *submission) executeForwardedOnce(e *batchEntry) error {
+	s := sub.s
+	err := s.call.executeOnce(e.id, forwardedTTLMillis, e.cmd, e.args, sub.executeCurrent)
 	if db, ok := s.tx.selectedDB(); ok && err == nil {
 		s.call.DB = db // apply the transaction's SELECT even if only its reply was replayed
 	}
@@ -52,17 +53,17 @@ func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][
 	if ok {
 		return c.writeStoredReply(kept, hash)
 	}
-	from, published := c.W.Len(), len(c.s.published)
+	from, published := c.W.Len(), len(c.s.published.messages)
 	if err = do(); err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err // the record is aborted
 	}
-	reply, forwarded := c.W.Bytes()[from:], c.s.current.id != nil
+	reply, forwarded := c.W.Bytes()[from:], c.s.submission.current.id != nil
 	switch {
 	case c.W.Overflow():
 		return c.OutputLimitError()
 	case len(reply) == 0:
 		return err // the command is blocked
-	case (reply[0] == '-' || forwarded || c.s.current.timedOut) && !c.Txn.Changed() && len(c.s.published) == published:
+	case (reply[0] == '-' || forwarded || c.s.submission.current.timedOut) && !c.Txn.Changed() && len(c.s.published.messages) == published:
 		return err // no effect, so a retry may execute it again
 	case len(reply)+1 <= kv.MaxReplyBytes:
 	case forwarded, cmd.Has(commands.WaitsForKey):

@@ -21,8 +21,8 @@ func (s *Server) initKeyspaceEvents() {
 		}
 	}
 	s.events.OnReadEvents = func(c *commands.Call, list []keyspace.Event) {
-		session := c.Host.(*Session)
-		session.published = append(session.published, s.eventMessages(list)...)
+		session := sessionOf(c)
+		session.published.messages = append(session.published.messages, s.eventMessages(list)...)
 	}
 	s.events.WrapHandlers(s.shared.Table)
 }

@@ -25,6 +25,7 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 	defer cancel()
 	session.presence = conn.NewPresence(nc, session.ClientLeft)
 	session.served = forward.NewServedLink(session.presence, nc, version, s.opts.Backend.Status().Epoch)
+	session.input.link = session.served
 	h := &linkHandler{s: session, conn: nc, link: session.served}
 	session.info.CloseCtx = closed
 	session.info.Interrupt = func() {
@@ -131,7 +132,7 @@ func (h *linkHandler) serveMessage(ctx context.Context) error {
 	if h.s.presence.StopWatching() && h.s.info.CloseRequested.Load() {
 		h.wake() // its deadline was just cleared
 	}
-	r, query, err := h.link.Receive(h.s.in)
+	r, query, err := h.link.Receive(h.s.input.buffer)
 	if err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (h *linkHandler) loadClientState(r forward.Request) (err error) {
 	s := h.s
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
-	s.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
+	s.identity.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
 	return err
 }
 
@@ -194,7 +195,7 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 			return errors.New("forwarded request has fewer commands than it says")
 		case conn.Flush, conn.Deliver, conn.Closing:
 		}
-		if s.closing && s.refused == nil && (s.batchInProgress() || s.closesIfUnknown()) {
+		if s.closing && s.refused == nil && (s.batchInProgress() || s.submission.closesIfUnknown()) {
 			return io.EOF // without an answer
 		}
 		if s.batchInProgress() {
@@ -209,9 +210,9 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 			h.refusal = refusal.Error()
 			return nil
 		}
-		s.sendPublished() // not earlier, because the standby resends a refused batch
-		for i := range s.batch {
-			h.lengths = append(h.lengths, uint32(s.batch[i].to-s.batch[i].from))
+		s.published.send() // not earlier, because the standby resends a refused batch
+		for i := range s.batch.entries {
+			h.lengths = append(h.lengths, uint32(s.batch.entries[i].to-s.batch.entries[i].from))
 		}
 		if s.closing && len(h.lengths) < count {
 			return errors.New("forwarded session ended")
@@ -223,7 +224,7 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 // awaitBackend waits for the Backend's result and passes it to the session.
 func (h *linkHandler) awaitBackend(ctx context.Context) {
 	var progress <-chan time.Time
-	if h.s.blockState.onKeys != nil && h.link.SavesReplies() {
+	if h.s.blocker.onKeys != nil && h.link.SavesReplies() {
 		progress = time.Tick(forward.ProgressInterval)
 	}
 	for {
@@ -257,8 +258,8 @@ func (h *linkHandler) refusalIfNotActive() *resp.Error {
 
 // readsFailed reports whether a read in the batch failed because of the node's state.
 func (h *linkHandler) readsFailed() bool {
-	for i := range h.s.batch {
-		e := &h.s.batch[i]
+	for i := range h.s.batch.entries {
+		e := &h.s.batch.entries[i]
 		if code, _ := retryableCode(h.s.out.Bytes()[e.from:e.to]); code == "MASTERDOWN" || code == "LOADING" {
 			return true
 		}
@@ -278,8 +279,8 @@ func (h *linkHandler) answer() error {
 
 // recordForwarded completes the record of a forwarded command, whose reply is given. It saves the
 // reply if the request wants that.
-func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error {
-	l, e := s.served, s.current
+func (sub *submission) recordForwarded(t *kv.Txn, reply []byte, published bool) error {
+	l, e := sub.s.served, sub.current
 	l.NoteRecord(t)
 	blocked := len(reply) == 0
 	if !l.SavesReplies() || blocked || !e.cmd.Has(commands.Write) && e.cmd.Name != "exec" {
@@ -289,5 +290,5 @@ func (s *Session) recordForwarded(t *kv.Txn, reply []byte, published bool) error
 		reply = nil // a receipt is only known after the commit
 	}
 	w := forward.ExecutedWrite{Index: e.index, Reply: reply, HasEffect: t.Changed() || published}
-	return l.SaveReply(t, w, s.srv.opts.ForwardWait)
+	return l.SaveReply(t, w, sub.s.srv.opts.ForwardWait)
 }

@@ -192,7 +192,7 @@ func TestBlockedRequestIsFenced(t *testing.T) {
 	p := newForwardingPair(t, Options{})
 	waiting := func() (n int, newest int64) {
 		for _, s := range p.active.sessions() {
-			if s.blocked() {
+			if s.blocker.blocked() {
 				n, newest = n+1, max(newest, s.info.ID)
 			}
 		}

@@ -16,16 +16,15 @@ type monitors struct {
 }
 
 func cmdMonitor(c *call) error {
-	if c.InExec || c.s.pusher == nil {
+	if c.InExec || c.s.pushes.open == nil {
 		return c.Fail("ERR MONITOR is not allowed inside a transaction")
 	}
-	c.s.monitor()
+	c.s.srv.monitors.add(c.s)
 	c.W.OK()
 	return nil
 }
 
-func (s *Session) monitor() {
-	m := &s.srv.monitors
+func (m *monitors) add(s *Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, again := m.all[s]; again {
@@ -34,14 +33,13 @@ func (s *Session) monitor() {
 	if m.all == nil {
 		m.all = map[*Session]struct{}{}
 	}
-	s.addPushSource()
+	s.pushes.addSource()
 	m.all[s] = struct{}{}
 	s.info.Monitoring.Store(true)
 	m.count.Add(1)
 }
 
-func (s *Session) unmonitor() {
-	m := &s.srv.monitors
+func (m *monitors) remove(s *Session) {
 	if !s.info.Monitoring.Load() {
 		return
 	}
@@ -53,10 +51,9 @@ func (s *Session) unmonitor() {
 	s.pushes.removeSource()
 }
 
-// feedMonitors sends a command that s has executed to the monitors whose users may see it. As in
+// feed sends a command that s has executed to the monitors whose users may see it. As in
 // Redis, administrative commands and passwords are not shown.
-func (s *Session) feedMonitors(cmd *commands.Command, args [][]byte, db int) {
-	m := &s.srv.monitors
+func (m *monitors) feed(s *Session, cmd *commands.Command, args [][]byte, db int) {
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {
 		return
 	}
@@ -64,7 +61,7 @@ func (s *Session) feedMonitors(cmd *commands.Command, args [][]byte, db int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for to := range m.all {
-		if to.user.MayMonitor(s.srv.shared.Table, s.user, cmd, args) {
+		if to.identity.user.MayMonitor(s.srv.shared.Table, s.identity.user, cmd, args) {
 			to.pushes.push(line)
 		}
 	}

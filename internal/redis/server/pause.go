@@ -22,26 +22,26 @@ func (s *Session) isPaused() bool {
 	if !on {
 		return false
 	}
-	for i := range s.batch[s.next:] {
-		cmd := s.batch[s.next+i].cmd
+	for i := range s.batch.entries[s.batch.next:] {
+		cmd := s.batch.entries[s.batch.next+i].cmd
 		if cmd != nil && (cmd.Full == "client|unpause" || cmd.Full == "client|pause") {
 			return false
 		}
 	}
-	return all || slices.ContainsFunc(s.batch[s.next:], s.waitsForWritePause)
+	return all || slices.ContainsFunc(s.batch.entries[s.batch.next:], s.waitsForWritePause)
 }
 
 // waitsForWritePause reports whether a command may change data or publish a message.
 func (s *Session) waitsForWritePause(e batchEntry) bool {
 	switch {
-	case e.cmd == nil || !e.cmd.ArityOK(len(e.args)) || !s.authed || e.cmd.Full == "script|load":
+	case e.cmd == nil || !e.cmd.ArityOK(len(e.args)) || !s.identity.authed || e.cmd.Full == "script|load":
 		return false
 	case e.cmd.Name == "exec":
 		return slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool {
 			return s.waitsForWritePause(batchEntry{cmd: q.cmd, args: q.args})
 		})
 	}
-	defer s.closeView() // readOnlyVariant may open one
+	defer s.reads.close() // readOnlyVariant may open one
 	return e.cmd.Has(commands.Write|commands.NoRetry) && s.readOnlyVariant(&e) == nil
 }
 
@@ -51,7 +51,7 @@ const pausedLinkPoll = 10 * time.Millisecond
 // waitForPause returns when the pause is over or has changed, or the client has left. A forwarded
 // request also stops waiting if it can go to another active.
 func (s *Session) waitForPause() {
-	_, ctx, end := s.beginWait(waitForResume)
+	_, ctx, end := s.blocker.beginWait(waitForResume)
 	defer end()
 	left, over := s.srv.paused.Remaining()
 	t := time.NewTimer(max(left, 0))
@@ -71,6 +71,6 @@ func (s *Session) waitForPause() {
 		}
 	}
 	if s.closing = s.presence.Left(); s.closing && s.relayed {
-		s.refused, s.next = errLinkClosed, len(s.batch)
+		s.refused, s.batch.next = errLinkClosed, len(s.batch.entries)
 	}
 }

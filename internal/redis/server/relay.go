@@ -93,7 +93,7 @@ func (s *Session) relayLink() pubsub.Link { return pubsub.Link(s.info.ID) }
 func (s *Session) awaitRelay() {
 	ctx, cancel := context.WithTimeout(s.info.CloseCtx, s.srv.opts.ForwardWait)
 	defer cancel()
-	if s.seq != nil {
+	if s.submission.seq != nil {
 		cancel() // this node is the active, and must not wait under the sequencer lock
 	}
 	s.srv.relay.WaitLive(ctx)
@@ -102,7 +102,7 @@ func (s *Session) awaitRelay() {
 // changeSubscriptions calls change, and on a standby orders it with the active's messages: those
 // published before go to the old subscriptions, and PUBLISH counts the new ones on return.
 func (s *Session) changeSubscriptions(change func()) {
-	if from := s.srv.opts.Messages; from == nil || s.inLoop || s.seq != nil || from.Active() {
+	if from := s.srv.opts.Messages; from == nil || s.inLoop || s.submission.seq != nil || from.Active() {
 		change() // a session on an event loop has no subscriptions
 		return
 	}

@@ -32,25 +32,25 @@ func mustRestart(err error) bool {
 func (s *Session) restartCommand(why error) {
 	s.abortStreamedReply()
 	s.miss, _ = errors.AsType[*kv.Miss](why)
-	e := &s.batch[s.next-1]
+	e := &s.batch.entries[s.batch.next-1]
 	e.restarts++
 	e.requeued = false
 	s.skipOne = e.quiet && !s.replyOff
 	if e.cmd.Name == "exec" {
 		s.tx.open = true
 	}
-	s.next--
-	s.deferRestOfBatch()
+	s.batch.next--
+	s.batch.deferRest()
 }
 
-// endTransaction discards the transaction after EXEC. If EXEC is to be restarted, it instead
+// end discards the transaction after EXEC. If EXEC is to be restarted, it instead
 // restores db, the database in which EXEC began.
-func (s *Session) endTransaction(err error, db int) {
+func (tx *transaction) end(err error, db int) {
 	if mustRestart(err) {
-		s.call.DB = db
+		tx.s.call.DB = db
 		return
 	}
-	s.tx.discard(s)
+	tx.discard()
 }
 
 // preserveArgs returns a copy of args if cmd may change them. XREAD replaces "$" with an ID.
@@ -64,23 +64,15 @@ func preserveArgs(cmd *commands.Command, args [][]byte) [][]byte {
 // beginViewReads makes the reads of the open view nonblocking if they run on an event loop.
 func (s *Session) beginViewReads() {
 	if s.inLoop && s.mode == modeView {
-		s.view.BeginNonblocking()
-	}
-}
-
-// endViewReads replaces *err if a read since beginViewReads has missed.
-func (s *Session) endViewReads(err *error) {
-	s.misses.recordRead(s.view.ReadTables())
-	if miss := s.view.EndNonblocking(); miss != nil {
-		*err = miss
+		s.reads.view.BeginNonblocking()
 	}
 }
 
 // beginTxnReads makes the reads of the current command nonblocking if it can be restarted.
-func (s *Session) beginTxnReads(t *kv.Txn) {
-	switch restarts := int(s.current.restarts); {
-	case s.call.Blocked: // it must be served before the next write
-	case restarts > 0 && len(s.uploads.list) > 0: // each restart repeats the uploads
+func (sub *submission) beginTxnReads(t *kv.Txn) {
+	switch restarts := int(sub.current.restarts); {
+	case sub.s.call.Blocked: // it must be served before the next write
+	case restarts > 0 && len(sub.s.uploads.list) > 0: // each restart repeats the uploads
 		t.BeginNonblocking(kv.MaxRestarts)
 	default:
 		t.BeginNonblocking(restarts)
@@ -92,22 +84,22 @@ func (s *Session) beginTxnReads(t *kv.Txn) {
 func (s *Session) fetchMissing() {
 	miss, db := s.miss, s.call.DB
 	s.miss = nil
-	if !s.batch[0].prefetched {
+	if !s.batch.entries[0].prefetched {
 		for _, q := range s.tx.queued {
 			db = eachKey(q, db, miss.AddKey)
 		}
 	}
-	for i := range s.batch {
-		if e := &s.batch[i]; !e.prefetched && s.mayPrefetch(e) {
+	for i := range s.batch.entries {
+		if e := &s.batch.entries[i]; !e.prefetched && s.mayPrefetch(e) {
 			e.prefetched = true
 			db = eachKey(queuedCommand{e.cmd, e.args}, db, miss.AddKey)
 		}
 	}
-	if !s.needsSequencer && miss.Len() == 1 {
+	if !s.batch.needsSequencer && miss.Len() == 1 {
 		return // the command may block now, and there is nothing to read in parallel
 	}
 	if !miss.Fetch() {
-		s.batch[0].restarts = kv.MaxRestarts
+		s.batch.entries[0].restarts = kv.MaxRestarts
 	}
 	// The writes of a killed client must not run after those that followed CLIENT KILL.
 	s.closing = s.closing || s.info.CloseRequested.Load()
@@ -146,16 +138,17 @@ func restartable(cmd *commands.Command) bool {
 // prepareIrreversible is called before a transaction that cannot be restarted once it has begun. It
 // restarts the transaction now if its keys are on the disk or a script could exceed its budget, and
 // makes the remaining reads blocking.
-func (s *Session) prepareIrreversible() error {
+func (tx *transaction) prepareIrreversible() error {
+	s := tx.s
 	t := s.call.Txn
 	if t == nil {
-		if s.inLoop && s.mode == modeView && s.tx.reads {
+		if s.inLoop && s.mode == modeView && tx.reads {
 			return commands.ErrOverrun
 		}
 		return nil
 	}
 	db := s.call.DB
-	for _, q := range s.tx.queued {
+	for _, q := range tx.queued {
 		if s.inLoop && q.cmd.RunsScript() {
 			return commands.ErrOverrun
 		}

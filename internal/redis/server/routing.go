@@ -44,16 +44,24 @@ type route struct {
 	heldSince  time.Time
 }
 
+// router decides where the commands of a session belong in cluster mode.
+type router struct {
+	s            *Session
+	route        route  // of the batch in progress
+	redirectedTo string // see noteRedirect
+}
+
 // ownsSlot implements commands.Shared.OwnsSlot.
 func (s *Server) ownsSlot(slot slots.Slot) bool {
 	owned, err := s.opts.Cluster.Owned()
 	return err == nil && owned.Contains(slot)
 }
 
-// updateRoute sets the route of the batch and reports whether the batch must wait.
-func (s *Session) updateRoute() (held bool) {
-	o, r, heldSince := &s.srv.opts, &s.route, s.route.heldSince
-	*r = route{standby: s.mayForward() && !s.srv.active.Active()}
+// update sets the route of the batch and reports whether the batch must wait.
+func (rt *router) update() (held bool) {
+	s := rt.s
+	o, r, heldSince := &s.srv.opts, &rt.route, rt.route.heldSince
+	*r = route{standby: s.fwd.enabled() && !s.srv.active.Active()}
 	r.owned, r.err = o.Cluster.Owned()
 	pending := errors.Is(r.err, backend.ErrSlotsPending)
 	if r.standby && s.readOnly && r.err == nil {
@@ -63,15 +71,15 @@ func (s *Session) updateRoute() (held bool) {
 	if r.standby && pending {
 		r.err = nil // only the node that executes a command needs the proof
 	}
-	lastResort := s.findActive()
-	if !pending && (!r.redirects || r.active != "") || !s.mustTryAgain() {
+	lastResort := rt.findActive()
+	if !pending && (!r.redirects || r.active != "") || !rt.mustTryAgain() {
 		return false
 	}
 	if r.heldSince = heldSince; heldSince.IsZero() {
 		r.heldSince = time.Now()
 	}
-	// A node that stops answers what it holds, but see finishBlocked.
-	stops := s.info.CloseRequested.Load() && !s.mayBlockOnKey()
+	// A node that stops answers what it holds, but see [blocker.finish].
+	stops := s.info.CloseRequested.Load() && !s.batch.mayBlockOnKey()
 	if r.held = time.Since(r.heldSince) < o.ForwardWait && !stops; !r.held {
 		r.active = cmp.Or(r.active, lastResort)
 	}
@@ -80,12 +88,13 @@ func (s *Session) updateRoute() (held bool) {
 
 // findActive sets where the route redirects the group's own slots. If no active is known, it may
 // return another node to send the client to once the wait is over.
-func (s *Session) findActive() (lastResort string) {
-	r := &s.route
+func (rt *router) findActive() (lastResort string) {
+	s := rt.s
+	r := &rt.route
 	switch {
-	case s.redirectedTo != "":
-		r.redirects, r.active = true, s.redirectedTo
-	case r.standby && s.forwardMode == forwardOrRedirect && !s.fwd.reported:
+	case rt.redirectedTo != "":
+		r.redirects, r.active = true, rt.redirectedTo
+	case r.standby && s.fwd.mode == forwardOrRedirect && !s.fwd.reported:
 		endpoint, serving := s.srv.opts.Cluster.Active()
 		if !serving {
 			r.redirects = true
@@ -97,20 +106,22 @@ func (s *Session) findActive() (lastResort string) {
 }
 
 // mustTryAgain reports whether the route has no destination for a command of the batch.
-func (s *Session) mustTryAgain() bool {
-	return s.findInBatch(len(s.batch), func(e *batchEntry) bool {
+func (rt *router) mustTryAgain() bool {
+	s := rt.s
+	return s.batch.find(len(s.batch.entries), func(e *batchEntry) bool {
 		return strings.HasPrefix(s.rejectReason(e), "TRYAGAIN ")
-	}) < len(s.batch)
+	}) < len(s.batch.entries)
 }
 
-// waitForRoute waits until the route of a held batch should be checked again.
-func (s *Session) waitForRoute(ctx context.Context) {
-	if s.info.CloseRequested.Load() && s.mayBlockOnKey() {
+// wait waits until the route of a held batch should be checked again.
+func (rt *router) wait(ctx context.Context) {
+	s := rt.s
+	if s.info.CloseRequested.Load() && s.batch.mayBlockOnKey() {
 		s.closing = true
 		return
 	}
 	var changed <-chan struct{}
-	if s.route.standby {
+	if rt.route.standby {
 		changed = s.srv.active.Changed()
 	}
 	s.presence.Watch()
@@ -118,28 +129,24 @@ func (s *Session) waitForRoute(ctx context.Context) {
 	s.closing = left && !s.info.CloseRequested.Load()
 }
 
-// batchHas reports whether a command that has not run yet has one of the flags.
-func (s *Session) batchHas(f commands.Flag) bool {
-	return s.findInBatch(len(s.batch), func(e *batchEntry) bool { return e.cmd != nil && e.cmd.Has(f) }) < len(s.batch)
-}
-
 // readsOnStandby reports whether this standby serves the batch from its own state.
-func (s *Session) readsOnStandby() bool {
-	return s.route.staleReads && s.readOnly && !s.needsSequencer && !s.fwd.links.Watching() &&
-		!s.batchHas(commands.ActiveOnly|commands.Blocking) &&
+func (rt *router) readsOnStandby() bool {
+	s := rt.s
+	return rt.route.staleReads && s.readOnly && !s.batch.needsSequencer && !s.fwd.links.Watching() &&
+		!s.batch.has(commands.ActiveOnly|commands.Blocking) &&
 		!slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(commands.ActiveOnly) })
 }
 
-// routingError returns the error reply that redirects or refuses e, or "" if e may run.
-func (s *Session) routingError(e *batchEntry) string {
-	r, keys := &s.route, s.keySlot(e)
+// errorFor returns the error reply that redirects or refuses e, or "" if e may run.
+func (rt *router) errorFor(e *batchEntry) string {
+	r, keys := &rt.route, rt.keySlot(e)
 	switch {
 	case keys.Mixed:
 		return errCrossSlot
 	case !keys.HasKeys && !e.cmd.Has(usesData):
 		return ""
 	case keys.HasKeys && !r.owned.Contains(keys.Slot):
-		if shard := s.srv.opts.Cluster.Map().Owner(keys.Slot); shard != nil && shard.Master != nil {
+		if shard := rt.s.srv.opts.Cluster.Map().Owner(keys.Slot); shard != nil && shard.Master != nil {
 			return moved(keys.Slot, shard.Master.Endpoint())
 		}
 		if r.err == nil {
@@ -151,7 +158,7 @@ func (s *Session) routingError(e *batchEntry) string {
 		return commands.SingleLine("TRYAGAIN " + r.err.Error())
 	case r.err != nil:
 		return commands.SingleLine("ERR " + r.err.Error())
-	case !r.redirects || !s.belongsOnActive(e, keys):
+	case !r.redirects || !rt.belongsOnActive(e, keys):
 		return ""
 	case r.active == "":
 		return errNoActive
@@ -162,7 +169,8 @@ func (s *Session) routingError(e *batchEntry) string {
 }
 
 // belongsOnActive reports whether a cluster client has to send e to the active itself.
-func (s *Session) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
+func (rt *router) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
+	s := rt.s
 	switch tx := &s.tx; {
 	case !keys.HasKeys:
 		return e.cmd.Name == "flushall" || e.cmd.Name == "flushdb"
@@ -181,7 +189,8 @@ func isRoutingError(text string) bool {
 }
 
 // keySlot returns the slot of the keys of e. Those of EXEC are the keys of its transaction.
-func (s *Session) keySlot(e *batchEntry) (keys commands.KeySlot) {
+func (rt *router) keySlot(e *batchEntry) (keys commands.KeySlot) {
+	s := rt.s
 	switch {
 	case e.cmd == &s.srv.feedCmd: // each group has a change feed
 	case e.cmd.Name == "exec":
@@ -201,9 +210,9 @@ func moved(slot slots.Slot, endpoint string) string {
 // noteRedirect is called with each error reply. After a redirect to this group's active, the rest
 // of the input that has arrived goes to the same node. If this node were promoted meanwhile, those
 // commands would otherwise overtake the redirected one.
-func (s *Session) noteRedirect(reply []byte) {
-	if to := s.route.active; to != "" && bytes.HasPrefix(reply, []byte("-MOVED ")) && bytes.HasSuffix(reply, []byte(" "+to+"\r\n")) {
-		s.redirectedTo = to
+func (rt *router) noteRedirect(reply []byte) {
+	if to := rt.route.active; to != "" && bytes.HasPrefix(reply, []byte("-MOVED ")) && bytes.HasSuffix(reply, []byte(" "+to+"\r\n")) {
+		rt.redirectedTo = to
 	}
 }
 

@@ -14,25 +14,15 @@ func (s *Session) SetOnLoop(yes bool) { s.inLoop = yes }
 
 // mayStallLoop reports whether the batch may block or run long enough to delay other connections.
 func (s *Session) mayStallLoop() bool {
-	switch first := &s.batch[0]; {
-	case len(s.batch) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched), s.tx.unbatched:
+	switch first := &s.batch.entries[0]; {
+	case len(s.batch.entries) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched), s.tx.unbatched:
 		return true
-	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch):
+	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch.entries):
 		return true
-	case s.onlyReadsData():
+	case s.batch.onlyReadsData():
 		return !s.srv.opts.Backend.ReadyToRead()
 	}
 	return !s.srv.opts.Backend.Ready()
-}
-
-// onlyReadsData reports whether the batch needs nothing but a view.
-func (s *Session) onlyReadsData() bool {
-	for i := range s.batch {
-		if cmd := s.batch[i].cmd; cmd == nil || !cmd.Has(commands.Read) {
-			return false
-		}
-	}
-	return !s.needsSequencer
 }
 
 // missScore summarizes the recent commands of a connection. It rises if more than a fifth of the
@@ -58,13 +48,26 @@ func (m *missScore) recordRead(missed bool) {
 
 // IsCold implements [conn.Session]. A connection that writes much is not cold: the workers would
 // only compete for the sequencer lock, and commit smaller frames.
-func (s *Session) IsCold() bool { return s.misses >= coldScore }
+func (s *Session) IsCold() bool { return s.reads.misses >= coldScore }
 
 // RetryWithoutFetch implements [conn.Session].
 func (s *Session) RetryWithoutFetch(enqueue func() bool) bool {
-	if s.miss == nil || s.needsSequencer || len(s.batch) != 1 || s.batch[0].restarts != 1 || !enqueue() {
+	if s.miss == nil || s.batch.needsSequencer || len(s.batch.entries) != 1 || s.batch.entries[0].restarts != 1 || !enqueue() {
 		return false
 	}
-	s.miss, s.batch[0].requeued = nil, true
+	s.miss, s.batch.entries[0].requeued = nil, true
 	return true
+}
+
+// AcceptsPush implements [conn.Session].
+func (s *Session) AcceptsPush() bool { return s.pushes.accepts() }
+
+// HasPushRequest implements [conn.Session].
+func (s *Session) HasPushRequest() bool { return s.pushes.hasRequest() }
+
+// StopPushes implements [conn.Session].
+func (s *Session) StopPushes() {
+	s.tracker.disable()
+	s.srv.monitors.remove(s)
+	s.subscriptions.removeAll()
 }

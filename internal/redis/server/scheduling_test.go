@@ -54,7 +54,7 @@ func TestMissScoreFollowsCommands(t *testing.T) {
 	session := coldSession(t)
 	scoreAfter := func(line string) missScore {
 		step(t, session, line)
-		return session.misses
+		return session.reads.misses
 	}
 	miss, hit, write := scoreAfter("GET k4"), scoreAfter("GET k4"), scoreAfter("SET k4 v")
 	if miss <= hit || hit <= write {

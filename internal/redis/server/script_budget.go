@@ -9,8 +9,8 @@ import "time"
 
 const loopScriptBudget = 10 * time.Millisecond
 
-// ScriptBudget implements commands.Host.
-func (s *Session) ScriptBudget() time.Duration {
+// scriptBudget returns how long a script may run now; 0 means the script timeout.
+func (s *Session) scriptBudget() time.Duration {
 	if s.inLoop && s.mode != modeRefused { // modeRefused executes commands out of order
 		return loopScriptBudget
 	}

@@ -222,18 +222,18 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	client := &session.info
 	client.Unix = nc.RemoteAddr().Network() == "unix"
 	client.SetSocket(nc)
-	client.TrackingInfo = session.pushes.trackingState.describe
+	client.TrackingInfo = session.tracker.describe
 	switch {
 	case s.active == nil:
 	case asActive:
-		session.forwardMode = forwardAsActive
+		session.fwd.mode = forwardAsActive
 	case client.Unix && s.opts.Forward != nil:
-		session.forwardMode = forwardAlways
+		session.fwd.mode = forwardAlways
 	case s.opts.Cluster != nil:
-		session.forwardMode = forwardOrRedirect
+		session.fwd.mode = forwardOrRedirect
 	}
 	c := s.conns.NewConn(nc, session, client)
-	session.presence, session.pusher, session.hijack, session.onResult = c.Presence(), c.Pusher, c.Hijack, c.ResultArrived
+	session.presence, session.pushes.open, session.hijack, session.submission.onResult = c.Presence(), c.Pusher, c.Hijack, c.ResultArrived
 	if err := s.admitConn(nc, session, c.ForceClose); err != nil {
 		client.Close()
 		s.refuseConn(nc, err)
@@ -308,7 +308,7 @@ func (s *Server) reportPanic(client int64, v any) {
 func (s *Server) DisconnectClients(reason string) int {
 	n := 0
 	for _, session := range s.sessions() {
-		if !session.mayForward() && session.info.Close() {
+		if !session.fwd.enabled() && session.info.Close() {
 			n++
 		}
 	}
@@ -388,3 +388,10 @@ func (s *Server) Close() error {
 }
 
 const closeGrace = 200 * time.Millisecond
+
+// session returns the session with the given ID, or nil if there is none.
+func (s *Server) session(id int64) *Session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.sessions[id]
+}

@@ -22,7 +22,7 @@ type call struct {
 // withSession adapts a handler that needs the session for use in the command table.
 func withSession(do func(*call) error) func(*commands.Call) error {
 	return func(c *commands.Call) error {
-		s := c.Host.(*Session)
+		s := sessionOf(c)
 		if c == &s.call.Call {
 			return do(&s.call)
 		}
@@ -44,7 +44,7 @@ func (c *call) groupStatus() *backend.Status {
 // The status must not be fetched under the sequencer lock, so the command is restarted instead, and
 // the session fetches it before each submission from now on.
 func (s *Session) requireStatus() error {
-	if s.seq == nil || s.call.statusValid {
+	if s.submission.seq == nil || s.call.statusValid {
 		return nil
 	}
 	s.call.prefetchStatus = true
@@ -53,11 +53,3 @@ func (s *Session) requireStatus() error {
 
 // InvalidateStatus drops the cached status, because it may have changed.
 func (c *call) InvalidateStatus() { c.statusValid = false }
-
-// Refuses implements commands.Host.
-func (s *Session) Refuses(cmd *commands.Command, args [][]byte) string {
-	if s.user == nil {
-		return ""
-	}
-	return s.user.DenyReason(s.srv.shared.Table, cmd, args)
-}

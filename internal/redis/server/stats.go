@@ -1,9 +1,6 @@
 package server
 
 import (
-	"time"
-
-	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/info"
 )
@@ -13,7 +10,7 @@ func (s *Server) Stats() info.Stats {
 	s.mu.Lock()
 	clients, blocked := len(s.mu.sessions), 0
 	for _, session := range s.mu.sessions {
-		if session.blocked() {
+		if session.blocker.blocked() {
 			blocked++
 		}
 	}
@@ -36,19 +33,13 @@ func (s *Server) clients() []*info.Client {
 // session waits for input or for a key, and before it describes itself.
 func (s *Session) recordUsage() {
 	u := info.Usage{
-		Input: s.in.Buffered(), InputCap: s.in.Cap(), Queued: s.tx.bytes, OutputCap: s.out.Cap(), Replies: s.out.Len(),
+		Input: s.input.buffer.Buffered(), InputCap: s.input.buffer.Cap(), Queued: s.tx.bytes, OutputCap: s.out.Cap(), Replies: s.out.Len(),
 		Watcher: s.tx.watcher, ReadOnly: s.readOnly,
 	}
-	for i := range s.batch {
-		u.Args, u.Output = u.Args+s.batch[i].size, u.Replies
+	for i := range s.batch.entries {
+		u.Args, u.Output = u.Args+s.batch.entries[i].size, u.Replies
 	}
 	s.info.RecordUsage(&u)
-}
-
-// recordWait publishes what the current command is blocked on.
-func (s *Session) recordWait(w *backend.Waiter, timeout time.Duration) {
-	s.info.SetWait(info.Wait{Keys: w.Keys(), HasTimeout: timeout > 0, NeedsKey: s.call.Cmd.Name == "xreadgroup"})
-	s.recordUsage()
 }
 
 // countRejected counts a command that was not executed.

@@ -5,14 +5,15 @@ import (
 	"repld/internal/redis/conn"
 )
 
-// StreamReply implements commands.Host. Later commands wait until the streamed reply is complete.
-func (s *Session) StreamReply(l *commands.StreamedArray) bool {
+// beginStreamedReply makes l the rest of the current reply. Later commands wait until it is
+// complete.
+func (s *Session) beginStreamedReply(l *commands.StreamedArray) bool {
 	if s.mode != modeView {
 		return false // replies are being rewritten
 	}
 	s.streamed = l
 	s.pushes.holdAll()
-	s.deferRestOfBatch()
+	s.batch.deferRest()
 	return true
 }
 
@@ -33,7 +34,7 @@ func (s *Session) writeNextChunk() conn.State {
 		s.srv.opts.Logger.Error("client disconnected: failed to read the data for the rest of its reply", "client", s.info.ID, "missing", l.Remaining, "error", err)
 		s.closing = true
 	}
-	s.batch[len(s.batch)-1].to = s.out.Len()
+	s.batch.entries[len(s.batch.entries)-1].to = s.out.Len()
 	s.finishBatch()
 	return s.stateOrClosing(conn.Flush)
 }

@@ -131,7 +131,7 @@ func transactionCommands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	return commands.WithDocGroup("transactions", []*commands.Command{
 		{Name: "multi", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "1.2.0", Doc: "Begins a transaction.", Do: withSession(cmdMulti)},
-		// EXEC is handled by Session.handleExec.
+		// EXEC is handled by [transaction.exec].
 		{Name: "exec", Arity: 1, Flags: base | commands.SkipSlowlog | commands.Control, Since: "1.2.0", Doc: "Executes the transaction as one record.", Do: nil},
 		{Name: "discard", Arity: 1, Flags: base | commands.Fast | commands.AllowBusy | commands.Control, Since: "2.0.0", Doc: "Discards the transaction.", Do: withSession(cmdDiscard)},
 		{Name: "watch", Arity: -2, Flags: base | commands.Fast | commands.AllowBusy | commands.Control | commands.Sequence, Keys: commands.KeysAll, Specs: "RO", Since: "2.2.0", Doc: "Makes EXEC fail if a key changes before it.", Do: withSession(cmdWatch)},

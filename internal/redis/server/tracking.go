@@ -4,14 +4,23 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
 	"repld/wal"
 )
 
-// trackingState is the session state for client-side caching (CLIENT TRACKING).
-type trackingState struct {
+// tracker implements client-side caching (CLIENT TRACKING) for one session. It registers the keys
+// that the session reads, and sends their invalidations so that none overtakes the reply with the
+// old value. Other goroutines call Invalidate and describe, and read the atomic fields.
+type tracker struct {
+	srv    *Server
+	client *info.Client
+	pushes *pushQueue
+	reads  *committedReader
+
 	subscriber    *tracking.Subscriber // nil if tracking is off
 	mode          tracking.Mode
 	optIn, optOut bool
@@ -20,12 +29,11 @@ type trackingState struct {
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
-	seenLSN         uint64       // tracking.Table.NextLSN before the view was opened
 }
 
 // describe returns the flags and the redirect ID for CLIENT LIST. It is safe to call from any
 // goroutine.
-func (t *trackingState) describe() (flags string, redirect int64) {
+func (t *tracker) describe() (flags string, redirect int64) {
 	state := t.visibleMode.Load()
 	if state == 0 {
 		return "", -1
@@ -40,7 +48,7 @@ func (t *trackingState) describe() (flags string, redirect int64) {
 	return flags, t.redirectID.Load()
 }
 
-// Values of trackingState.visibleMode.
+// Values of tracker.visibleMode.
 const (
 	trackRead = iota + 1
 	trackBroadcast
@@ -57,11 +65,11 @@ func (s *Server) initTracking() {
 		}
 		cmd.Do = func(c *commands.Call) error {
 			if s.tracking.InUse() {
-				session := c.Host.(*Session)
+				session := sessionOf(c)
 				if reads {
-					session.trackReads(c.Cmd, c.Args, false)
+					session.tracker.trackReads(c.Cmd, c.Args, false)
 				} else {
-					session.trackWrite(c)
+					session.tracker.trackWrite(c, len(session.batch.entries) > 1)
 				}
 			}
 			return do(c)
@@ -76,140 +84,94 @@ func readsKeys(cmd *commands.Command) bool { return cmd.Has(commands.Read) && cm
 // trackReads registers the keys of a command before it reads them. Invalidations are held from now
 // until the reply is queued. If this node sees changes late, the client must not cache the values,
 // so they are invalidated immediately.
-func (s *Session) trackReads(cmd *commands.Command, args [][]byte, lagged bool) {
-	t := &s.pushes.trackingState
+func (t *tracker) trackReads(cmd *commands.Command, args [][]byte, lagged bool) {
 	if t.subscriber == nil || !lagged && !t.mode.Broadcast && t.cachingOverride != t.optIn {
 		return
 	}
 	// In broadcast mode too: an invalidation before the reply would leave a stale value cached.
-	s.pushes.hold()
+	t.pushes.hold()
 	cmd.EachKey(args, func(i int, _ commands.KeyAccess) bool {
 		if !t.mode.Broadcast {
-			s.srv.tracking.Track(t.subscriber, args[i])
+			t.srv.tracking.Track(t.subscriber, args[i])
 		}
-		if lagged || (s.viewIsStale() || s.srv.contact.logLost.Load()) && t.mode.Wants(args[i]) {
-			s.Invalidate(tracking.NewInvalidation(slices.Clone(args[i])))
+		if lagged || (t.reads.isStale() || t.srv.contact.logLost.Load()) && t.mode.Wants(args[i]) {
+			t.Invalidate(tracking.NewInvalidation(slices.Clone(args[i])))
 		}
 		return true
 	})
 }
 
-// viewIsStale reports whether the view is pinned, as in a transaction, and writes have been applied
-// since. The key was not yet tracked when the invalidations for those writes were sent.
-func (s *Session) viewIsStale() bool {
-	return s.view != nil && s.view.ChangeCounter() == 0 && s.srv.tracking.NextLSN() != s.pushes.trackingState.seenLSN
-}
-
-// trackForwarded is called before the commands up to end are forwarded. This node sends the
-// invalidations when it applies the changes. As on the active, they follow the reply.
-func (s *Session) trackForwarded(end int) {
-	t := &s.pushes.trackingState
-	if t.subscriber == nil {
-		return
-	}
-	lagged := s.call.groupStatus().Mode == "lagged"
-	for i := s.next; i < end; i++ {
-		e := &s.batch[i]
-		if e.mayBlock {
-			break // messages must not wait with it; see relayReply
-		}
-		if s.fwd.hasEffects(e) {
-			s.pushes.hold()
-		}
-		// Only a script's declared keys are known here.
-		cmd, args := s.srv.shared.Table.Unwrap(e.cmd, e.args)
-		if cmd != nil && (readsKeys(cmd) || cmd.RunsScript()) {
-			s.trackReads(cmd, args, lagged)
-		}
-		if e.cmd.Name == "exec" {
-			for _, q := range s.tx.queued {
-				if readsKeys(q.cmd) || q.runsScript() {
-					s.trackReads(q.cmd, q.args, lagged)
-				}
-			}
-		}
-		t.cachingOverride = false // the override applies only to the first command
-	}
-}
-
-// updateTracking is called after each command. It ends a CLIENT CACHING override, which lasts for
-// one command or one transaction.
-func (s *Session) updateTracking(e *batchEntry) {
-	t := &s.pushes.trackingState
-	if t.subscriber == nil || e.cmd == nil {
-		t.cachingOverride = false
-		return
-	}
-	t.cachingOverride = t.cachingOverride && (e.cmd.Full == "client|caching" || s.tx.open && e.cmd.Name != "exec")
-	if t.mode.NoLoop && e.cmd.Has(commands.Write) && s.mode == modeView {
-		// The write was forwarded to the active.
-		s.srv.tracking.RecordWriter(t.subscriber, s.fwd.written, true)
-	}
-}
-
 // trackWrite is called before a command writes. The resulting invalidations are sent to this client
 // after the reply or, with NOLOOP, not at all.
-func (s *Session) trackWrite(c *commands.Call) {
-	t := &s.pushes.trackingState
+func (t *tracker) trackWrite(c *commands.Call, pipelined bool) {
 	if t.subscriber == nil || c.Txn == nil {
 		return
 	}
-	readsAhead := len(s.batch) > 1 || c.InExec || c.Cmd.RunsScript()
+	readsAhead := pipelined || c.InExec || c.Cmd.RunsScript()
 	c.Txn.OnAppend(func(lsn wal.LSN) {
 		if lsn == 0 {
 			return
 		}
-		s.pushes.hold()
+		t.pushes.hold()
 		if t.mode.NoLoop {
-			s.srv.tracking.RecordWriter(t.subscriber, lsn, readsAhead)
+			t.srv.tracking.RecordWriter(t.subscriber, lsn, readsAhead)
 		}
 	})
 }
 
-// Invalidate implements tracking.Client.
-func (s *Session) Invalidate(n *tracking.Invalidation) {
-	t, target := &s.pushes.trackingState, s
-	id := t.redirectID.Load()
+// endCommand ends a CLIENT CACHING override, which lasts for one command or one transaction. It
+// reports whether cmd was a write whose invalidations the client does not want.
+func (t *tracker) endCommand(cmd *commands.Command, inTransaction bool) (noLoopWrite bool) {
+	if t.subscriber == nil || cmd == nil {
+		t.cachingOverride = false
+		return false
+	}
+	t.cachingOverride = t.cachingOverride && (cmd.Full == "client|caching" || inTransaction && cmd.Name != "exec")
+	return t.mode.NoLoop && cmd.Has(commands.Write)
+}
+
+// recordForwardedWrite keeps the invalidations of a write that the active executed from the client.
+func (t *tracker) recordForwardedWrite(lsn wal.LSN) {
+	t.srv.tracking.RecordWriter(t.subscriber, lsn, true)
+}
+
+// Invalidate implements [tracking.Client].
+func (t *tracker) Invalidate(n *tracking.Invalidation) {
+	target, id := t, t.redirectID.Load()
 	if id != 0 {
-		if target = s.srv.session(id); target == nil {
+		other := t.srv.session(id)
+		if other == nil {
 			t.redirectBroken.Store(true)
-			s.notifyRedirectBroken(id)
+			t.notifyRedirectBroken(id)
 			return
 		}
+		target = &other.tracker
 	}
 	// RESP2 has no push messages, so only a subscribed redirect target can receive invalidations.
-	if proto := int(target.info.Proto.Load()); proto > 2 || id != 0 && target.subscribed() {
+	if proto := int(target.client.Proto.Load()); proto > 2 || id != 0 && target.client.Subscribed() {
 		if id != 0 {
-			target.requestPush()
+			target.pushes.request()
 		}
-		target.pushOrClose(n.Encode(proto))
+		target.pushes.pushOrClose(n.Encode(proto))
 	}
 }
 
-func (s *Session) notifyRedirectBroken(id int64) {
-	if s.info.Proto.Load() > 2 {
+func (t *tracker) notifyRedirectBroken(id int64) {
+	if t.client.Proto.Load() > 2 {
 		w := resp.NewWriter(1 << 10)
 		w.SetProto(3)
 		w.Push(2)
 		w.BulkString("tracking-redir-broken")
 		w.Int(id)
-		s.pushes.push(w.Bytes())
+		t.pushes.push(w.Bytes())
 	}
 }
 
-// session returns the session with the given ID, or nil if there is none.
-func (s *Server) session(id int64) *Session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.sessions[id]
-}
-
-// enableTracking enables tracking or changes its mode.
-func (s *Session) enableTracking(m tracking.Mode) {
-	t := &s.pushes.trackingState
-	s.srv.watchIsolation()
+// enable enables tracking of the keys that u may read, or changes its mode.
+func (t *tracker) enable(m tracking.Mode, u *acl.User) {
+	t.srv.watchIsolation()
 	m.MayRead = nil
-	if u := s.user; u != nil && !u.MayReadAll() {
+	if u != nil && !u.MayReadAll() {
 		// Any pattern will do, as for EXISTS and STRLEN, whose replies a client may cache.
 		m.MayRead = func(key []byte) bool { return u.MayAccessKey(key, false, false) }
 	}
@@ -218,18 +180,17 @@ func (s *Session) enableTracking(m tracking.Mode) {
 		t.visibleMode.Store(trackBroadcast)
 	}
 	if t.mode = m; t.subscriber != nil {
-		s.srv.tracking.SetMode(t.subscriber, m)
+		t.srv.tracking.SetMode(t.subscriber, m)
 		return
 	}
-	s.addPushSource()
-	t.subscriber = s.srv.tracking.Subscribe(s, m)
+	t.pushes.addSource()
+	t.subscriber = t.srv.tracking.Subscribe(t, m)
 }
 
-func (s *Session) disableTracking() {
-	t := &s.pushes.trackingState
+func (t *tracker) disable() {
 	if t.subscriber != nil {
-		s.srv.tracking.Unsubscribe(t.subscriber)
-		s.pushes.removeSource()
+		t.srv.tracking.Unsubscribe(t.subscriber)
+		t.pushes.removeSource()
 	}
 	t.subscriber, t.mode, t.optIn, t.optOut, t.cachingOverride = nil, tracking.Mode{}, false, false, false
 	t.visibleMode.Store(0)

@@ -10,6 +10,7 @@ import (
 
 // transaction is the MULTI and WATCH state of a connection.
 type transaction struct {
+	s            *Session
 	open         bool
 	dirty        bool // a command was refused while queueing: EXEC aborts
 	writes       bool
@@ -32,10 +33,10 @@ type queuedCommand struct {
 
 func (q queuedCommand) runsScript() bool { return q.cmd.RunsScript() }
 
-// queueForExec saves a command for EXEC. It copies the arguments, because they point into the
+// queue saves a command for EXEC. It copies the arguments, because they point into the
 // reader's buffer.
-func (s *Session) queueForExec(e *batchEntry) {
-	tx := &s.tx
+func (tx *transaction) queue(e *batchEntry) {
+	s := tx.s
 	if tx.dirty { // EXEC aborts in any case
 		s.out.Simple("QUEUED")
 		return
@@ -79,24 +80,24 @@ func (tx *transaction) selectedDB() (db int, ok bool) {
 }
 
 // discard ends the transaction and forgets the watched keys.
-func (tx *transaction) discard(s *Session) {
-	s.unwatch()
-	*tx = transaction{}
+func (tx *transaction) discard() {
+	tx.unwatch()
+	*tx = transaction{s: tx.s}
 }
 
 // unwatch forgets the watched keys.
-func (s *Session) unwatch() {
-	if s.tx.watching {
-		s.srv.opts.Backend.Unwatch(s.tx.watcher)
+func (tx *transaction) unwatch() {
+	if tx.watching {
+		tx.s.srv.opts.Backend.Unwatch(tx.watcher)
 	}
-	s.tx.watching, s.tx.watcher, s.tx.expires = false, nil, 0
-	s.fwd.links.Unwatch()
+	tx.watching, tx.watcher, tx.expires = false, nil, 0
+	tx.s.fwd.links.Unwatch()
 }
 
 // watchFailed reports whether a watched key has changed or expired. The result is valid only under
 // the sequencer lock.
-func (s *Session) watchFailed() bool {
-	return s.tx.watching && (s.tx.watcher.Dirty() || s.tx.expires != 0 && s.tx.expires <= s.call.NowMs)
+func (tx *transaction) watchFailed() bool {
+	return tx.watching && (tx.watcher.Dirty() || tx.expires != 0 && tx.expires <= tx.s.call.NowMs)
 }
 
 func cmdMulti(c *call) error {
@@ -112,7 +113,7 @@ func cmdDiscard(c *call) error {
 	if !c.s.tx.open {
 		return c.Fail("ERR DISCARD without MULTI")
 	}
-	c.s.tx.discard(c.s)
+	c.s.tx.discard()
 	c.W.OK()
 	return nil
 }
@@ -149,26 +150,26 @@ func cmdWatch(c *call) error {
 			tx.expires = e.ExpireAt
 		}
 	}
-	c.s.seq.Watch(c.DB, c.Args[1:], tx.watcher)
+	c.s.submission.seq.Watch(c.DB, c.Args[1:], tx.watcher)
 	c.W.OK()
 	return nil
 }
 
 func cmdUnwatch(c *call) error {
-	c.s.unwatch()
+	c.s.tx.unwatch()
 	c.W.OK()
 	return nil
 }
 
-// handleExec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it
+// exec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it
 // is read-only and runs on a pinned view.
-func (s *Session) handleExec(e *batchEntry) (err error) {
-	tx := &s.tx
+func (tx *transaction) exec(e *batchEntry) (err error) {
+	s := tx.s
 	if !tx.open {
 		e.local = true
 		return s.call.Fail("ERR EXEC without MULTI")
 	}
-	defer func(db int) { s.endTransaction(err, db) }(s.call.DB)
+	defer func(db int) { tx.end(err, db) }(s.call.DB)
 	switch {
 	case tx.dirty:
 		e.local = true
@@ -177,63 +178,64 @@ func (s *Session) handleExec(e *batchEntry) (err error) {
 		e.local = true // keys were watched on a node that is not the active any more
 		s.out.NullArray()
 		return nil
-	case s.mode == modeSubmit && s.watchFailed():
+	case s.mode == modeSubmit && tx.watchFailed():
 		s.out.NullArray()
 		return nil
 	case s.mode == modeSubmit:
 		e.changesConn = tx.local > 0
-		err := s.runAsRecord(e)
+		err := s.submission.runAsRecord(e)
 		s.closing = s.closing || e.changesConn && err != nil && !mustRestart(err)
 		return err
 	case s.mode == modeRefused && (tx.writes || tx.watching):
 		s.out.Error(s.refusal.Error())
 		return nil
 	case tx.reads:
-		if err := s.OpenView(false); err != nil {
+		if err := s.reads.open(false); err != nil {
 			return err
 		}
 		defer func() { s.call.View = nil }()
-		defer s.endViewReads(&err)
+		defer s.reads.end(&err)
 		s.beginViewReads()
-		if err := s.view.Pin(); err != nil {
+		if err := s.reads.view.Pin(); err != nil {
 			return err
 		}
 	default:
 		e.local = true
 	}
-	return s.runTransaction()
+	return tx.run()
 }
 
-// runTransaction executes the queued commands. As in Redis, an error reply from one command does
+// run executes the queued commands. As in Redis, an error reply from one command does
 // not undo the others. A storage error undoes them all.
-func (s *Session) runTransaction() error {
+func (tx *transaction) run() error {
+	s := tx.s
 	// Any script may call INFO, and an irreversible transaction cannot be restarted then.
-	if s.tx.unbatched || s.tx.irreversible && slices.ContainsFunc(s.tx.queued, queuedCommand.runsScript) {
+	if tx.unbatched || tx.irreversible && slices.ContainsFunc(tx.queued, queuedCommand.runsScript) {
 		if err := s.requireStatus(); err != nil {
 			return err
 		}
 	}
-	if s.tx.irreversible {
-		if err := s.prepareIrreversible(); err != nil {
+	if tx.irreversible {
+		if err := tx.prepareIrreversible(); err != nil {
 			return err
 		}
 	}
 	c := &s.call
 	cmd, args := c.Cmd, c.Args
 	c.InExec = true
-	s.tx.open = false // commands run as outside of MULTI
+	tx.open = false // commands run as outside of MULTI
 	defer func() {
 		c.InExec = false
 		c.Cmd, c.Args = cmd, args
 	}()
-	c.W.Array(len(s.tx.queued))
-	for i, q := range s.tx.queued {
+	c.W.Array(len(tx.queued))
+	for i, q := range tx.queued {
 		c.Cmd, c.Args = q.cmd, preserveArgs(q.cmd, q.args)
 		from := c.W.Len()
-		if i == s.tx.reported {
-			s.tx.reported++
+		if i == tx.reported {
+			tx.reported++
 			q.cmd.Stats.Calls.Add(1)
-			s.feedMonitors(q.cmd, q.args, c.DB)
+			s.srv.monitors.feed(s, q.cmd, q.args, c.DB)
 		}
 		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {

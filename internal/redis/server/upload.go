@@ -9,12 +9,13 @@ import (
 	"repld/internal/redis/conn"
 )
 
-// uploadState writes the large strings of a batch to the state in chunks before its commands run.
+// uploader writes the large strings of a batch to the state in chunks before its commands run.
 // Other clients' writes can proceed between chunks, and the record of a SET stays small whatever it
 // stores. If an upload fails, the commands write their values themselves, or are refused as they
 // would have been anyway.
-type uploadState struct {
-	scanned  bool // findUploads has run for the current batch
+type uploader struct {
+	s        *Session
+	scanned  bool // find has run for the current batch
 	list     []*kv.Upload
 	inFlight bool // a chunk has been submitted to the Backend
 }
@@ -27,12 +28,11 @@ var valueArgs = map[string]struct{ key, first, step int }{
 	"mset": {1, 2, 2}, "msetnx": {1, 2, 2}, "msetex": {2, 3, 2},
 }
 
-// mustUpload reports whether a chunk of a large string must be written next.
-func (s *Session) mustUpload() bool {
-	up := &s.uploads
-	if !up.scanned && s.next == 0 {
+// pending reports whether a chunk of a large string must be written next.
+func (up *uploader) pending() bool {
+	if !up.scanned && up.s.batch.next == 0 {
 		up.scanned = true
-		s.findUploads()
+		up.find()
 	}
 	for _, u := range up.list {
 		if u.Remaining() > 0 {
@@ -42,14 +42,15 @@ func (s *Session) mustUpload() bool {
 	return false
 }
 
-// findUploads collects the large strings of the batch. It skips transactions, which copy their
+// find collects the large strings of the batch. It skips transactions, which copy their
 // arguments and form a single record.
-func (s *Session) findUploads() {
+func (up *uploader) find() {
+	s := up.s
 	if s.tx.open {
 		return
 	}
-	for i := range s.batch {
-		e := &s.batch[i]
+	for i := range s.batch.entries {
+		e := &s.batch.entries[i]
 		if e.size < kv.LargeStringBytes {
 			if e.cmd != nil && e.cmd.Has(commands.Control) {
 				return
@@ -63,50 +64,45 @@ func (s *Session) findUploads() {
 		key := where.key
 		for at := where.first; ok && at < len(e.args); key, at = key+where.step, at+where.step {
 			if len(e.args[at]) >= kv.LargeStringBytes {
-				s.uploads.list = append(s.uploads.list, kv.NewUpload(e.args[key], e.args[at]))
+				up.list = append(up.list, kv.NewUpload(e.args[key], e.args[at]))
 			}
 		}
 	}
 }
 
-// submitUploadChunk submits the next chunk to the Backend.
-func (s *Session) submitUploadChunk(ctx context.Context) conn.State {
-	s.readClocks()
-	s.base = s.out.Len()
-	s.evaluated, s.uploads.inFlight = false, true
-	s.srv.opts.Backend.Submit(ctx, s.writeUploadChunk, s.doneFn)
-	select {
-	case <-s.doneCh:
-		s.SettleBatch()
-		return s.stateOrClosing(conn.Flush)
-	default:
-		return conn.Waiting
-	}
+// submitChunk submits the next chunk to the Backend.
+func (up *uploader) submitChunk(ctx context.Context) conn.State {
+	s := up.s
+	s.clock.read()
+	s.submission.base = s.out.Len()
+	s.submission.evaluated, up.inFlight = false, true
+	s.srv.opts.Backend.Submit(ctx, up.writeChunk, s.submission.doneFn)
+	return s.submission.settleIfDone()
 }
 
-// writeUploadChunk writes one chunk. It runs under the sequencer lock.
-func (s *Session) writeUploadChunk(seq backend.Sequence) error {
-	for _, u := range s.uploads.list {
+// writeChunk writes one chunk. It runs under the sequencer lock.
+func (up *uploader) writeChunk(seq backend.Sequence) error {
+	for _, u := range up.list {
 		if u.Remaining() > 0 {
-			return seq.Record(s.wall, func(t *kv.Txn) error { t.SelectDB(s.call.DB); return t.UploadNextPart(u) })
+			return seq.Record(up.s.clock.wall, func(t *kv.Txn) error { t.SelectDB(up.s.call.DB); return t.UploadNextPart(u) })
 		}
 	}
 	return nil
 }
 
-// finishUploadPart processes the result of upload.
-func (s *Session) finishUploadPart(err error) {
-	s.uploads.inFlight = false
+// finishChunk processes the result of writeChunk.
+func (up *uploader) finishChunk(err error) {
+	up.inFlight = false
 	if err != nil {
-		s.endUploads()
-		s.uploads.scanned = true // do not retry for this batch
+		up.end()
+		up.scanned = true // do not retry for this batch
 	}
 }
 
-// endUploads releases the uploads when the batch no longer needs them.
-func (s *Session) endUploads() {
-	for _, u := range s.uploads.list {
+// end releases the uploads when the batch no longer needs them.
+func (up *uploader) end() {
+	for _, u := range up.list {
 		u.End()
 	}
-	s.uploads = uploadState{}
+	*up = uploader{s: up.s}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/conn"
@@ -46,47 +45,44 @@ var (
 const unblockedReply = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
 // newWait returns a wait, and a context that ends with it. The caller must call cancel.
-func (s *Session) newWait(kind waitKind) (w *wait, ctx context.Context, cancel func()) {
-	ctx, end := context.WithCancelCause(s.info.CloseCtx)
-	return &wait{kind: kind, presence: s.presence, onEnd: end}, ctx, func() { end(nil) }
+func (b *blocker) newWait(kind waitKind) (w *wait, ctx context.Context, cancel func()) {
+	ctx, end := context.WithCancelCause(b.s.info.CloseCtx)
+	return &wait{kind: kind, presence: b.s.presence, onEnd: end}, ctx, func() { end(nil) }
 }
 
-// beginWait is [Session.newWait] followed by [Session.markBlocked]. The caller must call end.
-func (s *Session) beginWait(kind waitKind) (w *wait, ctx context.Context, end func()) {
-	w, ctx, cancel := s.newWait(kind)
-	s.markBlocked(w)
+// beginWait is [blocker.newWait] followed by [blocker.markBlocked]. The caller must call end.
+func (b *blocker) beginWait(kind waitKind) (w *wait, ctx context.Context, end func()) {
+	w, ctx, cancel := b.newWait(kind)
+	b.markBlocked(w)
 	return w, ctx, func() {
-		s.markUnblocked()
-		s.excludeWait()
+		b.markUnblocked()
+		b.s.clock.excludeWait()
 		cancel()
 	}
 }
 
-// excludeWait keeps the time until now out of the duration of the current command.
-func (s *Session) excludeWait() { s.clock = time.Since(s.srv.started) }
-
 // markBlocked shows w to other goroutines, and watches the client meanwhile.
-func (s *Session) markBlocked(w *wait) {
-	s.presence.Watch()
-	s.blockState.wait.Store(w)
-	if s.presence.Left() { // ClientLeft may have found no wait
+func (b *blocker) markBlocked(w *wait) {
+	b.s.presence.Watch()
+	b.wait.Store(w)
+	if b.s.presence.Left() { // ClientLeft may have found no wait
 		w.interrupt(backend.ErrWaitCanceled)
 	}
 }
 
-func (s *Session) markUnblocked() { s.blockState.wait.Store(nil) }
+func (b *blocker) markUnblocked() { b.wait.Store(nil) }
 
 // ClientLeft implements [conn.Session].
 func (s *Session) ClientLeft() {
-	if w := s.blockState.wait.Load(); w != nil {
+	if w := s.blocker.wait.Load(); w != nil {
 		w.interrupt(backend.ErrWaitCanceled)
 	}
 }
 
 // blocked reports whether the session's command is blocked, on this node or on the active. Any
 // goroutine may call it.
-func (s *Session) blocked() bool {
-	w := s.blockState.wait.Load()
+func (b *blocker) blocked() bool {
+	w := b.wait.Load()
 	return w != nil && w.why.Load() == nil
 }
 
@@ -135,7 +131,7 @@ func cmdClientUnblock(c *call) error {
 	}
 	unblocked := int64(0)
 	if other := c.s.srv.session(id); other != nil && !other.relayed {
-		if w := other.blockState.wait.Load(); w != nil && w.kind != waitForResume && w.interrupt(why) {
+		if w := other.blocker.wait.Load(); w != nil && w.kind != waitForResume && w.interrupt(why) {
 			unblocked = 1
 		}
 	}

@@ -38,8 +38,8 @@ func (s *Session) blockWrites(e *batchEntry) {
 	}
 	if code, ok := retryableCode(s.out.Bytes()[e.from:e.to]); ok {
 		s.writeBlock = resp.Errorf(code, "This command was refused because an earlier one on this connection was refused. Nothing was done: send it again, on a new connection.")
-		if s.seq != nil && e.local {
-			s.deferRestOfBatch() // a submission checks the block only when it begins
+		if s.submission.seq != nil && e.local {
+			s.batch.deferRest() // a submission checks the block only when it begins
 		}
 	}
 }
@@ -47,8 +47,9 @@ func (s *Session) blockWrites(e *batchEntry) {
 // closeIfWritesRepeat is called after a refused submission. It closes the connection of a TCP
 // client that keeps sending writes to this standby. Behind a proxy, a Kubernetes Service or a DNS
 // name, such a client reaches the active only by reconnecting.
-func (s *Session) closeIfWritesRepeat() {
-	refused := slices.ContainsFunc(s.batch[:s.next], func(e batchEntry) bool {
+func (sub *submission) closeIfWritesRepeat() {
+	s := sub.s
+	refused := slices.ContainsFunc(s.batch.entries[:s.batch.next], func(e batchEntry) bool {
 		return !e.scriptError && bytes.HasPrefix(s.out.Bytes()[e.from:e.to], []byte("-READONLY "))
 	})
 	if refused && !s.info.Unix && !s.relayed {

@@ -1,0 +1,110 @@
+package server
+
+import (
+	"log/slog"
+	"slices"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
+	"repld/internal/redis/resp"
+)
+
+// collectBatch builds the next batch and decides how it is executed. It takes complete commands
+// from the reader until it reaches a limit or a command that must run alone.
+func (s *Session) collectBatch() {
+	s.resetBatch()
+	limit, size := s.srv.opts.MaxBatch, 0
+	if !s.identity.authed {
+		limit = 1 // the result of AUTH decides which limits apply to the next request
+	}
+	// Simulate MULTI and EXEC, so that the mode is decided before anything is executed.
+	open, writes := s.tx.open, s.tx.writes
+	for len(s.batch.entries) < limit && size < batchBytes {
+		e, ok := s.nextEntry()
+		if !ok {
+			return
+		}
+		if e.cmd != nil && (e.mayBlock || e.cmd.Has(commands.Unbatched)) && (!open || e.cmd.Has(commands.Control)) {
+			if len(s.batch.entries) > 0 {
+				s.batch.deferred = slices.Insert(s.batch.deferred, 0, e)
+				return
+			}
+			s.batch.entries = append(s.batch.entries, e)
+			s.batch.needsSequencer = e.mayBlock
+			s.batch.blocking = e.cmd.Has(commands.Blocking) && e.cmd.ArityOK(len(e.args)) && s.identity.authed
+			return
+		}
+		s.batch.entries = append(s.batch.entries, e)
+		size += e.size
+		if e.cmd == nil || !e.cmd.ArityOK(len(e.args)) {
+			if e.cmd != nil && e.cmd.Name == "exec" {
+				open, writes = false, false // a malformed EXEC discards the transaction
+			}
+			continue
+		}
+		switch {
+		case e.cmd.Has(commands.Control):
+			switch e.cmd.Name {
+			case "multi":
+				open = open || s.rejectReason(&e) == ""
+			case "exec":
+				s.batch.needsSequencer = s.batch.needsSequencer || open && (writes || s.tx.watching)
+				if s.tx.unbatched {
+					return // it may change which commands are allowed next
+				}
+				open, writes = false, false
+			case "discard":
+				open, writes = false, false
+			case "watch":
+				s.batch.needsSequencer = s.batch.needsSequencer || !open
+			}
+		case open && e.cmd.Has(commands.Unbatched) && !e.cmd.Has(commands.Read):
+			return // EXEC belongs to a later batch, which knows of this command
+		case open:
+			writes = writes || e.cmd.Has(commands.Write)
+		default:
+			s.batch.needsSequencer = s.batch.needsSequencer || e.cmd.Has(commands.Write)
+		}
+	}
+}
+
+// discardInput drops the commands that were received and are not in the batch.
+func (s *Session) discardInput() {
+	s.batch.deferred, s.input.err, s.input.buffer = nil, nil, resp.NewReader(s.srv.opts.Limits)
+	s.input.buffer.SetAuthenticated(s.identity.authed)
+}
+
+// protocolError reports s.input.err and marks the connection for closing.
+func (s *Session) protocolError() conn.State {
+	s.srv.stats.ProtocolErrors.Add(1)
+	if s.input.err == errHTTP {
+		s.srv.opts.LogLimiter.Log(s.identity.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.identity.host()))
+	} else {
+		s.out.Error("ERR " + s.input.err.Error())
+	}
+	s.closing = true
+	return conn.Closing
+}
+
+// nextEntry returns the next command left over from a previous batch, or else the next one from the
+// input.
+func (s *Session) nextEntry() (batchEntry, bool) {
+	if b := &s.batch; len(b.deferred) > 0 {
+		e := b.deferred[0]
+		b.deferred = b.deferred[1:]
+		return e, true
+	}
+	return s.input.next()
+}
+
+// resetBatch clears the previous batch and frees oversized buffers.
+func (s *Session) resetBatch() {
+	if cap(s.call.Scratch) > keepScratch {
+		s.call.Scratch = nil
+	}
+	if s.batch.reset() { // free large arguments now rather than at the next command
+		s.call.Args, s.submission.current = nil, nil
+		s.input.buffer.Release()
+	}
+	s.router.route = route{}
+}

@@ -1,0 +1,249 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"repld/internal/base/failpoint"
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
+	"repld/internal/redis/forward"
+	"repld/wal"
+)
+
+// submission is one use of the sequencer by a session. It has three phases:
+//
+//  1. submitBatch hands it to the Backend, which calls evaluate under the sequencer lock. Commands
+//     append their records and write their replies, which are not sent yet.
+//  2. The Backend calls done, on a goroutine of its own, when the records are committed and
+//     applied, or cannot be. Until then the session executes nothing else.
+//  3. settle keeps the replies, or replaces those that are no longer true (R13).
+//
+// A session reuses its submission, so a batch allocates nothing.
+type submission struct {
+	s *Session
+
+	base          int  // output length before the batch
+	db            int  // database selected before the batch
+	evaluated     bool // evaluate has run
+	epoch         wal.Epoch
+	recordedBytes int              // total size of the records
+	seq           backend.Sequence // set while the sequencer lock is held
+	current       *batchEntry      // the command whose record is being evaluated
+	panicked      any
+
+	doneCh chan struct{}
+	result struct { // written by done, read after doneCh
+		LSN wal.LSN
+		err error
+		at  time.Duration // since the server's start
+	}
+	// When the result for the unsent output arrived; zero if there is none or OnReply is nil.
+	resultTime time.Duration
+	onResult   func() // notifies the connection of a result; may be nil
+
+	// The methods that the Backend calls, bound once.
+	evaluateFn func(backend.Sequence) error
+	doneFn     func(wal.LSN, error)
+	recordFn   func(*kv.Txn) error
+}
+
+// A submission ends after so many bytes of replies or of records. A 20-byte APPEND can write a
+// record as large as the value.
+const (
+	replyBytes  = 4 << 20
+	recordBytes = 4 << 20
+)
+
+// errPanicked aborts the record of a command that panicked. settle raises the panic again.
+var errPanicked = errors.New("the command's code panicked")
+
+func (sub *submission) init(s *Session) {
+	sub.s, sub.doneCh = s, make(chan struct{}, 1)
+	sub.evaluateFn, sub.doneFn, sub.recordFn = sub.evaluate, sub.done, sub.executeInTxn
+}
+
+// submitBatch gives the batch to the sequencer.
+func (sub *submission) submitBatch(ctx context.Context) conn.State {
+	s := sub.s
+	s.mode = modeSubmit
+	s.reads.misses.recordWrite()
+	sub.base, sub.db = s.out.Len(), s.call.DB
+	sub.evaluated, sub.recordedBytes = false, 0
+	if s.tx.unbatched || s.call.prefetchStatus {
+		s.call.groupStatus() // must not be fetched under the sequencer lock
+	}
+	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
+		sub.doneFn(0, busy)
+	} else {
+		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.doneFn)
+	}
+	return sub.settleIfDone()
+}
+
+// settleIfDone settles a submission whose result is already there, such as a refusal.
+func (sub *submission) settleIfDone() conn.State {
+	select {
+	case <-sub.doneCh:
+		sub.settle(false)
+		return sub.s.stateOrClosing(conn.Flush)
+	default:
+		return conn.Waiting
+	}
+}
+
+// evaluate executes the batch under the sequencer lock. A panic must not reach the lock's
+// owner, so it is saved and raised again by settle.
+func (sub *submission) evaluate(seq backend.Sequence) error {
+	s := sub.s
+	sub.evaluated = true
+	if s.writeBlock != nil {
+		return s.writeBlock
+	}
+	if s.relayed && !s.served.MayWrite(seq.Epoch()) {
+		return errLinkClosed
+	}
+	if s.batch.mayTakeFromKey() && s.presence.Left() {
+		return backend.ErrWaitCanceled
+	}
+	sub.seq, sub.epoch = seq, seq.Epoch()
+	defer func() {
+		sub.seq = nil
+		if v := recover(); v != nil {
+			sub.panicked = v
+		}
+	}()
+	s.clock.read()
+	for s.batch.unfinished() && !s.closing && sub.panicked == nil {
+		s.runCommand(s.batch.advance())
+		if sub.recordedBytes > recordBytes || s.out.Len()-sub.base > replyBytes {
+			// The Backend checks capacity between batches, and replies are held until the whole
+			// batch is committed.
+			s.batch.deferRest()
+		}
+	}
+	if len(s.batch.entries) == 0 {
+		return errNothingExecuted
+	}
+	return nil
+}
+
+// runAsRecord evaluates e, under the sequencer lock, as one atomic write.
+func (sub *submission) runAsRecord(e *batchEntry) error {
+	s := sub.s
+	sub.current = e
+	db, published := s.call.DB, len(s.published.messages)
+	err := sub.seq.Record(s.clock.wall, sub.recordFn)
+	if err != nil {
+		e.effects, s.call.DB, s.published.messages = false, db, s.published.messages[:published]
+		if s.blocker.stillBlocked() {
+			// XREADGROUP could not record its consumer, but waits anyway. Its only reply comes
+			// when it is unblocked.
+			return nil
+		}
+	}
+	return err
+}
+
+// executeInTxn executes s.submission.current in t. It recovers from a panic and aborts the record,
+// so that the panic does not reach the sequencer.
+func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
+	s := sub.s
+	c, published, from := &s.call, len(s.published.messages), s.out.Len()
+	c.Txn, c.View = t, t
+	t.SelectDB(c.DB)
+	c.NowMs = t.LinearizeExpiry()
+	c.BeginOOMCheck(sub.current.cmd)
+	sub.beginTxnReads(t)
+	defer func() {
+		c.Txn, c.View = nil, nil
+		if v, miss := recover(), t.Missed(); miss != nil {
+			err = miss // whatever followed the miss was based on incomplete data
+		} else if v != nil {
+			sub.panicked, err = v, errPanicked
+		}
+	}()
+	for _, u := range s.uploads.list {
+		t.AttachUpload(u)
+	}
+	failpoint.Hit(failpoint.Command)
+	if e := sub.current; e.id == nil {
+		err = sub.executeCurrent()
+	} else {
+		err = sub.executeForwardedOnce(e)
+	}
+	if c.W.Overflow() {
+		return c.OutputLimitError() // abort, because the client could not learn the result
+	}
+	if err != nil && !errors.Is(err, commands.ErrReplied) {
+		return err
+	}
+	if s.relayed && t.Missed() == nil {
+		if err := sub.recordForwarded(t, s.out.Bytes()[from:], len(s.published.messages) > published); err != nil {
+			return err
+		}
+	}
+	n := t.Size()
+	sub.current.effects = n > 0
+	sub.recordedBytes += n
+	return nil
+}
+
+// executeCurrent executes s.submission.current.
+func (sub *submission) executeCurrent() error {
+	if sub.current.cmd.Name == "exec" {
+		return sub.s.tx.run()
+	}
+	return sub.current.cmd.Do(&sub.s.call.Call)
+}
+
+// done is called by the Backend, on its goroutine.
+func (sub *submission) done(lsn wal.LSN, err error) {
+	sub.result.LSN, sub.result.err = lsn, err
+	if sub.s.srv.opts.OnReply != nil {
+		sub.result.at = time.Since(sub.s.srv.started)
+	}
+	sub.doneCh <- struct{}{}
+	if sub.onResult != nil {
+		sub.onResult()
+	}
+}
+
+// settle processes the result. confirmed says that this node is known to be still the active.
+func (sub *submission) settle(confirmed bool) {
+	s := sub.s
+	if s.uploads.inFlight {
+		s.uploads.finishChunk(sub.result.err)
+		return
+	}
+	sub.resultTime = sub.result.at
+	s.clock.now = time.Now() // the connection is idle from the reply on
+	if v := sub.panicked; v != nil {
+		sub.panicked = nil
+		panic(v)
+	}
+	err := sub.result.err
+	if err == errNothingExecuted {
+		s.finishBatch()
+		return
+	}
+	if s.blocker.finish(err) {
+		return
+	}
+	if err == nil && !confirmed && !s.srv.opts.Backend.ConfirmActive() {
+		err = backend.ErrUnknown
+	}
+	if err != nil {
+		if !sub.handleFailure(err) {
+			return // the next Step forwards it
+		}
+	} else {
+		s.lastWrite = forward.LastWritePos{Epoch: sub.epoch, LSN: sub.result.LSN}
+		s.lastBatch.LSN, s.lastBatch.wroteRecord = sub.result.LSN, s.batch.wroteRecord()
+		sub.addReceipts()
+	}
+	s.finishBatch()
+}
