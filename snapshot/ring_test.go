@@ -56,7 +56,7 @@ func lsns(r *snapshot.Ring) (out []wal.LSN) {
 func TestRing(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
-	h := &history{t: t, s: s, q: s.NewSequencer()}
+	h := &history{t: t, s: s, q: s.NewEvaluator()}
 	r := ringOf(t, fs, s, nil)
 	want := map[wal.LSN]wal.Hash{}
 	for range 5 {
@@ -98,7 +98,7 @@ func TestRing(t *testing.T) {
 		t.Errorf("fork %+v, want %s", d, want[400])
 	}
 	// Writes to the fork do not affect the state.
-	(&history{t: t, s: fork, q: fork.NewSequencer(), end: d400(t, fork)}).write(50)
+	(&history{t: t, s: fork, q: fork.NewEvaluator(), end: d400(t, fork)}).write(50)
 	if d := stateDigest(t, s); d.Position.LSN != 510 {
 		t.Errorf("state %+v", d)
 	}
@@ -111,7 +111,7 @@ func d400(t *testing.T, s *kv.Store) wal.Position { return stateDigest(t, s).Pos
 func TestRingBounds(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
-	h := &history{t: t, s: s, q: s.NewSequencer()}
+	h := &history{t: t, s: s, q: s.NewEvaluator()}
 	r := ringOf(t, fs, s, func(o *snapshot.RingOptions) { o.Age = time.Hour })
 	h.write(500)
 	first := take(t, r)
@@ -150,7 +150,7 @@ func TestRingBounds(t *testing.T) {
 func TestRingDamage(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openState(t, fs, "state")
-	h := &history{t: t, s: s, q: s.NewSequencer()}
+	h := &history{t: t, s: s, q: s.NewEvaluator()}
 	h.write(20)
 	c := take(t, ringOf(t, fs, s, nil))
 	names, err := fs.List(c.Dir)
@@ -235,7 +235,7 @@ func TestRingCrash(t *testing.T) {
 		return nil
 	}))
 	s := openState(t, fs, "state")
-	h := &history{t: t, s: s, q: s.NewSequencer()}
+	h := &history{t: t, s: s, q: s.NewEvaluator()}
 	r := ringOf(t, fs, s, func(o *snapshot.RingOptions) { o.Count = 2 })
 	for _, d := range []string{"ring", "."} {
 		dir, err := fs.OpenDir(d)

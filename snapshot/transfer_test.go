@@ -19,7 +19,7 @@ import (
 type history struct {
 	t   *testing.T
 	s   *kv.Store
-	q   *kv.Sequencer
+	q   *kv.Evaluator
 	end wal.Position
 }
 
@@ -119,7 +119,7 @@ func copyFile(s *snapshot.Snapshot, r *snapshot.Receiver, name string) error {
 func TestTransfer(t *testing.T) {
 	fs, target := vfs.NewMem(), vfs.NewMem()
 	src := openState(t, fs, "g/state")
-	h := &history{t: t, s: src, q: src.NewSequencer()}
+	h := &history{t: t, s: src, q: src.NewEvaluator()}
 	h.write(2000)
 	m := snapshot.NewManager(snapshot.ManagerOptions{
 		FS: fs, Dir: "g/staging", Cluster: "c", Group: "g", Source: src, Fresh: time.Nanosecond,

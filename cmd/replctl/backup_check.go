@@ -150,7 +150,7 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	return g, nil
 }
 
-// checkArchive runs archive.Check with a progress bar. It returns damage in the report, not as an
+// checkArchive checks an archive with a progress bar. It returns damage in the report, not as an
 // error.
 func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.CheckReport, error) {
 	last := a.now()

@@ -25,7 +25,7 @@ type group struct {
 	path  string // the group's directory
 	log   *wal.Log
 	store *kv.Store
-	seq   *kv.Sequencer
+	seq   *kv.Evaluator
 	clock time.Time
 }
 
@@ -54,7 +54,7 @@ func (g *group) open() {
 	g.must(err)
 	g.store, err = kv.Open(kv.Options{Dir: filepath.Join(g.path, "state")})
 	g.must(err)
-	g.seq = g.store.NewSequencer()
+	g.seq = g.store.NewEvaluator()
 }
 
 func (g *group) close() {

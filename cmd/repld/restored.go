@@ -22,9 +22,9 @@ import (
 
 // A restore of a shard takes effect in these steps, each of which is repeated after a crash:
 //
-//  1. replctl builds the copy in config.RestoringDir, which has no effect.
-//  2. The node admits the copy, and renames it to config.RestoredDir.
-//  3. The node closes the group, moves its directory to config.ReplacedDir, and renames the copy.
+//  1. replctl builds the copy in restoring-NAME, which has no effect.
+//  2. The node admits the copy, and renames it to restored-NAME.
+//  3. The node closes the group, moves its directory to replaced/NAME, and renames the copy.
 //  4. Before it opens the copy, it publishes the histories that the copy replaces.
 
 // installTimeout is how long a restored copy may take to replace the group and become active.

@@ -75,7 +75,7 @@ func (a *Archive) MatchHistoryID(ctx context.Context, id string, backups ...Back
 }
 
 // ClaimForHistory labels the archive with id, or renews that label. It returns ErrForeign if the
-// archive has another one. Stores offer no compare-and-set, so Claim looks again after it has
+// archive has another one. Stores offer no compare-and-set, so it looks again after it has
 // written: of two concurrent claims, at most one succeeds.
 func (a *Archive) ClaimForHistory(ctx context.Context, id string) error {
 	name := historyFolder + "/" + id

@@ -296,11 +296,11 @@ func precedingChunk(all, ending []Chunk, s ReplayStep, epoch wal.Epoch) (best Ch
 // errStop is returned by a callback to end an iteration early.
 var errStop = errors.New("stop")
 
-// ErrStop may be returned by the function that is given to Walk.
+// ErrStop may be returned by the function that is given to [Archive.WalkFrames].
 var ErrStop = errStop
 
 // WalkFrames calls fn, in order, for each frame of path after from, and verifies the hash chain. If
-// fn returns ErrStop, Walk stops and returns nil.
+// fn returns ErrStop, [Archive.WalkFrames] stops and returns nil.
 func (a *Archive) WalkFrames(ctx context.Context, path []ReplayStep, from wal.Position, fn func(*wal.Frame) error) error {
 	at := from
 	for _, s := range path {

@@ -25,7 +25,7 @@ type state struct {
 	*rand.Rand
 	fs    vfs.FS
 	store *kv.Store
-	seq   *kv.Sequencer
+	seq   *kv.Evaluator
 	end   wal.Position
 	recs  []wal.Record
 	now   time.Time
@@ -42,7 +42,7 @@ func newStateWith(t *testing.T, seed uint64, o kv.Options) *state {
 	if s.store, err = kv.Open(o); err != nil {
 		t.Fatal(err)
 	}
-	s.seq = s.store.NewSequencer()
+	s.seq = s.store.NewEvaluator()
 	return s
 }
 

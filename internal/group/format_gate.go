@@ -29,11 +29,11 @@ type formatGate struct {
 	required   atomic.Int32 // the protocol version that data nodes need
 }
 
-// newSequencer returns a kv.Sequencer that evaluates writes against st, subject to this gate.
-func (r *formatGate) newSequencer(st *kv.Store, log *wal.Log) *kv.Sequencer {
+// newEvaluator returns a kv.Evaluator that evaluates writes against st, subject to this gate.
+func (r *formatGate) newEvaluator(st *kv.Store, log *wal.Log) *kv.Evaluator {
 	r.require(st.FormatVersion())
 	r.newCluster.Store(st.FormatVersion() == layout.PositionVersion && neverWritten(log))
-	q := st.NewSequencer()
+	q := st.NewEvaluator()
 	q.SetFormatGate(r.allowVersion2)
 	q.RaiseFormatWhen(func() int {
 		version := r.initialVersion()

@@ -32,7 +32,7 @@ type gossip struct {
 	observe       func(from string, s peers.NodeState) // records an epoch
 
 	peerConnected chan struct{}   // capacity 1
-	confirming    chanmutex.Mutex // serializes Confirm
+	confirming    chanmutex.Mutex // serializes ConfirmStillActive
 }
 
 // onPeerConnected is called when a session with a peer is established.
@@ -141,7 +141,7 @@ const confirmTimeout = 500 * time.Millisecond
 // ConfirmStillActive reports whether this node is still the active. After a process pause, it first
 // checks with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an
 // isolated node gets no acks anyway, and with k = 0 there is no other node to ask. Once a majority
-// has replied, Confirm does not wait for peers that are already suspected; see EnoughReplies.
+// has replied, it does not wait for peers that are already suspected; see EnoughReplies.
 func (g *gossip) ConfirmStillActive() bool {
 	g.confirming.Lock()
 	defer g.confirming.Unlock()

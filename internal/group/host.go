@@ -178,7 +178,7 @@ func (h host) OpenClients(epoch wal.Epoch) {
 		h.node.Fail(err)
 		return
 	}
-	overlay := h.format.newSequencer(st, h.Log)
+	overlay := h.format.newEvaluator(st, h.Log)
 	h.State.Release()
 	w := h.writer.Load()
 	if w == nil || h.Fence.Epoch() != epoch || h.Holder() != h.o.Name {

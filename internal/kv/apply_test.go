@@ -69,7 +69,7 @@ func TestApplyRefuses(t *testing.T) {
 // The digest depends only on the rows, not on batching or file layout.
 func TestDigestIgnoresBatching(t *testing.T) {
 	src := openTest(t, Options{})
-	q := src.NewSequencer()
+	q := src.NewEvaluator()
 	c := &frameBuilder{t: t}
 	var frames []*wal.Frame
 	for i := range 300 {

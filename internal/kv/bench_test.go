@@ -136,7 +136,7 @@ func BenchmarkGet(b *testing.B) {
 // Pebble is only read.
 func BenchmarkTxnSet(b *testing.B) {
 	s := benchStore(b)
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	value := make([]byte, benchValue)
 	key := make([]byte, 0, 32)
 	b.ReportAllocs()

@@ -15,7 +15,7 @@ import (
 // Pebble, buffered or in flight when a rebuild began, or was written later.
 func TestBloomFilter(t *testing.T) {
 	s := openTest(t, Options{MemTableBytes: 64 << 10}) // the write buffer drains often
-	q, log, rng := s.NewSequencer(), frameBuilder{t: t}, rand.New(rand.NewPCG(1, 2))
+	q, log, rng := s.NewEvaluator(), frameBuilder{t: t}, rand.New(rand.NewPCG(1, 2))
 	// A normal MetaCache would answer for all keys.
 	s.keyFilter.minKeys, q.metaCache = 64, cache.NewMetaCache(0)
 	type name struct{ db, n int }
@@ -66,7 +66,7 @@ func TestBloomFilter(t *testing.T) {
 // A rebuild covers more keys than one iterator reads, and a failed rebuild installs no filter.
 func TestBloomFilterRebuild(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
 	const keys = 2*keysPerIterator + 1
 	c.do(func(x *Txn) (err error) {
 		for i := 0; i < keys && err == nil; i++ {

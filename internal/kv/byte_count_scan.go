@@ -62,14 +62,14 @@ func (t *Txn) CountNextRows(limit int) error {
 		return t.fail(err)
 	}
 	scan.endCollection()
-	return t.storeByteCount(t.q.size.Limit, scan.count)
+	return t.size.storeTotal(t.q.size.Limit, scan.count)
 }
 
 // CountedBytes returns the size of the rows that CountNextRows has read in this record.
 func (t *Txn) CountedBytes() int64 { return t.work.countedBytes }
 
 // metaRowsInFlight returns the meta rows that records in flight have changed.
-func (q *Sequencer) metaRowsInFlight() *rowTree {
+func (q *Evaluator) metaRowsInFlight() *rowTree {
 	rows := newRowTree()
 	for p := range q.overlay.keys.all {
 		value := layout.AppendMeta(nil, p.entry.Type, p.entry.Value, p.entry.ExpireAt)
@@ -118,14 +118,14 @@ func (s *byteScan) beginCollection(id ID) bool {
 	}
 	s.id, s.bytes, s.garbage = id, 0, s.t.HasGarbageMark(id)
 	if s.count.Reached(id) {
-		s.bytes = s.t.collectionBytes(id)
+		s.bytes = s.t.size.collectionBytes(id)
 	}
 	return true
 }
 
 func (s *byteScan) endCollection() {
 	if s.id != 0 {
-		s.t.storeCollectionBytes(s.id, s.bytes)
+		s.t.size.storeCollectionBytes(s.id, s.bytes)
 		s.id = 0
 	}
 }

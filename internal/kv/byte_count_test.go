@@ -55,11 +55,13 @@ func (f sizeFixture) finishCount() {
 func (f sizeFixture) countProblem() string {
 	f.apply()
 	f.must(f.s.drainBuffer())
-	c, err := newRowChecker(f.s.db)
+	c, err := newKeyChecker(f.s.db)
 	f.must(err)
-	f.must(walkRows(f.s.db, func(row, value []byte) error { c.bytes.add(row, value); return nil }))
-	for _, i := range c.end() {
-		return i.String()
+	f.must(walkRows(f.s.db, c.Add))
+	for _, i := range c.End() {
+		if i.ByteCount {
+			return i.String()
+		}
 	}
 	return ""
 }
@@ -141,7 +143,7 @@ func TestByteCountEqualsRecount(t *testing.T) {
 				checked[size.Complete()]++
 			}
 			if r.IntN(20) == 0 {
-				f.q = f.s.NewSequencer()
+				f.q = f.s.NewEvaluator()
 			}
 		default:
 			f.update(func(x *Txn) (err error) {
@@ -187,7 +189,7 @@ func TestWrongByteCountIsRepaired(t *testing.T) {
 	f.update(func(x *Txn) error { return putElement(x, []byte("s"), 'm', []byte("1234")) })
 	for want, row := range map[string][]byte{"0 bytes are recorded": layout.SettingRow(layout.ByteCountSetting), "1 collections": layout.BytesRow(1)} {
 		f.update(func(x *Txn) error {
-			return errors.Join(x.storeByteCount(f.q.size.Limit, f.q.size.ByteCount), x.setRaw(row, []byte{0, 0}))
+			return errors.Join(x.size.storeTotal(f.q.size.Limit, f.q.size.ByteCount), x.setRaw(row, []byte{0, 0}))
 		})
 		if got := f.countProblem(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -19,7 +19,7 @@ func (t *Txn) runAppendHooks(lsn wal.LSN) {
 // DeleteIfExpired deletes key if it has expired, and reports whether it did.
 func (t *Txn) DeleteIfExpired(key []byte) (bool, error) { return t.DeleteExpired(t.metaRow(key)) }
 
-// Database returns the database selected by Use.
+// Database returns the database selected by [Txn.SelectDB].
 func (t *Txn) Database() int { return t.db }
 
 // KeyOf returns the database and key of a meta row from Expired. The database is NoDatabase if the

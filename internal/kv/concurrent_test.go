@@ -90,7 +90,7 @@ func TestConcurrent(t *testing.T) {
 	reader(func(int) (string, error) {
 		return "", s.Flush()
 	})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	for i := 1; i <= 1500; i++ {
 		x := q.Begin(t0)
 		if err := pair(i)(x); err != nil {

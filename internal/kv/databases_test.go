@@ -19,7 +19,7 @@ import (
 func TestFlushLargeDatabase(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
-	q := &seq{t: t, s: s, q: s.NewSequencer(), c: frameBuilder{t: t}}
+	q := &seq{t: t, s: s, q: s.NewEvaluator(), c: frameBuilder{t: t}}
 	q.record(t0, func(x *Txn) { mustSet(t, x, "kept", "0", 0) })
 	for round := range 3 * layout.Keyspaces {
 		q.record(t0, func(x *Txn) {
@@ -80,7 +80,7 @@ func TestReadsWhileSwapped(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &frameBuilder{t: t}
 	swap := func() *wal.Frame {
-		x := s.NewSequencer().Begin(t0)
+		x := s.NewEvaluator().Begin(t0)
 		defer x.Abort()
 		err := x.SwapDB(1, 2)
 		for db := 1; db <= 2; db++ {

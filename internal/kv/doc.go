@@ -24,21 +24,37 @@
 // called from a single goroutine. After OnFatal the node stops serving the group (R10), and a call
 // that was in progress may never return.
 //
-// Package layout documents the encoding of rows and effects.
+// Package layout documents the encoding of rows and effects, and package verify checks that the
+// rows of a state agree with each other.
 //
 // # Evaluating writes
 //
-// A record is in flight while it is in the log but not yet applied. A Sequencer keeps the effects
+// A record is in flight while it is in the log but not yet applied. An Evaluator keeps the effects
 // of such records in an overlay, so that the next write sees them. A write takes these steps:
 //
-//	Sequencer.Begin         the Txn reads its own effects, the overlay, then the state
-//	Txn.Effects             the caller appends this payload to the log and gets an LSN
-//	Txn.Commit(lsn)         the effects enter the overlay
-//	Store.RunApplier             once the frame is committed, the effects enter the state
-//	Sequencer.MarkApplied(lsn)  the effects leave the overlay
+//	Evaluator.Begin             the Txn reads its own effects, the overlay, then the state
+//	Txn.Effects                 the caller appends this payload to the log and gets an LSN
+//	Txn.Commit(lsn)             the effects enter the overlay
+//	Store.Apply                 once the frame is committed, the effects enter the state
+//	Evaluator.MarkApplied(lsn)  the effects leave the overlay
 //
-// Because Apply precedes Applied, the latest value of a key is always in the overlay, in the
-// applied state (the write buffer or Pebble), or in both.
+// Because Apply precedes MarkApplied, the latest value of a key is always in the overlay, in the
+// applied state, or in both.
+//
+// # Reading a key
+//
+// A read ends at the first layer that knows the key:
+//
+//	Txn ──────▶ 1. the record's changes
+//	            2. overlay       effects of the records in flight
+//	            3. meta cache    whether a key exists, and its TTL; no values
+//	ReadView ─▶ 4. read cache    entries that were read recently      ┐
+//	            5. write buffer  applied effects not yet in Pebble    │ stateReader.lookup
+//	            6. key filter    rules out most missing keys          │
+//	pinned ───▶ 7. Pebble        memtables, block cache, tables       ┘
+//
+// Layers 1 to 3 belong to the evaluator and include what is not committed. The rows of collections
+// pass only layers 1, 2, 5 and 7.
 //
 // # Deleted rows
 //

@@ -123,8 +123,8 @@ func (t *Txn) Evict(c EvictionCandidate, evictable KeyFilter) (bool, error) {
 
 // WatchEvictable returns a position at or before every key that has become evictable since the
 // previous call. A scan must go back to it once the records in flight are applied. It is the start
-// for a new Sequencer, and after a change of the limit or of the database mapping.
-func (q *Sequencer) WatchEvictable(evictable KeyFilter) ExpiryCursor {
+// for a new Evaluator, and after a change of the limit or of the database mapping.
+func (q *Evaluator) WatchEvictable(evictable KeyFilter) ExpiryCursor {
 	soonest := q.size.soonest
 	q.size.evictable, q.size.soonest = evictable, math.MaxInt64
 	if soonest == math.MaxInt64 {
@@ -134,9 +134,10 @@ func (q *Sequencer) WatchEvictable(evictable KeyFilter) ExpiryCursor {
 }
 
 // trackEvictable collects the result of the next WatchEvictable.
-func (t *Txn) trackEvictable() {
+func (b *byteCounter) trackEvictable() {
+	t := b.t
 	size := &t.q.size
-	if t.size.replacesLimit || len(t.dbChanges) > 0 {
+	if b.replacesLimit || len(t.dbChanges) > 0 {
 		size.soonest = 0
 	}
 	for i := range t.changes {

@@ -49,7 +49,7 @@ func (x *expiryIndex) track(at int64, name []byte) {
 	}
 }
 
-func (w *sequencerWork) trackKey(c *change) {
+func (w *evaluatorWork) trackKey(c *change) {
 	x := &w.keys
 	if layout.RowClass(c.row[0]) == layout.RowOtherKey {
 		x = &w.otherKeys
@@ -57,18 +57,18 @@ func (w *sequencerWork) trackKey(c *change) {
 	x.track(c.entry.ExpireAt, c.row[1:])
 }
 
-func (w *sequencerWork) trackFields(c *change) {
+func (w *evaluatorWork) trackFields(c *change) {
 	if x, at := &w.fields, c.entry.FieldExpireAt; at != 0 && at <= expiryTime(x.end) {
 		x.row = layout.AppendFieldExpiry(x.row[:0], at, c.row)
 		x.rewind(x.row)
 	}
 }
 
-func (w *sequencerWork) trackResult(r *txnResult) { w.results.track(r.result.ExpireAt, []byte(r.id)) }
+func (w *evaluatorWork) trackResult(r *txnResult) { w.results.track(r.result.ExpireAt, []byte(r.id)) }
 
 // scanExpired returns up to limit names from an applied expiry index that have expired at now and
 // that take accepts. The caller must then track the rows of the records in flight.
-func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, take func(name []byte) bool) ([][]byte, error) {
+func (q *Evaluator) scanExpired(x *expiryIndex, now time.Time, limit int, take func(name []byte) bool) ([][]byte, error) {
 	nowMs := now.UnixMilli()
 	if x.forget(); x.due() > nowMs || limit <= 0 {
 		return nil, nil
@@ -90,7 +90,7 @@ func (q *Sequencer) scanExpired(x *expiryIndex, now time.Time, limit int, take f
 // ExpiredKeyRows returns the meta rows of up to limit keys, from all databases, that have expired
 // at now according to the applied state. It skips keys that a record in flight has changed. The
 // rows are only candidates: Txn.DeleteExpired checks again.
-func (q *Sequencer) ExpiredKeyRows(now time.Time, limit int) (rows [][]byte, err error) {
+func (q *Evaluator) ExpiredKeyRows(now time.Time, limit int) (rows [][]byte, err error) {
 	w := &q.work
 	indexes := [2]*expiryIndex{&w.keys, &w.otherKeys}
 	if w.otherKeys.due() < w.keys.due() { // so that database 0 cannot starve the others

@@ -14,7 +14,7 @@ import (
 // are deleted together.
 func TestLibraries(t *testing.T) {
 	s := openTest(t, Options{})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	log := frameBuilder{t: t}
 	record := func(fn func(x *Txn) error) {
 		t.Helper()

@@ -78,12 +78,12 @@ func (g *garbageQueue) backlog(added uint64) Backlog {
 
 // GarbageIDs returns up to limit collections that are marked as garbage in the applied state,
 // oldest first. It ends before the first whose mark is still in flight.
-func (q *Sequencer) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
+func (q *Evaluator) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
 	return q.GarbageIDsExcept(nil, limit)
 }
 
 // GarbageIDsExcept is like GarbageIDs, but skips the collections in retained.
-func (q *Sequencer) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID, err error) {
+func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID, err error) {
 	if q.overlay.cleared != 0 {
 		return nil, nil
 	}
@@ -129,7 +129,7 @@ func (q *Sequencer) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID,
 }
 
 // scanGarbage adds up to limit stored marks to the queue.
-func (q *Sequencer) scanGarbage(limit int) error {
+func (q *Evaluator) scanGarbage(limit int) error {
 	g := &q.work.garbage
 	if g.scanFrom == "" || limit <= 0 {
 		return nil
@@ -164,3 +164,9 @@ func (t *Txn) prefetchGarbage() {
 
 // SweptRows returns the number of rows that SweepGarbage has read in this record.
 func (t *Txn) SweptRows() int { return t.work.sweptRows }
+
+// HasGarbageMark reports whether the rows of id await SweepGarbage. A read error is sticky.
+func (t *Txn) HasGarbageMark(id ID) bool {
+	_, marked, _ := t.getRaw(layout.AppendGarbageKey(nil, id)) // errors are sticky
+	return marked
+}

@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"fmt"
 	"time"
 
 	"repld/internal/kv/layout"
@@ -15,7 +14,7 @@ type ExpiringHash struct {
 
 // ExpiringHashes returns up to limit hashes of the applied state that may have expired fields at
 // now. They include hashes that a record in flight changes, because a busy hash always has one.
-func (q *Sequencer) ExpiringHashes(now time.Time, limit int) (hashes []ExpiringHash, err error) {
+func (q *Evaluator) ExpiringHashes(now time.Time, limit int) (hashes []ExpiringHash, err error) {
 	if q.overlay.cleared != 0 {
 		limit = 0
 	}
@@ -32,32 +31,6 @@ func (q *Sequencer) ExpiringHashes(now time.Time, limit int) (hashes []ExpiringH
 
 // CountFieldTTL adds a field that gets a TTL to [Backlog.Added].
 func (t *Txn) CountFieldTTL() { t.work.fieldTTLs++ }
-
-// fieldTTLChecker checks that the meta rows of hashes match the field expiry index.
-type fieldTTLChecker struct {
-	keys, rows int64
-	sum        uint64 // checksums of the expected index rows minus those of the actual rows
-}
-
-func (f *fieldTTLChecker) addMeta(row []byte, e Entry) {
-	if e.FieldExpireAt != 0 {
-		f.keys++
-		f.sum += expiryHash(0, layout.AppendFieldExpiry(nil, e.FieldExpireAt, row))
-	}
-}
-
-func (f *fieldTTLChecker) addIndexRow(row []byte) {
-	f.rows++
-	f.sum -= expiryHash(0, row)
-}
-
-// problem describes the mismatch, or returns "" if there is none.
-func (f *fieldTTLChecker) problem() string {
-	if f.keys == f.rows && f.sum == 0 {
-		return ""
-	}
-	return fmt.Sprintf("field expiry index does not match the hashes: %d index rows, %d hashes with field TTLs", f.rows, f.keys)
-}
 
 // HasFieldTTLs reports whether any hash has a field with a TTL. It pins the view.
 func (v *ReadView) HasFieldTTLs() (bool, error) {

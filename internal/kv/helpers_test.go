@@ -85,7 +85,7 @@ func (c *frameBuilder) frame(kind wal.Kind, payloads ...[]byte) *wal.Frame {
 // effects evaluates fn alone on an applied store, and neither commits nor applies.
 func effects(t testing.TB, s *Store, fn func(x *Txn) error) []byte {
 	t.Helper()
-	x := s.NewSequencer().Begin(t0)
+	x := s.NewEvaluator().Begin(t0)
 	defer x.Abort()
 	if err := fn(x); err != nil {
 		t.Fatal(err)

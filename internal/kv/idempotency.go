@@ -135,7 +135,7 @@ func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 
 // ExpiredResults returns up to limit IDs whose results have expired at now, skipping those changed
 // by a record in flight. They are only candidates: DropExpiredResult checks again.
-func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
+func (q *Evaluator) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	ids, err := q.scanExpired(&q.work.results, now, limit, func(id []byte) bool {
 		_, inFlight := q.overlay.results.byID[string(id)]
 		return !inFlight
@@ -144,25 +144,4 @@ func (q *Sequencer) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 		q.work.trackResult(&p.txnResult)
 	}
 	return ids, err
-}
-
-// checkResultRow validates and counts a stored result or a row of the result expiry index.
-func (v *verifier) checkResultRow(key, value []byte) {
-	if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckResult(); err != nil {
-		v.reportProblem("row %q: %v", key, err)
-		return
-	}
-	if layout.RowClass(key[0]) == layout.RowResultExpiry {
-		at, id := layout.SplitExpiryRow(key)
-		v.idRows++
-		v.idIndex += expiryHash(at, id)
-		return
-	}
-	r, err := layout.DecodeResult(value)
-	if err != nil {
-		v.reportProblem("row %q: %v", key, err)
-		return
-	}
-	v.ids++
-	v.idSum += expiryHash(r.ExpireAt, key[1:])
 }

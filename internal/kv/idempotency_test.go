@@ -16,7 +16,7 @@ import (
 func TestResults(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
-	q := &seq{t: t, s: s, q: s.NewSequencer(), c: frameBuilder{t: t}}
+	q := &seq{t: t, s: s, q: s.NewEvaluator(), c: frameBuilder{t: t}}
 	until := ms(time.Minute)
 	get := func(now time.Time, want string) {
 		t.Helper()

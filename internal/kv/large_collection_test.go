@@ -21,7 +21,7 @@ import (
 type directWriter struct {
 	frameBuilder
 	s *Store
-	q *Sequencer
+	q *Evaluator
 }
 
 // do evaluates and applies fn. It returns how long the evaluation blocked other writes, and how
@@ -116,7 +116,7 @@ func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter
 	large, other := []byte("large"), []byte("other")
 	for b.Loop() {
 		s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
-		c := &directWriter{frameBuilder{t: b}, s, s.NewSequencer()}
+		c := &directWriter{frameBuilder{t: b}, s, s.NewEvaluator()}
 		c.fill(large, members)
 		if err := s.Flush(); err != nil {
 			b.Fatal(err)
@@ -155,7 +155,7 @@ func benchmarkRemoveLarge(b *testing.B, members int, remove func(c *directWriter
 func BenchmarkSweep(b *testing.B) {
 	const collections, members = 16, 1000
 	s := openTest(b, Options{FS: vfs.Default, Dir: b.TempDir(), MemTableBytes: 32 << 20, CacheBytes: 64 << 20})
-	c := &directWriter{frameBuilder{t: b}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: b}, s, s.NewEvaluator()}
 	best := time.Hour
 	for b.Loop() {
 		for i := range collections {
@@ -186,7 +186,7 @@ func BenchmarkSweep(b *testing.B) {
 // Reclaim frees the disk space of a large deleted collection and changes nothing else.
 func TestReclaimDeletedCollection(t *testing.T) {
 	s := openTest(t, Options{})
-	c := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
+	c := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
 	noise := make([]byte, 8<<10)
 	rng := rand.NewChaCha8([32]byte{})
 	fill := func(key string) {

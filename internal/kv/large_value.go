@@ -29,7 +29,7 @@ type Upload struct {
 	id      ID
 	chunks  layout.Chunking // chosen with id, so that all parts agree
 	written int             // bytes written so far
-	q       *Sequencer      // the Sequencer that allocated id; nil once the rows are gone
+	q       *Evaluator      // the Evaluator that allocated id; nil once the rows are gone
 	ended   atomic.Bool
 }
 
@@ -104,13 +104,13 @@ func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 
 // uploading reports whether an upload to id is in progress. It also drops ended uploads from the
 // list.
-func (q *Sequencer) uploading(id ID) bool {
+func (q *Evaluator) uploading(id ID) bool {
 	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.ended.Load() })
 	return slices.ContainsFunc(q.uploads, func(u *Upload) bool { return u.id == id })
 }
 
 // invalidateUploads marks all uploads as lost after a Clear has deleted their chunks.
-func (q *Sequencer) invalidateUploads() {
+func (q *Evaluator) invalidateUploads() {
 	for _, u := range q.uploads {
 		u.q = nil
 	}

@@ -19,14 +19,14 @@ type uploadFixture struct {
 	t   *testing.T
 	fs  vfs.FS
 	s   *Store
-	q   *Sequencer
+	q   *Evaluator
 	log frameBuilder
 }
 
 func newUploadFixture(t *testing.T) *uploadFixture {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 8 << 20})
-	return &uploadFixture{t: t, fs: fs, s: s, q: s.NewSequencer(), log: frameBuilder{t: t}}
+	return &uploadFixture{t: t, fs: fs, s: s, q: s.NewEvaluator(), log: frameBuilder{t: t}}
 }
 
 func (l *uploadFixture) record(fn func(x *Txn) error) {
@@ -172,7 +172,7 @@ func TestLostUpload(t *testing.T) {
 	l.checkValue("later", value, 0)
 	u = l.upload(value)
 	l.apply()
-	l.q = l.s.NewSequencer()
+	l.q = l.s.NewEvaluator()
 	l.record(func(x *Txn) error { x.AttachUpload(u); return x.Set([]byte("next"), value, 0) })
 	l.apply()
 	l.checkValue("next", value, 0)

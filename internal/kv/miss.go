@@ -123,10 +123,10 @@ func (v *ReadView) BeginNonblocking() { v.nonblocking = true }
 // EndNonblocking undoes BeginNonblocking. It returns nil if no read has missed.
 func (v *ReadView) EndNonblocking() *Miss { return v.endNonblocking() }
 
-// BeginNonblocking makes the reads of the Sequencer and its Txn nonblocking, until the Txn ends or
+// BeginNonblocking makes the reads of the Evaluator and its Txn nonblocking, until the Txn ends or
 // EndNonblocking is called. restarts is how often the same work has missed before; from MaxRestarts
 // on, reads block.
-func (q *Sequencer) BeginNonblocking(restarts int) {
+func (q *Evaluator) BeginNonblocking(restarts int) {
 	q.reader.nonblocking, q.speculative = restarts < MaxRestarts, restarts >= speculateAfter
 	if restarts >= MaxRestarts {
 		q.s.blockingRecords.Add(1)
@@ -134,9 +134,9 @@ func (q *Sequencer) BeginNonblocking(restarts int) {
 }
 
 // EndNonblocking undoes BeginNonblocking. It returns nil if no read has missed.
-func (q *Sequencer) EndNonblocking() *Miss { return q.reader.endNonblocking() }
+func (q *Evaluator) EndNonblocking() *Miss { return q.reader.endNonblocking() }
 
-// BeginNonblocking is Sequencer.BeginNonblocking. The caller must check Missed before it uses any
+// BeginNonblocking is Evaluator.BeginNonblocking. The caller must check Missed before it uses any
 // result of the Txn, including an error or a panic.
 func (t *Txn) BeginNonblocking(restarts int) { t.q.BeginNonblocking(restarts) }
 

@@ -20,7 +20,7 @@ func TestExpiryRestarts(t *testing.T) {
 	if err := errors.Join(s.Flush(), s.Warm()); err != nil {
 		t.Fatal(err)
 	}
-	q, later := s.NewSequencer(), t0.Add(time.Minute)
+	q, later := s.NewEvaluator(), t0.Add(time.Minute)
 	expire := func() (left int64, err error) {
 		rows, err := q.ExpiredKeyRows(later, keys)
 		if err != nil {

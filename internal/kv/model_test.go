@@ -22,7 +22,7 @@ type modelTest struct {
 	rng     *rand.Rand
 	fs      *crashmem.FS
 	s       *Store
-	q       *Sequencer
+	q       *Evaluator
 	log     frameBuilder
 	newest  model                  // after everything evaluated
 	history map[wal.Position]model // at each frame's end
@@ -36,7 +36,7 @@ func newModelTest(t *testing.T, seed uint64, databases int) *modelTest {
 	w.log.t = t
 	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)
-	w.q = w.s.NewSequencer()
+	w.q = w.s.NewEvaluator()
 	w.q.maxPointDeletes, w.q.s.keyFilter.minKeys = 8, 16
 	return w
 }

@@ -27,7 +27,7 @@ type Options struct {
 	Dir string
 	// CacheBytes is the memory for caching reads; default 64 MiB. See cacheShares for how it is
 	// divided. The block cache shrinks while more than two memtables exist, so caches and memtables
-	// together take CacheBytes + 2*MemTableBytes. A Sequencer uses another quarter of CacheBytes,
+	// together take CacheBytes + 2*MemTableBytes. An Evaluator uses another quarter of CacheBytes,
 	// at most 14 MiB.
 	CacheBytes int64
 	// OpenFiles is the maximum number of open files, at least 74. The default, 2048, is more than

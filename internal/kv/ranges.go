@@ -38,7 +38,7 @@ import (
 // again. The lowest level that yields at most MaxRanges ranges is used. This takes one pass and
 // bounded memory for a state of any size.
 //
-// To locate a difference, request the Ranges within a range that differs, and repeat. Each step
+// To locate a difference, request the digests within a range that differs, and repeat. Each step
 // narrows the search by a factor of MaxRanges: two steps reach single rows in a state of four
 // million rows, and three steps in a state of eight billion.
 type RangeDigests struct {
@@ -57,13 +57,13 @@ type RangeDigest struct {
 }
 
 const (
-	// MaxRanges is the maximum length of Ranges.List.
+	// MaxRanges is the maximum length of [RangeDigests.List].
 	MaxRanges = 2048
 	// maxRangeKeyBytes limits the total size of the start keys.
 	maxRangeKeyBytes = 256 << 10
 )
 
-// rangeSplitter builds Ranges from rows that are added in key order.
+// rangeSplitter builds [RangeDigests] from rows that are added in key order.
 type rangeSplitter struct {
 	RangeDigests
 	zeros    []int // z(key) of each range's start key; unused for the first range
@@ -94,7 +94,7 @@ func (r *rangeSplitter) add(key, value []byte) {
 	last.Bytes += int64(len(key) + len(value))
 }
 
-// hash returns h(row); see Ranges.
+// hash returns h(row); see [RangeDigests].
 func (r *rangeSplitter) hash(key, value []byte) wal.Hash {
 	r.row = binary.AppendUvarint(r.row[:0], uint64(len(key)))
 	r.row = append(r.row, key...)
@@ -221,14 +221,14 @@ func minStartKey(a, b []RangeDigest) (key []byte, both bool) {
 	return b[0].From, false
 }
 
-// DigestRanges is like Digest, but also computes the Ranges of the whole state in the same pass.
-// That pass also checks the rows of every key; see Inconsistencies.
+// DigestRanges is like Digest, but also computes the [RangeDigests] of the whole state in the same
+// pass. That pass also checks the rows of every key; see Inconsistencies.
 func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, RangeDigests, error) {
 	if sn.sn == nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(nil, nil)
-	checker, err := newRowChecker(sn.sn)
+	checker, err := newKeyChecker(sn.sn)
 	if err != nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
@@ -236,12 +236,12 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
-		return cmp.Or(checker.add(key, value), d.add(key, value))
+		return cmp.Or(checker.Add(key, value), d.add(key, value))
 	})
 	if err != nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
-	sn.inconsistent = checker.end()
+	sn.inconsistent = checker.End()
 	return d.sum(sn.pos), r.RangeDigests, nil
 }
 

@@ -10,13 +10,14 @@ import (
 	"repld/internal/kv/nowait"
 )
 
-// stateReader reads the applied state for a ReadView or a Sequencer. All their calls into Pebble
+// stateReader reads the applied state for a ReadView or an Evaluator. All their calls into Pebble
 // pass through Get and openSource, so every kind of row can be read without blocking (R22).
 type stateReader struct {
 	s         *Store
 	snap      *pebble.Snapshot // nil for the latest state
 	snapEmpty emptyranges.View // the ranges that are empty in snap
 
+	metaRow     []byte // buffer for lookup
 	nonblocking bool
 	readTables  bool  // see ReadTables
 	miss        *Miss // what nonblocking reads could not read; nil if they all succeeded

@@ -40,7 +40,7 @@ func TestReclaimDeletedKeys(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openTest(t, Options{})
-			w := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
+			w := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
 			noise, value := rand.NewChaCha8([32]byte{}), make([]byte, 12<<10)
 			for i := range keys {
 				_, _ = noise.Read(value) // never fails
@@ -74,7 +74,7 @@ func TestSkippedRows(t *testing.T) {
 	name := func(i int) []byte { return binary.BigEndian.AppendUint32([]byte{layout.NameElement}, uint32(i)) }
 	for _, keepEvery := range []int{1000, 10} {
 		s := openTest(t, Options{MemTableBytes: 16 << 20})
-		w := &directWriter{frameBuilder{t: t}, s, s.NewSequencer()}
+		w := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
 		var id ID
 		w.do(func(x *Txn) (err error) {
 			for id, err = x.NewID(); err == nil && x.changedRowCount() < rows; {

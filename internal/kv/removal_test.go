@@ -12,7 +12,7 @@ import (
 // the next reader to sort all range deletions again.
 func TestDeleteOnlyMarksGarbage(t *testing.T) {
 	s := openTest(t, Options{})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	x := q.Begin(t0)
 	id, err := x.NewID()
 	if err != nil {

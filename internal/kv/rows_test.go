@@ -156,7 +156,7 @@ func testRows(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 11))
 	fs := crashmem.New()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 64 << 10})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	log := frameBuilder{t: t}
 	newest, history := rowsModel{}, map[wal.Position]rowsModel{{}: {}}
 	var frames []*wal.Frame

@@ -11,7 +11,7 @@ import (
 // An in-flight FLUSHALL does not hide an in-flight script from the same record or an earlier one.
 func TestScriptsSurviveFlushAll(t *testing.T) {
 	s := openTest(t, Options{})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	log := frameBuilder{t: t}
 	record := func(fn func(x *Txn) error) {
 		t.Helper()
@@ -63,7 +63,7 @@ func TestScriptsSurviveFlushAll(t *testing.T) {
 // Discarded records neither evict scripts nor make room for more than the limit.
 func TestScriptEvictionFollowsCommits(t *testing.T) {
 	s := openTest(t, Options{})
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	log := frameBuilder{t: t}
 	name := func(i int) scriptName { return scriptName{byte(i), byte(i >> 8)} }
 	record := func(commit bool, fn func(x *Txn) error) {

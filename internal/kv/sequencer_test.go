@@ -15,13 +15,13 @@ import (
 type seq struct {
 	t testing.TB
 	s *Store
-	q *Sequencer
+	q *Evaluator
 	c frameBuilder
 }
 
 func newSeq(t testing.TB) *seq {
 	s := openTest(t, Options{})
-	return &seq{t: t, s: s, q: s.NewSequencer(), c: frameBuilder{t: t}}
+	return &seq{t: t, s: s, q: s.NewEvaluator(), c: frameBuilder{t: t}}
 }
 
 func (q *seq) record(now time.Time, fn func(x *Txn)) {
@@ -286,7 +286,7 @@ func TestTxnLimits(t *testing.T) {
 // A record never exceeds the log's size limit, however many writes it contains.
 func TestRecordLimit(t *testing.T) {
 	s := openTest(t, Options{MaxRecordBytes: 10_000})
-	x := s.NewSequencer().Begin(t0)
+	x := s.NewEvaluator().Begin(t0)
 	defer x.Abort()
 	value := make([]byte, 1000)
 	n := 0

@@ -34,7 +34,7 @@ type SizeStatus struct {
 	Limit SizeLimit
 	layout.ByteCount
 	// Removed is the part of Bytes that is in removed ranges. It is an estimate that only the
-	// Sequencer which wrote those ranges has.
+	// Evaluator which wrote those ranges has.
 	Removed int64
 }
 
@@ -92,14 +92,14 @@ func readSizeStatus(get getRowFunc) (s SizeStatus, err error) {
 }
 
 // SizeStatus returns the status after the records in flight.
-func (q *Sequencer) SizeStatus() SizeStatus { return q.size.SizeStatus }
+func (q *Evaluator) SizeStatus() SizeStatus { return q.size.SizeStatus }
 
 // NearlyFull is SizeStatus().NearlyFull(), for the path of every write.
-func (q *Sequencer) NearlyFull() bool { return q.size.NearlyFull() }
+func (q *Evaluator) NearlyFull() bool { return q.size.NearlyFull() }
 
 // UncountedGrowth returns the bytes that records have added so far to rows which CountNextRows had
 // not reached.
-func (q *Sequencer) UncountedGrowth() uint64 { return q.size.uncounted }
+func (q *Evaluator) UncountedGrowth() uint64 { return q.size.uncounted }
 
 // SetSizeLimit stores or removes the limit. After a first limit, CountNextRows must count the
 // existing data. The record must make no other change.
@@ -121,9 +121,9 @@ func (t *Txn) SetSizeLimit(l SizeLimit) error {
 		return err
 	}
 	if t.q.size.Limit.IsSet() {
-		return t.storeByteCount(l, t.q.size.ByteCount)
+		return t.size.storeTotal(l, t.q.size.ByteCount)
 	}
-	return t.storeByteCount(l, layout.ByteCount{Cursor: firstCountedRow})
+	return t.size.storeTotal(l, layout.ByteCount{Cursor: firstCountedRow})
 }
 
 // RestartByteCount discards the byte counts, so that CountNextRows computes them again. The record
@@ -132,7 +132,7 @@ func (t *Txn) RestartByteCount() error {
 	if !t.q.size.Limit.IsSet() {
 		return t.err
 	}
-	return t.storeByteCount(t.q.size.Limit, layout.ByteCount{Cursor: firstCountedRow})
+	return t.size.storeTotal(t.q.size.Limit, layout.ByteCount{Cursor: firstCountedRow})
 }
 
 // AdmitAtSizeLimit sets whether the record may add data although the limit has been reached. By

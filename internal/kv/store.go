@@ -19,8 +19,29 @@ import (
 	"repld/wal"
 )
 
-// Store is the open state of a group. Apply must be called from a single goroutine; all other
-// methods are safe for concurrent use.
+// Store is the open state of a group: a Pebble database, the buffer and caches in front of it, and
+// the log position that it reflects.
+//
+// # Writers
+//
+// Only [Store.Apply] changes rows, and it must be called from a single goroutine with committed
+// frames in log order. All other methods are safe for concurrent use.
+//
+// # Readers
+//
+// A [ReadView] reads the applied state, a [Snapshot] keeps one position for digests and exports,
+// and the [Evaluator] adds the records in flight. Each holds a reference while it uses Pebble, for
+// which [Store.Close] waits.
+//
+// # Durability
+//
+// An applied frame is visible at once and durable later. The log must keep everything after
+// [Store.DurablyApplied], and a restart replays it.
+//
+// # Failure
+//
+// A failed or stalled disk ends the store for good: [Options.OnFatal] is called once, and every
+// later call returns that error (R10).
 type Store struct {
 	o      Options
 	db     *pebble.DB

@@ -6,18 +6,39 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/largevalue"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
-// Txn evaluates one record. Its reads see the record's own effects, then those of the records in
-// flight, then the applied state. Errors are sticky: after a method fails, every later call returns
-// the same error and the record must be aborted. Arguments may alias slices that the Txn has
-// returned.
+// Txn evaluates one record: it reads the state as the record will find it, and collects the
+// record's effects. It writes nothing to the state. That happens when the record is applied, on the
+// active just as on a standby.
+//
+// # Lifetime
+//
+// [Evaluator.Begin] returns the evaluator's only Txn. The caller reads and changes rows, appends
+// [Txn.Effects] to the log and calls [Txn.Commit] with the record's LSN, or calls [Txn.Abort]. It
+// holds the sequencer lock throughout, so records are serializable in the order of the log.
+//
+// # Reads
+//
+// Reads see the record's own effects, then those of the records in flight, then the applied state,
+// all at the fixed time [Txn.Now]. A returned slice is valid until the next call, and may be passed
+// to that call.
+//
+// # Errors
+//
+// Errors are sticky: after a method fails, every later call returns the same error and Effects
+// returns nil, so no record is based on an incomplete read. A caller may therefore ignore the error
+// of a call that another one follows. After [Txn.BeginNonblocking] it must also check [Txn.Missed].
+//
+// # What a record maintains
+//
+// Callers deal in keys and the rows of collections. The Txn adds what follows from them to the same
+// record: key counts, expiry indexes, garbage marks and byte counts ([byteCounter]).
 type Txn struct {
-	q     *Sequencer
+	q     *Evaluator
 	now   time.Time
 	nowMs int64
 	open  bool
@@ -48,11 +69,11 @@ type Txn struct {
 
 	row     []byte // buffer for the key of a collection row
 	value   []byte // the value that Get returned last
-	readBuf []byte // see stateReader.latestMeta
+	readBuf []byte // for reads that must leave value as it is
 
 	rowValue []byte // the value that Row returned last
 	uploads  []*Upload
-	size     txnSize
+	size     byteCounter
 	work     txnWork
 
 	version    byte // the state version after the record; 0 before version 3
@@ -198,12 +219,20 @@ func (t *Txn) readEntry(row []byte) (Entry, bool, error) {
 	if e, present, known := t.findUnapplied(row, h); known {
 		return e, present, nil
 	}
-	e, present, err := t.readApplied(row, h, true)
+	present, _, known := t.q.metaCache.Get(h)
+	var e Entry
+	var err error
+	if present || !known { // job queue scripts read the same missing keys for every job
+		e, present, err = t.readApplied(row, &t.value, withValue)
+	}
+	if !known && err == nil {
+		t.q.metaCache.Update(h, present, e)
+	}
 	t.cost.add(row, e.Value)
 	return e, present, err
 }
 
-// peekEntry is like read, but may omit the value.
+// peekEntry is like readEntry, but may omit the value.
 func (t *Txn) peekEntry(row []byte) (Entry, bool, error) {
 	return t.peekEntryHashed(row, t.q.metaCache.Hash(row))
 }
@@ -219,53 +248,24 @@ func (t *Txn) peekEntryHashed(row []byte, h cache.Hash) (e Entry, present bool, 
 	if present, e.ExpireAt, known = t.q.metaCache.Get(h); known {
 		return e, present, nil
 	}
-	return t.readApplied(row, h, false)
+	if e, present, err = t.readApplied(row, &t.readBuf, withoutValue); err == nil {
+		t.q.metaCache.Update(h, present, e)
+	}
+	return e, present, err
 }
 
-// readApplied reads a meta row from the applied state. If value is true, it copies the value into a
-// buffer that is valid until the next such read.
-func (t *Txn) readApplied(row []byte, h cache.Hash, value bool) (Entry, bool, error) {
+// readApplied reads a meta row from the applied state.
+func (t *Txn) readApplied(row []byte, buf *[]byte, part lookupPart) (Entry, bool, error) {
 	if err := t.q.s.acquire(); err != nil {
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.refs.release()
 	in, key := layout.SplitKeyRow(row)
-	if !value {
-		if e, known := t.q.s.readCache.Get(in, key, t.readBuf[:0]); known {
-			t.readBuf, e.Value = e.Value, nil // clients often read a key before they replace it
-			return e, true, nil
-		}
-	} else {
-		if e, known := t.q.s.readCache.Get(in, key, t.value[:0]); known {
-			t.value = e.Value
-			e.Value = slices.Clip(e.Value)
-			return e, true, nil
-		}
-		if present, _, known := t.q.metaCache.Get(h); known && !present {
-			// Job queue scripts read the same missing keys for every job.
-			return Entry{}, false, nil
-		}
-	}
-	version := t.q.s.readCache.Version()
-	e, closer, err := t.q.reader.latestMeta(row, &t.readBuf)
+	e, present, err := t.q.reader.lookup(in, key, buf, part)
 	if err != nil {
 		return Entry{}, false, t.failRead(err)
 	}
-	t.q.metaCache.Update(h, closer != nil, e)
-	if closer == nil {
-		return Entry{}, false, nil
-	}
-	if value {
-		t.value = largevalue.Append(t.value[:0], e.Value)
-		e.Value = slices.Clip(t.value)
-		t.q.s.readCache.Put(in, key, e, version)
-	} else {
-		e.Value = nil
-	}
-	if err := closeRead(closer); err != nil {
-		return Entry{}, false, t.fail(err)
-	}
-	return e, true, nil
+	return e, present, nil
 }
 
 // fail makes err sticky, so that a record based on incomplete reads never reaches the log.
@@ -344,7 +344,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys
 	}
-	t.commitSize()
+	t.size.commit()
 	t.commitWork()
 	t.notifyTouched()
 	t.payload.Buf = nil

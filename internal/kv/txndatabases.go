@@ -144,7 +144,7 @@ func (t *Txn) MoveToDB(key []byte, db int) error {
 
 // Exists reports whether key exists in db after the record that is being committed. It is meant to
 // be called from the OnTouch hook.
-func (q *Sequencer) Exists(db int, key []byte) bool {
+func (q *Evaluator) Exists(db int, key []byte) bool {
 	t := &q.txn
 	e, present, err := t.peekEntry(layout.AppendKeyRow(nil, t.mapping[db], key))
 	return err != nil || present && !e.Expired(t.nowMs)
@@ -201,7 +201,7 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 }
 
 // abandonedKeyspace returns a keyspace that still has keys but belongs to no database.
-func (q *Sequencer) abandonedKeyspace() (layout.KeyspaceID, bool) {
+func (q *Evaluator) abandonedKeyspace() (layout.KeyspaceID, bool) {
 	for s, n := range q.keys {
 		if n > 0 && q.mapping.Database(layout.KeyspaceID(s)) < 0 {
 			return layout.KeyspaceID(s), true
@@ -210,8 +210,8 @@ func (q *Sequencer) abandonedKeyspace() (layout.KeyspaceID, bool) {
 	return 0, false
 }
 
-// MayHaveAbandoned reports whether Abandoned may return any rows.
-func (q *Sequencer) MayHaveAbandoned() bool {
+// MayHaveAbandoned reports whether AbandonedKeyRows may return any rows.
+func (q *Evaluator) MayHaveAbandoned() bool {
 	_, ok := q.abandonedKeyspace()
 	return ok
 }
@@ -219,7 +219,7 @@ func (q *Sequencer) MayHaveAbandoned() bool {
 // AbandonedKeyRows returns up to limit applied meta rows from a keyspace that no longer belongs to
 // a database. It skips rows that a record in flight has changed. Use DropAbandonedKey to delete
 // them.
-func (q *Sequencer) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err error) {
+func (q *Evaluator) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err error) {
 	c := &q.work.abandoned
 	s, ok := q.abandonedKeyspace()
 	if c.forget(); !ok || q.overlay.cleared != 0 {
@@ -240,7 +240,8 @@ func (q *Sequencer) AbandonedKeyRows(_ time.Time, limit int) (rows [][]byte, err
 	return rows, nil
 }
 
-// DropAbandonedKey deletes a row returned by Abandoned, and reports whether it still existed.
+// DropAbandonedKey deletes a row returned by AbandonedKeyRows, and reports whether it still
+// existed.
 func (t *Txn) DropAbandonedKey(row []byte) (bool, error) {
 	s, _ := layout.SplitKeyRow(row)
 	if t.mapping.Database(s) >= 0 {

@@ -223,7 +223,8 @@ func (t *Txn) Rename(from, to []byte) error {
 	return t.deleteMetaRow(t.metaRow(from), e)
 }
 
-// MarkGarbage marks the rows of an unreferenced collection as garbage. Sweep removes them later.
+// MarkGarbage marks the rows of an unreferenced collection as garbage, for
+// [Txn.SweepGarbage].
 func (t *Txn) MarkGarbage(id ID) error {
 	if id == 0 {
 		return nil
@@ -252,12 +253,12 @@ func (t *Txn) AdoptRows(id ID) error {
 	return err
 }
 
-// maxSweepPointDeletes is the most rows that Sweep deletes individually. Only larger collections
-// use a range deletion, because each one forces the next reader to sort all range deletions of the
-// memtable again.
+// maxSweepPointDeletes is the most rows that SweepGarbage deletes individually. Only larger
+// collections use a range deletion, because each one forces the next reader to sort all range
+// deletions of the memtable again.
 const maxSweepPointDeletes = 1000
 
-// SweepGarbage removes the rows of a collection that Garbage has returned. Consumer groups of a
+// SweepGarbage removes the rows of a collection that GarbageIDs has returned. Consumer groups of a
 // stream have rows of their own, which become garbage in turn.
 func (t *Txn) SweepGarbage(id ID) (bool, error) {
 	if err := t.requireFormatV2(); err != nil {

@@ -17,10 +17,10 @@ func TestUploadInterrupted(t *testing.T) {
 		"flush": func(l *uploadFixture, _ *Upload) { l.record((*Txn).Clear) },
 		"role away and back": func(l *uploadFixture, _ *Upload) {
 			l.apply()
-			l.q = l.s.NewSequencer()
+			l.q = l.s.NewEvaluator()
 			l.sweep()
 		},
-		"failover that loses the parts": func(l *uploadFixture, _ *Upload) { l.log.recs, l.q = nil, l.s.NewSequencer() },
+		"failover that loses the parts": func(l *uploadFixture, _ *Upload) { l.log.recs, l.q = nil, l.s.NewEvaluator() },
 		"refused record": func(l *uploadFixture, u *Upload) {
 			x := l.q.Begin(t0)
 			defer x.Abort()
@@ -32,7 +32,7 @@ func TestUploadInterrupted(t *testing.T) {
 			l.apply()
 			l.verify()
 			l.s = openTest(l.t, Options{FS: l.fs, MemTableBytes: 8 << 20})
-			l.q = l.s.NewSequencer()
+			l.q = l.s.NewEvaluator()
 			l.checkValue("k", []byte("old"), 0)
 		},
 	} {

@@ -3,17 +3,17 @@ package kv
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"repld/internal/kv/layout"
+	"repld/internal/kv/verify"
 	"repld/wal"
 )
 
@@ -30,6 +30,9 @@ type VerifyReport struct {
 	// Up to maxProblems file problems, then each Inconsistency.
 	Problems []string `json:"problems,omitempty"`
 }
+
+// Inconsistency is a key whose rows contradict each other, or rows that belong to no key.
+type Inconsistency = verify.Inconsistency
 
 // maxProblems limits the size of the report for a badly damaged state.
 const maxProblems = 20
@@ -76,26 +79,16 @@ func verifyDir(ctx context.Context, fs vfs.FS, dir string, checked func(file str
 }
 
 type verifier struct {
-	ctx      context.Context
-	fs       vfs.FS
-	dir      string
-	db       *pebble.DB
-	checked  func(file string) bool // may be nil
-	progress func(done, total int64)
-	report   VerifyReport
-	keys     [layout.Keyspaces]int64
-	done     int64
-	total    int64
-	keysSum  uint64 // sum of expiryHash over the keys
-	indexSum uint64 // sum of expiryHash over the expiry index
-	indexed  int64
-	ids      int64  // number of stored results
-	idRows   int64  // number of rows in the result expiry index
-	idSum    uint64 // sum of expiryHash over the results
-	idIndex  uint64 // sum of expiryHash over the result expiry index
+	ctx         context.Context
+	fs          vfs.FS
+	dir         string
+	db          *pebble.DB
+	checked     func(file string) bool // may be nil
+	progress    func(done, total int64)
+	report      VerifyReport
+	done, total int64
 
 	inconsistent []Inconsistency
-	fields       fieldTTLChecker
 }
 
 func (v *verifier) reportProblem(format string, args ...any) {
@@ -176,23 +169,6 @@ func (v *verifier) listTables() ([]tableFile, error) {
 	return list, nil
 }
 
-// checkTable verifies every block of a file, including blocks that no read would touch.
-func (v *verifier) checkTable(name string) error {
-	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name), vfs.SequentialReadsOption)
-	if err != nil {
-		return err
-	}
-	readable, err := sstable.NewSimpleReadable(f)
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	r, err := sstable.NewReader(v.ctx, readable, readerOptions(v.fs, v.dir))
-	if err != nil {
-		return errors.Join(err, readable.Close())
-	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
-}
-
 // readerOptions returns the options for reading the state's tables.
 func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 	o := Options{FS: fs, Dir: dir}
@@ -202,6 +178,32 @@ func readerOptions(fs vfs.FS, dir string) sstable.ReaderOptions {
 	return p.MakeReaderOptions()
 }
 
+// checkNonTableFiles checks the files other than tables.
+func (v *verifier) checkNonTableFiles() error {
+	names, err := v.fs.List(v.dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", v.dir, err)
+	}
+	for _, n := range names {
+		if verify.IsAuxiliaryFile(n) && n != "LOCK" {
+			v.report.Ignored = append(v.report.Ignored, n)
+		}
+	}
+	slices.Sort(v.report.Ignored)
+	name, err := atomicfs.ReadMarker(v.fs, v.dir, "manifest")
+	if err != nil {
+		return fmt.Errorf("find the MANIFEST of %s: %w", v.dir, err)
+	}
+	if err := verify.Manifest(v.fs, v.fs.PathJoin(v.dir, name)); err != nil {
+		v.reportProblem("file %s: %v", name, err)
+	}
+	return nil
+}
+
+func (v *verifier) checkTable(name string) error {
+	return verify.Table(v.ctx, v.fs, v.fs.PathJoin(v.dir, name), readerOptions(v.fs, v.dir))
+}
+
 // checkRows reads and checks every row through the normal read path.
 func (v *verifier) checkRows() error {
 	sys, err := readSystemState(v.db)
@@ -209,15 +211,16 @@ func (v *verifier) checkRows() error {
 		v.reportProblem("system rows: %v", err)
 	}
 	v.report.Position = sys.pos
-	checker, err := newRowChecker(v.db)
+	keys, err := newKeyChecker(v.db)
 	if err != nil {
 		v.reportProblem("%v", err)
 	}
-	d := newDigester(v.ctx, 0, nil)
+	indexes, d := verify.IndexChecker{Report: v.reportProblem}, newDigester(v.ctx, 0, nil)
 	err = walkRows(v.db, func(key, value []byte) error {
-		v.checkRow(key, value)
-		return cmp.Or(checker.add(key, value), d.add(key, value))
+		indexes.Add(key, value)
+		return cmp.Or(keys.Add(key, value), d.add(key, value))
 	})
+	v.report.Keys, v.report.Expiring = indexes.Keys, indexes.Expiring
 	if ctxErr := v.ctx.Err(); ctxErr != nil {
 		return ctxErr
 	}
@@ -227,73 +230,30 @@ func (v *verifier) checkRows() error {
 		return nil // the checks below would only report the same damage
 	}
 	v.report.Digest = d.sum(sys.pos)
-	for s, n := range v.keys {
-		if sys.keys[s] != n {
-			v.reportProblem("number of keys: row %q says %d, counted %d", layout.CountRowOf(layout.KeyspaceID(s)), sys.keys[s], n)
-		}
-	}
-	if v.indexed != v.report.Expiring || v.indexSum != v.keysSum {
-		v.reportProblem("expiry index does not match the keys: %d index rows, %d keys with a TTL", v.indexed, v.report.Expiring)
-	}
-	v.inconsistent = checker.end()
-	if problem := v.fields.problem(); problem != "" {
-		v.reportProblem("%s", problem)
-	}
-	if v.ids != v.idRows || v.idSum != v.idIndex {
-		v.reportProblem("expiry index of idempotent writes does not match their results: %d index rows, %d results", v.idRows, v.ids)
-	}
+	indexes.End(sys.keys)
+	v.inconsistent = keys.End()
 	return nil
 }
 
-func (v *verifier) checkRow(key, value []byte) {
-	switch layout.RowClass(key[0]) {
-	case layout.RowSystem:
-		if s := string(key); s != layout.PositionRow && s != layout.MappingRow && s != layout.NextIDRow && (!strings.HasPrefix(s, layout.CountRow) || len(s) > len(layout.CountRow)+1) {
-			v.reportProblem("unknown system row %q", key)
-		}
-	case layout.RowKey, layout.RowOtherKey:
-		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
-			v.reportProblem("row %q: %v", key, err)
-			return
-		}
-		e, _ := layout.DecodeMeta(value) // validated above
-		s, _ := layout.SplitKeyRow(key)
-		v.keys[s]++
-		v.report.Keys++
-		if e.ExpireAt != 0 {
-			v.report.Expiring++
-			v.keysSum += expiryHash(e.ExpireAt, key)
-		}
-		v.fields.addMeta(key, e)
-	case layout.RowExpiry, layout.RowOtherExpiry:
-		if err := (layout.Operation{Kind: layout.KindSet, Key: key, Value: value}).CheckV2(); err != nil {
-			v.reportProblem("row %q: %v", key, err)
-			return
-		}
-		at, name := layout.SplitExpiryRow(key)
-		v.indexed++
-		v.indexSum += expiryHash(at, layout.MetaRowForExpiry(layout.RowClass(key[0]), name))
-	case layout.RowResult, layout.RowResultExpiry:
-		v.checkResultRow(key, value)
-	case layout.RowCollection, layout.RowGarbage, layout.RowScript, layout.RowFieldExpiry:
-		op := layout.Operation{Kind: layout.KindSet, Key: key, Value: value}
-		if err := op.CheckV2(); err != nil {
-			v.reportProblem("row %q: %v", key, err)
-		} else if layout.RowClass(key[0]) == layout.RowFieldExpiry {
-			v.fields.addIndexRow(key)
-		}
-	default:
-		v.reportProblem("row %q of unknown class", key)
+// newKeyChecker returns a checker for a state that does not change. It is usable even with an
+// error.
+func newKeyChecker(r pebble.Reader) (*verify.KeyChecker, error) {
+	rows := fixedRows{r}
+	sys, sysErr := readSystemState(r)
+	state := verify.State{Rows: rows, Keys: sys.keys, Mapping: sys.mapping}
+	size, sizeErr := readSizeStatus(rows.Get)
+	if size.Limit.IsSet() {
+		state.Bytes = &size.ByteCount
 	}
+	c, err := verify.NewKeyChecker(state)
+	return c, cmp.Or(sysErr, sizeErr, err)
 }
 
-// expiryHash hashes an (expiry, key) pair. Sums of these hashes compare two sets of pairs
-// regardless of their order.
-func expiryHash(expireAt int64, key []byte) uint64 {
-	d := xxhash.New()
-	var b [8]byte
-	binary.BigEndian.PutUint64(b[:], uint64(expireAt))
-	_, _ = d.Write(b[:])
-	_, _ = d.Write(key)
-	return d.Sum64()
+// fixedRows implements [verify.Rows].
+type fixedRows struct{ r pebble.Reader }
+
+func (f fixedRows) Get(row []byte) ([]byte, bool, error) { return pebbleRow(f.r, row, nil) }
+
+func (f fixedRows) Walk(class layout.RowClass, fn func(row, value []byte) error) error {
+	return walkBounded(f.r, &pebble.IterOptions{LowerBound: []byte{byte(class)}, UpperBound: []byte{byte(class) + 1}}, fn)
 }

@@ -31,7 +31,7 @@ func stateVersion(v2 bool, stored byte) byte {
 
 // RaiseFormatWhen sets the version of a new cluster, which needs no separate record. While the
 // state is below version 3, a record raises it to what allowed returns, unless that is 0.
-func (q *Sequencer) RaiseFormatWhen(allowed func() (version int)) { q.mayRaise = allowed }
+func (q *Evaluator) RaiseFormatWhen(allowed func() (version int)) { q.mayRaise = allowed }
 
 func (t *Txn) beginFormat() {
 	if t.version = t.q.version; t.version == 0 && t.q.mayRaise != nil {

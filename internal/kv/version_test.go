@@ -26,7 +26,7 @@ func TestRaiseFormatWithFirstWrite(t *testing.T) {
 	l.verify()
 
 	s := openTest(t, Options{FS: l.fs})
-	x = s.NewSequencer().Begin(t0)
+	x = s.NewEvaluator().Begin(t0)
 	defer x.Abort()
 	if err := x.RaiseFormat(); s.FormatVersion() != LatestVersion || err != nil || x.Effects() != nil {
 		t.Fatalf("version %d; raising it again writes % x, %v", s.FormatVersion(), x.Effects(), err)

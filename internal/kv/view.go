@@ -2,13 +2,8 @@ package kv
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"repld/internal/base/largevalue"
 	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/layout"
 )
@@ -66,8 +61,8 @@ func (v *ReadView) selectedKeyspace() (layout.KeyspaceID, error) {
 	return v.mapping[v.db], nil
 }
 
-// mappingChanged reports whether the database mapping has changed since locate. If so, the read
-// must be retried.
+// mappingChanged reports whether the database mapping has changed since selectedKeyspace. If so,
+// the read must be retried.
 func (v *ReadView) mappingChanged() bool { return v.snap == nil && v.s.mapping.Load() != v.mapping }
 
 // Pin takes a Pebble snapshot, so that all later reads see the same state. Commands that read
@@ -116,136 +111,30 @@ func (v *ReadView) Get(key []byte) (Entry, bool, error) {
 }
 
 // Lookup implements View.
-func (v *ReadView) Lookup(key []byte) (Entry, bool, error) {
-	if at := v.s.mapping.Load(); at != nil && v.err == nil && v.snap == nil {
-		if e, known := v.s.readCache.Get(at[v.db], key, v.value[:0]); known && v.s.mapping.Load() == at {
-			return v.unlessExpired(key, e)
-		}
-	}
-	return v.lookupUncached(key)
-}
-
-// lookupUncached implements Lookup after a cache miss.
-func (v *ReadView) lookupUncached(key []byte) (Entry, bool, error) {
-	in, err := v.selectedKeyspace()
-	switch {
-	case err != nil:
-		return Entry{}, false, err
-	case v.snap != nil:
-		return v.get(in, key)
-	}
-	version := v.s.readCache.Version()
-	e, ok, err := v.get(in, key)
-	if v.mappingChanged() {
-		return v.lookupUncached(key)
-	}
-	if ok && err == nil {
-		v.s.readCache.Put(in, key, e, version)
-	}
-	return e, ok, err
-}
-
-// get reads a key without using the read cache.
-func (v *ReadView) get(in layout.KeyspaceID, key []byte) (Entry, bool, error) {
-	e, closer, err := v.readMeta(in, key)
-	if closer == nil {
-		return Entry{}, false, err
-	}
-	// The value may already be in this buffer, after its header.
-	e.Value = largevalue.Append(v.value[:0], e.Value)
-	if err := closeRead(closer); err != nil {
-		return Entry{}, false, err
-	}
-	return v.unlessExpired(key, e)
-}
-
-// unlessExpired returns e unless it has expired. e.Value must point into the view's buffer.
-func (v *ReadView) unlessExpired(key []byte, e Entry) (Entry, bool, error) {
-	v.value = e.Value
-	if v.renewals.expired(key, &e, v.nowMs) {
-		return Entry{}, false, nil
-	}
-	e.Value = e.Value[:len(e.Value):len(e.Value)]
-	return e, true, nil
-}
+func (v *ReadView) Lookup(key []byte) (Entry, bool, error) { return v.lookupLive(key, withValue) }
 
 // Exists implements View.
 func (v *ReadView) Exists(key []byte) (bool, error) {
-	in, err := v.selectedKeyspace()
-	if err != nil {
-		return false, err
-	}
-	e, closer, err := v.readMeta(in, key)
-	if closer != nil {
-		err = closeRead(closer)
-	}
-	if err == nil && v.mappingChanged() {
-		return v.Exists(key)
-	}
-	return closer != nil && !v.renewals.expired(key, &e, v.nowMs), err
+	_, ok, err := v.lookupLive(key, withoutValue)
+	return ok, err
 }
 
-// readMeta reads the meta row of key. The closer is nil if there is no entry; otherwise the entry
-// is valid until it is closed.
-func (v *ReadView) readMeta(in layout.KeyspaceID, key []byte) (Entry, io.Closer, error) {
-	v.key = layout.AppendKeyRow(v.key[:0], in, key)
-	if v.snap == nil {
-		return v.latestMeta(v.key, &v.value)
-	}
-	return getMeta(&v.stateReader, v.key)
-}
-
-// latestMeta is like getMeta, but checks the write buffer first. The entry may then point into
-// *buf.
-func (r *stateReader) latestMeta(row []byte, buf *[]byte) (Entry, io.Closer, error) {
-	value, present, known := r.s.buffer.get(row, (*buf)[:0])
-	if *buf = value; !known {
-		if r.s.keyFilter.DefinitelyAbsent(row) {
-			return Entry{}, nil, nil
+// lookupLive returns the entry of a key in the selected database, unless it has expired.
+func (v *ReadView) lookupLive(key []byte, part lookupPart) (Entry, bool, error) {
+	for {
+		in, err := v.selectedKeyspace()
+		if err != nil {
+			return Entry{}, false, err
 		}
-		e, closer, err := getMeta(r, row)
-		if closer == nil && err == nil {
-			r.s.recordFalsePositive()
+		e, ok, err := v.lookup(in, key, &v.value, part)
+		switch {
+		case err == nil && v.mappingChanged():
+		case !ok || v.renewals.expired(key, &e, v.nowMs):
+			return Entry{}, false, err
+		default:
+			return e, true, nil
 		}
-		return e, closer, err
 	}
-	if !present {
-		return Entry{}, nil, nil
-	}
-	e, err := layout.DecodeMeta(value)
-	if err != nil {
-		return Entry{}, nil, fmt.Errorf("read key %q: %w", row[1:], err)
-	}
-	return e, nopCloser{}, nil
-}
-
-// nopCloser is an io.Closer that does nothing.
-type nopCloser struct{}
-
-// Close implements io.Closer.
-func (nopCloser) Close() error { return nil }
-
-// getMeta reads a meta row; the closer is nil when there is none.
-func getMeta(r pointReader, row []byte) (Entry, io.Closer, error) {
-	b, closer, err := r.Get(row)
-	if err != nil {
-		if errors.Is(err, pebble.ErrNotFound) {
-			return Entry{}, nil, nil
-		}
-		return Entry{}, nil, readError("read key", err)
-	}
-	e, err := layout.DecodeMeta(b)
-	if err != nil {
-		return Entry{}, nil, errors.Join(fmt.Errorf("read key %q: %w", row[1:], err), closer.Close())
-	}
-	return e, closer, nil
-}
-
-func closeRead(c io.Closer) error {
-	if err := c.Close(); err != nil {
-		return readError("read key", err)
-	}
-	return nil
 }
 
 // Len implements View.

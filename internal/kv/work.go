@@ -6,8 +6,8 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// Work is a kind of data that the active removes in the background. For each, the Sequencer has a
-// method that finds the next items. It returns the same items again until [Sequencer.Advance] is
+// Work is a kind of data that the active removes in the background. For each, the Evaluator has a
+// method that finds the next items. It returns the same items again until [Evaluator.Advance] is
 // called, so a record that is restarted or refused loses none.
 type Work uint8
 
@@ -20,9 +20,9 @@ const (
 	WorkGarbage               // GarbageIDs
 )
 
-// sequencerWork is the position of each kind of Work. It is not stored: a new active starts at the
+// evaluatorWork is the position of each kind of Work. It is not stored: a new active starts at the
 // first row.
-type sequencerWork struct {
+type evaluatorWork struct {
 	keys, otherKeys, fields, results expiryIndex
 
 	keyOrder  [2]*rowCursor // keys and otherKeys, in the order of the last scan
@@ -31,7 +31,7 @@ type sequencerWork struct {
 	added     [WorkGarbage + 1]uint64
 }
 
-func (w *sequencerWork) init(mayHaveGarbage bool) {
+func (w *evaluatorWork) init(mayHaveGarbage bool) {
 	w.keys.init(layout.RowExpiry)
 	w.otherKeys.init(layout.RowOtherExpiry)
 	w.fields.init(layout.RowFieldExpiry)
@@ -43,7 +43,7 @@ func (w *sequencerWork) init(mayHaveGarbage bool) {
 }
 
 // cursors returns the cursors of a kind, in the order of their items.
-func (w *sequencerWork) cursors(kind Work) []*rowCursor {
+func (w *evaluatorWork) cursors(kind Work) []*rowCursor {
 	switch kind {
 	case WorkKeys:
 		return w.keyOrder[:]
@@ -59,7 +59,7 @@ func (w *sequencerWork) cursors(kind Work) []*rowCursor {
 }
 
 // Advance moves past the first n items that were last found. Their record must be in the log.
-func (q *Sequencer) Advance(kind Work, n int) {
+func (q *Evaluator) Advance(kind Work, n int) {
 	if kind == WorkGarbage {
 		q.work.garbage.advance(n)
 	}
@@ -69,7 +69,7 @@ func (q *Sequencer) Advance(kind Work, n int) {
 }
 
 // Skip sets aside item i of those that were last found, until Retry is called.
-func (q *Sequencer) Skip(kind Work, i int) {
+func (q *Evaluator) Skip(kind Work, i int) {
 	if kind == WorkGarbage {
 		q.work.garbage.skip(i)
 	}
@@ -83,7 +83,7 @@ func (q *Sequencer) Skip(kind Work, i int) {
 }
 
 // Retry undoes all calls of Skip.
-func (q *Sequencer) Retry(kind Work) {
+func (q *Evaluator) Retry(kind Work) {
 	if kind == WorkGarbage {
 		q.work.garbage.retry()
 	}
@@ -105,7 +105,7 @@ type Backlog struct {
 }
 
 // Backlog reads no rows.
-func (q *Sequencer) Backlog(kind Work) Backlog {
+func (q *Evaluator) Backlog(kind Work) Backlog {
 	w := &q.work
 	b := Backlog{Pending: true, Added: w.added[kind]}
 	switch kind {
@@ -173,7 +173,7 @@ type rowCursor struct {
 
 // scan returns the rows that take accepts, from the cursor on. It ends after limit rows, at the
 // first row at or after stop, or at to, which bounds the search for that row.
-func (c *rowCursor) scan(q *Sequencer, stop, to []byte, limit int, take func(row []byte) bool) ([]string, error) {
+func (c *rowCursor) scan(q *Evaluator, stop, to []byte, limit int, take func(row []byte) bool) ([]string, error) {
 	if err := q.s.acquire(); err != nil {
 		return nil, err
 	}

@@ -31,16 +31,16 @@ func TestWorkResumesAtRow(t *testing.T) {
 	for name, c := range map[string]struct {
 		work   Work
 		create func(x *Txn, name []byte) error
-		find   func(*Sequencer, time.Time, int) ([][]byte, error)
+		find   func(*Evaluator, time.Time, int) ([][]byte, error)
 		remove func(*Txn, []byte) (bool, error)
 	}{
-		"keys": {WorkKeys, func(x *Txn, key []byte) error { return x.Set(key, nil, at) }, (*Sequencer).ExpiredKeyRows, (*Txn).DeleteExpired},
+		"keys": {WorkKeys, func(x *Txn, key []byte) error { return x.Set(key, nil, at) }, (*Evaluator).ExpiredKeyRows, (*Txn).DeleteExpired},
 		"keys of two databases": {WorkKeys, func(x *Txn, key []byte) error {
 			x.SelectDB(int(key[len(key)-1] % 2))
 			return x.Set(key, nil, at)
-		}, (*Sequencer).ExpiredKeyRows, (*Txn).DeleteExpired},
-		"results":   {WorkResults, func(x *Txn, id []byte) error { return x.PutIdempotentResult(id, Result{ExpireAt: at}) }, (*Sequencer).ExpiredResults, (*Txn).DropExpiredResult},
-		"abandoned": {WorkAbandoned, func(x *Txn, key []byte) error { return x.Set(key, nil, 0) }, (*Sequencer).AbandonedKeyRows, (*Txn).DropAbandonedKey},
+		}, (*Evaluator).ExpiredKeyRows, (*Txn).DeleteExpired},
+		"results":   {WorkResults, func(x *Txn, id []byte) error { return x.PutIdempotentResult(id, Result{ExpireAt: at}) }, (*Evaluator).ExpiredResults, (*Txn).DropExpiredResult},
+		"abandoned": {WorkAbandoned, func(x *Txn, key []byte) error { return x.Set(key, nil, 0) }, (*Evaluator).AbandonedKeyRows, (*Txn).DropAbandonedKey},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newSizeFixture(t)
@@ -162,7 +162,7 @@ func TestGarbageQueue(t *testing.T) {
 	f.q.Retry(WorkGarbage)
 	expect(0, 1, 2, 4)
 
-	f.q = f.s.NewSequencer()
+	f.q = f.s.NewEvaluator()
 	remove("6")
 	f.apply()
 	expect(0, 6, 1, 2, 4)
@@ -177,7 +177,7 @@ func TestGarbageQueue(t *testing.T) {
 func TestSweepRestarts(t *testing.T) {
 	const collections = 500
 	s := openTest(t, Options{CacheBytes: 64 << 20})
-	f := &uploadFixture{t: t, s: s, q: s.NewSequencer(), log: frameBuilder{t: t}}
+	f := &uploadFixture{t: t, s: s, q: s.NewEvaluator(), log: frameBuilder{t: t}}
 	value := make([]byte, 20_000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
 	f.record(func(x *Txn) (err error) {
@@ -192,7 +192,7 @@ func TestSweepRestarts(t *testing.T) {
 	if err := errors.Join(s.Flush(), s.Warm()); err != nil {
 		t.Fatal(err)
 	}
-	q := s.NewSequencer()
+	q := s.NewEvaluator()
 	ids, err := q.GarbageIDs(t0, collections)
 	if err != nil || len(ids) != collections {
 		t.Fatal(len(ids), err)

@@ -38,7 +38,7 @@ const (
 	pieceLen = 64 << 10
 )
 
-// Approximate sizes in bytes, for Alloc.
+// Approximate sizes in bytes, for ChargeBytes.
 const (
 	valueBytes  = 24
 	entryBytes  = 60
@@ -57,7 +57,7 @@ func (t *Thread) AbortIfCanceled() {
 	}
 }
 
-// ChargeSteps accounts for steps of work, and calls Poll when enough have accumulated.
+// ChargeSteps accounts for steps of work, and checks the limits when enough have accumulated.
 func (t *Thread) ChargeSteps(steps int) {
 	if t.steps += steps; t.steps > pollSteps {
 		t.AbortIfCanceled()

@@ -47,7 +47,7 @@ func newModel(t *testing.T) *model {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	g := &model{t: t, state: &memorySequence{seq: store.NewSequencer()}}
+	g := &model{t: t, state: &memorySequence{seq: store.NewEvaluator()}}
 	g.a, g.b = g.newNode("shop"), g.newNode("shop")
 	g.promote(g.a)
 	return g

@@ -18,7 +18,7 @@ import (
 // memorySequence evaluates records on a state in memory, where they stay in flight.
 type memorySequence struct {
 	backend.Sequence
-	seq *kv.Sequencer
+	seq *kv.Evaluator
 	lsn wal.LSN
 
 	diskFull bool // only records that free space are accepted
@@ -48,7 +48,7 @@ func TestUndoKeepsClientData(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer store.Close()
-		m := &memorySequence{seq: store.NewSequencer()}
+		m := &memorySequence{seq: store.NewEvaluator()}
 		i := New(Options{BlockClients: func(error) {}, Logger: slog.New(slog.DiscardHandler),
 			Submit: func(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) { done(0, fn(m)) }}).nextTerm()
 		record := func(fn func(*kv.Txn) error) {

@@ -12,7 +12,7 @@ import (
 )
 
 func (m *member) backlog(work kv.Work) (b kv.Backlog) {
-	m.group.Seq.Inspect(func(q *kv.Sequencer) { b = q.Backlog(work) })
+	m.group.Seq.Inspect(func(q *kv.Evaluator) { b = q.Backlog(work) })
 	return b
 }
 
@@ -64,7 +64,7 @@ func testRemovalSkipsFailingItem(t *testing.T) {
 	for _, key := range []string{"a", "broken", "c"} {
 		client.require("+OK", "SET %s v EXAT 9000000000", key)
 	}
-	removal := writes.Removal[[]byte]{Work: kv.WorkKeys, Find: (*kv.Sequencer).ExpiredKeyRows}
+	removal := writes.Removal[[]byte]{Work: kv.WorkKeys, Find: (*kv.Evaluator).ExpiredKeyRows}
 	removal.Remove = func(x *kv.Txn, row []byte, _ int) (int, error) {
 		if _, key := x.KeyOf(row); string(key) == "broken" {
 			return 0, kv.ErrCorrupt

@@ -16,14 +16,14 @@ import (
 	"repld/replicate"
 )
 
-// The first peer protocol versions that support forward.Epochs and forward.Outcomes.
+// The first peer protocol versions that support forward.VersionEpochs and forward.VersionOutcomes.
 const (
 	epochsSince   = 3
 	outcomesSince = 4
 )
 
-// maxOldLinks limits the links to an active that predates forward.Outcomes. Such an active accepts
-// 256 streams per peer, and replication and elections need some of them.
+// maxOldLinks limits the links to an active that predates forward.VersionOutcomes. Such an active
+// accepts 256 streams per peer, and replication and elections need some of them.
 const maxOldLinks = 240
 
 // linkVersion returns the forwarding version to use with a peer of the given protocol version.

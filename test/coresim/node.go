@@ -114,7 +114,7 @@ func (d *disk) flush(s *Sim, applied wal.Position) {
 	d.state = d.log.endOf(from + s.rng.IntN(to-from+1))
 }
 
-// start recovers the disk and begins as a standby (node.Open, node.Run).
+// start recovers the disk and begins as a standby as a node does.
 func (n *node) start() {
 	s, d := n.s, n.disk
 	if n.proc != nil || n.removed || s.check.Err() != nil {

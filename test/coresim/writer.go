@@ -256,7 +256,7 @@ func (q *sequencer) finish(p *proc, lsn wal.LSN) {
 	}
 }
 
-// openClients models host.OpenClients.
+// openClients models [failover.Host.OpenClients].
 func (p *proc) openClients(e wal.Epoch) {
 	if p.writer == nil || p.fence.Epoch() != e || p.fence.Holder() != p.n.name {
 		return

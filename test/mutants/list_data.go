@@ -17,7 +17,7 @@ var dataMutants = []Mutant{
 	{Name: "short-walk-succeeds", Rule: "R12", Critical: false, File: "internal/collection/walkcount.go",
 		Find:    "c.left != 0",
 		Replace: "c.left < 0", Layers: layers(collectionTests.only("TestRepair$"))},
-	{Name: "bounds-not-verified", Rule: "R7", Critical: false, File: "internal/kv/verifyelements.go",
+	{Name: "bounds-not-verified", Rule: "R7", Critical: false, File: "internal/kv/verify/elements.go",
 		Find:    "\t\tc.outside++\n",
 		Replace: "", Layers: layers(collectionTests.only("TestRepair$"))},
 	{Name: "expiry-overtakes-evaluation", Rule: "R14", Critical: false, File: "internal/kv/expiryclock.go",

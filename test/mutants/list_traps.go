@@ -10,7 +10,7 @@ var trapMutants = []Mutant{
 	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/consumer_group.go",
 		Find:    "	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n",
 		Replace: "	if other, _ := s.Group(name[:min(1, len(name))]); other != nil {\n		id = other.id\n	}\n	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n", Layers: layers(collectionTests.only("TestGroupsAreIndependent"))},
-	{Name: "pending-not-recounted", Rule: "R7", Critical: false, File: "internal/kv/verify_consumer_groups.go",
+	{Name: "pending-not-recounted", Rule: "R7", Critical: false, File: "internal/kv/verify/consumer_groups.go",
 		Find:    "p.counters != 0 || ",
 		Replace: "", Layers: layers(collectionTests.only("TestVerifyRecountsPending"))},
 	{Name: "only-expired-events-published", Rule: "R12", Critical: false, File: "internal/redis/keyspace/watch.go",

@@ -17,7 +17,7 @@
 //
 // # What is checked
 //
-// A node.Observer in each process reports every commit, opening to clients and apply step to
+// A group.Observer in each process reports every commit, opening to clients and apply step to
 // package invariant before it takes effect. Clients report every ack. Epochs are sampled from
 // running nodes and compared after restarts. This checks R1, R2, R3, R5 and R7 continuously, R14 on
 // every read, R8 on every start, and R12 and R15 in the second phase. For R10, a process may exit

@@ -61,7 +61,7 @@ func (f *facts) fail(rule, format string, args ...any) {
 	f.check.Fail(rule, format, args...)
 }
 
-// probe is the node.Observer of one process. What a process does after its death does not count.
+// probe is the group.Observer of one process. What a process does after its death does not count.
 type probe struct {
 	last struct { // the last applied frame
 		hash wal.Hash
@@ -87,7 +87,7 @@ func (p *probe) markDead() {
 	p.rewindLocked()
 }
 
-// Committed implements node.Observer.
+// Committed implements group.Observer.
 func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -255,7 +255,7 @@ func recordHash(r wal.Record) uint64 {
 	return d.Sum64() | 1
 }
 
-// Opened implements node.Observer.
+// Opened implements group.Observer.
 func (p *probe) Opened(epoch wal.Epoch, log *wal.Log) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -266,7 +266,7 @@ func (p *probe) Opened(epoch wal.Epoch, log *wal.Log) {
 	p.check.Active(p.node, epoch, realLog{Log: log})
 }
 
-// Applied implements node.Observer.
+// Applied implements group.Observer.
 func (p *probe) Applied(from wal.Position, frames []*wal.Frame) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

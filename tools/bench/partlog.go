@@ -28,7 +28,7 @@ func smallFrames(o options) (part, error) {
 		return part{}, err
 	}
 	defer w.Close()
-	b := &builder{seq: store.NewSequencer(), writer: w, work: newGenerator(4, o.keys, o.value)}
+	b := &builder{seq: store.NewEvaluator(), writer: w, work: newGenerator(4, o.keys, o.value)}
 	for range 200 {
 		last, err := b.chunk(1)
 		if err != nil {
@@ -68,7 +68,7 @@ func buildLog(ctx context.Context, o options, records int) (perSecond float64, s
 		return 0, size, err
 	}
 	defer r.Close()
-	b := &builder{seq: store.NewSequencer(), writer: w, work: newGenerator(3, o.keys, o.value)}
+	b := &builder{seq: store.NewEvaluator(), writer: w, work: newGenerator(3, o.keys, o.value)}
 	start := time.Now()
 	for done := 0; done < records; done += chunk {
 		last, err := b.chunk(min(chunk, records-done))
@@ -86,7 +86,7 @@ func buildLog(ctx context.Context, o options, records int) (perSecond float64, s
 
 // builder evaluates SETs of random keys.
 type builder struct {
-	seq     *kv.Sequencer
+	seq     *kv.Evaluator
 	writer  *wal.Writer
 	work    *generator
 	effects float64 // bytes of all effects

@@ -5,7 +5,7 @@
 // groups and a peer receives their heartbeats together. Do not use them for slow work, because all
 // groups would do it at once.
 //
-// Alignment is process-wide, so the state is global. Until Align is called, each Ticker is an
+// Alignment is process-wide, so the state is global. Until [Enable] is called, each Ticker is an
 // independent time.Ticker.
 package aligntick
 
@@ -31,8 +31,8 @@ func Enable() { process.enable() }
 // the receiver is slow.
 func NewTicker(period time.Duration) Ticker { return process.newTicker(period) }
 
-// UntilNextTick returns the time until the next aligned tick of the given period, or 0 if Align has
-// not been called.
+// UntilNextTick returns the time until the next aligned tick of the given period, or 0 if [Enable]
+// has not been called.
 func UntilNextTick(period time.Duration) time.Duration { return process.untilNextTick(period) }
 
 type scheduler struct {

@@ -18,5 +18,6 @@
 //
 // # Assumptions
 //
-// The owner of an evicted connection promptly notices that it is closed, and calls Leave.
+// The owner of an evicted connection promptly notices that it is closed, and calls
+// [Limiter.Release].
 package connlimit

@@ -25,7 +25,7 @@ type Options struct {
 	// LoginTimeout is how long a connection may stay unauthenticated. With the default, 0, it stays
 	// until its slot is needed.
 	LoginTimeout time.Duration
-	// WaitWhenFull makes Enter wait instead of failing if no connection can be evicted. Set it if
+	// WaitWhenFull makes Admit wait instead of failing if no connection can be evicted. Set it if
 	// authenticated connections leave soon too.
 	WaitWhenFull bool
 	// Files is the descriptor budget shared with the other limiters of the process, and Reserved is
@@ -46,7 +46,7 @@ type Limiter struct {
 		sync.Mutex
 		max    int
 		inside map[net.Conn]*conn
-		left   chan struct{} // closed and replaced by each Leave
+		left   chan struct{} // closed and replaced by each Release
 		on     int           // number of evicted connections that have not left yet
 		hosts  map[string]*hostConns
 		// Hosts by their number of unauthenticated connections, in the order in which they reached
@@ -96,7 +96,7 @@ func (g *Limiter) SetMax(n int) {
 
 // Admit admits c as an unauthenticated connection. If the limiter is full, it evicts another
 // unauthenticated connection and waits until that has left or ctx is done. After a successful
-// Enter, the caller must call Leave.
+// Admit, the caller must call Release.
 //
 // evict is called if c is later evicted. It must interrupt the connection's user without blocking.
 // If it is nil, c.Close is used.

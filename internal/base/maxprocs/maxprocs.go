@@ -9,7 +9,7 @@
 // Go polls the network only every 10 ms while no processor is idle. If such work occupies all
 // processors, the node therefore adds one, and the kernel schedules its thread when input arrives.
 //
-// The setting is process-wide, so the state is global. Nothing changes until Limit is called.
+// The setting is process-wide, so the state is global. Nothing changes until [SetLimit] is called.
 package maxprocs
 
 import (
@@ -24,7 +24,7 @@ const linger = 5 * time.Millisecond
 
 var usage struct {
 	sync.Mutex
-	calm, all int // GOMAXPROCS normally and while busy; calm is 0 before Limit
+	calm, all int // GOMAXPROCS normally and while busy; calm is 0 before [SetLimit]
 	busy      int // busy periods in progress
 	later     *time.Timer
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // stateSequencer numbers this process's heartbeats in the order in which their state was read, so
-// that peers can identify the newest one (failover.Heartbeat.OlderThan).
+// that peers can identify the newest one ([failover.Beat.OlderThan]).
 type stateSequencer struct {
 	sync.Mutex
 	wall func() time.Time

@@ -112,8 +112,8 @@ func (v *Voter) UntilNextSilence() time.Duration {
 	return time.Duration(next)
 }
 
-// RenewLease reports whether the lease is valid. If it has lapsed only because of quiescing, Renew
-// first sends an extra heartbeat. If that gets no response, Renew wakes the group and waits for as
+// RenewLease reports whether the lease is valid. If it has lapsed only because of quiescing, it
+// first sends an extra heartbeat. If that gets no response, it wakes the group and waits for as
 // long as the lapse is still expected.
 func (v *Voter) RenewLease(l *Lease) bool {
 	if live := l.Live(); live || !v.LeaseLapseExpected() {

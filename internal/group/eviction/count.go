@@ -16,7 +16,7 @@ const (
 func (e *Evictor) countStep(ctx context.Context, scale int) (background.Progress, error) {
 	var size kv.SizeStatus
 	var added uint64
-	inspect := func(q *kv.Sequencer) { size, added = q.SizeStatus(), q.UncountedGrowth() }
+	inspect := func(q *kv.Evaluator) { size, added = q.SizeStatus(), q.UncountedGrowth() }
 	var counted int64
 	if e.o.Seq.Inspect(inspect); !size.Complete() {
 		rows := scale * rowsPerCount

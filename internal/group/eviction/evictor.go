@@ -160,7 +160,7 @@ func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bo
 // to next, or to the first evictable key before it.
 func (e *Evictor) evict(ctx context.Context, limit Limit, found []kv.EvictionCandidate, next kv.ExpiryCursor) error {
 	evictable, deleted := filter(limit), uint64(0)
-	err := e.o.Seq.Evict(ctx, e.o.Now(), func(q *kv.Sequencer, t *kv.Txn) error {
+	err := e.o.Seq.Evict(ctx, e.o.Now(), func(q *kv.Evaluator, t *kv.Txn) error {
 		size := q.SizeStatus()
 		// The keys of a flushed database are counted until they are removed.
 		if e.o.Suspended() || q.MayHaveAbandoned() || !size.Limit.Equal(limit) {

@@ -97,25 +97,25 @@ func singly(remove func(*kv.Txn, []byte) (bool, error)) func(*kv.Txn, []byte, in
 }
 
 func (e *Expirer) keys() *remover[[]byte] {
-	r := newRemover(e.o, kv.WorkKeys, (*kv.Sequencer).ExpiredKeyRows, singly(e.o.Remove))
+	r := newRemover(e.o, kv.WorkKeys, (*kv.Evaluator).ExpiredKeyRows, singly(e.o.Remove))
 	r.suspended, r.count = e.o.Suspended, &e.expired
 	return r
 }
 
 func (e *Expirer) idempotentResults() *remover[[]byte] {
-	r := newRemover(e.o, kv.WorkResults, (*kv.Sequencer).ExpiredResults, singly((*kv.Txn).DropExpiredResult))
+	r := newRemover(e.o, kv.WorkResults, (*kv.Evaluator).ExpiredResults, singly((*kv.Txn).DropExpiredResult))
 	r.now = func() time.Time { return e.results.Load().At(e.o.Now()) }
 	return r
 }
 
 // abandonedKeys deletes keys that no longer belong to any database.
 func (e *Expirer) abandonedKeys() *remover[[]byte] {
-	return newRemover(e.o, kv.WorkAbandoned, (*kv.Sequencer).AbandonedKeyRows, singly((*kv.Txn).DropAbandonedKey))
+	return newRemover(e.o, kv.WorkAbandoned, (*kv.Evaluator).AbandonedKeyRows, singly((*kv.Txn).DropAbandonedKey))
 }
 
 func (e *Expirer) fields() stepFunc {
 	var cursor, next collection.FieldCursor // before and after the current record
-	r := newRemover(e.o, kv.WorkFields, (*kv.Sequencer).ExpiringHashes, func(t *kv.Txn, due kv.ExpiringHash, limit int) (int, error) {
+	r := newRemover(e.o, kv.WorkFields, (*kv.Evaluator).ExpiringHashes, func(t *kv.Txn, due kv.ExpiringHash, limit int) (int, error) {
 		next = cursor
 		removed, err := collection.RemoveExpiredFields(t, due, &next, limit)
 		if removed > 0 && err == nil {
@@ -133,7 +133,7 @@ func (e *Expirer) fields() stepFunc {
 // garbage deletes the rows of collections that no key references.
 func (e *Expirer) garbage() stepFunc {
 	var retained map[kv.ID]bool
-	find := func(q *kv.Sequencer, _ time.Time, rows int) ([]kv.ID, error) {
+	find := func(q *kv.Evaluator, _ time.Time, rows int) ([]kv.ID, error) {
 		return q.GarbageIDsExcept(retained, rows/lookupRows)
 	}
 	r := newRemover(e.o, kv.WorkGarbage, find, func(t *kv.Txn, id kv.ID, _ int) (int, error) {

@@ -28,7 +28,7 @@ type rangeSweeper struct {
 func (s *rangeSweeper) step(ctx context.Context, scale int) (background.Progress, error) {
 	var pending bool
 	var added uint64
-	s.seq.Inspect(func(q *kv.Sequencer) { pending, added = q.MayHaveRemoved(), q.RemovedElements() })
+	s.seq.Inspect(func(q *kv.Evaluator) { pending, added = q.MayHaveRemoved(), q.RemovedElements() })
 	var id kv.ID
 	var rows int
 	var err error

@@ -32,7 +32,7 @@ type remover[K any] struct {
 	skippedAt time.Time // zero while the items are retried
 }
 
-func newRemover[K any](o Options, work kv.Work, find func(*kv.Sequencer, time.Time, int) ([]K, error), remove func(*kv.Txn, K, int) (int, error)) *remover[K] {
+func newRemover[K any](o Options, work kv.Work, find func(*kv.Evaluator, time.Time, int) ([]K, error), remove func(*kv.Txn, K, int) (int, error)) *remover[K] {
 	return &remover[K]{
 		Removal: writes.Removal[K]{Work: work, Find: find, Remove: remove},
 		seq:     o.Seq, limit: itemsPerRecord, now: o.Now, suspended: func() bool { return false },
@@ -90,7 +90,7 @@ func (r *remover[K]) step(ctx context.Context, scale int) (p background.Progress
 // backlog returns zero values while writes are not admitted. It also brings back the skipped items
 // when their time has come.
 func (r *remover[K]) backlog() (b kv.Backlog, limit kv.SizeLimit) {
-	r.seq.Inspect(func(q *kv.Sequencer) {
+	r.seq.Inspect(func(q *kv.Evaluator) {
 		if !r.skippedAt.IsZero() && time.Since(r.skippedAt) >= retryInterval {
 			q.Retry(r.Work)
 			r.skippedAt = time.Time{}

@@ -5,7 +5,7 @@
 //
 //   - Each node sends every other node one heartbeat per interval and gets a response. The active's
 //     heartbeats are the push kind, and a standby's heartbeats to the active are the pull kind.
-//     Both carry a failover.Heartbeat.
+//     Both carry a [failover.Beat].
 //   - A heartbeat queues only behind other heartbeats. Its connection carries at most a few hundred
 //     bytes per interval, requests low delay (IP_TOS), and can use a separate address.
 //   - A connection that the peer closes or resets is reported immediately, and so is a refused

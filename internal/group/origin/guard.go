@@ -28,7 +28,7 @@ type Options struct {
 type LocalState struct {
 	Fence *failover.Fence
 	Empty func() bool
-	Root  wal.Hash // see Claim
+	Root  wal.Hash // see [HistoryClaim]
 }
 
 // Guard decides which peers share this node's history, and keeps the Record. Data nodes and

@@ -16,7 +16,7 @@ type GuardedTokenStore struct {
 	owned failover.OwnedStore // nil if the store records no owner
 	name  string
 	guard *Guard
-	seen  atomic.Pointer[failover.Owner] // by the last Check
+	seen  atomic.Pointer[failover.Owner] // by the last CheckOwner
 }
 
 // WrapTokenStore wraps the store of the group called name. owned is the same store if it records an
@@ -64,8 +64,8 @@ func (t *GuardedTokenStore) ClaimOwnership(ctx context.Context) error {
 	return t.owned.SetOwner(ctx, owner)
 }
 
-// CheckAndOwn is Check for the holder of the token. It records a missing owner and reads it back,
-// because a store may skip the write.
+// CheckAndOwn is CheckOwner for the holder of the token. It records a missing owner and reads it
+// back, because a store may skip the write.
 func (t *GuardedTokenStore) CheckAndOwn(ctx context.Context) error {
 	if err := t.CheckOwner(ctx); err != nil || !t.Unowned() {
 		return err
@@ -76,7 +76,7 @@ func (t *GuardedTokenStore) CheckAndOwn(ctx context.Context) error {
 	return t.CheckOwner(ctx)
 }
 
-// Unowned reports whether the last Check found no owner in a store that should record one.
+// Unowned reports whether the last CheckOwner found no owner in a store that should record one.
 func (t *GuardedTokenStore) Unowned() bool {
 	seen := t.seen.Load()
 	return seen != nil && seen.Name == ""

@@ -287,7 +287,7 @@ func (r *RoleTracker) All() []TimedProfile {
 func (r *RoleTracker) MaxProfileAge() time.Duration { return 5 * r.interval }
 
 // Active returns the node that accepts writes: the open node with the highest epoch among the
-// profiles that are no older than Window.
+// profiles that are no older than MaxProfileAge.
 func (r *RoleTracker) Active() (m Profile, ok bool) {
 	best := r.LocalProfile()
 	if !best.Open {

@@ -289,7 +289,7 @@ func (a *Applier) closeReader() {
 	a.reader, a.next = nil, nil
 }
 
-// SetPaused pauses or resumes the applier. When Hold(true) returns, any running step has finished,
+// SetPaused pauses or resumes the applier. Once it has paused, any running step has finished,
 // and no other starts except during a promotion (SkipDelay).
 func (a *Applier) SetPaused(on bool) {
 	a.held.Store(on)

@@ -43,7 +43,7 @@ func TestApplierAfterTruncation(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer st.Release()
-		x := store.NewSequencer().Begin(time.UnixMilli(1))
+		x := store.NewEvaluator().Begin(time.UnixMilli(1))
 		if err := x.Set([]byte("key"), []byte{byte(epoch)}, 0); err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ func TestApplyDelayWithFastClock(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer st.Release()
-			x := store.NewSequencer().Begin(time.Now())
+			x := store.NewEvaluator().Begin(time.Now())
 			if err := x.Set([]byte("key"), []byte{1}, 0); err != nil {
 				t.Fatal(err)
 			}

@@ -59,7 +59,7 @@ func TestDigestsCancel(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer st.Close()
-		x := st.NewSequencer().Begin(time.Now())
+		x := st.NewEvaluator().Begin(time.Now())
 		if err := x.Set(bytes.Repeat([]byte("k"), 10_000), nil, 0); err != nil {
 			t.Fatal(err)
 		}

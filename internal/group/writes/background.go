@@ -50,7 +50,7 @@ func (s *Sequencer) lockInTurn() {
 
 // Inspect calls fn under the lock, and returns false instead if writes are not admitted. fn must
 // not read rows.
-func (s *Sequencer) Inspect(fn func(*kv.Sequencer)) bool {
+func (s *Sequencer) Inspect(fn func(*kv.Evaluator)) bool {
 	s.lockFirst()
 	defer s.mu.Unlock()
 	if s.mu.gate == gateOpen {

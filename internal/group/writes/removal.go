@@ -14,7 +14,7 @@ import (
 type Removal[K any] struct {
 	Work kv.Work
 	// Find returns the next items.
-	Find func(q *kv.Sequencer, now time.Time, limit int) ([]K, error)
+	Find func(q *kv.Evaluator, now time.Time, limit int) ([]K, error)
 	// Remove removes an item, or up to limit of its parts, and returns how much it has removed.
 	Remove func(t *kv.Txn, item K, limit int) (int, error)
 }
@@ -22,7 +22,7 @@ type Removal[K any] struct {
 // maxRemovalBytes ends a record early if keys or row names are long.
 const maxRemovalBytes = 1 << 20
 
-// SkippedError reports that an item could not be removed and was passed to kv.Sequencer.Skip.
+// SkippedError reports that an item could not be removed and was passed to kv.Evaluator.Skip.
 type SkippedError struct{ Err error }
 
 func (e *SkippedError) Error() string { return e.Err.Error() }

@@ -19,7 +19,7 @@ func openCold(t *testing.T, key []byte, now time.Time) *kv.Store {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = st.Close() })
-	x := st.NewSequencer().Begin(now)
+	x := st.NewEvaluator().Begin(now)
 	defer x.Abort()
 	if err := x.Set(key, []byte("v"), 0); err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func openCold(t *testing.T, key []byte, now time.Time) *kv.Store {
 func TestPanicAfterMissRestartsRecord(t *testing.T) {
 	key, now := []byte("k"), time.Unix(1_700_000_000, 0)
 	s, runs := newTestSequencer(0), 0
-	s.mu.overlay = openCold(t, key, now).NewSequencer()
+	s.mu.overlay = openCold(t, key, now).NewEvaluator()
 	errFound := errors.New("found")
 	err := s.WriteRecord(t.Context(), now, func(x *kv.Txn) error {
 		runs++

@@ -45,7 +45,7 @@ type Sequencer struct {
 		refusal error             // error for submissions while the gate is closed
 		kept    error             // error for clients, set by BlockClients; otherwise nil
 		resumed chan struct{}     // closed when a pause ends
-		overlay *kv.Sequencer     // effects in the log that are not applied yet
+		overlay *kv.Evaluator     // effects in the log that are not applied yet
 		last    wal.LSN           // last record that was appended
 		batch   sequence          // the evaluation in progress
 		waits   backend.WaitTable // commands that are blocked on keys
@@ -79,7 +79,7 @@ func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refus
 
 // StartEpoch gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
 // called.
-func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Sequencer, last wal.LSN) {
+func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Evaluator, last wal.LSN) {
 	overlay.OnTouch(s.onTouch)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -34,12 +34,12 @@ func (s *Sequencer) NearlyFull() <-chan struct{} { return s.nearlyFull }
 
 // SizeStatus returns the status after the records in flight, or false if writes are not admitted.
 func (s *Sequencer) SizeStatus() (size kv.SizeStatus, open bool) {
-	open = s.Inspect(func(q *kv.Sequencer) { size = q.SizeStatus() })
+	open = s.Inspect(func(q *kv.Evaluator) { size = q.SizeStatus() })
 	return size, open
 }
 
-// Evict is like WriteRecord for a record that evicts keys. It also passes the kv.Sequencer to fn.
-func (s *Sequencer) Evict(ctx context.Context, now time.Time, fn func(*kv.Sequencer, *kv.Txn) error) error {
+// Evict is like WriteRecord for a record that evicts keys. It also passes the kv.Evaluator to fn.
+func (s *Sequencer) Evict(ctx context.Context, now time.Time, fn func(*kv.Evaluator, *kv.Txn) error) error {
 	return s.RunRestartable(ctx, func(seq backend.Sequence) error {
 		return seq.Record(now, func(t *kv.Txn) error {
 			t.MarkEviction()

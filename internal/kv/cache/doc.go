@@ -1,3 +1,3 @@
 // Package cache provides the in-memory caches of a state. [ReadCache] holds recently read values.
-// [MetaCache] and [BloomFilter] avoid Pebble lookups while writes are evaluated.
+// [MetaCache] and [KeyFilter] avoid Pebble lookups while writes are evaluated.
 package cache

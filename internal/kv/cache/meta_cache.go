@@ -12,7 +12,7 @@ import (
 // they expire. Without it, every SET would search Pebble's memtables and tables, which costs more
 // than the rest of the command. A hit costs one or two CPU cache misses.
 //
-// The cache reflects the latest evaluated record, so only the Sequencer may use it, and only for
+// The cache reflects the latest evaluated record, so only the Evaluator may use it, and only for
 // keys that are not in the overlay. A key is identified by two seeded hashes of its meta row: one
 // selects the bucket, and 62 bits of the other are stored as a tag. A collision of both is less
 // likely than an undetected memory error.

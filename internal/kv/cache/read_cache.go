@@ -14,9 +14,9 @@ import (
 // memtable and level with one lookup. A hit always returns the value as of the latest visible
 // commit. Three rules ensure this:
 //
-//   - The applier calls Begin before a commit becomes visible, and End afterwards. Begin makes the
-//     version odd and invalidates the keys that the commit changes. If the commit cannot fail,
-//     Begin updates the cached keys instead, and their new values stay hidden until End.
+//   - The applier calls BeginCommit before a commit becomes visible, and EndCommit afterwards. The
+//     first makes the version odd and invalidates the keys that the commit changes. If the commit
+//     cannot fail, it updates the cached keys instead, whose new values stay hidden until the end.
 //   - A reader calls Version before it reads Pebble. Put caches the result only if that version is
 //     even and still current, which it checks under the lock that invalidation takes.
 //   - Only reads of the latest state use the cache. Pinned views do not.
@@ -26,8 +26,9 @@ import (
 // headroom.
 type ReadCache struct {
 	seed    maphash.Seed
-	version atomic.Uint64 // incremented by Begin and End, so odd during a commit
-	// False if the cache is empty; Put sets it before checking version, so Begin can rely on it.
+	version atomic.Uint64 // incremented by BeginCommit and EndCommit, so odd during a commit
+	// False if the cache is empty; Put sets it before checking version, so BeginCommit can rely on
+	// it.
 	used   atomic.Bool
 	shards [readCacheShards]readCacheShard
 }
@@ -287,8 +288,8 @@ func (c *ReadCache) Version() uint64 {
 }
 
 // BeginCommit invalidates the keys changed by ops, the operations of a Pebble batch, and disables
-// Put until End. If sure is true, ops are guaranteed to be visible by End, and cached keys that
-// they set are updated instead. Only the applier calls Begin.
+// Put until EndCommit. If sure is true, ops are guaranteed to be visible by EndCommit, and cached
+// keys that they set are updated instead. Only the applier calls BeginCommit.
 func (c *ReadCache) BeginCommit(ops []byte, sure bool) {
 	if c == nil {
 		return

@@ -57,9 +57,9 @@
 // the class 02 rows of that ID. The first byte of a row's name is its kind (NameOwner and the
 // following constants), and package collection defines the contents. IDs are never reused. Deleting
 // a collection of any size writes one class 06 row, and the active removes its rows later in
-// separate records (Garbage, Sweep). The row named 00 holds the collection's key, so RENAME and
-// MOVE rewrite no elements. The second key byte is always 00, because all databases share one ID
-// space.
+// separate records (kv.Txn.SweepGarbage). The row named 00 holds the collection's key, so RENAME
+// and MOVE rewrite no elements. The second key byte is always 00, because all databases share one
+// ID space.
 //
 // FlagTimes marks a hash with field TTLs. Its field count is followed by a time before which no
 // field expires. A class 12 row holds the same time, which lets the active find hashes with expired

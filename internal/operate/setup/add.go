@@ -18,16 +18,16 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// AddNodeResult describes the folder that Add wrote.
+// AddNodeResult describes the folder that [AddNode] wrote.
 type AddNodeResult struct {
 	Cluster *Cluster // the settings that were read back
 	Model   string   // configuration file of the data node that they come from
 	Edited  bool     // Model was changed by hand, so it may have settings that the new node lacks
 }
 
-// AddNode writes the folder of a node that joins the cluster whose folders Write put into dir. The
-// node gets the ports, password, users, shared address and archive of an existing data node. Add
-// can be repeated; it replaces no node's folder.
+// AddNode writes the folder of a node that joins the cluster whose folders [Cluster.WriteFiles] put
+// into dir. The node gets the ports, password, users, shared address and archive of an existing
+// data node. AddNode can be repeated; it replaces no node's folder.
 func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	if err := checkName(n.Name); err != nil {
 		return AddNodeResult{}, err

@@ -196,7 +196,7 @@ func (c *Cluster) certRequest(authority, name string) certs.Request {
 func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err error) {
 	issue := certs.Issue
 	if _, err := os.Stat(filepath.Join(r.Dir, r.Node+".key")); err == nil {
-		issue = certs.Renew // an interrupted Add left the key
+		issue = certs.Renew // an interrupted AddNode left the key
 	}
 	if _, err := issue(r); err != nil {
 		return err

@@ -56,9 +56,9 @@ var ErrWaitCanceled = errors.New("wait canceled")
 var ErrNoLongerActive = errors.New("the node is no longer the active")
 
 // WaitTable tracks the commands that are blocked on keys. A Backend calls Add from Sequence.Wait,
-// calls Touch for each key that kv.Sequencer reports as changed, and calls Serve after each record.
-// All calls are made under the sequencer lock. Checking a key and blocking on it are therefore
-// atomic, and no wake-up is lost.
+// calls Touch for each key that kv.Evaluator reports as changed, and calls ServeReady after each
+// record. All calls are made under the sequencer lock. Checking a key and blocking on it are
+// therefore atomic, and no wake-up is lost.
 //
 // A change of a key costs one attempt for each waiter that it serves and one for each kind of
 // waiter that it does not, however many commands are blocked (R27).
@@ -164,7 +164,7 @@ func (t *WaitTable) markReady(k *waitedKey) {
 	}
 }
 
-// Ready reports whether Serve has something to do.
+// Ready reports whether ServeReady has something to do.
 func (t *WaitTable) Ready() bool { return len(t.ready) > 0 }
 
 // Count returns the number of blocked commands.

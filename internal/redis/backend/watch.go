@@ -33,7 +33,7 @@ func (w *Watcher) Keys() int { return int(w.count.Load()) }
 func (w *Watcher) MarkExisting() { w.Existing.Store(true) }
 
 // WatchTable tracks the watched keys of one group. A Backend calls Add from Sequence.Watch, Remove
-// from Backend.Unwatch, and Touch for each key that kv.Sequencer reports as changed. The table has
+// from Backend.Unwatch, and Touch for each key that kv.Evaluator reports as changed. The table has
 // its own lock, which is last in the lock order.
 type WatchTable struct {
 	count atomic.Int64 // number of watchers; lets Touch skip the lock if there are none
@@ -109,7 +109,7 @@ func (t *WatchTable) Invalidate() {
 
 // Touch marks the watchers of a key dirty. If a whole database changed, a watcher becomes dirty if
 // one of its keys existed before or, according to q, exists after a SWAPDB.
-func (t *WatchTable) Touch(db int, key []byte, how kv.TouchKind, q *kv.Sequencer) {
+func (t *WatchTable) Touch(db int, key []byte, how kv.TouchKind, q *kv.Evaluator) {
 	if t.count.Load() == 0 {
 		return
 	}

@@ -23,7 +23,7 @@ type Call struct {
 	NowMs    int64
 	View     kv.View // set for Read and Write commands
 	Txn      *kv.Txn // set for Write commands
-	DB       int     // the selected database; see Use
+	DB       int     // the selected database; see [Call.UseDB]
 	InExec   bool
 	Script   bool   // the command was called from a script
 	Replay   bool   // an import repeats a command that its source has accepted

@@ -46,7 +46,7 @@ type Collection interface {
 }
 
 // OpenCollection loads the collection at key into o, which is empty if the key does not exist.
-// Unless Keep is called, o is valid only until another key is read.
+// Unless Detach is called, o is valid only until another key is read.
 func (c *Call) OpenCollection(o Collection, typ kv.Type, key []byte) error {
 	e, ok, err := c.getTyped(key, typ)
 	if err != nil {

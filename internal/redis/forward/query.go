@@ -22,7 +22,7 @@ type OutcomeQuery struct {
 	First, Count int     // the commands asked about; a Count of 0 only fences
 }
 
-// Outcome answers a Query.
+// Outcome answers an [OutcomeQuery].
 type Outcome struct {
 	// Replies has one element for each command, from First on, that must not run again. An empty
 	// one means that the reply is not known. Later commands had no effect and never will.

@@ -44,7 +44,7 @@ func CommandTable() *commands.Table {
 // state is a temporary state without a log. No key expires in it.
 type state struct {
 	store  *kv.Store
-	seq    *kv.Sequencer
+	seq    *kv.Evaluator
 	loader *rdbconv.Loader
 	fatal  chan error // capacity 1; receives the store's fatal error
 
@@ -66,7 +66,7 @@ func openState(fs vfs.FS, dir string) (*state, error) {
 		// Only Redis before 7.0 writes scripts to its AOF, so they get the oldest behavior.
 		Scripts: &commands.Scripts{Limit: scriptLimit, Log: func(int, string) {}, RedisVersion: "7.0.15"},
 	})
-	return &state{store: store, seq: store.NewSequencer(), loader: loader, fatal: fatal}, nil
+	return &state{store: store, seq: store.NewEvaluator(), loader: loader, fatal: fatal}, nil
 }
 
 func (s *state) close() error { return s.store.Close() }

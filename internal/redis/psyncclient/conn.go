@@ -198,7 +198,7 @@ func (c *Conn) StartCommandStream(f *rdb.File) error {
 // ReadCommand reads the next command and returns it with its size in the stream, in bytes.
 func (c *Conn) ReadCommand() (args [][]byte, size int64, err error) { return aof.ReadCommand(c.r) }
 
-// WouldBlock reports whether no data is buffered, so that Command would have to wait.
+// WouldBlock reports whether no data is buffered, so that ReadCommand would have to wait.
 func (c *Conn) WouldBlock() bool { return c.r.Buffered() == 0 && c.spool.empty() }
 
 // Ack reports to the source that everything up to offset has been stored.

@@ -69,7 +69,7 @@ func (f *Writer) String(key, value []byte, expireAt int64) {
 }
 
 // BeginCollection starts a key with n elements. The caller then calls Text for each element (twice
-// for a hash field), or Scored for each member of a sorted set.
+// for a hash field), or WriteZSetMember for each member of a sorted set.
 func (f *Writer) BeginCollection(t Type, key []byte, expireAt int64, n int) {
 	f.beginKey(map[Type]byte{List: typeList, Set: typeSet, Hash: typeHash, ZSet: typeZSet}[t], key, expireAt)
 	f.b = appendLength(f.b, uint64(n))

@@ -37,7 +37,7 @@ type Subscriber struct {
 	client Client // nil after Unsubscribe
 	mode   Mode
 
-	readsAhead bool // see Wrote
+	readsAhead bool // see [Table.RecordWriter]
 }
 
 // Table holds the subscribers and tracked keys of one server.

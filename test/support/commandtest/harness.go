@@ -23,7 +23,7 @@ type Harness struct {
 	call  commands.Call
 	now   time.Time
 	store *kv.Store
-	seq   *kv.Sequencer
+	seq   *kv.Evaluator
 	end   wal.Position
 
 	logged int
@@ -52,7 +52,7 @@ func NewWithTable(t testing.TB, table *commands.Table) *Harness {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	d := &Harness{TB: t, table: table, now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewSequencer()}
+	d := &Harness{TB: t, table: table, now: time.UnixMilli(1_800_000_000_000), store: store, seq: store.NewEvaluator()}
 	d.seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
 	d.call = commands.Call{W: resp.NewWriter(8 << 20), Shared: &commands.Shared{Table: d.table, MaxString: 8 << 20}}
 	return d

@@ -1,4 +1,4 @@
-package kv
+package verify
 
 import (
 	"encoding/binary"
@@ -9,7 +9,7 @@ import (
 // consumerGroupChecker checks the pending entries of one consumer group. If the rows are
 // consistent, both of its sums end at 0.
 type consumerGroupChecker struct {
-	stream  ID // 0 if the rows do not belong to a consumer group
+	stream  layout.ID // 0 if the rows do not belong to a consumer group
 	entries uint64
 	// Sum of the consumer's hash per pending entry, minus each consumer's hash times its stored
 	// count.
@@ -52,7 +52,7 @@ func (p *consumerGroupChecker) problem(expected expectedGroup) string {
 
 // decodeConsumerGroup decodes a stream's row for one of its groups: id · two entry ids · read ·
 // pending · …
-func decodeConsumerGroup(value []byte) (group ID, pending uint64) {
+func decodeConsumerGroup(value []byte) (group layout.ID, pending uint64) {
 	group, rest, _ := layout.SplitID(value)
 	return group, uvarintAt(rest[min(2*entryIDBytes, len(rest)):], 1)
 }

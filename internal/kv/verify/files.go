@@ -1,14 +1,15 @@
-package kv
+package verify
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/record"
-	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // A state directory contains these files:
@@ -23,37 +24,15 @@ import (
 // Copies that leave a node (snapshots, retained checkpoints, backups) have their own manifest with
 // a hash of every file, including these.
 
-// isAuxiliaryFile reports whether a file's content is not part of the state.
-func isAuxiliaryFile(name string) bool {
+// IsAuxiliaryFile reports whether a file's content is not part of the state.
+func IsAuxiliaryFile(name string) bool {
 	return strings.HasPrefix(name, "OPTIONS-") || strings.HasSuffix(name, ".log") || name == "LOCK"
 }
 
-// checkNonTableFiles checks the files other than tables.
-func (v *verifier) checkNonTableFiles() error {
-	names, err := v.fs.List(v.dir)
-	if err != nil {
-		return fmt.Errorf("list %s: %w", v.dir, err)
-	}
-	for _, n := range names {
-		if isAuxiliaryFile(n) && n != "LOCK" {
-			v.report.Ignored = append(v.report.Ignored, n)
-		}
-	}
-	slices.Sort(v.report.Ignored)
-	name, err := atomicfs.ReadMarker(v.fs, v.dir, "manifest")
-	if err != nil {
-		return fmt.Errorf("find the MANIFEST of %s: %w", v.dir, err)
-	}
-	if err := v.checkManifest(name); err != nil {
-		v.reportProblem("file %s: %v", name, err)
-	}
-	return nil
-}
-
-// checkManifest checks that a MANIFEST is readable to its end. Zeros after the last record are
+// Manifest checks that a MANIFEST is readable to its end. Zeros after the last record are
 // preallocated space.
-func (v *verifier) checkManifest(name string) error {
-	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
+func Manifest(fs vfs.FS, path string) error {
+	f, err := fs.Open(path)
 	if err != nil {
 		return err
 	}
@@ -81,8 +60,9 @@ func (v *verifier) checkManifest(name string) error {
 			n, rerr := f.ReadAt(rest, at)
 			for i, b := range rest[:n] {
 				if b != 0 {
-					return fmt.Errorf("unreadable after byte %d of %d (unexpected data at byte %d): %w; Pebble would ignore the rest of the file; if this follows a power failure, start the node to recover", good, info.Size(),
-						at+int64(i), err)
+					return fmt.Errorf("unreadable after byte %d of %d (unexpected data at byte %d): %w; "+
+						"Pebble would ignore the rest of the file; if this follows a power failure, start the node to recover",
+						good, info.Size(), at+int64(i), err)
 				}
 			}
 			if at += int64(n); n == 0 {
@@ -91,4 +71,21 @@ func (v *verifier) checkManifest(name string) error {
 		}
 		return nil
 	}
+}
+
+// Table checks every block of a table, including blocks that no read would touch.
+func Table(ctx context.Context, fs vfs.FS, path string, o sstable.ReaderOptions) error {
+	f, err := fs.Open(path, vfs.SequentialReadsOption)
+	if err != nil {
+		return err
+	}
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	r, err := sstable.NewReader(ctx, readable, o)
+	if err != nil {
+		return errors.Join(err, readable.Close())
+	}
+	return errors.Join(r.ValidateBlockChecksums(), r.Close())
 }

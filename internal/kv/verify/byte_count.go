@@ -1,4 +1,4 @@
-package kv
+package verify
 
 import (
 	"fmt"
@@ -8,17 +8,17 @@ import (
 
 // byteCountChecker compares the stored byte counts with a recount, in one pass over all rows.
 type byteCountChecker struct {
-	stored  SizeStatus
-	garbage map[ID]bool
+	stored  *layout.ByteCount // nil if bytes are not counted
+	garbage map[layout.ID]bool
 	total   int64
 	wrong   int // collections with a wrong count
 
-	id         ID
+	id         layout.ID
 	difference int64 // the rows of id so far, minus its stored count
 }
 
 func (c *byteCountChecker) add(row, value []byte) {
-	if !c.stored.Limit.IsSet() {
+	if c.stored == nil {
 		return
 	}
 	switch layout.RowClass(row[0]) {
@@ -45,7 +45,7 @@ func (c *byteCountChecker) add(row, value []byte) {
 	}
 }
 
-func (c *byteCountChecker) beginCollection(id ID) {
+func (c *byteCountChecker) beginCollection(id layout.ID) {
 	if c.difference != 0 {
 		c.wrong++
 	}
@@ -55,6 +55,7 @@ func (c *byteCountChecker) beginCollection(id ID) {
 // problem describes a wrong count, or returns "". Call it after the last row.
 func (c *byteCountChecker) problem() string {
 	switch c.beginCollection(0); {
+	case c.stored == nil:
 	case c.total != c.stored.Bytes:
 		return fmt.Sprintf("%d bytes are recorded, but the rows have %d", c.stored.Bytes, c.total)
 	case c.wrong > 0:

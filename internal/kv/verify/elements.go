@@ -1,4 +1,4 @@
-package kv
+package verify
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 // collection documents the formats. They are decoded independently here, so that the check shares
 // no code with what it checks.
 type elementChecker struct {
-	meta      Entry
+	meta      layout.Entry
 	chunks    layout.Chunking
 	low, high []byte // bounds on the names of ordered rows, without the kind; high is a prefix
 
@@ -35,20 +35,20 @@ const (
 	entryIDBytes  = 16
 )
 
-func newElementChecker(e Entry) elementChecker {
+func newElementChecker(e layout.Entry) elementChecker {
 	c := elementChecker{meta: e}
 	switch _, bounds := layout.SplitElementCount(e.Value); {
-	case e.Type == TypeList && len(bounds) >= 2*positionBytes:
+	case e.Type == layout.TypeList && len(bounds) >= 2*positionBytes:
 		c.low, c.high = bounds[:positionBytes], bounds[positionBytes:2*positionBytes]
 		c.fractions = -uvarintAt(bounds[2*positionBytes:], 0)
-	case e.Type == TypeStream && len(bounds) >= 2*entryIDBytes:
+	case e.Type == layout.TypeStream && len(bounds) >= 2*entryIDBytes:
 		c.low, c.high = bounds[:entryIDBytes], bounds[entryIDBytes:2*entryIDBytes]
-	case e.Type == TypeZSet:
+	case e.Type == layout.TypeZSet:
 		c.low, bounds, _ = cutLengthPrefixed(bounds)
 		c.high, _, _ = cutLengthPrefixed(bounds)
-	case e.Type == TypeHash:
+	case e.Type == layout.TypeHash:
 		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.FieldExpireAt, math.MaxInt64)))
-	case e.Type == TypeLargeString:
+	case e.Type == layout.TypeLargeString:
 		c.chunks, _ = layout.DecodeChunking(e.Value) // if it is invalid, no chunk fits
 	}
 	return c
@@ -103,9 +103,9 @@ func (c *elementChecker) checkBounds(name []byte) {
 // problem describes the inconsistency, or returns "" if there is none.
 func (c *elementChecker) problem() string {
 	switch n, _ := layout.SplitElementCount(c.meta.Value); {
-	case c.meta.Type == TypeLargeString:
-		if length, err := LargeStringLen(c.meta.Value); err != nil || length != c.length || n != c.elements {
-			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, length, n)
+	case c.meta.Type == layout.TypeLargeString:
+		if want, err := layout.DecodeChunking(c.meta.Value); err != nil || want.Len != c.length || n != c.elements {
+			return fmt.Sprintf("the string has %d bytes in %d chunks instead of %d in %d", c.length, c.elements, want.Len, n)
 		}
 		if c.misfits > 0 {
 			return fmt.Sprintf("%d chunks of the string have a wrong length", c.misfits)
@@ -126,12 +126,12 @@ func (c *elementChecker) problem() string {
 	return ""
 }
 
-func describeCountMismatch(typ Type, counted, stored uint64) string {
+func describeCountMismatch(typ layout.Type, counted, stored uint64) string {
 	return fmt.Sprintf("the %s counts %d elements but stores %d", typ, counted, stored)
 }
 
 // packedProblem describes what is wrong with a packed collection, or returns "" if it is valid.
-func packedProblem(e Entry) string {
+func packedProblem(e layout.Entry) string {
 	n, b := layout.SplitElementCount(e.Value)
 	timed := e.Value[0]&layout.FlagTimes != 0
 	if timed {
@@ -140,10 +140,10 @@ func packedProblem(e Entry) string {
 	stored := uint64(0)
 	for ; len(b) > 0; stored++ {
 		var ok bool
-		if e.Type == TypeZSet {
+		if e.Type == layout.TypeZSet {
 			b = b[min(scoreBytes, len(b)):]
 		}
-		if _, b, ok = cutLengthPrefixed(b); ok && e.Type == TypeHash {
+		if _, b, ok = cutLengthPrefixed(b); ok && e.Type == layout.TypeHash {
 			_, b, ok = cutLengthPrefixed(b)
 		}
 		if ok && timed {

@@ -1,4 +1,4 @@
-package kv
+package verify
 
 import (
 	"bytes"
@@ -89,12 +89,12 @@ func (c *countChecker) addRow(key []byte) {
 
 // matches reports whether the index, if there is one, is right and allowed for the collection.
 // Writes would not maintain an index that is not allowed.
-func (c *countChecker) matches(meta Entry) bool {
+func (c *countChecker) matches(meta layout.Entry) bool {
 	if c.nodes == nil {
 		return true
 	}
 	n, b := layout.SplitElementCount(meta.Value)
-	dense := meta.Type == TypeList && len(b) > 2*positionBytes && b[2*positionBytes] == 0 &&
+	dense := meta.Type == layout.TypeList && len(b) > 2*positionBytes && b[2*positionBytes] == 0 &&
 		binary.BigEndian.Uint64(b[positionBytes:])-binary.BigEndian.Uint64(b)+1 == n
 	return !c.wrong && len(c.nodes) == 0 && len(c.ranges) == 0 && n > layout.MaxUncounted && !dense
 }

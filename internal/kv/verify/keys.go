@@ -1,12 +1,10 @@
-package kv
+package verify
 
 import (
 	"bytes"
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
 )
@@ -15,8 +13,8 @@ import (
 type Inconsistency struct {
 	Database  int
 	Key       []byte
-	Orphan    ID   // set for rows that belong to no key, instead of Database and Key
-	ByteCount bool // set for a wrong byte count, instead of Database and Key
+	Orphan    layout.ID // set for rows that belong to no key, instead of Database and Key
+	ByteCount bool      // set for a wrong byte count, instead of Database and Key
 	Problem   string
 }
 
@@ -34,21 +32,20 @@ func (i Inconsistency) String() string {
 // MaxInconsistencies limits the inconsistencies that one pass reports.
 const MaxInconsistencies = 1000
 
-// rowChecker finds inconsistencies in one pass over all rows of a state, in their order. It finds
+// KeyChecker finds inconsistencies in one pass over all rows of a state, in their order. It finds
 // the key of a collection by a point read, so its memory does not grow with the number of keys.
-type rowChecker struct {
-	r       pebble.Reader
-	sys     systemState
-	garbage map[ID]bool // collections that await Sweep
+type KeyChecker struct {
+	state   State
+	garbage map[layout.ID]bool // collections that await removal
 	// Collections that a key holds although their owner row does not name it.
-	unowned map[ID]bool
+	unowned map[layout.ID]bool
 	// Referenced by a stream (which has a lower ID) but not reached yet.
-	groups map[ID]expectedGroup
+	groups map[layout.ID]expectedGroup
 	found  []Inconsistency
 	bytes  byteCountChecker
 
 	// The following fields describe the current collection.
-	id       ID
+	id       layout.ID
 	rows     int
 	keyRow   []byte // nil if no key owns it
 	elements elementChecker
@@ -58,23 +55,15 @@ type rowChecker struct {
 // expectedGroup is what a stream records about one of its consumer groups.
 type expectedGroup struct {
 	keyRow  []byte
-	stream  ID
+	stream  layout.ID
 	pending uint64
 }
 
-func newRowChecker(r pebble.Reader) (*rowChecker, error) {
-	c := &rowChecker{r: r, garbage: map[ID]bool{}, unowned: map[ID]bool{}, groups: map[ID]expectedGroup{}}
-	var err error
-	if c.sys, err = readSystemState(r); err != nil {
-		return c, err
-	}
-	c.bytes.garbage = c.garbage
-	c.bytes.stored, err = readSizeStatus(func(row []byte) ([]byte, bool, error) { return pebbleRow(r, row, nil) })
-	if err != nil {
-		return c, err
-	}
-	bounds := pebble.IterOptions{LowerBound: []byte{byte(layout.RowGarbage)}, UpperBound: []byte{byte(layout.RowGarbage) + 1}}
-	return c, walkBounded(r, &bounds, func(row, _ []byte) error {
+// NewKeyChecker returns a checker for a state. It is usable even with an error.
+func NewKeyChecker(state State) (*KeyChecker, error) {
+	c := &KeyChecker{state: state, garbage: map[layout.ID]bool{}, unowned: map[layout.ID]bool{}, groups: map[layout.ID]expectedGroup{}}
+	c.bytes = byteCountChecker{stored: state.Bytes, garbage: c.garbage}
+	return c, state.Walk(layout.RowGarbage, func(row, _ []byte) error {
 		if id, _, ok := layout.SplitRowKey(row); ok {
 			c.garbage[id] = true
 		}
@@ -82,12 +71,12 @@ func newRowChecker(r pebble.Reader) (*rowChecker, error) {
 	})
 }
 
-// add checks the next row. It skips malformed rows, which VerifyDir reports.
-func (c *rowChecker) add(row, value []byte) error {
+// Add checks the next row. It skips malformed rows, which an [IndexChecker] reports.
+func (c *KeyChecker) Add(row, value []byte) error {
 	c.bytes.add(row, value)
 	switch class := layout.RowClass(row[0]); {
 	case class == layout.RowKey, class == layout.RowOtherKey && len(row) > 1:
-		if e, err := layout.DecodeMeta(value); err == nil && e.Type != TypeString {
+		if e, err := layout.DecodeMeta(value); err == nil && e.Type != layout.TypeString {
 			return c.addKey(row, e)
 		}
 	case class == layout.RowCollection:
@@ -98,13 +87,13 @@ func (c *rowChecker) add(row, value []byte) error {
 	return nil
 }
 
-func (c *rowChecker) addKey(row []byte, e Entry) error {
+func (c *KeyChecker) addKey(row []byte, e layout.Entry) error {
 	if e.Rows == 0 {
 		c.report(row, packedProblem(e))
 		return nil
 	}
 	_, key := layout.SplitKeyRow(row)
-	owner, ok, err := pebbleRow(c.r, layout.AppendRowKey(nil, e.Rows, []byte{layout.NameOwner}), nil)
+	owner, ok, err := c.state.Get(layout.AppendRowKey(nil, e.Rows, []byte{layout.NameOwner}))
 	switch {
 	case err != nil:
 		return err
@@ -117,7 +106,7 @@ func (c *rowChecker) addKey(row []byte, e Entry) error {
 	return nil
 }
 
-func (c *rowChecker) addRow(id ID, name, value []byte) error {
+func (c *KeyChecker) addRow(id layout.ID, name, value []byte) error {
 	if id != c.id {
 		c.endCollection()
 		c.id, c.rows, c.keyRow, c.elements, c.group = id, 0, nil, elementChecker{}, consumerGroupChecker{}
@@ -138,13 +127,13 @@ func (c *rowChecker) addRow(id ID, name, value []byte) error {
 }
 
 // findOwnerKey searches every keyspace for the key that owns the current collection.
-func (c *rowChecker) findOwnerKey(key []byte) error {
-	for space, keys := range c.sys.keys {
+func (c *KeyChecker) findOwnerKey(key []byte) error {
+	for space, keys := range c.state.Keys {
 		if keys == 0 {
 			continue
 		}
 		row := layout.AppendKeyRow(nil, layout.KeyspaceID(space), key)
-		value, ok, err := pebbleRow(c.r, row, nil)
+		value, ok, err := c.state.Get(row)
 		if err != nil {
 			return err
 		}
@@ -161,7 +150,7 @@ func (c *rowChecker) findOwnerKey(key []byte) error {
 	return nil
 }
 
-func (c *rowChecker) endCollection() {
+func (c *KeyChecker) endCollection() {
 	expected, isGroup := c.groups[c.id]
 	delete(c.groups, c.id)
 	switch {
@@ -175,24 +164,24 @@ func (c *rowChecker) endCollection() {
 }
 
 // report records a problem, unless it is empty or clients cannot reach the key.
-func (c *rowChecker) report(keyRow []byte, problem string) {
+func (c *KeyChecker) report(keyRow []byte, problem string) {
 	if problem == "" || keyRow == nil {
 		return
 	}
 	space, key := layout.SplitKeyRow(keyRow)
-	if db := c.sys.mapping.Database(space); db != NoDatabase {
+	if db := c.state.Mapping.Database(space); db != layout.NoDatabase {
 		c.addInconsistency(Inconsistency{Database: db, Key: bytes.Clone(key), Problem: problem})
 	}
 }
 
-func (c *rowChecker) addInconsistency(i Inconsistency) {
+func (c *KeyChecker) addInconsistency(i Inconsistency) {
 	if len(c.found) < MaxInconsistencies {
 		c.found = append(c.found, i)
 	}
 }
 
-// end returns the inconsistencies. Call it after the last row.
-func (c *rowChecker) end() []Inconsistency {
+// End returns the inconsistencies. Call it after the last row.
+func (c *KeyChecker) End() []Inconsistency {
 	c.endCollection()
 	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		c.report(c.groups[id].keyRow, "the rows of a consumer group are missing")

@@ -8,10 +8,10 @@ import (
 	"repld/wal"
 )
 
-// Sequencer evaluates writes one record at a time, against the applied state plus the effects of
+// Evaluator evaluates writes one record at a time, against the applied state plus the effects of
 // the records in flight. A Store has at most one. Callers of its methods, and of those of its Txn,
 // must hold the group's sequencer lock.
-type Sequencer struct {
+type Evaluator struct {
 	s               *Store
 	overlay         overlay
 	metaCache       *cache.MetaCache
@@ -30,24 +30,24 @@ type Sequencer struct {
 	txn             Txn
 	maxPointDeletes int64 // most keys that FlushDB deletes individually
 	onTouch         func(db int, key []byte, how TouchKind)
-	size            sequencerSize
-	work            sequencerWork
+	size            evaluatorSize
+	work            evaluatorWork
 }
 
-// A Sequencer's MetaCache takes a fraction of CacheBytes in addition to the read caches. The
+// An Evaluator's MetaCache takes a fraction of CacheBytes in addition to the read caches. The
 // maximum is enough for 1.8 million keys.
 const (
 	metaCacheDivisor  = 4
 	maxMetaCacheBytes = 14 << 20
 )
 
-// NewSequencer starts evaluating writes. The whole log must have been applied, and from now on
-// nothing may be applied that did not pass through the Sequencer (epoch starts and marks excepted,
+// NewEvaluator starts evaluating writes. The whole log must have been applied, and from now on
+// nothing may be applied that did not pass through the Evaluator (epoch starts and marks excepted,
 // which change no keys).
-func (s *Store) NewSequencer() *Sequencer {
-	q := &Sequencer{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
+func (s *Store) NewEvaluator() *Evaluator {
+	q := &Evaluator{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
 	q.work.init(q.formatV2)
-	q.txn.q, q.reader.s = q, s
+	q.txn.q, q.txn.size.t, q.reader.s = q, &q.txn, s
 	q.version = byte(s.version.Load())
 	q.mayHaveRemoved = q.version >= layout.PositionVersion4
 	q.size.SizeStatus, q.size.err = s.SizeStatus()
@@ -58,16 +58,16 @@ func (s *Store) NewSequencer() *Sequencer {
 
 // OnTouch sets the hook that Txn.Commit calls for each changed key, and with a nil key for a change
 // to a whole database. WATCH and blocking commands use it. key is valid only during the call.
-func (q *Sequencer) OnTouch(fn func(db int, key []byte, how TouchKind)) { q.onTouch = fn }
+func (q *Evaluator) OnTouch(fn func(db int, key []byte, how TouchKind)) { q.onTouch = fn }
 
 // SetFormatGate sets a check that runs before the first KindEffects2 record is written. If it
 // returns an error, the record is rejected. Once such a record exists, older versions cannot read
 // the state or the log.
-func (q *Sequencer) SetFormatGate(fn func() error) { q.formatGate = fn }
+func (q *Evaluator) SetFormatGate(fn func() error) { q.formatGate = fn }
 
 // Begin starts the evaluation of one record at time now. Commit or Abort must end it before the
 // next Begin.
-func (q *Sequencer) Begin(now time.Time) *Txn {
+func (q *Evaluator) Begin(now time.Time) *Txn {
 	t := &q.txn
 	if t.open {
 		panic("kv: Begin while another record is being evaluated")
@@ -76,13 +76,13 @@ func (q *Sequencer) Begin(now time.Time) *Txn {
 	return t
 }
 
-// MarkApplied notifies the Sequencer that Apply has returned for every record up to lsn.
-func (q *Sequencer) MarkApplied(lsn wal.LSN) { q.overlay.dropUpTo(lsn) }
+// MarkApplied notifies the Evaluator that Apply has returned for every record up to lsn.
+func (q *Evaluator) MarkApplied(lsn wal.LSN) { q.overlay.dropUpTo(lsn) }
 
 // InFlight returns the number of records in the overlay that are not applied yet.
-func (q *Sequencer) InFlight() int { return len(q.overlay.inflight) - q.overlay.head }
+func (q *Evaluator) InFlight() int { return len(q.overlay.inflight) - q.overlay.head }
 
 // keyInFlight reports whether a record in flight changes the given meta row.
-func (q *Sequencer) keyInFlight(row []byte) bool {
+func (q *Evaluator) keyInFlight(row []byte) bool {
 	return q.overlay.keys.get(row, q.metaCache.Hash(row)) != nil
 }
