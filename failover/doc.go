@@ -67,7 +67,12 @@
 //
 //	 0  magic u32     "RPE1" (epoch), "RPT1" (token), "RPM1" (members) or "RPI1" (intent);
 //	                  the last byte is the version
+//	 4  length u32    of the document
+//	 8  number u64    generation (epoch file), revision (token) or epoch (members, intent)
+//	16  hash u64      xxhash64 of bytes 0 to 15 and the document
 //	24  document      State, Record, Members or Intent in JSON
+//
+// The directory has these files:
 //
 //	epoch                              two slots, rewritten one after the other
 //	members                            two copies of the record, replaced atomically

@@ -117,7 +117,7 @@ func (r *Runner) publishRoleChange(c RoleChange) {
 	r.o.Logger.Info("role changed", "old", c.Old, "new", c.New, "epoch", c.Epoch, "reason", c.Reason)
 	r.subs.Lock()
 	defer r.subs.Unlock()
-	for id := range r.subs.nextSyncSet {
+	for id := range r.subs.nextID {
 		if fn, ok := r.subs.fns[id]; ok {
 			fn(c)
 		}

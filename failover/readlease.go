@@ -100,7 +100,7 @@ func (l *ReadLease) Voters(others []string, now Mono) {
 	l.updateSpan(now)
 }
 
-// Ask calls Lease.RequireFormerVoters and updates the span.
+// Ask makes the lease also depend on a majority of each former set of voters.
 func (l *ReadLease) Ask(former []VoterSet, now Mono) {
 	l.lease.Ask(former)
 	l.updateSpan(now)

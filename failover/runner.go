@@ -117,8 +117,8 @@ type Runner struct {
 	}
 	subs struct {
 		sync.Mutex
-		nextSyncSet int
-		fns         map[int]func(RoleChange)
+		nextID int
+		fns    map[int]func(RoleChange)
 	}
 
 	// owned by the loop
@@ -186,8 +186,8 @@ func (r *Runner) Epoch() wal.Epoch {
 func (r *Runner) Subscribe(fn func(RoleChange)) (cancel func()) {
 	r.subs.Lock()
 	defer r.subs.Unlock()
-	id := r.subs.nextSyncSet
-	r.subs.nextSyncSet++
+	id := r.subs.nextID
+	r.subs.nextID++
 	r.subs.fns[id] = fn
 	return func() {
 		r.subs.Lock()
