@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv/verify"
 	"repld/test/support/seed"
 )
 
@@ -71,7 +72,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 	for _, n := range names {
 		path := fs.PathJoin("state", n)
 		b := wholeFile(t, fs, path)
-		if isAuxiliaryFile(n) {
+		if verify.IsAuxiliaryFile(n) {
 			if len(b) > 0 && !slices.Contains(whole.Ignored, n) {
 				t.Errorf("%s is not looked at, and not said so", n)
 			}
@@ -128,7 +129,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return isAuxiliaryFile(n) || strings.HasPrefix(n, "marker.") })
+	names = slices.DeleteFunc(names, func(n string) bool { return verify.IsAuxiliaryFile(n) || strings.HasPrefix(n, "marker.") })
 	rounds := 60
 	if testing.Short() {
 		rounds = 10

@@ -219,15 +219,11 @@ func (t *Txn) readEntry(row []byte) (Entry, bool, error) {
 	if e, present, known := t.findUnapplied(row, h); known {
 		return e, present, nil
 	}
-	present, _, known := t.q.metaCache.Get(h)
-	var e Entry
-	var err error
-	if present || !known { // job queue scripts read the same missing keys for every job
-		e, present, err = t.readApplied(row, &t.value, withValue)
+	if present, _, known := t.q.metaCache.Get(h); known && !present {
+		t.cost.add(row, nil)
+		return Entry{}, false, nil // job queue scripts read the same missing keys for every job
 	}
-	if !known && err == nil {
-		t.q.metaCache.Update(h, present, e)
-	}
+	e, present, err := t.readApplied(row, h, &t.value, withValue)
 	t.cost.add(row, e.Value)
 	return e, present, err
 }
@@ -248,14 +244,11 @@ func (t *Txn) peekEntryHashed(row []byte, h cache.Hash) (e Entry, present bool, 
 	if present, e.ExpireAt, known = t.q.metaCache.Get(h); known {
 		return e, present, nil
 	}
-	if e, present, err = t.readApplied(row, &t.readBuf, withoutValue); err == nil {
-		t.q.metaCache.Update(h, present, e)
-	}
-	return e, present, err
+	return t.readApplied(row, h, &t.readBuf, withoutValue)
 }
 
 // readApplied reads a meta row from the applied state.
-func (t *Txn) readApplied(row []byte, buf *[]byte, part lookupPart) (Entry, bool, error) {
+func (t *Txn) readApplied(row []byte, h cache.Hash, buf *[]byte, part lookupPart) (Entry, bool, error) {
 	if err := t.q.s.acquire(); err != nil {
 		return Entry{}, false, t.fail(err)
 	}
@@ -265,6 +258,7 @@ func (t *Txn) readApplied(row []byte, buf *[]byte, part lookupPart) (Entry, bool
 	if err != nil {
 		return Entry{}, false, t.failRead(err)
 	}
+	t.q.metaCache.Update(h, present, e)
 	return e, present, nil
 }
 

@@ -147,7 +147,7 @@ var electionMutants = []Mutant{
 		Find:    "p.HasQuorum = 2*p.ReachableVoters > p.Voters",
 		Replace: "p.HasQuorum = p.ReachableVoters > 0", Layers: layers(nodeTests.only("TestSentinelAnswers"))},
 	{Name: "sentinel-uses-stale-peer-state", Rule: "P3", Critical: false, File: "internal/node/sentinel.go",
-		Find:    "down := silent > v.roster.MaxProfileAge()",
+		Find:    "down := silent > v.roles.MaxProfileAge()",
 		Replace: "down := silent < 0 && v.roster != nil", Layers: layers(nodeTests.only("TestSentinelAnswers"))},
 	{Name: "sentinel-older-epoch", Rule: "R15", Critical: false, File: "internal/node/sentinel.go",
 		Find:    "if uint64(m.Epoch) == p.Epoch && m.Open && !m.Lapsed {",

@@ -19,7 +19,7 @@ var trapMutants = []Mutant{
 	{Name: "past-expiry-event-not-published", Rule: "R12", Critical: false, File: "internal/redis/keyspace/rules.go",
 		Find:    "	if leadingNumber(x.reply) == 1 {\n		x.emitOrDel(Generic, \"expire\"",
 		Replace: "	if leadingNumber(x.reply) == 1 && x.exists(x.keys[0]) {\n		x.emitOrDel(Generic, \"expire\"", Layers: layers(trapTests.only("TestExpiryInThePastEmitsEvent"))},
-	{Name: "script-refused-by-its-name", Rule: "Redis", Critical: false, File: "internal/redis/server/batch.go",
+	{Name: "script-refused-by-its-name", Rule: "Redis", Critical: false, File: "internal/redis/server/execute.go",
 		Find:    "	return s.call.ReadOnlyVariant()",
 		Replace: "	return nil", Layers: layers(trapTests.only("TestReadOnlyScriptsOnStandby"))},
 	{Name: "non-counting-standby-listed", Rule: "R11", Critical: false, File: "internal/group/backend.go",

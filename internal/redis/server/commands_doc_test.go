@@ -14,9 +14,10 @@ import (
 var update = cmdline.Bool("update", false, "rewrite the table in docs/reference/commands.md")
 
 const (
-	commandsDoc = "../../../docs/reference/commands.md"
-	tableBegin  = "<!-- table: go test ./internal/redis/server -run TestCommandsDocument -update -->\n"
-	tableEnd    = "<!-- end of table -->\n"
+	commandsDoc      = "../../../docs/reference/commands.md"
+	compatibilityDoc = "../../../docs/reference/compatibility.md"
+	tableBegin       = "<!-- table: go test ./internal/redis/server -run TestCommandsDocument -update -->\n"
+	tableEnd         = "<!-- end of table -->\n"
 )
 
 // TestCommandsDocument checks that the reference lists exactly the commands in the table.

@@ -70,7 +70,7 @@ func TestCommandCosts(t *testing.T) {
 		}
 		return string(b)
 	}
-	_, documented, _ := strings.Cut(read(commandsDoc), "\n### Cost of commands\n")
+	_, documented, _ := strings.Cut(read(compatibilityDoc), "\n## Cost of commands\n")
 	documented, _, _ = strings.Cut(documented, "\n#")
 
 	class, measured := "", map[string]bool{"object|freq": true} // it always fails
@@ -94,7 +94,7 @@ func TestCommandCosts(t *testing.T) {
 				t.Errorf("%s is not %s: it touches %+v, and %+v at %d times the size", line, class, a, b, factor)
 			}
 			if class == "[exception]" && !strings.Contains(documented, "`"+strings.ToUpper(words[0])+"`") {
-				t.Errorf("%s does not give the cost of %s", commandsDoc, line)
+				t.Errorf("%s does not give the cost of %s", compatibilityDoc, line)
 			}
 		}
 	}
