@@ -222,6 +222,10 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 	@$(BUILD) -o bin/ ./tools/s3store
 	@bin/repld-torture -bin bin -scenarios restore $(or $(TORTURE),-budget 10m -min-kills 300)
 
+.PHONY: references
+references: ## regenerate the pages in docs/reference that come from the code
+	go test ./cmd/replctl ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
+
 faults-report: ## run every test that asserts a row of the fault catalogue; writes test/RESULTS.md
 	go run ./tools/faultsreport
 

@@ -15,21 +15,9 @@ import (
 // TestAlertRules checks that deploy/alert-rules.yml, the dashboard and the monitoring guide refer
 // only to metrics that nodes export.
 func TestAlertRules(t *testing.T) {
-	var files []string
-	for _, pattern := range []string{"../../internal/node/*.go", "../../internal/group/*.go", "../../internal/group/*/*.go"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil || len(found) == 0 {
-			t.Fatalf("%s: %v, %v", pattern, found, err)
-		}
-		files = append(files, found...)
-	}
-	var code strings.Builder
-	for _, f := range files {
-		b, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		code.Write(b)
+	reference, err := os.ReadFile("../../docs/reference/metrics.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, file := range []string{"../../deploy/alert-rules.yml", "../../deploy/grafana.json", "../../docs/operating/monitoring.md"} {
 		text, err := os.ReadFile(file)
@@ -42,7 +30,7 @@ func TestAlertRules(t *testing.T) {
 		}
 		for _, name := range names {
 			base := strings.TrimSuffix(strings.TrimSuffix(name[1], "_sum"), "_count")
-			if !strings.Contains(code.String(), `"`+base+`"`) && !strings.Contains(code.String(), `"repld_`+base+`"`) {
+			if !strings.Contains(string(reference), "`repld_"+base+"`") {
 				t.Errorf("%s: nodes have no metric %s", file, name[0])
 			}
 		}

@@ -20,7 +20,7 @@ var (
 )
 
 // outsideNames are words in camel case that only comments use. They belong to other software.
-var outsideNames = strings.Fields(`ClientHello DevTools FailoverClient LogValuer MurmurHash64A NetworkTransport
+var outsideNames = strings.Fields(`ClientHello DevTools FailoverClient GitHub LogValuer MurmurHash64A NetworkTransport
 	RedisClusterClientOpt SinkAdapter TextMarshaler TextUnmarshaler parseExtendedStringArgumentsOrReply`)
 
 // TestCommentsNameWhatExists checks that every doc link resolves, and that a comment names no

@@ -95,7 +95,8 @@ func (p *scenarioRun) startPromotion(n *node) func() (wal.Epoch, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		_, _ = admin.Promote.Call(ctx, n.Admin(), promoteRequest, nil) // usually interrupted by the power cut
+		// The power cut usually interrupts it.
+		_, _ = admin.Promote.Call(ctx, n.Admin(), promoteRequest, nil)
 	}()
 	p.pause(p.randomDuration(60 * time.Millisecond))
 	return func() (wal.Epoch, error) {

@@ -6,7 +6,7 @@ import (
 	"repld/wal"
 )
 
-// LogFrame is one frame of the log as PathLog shows it.
+// LogFrame is one frame of the log as /v1/log shows it.
 type LogFrame struct {
 	Epoch     wal.Epoch   `json:"epoch"`
 	First     wal.LSN     `json:"first"`

@@ -14,7 +14,7 @@ import (
 // Op declares an operation: a POST of a Req, answered by a stream of progress events and a Res.
 // Everything but the work itself follows from the declaration:
 //
-//	Handle   serves it: decodes the request, audits it, and forwards it to the node that must run it
+//	Handle   decodes a request, audits it, and forwards it to the node that must run it
 //	Run      does the same for a caller in the process, without an audit entry
 //	Call     sends it through a [Client]
 //

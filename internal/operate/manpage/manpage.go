@@ -1,9 +1,10 @@
-// Package manpage generates a program's man page from the help texts of its commands.
+// Package manpage generates a program's man page and reference from the help texts of its commands.
 package manpage
 
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,21 +28,41 @@ func Write(w io.Writer, root *cobra.Command) error {
 	writeFlags(&b, ".SH OPTIONS", root.PersistentFlags())
 	writeFlags(&b, ".SH SETTINGS", root.LocalNonPersistentFlags())
 	fmt.Fprint(&b, ".SH COMMANDS\n")
-	writeSubcommands(&b, root)
+	eachCommand(root, func(cmd *cobra.Command) {
+		fmt.Fprintf(&b, ".SS %s\n", escapeRoff(usageLine(cmd)))
+		writeDescription(&b, "", cmd)
+		writeFlags(&b, ".PP", cmd.LocalFlags())
+	})
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func writeSubcommands(b *strings.Builder, parent *cobra.Command) {
+// eachCommand calls fn for the commands below parent that users see, depth first.
+func eachCommand(parent *cobra.Command, fn func(*cobra.Command)) {
 	for _, cmd := range parent.Commands() {
-		if !cmd.IsAvailableCommand() || cmd.Name() == "completion" {
-			continue
+		if cmd.IsAvailableCommand() && cmd.Name() != "completion" {
+			fn(cmd)
+			eachCommand(cmd, fn)
 		}
-		fmt.Fprintf(b, ".SS %s\n", escapeRoff(strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")))
-		writeDescription(b, "", cmd)
-		writeFlags(b, ".PP", cmd.LocalFlags())
-		writeSubcommands(b, cmd)
 	}
+}
+
+func usageLine(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.UseLine(), cmd.Root().Name()+" ")
+}
+
+// eachFlag calls fn with each flag that users see and its argument, and its usage and default.
+func eachFlag(set *pflag.FlagSet, fn func(name, usage string)) {
+	set.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || f.Name == "help" || f.Name == "version" {
+			return
+		}
+		argument, usage := pflag.UnquoteUsage(f)
+		if !slices.Contains([]string{"", "false", "[]", "0", "0s"}, f.DefValue) {
+			usage += " (default " + f.DefValue + ")"
+		}
+		fn(strings.TrimSpace("--"+f.Name+" "+argument), usage)
+	})
 }
 
 func writeDescription(b *strings.Builder, head string, cmd *cobra.Command) {
@@ -59,20 +80,12 @@ func writeDescription(b *strings.Builder, head string, cmd *cobra.Command) {
 }
 
 func writeFlags(b *strings.Builder, head string, set *pflag.FlagSet) {
-	set.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" || f.Name == "version" {
-			return
-		}
+	eachFlag(set, func(name, usage string) {
 		if head != "" {
 			fmt.Fprintln(b, head)
 			head = ""
 		}
-		name, usage := pflag.UnquoteUsage(f)
-		fmt.Fprintf(b, ".TP\n.B %s\n%s", escapeRoff(strings.TrimSpace("--"+f.Name+" "+name)), escapeRoff(usage))
-		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "[]" && f.DefValue != "0" && f.DefValue != "0s" {
-			fmt.Fprintf(b, " (default %s)", escapeRoff(f.DefValue))
-		}
-		fmt.Fprintln(b)
+		fmt.Fprintf(b, ".TP\n.B %s\n%s\n", escapeRoff(name), escapeRoff(usage))
 	})
 }
 

@@ -1,0 +1,53 @@
+package doctor
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/test/support/generated"
+)
+
+func TestAlarmsReference(t *testing.T) {
+	page := `# Alarms
+
+~replctl status~ shows the text of each raised alarm, which gives the details. Its name appears in
+the [events, the metrics and the hook](../operating/monitoring.md). A name may be followed by that
+of a node, a group or a job.
+
+| Name | Meaning | What to do |
+|---|---|---|
+`
+	page = strings.ReplaceAll(page, "~", "`")
+	for _, k := range kinds {
+		page += fmt.Sprintf("| `%s` | %s | %s |\n", strings.TrimSuffix(k.Prefix, "-"), k.Message, k.Fix)
+	}
+	generated.Check(t, "../../../docs/reference/alarms.md", page)
+}
+
+func TestEveryAlarmHasAKind(t *testing.T) {
+	names := regexp.MustCompile(`(?:\b[aA]larm\w* += |\.Raise(?:Alarm)?\()"([a-z][a-z-]+)`)
+	unused := slices.Clone(kinds)
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		for _, m := range names.FindAllSubmatch(text, -1) {
+			kind := KindOf(string(m[1]))
+			if !slices.Contains(kinds, kind) {
+				t.Errorf("%s: the alarm %s is not in kinds", path, m[1])
+			}
+			unused = slices.DeleteFunc(unused, func(k AlarmKind) bool { return k == kind })
+		}
+		return err
+	})
+	if err != nil || len(unused) > 0 {
+		t.Errorf("kinds that nothing raises: %v (%v)", unused, err)
+	}
+}

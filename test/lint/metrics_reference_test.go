@@ -1,0 +1,97 @@
+package lint
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"repld/test/support/generated"
+)
+
+const metricsIntroduction = `# Metrics
+
+Each node serves these on ~/metrics~ at its ~admin.http~ address, with the usual ~process_~ and ~go_~
+metrics. [Monitoring](../operating/monitoring.md#metrics) recommends alerts. A metric is absent
+while its feature is not in use.
+
+All have the labels ~cluster~ and ~node~, and ~group~ if the node has several groups. Those of a
+standby, a role, a background job or a phase also have ~standby~, ~role~, ~task~ or ~phase~. Names
+that end in ~_total~ are counters, ~repld_write_phase_seconds~ is a histogram, and the rest are
+gauges.
+
+| Name | Meaning |
+|---|---|
+`
+
+// TestMetricsReference generates the page from the names and help texts in the code.
+func TestMetricsReference(t *testing.T) {
+	all := map[string]string{}
+	walk(t, func(path string) {
+		text := source(t, path)
+		if !strings.HasPrefix(path, "internal/") || strings.HasSuffix(path, "_test.go") ||
+			!strings.Contains(text, "prometheus") && !strings.Contains(text, "gauge") {
+			return
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			if name, help := declaredMetric(n); name != "" && help != "" {
+				name = "repld_" + strings.TrimPrefix(name, "repld_")
+				if all[name] != "" && all[name] != help {
+					t.Errorf("%s: %s has two help texts", path, name)
+				}
+				all[name] = help
+			}
+			return true
+		})
+	})
+	page := strings.ReplaceAll(metricsIntroduction, "~", "`")
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		page += fmt.Sprintf("| `%s` | %s |\n", name, strings.ToUpper(all[name][:1])+all[name][1:])
+	}
+	generated.Check(t, root+"/docs/reference/metrics.md", page)
+}
+
+// declaredMetric returns the name and help text of a call such as gauge("name", "help", …), or of
+// Prometheus options.
+func declaredMetric(n ast.Node) (name, help string) {
+	switch n := n.(type) {
+	case *ast.CallExpr:
+		callee := n.Fun
+		if selector, ok := callee.(*ast.SelectorExpr); ok {
+			callee = selector.Sel
+		}
+		declares := []string{"gauge", "count", "counter", "emit", "newmetricdesc", "newdesc"}
+		if id, ok := callee.(*ast.Ident); ok && len(n.Args) >= 2 && slices.Contains(declares, strings.ToLower(id.Name)) {
+			return stringValue(n.Args[0]), stringValue(n.Args[1])
+		}
+	case *ast.CompositeLit:
+		for _, element := range n.Elts {
+			if field, ok := element.(*ast.KeyValueExpr); ok && typeName(field.Key) == "Name" {
+				name = stringValue(field.Value)
+			} else if ok && typeName(field.Key) == "Help" {
+				help = stringValue(field.Value)
+			}
+		}
+	}
+	return name, help
+}
+
+// stringValue returns the value of a string literal or of a sum of them, or "".
+func stringValue(e ast.Expr) (s string) {
+	switch e := e.(type) {
+	case *ast.BasicLit:
+		s, _ = strconv.Unquote(e.Value) // "" for a number
+	case *ast.BinaryExpr:
+		s = stringValue(e.X) + stringValue(e.Y)
+	}
+	return s
+}
