@@ -117,7 +117,7 @@ func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, er
 		if in != nil && in.nodes[f.Key] != nil {
 			fromFile[f.Key] = in.input(f.Key)
 		}
-		// With AutomaticEnv, a variable such as REPLD_LOG would hide the whole section.
+		// If viper looked up all variables, one such as REPLD_LOG would hide the whole section.
 		if err := v.BindEnv(f.Key, f.envName()); err != nil {
 			return nil, fmt.Errorf("bind %s: %w", f.envName(), err)
 		}
