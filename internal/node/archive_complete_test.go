@@ -54,7 +54,7 @@ func restoreLatest(t *testing.T, store archive.Store) restore.Result {
 	return r
 }
 
-func (m *member) awaitAlarm(name, text string) {
+func (m *testNode) awaitAlarm(name, text string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if got := m.alarm(name); !strings.Contains(got, text) || text == "" && got != "" {

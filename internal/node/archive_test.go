@@ -46,7 +46,7 @@ func (c *cluster) openArchive(t *testing.T, dir, key string) *archive.Archive {
 	return a
 }
 
-func (m *member) backup(t *testing.T) admin.BackupResult {
+func (m *testNode) backup(t *testing.T) admin.BackupResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -58,7 +58,7 @@ func (m *member) backup(t *testing.T) admin.BackupResult {
 }
 
 // digestNow digests the state of a node at the end of its log.
-func (m *member) digestNow(t *testing.T) (wal.Position, wal.Hash) {
+func (m *testNode) digestNow(t *testing.T) (wal.Position, wal.Hash) {
 	t.Helper()
 	v, err := m.compareDigests(t.Context())
 	if err != nil || !v.OK {
@@ -68,7 +68,7 @@ func (m *member) digestNow(t *testing.T) (wal.Position, wal.Hash) {
 }
 
 // waitArchived waits until the archive holds the log of the active.
-func (m *member) waitArchived(t *testing.T, lsn wal.LSN) {
+func (m *testNode) waitArchived(t *testing.T, lsn wal.LSN) {
 	t.Helper()
 	until(t, func() error {
 		if s := m.group.Archiver.Status(); s.Archived.LSN < lsn {
@@ -99,7 +99,7 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	m := &member{Node: n, t: t}
+	m := &testNode{Node: n, t: t}
 	until(t, func() error {
 		if !n.active() {
 			return fmt.Errorf("the restored node is not active: %v", n.alarmList())

@@ -11,7 +11,7 @@ import (
 	"repld/test/support/bubble"
 )
 
-func (m *member) backlog(work kv.Work) (b kv.Backlog) {
+func (m *testNode) backlog(work kv.Work) (b kv.Backlog) {
 	m.group.Seq.Inspect(func(q *kv.Evaluator) { b = q.Backlog(work) })
 	return b
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // hsetWithExpiry sets fields that expire.
-func (m *member) hsetWithExpiry(key string, at time.Time, fields ...string) {
+func (m *testNode) hsetWithExpiry(key string, at time.Time, fields ...string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		return m.write(func(t *kv.Txn) error {
@@ -36,7 +36,7 @@ func (m *member) hsetWithExpiry(key string, at time.Time, fields ...string) {
 }
 
 // fieldExpiries returns the expiry time of each field of a hash, and whether the key exists.
-func (m *member) fieldExpiries(key string) (times map[string]int64, there bool) {
+func (m *testNode) fieldExpiries(key string) (times map[string]int64, there bool) {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
 	if err != nil {

@@ -147,7 +147,7 @@ type pusher struct {
 
 type pushers []*pusher
 
-func pushClients(t *testing.T, a *member) pushers {
+func pushClients(t *testing.T, a *testNode) pushers {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := unixsocket.Listen(socket, 0o600)
 	requireNoError(t, err)

@@ -31,7 +31,7 @@ func (c *client) skipTo(prefix string, limit time.Duration) error {
 }
 
 // trackingClient returns a client that has read the key k with CLIENT TRACKING.
-func (m *member) trackingClient(t *testing.T) *client {
+func (m *testNode) trackingClient(t *testing.T) *client {
 	c := m.client(t)
 	c.send("HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\nPING")
 	requireNoError(t, c.skipTo("+PONG", waitTimeout))

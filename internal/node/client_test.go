@@ -15,7 +15,7 @@ type client struct {
 	r    *bufio.Reader
 }
 
-func (m *member) client(t *testing.T) *client {
+func (m *testNode) client(t *testing.T) *client {
 	conn := m.serve(t)()
 	return &client{t, conn, bufio.NewReader(conn)}
 }

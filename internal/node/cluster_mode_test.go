@@ -40,7 +40,7 @@ func startClusterMode(t *testing.T, tune ...func(string, *Options)) (c *cluster,
 func movedTo(node string) string { return "-MOVED 7629 " + node + ":6379" }
 
 // tcpClients returns a function that connects to a TCP port of the node.
-func (m *member) tcpClients(t *testing.T) func() *client {
+func (m *testNode) tcpClients(t *testing.T) func() *client {
 	s, err := listenTCP()
 	requireNoError(t, err)
 	go func() { _ = m.server.Serve(s.Listener, false) }() // until the node stops

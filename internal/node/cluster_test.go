@@ -31,12 +31,12 @@ type cluster struct {
 	names   []string
 	disks   map[string]vfs.FS
 	tune    func(name string, o *Options) // changes the options of a node; may be nil
-	nodes   map[string]*member            // running nodes
+	nodes   map[string]*testNode            // running nodes
 	network testNetwork
 }
 
-// member is a running node.
-type member struct {
+// testNode is a running node.
+type testNode struct {
 	*Node
 	t      *testing.T
 	cancel context.CancelFunc
@@ -48,7 +48,7 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 	if !bubble.Inside() && !bubblesOver.Load() {
 		t.Fatal("a cluster lives in bubble.Test, or after realClocks")
 	}
-	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*member{}}
+	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*testNode{}}
 	c.network.at = map[string]*socket{}
 	for _, n := range names {
 		c.disks[n] = vfs.NewMem()
@@ -137,7 +137,7 @@ func (c *cluster) start(names ...string) {
 	}
 	for _, name := range names {
 		ctx, cancel := context.WithCancel(context.Background())
-		m := &member{Node: c.open(name), t: c.t, cancel: cancel, ended: make(chan error, 1)}
+		m := &testNode{Node: c.open(name), t: c.t, cancel: cancel, ended: make(chan error, 1)}
 		go func() { m.ended <- m.Run(ctx) }()
 		<-m.Ready()
 		c.nodes[name] = m
@@ -153,7 +153,7 @@ func (c *cluster) stop(name string) {
 }
 
 // stopMember stops a detached node and expects a clean exit.
-func (c *cluster) stopMember(name string, m *member) {
+func (c *cluster) stopMember(name string, m *testNode) {
 	c.t.Helper()
 	m.cancel()
 	if err := <-m.ended; err != nil {
@@ -162,7 +162,7 @@ func (c *cluster) stopMember(name string, m *member) {
 }
 
 // detach removes a node from the running set, for a node that will exit by itself.
-func (c *cluster) detach(name string) *member {
+func (c *cluster) detach(name string) *testNode {
 	m := c.nodes[name]
 	delete(c.nodes, name)
 	return m
@@ -221,14 +221,14 @@ func startThreeNodes(t *testing.T, tune func(name string, o *Options)) *cluster 
 	return c
 }
 
-func (m *member) promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
+func (m *testNode) promote(req admin.PromoteRequest) (admin.PromoteResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	return m.Promote(ctx, req)
 }
 
 // write evaluates one record and returns its outcome.
-func (m *member) write(fn func(*kv.Txn) error) error {
+func (m *testNode) write(fn func(*kv.Txn) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	done := make(chan error, 1)
@@ -241,13 +241,13 @@ func (m *member) write(fn func(*kv.Txn) error) error {
 	}
 }
 
-func (m *member) set(key, value string) error {
+func (m *testNode) set(key, value string) error {
 	return m.write(func(t *kv.Txn) error { return t.Set([]byte(key), []byte(value), 0) })
 }
 
 // mustSet writes keys, each with its own name as the value, and retries until the node accepts
 // them.
-func (m *member) mustSet(keys ...string) {
+func (m *testNode) mustSet(keys ...string) {
 	m.t.Helper()
 	for _, k := range keys {
 		until(m.t, func() error { return m.set(k, k) })
@@ -255,7 +255,7 @@ func (m *member) mustSet(keys ...string) {
 }
 
 // get reads a key from a node that need not be the active; "" if there is none.
-func (m *member) get(key string) string {
+func (m *testNode) get(key string) string {
 	m.t.Helper()
 	return read(m.t, m.Node, key)
 }
@@ -369,6 +369,6 @@ func (w *testNetwork) heal() {
 }
 
 // compareDigests makes all nodes compute a digest of their state at the same log position.
-func (m *member) compareDigests(ctx context.Context) (admin.VerifyResult, error) {
+func (m *testNode) compareDigests(ctx context.Context) (admin.VerifyResult, error) {
 	return admin.Verify.Run(ctx, m.group.API(), admin.VerifyRequest{}, nil)
 }

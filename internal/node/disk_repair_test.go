@@ -30,7 +30,7 @@ func withTinyFiles(_ string, o *Options) {
 }
 
 // fillKeys writes keys with values that do not compress.
-func (m *member) fillKeys(from, to int) {
+func (m *testNode) fillKeys(from, to int) {
 	m.t.Helper()
 	for i := from; i < to; i++ {
 		value := make([]byte, 300)

@@ -25,7 +25,7 @@ func withSmallLog(budget int64) func(string, *Options) {
 
 // fill overwrites 128 keys with 8 KiB of random data each until the given number of bytes is
 // written.
-func (m *member) fill(bytes int64) {
+func (m *testNode) fill(bytes int64) {
 	m.t.Helper()
 	noise := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 8<<10)

@@ -21,7 +21,7 @@ import (
 	"repld/test/support/freeport"
 )
 
-func (m *member) runDrill(t *testing.T) (admin.DrillResult, error) {
+func (m *testNode) runDrill(t *testing.T) (admin.DrillResult, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -30,7 +30,7 @@ func (m *member) runDrill(t *testing.T) (admin.DrillResult, error) {
 
 // runDrillUntilPassed retries until a drill meets its objectives, because on a busy machine the
 // active may not respond in time.
-func (m *member) runDrillUntilPassed(t *testing.T) (r admin.DrillResult) {
+func (m *testNode) runDrillUntilPassed(t *testing.T) (r admin.DrillResult) {
 	t.Helper()
 	until(t, func() (err error) {
 		if r, err = m.runDrill(t); err != nil || r.Error != "" {

@@ -77,10 +77,10 @@ func (c *cluster) others(name string) (out []string) {
 	return out
 }
 
-func (m *member) epoch() uint64 { return uint64(m.fenceEpoch()) }
+func (m *testNode) epoch() uint64 { return uint64(m.fenceEpoch()) }
 
 // view reads a key as a client would, with the lease.
-func (m *member) view(key string) (string, error) {
+func (m *testNode) view(key string) (string, error) {
 	b := group.NewBackend(m.group)
 	v, err := b.View(time.Now())
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // quarantined lists the node's quarantined log ranges.
-func (m *member) quarantined() []wal.Diverged {
+func (m *testNode) quarantined() []wal.Diverged {
 	m.t.Helper()
 	all, err := wal.ListDiverged(m.o.FS, m.file("diverged"))
 	if err != nil {
@@ -26,7 +26,7 @@ func (m *member) quarantined() []wal.Diverged {
 }
 
 // writeUntilTrimmed writes until the log starts after lsn.
-func (m *member) writeUntilTrimmed(lsn wal.LSN) {
+func (m *testNode) writeUntilTrimmed(lsn wal.LSN) {
 	m.t.Helper()
 	until(m.t, func() error {
 		m.fill(int64(m.o.WAL.Retain))

@@ -90,7 +90,7 @@ func TestHistoryInterruptedBootstrap(t *testing.T) {
 		c.stop("a")
 		c.stop("b")
 
-		var running atomic.Pointer[member]
+		var running atomic.Pointer[testNode]
 		var crashed atomic.Pointer[crashmem.FS]
 		disk := crashmem.New()
 		crashOnceWritten := func() {

@@ -19,7 +19,7 @@ import (
 
 const defaultGroupDir = "data/groups/default"
 
-func (m *member) historyID() string { return m.members.Get().HistoryID() }
+func (m *testNode) historyID() string { return m.members.Get().HistoryID() }
 
 // oneHistory waits until all running nodes have the same final id, and returns it.
 func (c *cluster) oneHistory() (id string) {
@@ -39,7 +39,7 @@ func (c *cluster) oneHistory() (id string) {
 }
 
 // startAlone starts a node without peers in its configuration.
-func (c *cluster) startAlone(name string) *member {
+func (c *cluster) startAlone(name string) *testNode {
 	tune := c.tune
 	defer func() { c.tune = tune }()
 	c.tune = func(name string, o *Options) {
@@ -74,7 +74,7 @@ func (c *cluster) asReleased(name string, id failover.ClusterID) {
 	}
 }
 
-func (m *member) mustPromote(req admin.PromoteRequest) (r admin.PromoteResult) {
+func (m *testNode) mustPromote(req admin.PromoteRequest) (r admin.PromoteResult) {
 	m.t.Helper()
 	until(m.t, func() (err error) {
 		r, err = m.promote(req)
@@ -83,7 +83,7 @@ func (m *member) mustPromote(req admin.PromoteRequest) (r admin.PromoteResult) {
 	return r
 }
 
-func (m *member) refusesPromotion(words string) {
+func (m *testNode) refusesPromotion(words string) {
 	m.t.Helper()
 	_, err := m.promote(admin.PromoteRequest{Sync: new(0)})
 	if err == nil || !strings.Contains(err.Error(), words) {
@@ -91,7 +91,7 @@ func (m *member) refusesPromotion(words string) {
 	}
 }
 
-func (m *member) mustHave(key string) {
+func (m *testNode) mustHave(key string) {
 	m.t.Helper()
 	if m.get(key) != key {
 		m.t.Fatalf("%s lacks %q", m.o.Name, key)
@@ -379,7 +379,7 @@ func TestHistoryInArchive(t *testing.T) {
 
 // R6: promote --sync 0 is interrupted while the standby is silent but not yet suspected.
 func TestInterruptedSyncChange(t *testing.T) {
-	isolated := func(t *testing.T) *member {
+	isolated := func(t *testing.T) *testNode {
 		f := newFabric()
 		a := runningPair(t, func(name string, o *Options) {
 			o.Listen, o.Dial = f.listen(name), f.dialer(name)
@@ -389,7 +389,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 		f.isolate("a", "b")
 		return a
 	}
-	interrupted := func(t *testing.T) *member {
+	interrupted := func(t *testing.T) *testNode {
 		a := isolated(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
@@ -405,7 +405,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 		}
 		a.refusesPromotion("1 of [b]")
 	})
-	continuesAlone := func(t *testing.T, a *member) {
+	continuesAlone := func(t *testing.T, a *testNode) {
 		a.mustPromote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
 		time.Sleep(time.Second) // the set must not grow back to the silent standby
 		start := time.Now()

@@ -12,7 +12,7 @@ import (
 )
 
 // kinds counts a node's events by kind.
-func (m *member) kinds() map[events.Kind]int {
+func (m *testNode) kinds() map[events.Kind]int {
 	all, _ := m.events.Since(0, 0)
 	n := map[events.Kind]int{}
 	for _, e := range all {

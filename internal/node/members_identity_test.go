@@ -14,7 +14,7 @@ import (
 )
 
 // waitForAlarmText waits until the node has an alarm that contains words.
-func (m *member) waitForAlarmText(words string) {
+func (m *testNode) waitForAlarmText(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if all := m.alarmList(); !strings.Contains(strings.Join(all, "\n"), words) {
@@ -49,7 +49,7 @@ func testClonedStandby(t *testing.T) {
 	b := c.nodes["b"]
 	b.waitForAlarmText("two processes claim to be node a")
 	until(t, func() error {
-		for _, m := range []*member{here, out} {
+		for _, m := range []*testNode{here, out} {
 			if all := m.alarmList(); strings.Contains(strings.Join(all, "\n"), "node b refuses this node: two processes claim to be node a") {
 				if m == here { // the original was briefly unresponsive, and the clone won
 					here, out, original = out, here, copied

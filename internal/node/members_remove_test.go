@@ -17,7 +17,7 @@ import (
 )
 
 // remove runs `replctl node remove` on m.
-func (m *member) remove(node string, without bool) (admin.RemoveNodeResult, error) {
+func (m *testNode) remove(node string, without bool) (admin.RemoveNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return admin.RemoveNode.Run(ctx, m.group.API(), admin.RemoveNodeRequest{Node: node, WithoutFailover: without}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })
@@ -160,7 +160,7 @@ func testNodeLeavesWhileAway(t *testing.T) {
 }
 
 // add runs `replctl node add` on m.
-func (m *member) add(node string) (admin.AddNodeResult, error) {
+func (m *testNode) add(node string) (admin.AddNodeResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return admin.AddNode.Run(ctx, m.group.API(), admin.AddNodeRequest{Node: node}, func(e admin.Event) { m.t.Log(m.o.Name, e.Message) })

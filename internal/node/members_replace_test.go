@@ -19,7 +19,7 @@ import (
 
 // withSpare runs a, b and c with a as the active. The node d is known, but removed and stopped, and
 // has an empty disk.
-func withSpare(t *testing.T, tune func(name string, o *Options)) (*cluster, *member) {
+func withSpare(t *testing.T, tune func(name string, o *Options)) (*cluster, *testNode) {
 	t.Helper()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		onRaft(o)
@@ -36,7 +36,7 @@ func withSpare(t *testing.T, tune func(name string, o *Options)) (*cluster, *mem
 }
 
 // startAdd runs a request in the background, and waits until its node has begun to join.
-func (m *member) startAdd(req admin.AddNodeRequest) <-chan error {
+func (m *testNode) startAdd(req admin.AddNodeRequest) <-chan error {
 	m.t.Helper()
 	result := make(chan error, 1)
 	go func() {
@@ -52,7 +52,7 @@ func (m *member) startAdd(req admin.AddNodeRequest) <-chan error {
 	return result
 }
 
-func (m *member) mustRefuseAdd(req admin.AddNodeRequest, words string) {
+func (m *testNode) mustRefuseAdd(req admin.AddNodeRequest, words string) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()

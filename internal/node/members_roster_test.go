@@ -14,7 +14,7 @@ import (
 )
 
 // withWitness runs data nodes and the witness w, with a as the active.
-func withWitness(t *testing.T, tune func(name string, o *Options), data ...string) (*cluster, *member) {
+func withWitness(t *testing.T, tune func(name string, o *Options), data ...string) (*cluster, *testNode) {
 	t.Helper()
 	c := newWitnessCluster(t, 1, tune, data...)
 	c.witness(vfs.NewMem())
@@ -25,7 +25,7 @@ func withWitness(t *testing.T, tune func(name string, o *Options), data ...strin
 }
 
 // mustRemove makes the active remove a running node.
-func (c *cluster) mustRemove(active *member, node string) {
+func (c *cluster) mustRemove(active *testNode, node string) {
 	c.t.Helper()
 	out := c.detach(node)
 	until(c.t, func() error {

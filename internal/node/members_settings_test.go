@@ -17,7 +17,7 @@ import (
 )
 
 // expectWaitReason waits until the node's reason for not taking over contains words.
-func (m *member) expectWaitReason(words string) {
+func (m *testNode) expectWaitReason(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if why := m.group.Voter.WaitReason(); !strings.Contains(why, words) {

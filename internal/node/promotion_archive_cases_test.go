@@ -32,7 +32,7 @@ func startWithArchive(t *testing.T, interval time.Duration, names ...string) (*c
 }
 
 // setArchived writes each key into a chunk of its own.
-func (m *member) setArchived(keys ...string) {
+func (m *testNode) setArchived(keys ...string) {
 	for _, key := range keys {
 		m.mustSet(key)
 		m.waitArchived(m.t, m.logEnd().LSN)

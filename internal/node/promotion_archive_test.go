@@ -43,7 +43,7 @@ func (s *interceptedStore) List(ctx context.Context, prefix, after string, fn fu
 
 // staleSurvivor returns c as the only node left. It was down while b became the active, set
 // "second", deleted "first" and set "third". The archive has these writes and ends at end.
-func staleSurvivor(t *testing.T, tune func(*Options)) (c *member, store *interceptedStore, end wal.Position) {
+func staleSurvivor(t *testing.T, tune func(*Options)) (c *testNode, store *interceptedStore, end wal.Position) {
 	dir, _ := newDirStore(t)
 	store = &interceptedStore{Store: dir}
 	all := startThreeNodes(t, func(_ string, o *Options) {

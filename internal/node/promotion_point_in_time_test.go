@@ -24,11 +24,11 @@ func laggedC(name string, o *Options) {
 	}
 }
 
-func (m *member) api() *admin.Server { return m.group.API() }
+func (m *testNode) api() *admin.Server { return m.group.API() }
 
 func ignore(admin.Event) {}
 
-func (m *member) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageResult {
+func (m *testNode) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -40,7 +40,7 @@ func (m *member) salvage(t *testing.T, req admin.SalvageRequest) admin.SalvageRe
 }
 
 // del deletes several keys in one record.
-func (m *member) del(t *testing.T, keys ...string) {
+func (m *testNode) del(t *testing.T, keys ...string) {
 	t.Helper()
 	err := m.write(func(x *kv.Txn) error {
 		for _, k := range keys {
@@ -56,7 +56,7 @@ func (m *member) del(t *testing.T, keys ...string) {
 }
 
 // mustPut writes a key and retries until the node accepts it.
-func (m *member) mustPut(t *testing.T, key, value string) {
+func (m *testNode) mustPut(t *testing.T, key, value string) {
 	t.Helper()
 	until(t, func() error { return m.set(key, value) })
 }
@@ -170,7 +170,7 @@ func refused(err error) bool {
 	return errors.As(err, &fault) && fault.Code == admin.CodeRefused
 }
 
-func epochStarts(t *testing.T, m *member) (out []wal.EpochStart) {
+func epochStarts(t *testing.T, m *testNode) (out []wal.EpochStart) {
 	t.Helper()
 	frames, err := m.group.History.DescribeFrames(1, 0)
 	if err != nil {
@@ -227,7 +227,7 @@ func testCutWithinFrame(t *testing.T) {
 
 // bigFrame writes one key per record so that some records share a frame. It returns an LSN in the
 // middle of such a frame, and the previous end of the log.
-func (m *member) bigFrame(t *testing.T) (middle, before wal.LSN) {
+func (m *testNode) bigFrame(t *testing.T) (middle, before wal.LSN) {
 	t.Helper()
 	before = m.logEnd().LSN
 	const n = 200

@@ -15,7 +15,7 @@ import (
 )
 
 // setWithReceipt writes a key and returns its receipt.
-func (m *member) setWithReceipt(t *testing.T, key string) wal.Position {
+func (m *testNode) setWithReceipt(t *testing.T, key string) wal.Position {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()

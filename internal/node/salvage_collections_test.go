@@ -14,7 +14,7 @@ import (
 )
 
 // hset sets fields, each with its own name as the value.
-func (m *member) hset(key string, fields ...string) {
+func (m *testNode) hset(key string, fields ...string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		return m.write(func(t *kv.Txn) error {
@@ -37,7 +37,7 @@ func (m *member) hset(key string, fields ...string) {
 }
 
 // xadd adds entries to a stream, with a consumer group that has read them all and confirmed none.
-func (m *member) xadd(key string, from, n int) {
+func (m *testNode) xadd(key string, from, n int) {
 	m.t.Helper()
 	until(m.t, func() error {
 		return m.write(func(t *kv.Txn) error {
@@ -86,7 +86,7 @@ func (m *member) xadd(key string, from, n int) {
 }
 
 // setLargeValue stores a string that is split into chunks.
-func (m *member) setLargeValue(key, value string) {
+func (m *testNode) setLargeValue(key, value string) {
 	m.t.Helper()
 	u := kv.NewUpload([]byte(key), []byte(value))
 	defer u.End()
@@ -99,7 +99,7 @@ func (m *member) setLargeValue(key, value string) {
 }
 
 // fields reads a hash from the applied state of a node.
-func (m *member) fields(key string) (n int, has func(field string) bool) {
+func (m *testNode) fields(key string) (n int, has func(field string) bool) {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
 	if err != nil {

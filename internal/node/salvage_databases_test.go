@@ -12,7 +12,7 @@ import (
 )
 
 // getInDB reads a key of a database from the applied state of a node.
-func (m *member) getInDB(db int, key string) string {
+func (m *testNode) getInDB(db int, key string) string {
 	m.t.Helper()
 	v, err := group.NewBackend(m.group).View(time.Now())
 	if err != nil {

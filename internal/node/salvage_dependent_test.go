@@ -10,7 +10,7 @@ func TestSalvageReportsWriteLostToMistake(t *testing.T) {
 		"CLEAR": "hset jobs f 3; flush; hset jobs x 1; del jobs",
 	} {
 		t.Run(except, func(t *testing.T) {
-			checkExceptedSalvage(t, except, 1, func(m *member) { m.salvageLines(lines) })
+			checkExceptedSalvage(t, except, 1, func(m *testNode) { m.salvageLines(lines) })
 		})
 	}
 }
@@ -23,7 +23,7 @@ func TestSalvageRenameOfExceptedValue(t *testing.T) {
 		"recovered source": {"SET text", "rename text other"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkExceptedSalvage(t, c.except, 2, func(m *member) {
+			checkExceptedSalvage(t, c.except, 2, func(m *testNode) {
 				if c.except == "SET text" {
 					m.mustPut(m.t, "text", "wrong")
 				}

@@ -12,7 +12,7 @@ import (
 
 // checkExceptedSalvage runs suffix, promotes the lagged standby to the moment before it, and
 // salvages twice. Salvage must report conflicts and leave the recovered keys a, b and text alone.
-func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix func(*member)) {
+func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix func(*testNode)) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes := startThreeNodes(t, laggedC)
 		active, lagged := nodes.nodes["a"], nodes.nodes["c"]
@@ -44,7 +44,7 @@ func checkExceptedSalvage(t *testing.T, except string, conflicts uint64, suffix 
 
 // The deletion that follows a mistaken EXPIRE is part of the mistake.
 func TestSalvageExceptedExpire(t *testing.T) {
-	checkExceptedSalvage(t, "SET text", 1, func(m *member) {
+	checkExceptedSalvage(t, "SET text", 1, func(m *testNode) {
 		requireNoError(m.t, m.write(func(x *kv.Txn) error {
 			_, err := x.SetExpire([]byte("text"), x.Now().UnixMilli()+1)
 			return err
@@ -59,21 +59,21 @@ func TestSalvageExceptedExpire(t *testing.T) {
 
 // While the target of a rename is in conflict, its source holds the only copy of the fields.
 func TestSalvageExceptedDeletionOfRenamedKey(t *testing.T) {
-	checkExceptedSalvage(t, "DEL c", 2, func(m *member) {
+	checkExceptedSalvage(t, "DEL c", 2, func(m *testNode) {
 		m.salvageLines("rename a c; del c; hset c x 1")
 	})
 }
 
 // The source of an excepted rename is a conflict even if it did not exist at the cut.
 func TestSalvageExceptedSecondRename(t *testing.T) {
-	checkExceptedSalvage(t, "SET b", 2, func(m *member) {
+	checkExceptedSalvage(t, "SET b", 2, func(m *testNode) {
 		m.salvageLines("rename a c; rename c b")
 	})
 }
 
 // A transaction that renames a key and writes it again has no deletion in its record.
 func TestSalvageExceptedRotation(t *testing.T) {
-	checkExceptedSalvage(t, "SET b", 1, func(m *member) {
+	checkExceptedSalvage(t, "SET b", 1, func(m *testNode) {
 		requireNoError(m.t, m.write(func(x *kv.Txn) error {
 			return errors.Join(x.Rename([]byte("a"), []byte("b")), x.Set([]byte("a"), []byte("new"), 0))
 		}))

@@ -11,7 +11,7 @@ import (
 )
 
 // salvageLines runs lines such as "hset KEY PREFIX COUNT", "rename FROM TO", "del KEY" and "flush".
-func (m *member) salvageLines(lines string) {
+func (m *testNode) salvageLines(lines string) {
 	for line := range strings.SplitSeq(lines, ";") {
 		switch w := strings.Fields(line); {
 		case len(w) == 0:

@@ -53,7 +53,7 @@ func newSeedingCluster(t *testing.T, store archive.Store, more func(name string,
 
 // fillArchived is like fill, but waits for the archive, because trimming unarchived records would
 // leave a gap.
-func (m *member) fillArchived(t *testing.T, bytes int64) {
+func (m *testNode) fillArchived(t *testing.T, bytes int64) {
 	t.Helper()
 	const step = 64 << 10
 	for range bytes / step {
@@ -370,7 +370,7 @@ func TestReseedFromArchive(t *testing.T) {
 	}
 }
 
-func (m *member) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResult {
+func (m *testNode) reseed(t *testing.T, req admin.ReseedRequest) admin.ReseedResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -405,7 +405,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	try := func(n *member, req admin.ReseedRequest) error {
+	try := func(n *testNode, req admin.ReseedRequest) error {
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		_, err := admin.Reseed.Run(ctx, n.api(), req, ignore)

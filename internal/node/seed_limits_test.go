@@ -23,7 +23,7 @@ const (
 )
 
 // withTrimmedLog returns an active whose log no longer reaches back, and the spare d.
-func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *member) {
+func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *testNode) {
 	t.Helper()
 	c, a := withSpare(t, func(name string, o *Options) {
 		withSmallLog(seedLogBudget)(name, o)
@@ -43,7 +43,7 @@ func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *me
 }
 
 // writeAt writes incompressible data at a rate in bytes per second, until stop is called.
-func (m *member) writeAt(rate int) (stop func()) {
+func (m *testNode) writeAt(rate int) (stop func()) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -59,7 +59,7 @@ func (m *member) writeAt(rate int) (stop func()) {
 	return func() { cancel(); writer.Wait() }
 }
 
-func (m *member) snapshotsInstalled() (n int) {
+func (m *testNode) snapshotsInstalled() (n int) {
 	all, _ := m.events.Since(0, 0)
 	for _, e := range all {
 		if e.Kind == events.Snapshot {
@@ -70,7 +70,7 @@ func (m *member) snapshotsInstalled() (n int) {
 }
 
 // waitSeedingAlarm waits until the alarm about d contains words, or has ended if words is "".
-func (m *member) waitSeedingAlarm(words string) {
+func (m *testNode) waitSeedingAlarm(words string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if text := m.group.Alarms.Get("seeding d"); !strings.Contains(text, words) || words == "" && text != "" {

@@ -20,7 +20,7 @@ type inlineClient struct {
 	in *bufio.Reader
 }
 
-func (m *member) inlineClient() inlineClient {
+func (m *testNode) inlineClient() inlineClient {
 	conn := m.serve(m.t)()
 	return inlineClient{rawClient{conn, m.t}, bufio.NewReader(conn)}
 }
@@ -72,7 +72,7 @@ func (c inlineClient) retry(want, format string, args ...any) {
 	})
 }
 
-func (m *member) waitForAlarm(name string, raised bool) {
+func (m *testNode) waitForAlarm(name string, raised bool) {
 	m.t.Helper()
 	until(m.t, func() error {
 		if text := m.group.Alarms.Get(name); raised != (text != "") {

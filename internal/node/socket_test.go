@@ -64,7 +64,7 @@ func (s *socket) dial(ctx context.Context, delay memnet.Delay) (net.Conn, error)
 }
 
 // serve lets clients reach a node through its own socket.
-func (m *member) serve(t *testing.T) (dial func() net.Conn) {
+func (m *testNode) serve(t *testing.T) (dial func() net.Conn) {
 	t.Helper()
 	s := listenUnix(t)
 	go func() { _ = m.server.Serve(s.Listener, false) }() // until the node stops

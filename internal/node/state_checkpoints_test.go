@@ -21,7 +21,7 @@ import (
 )
 
 // checkpoint makes the node take a checkpoint.
-func (m *member) checkpoint(t *testing.T) admin.Checkpoint {
+func (m *testNode) checkpoint(t *testing.T) admin.Checkpoint {
 	t.Helper()
 	r, err := admin.Checkpoints.Run(t.Context(), m.api(), admin.CheckpointsRequest{Create: true}, ignore)
 	if err != nil || len(r.Checkpoints) == 0 {
@@ -79,7 +79,7 @@ func (c *cluster) waitConverged(t *testing.T) {
 }
 
 // localDigest digests a node's own state as it is.
-func (m *member) localDigest(t *testing.T) kv.Digest {
+func (m *testNode) localDigest(t *testing.T) kv.Digest {
 	t.Helper()
 	st, err := m.group.State.Acquire()
 	if err != nil {

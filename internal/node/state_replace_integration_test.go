@@ -14,7 +14,7 @@ import (
 
 // stalledClient returns a client that has sent a long pipeline of reads and does not read the
 // replies.
-func (m *member) stalledClient(t *testing.T, keys int) net.Conn {
+func (m *testNode) stalledClient(t *testing.T, keys int) net.Conn {
 	t.Helper()
 	conn := m.serve(t)()
 	var pipe bytes.Buffer

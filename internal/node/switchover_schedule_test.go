@@ -14,12 +14,12 @@ import (
 	"repld/test/support/bubble"
 )
 
-func (m *member) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
+func (m *testNode) switchover(req admin.SwitchoverRequest) (admin.PromoteResult, error) {
 	return admin.Switchover.Run(m.t.Context(), m.group.API(), req, nil)
 }
 
 // outcome waits until the event journal has the result of a scheduled switchover.
-func (m *member) outcome(since uint64) (text string) {
+func (m *testNode) outcome(since uint64) (text string) {
 	m.t.Helper()
 	until(m.t, func() error {
 		all, _ := m.events.Since(since, 1000)
@@ -70,7 +70,7 @@ func testScheduledSwitchover(t *testing.T) {
 	}
 }
 
-func (m *member) mustSchedule(t *testing.T, req admin.SwitchoverRequest) {
+func (m *testNode) mustSchedule(t *testing.T, req admin.SwitchoverRequest) {
 	t.Helper()
 	if r, err := m.switchover(req); err != nil || r.Scheduled == nil || r.Already {
 		t.Fatalf("%+v, %v", r, err)

@@ -20,7 +20,7 @@ import (
 )
 
 // currentSyncSet returns the sync set in force on an active.
-func (m *member) currentSyncSet() (set wal.SyncSet) {
+func (m *testNode) currentSyncSet() (set wal.SyncSet) {
 	m.group.Commit.InspectRule(func(r *replicate.CommitRule) { set, _ = r.Rule() })
 	return set
 }

@@ -18,7 +18,7 @@ import (
 func onRaft(o *Options) { o.Raft = &group.RaftOptions{Election: 200 * time.Millisecond} }
 
 // token retries until the node can load the token, and returns it.
-func (m *member) token() (rec failover.Record) {
+func (m *testNode) token() (rec failover.Record) {
 	m.t.Helper()
 	until(m.t, func() (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

@@ -39,14 +39,14 @@ func (c *cluster) tamperRow(name, row, value string) {
 	}
 }
 
-func (m *member) verify(t *testing.T, req admin.VerifyRequest) (admin.VerifyResult, error) {
+func (m *testNode) verify(t *testing.T, req admin.VerifyRequest) (admin.VerifyResult, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	return admin.Verify.Run(ctx, m.api(), req, ignore)
 }
 
 // expectReplicasEqual verifies until all nodes answer, and expects them to be equal.
-func (m *member) expectReplicasEqual(t *testing.T) {
+func (m *testNode) expectReplicasEqual(t *testing.T) {
 	t.Helper()
 	until(t, func() error {
 		v, err := m.verify(t, admin.VerifyRequest{WaitSeconds: 1})
@@ -58,7 +58,7 @@ func (m *member) expectReplicasEqual(t *testing.T) {
 }
 
 // load writes n keys.
-func (m *member) load(t *testing.T, n int) {
+func (m *testNode) load(t *testing.T, n int) {
 	t.Helper()
 	for i := 0; i < n; i += 100 {
 		until(t, func() error { return m.write(setMany(i, min(i+100, n))) })
