@@ -6,14 +6,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"repld/failover"
-	"repld/internal/group/alarms"
 	"repld/internal/group/background"
 	"repld/internal/group/clocks"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/events"
 	"repld/wal"
 )
 
@@ -29,8 +27,6 @@ type metrics struct {
 	scrub    *repair.Scrubber
 	repairs  *repair.Counter
 	clocks   *clocks.SkewMonitor
-	alarms   *alarms.Registry
-	events   *events.Log
 	jobs     *background.Scheduler
 	seq      *writes.Sequencer
 }
@@ -92,13 +88,8 @@ func (m metrics) Collect(out chan<- prometheus.Metric) {
 	emitVerifyMetrics(s.Verified, func(name, help string, v float64) { gauge(name, help, v) })
 	emitDrillMetrics(s.Drill, func(name, help string, v float64) { gauge(name, help, v) })
 	count("log_repairs_total", "damaged log regions repaired at startup or by the scrub", float64(m.repairs.Count()))
-	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	apart, _ := m.clocks.MaxSkew(s.Node)
 	gauge("clock_difference_seconds", "largest wall clock offset of another node from this node; negative if the other clock is behind", apart.Seconds())
-	if end := s.CertificateExpiry; !end.IsZero() {
-		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
-	}
-	count("events_lost_total", "events that the journal could not write", float64(m.events.LostCount()))
 	gauge("diverged", "quarantined log ranges", float64(s.Diverged))
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))

@@ -172,10 +172,18 @@ func SizeLimit(l settings.Limits, e settings.Evict) eviction.Limit {
 // headroom returns the disk space that bulk transfers must leave free.
 func (o *Options) headroom() int64 { return diskspace.Headroom(int64(o.Disk.Reserve)) }
 
-// Validate returns an error that lists all invalid options.
-func (o *Options) Validate() error {
+// CheckSet returns an error if o lacks what [DefaultOptions] sets.
+func (o *Options) CheckSet() error {
 	if err := settings.CheckSet(o); err != nil {
 		return fmt.Errorf("node options do not start from group.DefaultOptions: %w", err)
+	}
+	return nil
+}
+
+// Validate returns an error that lists all invalid options.
+func (o *Options) Validate() error {
+	if err := o.CheckSet(); err != nil {
+		return err
 	}
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

@@ -168,8 +168,6 @@ func (g *Group) Metrics() prometheus.Collector {
 		scrub:    g.Scrub,
 		repairs:  g.Repairs,
 		clocks:   g.clocks,
-		alarms:   g.Alarms,
-		events:   g.events,
 		jobs:     g.jobs,
 		seq:      g.Seq,
 	}

@@ -17,10 +17,7 @@ func newLogLimiter(logger *slog.Logger, journal *events.Log) *connlimit.LogLimit
 }
 
 // LogLimiter returns the node's log limiter, for listeners that the node does not own.
-func (n *Node) LogLimiter() *connlimit.LogLimiter { return n.logLimiter }
-
-// LogLimiter returns the witness's log limiter, for listeners that the witness does not own.
-func (w *Witness) LogLimiter() *connlimit.LogLimiter { return w.logLimiter }
+func (m *member) LogLimiter() *connlimit.LogLimiter { return m.logLimiter }
 
 // alarmOnUnsafeSettings raises the alarm for settings that allow unauthenticated access.
 func alarmOnUnsafeSettings(a *alarms.Registry, dangers []string) {

@@ -104,6 +104,33 @@ func testFirstStartCrash(t *testing.T) {
 	}
 }
 
+// A witness reopens after a power cut at any point of its first start. That needs the epoch file to
+// be durable before the identity (R3).
+func TestWitnessFirstStartCrash(t *testing.T) { bubble.Test(t, testWitnessFirstStartCrash) }
+func testWitnessFirstStartCrash(t *testing.T) {
+	c, disk := newWitnessCluster(t, 1, nil, "a", "b"), newCrashRecorder()
+	open := func(fs vfs.FS) error {
+		o := c.options("w")
+		o.FS = fs
+		w, err := OpenWitness(o)
+		if err != nil {
+			return err
+		}
+		return w.Close()
+	}
+	disk.setRecording(true)
+	requireNoError(t, open(disk))
+	all := disk.setRecording(false)
+	if len(all) < 10 {
+		t.Fatalf("only %d moments", len(all))
+	}
+	for _, at := range all {
+		if err := open(at.left); err != nil {
+			t.Errorf("power cut before %s: %v", at.before, err)
+		}
+	}
+}
+
 // A standby reopens after a power cut at any point of its reseeding (R11, R15, D22). One of the
 // crash images is run to completion. The standby's log, which the active has in full, is not copied
 // to diverged/, because the disk may never have enough space for that.

@@ -4,27 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
 	"os"
-	"sync"
-	"time"
 
 	"repld/internal/archive/restore"
-	"repld/internal/base/connlimit"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group"
-	"repld/internal/group/alarms"
-	"repld/internal/group/election"
-	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/events"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/resp"
@@ -33,33 +24,15 @@ import (
 	"repld/replicate"
 )
 
-// Node is a data node of a cluster. Open recovers it from disk, and Run serves until it is stopped.
+// Node is a data node of a cluster. [Open] recovers it from disk, and [Node.Run] serves until it is
+// stopped.
 type Node struct {
-	o          Options
-	logger     *slog.Logger
-	lock       io.Closer
-	id         datadir.Identity
-	members    *election.Members
-	origin     *origin.Guard
-	mesh       *replicate.Mesh
-	group      *group.Group
-	importer   *migrate.Importer
-	server     *server.Server
-	slots      *sharding.Owner // nil if cluster mode is off
-	events     *events.Log
-	alarms     *alarms.Registry
-	logLimiter *connlimit.LogLimiter
-
-	sentinelService
-
-	certificate certificateMonitor
-
-	failed    chan struct{} // closed by fail
+	member
+	group     *group.Group
+	importer  *migrate.Importer
+	server    *server.Server
+	slots     *sharding.Owner // nil if cluster mode is off
 	forwarder *forwarder
-
-	failure error // set before failed is closed
-	once    sync.Once
-	ready   chan struct{} // closed once everything runs
 }
 
 // Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or
@@ -69,8 +42,8 @@ func Open(o Options) (_ *Node, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{o: o, logger: o.Logger.With("node", o.Name), failed: make(chan struct{}), ready: make(chan struct{})}
-	n.o.Logger = n.logger
+	n := &Node{}
+	n.init("node", o)
 	if d := o.directory(); d != nil {
 		n.o.Archive.Replaced = func(history string) bool { return d.IsReplaced(o.Group, history) }
 	}
@@ -80,10 +53,7 @@ func Open(o Options) (_ *Node, err error) {
 		}
 		err = markIfLeftOpen(datadir.ExplainPermissionError(err, o.Dir))
 	}()
-	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if n.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
+	if err := n.lockDirectory(); err != nil {
 		return nil, err
 	}
 	// Free the reserve file, since startup may need the space. Package diskspace recreates it at
@@ -94,21 +64,21 @@ func Open(o Options) (_ *Node, err error) {
 	if durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)) {
 		return nil, fmt.Errorf("%s: %w: run replctl restore for it, or empty the directory", o.Dir, restore.ErrUnfinished)
 	}
-	var fresh bool
-	n.id, fresh, err = datadir.OpenIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
+	fresh, err := n.readIdentity()
 	if err != nil {
 		return nil, err
 	}
-	if err := n.openEventJournal(); err != nil {
+	if err := durable.MakeDir(o.FS, n.journalDir()); err != nil {
 		return nil, err
 	}
-	if n.members, err = election.OpenMembers(o.FS, o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), o.Name, n.id.Incarnation, n.logger, n.fail); err != nil {
+	if err := n.openJournal(); err != nil {
 		return nil, err
 	}
-	n.o.SetMembers(n.members)
-	n.origin = n.o.NewGuard()
+	if err := n.openMembership(); err != nil {
+		return nil, err
+	}
 	n.members.DistrustWitnesses(n.o.ConfiguredNodes())
-	n.mesh, err = replicate.NewMesh(n.meshOptions(n.peerChanged))
+	n.mesh, err = n.newMesh(n.peerChanged)
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +87,19 @@ func Open(o Options) (_ *Node, err error) {
 		logger = logger.With("group", o.Group)
 	}
 	n.group, err = group.Open(&n.o.Options, group.NodeDeps{
-		Identity: n.id, Fresh: fresh, Mesh: n.mesh, RepairMesh: func() (*replicate.Mesh, error) { return replicate.NewMesh(n.meshOptions(nil)) },
-		Logger: logger, Members: n.members, Origin: n.origin, Events: n.events, Alarms: n.alarms, Fail: n.fail, Fork: openDrillFork, Load: n.clientLoad, CertificateExpiry: n.o.certificateExpiry,
+		Identity:          n.id,
+		Fresh:             fresh,
+		Mesh:              n.mesh,
+		RepairMesh:        func() (*replicate.Mesh, error) { return n.newMesh(nil) },
+		Logger:            logger,
+		Members:           n.members,
+		Origin:            n.origin,
+		Events:            n.events,
+		Alarms:            n.alarms,
+		Fail:              n.fail,
+		Fork:              openDrillFork,
+		Load:              n.clientLoad,
+		CertificateExpiry: n.o.certificateExpiry,
 		NewImporter: func(g *group.Group) group.Importer {
 			n.importer = n.newImporter(g, logger)
 			return n.importer
@@ -127,7 +108,6 @@ func Open(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.certificate.id, n.certificate.events, n.certificate.alarms = o.TLS, n.events, n.alarms
 	if err := n.newServers(); err != nil {
 		return nil, errors.Join(err, n.group.Close())
 	}
@@ -135,19 +115,11 @@ func Open(o Options) (_ *Node, err error) {
 	return n, nil
 }
 
-// meshOptions returns the options for a mesh of this node. Only one mesh runs at a time.
-func (n *Node) meshOptions(onPeer func(string, bool)) replicate.MeshOptions {
-	o := &n.o
-	m := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: n.id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
-		OnPeer: onPeer, Logger: n.logger,
-	}
-	configureMeshTLS(&m, o.TLS, n.events)
-	restrictStreamsByRole(&m, o, n.logLimiter)
-	o.bindMeshToGroup(&m)
-	n.members.AddHandshakeChecks(&m)
-	n.origin.AddHandshakeChecks(&m)
-	return m
+// newMesh returns a mesh that refuses the streams that a witness may not use.
+func (n *Node) newMesh(onPeer func(string, bool)) (*replicate.Mesh, error) {
+	m := n.meshOptions(onPeer)
+	restrictStreamsByRole(&m, &n.o, n.logLimiter)
+	return replicate.NewMesh(m)
 }
 
 func (n *Node) newServers() (err error) {
@@ -185,21 +157,9 @@ func (n *Node) clientLoad() (clients int, commands uint64) {
 	return s.Clients, s.Commands
 }
 
-// fail stops the node with err. After a restart it recovers from what is on disk (R10).
-func (n *Node) fail(err error) {
-	n.once.Do(func() {
-		if !n.o.movedAway(err) {
-			n.logger.Error("stopping the node after a fatal error", "error", err)
-		}
-		n.failure = err
-		close(n.failed)
-	})
-}
-
 // peerChanged is called for each session that comes up or goes away.
 func (n *Node) peerChanged(name string, up bool) {
-	n.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-	n.o.ActivitySignal().Wake()
+	n.recordPeerChange(name, up)
 	if up && n.group != nil {
 		n.group.PeerConnected()
 	}
@@ -217,9 +177,6 @@ func adminMux(api http.Handler) http.Handler {
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	return mux
 }
-
-// Ready returns a channel that is closed once all tasks have started.
-func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // ServeClients serves the Redis protocol on l until the node stops; with auth, clients must give
 // the password first.
@@ -256,51 +213,20 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 
 // tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
 func (n *Node) tasks() []group.Task {
-	peerHTTP := &http.Server{Handler: restrictCallsByRole(&n.o, n.group.PeerHandler(n.group.API())), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), ConnContext: admin.WithCaller}
 	role, services := n.group.Tasks()
-	tasks := []group.Task{
-		{Name: "events", Run: n.events.Run},
-		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, n.o.FS, n.o.Dir) }},
-	}
-	tasks = append(tasks, role...)
+	tasks := append(n.directoryTasks(), role...)
+	tasks = append(tasks, n.peerTasks(restrictCallsByRole(&n.o, n.group.PeerHandler(n.group.API())))...)
 	tasks = append(tasks,
-		group.Task{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, n.mesh.Listener(peers.StreamHTTP)) }},
-		group.Task{Name: "sessions", Run: n.mesh.Run},
 		group.Task{Name: "links to the active", Run: n.forwarder.run},
-		group.Task{Name: "client moves", Run: func(ctx context.Context) error { return n.group.Gate.DisconnectAfterFailover(ctx, n.server) }},
+		group.Task{
+			Name: "client moves",
+			Run:  func(ctx context.Context) error { return n.group.Gate.DisconnectAfterFailover(ctx, n.server) },
+		},
 		n.sentinelTask,
 	)
-	if n.o.TLS != nil {
-		tasks = append(tasks, group.Task{Name: "certificates", Run: n.certificate.run})
-	}
+	tasks = append(tasks, n.certificate.tasks()...)
 	tasks = append(tasks, n.slotTasks()...)
 	return append(tasks, services...)
-}
-
-// runningTask is a task that has been started.
-type runningTask struct {
-	group.Task
-	cancel context.CancelFunc
-	done   chan error
-}
-
-// startTasks runs each task on its own goroutine. Canceling ctx does not stop them, because they
-// must be stopped in order. If a task fails on its own, fail is called.
-func startTasks(ctx context.Context, tasks []group.Task, fail func(error)) []runningTask {
-	all := make([]runningTask, 0, len(tasks))
-	for _, p := range tasks {
-		pctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		r := runningTask{Task: p, cancel: cancel, done: make(chan error, 1)}
-		go func() {
-			err := p.Run(pctx)
-			if err != nil && pctx.Err() == nil {
-				fail(fmt.Errorf("%s: %w", p.Name, err))
-			}
-			r.done <- err
-		}()
-		all = append(all, r)
-	}
-	return all
 }
 
 // Run serves until ctx ends or a fatal error occurs. It then shuts down gracefully: it drains the
@@ -315,53 +241,11 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-n.failed:
 	}
 	n.group.MarkStopping()
-	ended := make(chan error, 1)
-	go func() { ended <- n.stop(all) }()
-	select {
-	case err := <-ended:
-		return err
-	case <-n.failed:
-	}
-	// A hung disk would also hang the shutdown. Return the error after a timeout and rely on
-	// recovery (R10, R12).
-	late := time.NewTimer(n.o.Limits.Stall + failedStopGrace)
-	defer late.Stop()
-	select {
-	case err := <-ended:
-		return err
-	case <-late.C:
-		return fmt.Errorf("%w (and %w)", n.failure, ErrShutdownIncomplete)
-	}
+	return n.shutDown(func() error {
+		n.stopClients()
+		return n.close(stopTasks(all))
+	})
 }
-
-// failedStopGrace is how long a failed node may take to close, in addition to its stall limit.
-const failedStopGrace = 3 * time.Second
-
-// stop shuts the node down in reverse start order.
-func (n *Node) stop(all []runningTask) error {
-	n.recordStop()
-	n.stopClients()
-	return n.close(stopTasks(all))
-}
-
-// stopTasks stops the tasks in reverse order.
-func stopTasks(all []runningTask) (errs []error) {
-	for i := len(all) - 1; i >= 0; i-- {
-		all[i].cancel()
-		if all[i].End != nil {
-			errs = append(errs, all[i].End())
-		}
-		select {
-		case <-all[i].done:
-		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("%w: task %q did not stop", ErrShutdownIncomplete, all[i].Name))
-		}
-	}
-	return errs
-}
-
-// stopTimeout limits the wait for each task at shutdown.
-const stopTimeout = 10 * time.Second
 
 // stopClients lets running batches finish and then refuses writes.
 func (n *Node) stopClients() {
@@ -377,15 +261,7 @@ func (n *Node) stopClients() {
 func (n *Node) close(errs []error) error {
 	n.group.CloseIdlePeerConns()
 	errs = append(errs, n.server.Close(), n.group.Sender.Close(), n.mesh.Close())
-	select {
-	case <-n.failed:
-		errs = append([]error{n.failure}, errs...)
-	default:
-	}
-	errs = append(errs, n.group.Close(), n.lock.Close())
-	err := markIfLeftOpen(errors.Join(errs...))
-	n.logger.Info("node closed", "error", err)
-	return err
+	return n.finishClose(errs, func() error { return errors.Join(n.group.Close(), n.lock.Close()) })
 }
 
 // Close closes a node that was opened but not run.

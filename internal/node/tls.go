@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/group"
 	"repld/internal/group/alarms"
 	"repld/internal/operate/certs"
 	"repld/internal/operate/events"
@@ -35,6 +36,14 @@ func configureMeshTLS(o *replicate.MeshOptions, id *certs.Identity, journal *eve
 	if id != nil {
 		o.WrapServer, o.WrapClient, o.Authenticate = id.WrapServer, id.WrapClient, certs.Verify
 	}
+}
+
+// tasks returns the task that watches the certificate, or none without TLS.
+func (c *certificateMonitor) tasks() []group.Task {
+	if c.id == nil {
+		return nil
+	}
+	return []group.Task{{Name: "certificates", Run: c.run}}
 }
 
 // run reloads changed certificate files and raises an alarm as they near expiry.
@@ -87,10 +96,7 @@ func (c *certificateMonitor) reload() error {
 }
 
 // ReloadCertificates reloads the peer certificates. If they are invalid, the old ones stay in use.
-func (n *Node) ReloadCertificates() error { return n.certificate.reload() }
-
-// ReloadCertificates reloads the peer certificates. If they are invalid, the old ones stay in use.
-func (w *Witness) ReloadCertificates() error { return w.certificate.reload() }
+func (m *member) ReloadCertificates() error { return m.certificate.reload() }
 
 // certificateExpiry returns when the node's certificate expires, or the zero time if it has none.
 func (o *Options) certificateExpiry() time.Time {

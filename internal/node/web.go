@@ -11,27 +11,45 @@ import (
 	"repld/internal/redis/server"
 )
 
-// processMetrics collects the client and logging metrics at each scrape.
-type processMetrics struct {
-	server  *server.Server
-	logLost func() uint64
-}
+// memberMetrics collects the metrics that data nodes and witnesses have in common.
+type memberMetrics struct{ *member }
 
 // Describe implements prometheus.Collector. The collector is unchecked, because its metrics depend
 // on the options.
-func (m processMetrics) Describe(chan<- *prometheus.Desc) {}
+func (m memberMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (m processMetrics) Collect(out chan<- prometheus.Metric) {
-	c := m.server.Stats()
+func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge := func(name, help string, v float64) {
 		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
 	count := func(name, help string, v float64) {
 		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
-	if lost := m.logLost; lost != nil {
+	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
+	if end := m.o.certificateExpiry(); !end.IsZero() {
+		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
+	}
+	count("events_lost_total", "events that the journal could not write", float64(m.events.LostCount()))
+	if lost := m.o.LogLost; lost != nil {
 		count("log_lines_lost_total", "lines of the program's own log that were dropped because nobody read them", float64(lost()))
+	}
+}
+
+// clientMetrics collects the metrics of a data node's clients.
+type clientMetrics struct{ server *server.Server }
+
+// Describe implements prometheus.Collector.
+func (m clientMetrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (m clientMetrics) Collect(out chan<- prometheus.Metric) {
+	c := m.server.Stats()
+	gauge := func(name, help string, v float64) {
+		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
+	}
+	count := func(name, help string, v float64) {
+		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	gauge("clients", "client connections", float64(c.Clients))
 	count("connections_total", "client connections accepted", float64(c.Connections))
@@ -42,19 +60,26 @@ func (m processMetrics) Collect(out chan<- prometheus.Metric) {
 	count("net_output_bytes_total", "bytes written to clients", float64(c.NetOutput))
 }
 
-// MonitoringHandler returns the read-only handler of the monitoring port, which serves metrics and
-// health checks. A health check returns 200 or 503. /livez passes while the process runs, /readyz
-// while the node serves clients or is a valid replica, and /active and /standby according to the
+// monitored is what the monitoring port reports about a data node or a witness.
+type monitored struct {
+	HostedGroup
+	page            http.Handler // the status page
+	active, standby func() bool
+}
+
+// monitoringHandler returns the read-only handler of the monitoring port, which serves the status
+// page, metrics and health checks. A health check returns 200 or 503. /livez passes while the
+// process runs, /readyz while the member can do its job, and /active and /standby according to the
 // role.
-func (n *Node) MonitoringHandler() http.Handler {
+func (m *member) monitoringHandler(of monitored) http.Handler {
 	reg := prometheus.NewRegistry()
-	n.registerMetrics(reg)
-	if n.o.Groups == nil {
-		registerProcessMetrics(n.o.withLabels(reg))
+	of.registerMetrics(reg)
+	if m.o.Groups == nil {
+		registerProcessMetrics(m.o.withLabels(reg))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
-	mux.Handle("/", statusPage(n.group.API(), n.events, n.o.Hosts))
+	mux.Handle("/", of.page)
 	health := func(path string, ok func() bool) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
 			if !ok() {
@@ -63,14 +88,31 @@ func (n *Node) MonitoringHandler() http.Handler {
 		})
 	}
 	health("/livez", func() bool { return true })
-	health("/readyz", n.isReady)
-	health("/active", n.group.Active)
-	health("/standby", func() bool { return n.group.IsFollowing() })
+	health("/readyz", of.isReady)
+	health("/active", of.active)
+	health("/standby", of.standby)
 	return mux
 }
 
+// MonitoringHandler returns the handler of the monitoring port. A data node is ready while it
+// serves clients or is a valid replica.
+func (n *Node) MonitoringHandler() http.Handler {
+	return n.monitoringHandler(monitored{
+		HostedGroup: n,
+		page:        statusPage(n.group.API(), n.events, n.o.Hosts),
+		active:      n.group.Active,
+		standby:     n.group.IsFollowing,
+	})
+}
+
+// MonitoringHandler returns the handler of the monitoring port.
+func (w *Witness) MonitoringHandler() http.Handler {
+	never := func() bool { return false }
+	return w.monitoringHandler(monitored{HostedGroup: w, page: statusPage(w.admin, w.events, w.o.Hosts), active: never, standby: never})
+}
+
 func (n *Node) registerMetrics(to prometheus.Registerer) {
-	n.o.withLabels(to).MustRegister(n.group.Metrics(), processMetrics{n.server, n.o.LogLost})
+	n.o.withLabels(to).MustRegister(n.group.Metrics(), clientMetrics{n.server}, memberMetrics{&n.member})
 	n.registerSlotMetrics(n.o.withLabels(to))
 }
 

@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"os"
-	"sync"
+	"slices"
 	"time"
 
 	"repld/failover"
 	"repld/failover/raftstore"
-	"repld/internal/base/connlimit"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group"
@@ -35,35 +33,18 @@ import (
 // epoch (R3), and reports its view to clients and operators. It is never promoted and never counts
 // for R5.
 type Witness struct {
-	o          Options
-	dir        string
-	logger     *slog.Logger
-	lock       io.Closer
-	id         datadir.Identity
-	started    time.Time
-	mesh       *replicate.Mesh
-	members    *election.Members
-	origin     *origin.Guard
-	fence      *failover.Fence
-	raft       *raftstore.Store // nil with an external token store
-	voter      *election.Voter
-	peers      *peers.Client
-	roster     *peers.RoleTracker
-	alarms     *alarms.Registry
-	events     *events.Log
-	hooks      *hooks.Runner
-	logLimiter *connlimit.LogLimiter
-	sentinelService
-	admin *admin.Server
+	member
+	admin   *admin.Server
+	started time.Time
+	fence   *failover.Fence
+	raft    *raftstore.Store // nil with an external token store
+	voter   *election.Voter
+	peers   *peers.Client
+	roster  *peers.RoleTracker
+	hooks   *hooks.Runner
 
 	peerPositions election.PeerPositions
 	maintenance   maintenancefile.Maintenance
-	certificate   certificateMonitor
-
-	failed  chan struct{} // closed by fail
-	failure error         // set before failed is closed
-	once    sync.Once
-	ready   chan struct{} // closed once everything runs
 }
 
 // OpenWitness locks the data directory and recovers epoch and token log. The caller calls Run next,
@@ -74,9 +55,8 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 	if err := o.validateWitness(); err != nil {
 		return nil, err
 	}
-	w := &Witness{
-		o: o, logger: o.Logger.With("node", o.Name), started: time.Now(), failed: make(chan struct{}), ready: make(chan struct{}),
-	}
+	w := &Witness{started: time.Now()}
+	w.init("witness", o)
 	defer func() {
 		if err != nil {
 			err = datadir.ExplainPermissionError(errors.Join(err, w.closeDisk()), o.Dir)
@@ -96,6 +76,9 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 
 // validateWitness returns an error if the options are invalid for a witness.
 func (o *Options) validateWitness() error {
+	if err := o.CheckSet(); err != nil {
+		return err
+	}
 	data := 0
 	for _, p := range o.Peers {
 		if !p.Witness {
@@ -116,88 +99,62 @@ func (o *Options) validateWitness() error {
 // openDisk recovers the witness's persistent state.
 func (w *Witness) openDisk() error {
 	o := &w.o
-	w.dir = o.FS.PathJoin(o.Dir, datadir.Groups, o.Group)
-	if err := durable.MakeDir(o.FS, o.Dir); err != nil {
-		return fmt.Errorf("data directory: %w", err)
-	}
-	var err error
-	if w.lock, err = datadir.Lock(o.FS, o.Dir); err != nil {
+	if err := w.lockDirectory(); err != nil {
 		return err
 	}
-	id, fresh, err := datadir.OpenIdentity(o.FS, o.Dir, o.Cluster, o.Name, time.Now())
+	fresh, err := w.readIdentity()
 	if err != nil {
 		return err
 	}
-	w.id = id
-	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), w.dir, o.FS.PathJoin(o.Dir, datadir.Events)} {
+	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), w.groupDir(), w.journalDir()} {
 		if err := durable.MakeDir(o.FS, d); err != nil {
 			return err
 		}
 	}
-	if durable.Exists(o.FS, o.FS.PathJoin(w.dir, "wal")) {
+	if durable.Exists(o.FS, o.FS.PathJoin(w.groupDir(), "wal")) {
 		return fmt.Errorf("data directory %s holds the log of a data node: give the witness an empty one", o.Dir)
 	}
-	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: o.FS, Dir: w.dir, Name: "epoch", Create: fresh})
+	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: o.FS, Dir: w.groupDir(), Name: "epoch", Create: fresh})
 	if err != nil {
 		return fmt.Errorf("open epoch file: %w", err)
 	}
 	for _, bad := range rec.Bad {
-		w.logger.Warn("epoch slot damaged, the other one is used", "error", bad)
+		w.logger.Warn("one slot of the epoch file is damaged; using the other", "error", bad)
 	}
 	w.fence = failover.NewFence(slots)
 	if fresh {
-		if err := datadir.WriteIdentity(o.FS, o.Dir, id); err != nil {
+		if err := datadir.WriteIdentity(o.FS, o.Dir, w.id); err != nil {
 			return err
 		}
 	}
-	if err := w.peerPositions.Open(o.FS, w.dir, w.logger); err != nil {
+	if err := w.peerPositions.Open(o.FS, w.groupDir(), w.logger); err != nil {
 		return err
 	}
-	if err := w.maintenance.Open(o.FS, w.dir); err != nil {
+	if err := w.maintenance.Open(o.FS, w.groupDir()); err != nil {
 		return err
 	}
-	w.events, err = events.Open(events.Options{FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Events), Logger: w.logger, OnWriteError: func(err error) {
-		w.alarms.Clear(alarmJournal)
-		if err != nil {
-			w.alarms.Raise(alarmJournal, fmt.Sprintf("the event journal cannot be written: %v", err))
-		}
-	}})
-	if err == nil {
-		w.alarms, w.hooks, w.logLimiter = alarms.New(w.events), hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, w.events, w.logger), newLogLimiter(w.logger, w.events)
-		alarmOnUnsafeSettings(w.alarms, o.UnsafeSettings)
+	if err := w.openJournal(); err != nil {
+		return err
 	}
-	return err
+	w.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, w.events, w.logger)
+	alarmOnUnsafeSettings(w.alarms, o.UnsafeSettings)
+	return nil
 }
 
 // openComponents creates the components that communicate with other nodes.
 func (w *Witness) openComponents() (err error) {
 	o := &w.o
-	if w.members, err = election.OpenMembers(o.FS, w.dir, o.Name, w.id.Incarnation, w.logger, w.fail); err != nil {
+	if err := w.openMembership(); err != nil {
 		return err
 	}
-	o.SetMembers(w.members)
-	w.origin = o.NewGuard()
 	if err := w.origin.Recover(origin.LocalState{Fence: w.fence, Empty: func() bool { return true }}); err != nil {
 		return err
 	}
-	mesh := replicate.MeshOptions{
-		Cluster: o.Cluster, Node: o.Name, Incarnation: w.id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: o.Listen, LinkListen: o.ListenHeartbeat, Dial: o.Dial,
-		OnPeer: func(name string, up bool) {
-			w.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-			o.ActivitySignal().Wake()
-		},
-		Logger: w.logger,
-	}
-	configureMeshTLS(&mesh, o.TLS, w.events)
-	o.bindMeshToGroup(&mesh)
-	w.members.AddHandshakeChecks(&mesh)
-	w.origin.AddHandshakeChecks(&mesh)
-	w.certificate.id, w.certificate.events, w.certificate.alarms = o.TLS, w.events, w.alarms
-	if w.mesh, err = replicate.NewMesh(mesh); err != nil {
+	if w.mesh, err = replicate.NewMesh(w.meshOptions(w.recordPeerChange)); err != nil {
 		return err
 	}
 	if o.Raft != nil && o.Token == nil {
-		parent := o.FS.PathJoin(w.dir, "token")
+		parent := o.FS.PathJoin(w.groupDir(), "token")
 		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, func(peer string) bool { return w.voter.Suspected(peer) }); err != nil {
 			return err
 		}
@@ -231,7 +188,15 @@ type witnessElectionAdapter struct{ *Witness }
 func (w witnessElectionAdapter) Self() failover.Self {
 	st := w.fence.State()
 	return failover.Self{Beat: failover.Beat{
-		Node: w.o.Name, Inc: w.id.Incarnation, Role: failover.RoleWitness, Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Zone: w.o.Failover.Zone, Paused: w.maintenance.Get(), Members: w.members.Get(),
+		Node:    w.o.Name,
+		Inc:     w.id.Incarnation,
+		Role:    failover.RoleWitness,
+		Epoch:   st.Epoch(),
+		Holder:  st.Holder(),
+		Sync:    st.Sync(),
+		Zone:    w.o.Failover.Zone,
+		Paused:  w.maintenance.Get(),
+		Members: w.members.Get(),
 	}}
 }
 
@@ -298,7 +263,11 @@ func (w *Witness) surveyResponse() group.SurveyResponse {
 	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
 	a.LeaseOf, a.LeaseLeft = w.voter.OutstandingLease(a.Epoch)
 	a.Seen = w.peerPositions.All()
-	s := failover.FailoverStatus{Automatic: w.o.Failover.Mode == settings.FailoverAutomatic, Paused: w.maintenance.Get().On, Voteless: group.NonVotingReason(group.TokenStatus(w.raft))}
+	s := failover.FailoverStatus{
+		Automatic: w.o.Failover.Mode == settings.FailoverAutomatic,
+		Paused:    w.maintenance.Get().On,
+		Voteless:  group.NonVotingReason(group.TokenStatus(w.raft)),
+	}
 	s.Nodes, s.Witnesses = w.o.NodesByRole()
 	return group.SurveyResponse{Answer: a, Stand: &s}
 }
@@ -306,15 +275,34 @@ func (w *Witness) surveyResponse() group.SurveyResponse {
 // advertisedProfile returns the state that the witness advertises to its peers.
 func (w *Witness) advertisedProfile() peers.Profile {
 	st := w.fence.State()
-	return peers.Profile{Node: w.o.Name, Incarnation: w.id.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Sentinel: w.o.Sentinel.Announce}
+	return peers.Profile{
+		Node:        w.o.Name,
+		Incarnation: w.id.Incarnation,
+		Epoch:       st.Epoch(),
+		Holder:      st.Holder(),
+		Sentinel:    w.o.Sentinel.Announce,
+	}
 }
 
 // status returns the witness's own row of the status table.
 func (w *Witness) status() admin.NodeStatus {
 	st := w.fence.State()
 	return admin.NodeStatus{
-		Node: w.o.Name, Role: admin.RoleWitness, Incarnation: w.id.Incarnation, Version: w.o.Version, PID: os.Getpid(), Started: w.started,
-		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Alarms: w.alarms.List(), AlarmNames: w.alarms.Names(), CertificateExpiry: w.o.certificateExpiry(), Token: group.TokenStatus(w.raft), Monitor: alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0), PendingRestart: w.o.PendingRestart.Get(),
+		Node:              w.o.Name,
+		Role:              admin.RoleWitness,
+		Incarnation:       w.id.Incarnation,
+		Version:           w.o.Version,
+		PID:               os.Getpid(),
+		Started:           w.started,
+		Epoch:             st.Epoch(),
+		Holder:            st.Holder(),
+		Sync:              st.Sync(),
+		Alarms:            w.alarms.List(),
+		AlarmNames:        w.alarms.Names(),
+		CertificateExpiry: w.o.certificateExpiry(),
+		Token:             group.TokenStatus(w.raft),
+		Monitor:           alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0),
+		PendingRestart:    w.o.PendingRestart.Get(),
 	}
 }
 
@@ -343,12 +331,7 @@ func (w *Witness) peerHandler() http.Handler {
 
 // tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
 func (w *Witness) tasks() []group.Task {
-	peerHTTP := &http.Server{Handler: w.peerHandler(), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(w.logger.Handler(), slog.LevelDebug)}
-	tasks := []group.Task{
-		{Name: "events", Run: w.events.Run},
-		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, w.o.FS, w.o.Dir) }},
-		{Name: "peer calls", Run: func(ctx context.Context) error { return peers.Serve(ctx, peerHTTP, w.mesh.Listener(peers.StreamHTTP)) }},
-		{Name: "sessions", Run: w.mesh.Run},
+	tasks := slices.Concat(w.directoryTasks(), w.peerTasks(w.peerHandler()), []group.Task{
 		{Name: "peers", Run: func(ctx context.Context) error { return w.o.SyncMeshPeers(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
 		w.sentinelTask,
@@ -361,10 +344,7 @@ func (w *Witness) tasks() []group.Task {
 		{Name: "unknown nodes", Run: func(ctx context.Context) error {
 			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.ActivitySignal(), func() {}, func() {})
 		}},
-	}
-	if w.o.TLS != nil {
-		tasks = append(tasks, group.Task{Name: "certificates", Run: w.certificate.run})
-	}
+	}, w.certificate.tasks())
 	if w.raft != nil {
 		tasks = append(tasks, group.Task{Name: "token store", Run: w.raft.Run})
 	}
@@ -375,38 +355,16 @@ func (w *Witness) tasks() []group.Task {
 func (w *Witness) Run(ctx context.Context) error {
 	all := startTasks(ctx, w.tasks(), w.fail)
 	close(w.ready)
-	defer w.logLimiter.Close()
 	select {
 	case <-ctx.Done():
-		w.events.Record(events.Stop, "witness stopping on request")
 	case <-w.failed:
-		w.events.Record(events.Stop, "witness stopping after a failure", slog.Any("error", w.failure))
 	}
-	return w.close(stopTasks(all))
-}
-
-// fail stops the witness with the reason (R10).
-func (w *Witness) fail(err error) {
-	w.once.Do(func() {
-		if !w.o.movedAway(err) {
-			w.logger.Error("stopping the witness after a fatal error", "error", err)
-		}
-		w.failure = err
-		close(w.failed)
-	})
+	return w.shutDown(func() error { return w.close(stopTasks(all)) })
 }
 
 func (w *Witness) close(errs []error) error {
 	w.peers.Close()
-	errs = append(errs, w.mesh.Close())
-	select {
-	case <-w.failed:
-		errs = append([]error{w.failure}, errs...)
-	default:
-	}
-	err := errors.Join(append(errs, w.closeDisk())...)
-	w.logger.Info("witness closed", "error", err)
-	return err
+	return w.finishClose(append(errs, w.mesh.Close()), w.closeDisk)
 }
 
 func (w *Witness) closeDisk() error {
@@ -428,9 +386,6 @@ func (w *Witness) closeDisk() error {
 
 // Close closes a witness that was opened but not run.
 func (w *Witness) Close() error { return w.close(nil) }
-
-// Ready returns a channel that is closed once all tasks have started.
-func (w *Witness) Ready() <-chan struct{} { return w.ready }
 
 // AdminHandler returns the handler of the admin socket.
 func (w *Witness) AdminHandler() http.Handler { return adminMux(w.withProxy(w.admin)) }

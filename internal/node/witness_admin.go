@@ -3,10 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"repld/internal/group"
 	"repld/internal/operate/admin"
@@ -53,29 +51,8 @@ func (w *Witness) checkReady() error {
 	return nil
 }
 
-// MonitoringHandler returns the read-only handler of the monitoring port.
-func (w *Witness) MonitoringHandler() http.Handler {
-	reg := prometheus.NewRegistry()
-	w.registerMetrics(reg)
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
-	mux.Handle("/", statusPage(w.admin, w.events, w.o.Hosts))
-	health := func(path string, ok func() bool) {
-		mux.HandleFunc(path, func(rw http.ResponseWriter, _ *http.Request) {
-			if !ok() {
-				rw.WriteHeader(http.StatusServiceUnavailable)
-			}
-		})
-	}
-	health("/livez", func() bool { return true })
-	health("/readyz", w.isReady)
-	health("/active", func() bool { return false })
-	health("/standby", func() bool { return false })
-	return mux
-}
-
 func (w *Witness) registerMetrics(to prometheus.Registerer) {
-	w.o.withLabels(to).MustRegister(witnessMetrics{w})
+	w.o.withLabels(to).MustRegister(witnessMetrics{w}, memberMetrics{&w.member})
 }
 
 func (w *Witness) isReady() bool { return w.checkReady() == nil }
@@ -94,6 +71,5 @@ func (m witnessMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(group.NewMetricDesc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
 	gauge("epoch", "highest epoch that this node has accepted", float64(s.Epoch))
-	gauge("alarms", "alarms raised", float64(m.w.alarms.Count()))
 	group.TokenMetrics(s.Token, gauge)
 }
