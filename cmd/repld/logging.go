@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -12,10 +13,9 @@ import (
 	"repld/internal/operate/logpipe"
 )
 
-// newLogger returns a logger whose level SIGHUP can change, and the pipe that keeps it from
+// newLogger returns a logger that follows level, and the pipe that keeps it from
 // blocking on w. The caller must close the pipe.
 func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *logpipe.Pipe) {
-	level.Set(levelOf(c.Level))
 	o := &slog.HandlerOptions{Level: level}
 	pipe := logpipe.New(w)
 	logger := slog.New(slog.NewTextHandler(pipe, o))
@@ -33,15 +33,9 @@ func newLogger(w io.Writer, c config.Log, level *slog.LevelVar) (*slog.Logger, *
 // caught rather than ignored, because hooks would inherit an ignored signal.
 func catchSIGPIPE() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
-// levelOf converts a configured level name to a slog.Level.
-func levelOf(name string) slog.Level {
-	switch name {
-	case "debug":
-		return slog.LevelDebug
-	case "warn":
-		return slog.LevelWarn
-	case "error":
-		return slog.LevelError
-	}
-	return slog.LevelInfo
+// isJournalStream reports whether systemd runs this process and reads f for its journal:
+// JOURNAL_STREAM names the device and inode of that stream (systemd.exec(5)).
+func isJournalStream(f *os.File) bool {
+	var st syscall.Stat_t
+	return syscall.Fstat(int(f.Fd()), &st) == nil && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", st.Dev, st.Ino)
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,30 +18,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/goleak"
 
+	"repld/internal/node/daemon"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/test/support/freeport"
 )
-
-func TestNotify(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "n")
-	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	t.Setenv("NOTIFY_SOCKET", path)
-	newSystemdNotifier(slog.New(slog.DiscardHandler)).send("READY=1", "STATUS=x")
-	if got := receive(t, l); got != "READY=1\nSTATUS=x" {
-		t.Fatalf("got %q", got)
-	}
-	t.Setenv("NOTIFY_SOCKET", path+"-gone")
-	newSystemdNotifier(slog.New(slog.DiscardHandler)).send("READY=1") // the failure is only logged
-	t.Setenv("NOTIFY_SOCKET", "")
-	if newSystemdNotifier(slog.New(slog.DiscardHandler)).enabled() {
-		t.Fatal("enabled without a socket")
-	}
-}
 
 func receive(t *testing.T, l *net.UnixConn) string {
 	t.Helper()
@@ -73,14 +53,13 @@ func TestDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	for round := range 2 {
-		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
 		signals, reloads, ended := make(chan os.Signal, 1), make(chan bool, 1), make(chan error, 1)
 		load := func() (*config.Config, error) {
 			reloads <- true
 			return c, nil
 		}
 		go func() {
-			ended <- runDaemon(&daemon{config: c, load: load, logger: logger, notify: newSystemdNotifier(logger)}, signals)
+			ended <- runDaemon(c, load, signals)
 		}()
 		for receive(t, l) != "READY=1" {
 		}
@@ -131,16 +110,15 @@ func TestStopWhileStarting(t *testing.T) {
 	if err := errors.Join(os.Mkdir(c.Data, 0o700), syscall.Mkfifo(pipe, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
 	signals, ended := make(chan os.Signal, 2), make(chan error, 1)
 	signals <- syscall.SIGHUP
 	signals <- syscall.SIGTERM
 	go func() {
-		ended <- runDaemon(d, signals)
+		ended <- runDaemon(c, nil, signals)
 	}()
 	select {
 	case err := <-ended:
-		if !errors.Is(err, errUnclean) {
+		if !errors.Is(err, daemon.ErrUnclean) {
 			t.Errorf("ended with %v", err)
 		}
 	case <-time.After(10 * time.Second):
@@ -166,9 +144,8 @@ func TestListenerFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &daemon{config: c, logger: slog.New(slog.DiscardHandler)}
 	ended := make(chan error, 1)
-	go func() { ended <- runDaemon(d, nil) }()
+	go func() { ended <- runDaemon(c, nil, nil) }()
 	retryUntilActive(t, func(context.Context) error { return breakListener(addr.Port) })
 	select {
 	case err := <-ended:
@@ -208,10 +185,9 @@ func retryUntilActive(t *testing.T, do func(ctx context.Context) error) {
 	}
 }
 
-// runDaemon runs d with the signal handling of a real process.
-func runDaemon(d *daemon, signals <-chan os.Signal) error {
-	return (&app{err: io.Discard}).runWithSignals(signals, d.config, func(ctx context.Context, p *program) error {
-		d.program = p
-		return d.run(ctx)
+// runDaemon runs the node of c with the signal handling of a real process.
+func runDaemon(c *config.Config, load func() (*config.Config, error), signals <-chan os.Signal) error {
+	return (&app{err: io.Discard}).runWithSignals(signals, c, func(ctx context.Context, p *daemon.Process) error {
+		return p.Run(ctx, c, load)
 	})
 }

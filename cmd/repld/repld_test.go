@@ -3,16 +3,11 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
-
-	"repld/internal/operate/config"
 )
 
 func run(args ...string) (out, errOut string, code int) {
@@ -92,35 +87,5 @@ func TestToJournal(t *testing.T) {
 	t.Setenv("JOURNAL_STREAM", "1:1") // inherited, but standard error has been redirected
 	if isJournalStream(w) {
 		t.Error("taken for the journal")
-	}
-}
-
-// All nodes have the same list of peers and sync members. The effective sync set excludes the node
-// itself (R5).
-func TestNodeOptions(t *testing.T) {
-	c, err := config.Load(config.LoadOptions{File: file(t, `cluster: shop
-node: b
-data: d
-peers: [{name: a, addr: "127.0.0.1:1", client: "127.0.0.1:6379"}, {name: b, addr: "127.0.0.1:2"}, {name: c, addr: "127.0.0.1:3"}]
-insecure: true
-wal: {codec: zstd}
-limits: {queue_bytes: 1MiB, stall: 3s}
-`)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	o, err := nodeOptions(c, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(o.Sync.Members, []string{"a", "b", "c"}) || o.Sync.K != 1 || len(o.Peers) != 2 || o.Peers[0].Client != "127.0.0.1:6379" {
-		t.Errorf("sync %+v, peers %+v", o.Sync, o.Peers)
-	}
-	if o.WAL.Codec != "zstd" || o.Limits.QueueBytes != 1<<20 || o.Limits.Stall != 3*time.Second || o.Client.Limits.MaxBulk != 512<<20 {
-		t.Errorf("options %+v", o)
-	}
-	o.Complete()
-	if err := o.Validate(); err != nil {
-		t.Error(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/base/failpoint"
 	"repld/internal/node"
+	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/operate/logpipe"
 	"repld/internal/operate/manpage"
@@ -79,7 +80,12 @@ configuration.`,
 	root.PersistentFlags().StringVar(&a.file, "config", os.Getenv("REPLD_CONFIG"), "YAML `file` with the settings (REPLD_CONFIG)")
 	config.AddFlags(root.PersistentFlags())
 	root.AddCommand(
-		&cobra.Command{Use: "run", Short: "Run the node (the default command)", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) }},
+		&cobra.Command{
+			Use:   "run",
+			Short: "Run the node (the default command)",
+			Args:  cobra.NoArgs,
+			RunE:  func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
+		},
 		&cobra.Command{Use: "check-config", Short: "Validate the configuration", Args: cobra.NoArgs,
 			Long: `Load the configuration and report all problems, without starting the node. The exit code is 0 if
 the configuration is valid and 2 if it is not.
@@ -119,22 +125,9 @@ func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 	if c == nil {
 		return err
 	}
-	warnings := c.Warnings
-	for _, g := range c.GroupConfigs() {
-		warning, bad := checkConfiguredFiles(g)
-		if warning != "" && !slices.Contains(warnings, warning) {
-			warnings = append(warnings, warning)
-		}
-		if late := checkArchives(g); strict {
-			bad = errors.Join(bad, late)
-		} else if late != nil {
-			warnings = append(warnings, late.Error())
-		}
-		if err = errors.Join(err, bad); bad != nil {
-			break // the next group would report the same errors
-		}
-	}
-	for _, w := range warnings {
+	warnings, bad := daemon.CheckFiles(c, strict)
+	err = errors.Join(err, bad)
+	for _, w := range slices.Concat(c.Warnings, warnings) {
 		fmt.Fprintln(a.err, "warning:", w)
 	}
 	if err != nil {

@@ -6,17 +6,13 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
 	"runtime/debug"
-	"sync/atomic"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/base/connlimit"
-	"repld/internal/base/maxprocs"
+	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
-	"repld/internal/operate/logpipe"
 )
 
 // run runs the node until a signal or a failure.
@@ -25,41 +21,13 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return a.runProcess(c, func(ctx context.Context, p *program) error {
-		logConfigWarnings(p.log, c)
-		d := &daemon{program: p, config: c, load: func() (*config.Config, error) { return a.loadConfig(cmd) }, logger: p.log, notify: newSystemdNotifier(p.log)}
-		return d.run(ctx)
+	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
+		return p.Run(ctx, c, func() (*config.Config, error) { return a.loadConfig(cmd) })
 	})
 }
 
-func logConfigWarnings(to *slog.Logger, c *config.Config) {
-	for _, w := range c.Warnings {
-		to.Warn("configuration warning", "what", w)
-	}
-}
-
-// program holds the process-wide state.
-type program struct {
-	log    *slog.Logger
-	level  slog.LevelVar
-	pipe   *logpipe.Pipe
-	files  *connlimit.FDBudget
-	stop   context.CancelFunc
-	hangUp atomic.Pointer[chan struct{}]
-}
-
-// nextSIGHUP returns a channel that the next SIGHUP closes.
-func (p *program) nextSIGHUP() <-chan struct{} { return *p.hangUp.Load() }
-
-// limitProcessors applies limits.processors, unless GOMAXPROCS is set.
-func (p *program) limitProcessors(c *config.Config) {
-	if os.Getenv("GOMAXPROCS") == "" {
-		p.log.Info("processors", "in_use", maxprocs.SetLimit(c.Limits.Processors), "of", runtime.NumCPU())
-	}
-}
-
 // runProcess configures the process from c and runs work.
-func (a *app) runProcess(c *config.Config, work func(context.Context, *program) error) error {
+func (a *app) runProcess(c *config.Config, work func(context.Context, *daemon.Process) error) error {
 	syscall.Umask(0o077) // keep data private; sockets set their own modes
 	catchSIGPIPE()
 	signals := make(chan os.Signal, 4)
@@ -70,15 +38,21 @@ func (a *app) runProcess(c *config.Config, work func(context.Context, *program) 
 
 // runWithSignals runs work. The first SIGTERM or SIGINT cancels its context, and a second one
 // abandons the clean shutdown.
-func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work func(context.Context, *program) error) error {
+func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work func(context.Context, *daemon.Process) error) error {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	connections, _ := connlimit.SplitFDLimit()
-	p := &program{files: connlimit.NewFDBudget(connections), stop: stop}
-	p.hangUp.Store(new(make(chan struct{})))
-	p.log, p.pipe = newLogger(a.err, c.Log, &p.level)
-	defer p.pipe.Close()
-	p.limitProcessors(c)
+	level := new(slog.LevelVar)
+	logger, pipe := newLogger(a.err, c.Log, level)
+	defer pipe.Close()
+	p := daemon.NewProcess(daemon.Options{
+		Version:         buildVersion(),
+		Logger:          logger,
+		LogLevel:        level,
+		LogLost:         pipe.Lost,
+		NotifySocket:    os.Getenv("NOTIFY_SOCKET"),
+		FixedProcessors: os.Getenv("GOMAXPROCS") != "",
+		Stop:            stop,
+	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 		go tuneGC(ctx)
@@ -95,11 +69,11 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		case s := <-signals:
 			switch {
 			case s == syscall.SIGHUP:
-				close(*p.hangUp.Swap(new(make(chan struct{}))))
+				p.Reload()
 			case ctx.Err() != nil:
-				return runError{fmt.Errorf("%w: second %v", errUnclean, s)}
+				return runError{fmt.Errorf("%w: second %v", daemon.ErrUnclean, s)}
 			default:
-				p.log.Info("stopping", "signal", s.String())
+				logger.Info("stopping", "signal", s.String())
 				stop()
 			}
 		}

@@ -1,7 +1,7 @@
 package mutants
 
 // carelessTests simulate a pair, with private token stores and with a shared folder.
-var carelessTests = Layer{Name: "careless", Package: "./cmd/repld", Run: "TestCarelessOperator/seed-[23]$"}
+var carelessTests = Layer{Name: "careless", Package: "./internal/node/daemon", Run: "TestCarelessOperator/seed-[23]$"}
 
 // carelessArchiveTests simulate one, two and three nodes with an archive.
 var carelessArchiveTests = carelessTests.only("TestCarelessOperator/archive-")

@@ -43,7 +43,7 @@
 // cluster and its faults, and REPLD_TIMES repeats the seed.
 //
 // Each node has one group. What groups share in a process needs real sockets: the peer port peeks
-// at the kernel's buffer, and cmd/repld opens and supervises the groups. Everything else is per
+// at the kernel's buffer, and the daemon opens and supervises the groups. Everything else is per
 // group, so two groups here would be two independent runs. TestGroups in package test and the
 // torture scenario "members" cover multiple groups with real processes.
 //
@@ -67,6 +67,6 @@
 // # Several groups
 //
 // Two groups (groups.go) are two runs with the same faults, whose nodes share their heartbeat
-// rotation and can quiesce. They do not share a port, which needs real sockets, and cmd/repld does
+// rotation and can quiesce. They do not share a port, which needs real sockets, and the daemon does
 // not supervise them or ask to join. The torture scenarios cover that with real processes.
 package sim

@@ -18,5 +18,5 @@
 // misspelled sync policy would otherwise go unnoticed until a node fails.
 //
 // Node names are always values, never mapping keys, because viper lower-cases keys. The package
-// does not depend on the node: cmd/repld maps a Config to node options.
+// does not depend on the node: package daemon maps a Config to node options.
 package config

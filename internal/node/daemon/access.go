@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"errors"
@@ -63,7 +63,7 @@ func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, gro
 // own files.
 func (d *daemon) budgetFileDescriptors(o *node.Options) {
 	_, reserved := connlimit.SplitFDLimit()
-	o.Files, o.State.OpenFiles = d.files, min(reserved/2, o.State.OpenFiles)
+	o.Files, o.State.OpenFiles = d.process.files, min(reserved/2, o.State.OpenFiles)
 	o.Client.MaxClients = d.maxClients(d.config)
 }
 

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -25,7 +25,11 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 			o.Programs = append(o.Programs, host.File{Key: p.Key, Path: p.Path})
 		}
 		if url := c.Archive.URL; url != "" {
-			o.Archives = append(o.Archives, host.Archive{Key: "archive.url", URL: url, CheckWrite: func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) }})
+			o.Archives = append(o.Archives, host.Archive{
+				Key:        "archive.url",
+				URL:        url,
+				CheckWrite: func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) },
+			})
 		}
 	}
 	found := host.Check(ctx, o)

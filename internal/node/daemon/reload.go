@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"slices"
@@ -43,13 +43,19 @@ func (d *daemon) reload() {
 		if users != nil && before.Client.ACL != "" {
 			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
 		}
-		limits := node.Limits{Clients: d.maxClients(now), Idle: now.Client.IdleTimeout, Script: now.Limits.Script, BulkRate: int64(now.Limits.BulkRate), Size: group.SizeLimit(now.Limits, now.Evict)}
+		limits := node.Limits{
+			Clients:  d.maxClients(now),
+			Idle:     now.Client.IdleTimeout,
+			Script:   now.Limits.Script,
+			BulkRate: int64(now.Limits.BulkRate),
+			Size:     group.SizeLimit(now.Limits, now.Evict),
+		}
 		if err := d.data.SetLimits(limits); err != nil {
 			d.logger.Error("client limits not reloaded", "error", err)
 		}
 	}
 	if now.Limits.Processors != before.Limits.Processors {
-		d.limitProcessors(now)
+		d.process.limitProcessors(now)
 	}
 	d.member.SetHooks(now.Hooks)
 	if s, ok := d.token.(*etcdstore.Store); ok {
@@ -57,7 +63,7 @@ func (d *daemon) reload() {
 			d.logger.Warn("connection to etcd with the old password not closed cleanly", "error", err)
 		}
 	}
-	d.level.Set(levelOf(now.Log.Level))
+	d.process.o.LogLevel.Set(levelOf(now.Log.Level))
 	_ = d.member.ReloadCertificates() // it reports its own errors
 	d.pendingRestart.Set(waiting)     // last, so an observer finds the rest already applied
 	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)

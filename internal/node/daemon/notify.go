@@ -1,34 +1,24 @@
-package main
+package daemon
 
 import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
-	"syscall"
 )
 
 // systemdNotifier reports the service's state to systemd (sd_notify(3)) with one datagram per
-// message. It does nothing unless NOTIFY_SOCKET is set.
+// message. It does nothing without an address.
 type systemdNotifier struct {
 	addr   string
 	logger *slog.Logger
 }
 
-func newSystemdNotifier(logger *slog.Logger) systemdNotifier {
-	addr := os.Getenv("NOTIFY_SOCKET")
+func newSystemdNotifier(addr string, logger *slog.Logger) systemdNotifier {
 	if strings.HasPrefix(addr, "@") {
 		addr = "\x00" + addr[1:] // abstract namespace
 	}
 	return systemdNotifier{addr: addr, logger: logger}
-}
-
-// isJournalStream reports whether systemd runs this process and reads f for its journal:
-// JOURNAL_STREAM names the device and inode of that stream (systemd.exec(5)).
-func isJournalStream(f *os.File) bool {
-	var st syscall.Stat_t
-	return syscall.Fstat(int(f.Fd()), &st) == nil && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", st.Dev, st.Ino)
 }
 
 func (n systemdNotifier) enabled() bool { return n.addr != "" }

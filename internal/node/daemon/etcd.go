@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"crypto/tls"
@@ -25,7 +25,12 @@ func openEtcdStore(c *config.Config, o *node.Options, logger *slog.Logger) error
 	}
 	grpcLoggerOnce.Do(func() { grpclog.SetLoggerV2(grpcLog{logger}) })
 	store, err := etcdstore.Open(etcdstore.Options{
-		Endpoints: e.Endpoints, Key: fmt.Sprintf("%s/%s/%s/token", e.Prefix, c.Cluster, c.Group), Username: e.User, Password: e.Password, TLS: secured, Logger: logger,
+		Endpoints: e.Endpoints,
+		Key:       fmt.Sprintf("%s/%s/%s/token", e.Prefix, c.Cluster, c.Group),
+		Username:  e.User,
+		Password:  e.Password,
+		TLS:       secured,
+		Logger:    logger,
 	})
 	if err != nil {
 		return fmt.Errorf("token store etcd: %w", err)

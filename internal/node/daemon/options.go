@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -61,7 +61,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 func groupOptions(c *config.Config, logger *slog.Logger) group.Options {
 	o := group.DefaultOptions()
 	o.Cluster, o.Name, o.Group, o.Dir = c.Cluster, c.Node, c.Group, c.Data
-	o.Version, o.Logger = buildVersion(), logger
+	o.Logger = logger
 	o.Own, o.ExplicitPlacement, o.Joined, o.Slots = peerOf(c.Self()), c.HasNodeList, len(c.Join) > 0, c.SlotSet()
 	for _, p := range c.OtherPeers() {
 		o.Peers = append(o.Peers, peerOf(p))

@@ -1,6 +1,6 @@
 //go:build integration
 
-package main
+package daemon
 
 import (
 	"context"
@@ -107,7 +107,10 @@ func (o *archiveOperator) rollback(mistake, effect, except string) {
 	}
 	end := active.status().End
 	o.await("the held standby does not receive the log", func() bool { return h.status().Durable.LSN >= end.LSN })
-	result, err := admin.Promote.Call(context.Background(), h.process.admin, admin.PromoteRequest{Before: effect, AcceptCut: true}, ignoreEvent)
+	result, err := admin.Promote.Call(context.Background(), h.process.admin, admin.PromoteRequest{
+		Before:    effect,
+		AcceptCut: true,
+	}, ignoreEvent)
 	o.must(err)
 	o.logf("%s is promoted at LSN %d", h.name, result.Moment.LSN)
 	o.account(h, lossAfter(result.Moment.LSN))

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // error to down and retries with exponential backoff. A removed node is retried only on SIGHUP,
 // because an operator must empty its directory first. A node that may still be writing is never
 // retried. A value on retry, which may be nil, ends the backoff.
-func (p *program) supervise(ctx context.Context, retry <-chan struct{}, run func() error, down func(error)) error {
+func (p *Process) supervise(ctx context.Context, retry <-chan struct{}, run func() error, down func(error)) error {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		began := time.Now()
 		err := run()
@@ -27,7 +27,7 @@ func (p *program) supervise(ctx context.Context, retry <-chan struct{}, run func
 		if time.Since(began) > time.Minute {
 			pause = time.Second
 		}
-		sighup := p.nextSIGHUP() // subscribe before an operator can see the error and react
+		sighup := p.nextReload() // subscribe before an operator can see the error and react
 		if errors.Is(err, node.ErrRemoved) {
 			down(fmt.Errorf("%w; send SIGHUP to reopen it", err))
 			select {
@@ -49,5 +49,5 @@ func (p *program) supervise(ctx context.Context, retry <-chan struct{}, run func
 }
 
 func mayStillWrite(err error) bool {
-	return errors.Is(err, node.ErrShutdownIncomplete) || errors.Is(err, errUnclean)
+	return errors.Is(err, node.ErrShutdownIncomplete) || errors.Is(err, ErrUnclean)
 }

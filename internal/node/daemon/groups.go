@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -45,8 +45,16 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 		g.retry[name] = make(chan struct{}, 1)
 	}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
-		Cluster: c.Cluster, Node: c.Node, Names: c.GroupNames(), Sharding: sharding,
-		Sentinel: sentinel.Options{Password: server.Secret(c.Sentinel.Password), Files: d.files, LogLimiter: g.logLimiter, Logger: d.logger},
+		Cluster:  c.Cluster,
+		Node:     c.Node,
+		Names:    c.GroupNames(),
+		Sharding: sharding,
+		Sentinel: sentinel.Options{
+			Password:   server.Secret(c.Sentinel.Password),
+			Files:      d.process.files,
+			LogLimiter: g.logLimiter,
+			Logger:     d.logger,
+		},
 	})
 	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
 }
@@ -108,7 +116,7 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		return c.ForGroup(name)
 	}
 	newDaemon := func(c *config.Config) *daemon {
-		d := &daemon{program: g.parent.program, config: c, load: load, logger: logger, siblings: g}
+		d := &daemon{process: g.parent.process, config: c, load: load, logger: logger, siblings: g}
 		d.onRunning = func() {
 			g.MarkUp(name, d.member)
 			tried()
@@ -117,7 +125,7 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
 	stopped := false
-	return g.parent.supervise(ctx, g.retry[name], func() (err error) {
+	return g.parent.process.supervise(ctx, g.retry[name], func() (err error) {
 		if stopped {
 			addStopped(-1)
 		}

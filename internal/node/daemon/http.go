@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -18,12 +18,24 @@ const webTimeout = 30 * time.Second
 // httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
 // the limit, for streaming responses.
 func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
-	limiter := connlimit.New(connlimit.Options{Max: maxConns, Files: d.files, Reserved: connlimit.Reservation{Kind: "http", Percent: 2}, OnEvict: func(c net.Conn, why error) {
-		d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
-	}})
+	limiter := connlimit.New(connlimit.Options{
+		Max:      maxConns,
+		Files:    d.process.files,
+		Reserved: connlimit.Reservation{Kind: "http", Percent: 2},
+		OnEvict: func(c net.Conn, why error) {
+			d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+		},
+	})
 	ctx, stop := context.WithCancel(context.Background())
-	s := &http.Server{Handler: h, ConnContext: admin.WithCaller, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, WriteTimeout: timeout, MaxHeaderBytes: 64 << 10,
-		ErrorLog: slog.NewLogLogger(d.logger.Handler(), slog.LevelDebug)}
+	s := &http.Server{
+		Handler:           h,
+		ConnContext:       admin.WithCaller,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       time.Minute,
+		WriteTimeout:      timeout,
+		MaxHeaderBytes:    64 << 10,
+		ErrorLog:          slog.NewLogLogger(d.logger.Handler(), slog.LevelDebug),
+	}
 	s.ConnState = func(c net.Conn, st http.ConnState) {
 		switch st {
 		case http.StateNew: // runs before the next Accept

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"fmt"
@@ -67,6 +67,6 @@ func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, err
 		}
 	}
 	return withTLS("client", l, certs.ServerOptions{
-		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter(),
+		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Files: d.process.files, LogLimiter: d.node.LogLimiter(),
 	})
 }

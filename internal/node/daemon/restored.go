@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -62,7 +62,10 @@ func admitRestored(c *config.Config, directory *sharding.Directory) (history str
 		return "", admin.UsageErrorf("there is no complete copy in %s; run replctl restore --in-place", dir)
 	}
 	if durable.Exists(vfs.Default, c.RestoredDir()) {
-		return "", &admin.Error{Code: admin.CodeRefused, Message: "an earlier restore is still being installed; see replctl status " + c.Group}
+		return "", &admin.Error{
+			Code:    admin.CodeRefused,
+			Message: "an earlier restore is still being installed; see replctl status " + c.Group,
+		}
 	}
 	record, err := shardrestore.ReadRecord(vfs.Default, dir)
 	if err != nil {

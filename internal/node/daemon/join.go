@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -58,7 +58,14 @@ func (d *daemon) joinOptions() (o node.Options, err error) {
 }
 
 func peerOf(p config.Peer) group.Peer {
-	return group.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Client: p.Client, Heartbeat: p.Heartbeat, Witness: p.Role == config.RoleWitness}
+	return group.Peer{
+		Name:      p.Name,
+		Addr:      p.Addr,
+		More:      p.More,
+		Client:    p.Client,
+		Heartbeat: p.Heartbeat,
+		Witness:   p.Role == config.RoleWitness,
+	}
 }
 
 // invitationFunc returns the implementation of node.Options.Invitation.

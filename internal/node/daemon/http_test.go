@@ -1,6 +1,6 @@
 //go:build integration
 
-package main
+package daemon
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ import (
 // A client that requests metrics and does not read them holds its connection only for a limited
 // time.
 func TestWebClientThatDoesNotRead(t *testing.T) {
-	d := &daemon{logger: slog.New(slog.DiscardHandler), program: &program{files: connlimit.NewFDBudget(100)}}
+	d := &daemon{logger: slog.New(slog.DiscardHandler), process: &Process{files: connlimit.NewFDBudget(100)}}
 	gone := make(chan struct{})
 	endless := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		defer close(gone)

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -20,13 +20,13 @@ import (
 	"repld/internal/redis/server"
 )
 
-// errUnclean means that the node did not stop in time. The log and the state recover as after a
+// ErrUnclean means that the node did not stop in time. The log and the state recover as after a
 // crash.
-var errUnclean = errors.New("no clean stop")
+var ErrUnclean = errors.New("no clean stop")
 
 // daemon runs a node, or one of its groups, together with its sockets.
 type daemon struct {
-	*program
+	process   *Process
 	config    *config.Config
 	load      func() (*config.Config, error) // reads config again
 	logger    *slog.Logger
@@ -75,8 +75,8 @@ func (d *daemon) open() (err error) {
 	if err != nil {
 		return err
 	}
-	o.LogLost, o.PendingRestart, d.token = d.pipe.Lost, &d.pendingRestart, o.Token
-	o.Service = d.offeredService.Load
+	o.LogLost, o.PendingRestart, d.token = d.process.o.LogLost, &d.pendingRestart, o.Token
+	o.Version, o.Service = d.process.o.Version, d.offeredService.Load
 	o.DiagnoseHost = func(ctx context.Context) admin.Checkup { return collectDiagnostics(ctx, d.effectiveConfig.Load()) }
 	if o.CloseToken != nil {
 		o.CloseToken = sync.OnceValue(o.CloseToken)
@@ -91,7 +91,7 @@ func (d *daemon) open() (err error) {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
 	if d.config.Client.Shutdown {
-		o.Client.OnShutdown = d.stop // SHUTDOWN from a client is a clean stop too
+		o.Client.OnShutdown = d.process.o.Stop // SHUTDOWN from a client is a clean stop too
 	}
 	d.member, d.data, err = openNode(d.config, o)
 	d.node = d.member
@@ -123,13 +123,13 @@ func (d *daemon) start(ctx context.Context) error {
 				_ = d.node.Close()
 			}
 		}()
-		return fmt.Errorf("%w: a stop was requested during the start", errUnclean)
+		return fmt.Errorf("%w: a stop was requested during the start", ErrUnclean)
 	}
 }
 
 // run opens and serves the node until ctx ends. It returns nil after a requested stop.
 func (d *daemon) run(ctx context.Context) error {
-	reread := d.nextSIGHUP()
+	reread := d.process.nextReload()
 	if d.config.HasToJoin() {
 		if err := d.joinCluster(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -161,7 +161,7 @@ func (d *daemon) run(ctx context.Context) error {
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(cause, err) // the stop was not requested, even if it was clean
 	}
-	if errors.Is(err, errUnclean) {
+	if errors.Is(err, ErrUnclean) {
 		return err // stopping the listeners could hang too
 	}
 	for _, s := range services {
@@ -185,9 +185,9 @@ func (d *daemon) reloadUntilExit(ctx context.Context, reread <-chan struct{}, en
 			stopping, deadline = nil, time.After(d.config.Stop.Timeout)
 			d.notify.send("STOPPING=1", "STATUS=draining clients")
 		case <-deadline:
-			return fmt.Errorf("%w within %v", errUnclean, d.config.Stop.Timeout)
+			return fmt.Errorf("%w within %v", ErrUnclean, d.config.Stop.Timeout)
 		case <-reread:
-			reread = d.nextSIGHUP()
+			reread = d.process.nextReload()
 			d.reload()
 		}
 	}

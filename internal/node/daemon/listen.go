@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"fmt"
@@ -71,10 +71,21 @@ func (d *daemon) listenShared() (out []service, err error) {
 		if err != nil {
 			return out, fmt.Errorf("listen for sentinel clients: %w", err)
 		}
-		if l, err = withTLS("sentinel", l, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA, Logger: d.logger, Files: d.files, LogLimiter: d.node.LogLimiter()}); err != nil {
+		if l, err = withTLS("sentinel", l, certs.ServerOptions{
+			Cert:       s.TLSCert,
+			Key:        s.TLSKey,
+			ClientCA:   s.TLSCA,
+			Logger:     d.logger,
+			Files:      d.process.files,
+			LogLimiter: d.node.LogLimiter(),
+		}); err != nil {
 			return out, err
 		}
-		out = append(out, service{name: "sentinel", serve: func() error { return d.node.ServeSentinel(l) }, stop: func() { _ = l.Close() }})
+		out = append(out, service{
+			name:  "sentinel",
+			serve: func() error { return d.node.ServeSentinel(l) },
+			stop:  func() { _ = l.Close() },
+		})
 	}
 	return out, nil
 }

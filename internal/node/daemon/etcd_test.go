@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"bytes"
@@ -42,7 +42,11 @@ func TestEtcdCertificateIsReadAgain(t *testing.T) {
 		defer here.Close()
 		defer there.Close()
 		go func() { _ = tls.Client(here, secured).Handshake() }() // the server sees any error too
-		s := tls.Server(there, &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true})
+		s := tls.Server(there, &tls.Config{
+			Certificates:           []tls.Certificate{own},
+			ClientAuth:             tls.RequireAnyClientCert,
+			SessionTicketsDisabled: true,
+		})
 		if err := s.Handshake(); err != nil {
 			t.Fatal(err)
 		}

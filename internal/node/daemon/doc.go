@@ -1,0 +1,14 @@
+// Package daemon runs what a configuration describes: a data node, a witness or several groups,
+// with their sockets. It receives the configuration as a [config.Config] and a function that reads
+// it again; flags, signals and the log's output belong to the program.
+//
+//	Process            what everything in the process shares
+//	└─ daemon          one configuration: joins, opens, listens, reloads and stops
+//	   ├─ node.Node or node.Witness
+//	   └─ groupSupervisor, with a groups list
+//	      └─ daemon    one for each run of each group
+//
+// A group, or one of the witnesses of [Process.RunWitnesses], that fails is opened again without
+// affecting the others; see [Process.supervise]. A sharded group runs only while this node is one
+// of its members (placement.go), and a restored copy may replace it (restored.go).
+package daemon

@@ -1,0 +1,89 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"sync/atomic"
+
+	"repld/internal/base/connlimit"
+	"repld/internal/base/maxprocs"
+	"repld/internal/operate/config"
+)
+
+// Options configure a [Process].
+type Options struct {
+	Version string // of the program, shown in the status
+	Logger  *slog.Logger
+	// LogLevel is the level of Logger. The process keeps it at log.level.
+	LogLevel *slog.LevelVar
+	// LogLost returns the number of dropped log lines. It may be nil.
+	LogLost func() uint64
+	// NotifySocket is systemd's NOTIFY_SOCKET, or "" without a service manager.
+	NotifySocket string
+	// FixedProcessors makes the process ignore limits.processors.
+	FixedProcessors bool
+	// Stop ends the context of [Process.Run]. A client's SHUTDOWN calls it.
+	Stop func()
+}
+
+// Process holds what all nodes of a process share: the log, the budget of file descriptors, the
+// number of processors, and requests to reload. It is safe for concurrent use.
+type Process struct {
+	o     Options
+	files *connlimit.FDBudget
+	// reloadRequest is closed and replaced by [Process.Reload].
+	reloadRequest atomic.Pointer[chan struct{}]
+}
+
+// NewProcess returns a process that has applied log.level and limits.processors of c.
+func NewProcess(o Options, c *config.Config) *Process {
+	connections, _ := connlimit.SplitFDLimit()
+	p := &Process{o: o, files: connlimit.NewFDBudget(connections)}
+	p.reloadRequest.Store(new(make(chan struct{})))
+	o.LogLevel.Set(levelOf(c.Log.Level))
+	p.limitProcessors(c)
+	return p
+}
+
+// Run runs the node of c until ctx ends or the node fails. It returns nil after a requested stop.
+// load reads the configuration again.
+func (p *Process) Run(ctx context.Context, c *config.Config, load func() (*config.Config, error)) error {
+	logConfigWarnings(p.o.Logger, c)
+	return (&daemon{process: p, config: c, load: load, logger: p.o.Logger, notify: p.notifier()}).run(ctx)
+}
+
+// Reload makes every node read its configuration again, and retries those that are down. It does
+// not wait for them.
+func (p *Process) Reload() { close(*p.reloadRequest.Swap(new(make(chan struct{})))) }
+
+// nextReload returns a channel that the next call of [Process.Reload] closes.
+func (p *Process) nextReload() <-chan struct{} { return *p.reloadRequest.Load() }
+
+func (p *Process) notifier() systemdNotifier { return newSystemdNotifier(p.o.NotifySocket, p.o.Logger) }
+
+// limitProcessors applies limits.processors.
+func (p *Process) limitProcessors(c *config.Config) {
+	if !p.o.FixedProcessors {
+		p.o.Logger.Info("processors", "in_use", maxprocs.SetLimit(c.Limits.Processors), "of", runtime.NumCPU())
+	}
+}
+
+func logConfigWarnings(to *slog.Logger, c *config.Config) {
+	for _, w := range c.Warnings {
+		to.Warn("configuration warning", "what", w)
+	}
+}
+
+// levelOf converts a configured level name to a slog.Level.
+func levelOf(name string) slog.Level {
+	switch name {
+	case "debug":
+		return slog.LevelDebug
+	case "warn":
+		return slog.LevelWarn
+	case "error":
+		return slog.LevelError
+	}
+	return slog.LevelInfo
+}

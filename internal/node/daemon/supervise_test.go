@@ -1,0 +1,99 @@
+package daemon
+
+import (
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/internal/node"
+	"repld/internal/operate/config"
+)
+
+// supervised is a part of a process whose runs end with the errors that a test sends.
+type supervised struct {
+	process *Process
+	retry   chan struct{}
+	results chan error
+	ended   chan error
+	runs    atomic.Int64
+}
+
+func startSupervised(t *testing.T) *supervised {
+	s := &supervised{retry: make(chan struct{}, 1), results: make(chan error), ended: make(chan error, 1)}
+	s.process = NewProcess(Options{LogLevel: new(slog.LevelVar), FixedProcessors: true}, &config.Config{})
+	go func() {
+		s.ended <- s.process.supervise(t.Context(), s.retry, func() error {
+			s.runs.Add(1)
+			select {
+			case err := <-s.results:
+				return err
+			case <-t.Context().Done():
+				return nil
+			}
+		}, func(error) {})
+	}()
+	return s
+}
+
+// fail ends the current run, and waits until the supervisor has reacted.
+func (s *supervised) fail(err error) {
+	s.results <- err
+	synctest.Wait()
+}
+
+// wantRuns checks the number of runs after d of simulated time.
+func (s *supervised) wantRuns(t *testing.T, d time.Duration, want int64) {
+	t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	if got := s.runs.Load(); got != want {
+		t.Fatalf("%d runs, want %d", got, want)
+	}
+}
+
+func TestSuperviseBacksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, broken := startSupervised(t), errors.New("broken")
+		for i, pause := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
+			s.fail(broken)
+			s.wantRuns(t, pause*time.Second-1, int64(i+1))
+			s.wantRuns(t, 1, int64(i+2))
+		}
+		s.fail(broken)
+		s.process.Reload()
+		s.wantRuns(t, 0, 10)
+		s.fail(broken)
+		s.retry <- struct{}{}
+		s.wantRuns(t, time.Hour, 11)
+		s.fail(broken) // after a long run, the pause is short again
+		s.wantRuns(t, time.Second, 12)
+	})
+}
+
+func TestSuperviseReopensRemovedNodeOnlyOnReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSupervised(t)
+		s.fail(node.ErrRemoved)
+		s.wantRuns(t, time.Hour, 1)
+		s.process.Reload()
+		s.wantRuns(t, 0, 2)
+	})
+}
+
+// A directory must not be opened while an earlier node may still write to it.
+func TestSuperviseNeverReopensWhatMayWrite(t *testing.T) {
+	for _, cause := range []error{node.ErrShutdownIncomplete, ErrUnclean} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startSupervised(t)
+			s.fail(cause)
+			s.process.Reload()
+			s.wantRuns(t, time.Hour, 1)
+			if err := <-s.ended; !errors.Is(err, cause) {
+				t.Errorf("ended with %v, want %v", err, cause)
+			}
+		})
+	}
+}
