@@ -136,7 +136,8 @@ func (o *Options) withLabels(r prometheus.Registerer) prometheus.Registerer {
 func (g *Groups) MonitoringHandler() http.Handler {
 	own := prometheus.NewRegistry()
 	labelled := prometheus.WrapRegistererWith(prometheus.Labels{"cluster": g.o.Cluster, "node": g.o.Node}, own)
-	up := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "repld_group_up", Help: "1 while the group runs on this node"}, []string{"group"})
+	up := prometheus.NewGaugeVec(
+		prometheus.GaugeOpts{Name: "repld_group_up", Help: "1 while the group runs on this node"}, []string{"group"})
 	labelled.MustRegister(up)
 	registerProcessMetrics(labelled)
 	mux := g.route(func(p *groupEntry) http.Handler { return p.web })

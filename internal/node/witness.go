@@ -69,7 +69,8 @@ func OpenWitness(o Options) (_ *Witness, err error) {
 		return nil, err
 	}
 	w.logger.Info("witness opened", "incarnation", w.id.Incarnation, "epoch", w.fence.Epoch())
-	w.events.Record(events.Start, "witness opened", slog.String("node", o.Name), slog.String("version", o.Version), slog.String("incarnation", w.id.Incarnation),
+	w.events.Record(events.Start, "witness opened",
+		slog.String("node", o.Name), slog.String("version", o.Version), slog.String("incarnation", w.id.Incarnation),
 		slog.Uint64("epoch", uint64(w.fence.Epoch())), slog.String("holder", w.fence.Holder()))
 	return w, nil
 }
@@ -155,7 +156,8 @@ func (w *Witness) openComponents() (err error) {
 	}
 	if o.Raft != nil && o.Token == nil {
 		parent := o.FS.PathJoin(w.groupDir(), "token")
-		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, func(peer string) bool { return w.voter.Suspected(peer) }); err != nil {
+		gone := func(peer string) bool { return w.voter.Suspected(peer) }
+		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, gone); err != nil {
 			return err
 		}
 	}
@@ -322,8 +324,12 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 func (w *Witness) peerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+peers.PathState, peers.JSONHandler(w.exchangeEpochs))
-	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (group.SurveyResponse, error) { return w.surveyResponse(), nil }))
-	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) { return w.status(), nil }))
+	mux.HandleFunc("GET "+peers.PathSurvey, peers.JSONHandler(func(context.Context, struct{}) (group.SurveyResponse, error) {
+		return w.surveyResponse(), nil
+	}))
+	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) {
+		return w.status(), nil
+	}))
 	mux.HandleFunc("POST "+peers.PathRoster, peers.JSONHandler(w.roster.HandlePoll))
 	mux.Handle(peers.PathAdmin+"/", http.StripPrefix(peers.PathAdmin, w.admin))
 	return mux
@@ -331,6 +337,7 @@ func (w *Witness) peerHandler() http.Handler {
 
 // tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
 func (w *Witness) tasks() []group.Task {
+	status := func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }
 	tasks := slices.Concat(w.directoryTasks(), w.peerTasks(w.peerHandler()), []group.Task{
 		{Name: "peers", Run: func(ctx context.Context) error { return w.o.SyncMeshPeers(ctx, w.mesh) }},
 		{Name: "roster", Run: w.roster.Run},
@@ -340,7 +347,7 @@ func (w *Witness) tasks() []group.Task {
 		{Name: "heartbeats", Run: w.voter.RunHeartbeats},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.RunPathSelection(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, func(ctx context.Context) admin.ClusterStatus { return w.Status(ctx, false) }, w.voter.Suspects, w.o.ActivitySignal()).Run},
+		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, status, w.voter.Suspects, w.o.ActivitySignal()).Run},
 		{Name: "unknown nodes", Run: func(ctx context.Context) error {
 			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.ActivitySignal(), func() {}, func() {})
 		}},

@@ -55,7 +55,8 @@ func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, gro
 		return nil, errors.Join(fmt.Errorf("%s socket: %w", socket, err), l.Close())
 	}
 	return admin.RestrictListener(l, a, text, func(who admin.Caller) {
-		d.node.LogLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed", slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
+		d.node.LogLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed",
+			slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
 	}), nil
 }
 
@@ -73,7 +74,8 @@ func (d *daemon) maxClients(c *config.Config) int {
 	if c.Client.MaxClients <= connections {
 		return c.Client.MaxClients
 	}
-	d.logger.Warn("client.max_clients is capped by the open file limit; raise the limit (ulimit -n, LimitNOFILE)", "max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
+	d.logger.Warn("client.max_clients is capped by the open file limit; raise the limit (ulimit -n, LimitNOFILE)",
+		"max_clients", connections, "configured", c.Client.MaxClients, "kept_for_log_state_and_peers", reserved)
 	return connections
 }
 

@@ -32,7 +32,10 @@ func CheckFiles(c *config.Config, strict bool) (warnings []string, err error) {
 // checkArchives validates the configured archive URLs and keys without contacting any store.
 func checkArchives(c *config.Config) error {
 	var errs []error
-	for _, x := range []struct{ section, url, keyFile string }{{"archive", c.Archive.URL, c.Archive.KeyFile}, {"ship", c.Ship.URL, c.Ship.KeyFile}} {
+	for _, x := range []struct{ section, url, keyFile string }{
+		{"archive", c.Archive.URL, c.Archive.KeyFile},
+		{"ship", c.Ship.URL, c.Ship.KeyFile},
+	} {
 		if x.url == "" {
 			continue
 		}

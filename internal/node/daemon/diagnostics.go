@@ -14,7 +14,12 @@ import (
 func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 	o := host.Options{Cluster: c.Cluster, Node: c.Node, Data: c.Data}
 	for _, x := range [][2]string{
-		{"tls.cert", c.TLS.Cert}, {"tls.ca", c.TLS.CA}, {"client.tls_cert", c.Client.TLSCert}, {"client.tls_ca", c.Client.TLSCA}, {"sentinel.tls_cert", c.Sentinel.TLSCert}, {"token.etcd.cert", c.Token.Etcd.Cert},
+		{"tls.cert", c.TLS.Cert},
+		{"tls.ca", c.TLS.CA},
+		{"client.tls_cert", c.Client.TLSCert},
+		{"client.tls_ca", c.Client.TLSCA},
+		{"sentinel.tls_cert", c.Sentinel.TLSCert},
+		{"token.etcd.cert", c.Token.Etcd.Cert},
 	} {
 		o.Certificates = append(o.Certificates, host.File{Key: x[0], Path: x[1]})
 	}

@@ -96,7 +96,8 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	close(g.ready)
 	all.Wait()
 	stopDirectory()
-	if removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }; slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
+	removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }
+	if slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
 		// The node must still be restarted for its other groups.
 		errs = slices.DeleteFunc(errs, removed)
 	}

@@ -23,7 +23,8 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxCon
 		Files:    d.process.files,
 		Reserved: connlimit.Reservation{Kind: "http", Percent: 2},
 		OnEvict: func(c net.Conn, why error) {
-			d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected", slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+			d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected",
+				slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 		},
 	})
 	ctx, stop := context.WithCancel(context.Background())

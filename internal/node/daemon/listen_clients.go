@@ -62,7 +62,8 @@ func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, err
 		return nil, fmt.Errorf("listen for clients: %w", err)
 	}
 	if !login && c.TLSCA == "" { // only local clients can connect, so client.users applies
-		if l, err = d.restrictToUsers(l, "client tcp", "-NOPERM this user may not connect to this port\r\n", c.Users, c.Groups); err != nil {
+		const refusal = "-NOPERM this user may not connect to this port\r\n"
+		if l, err = d.restrictToUsers(l, "client tcp", refusal, c.Users, c.Groups); err != nil {
 			return nil, err
 		}
 	}
