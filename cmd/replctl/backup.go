@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/archive"
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
@@ -124,7 +125,7 @@ turn, unless --group selects one.`,
 				}
 				return a.emit(out, func(w io.Writer) {
 					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %d keys, digest %s\n", out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
-						out.Files, formatSize(out.Bytes), formatSize(out.Sent), out.Seconds, out.Keys, out.Digest)
+						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds, out.Keys, out.Digest)
 				})
 			})
 		},
@@ -157,7 +158,7 @@ func (a *app) backupListCmd() *cobra.Command {
 			err = a.emit(listed, func(w io.Writer) {
 				rows := [][]string{}
 				for _, b := range listed {
-					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), formatSize(b.TotalSize()), formatSize(b.Sent),
+					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), bytesize.Format(b.TotalSize()), bytesize.Format(b.Sent),
 						b.Digest.String(), b.noteText()})
 				}
 				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
@@ -244,7 +245,7 @@ func (a *app) backupExpireCmd() *cobra.Command {
 				if p.Plan {
 					verb = "would be removed"
 				}
-				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, formatSize(out.Bytes))
+				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, bytesize.Format(out.Bytes))
 				for _, name := range out.Damaged {
 					fmt.Fprintf(w, "WARNING: the manifest %s is damaged; it expires once it is older than every backup that is kept\n", name)
 				}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/archive"
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
@@ -207,7 +208,7 @@ func (g *groupBackupCheck) compareWithNode(node string, epoch wal.Epoch, s admin
 }
 
 func (g *groupBackupCheck) text() string {
-	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, formatSize(g.Bytes), g.Chunks)
+	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesize.Format(g.Bytes), g.Chunks)
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -52,8 +53,8 @@ func checkpointsTable(w io.Writer, out admin.CheckpointsResult) {
 		if c.Rewind {
 			rewind = "yes"
 		}
-		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), formatSize(c.Bytes), digest, rewind})
+		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), bytesize.Format(c.Bytes), digest, rewind})
 	}
 	writeTable(w, []string{"ID", "CREATED", ">EPOCH", ">LSN", ">FILES", ">BYTES", "DIGEST", "REWIND"}, rows)
-	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), formatSize(out.Extra))
+	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), bytesize.Format(out.Extra))
 }

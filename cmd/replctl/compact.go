@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 )
@@ -36,7 +37,7 @@ func (a *app) compactCmd() *cobra.Command {
 				}
 				return a.emit(out, func(w io.Writer) {
 					_, _ = fmt.Fprintf(w, "compacted the state of %s from %s to %s\n",
-						escape.Line(out.Node), formatSize(out.BytesBefore), formatSize(out.BytesAfter))
+						escape.Line(out.Node), bytesize.Format(out.BytesBefore), bytesize.Format(out.BytesAfter))
 				})
 			})
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/replay"
 	"repld/wal"
@@ -121,7 +122,7 @@ func divergedTable(w io.Writer, all []admin.DivergedSuffix) {
 	}
 	rows := make([][]string, 0, len(all))
 	for _, d := range all {
-		rows = append(rows, []string{d.Name, dashIfEmpty(d.Node), fmt.Sprint(d.To.Epoch), fmt.Sprint(d.From.LSN + 1), fmt.Sprint(d.To.LSN), fmt.Sprint(d.Records), formatSize(d.Bytes),
+		rows = append(rows, []string{d.Name, dashIfEmpty(d.Node), fmt.Sprint(d.To.Epoch), fmt.Sprint(d.From.LSN + 1), fmt.Sprint(d.To.LSN), fmt.Sprint(d.Records), bytesize.Format(d.Bytes),
 			d.Time.UTC().Format(time.RFC3339), d.Reason})
 	}
 	writeTable(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)

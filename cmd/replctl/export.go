@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -71,7 +72,7 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		return err
 	}
 	return a.emit(out, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, formatSize(out.Bytes), out.Node, out.LSN)
+		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, bytesize.Format(out.Bytes), out.Node, out.LSN)
 	})
 }
 
@@ -89,7 +90,7 @@ func (g *progressWriter) Write(b []byte) (int, error) {
 	g.done += int64(n)
 	if now := g.a.now(); now.Sub(g.last) >= time.Second {
 		g.last = now
-		g.a.showProgress(admin.Event{Message: formatSize(g.done) + " written"})
+		g.a.showProgress(admin.Event{Message: bytesize.Format(g.done) + " written"})
 	}
 	return n, err
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/importfile"
 )
@@ -94,7 +95,7 @@ func (a *app) uploadDataset(ctx context.Context, data *importfile.Dataset, o imp
 }
 
 func printImportSummary(w io.Writer, c importfile.Summary) {
-	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, formatSize(c.Bytes), c.Keys)
+	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesize.Format(c.Bytes), c.Keys)
 	if c.Expiring > 0 {
 		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
 	}
@@ -152,12 +153,12 @@ func (m *progressReader) Read(b []byte) (int, error) {
 	if now := m.a.now(); now.Sub(m.last) >= time.Second {
 		m.last = now
 		if m.size == 0 { // a pipe
-			m.a.showProgress(admin.Event{Message: formatSize(m.done) + " " + m.verb})
+			m.a.showProgress(admin.Event{Message: bytesize.Format(m.done) + " " + m.verb})
 			return n, err
 		}
 		rate := float64(m.done) / now.Sub(m.began).Seconds()
 		left := time.Duration(float64(m.size-m.done) / rate * float64(time.Second))
-		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", formatSize(m.done), formatSize(m.size), m.verb, formatSize(int64(rate)), left.Round(time.Second)),
+		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", bytesize.Format(m.done), bytesize.Format(m.size), m.verb, bytesize.Format(int64(rate)), left.Round(time.Second)),
 			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
 	}
 	return n, err

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/psyncclient"
 )
@@ -71,14 +72,14 @@ const caughtUpBytes = 1 << 20
 
 func liveImportProgress(r admin.FollowResult, now time.Time) admin.Event {
 	if !r.Loading {
-		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, formatSize(r.Behind))}
+		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, bytesize.Format(r.Behind))}
 	}
 	rate := float64(r.Read) / max(now.Sub(r.Since).Seconds(), 0.001)
 	if r.Size == 0 || rate == 0 {
-		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", formatSize(r.Read), formatSize(int64(rate)))}
+		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", bytesize.Format(r.Read), bytesize.Format(int64(rate)))}
 	}
 	left := time.Duration(float64(r.Size-r.Read) / rate * float64(time.Second)).Round(time.Second)
-	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", formatSize(r.Read), formatSize(r.Size), formatSize(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
+	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", bytesize.Format(r.Read), bytesize.Format(r.Size), bytesize.Format(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
 }
 
 // emitLiveImport prints the status of a live import, and fails if the import has a problem.
@@ -96,13 +97,13 @@ func printLiveImport(w io.Writer, r admin.FollowResult) {
 	case r.HandedBack:
 		fmt.Fprintf(w, "this cluster refuses writes: they are handed back to %s\n", r.Source)
 	case r.Linked && r.Behind >= 0 && r.Sharded != nil:
-		fmt.Fprintf(w, "replicating from all shards of %s, %s behind. To open this cluster to clients, stop the writers and run replctl import --cut-over\n", r.Source, formatSize(r.Behind))
+		fmt.Fprintf(w, "replicating from all shards of %s, %s behind. To open this cluster to clients, stop the writers and run replctl import --cut-over\n", r.Source, bytesize.Format(r.Behind))
 	case r.Linked && r.Behind >= 0:
-		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, formatSize(r.Behind))
+		fmt.Fprintf(w, "replicating from %s, %s behind. Clients can read from this cluster. To move writes here, run replctl import --cut-over\n", r.Source, bytesize.Format(r.Behind))
 	case r.Linked:
 		fmt.Fprintf(w, "replicating from %s\n", r.Source)
 	case r.Loading:
-		fmt.Fprintf(w, "loading the snapshot of %s: %s so far\n", r.Source, formatSize(r.Read))
+		fmt.Fprintf(w, "loading the snapshot of %s: %s so far\n", r.Source, bytesize.Format(r.Read))
 	default:
 		fmt.Fprintf(w, "connecting to %s\n", r.Source)
 	}

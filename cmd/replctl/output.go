@@ -70,19 +70,6 @@ func writeTable(w io.Writer, head []string, rows [][]string) {
 	}
 }
 
-// formatSize formats n as a human-readable size.
-func formatSize(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	v, u := float64(n), 0
-	for v >= 1024 && u < len(units)-1 {
-		v, u = v/1024, u+1
-	}
-	if u == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", v, units[u])
-}
-
 func dashIfEmpty(s string) string {
 	if s == "" {
 		return "-"

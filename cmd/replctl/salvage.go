@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -81,7 +82,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 func salvageText(w io.Writer, r admin.SalvageResult) {
 	rows := make([][]string, 0, len(r.Items))
 	for _, i := range r.Items {
-		rows = append(rows, []string{i.Verdict, i.Op, databasePrefix(i.Database) + fmt.Sprintf("%q", i.Key), formatSize(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
+		rows = append(rows, []string{i.Verdict, i.Op, databasePrefix(i.Database) + fmt.Sprintf("%q", i.Key), bytesize.Format(int64(i.Bytes)), fmt.Sprint(i.LSN), i.Reason})
 	}
 	if len(rows) > 0 {
 		writeTable(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 )
@@ -189,7 +190,7 @@ func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 func lagText(l admin.Lag) string {
 	text := "0"
 	if l.Records > 0 || l.Bytes > 0 {
-		text = fmt.Sprintf("%d rec, %s, %.1f s", l.Records, formatSize(l.Bytes), l.Seconds)
+		text = fmt.Sprintf("%d rec, %s, %.1f s", l.Records, bytesize.Format(l.Bytes), l.Seconds)
 	}
 	if l.ApplyRecords > 0 {
 		text += fmt.Sprintf("; not applied %d rec, %.1f s", l.ApplyRecords, l.ApplySeconds)

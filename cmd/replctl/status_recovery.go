@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 )
@@ -31,7 +32,7 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 	}
 	for _, n := range st.Nodes {
 		if c := n.Checkpoints; c != nil && c.Count > 0 {
-			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, created %s; they use %s of additional disk space\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), formatSize(c.Extra))
+			fmt.Fprintf(w, "checkpoints: %s has %d, the newest at LSN %d, created %s; they use %s of additional disk space\n", n.Node, c.Count, c.Newest.LSN, c.Created.UTC().Format(time.RFC3339), bytesize.Format(c.Extra))
 		}
 	}
 }
@@ -39,7 +40,7 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 // seedText describes in one line where a node's state came from.
 func seedText(node string, s admin.SeedStatus) string {
 	if s.Running {
-		return fmt.Sprintf("%s is being seeded from the archive: %s of %s", node, formatSize(s.Bytes), formatSize(s.Total))
+		return fmt.Sprintf("%s is being seeded from the archive: %s of %s", node, bytesize.Format(s.Bytes), bytesize.Format(s.Total))
 	}
 	var text string
 	switch {

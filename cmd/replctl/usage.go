@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -53,9 +54,9 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 }
 
 func writeUsage(w io.Writer, u admin.UsageResult) {
-	_, _ = fmt.Fprintf(w, "%s at LSN %d: %s, %s\n", u.Node, u.LSN, plural(uint64(u.Total.Keys), "key"), formatSize(u.Total.Bytes))
+	_, _ = fmt.Fprintf(w, "%s at LSN %d: %s, %s\n", u.Node, u.LSN, plural(uint64(u.Total.Keys), "key"), bytesize.Format(u.Total.Bytes))
 	_, _ = fmt.Fprintf(w, "disk: state %s, log %s, checkpoints %s, free %s\n",
-		formatSize(u.Disk.State), formatSize(u.Disk.Log), formatSize(u.Disk.Checkpoints), formatSize(u.Disk.Free))
+		bytesize.Format(u.Disk.State), bytesize.Format(u.Disk.Log), bytesize.Format(u.Disk.Checkpoints), bytesize.Format(u.Disk.Free))
 	if u.SizeLimit != nil {
 		_, _ = fmt.Fprintln(w, "size limit:", describeSizeLimit(*u.SizeLimit))
 	}
@@ -64,7 +65,7 @@ func writeUsage(w io.Writer, u admin.UsageResult) {
 	}
 	var rows [][]string
 	addSum := func(s admin.UsageSum, first ...string) {
-		rows = append(rows, append(first, fmt.Sprint(s.Keys), formatSize(s.Bytes), formatShare(s.Bytes, u.Total.Bytes), formatSize(s.ExpiringBytes)))
+		rows = append(rows, append(first, fmt.Sprint(s.Keys), bytesize.Format(s.Bytes), formatShare(s.Bytes, u.Total.Bytes), bytesize.Format(s.ExpiringBytes)))
 	}
 	endTable := func(head ...string) {
 		_, _ = fmt.Fprintln(w)
@@ -89,7 +90,7 @@ func writeUsage(w io.Writer, u admin.UsageResult) {
 	endTable("PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE", ">SHARE", ">WITH TTL")
 
 	for _, k := range u.LargestKeys {
-		rows = append(rows, []string{cmp.Or(usageName(k), `""`), fmt.Sprint(k.Database), k.Type, formatSize(k.Bytes), formatShare(k.Bytes, u.Total.Bytes)})
+		rows = append(rows, []string{cmp.Or(usageName(k), `""`), fmt.Sprint(k.Database), k.Type, bytesize.Format(k.Bytes), formatShare(k.Bytes, u.Total.Bytes)})
 	}
 	endTable("LARGEST KEYS", ">DB", "TYPE", ">SIZE", ">SHARE")
 }
@@ -107,9 +108,9 @@ func formatShare(part, whole int64) string {
 
 func describeSizeLimit(s admin.SizeLimitStatus) string {
 	if s.Counting {
-		return fmt.Sprintf("%s, enforced once the data is counted (%s so far)", formatSize(s.Limit), formatSize(s.Used))
+		return fmt.Sprintf("%s, enforced once the data is counted (%s so far)", bytesize.Format(s.Limit), bytesize.Format(s.Used))
 	}
-	text := fmt.Sprintf("%s of %s used", formatShare(s.Used, s.Limit), formatSize(s.Limit))
+	text := fmt.Sprintf("%s of %s used", formatShare(s.Used, s.Limit), bytesize.Format(s.Limit))
 	if len(s.EvictKeys)+len(s.EvictDatabases) == 0 {
 		return text + "; no key is evicted"
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -105,7 +106,7 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 			rows = append(rows, []string{n.Node, "?", "?", "?", "?", n.Error})
 			continue
 		}
-		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), formatSize(int64(n.Bytes)), nodeVerdict(out, n)})
+		rows = append(rows, []string{n.Node, n.Position.String(), n.Digest.String(), fmt.Sprint(n.Rows), bytesize.Format(int64(n.Bytes)), nodeVerdict(out, n)})
 	}
 	writeTable(w, []string{"NODE", "POSITION", "DIGEST", ">ROWS", ">BYTES", "VERDICT"}, rows)
 	for _, note := range out.Notes {

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
+	"repld/internal/base/bytesize"
 	"repld/internal/kv"
 	"repld/snapshot"
 )
@@ -60,7 +61,7 @@ func verifyStateCopy(ctx context.Context, g *groupReport, dir string) {
 			g.fault("manifest", err)
 			return
 		}
-		g.addCheck("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files, %s, all hashes match", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), formatSize(m.Bytes()))
+		g.addCheck("manifest", verdictOK, "%s at %s of cluster %s, group %s: %d files, %s, all hashes match", m.ID, m.Position, m.Cluster, m.Group, len(m.Files), bytesize.Format(m.Bytes()))
 	case errors.Is(err, fs.ErrNotExist):
 		g.addCheck("manifest", verdictSkipped, "no manifest: tables are verified by their block checksums")
 	default:
@@ -85,7 +86,7 @@ func verifyStateCopy(ctx context.Context, g *groupReport, dir string) {
 func formatStateReport(rep kv.VerifyReport, manifest bool) string {
 	d := rep.Digest
 	text := fmt.Sprintf("applied up to %s, %d keys (%d expire), %d files of %s, %d rows of %s, digest %s", d.Position, rep.Keys, rep.Expiring,
-		rep.Tables, formatSize(rep.TableBytes), d.Rows, formatSize(d.Bytes), d.Hash)
+		rep.Tables, bytesize.Format(rep.TableBytes), d.Rows, bytesize.Format(d.Bytes), d.Hash)
 	if len(rep.Ignored) > 0 && !manifest {
 		text += "; ignored, not part of the state: " + strings.Join(rep.Ignored, ", ")
 	}
@@ -145,7 +146,7 @@ func (a *app) verifyArchive(ctx context.Context, g *groupReport, f archiveFlags,
 		g.addCheck("archive", verdictDamaged, "%s", text)
 	}
 	if len(rep.Problems) == 0 {
-		g.addCheck("archive", verdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, formatSize(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
+		g.addCheck("archive", verdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to LSN %d can be restored", rep.Backups, rep.Objects, bytesize.Format(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/archive/restore"
+	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
 	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
@@ -294,7 +295,7 @@ func verifyIncomingState(g *groupReport, dir string) {
 		g.fault("snapshot", err)
 		return
 	}
-	g.addCheck("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), formatSize(m.Bytes()))
+	g.addCheck("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), bytesize.Format(m.Bytes()))
 }
 
 // verifyDiverged reads every quarantined frame.

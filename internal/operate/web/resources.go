@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 )
 
@@ -38,12 +39,12 @@ func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
 		version, _, _ := strings.Cut(n.Version, " ") // without the version of Go
 		r := Resources{
 			Name: n.Node, Level: OK, Version: cmp.Or(version, noValue),
-			Data: formatBytes(n.StateBytes), Log: formatBytes(n.LogBytes), Disk: noValue,
+			Data: sizeOrNoValue(n.StateBytes), Log: sizeOrNoValue(n.LogBytes), Disk: noValue,
 			Fsync: meanLatency(n.Fsyncs, before.Fsyncs), Write: meanLatency(n.Commits, before.Commits),
 		}
 		if total := n.DiskUsedBytes + n.DiskFreeBytes; total > 0 {
 			percent := 100 * float64(n.DiskUsedBytes) / float64(total)
-			r.Disk = fmt.Sprintf("%.0f%% of %s", percent, formatBytes(total))
+			r.Disk = fmt.Sprintf("%.0f%% of %s", percent, sizeOrNoValue(total))
 			if percent >= diskWarnPercent {
 				r.Level = Warn
 			}
@@ -60,15 +61,12 @@ func meanLatency(now, before admin.Timing) string {
 	return fmt.Sprintf("%.2f ms", 1000*(now.Seconds-before.Seconds)/float64(now.Count-before.Count))
 }
 
-func formatBytes(n int64) string {
+// sizeOrNoValue formats a size that is 0 if it is unknown.
+func sizeOrNoValue(n int64) string {
 	if n == 0 {
 		return noValue
 	}
-	size, units := float64(n)/1024, "KMGTPE"
-	for size >= 1024 {
-		size, units = size/1024, units[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", size, units[0])
+	return bytesize.Format(n)
 }
 
 // lagText describes the replication lag of a standby. Without a link, it does not know its lag.
