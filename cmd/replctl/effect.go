@@ -12,6 +12,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/escape"
+	"repld/internal/redis/glob"
 )
 
 // keyEffect is a record's change to one user key. Derived rows, such as the expiry index and the
@@ -167,29 +168,25 @@ func (a *app) emitLine(v any) error {
 	return err
 }
 
-// matchGlob reports whether s matches pattern: * matches any text, ? matches any byte, and \
-// escapes the next byte. It takes at most len(pattern)·len(s) steps.
-func matchGlob(pattern, s string) bool {
-	p, i := 0, 0
-	star, mark := -1, 0
-	for i < len(s) {
-		switch {
-		case p < len(pattern) && pattern[p] == '*':
-			star, mark = p, i
-			p++
-		case p+1 < len(pattern) && pattern[p] == '\\' && pattern[p+1] == s[i]:
-			p, i = p+2, i+1
-		case p < len(pattern) && pattern[p] != '\\' && (pattern[p] == '?' || pattern[p] == s[i]):
-			p, i = p+1, i+1
-		case star >= 0:
-			mark++
-			p, i = star+1, mark
-		default:
-			return false
+// matchKey reports whether key matches pattern as in Redis, or with every [ taken literally. So
+// 'cart:[12]' finds cart:1 and cart:2 as replctl watch does, and 'tags[0]' finds the key tags[0].
+func matchKey(pattern string, key []byte) bool {
+	if len(key) == 0 { // in Redis, "**" does not match the empty key
+		return strings.Trim(pattern, "*") == ""
+	}
+	return glob.Match([]byte(pattern), key, false) ||
+		strings.Contains(pattern, "[") && glob.Match(escapeSets(pattern), key, false)
+}
+
+// escapeSets returns pattern with a backslash before each [ that has none.
+func escapeSets(pattern string) []byte {
+	out := make([]byte, 0, len(pattern)+1)
+	escaped := false
+	for _, c := range []byte(pattern) {
+		if c == '[' && !escaped {
+			out = append(out, '\\')
 		}
+		out, escaped = append(out, c), c == '\\' && !escaped
 	}
-	for p < len(pattern) && pattern[p] == '*' {
-		p++
-	}
-	return p == len(pattern)
+	return out
 }

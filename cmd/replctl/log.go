@@ -45,7 +45,7 @@ func (a *app) dumpCmd() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.printLogRecords(cmd.Context(), args, q) },
 	}
 	q.registerFlags(cmd)
-	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys matching this `pattern` (* and ?)")
+	cmd.Flags().StringVar(&q.key, "key", "", "only effects on keys matching this `pattern` (*, ? and [set])")
 	return cmd
 }
 
@@ -53,7 +53,8 @@ func (a *app) grepCmd() *cobra.Command {
 	q := &logQuery{}
 	cmd := &cobra.Command{
 		Use: "grep PATTERN [DIR]", Short: "Print the records that changed keys matching PATTERN",
-		Long:    "Print the effects on keys matching PATTERN: * matches any text, ? any byte, and \\ escapes.\n\n" + logHelp,
+		Long: "Print the effects on keys matching PATTERN: * matches any text, ? any byte, [set] one byte of the\n" +
+			"set, and \\ escapes. A key also matches if it does with every [ taken literally.\n\n" + logHelp,
 		Example: "  replctl log grep 'cart:*' /var/lib/repld --since 1h\n  replctl --config repld.yml log grep user:17",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -214,7 +215,7 @@ func decodeLogRecord(h wal.Header, r wal.Record, key string) (logRecord, error) 
 		return rec, nil
 	}
 	err := layout.WalkEffects(r, func(e layout.Effect) error {
-		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchGlob(key, string(e.Key))) {
+		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchKey(key, e.Key)) {
 			rec.Effects = append(rec.Effects, keyEffectOf(e))
 		}
 		return nil
