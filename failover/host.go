@@ -30,9 +30,11 @@ type Host interface {
 	// start.Previous, and appends the records up to CutAt again after the epoch-start record. On
 	// error the runner calls StopWriter.
 	StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, error)
-	// Replay applies everything up to the epoch-start record.
+	// Replay applies everything up to the epoch-start record. It is the last step that may block,
+	// so it must also wait until no earlier active can hold a read lease (R14): the runner calls
+	// OpenClients as soon as it returns nil. Each call to progress restarts the timeout.
 	Replay(ctx context.Context, progress func(string)) error
-	// OpenClients lets clients write in epoch.
+	// OpenClients lets clients read and write in epoch.
 	OpenClients(epoch wal.Epoch)
 	// CloseClients rejects new writes and reports the outcome of in-flight writes as unknown (R13).
 	CloseClients(reason string)

@@ -3,12 +3,23 @@ package group
 import (
 	"cmp"
 	"context"
-	"errors"
+	"log/slog"
 	"net"
 	"strconv"
 	"sync"
 	"time"
 
+	"repld/failover"
+	"repld/internal/group/archiving"
+	"repld/internal/group/clocks"
+	"repld/internal/group/election"
+	"repld/internal/group/eviction"
+	"repld/internal/group/expiry"
+	"repld/internal/group/history"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/group/switchover"
+	"repld/internal/group/writes"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
@@ -17,9 +28,37 @@ import (
 	"repld/wal"
 )
 
-// Backend is the backend.Backend through which client sessions use the group.
+// Backend is the [backend.Backend] through which client sessions use the group. It refuses a read
+// unless this node may serve it (R14), and passes writes to the sequencer. It is safe for
+// concurrent use.
 type Backend struct {
-	*Group
+	o           *Options
+	self        *nodeRole
+	incarnation string
+	log         *wal.Log
+	state       *store.State
+	store       *store.Store
+	seq         *writes.Sequencer
+	commit      *writes.CommitTracker
+	phases      *writes.Phases
+	expirer     *expiry.Expirer
+	evictor     *eviction.Evictor
+	importer    Importer
+	roles       *peers.RoleTracker
+	sender      *replicate.Sender
+	receiver    *replicate.Receiver
+	fence       *failover.Fence
+	gossip      *gossip
+	handover    *switchover.Source
+	voter       *election.Voter
+	lease       *election.Lease
+	leases      *leasePolicy
+	pauseGuard  *clocks.PauseGuard
+	ship        *archiving.Shipper
+	history     *history.History
+	admin       *admin.Server
+	logger      *slog.Logger
+
 	views sync.Pool // of *View
 }
 
@@ -27,9 +66,6 @@ var (
 	_ backend.Backend        = (*Backend)(nil)
 	_ backend.ReceiptChecker = (*Backend)(nil)
 )
-
-// NewBackend returns a Backend for g.
-func NewBackend(g *Group) *Backend { return &Backend{Group: g} }
 
 // View is a kv.ReadView that releases its reference to the state when it is closed.
 type View struct {
@@ -41,17 +77,17 @@ type View struct {
 	checked importCheck
 }
 
-// Close implements backend.View.
+// Close implements [backend.View].
 func (v *View) Close() error {
 	err := v.ReadView.Close()
 	b := v.b
 	v.ReadView, v.b = nil, nil
-	b.State.Release()
+	b.state.Release()
 	b.views.Put(v)
 	return err
 }
 
-// View implements backend.Backend.
+// View implements [backend.Backend].
 func (b *Backend) View(now time.Time) (backend.View, error) {
 	if err := b.checkReadable(); err != nil {
 		return nil, err
@@ -64,7 +100,7 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 }
 
 func (b *Backend) openView(now time.Time) (*View, error) {
-	st, err := b.State.Acquire()
+	st, err := b.state.Acquire()
 	if err != nil {
 		return nil, backend.LoadingError()
 	}
@@ -83,9 +119,9 @@ func (b *Backend) openView(now time.Time) (*View, error) {
 
 // checkReadable returns an error if this node cannot serve reads now.
 func (b *Backend) checkReadable() error {
-	if b.Active() {
+	if b.self.Active() {
 		b.o.activity.Wake()
-		if b.Guard.Paused() && !b.Gossip.ConfirmStillActive() {
+		if b.pauseGuard.Paused() && !b.gossip.ConfirmStillActive() {
 			return backend.MasterDownError()
 		}
 		if !b.leases.mayRead(readWaitLeases * b.o.Failover.Lease) {
@@ -94,55 +130,55 @@ func (b *Backend) checkReadable() error {
 		return nil
 	}
 	if !b.o.StandbyReads {
-		return backend.NoStandbyReadsError(b.Fence.Epoch(), b.RemoteEpochHolder())
+		return backend.NoStandbyReadsError(b.fence.Epoch(), b.self.RemoteEpochHolder())
 	}
 	return nil
 }
 
-// Submit implements backend.Backend.
-func (g *Group) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
-	g.Seq.SubmitForClient(ctx, fn, done)
+// Submit implements [backend.Backend].
+func (b *Backend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	b.seq.SubmitForClient(ctx, fn, done)
 }
 
-// ConfirmActive implements backend.Backend.
+// ConfirmActive implements [backend.Backend].
 //
 // It waits for the lease as long as a write waits for its acks.
 func (b *Backend) ConfirmActive() bool {
 	b.o.activity.Wake()
-	return (!b.Guard.Paused() || b.Gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.Limits.CommitTimeout)
+	return (!b.pauseGuard.Paused() || b.gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.Limits.CommitTimeout)
 }
 
-// TryConfirmActive implements backend.Backend.
+// TryConfirmActive implements [backend.Backend].
 func (b *Backend) TryConfirmActive() bool {
-	return !b.Guard.Paused() && (b.o.Reads != settings.ReadsConfirmed && b.Lease.Live() || b.leases.leaseOptional())
+	return !b.pauseGuard.Paused() && (b.o.Reads != settings.ReadsConfirmed && b.lease.Live() || b.leases.leaseOptional())
 }
 
-// Ready implements backend.Backend.
-func (b *Backend) Ready() bool { return b.ReadyToRead() && (!b.Active() || b.Seq.Ready()) }
+// Ready implements [backend.Backend].
+func (b *Backend) Ready() bool { return b.ReadyToRead() && (!b.self.Active() || b.seq.Ready()) }
 
-// ReadyToRead implements backend.Backend.
+// ReadyToRead implements [backend.Backend].
 func (b *Backend) ReadyToRead() bool {
-	if !b.Active() {
+	if !b.self.Active() {
 		return true // a standby replies or refuses without blocking
 	}
-	return !b.Guard.Paused() && b.o.Reads != settings.ReadsConfirmed && (b.Lease.Live() || b.leases.leaseOptional())
+	return !b.pauseGuard.Paused() && b.o.Reads != settings.ReadsConfirmed && (b.lease.Live() || b.leases.leaseOptional())
 }
 
-// EndWait implements backend.Backend.
-func (g *Group) EndWait(w *backend.Waiter, why error) bool { return g.Seq.EndWait(w, why) }
+// EndWait implements [backend.Backend].
+func (b *Backend) EndWait(w *backend.Waiter, why error) bool { return b.seq.EndWait(w, why) }
 
-// Unwatch implements backend.Backend.
-func (g *Group) Unwatch(w *backend.Watcher) { g.Seq.Unwatch(w) }
+// Unwatch implements [backend.Backend].
+func (b *Backend) Unwatch(w *backend.Watcher) { b.seq.Unwatch(w) }
 
-// WaitAcked implements backend.Backend.
+// WaitAcked implements [backend.Backend].
 func (b *Backend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, standbys int) int {
 	for {
-		changed := b.Commit.Changed()
+		changed := b.commit.Changed()
 		if !b.historyContains(epoch, lsn) {
 			return 0
 		}
 		n := b.countAcks(lsn)
-		if n >= standbys || !b.Active() {
+		if n >= standbys || !b.self.Active() {
 			return n
 		}
 		select {
@@ -156,10 +192,10 @@ func (b *Backend) WaitAcked(ctx context.Context, epoch wal.Epoch, lsn wal.LSN, s
 // historyContains reports whether the record that was written at lsn in epoch is still part of the
 // history.
 func (b *Backend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
-	if epoch == 0 || epoch == b.Fence.Epoch() {
+	if epoch == 0 || epoch == b.fence.Epoch() {
 		return true
 	}
-	history, err := b.Log.Epochs()
+	history, err := b.log.Epochs()
 	if err != nil {
 		return false
 	}
@@ -174,7 +210,7 @@ func (b *Backend) historyContains(epoch wal.Epoch, lsn wal.LSN) bool {
 // countAcks returns the number of connected standbys on which lsn is durable.
 func (b *Backend) countAcks(lsn wal.LSN) int {
 	n := 0
-	for _, s := range b.Sender.Standbys() {
+	for _, s := range b.sender.Standbys() {
 		if countsForWait(s) && s.Durable >= lsn {
 			n++
 		}
@@ -186,32 +222,32 @@ func (b *Backend) countAcks(lsn wal.LSN) int {
 // because some clients wait for as many replicas as INFO lists.
 func countsForWait(s replicate.StandbyStatus) bool { return s.Purpose == replicate.Follow && s.Counts }
 
-// Switchover implements backend.Backend. It writes an audit entry, as an operator's switchover
+// Switchover implements [backend.Backend]. It writes an audit entry, as an operator's switchover
 // does.
 func (b *Backend) Switchover(ctx context.Context, to string) error {
 	done := b.admin.Audit(admin.Caller{Node: b.o.Name, For: "a client"}, "switchover", "FAILOVER command, to "+cmp.Or(to, "any standby"))
-	_, err := b.Handover.Run(ctx, to, "FAILOVER command", nil)
+	_, err := b.handover.Run(ctx, to, "FAILOVER command", nil)
 	done(err)
 	return err
 }
 
-// Status implements backend.Backend.
+// Status implements [backend.Backend].
 func (b *Backend) Status() backend.Status {
-	st := b.Fence.State()
+	st := b.fence.State()
 	s := backend.Status{
-		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.node.Identity.Incarnation, Version: b.o.Version,
-		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.Holder(),
-		Durable: b.Log.Durable().LSN, Committed: b.Commit.LSN(), Applied: b.State.Applied().LSN, Sync: st.Sync(),
-		ReadsAllowed: b.o.StandbyReads, LogBytes: b.Log.Bytes(), DiskBytes: b.Store.StateDiskBytes(),
+		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.incarnation, Version: b.o.Version,
+		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.self.Holder(),
+		Durable: b.log.Durable().LSN, Committed: b.commit.LSN(), Applied: b.state.Applied().LSN, Sync: st.Sync(),
+		ReadsAllowed: b.o.StandbyReads, LogBytes: b.log.Bytes(), DiskBytes: b.store.StateDiskBytes(),
 		Phases: b.phases.Stats, Size: b.sizeStatus, Local: b,
 	}
-	if b.Active() {
+	if b.self.Active() {
 		s.Role = backend.RoleActive
-		s.Standbys = redisStandbys(b.Sender.Standbys(), b.clientAddr)
+		s.Standbys = redisStandbys(b.sender.Standbys(), b.clientAddr)
 		return s
 	}
 	s.ActiveHost, s.ActivePort = HostPort(b.clientAddr(s.Active))
-	r := b.Receiver.Status()
+	r := b.receiver.Status()
 	s.LastHeard = r.Heard
 	switch {
 	case !r.Running:
@@ -230,9 +266,9 @@ func (b *Backend) Status() backend.Status {
 // has published it. Cluster mode prefers the latter, as its slot map does.
 func (b *Backend) clientAddr(node string) string {
 	if b.o.Slots != nil {
-		return cmp.Or(b.Roles.ClientAddr(node), b.o.ClientAddr(node))
+		return cmp.Or(b.roles.ClientAddr(node), b.o.ClientAddr(node))
 	}
-	return cmp.Or(b.o.ClientAddr(node), b.Roles.ClientAddr(node))
+	return cmp.Or(b.o.ClientAddr(node), b.roles.ClientAddr(node))
 }
 
 func redisStandbys(served []replicate.StandbyStatus, clientAddr func(node string) string) []backend.StandbyStatus {
@@ -266,47 +302,30 @@ func HostPort(addr string) (string, int) {
 	return host, n
 }
 
-// Receipt implements backend.ReceiptChecker.
-func (b *Backend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.History.Receipt(lsn) }
+// Receipt implements [backend.ReceiptChecker].
+func (b *Backend) Receipt(lsn wal.LSN) (wal.Position, error) { return b.history.Receipt(lsn) }
 
-// InHistory implements backend.ReceiptChecker.
+// InHistory implements [backend.ReceiptChecker].
 func (b *Backend) InHistory(p wal.Position) (backend.ReceiptVerdict, string) {
-	return b.History.InHistory(p)
-}
-
-// Setting implements server.Options.Setting.
-func (g *Group) Setting(name string) (value string, ok bool) {
-	st, err := g.State.Acquire()
-	if err != nil {
-		return "", false
-	}
-	defer g.State.Release()
-	v := st.View(time.Now())
-	value, ok, err = v.Setting(name)
-	if err = errors.Join(err, v.Close()); err != nil {
-		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
-	}
-	return value, ok && err == nil
+	return b.history.InHistory(p)
 }
 
 // Changes implements feed.Source.
-func (g *Group) Changes() (log *wal.Log, visible wal.Position) { return g.Log, g.State.Applied() }
+func (b *Backend) Changes() (log *wal.Log, visible wal.Position) { return b.log, b.state.Applied() }
 
-// KeyCounts returns the number of keys in each non-empty database.
-func (g *Group) KeyCounts() (map[int]int64, error) {
-	st, err := g.State.Acquire()
+// Active implements [backend.Backend].
+func (b *Backend) Active() bool { return b.self.Active() }
+
+// sizeStatus returns the applied limit and size, or the zero value if the state is unavailable.
+func (b *Backend) sizeStatus() kv.SizeStatus {
+	st, err := b.state.Acquire()
 	if err != nil {
-		return nil, err
+		return kv.SizeStatus{}
 	}
-	defer g.State.Release()
-	v := st.View(time.Now())
-	all := map[int]int64{}
-	for db := range kv.Databases {
-		v.SelectDB(db)
-		n, failed := v.Len()
-		if err = errors.Join(err, failed); n > 0 {
-			all[db] = n
-		}
+	defer b.state.Release()
+	size, err := st.SizeStatus()
+	if err != nil {
+		b.logger.Warn("failed to read the size limit", "error", err)
 	}
-	return all, errors.Join(err, v.Close())
+	return size
 }

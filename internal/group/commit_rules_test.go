@@ -17,7 +17,7 @@ var ours = wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1}
 
 // startCommitRule installs a commit rule for an epoch that began at LSN 1, with the log durable up
 // to the given LSN.
-func startCommitRule(t *testing.T, g *Group, durable wal.LSN) {
+func startCommitRule(t *testing.T, g *builder, durable wal.LSN) {
 	t.Helper()
 	check(t, g.Fence.Grant(1, "a", ours))
 	rule := replicate.NewCommitRule("a", ours, 0, 1)
@@ -32,11 +32,11 @@ func TestOnlyVotersCommit(t *testing.T) {
 	t.Parallel()
 	g := openStoppedGroup(t, 1, nil)
 	startCommitRule(t, g, 10)
-	g.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1})
+	g.writer.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1})
 	if at := g.Commit.LSN(); at != 0 {
 		t.Fatalf("a standby that does not count committed up to %d", at)
 	}
-	g.onStandbyAck("c", replicate.Ack{Durable: 7, Sync: 1, Counts: true})
+	g.writer.onStandbyAck("c", replicate.Ack{Durable: 7, Sync: 1, Counts: true})
 	if at := g.Commit.LSN(); at != 7 {
 		t.Fatalf("committed %d, want 7", at)
 	}
@@ -47,9 +47,10 @@ func TestLostDiskIsForgotten(t *testing.T) {
 	t.Parallel()
 	g := openStoppedGroup(t, 1, nil)
 	startCommitRule(t, g, 5)
-	g.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1, Counts: true}) // ahead of our own sync
-	g.onAckRetracted("b", replicate.AckRetraction{Had: 10, Has: 0, Reason: "test"})
-	g.onDurable(wal.Position{LSN: 10})
+	// This ack is ahead of our own sync.
+	g.writer.onStandbyAck("b", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
+	g.writer.onAckRetracted("b", replicate.AckRetraction{Had: 10, Has: 0, Reason: "test"})
+	g.writer.onDurable(wal.Position{LSN: 10})
 	if at := g.Commit.LSN(); at != 5 {
 		t.Fatalf("committed %d, 5 before b lost its disk", at)
 	}
@@ -61,9 +62,9 @@ func TestNothingCommitsUnderANewerEpoch(t *testing.T) {
 	t.Parallel()
 	g := openStoppedGroup(t, 1, nil)
 	startCommitRule(t, g, 10)
-	g.onEpochAdvanced(2, "b")
-	g.onStandbyAck("c", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
-	g.onDurable(wal.Position{LSN: 11})
+	g.epochs.onEpochAdvanced(2, "b")
+	g.writer.onStandbyAck("c", replicate.Ack{Durable: 10, Sync: 1, Counts: true})
+	g.writer.onDurable(wal.Position{LSN: 11})
 	if at := g.Commit.LSN(); at != 0 {
 		t.Fatalf("committed up to %d of epoch 1 after epoch 2 was known", at)
 	}
@@ -99,7 +100,7 @@ func TestEpochOpensWithItsFirstRecord(t *testing.T) {
 	defer cancel()
 	started := make(chan error, 1)
 	go func() {
-		_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 1, Holder: "a", Sync: ours})
+		_, err := g.writer.start(ctx, wal.EpochStart{Epoch: 1, Holder: "a", Sync: ours})
 		started <- err
 	}()
 	eventually(t, func() error {
@@ -126,11 +127,11 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 	set := func(version uint64, k int) wal.SyncSet {
 		return wal.SyncSet{Version: version, Members: []string{"b", "c"}, K: k}
 	}
-	prepare := func(t *testing.T, k int) (*Group, func(ctx context.Context) error) {
+	prepare := func(t *testing.T, k int) (*builder, func(ctx context.Context) error) {
 		g := openStoppedGroup(t, k, nil)
 		check(t, g.Fence.Grant(5, "a", set(1, k)))
 		return g, func(ctx context.Context) error {
-			_, err := g.startEpoch(ctx, wal.EpochStart{Epoch: 5, Holder: "a", Sync: set(1, k)})
+			_, err := g.writer.start(ctx, wal.EpochStart{Epoch: 5, Holder: "a", Sync: set(1, k)})
 			return err
 		}
 	}
@@ -142,8 +143,8 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 		if err := begin(t.Context()); !errors.Is(err, failover.ErrFenced) {
 			t.Fatalf("start of epoch 5 under a promise to obey 6: %v", err)
 		}
-		if g.Commit.LSN() != 0 || g.Fence.Voter() || g.serving.epoch() != 0 {
-			t.Fatalf("committed %d, voter %t, serving epoch %d", g.Commit.LSN(), g.Fence.Voter(), g.serving.epoch())
+		if g.Commit.LSN() != 0 || g.Fence.Voter() || g.writer.serving.epoch() != 0 {
+			t.Fatalf("committed %d, voter %t, serving epoch %d", g.Commit.LSN(), g.Fence.Voter(), g.writer.serving.epoch())
 		}
 	})
 	t.Run("while its first record waits for acks", func(t *testing.T) {
@@ -161,9 +162,9 @@ func TestStartOfAnOldEpoch(t *testing.T) {
 		if err := g.Fence.Grant(6, "b", set(2, 1)); err != nil {
 			t.Fatal(err)
 		}
-		g.onStandbyAck("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
-		if g.Commit.LSN() != 0 || g.serving.epoch() != 0 {
-			t.Fatalf("an ack after the promise committed up to %d; serving epoch %d", g.Commit.LSN(), g.serving.epoch())
+		g.writer.onStandbyAck("c", replicate.Ack{Durable: 1, Sync: 1, Counts: true})
+		if g.Commit.LSN() != 0 || g.writer.serving.epoch() != 0 {
+			t.Fatalf("an ack after the promise committed up to %d; serving epoch %d", g.Commit.LSN(), g.writer.serving.epoch())
 		}
 		cancel()
 		if err := <-started; err == nil {

@@ -2,9 +2,32 @@
 // file and the token store, wires the components together, and changes the node's role as the
 // failover state machine directs.
 //
+// # Parts
+//
+// [Group] has the contract with the process. The components are in the packages below this one.
+// What involves several of them is in a part: a type with one job, which holds only what it uses.
+//
+//	nodeRole         what this node is: active, holder of the epoch, data voter
+//	policy           the sync set and the lease rule that are in force
+//	epochWriter      writes and commits the log in this node's epoch
+//	commitPath       takes a committed record to the applier, and then to its reply
+//	epochLearner     records newer epochs, and ends the older one
+//	surveyor         answers and runs surveys; forecasts a failover
+//	lineage          keeps histories separate
+//	standby          admits frames from a stream or from the archive
+//	stateReplacer    quarantines a state and installs a snapshot
+//	promoter         an operator's promotion; autoPromoter and singleNode do the others
+//	host             the steps of the role state machine
+//	electionAdapter  heartbeats in, actions of the failure detector out
+//	Backend          clients
+//
+// [builder] creates and connects them all.
+//
+// # Promotion
+//
 // Every promotion takes this path:
 //
-//	API.Promote (operator), electionAdapter.ExecuteAction (automatic), switchover.Target
+//	promoter.Promote (operator), electionAdapter.ExecuteAction (automatic), switchover.Target
 //	    │ prePromoteHook.run runs the pre_promote hook
 //	    ▼
 //	failover.Runner.Promote
@@ -13,8 +36,7 @@
 //	Survey, StopFollowing, acquire the token, FencePeers, FastForward, StartEpoch,
 //	Replay, OpenClients
 //
-// Package writes describes the write path. Client sessions reach it through the group, which is
-// their Backend.
+// Package writes describes the write path. Client sessions reach it through [Backend].
 //
 // # Lock order
 //
@@ -23,14 +45,14 @@
 //
 //	syncset.Manager.changing,  held for a whole change, including waits for disks and peers
 //	  hold.write
-//	store.Applier.step         Group.onApplied, and thus client replies, run under it
+//	store.Applier.step         commitPath.onApplied, and thus client replies, run under it
 //	store.Store.truncateMu
 //	gossip.confirming          held while peers are queried; their replies update the fence
-//	failover.Fence.mu          held across its fsync; Group.onEpochAdvanced runs under it
+//	failover.Fence.mu          held across its fsync; onEpochAdvanced runs under it
 //	writes.Sequencer.mu        held while writes are evaluated; the applier only tries it
 //	election.Lease.mu          held while the lease reads the commit rule
 //	replicate.Sender's locks   held while acks are passed to the commit rule
-//	writes.CommitTracker.mu           Group.onCommitAdvanced runs under it and must not block
+//	writes.CommitTracker.mu    commitPath.onCommitAdvanced runs under it and must not block
 //	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, and the locks of
 //	  package wal (see wal.Log)
 //

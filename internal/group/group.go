@@ -1,207 +1,331 @@
 package group
 
 import (
+	"context"
+	"errors"
 	"log/slog"
-	"sync/atomic"
+	"net/http"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/group/alarms"
+	"repld/internal/group/api"
 	"repld/internal/group/archiving"
-	"repld/internal/group/background"
 	"repld/internal/group/clocks"
-	"repld/internal/group/conversion"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/eviction"
-	"repld/internal/group/expiry"
-	"repld/internal/group/healthcheck"
 	"repld/internal/group/history"
 	"repld/internal/group/membership"
-	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
-	"repld/internal/group/syncset"
-	"repld/internal/group/verify"
 	"repld/internal/group/writes"
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
+	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/wal"
 )
 
-// Group is one replicated log with its state and its epoch. It holds the components and implements
-// the operations that involve several of them. Components do not reference the Group; each receives
-// only its own dependencies (open.go, wiring.go, election_adapter.go).
+// Group is one replicated log with its state and its epoch, on this node. It is what the process
+// holds of a group: it hands out the group's entry points, and passes on the events of the process.
+// The work is done by components, which have packages of their own, and by the parts in this
+// package, which connect several components for one job each; see the package comment. Neither
+// refers to the Group.
 //
-// Four adapters expose the group: host to the role state machine, electionAdapter to the voter,
-// Backend to client sessions, and API to operators.
+// # Life cycle
+//
+// The owner calls these, in this order and from one goroutine:
+//
+//  1. [Open] recovers the epoch file, the token store, the log and the state. It may fetch frames
+//     from a peer to repair the log. When it returns, no task runs, the node is a standby of no
+//     node, and every write is refused, whatever the node was before the restart.
+//  2. [Group.SetServer], and any additions to [Group.API].
+//  3. It starts the role tasks of [Group.Tasks], then the mesh and [Group.PeerHandler], then the
+//     other tasks. A peer therefore never reaches a group that cannot apply or step down.
+//  4. [Group.StartAsStandby]. From now on the group changes its role by itself.
+//  5. To stop: [Group.SwitchoverOnShutdown] unless the node has failed, [Group.MarkStopping],
+//     [Group.SetWriteRefusal], and [Group.RejectWrites] once the clients' batches have finished.
+//  6. It stops the tasks in reverse order, and calls [Group.CloseIdlePeerConns] and [Group.Close].
+//
+// A group whose tasks never ran needs only Close. A closed group cannot be opened again: call Open.
+//
+// # Entry points
+//
+// Four kinds of callers use a running group, each through its own type:
+//
+//	clients    NewBackend     reads under a lease, and writes through the sequencer
+//	operators  API, Metrics   package api
+//	peers      PeerHandler    surveys, grants, status; log streams arrive through the mesh
+//	itself     host           the steps that failover.Runner orders
+//
+// Only [failover.Runner] changes the role. An operator, the failure detector and a switchover all
+// ask it. One thing does not wait for it: when the fence persists a higher epoch, the group stops
+// committing and serving before that call returns (R3), and the runner is told afterwards.
+//
+// # Concurrency
+//
+// No field is assigned after Open. Apart from the life cycle, all methods are safe for concurrent
+// use. An answer about the role, such as that of [Group.Active], may be outdated when it is
+// returned. Use it to choose a path, never as a guard: the sequencer refuses a write and the lease
+// a read at the moment that counts. The exported components keep their own contracts. They are for
+// reading, or for the owner's wiring; a caller that moves the fence or the commit rule through
+// them breaks the rules.
+//
+// # Durability
+//
+// A write is acknowledged only after it is committed and applied (R1, R7). An epoch, a vote, a
+// hold, the maintenance mode and the membership record are durable before any other node hears of
+// them. Close is not needed for any of that: it only spares the next start some recovery.
+//
+// # Failures
+//
+// A group never continues on storage that it cannot trust, and does not restart itself. It reports
+// the cause to [NodeDeps.Fail], or as the error of a task. The owner must then stop it as above
+// (R10). Anything that can pass, such as an unreachable peer or a full disk, is retried and raises
+// an alarm instead (R12).
 type Group struct {
-	o       *Options
-	node    NodeDeps
-	dir     string
-	started time.Time
-
-	// Logging, alarms and operator hooks.
-	logger     *slog.Logger
-	Alarms     *alarms.Registry
-	events     *events.Log
-	hooks      *hooks.Runner
-	prePromote *prePromoteHook
+	o      *Options
+	dir    string
+	logger *slog.Logger
+	Alarms *alarms.Registry
+	hooks  *hooks.Runner
 
 	// Storage.
-	Store           *store.Store
-	Log             *wal.Log // Log and State are owned by Store
-	State           *store.State
-	Hold            *applyHold
-	divergedTracker *divergedTracker
-	Scrub           *repair.Scrubber
-	Repairs         *repair.Counter
+	Store   *store.Store
+	Log     *wal.Log // Log and State are owned by Store
+	State   *store.State
+	Hold    *applyHold
+	Scrub   *repair.Scrubber
+	Repairs *repair.Counter
 
 	// Write path.
 	Gate     *writeGate
 	Seq      *writes.Sequencer
-	writer   atomic.Pointer[wal.Writer] // set while this node writes in its own epoch
 	Commit   *writes.CommitTracker
 	phases   *writes.Phases
 	notifier clientNotifier
-	expirer  *expiry.Expirer
 	evictor  *eviction.Evictor
-	jobs     *background.Scheduler
-	importer Importer
-
-	// State version.
-	format    formatGate
-	converter *conversion.Driver
 
 	// Peers and log replication.
 	Peers     *peers.Client // data nodes only
 	witnesses *peers.Client
 	Roles     *peers.RoleTracker
 	Sender    *replicate.Sender
-	serving   servingEpoch
-	syncSet   *syncset.Manager
 	Receiver  *replicate.Receiver
 	Follower  *follower
 
 	// The epoch and the role.
 	Fence    *failover.Fence
 	Token    failover.Store
-	ownToken *origin.GuardedTokenStore // Token, with a check of its owner
 	closeTok func() error
 	Raft     *raftstore.Store // the token store, when it is raft
-	quorum   quorumChecker
 	Runner   *failover.Runner
 	Gossip   *gossip
-	// An epoch granted here, and the holder that has since conceded it.
-	conceded       atomic.Pointer[peers.NodeState]
-	replayDuration atomic.Int64 // of the last promotion, in nanoseconds
-	Handover       *switchover.Source
-	Schedule       *switchover.Schedule
-	successor      *switchover.Target
+	Handover *switchover.Source
+	Schedule *switchover.Schedule
 
 	// Membership, failure detection and leases.
-	Members        *election.Members
-	membership     *membership.Manager
-	settingsWriter *settingsWriter
-	Voter          *election.Voter
-	PeerPositions  election.PeerPositions
-	Maintenance    *maintenance
-	Lease          *election.Lease
-	leases         *leasePolicy
-	Guard          *clocks.PauseGuard
-	clocks         *clocks.SkewMonitor
-	probe          *healthcheck.Probe
-	autoPromoter   *autoPromoter
-	blockers       *promotionBlockers
-	// failover forecast from the last status request.
-	forecast atomic.Pointer[failover.TakeoverForecast]
-	stopping atomic.Bool // this node is shutting down
+	Members       *election.Members
+	membership    *membership.Manager
+	Voter         *election.Voter
+	PeerPositions election.PeerPositions
+	Maintenance   *maintenance
+	Lease         *election.Lease
+	Guard         *clocks.PauseGuard
 
-	// Archiving and consistency checks.
+	// Copies and history.
 	Archiver *archiving.Archiver
-	seeder   *archiving.Seeder
-	ship     *archiving.Shipper // nil unless log shipping is configured
-	digests  *verify.Digests
-	verifier *verify.Verifier
 	History  *history.History
 	Drills   *drill.Runner
 
-	admin *admin.Server
+	// Parts.
+	Self      *nodeRole
+	Survey    *surveyor
+	Replacer  *stateReplacer
+	Upgrader  *upgrader
+	host      *host
+	elections *electionAdapter
+
+	// Entry points.
+	backend                 *Backend
+	status                  *api.Reporter
+	handlers                *api.Handlers
+	metrics                 api.Collector
+	admin                   *admin.Server
+	peerHandler             http.Handler
+	roleTasks, serviceTasks []Task
 }
 
-// dataNodes returns all data nodes, this one first. It includes nodes whose data role is
-// unverified.
-func (g *Group) dataNodes() []string {
-	data, _ := g.o.OtherNodes().Roles()
-	return append([]string{g.o.Name}, data...)
-}
+// Tasks returns the group's goroutines in start order. They stop in reverse order. The role tasks
+// start before any peer session does.
+func (g *Group) Tasks() (role, services []Task) { return g.roleTasks, g.serviceTasks }
 
-// nextEpochSyncSet returns the configured sync set, with which this node starts an epoch.
-func (g *Group) nextEpochSyncSet() wal.SyncSet {
-	members := g.o.syncMembers()
-	k := g.o.Sync.K
-	if g.Members.Get().Told() != nil { // an operator may have removed standbys
-		k = min(k, len(members))
-	}
-	return wal.SyncSet{Members: members, K: k}
-}
+// NewBackend returns the [Backend] of g.
+func NewBackend(g *Group) *Backend { return g.backend }
+
+// API returns the admin API of this group.
+func (g *Group) API() *admin.Server { return g.admin }
+
+// Metrics returns the group's Prometheus collector.
+func (g *Group) Metrics() prometheus.Collector { return g.metrics }
+
+// PeerHandler returns the HTTP handler for calls from other nodes, including the admin requests
+// that they forward.
+func (g *Group) PeerHandler() http.Handler { return g.peerHandler }
 
 // Active reports whether this node accepts client writes.
-func (g *Group) Active() bool { return g.Gate.open.Load() }
+func (g *Group) Active() bool { return g.Self.Active() }
 
-// Holder returns who holds the epoch as far as this node knows.
-func (g *Group) Holder() string { return g.Fence.Holder() }
+// IsFollowing reports whether this node is a standby that receives the log.
+func (g *Group) IsFollowing() bool { return g.Self.IsFollowing() }
 
-// onCommitAdvanced is called, with the commit lock held, whenever the committed LSN advances. It
-// wakes the applier and notifies the standbys.
-func (g *Group) onCommitAdvanced() {
-	g.phases.ObserveCommitted(g.Commit.LSN())
-	g.Store.Applier.Kick()
-	if g.serving.epoch() != 0 {
-		g.Sender.CommittedChanged()
+// Ready returns why this node is neither the active nor an in-sync standby, or nil.
+func (g *Group) Ready() error { return g.status.Ready() }
+
+// NodeStatus returns this node's row of the status table.
+func (g *Group) NodeStatus() admin.NodeStatus { return g.status.NodeStatus() }
+
+// ClusterStatus returns the status of all nodes, or only of this one if local is set.
+func (g *Group) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
+	return g.status.ClusterStatus(ctx, local)
+}
+
+// Contains serves [admin.PathContains].
+func (g *Group) Contains(ctx context.Context, req admin.ContainsRequest) (admin.ContainsResult, error) {
+	return g.handlers.Contains(ctx, req)
+}
+
+// RejectWrites rejects new writes with refusal and reports an unknown outcome for those in flight
+// (R13).
+func (g *Group) RejectWrites(refusal error) { g.Gate.reject(refusal) }
+
+// Path returns the path of a file in the directory of the group.
+func (g *Group) Path(name string) string { return g.o.FS.PathJoin(g.dir, name) }
+
+// Close closes what Open opened, in reverse order.
+func (g *Group) Close() error {
+	var errs []error
+	if g.Store != nil {
+		errs = append(errs, g.Store.Close())
 	}
-	g.Seq.SetCommitted(g.Commit.LSN())
-}
-
-// onApplied is called by the applier after each batch. It replies to the clients whose writes are
-// now applied. After a process pause, it first confirms with the peers that this node is still the
-// active.
-func (g *Group) onApplied(at wal.Position, frames []*wal.Frame) {
-	if g.Active() && g.Guard.Paused() {
-		g.Gossip.ConfirmStillActive()
+	if g.closeTok != nil {
+		errs = append(errs, g.closeTok())
 	}
-	g.notifier.framesApplied(frames)
-	g.phases.ObserveApplied(at.LSN)
-	g.Seq.ReplyUpTo(at.LSN)
+	if g.Fence != nil {
+		errs = append(errs, g.Fence.Close())
+	}
+	return errors.Join(errs...)
 }
 
-// onDurable is called by the log writer when the log is synced up to p.
-func (g *Group) onDurable(p wal.Position) {
-	g.Commit.UpdateRule(func(r *replicate.CommitRule) { r.Durable(p.LSN) })
+// PeerConnected notifies the group that a session with a peer was established.
+func (g *Group) PeerConnected() {
+	g.Roles.Refresh()
+	g.Gossip.onPeerConnected()
 }
 
-func (g *Group) onStandbyAck(standby string, a replicate.Ack) {
-	if a.Counts {
-		g.Commit.UpdateRule(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
+// ObserveReplyLatency records the duration of a write's reply phase. It implements
+// server.Options.OnReply.
+func (g *Group) ObserveReplyLatency(d time.Duration) { g.phases.ObserveReply(d) }
+
+// MarkStopping marks this node as shutting down. It will not accept writes again.
+func (g *Group) MarkStopping() { g.elections.stopping.Store(true) }
+
+// SetWriteRefusal sets the error that writes receive while this node is not the active.
+func (g *Group) SetWriteRefusal(why error) { g.Seq.SetRefusalError(why) }
+
+// CloseIdlePeerConns closes the idle connections used for calls to other nodes.
+func (g *Group) CloseIdlePeerConns() {
+	g.Peers.Close()
+	g.witnesses.Close()
+}
+
+// StartAsStandby starts this node as a standby of the holder named in its epoch file. A node
+// without peers has no node to follow; see serveAlone.
+func (g *Group) StartAsStandby() {
+	if len(g.o.Peers) > 0 {
+		g.Follower.follow(g.Self.Holder())
 	}
 }
 
-func (g *Group) onAckRetracted(standby string, r replicate.AckRetraction) {
-	g.logger.Warn("standby lost records that it had acked", "standby", standby, "had", r.Had, "has", r.Has, "reason", r.Reason)
-	g.events.Record(events.Repair, "standby lost records that it had acked", slog.String("standby", standby), slog.Uint64("had", uint64(r.Had)),
-		slog.Uint64("has", uint64(r.Has)), slog.String("reason", r.Reason))
-	g.Commit.UpdateRule(func(c *replicate.CommitRule) { c.Forget(standby) })
+// SetHooks replaces the configured hooks.
+func (g *Group) SetHooks(o settings.Hooks) { g.hooks.SetOptions(o) }
+
+// SetServer sets the Redis server that is notified of changes.
+func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }
+
+// PromotionStats returns this node's epoch, its number of keys, and the replay time of its last
+// promotion.
+func (g *Group) PromotionStats() (epoch wal.Epoch, keys int64, replay time.Duration) {
+	return g.Fence.Epoch(), g.status.NodeStatus().Keys, time.Duration(g.host.replayDuration.Load())
 }
 
-// operationCount returns a counter of client activity: committed records plus commands executed on
-// this node.
-func (g *Group) operationCount() uint64 {
-	n := uint64(g.Commit.LSN())
-	_, commands := g.node.Load()
-	return n + commands
+// FailbackTarget describes where the active role returns to, as this node knows it.
+func (g *Group) FailbackTarget() admin.Failback { return g.membership.Failback() }
+
+// ReloadSizeLimit replaces the configured [SizeLimit].
+func (g *Group) ReloadSizeLimit(l eviction.Limit) { g.evictor.Reload(l) }
+
+// RenewLease makes a quiesced active renew its lease, or find out that it cannot. Call it before
+// reporting this node as the active.
+func (g *Group) RenewLease() {
+	if g.Self.Active() {
+		g.Voter.RenewLease(g.Lease)
+	}
+}
+
+// SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
+// automatic mode). A failure is only logged, because the other nodes then hold an election.
+func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
+	if g.o.Failover.Mode != settings.FailoverAutomatic || len(g.o.Peers) == 0 || !g.Self.Active() || g.Maintenance.Get().On {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	r, err := g.Handover.Run(ctx, "", "node "+g.o.Name+" is stopping", nil)
+	if err != nil {
+		g.logger.Warn("switchover before shutdown failed", "error", err)
+		return
+	}
+	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
+}
+
+// Setting implements server.Options.Setting.
+func (g *Group) Setting(name string) (value string, ok bool) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return "", false
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	value, ok, err = v.Setting(name)
+	if err = errors.Join(err, v.Close()); err != nil {
+		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
+	}
+	return value, ok && err == nil
+}
+
+// KeyCounts returns the number of keys in each non-empty database.
+func (g *Group) KeyCounts() (map[int]int64, error) {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	all := map[int]int64{}
+	for db := range kv.Databases {
+		v.SelectDB(db)
+		n, failed := v.Len()
+		if err = errors.Join(err, failed); n > 0 {
+			all[db] = n
+		}
+	}
+	return all, errors.Join(err, v.Close())
 }

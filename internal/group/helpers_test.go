@@ -21,7 +21,7 @@ import (
 
 // openStoppedGroup opens node a of a cluster of a, b and c without running it, so only the test
 // changes it.
-func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
+func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *builder {
 	t.Helper()
 	o := DefaultOptions()
 	o.Cluster, o.Name, o.Dir, o.FS = "shop", "a", "data", vfs.NewMem()
@@ -43,7 +43,7 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *Group {
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	o.SetMembers(members)
-	g, err := Open(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
+	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,7 +74,8 @@ func (h *applyHold) open() error {
 func (h *applyHold) stopApplier(info admin.ReplayHold) {
 	h.since.Store(&info)
 	h.store.Applier.SetPaused(true)
-	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
+	h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s): it applies no records, and its log grows until "+
+		"you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
 }
 
 // onStateKept records that the hold has prevented a replacement of the state, without which this
@@ -87,8 +87,10 @@ func (h *applyHold) onStateKept(epoch wal.Epoch) {
 	defer h.write.Unlock()
 	if info := h.Info(); info != nil {
 		h.stalledIn.Store(uint64(epoch))
-		h.alarms.Raise(alarmHeld, fmt.Sprintf("%s is held since %s (%s) and receives no records, because only a snapshot can bring it up to date: "+
-			"it keeps its state until you run replctl release or replctl promote", h.node, info.Since.UTC().Format(time.RFC3339), info.Reason))
+		h.alarms.Raise(alarmHeld,
+			fmt.Sprintf("%s is held since %s (%s) and receives no records, because only a snapshot can bring it up to date: "+
+				"it keeps its state until you run replctl release or replctl promote", h.node,
+				info.Since.UTC().Format(time.RFC3339), info.Reason))
 	}
 }
 
@@ -105,7 +107,11 @@ func (h *applyHold) Info() *admin.ReplayHold {
 // Begin pauses the applier and then persists the hold and the state. It is idempotent.
 func (h *applyHold) Begin(reason string) error {
 	if h.active() {
-		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a standby can be held", h.node)}
+		return &admin.Error{
+			Code: admin.CodeUsage,
+			Message: fmt.Sprintf("node %s is the active and must apply every write that it acknowledges; only a "+
+				"standby can be held", h.node),
+		}
 	}
 	h.write.Lock()
 	defer h.write.Unlock()
@@ -158,25 +164,4 @@ func (h *applyHold) Release() error {
 	h.store.Applier.SetPaused(false)
 	h.logger.Warn("hold released: log replay resumes", "applied", h.store.State.Applied())
 	return nil
-}
-
-// Hold serves [admin.HoldReplay]. When a hold request returns, the applier is paused and the hold
-// is durable.
-func (a API) Hold(ctx context.Context, req admin.HoldReplayRequest, _ func(admin.Event)) (admin.HoldReplayResult, error) {
-	var err error
-	if req.Release {
-		err = a.Group.Hold.Release()
-	} else {
-		err = a.Group.Hold.Begin(req.Reason)
-	}
-	if err != nil {
-		return admin.HoldReplayResult{}, err
-	}
-	r := admin.HoldReplayResult{Node: a.o.Name, Hold: a.Group.Hold.Info(), Applied: a.State.Applied(), Durable: a.Group.Log.Durable()}
-	if next := r.Applied.LSN + 1; next <= r.Durable.LSN {
-		if t, err := a.Group.Log.TimeOf(next); err == nil {
-			r.Next = t
-		}
-	}
-	return r, nil
 }

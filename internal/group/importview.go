@@ -34,8 +34,8 @@ type importCheck struct {
 }
 
 // refusePartialImport returns -LOADING for a state that holds an incomplete import.
-func (g *Group) refusePartialImport(state *kv.ReadView) error {
-	partial, err := g.importer.HasPartialImport(state)
+func (b *Backend) refusePartialImport(state *kv.ReadView) error {
+	partial, err := b.importer.HasPartialImport(state)
 	if err == nil && partial {
 		return backend.LoadingError()
 	}
@@ -49,7 +49,7 @@ func (v *View) checkImport(readErr error) error {
 		return readErr
 	case v.pinned:
 		return v.checked.err
-	case !v.b.Active():
+	case !v.b.self.Active():
 		return v.checkImportMark()
 	case v.b.importer.Loading():
 		return backend.LoadingError()
@@ -71,7 +71,7 @@ func (v *View) checkImportMark() error {
 	return v.checked.err
 }
 
-// Pin implements backend.View.
+// Pin implements [backend.View].
 func (v *View) Pin() error {
 	if err := v.ReadView.Pin(); err != nil {
 		return err
@@ -82,31 +82,31 @@ func (v *View) Pin() error {
 	return v.checked.err
 }
 
-// Get implements backend.View.
+// Get implements [backend.View].
 func (v *View) Get(key []byte) (kv.Entry, bool, error) {
 	e, ok, err := v.ReadView.Get(key)
 	return e, ok, v.checkImport(err)
 }
 
-// Lookup implements backend.View.
+// Lookup implements [backend.View].
 func (v *View) Lookup(key []byte) (kv.Entry, bool, error) {
 	e, ok, err := v.ReadView.Lookup(key)
 	return e, ok, v.checkImport(err)
 }
 
-// Exists implements backend.View.
+// Exists implements [backend.View].
 func (v *View) Exists(key []byte) (bool, error) {
 	ok, err := v.ReadView.Exists(key)
 	return ok, v.checkImport(err)
 }
 
-// Len implements backend.View.
+// Len implements [backend.View].
 func (v *View) Len() (int64, error) {
 	n, err := v.ReadView.Len()
 	return n, v.checkImport(err)
 }
 
-// Iter implements backend.View.
+// Iter implements [backend.View].
 func (v *View) Iter(o kv.RangeOptions) (kv.Iterator, error) {
 	it, err := v.ReadView.Iter(o)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// LocalView implements backend.Inspector.
+// LocalView implements [backend.Inspector].
 func (b *Backend) LocalView(now time.Time) (backend.LocalView, error) {
 	v, err := b.openView(now)
 	if err != nil {
@@ -16,25 +16,25 @@ func (b *Backend) LocalView(now time.Time) (backend.LocalView, error) {
 	return v, nil
 }
 
-// Details implements backend.Inspector.
+// Details implements [backend.Inspector].
 func (b *Backend) Details() backend.Details {
-	sent := b.Sender.Totals()
+	sent := b.sender.Totals()
 	d := backend.Details{
-		DiskFull: b.Seq.DiskFull(), SwitchingOver: b.Handover.InProgress(), WatchedKeys: b.Seq.WatchedKeys(),
-		Electable: b.o.Mode == settings.ModeHot && b.Fence.State().Voter, Priority: b.o.Failover.Priority,
-		LogStart: b.Log.Start().LSN + 1, LogBudget: int64(b.o.WAL.Retain),
+		DiskFull: b.seq.DiskFull(), SwitchingOver: b.handover.InProgress(), WatchedKeys: b.seq.WatchedKeys(),
+		Electable: b.o.Mode == settings.ModeHot && b.fence.State().Voter, Priority: b.o.Failover.Priority,
+		LogStart: b.log.Start().LSN + 1, LogBudget: int64(b.o.WAL.Retain),
 		Totals: backend.Totals{
 			ExpiredKeys: b.expirer.ExpiredKeyCount(), ExpiredFields: b.expirer.ExpiredFieldCount(),
 			EvictedKeys: b.evictor.EvictedKeyCount(),
 			FullSyncs:   sent.Snapshots, PartialSyncs: sent.Resumed, FailedPartialSyncs: sent.FailedResumes,
-			ReplicationInput: b.Receiver.BytesReceived(), ReplicationOutput: sent.Bytes,
+			ReplicationInput: b.receiver.BytesReceived(), ReplicationOutput: sent.Bytes,
 		},
 	}
 	v, err := b.openView(time.Now())
 	if d.Loading = err != nil; err == nil {
 		_ = v.Close() // it holds no snapshot
 	}
-	if history, err := b.Log.Epochs(); err == nil && len(history.List) > 0 {
+	if history, err := b.log.Epochs(); err == nil && len(history.List) > 0 {
 		last := history.List[len(history.List)-1]
 		d.PreviousEpoch, d.EpochStart = last.After.Epoch, last.After.LSN+1
 	}

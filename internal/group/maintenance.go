@@ -1,7 +1,6 @@
 package group
 
 import (
-	"context"
 	"log/slog"
 	"time"
 
@@ -44,7 +43,13 @@ func (m *maintenance) persistAndApply(next failover.Maintenance) error {
 
 // SetByOperator turns maintenance mode on or off at the request of an operator on this node.
 func (m *maintenance) SetByOperator(on bool, reason string) error {
-	return m.persistAndApply(failover.Maintenance{Version: m.Get().Version + 1, On: on, Reason: reason, Node: m.node, At: time.Now().Unix()})
+	return m.persistAndApply(failover.Maintenance{
+		Version: m.Get().Version + 1,
+		On:      on,
+		Reason:  reason,
+		Node:    m.node,
+		At:      time.Now().Unix(),
+	})
 }
 
 // Status describes the current maintenance, or returns nil if there is none.
@@ -54,27 +59,4 @@ func (m *maintenance) Status() *admin.FailoverPause {
 		return nil
 	}
 	return &admin.FailoverPause{Since: time.Unix(current.At, 0).UTC(), Reason: current.Reason, Node: current.Node}
-}
-
-// pauseConfirmTimeout is how long Pause waits for the other nodes to persist the setting.
-const pauseConfirmTimeout = 2 * time.Second
-
-// Pause serves [admin.PauseFailover]. When it returns, the setting is durable on this node
-// and on the nodes that the result lists as confirmed.
-func (a API) Pause(ctx context.Context, req admin.PauseFailoverRequest, _ func(admin.Event)) (admin.PauseFailoverResult, error) {
-	if err := a.Maintenance.SetByOperator(!req.Resume, req.Reason); err != nil {
-		return admin.PauseFailoverResult{}, err
-	}
-	r := admin.PauseFailoverResult{Mode: a.o.Failover.Mode, Paused: a.Maintenance.Status(), Confirmed: []string{a.o.Name}}
-	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
-	defer cancel()
-	current := a.Maintenance.Get()
-	for _, p := range a.o.OtherNodes() {
-		if a.Voter.AwaitMaintenance(ctx, p.Name, current) {
-			r.Confirmed = append(r.Confirmed, p.Name)
-		} else {
-			r.Unconfirmed = append(r.Unconfirmed, p.Name)
-		}
-	}
-	return r, nil
 }

@@ -57,14 +57,21 @@ type NodeDeps struct {
 }
 
 // Open opens the group's files. It does not start the group's tasks.
-func Open(o *Options, node NodeDeps) (_ *Group, err error) {
-	g := &Group{
-		o: o, node: node, dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Members: node.Members,
-		logger: node.Logger, Alarms: node.Alarms, events: node.Events, started: time.Now(),
+func Open(o *Options, node NodeDeps) (*Group, error) {
+	b, err := build(o, node)
+	if err != nil {
+		return nil, err
 	}
+	return b.Group, nil
+}
+
+// build does the work of [Open]. Tests use the builder to reach the components.
+func build(o *Options, node NodeDeps) (_ *builder, err error) {
+	g := newBuilder(o, node)
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.OtherNodes()) > 0 {
-		return nil, fmt.Errorf("this node has no peers in its configuration, but its cluster includes the nodes %v; set peers or join, or remove those nodes first with replctl node remove", o.PeerNames())
+		return nil, fmt.Errorf("this node has no peers in its configuration, but its cluster includes the nodes %v; "+
+			"set peers or join, or remove those nodes first with replctl node remove", o.PeerNames())
 	}
 	if len(o.Peers) == 0 && o.Joined {
 		return nil, errors.New("this node has not joined its cluster yet: run replctl node add on a member")
@@ -95,13 +102,16 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	g.quorum = quorumChecker{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
 	owned, _ := o.Token.(failover.OwnedStore)
 	g.ownToken = node.Origin.WrapTokenStore(o.Cluster+"/"+o.Group, g.Token, owned)
-	g.blockers = &promotionBlockers{checkOwner: g.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
+	g.Maintenance = &maintenance{node: o.Name, changed: g.maintenanceChanged, logger: g.logger}
+	*g.policy = policy{o: o, members: g.Members, token: g.Token, maintenance: g.Maintenance}
+	g.blockers = &promotionBlockers{checkOwner: g.lineage.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
 	g.Guard = clocks.NewPauseGuard(o.Heartbeat.Pause)
 	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
-	g.digests.Busy = writes.NewLoadSignal(g.operationCount).Busy
+	g.digests.Busy = writes.NewLoadSignal(g.commitPath.operationCount).Busy
+	g.Peers, g.witnesses = peers.New(node.Mesh, o.DataPeers), peers.New(node.Mesh, o.WitnessPeers)
 	g.phases = writes.NewPhases()
-	g.Commit = writes.NewCommit(g.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
+	g.Commit = writes.NewCommit(g.commitPath.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
 	if err := g.openStore(node.Identity); err != nil {
 		return nil, err
 	}
@@ -112,43 +122,73 @@ func Open(o *Options, node NodeDeps) (_ *Group, err error) {
 	g.divergedTracker = &divergedTracker{alarms: g.Alarms, events: g.events, logger: g.logger}
 	g.divergedTracker.recordHighestEnd(pieces...)
 	g.Commit.Reset(g.Store.KnownCommitted())
-	if err := g.recoverHistoryGuard(); err != nil {
+	g.bindLineage()
+	if err := g.lineage.recover(); err != nil {
 		return nil, err
 	}
-	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.Limits.QueueBytes), o.Limits.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Holder()), o.activity)
+	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.Limits.QueueBytes),
+		o.Limits.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Fence.Holder()), o.activity)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
-	g.Peers, g.witnesses = peers.New(node.Mesh, g.o.DataPeers), peers.New(node.Mesh, g.o.WitnessPeers)
 	g.openArchiving()
 	g.Drills = g.newDrillRunner()
-	g.Scrub = repair.NewScrubber(repair.ScrubOptions{Every: o.Scrub.Every, Rate: int64(o.Scrub.Rate), Store: g.Store, Peers: g.Peers, Counter: g.Repairs, Alarms: g.Alarms, Logger: g.logger})
+	g.Scrub = repair.NewScrubber(repair.ScrubOptions{
+		Every:   o.Scrub.Every,
+		Rate:    int64(o.Scrub.Rate),
+		Store:   g.Store,
+		Peers:   g.Peers,
+		Counter: g.Repairs,
+		Alarms:  g.Alarms,
+		Logger:  g.logger,
+	})
 	g.verifier = verify.New(verify.Options{
-		Node: o.Name, Others: o.DataPeers, Every: o.Verify.Every, Rate: int64(o.Verify.Rate), DigestRate: int64(o.Limits.DigestRate), ApplyDelay: o.ApplyDelay, Store: g.Store, Digests: g.digests, Peers: g.Peers, Group: g, Activity: o.activity,
+		Node:       o.Name,
+		Others:     o.DataPeers,
+		Every:      o.Verify.Every,
+		Rate:       int64(o.Verify.Rate),
+		DigestRate: int64(o.Limits.DigestRate),
+		ApplyDelay: o.ApplyDelay,
+		Store:      g.Store,
+		Digests:    g.digests,
+		Peers:      g.Peers,
+		Group:      verifyHost{g.Self, g.Replacer, internalWrites{g.Seq}},
+		Activity:   o.activity,
 		Head: func(peer string) (wal.Position, bool) {
 			b, heard := g.Voter.LastHeartbeat(peer)
 			return b.Position, heard
 		},
-		Alarms: g.Alarms, Events: g.events, Logger: g.logger,
+		Alarms: g.Alarms,
+		Events: g.events,
+		Logger: g.logger,
 	})
 	g.History = history.New(history.Options{
-		Node: o.Name, Others: func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
-		FS: o.FS, DivergedDir: g.Path(store.DivergedDir), Log: g.Log, Applied: g.State.Applied, Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
-		Events: g.events, Peers: g.Peers, Group: g, Slots: o.Slots, Logger: g.logger,
+		Node:        o.Name,
+		Others:      func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
+		FS:          o.FS,
+		DivergedDir: g.Path(store.DivergedDir),
+		Log:         g.Log,
+		Applied:     g.State.Applied,
+		Tenures:     func() []failover.Tenure { return g.Fence.State().Tenures },
+		Events:      g.events,
+		Peers:       g.Peers,
+		Group:       historyHost{g.Self, internalWrites{g.Seq}},
+		Slots:       o.Slots,
+		Logger:      g.logger,
 	})
-	g.Roles = peers.NewRoleTracker(g.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) }, g.o.Heartbeat.Epochs)
+	g.Roles = peers.NewRoleTracker(g.profiler.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) },
+		g.o.Heartbeat.Epochs)
 	g.Gate = g.newWriteGate()
+	g.bindRole()
 	if err := g.wireComponents(node.Mesh); err != nil {
 		return nil, err
 	}
-	g.admin = g.newAdminServer()
+	g.bindParts()
 	g.logStartupState()
 	return g, nil
 }
 
-func (g *Group) Path(name string) string { return g.o.FS.PathJoin(g.dir, name) }
-
-func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
+func (g *builder) openFence(fresh bool, mesh *replicate.Mesh) error {
 	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: g.o.FS, Dir: g.dir, Name: "epoch", Create: fresh})
 	if err != nil {
 		return fmt.Errorf("open epoch file: %w", err)
@@ -161,43 +201,89 @@ func (g *Group) openFence(fresh bool, mesh *replicate.Mesh) error {
 }
 
 // openStore opens the log and the state, repairing the log from peers if necessary.
-func (g *Group) openStore(id datadir.Identity) (err error) {
+func (g *builder) openStore(id datadir.Identity) (err error) {
 	o := g.o
 	g.Repairs = repair.NewCounter(g.Alarms, g.logger)
 	r := repair.New(repair.Options{
-		Node: o.Name, Others: o.DataPeers(), Mesh: g.node.RepairMesh, Wait: o.WAL.RepairWait, Fence: g.Fence, DivergedDir: g.Path(store.DivergedDir), Counter: g.Repairs, Logger: g.logger,
-		MayDiscard: g.mayDiscardDamaged,
+		Node:        o.Name,
+		Others:      o.DataPeers(),
+		Mesh:        g.node.RepairMesh,
+		Wait:        o.WAL.RepairWait,
+		Fence:       g.Fence,
+		DivergedDir: g.Path(store.DivergedDir),
+		Counter:     g.Repairs,
+		Logger:      g.logger,
+		MayDiscard:  g.lineage.mayDiscardDamaged,
 	})
 	defer r.Disconnect()
 	g.Store, err = store.Open(store.Options{
-		FS: o.FS, Dir: g.dir, Cluster: o.Cluster, Group: o.Group, Incarnation: id.IncarnationBytes(), Alone: len(o.DataPeers()) == 0,
-		Log: wal.Options{SegmentBytes: int64(o.WAL.SegmentSize), MaxFrameBytes: o.WAL.MaxFrameBytes, MemoryBytes: int64(o.WAL.MemoryTail)},
+		FS:          o.FS,
+		Dir:         g.dir,
+		Cluster:     o.Cluster,
+		Group:       o.Group,
+		Incarnation: id.IncarnationBytes(),
+		Alone:       len(o.DataPeers()) == 0,
+		Log: wal.Options{
+			SegmentBytes:  int64(o.WAL.SegmentSize),
+			MaxFrameBytes: o.WAL.MaxFrameBytes,
+			MemoryBytes:   int64(o.WAL.MemoryTail),
+		},
 		State: kv.Options{
 			CacheBytes: int64(o.State.Cache), MemTableBytes: int64(o.State.Memtable), MaxRecordRows: o.Limits.WriteRows,
 			OpenFiles: o.State.OpenFiles, OnFetch: o.State.OnFetch, StallLimit: o.Limits.Stall,
 		},
-		DrainTimeout: o.Limits.CommitTimeout, ApplyDelay: o.ApplyDelay, Now: g.clocks.EarliestNow, LogBudget: int64(o.WAL.Retain), Headroom: o.headroom(), Trim: o.WAL.TrimEvery, Checkpoints: o.Checkpoints, DigestRate: int64(o.Limits.DigestRate),
-		Committed: g.Commit, Marks: g.digests, Opener: r, BeforeApply: g.beforeApply, AfterApply: g.onApplied, OnReplaced: g.notifier.stateReplaced,
-		Alarms: g.Alarms, Events: g.events, Logger: g.logger, Fatal: g.node.Fail,
+		DrainTimeout: o.Limits.CommitTimeout,
+		ApplyDelay:   o.ApplyDelay,
+		Now:          g.clocks.EarliestNow,
+		LogBudget:    int64(o.WAL.Retain),
+		Headroom:     o.headroom(),
+		Trim:         o.WAL.TrimEvery,
+		Checkpoints:  o.Checkpoints,
+		DigestRate:   int64(o.Limits.DigestRate),
+		Committed:    g.Commit,
+		Marks:        g.digests,
+		Opener:       r,
+		BeforeApply:  g.lineage.beforeApply,
+		AfterApply:   g.commitPath.onApplied,
+		OnReplaced:   g.notifier.stateReplaced,
+		Alarms:       g.Alarms,
+		Events:       g.events,
+		Logger:       g.logger,
+		Fatal:        g.node.Fail,
 	})
 	if err != nil {
 		return err
 	}
 	g.Log, g.State = g.Store.Log, g.Store.State
 	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
-		g.logger.Warn("damaged log tail was truncated; this node's log does not count in commits or promotions until a peer confirms that nothing is missing", "end", g.Log.End())
+		g.logger.Warn("damaged log tail was truncated; this node's log does not count in commits or promotions "+
+			"until a peer confirms that nothing is missing", "end", g.Log.End())
 		return g.Fence.SetVoter(false)
 	}
 	return nil
 }
 
 // openArchiving creates the components that use an archive.
-func (g *Group) openArchiving() {
+func (g *builder) openArchiving() {
 	o := archiving.Options{
-		Archive: g.o.Archive, Node: g.o.Name, Cluster: g.o.Cluster, Group: g.o.Group, FS: g.o.FS, Dir: g.o.Dir, Headroom: g.o.headroom(), ApplyDelay: g.o.ApplyDelay,
-		Store: g.Store, Committed: g.Commit, Fence: g.Fence, Host: g, Peers: g.Peers, Alarms: g.Alarms, Events: g.events, Logger: g.logger,
-		HistoryID: func() string { return g.Members.Get().HistoryID() },
-		History:   func() origin.History { return g.node.Origin.History(g.Log) },
+		Archive:    g.o.Archive,
+		Node:       g.o.Name,
+		Cluster:    g.o.Cluster,
+		Group:      g.o.Group,
+		FS:         g.o.FS,
+		Dir:        g.o.Dir,
+		Headroom:   g.o.headroom(),
+		ApplyDelay: g.o.ApplyDelay,
+		Store:      g.Store,
+		Committed:  g.Commit,
+		Fence:      g.Fence,
+		Host:       archivingHost{g.Self, g.Replacer, g.standby},
+		Peers:      g.Peers,
+		Alarms:     g.Alarms,
+		Events:     g.events,
+		Logger:     g.logger,
+		HistoryID:  func() string { return g.Members.Get().HistoryID() },
+		History:    func() origin.History { return g.node.Origin.History(g.Log) },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
@@ -208,13 +294,25 @@ func (g *Group) openArchiving() {
 }
 
 // wireComponents creates the components that call each other.
-func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
-	fence := replicateFence{g.Fence, g.rivalConcededEpoch}
+func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
+	fence := replicateFence{g.Fence, g.epochs.rivalConcededEpoch}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
-		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Snapshots: g.Store, Committed: g.Commit.LSN,
-		MayServe: g.checkCanServeStream, OnAck: g.onStandbyAck, OnRegress: g.onAckRetracted, OnStale: g.onStaleEpoch, OnSetBack: g.onVMRollback,
+		Group:     g.o.Group,
+		Node:      g.o.Name,
+		Log:       g.Log,
+		Fence:     fence,
+		Snapshots: g.Store,
+		Committed: g.Commit.LSN,
+		MayServe:  g.writer.checkCanServeStream,
+		OnAck:     g.writer.onStandbyAck,
+		OnRegress: g.writer.onAckRetracted,
+		OnStale:   g.epochs.onStaleEpoch,
+		OnSetBack: g.Self.onVMRollback,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
-		Heartbeat: g.o.Heartbeat.Interval, Bell: g.o.activity, BulkRate: int64(g.o.Limits.BulkRate), Logger: g.logger,
+		Heartbeat: g.o.Heartbeat.Interval,
+		Bell:      g.o.activity,
+		BulkRate:  int64(g.o.Limits.BulkRate),
+		Logger:    g.logger,
 	})
 	if err != nil {
 		return err
@@ -222,32 +320,57 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.Store.RetainLogFor(g.Sender.Needs)
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.Sender.SeedNeeds, Fail: g.Sender.FailSeeds})
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
-		Group: g.o.Group, Node: g.o.Name, Log: g.Log, Fence: fence, Applied: g.State.Applied,
-		Voter: g.Fence.Voter, SetVoter: g.SetDataVoter, Rebuild: g.seeder.ReseedReason,
-		OnCommitted: func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
-		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: int64(g.o.Disk.Reserve), FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
-		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
-		MayReplaceState: g.Store.CheckReplaceable, SnapshotHeadroom: g.o.headroom(),
-		Epochs: func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
+		Group:            g.o.Group,
+		Node:             g.o.Name,
+		Log:              g.Log,
+		Fence:            fence,
+		Applied:          g.State.Applied,
+		Voter:            g.Fence.Voter,
+		SetVoter:         g.Self.SetDataVoter,
+		Rebuild:          g.seeder.ReseedReason,
+		OnCommitted:      func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
+		OnDiverged:       g.divergedTracker.onDiverged,
+		DivergedDir:      g.Path("diverged"),
+		DiskReserve:      int64(g.o.Disk.Reserve),
+		FS:               g.o.FS,
+		IncomingDir:      g.Path("incoming"),
+		StagedDir:        g.Path("state.new"),
+		Install:          g.Replacer.installReceived,
+		ReplaceState:     g.Replacer.replaceFromSnapshot,
+		StateDir:         g.Path(store.SeedStagingDir),
+		Rewind:           g.Store.Rewind,
+		MayDiscard:       g.lineage.checkDiscardRecords,
+		MayReplaceState:  g.Store.CheckReplaceable,
+		SnapshotHeadroom: g.o.headroom(),
+		Epochs:           func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
+		Logger:           g.logger,
+	})
+	if err != nil {
+		return err
+	}
+	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.standby.StreamEnded, g.logger)
+	g.Follower.beforeStream = g.standby.beforeFollowing
+	g.importer = g.node.NewImporter(g.Group)
+	g.evictor = g.newEvictor()
+	g.expirer = g.newExpirer()
+	g.format.Client, g.converter = g.Peers, g.newConverter()
+	g.jobs = g.newScheduler()
+	g.Fence.OnRise(g.epochs.onEpochAdvanced)
+	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
+		Node:   g.o.Name,
+		Nodes:  g.policy.dataNodes(),
+		Among:  g.policy.dataNodes,
+		Host:   g.host,
+		Fence:  g.Fence,
+		Store:  g.ownToken,
+		Next:   g.policy.nextEpochSyncSet,
+		Bell:   g.o.activity,
 		Logger: g.logger,
 	})
 	if err != nil {
 		return err
 	}
-	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.StreamEnded, g.logger)
-	g.Follower.beforeStream = g.beforeFollowing
-	g.importer = g.node.NewImporter(g)
-	g.evictor = g.newEvictor()
-	g.expirer = g.newExpirer()
-	g.format.Client, g.converter = g.Peers, g.newConverter()
-	g.jobs = g.newScheduler()
-	g.Fence.OnRise(g.onEpochAdvanced)
-	g.Runner, err = failover.NewRunner(failover.RunnerOptions{
-		Node: g.o.Name, Nodes: g.dataNodes(), Among: g.dataNodes, Host: host{g}, Fence: g.Fence, Store: g.ownToken, Next: g.nextEpochSyncSet, Bell: g.o.activity, Logger: g.logger,
-	})
-	if err != nil {
-		return err
-	}
+	g.Self.runner, g.Self.receiver = g.Runner, g.Receiver
 	g.subscribeJournal()
 	if err := g.initFailover(mesh); err != nil {
 		return err
@@ -267,23 +390,8 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 	return nil
 }
 
-// Close closes what Open opened, in reverse order.
-func (g *Group) Close() error {
-	var errs []error
-	if g.Store != nil {
-		errs = append(errs, g.Store.Close())
-	}
-	if g.closeTok != nil {
-		errs = append(errs, g.closeTok())
-	}
-	if g.Fence != nil {
-		errs = append(errs, g.Fence.Close())
-	}
-	return errors.Join(errs...)
-}
-
 // subscribeJournal arranges for role and epoch changes to be recorded in the event journal.
-func (g *Group) subscribeJournal() {
+func (g *builder) subscribeJournal() {
 	g.Runner.Subscribe((&roleRecorder{events: g.events}).onRoleChange)
 	g.Fence.OnRise(func(e wal.Epoch, holder string) {
 		g.events.Record(events.Epoch, "epoch accepted", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
@@ -291,10 +399,12 @@ func (g *Group) subscribeJournal() {
 }
 
 // logStartupState logs the state in which this process starts.
-func (g *Group) logStartupState() {
-	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(), "log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
-	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version), slog.String("incarnation", g.node.Identity.Incarnation),
-		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Holder()), slog.Any("log_end", g.Log.End()),
+func (g *builder) logStartupState() {
+	g.logger.Info("node opened", "incarnation", g.node.Identity.Incarnation, "epoch", g.Fence.Epoch(),
+		"log", g.Log.End(), "applied", g.State.Applied(), "clean", g.Store.Recovery.Clean)
+	g.events.Record(events.Start, "node opened", slog.String("node", g.o.Name), slog.String("version", g.o.Version),
+		slog.String("incarnation", g.node.Identity.Incarnation),
+		slog.Uint64("epoch", uint64(g.Fence.Epoch())), slog.String("holder", g.Self.Holder()), slog.Any("log_end", g.Log.End()),
 		slog.Uint64("applied", uint64(g.State.Applied().LSN)), slog.Bool("clean", g.Store.Recovery.Clean))
 	if g.Store.Recovery.Doubt {
 		g.events.Record(events.Repair, "damaged log tail was truncated", slog.Any("log_end", g.Log.End()))
@@ -302,13 +412,15 @@ func (g *Group) logStartupState() {
 }
 
 // openTokenStore opens the configured token store.
-func (g *Group) openTokenStore(mesh *replicate.Mesh) error {
+func (g *builder) openTokenStore(mesh *replicate.Mesh) error {
 	o := g.o
 	switch {
 	case o.Token != nil:
 		g.Token, g.closeTok = o.Token, o.CloseToken
 	case o.Raft != nil && len(o.Peers) > 0:
-		store, err := OpenRaft(o, g.Path("token"), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool { return g.Voter.Suspected(peer) })
+		store, err := OpenRaft(o, g.Path("token"), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool {
+			return g.Voter.Suspected(peer)
+		})
 		if err != nil {
 			return err
 		}

@@ -1,24 +1,50 @@
 package group
 
 import (
+	"repld/failover"
 	"repld/internal/group/peers"
+	"repld/internal/group/store"
 	"repld/replicate"
 	"repld/wal"
 )
 
+// profiler describes this node to the [peers.RoleTracker] of each node.
+type profiler struct {
+	o           *Options
+	self        *nodeRole
+	incarnation string
+	log         *wal.Log
+	state       *store.State
+	gate        *writeGate
+	receiver    *replicate.Receiver
+	follower    *follower
+	fence       *failover.Fence
+	survey      *surveyor
+	leases      *leasePolicy
+}
+
 // profile returns the role and addresses that this node publishes to its peers.
-func (g *Group) profile() peers.Profile {
-	st := g.Fence.State()
+func (p *profiler) profile() peers.Profile {
+	st := p.fence.State()
 	m := peers.Profile{
-		Node: g.o.Name, Incarnation: g.node.Identity.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Client: g.o.AdvertisedAddr, Sentinel: g.o.Announce,
-		Mode: string(g.o.Mode), Voter: st.Voter, Reads: g.o.StandbyReads, Durable: g.Log.Durable().LSN, Applied: g.State.Applied().LSN,
+		Node:        p.o.Name,
+		Incarnation: p.incarnation,
+		Epoch:       st.Epoch(),
+		Holder:      st.Holder(),
+		Client:      p.o.AdvertisedAddr,
+		Sentinel:    p.o.Announce,
+		Mode:        string(p.o.Mode),
+		Voter:       st.Voter,
+		Reads:       p.o.StandbyReads,
+		Durable:     p.log.Durable().LSN,
+		Applied:     p.state.Applied().LSN,
 	}
-	m.Open = g.Active() && wal.Epoch(g.Gate.openedEpoch.Load()) == m.Epoch
-	m.Lapsed = m.Open && !g.leases.healthy()
+	m.Open = p.self.Active() && wal.Epoch(p.gate.openedEpoch.Load()) == m.Epoch
+	m.Lapsed = m.Open && !p.leases.healthy()
 	if m.Open {
-		m.FailoverBlocker = failoverProblems(g.forecast.Load())
+		m.FailoverBlocker = failoverProblems(p.survey.forecast.Load())
 	}
-	if r := g.Receiver.Status(); !m.Open && r.Running && r.State == replicate.StateStream && g.Follower.Target() == m.Holder {
+	if r := p.receiver.Status(); !m.Open && r.Running && r.State == replicate.StateStream && p.follower.Target() == m.Holder {
 		m.Linked = true
 	}
 	return m

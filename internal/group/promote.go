@@ -4,13 +4,62 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"repld/failover"
+	"repld/failover/raftstore"
+	"repld/internal/group/api"
 	"repld/internal/group/archiving"
+	"repld/internal/group/election"
+	"repld/internal/group/history"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/hooks"
 	"repld/wal"
 )
+
+// promoter runs the promotions that an operator requests; [autoPromoter] runs the others. It has no
+// state of its own: each request is a [promotion], and the role runner admits one at a time.
+type promoter struct {
+	o              *Options
+	self           *nodeRole
+	policy         *policy
+	log            *wal.Log
+	state          *store.State
+	store          *store.Store
+	hold           *applyHold
+	peers          *peers.Client
+	syncSet        *syncset.Manager
+	follower       *follower
+	standby        *standby
+	fence          *failover.Fence
+	token          failover.Store
+	raft           *raftstore.Store
+	quorum         quorumChecker
+	runner         *failover.Runner
+	gossip         *gossip
+	survey         *surveyor
+	host           *host
+	lineage        *lineage
+	members        *election.Members
+	settingsWriter *settingsWriter
+	voter          *election.Voter
+	maintenance    *maintenance
+	majority       *majorityPause
+	lease          *election.Lease
+	autoPromoter   *autoPromoter
+	blockers       *promotionBlockers
+	prePromote     *prePromoteHook
+	hooks          *hooks.Runner
+	archiver       *archiving.Archiver
+	ship           *archiving.Shipper
+	history        *history.History
+	status         *api.Reporter
+	logger         *slog.Logger
+}
 
 // promotion is one promotion by an operator. Every kind takes the same steps, and skips those that
 // do not apply:
@@ -25,7 +74,7 @@ import (
 // A dry run ends after step 1, and so does a refusal. The only change before that is the hold of a
 // point-in-time promotion. Each change is listed in the result, also after an error.
 type promotion struct {
-	API
+	*promoter
 	req  admin.PromoteRequest
 	opts failover.PromoteOptions
 	emit func(admin.Event)
@@ -47,42 +96,42 @@ type promotion struct {
 	notes, changes []string
 }
 
-// Promote serves [admin.Promote].
-func (a API) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
-	if k := req.Sync; k != nil && (*k < 0 || *k > len(a.o.syncMembers())) {
-		return admin.PromoteResult{}, admin.UsageErrorf("sync %d: the sync set has %d members", *k, len(a.o.syncMembers()))
+// Promote implements [api.Promoter].
+func (pr *promoter) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+	if k := req.Sync; k != nil && (*k < 0 || *k > len(pr.o.syncMembers())) {
+		return admin.PromoteResult{}, admin.UsageErrorf("sync %d: the sync set has %d members", *k, len(pr.o.syncMembers()))
 	}
 	if req.Reason == "" {
 		req.Reason = "by hand"
 	}
-	p := &promotion{API: a, req: req, emit: emit, shipping: a.ship.Shipping()}
+	p := &promotion{promoter: pr, req: req, emit: emit, shipping: pr.ship.Shipping()}
 	p.opts = failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
 	r, err := p.run(ctx)
 	r.Notes, r.Changes = slices.Compact(p.notes), append(p.changes, r.Changes...)
 	if p.target != nil {
 		r.Moment = p.target
 	}
-	return r, toAdminError(err)
+	return r, api.WithCode(err)
 }
 
 func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 	if err := p.holdForTarget(); err != nil {
 		return admin.PromoteResult{}, err
 	}
-	if !p.Active() || p.req.Sync != nil {
-		p.lost, p.noLease = p.quorum.confirmLoss(ctx), p.confirmLeaseLoss(ctx)
+	if !p.self.Active() || p.req.Sync != nil {
+		p.lost, p.noLease = p.quorum.confirmLoss(ctx), p.majority.confirmLeaseLoss(ctx)
 	}
 	if p.lost == nil && !p.req.Plan {
-		if err := p.confirmActive(ctx); err != nil {
+		if err := p.ConfirmActive(ctx); err != nil {
 			return admin.PromoteResult{}, err
 		}
 	}
-	if p.lost == nil && p.Active() && p.req.Sync != nil && !p.abandonsVoters() {
+	if p.lost == nil && p.self.Active() && p.req.Sync != nil && !p.abandonsVoters() {
 		return p.changeSyncSet(ctx)
 	}
 	r, err := p.planAndExecute(ctx)
 	var failed *admin.Error
-	if p.lost != nil || !errors.As(toAdminError(err), &failed) || failed.Code != admin.CodeFailed {
+	if p.lost != nil || !errors.As(api.WithCode(err), &failed) || failed.Code != admin.CodeFailed {
 		return r, err
 	}
 	if p.lost = p.quorum.confirmLoss(ctx); p.lost != nil { // lost after the first check
@@ -133,7 +182,7 @@ func (p *promotion) hasPreparation() bool {
 	if p.lost != nil || p.noLease != nil || p.shipping || p.req.IsPointInTime() || p.abandonsVoters() {
 		return true
 	}
-	return !p.Active() && (p.hooks.HasPrePromote() || p.o.Archive.Enabled() && p.mayMissWrites())
+	return !p.self.Active() && (p.hooks.HasPrePromote() || p.o.Archive.Enabled() && p.mayMissWrites())
 }
 
 // plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
@@ -157,7 +206,8 @@ func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error)
 		return r, err
 	}
 	if p.abandonsVoters() && !p.req.AllowDataLoss {
-		return refuse(r, "the former voters of this node could elect another active; if they are stopped for good, repeat the command with --allow-data-loss")
+		return refuse(r, "the former voters of this node could elect another active; if they are stopped for good, "+
+			"repeat the command with --allow-data-loss")
 	}
 	if r, err = p.planPause(r); err != nil {
 		return r, err
@@ -169,7 +219,8 @@ func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error)
 		return r, err
 	}
 	if p.target != nil && !p.req.Plan && !p.req.AcceptCut {
-		return r, refusal(fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required", p.target.Quarantined, p.target.LSN))
+		return r, refusal(fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required",
+			p.target.Quarantined, p.target.LSN))
 	}
 	return r, nil
 }
@@ -177,22 +228,22 @@ func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error)
 // planWithToken applies R5 to a survey. If the active is still reachable, a dry run also shows
 // whether the promotion would be refused without it.
 func (p *promotion) planWithToken(ctx context.Context) (failover.Plan, admin.PromoteResult, error) {
-	decided, err := p.Runner.Plan(ctx, p.opts)
+	decided, err := p.runner.Plan(ctx, p.opts)
 	if err != nil {
 		return decided, p.promoteResult(decided), err
 	}
-	if p.req.Plan && !p.Active() { // the active needs no promotion
+	if p.req.Plan && !p.self.Active() { // the active needs no promotion
 		if why := p.blockers.checkNow(ctx); why != "" {
 			decided.Allowed, decided.Reasons = false, append(decided.Reasons, why)
 		}
 	}
 	r := p.promoteResult(decided)
-	r.Already = p.Active()
+	r.Already = p.self.Active()
 	if !r.Allowed {
 		return decided, r, &failover.RefusedError{Plan: decided, Phase: "survey"}
 	}
-	if holder := p.RemoteEpochHolder(); holder != "" && p.req.Plan && !p.opts.AllowDataLoss && p.target == nil {
-		if why := failover.Unable(p.takeoverInput(ctx, holder), p.o.Name); why != "" {
+	if holder := p.self.RemoteEpochHolder(); holder != "" && p.req.Plan && !p.opts.AllowDataLoss && p.target == nil {
+		if why := failover.Unable(p.survey.takeoverInput(ctx, holder), p.o.Name); why != "" {
 			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
 		}
 	}
@@ -202,7 +253,7 @@ func (p *promotion) planWithToken(ctx context.Context) (failover.Plan, admin.Pro
 // execute runs the steps after the plan. An interrupted call can be repeated.
 func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err error) {
 	r, abandons := p.promoteResult(failover.Plan{}), p.abandonsVoters()
-	if !p.Active() || p.lost != nil {
+	if !p.self.Active() || p.lost != nil {
 		if err := p.prePromote.ask(ctx, p.opts, p.report); err != nil {
 			return r, err
 		}
@@ -227,7 +278,7 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 	if err != nil {
 		return r, err
 	}
-	shippedTo := p.Group.Log.End().LSN
+	shippedTo := p.log.End().LSN
 	r, err = p.takeOver(ctx, p.opts, p.emit)
 	r.ArchivedTo = archivedTo
 	if err == nil && r.LostFrom != 0 && p.unknownEnd.LSN >= r.LostFrom {
@@ -257,10 +308,10 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 // abandonsVoters reports whether this node has no peers, and would serve only once voters of its
 // former cluster agree (R16). It can never reach them, so the operator must vouch for them.
 func (p *promotion) abandonsVoters() bool {
-	if len(p.o.Peers) > 0 || p.Maintenance.Get().On {
+	if len(p.o.Peers) > 0 || p.maintenance.Get().On {
 		return false
 	}
-	return len(p.Members.Get().Begin(p.Fence.Epoch()+1, p.o.Name, []string{p.o.Name}, false, 0).Former) > 0
+	return len(p.members.Get().Begin(p.fence.Epoch()+1, p.o.Name, []string{p.o.Name}, false, 0).Former) > 0
 }
 
 func (p *promotion) report(line string) { p.emit(admin.Event{Message: line}) }

@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,7 +26,7 @@ func (p *promotion) listArchive(ctx context.Context, from wal.Position) archivin
 	if p.shipping {
 		return p.ship.Continuation(ctx, from)
 	}
-	return p.Archiver.Continuation(ctx, from)
+	return p.archiver.Continuation(ctx, from)
 }
 
 // noteOmissions notes what the archive has, or may have, beyond c.
@@ -36,7 +35,8 @@ func (p *promotion) noteOmissions(c archiving.Continuation) {
 		p.noteArchiveProblem(c.End.LSN, c.Problem)
 	}
 	if c.Backup.Ahead(c.End) {
-		p.noteArchiveProblem(c.End.LSN, fmt.Errorf("it has a backup at LSN %d; to keep those writes, use replctl restore instead", c.Backup.LSN))
+		p.noteArchiveProblem(c.End.LSN,
+			fmt.Errorf("it has a backup at LSN %d; to keep those writes, use replctl restore instead", c.Backup.LSN))
 	}
 }
 
@@ -56,7 +56,7 @@ func (p *promotion) noteUnknownWrites(end wal.Position) {
 
 // mayMissWrites reports whether a missing node can have acknowledged writes that the promotion
 // lacks. With private tokens, R5 sees no loss if that node has gone on alone.
-func (p *promotion) mayMissWrites() bool { return p.req.AllowDataLoss || !p.Token.Shared() }
+func (p *promotion) mayMissWrites() bool { return p.req.AllowDataLoss || !p.token.Shared() }
 
 // planArchive adds the archived frames to the allowed plan r, if it could lose data.
 func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r admin.PromoteResult) (admin.PromoteResult, error) {
@@ -70,7 +70,7 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 			r.ArchivedTo = last
 		}
 		loss = failover.Loss{To: max(r.LostTo, p.archived.End.LSN, p.archived.Newest().LSN), Unknown: decided.Loss.Unknown}
-	case p.target == nil && (p.shipping || lossy) && !p.Active() && !p.Store.Blank():
+	case p.target == nil && (p.shipping || lossy) && !p.self.Active() && !p.store.Blank():
 		var err error
 		if r, err = p.compareWithArchive(ctx, r); err != nil || p.archived == nil || !p.archived.End.Ahead(r.From) {
 			return r, err
@@ -80,7 +80,7 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 	default:
 		return r, nil
 	}
-	applied := p.State.Applied().LSN
+	applied := p.state.Applied().LSN
 	r.Epoch, r.Replay = max(r.Epoch, r.From.Epoch+1), uint64(last-min(applied, last))
 	if p.shipping {
 		r.LossSummary = p.shippedLoss(last)
@@ -97,7 +97,7 @@ func (p *promotion) planArchive(ctx context.Context, decided failover.Plan, r ad
 // refuses the plan r if that would go without archived writes, unless the operator consents and the
 // promotion takes all that it can.
 func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResult) (_ admin.PromoteResult, err error) {
-	own := p.listArchive(ctx, p.Group.Log.End())
+	own := p.listArchive(ctx, p.log.End())
 	best := own
 	if !p.shipping && r.From != own.From && !own.End.Ahead(r.From) && (own.Problem == nil || errors.Is(own.Problem, archive.ErrGap)) {
 		best = p.listArchive(ctx, r.From) // the log of another node is adopted
@@ -130,7 +130,8 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 		remedy = fmt.Sprintf("they continue the log of %s, not that of %s: run replctl promote %[1]s --allow-data-loss", r.Source, p.o.Name)
 	case missing && !p.req.AllowDataLoss:
 		// Only committed records are archived. Their node may have more, and may still be serving.
-		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, repeat the command with --allow-data-loss, which takes them"
+		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, repeat the command " +
+			"with --allow-data-loss, which takes them"
 	case p.opts.Unproven && !p.req.AllowDataLoss:
 		remedy = "a missing node has gone on alone: start it, or, if it is permanently lost, keep its writes with replctl restore, " +
 			"or give them up by repeating the command with --allow-data-loss"
@@ -141,7 +142,8 @@ func (p *promotion) compareWithArchive(ctx context.Context, r admin.PromoteResul
 		p.archived = &own
 		return r, nil
 	}
-	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d; %s", newest.LSN, r.From.LSN, remedy))
+	return refuse(r, fmt.Sprintf("the archive has the records up to LSN %d, but the reachable logs end at LSN %d; %s",
+		newest.LSN, r.From.LSN, remedy))
 }
 
 // takeArchivedFrames appends the frames that the plan found, and returns the last LSN that it took,
@@ -151,13 +153,13 @@ func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err e
 	if c := p.archived; c == nil || c.End == c.From && !p.hooks.HasPrePromote() {
 		return 0, nil
 	}
-	before := p.Group.Log.End()
+	before := p.log.End()
 	if p.shipping {
 		err = p.catchUpShipping(ctx)
 	} else {
 		err = p.appendArchived(ctx)
 	}
-	end := p.Group.Log.End()
+	end := p.log.End()
 	if end != before {
 		last = end.LSN
 		p.changes = append(p.changes, fmt.Sprintf("the records %d to %d were copied from the archive", before.LSN+1, last))
@@ -179,34 +181,38 @@ func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err e
 // appendArchived appends the archived frames. Those after a recovery target are then quarantined
 // like this node's own, so that salvage finds them (R9).
 func (p *promotion) appendArchived(ctx context.Context) error {
-	resume, err := p.Follower.pause(ctx)
+	resume, err := p.follower.pause(ctx)
 	defer resume()
 	if err != nil {
 		return err
 	}
 	// An automatic attempt may still be waiting for the token store.
-	for began := time.Now(); p.Role() != failover.RoleStandby && !p.Active() && time.Since(began) < busyTimeout && ctx.Err() == nil; {
+	for began := time.Now(); p.self.Role() != failover.RoleStandby && !p.self.Active() &&
+		time.Since(began) < busyTimeout && ctx.Err() == nil; {
 		time.Sleep(20 * time.Millisecond)
 	}
 	c := *p.archived
-	if c.From != p.Group.Log.End() || p.hooks.HasPrePromote() {
-		c = p.listArchive(ctx, p.Group.Log.End())
+	if c.From != p.log.End() || p.hooks.HasPrePromote() {
+		c = p.listArchive(ctx, p.log.End())
 		p.noteOmissions(c)
 	}
-	if c.End == c.From || p.Active() {
+	if c.End == c.From || p.self.Active() {
 		return nil
 	}
 	if p.distrusted {
 		// The frames could hide the evidence that this directory is an older copy (R11).
-		if err := p.SetDataVoter(false); err != nil {
+		if err := p.self.SetDataVoter(false); err != nil {
 			return err
 		}
 	}
-	epoch := p.Fence.Epoch()
-	batches := wal.Batches{MaxBytes: archivedBatchBytes, Take: func(frames []*wal.Frame) error { return p.appendAsStandby(frames, epoch) }}
+	epoch := p.fence.Epoch()
+	batches := wal.Batches{
+		MaxBytes: archivedBatchBytes,
+		Take:     func(frames []*wal.Frame) error { return p.standby.appendFrames(frames, epoch) },
+	}
 	err = c.Walk(ctx, func(f *wal.Frame) error {
 		if f.Epoch > epoch {
-			if err := p.observeEpochStart(f); err != nil {
+			if err := p.standby.observeEpochStart(f); err != nil {
 				return err
 			}
 			epoch = f.Epoch
@@ -218,34 +224,6 @@ func (p *promotion) appendArchived(ctx context.Context) error {
 			err = failed
 		}
 	}
-	p.StreamEnded(err) // it may be a disk error
+	p.standby.StreamEnded(err) // it may be a disk error
 	return err
-}
-
-// appendAsStandby appends frames unless a promotion of any node has begun since epoch, because that
-// relies on the end of this log (R3, R5).
-func (g *Group) appendAsStandby(frames []*wal.Frame, epoch wal.Epoch) error {
-	g.Follower.appending.Lock()
-	defer g.Follower.appending.Unlock()
-	if g.Role() != failover.RoleStandby || g.Fence.Epoch() != epoch {
-		return errors.New("another promotion began while the archive was read: see replctl status")
-	}
-	_, err := g.Log.AppendFrames(frames)
-	return err
-}
-
-// observeEpochStart persists the epoch that f begins, so that the log is never ahead of the epoch
-// file and the next epoch is above it (R2).
-func (g *Group) observeEpochStart(f *wal.Frame) error {
-	var start wal.EpochStart
-	err := f.Each(func(r wal.Record) error {
-		if r.Kind != wal.KindEpochStart {
-			return nil
-		}
-		return json.Unmarshal(r.Payload, &start)
-	})
-	if err != nil || start.Epoch != f.Epoch {
-		return errors.Join(fmt.Errorf("the archived frame at LSN %d does not begin its epoch %d", f.First, f.Epoch), err)
-	}
-	return g.Fence.Observe(start.Epoch, start.Holder, start.Sync)
 }

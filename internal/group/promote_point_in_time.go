@@ -26,8 +26,9 @@ func (p *promotion) holdForTarget() error {
 		return nil
 	case n > 1:
 		return admin.UsageErrorf("specify exactly one recovery target: --to-lsn, --to-time or --before")
-	case p.Active():
-		return admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a lagged standby or restore a backup", p.o.Name)
+	case p.self.Active():
+		return admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a "+
+			"lagged standby or restore a backup", p.o.Name)
 	}
 	if req.Before != "" {
 		if _, err := predicate.Parse(req.Before); err != nil {
@@ -41,10 +42,10 @@ func (p *promotion) holdForTarget() error {
 	if req.Plan {
 		return nil
 	}
-	if err := p.Group.Hold.Begin("promotion to a moment"); err != nil {
+	if err := p.hold.Begin("promotion to a moment"); err != nil {
 		return err
 	}
-	held := fmt.Sprintf("%s is held at LSN %d", p.o.Name, p.State.Applied().LSN)
+	held := fmt.Sprintf("%s is held at LSN %d", p.o.Name, p.state.Applied().LSN)
 	p.changes = append(p.changes, held)
 	p.report(held)
 	return nil
@@ -56,11 +57,11 @@ func (p *promotion) findTarget(ctx context.Context) error {
 	if !p.req.IsPointInTime() {
 		return nil
 	}
-	m, err := p.Group.History.FindRecoveryTarget(ctx, p.req)
+	m, err := p.history.FindRecoveryTarget(ctx, p.req)
 	if err != nil && !m.MayFollow {
 		return err
 	}
-	c := p.listArchive(ctx, p.Group.Log.End())
+	c := p.listArchive(ctx, p.log.End())
 	p.noteOmissions(c)
 	if m.MayFollow {
 		later, found, readErr := history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
@@ -75,7 +76,7 @@ func (p *promotion) findTarget(ctx context.Context) error {
 			m.RecoveryTarget, m.Cut = later, failover.Cut{At: c.From, LSN: c.From.LSN, Why: m.Why}
 			err = nil
 		} else if found && err != nil { // the first archived record is the mistake
-			m, err = p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: later.LSN, CutWhy: m.Why})
+			m, err = p.history.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: later.LSN, CutWhy: m.Why})
 		}
 	}
 	if err == nil && p.req.ToTime != nil && m.LSN == m.Applied.LSN {
@@ -84,10 +85,10 @@ func (p *promotion) findTarget(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.Held, m.Quarantined = p.IsOnHold(), max(m.Quarantined, uint64(c.End.LSN-min(m.LSN, c.End.LSN)))
+	m.Held, m.Quarantined = p.self.IsOnHold(), max(m.Quarantined, uint64(c.End.LSN-min(m.LSN, c.End.LSN)))
 	p.target, p.opts.Cut, p.archived = &m.RecoveryTarget, &m.Cut, &c
 	// A standby that lags behind the archive knows of the epoch all the same.
-	if newest := c.Newest(); newest.Epoch > max(c.End.Epoch, p.Fence.Epoch()) && !p.shipping {
+	if newest := c.Newest(); newest.Epoch > max(c.End.Epoch, p.fence.Epoch()) && !p.shipping {
 		p.noteUnknownWrites(newest)
 	}
 	return nil
@@ -118,78 +119,42 @@ func (p *promotion) checkAppliedBy(applied wal.LSN, t time.Time) error {
 		return nil
 	}
 	const remedy = "use a node that is further behind, or restore a backup"
-	written, err := p.Group.Log.TimeOf(applied)
+	written, err := p.log.TimeOf(applied)
 	switch {
 	case err != nil:
-		return admin.UsageErrorf("%s cannot tell whether its state at LSN %d is older than the target time (%v); use --to-lsn %[2]d if it is, or else %[4]s", p.o.Name, applied, err, remedy)
+		return admin.UsageErrorf("%s cannot tell whether its state at LSN %d is older than the target time (%v); "+
+			"use --to-lsn %[2]d if it is, or else %[4]s", p.o.Name, applied, err, remedy)
 	case written.After(t):
-		return admin.UsageErrorf("%s has already applied records up to %s, which is after the target time; %s", p.o.Name, written.UTC().Format(time.RFC3339Nano), remedy)
+		return admin.UsageErrorf("%s has already applied records up to %s, which is after the target time; %s", p.o.Name,
+			written.UTC().Format(time.RFC3339Nano), remedy)
 	}
 	return nil
 }
 
 // moveCutToTarget sets the cut after the archived frames up to the target have been appended.
 func (p *promotion) moveCutToTarget(ctx context.Context) error {
-	m, err := p.Group.History.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: p.target.LSN, CutWhy: p.target.Why})
+	m, err := p.history.FindRecoveryTarget(ctx, admin.PromoteRequest{ToLSN: p.target.LSN, CutWhy: p.target.Why})
 	if err != nil {
 		return err
 	}
-	if !p.Store.OnLocalLog(p.target.At) {
+	if !p.store.OnLocalLog(p.target.At) {
 		return fmt.Errorf("the log no longer has the recovery target %s: repeat the command", p.target.At)
 	}
-	m.Held = p.IsOnHold()
+	m.Held = p.self.IsOnHold()
 	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
 	return nil
 }
 
 // finishRollback ends the hold after a point-in-time promotion.
 func (p *promotion) finishRollback(r *admin.PromoteResult) error {
-	if err := p.Group.Hold.Release(); err != nil {
+	if err := p.hold.Release(); err != nil {
 		return err
 	}
 	p.changes = append(p.changes, "the hold is released")
 	r.Replay = uint64(p.target.LSN - min(p.target.Applied.LSN, p.target.LSN))
 	if len(p.o.Peers) > 0 {
-		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are acknowledged without a synchronous standby")
+		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are " +
+			"acknowledged without a synchronous standby")
 	}
 	return nil
-}
-
-// truncateAtTarget quarantines the records after start.Previous (R9) and truncates the log there.
-// It returns the records up to CutAt, which the caller must write again. A crash before the
-// epoch-start record only leaves a shorter log: the next promotion continues from a longer one, as
-// if nothing had been truncated.
-func (g *Group) truncateAtTarget(start wal.EpochStart) ([]wal.Record, error) {
-	carried, err := recordsToRewrite(g.Log, start)
-	if err != nil {
-		return nil, err
-	}
-	d, err := g.Store.TruncateAt(start.Previous, wal.SaveOptions{Reason: fmt.Sprintf("cut %s by the promotion of %s to epoch %d: %s", start.Cut, g.o.Name, start.Epoch, start.Reason)})
-	if err != nil {
-		return nil, fmt.Errorf("truncate the history at %s: %w", start.Previous, err)
-	}
-	g.logger.Warn("history truncated at the operator's request", "at", start.CutAt, "cut", start.Cut, "epoch", start.Epoch, "saved", d.Path, "records", d.Records, "carried", len(carried))
-	return carried, nil
-}
-
-// recordsToRewrite returns copies of the records between start.Previous and CutAt. They are kept,
-// but share a frame with records that are removed.
-func recordsToRewrite(log *wal.Log, start wal.EpochStart) (out []wal.Record, err error) {
-	if start.CutAt == start.Previous.LSN {
-		return nil, nil
-	}
-	f, err := log.FrameAt(start.CutAt)
-	if err != nil {
-		return nil, err
-	}
-	if f.First != start.Previous.LSN+1 || f.Prev != start.Previous.Hash {
-		return nil, fmt.Errorf("%w: LSN %d is not in the frame after %s", wal.ErrDiverged, start.CutAt, start.Previous)
-	}
-	err = f.Each(func(r wal.Record) error {
-		if r.LSN <= start.CutAt && r.Kind.Effects() {
-			out = append(out, wal.Record{Kind: r.Kind, Payload: append([]byte(nil), r.Payload...)})
-		}
-		return nil
-	})
-	return out, err
 }

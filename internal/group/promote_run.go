@@ -12,7 +12,7 @@ import (
 )
 
 // takeOver has the role state machine promote this node.
-func (a API) takeOver(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
+func (pr *promoter) takeOver(ctx context.Context, opts failover.PromoteOptions, emit func(admin.Event)) (admin.PromoteResult, error) {
 	began := time.Now()
 	lines := make(chan string, 16)
 	drained := make(chan struct{})
@@ -22,11 +22,12 @@ func (a API) takeOver(ctx context.Context, opts failover.PromoteOptions, emit fu
 			emit(admin.Event{Message: line})
 		}
 	}()
-	previous, applied := a.Fence.Epoch(), a.State.Applied().LSN
-	if end := a.Group.Log.Durable().LSN; end > applied {
-		lines <- fmt.Sprintf("replaying %d records from the local log will take about %.1f s", end-applied, a.Store.ReplayTime(applied, end).Seconds())
+	previous, applied := pr.fence.Epoch(), pr.state.Applied().LSN
+	if end := pr.log.Durable().LSN; end > applied {
+		lines <- fmt.Sprintf("replaying %d records from the local log will take about %.1f s", end-applied,
+			pr.store.ReplayTime(applied, end).Seconds())
 	}
-	res, err := tryPromote(ctx, a.Runner, opts, func(line string) {
+	res, err := tryPromote(ctx, pr.runner, opts, func(line string) {
 		select {
 		case lines <- line:
 		default: // a slow progress reader must not delay the promotion
@@ -38,15 +39,15 @@ func (a API) takeOver(ctx context.Context, opts failover.PromoteOptions, emit fu
 	if errors.As(err, &refused) {
 		res.Plan = refused.Plan
 	}
-	r := a.promoteResult(res.Plan)
+	r := pr.promoteResult(res.Plan)
 	r.Already, r.Previous, r.Millis = res.Already, previous, float64(time.Since(began).Microseconds())/1000
-	if refused != nil && a.Fence.Epoch() > previous {
-		r.Changes = []string{fmt.Sprintf("epoch %d was granted, so the nodes that accepted it follow no earlier active", a.Fence.Epoch())}
+	if refused != nil && pr.fence.Epoch() > previous {
+		r.Changes = []string{fmt.Sprintf("epoch %d was granted, so the nodes that accepted it follow no earlier active", pr.fence.Epoch())}
 	}
 	r.Replay = uint64(max(res.Plan.Target.LSN, applied) - applied)
 	if err == nil {
 		r.Epoch, r.Allowed = res.Epoch, true
-		r.ReplaySec = time.Duration(a.replayDuration.Load()).Seconds()
+		r.ReplaySec = time.Duration(pr.host.replayDuration.Load()).Seconds()
 	}
 	return r, err
 }
@@ -62,7 +63,9 @@ const (
 // another node was promoted concurrently (docs/faults.md, H7) or a node failed after the survey;
 // the next survey sees the new situation. It also retries while an automatic promotion of this node
 // is running, because that one may be refused where this one is allowed.
-func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.PromoteOptions, progress func(string)) (failover.Result, error) {
+func tryPromote(
+	ctx context.Context, runner *failover.Runner, opts failover.PromoteOptions, progress func(string),
+) (failover.Result, error) {
 	began := time.Now()
 	for attempt := 1; ; attempt++ {
 		res, err := runner.Promote(ctx, opts, progress)
@@ -81,4 +84,45 @@ func tryPromote(ctx context.Context, runner *failover.Runner, opts failover.Prom
 			return res, err
 		}
 	}
+}
+
+// promoteResult converts a promotion plan to its admin API form.
+func (pr *promoter) promoteResult(p failover.Plan) admin.PromoteResult {
+	st := pr.fence.State()
+	r := admin.PromoteResult{
+		Node: pr.o.Name, Allowed: p.Allowed, Epoch: p.Epoch, Previous: st.Epoch(), From: p.Target, Source: p.Source, Sync: p.Next,
+		LostFrom: p.Loss.From, LostTo: p.Loss.To, Have: p.Have, Missing: p.Missing, Reasons: p.Reasons,
+	}
+	if p.Loss != (failover.Loss{}) {
+		r.LossSummary = p.Loss.String()
+	} else if disputed := pr.lineage.disputedBy(p); len(disputed) > 0 {
+		r.LossSummary = fmt.Sprintf("committed records that only %v still have; see replctl status", disputed)
+	}
+	if at := pr.state.Applied().LSN; p.Target.LSN > at {
+		r.Replay = uint64(p.Target.LSN - at)
+		r.ReplaySec = pr.store.ReplayTime(at, p.Target.LSN).Seconds()
+	}
+	return r
+}
+
+// ConfirmActive runs before a command reports that this node is already the active. It returns an
+// error if neither the lease nor the shared token store confirms the node's role.
+func (pr *promoter) ConfirmActive(ctx context.Context) error {
+	if !pr.self.Active() || !pr.token.Shared() {
+		return nil
+	}
+	if pr.policy.leaseNeedsMajority() && pr.voter.RenewLease(pr.lease) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tokenReadTimeout)
+	defer cancel()
+	token, err := pr.token.Load(ctx)
+	if err == nil && token.Epoch > pr.fence.Epoch() {
+		err = fmt.Errorf("the token has gone to %s in epoch %d", token.Holder, token.Epoch)
+	}
+	if err == nil {
+		return nil
+	}
+	return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf(
+		"node %s cannot confirm that it is still the active: %v; see replctl status", pr.o.Name, err)}
 }

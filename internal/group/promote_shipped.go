@@ -15,24 +15,26 @@ import (
 // are missing, and this node cannot fence that cluster.
 func (p *promotion) planShipped() (admin.PromoteResult, error) {
 	of, url := p.ship.Source()
-	end := p.Group.Log.End()
+	end := p.log.End()
 	unfenced := fmt.Sprintf("%s may still be running and cannot be fenced from here: stop its nodes, or its clients, first", of)
 	r := admin.PromoteResult{
-		Node: p.o.Name, Allowed: true, Epoch: end.Epoch + 1, Previous: p.Fence.Epoch(), From: end, Source: secret.RedactURL(url),
+		Node: p.o.Name, Allowed: true, Epoch: end.Epoch + 1, Previous: p.fence.Epoch(), From: end, Source: secret.RedactURL(url),
 		LossSummary: p.shippedLoss(end.LSN), Reasons: []string{unfenced},
 	}
 	if p.target != nil {
 		r.From, r.LossSummary = p.target.At, p.shippedLoss(p.target.LSN)
 	}
 	switch {
-	case p.Store.Blank() || p.State.MissingReason() != "":
+	case p.store.Blank() || p.state.MissingReason() != "":
 		return refuse(r, p.o.Name+" has no state from the archive yet")
-	case p.IsOnHold() && p.target == nil:
+	case p.self.IsOnHold() && p.target == nil:
 		return refuse(r, p.o.Name+" is held: release it, or promote it to a point in time")
 	case !p.req.AllowDataLoss && !p.req.Plan:
-		return refuse(r, fmt.Sprintf("%s is a log-shipping standby: %s; then repeat the command with --allow-data-loss", p.o.Name, unfenced))
+		return refuse(r, fmt.Sprintf("%s is a log-shipping standby: %s; then repeat the command with --allow-data-loss",
+			p.o.Name, unfenced))
 	case !p.req.AllowDataLoss:
-		p.notes = append(p.notes, "the promotion needs --allow-data-loss, because "+of+" may have acknowledged writes that are not archived")
+		p.notes = append(p.notes, "the promotion needs --allow-data-loss, because "+of+
+			" may have acknowledged writes that are not archived")
 	}
 	p.notes = append(p.notes, unfenced)
 	return r, nil
@@ -42,7 +44,7 @@ func (p *promotion) planShipped() (admin.PromoteResult, error) {
 func (p *promotion) shippedLoss(last wal.LSN) string {
 	of, _ := p.ship.Source()
 	loss := fmt.Sprintf("any writes that %s acknowledged after LSN %d", of, last)
-	if t, err := p.Group.Log.TimeOf(last); err == nil && !t.IsZero() {
+	if t, err := p.log.TimeOf(last); err == nil && !t.IsZero() {
 		loss += fmt.Sprintf(" (written %s, %s ago)", t.UTC().Format(time.RFC3339), time.Since(t).Round(time.Second))
 	}
 	return loss
@@ -58,16 +60,5 @@ func (p *promotion) catchUpShipping(ctx context.Context) error {
 // endShipping stops log shipping for good.
 func (p *promotion) endShipping(ctx context.Context) error {
 	p.changes = append(p.changes, "log shipping has stopped")
-	return p.ship.StopForPromotion(ctx, p.Group.Log.End().Epoch)
-}
-
-// followArchive replays the archive until ctx is done or the node is promoted. A node that has been
-// promoted serves as a single node.
-func (g *Group) followArchive(ctx context.Context) error {
-	if !g.ship.Shipping() {
-		return g.serveAlone(ctx)
-	}
-	g.ship.Run(ctx)
-	<-ctx.Done() // the promotion in progress does the rest
-	return nil
+	return p.ship.StopForPromotion(ctx, p.log.End().Epoch)
 }

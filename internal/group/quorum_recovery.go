@@ -18,20 +18,20 @@ import (
 // reinitialized with only the node being promoted. See docs/operating/emergency.md.
 
 // recoveryToken returns the token record with which the Raft log would be reinitialized.
-func (a API) recoveryToken(opts failover.PromoteOptions) failover.Record {
-	return failover.Anew(a.o.Name, a.dataNodes(), a.Fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
+func (pr *promoter) recoveryToken(opts failover.PromoteOptions) failover.Record {
+	return failover.Anew(pr.o.Name, pr.policy.dataNodes(), pr.fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
 }
 
 // planQuorumRecovery plans a promotion that reinitializes the Raft log.
 func (p *promotion) planQuorumRecovery(ctx context.Context) (failover.Plan, admin.PromoteResult, error) {
-	next := p.nextEpochSyncSet()
+	next := p.policy.nextEpochSyncSet()
 	if p.opts.K != nil {
 		next.K = *p.opts.K
 	}
 	token := p.recoveryToken(p.opts)
 	token.Rev = 1
 	decided := failover.Decide(failover.DecisionInput{
-		Candidate: p.o.Name, Nodes: p.dataNodes(), Answers: host(p.API).Survey(ctx), Token: token, Shared: true, Next: next,
+		Candidate: p.o.Name, Nodes: p.policy.dataNodes(), Answers: p.survey.askAll(ctx), Token: token, Shared: true, Next: next,
 		AllowDataLoss: true, Bootstrap: p.opts.Bootstrap, Cut: p.opts.Cut,
 	})
 	r := p.promoteResult(decided)
@@ -79,22 +79,23 @@ func (p *promotion) reinitializeToken(ctx context.Context) error {
 		}
 	}
 	p.report(p.lost.String())
-	p.report(fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s", p.o.Name, strings.Join(p.lost.missing, ", ")))
-	if err := p.Raft.BeginAnew(ctx, p.recoveryToken(p.opts)); err != nil {
+	p.report(fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s",
+		p.o.Name, strings.Join(p.lost.missing, ", ")))
+	if err := p.raft.BeginAnew(ctx, p.recoveryToken(p.opts)); err != nil {
 		return fmt.Errorf("reinitialize the token store: %w", err)
 	}
 	p.changes = append(p.changes, "the token store was reinitialized")
 	// This node may be active in an epoch from the old token store, or may be waiting for that
 	// store to reply.
-	return p.Runner.Demote(ctx, "the token store was reinitialized")
+	return p.runner.Demote(ctx, "the token store was reinitialized")
 }
 
 // tokenLogProblem returns the result of [newVotersProblem] for the present status of all nodes.
-func (a API) tokenLogProblem(ctx context.Context) string {
-	if a.Raft == nil {
+func (pr *promoter) tokenLogProblem(ctx context.Context) string {
+	if pr.raft == nil {
 		return ""
 	}
-	return newVotersProblem(GatherStatus(ctx, a.o, a.NodeStatus(), a.Peers, false))
+	return newVotersProblem(pr.status.Cluster.Status(ctx, pr.status.NodeStatus(), false))
 }
 
 // newVotersProblem explains a Raft log that lacks a majority although enough voters run, because
@@ -120,9 +121,35 @@ func newVotersProblem(c admin.ClusterStatus) string {
 
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be
 // supporting an active.
-func (a API) voterAlive(ctx context.Context, voter string) bool {
+func (pr *promoter) voterAlive(ctx context.Context, voter string) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.SurveyTimeout)
 	defer cancel()
 	var s peers.NodeState
-	return a.Peers.Call(ctx, voter, peers.PathState, a.Gossip.epochState(), &s) == nil || !a.Voter.Suspected(voter)
+	return pr.peers.Call(ctx, voter, peers.PathState, pr.gossip.epochState(), &s) == nil || !pr.voter.Suspected(voter)
+}
+
+// planPause refuses the allowed plan r if it needs a pause to which the operator has not consented.
+func (p *promotion) planPause(r admin.PromoteResult) (admin.PromoteResult, error) {
+	if p.noLease == nil {
+		return r, nil
+	}
+	if !p.req.AllowDataLoss && !p.req.Bootstrap {
+		return p.refuseWithoutQuorum(r, p.noLease)
+	}
+	p.notes = append(p.notes, fmt.Sprintf("automatic failover pauses until a majority of the voters is back; never "+
+		"run %s where they cannot reach %s",
+		strings.Join(p.noLease.missing, ", "), p.o.Name))
+	return r, nil
+}
+
+// pauseFailover lets this node serve without a majority, if the plan needs that.
+func (p *promotion) pauseFailover() error {
+	if p.noLease == nil || p.req.Plan || p.maintenance.Get().On {
+		return nil
+	}
+	if err := p.maintenance.SetByOperator(true, quorumPauseReason); err != nil {
+		return err
+	}
+	p.changes = append(p.changes, "automatic failover was paused")
+	return nil
 }

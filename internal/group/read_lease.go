@@ -92,15 +92,8 @@ func (l *leasePolicy) awaitLease(limit time.Duration) bool {
 // is for callers that treat a lapse as a fault, and must not be used to serve clients.
 func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LeaseLapseExpected() }
 
-// RenewLease makes a quiesced active renew its lease, or find out that it cannot. Call it before
-// reporting this node as the active.
-func (g *Group) RenewLease() {
-	if g.Active() {
-		g.Voter.RenewLease(g.Lease)
-	}
-}
-
 // errNoLease returns the error for a read on an active that may have been deposed.
 func (l *leasePolicy) errNoLease() error {
-	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
+	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few "+
+		"voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
 }

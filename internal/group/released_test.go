@@ -35,7 +35,7 @@ func TestReleased(t *testing.T) {
 			})
 			want := func(when string, released bool) {
 				t.Helper()
-				if got := NewBackend(g).TryConfirmActive(); got != released {
+				if got := g.backend.TryConfirmActive(); got != released {
 					t.Errorf("%s: released is %t", when, got)
 				}
 			}

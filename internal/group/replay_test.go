@@ -27,7 +27,7 @@ func TestReplayProgress(t *testing.T) {
 	g.Commit.AdvanceFromActive(end)
 	said := make(chan string, 100)
 	done := make(chan error, 1)
-	go func() { done <- host{g}.Replay(t.Context(), func(line string) { said <- line }) }()
+	go func() { done <- g.host.Replay(t.Context(), func(line string) { said <- line }) }()
 	for at := end - 2; at <= end; at++ {
 		eventually(t, func() error { // the replay lifts the delay first
 			check(t, g.Store.ApplyTo(at))
@@ -47,7 +47,7 @@ func TestReplayProgress(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	g.Commit.AdvanceFromActive(end + 1)
-	if err := (host{g}).Replay(ctx, func(string) {}); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("replayed to lsn %d of %d", end, end+1)) {
+	if err := g.host.Replay(ctx, func(string) {}); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("replayed to lsn %d of %d", end, end+1)) {
 		t.Fatalf("a replay that was broken off: %v", err)
 	}
 }

@@ -2,14 +2,10 @@ package group
 
 import (
 	"context"
-	"fmt"
-	"time"
 
-	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/settings"
 )
 
 // Task is a long-running goroutine of a node or a group.
@@ -19,15 +15,14 @@ type Task struct {
 	End  func() error // called after Run is canceled; may be nil
 }
 
-// Tasks returns the group's goroutines in start order. They stop in reverse order. The role tasks
-// start before any peer session does.
-func (g *Group) Tasks() (role, services []Task) {
+// listTasks returns the result of [Group.Tasks].
+func (g *builder) listTasks() (role, services []Task) {
 	disk := g.newDiskWatcher()
 	role = []Task{
 		{Name: "digests", Run: g.digests.Run},
 		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.activity) }},
 		{Name: "applier", Run: g.Store.RunApplier},
-		{Name: "role runner", Run: g.Runner.Run, End: g.stopWriter},
+		{Name: "role runner", Run: g.Runner.Run, End: g.writer.stop},
 	}
 	services = []Task{
 		{Name: "token store", Run: g.runTokenStore},
@@ -54,9 +49,9 @@ func (g *Group) Tasks() (role, services []Task) {
 	}
 	switch {
 	case g.ship != nil:
-		services = append(services, Task{Name: "log shipping", Run: g.followArchive})
+		services = append(services, Task{Name: "log shipping", Run: g.single.followArchive})
 	case len(g.o.OtherNodes()) == 0 && !g.o.autoFailover():
-		services = append(services, Task{Name: "serving alone", Run: g.serveAlone})
+		services = append(services, Task{Name: "serving alone", Run: g.single.serveAlone})
 	}
 	if g.o.Resource != nil {
 		services = append(services, Task{Name: "resource", Run: g.Gate.resource.run})
@@ -64,7 +59,9 @@ func (g *Group) Tasks() (role, services []Task) {
 	if len(g.o.Peers) == 0 {
 		return role, services
 	}
-	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus { return g.ClusterStatus(ctx, false) }, g.Voter.Suspects, g.o.activity)
+	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus {
+		return g.status.ClusterStatus(ctx, false)
+	}, g.Voter.Suspects, g.o.activity)
 	return role, append(services, []Task{
 		{Name: "chain heads", Run: g.verifier.WatchPeerLogHashes},
 		{Name: "self-verification", Run: g.verifier.Run},
@@ -74,7 +71,7 @@ func (g *Group) Tasks() (role, services []Task) {
 		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
 		{Name: "peer positions", Run: g.PeerPositions.Run},
-		{Name: "peer identities", Run: g.watchPeerIdentities},
+		{Name: "peer identities", Run: g.monitor.watchPeerIdentities},
 		{Name: "promotion blockers", Run: g.blockers.run},
 		{Name: "failure detector", Run: g.Voter.Run},
 		{Name: "heartbeats", Run: g.Voter.RunHeartbeats},
@@ -83,66 +80,11 @@ func (g *Group) Tasks() (role, services []Task) {
 	}...)
 }
 
-// PeerConnected notifies the group that a session with a peer was established.
-func (g *Group) PeerConnected() {
-	g.Roles.Refresh()
-	g.Gossip.onPeerConnected()
-}
-
-// ObserveReplyLatency records the duration of a write's reply phase. It implements
-// server.Options.OnReply.
-func (g *Group) ObserveReplyLatency(d time.Duration) { g.phases.ObserveReply(d) }
-
-// MarkStopping marks this node as shutting down. It will not accept writes again.
-func (g *Group) MarkStopping() { g.stopping.Store(true) }
-
-// SetWriteRefusal sets the error that writes receive while this node is not the active.
-func (g *Group) SetWriteRefusal(why error) { g.Seq.SetRefusalError(why) }
-
-// CloseIdlePeerConns closes the idle connections used for calls to other nodes.
-func (g *Group) CloseIdlePeerConns() {
-	g.Peers.Close()
-	g.witnesses.Close()
-}
-
-// StartAsStandby starts this node as a standby of the holder named in its epoch file. A node
-// without peers has no node to follow; see serveAlone.
-func (g *Group) StartAsStandby() {
-	if len(g.o.Peers) > 0 {
-		g.Follower.follow(g.Holder())
-	}
-}
-
 // runTokenStore runs this node's member of the token's Raft log, if there is one.
-func (g *Group) runTokenStore(ctx context.Context) error {
+func (g *builder) runTokenStore(ctx context.Context) error {
 	if g.Raft == nil {
 		<-ctx.Done()
 		return nil
 	}
 	return g.Raft.Run(ctx)
-}
-
-// SetHooks replaces the configured hooks.
-func (g *Group) SetHooks(o settings.Hooks) { g.hooks.SetOptions(o) }
-
-// SetServer sets the Redis server that is notified of changes.
-func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }
-
-// watchPeerIdentities monitors handshakes that fail because of a node's identity. A standby that is
-// refused as a clone cannot know what the other process acknowledged in its name, so it ceases to
-// be a data voter until it has followed an active again (R11).
-func (g *Group) watchPeerIdentities(ctx context.Context) error {
-	return g.Members.WatchIdentities(ctx, g.Peers.Mesh, g.Alarms, g.o.activity, func() {
-		if g.Runner.Role() != failover.RoleStandby || !g.Fence.Voter() || g.Receiver.Status().Running {
-			return
-		}
-		if err := g.SetDataVoter(false); err != nil {
-			g.node.Fail(fmt.Errorf("epoch file: %w", err))
-		}
-	}, func() {
-		g.settingsWriter.updateFormerVotersAlarm()
-		g.resumeWithMajority()
-		g.membership.RefreshIntent()
-		g.updateSeedingAlarms()
-	})
 }

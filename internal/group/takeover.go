@@ -23,37 +23,9 @@ type SurveyResponse struct {
 	Stand *failover.FailoverStatus `json:"stand,omitempty"`
 }
 
-// takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
-func (g *Group) takeoverStatus() failover.FailoverStatus {
-	s := failover.FailoverStatus{
-		Automatic: g.o.Failover.Mode == settings.FailoverAutomatic, Paused: g.Maintenance.Get().On, Lagged: g.o.Mode == settings.ModeLagged, Next: g.nextEpochSyncSet(), Shrink: g.mayStartWithSmallerSyncSet(),
-		Unfit: admin.ValueOrZero(g.blockers.hookProblem.Load()), Unwritten: admin.ValueOrZero(g.blockers.tokenProblem.Load()), Full: g.Seq.DiskFull(), Voteless: NonVotingReason(TokenStatus(g.Raft)),
-		Service: g.o.Service(),
-	}
-	s.Nodes, s.Witnesses = g.o.NodesByRole()
-	if g.o.Failover.AllowsLoss() && g.RemoteEpochHolder() != "" {
-		if loss, ok := g.autoPromoter.checkMaxLoss(failover.Plan{Target: g.Log.Durable()}); ok {
-			s.Consents = loss
-		}
-	}
-	return s
-}
-
 // NodesByRole lists the data nodes and the witnesses in this node's view, itself included.
 func (o *Options) NodesByRole() (data, witnesses []string) {
 	return append(o.OtherNodes(), o.Own).Roles()
-}
-
-// lacksActiveService reports whether this node lacks part of the last active's service.
-func (g *Group) lacksActiveService() bool {
-	return len(g.o.Service().Lacks(g.autoPromoter.activeService.Load())) > 0
-}
-
-// isFallbackStandby reports whether a standby is lagged or drained, or lacks part of this node's
-// service.
-func (g *Group) isFallbackStandby(standby string) bool {
-	b, _ := g.Voter.LastHeartbeat(standby)
-	return b.Lagged || g.Members.Get().IsDrained(b) || len(b.Service.Lacks(g.o.Service())) > 0
 }
 
 // failoverProblems returns the problems that SENTINEL CKQUORUM reports for a forecast, or "" if
@@ -76,9 +48,18 @@ func NonVotingReason(t *admin.TokenVoter) string {
 
 // GatherTakeoverInput collects the input of a failover forecast (R18): the token, and a promotion
 // survey that includes the witnesses. answer returns this node's own response.
-func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client, token failover.Store, m *election.Members, without string) failover.TakeoverInput {
+func GatherTakeoverInput(
+	ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client,
+	token failover.Store, m *election.Members, without string,
+) failover.TakeoverInput {
 	own := answer()
-	p := failover.TakeoverInput{Without: without, Members: m.Get(), Shared: token.Shared(), Voted: o.Raft != nil && o.Token == nil, Stands: map[string]failover.FailoverStatus{own.Node: *own.Stand}}
+	p := failover.TakeoverInput{
+		Without: without,
+		Members: m.Get(),
+		Shared:  token.Shared(),
+		Voted:   o.Raft != nil && o.Token == nil,
+		Stands:  map[string]failover.FailoverStatus{own.Node: *own.Stand},
+	}
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}
@@ -104,32 +85,30 @@ func GatherTakeoverInput(ctx context.Context, o *Options, answer func() SurveyRe
 		read <- err
 	}()
 	var mu sync.Mutex
-	p.Answers = all.WithPeers(o.PeerNames()).Survey(round, false, peers.SurveyOptions{}, func(ctx context.Context, peer string) (failover.Answer, error) {
-		var a SurveyResponse
-		err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
-		if a.Stand == nil { // not reported: assume that all nodes have the same configuration
-			a.Stand = &failover.FailoverStatus{Automatic: o.Failover.Mode == settings.FailoverAutomatic, Shrink: o.usesShrinkPolicy("") && token.Shared(),
-				Next: wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K}}
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			p.Stands[peer] = *a.Stand
-		}
-		return a.Answer, err
-	})
+	p.Answers = all.WithPeers(o.PeerNames()).Survey(round, false, peers.SurveyOptions{},
+		func(ctx context.Context, peer string) (failover.Answer, error) {
+			var a SurveyResponse
+			err := all.Call(ctx, peer, peers.PathSurvey, nil, &a)
+			if a.Stand == nil { // not reported: assume that all nodes have the same configuration
+				a.Stand = &failover.FailoverStatus{
+					Automatic: o.Failover.Mode == settings.FailoverAutomatic,
+					Shrink:    o.usesShrinkPolicy("") && token.Shared(),
+					Next:      wal.SyncSet{Members: o.Sync.Members, K: o.Sync.K},
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				p.Stands[peer] = *a.Stand
+			}
+			return a.Answer, err
+		})
 	own.Reachable = true
 	p.Answers = refreshStaleAnswers(ctx, all, append(p.Answers, own.Answer), own.Node, func() failover.Answer { return answer().Answer })
 	if err := <-read; err != nil {
 		p.Unread = err.Error()
 	}
 	return p
-}
-
-// surveyResponse returns this node's response to a survey.
-func (g *Group) surveyResponse() SurveyResponse {
-	s := g.takeoverStatus()
-	return SurveyResponse{g.SurveyAnswer(), &s}
 }
 
 // AddTakeoverForecast adds to a status which nodes would take over from the active and which can be
@@ -158,19 +137,4 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 // noSuccessorMessage returns the message that explains why no node would take over from active.
 func noSuccessorMessage(active string, o failover.TakeoverForecast) string {
 	return fmt.Sprintf("if %s failed now, no node would take over: %s", active, strings.Join(o.Why, "; "))
-}
-
-// takeoverInput collects the input of a failover forecast, assuming that the node named by without
-// has failed.
-func (g *Group) takeoverInput(ctx context.Context, without string) failover.TakeoverInput {
-	return GatherTakeoverInput(ctx, g.o, g.surveyResponse, g.Peers, g.Token, g.Members, without)
-}
-
-// FailoverBlocker returns why no node would take over from holder automatically, or "" if one would
-// (R18).
-func (g *Group) FailoverBlocker(ctx context.Context, holder string) string {
-	if o := failover.TakeOver(g.takeoverInput(ctx, holder)); o.Stuck() {
-		return noSuccessorMessage(holder, o)
-	}
-	return ""
 }

@@ -10,7 +10,6 @@ import (
 	"repld/failover/raftstore"
 	"repld/internal/base/durable"
 	"repld/internal/group/peers"
-	"repld/internal/operate/admin"
 	"repld/replicate"
 )
 
@@ -21,7 +20,9 @@ type RaftOptions struct {
 
 // OpenRaft opens this node's member of the token's Raft log and connects it to the mesh. gone is
 // not called until the store runs.
-func OpenRaft(o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog.Logger, fatal func(error), gone func(peer string) bool) (*raftstore.Store, error) {
+func OpenRaft(
+	o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog.Logger, fatal func(error), gone func(peer string) bool,
+) (*raftstore.Store, error) {
 	for _, d := range []string{parent, dir} {
 		if err := durable.MakeDir(o.FS, d); err != nil {
 			return nil, err
@@ -70,27 +71,4 @@ func (o *Options) TokenShared() bool {
 		return o.Token.Shared()
 	}
 	return o.Raft != nil
-}
-
-// TokenStatus returns this node's view of the token's Raft log, or nil if s is nil.
-func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
-	if s == nil {
-		return nil
-	}
-	st := s.Status()
-	return &admin.TokenVoter{Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev}
-}
-
-// TokenMetrics emits the metrics of the token's Raft log.
-func TokenMetrics(t *admin.TokenVoter, gauge func(name, help string, v float64)) {
-	if t == nil {
-		return
-	}
-	led := 0.0
-	if t.Leader != "" {
-		led = 1
-	}
-	gauge("token_voters", "voters in the token's Raft log", float64(len(t.Voters)))
-	gauge("token_leader_known", "1 while this node knows the leader of the token's Raft log", led)
-	gauge("token_revision", "revision of the token on this node", float64(t.Rev))
 }

@@ -6,58 +6,76 @@ import (
 	"time"
 
 	"repld/internal/group/conversion"
+	"repld/internal/group/peers"
+	"repld/internal/group/store"
+	"repld/internal/group/writes"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 )
 
-// FinalizeUpgrade serves [admin.FinalizeUpgrade].
-func (a API) FinalizeUpgrade(ctx context.Context, req admin.FinalizeRequest, _ func(admin.Event)) (admin.FinalizeResult, error) {
-	return a.RaiseStateVersion(ctx, kv.LatestVersion, req.Plan)
+// upgrader implements [api.Upgrader]. It raises the state version when [formatGate] allows that.
+type upgrader struct {
+	self      *nodeRole
+	state     *store.State
+	seq       *writes.Sequencer
+	format    *formatGate
+	converter *conversion.Driver
+	peers     *peers.Client
 }
 
-// RaiseStateVersion raises the state to at least the given version. The node must be the active.
-func (g *Group) RaiseStateVersion(ctx context.Context, version int, plan bool) (admin.FinalizeResult, error) {
+// Raise raises the state to at least the given version. The node must be the active.
+func (u *upgrader) Raise(ctx context.Context, version int, plan bool) (admin.FinalizeResult, error) {
 	already := false
-	err := g.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {
+	err := u.seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {
 		if already = t.FormatVersion() >= version; !already {
-			if err := g.format.checkVersion(version); err != nil {
+			if err := u.format.checkVersion(version); err != nil {
 				return finalizeRefused(version, err)
 			}
 		}
 		if plan {
 			return nil
 		}
-		g.format.require(version)
+		u.format.require(version)
 		return t.RaiseFormatTo(version)
 	})
 	if err != nil {
 		return admin.FinalizeResult{}, err
 	}
-	return admin.FinalizeResult{Version: version, Already: already, Plan: plan, Converting: g.converter.Status()}, nil
+	return admin.FinalizeResult{Version: version, Already: already, Plan: plan, Converting: u.converter.Status()}, nil
 }
 
 func finalizeRefused(version int, why error) error {
-	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("nothing was changed, because every data node must be able to read state version %d: %v", version, why)}
+	return &admin.Error{
+		Code:    admin.CodeRefused,
+		Message: fmt.Sprintf("nothing was changed, because every data node must be able to read state version %d: %v", version, why),
+	}
 }
 
-// formatStatus returns the state version and its pending conversions, or nil on a standby.
-func (g *Group) formatStatus() *admin.FormatStatus {
-	if !g.Active() {
+// Status returns the state version and its pending conversions, or nil on a standby.
+func (u *upgrader) Status() *admin.FormatStatus {
+	if !u.self.Active() {
 		return nil
 	}
-	st, err := g.State.Acquire()
+	st, err := u.state.Acquire()
 	if err != nil {
 		return nil
 	}
 	version := st.FormatVersion()
-	g.State.Release()
+	u.state.Release()
 	if version < layout.PositionVersion3 {
-		version = max(version, g.format.initialVersion())
+		version = max(version, u.format.initialVersion())
 	}
-	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Converting: g.converter.Status()}
+	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Converting: u.converter.Status()}
 }
 
-func (g *Group) newConverter() *conversion.Driver {
-	return conversion.New(conversion.Options{Seq: g.Seq, State: g.State, Active: g.Active})
+// CheckOlderActive implements [api.Upgrader].
+func (u *upgrader) CheckOlderActive(active string) error {
+	if u.peers.Mesh.Speaks(active, protocolFor(kv.LatestVersion)) {
+		return nil
+	}
+	if err := u.format.checkVersion(kv.LatestVersion); err != nil {
+		return finalizeRefused(kv.LatestVersion, err)
+	}
+	return nil
 }

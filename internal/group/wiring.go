@@ -1,22 +1,28 @@
 package group
 
 import (
-	"github.com/prometheus/client_golang/prometheus"
+	"slices"
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
+	"repld/internal/group/background"
+	"repld/internal/group/conversion"
 	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
+	"repld/internal/group/election"
+	"repld/internal/group/eviction"
 	"repld/internal/group/expiry"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
+	"repld/replicate"
 	"repld/wal"
 )
 
 // Each function in this file creates one component and passes it only the dependencies that it
 // needs. None of them starts a goroutine.
 
-func (g *Group) newDiskWatcher() *diskspace.Watcher {
+func (g *builder) newDiskWatcher() *diskspace.Watcher {
 	return diskspace.New(diskspace.Options{
 		FS:         g.o.FS,
 		Dir:        g.o.Dir,
@@ -28,13 +34,13 @@ func (g *Group) newDiskWatcher() *diskspace.Watcher {
 		Alarms:     g.Alarms,
 		Logger:     g.logger,
 		ActiveFull: func() bool {
-			active, heard := g.Voter.LastHeartbeat(g.RemoteEpochHolder())
+			active, heard := g.Voter.LastHeartbeat(g.Self.RemoteEpochHolder())
 			return heard && active.Full
 		},
 	})
 }
 
-func (g *Group) newExpirer() *expiry.Expirer {
+func (g *builder) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
 		Seq:           g.Seq,
 		State:         g.State,
@@ -46,10 +52,10 @@ func (g *Group) newExpirer() *expiry.Expirer {
 	})
 }
 
-func (g *Group) newSyncSet() *syncset.Manager {
+func (g *builder) newSyncSet() *syncset.Manager {
 	return syncset.New(syncset.Options{
 		Node:          g.o.Name,
-		Shrinks:       g.mayStartWithSmallerSyncSet,
+		Shrinks:       g.policy.mayStartWithSmallerSyncSet,
 		ShrinkAfter:   g.o.Sync.ShrinkAfter,
 		StepDown:      g.o.Failover.StepDown,
 		Timeout:       g.o.Limits.CommitTimeout,
@@ -61,10 +67,10 @@ func (g *Group) newSyncSet() *syncset.Manager {
 		Lease:         g.Lease,
 		Members:       g.Members,
 		Activity:      g.o.activity,
-		Active:        g.Active,
-		MajorityLease: g.leaseNeedsMajority,
+		Active:        g.Self.Active,
+		MajorityLease: g.policy.leaseNeedsMajority,
 		Suspected:     g.Voter.Suspected,
-		Configured:    g.nextEpochSyncSet,
+		Configured:    g.policy.nextEpochSyncSet,
 		Alarms:        g.Alarms,
 		Events:        g.events,
 		Logger:        g.logger,
@@ -72,7 +78,7 @@ func (g *Group) newSyncSet() *syncset.Manager {
 }
 
 // openSwitchover creates both sides of a switchover and loads any scheduled switchover.
-func (g *Group) openSwitchover() (err error) {
+func (g *builder) openSwitchover() (err error) {
 	g.successor = switchover.NewTarget(switchover.TargetOptions{
 		Node:       g.o.Name,
 		Log:        g.Log,
@@ -84,7 +90,7 @@ func (g *Group) openSwitchover() (err error) {
 	})
 	g.Handover = switchover.NewSource(switchover.SourceOptions{
 		Node:         g.o.Name,
-		Nodes:        g.dataNodes,
+		Nodes:        g.policy.dataNodes,
 		K:            g.o.Sync.K,
 		Store:        g.Store,
 		Fence:        g.Fence,
@@ -92,9 +98,9 @@ func (g *Group) openSwitchover() (err error) {
 		Sender:       g.Sender,
 		Peers:        g.Peers,
 		Hooks:        g.hooks,
-		Active:       g.Active,
+		Active:       g.Self.Active,
 		Suspected:    g.Voter.Suspected,
-		SecondChoice: g.isFallbackStandby,
+		SecondChoice: g.monitor.isFallbackStandby,
 		Logger:       g.logger,
 	})
 	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{
@@ -106,27 +112,27 @@ func (g *Group) openSwitchover() (err error) {
 	return err
 }
 
-func (g *Group) openHold() error {
+func (g *builder) openHold() error {
 	g.Hold = &applyHold{
-		promoting:    func() bool { return g.Role() != failover.RoleStandby && g.Fence.Holder() == g.o.Name },
+		promoting:    func() bool { return g.Self.Role() != failover.RoleStandby && g.Fence.Holder() == g.o.Name },
 		node:         g.o.Name,
 		fs:           g.o.FS,
 		dir:          g.dir,
 		store:        g.Store,
-		active:       g.Active,
+		active:       g.Self.Active,
 		alarms:       g.Alarms,
 		logger:       g.logger,
-		stopSnapshot: g.stopSnapshot,
+		stopSnapshot: g.Replacer.stopSnapshot,
 	}
 	return g.Hold.open()
 }
 
-func (g *Group) newWriteGate() *writeGate {
-	serves := func() bool { return g.Active() && (g.leases.leaseOptional() || g.Voter.RenewLease(g.Lease)) }
+func (g *builder) newWriteGate() *writeGate {
+	serves := func() bool { return g.Self.Active() && (g.leases.leaseOptional() || g.Voter.RenewLease(g.Lease)) }
 	return &writeGate{
-		node:     g.o.Name,
-		notifier: &g.notifier,
-		roles:    g.Roles,
+		node: g.o.Name,
+		seq:  g.Seq, notifier: &g.notifier,
+		roles: g.Roles,
 		resource: &resourceState{
 			resource:   g.o.Resource,
 			serves:     serves,
@@ -137,7 +143,7 @@ func (g *Group) newWriteGate() *writeGate {
 	}
 }
 
-func (g *Group) newGossip() *gossip {
+func (g *builder) newGossip() *gossip {
 	return &gossip{
 		o:             g.o,
 		peers:         g.Peers,
@@ -148,33 +154,16 @@ func (g *Group) newGossip() *gossip {
 		sender:        g.Sender,
 		receiver:      g.Receiver,
 		follower:      g.Follower,
-		active:        g.Active,
-		majorityLease: g.leaseNeedsMajority,
-		observe:       g.observeEpoch,
+		active:        g.Self.Active,
+		majorityLease: g.policy.leaseNeedsMajority,
+		observe:       g.epochs.observe,
 		peerConnected: make(chan struct{}, 1),
 		confirming:    chanmutex.New(),
 	}
 }
 
-// Metrics returns the group's Prometheus collector.
-func (g *Group) Metrics() prometheus.Collector {
-	return metrics{
-		status:   g.NodeStatus,
-		forecast: &g.forecast,
-		active:   g.Active,
-		log:      g.Log,
-		state:    g.State,
-		phases:   g.phases,
-		scrub:    g.Scrub,
-		repairs:  g.Repairs,
-		clocks:   g.clocks,
-		jobs:     g.jobs,
-		seq:      g.Seq,
-	}
-}
-
 // newDrillRunner creates this node's drill runner.
-func (g *Group) newDrillRunner() *drill.Runner {
+func (g *builder) newDrillRunner() *drill.Runner {
 	o := drill.Options{
 		Node:    g.o.Name,
 		Cluster: g.o.Cluster,
@@ -195,7 +184,7 @@ func (g *Group) newDrillRunner() *drill.Runner {
 			MaxFrameBytes: g.o.WAL.MaxFrameBytes,
 		},
 		Peers:  g.Peers,
-		Host:   g,
+		Host:   drillHost{g.Self, g.Survey},
 		Open:   func(s drill.Sandbox) (drill.ForkedNode, error) { return g.node.Fork(g.o, s) },
 		Alarms: g.Alarms,
 		Events: g.events,
@@ -205,4 +194,95 @@ func (g *Group) newDrillRunner() *drill.Runner {
 		o.Detect = g.o.Heartbeat.Suspect
 	}
 	return drill.New(o)
+}
+
+func (g *builder) newScheduler() *background.Scheduler {
+	return background.New(background.Options{
+		Jobs: slices.Concat(g.evictor.Jobs(), g.expirer.Jobs(), []background.Job{g.converter.Job(), diskspace.CompactionJob(g.State)}),
+		Seq:  g.Seq, Active: g.Self.Active, Wake: g.Seq.NearlyFull(), Woken: eviction.JobName,
+		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
+	})
+}
+
+func (g *builder) newConverter() *conversion.Driver {
+	return conversion.New(conversion.Options{Seq: g.Seq, State: g.State, Active: g.Self.Active})
+}
+
+// initFailover creates the group's lease, voter and related components. It starts no goroutines.
+func (g *builder) initFailover(mesh *replicate.Mesh) error {
+	o, f := g.o, &g.o.Failover
+	clock := o.Clock
+	g.probe = healthcheck.New(o.Probe, g.logger)
+	if err := g.Maintenance.Open(o.FS, g.dir); err != nil {
+		return err
+	}
+	if err := g.PeerPositions.Open(o.FS, g.dir, g.logger); err != nil {
+		return err
+	}
+	g.Lease = election.NewLease(failover.LeaseOptions{
+		Voters:   o.PeerNames(),
+		Majority: g.policy.leaseNeedsMajority(),
+		Length:   failover.Mono(f.Lease),
+		Margin:   election.LeaseMargin(f.Lease),
+	}, clock, func() election.LeaseSettings {
+		return election.LeaseSettings{
+			Majority: g.policy.leaseNeedsMajority(),
+			Voters:   g.Members.Get().Voting(o.PeerNames()),
+			Away:     g.quorum.excludedVoters(),
+			Sets:     syncSets(g.Commit),
+		}
+	})
+	b := g.elections
+	b.fence = g.Fence // election.New asks for the epoch
+	voter := o.VoterOptions(mesh, b, g.logger)
+	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.IsForeignHeartbeat
+	v, err := election.New(voter)
+	if err != nil {
+		return err
+	}
+	g.Voter = v
+	g.Roles.EnableQuiescing(o.activity, v.LastAlive)
+	g.prePromote = &prePromoteHook{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Self.Active}
+	g.autoPromoter = &autoPromoter{
+		o:         o,
+		mayShrink: g.policy.mayStartWithSmallerSyncSet,
+		hook:      g.prePromote,
+		runner:    g.Runner,
+		voter:     v,
+		log:       g.Log,
+		logger:    g.logger,
+	}
+	g.leases = &leasePolicy{
+		o:             o,
+		lease:         g.Lease,
+		voter:         v,
+		fence:         g.Fence,
+		runner:        g.Runner,
+		active:        g.Self.Active,
+		majorityLease: g.policy.leaseNeedsMajority,
+		lossAllowed:   &g.autoPromoter.lossAllowed,
+		logger:        g.logger,
+	}
+	g.membership = g.newMembershipManager()
+	g.settingsWriter = &settingsWriter{
+		o:           o,
+		members:     g.Members,
+		lease:       g.Lease,
+		voter:       v,
+		maintenance: g.Maintenance,
+		fence:       g.Fence,
+		active:      g.Self.Active,
+		propagation: g.membership.Propagation,
+		alarms:      g.Alarms,
+	}
+	g.Runner.Subscribe(func(failover.RoleChange) { v.SendHeartbeatsNow() })
+	return nil
+}
+
+// maintenanceChanged propagates a change of maintenance mode to the lease and the heartbeats.
+func (g *builder) maintenanceChanged(on bool) {
+	// In maintenance, the operator ensures that no other node serves.
+	g.settingsWriter.retireFormerVoters(on)
+	g.Lease.ReloadSettings()
+	g.Voter.SendHeartbeatsNow()
 }

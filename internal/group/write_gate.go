@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 
 	"repld/internal/group/peers"
+	"repld/internal/group/writes"
 )
 
 // writeGate records whether this node accepts client writes, and notifies other components when it
 // stops doing so.
 type writeGate struct {
 	node     string
+	seq      *writes.Sequencer
 	notifier *clientNotifier
 	resource *resourceState
 	roles    *peers.RoleTracker
@@ -32,6 +34,13 @@ func (g *writeGate) close() {
 		g.notifier.steppedDown()
 	}
 	g.roles.RoleChanged()
+}
+
+// reject closes the gate, rejects new writes with refusal, and reports an unknown outcome for those
+// in flight (R13).
+func (g *writeGate) reject(refusal error) {
+	g.close()
+	g.seq.Stop(refusal)
 }
 
 // DisconnectAfterFailover closes all client connections once this node has stepped down and another

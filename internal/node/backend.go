@@ -7,6 +7,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/migrate"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/feed"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/rdbconv"
 	"repld/internal/sharding"
@@ -22,6 +23,7 @@ type serverBackend struct {
 
 // The server discovers these optional interfaces at run time.
 var (
+	_ feed.Source             = (*serverBackend)(nil)
 	_ psyncserver.Source      = (*serverBackend)(nil)
 	_ backend.Importer        = (*serverBackend)(nil)
 	_ backend.ReceiptChecker  = (*serverBackend)(nil)

@@ -31,7 +31,7 @@ type cluster struct {
 	names   []string
 	disks   map[string]vfs.FS
 	tune    func(name string, o *Options) // changes the options of a node; may be nil
-	nodes   map[string]*testNode            // running nodes
+	nodes   map[string]*testNode          // running nodes
 	network testNetwork
 }
 
@@ -191,7 +191,7 @@ func (c *cluster) waitSettled(active string) {
 			if name != active && (g.Active() || g.Follower.Target() != active || g.Fence.Epoch() != a.Fence.Epoch() || !g.Fence.Voter() || g.Log.Durable() != a.Log.Durable()) {
 				return fmt.Errorf("%s does not follow %s: %s", name, active, c)
 			}
-			if at, want := g.State.Applied().LSN, a.Commit.LSN(); at < want && m.o.ApplyDelay == 0 && !g.IsOnHold() {
+			if at, want := g.State.Applied().LSN, a.Commit.LSN(); at < want && m.o.ApplyDelay == 0 && !g.Self.IsOnHold() {
 				return fmt.Errorf("%s has applied %d of the %d records that are committed", name, at, want)
 			}
 		}
@@ -204,7 +204,7 @@ func (c *cluster) String() (s string) {
 	for _, name := range c.names {
 		if m := c.nodes[name]; m != nil {
 			g := m.group
-			s += fmt.Sprintf("[%s %s epoch=%d holder=%s follows=%q durable=%s voter=%t alarms=%v]", name, g.Runner.Role(), g.Fence.Epoch(), g.Holder(),
+			s += fmt.Sprintf("[%s %s epoch=%d holder=%s follows=%q durable=%s voter=%t alarms=%v]", name, g.Runner.Role(), g.Fence.Epoch(), g.Self.Holder(),
 				g.Follower.Target(), g.Log.Durable(), g.Fence.Voter(), g.Alarms.List())
 		}
 	}

@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"repld/internal/group"
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/redis/forward"
 	"repld/replicate"
@@ -39,7 +41,12 @@ func linkVersion(protocol int) forward.Version {
 
 // forwarder connects this node's client sessions to the active while this node is a standby.
 type forwarder struct {
-	*group.Group
+	fence      *failover.Fence
+	mesh       *replicate.Mesh
+	roles      *peers.RoleTracker
+	voter      *election.Voter
+	alarms     *alarms.Registry
+	active     func() bool
 	node, name string // node name and group name
 	links      forwardLinks
 }
@@ -107,21 +114,21 @@ func (f *forwardLinks) closeExcept(active string, keep func(node string) bool) (
 }
 
 // Active implements forward.Forwarder.
-func (f *forwarder) Active() bool { return f.Group.Active() }
+func (f *forwarder) Active() bool { return f.active() }
 
 // Open implements forward.Forwarder.
 func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error) {
-	m, ok := f.Roles.Active()
+	m, ok := f.roles.Active()
 	switch {
 	case !ok:
-		return nil, 0, fmt.Errorf("no active is known: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
-	case m.Node == f.node || m.Epoch < f.Fence.Epoch():
-		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", f.Fence.Epoch(), f.Holder())
+		return nil, 0, fmt.Errorf("no active is known: epoch %d is held by %q", f.fence.Epoch(), f.fence.Holder())
+	case m.Node == f.node || m.Epoch < f.fence.Epoch():
+		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", f.fence.Epoch(), f.fence.Holder())
 	}
-	if !f.Peers.Mesh.Speaks(m.Node, outcomesSince) && f.links.count() >= maxOldLinks {
+	if !f.mesh.Speaks(m.Node, outcomesSince) && f.links.count() >= maxOldLinks {
 		return nil, 0, fmt.Errorf("all %d links to %s are in use", maxOldLinks, m.Node)
 	}
-	c, err := f.Peers.Mesh.Open(ctx, m.Node, peers.StreamForward, f.name)
+	c, err := f.mesh.Open(ctx, m.Node, peers.StreamForward, f.name)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -132,7 +139,7 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 	}
 	f.links.open[l] = true
 	f.links.Unlock()
-	if now, ok := f.Roles.Active(); ok && now.Node != m.Node {
+	if now, ok := f.roles.Active(); ok && now.Node != m.Node {
 		// Run may have closed the old links before this one was registered.
 		_ = l.Close()
 		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
@@ -142,12 +149,12 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 
 // IsStaleLink implements forward.Forwarder.
 func (f *forwarder) IsStaleLink(l net.Conn) bool {
-	m, ok := f.Roles.Active()
+	m, ok := f.roles.Active()
 	return ok && m.Node != l.(*forwardLink).to
 }
 
 // Changed implements forward.Forwarder.
-func (f *forwarder) Changed() <-chan struct{} { return f.Roles.Changed() }
+func (f *forwarder) Changed() <-chan struct{} { return f.roles.Changed() }
 
 // formerActiveGrace is how long a former active that is not suspected may take to answer the
 // commands in flight. In a switchover it rejects the waiting commands, so that the new active
@@ -164,9 +171,9 @@ func (f *forwarder) run(ctx context.Context) error {
 	defer alarms.Stop()
 	graceFor := "" // the new active for which the grace period is running
 	for {
-		changed := f.Roles.Changed()
-		m, ok := f.Roles.Active()
-		if ok && f.links.closeExcept(m.Node, func(n string) bool { return !f.Voter.Suspected(n) }) > 0 && graceFor != m.Node {
+		changed := f.roles.Changed()
+		m, ok := f.roles.Active()
+		if ok && f.links.closeExcept(m.Node, func(n string) bool { return !f.voter.Suspected(n) }) > 0 && graceFor != m.Node {
 			graceFor = m.Node
 			late.Reset(formerActiveGrace)
 		}
@@ -175,7 +182,7 @@ func (f *forwarder) run(ctx context.Context) error {
 		case <-alarms.C:
 			f.clearOldStandbys()
 		case <-late.C:
-			if m, ok := f.Roles.Active(); ok && m.Node == graceFor {
+			if m, ok := f.roles.Active(); ok && m.Node == graceFor {
 				f.links.closeExcept(m.Node, func(string) bool { return false })
 			}
 			graceFor = ""

@@ -92,7 +92,7 @@ func TestDiscardedRecordsAreQuarantined(t *testing.T) {
 			c.stop("a")
 			c.start("a")
 			a = c.nodes["a"]
-			if end := a.group.SurveyAnswer().SetAside; end != saved[0].To {
+			if end := a.group.Survey.Answer().SetAside; end != saved[0].To {
 				// Peers that saw the longer log must not mistake this for a rollback.
 				t.Errorf("after a restart it answers that %v was set aside, not %v", end, saved[0].To)
 			}

@@ -132,7 +132,7 @@ func (n *Node) newServers() (err error) {
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
-	n.forwarder = &forwarder{Group: n.group, node: n.o.Name, name: n.o.Group}
+	n.forwarder = &forwarder{fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms, active: n.group.Active, node: n.o.Name, name: n.o.Group}
 	opts.Messages = n.forwarder
 	if n.o.Forward {
 		opts.Forward = n.forwarder
@@ -215,7 +215,7 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 func (n *Node) tasks() []group.Task {
 	role, services := n.group.Tasks()
 	tasks := append(n.directoryTasks(), role...)
-	tasks = append(tasks, n.peerTasks(restrictCallsByRole(&n.o, n.group.PeerHandler(n.group.API())))...)
+	tasks = append(tasks, n.peerTasks(restrictCallsByRole(&n.o, n.group.PeerHandler()))...)
 	tasks = append(tasks,
 		group.Task{Name: "links to the active", Run: n.forwarder.run},
 		group.Task{

@@ -23,11 +23,10 @@ func (n *Node) warnOfOldStandby(peer string) {
 // clearOldStandbys ends the alarms about standbys that were upgraded or stopped, or now forward to
 // another node.
 func (f *forwarder) clearOldStandbys() {
-	for _, name := range f.Alarms.Names() {
+	for _, name := range f.alarms.Names() {
 		peer, ok := strings.CutPrefix(name, alarmUncheckedScripts)
-		mesh := f.Peers.Mesh
-		if ok && (!f.Active() || !peers.Connected(mesh, peer) || mesh.Speaks(peer, outcomesSince)) {
-			f.Alarms.Clear(name)
+		if ok && (!f.Active() || !peers.Connected(f.mesh, peer) || f.mesh.Speaks(peer, outcomesSince)) {
+			f.alarms.Clear(name)
 		}
 	}
 }

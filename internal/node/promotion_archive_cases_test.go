@@ -198,7 +198,7 @@ func TestHoldDuringPromotion(t *testing.T) {
 				held = lagged.group.Hold.Begin("test")
 			}
 		})
-		if err != nil || !refused(held) || lagged.group.IsOnHold() {
+		if err != nil || !refused(held) || lagged.group.Self.IsOnHold() {
 			t.Errorf("promotion: %v; hold: %v", err, held)
 		}
 	})

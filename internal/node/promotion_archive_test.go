@@ -111,8 +111,8 @@ func testRollbackToArchivedTarget(t *testing.T) {
 	c.mustPromote(req)
 	c.mustHave("first")
 	c.mustHave("second")
-	if c.get("third") != "" || c.group.IsOnHold() {
-		t.Errorf("third is %q, held %t", c.get("third"), c.group.IsOnHold())
+	if c.get("third") != "" || c.group.Self.IsOnHold() {
+		t.Errorf("third is %q, held %t", c.get("third"), c.group.Self.IsOnHold())
 	}
 	if saved, err := wal.ListDiverged(c.o.FS, c.group.Path("diverged")); err != nil || len(saved) != 1 || saved[0].To != end {
 		t.Errorf("the archive ends at %s; quarantined: %+v, %v", end, saved, err)

@@ -41,11 +41,11 @@ func TestFencedIsNotActive(t *testing.T) {
 	// Use b's fence state, which a has not seen yet, to put the fence ahead of the role.
 	b := c.nodes["b"].group.Fence
 	requireNoError(t, b.Grant(b.Epoch()+1, "b", wal.SyncSet{Version: 1}))
-	if r := g.RoleInEpoch(b.State()); r == admin.RoleActive {
+	if r := g.Self.RoleInEpoch(b.State()); r == admin.RoleActive {
 		t.Errorf("under epoch %d of b: %s", b.Epoch(), r)
 	}
 	requireNoError(t, g.Fence.Observe(b.Epoch(), "b", wal.SyncSet{}))
-	if r := g.RoleInEpoch(g.Fence.State()); r == admin.RoleActive {
+	if r := g.Self.RoleInEpoch(g.Fence.State()); r == admin.RoleActive {
 		t.Errorf("right after epoch %d of b: %s", g.Fence.Epoch(), r)
 	}
 	close(stop)

@@ -80,7 +80,7 @@ func testHoldOutlastsTrimmedLog(t *testing.T) {
 		c.nodes["c"].mustHave("user")
 	}
 	held := c.nodes["c"]
-	if err := held.group.ReplaceState(t.Context(), "test", "a"); !refused(err) {
+	if err := held.group.Replacer.ReplaceState(t.Context(), "test", "a"); !refused(err) {
 		t.Errorf("repair of a held node: %v", err)
 	}
 	held.mustHave("user")

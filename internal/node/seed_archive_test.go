@@ -223,7 +223,7 @@ func testSeedingIsInterrupted(t *testing.T) {
 			case <-slow.reached:
 				stands = true
 			default:
-				if c.nodes["c"].group.SurveyAnswer().Blank {
+				if c.nodes["c"].group.Survey.Answer().Blank {
 					return errors.New("it neither reads the archive nor has a state")
 				}
 			}

@@ -47,7 +47,7 @@ func TestStateReplacedBesideSlowReader(t *testing.T) {
 	c.waitSettled("a")
 	b := c.nodes["b"]
 	b.stalledClient(t, 20)
-	if err := b.group.ReplaceState(t.Context(), "test", "a"); err != nil {
+	if err := b.group.Replacer.ReplaceState(t.Context(), "test", "a"); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error {

@@ -20,7 +20,7 @@ func testStateInUseStays(t *testing.T) {
 	if _, err := b.group.State.Acquire(); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.group.ReplaceState(t.Context(), "test", "a"); !refused(err) {
+	if err := b.group.Replacer.ReplaceState(t.Context(), "test", "a"); !refused(err) {
 		t.Fatalf("replaced under a reader: %v", err)
 	}
 	b.group.State.Release()
@@ -46,7 +46,7 @@ func testStateReplacedOrPromoted(t *testing.T) {
 	resume := b.group.Store.PauseApplier() // a step that takes long
 	replaced := make(chan error, 1)
 	go func() {
-		err := b.group.ReplaceState(t.Context(), "test", "a")
+		err := b.group.Replacer.ReplaceState(t.Context(), "test", "a")
 		replaced <- err
 	}()
 	until(t, func() error {

@@ -40,7 +40,7 @@ func testStateGate(t *testing.T) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		n.group.SurveyAnswer()
+		n.group.Survey.Answer()
 		b.Status()
 		n.nodeStatus()
 		n.applied()
@@ -77,7 +77,7 @@ func testInstallBlockedByReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	installed := make(chan error, 1)
-	go func() { installed <- n.group.Install(snapshot.Manifest{}, "no snapshot", 0) }()
+	go func() { installed <- n.group.Replacer.Install(snapshot.Manifest{}, "no snapshot", 0) }()
 	if err := mustReceive(t, installed, "the end of the install"); !errors.Is(err, store.ErrBusy) {
 		t.Fatalf("install: %v", err)
 	}

@@ -162,17 +162,17 @@ func testReplaceStateBlocksPromotion(t *testing.T) {
 	a, b := c.nodes["a"], c.nodes["b"]
 	a.load(t, 300)
 	c.waitSettled("a")
-	if err := a.group.ReplaceState(t.Context(), "test", "test"); !refused(err) {
+	if err := a.group.Replacer.ReplaceState(t.Context(), "test", "test"); !refused(err) {
 		t.Fatalf("the active's state: %v", err)
 	}
 	b.group.Follower.SetSuspended(true) // no snapshot comes
-	if err := b.group.ReplaceState(t.Context(), "test", "test"); err != nil {
+	if err := b.group.Replacer.ReplaceState(t.Context(), "test", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := b.promote(admin.PromoteRequest{Plan: true}); !refused(err) && p.Allowed {
 		t.Fatalf("a node without a state may be promoted: %+v, %v", p, err)
 	}
-	if b.group.SurveyAnswer().Stateless == "" {
+	if b.group.Survey.Answer().Stateless == "" {
 		t.Fatal("a node without a state says that it has one")
 	}
 	b.group.Follower.SetSuspended(false)

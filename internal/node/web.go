@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"repld/internal/group"
+	"repld/internal/group/api"
 	"repld/internal/redis/server"
 )
 
@@ -21,10 +21,10 @@ func (m memberMetrics) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
 	count := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.CounterValue, v)
+		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	if end := m.o.certificateExpiry(); !end.IsZero() {
@@ -46,10 +46,10 @@ func (m clientMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m clientMetrics) Collect(out chan<- prometheus.Metric) {
 	c := m.server.Stats()
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
 	count := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.CounterValue, v)
+		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	gauge("clients", "client connections", float64(c.Clients))
 	count("connections_total", "client connections accepted", float64(c.Connections))

@@ -16,6 +16,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group"
 	"repld/internal/group/alarms"
+	"repld/internal/group/api"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/maintenancefile"
@@ -268,7 +269,7 @@ func (w *Witness) surveyResponse() group.SurveyResponse {
 	s := failover.FailoverStatus{
 		Automatic: w.o.Failover.Mode == settings.FailoverAutomatic,
 		Paused:    w.maintenance.Get().On,
-		Voteless:  group.NonVotingReason(group.TokenStatus(w.raft)),
+		Voteless:  group.NonVotingReason(api.TokenStatus(w.raft)),
 	}
 	s.Nodes, s.Witnesses = w.o.NodesByRole()
 	return group.SurveyResponse{Answer: a, Stand: &s}
@@ -302,7 +303,7 @@ func (w *Witness) status() admin.NodeStatus {
 		Alarms:            w.alarms.List(),
 		AlarmNames:        w.alarms.Names(),
 		CertificateExpiry: w.o.certificateExpiry(),
-		Token:             group.TokenStatus(w.raft),
+		Token:             api.TokenStatus(w.raft),
 		Monitor:           alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0),
 		PendingRestart:    w.o.PendingRestart.Get(),
 	}
@@ -310,7 +311,7 @@ func (w *Witness) status() admin.NodeStatus {
 
 // Status returns the witness's view of the cluster. If local is set, it covers only the witness.
 func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
-	c := group.GatherStatus(ctx, &w.o.Options, w.status(), w.peers, local)
+	c := w.o.ClusterView(w.peers).Status(ctx, w.status(), local)
 	token := w.o.Token
 	if w.raft != nil {
 		token = w.raft

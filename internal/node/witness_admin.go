@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"repld/internal/group"
+	"repld/internal/group/api"
 	"repld/internal/operate/admin"
 )
 
@@ -35,9 +35,9 @@ func (w *Witness) newAdminServer() *admin.Server {
 
 func (w *Witness) checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
-		return group.Diagnose(ctx, &w.o.Options, w.mesh, w.voter.Clocks)
+		return w.o.ClusterView(w.peers).Diagnose(ctx, w.voter.Clocks)
 	}
-	return group.GatherCheckups(ctx, &w.o.Options, own, w.peers, of.Local), nil
+	return w.o.ClusterView(w.peers).Checkups(ctx, own, of.Local), nil
 }
 
 // checkReady returns nil once the witness has joined the token log and knows its leader.
@@ -67,9 +67,9 @@ func (m witnessMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m witnessMetrics) Collect(out chan<- prometheus.Metric) {
 	s := m.w.status()
 	gauge := func(name, help string, v float64) {
-		out <- prometheus.MustNewConstMetric(group.NewMetricDesc(name, help), prometheus.GaugeValue, v)
+		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.GaugeValue, v)
 	}
-	out <- prometheus.MustNewConstMetric(group.NewMetricDesc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
+	out <- prometheus.MustNewConstMetric(api.NewMetricDesc("role", "1 for the node's role, 0 for the others", "role"), prometheus.GaugeValue, 1, admin.RoleWitness)
 	gauge("epoch", "highest epoch that this node has accepted", float64(s.Epoch))
-	group.TokenMetrics(s.Token, gauge)
+	api.TokenMetrics(s.Token, gauge)
 }

@@ -47,7 +47,7 @@ const writeTimeout = 10 * time.Second
 func (o *Owner) writeRecord(ctx context.Context, complete bool) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if _, err := o.group.RaiseStateVersion(ctx, layout.PositionVersion3, false); err != nil {
+	if _, err := o.group.Upgrader.Raise(ctx, layout.PositionVersion3, false); err != nil {
 		return err
 	}
 	return o.group.Seq.WriteRecord(ctx, time.Now(), func(t *kv.Txn) error {

@@ -29,7 +29,7 @@ var historyMutants = []Mutant{
 	{Name: "history-new-token-store-trusted", Rule: "R6", Critical: true, File: "failover/rule.go",
 		Find:    "t.Epoch <= q.otherStoreUntil",
 		Replace: "t.Epoch < q.otherStoreUntil", Layers: layers(nodeTests.only("TestHistoryTokenStore"))},
-	{Name: "history-missing-volume-is-new", Rule: "R11", Critical: true, File: "internal/group/host.go",
+	{Name: "history-missing-volume-is-new", Rule: "R11", Critical: true, File: "internal/group/survey.go",
 		Find:    "own.Blank && own.Earlier == \"\"",
 		Replace: "own.Blank && own.Earlier != \"\"", Layers: layers(nodeTests.only("TestHistoryInArchive"))},
 	{Name: "history-set-grows-to-silent-standby", Rule: "R12", File: "internal/group/syncset/manager.go",

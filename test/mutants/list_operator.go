@@ -58,7 +58,7 @@ var operatorMutants = []Mutant{
 	{Name: "unlabeled-archive-always-accepted", Rule: "R23", Critical: true, File: "internal/group/archiving/ownership.go",
 		Find:    " || !a.mayPrecedeLog(all)",
 		Replace: "", Layers: layers(nodeTests.only("TestUnlabeledArchive"))},
-	{Name: "removed-copy-deleted-without-proof", Rule: "R9", Critical: true, File: "internal/group/removed_copy.go",
+	{Name: "removed-copy-deleted-without-proof", Rule: "R9", Critical: true, File: "internal/group/api/removed_copy.go",
 		Find:    "trimmed && common >= end.LSN:",
 		Replace: "trimmed:", Layers: layers(nodeTests.only("TestRemovedCopyNeedsProof"))},
 	{Name: "one-node-replaces-two", Rule: "R16", File: "internal/group/membership/replace.go",

@@ -1,4 +1,4 @@
-package group
+package api
 
 import (
 	"context"
@@ -8,25 +8,40 @@ import (
 	"sync"
 	"time"
 
+	"repld/failover"
+	"repld/internal/base/slots"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
 
-// GatherStatus builds a cluster status from own and, unless local is set, the status of all other
-// nodes.
-func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *peers.Client, local bool) admin.ClusterStatus {
-	c := admin.ClusterStatus{Cluster: o.Cluster, ReportedBy: o.Name, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
+// Cluster asks all nodes of a group on behalf of one, which may be a witness.
+type Cluster struct {
+	Name  string
+	Group string     // empty for the default group
+	Node  string     // the node that asks
+	Slots *slots.Set // nil unless cluster mode is on
+
+	Nodes  Nodes
+	Record func() *failover.Members // returns the membership record
+	Peers  *peers.Client
+	// DiagnoseHost checks the settings and the host of the process. It may be nil.
+	DiagnoseHost func(context.Context) admin.Checkup
+}
+
+// Status builds a cluster status from own and, unless local is set, the status of all other nodes.
+func (cl Cluster) Status(ctx context.Context, own admin.NodeStatus, local bool) admin.ClusterStatus {
+	c := admin.ClusterStatus{Cluster: cl.Name, Group: cl.Group, ReportedBy: cl.Node, Time: time.Now(), Nodes: []admin.NodeStatus{own}}
 	if !local {
-		others := o.OtherNodes()
+		others := cl.Nodes.OtherNodes()
 		rows := make([]admin.NodeStatus, len(others))
 		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 		defer cancel()
 		var asked sync.WaitGroup
 		for i, p := range others {
 			asked.Go(func() {
-				rows[i] = all.Status(ctx, p.Name)
+				rows[i] = cl.Peers.Status(ctx, p.Name)
 				rows[i].Address = p.Addr
 				if p.Witness {
 					rows[i].Role = admin.RoleWitness // even if it is unreachable
@@ -37,13 +52,10 @@ func GatherStatus(ctx context.Context, o *Options, own admin.NodeStatus, all *pe
 		c.Nodes = append(c.Nodes, rows...)
 		slices.SortFunc(c.Nodes, func(a, b admin.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
 	}
-	if o.Group != Default {
-		c.Group = o.Group
+	if cl.Slots != nil {
+		c.Slots = cl.Slots.String()
 	}
-	if o.Slots != nil {
-		c.Slots = o.Slots.String()
-	}
-	c.Members = membership.List(o.membershipRecord(), o.AllNodes())
+	c.Members = membership.List(cl.Record(), cl.Nodes.AllNodes())
 	summarizeCluster(&c)
 	return c
 }
@@ -83,7 +95,8 @@ func summarizeCluster(c *admin.ClusterStatus) {
 func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 	var r admin.DataAtRisk
 	if of := c.ShipSource(); of != "" {
-		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive", of, c.Nodes[0].Durable.LSN)
+		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive",
+			of, c.Nodes[0].Durable.LSN)
 		return r
 	}
 	var committed wal.LSN // highest committed LSN that any node reports
@@ -118,9 +131,11 @@ func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 	case voters == 0:
 		r.Statement = "unknown (no in-sync standby is reachable)"
 	case c.Sync.K == 0:
-		r.Statement = fmt.Sprintf("writes that no standby has yet (now %d records); sync is 0, so writes are acknowledged without a synchronous standby", r.Records)
+		r.Statement = fmt.Sprintf("writes that no standby has yet (now %d records); sync is 0, so writes are "+
+			"acknowledged without a synchronous standby", r.Records)
 	case !enough:
-		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d of %d required); a promotion would need --allow-data-loss",
+		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d of %d "+
+			"required); a promotion would need --allow-data-loss",
 			members, len(c.Sync.Members)-c.Sync.K+1)
 	default:
 		r.Statement = "none"

@@ -1,4 +1,4 @@
-package group
+package api
 
 import (
 	"context"
@@ -22,32 +22,18 @@ const checkupProtocolVersion = 3
 // dialCheckTimeout limits one test connection to another node.
 const dialCheckTimeout = 2 * time.Second
 
-// Checkups serves [admin.Checkups].
-func (a API) Checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
-	own := func(ctx context.Context) admin.Checkup {
-		c := Diagnose(ctx, a.o, a.Peers.Mesh, a.Voter.Clocks)
-		c.Findings = append(c.Findings, a.diagnoseSizeLimit()...)
-		if s := a.Group.Log.Stats(); s.Syncs > 0 {
-			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)
-		}
-		return c
-	}
-	return GatherCheckups(ctx, a.o, own, a.Peers, of.Local), nil
-}
-
-// GatherCheckups runs diagnostics on this node and, unless local is set, on all other nodes
-// concurrently.
-func GatherCheckups(ctx context.Context, o *Options, own func(context.Context) admin.Checkup, others *peers.Client, local bool) []admin.Checkup {
+// Checkups runs own and, unless local is set, the diagnostics of all other nodes concurrently.
+func (cl Cluster) Checkups(ctx context.Context, own func(context.Context) admin.Checkup, local bool) []admin.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout+peers.StatusTimeout)
 	defer cancel()
-	named := o.OtherNodes()
+	named := cl.Nodes.OtherNodes()
 	all := make([]admin.Checkup, 1, len(named)+1)
 	var wg sync.WaitGroup
 	wg.Go(func() { all[0] = own(ctx) })
 	if !local {
 		all = all[:cap(all)]
 		for i, p := range named {
-			wg.Go(func() { all[i+1] = requestCheckup(ctx, others, p.Name) })
+			wg.Go(func() { all[i+1] = requestCheckup(ctx, cl.Peers, p.Name) })
 		}
 	}
 	wg.Wait()
@@ -69,23 +55,29 @@ func requestCheckup(ctx context.Context, others *peers.Client, peer string) admi
 	return c[0]
 }
 
-// Diagnose checks this node's host, using Options.DiagnoseHost, and its network paths to the other
-// nodes.
-func Diagnose(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *clocks.SkewMonitor) admin.Checkup {
+// Diagnose checks this node's host, and its network paths to the other nodes.
+func (cl Cluster) Diagnose(ctx context.Context, clock *clocks.SkewMonitor) admin.Checkup {
+	mesh := cl.Peers.Mesh
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout)
 	defer cancel()
 	var c admin.Checkup
 	var wg sync.WaitGroup
-	if o.DiagnoseHost != nil {
-		wg.Go(func() { c = o.DiagnoseHost(ctx) })
+	if cl.DiagnoseHost != nil {
+		wg.Go(func() { c = cl.DiagnoseHost(ctx) })
 	}
-	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return o.membershipRecord().IsOut(p.Name) })
+	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return cl.Record().IsOut(p.Name) })
 	paths := make([]admin.PeerLinkStats, len(present))
 	ahead := clock.Offsets()
 	for i, p := range present {
 		w := &paths[i]
 		wire := mesh.Wire(p.Name)
-		*w = admin.PeerLinkStats{To: p.Name, Connected: p.Connected, RTTMillis: wire.RTT.Seconds() * 1000, Sent: wire.Sent, Resent: wire.Resent}
+		*w = admin.PeerLinkStats{
+			To:        p.Name,
+			Connected: p.Connected,
+			RTTMillis: wire.RTT.Seconds() * 1000,
+			Sent:      wire.Sent,
+			Resent:    wire.Resent,
+		}
 		if !p.Connected {
 			w.SessionError = p.LastError
 		}
@@ -97,11 +89,11 @@ func Diagnose(ctx context.Context, o *Options, mesh *replicate.Mesh, clock *cloc
 		}
 	}
 	wg.Wait()
-	if o.membershipRecord().Told() != nil {
+	if cl.Record().Told() != nil {
 		// The configuration files no longer define the membership.
 		maps.DeleteFunc(c.Settings, func(key, _ string) bool { return strings.HasPrefix(key, doctor.PeerSetting) || key == "sync.members" })
 	}
-	c.Node, c.Paths = o.Name, paths
+	c.Node, c.Paths = cl.Node, paths
 	return c
 }
 
@@ -125,4 +117,27 @@ func unreachableAddrs(ctx context.Context, mesh *replicate.Mesh, peer string) (a
 		all = append(all, b)
 	}
 	return all
+}
+
+// checkups serves [admin.Checkups].
+func (rp *Reporter) checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
+	own := func(ctx context.Context) admin.Checkup {
+		c := rp.Cluster.Diagnose(ctx, rp.Voter.Clocks)
+		c.Findings = append(c.Findings, rp.diagnoseSizeLimit()...)
+		if s := rp.Store.Log.Stats(); s.Syncs > 0 {
+			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)
+		}
+		return c
+	}
+	return rp.Cluster.Checkups(ctx, own, of.Local), nil
+}
+
+// diagnoseSizeLimit compares the limit with this node's disk.
+func (rp *Reporter) diagnoseSizeLimit() []admin.Finding {
+	disk, err := rp.Settings.FS.GetDiskUsage(rp.Settings.Dir)
+	if err != nil {
+		return nil // the file system does not report its size
+	}
+	space := int64(disk.AvailBytes) + rp.Store.StateDiskBytes() + rp.Store.Log.Bytes() - rp.Settings.LogBudget
+	return doctor.CheckSizeLimit(rp.Settings.Node, max(rp.Size().Limit.Bytes, rp.Evictor.Configured().Bytes), space)
 }

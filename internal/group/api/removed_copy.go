@@ -1,4 +1,4 @@
-package group
+package api
 
 import (
 	"context"
@@ -10,19 +10,19 @@ import (
 )
 
 // Contains implements admin.PathContains.
-func (g *Group) Contains(ctx context.Context, req admin.ContainsRequest) (out admin.ContainsResult, err error) {
-	committed, end := g.Commit.LSN(), req.Log.End
-	if !g.Active() {
-		return out, &admin.Error{Code: admin.CodeNoActive, Message: g.o.Name + " is not the active"}
+func (h *Handlers) Contains(ctx context.Context, req admin.ContainsRequest) (out admin.ContainsResult, err error) {
+	committed, end := h.Commit.LSN(), req.Log.End
+	if !h.Self.Active() {
+		return out, &admin.Error{Code: admin.CodeNoActive, Message: h.Settings.Node + " is not the active"}
 	}
-	if out.Why, err = describeMissing(g.Log, req.Log); out.Why != "" || err != nil {
+	if out.Why, err = describeMissing(h.Store.Log, req.Log); out.Why != "" || err != nil {
 		return out, err
 	}
 	if end.LSN > committed {
 		return out, fmt.Errorf("LSN %d is not committed yet", end.LSN)
 	}
 	// A node that was seeded has the effects of earlier records, but cannot archive them (R26).
-	if s := g.Archiver.Status(); s != nil && s.Archives && (s.Gap != 0 || s.Archived.LSN < min(end.LSN, g.Log.Start().LSN)) {
+	if s := h.Archiver.Status(); s != nil && s.Archives && (s.Gap != 0 || s.Archived.LSN < min(end.LSN, h.Store.Log.Start().LSN)) {
 		out.Why = "it may have records that the archive lacks; see replctl status"
 		if s.Error == "" { // the archiver is about to find its position, or to close the gap
 			return out, errors.New(out.Why)
@@ -30,7 +30,7 @@ func (g *Group) Contains(ctx context.Context, req admin.ContainsRequest) (out ad
 		return out, nil
 	}
 	// A deposed active would vouch for records that its successor has given up.
-	return admin.ContainsResult{Contains: true}, g.confirmActive(ctx)
+	return admin.ContainsResult{Contains: true}, h.Promoter.ConfirmActive(ctx)
 }
 
 // describeMissing returns why log may lack a record of another log with the history other, or "" if

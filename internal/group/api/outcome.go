@@ -1,4 +1,4 @@
-package group
+package api
 
 import (
 	"context"
@@ -23,16 +23,17 @@ const (
 
 // answerLost reports whether a forwarded request may have run although err is not its result.
 func answerLost(err error) bool {
-	return err != nil && !errors.As(err, new(*admin.Error)) && !errors.Is(err, replicate.ErrNotConnected) && !errors.Is(err, peers.ErrNotConnected)
+	return err != nil && !errors.As(err, new(*admin.Error)) && !errors.Is(err, replicate.ErrNotConnected) &&
+		!errors.Is(err, peers.ErrNotConnected)
 }
 
 // askForOutcome finds out whether r.Node, or any node if that is empty, has become the active after
 // r.Previous, although the request failed with cause. It reports a failure only if the target of a
 // hand-over says that it is a standby. Otherwise the outcome is unknown.
-func (a API) askForOutcome(ctx context.Context, r admin.PromoteResult, cause error) (admin.PromoteResult, error) {
+func (h *Handlers) askForOutcome(ctx context.Context, r admin.PromoteResult, cause error) (admin.PromoteResult, error) {
 	began, busy, declined := time.Now(), time.Now(), 0
 	for ctx.Err() == nil && time.Since(busy) < outcomePatience && time.Since(began) < outcomeLimit {
-		c := GatherStatus(ctx, a.o, a.NodeStatus(), a.Peers, false)
+		c := h.Cluster.Status(ctx, h.Status.NodeStatus(), false)
 		if c.Epoch > r.Previous && c.Active != "" && (r.Node == "" || r.Node == c.Active) {
 			r.Node, r.Allowed, r.Epoch, r.Sync = c.Active, true, c.Epoch, c.Sync
 			r.Millis += float64(time.Since(began).Microseconds()) / 1000
@@ -46,7 +47,7 @@ func (a API) askForOutcome(ctx context.Context, r admin.PromoteResult, cause err
 			declined = 0
 		} else if declined++; declined > 1 && errors.As(cause, new(*failover.HandOverError)) {
 			// The first answer may have overtaken the request.
-			return r, fmt.Errorf("%w; %s has not taken over, and %s is now %s", cause, r.Node, a.o.Name, a.Role())
+			return r, fmt.Errorf("%w; %s has not taken over, and %s is now %s", cause, r.Node, h.Settings.Node, h.Self.Role())
 		}
 		select {
 		case <-time.After(outcomePollInterval):

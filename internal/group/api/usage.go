@@ -1,4 +1,4 @@
-package group
+package api
 
 import (
 	"cmp"
@@ -12,33 +12,33 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// Usage serves [admin.Usage]. It scans a snapshot, and yields to clients as a digest does.
-func (a API) Usage(ctx context.Context, req admin.UsageRequest, emit func(admin.Event)) (admin.UsageResult, error) {
-	status := a.NodeStatus()
-	st, err := a.State.Acquire()
+// usage serves [admin.Usage]. It scans a snapshot, and yields to clients as a digest does.
+func (h *Handlers) usage(ctx context.Context, req admin.UsageRequest, emit func(admin.Event)) (admin.UsageResult, error) {
+	status := h.Status.NodeStatus()
+	st, err := h.Store.State.Acquire()
 	if err != nil {
 		return admin.UsageResult{}, err
 	}
-	defer a.State.Release()
+	defer h.Store.State.Release()
 	sn, err := st.Snapshot()
 	if err != nil {
 		return admin.UsageResult{}, err
 	}
-	sn.ThrottleWhile(a.digests.Busy)
+	sn.ThrottleWhile(h.Busy)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
 	report, scanned, shown := usage.NewReport(req), int64(0), time.Now()
-	err = sn.WalkKeySizes(ctx, int64(a.o.Limits.DigestRate), []byte(req.Prefix), func(k kv.KeySize) {
+	err = sn.WalkKeySizes(ctx, h.Settings.DigestRate, []byte(req.Prefix), func(k kv.KeySize) {
 		report.Add(k)
 		if scanned++; time.Since(shown) < time.Second {
 			return
 		}
-		if _, err := a.State.Acquire(); err != nil {
+		if _, err := h.Store.State.Acquire(); err != nil {
 			cancel(err) // a reseed or a shutdown waits for the snapshot
 			return
 		}
-		a.State.Release()
+		h.Store.State.Release()
 		progress := admin.Event{Message: fmt.Sprintf("%d keys scanned", scanned)}
 		if req.Prefix == "" {
 			progress.Percent = 100 * float64(scanned) / float64(max(status.Keys, scanned))
@@ -47,10 +47,20 @@ func (a API) Usage(ctx context.Context, req admin.UsageRequest, emit func(admin.
 		shown = time.Now()
 	})
 	out := report.Finish()
-	out.Node, out.LSN, out.SizeLimit = a.o.Name, sn.Position().LSN, status.SizeLimit
+	out.Node, out.LSN, out.SizeLimit = h.Settings.Node, sn.Position().LSN, status.SizeLimit
 	out.Disk = admin.DiskUsage{State: status.StateBytes, Log: status.LogBytes, Checkpoints: admin.ValueOrZero(status.Checkpoints).Extra}
-	if disk, err := a.o.FS.GetDiskUsage(a.o.Dir); err == nil {
+	if disk, err := h.Settings.FS.GetDiskUsage(h.Settings.Dir); err == nil {
 		out.Disk.Free = int64(disk.AvailBytes)
 	}
 	return out, errors.Join(cmp.Or(context.Cause(ctx), err), sn.Close())
+}
+
+// aroundUsage validates the request on the node that receives it.
+func aroundUsage(next usageFunc) usageFunc {
+	return func(ctx context.Context, req admin.UsageRequest, emit func(admin.Event)) (admin.UsageResult, error) {
+		if err := req.Normalize(); err != nil {
+			return admin.UsageResult{}, err
+		}
+		return next(ctx, req, emit)
+	}
 }

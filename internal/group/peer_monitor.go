@@ -1,0 +1,73 @@
+package group
+
+import (
+	"context"
+	"fmt"
+
+	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/election"
+	"repld/internal/group/membership"
+	"repld/internal/group/peers"
+	"repld/replicate"
+)
+
+// peerMonitor draws the consequences of what this node sees of its peers outside the failure
+// detector: refused handshakes, failed seeding, and standbys that are second choice.
+type peerMonitor struct {
+	o              *Options
+	self           *nodeRole
+	peers          *peers.Client
+	sender         *replicate.Sender
+	receiver       *replicate.Receiver
+	fence          *failover.Fence
+	runner         *failover.Runner
+	members        *election.Members
+	settingsWriter *settingsWriter
+	voter          *election.Voter
+	majority       *majorityPause
+	alarms         *alarms.Registry
+	membership     *membership.Manager
+	fail           func(error)
+}
+
+// watchPeerIdentities monitors handshakes that fail because of a node's identity. A standby that is
+// refused as a clone cannot know what the other process acknowledged in its name, so it ceases to
+// be a data voter until it has followed an active again (R11).
+func (pm *peerMonitor) watchPeerIdentities(ctx context.Context) error {
+	return pm.members.WatchIdentities(ctx, pm.peers.Mesh, pm.alarms, pm.o.activity, func() {
+		if pm.runner.Role() != failover.RoleStandby || !pm.fence.Voter() || pm.receiver.Status().Running {
+			return
+		}
+		if err := pm.self.SetDataVoter(false); err != nil {
+			pm.fail(fmt.Errorf("epoch file: %w", err))
+		}
+	}, func() {
+		pm.settingsWriter.updateFormerVotersAlarm()
+		pm.majority.resumeWithMajority()
+		pm.membership.RefreshIntent()
+		pm.updateSeedingAlarms()
+	})
+}
+
+// alarmSeeding is the name prefix of the active's alarms about a standby whose seeding has failed.
+const alarmSeeding = "seeding "
+
+// updateSeedingAlarms raises an alarm for each standby from a failed attempt to seed it until it
+// has caught up.
+func (pm *peerMonitor) updateSeedingAlarms() {
+	for _, p := range pm.o.AllNodes() {
+		if why := pm.sender.SeedProgress(p.Name).Failure; why != nil && pm.self.Active() && !pm.members.Get().IsOut(p.Name) {
+			pm.alarms.Raise(alarmSeeding+p.Name, fmt.Sprintf("seeding %s failed and is retried: %v", p.Name, why))
+		} else {
+			pm.alarms.Clear(alarmSeeding + p.Name)
+		}
+	}
+}
+
+// isFallbackStandby reports whether a standby is lagged or drained, or lacks part of this node's
+// service.
+func (pm *peerMonitor) isFallbackStandby(standby string) bool {
+	b, _ := pm.voter.LastHeartbeat(standby)
+	return b.Lagged || pm.members.Get().IsDrained(b) || len(b.Service.Lacks(pm.o.Service())) > 0
+}
