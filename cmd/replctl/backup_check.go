@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -15,7 +14,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
-	"repld/wal"
+	"repld/internal/operate/inspect"
 )
 
 func (a *app) backupCheckCmd() *cobra.Command {
@@ -37,13 +36,6 @@ archive must also hold that cluster's current history.
 	return cmd
 }
 
-// groupBackupCheck is the result of backup check for one group.
-type groupBackupCheck struct {
-	archive.CheckReport
-	Group    string `json:"group"`
-	Compared bool   `json:"compared"` // the archive was compared with the running cluster
-}
-
 // checkBackups checks each group. A group that fails does not stop the others.
 func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error {
 	groups, err := a.archivedGroups(ctx, f)
@@ -51,8 +43,8 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 		return err
 	}
 	var out struct {
-		archive.CheckReport                    // report of the default group, or else of the first
-		Groups              []groupBackupCheck `json:"groups"`
+		archive.CheckReport                       // of the default group, or else of the first
+		Groups              []inspect.BackupCheck `json:"groups"`
 	}
 	code := exitOK
 	for _, a.group = range groups {
@@ -76,7 +68,7 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 			if len(groups) > 1 {
 				_, _ = fmt.Fprintf(w, "group %s:\n", escape.Line(g.Group))
 			}
-			_, _ = io.WriteString(w, g.text())
+			_, _ = io.WriteString(w, backupCheckText(g))
 		}
 	}), exitSilently(code))
 }
@@ -125,37 +117,27 @@ func (a *app) configuredGroups(all []admin.Locations, f archiveFlags) (groups []
 }
 
 // checkGroupBackups checks the archive of the group a.group.
-func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupBackupCheck, error) {
-	g := groupBackupCheck{Group: a.group}
-	var nodes []admin.NodeStatus
-	var active string
+func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (inspect.BackupCheck, error) {
+	g := inspect.BackupCheck{Group: a.group}
+	var before admin.ClusterStatus
 	if f.url == "" && f.cluster == "" {
-		// first, so that the check sees all that they have archived.
-		nodes, active = a.archivingNodes(ctx)
+		before = a.statusIfRunning(ctx)
 	}
 	ar, err := a.openArchive(ctx, &f)
 	if err != nil {
 		return g, err
 	}
-	if g.CheckReport, err = a.checkArchive(ctx, ar, deep); err != nil {
+	if g.CheckReport, err = inspect.CheckArchive(ctx, ar, deep, a.archiveProgress()); err != nil {
 		return g, err
 	}
-	for _, n := range nodes {
-		g.compareWithNode(n.Node, n.Epoch, *n.Archive)
-	}
-	if active != "" && len(nodes) == 0 {
-		g.Compared = true
-		g.Problems = append(g.Problems, fmt.Sprintf(
-			"no running node archives the writes of %s: check archive.url and archive.role with replctl doctor", active))
-	}
+	g.CompareWithCluster(before)
 	return g, nil
 }
 
-// checkArchive checks an archive with a progress bar. It returns damage in the report, not as an
-// error.
-func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) (archive.CheckReport, error) {
+// archiveProgress returns a function that shows the progress of an archive check once a second.
+func (a *app) archiveProgress() func(archive.Progress) {
 	last := a.now()
-	rep, err := ar.Check(ctx, deep, func(p archive.Progress) {
+	return func(p archive.Progress) {
 		if now := a.now(); now.Sub(last) > time.Second {
 			last = now
 			a.showProgress(admin.Event{
@@ -163,51 +145,25 @@ func (a *app) checkArchive(ctx context.Context, ar *archive.Archive, deep bool) 
 				Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1)),
 			})
 		}
-	})
-	if errors.Is(err, archive.ErrDamaged) {
-		return rep, nil
 	}
-	return rep, err
 }
 
-// archivingNodesTimeout bounds the status request of a check.
-const archivingNodesTimeout = 10 * time.Second
+// checkStatusTimeout bounds the status request of a check.
+const checkStatusTimeout = 10 * time.Second
 
-// archivingNodes returns the nodes that archive the log now, and the active. It returns neither if
-// the cluster does not answer: an archive must be checkable after its cluster is lost.
-func (a *app) archivingNodes(ctx context.Context) (nodes []admin.NodeStatus, active string) {
-	ctx, cancel := context.WithTimeout(ctx, archivingNodesTimeout)
+// statusIfRunning returns the status of the cluster, or an empty one if it does not answer: an
+// archive must be checkable after its cluster is lost.
+func (a *app) statusIfRunning(ctx context.Context) (st admin.ClusterStatus) {
+	ctx, cancel := context.WithTimeout(ctx, checkStatusTimeout)
 	defer cancel()
-	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) error {
-		st, err := c.Status(ctx, false)
-		active = st.Active
-		for _, n := range st.Nodes {
-			if n.Archive != nil && n.Archive.Archives {
-				nodes = append(nodes, n)
-			}
-		}
+	_ = a.withClient(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+		st, err = c.Status(ctx, false)
 		return err
 	})
-	return nodes, active
+	return st
 }
 
-// compareWithNode adds the problems that only a running node can know of: an archive that is
-// consistent in itself may be stale, or belong to an earlier cluster.
-func (g *groupBackupCheck) compareWithNode(node string, epoch wal.Epoch, s admin.ArchiveStatus) {
-	g.Compared = true
-	switch {
-	case s.Error != "":
-		g.Problems = append(g.Problems, fmt.Sprintf("node %s cannot archive the current history: %s", node, s.Error))
-	case g.To.Epoch > epoch && epoch > 0:
-		g.Problems = append(g.Problems, fmt.Sprintf("a restore would end at %s, but node %s is in epoch %d: "+
-			"unless there was a failover just now, a copy of a node writes to this archive", g.To, node, epoch))
-	case s.Archived.Ahead(g.To):
-		g.Problems = append(g.Problems, fmt.Sprintf(
-			"a restore would end at %s, but node %s is past %s: run replctl backup create", g.To, node, s.Archived))
-	}
-}
-
-func (g *groupBackupCheck) text() string {
+func backupCheckText(g inspect.BackupCheck) string {
 	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesize.Format(g.Bytes), g.Chunks)
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)

@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 
@@ -51,8 +52,10 @@ func TestBackupCheckComparesWithCluster(t *testing.T) {
 		{1, admin.ArchiveStatus{Archived: wal.Position{Epoch: 1, LSN: 90}}, 1},
 		{2, admin.ArchiveStatus{Error: "another history"}, 1},
 	} {
-		g := groupBackupCheck{CheckReport: archive.CheckReport{To: end}}
-		if g.compareWithNode("a", tc.epoch, tc.status); len(g.Problems) != tc.problems {
+		g := inspect.BackupCheck{CheckReport: archive.CheckReport{To: end}}
+		tc.status.Archives = true
+		g.CompareWithCluster(admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Epoch: tc.epoch, Archive: &tc.status}}})
+		if len(g.Problems) != tc.problems {
 			t.Errorf("%+v: problems %q, want %d", tc.status, g.Problems, tc.problems)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -56,5 +57,5 @@ func checkpointsTable(w io.Writer, out admin.CheckpointsResult) {
 		rows = append(rows, []string{c.ID, c.Created.UTC().Format(time.RFC3339), fmt.Sprint(c.Position.Epoch), fmt.Sprint(c.Position.LSN), fmt.Sprint(c.Files), bytesize.Format(c.Bytes), digest, rewind})
 	}
 	writeTable(w, []string{"ID", "CREATED", ">EPOCH", ">LSN", ">FILES", ">BYTES", "DIGEST", "REWIND"}, rows)
-	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural(uint64(len(out.Checkpoints)), "checkpoint"), bytesize.Format(out.Extra))
+	fmt.Fprintf(w, "\n%s keeps %s, using %s of additional disk space\n", out.Node, plural.Count(uint64(len(out.Checkpoints)), "checkpoint"), bytesize.Format(out.Extra))
 }

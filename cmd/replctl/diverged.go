@@ -2,21 +2,18 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/inspect"
 	"repld/internal/redis/replay"
 	"repld/wal"
 )
@@ -98,21 +95,7 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 		})
 		return out, err
 	}
-	groups, err := groupDirs(args[0], a.group)
-	if err != nil {
-		return nil, err
-	}
-	out := []admin.DivergedSuffix{}
-	for _, g := range groups {
-		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, "diverged"))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		for _, d := range all {
-			out = append(out, admin.DivergedSuffix{Name: filepath.Base(d.Path), Path: d.Path, From: d.From, To: d.To, Records: d.Records, Bytes: d.Bytes, Reason: d.Reason, Time: d.Time})
-		}
-	}
-	return out, nil
+	return inspect.ListDiverged(args[0], a.group)
 }
 
 func divergedTable(w io.Writer, all []admin.DivergedSuffix) {
@@ -128,32 +111,11 @@ func divergedTable(w io.Writer, all []admin.DivergedSuffix) {
 	writeTable(w, []string{"NAME", "NODE", ">EPOCH", ">FROM", ">TO", ">RECORDS", ">BYTES", "QUARANTINED", "REASON"}, rows)
 }
 
-// eachDivergedFrame calls fn for each frame of the quarantined suffix at path.
-func eachDivergedFrame(path string, fn func(*wal.Frame) error) error {
-	r, err := wal.OpenDiverged(vfs.Default, path)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	for {
-		f, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := fn(f); err != nil {
-			return err
-		}
-	}
-}
-
 func (a *app) writeDivergedNDJSON(d admin.DivergedSuffix) error {
 	a.format = formatJSON
-	return eachDivergedFrame(d.Path, func(f *wal.Frame) error {
+	return inspect.EachDivergedFrame(d.Path, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
-			rec, err := decodeLogRecord(f.Header, r, "")
+			rec, err := inspect.DecodeRecord(f.Header, r, "")
 			if err != nil {
 				return err
 			}
@@ -165,12 +127,12 @@ func (a *app) writeDivergedNDJSON(d admin.DivergedSuffix) error {
 // writeDivergedRESP writes a piece as Redis commands, and reports on standard error what they leave
 // out.
 func (a *app) writeDivergedRESP(d admin.DivergedSuffix) error {
-	kept, err := keptByCut(d)
+	kept, err := inspect.KeptByCut(d)
 	if err != nil {
 		fmt.Fprintf(a.err, "warning: cannot read the log to skip records that a promotion has kept: %v\n", err)
 	}
 	report, err := replay.Write(a.rawOut, func(each func(wal.Record) error) error {
-		return eachDivergedFrame(d.Path, func(f *wal.Frame) error {
+		return inspect.EachDivergedFrame(d.Path, func(f *wal.Frame) error {
 			return f.Each(func(r wal.Record) error {
 				if r.LSN <= kept {
 					return nil
@@ -183,7 +145,7 @@ func (a *app) writeDivergedRESP(d admin.DivergedSuffix) error {
 		return err
 	}
 	if report.Flushes > 0 {
-		fmt.Fprintf(a.err, "%s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural(report.Flushes, "removal"))
+		fmt.Fprintf(a.err, "%s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural.Count(report.Flushes, "removal"))
 	}
 	for _, key := range slices.Sorted(maps.Keys(report.Groups)) {
 		fmt.Fprintf(a.err, "key %q: changes of its consumer groups are left out\n", key)
@@ -195,27 +157,4 @@ func (a *app) writeDivergedRESP(d admin.DivergedSuffix) error {
 		return exitSilently(exitDegraded)
 	}
 	return nil
-}
-
-// keptByCut returns the last record of a piece that is still in the history, 0 if there is none. A
-// promotion to a moment sets whole frames aside, and writes the records before the moment again.
-func keptByCut(d admin.DivergedSuffix) (last wal.LSN, err error) {
-	errDone := errors.New("done")
-	onFrame := func(f *wal.Frame) error {
-		if f.First <= d.From.LSN {
-			return nil
-		}
-		return f.Each(func(r wal.Record) error {
-			var start wal.EpochStart
-			if r.Kind == wal.KindEpochStart && json.Unmarshal(r.Payload, &start) == nil && start.Previous == d.From {
-				last = start.CutAt
-			}
-			return errDone
-		})
-	}
-	_, err = wal.Verify(vfs.Default, filepath.Join(d.Path, "..", "..", "wal"), wal.VerifyOptions{OnFrame: onFrame})
-	if errors.Is(err, errDone) {
-		err = nil
-	}
-	return last, err
 }

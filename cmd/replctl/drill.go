@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -60,7 +61,7 @@ func drillTable(w io.Writer, r admin.DrillResult) {
 	if r.Records > 0 {
 		rate = fmt.Sprintf("%d records in %.3f s, %.0f per second", r.Records, r.ReplaySeconds, r.ReplayRate)
 	}
-	rpo := fmt.Sprintf("%.3f s (%s)", r.RPO, plural(r.RPORecords, "record"))
+	rpo := fmt.Sprintf("%.3f s (%s)", r.RPO, plural.Count(r.RPORecords, "record"))
 	writeTable(w, []string{"MEASURED", "VALUE", "OBJECTIVE"}, [][]string{
 		{"RTO", fmt.Sprintf("%.3f s", r.RTO), objective(r.ObjectiveRTO, r.ObjectiveRTO == 0)},
 		{"  detection", fmt.Sprintf("%.3f s", r.DetectSeconds), ""},

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 )
@@ -81,7 +82,7 @@ func readJournal(dir string, limit int, kinds []string, show func(events.Event) 
 		return err
 	}
 	if damaged > 0 {
-		return &exitCodeError{code: exitDifference, err: fmt.Errorf("%s of the journal cannot be read", plural(uint64(damaged), "damaged line"))}
+		return &exitCodeError{code: exitDifference, err: fmt.Errorf("%s of the journal cannot be read", plural.Count(uint64(damaged), "damaged line"))}
 	}
 	return nil
 }

@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
+	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 
@@ -131,13 +134,13 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 	if err != nil {
 		return err
 	}
-	groups, err := groupDirs(dir, a.group)
+	groups, err := inspect.GroupDirs(dir, a.group)
 	if len(groups) > 1 { // do not mix the records of several groups
 		needed := new(groupNeededError)
 		for _, g := range groups {
 			needed.groups = append(needed.groups, filepath.Base(g))
 		}
-		if groups, err = groupDirs(dir, config.DefaultGroup); err != nil {
+		if groups, err = inspect.GroupDirs(dir, config.DefaultGroup); err != nil {
 			return needed
 		}
 	}
@@ -167,7 +170,7 @@ func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
 		if !q.matchesRecord(r.LSN) {
 			return nil
 		}
-		rec, err := decodeLogRecord(f.Header, r, q.key)
+		rec, err := inspect.DecodeRecord(f.Header, r, q.key)
 		if err != nil || (q.key != "" && len(rec.Effects) == 0) {
 			return err
 		}
@@ -178,13 +181,13 @@ func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
 	})
 }
 
-func printRecord(w io.Writer, rec logRecord, width int) error {
+func printRecord(w io.Writer, rec inspect.Record, width int) error {
 	head := fmt.Sprintf("%d  %d  %s  %s  ", rec.Epoch, rec.LSN, rec.Time.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Kind)
 	lines := []string{escape.Line(rec.Note)}
 	if len(rec.Effects) > 0 {
 		lines = lines[:0]
 		for _, e := range rec.Effects {
-			lines = append(lines, e.text(width))
+			lines = append(lines, effectText(e, width))
 		}
 	}
 	for _, line := range lines {
@@ -195,33 +198,52 @@ func printRecord(w io.Writer, rec logRecord, width int) error {
 	return nil
 }
 
-// logRecord is one record as -o json prints it. Keys and values that are not text are in base64, in
-// key_base64 and value_base64.
-type logRecord struct {
-	Epoch   wal.Epoch   `json:"epoch"`
-	LSN     wal.LSN     `json:"lsn"`
-	Time    time.Time   `json:"time"`
-	Kind    string      `json:"kind"`
-	Note    string      `json:"note,omitempty"`
-	Effects []keyEffect `json:"effects,omitempty"`
+// databasePrefix returns the prefix displayed before a key in a database other than 0.
+func databasePrefix(db int) string {
+	if db == 0 {
+		return ""
+	}
+	return fmt.Sprintf("database %d: ", db)
 }
 
-// decodeLogRecord decodes a record. If key is set, it keeps only the effects on keys that match
-// that pattern.
-func decodeLogRecord(h wal.Header, r wal.Record, key string) (logRecord, error) {
-	rec := logRecord{Epoch: h.Epoch, LSN: r.LSN, Time: h.Time, Kind: r.Kind.String()}
-	if !r.Kind.Effects() {
-		rec.Note = string(r.Payload)
-		return rec, nil
+// effectText formats an effect as one line, truncating its value to width bytes.
+func effectText(e inspect.KeyEffect, width int) string {
+	switch {
+	case e.Op == layout.OpSwap.String():
+		return fmt.Sprintf("swap: databases %d and %d", e.Database, e.Other)
+	case e.All:
+		return "clear: all keys"
+	case e.Op == layout.OpClear.String():
+		return fmt.Sprintf("clear: all keys of database %d", e.Database)
 	}
-	err := layout.WalkEffects(r, func(e layout.Effect) error {
-		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchKey(key, e.Key)) {
-			rec.Effects = append(rec.Effects, keyEffectOf(e))
+	return databasePrefix(e.Database) + keyEffectText(e, width)
+}
+
+func keyEffectText(e inspect.KeyEffect, width int) string {
+	switch e.Op {
+	case layout.OpRemoveRange.String():
+		return fmt.Sprintf("remove a range of %d elements of %s", e.Elements, strconv.Quote(e.RawKey()))
+	case layout.OpDelete.String():
+		if e.Type != "" {
+			return fmt.Sprintf("del %s of %s %s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.RawKey()))
 		}
-		return nil
-	})
-	if err != nil {
-		return rec, fmt.Errorf("record %d: %w", r.LSN, err)
+		return "del " + strconv.Quote(e.RawKey())
 	}
-	return rec, nil
+	v, more := e.RawValue(), ""
+	if len(v) > width {
+		v, more = v[:width], fmt.Sprintf("… (%d bytes)", len(v))
+	}
+	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.RawKey()), strconv.Quote(v), more)
+	switch {
+	case e.Bytes > 0:
+		line = fmt.Sprintf("set %s to %d bytes stored in chunks", strconv.Quote(e.RawKey()), e.Bytes)
+	case e.Element != "":
+		line = fmt.Sprintf("set %s of %s %s %s%s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.RawKey()), strconv.Quote(v), more)
+	case e.Type != kv.TypeString.String():
+		line = fmt.Sprintf("set %s %s: %s%s", e.Type, strconv.Quote(e.RawKey()), v, more)
+	}
+	if e.ExpiresMs != 0 {
+		line += " expires " + time.UnixMilli(e.ExpiresMs).UTC().Format(time.RFC3339)
+	}
+	return line
 }

@@ -15,6 +15,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/kv"
+	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 
@@ -124,7 +125,7 @@ func TestVerifyDir(t *testing.T) {
 	if out, _, code := replctl(t, "verify", g.path, "-o", "json"); code != exitOK {
 		t.Fatalf("group directory: exit %d\n%s", code, out)
 	} else {
-		var r dirReport
+		var r inspect.Report
 		if err := json.Unmarshal([]byte(out), &r); err != nil || !r.OK || r.Groups[0].State != r.Groups[0].Log || r.Groups[0].Log.LSN != 6 {
 			t.Fatalf("report %+v, %v", r, err)
 		}
@@ -190,7 +191,7 @@ func TestVerifyDirDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		out, _, code := replctl(t, "verify", g.dir)
-		if code != exitDifference || !strings.Contains(out, tc.what) || !strings.Contains(out, verdictDamaged) {
+		if code != exitDifference || !strings.Contains(out, tc.what) || !strings.Contains(out, inspect.VerdictDamaged) {
 			t.Errorf("%s: exit %d\n%s", tc.file, code, out)
 		}
 		text[at] ^= 1
@@ -239,8 +240,8 @@ func TestLog(t *testing.T) {
 		}
 	}
 	out, _, _ := replctl(t, "log", "dump", g.dir, "--from", "3", "--to", "3", "-o", "json")
-	var rec logRecord
-	if err := json.Unmarshal([]byte(out), &rec); err != nil || rec.LSN != 3 || rec.Effects[0].value() != "\xff\x00" {
+	var rec inspect.Record
+	if err := json.Unmarshal([]byte(out), &rec); err != nil || rec.LSN != 3 || rec.Effects[0].RawValue() != "\xff\x00" {
 		t.Fatalf("json %s: %v", out, err)
 	}
 	if out, _, code := replctl(t, "log", "dump", g.dir, "--from", "3", "-o", "yaml"); code != 0 || strings.Count(out, "---\n") != 4 {
@@ -292,7 +293,7 @@ func TestVerifyDirTimeout(t *testing.T) {
 	g.close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if r := verifyGroup(ctx, g.path, true); dirReportExitCode(dirReport{Groups: []groupReport{r}}) != exitError {
+	if r, err := inspect.Verify(ctx, g.path, inspect.Options{}); err != nil || dirReportExitCode(r) != exitError {
 		t.Fatalf("a verification that was cut short is not a result: %+v", r)
 	}
 }
@@ -306,24 +307,5 @@ func TestConfigWithoutSecrets(t *testing.T) {
 	}
 	if _, errOut, code := replctl(t, "status", "--config", path); code != exitError || !strings.Contains(errOut, "cannot reach the node at "+dir+"/d/admin.sock") {
 		t.Fatalf("exit %d: %s", code, errOut)
-	}
-}
-
-func TestGlob(t *testing.T) {
-	for _, tc := range []struct {
-		pattern, s string
-		want       bool
-	}{
-		{"*", "", true}, {"", "", true}, {"", "x", false}, {"a*c", "abbc", true}, {"a*c", "abb", false}, {"a?c", "abc", true}, {"a?c", "ac", false},
-		{"*:1", "cart:1", true}, {"*a*b*", "xxaxxbxx", true}, {`a\*`, "a*", true}, {`a\*`, "ab", false}, {`\?`, "?", true}, {"a/*", "a/b/c", true},
-		{"cart:[12]", "cart:2", true}, {"cart:[12]", "cart:3", false}, {"cart:[^1-2]", "cart:3", true}, {"**", "", true}, {"?", "", false},
-		// A literal [ needs no escape.
-		{"tags[0]", "tags[0]", true}, {"tags[*]", "tags[17]", true}, {"*[", "a[", true}, {`a\[1][2]`, "a[1][2]", true},
-		{`a\\[1]`, `a\[1]`, true}, {`tags\[0]`, "tags0", false}, {"tags[0]", "tags[1]", false},
-		{strings.Repeat("*a", 30), strings.Repeat("a", 2000) + "b", false},
-	} {
-		if got := matchKey(tc.pattern, []byte(tc.s)); got != tc.want {
-			t.Errorf("glob(%q, %q) = %v", tc.pattern, tc.s, got)
-		}
 	}
 }

@@ -77,9 +77,21 @@ func dashIfEmpty(s string) string {
 	return s
 }
 
-func plural(n uint64, one string) string {
-	if n == 1 {
-		return "1 " + one
+// emitLine writes v as one line of JSON, or one document of YAML.
+func (a *app) emitLine(v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Errorf("encode record: %w", err)
 	}
-	return fmt.Sprintf("%d %ss", n, one)
+	if a.oneOfAll {
+		text = append(fmt.Appendf(nil, `{"group":%q,`, a.group), text[1:]...)
+	}
+	if a.format == formatYAML {
+		if text, err = escape.JSONToYAML(text); err != nil {
+			return err
+		}
+		text = append([]byte("---\n"), text[:len(text)-1]...)
+	}
+	_, err = fmt.Fprintf(a.out, "%s\n", text)
+	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -344,20 +345,20 @@ func excludedVotersText(w io.Writer, out admin.PromoteResult) {
 func printPromoteResult(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "%s is active at epoch %d (before: %d), after %.0f ms\n", out.Node, out.Epoch, out.Previous, out.Millis)
 	if out.Source != "" || len(out.Notes) == 0 { // otherwise the answer with these figures was lost
-		fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
+		fmt.Fprintf(w, "  continues at LSN %d%s; replayed %s in %.2f s\n", out.From.LSN, logSourceText(out), plural.Count(out.Replay, "record"), out.ReplaySec)
 	}
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	printNotes(w, out)
 	printDataLoss(w, out)
 	excludedVotersText(w, out)
 	if m := out.Moment; m != nil {
-		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural(m.Quarantined, "record"))
+		fmt.Fprintf(w, "  the history ends at LSN %d (%s); %s quarantined on this node; see replctl salvage list\n", m.LSN, m.Why, plural.Count(m.Quarantined, "record"))
 	}
 }
 
 func printPromotePlan(w io.Writer, out admin.PromoteResult) {
 	fmt.Fprintf(w, "plan: %s would become active at epoch %d (now: %d)\n", out.Node, out.Epoch, out.Previous)
-	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, logSourceText(out), plural(out.Replay, "record"), out.ReplaySec)
+	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, logSourceText(out), plural.Count(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
 	fmt.Fprintf(w, "  responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	recoveryTargetText(w, out.Moment)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"repld/internal/base/plural"
 	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -124,7 +125,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	}
 	printPromotePlan(a.err, out)
 	discarded := max(out.Moment.Quarantined, uint64(max(out.LostTo, out.Moment.LSN)-out.Moment.LSN))
-	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural(discarded, "record"), out.Moment.LSN)
+	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural.Count(discarded, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')
 	if strings.TrimSpace(answer) == strconv.FormatUint(uint64(out.Moment.LSN), 10) {
 		return req, nil
@@ -148,9 +149,9 @@ func recoveryTargetText(w io.Writer, m *admin.RecoveryTarget) {
 		}
 		fmt.Fprintf(w, "    %s  %d  %s  %s\n", mark, r.LSN, r.Time.UTC().Format("15:04:05.000"), strings.Join(append([]string{r.Kind}, r.Effects...), "  "))
 	}
-	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural(m.Quarantined, "record"))
+	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural.Count(m.Quarantined, "record"))
 	if m.Matched > 0 {
-		fmt.Fprintf(w, ", of which %d match --before (%s)", m.Matched, plural(m.MatchedEffects, "effect"))
+		fmt.Fprintf(w, ", of which %d match --before (%s)", m.Matched, plural.Count(m.MatchedEffects, "effect"))
 	}
 	fmt.Fprintln(w)
 	if !m.Held {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/rebalance"
 )
@@ -64,7 +65,7 @@ the command, and repeat it on any data node.`,
 
 func rebalanceText(w io.Writer, r rebalanceResult) {
 	if !r.DryRun && r.Done < len(r.Steps) {
-		fmt.Fprintf(w, "%d of %s are complete\n", r.Done, plural(uint64(len(r.Steps)), "step"))
+		fmt.Fprintf(w, "%d of %s are complete\n", r.Done, plural.Count(uint64(len(r.Steps)), "step"))
 		return
 	}
 	change := func(before, after int) string {
@@ -91,6 +92,6 @@ func rebalanceText(w io.Writer, r rebalanceResult) {
 			fmt.Fprintf(w, "  %d. %s\n", i+1, s)
 		}
 	default:
-		fmt.Fprintf(w, "the cluster is balanced after %s\n", plural(uint64(r.Done), "step"))
+		fmt.Fprintf(w, "the cluster is balanced after %s\n", plural.Count(uint64(r.Done), "step"))
 	}
 }

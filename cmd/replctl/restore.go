@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/archive/restore"
 	"repld/internal/base/platform"
+	"repld/internal/base/plural"
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
@@ -176,7 +177,7 @@ func restoreText(w io.Writer, r restore.Result, latest bool) {
 	if r.Backup != "" {
 		base = fmt.Sprintf("backup %s at LSN %d", r.Backup, r.From.LSN)
 	}
-	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural(r.Replayed, "record"), r.Rate, r.Seconds)
+	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))

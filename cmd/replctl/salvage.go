@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -87,11 +88,11 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 	if len(rows) > 0 {
 		writeTable(w, []string{"VERDICT", "OP", "KEY", ">BYTES", ">LSN", "REASON"}, rows)
 		if more := r.Keys - uint64(len(rows)); more > 0 {
-			fmt.Fprintf(w, "… and %s more\n", plural(more, "key"))
+			fmt.Fprintf(w, "… and %s more\n", plural.Count(more, "key"))
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintf(w, "%s of %s, LSN %d to %d: %s, %s on the selected keys", r.Name, r.Node, r.From.LSN+1, r.To.LSN, plural(r.Records, "record"), plural(r.Effects, "effect"))
+	fmt.Fprintf(w, "%s of %s, LSN %d to %d: %s, %s on the selected keys", r.Name, r.Node, r.From.LSN+1, r.To.LSN, plural.Count(r.Records, "record"), plural.Count(r.Effects, "effect"))
 	if r.Excepted > 0 {
 		fmt.Fprintf(w, ", %d excluded", r.Excepted)
 	}
@@ -99,11 +100,11 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 	if r.Applied {
 		done = "reapplied"
 	}
-	fmt.Fprintf(w, "\n  %s: %d %s, %d skipped as conflicts, %d already up to date, %d expired\n", plural(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
+	fmt.Fprintf(w, "\n  %s: %d %s, %d skipped as conflicts, %d already up to date, %d expired\n", plural.Count(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
 	if r.Swaps > 0 {
-		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural(r.Swaps, "swap"))
+		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural.Count(r.Swaps, "swap"))
 	}
 	if r.Clears > 0 {
-		fmt.Fprintf(w, "  %s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural(r.Clears, "removal"))
+		fmt.Fprintf(w, "  %s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural.Count(r.Clears, "removal"))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 )
@@ -240,7 +241,7 @@ func statusNotes(st admin.ClusterStatus) []string {
 			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
 		}
 		if n.Diverged > 0 {
-			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural(uint64(n.Diverged), "log range")))
+			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural.Count(uint64(n.Diverged), "log range")))
 		}
 	}
 	return out

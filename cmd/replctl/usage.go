@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -54,7 +55,7 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 }
 
 func writeUsage(w io.Writer, u admin.UsageResult) {
-	_, _ = fmt.Fprintf(w, "%s at LSN %d: %s, %s\n", u.Node, u.LSN, plural(uint64(u.Total.Keys), "key"), bytesize.Format(u.Total.Bytes))
+	_, _ = fmt.Fprintf(w, "%s at LSN %d: %s, %s\n", u.Node, u.LSN, plural.Count(uint64(u.Total.Keys), "key"), bytesize.Format(u.Total.Bytes))
 	_, _ = fmt.Fprintf(w, "disk: state %s, log %s, checkpoints %s, free %s\n",
 		bytesize.Format(u.Disk.State), bytesize.Format(u.Disk.Log), bytesize.Format(u.Disk.Checkpoints), bytesize.Format(u.Disk.Free))
 	if u.SizeLimit != nil {

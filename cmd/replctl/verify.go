@@ -10,15 +10,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/inspect"
+	"repld/internal/operate/settings"
 )
 
 func (a *app) verifyCmd() *cobra.Command {
 	var req admin.VerifyRequest
 	var wait time.Duration
 	var rate string
-	var noReplay bool
-	var f archiveFlags
+	var files inspect.Options
 	cmd := &cobra.Command{
 		Use:   "verify [DIR|URL]",
 		Short: "Check that all nodes have the same data, or that a directory or archive is intact",
@@ -52,10 +54,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 				return usageError("--repair-keys needs a running cluster: leave out %s", args[0])
 			}
 			if len(args) == 1 {
-				if done, err := a.verifyCopy(cmd.Context(), args[0], f); done {
-					return err
-				}
-				return a.verifyDir(cmd.Context(), args[0], !noReplay)
+				return a.verifyFiles(cmd.Context(), args[0], files)
 			}
 			bytes, err := parseRate(rate)
 			if err != nil {
@@ -79,9 +78,9 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	cmd.Flags().IntVar(&req.Keys, "keys", 0, "number of differing `rows` to list, at most 10000 (a key has one row, plus one if it has a TTL)")
 	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "reseed the standbys that differ from this `node`, which must match the active")
 	cmd.Flags().BoolVar(&req.RepairKeys, "repair-keys", false, "rebuild inconsistent keys from the elements that remain")
-	cmd.Flags().StringVar(&f.cluster, "of", "", "with an archive: check only this `cluster`")
-	cmd.Flags().StringVar(&f.keyFile, "key-file", "", "with an encrypted archive: its key `file`")
-	cmd.Flags().BoolVar(&noReplay, "no-replay", false, "with DIR: do not rebuild the state from the log")
+	cmd.Flags().StringVar(&files.Cluster, "of", "", "with an archive: check only this `cluster`")
+	cmd.Flags().StringVar(&files.KeyFile, "key-file", "", "with an encrypted archive: its key `file`")
+	cmd.Flags().BoolVar(&files.NoReplay, "no-replay", false, "with DIR: do not rebuild the state from the log")
 	return cmd
 }
 
@@ -92,7 +91,7 @@ func verifyExitCode(out admin.VerifyResult) int {
 		return exitOK
 	}
 	for _, n := range out.Nodes {
-		if n.Error == "" && nodeVerdict(out, n) != verdictOK {
+		if n.Error == "" && nodeVerdict(out, n) != inspect.VerdictOK {
 			return exitDifference
 		}
 	}
@@ -126,7 +125,7 @@ func verifyTable(w io.Writer, out admin.VerifyResult) {
 // differencesText prints the differing key ranges and the repaired nodes.
 func differencesText(w io.Writer, out admin.VerifyResult) {
 	for _, d := range out.Differences {
-		fmt.Fprintf(w, "%s differs from %s: from %s up to %s, %s there, %d on %s\n", d.Node, out.Reference, d.From, d.To, plural(uint64(d.Rows), "row"), d.RefRows, out.Reference)
+		fmt.Fprintf(w, "%s differs from %s: from %s up to %s, %s there, %d on %s\n", d.Node, out.Reference, d.From, d.To, plural.Count(uint64(d.Rows), "row"), d.RefRows, out.Reference)
 		for _, k := range d.Keys {
 			fmt.Fprintf(w, "  %-8s %s\n", k.Kind, k.Row)
 		}
@@ -142,7 +141,7 @@ func differencesText(w io.Writer, out admin.VerifyResult) {
 // nodeVerdict is the last column of a node's row.
 func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 	verdict := digestVerdict(out, n)
-	if verdict == verdictOK && len(n.Inconsistent) > 0 {
+	if verdict == inspect.VerdictOK && len(n.Inconsistent) > 0 {
 		return "inconsistent keys"
 	}
 	return verdict
@@ -164,4 +163,16 @@ func digestVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 		return "ok"
 	}
 	return "ok"
+}
+
+// parseRate reads --rate.
+func parseRate(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	n, err := settings.ParseSize(text)
+	if err != nil {
+		return 0, usageError("--rate: %v", err)
+	}
+	return int64(n), nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
+	"repld/internal/operate/inspect"
 	"repld/snapshot"
 	"repld/test/support/seed"
 	"repld/wal"
@@ -83,8 +84,8 @@ func TestVerifyFindsFlips(t *testing.T) {
 	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	damaged := func(int) bool {
-		r := verifyGroup(t.Context(), g.path, false)
-		return dirReportExitCode(dirReport{Groups: []groupReport{r}}) == exitDifference
+		r, err := inspect.Verify(t.Context(), g.path, inspect.Options{NoReplay: true})
+		return err == nil && dirReportExitCode(r) == exitDifference
 	}
 	logs, err := filepath.Glob(filepath.Join(g.path, "wal", "*.seg"))
 	g.must(err)
@@ -112,9 +113,7 @@ func TestVerifyFindsFlips(t *testing.T) {
 	g.must(err)
 	for _, f := range files {
 		forEachBitFlip(t, filepath.Join(dir, f.Name()), -1, rnd.IntN(step), step, func(int) bool {
-			var c groupReport
-			verifyStateCopy(t.Context(), &c, dir)
-			return dirReportExitCode(dirReport{Groups: []groupReport{c}}) == exitDifference
+			return dirReportExitCode(inspect.VerifyStateCopy(t.Context(), dir)) == exitDifference
 		})
 	}
 	if out, _, code := replctl(t, "verify", g.dir); code != exitOK {
@@ -145,7 +144,7 @@ func TestVerifyArchiveAndState(t *testing.T) {
 	g.must(err)
 	forEachBitFlip(t, objects[0], 1, 0, 1, func(int) bool {
 		out, _, code := replctl(t, "verify", folder)
-		return code == exitDifference && strings.Contains(out, verdictDamaged)
+		return code == exitDifference && strings.Contains(out, inspect.VerdictDamaged)
 	})
 	if _, _, code := replctl(t, "verify", "file://"+folder+"/nothing"); code != exitError {
 		t.Fatalf("no archive: exit %d", code)

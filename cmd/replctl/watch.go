@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/escape"
+	"repld/internal/operate/inspect"
 )
 
 // watchOptions holds the arguments of replctl watch.
@@ -184,12 +185,12 @@ func changeOf(entry []any) (c change) {
 		case "with":
 			c.With = int(number)
 		case "key":
-			c.Key, c.KeyB64 = textOrBytes([]byte(value))
+			c.Key, c.KeyB64 = inspect.TextOrBytes([]byte(value))
 		case "type":
 			c.Type = value
 		case "value":
 			var text string
-			if text, c.ValueB64 = textOrBytes([]byte(value)); c.ValueB64 == nil {
+			if text, c.ValueB64 = inspect.TextOrBytes([]byte(value)); c.ValueB64 == nil {
 				c.Value = &text
 			}
 		case "expires_ms":
@@ -211,8 +212,8 @@ func (c *change) parseElementField(name, value string, number int64) {
 		c.Elements[n-1].ExpiresMs = number // an expiry follows its element
 	case name[0] == '+', name[0] == '-':
 		e := changeElement{Removed: name[0] == '-'}
-		e.Name, e.NameB64 = textOrBytes([]byte(name[1:]))
-		e.Value, e.ValueB64 = textOrBytes([]byte(value))
+		e.Name, e.NameB64 = inspect.TextOrBytes([]byte(name[1:]))
+		e.Value, e.ValueB64 = inspect.TextOrBytes([]byte(value))
 		c.Elements = append(c.Elements, e)
 	}
 }

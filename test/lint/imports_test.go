@@ -37,9 +37,13 @@ var layers = map[string][]string{
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate"},
-	"test/torture":        {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
+	"internal/operate/inspect": {
+		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
+		"internal/operate", "internal/archive", "internal/group",
+	},
+	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "test/torture"},
+		"internal/sharding", "internal/migrate", "internal/operate/inspect", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

@@ -22,3 +22,6 @@ const (
 	Staging        = "restoring.new"
 	GroupDirPrefix = "group-" // followed by the group's name
 )
+
+// DefaultGroup is the name of the group that uses the data directory of its node as its own.
+const DefaultGroup = "default"

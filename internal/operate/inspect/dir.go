@@ -1,10 +1,10 @@
-package main
+package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -20,91 +20,45 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
+	"repld/internal/base/plural"
 	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
 	"repld/internal/group/store"
 	"repld/internal/kv"
-	"repld/internal/operate/config"
-	"repld/internal/operate/settings"
 	"repld/snapshot"
 	"repld/wal"
 )
 
-// Verdicts of a check.
-const (
-	verdictOK      = "ok"
-	verdictDamaged = "DAMAGED"
-	verdictUnknown = "unknown" // could not be checked
-	verdictSkipped = "skipped" // does not apply here
-)
-
-// checkResult is the result of one verification step.
-type checkResult struct {
-	What    string `json:"what"`
-	Verdict string `json:"verdict"`
-	Detail  string `json:"detail"`
-}
-
-// dirReport is what verifying a data directory found.
-type dirReport struct {
-	Dir    string        `json:"dir"`
-	OK     bool          `json:"ok"`
-	Groups []groupReport `json:"groups"`
-}
-
-type groupReport struct {
-	Group  string        `json:"group"`
-	Log    wal.Position  `json:"log_end"`
-	Start  wal.Position  `json:"log_start"`
-	State  wal.Position  `json:"state"`
-	Checks []checkResult `json:"checks"`
-}
-
-func (g *groupReport) addCheck(what, verdict, format string, args ...any) {
-	g.Checks = append(g.Checks, checkResult{What: what, Verdict: verdict, Detail: fmt.Sprintf(format, args...)})
-}
-
-// fault records err as damage, or as unknown if it means that the check could not run.
-func (g *groupReport) fault(what string, err error) {
-	verdict := verdictDamaged
-	if errors.Is(err, kv.ErrInUse) || errors.Is(err, fs.ErrPermission) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		verdict = verdictUnknown
-	}
-	g.addCheck(what, verdict, "%v", err)
-}
-
 // verifyDir verifies every group below dir, which may also be the directory of one group.
-func (a *app) verifyDir(ctx context.Context, dir string, replay bool) error {
-	ctx, cancel := a.withTimeout(ctx)
-	defer cancel()
-	report := dirReport{Dir: dir, Groups: unfinishedRestores(dir, a.group)}
-	groups, err := groupDirs(dir, a.group)
-	if err != nil && len(report.Groups) == 0 {
-		return err
+func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
+	reports := unfinishedRestores(dir, o.Group)
+	groups, err := GroupDirs(dir, o.Group)
+	if err != nil && len(reports) == 0 {
+		return Report{}, err
 	}
 	for _, path := range groups {
-		g := verifyGroup(ctx, path, replay)
+		g := verifyGroup(ctx, path, !o.NoReplay)
 		if path != dir {
 			verifyIdentity(&g, filepath.Join(path, "..", ".."))
 		}
-		report.Groups = append(report.Groups, g)
+		reports = append(reports, g)
 	}
-	return a.emitDirReport(report)
+	return newReport(dir, reports...), nil
 }
 
 // unfinishedRestores reports the groups in a data directory, or just the one named only, that do
 // not start because a restore has marked them.
-func unfinishedRestores(dir, only string) (all []groupReport) {
+func unfinishedRestores(dir, only string) (all []GroupReport) {
 	// The pattern is valid.
 	marked, _ := fs.Glob(os.DirFS(dir), path.Join(datadir.GroupDirPrefix+"*", datadir.Restoring))
 	for _, marker := range append([]string{datadir.Restoring}, marked...) {
 		marker = filepath.Join(dir, marker)
 		name, additional := strings.CutPrefix(filepath.Base(filepath.Dir(marker)), datadir.GroupDirPrefix)
 		if !additional {
-			name = config.DefaultGroup
+			name = datadir.DefaultGroup
 		}
 		if _, err := os.Stat(marker); err == nil && (only == "" || only == name) {
-			g := groupReport{Group: name}
+			g := GroupReport{Group: name}
 			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), restore.ErrUnfinished))
 			all = append(all, g)
 		}
@@ -112,25 +66,9 @@ func unfinishedRestores(dir, only string) (all []groupReport) {
 	return all
 }
 
-// dirReportExitCode returns the exit code. Damage takes precedence over an incomplete check.
-func dirReportExitCode(r dirReport) int {
-	code := exitOK
-	for _, g := range r.Groups {
-		for _, c := range g.Checks {
-			switch c.Verdict {
-			case verdictDamaged:
-				return exitDifference
-			case verdictUnknown:
-				code = exitError
-			}
-		}
-	}
-	return code
-}
-
-// groupDirs returns the group directories in a data directory, or just the one named only. If dir
+// GroupDirs returns the group directories in a data directory, or just the one named only. If dir
 // itself contains a log, it is the only group.
-func groupDirs(dir, only string) ([]string, error) {
+func GroupDirs(dir, only string) ([]string, error) {
 	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil {
 		return []string{dir}, nil
 	}
@@ -165,8 +103,8 @@ func groupDirs(dir, only string) ([]string, error) {
 	return nil, errors.New(strings.TrimSpace(dir + " holds no group " + only))
 }
 
-func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
-	g := groupReport{Group: filepath.Base(dir)}
+func verifyGroup(ctx context.Context, dir string, replay bool) GroupReport {
+	g := GroupReport{Group: filepath.Base(dir)}
 	verifyEpochFile(&g, dir)
 	state, haveState := verifyState(ctx, &g, dir)
 	verifyLog(ctx, &g, dir, state, haveState, replay)
@@ -178,22 +116,22 @@ func verifyGroup(ctx context.Context, dir string, replay bool) groupReport {
 	return g
 }
 
-func verifyIdentity(g *groupReport, dir string) {
+func verifyIdentity(g *GroupReport, dir string) {
 	who, err := datadir.CheckIdentity(vfs.Default, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		g.addCheck("identity", verdictSkipped, "no identity file: no node has run here")
+		g.addCheck("identity", VerdictSkipped, "no identity file: no node has run here")
 		return
 	}
 	if err != nil {
 		g.fault("identity", err)
 		return
 	}
-	g.addCheck("identity", verdictOK, "%s", who)
+	g.addCheck("identity", VerdictOK, "%s", who)
 }
 
 // verifyEpochFile checks an in-memory copy of the epoch file, because opening the file would repair
 // it.
-func verifyEpochFile(g *groupReport, dir string) {
+func verifyEpochFile(g *GroupReport, dir string) {
 	text, err := os.ReadFile(filepath.Join(dir, "epoch"))
 	if err != nil {
 		g.fault("epoch", err)
@@ -220,10 +158,10 @@ func verifyEpochFile(g *groupReport, dir string) {
 		return
 	}
 	s := slots.State()
-	g.addCheck("epoch", verdictOK, "epoch %d held by %s, sync set %s, voter %v", s.Epoch(), dashIfEmpty(s.Holder()), s.Sync(), s.Voter)
+	g.addCheck("epoch", VerdictOK, "epoch %d held by %s, sync set %s, voter %v", s.Epoch(), cmp.Or(s.Holder(), "-"), s.Sync(), s.Voter)
 }
 
-func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bool) {
+func verifyState(ctx context.Context, g *GroupReport, dir string) (kv.Digest, bool) {
 	path := filepath.Join(dir, "state")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return kv.Digest{}, false // see verifyMissingState
@@ -232,7 +170,7 @@ func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bo
 	rep, err := kv.VerifyDir(ctx, vfs.Default, path, nil)
 	g.State = rep.Position
 	for _, p := range rep.Problems {
-		g.addCheck("state", verdictDamaged, "%s", p)
+		g.addCheck("state", VerdictDamaged, "%s", p)
 	}
 	if err != nil {
 		if len(rep.Problems) == 0 {
@@ -241,13 +179,13 @@ func verifyState(ctx context.Context, g *groupReport, dir string) (kv.Digest, bo
 		return kv.Digest{}, false
 	}
 	d := rep.Digest
-	g.addCheck("state", verdictOK, "%s, %.1f s", formatStateReport(rep, false), time.Since(start).Seconds())
+	g.addCheck("state", VerdictOK, "%s, %.1f s", formatStateReport(rep, false), time.Since(start).Seconds())
 	return d, true
 }
 
 // verifyMissingState checks that a start could replace a state that is missing. The log must have
 // been verified.
-func verifyMissingState(g *groupReport, dir string) {
+func verifyMissingState(g *GroupReport, dir string) {
 	if _, err := os.Stat(filepath.Join(dir, "state")); !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -255,11 +193,11 @@ func verifyMissingState(g *groupReport, dir string) {
 		g.fault("state", err)
 		return
 	}
-	g.addCheck("state", verdictSkipped, "there is none yet; the next start builds it")
+	g.addCheck("state", VerdictSkipped, "there is none yet; the next start builds it")
 }
 
 // verifyStartFiles reads the small files whose damage prevents a start, with the node's own code.
-func verifyStartFiles(g *groupReport, dir string) {
+func verifyStartFiles(g *GroupReport, dir string) {
 	if _, err := failover.ReadMembers(vfs.Default, dir); err != nil {
 		g.fault("members", err)
 	}
@@ -282,7 +220,7 @@ func verifyStartFiles(g *groupReport, dir string) {
 	}
 }
 
-func verifyIncomingState(g *groupReport, dir string) {
+func verifyIncomingState(g *GroupReport, dir string) {
 	path := filepath.Join(dir, "state.new")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return
@@ -295,11 +233,12 @@ func verifyIncomingState(g *groupReport, dir string) {
 		g.fault("snapshot", err)
 		return
 	}
-	g.addCheck("snapshot", verdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files), bytesize.Format(m.Bytes()))
+	g.addCheck("snapshot", VerdictOK, "%s at %s waits for installation, %d files, %s", m.ID, m.Position, len(m.Files),
+		bytesize.Format(m.Bytes()))
 }
 
 // verifyDiverged reads every quarantined frame.
-func verifyDiverged(g *groupReport, dir string) {
+func verifyDiverged(g *GroupReport, dir string) {
 	all, err := wal.ListDiverged(vfs.Default, filepath.Join(dir, "diverged"))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(all) == 0) {
 		return
@@ -309,41 +248,11 @@ func verifyDiverged(g *groupReport, dir string) {
 		return
 	}
 	for _, d := range all {
-		if err := eachDivergedFrame(d.Path, func(*wal.Frame) error { return nil }); err != nil {
+		if err := EachDivergedFrame(d.Path, func(*wal.Frame) error { return nil }); err != nil {
 			g.fault("diverged", fmt.Errorf("%s: %w", filepath.Base(d.Path), err))
 			continue
 		}
-		g.addCheck("diverged", verdictOK, "%s: LSN %d to %d, %s", filepath.Base(d.Path), d.From.LSN+1, d.To.LSN, plural(d.Records, "record"))
+		g.addCheck("diverged", VerdictOK, "%s: LSN %d to %d, %s", filepath.Base(d.Path), d.From.LSN+1, d.To.LSN,
+			plural.Count(d.Records, "record"))
 	}
-}
-
-func printDirReport(w io.Writer, r dirReport) {
-	for _, g := range r.Groups {
-		fmt.Fprintf(w, "%s, group %s\n", r.Dir, g.Group)
-		rows := make([][]string, 0, len(g.Checks))
-		for _, c := range g.Checks {
-			rows = append(rows, []string{c.What, c.Verdict, c.Detail})
-		}
-		writeTable(w, []string{"CHECK", "VERDICT", "DETAIL"}, rows)
-	}
-	switch dirReportExitCode(r) {
-	case exitOK:
-		fmt.Fprintln(w, "\nverify: ok")
-	case exitError:
-		fmt.Fprintln(w, "\nverify: INCOMPLETE, some checks could not run")
-	default:
-		fmt.Fprintln(w, "\nverify: FAILED, see above")
-	}
-}
-
-// parseRate reads --rate.
-func parseRate(text string) (int64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	n, err := settings.ParseSize(text)
-	if err != nil {
-		return 0, usageError("--rate: %v", err)
-	}
-	return int64(n), nil
 }

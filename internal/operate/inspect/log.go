@@ -1,4 +1,4 @@
-package main
+package inspect
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/plural"
 	"repld/internal/kv"
 	"repld/wal"
 )
@@ -18,7 +19,7 @@ const replayBatch = 4 << 20
 
 // verifyLog reads the whole log and looks for the state's position in it. If the log starts at the
 // first record, it also rebuilds the state for comparison.
-func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest, haveState, replay bool) {
+func verifyLog(ctx context.Context, g *GroupReport, dir string, state kv.Digest, haveState, replay bool) {
 	w := &logWalk{ctx: ctx, want: state.Position, found: state.Position == wal.Position{}}
 	if haveState && replay {
 		w.openScratchStore(g)
@@ -36,8 +37,9 @@ func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest,
 		g.fault("log", err)
 		return
 	}
-	g.addCheck("log", verdictOK, "cluster %s, group %s, %s, %s, %s, from LSN %d to %s, tail %s", rep.Identity.Cluster, rep.Identity.Group,
-		plural(uint64(len(rep.Segments)), "segment"), plural(rep.Frames, "frame"), plural(rep.Records, "record"), rep.Start.LSN+1, rep.End, rep.Tail)
+	g.addCheck("log", VerdictOK, "cluster %s, group %s, %s, %s, %s, from LSN %d to %s, tail %s", rep.Identity.Cluster, rep.Identity.Group,
+		plural.Count(uint64(len(rep.Segments)), "segment"), plural.Count(rep.Frames, "frame"), plural.Count(rep.Records,
+			"record"), rep.Start.LSN+1, rep.End, rep.Tail)
 	if !haveState {
 		return
 	}
@@ -47,17 +49,18 @@ func verifyLog(ctx context.Context, g *groupReport, dir string, state kv.Digest,
 }
 
 // checkStateInLog checks that the state's position is part of the log's history.
-func checkStateInLog(g *groupReport, rep wal.Report, state kv.Digest, found bool) {
+func checkStateInLog(g *GroupReport, rep wal.Report, state kv.Digest, found bool) {
 	at := state.Position
 	switch {
 	case found:
-		g.addCheck("state in log", verdictOK, "%s", plural(uint64(rep.End.LSN-at.LSN), "record")+" of the log not applied")
+		g.addCheck("state in log", VerdictOK, "%s", plural.Count(uint64(rep.End.LSN-at.LSN), "record")+" of the log not applied")
 	case at.LSN > rep.End.LSN:
-		g.addCheck("state in log", verdictDamaged, "the state is at %s, past the log's end %s: records are missing (R8)", at, rep.End)
+		g.addCheck("state in log", VerdictDamaged, "the state is at %s, past the log's end %s: records are missing (R8)", at, rep.End)
 	case at.LSN < rep.Start.LSN:
-		g.addCheck("state in log", verdictDamaged, "the state is at %s, but the log begins at %s: records between them are missing", at, rep.Start)
+		g.addCheck("state in log", VerdictDamaged,
+			"the state is at %s, but the log begins at %s: records between them are missing", at, rep.Start)
 	default:
-		g.addCheck("state in log", verdictDamaged, "the log has no frame that ends at %s: they are different histories", at)
+		g.addCheck("state in log", VerdictDamaged, "the log has no frame that ends at %s: they are different histories", at)
 	}
 }
 
@@ -77,14 +80,19 @@ type logWalk struct {
 	err       error // error from the rebuild, not from reading the log
 }
 
-func (w *logWalk) openScratchStore(g *groupReport) {
+func (w *logWalk) openScratchStore(g *GroupReport) {
 	dir, err := os.MkdirTemp("", "replctl-verify-")
 	if err == nil {
 		w.dir = dir
-		w.store, err = kv.Open(kv.Options{Dir: filepath.Join(dir, "state"), CacheBytes: 8 << 20, MemTableBytes: 8 << 20, StallLimit: 2 * time.Minute})
+		w.store, err = kv.Open(kv.Options{
+			Dir:           filepath.Join(dir, "state"),
+			CacheBytes:    8 << 20,
+			MemTableBytes: 8 << 20,
+			StallLimit:    2 * time.Minute,
+		})
 	}
 	if err != nil {
-		g.addCheck("replay", verdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
+		g.addCheck("replay", VerdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
 	}
 }
 
@@ -125,12 +133,13 @@ func (w *logWalk) flush() {
 }
 
 // compareRebuiltState compares the rebuilt state with the stored one.
-func (w *logWalk) compareRebuiltState(g *groupReport, rep wal.Report, state kv.Digest) {
+func (w *logWalk) compareRebuiltState(g *GroupReport, rep wal.Report, state kv.Digest) {
 	if w.store == nil {
 		return
 	}
 	if rep.Start != (wal.Position{}) {
-		g.addCheck("replay", verdictSkipped, "the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
+		g.addCheck("replay", VerdictSkipped,
+			"the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
 		return
 	}
 	w.flush()
@@ -139,11 +148,12 @@ func (w *logWalk) compareRebuiltState(g *groupReport, rep wal.Report, state kv.D
 	case err != nil:
 		g.fault("replay", err)
 	case d.Position != state.Position:
-		g.addCheck("replay", verdictDamaged, "rebuilt up to %s, the state is at %s", d.Position, state.Position)
+		g.addCheck("replay", VerdictDamaged, "rebuilt up to %s, the state is at %s", d.Position, state.Position)
 	case d.Hash != state.Hash:
-		g.addCheck("replay", verdictDamaged, "replaying the log gives digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
+		g.addCheck("replay", VerdictDamaged,
+			"replaying the log gives digest %s with %d rows, the state has %s with %d rows", d.Hash, d.Rows, state.Hash, state.Rows)
 	default:
-		g.addCheck("replay", verdictOK, "a state rebuilt from the log has the same digest %s", d.Hash)
+		g.addCheck("replay", VerdictOK, "a state rebuilt from the log has the same digest %s", d.Hash)
 	}
 }
 

@@ -1,7 +1,6 @@
-package main
+package inspect
 
 import (
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,13 +10,13 @@ import (
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
-	"repld/internal/operate/escape"
 	"repld/internal/redis/glob"
+	"repld/wal"
 )
 
-// keyEffect is a record's change to one user key. Derived rows, such as the expiry index and the
+// KeyEffect is a record's change to one user key. Derived rows, such as the expiry index and the
 // key count, are omitted.
-type keyEffect struct {
+type KeyEffect struct {
 	Op       string `json:"op"` // set, del, clear, swap, remove-range
 	Database int    `json:"database,omitempty"`
 	Other    int    `json:"other,omitempty"` // the other database of a swap
@@ -34,16 +33,22 @@ type keyEffect struct {
 	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
 }
 
-func keyEffectOf(e layout.Effect) keyEffect {
-	out := keyEffect{Op: e.Op.String(), Database: max(e.Database, 0), Other: e.Other, All: e.Database == kv.NoDatabase, ExpiresMs: e.ExpireAt}
-	out.Key, out.KeyB64 = textOrBytes(e.Key)
+func keyEffectOf(e layout.Effect) KeyEffect {
+	out := KeyEffect{
+		Op:        e.Op.String(),
+		Database:  max(e.Database, 0),
+		Other:     e.Other,
+		All:       e.Database == kv.NoDatabase,
+		ExpiresMs: e.ExpireAt,
+	}
+	out.Key, out.KeyB64 = TextOrBytes(e.Key)
 	switch {
 	case e.Op == layout.OpRemoveRange:
 		out.Elements = e.Count
 	case e.Row == layout.RowCollection:
 		element, _ := collection.DecodeElement(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
-		out.Value, out.ValueB64 = textOrBytes(element.Value)
+		out.Value, out.ValueB64 = TextOrBytes(element.Value)
 	case e.Op == layout.OpSet && e.Type == kv.TypeLargeString:
 		out.Type = e.Type.String()
 		out.Bytes, _ = kv.LargeStringLen(e.Value)
@@ -60,7 +65,7 @@ func keyEffectOf(e layout.Effect) keyEffect {
 		out.Value = strings.Join(words, " ")
 	case e.Op == layout.OpSet:
 		out.Type = e.Type.String()
-		out.Value, out.ValueB64 = textOrBytes(e.Value)
+		out.Value, out.ValueB64 = TextOrBytes(e.Value)
 	}
 	return out
 }
@@ -77,95 +82,28 @@ func isUserVisible(e layout.Effect) bool {
 	return e.Row == layout.RowKey
 }
 
-// textOrBytes copies b as a string if it is valid UTF-8, and as bytes otherwise.
-func textOrBytes(b []byte) (string, []byte) {
+// TextOrBytes copies b as a string if it is valid UTF-8, and as bytes otherwise.
+func TextOrBytes(b []byte) (string, []byte) {
 	if utf8.Valid(b) {
 		return string(b), nil
 	}
 	return "", append([]byte(nil), b...)
 }
 
-func (e keyEffect) key() string {
+// RawKey returns the key, whether or not it is text.
+func (e KeyEffect) RawKey() string {
 	if e.KeyB64 != nil {
 		return string(e.KeyB64)
 	}
 	return e.Key
 }
 
-func (e keyEffect) value() string {
+// RawValue returns the value, whether or not it is text.
+func (e KeyEffect) RawValue() string {
 	if e.ValueB64 != nil {
 		return string(e.ValueB64)
 	}
 	return e.Value
-}
-
-// databasePrefix returns the prefix displayed before a key in a database other than 0.
-func databasePrefix(db int) string {
-	if db == 0 {
-		return ""
-	}
-	return fmt.Sprintf("database %d: ", db)
-}
-
-// text formats the effect as one line, truncating its value to width bytes.
-func (e keyEffect) text(width int) string {
-	switch {
-	case e.Op == layout.OpSwap.String():
-		return fmt.Sprintf("swap: databases %d and %d", e.Database, e.Other)
-	case e.All:
-		return "clear: all keys"
-	case e.Op == layout.OpClear.String():
-		return fmt.Sprintf("clear: all keys of database %d", e.Database)
-	}
-	return databasePrefix(e.Database) + e.keyText(width)
-}
-
-func (e keyEffect) keyText(width int) string {
-	switch e.Op {
-	case layout.OpRemoveRange.String():
-		return fmt.Sprintf("remove a range of %d elements of %s", e.Elements, strconv.Quote(e.key()))
-	case layout.OpDelete.String():
-		if e.Type != "" {
-			return fmt.Sprintf("del %s of %s %s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()))
-		}
-		return "del " + strconv.Quote(e.key())
-	}
-	v, more := e.value(), ""
-	if len(v) > width {
-		v, more = v[:width], fmt.Sprintf("… (%d bytes)", len(v))
-	}
-	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.key()), strconv.Quote(v), more)
-	switch {
-	case e.Bytes > 0:
-		line = fmt.Sprintf("set %s to %d bytes stored in chunks", strconv.Quote(e.key()), e.Bytes)
-	case e.Element != "":
-		line = fmt.Sprintf("set %s of %s %s %s%s", strconv.Quote(e.Element), e.Type, strconv.Quote(e.key()), strconv.Quote(v), more)
-	case e.Type != kv.TypeString.String():
-		line = fmt.Sprintf("set %s %s: %s%s", e.Type, strconv.Quote(e.key()), v, more)
-	}
-	if e.ExpiresMs != 0 {
-		line += " expires " + time.UnixMilli(e.ExpiresMs).UTC().Format(time.RFC3339)
-	}
-	return line
-}
-
-// emitLine writes v as one line of JSON, or one document of YAML.
-func (a *app) emitLine(v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("encode record: %w", err)
-	}
-	if a.oneOfAll {
-		text = append(fmt.Appendf(nil, `{"group":%q,`, a.group), text[1:]...)
-	}
-	if a.format == formatYAML {
-		if text, err = escape.JSONToYAML(text); err != nil {
-			return err
-		}
-		text = append([]byte("---\n"), text[:len(text)-1]...)
-	}
-	_, err = fmt.Fprintf(a.out, "%s\n", text)
-	return err
 }
 
 // matchKey reports whether key matches pattern as in Redis, or with every [ taken literally. So
@@ -189,4 +127,35 @@ func escapeSets(pattern string) []byte {
 		out, escaped = append(out, c), c == '\\' && !escaped
 	}
 	return out
+}
+
+// Record is one record as replctl prints it in JSON. Keys and values that are not text are in
+// base64, in key_base64 and value_base64.
+type Record struct {
+	Epoch   wal.Epoch   `json:"epoch"`
+	LSN     wal.LSN     `json:"lsn"`
+	Time    time.Time   `json:"time"`
+	Kind    string      `json:"kind"`
+	Note    string      `json:"note,omitempty"`
+	Effects []KeyEffect `json:"effects,omitempty"`
+}
+
+// DecodeRecord decodes a record. If key is set, it keeps only the effects on keys that match
+// that pattern.
+func DecodeRecord(h wal.Header, r wal.Record, key string) (Record, error) {
+	rec := Record{Epoch: h.Epoch, LSN: r.LSN, Time: h.Time, Kind: r.Kind.String()}
+	if !r.Kind.Effects() {
+		rec.Note = string(r.Payload)
+		return rec, nil
+	}
+	err := layout.WalkEffects(r, func(e layout.Effect) error {
+		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchKey(key, e.Key)) {
+			rec.Effects = append(rec.Effects, keyEffectOf(e))
+		}
+		return nil
+	})
+	if err != nil {
+		return rec, fmt.Errorf("record %d: %w", r.LSN, err)
+	}
+	return rec, nil
 }

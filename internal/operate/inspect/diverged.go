@@ -1,0 +1,88 @@
+package inspect
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// ListDiverged lists the quarantined log suffixes in a data directory (R9), of one group or, if
+// that is empty, of all.
+func ListDiverged(dir, group string) ([]admin.DivergedSuffix, error) {
+	groups, err := GroupDirs(dir, group)
+	if err != nil {
+		return nil, err
+	}
+	out := []admin.DivergedSuffix{}
+	for _, g := range groups {
+		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, "diverged"))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for _, d := range all {
+			out = append(out, admin.DivergedSuffix{
+				Name:    filepath.Base(d.Path),
+				Path:    d.Path,
+				From:    d.From,
+				To:      d.To,
+				Records: d.Records,
+				Bytes:   d.Bytes,
+				Reason:  d.Reason,
+				Time:    d.Time,
+			})
+		}
+	}
+	return out, nil
+}
+
+// EachDivergedFrame calls fn for each frame of the quarantined suffix at path.
+func EachDivergedFrame(path string, fn func(*wal.Frame) error) error {
+	r, err := wal.OpenDiverged(vfs.Default, path)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for {
+		f, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := fn(f); err != nil {
+			return err
+		}
+	}
+}
+
+// KeptByCut returns the last record of a suffix that is still in the history, or 0 if there is
+// none. A point-in-time promotion quarantines whole frames, and writes the records before its
+// target again.
+func KeptByCut(d admin.DivergedSuffix) (last wal.LSN, err error) {
+	errDone := errors.New("done")
+	onFrame := func(f *wal.Frame) error {
+		if f.First <= d.From.LSN {
+			return nil
+		}
+		return f.Each(func(r wal.Record) error {
+			var start wal.EpochStart
+			if r.Kind == wal.KindEpochStart && json.Unmarshal(r.Payload, &start) == nil && start.Previous == d.From {
+				last = start.CutAt
+			}
+			return errDone
+		})
+	}
+	_, err = wal.Verify(vfs.Default, filepath.Join(d.Path, "..", "..", "wal"), wal.VerifyOptions{OnFrame: onFrame})
+	if errors.Is(err, errDone) {
+		err = nil
+	}
+	return last, err
+}

@@ -1,0 +1,27 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestGlob(t *testing.T) {
+	for _, tc := range []struct {
+		pattern, s string
+		want       bool
+	}{
+		{"*", "", true}, {"", "", true}, {"", "x", false}, {"a*c", "abbc", true}, {"a*c", "abb", false}, {"a?c", "abc",
+			true}, {"a?c", "ac", false},
+		{"*:1", "cart:1", true}, {"*a*b*", "xxaxxbxx", true}, {`a\*`, "a*", true}, {`a\*`, "ab", false},
+		{`\?`, "?", true}, {"a/*", "a/b/c", true},
+		{"cart:[12]", "cart:2", true}, {"cart:[12]", "cart:3", false}, {"cart:[^1-2]", "cart:3", true}, {"**", "", true}, {"?", "", false},
+		// A literal [ needs no escape.
+		{"tags[0]", "tags[0]", true}, {"tags[*]", "tags[17]", true}, {"*[", "a[", true}, {`a\[1][2]`, "a[1][2]", true},
+		{`a\\[1]`, `a\[1]`, true}, {`tags\[0]`, "tags0", false}, {"tags[0]", "tags[1]", false},
+		{strings.Repeat("*a", 30), strings.Repeat("a", 2000) + "b", false},
+	} {
+		if got := matchKey(tc.pattern, []byte(tc.s)); got != tc.want {
+			t.Errorf("glob(%q, %q) = %v", tc.pattern, tc.s, got)
+		}
+	}
+}
