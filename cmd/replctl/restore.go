@@ -122,23 +122,23 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	if err != nil {
 		return err
 	}
-	plan, err := a.planRestore(all, &o)
+	plan, err := a.planRestore(all, o)
 	if err != nil {
 		return err
 	}
-	o.Of, o.Node = plan.selected[0].archive.cluster, cmp.Or(o.Node, node)
+	o.Of, o.Node = plan.SourceCluster(), cmp.Or(o.Node, node)
 	if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
 		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
 	}
 	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.CopyHasPartialImport(v) }
-	out, err := a.restoreGroups(ctx, o, plan)
+	out, err := plan.Run(ctx, o)
 	if len(out.Groups) > 0 {
 		err = cmp.Or(a.emit(out, func(w io.Writer) {
 			for _, r := range out.Groups {
 				restoreText(w, r, latest)
 				fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
 			}
-			omittedText(w, out.Omitted, plan.misplaced)
+			omittedText(w, out.Omitted, plan.Misplaced)
 		}), err)
 	}
 	if err == nil && slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {

@@ -49,7 +49,7 @@ type shardRestore struct {
 
 // shardRestoreResult is the result of replctl restore --in-place.
 type shardRestoreResult struct {
-	nodeRestore
+	restore.NodeResult
 	Serving bool     `json:"serving"`           // the restored group serves clients
 	Members []string `json:"members,omitempty"` // that the group has, or will get
 	Missing []string `json:"missing,omitempty"` // those of Members that have not been added yet
@@ -75,7 +75,7 @@ func (a *app) restoreShard(ctx context.Context, f archiveFlags, o restore.Option
 	if err != nil {
 		return withRestoreCode(err)
 	}
-	out := shardRestoreResult{nodeRestore: nodeRestore{Result: result, Groups: []restore.Result{result}}}
+	out := shardRestoreResult{NodeResult: restore.NodeResult{Result: result, Groups: []restore.Result{result}}}
 	for _, m := range s.members {
 		if out.Members = append(out.Members, m.Name); m.Name != result.Node {
 			out.Missing = append(out.Missing, m.Name)
@@ -193,7 +193,7 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore
 		}
 	}
 	o.Of, o.HasPartialImport = f.cluster, s.inspectCopy
-	if err := prepareRestore(ctx, &o, f); err != nil {
+	if err := restore.Prepare(ctx, &o, f.options()); err != nil {
 		return r, err
 	}
 	if err := s.addArchivedHistories(ctx, o.Archive); err != nil {
