@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // Run drives the machine until ctx ends. It starts by following the holder that the fence has
 // persisted. Before returning, it closes clients and stops the writer and all jobs. It must be
 // called only once.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := r.o.Bell.Ticker(r.o.Tick, doze.QuiescedInterval)
+	ticker := r.o.Bell.Ticker(r.o.Tick, quiesce.Interval)
 	defer ticker.Stop()
 	r.step(Started{Epoch: r.o.Fence.Epoch(), Holder: r.o.Fence.Holder()})
 	for ctx.Err() == nil {

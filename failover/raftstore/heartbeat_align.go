@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/internal/base/aligntick"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // isHeartbeat reports whether a request only asserts its sender's leadership.
@@ -36,7 +36,7 @@ func (s *Store) sendDelay(heartbeat bool) time.Duration {
 // ends. Raft sees only a slower network. Nothing is delayed while a caller waits for the replies.
 type heartbeatAligner struct {
 	delay        func(heartbeat bool) time.Duration
-	signal       *doze.Bell
+	signal       *quiesce.Signal
 	maxRoundTrip time.Duration // above this, a quiesced leader's next heartbeat misses its tick
 
 	mu struct {

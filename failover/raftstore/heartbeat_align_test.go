@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // A heartbeat is delayed until the tick unless a token read is waiting for it, whichever started
@@ -35,7 +35,7 @@ func TestHeartbeatAligner(t *testing.T) {
 // A voter that answers too slowly for two heartbeats in a timeout keeps the group awake.
 func TestSlowVoterKeepsGroupAwake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := heartbeatAligner{signal: doze.NewSignal(), maxRoundTrip: time.Second}
+		p := heartbeatAligner{signal: quiesce.NewSignal(), maxRoundTrip: time.Second}
 		p.signal.ConsumeWake()
 		for _, took := range []time.Duration{p.maxRoundTrip, p.maxRoundTrip + 1} {
 			if p.observeRoundTrip(time.Now().Add(-took)); p.signal.ConsumeWake() != (took > p.maxRoundTrip) {

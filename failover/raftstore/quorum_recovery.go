@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // recoveryBranch identifies a token log by the quorum recoveries that led to it. It lists the id of
@@ -164,7 +164,7 @@ const announceInterval = 500 * time.Millisecond
 // announceBranch notifies reachable excluded and silent voters of the current branch until ctx
 // ends.
 func (s *Store) announceBranch(ctx context.Context) {
-	t := s.o.Bell.Ticker(announceInterval, doze.QuiescedInterval)
+	t := s.o.Bell.Ticker(announceInterval, quiesce.Interval)
 	defer t.Stop()
 	lastError := map[string]string{}
 	for {

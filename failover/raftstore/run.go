@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // Run participates in the token log until ctx ends. A voter with existing state starts immediately;
@@ -377,7 +377,7 @@ func (s *Store) removeVoter(ctx context.Context, r *raft.Raft, id raft.ServerID)
 // until ctx ends. Losing the active then requires no Raft election. Witnesses are the preferred
 // leaders.
 func (s *Store) keepLeadershipOffActive(ctx context.Context) {
-	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), doze.QuiescedInterval)
+	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), quiesce.Interval)
 	defer t.Stop()
 	var retryAt time.Time // set after a failed transfer
 	previous := ""        // successor at the previous tick

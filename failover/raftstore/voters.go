@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // reconcileInterval is how often the leader compares the Raft configuration with the configured
@@ -18,7 +18,7 @@ const reconcileInterval = time.Second
 // voters while this node is the leader. Otherwise a node that was removed from the configuration
 // would raise the quorum without ever voting.
 func (s *Store) reconcileVoters(ctx context.Context) {
-	t := s.o.Bell.Ticker(max(reconcileInterval, s.o.Election), doze.QuiescedInterval)
+	t := s.o.Bell.Ticker(max(reconcileInterval, s.o.Election), quiesce.Interval)
 	defer t.Stop()
 	for {
 		select {

@@ -120,7 +120,7 @@ func (b *Backend) openView(now time.Time) (*View, error) {
 // checkReadable returns an error if this node cannot serve reads now.
 func (b *Backend) checkReadable() error {
 	if b.self.Active() {
-		b.o.activity.Wake()
+		b.o.quiescence.Wake()
 		if b.pauseGuard.Paused() && !b.gossip.ConfirmStillActive() {
 			return backend.MasterDownError()
 		}
@@ -144,7 +144,7 @@ func (b *Backend) Submit(ctx context.Context, fn func(backend.Sequence) error, d
 //
 // It waits for the lease as long as a write waits for its acks.
 func (b *Backend) ConfirmActive() bool {
-	b.o.activity.Wake()
+	b.o.quiescence.Wake()
 	return (!b.pauseGuard.Paused() || b.gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.Limits.CommitTimeout)
 }
 

@@ -30,7 +30,7 @@ func (b *Backend) Contact() backend.Contact {
 	stream, lease := b.receiver.Status(), b.o.Failover.Lease
 	follows := stream.Running && stream.State == replicate.StateStream && stream.Epoch == active.Epoch
 	silence := time.Since(stream.Heard)
-	if b.o.activity != nil {
+	if b.o.quiescence != nil {
 		silence = min(silence, time.Since(b.voter.LastAlive(active.Node)))
 	}
 	left := lease - time.Duration(election.LeaseMargin(lease)) - silence

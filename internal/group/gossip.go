@@ -7,7 +7,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
@@ -60,7 +60,7 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
-	t := g.o.activity.Ticker(g.o.Heartbeat.Epochs, doze.QuiescedInterval)
+	t := g.o.quiescence.Ticker(g.o.Heartbeat.Epochs, quiesce.Interval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {

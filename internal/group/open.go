@@ -104,7 +104,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.ownToken = node.Origin.WrapTokenStore(o.Cluster+"/"+o.Group, g.Token, owned)
 	g.Maintenance = &maintenance{node: o.Name, changed: g.maintenanceChanged, logger: g.logger}
 	*g.policy = policy{o: o, members: g.Members, token: g.Token, maintenance: g.Maintenance}
-	g.blockers = &promotionBlockers{checkOwner: g.lineage.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, activity: o.activity}
+	g.blockers = &promotionBlockers{checkOwner: g.lineage.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, quiescence: o.quiescence}
 	g.Guard = clocks.NewPauseGuard(o.Heartbeat.Pause)
 	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
@@ -127,7 +127,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		return nil, err
 	}
 	g.Seq = writes.NewSequencer(func() wal.LSN { return g.State.Applied().LSN }, int64(o.Limits.QueueBytes),
-		o.Limits.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Fence.Holder()), o.activity)
+		o.Limits.CommitTimeout, backend.ReadOnlyError(g.Fence.Epoch(), g.Fence.Holder()), o.quiescence)
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		Digests:    g.digests,
 		Peers:      g.Peers,
 		Group:      verifyHost{g.Self, g.Replacer, internalWrites{g.Seq}},
-		Activity:   o.activity,
+		Quiescence: o.quiescence,
 		Head: func(peer string) (wal.Position, bool) {
 			b, heard := g.Voter.LastHeartbeat(peer)
 			return b.Position, heard
@@ -310,7 +310,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		OnSetBack: g.Self.onVMRollback,
 		WasActive: func(e wal.Epoch) bool { return g.Fence.State().WasActive(g.o.Name, e) },
 		Heartbeat: g.o.Heartbeat.Interval,
-		Bell:      g.o.activity,
+		Bell:      g.o.quiescence,
 		BulkRate:  int64(g.o.Limits.BulkRate),
 		Logger:    g.logger,
 	})
@@ -364,7 +364,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		Fence:  g.Fence,
 		Store:  g.ownToken,
 		Next:   g.policy.nextEpochSyncSet,
-		Bell:   g.o.activity,
+		Bell:   g.o.quiescence,
 		Logger: g.logger,
 	})
 	if err != nil {

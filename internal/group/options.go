@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/base/slots"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
@@ -96,7 +96,7 @@ type Options struct {
 	Observer Observer             // for tests
 
 	members    *election.Members // see [Options.SetMembers]
-	activity   *doze.Bell        // see [Options.EnableQuiescing]
+	quiescence *quiesce.Signal   // see [Options.EnableQuiescing]
 	roundRobin *heartbeat.RoundRobin
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
 	"repld/internal/operate/settings"
@@ -76,12 +76,12 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 func (o *Options) EnableQuiescing(roundRobin *heartbeat.RoundRobin) {
 	beat := &o.Heartbeat
 	if beat.Doze > 0 && len(o.Peers) > 0 && o.DetectorOptions().MayDoze() && beat.Epochs >= beat.Interval && o.Failover.MaxLossTime == 0 {
-		o.activity, o.roundRobin = doze.NewSignal(), roundRobin
+		o.quiescence, o.roundRobin = quiesce.NewSignal(), roundRobin
 	}
 }
 
-// ActivitySignal returns the signal that wakes the group, or nil if the group never quiesces.
-func (o *Options) ActivitySignal() *doze.Bell { return o.activity }
+// Quiescence returns the signal that wakes the group, or nil if the group never quiesces.
+func (o *Options) Quiescence() *quiesce.Signal { return o.quiescence }
 
 // VoterOptions returns the voter options that data nodes and witnesses have in common.
 func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger *slog.Logger) election.Options {
@@ -94,7 +94,7 @@ func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger 
 		Detector:     o.DetectorOptions(),
 		Node:         node,
 		Logger:       logger,
-		Activity:     o.activity,
+		Quiescence:   o.quiescence,
 		RoundRobin:   o.roundRobin,
 		QuiesceAfter: o.Heartbeat.Doze,
 	}

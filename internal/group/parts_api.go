@@ -70,7 +70,7 @@ func (g *builder) bindReporter() {
 		Probe:             g.probe,
 		Maintenance:       g.Maintenance,
 		Schedule:          g.Schedule,
-		Activity:          g.o.activity,
+		Quiescence:        g.o.quiescence,
 		LeaseOptional:     g.leases.leaseOptional,
 		LeaseHealthy:      g.leases.healthy,
 		AddForecast:       g.Survey.addForecast,

@@ -35,7 +35,7 @@ type peerMonitor struct {
 // refused as a clone cannot know what the other process acknowledged in its name, so it ceases to
 // be a data voter until it has followed an active again (R11).
 func (pm *peerMonitor) watchPeerIdentities(ctx context.Context) error {
-	return pm.members.WatchIdentities(ctx, pm.peers.Mesh, pm.alarms, pm.o.activity, func() {
+	return pm.members.WatchIdentities(ctx, pm.peers.Mesh, pm.alarms, pm.o.quiescence, func() {
 		if pm.runner.Role() != failover.RoleStandby || !pm.fence.Voter() || pm.receiver.Status().Running {
 			return
 		}

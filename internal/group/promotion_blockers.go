@@ -9,7 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/aligntick"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -26,9 +26,9 @@ const (
 // promotionBlockers caches the problems, other than its log, that would prevent a promotion of this
 // node. The cache lets the node answer a survey without waiting for the disk or the token store.
 type promotionBlockers struct {
-	hooks    *hooks.Runner
-	token    failover.Store
-	activity *doze.Bell
+	hooks      *hooks.Runner
+	token      failover.Store
+	quiescence *quiesce.Signal
 
 	checkOwner func(context.Context) error
 
@@ -67,7 +67,7 @@ func (o *promotionBlockers) checkToken(ctx context.Context) {
 		}
 	}
 	if was := admin.ValueOrZero(o.tokenProblem.Swap(&unwritten)); unwritten != "" || was != "" {
-		o.activity.Wake() // so that the cluster monitor reports the change
+		o.quiescence.Wake() // so that the cluster monitor reports the change
 	}
 }
 

@@ -20,7 +20,7 @@ func (g *builder) listTasks() (role, services []Task) {
 	disk := g.newDiskWatcher()
 	role = []Task{
 		{Name: "digests", Run: g.digests.Run},
-		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.activity) }},
+		{Name: "pause guard", Run: func(ctx context.Context) error { return g.Guard.Run(ctx, g.o.quiescence) }},
 		{Name: "applier", Run: g.Store.RunApplier},
 		{Name: "role runner", Run: g.Runner.Run, End: g.writer.stop},
 	}
@@ -34,7 +34,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "import", Run: g.importer.Run},
 		{Name: "disk space reclamation", Run: disk.RunReclaimer},
 		{Name: "log trimming", Run: g.Store.RunLogTrimmer},
-		{Name: "cache warming", Run: func(ctx context.Context) error { return g.Store.KeepWarm(ctx, g.o.activity) }},
+		{Name: "cache warming", Run: func(ctx context.Context) error { return g.Store.KeepWarm(ctx, g.o.quiescence) }},
 		{Name: "scrub", Run: g.Scrub.Run},
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
@@ -43,7 +43,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},
 		{Name: "watchdog", Run: func(ctx context.Context) error {
-			return store.WatchLogStalls(ctx, g.Log, g.o.Limits.Stall, g.o.activity)
+			return store.WatchLogStalls(ctx, g.Log, g.o.Limits.Stall, g.o.quiescence)
 		}},
 		{Name: "commit timeout", Run: func(ctx context.Context) error { return g.Seq.TimeOutWaiters(ctx, g.o.Limits.CommitTimeout) }},
 	}
@@ -61,7 +61,7 @@ func (g *builder) listTasks() (role, services []Task) {
 	}
 	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus {
 		return g.status.ClusterStatus(ctx, false)
-	}, g.Voter.Suspects, g.o.activity)
+	}, g.Voter.Suspects, g.o.quiescence)
 	return role, append(services, []Task{
 		{Name: "chain heads", Run: g.verifier.WatchPeerLogHashes},
 		{Name: "self-verification", Run: g.verifier.Run},

@@ -14,7 +14,7 @@ func (g *builder) newEvictor() *eviction.Evictor {
 	return eviction.New(eviction.Options{
 		Limit: SizeLimit(g.o.Limits, g.o.Evict), PeerLimits: g.peerSizeLimits, Seq: g.Seq, State: g.State, Now: g.clocks.Now,
 		Active: g.Self.Active, Suspended: g.importer.ExpirySuspended, Evicted: g.notifier.keyEvicted,
-		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
+		Quiescence: g.o.quiescence, Alarms: g.Alarms, Logger: g.logger,
 	})
 }
 

@@ -187,7 +187,7 @@ func (sv *surveyor) addForecast(ctx context.Context, c *admin.ClusterStatus) {
 	o := AddTakeoverForecast(c, sv.takeoverInput(ctx, c.Active))
 	if was := sv.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
 		// The cluster monitor gets here every few seconds.
-		sv.o.activity.Wake() // so that the peers' role trackers poll again
+		sv.o.quiescence.Wake() // so that the peers' role trackers poll again
 	}
 }
 

@@ -29,7 +29,7 @@ func OpenRaft(
 		}
 	}
 	ro := raftstore.Options{
-		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.activity,
+		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.quiescence,
 		Voting: func() []string { return o.membershipRecord().Voting(o.AllNodes().Names()) },
 		Knows:  func(string) bool { return true }, // the mesh has already admitted the peer
 		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },

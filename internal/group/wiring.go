@@ -30,7 +30,7 @@ func (g *builder) newDiskWatcher() *diskspace.Watcher {
 		Store:      g.Store,
 		Seq:        g.Seq,
 		HoldStream: g.Follower.SetSuspended,
-		Activity:   g.o.activity,
+		Quiescence: g.o.quiescence,
 		Alarms:     g.Alarms,
 		Logger:     g.logger,
 		ActiveFull: func() bool {
@@ -66,7 +66,7 @@ func (g *builder) newSyncSet() *syncset.Manager {
 		Token:         g.Token,
 		Lease:         g.Lease,
 		Members:       g.Members,
-		Activity:      g.o.activity,
+		Quiescence:    g.o.quiescence,
 		Active:        g.Self.Active,
 		MajorityLease: g.policy.leaseNeedsMajority,
 		Suspected:     g.Voter.Suspected,
@@ -200,7 +200,7 @@ func (g *builder) newScheduler() *background.Scheduler {
 	return background.New(background.Options{
 		Jobs: slices.Concat(g.evictor.Jobs(), g.expirer.Jobs(), []background.Job{g.converter.Job(), diskspace.CompactionJob(g.State)}),
 		Seq:  g.Seq, Active: g.Self.Active, Wake: g.Seq.NearlyFull(), Woken: eviction.JobName,
-		Activity: g.o.activity, Alarms: g.Alarms, Logger: g.logger,
+		Quiescence: g.o.quiescence, Alarms: g.Alarms, Logger: g.logger,
 	})
 }
 
@@ -241,7 +241,7 @@ func (g *builder) initFailover(mesh *replicate.Mesh) error {
 		return err
 	}
 	g.Voter = v
-	g.Roles.EnableQuiescing(o.activity, v.LastAlive)
+	g.Roles.EnableQuiescing(o.quiescence, v.LastAlive)
 	g.prePromote = &prePromoteHook{hooks: g.hooks, fence: g.Fence, log: g.Log, active: g.Self.Active}
 	g.autoPromoter = &autoPromoter{
 		o:         o,

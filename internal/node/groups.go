@@ -129,7 +129,7 @@ func (g *Groups) route(to func(*groupEntry) http.Handler) *http.ServeMux {
 // be rejected by other groups.
 func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	name := ""
-	m.Bell = o.ActivitySignal()
+	m.Bell = o.Quiescence()
 	if o.Group != group.Default {
 		m.EnsureDefaults()
 		name, m.Cluster = o.Group, o.Cluster+"/"+o.Group

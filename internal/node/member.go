@@ -145,7 +145,7 @@ func (m *member) meshOptions(onPeer func(name string, up bool)) replicate.MeshOp
 // recordPeerChange is called for each session that comes up or goes away.
 func (m *member) recordPeerChange(name string, up bool) {
 	m.events.Record(events.Peer, "session with a peer changed", slog.String("peer", name), slog.Bool("up", up))
-	m.o.ActivitySignal().Wake()
+	m.o.Quiescence().Wake()
 }
 
 // directoryTasks returns the tasks that start first and stop last.

@@ -87,7 +87,7 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 }
 
 func (g idleGroup) quiesced() bool {
-	return g.nodes["a"].o.ActivitySignal().Quiesced() && g.nodes["b"].o.ActivitySignal().Quiesced() && g.w.o.ActivitySignal().Quiesced()
+	return g.nodes["a"].o.Quiescence().Quiesced() && g.nodes["b"].o.Quiescence().Quiesced() && g.w.o.Quiescence().Quiesced()
 }
 
 // waitQuiesced waits until all groups are quiesced and their leases have expired.
@@ -142,7 +142,7 @@ func testQuiescingReducesTraffic(t *testing.T) {
 	waiter.send("BLPOP jobs 0\r\n")
 	awake := -g.written.Load()
 	for range 2 {
-		a.o.ActivitySignal().Wake()
+		a.o.Quiescence().Wake()
 		time.Sleep(time.Second / 2)
 	}
 	awake += g.written.Load()
@@ -198,8 +198,8 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 		if ask(); time.Since(began) > 10*time.Millisecond {
 			t.Errorf("%s took %s", what, time.Since(began))
 		}
-		if !a.group.Lease.Live() || a.o.ActivitySignal().Quiesced() || !all[1].quiesced() {
-			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.ActivitySignal().Quiesced(), all[1].quiesced())
+		if !a.group.Lease.Live() || a.o.Quiescence().Quiesced() || !all[1].quiesced() {
+			t.Errorf("after %s: lease %t, dozes %t, another group dozes %t", what, a.group.Lease.Live(), a.o.Quiescence().Quiesced(), all[1].quiesced())
 		}
 	}
 	for what, ask := range map[string]func(){
@@ -354,7 +354,7 @@ func TestQuiescePreconditions(t *testing.T) {
 				}
 			})[0]
 			time.Sleep(3 * quiesceAfter)
-			if a := g.nodes["a"].o.ActivitySignal(); !a.Idle() || a.Quiesced() || g.w.o.ActivitySignal().Quiesced() || g.nodes["b"].o.ActivitySignal().Idle() {
+			if a := g.nodes["a"].o.Quiescence(); !a.Idle() || a.Quiesced() || g.w.o.Quiescence().Quiesced() || g.nodes["b"].o.Quiescence().Idle() {
 				t.Errorf("a is willing: %t, dozes: %t", a.Idle(), a.Quiesced())
 			}
 		})

@@ -167,7 +167,7 @@ func (g *sentinelService) open(o *Options, roles *peers.RoleTracker, renew func(
 		}
 		g.sentinelTask.End = g.sentinel.Close
 	}
-	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roles, o}, Activity: o.ActivitySignal(), Refresh: renew, Failover: s.failoverHandler(o.Name, api)}
+	watched := &sentinel.Group{Name: cmp.Or(s.Name, o.Cluster), View: sentinelView{roles, o}, Quiescence: o.Quiescence(), Refresh: renew, Failover: s.failoverHandler(o.Name, api)}
 	if o.Groups == nil {
 		g.sentinel.Watch(watched) // for clients that connect before Run
 	}

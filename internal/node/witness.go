@@ -179,7 +179,7 @@ func (w *Witness) newVoter() (err error) {
 	o := w.o.VoterOptions(w.mesh, witnessElectionAdapter{w}, w.logger)
 	o.Foreign = w.origin.IsForeignHeartbeat
 	if w.voter, err = election.New(o); err == nil {
-		w.roster.EnableQuiescing(w.o.ActivitySignal(), w.voter.LastAlive)
+		w.roster.EnableQuiescing(w.o.Quiescence(), w.voter.LastAlive)
 	}
 	return err
 }
@@ -348,9 +348,9 @@ func (w *Witness) tasks() []group.Task {
 		{Name: "heartbeats", Run: w.voter.RunHeartbeats},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.RunPathSelection(ctx, w.alarms) }},
 		{Name: "hooks", Run: w.hooks.Run},
-		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, status, w.voter.Suspects, w.o.ActivitySignal()).Run},
+		{Name: "cluster monitor", Run: alarms.NewClusterMonitor(w.o.Name, w.alarms, status, w.voter.Suspects, w.o.Quiescence()).Run},
 		{Name: "unknown nodes", Run: func(ctx context.Context) error {
-			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.ActivitySignal(), func() {}, func() {})
+			return w.members.WatchIdentities(ctx, w.mesh, w.alarms, w.o.Quiescence(), func() {}, func() {})
 		}},
 	}, w.certificate.tasks())
 	if w.raft != nil {

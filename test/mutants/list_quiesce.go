@@ -27,7 +27,7 @@ var quiesceMutants = []Mutant{
 		Find:    " && z.detector.OthersWilling()",
 		Replace: "", Layers: layers(nodeTests.only("TestQuiescePreconditions"))},
 	{Name: "quiesce-read-does-not-wake", Rule: "R12", File: "internal/group/backend.go",
-		Find:    "		b.o.activity.Wake()\n		if b.pauseGuard",
+		Find:    "		b.o.quiescence.Wake()\n		if b.pauseGuard",
 		Replace: "		if b.pauseGuard", Layers: layers(nodeTests.only("TestCommandWakesQuiescedGroup"))},
 	{Name: "quiesce-reported-as-lapsed-lease", Rule: "R18", File: "internal/group/profile.go",
 		Find:    "!p.leases.healthy()",

@@ -67,7 +67,7 @@ func (l *simulation) allowDozing(o *node.Options) {
 	o.Heartbeat.Doze = 2 * time.Second
 	o.Complete()
 	o.EnableQuiescing(turns)
-	if bell, wait := o.ActivitySignal(), time.Until(l.began.Add(l.c.Idle.To-5*time.Second)); wait > 0 {
+	if bell, wait := o.Quiescence(), time.Until(l.began.Add(l.c.Idle.To-5*time.Second)); wait > 0 {
 		l.after(wait, func() {
 			if bell.Quiesced() {
 				l.count(func(s *Stats) { s.Dozed++ })

@@ -1,5 +1,5 @@
-// Package doze slows down a group's periodic work while the group is idle, and restores it when
-// there is activity.
+// Package doze implements the signal of package quiesce, under the name that public packages have
+// released. Import package quiesce instead.
 //
 // # Guarantees
 //
@@ -29,7 +29,7 @@ type Bell struct {
 	mu struct {
 		sync.Mutex
 		tickers   map[*ticker]bool
-		listeners []func(dozing bool)
+		listeners []func(quiesced bool)
 		woken     chan struct{} // open while quiesced, otherwise closed
 	}
 }
@@ -151,7 +151,7 @@ func (b *Bell) Woken() <-chan struct{} {
 
 // OnChange registers notify to be called with true when the group quiesces, and with false when it
 // stops being quiesced or idle. notify must not block or call Wake.
-func (b *Bell) OnChange(notify func(dozing bool)) {
+func (b *Bell) OnChange(notify func(quiesced bool)) {
 	if b == nil {
 		return
 	}
@@ -179,7 +179,3 @@ func (b *Bell) Ticker(awake, quiesced time.Duration) aligntick.Ticker {
 		t.Stop()
 	}}
 }
-
-// QuiescedInterval is the period, in a quiesced group, of checks whose result cannot change without
-// a call to Wake.
-const QuiescedInterval = time.Minute

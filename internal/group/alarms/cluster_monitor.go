@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/operate/admin"
 )
 
@@ -22,11 +22,11 @@ import (
 // Each alarm is therefore reported as long as any node is running, and on both sides of a network
 // partition.
 type ClusterMonitor struct {
-	node     string
-	alarms   *Registry
-	status   func(ctx context.Context) admin.ClusterStatus
-	suspects func() []string // returns the peers that are unresponsive or dead
-	activity *doze.Bell
+	node       string
+	alarms     *Registry
+	status     func(ctx context.Context) admin.ClusterStatus
+	suspects   func() []string // returns the peers that are unresponsive or dead
+	quiescence *quiesce.Signal
 
 	pending map[string]time.Time // when each alarm that is not raised yet was first seen
 }
@@ -41,7 +41,7 @@ const (
 // Run monitors the cluster until ctx is done.
 func (w *ClusterMonitor) Run(ctx context.Context) error {
 	w.pending = map[string]time.Time{}
-	t := w.activity.Ticker(time.Second, checkInterval)
+	t := w.quiescence.Ticker(time.Second, checkInterval)
 	defer t.Stop()
 	var last time.Time
 	var suspects []string
@@ -54,18 +54,18 @@ func (w *ClusterMonitor) Run(ctx context.Context) error {
 			return nil
 		}
 		every := checkInterval
-		if w.activity.Quiesced() && w.activity.Woken() == lookedIn {
-			every = doze.QuiescedInterval
+		if w.quiescence.Quiesced() && w.quiescence.Woken() == lookedIn {
+			every = quiesce.Interval
 		}
 		if now := w.suspects(); len(w.pending) == 0 && slices.Equal(now, suspects) && time.Since(last) < every {
 			continue
 		}
-		suspects, last, lookedIn = w.suspects(), time.Now(), w.activity.Woken()
+		suspects, last, lookedIn = w.suspects(), time.Now(), w.quiescence.Woken()
 		if st := w.status(ctx); ctx.Err() == nil {
 			w.check(st, last)
 		}
 		if len(w.pending) > 0 {
-			w.activity.Wake()
+			w.quiescence.Wake()
 		}
 	}
 }
@@ -124,8 +124,8 @@ func alreadyReported(st admin.ClusterStatus, alarm string) bool {
 
 // NewClusterMonitor returns the monitor of a node. status returns the cluster status as operators
 // see it, and suspects returns the peers that are unresponsive or dead.
-func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, activity *doze.Bell) *ClusterMonitor {
-	return &ClusterMonitor{node: node, alarms: a, status: status, suspects: suspects, activity: activity}
+func NewClusterMonitor(node string, a *Registry, status func(ctx context.Context) admin.ClusterStatus, suspects func() []string, quiescence *quiesce.Signal) *ClusterMonitor {
+	return &ClusterMonitor{node: node, alarms: a, status: status, suspects: suspects, quiescence: quiescence}
 }
 
 // MonitorStatus returns what the other nodes' monitors need to know about this node. hook indicates

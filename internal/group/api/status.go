@@ -8,7 +8,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/diskspace"
@@ -58,9 +58,9 @@ type Reporter struct {
 	Probe         *healthcheck.Probe
 	Maintenance   Maintenance
 	Schedule      *switchover.Schedule
-	Activity      *doze.Bell  // nil if the group never quiesces
-	LeaseOptional func() bool // reports whether the active serves without a lease
-	LeaseHealthy  func() bool // reports whether it has one, or lacks it only by quiescing
+	Quiescence    *quiesce.Signal // nil if the group never quiesces
+	LeaseOptional func() bool     // reports whether the active serves without a lease
+	LeaseHealthy  func() bool     // reports whether it has one, or lacks it only by quiescing
 	// AddForecast adds to a status of all nodes whether one of them would take over (R18).
 	AddForecast func(context.Context, *admin.ClusterStatus)
 
@@ -240,7 +240,7 @@ func (rp *Reporter) failoverStatus() *admin.FailoverStatus {
 		f.Waiting = rp.Voter.WaitReason()
 	case rp.LeaseOptional():
 		f.Lease = "not asked for"
-	case rp.Activity.Quiesced() && rp.LeaseHealthy():
+	case rp.Quiescence.Quiesced() && rp.LeaseHealthy():
 		f.Lease = "dozing"
 	case rp.LeaseHealthy():
 		f.Lease = "live"

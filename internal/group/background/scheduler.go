@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 )
 
@@ -28,14 +28,14 @@ type Sequencer interface {
 
 // Options hold the dependencies of a Scheduler.
 type Options struct {
-	Jobs     []Job // the first goes first among equals
-	Seq      Sequencer
-	Active   func() bool
-	Wake     <-chan struct{} // makes the job named Woken run before the next tick
-	Woken    string
-	Activity *doze.Bell
-	Alarms   *alarms.Registry
-	Logger   *slog.Logger
+	Jobs       []Job // the first goes first among equals
+	Seq        Sequencer
+	Active     func() bool
+	Wake       <-chan struct{} // makes the job named Woken run before the next tick
+	Woken      string
+	Quiescence *quiesce.Signal
+	Alarms     *alarms.Registry
+	Logger     *slog.Logger
 }
 
 // Scheduler runs jobs while its node is active.
@@ -75,7 +75,7 @@ func New(o Options) *Scheduler {
 
 // Run works until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
-	ticker := s.o.Activity.Ticker(tickInterval, doze.QuiescedInterval)
+	ticker := s.o.Quiescence.Ticker(tickInterval, quiesce.Interval)
 	defer ticker.Stop()
 	defer s.reset()
 	for ctx.Err() == nil {

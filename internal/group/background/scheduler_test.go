@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 )
 
@@ -32,10 +32,10 @@ func (f *fixture) Usage() (uint64, time.Duration) {
 
 func (f *fixture) DelayClients(d time.Duration) { f.delay.Store(int64(d)) }
 
-func (f *fixture) start(t *testing.T, bell *doze.Bell, jobs ...Job) {
+func (f *fixture) start(t *testing.T, bell *quiesce.Signal, jobs ...Job) {
 	f.Scheduler = New(Options{
 		Jobs: jobs, Seq: f, Active: func() bool { return !f.standby.Load() },
-		Wake: f.wake, Woken: "woken", Activity: bell, Alarms: alarms.New(nil), Logger: slog.New(slog.DiscardHandler),
+		Wake: f.wake, Woken: "woken", Quiescence: bell, Alarms: alarms.New(nil), Logger: slog.New(slog.DiscardHandler),
 	})
 	done := make(chan error)
 	go func() { done <- f.Run(t.Context()) }()
@@ -155,7 +155,7 @@ func TestQuiescedGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f fixture
 		var timed, idle atomic.Int64
-		bell := doze.NewSignal()
+		bell := quiesce.NewSignal()
 		bell.ConsumeWake()
 		bell.MarkIdle()
 		bell.SetQuiesced(true)

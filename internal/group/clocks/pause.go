@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // PauseGuard detects process pauses (SIGSTOP, a frozen VM, a starved host) with a goroutine that
@@ -25,8 +25,8 @@ func NewPauseGuard(limit time.Duration) *PauseGuard {
 }
 
 // Run ticks until ctx ends.
-func (g *PauseGuard) Run(ctx context.Context, activity *doze.Bell) error {
-	t := activity.Ticker(g.limit/8, g.limit*3/4)
+func (g *PauseGuard) Run(ctx context.Context, quiescence *quiesce.Signal) error {
+	t := quiescence.Ticker(g.limit/8, g.limit*3/4)
 	defer t.Stop()
 	g.tick.Store(int64(time.Since(g.start)))
 	for {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
-	"repld/internal/base/doze"
 	"repld/internal/base/durable"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
@@ -36,7 +36,7 @@ type Options struct {
 	// ActiveFull reports whether another node is the active and reports a full disk. That node then
 	// writes only deletions.
 	ActiveFull func() bool
-	Activity   *doze.Bell
+	Quiescence *quiesce.Signal
 	Alarms     *alarms.Registry
 	Logger     *slog.Logger
 }
@@ -86,7 +86,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	}
 	w.work = make(chan struct{}, 1)
 	defer func() { w.work <- struct{}{} }() // wait for reclamation to finish
-	t := w.o.Activity.Ticker(checkInterval, 10*checkInterval)
+	t := w.o.Quiescence.Ticker(checkInterval, 10*checkInterval)
 	defer t.Stop()
 	lastErr := "" // avoids logging the same error on every check
 	for first := true; ; first = false {

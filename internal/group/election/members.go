@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/replicate"
 )
@@ -240,7 +240,7 @@ const alarmUnknownNode = "stranger "
 // closes sessions with incarnations that were admitted before another node reported their
 // replacement. It calls onClone when this node is refused as a clone, and onCheck after every
 // check.
-func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, activity *doze.Bell, onClone, onCheck func()) error {
+func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, alarms *alarms.Registry, quiescence *quiesce.Signal, onClone, onCheck func()) error {
 	// Remember the unverified roles of the previous check, because a witness may be one heartbeat
 	// ahead of the active.
 	var before []string
@@ -286,8 +286,8 @@ func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, ala
 		before = unverified
 		onCheck()
 		rest, woken := identityCheckInterval, (<-chan struct{})(nil)
-		if activity.Quiesced() {
-			rest, woken = refusalTTL/2, activity.Woken()
+		if quiescence.Quiesced() {
+			rest, woken = refusalTTL/2, quiescence.Woken()
 		}
 		select {
 		case <-time.After(rest): // a ticker would fire immediately after a slow check

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/base/workers"
 	"repld/internal/group/alarms"
 	"repld/internal/group/heartbeat"
@@ -90,7 +90,7 @@ func (v *Voter) RunPathSelection(ctx context.Context, registry *alarms.Registry)
 func (v *Voter) selectPath(ctx context.Context, peer *replicate.Peer, board *alarms.Registry) {
 	addrs := peer.Paths()
 	r := pathSelector{paths: make([]path, len(addrs))}
-	t := v.o.Activity.Ticker(v.o.Interval, doze.QuiescedInterval)
+	t := v.o.Quiescence.Ticker(v.o.Interval, quiesce.Interval)
 	defer t.Stop()
 	for now := failover.Mono(0); ctx.Err() == nil; {
 		select {
@@ -102,7 +102,7 @@ func (v *Voter) selectPath(ctx context.Context, peer *replicate.Peer, board *ala
 			v.o.Mesh.Prefer(peer.Name, r.current)
 		}
 		if r.current != 0 || slices.ContainsFunc(r.paths, func(p path) bool { return p.down }) {
-			v.o.Activity.Wake()
+			v.o.Quiescence.Wake()
 		}
 		watched := ctx.Err() == nil && !v.o.Members.Get().IsOut(peer.Name)
 		for i, p := range r.paths[:len(addrs)-len(peer.Spare)] {

@@ -45,7 +45,7 @@ func (z *quiescer) reportQuiescedTime(step func(failover.DetectorEvent)) {
 	if !z.needsCatchUp {
 		return
 	}
-	z.needsCatchUp = z.o.Activity.Quiesced()
+	z.needsCatchUp = z.o.Quiescence.Quiesced()
 	z.o.Candidate.StreamActivity() // discard it: traffic that is seconds old would count as new
 	step(failover.Dozed{Now: z.o.Clock(), Vouched: z.agent.LastAlive})
 }
@@ -53,27 +53,27 @@ func (z *quiescer) reportQuiescedTime(step func(failover.DetectorEvent)) {
 // update quiesces the group once this node and all peers have been idle for long enough, and wakes
 // it when that is no longer so.
 func (z *quiescer) update() {
-	activity := z.o.Activity
-	if activity == nil {
+	quiescence := z.o.Quiescence
+	if quiescence == nil {
 		return
 	}
 	now := z.o.Clock()
-	due := !activity.Idle() && time.Duration(now-z.idleSince) >= z.o.QuiesceAfter
+	due := !quiescence.Idle() && time.Duration(now-z.idleSince) >= z.o.QuiesceAfter
 	calm := z.detector.Calm()
 	if calm && (due || time.Duration(now-z.lastCheck) >= z.quiescedTickInterval()*3/4) {
 		z.lastCheck, calm = now, z.checkStable()
 	}
 	if !calm {
-		activity.Wake()
+		quiescence.Wake()
 	}
-	if activity.ConsumeWake() {
+	if quiescence.ConsumeWake() {
 		z.idleSince = now
 	} else if due {
-		activity.MarkIdle()
+		quiescence.MarkIdle()
 	}
-	if on := activity.Idle() && z.detector.OthersWilling(); on != activity.Quiesced() {
+	if on := quiescence.Idle() && z.detector.OthersWilling(); on != quiescence.Quiesced() {
 		z.needsCatchUp = true
-		activity.SetQuiesced(on)
+		quiescence.SetQuiesced(on)
 	}
 }
 
@@ -86,7 +86,7 @@ func (v *Voter) LastAlive(peer string) time.Time {
 // just woken, and the processes of a majority responded within one lease duration. It must not be
 // used to serve clients (R14).
 func (v *Voter) LeaseLapseExpected() bool {
-	if v.o.Activity == nil {
+	if v.o.Quiescence == nil {
 		return false
 	}
 	since := max(0, v.o.Clock()-failover.Mono(v.o.Lease)+LeaseMargin(v.o.Lease))
@@ -123,7 +123,7 @@ func (v *Voter) RenewLease(l *Lease) bool {
 	if l.Wait(context.Background(), 2*v.o.Interval, v.LeaseLapseExpected) {
 		return true
 	}
-	v.o.Activity.Wake()
+	v.o.Quiescence.Wake()
 	return l.Wait(context.Background(), v.o.Lease, v.LeaseLapseExpected)
 }
 

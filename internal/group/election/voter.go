@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/clocks"
 	"repld/internal/group/heartbeat"
 	"repld/replicate"
@@ -67,8 +67,8 @@ type Options struct {
 	Clocks       *clocks.SkewMonitor // default: a monitor that uses the host's clock
 	Members      *Members
 	Node         Node
-	Candidate    Candidate  // nil: this node is a witness
-	Activity     *doze.Bell // nil: the group never quiesces
+	Candidate    Candidate       // nil: this node is a witness
+	Quiescence   *quiesce.Signal // nil: the group never quiesces
 	RoundRobin   *heartbeat.RoundRobin
 	QuiesceAfter time.Duration // idle time before quiescing
 	Logger       *slog.Logger
@@ -121,7 +121,7 @@ func New(o Options) (v *Voter, err error) {
 	}
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
-		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Activity: o.Activity, RoundRobin: o.RoundRobin,
+		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Quiescence: o.Quiescence, RoundRobin: o.RoundRobin,
 		Beat:       v.nextHeartbeat,
 		OnRequest:  v.handleRequest,
 		OnResponse: v.handleResponse,
@@ -169,9 +169,9 @@ func (v *Voter) Run(ctx context.Context) error {
 			v.o.Candidate.ExecuteAction(ctx, m, v)
 		}
 	}
-	defer v.o.Activity.Wake()
+	defer v.o.Quiescence.Wake()
 	z := quiescer{Voter: v, detector: d}
-	t := v.o.Activity.Ticker(v.tickInterval(), v.quiescedTickInterval())
+	t := v.o.Quiescence.Ticker(v.tickInterval(), v.quiescedTickInterval())
 	defer t.Stop()
 	for {
 		select {
@@ -263,7 +263,7 @@ func (v *Voter) decideVote(p failover.Poll) failover.Vote {
 func (v *Voter) nextHeartbeat() failover.Beat {
 	return v.sequencer.next(func() failover.Self {
 		s := v.o.Node.Self()
-		s.Doze = v.o.Activity.Idle()
+		s.Doze = v.o.Quiescence.Idle()
 		return s
 	})
 }
@@ -428,7 +428,7 @@ func (v *Voter) RunID() string { return v.sequencer.run }
 
 // SendHeartbeatsNow wakes the group and sends heartbeats immediately.
 func (v *Voter) SendHeartbeatsNow() {
-	v.o.Activity.Wake()
+	v.o.Quiescence.Wake()
 	v.agent.SendNow()
 }
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/background"
 	"repld/internal/group/store"
@@ -49,7 +49,7 @@ type Options struct {
 	Active     func() bool
 	Suspended  func() bool                 // reports whether an import controls the keys
 	Evicted    func(t *kv.Txn, row []byte) // notifies clients
-	Activity   *doze.Bell
+	Quiescence *quiesce.Signal
 	Alarms     *alarms.Registry
 	Logger     *slog.Logger
 }

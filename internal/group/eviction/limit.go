@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/kv"
 )
 
@@ -32,7 +32,7 @@ func (e *Evictor) Reload(l Limit) {
 	}
 	if e.o.Active() {
 		e.reloaded.Store(&l)
-		e.o.Activity.Wake()
+		e.o.Quiescence.Wake()
 	}
 	e.configured.Store(&l)
 }
@@ -40,7 +40,7 @@ func (e *Evictor) Reload(l Limit) {
 // RunLimitUpdates stores the configured limit when that is due, until ctx ends. It is not a
 // background job, because it waits for other nodes.
 func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
-	t := e.o.Activity.Ticker(checkInterval, doze.QuiescedInterval)
+	t := e.o.Quiescence.Ticker(checkInterval, quiesce.Interval)
 	defer t.Stop()
 	for {
 		select {

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/base/workers"
 )
 
-// Options configure an Agent. All except Interval, Timeout, Logger, Activity and RoundRobin are
+// Options configure an Agent. All except Interval, Timeout, Logger, Quiescence and RoundRobin are
 // required.
 type Options struct {
 	// The channel is closed when the paths change.
@@ -42,8 +42,8 @@ type Options struct {
 	Refused func(peer string)
 	Logger  *slog.Logger // default: discard
 	// The group's signal; nil: it never quiesces.
-	Activity *doze.Bell
-	// Shared by the process; required with Activity.
+	Quiescence *quiesce.Signal
+	// Shared by the process; required with Quiescence.
 	RoundRobin *RoundRobin
 }
 
@@ -62,7 +62,7 @@ func (o *Options) EnsureDefaults() {
 
 // Validate returns an error if the options are invalid.
 func (o *Options) Validate() error {
-	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.OnRequest == nil || o.OnResponse == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Activity != nil && o.RoundRobin == nil {
+	if o.Peers == nil || o.Dial == nil || o.Beat == nil || o.Clock == nil || o.OnRequest == nil || o.OnResponse == nil || o.Lost == nil || o.Refused == nil || o.Interval < 0 || o.Quiescence != nil && o.RoundRobin == nil {
 		return errors.New("heartbeat: all callbacks are required")
 	}
 	return nil
@@ -104,7 +104,7 @@ func NewAgent(o Options) (*Agent, error) {
 	a := &Agent{o: o}
 	a.links.Store(&map[string]peerLinks{})
 	a.reconcileLinks()
-	o.Activity.OnChange(a.setQuiesced)
+	o.Quiescence.OnChange(a.setQuiesced)
 	return a, nil
 }
 
@@ -180,14 +180,14 @@ func (l *link) run(ctx context.Context) {
 	o := l.agent.o
 	last, pause := "", o.Interval/2
 	for ctx.Err() == nil {
-		o.Activity.Wake() // a group must not quiesce while a link is down
+		o.Quiescence.Wake() // a group must not quiesce while a link is down
 		began := time.Now()
 		c, err := l.dial(ctx)
 		l.refused.Store(isConnRefused(err))
 		if err == nil {
 			err = l.sendLoop(ctx, c)
 			_ = c.Close()
-			if o.Activity.Wake(); ctx.Err() != nil {
+			if o.Quiescence.Wake(); ctx.Err() != nil {
 				return
 			}
 			if closedByPeer(err) {
@@ -266,7 +266,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 		return err
 	}
 	// While quiesced, the rotation triggers heartbeats.
-	t := o.Activity.Ticker(o.Interval, doze.QuiescedInterval)
+	t := o.Quiescence.Ticker(o.Interval, quiesce.Interval)
 	defer t.Stop()
 	var seq uint64
 	var out membersDedup

@@ -120,7 +120,7 @@ func (t *RoundRobin) run(c *rotation, interval time.Duration) {
 			return
 		}
 		for _, l := range t.advance(c, interval) {
-			l.agent.o.Activity.Wake() // must not hold mu, because waking calls leave
+			l.agent.o.Quiescence.Wake() // must not hold mu, because waking calls leave
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (t *RoundRobin) advance(c *rotation, interval time.Duration) (wake []*link)
 }
 
 // setQuiesced adds the group's links to their rotations when the group quiesces. When it wakes,
-// setQuiesced removes them and notifies the peers. The activity signal serializes the calls.
+// setQuiesced removes them and notifies the peers. The quiesce.Signal serializes the calls.
 func (a *Agent) setQuiesced(on bool) {
 	for _, l := range a.rotating {
 		a.o.RoundRobin.leave(l)

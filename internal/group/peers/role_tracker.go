@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/aligntick"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/base/workers"
 	"repld/wal"
 )
@@ -62,7 +62,7 @@ type RoleTracker struct {
 	redirectsTo func(peer string) bool
 	interval    time.Duration
 	pollAll     bool
-	activity    *doze.Bell
+	quiescence  *quiesce.Signal
 	lastAlive   func(peer string) time.Time // see EnableQuiescing
 
 	mu struct {
@@ -92,8 +92,8 @@ func NewRoleTracker(self func() Profile, p *Client, redirectsTo func(peer string
 
 // EnableQuiescing stops polling while the group is quiesced. A peer whose role changes wakes the
 // group, so its last profile is considered current as of the time that lastAlive returns.
-func (r *RoleTracker) EnableQuiescing(activity *doze.Bell, lastAlive func(peer string) time.Time) {
-	r.activity, r.lastAlive = activity, lastAlive
+func (r *RoleTracker) EnableQuiescing(quiescence *quiesce.Signal, lastAlive func(peer string) time.Time) {
+	r.quiescence, r.lastAlive = quiescence, lastAlive
 }
 
 // PollAllPeers makes the tracker poll every peer, for cluster clients. Call it before Run.
@@ -119,7 +119,7 @@ func (r *RoleTracker) RoleChanged() {
 	if r == nil {
 		return // the node is still being opened
 	}
-	r.activity.Wake()
+	r.quiescence.Wake()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.version++
@@ -189,7 +189,7 @@ func (r *RoleTracker) pollPeer(ctx context.Context, name string) {
 		cancel()
 		if err == nil && m.Node == name {
 			seen = m.Version
-			if r.storeProfile(TimedProfile{m, asked}); r.activity.Quiesced() {
+			if r.storeProfile(TimedProfile{m, asked}); r.quiescence.Quiesced() {
 				r.waitQuiesced(ctx, name)
 				seen = 0
 			}
@@ -210,7 +210,7 @@ func (r *RoleTracker) waitQuiesced(ctx context.Context, peer string) {
 	r.mu.standing[peer] = true
 	r.mu.Unlock()
 	select {
-	case <-r.activity.Woken():
+	case <-r.quiescence.Woken():
 	case <-ctx.Done():
 	}
 	r.mu.Lock()
@@ -244,7 +244,7 @@ func (r *RoleTracker) needsProfile(peer string) bool {
 // successor opens, because the successor fences it first.
 func (r *RoleTracker) waitUntilNeeded(ctx context.Context, peer string) {
 	// There is no notification when a witness becomes a data node.
-	t := r.activity.Ticker(r.interval, doze.QuiescedInterval)
+	t := r.quiescence.Ticker(r.interval, quiesce.Interval)
 	defer t.Stop()
 	for {
 		r.mu.Lock()

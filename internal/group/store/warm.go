@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 const (
@@ -14,8 +14,8 @@ const (
 )
 
 // KeepWarm calls kv.Store.Warm on the current state until ctx ends.
-func (s *Store) KeepWarm(ctx context.Context, activity *doze.Bell) error {
-	t := activity.Ticker(warmInterval, doze.QuiescedInterval)
+func (s *Store) KeepWarm(ctx context.Context, quiescence *quiesce.Signal) error {
+	t := quiescence.Ticker(warmInterval, quiesce.Interval)
 	defer t.Stop()
 	for next := time.Now(); ; {
 		if began := time.Now(); !began.Before(next) {

@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/wal"
 )
 
 // WatchLogStalls returns an error when a log write or sync has been running for longer than limit
 // (docs/faults.md, D16 and D17). The node then steps down, and nothing that completes later is
 // acknowledged (R10).
-func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, activity *doze.Bell) error {
+func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, quiescence *quiesce.Signal) error {
 	every := limit / 10
-	t := activity.Ticker(every, limit)
+	t := quiescence.Ticker(every, limit)
 	defer t.Stop()
 	var seen time.Duration // observed duration of the current write; a process pause adds one tick
 	for {
@@ -22,7 +22,7 @@ func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, acti
 		case <-t.C:
 			busy := log.Busy()
 			if busy > 0 {
-				activity.Wake()
+				quiescence.Wake()
 			}
 			if seen = min(seen+every, busy); seen >= limit {
 				err := fmt.Errorf("log write has been running for %s", busy.Round(time.Millisecond))

@@ -10,7 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/writes"
@@ -34,14 +34,14 @@ type Options struct {
 	StepDown    time.Duration // how long an elected active continues without a lease
 	Timeout     time.Duration // limits each step of a change
 
-	Log      *wal.Log
-	Commit   *writes.CommitTracker
-	Sender   *replicate.Sender
-	Fence    *failover.Fence
-	Token    failover.Store
-	Lease    *election.Lease
-	Members  *election.Members
-	Activity *doze.Bell
+	Log        *wal.Log
+	Commit     *writes.CommitTracker
+	Sender     *replicate.Sender
+	Fence      *failover.Fence
+	Token      failover.Store
+	Lease      *election.Lease
+	Members    *election.Members
+	Quiescence *quiesce.Signal
 
 	Active        func() bool
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
@@ -69,7 +69,7 @@ func New(o Options) *Manager { return &Manager{o: o, changing: chanmutex.New()} 
 
 // Run manages the sync set while this node is active.
 func (s *Manager) Run(ctx context.Context) error {
-	t := s.o.Activity.Ticker(min(s.o.ShrinkAfter/10, time.Second), doze.QuiescedInterval)
+	t := s.o.Quiescence.Ticker(min(s.o.ShrinkAfter/10, time.Second), quiesce.Interval)
 	defer t.Stop()
 	for {
 		select {
@@ -94,7 +94,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	defer s.changing.Unlock()
 	current, pending := s.currentAndPending()
 	if pending != nil {
-		s.o.Activity.Wake()
+		s.o.Quiescence.Wake()
 		// An earlier attempt failed.
 		return s.finishChange(ctx, *pending, (*replicate.CommitRule).Recorded)
 	}
@@ -110,7 +110,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); start or reconnect the missing standbys", current, full))
 	}
 	if !whole || memberLeaving {
-		s.o.Activity.Wake()
+		s.o.Quiescence.Wake()
 		if s.caughtUp(ctx, full) {
 			full.Version = current.Version + 1
 			return s.changeSet(ctx, full, (*replicate.CommitRule).Recorded)

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/operate/events"
 	"repld/wal"
 )
@@ -20,7 +20,7 @@ const (
 // with the local log until ctx is done. It runs on its own goroutine, because a log lookup may read
 // a segment and must not delay heartbeats.
 func (v *Verifier) WatchPeerLogHashes(ctx context.Context) error {
-	t := v.o.Activity.Ticker(headCheckInterval, doze.QuiescedInterval)
+	t := v.o.Quiescence.Ticker(headCheckInterval, quiesce.Interval)
 	defer t.Stop()
 	last := map[string]wal.Position{} // compared already
 	for {

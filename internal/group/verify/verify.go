@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -37,11 +37,11 @@ type Options struct {
 	Peers      *peers.Client
 	Group      Group
 	// Returns the log position in a peer's latest heartbeat.
-	Head     func(peer string) (wal.Position, bool)
-	Activity *doze.Bell
-	Alarms   *alarms.Registry
-	Events   *events.Log
-	Logger   *slog.Logger
+	Head       func(peer string) (wal.Position, bool)
+	Quiescence *quiesce.Signal
+	Alarms     *alarms.Registry
+	Events     *events.Log
+	Logger     *slog.Logger
 }
 
 // Group is the part of the local group that a Verifier uses.

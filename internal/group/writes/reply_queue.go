@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -115,8 +115,8 @@ func (a *replyQueue) empty() bool {
 const sweepInterval = 100 * time.Millisecond
 
 // timeOutWaiters implements Sequencer.TimeOutWaiters.
-func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, activity *doze.Bell) {
-	t := activity.Ticker(sweepInterval, doze.QuiescedInterval)
+func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, quiescence *quiesce.Signal) {
+	t := quiescence.Ticker(sweepInterval, quiesce.Interval)
 	defer t.Stop()
 	bound := uint64(limit/sweepInterval) + 1
 	var late []waiter
@@ -128,7 +128,7 @@ func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, ac
 		}
 		a.mu.Lock()
 		if a.mu.sweeps++; len(a.mu.waiting) > 0 {
-			activity.Wake()
+			quiescence.Wake()
 		}
 		n := 0
 		for n < len(a.mu.waiting) && a.mu.sweeps-a.mu.waiting[n].since > bound {

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/doze"
 	"repld/internal/base/largevalue"
+	"repld/internal/base/quiesce"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
@@ -23,7 +23,7 @@ import (
 type Sequencer struct {
 	replies         replyQueue
 	capacityTimeout time.Duration // how long a submission waits for capacity
-	activity        *doze.Bell
+	quiescence      *quiesce.Signal
 	watches         backend.WatchTable
 	nearlyFull      chan struct{} // capacity 1
 	// Error for each record; nil while there is disk space.
@@ -69,8 +69,8 @@ const (
 	gateOpen
 )
 
-func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, activity *doze.Bell) *Sequencer {
-	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, activity: activity}
+func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refusal error, quiescence *quiesce.Signal) *Sequencer {
+	s := &Sequencer{replies: replyQueue{applied: applied, limit: limit}, capacityTimeout: wait, quiescence: quiescence}
 	s.mu.refusal = refusal
 	s.mu.batch.s = s
 	s.nearlyFull = make(chan struct{}, 1)
@@ -211,7 +211,7 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 	err := fn(b)
 	err = cmp.Or(b.err, err)
 	if client || b.wrote { // an expiry scan that finds nothing must not wake the group
-		s.activity.Wake()
+		s.quiescence.Wake()
 	}
 	last := s.mu.last
 	var wrote inflightWrite
@@ -255,7 +255,7 @@ func (s *Sequencer) ReplyUpTo(lsn wal.LSN) {
 // TimeOutWaiters tells submissions that have waited for longer than limit that their outcome is
 // unknown (R12, R13), until ctx ends. Their records stay in the log and may still be committed.
 func (s *Sequencer) TimeOutWaiters(ctx context.Context, limit time.Duration) error {
-	s.replies.timeOutWaiters(ctx, limit, s.activity)
+	s.replies.timeOutWaiters(ctx, limit, s.quiescence)
 	return nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"repld/internal/base/doze"
+	"repld/internal/base/quiesce"
 )
 
 // Group is a group that a Server reports on.
@@ -18,9 +18,9 @@ type Group struct {
 	// Failover performs a switchover for SENTINEL FAILOVER and returns when it is complete. If it
 	// is nil, the command is refused.
 	Failover func(context.Context) error
-	// Activity signals when the group is quiesced, so that View can be polled less often. If it is
-	// nil, the group never quiesces.
-	Activity *doze.Bell
+	// Quiescence tells when the group is quiesced, so that View can be polled less often. If it
+	// is nil, the group never quiesces.
+	Quiescence *quiesce.Signal
 	// Refresh, if not nil, is called before View is read for a client. It may block briefly.
 	Refresh func()
 
@@ -59,7 +59,7 @@ func (s *Server) publishChanges(ctx context.Context, g *Group) {
 		return
 	}
 	p := newPublisher(g.Name)
-	t := g.Activity.Ticker(s.opts.Tick, doze.QuiescedInterval)
+	t := g.Quiescence.Ticker(s.opts.Tick, quiesce.Interval)
 	defer t.Stop()
 	for {
 		changed := g.View.Changed()
