@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/datadir"
 	"repld/internal/base/quiesce"
 	"repld/internal/base/slots"
 	"repld/internal/group/archiving"
@@ -25,7 +26,7 @@ import (
 )
 
 // Default is the group name used when a node hosts only one group.
-const Default = "default"
+const Default = datadir.DefaultGroup
 
 // Options configure one group on a node. Start from [DefaultOptions]: a field that is zero means
 // zero. A field with a key tag is the section of the configuration with that name, and package

@@ -17,7 +17,7 @@ import (
 )
 
 // DefaultGroup is the name of the only group if the file has no groups list.
-const DefaultGroup = "default"
+const DefaultGroup = datadir.DefaultGroup
 
 // maxGroups is the maximum length of the groups list.
 const maxGroups = 64
