@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"repld/internal/base/ratelimit"
 	"repld/wal"
 )
 
@@ -14,7 +15,7 @@ import (
 // concurrent use.
 type Sender struct {
 	o    SenderOptions
-	bulk *throttle
+	bulk *ratelimit.Limiter
 
 	// streams is replaced as a whole under mu, and read without it by CommittedChanged, which is
 	// called for each commit.
@@ -48,7 +49,7 @@ func NewSender(o SenderOptions) (*Sender, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Sender{o: o, bulk: newThrottle(o.BulkRate), standbys: map[string]*standbyState{}, seeds: map[string]string{}}
+	s := &Sender{o: o, bulk: ratelimit.New(o.BulkRate, bulkBurst(o.BulkRate)), standbys: map[string]*standbyState{}, seeds: map[string]string{}}
 	s.seeding.by = map[string]*seeding{}
 	s.streams.Store(&[]*senderStream{})
 	return s, nil

@@ -1,68 +1,16 @@
 package replicate
 
-import (
-	"sync"
-	"time"
-)
-
-// throttle is a token bucket whose balance may go negative. Callers take tokens first and wait
-// afterwards, so chunks larger than the bucket can pass. A rate of 0 is unlimited. It is safe for
-// concurrent use.
-type throttle struct {
-	mu          sync.Mutex
-	rate, burst float64 // bytes/s, bytes
-	tokens      float64
-	last        time.Time
-}
-
-func newThrottle(rate int64) *throttle {
-	t := &throttle{}
-	t.setRate(rate)
-	return t
-}
-
-func (t *throttle) setRate(rate int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.rate, t.burst = float64(rate), max(float64(rate)/10, writeChunkBytes)
-}
-
-func (t *throttle) limited() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.rate > 0
-}
+import "time"
 
 // SetBulkRate changes SenderOptions.BulkRate. Running transfers use the new rate from their next
 // chunk.
-func (s *Sender) SetBulkRate(rate int64) { s.bulk.setRate(rate) }
+func (s *Sender) SetBulkRate(rate int64) { s.bulk.Set(rate, bulkBurst(rate)) }
 
 // BulkRate returns the current value of SenderOptions.BulkRate.
-func (s *Sender) BulkRate() int64 {
-	s.bulk.mu.Lock()
-	defer s.bulk.mu.Unlock()
-	return int64(s.bulk.rate)
-}
+func (s *Sender) BulkRate() int64 { return s.bulk.Rate() }
 
-// take consumes n bytes at time now, and returns how long to wait before sending more.
-func (t *throttle) take(n int, now time.Time) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.rate <= 0 {
-		return 0
-	}
-	if t.last.IsZero() {
-		t.tokens = t.burst
-	} else if d := now.Sub(t.last); d > 0 {
-		t.tokens = min(t.burst, t.tokens+d.Seconds()*t.rate)
-	}
-	t.last = now
-	t.tokens -= float64(n)
-	if t.tokens >= 0 {
-		return 0
-	}
-	return time.Duration(-t.tokens / t.rate * float64(time.Second))
-}
+// bulkBurst returns how many bytes of bulk traffic may be sent without a pause.
+func bulkBurst(rate int64) int64 { return max(rate/10, writeChunkBytes) }
 
 const (
 	pauseFactor = 20 // ratio of pause time to send time while clients write
@@ -75,8 +23,8 @@ const (
 // throttleBulk pauses after n bytes of bulk traffic, to leave disk and CPU time to clients. It
 // follows BulkRate if that is set, and otherwise adapts to the clients' write rate.
 func (st *senderStream) throttleBulk(n int) error {
-	if st.s.bulk.limited() {
-		return st.pause(st.s.bulk.take(n, time.Now()))
+	if st.s.bulk.Limited() {
+		return st.pause(st.s.bulk.Take(n))
 	}
 	return st.pause(st.adaptivePause(n, time.Now()))
 }
@@ -84,7 +32,7 @@ func (st *senderStream) throttleBulk(n int) error {
 // waitForAcks waits, if clients are writing, until the standby has acked the frames sent. This
 // includes the standby's processing time in the send time that adaptivePause uses.
 func (st *senderStream) waitForAcks() error {
-	if st.s.bulk.limited() || st.o.Committed() == st.committedAtPause {
+	if st.s.bulk.Limited() || st.o.Committed() == st.committedAtPause {
 		return nil
 	}
 	for until := time.Now().Add(maxPause); st.hasUnacked() && time.Now().Before(until); {

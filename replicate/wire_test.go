@@ -111,23 +111,6 @@ func TestReaderKeepsMessagesApart(t *testing.T) {
 	}
 }
 
-func TestThrottle(t *testing.T) {
-	now := time.Unix(0, 0)
-	th := newThrottle(10 << 20)
-	if d := th.take(1<<20, now); d != 0 {
-		t.Fatalf("the bucket was full: %v", d)
-	}
-	if d := th.take(10<<20, now); d < 900*time.Millisecond || d > 1100*time.Millisecond {
-		t.Fatalf("10 MiB at 10 MiB/s: %v", d)
-	}
-	if d := th.take(1, now.Add(2*time.Second)); d != 0 {
-		t.Fatalf("after a rest: %v", d)
-	}
-	if d := newThrottle(0).take(1<<40, now); d != 0 {
-		t.Fatalf("unlimited: %v", d)
-	}
-}
-
 // FuzzMessages feeds bytes to the reader and to every decoder of what it yields.
 func FuzzMessages(f *testing.F) {
 	seed := func(t msgType, b []byte) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -108,26 +107,4 @@ func unknownFiles(fs vfs.FS, dir string, m Manifest) []error {
 		}
 	}
 	return errs
-}
-
-// rateLimiter limits a reader to rate bytes per second. A rate of 0 means no limit.
-type rateLimiter struct {
-	rate  int64
-	start time.Time
-	done  int64
-}
-
-// wait blocks until the rate allows n more bytes, or ctx is done.
-func (p *rateLimiter) wait(ctx context.Context, n int) {
-	if p.rate <= 0 {
-		return
-	}
-	p.done += int64(n)
-	due := time.Duration(float64(p.done) / float64(p.rate) * float64(time.Second))
-	t := time.NewTimer(due - time.Since(p.start))
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

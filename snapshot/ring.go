@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/chanmutex"
 	"repld/internal/base/durable"
+	"repld/internal/base/ratelimit"
 	"repld/wal"
 )
 
@@ -216,12 +217,13 @@ func (r *Ring) buildManifest(ctx context.Context, dir string, pos wal.Position, 
 	if err != nil {
 		return Manifest{}, err
 	}
-	pace := rateLimiter{rate: r.o.Rate, start: time.Now()}
+	limiter := ratelimit.New(r.o.Rate, ratelimit.NoBurstLimit)
+	pace := func(n int) { _ = limiter.Wait(ctx, n) } // hashFile checks ctx
 	for i := range files {
 		f := &files[i]
 		if old, ok := hashed[f.Name]; ok && old.Size == f.Size {
 			*f = old
-		} else if f.Size, f.Hash, err = hashFile(ctx, r.o.FS, r.o.FS.PathJoin(dir, f.Name), func(n int) { pace.wait(ctx, n) }); err != nil {
+		} else if f.Size, f.Hash, err = hashFile(ctx, r.o.FS, r.o.FS.PathJoin(dir, f.Name), pace); err != nil {
 			return Manifest{}, fmt.Errorf("hash %s: %w", f.Name, err)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"regexp"
 
 	"filippo.io/age"
+
+	"repld/internal/base/ratelimit"
 )
 
 // Format is the archive format of this version.
@@ -42,7 +44,7 @@ type Archive struct {
 	recipients      []age.Recipient
 	ageHeaderSize   int64  // bytes that encryption puts before content
 	mac             []byte // HMAC key for content addresses; nil if not encrypted
-	limiter         *rateLimiter
+	limiter         *ratelimit.Limiter
 	encodedMetadata []byte // content of about.json
 }
 
@@ -51,7 +53,7 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	if o.Group == "" {
 		o.Group = "default"
 	}
-	a := &Archive{o: o, store: o.Store, limiter: newRateLimiter(o.Rate)}
+	a := &Archive{o: o, store: o.Store, limiter: ratelimit.New(o.Rate, 0)}
 	if a.store == nil {
 		var err error
 		if a.store, err = OpenStore(o.URL); err != nil {
@@ -145,7 +147,7 @@ func (a *Archive) put(ctx context.Context, name string, r io.Reader, size int64)
 	if err := a.refreshMetadata(ctx); err != nil {
 		return err
 	}
-	r = a.limiter.reader(ctx, r)
+	r = a.limiter.Reader(ctx, r)
 	if a.recipients == nil {
 		return a.store.Put(ctx, a.objectKey(name), r, size)
 	}

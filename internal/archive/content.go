@@ -51,7 +51,7 @@ func (a *Archive) get(ctx context.Context, name string) (*contentReader, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := &contentReader{rawReader: &rawReader{Reader: a.limiter.reader(ctx, r), Closer: r}}
+	c := &contentReader{rawReader: &rawReader{Reader: a.limiter.Reader(ctx, r), Closer: r}}
 	c.plain = c.rawReader
 	if a.keys == nil {
 		return c, nil

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"repld/internal/base/ratelimit"
 )
 
 // memStore is an in-memory store whose operations take no time.
@@ -152,7 +154,7 @@ func TestRateLimiterHonorsContext(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := io.Copy(io.Discard, newRateLimiter(1<<20).reader(ctx, bytes.NewReader(make([]byte, 1<<20)))); !errors.Is(err, context.Canceled) {
+	if _, err := io.Copy(io.Discard, ratelimit.New(1<<20, 0).Reader(ctx, bytes.NewReader(make([]byte, 1<<20)))); !errors.Is(err, context.Canceled) {
 		t.Fatalf("a cancelled reader: %v", err)
 	}
 }

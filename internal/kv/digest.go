@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/base/ratelimit"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
@@ -161,8 +162,8 @@ func walkOneIterator(it *pebble.Iterator, from []byte, fn func(key, value []byte
 // digester hashes rows at a limited rate.
 type digester struct {
 	ctx       context.Context
-	rate      int64
-	start     time.Time
+	limiter   *ratelimit.Limiter
+	charged   int64       // part of bytes that limiter has seen
 	nextCheck int64       // byte count at which to check the context and the rate again
 	busy      func() bool // reports whether to yield the CPU; may be nil
 	stepStart time.Time   // when the current step began
@@ -176,8 +177,7 @@ type digester struct {
 const digestStep = 64 << 10
 
 func newDigester(ctx context.Context, rate int64, busy func() bool) *digester {
-	now := time.Now()
-	return &digester{ctx: ctx, rate: rate, start: now, stepStart: now, busy: busy, hash: xxhash.New()}
+	return &digester{ctx: ctx, limiter: ratelimit.New(rate, ratelimit.NoBurstLimit), stepStart: time.Now(), busy: busy, hash: xxhash.New()}
 }
 
 func (d *digester) add(key, value []byte) error {
@@ -213,9 +213,8 @@ func (d *digester) throttle() error {
 	}
 	var wait time.Duration
 	switch {
-	case d.rate > 0:
-		due := time.Duration(float64(d.bytes) / float64(d.rate) * float64(time.Second))
-		wait = due - time.Since(d.start)
+	case d.limiter.Limited():
+		wait, d.charged = d.limiter.Take(int(d.bytes-d.charged)), d.bytes
 	case d.busy != nil && d.busy():
 		wait = throttleDelay(time.Since(d.stepStart))
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/ratelimit"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -23,8 +24,9 @@ import (
 // alarm is raised and, if the state can be rebuilt, the node exits and rebuilds it at the next
 // start.
 type Scrubber struct {
-	o    ScrubOptions
-	kick chan struct{} // capacity 1: scrub now
+	o       ScrubOptions
+	limiter *ratelimit.Limiter
+	kick    chan struct{} // capacity 1: scrub now
 
 	mu     sync.Mutex
 	status ScrubStatus
@@ -65,7 +67,9 @@ type ScrubOptions struct {
 	Logger  *slog.Logger
 }
 
-func NewScrubber(o ScrubOptions) *Scrubber { return &Scrubber{o: o, kick: make(chan struct{}, 1)} }
+func NewScrubber(o ScrubOptions) *Scrubber {
+	return &Scrubber{o: o, limiter: ratelimit.New(o.Rate, 0), kick: make(chan struct{}, 1)}
+}
 
 // Run scrubs until ctx ends.
 func (s *Scrubber) Run(ctx context.Context) error {
@@ -134,17 +138,7 @@ func (s *Scrubber) scrubOnce(ctx context.Context) error {
 // throttle counts n bytes as read and sleeps to enforce the rate limit.
 func (s *Scrubber) throttle(ctx context.Context, n int) error {
 	s.updateStatus(func(st *ScrubStatus) { st.Bytes += int64(n) })
-	if s.o.Rate <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(time.Duration(float64(n) / float64(s.o.Rate) * float64(time.Second)))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return s.limiter.Wait(ctx, n)
 }
 
 // scrubLog scrubs all segments and repairs what it finds.
