@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -39,10 +38,10 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 			return nil, errors.Join(err, errors.New(stop()))
 		}
 		defer func() { _ = front.Close() }()
-		go relay(front, filepath.Join(node.dir, "data", "client.sock"))
+		go relay(front, node.Socket)
 		port, file = front.Addr().(*net.TCPAddr).Port, aclAdapter
 	}
-	base, err := freePort()
+	base, err := freeport.Range(1)
 	if err != nil {
 		return nil, errors.Join(err, errors.New(stop()))
 	}
@@ -60,7 +59,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	tcl := exec.CommandContext(ctx, "tclsh", args...)
 	tcl.Dir = sources
 	tcl.Env = append(os.Environ(), "TERM=dumb") // no colours
-	tcl.Env = append(tcl.Env, "NODE_DIR="+node.dir, fmt.Sprint("NODE_PID=", node.pid))
+	tcl.Env = append(tcl.Env, "NODE_DIR="+node.cluster.Dir, fmt.Sprint("NODE_PID=", node.Process().PID()))
 	tcl.WaitDelay = time.Second
 	out, err := tcl.Output()
 	if o.all {

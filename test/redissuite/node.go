@@ -16,14 +16,13 @@ import (
 // startTimeout is how long a node may take until it answers.
 const startTimeout = 20 * time.Second
 
-// testNode is a running node.
+// testNode is a single node whose files are temporary, and in memory.
 type testNode struct {
-	port, pid int
-	dir       string
-	stop      func() (log string)
+	*harness.Node
+	cluster *harness.Cluster
+	port    int
 }
 
-// startNode starts a single node with temporary data in memory.
 func startNode(ctx context.Context, o options, sources, unit string) (*testNode, error) {
 	dir, err := os.MkdirTemp(o.memory, "repld-suite")
 	if err != nil {
@@ -33,35 +32,27 @@ func startNode(ctx context.Context, o options, sources, unit string) (*testNode,
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	n := c.Nodes[0]
+	n := &testNode{Node: c.Nodes[0], cluster: c}
 	n.Log = filepath.Join(dir, "log") // acl.tcl reads it
-	stop := func() string {
-		_ = n.Stop() // if it has already exited, its log says why
-		text, _ := os.ReadFile(n.Log)
-		_ = errors.Join(c.Close(), os.RemoveAll(dir))
-		return string(text)
+	if err := n.start(ctx, sources, unit); err != nil {
+		return nil, fmt.Errorf("the node does not answer: %w\n%s", err, n.stop())
 	}
-	port, err := freePort()
-	if err == nil {
-		n.TCP = fmt.Sprint("127.0.0.1:", port)
-		err = configureAndStart(ctx, n, dir, sources, unit)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the node does not answer: %w\n%s", err, stop())
-	}
-	return &testNode{port, n.Process().PID(), dir, stop}, nil
+	return n, nil
 }
 
-func configureAndStart(ctx context.Context, n *harness.Node, dir, sources, unit string) error {
-	users := ""
+func (n *testNode) start(ctx context.Context, sources, unit string) (err error) {
+	if n.port, err = freeport.Range(1); err != nil {
+		return err
+	}
+	n.TCP = fmt.Sprint("127.0.0.1:", n.port)
+	settings := harness.Settings{"cluster": "suite", "client.redis_version": version, "state.cache": "64MiB"}
 	if unit == aclUnit {
-		users = ", acl_file: users.acl"
-		if err := prepareACL(sources, dir); err != nil {
+		settings["client.acl_file"] = "users.acl"
+		if err := prepareACL(sources, n.cluster.Dir); err != nil {
 			return err
 		}
 	}
-	text := fmt.Sprintf("cluster: suite\nnode: a\ndata: %s/data\nclient: {tcp: %q, redis_version: %s%s}\nstate: {cache: 64MiB}\n", dir, n.TCP, version, users)
-	if err := n.WriteConfig(text); err != nil {
+	if err := n.WriteConfig(settings); err != nil {
 		return err
 	}
 	if err := n.Launch(); err != nil {
@@ -76,4 +67,10 @@ func configureAndStart(ctx context.Context, n *harness.Node, dir, sources, unit 
 	})
 }
 
-func freePort() (int, error) { return freeport.Range(1) }
+// stop stops the node, removes its files, and returns its log.
+func (n *testNode) stop() (log string) {
+	_ = n.Stop() // if it has already exited, its log says why
+	text, _ := os.ReadFile(n.Log)
+	_ = errors.Join(n.cluster.Close(), os.RemoveAll(n.cluster.Dir))
+	return string(text)
+}

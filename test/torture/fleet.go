@@ -3,9 +3,7 @@ package torture
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -27,14 +25,10 @@ type fleetSpec struct {
 	// peerAddr returns the address that node from uses to reach node to. The default is addr.
 	peerAddr          func(from, to string) string
 	network           harness.Network
-	automatic         bool          // failover.mode
-	defaultHeartbeats bool          // do not shorten the heartbeat intervals
-	token             string        // the token section as YAML; "" for the default
-	stall             time.Duration // limits.stall; 0 for the default
-	cluster           string        // cluster name, default "torture"
-	segment           string        // bytes of a log segment, default 1MiB
-	secondGroup       bool          // also configure sideGroup
-	extraConfig       string        // appended to every configuration
+	automatic         bool             // failover.mode
+	defaultHeartbeats bool             // do not shorten the heartbeat intervals
+	secondGroup       bool             // also configure sideGroup
+	settings          harness.Settings // further changes to every configuration
 }
 
 // node is a node of the harness, with a client on its socket.
@@ -56,14 +50,16 @@ type fleet struct {
 
 // baseSettings uses small limits, so that segments rotate, memtables flush and timeouts expire
 // within a short test.
-const baseSettings = `insecure: true
-wal: {segment_size: 1MiB, retain: 512MiB, memory_tail: 1MiB}
-state: {memtable: 1MiB, cache: 8MiB}
-limits: {commit_timeout: 3s}
-`
-
-// fastHeartbeats detects failures sooner than the defaults, so that a short test has more rounds.
-const fastHeartbeats = "heartbeat: {interval: 50ms, epochs: 100ms}\n"
+var baseSettings = harness.Settings{
+	"cluster":               "torture",
+	"insecure":              true,
+	"wal.segment_size":      "1MiB",
+	"wal.retain":            "512MiB",
+	"wal.memory_tail":       "1MiB",
+	"state.memtable":        "1MiB",
+	"state.cache":           "8MiB",
+	"limits.commit_timeout": "3s",
+}
 
 // newFleet writes the configurations of the nodes into dir. It starts no process.
 func newFleet(dir, repld string, l fleetSpec) (*fleet, error) {
@@ -79,7 +75,7 @@ func newFleet(dir, repld string, l fleetSpec) (*fleet, error) {
 		f.nodes[n.Name] = newNode(n)
 	}
 	for _, n := range f.nodes {
-		if err := n.WriteConfig(f.configOf(n, l)); err != nil {
+		if err := f.writeConfig(n, l); err != nil {
 			return nil, errors.Join(err, f.close())
 		}
 	}
@@ -88,54 +84,46 @@ func newFleet(dir, repld string, l fleetSpec) (*fleet, error) {
 
 // clientOptions returns client options with retries disabled.
 func clientOptions(socket string, timeout time.Duration) *redis.Options {
-	return &redis.Options{Network: "unix", Addr: socket, MaxRetries: -1, PoolSize: 1, DialTimeout: 2 * time.Second, ReadTimeout: timeout, WriteTimeout: timeout,
-		DisableIdentity: true, Protocol: 2}
+	return &redis.Options{
+		Network: "unix", Addr: socket, MaxRetries: -1, PoolSize: 1, DisableIdentity: true, Protocol: 2,
+		DialTimeout: 2 * time.Second, ReadTimeout: timeout, WriteTimeout: timeout,
+	}
 }
 
-func (f *fleet) configOf(n *node, l fleetSpec) string {
-	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	line("cluster: %s\nnode: %s\ndata: %s", cmp.Or(l.cluster, "torture"), n.Name, n.Dir)
-	if slices.Contains(l.spare, n.Name) {
-		line("join:")
-		for _, o := range f.others(n.Name) {
-			line("  - %q", o.Addr)
-		}
-	} else if len(l.nodes) > 1 {
-		line("listen: %q", n.Addr)
-		line("peers:")
-		for _, name := range f.order {
-			addr := f.nodes[name].Addr
-			if l.peerAddr != nil && name != n.Name {
-				addr = l.peerAddr(n.Name, name)
-			}
-			line("  - {name: %s, addr: %q}", name, addr)
-		}
-		line("sync: {k: %d}", l.k)
-	}
-	line("client: {socket: %s}\nadmin: {socket: %s}", n.Socket, n.AdminSocket())
-	b.WriteString(baseSettings)
-	if !l.defaultHeartbeats {
-		b.WriteString(fastHeartbeats)
-	}
-	if l.token != "" {
-		line("token: %s", l.token)
+func (f *fleet) writeConfig(n *node, l fleetSpec) error {
+	s := harness.Settings{}
+	if !l.defaultHeartbeats { // failures are detected sooner, so that a short test has more rounds
+		s["heartbeat.interval"], s["heartbeat.epochs"] = "50ms", "100ms"
 	}
 	if l.automatic {
-		line("failover: {mode: automatic, backoff: 0s}")
+		s["failover.mode"], s["failover.backoff"] = "automatic", "0s"
 	}
 	if l.secondGroup {
-		line("groups: [{name: default, wal: {retain: 512MiB}}, {name: %s, wal: {retain: 512MiB}, client: {socket: %s}}]", sideGroup, n.Socket+sideGroup)
+		s["groups"] = []harness.Settings{
+			{"name": "default", "wal.retain": "512MiB"},
+			{"name": sideGroup, "wal.retain": "512MiB", "client.socket": n.Socket + sideGroup},
+		}
 	}
-	b.WriteString(l.extraConfig)
-	text := b.String()
-	if l.segment != "" {
-		text = strings.Replace(text, "segment_size: 1MiB", "segment_size: "+l.segment, 1)
+	return n.WriteConfig(baseSettings, f.membership(n, l), s, l.settings)
+}
+
+// membership returns the settings with which n finds the other nodes.
+func (f *fleet) membership(n *node, l fleetSpec) harness.Settings {
+	members := f.members()
+	if slices.Contains(l.spare, n.Name) {
+		return harness.Join(slices.DeleteFunc(members, func(m *harness.Node) bool { return m == n.Node })...)
 	}
-	if l.stall > 0 {
-		text = strings.Replace(text, "commit_timeout: 3s", "commit_timeout: 3s, stall: "+l.stall.String(), 1)
+	if len(members) == 1 {
+		return nil
 	}
-	return text
+	for i, m := range members {
+		if l.peerAddr != nil && m != n.Node {
+			members[i] = &harness.Node{Name: m.Name, Addr: l.peerAddr(n.Name, m.Name)}
+		}
+	}
+	s := harness.Peers(members...)
+	s["listen"], s["sync.k"] = n.Addr, l.k
+	return s
 }
 
 // others returns all nodes except the named one.

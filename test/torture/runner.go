@@ -111,12 +111,7 @@ func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 		return p.awaitWritable(p.active)
 	}
 	err = p.awaitProgress(60*time.Second, "all nodes are connected", func() error {
-		for _, name := range l.nodes {
-			if _, err := p.fleet.nodes[name].CheckPeers(p.ctx); err != nil {
-				return err
-			}
-		}
-		return nil
+		return harness.CheckConnected(p.ctx, p.fleet.members()...)
 	})
 	if err != nil {
 		return err
@@ -259,11 +254,10 @@ func (p *scenarioRun) awaitFollower(n *node, target admin.NodeStatus) error {
 				return nil
 			}
 		}
-		if s.Epoch != target.Epoch || !s.Voter || s.Durable.LSN < target.Committed || s.Applied.LSN < target.Committed || s.Role != admin.RoleStandby {
-			return fmt.Errorf("%s: %s, epoch %d voter %t durable %d applied %d link %q alarms %v, want epoch %d lsn %d", n.Name, s.Role, s.Epoch, s.Voter,
-				s.Durable.LSN, s.Applied.LSN, s.Link, s.Alarms, target.Epoch, target.Committed)
+		if s.Role != admin.RoleStandby {
+			return fmt.Errorf("node %s is %s in epoch %d, alarms %v", n.Name, s.Role, s.Epoch, s.Alarms)
 		}
-		return nil
+		return harness.CheckCaughtUp(s, target)
 	})
 	return errors.Join(err, deposed)
 }

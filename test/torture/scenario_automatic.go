@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 	"repld/test/support/freeport"
 	"repld/test/support/proc"
 	"repld/wal"
@@ -19,7 +20,7 @@ func automaticScenario() scenario {
 	return scenario{
 		name: "automatic", share: 4, kills: true, faultIDs: []string{"P1", "P3"},
 		about: "kill or freeze the active with automatic failover; reads must stay linearizable",
-		run:   func(_ context.Context, p *scenarioRun) error { return p.runAutomatic("") },
+		run:   func(_ context.Context, p *scenarioRun) error { return p.runAutomatic(nil) },
 	}
 }
 
@@ -32,7 +33,7 @@ func automaticFileScenario() scenario {
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				return err
 			}
-			return p.runAutomatic(fmt.Sprintf("{store: file, path: %s, shared: true}", dir))
+			return p.runAutomatic(harness.Settings{"token.store": "file", "token.path": dir, "token.shared": true})
 		},
 	}
 }
@@ -46,7 +47,7 @@ func automaticEtcdScenario() scenario {
 			if err != nil {
 				return err
 			}
-			return p.runAutomatic(fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", url))
+			return p.runAutomatic(harness.Settings{"token.store": "etcd", "token.etcd.endpoints": []string{url}})
 		},
 	}
 }
@@ -77,8 +78,8 @@ func (p *scenarioRun) startEtcd() (url string, err error) {
 // runAutomatic covers P1 and P3 with automatic failover and the given token store. Clients follow
 // the active. The checks detect reads from a deposed active, which must hold a lease for them
 // (R14), and two actives that commit at the same time (R2).
-func (p *scenarioRun) runAutomatic(token string) error {
-	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, token: token}); err != nil {
+func (p *scenarioRun) runAutomatic(token harness.Settings) error {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, automatic: true, settings: token}); err != nil {
 		return err
 	}
 	p.startMainLoad(true)

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"repld/test/support/cluster/harness"
 	"repld/test/support/proc"
 )
 
@@ -69,10 +70,12 @@ func attachStrace(pid int, logPath string, inject ...string) (*proc.Process, err
 // diskStall is the nodes' limits.stall: short, so that a sync that hangs ends soon.
 const diskStall = 2500 * time.Millisecond
 
+var shortStall = harness.Settings{"limits.stall": diskStall}
+
 // runStrace covers D4 (after EIO from fsync, the node acks nothing, does not retry and exits), D5
 // (ENOSPC on the log) and D17 (a hung sync).
 func runStrace(_ context.Context, p *scenarioRun) error {
-	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall}); err != nil {
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, settings: shortStall}); err != nil {
 		return err
 	}
 	p.startMainLoad(true)
@@ -193,7 +196,7 @@ func runFull(_ context.Context, p *scenarioRun) error {
 		return err
 	}
 	p.addCleanup(d.remove)
-	err = p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, stall: diskStall,
+	err = p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, settings: shortStall,
 		data: map[string]string{"a": filepath.Join(small, "data"), "b": filepath.Join(d.mount, "data")}})
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/failpoint"
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 )
 
 func failpointScenario() scenario {
@@ -43,7 +44,8 @@ func runFailpoints(_ context.Context, p *scenarioRun) error {
 	if p.bin == "" {
 		p.bin = p.o.Repld
 	}
-	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, segment: "128KiB"}); err != nil {
+	smallSegments := harness.Settings{"wal.segment_size": "128KiB"}
+	if err := p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, settings: smallSegments}); err != nil {
 		return err
 	}
 	p.startMainLoad(true)

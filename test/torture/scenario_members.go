@@ -35,7 +35,7 @@ func runMembers(_ context.Context, p *scenarioRun) error {
 	}
 	for p.nextRound() {
 		old, spare := p.randomOther(p.active), p.fleet.nodes[l.spare[0]]
-		if err := errors.Join(os.RemoveAll(spare.Dir), spare.WriteConfig(p.fleet.configOf(spare, l)), p.up(spare)); err != nil {
+		if err := errors.Join(os.RemoveAll(spare.Dir), p.fleet.writeConfig(spare, l), p.up(spare)); err != nil {
 			return err
 		}
 		p.fleet.order = append(slices.Clone(p.fleet.order), spare.Name)

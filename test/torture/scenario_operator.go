@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/test/support/cluster/harness"
 	"repld/test/support/proc"
 )
 
@@ -166,7 +167,7 @@ func (p *scenarioRun) expectStartFailure(config, want string) error {
 // own.
 func (p *scenarioRun) startSecondDaemon() error {
 	n := p.fleet.nodes[p.fleet.order[p.rnd.IntN(3)]]
-	config, err := p.otherConfig(n, n.Dir, n.Name)
+	config, err := p.otherConfig(n, n.Dir)
 	if err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func (p *scenarioRun) wrongDir() error {
 	if err := p.stopNode(other); err != nil {
 		return err
 	}
-	config, err := p.otherConfig(other, n.Dir, other.Name)
+	config, err := p.otherConfig(other, n.Dir)
 	if err != nil {
 		return err
 	}
@@ -196,16 +197,19 @@ func (p *scenarioRun) wrongDir() error {
 	return errors.Join(p.up(n), p.up(other))
 }
 
-// otherConfig is the configuration of a node with another directory and other sockets.
-func (p *scenarioRun) otherConfig(n *node, data, name string) (string, error) {
-	b, err := os.ReadFile(n.ConfigFile)
+// otherConfig writes a copy of a node's configuration with another directory and other sockets.
+func (p *scenarioRun) otherConfig(n *node, data string) (string, error) {
+	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
 		return "", err
 	}
-	text := strings.Replace(string(b), "data: "+n.Dir+"\n", "data: "+data+"\n", 1)
-	text = strings.ReplaceAll(text, filepath.Join(p.fleet.SocketDir, name+"."), filepath.Join(p.fleet.SocketDir, "x-"+name+"."))
-	path := filepath.Join(p.dir, "other.yml")
-	return path, os.WriteFile(path, []byte(text), 0o644)
+	other := harness.Node{Name: n.Name, ConfigFile: filepath.Join(p.dir, "other.yml")}
+	if err := os.WriteFile(other.ConfigFile, text, 0o600); err != nil {
+		return "", err
+	}
+	return other.ConfigFile, other.Configure(harness.Settings{
+		"data": data, "client.socket": n.Socket + "-other", "admin.socket": n.AdminSocket() + "-other",
+	})
 }
 
 // exhaustDescriptors lowers the active's descriptor limit and uses up the rest with idle

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 	"repld/wal"
 )
 
@@ -83,8 +84,12 @@ func (c *restoreRun) runCluster(data string) error {
 	for _, n := range []string{"a", "b", "c"} {
 		c.env[n] = storeEnv
 	}
-	l := fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, cluster: c.cluster, data: map[string]string{"a": data},
-		extraConfig: fmt.Sprintf("archive: {url: %q, interval: 200ms, role: any}\ncheckpoints: {every: 2s}\n", c.store.url)}
+	l := fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, data: map[string]string{"a": data}}
+	l.settings = harness.Settings{
+		"cluster":           c.cluster,
+		"archive":           harness.Settings{"url": c.store.url, "interval": "200ms", "role": "any"},
+		"checkpoints.every": "2s",
+	}
 	dir := filepath.Join(c.dir, c.cluster)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

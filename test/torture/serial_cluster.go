@@ -53,7 +53,7 @@ func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error
 		}
 	}
 	for _, m := range c.members {
-		if err := m.writeConfig(peersSetting(c.members)); err != nil {
+		if err := m.writeConfig(harness.Peers(nodesOf(c.members)...)); err != nil {
 			return nil, err
 		}
 		if err := c.startNode(m); err != nil {

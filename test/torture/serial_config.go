@@ -1,9 +1,7 @@
 package torture
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"repld/test/support/cluster/harness"
 	"repld/test/support/freeport"
@@ -21,14 +19,18 @@ var (
 
 // serialSettings keep the default timing of heartbeats and leases. The stall limit is raised so
 // that a busy disk does not end a node.
-const serialSettings = `insecure: true
-disk: {reserve: 0}
-wal: {segment_size: 12MiB}
-state: {cache: 24MiB}
-limits: {commit_timeout: 3s, stall: 30s}
-heartbeat: {doze: 2s}
-failover: {mode: automatic, backoff: 0s}
-`
+var serialSettings = harness.Settings{
+	"cluster":               serialClusterName,
+	"insecure":              true,
+	"disk.reserve":          0,
+	"wal.segment_size":      "12MiB",
+	"state.cache":           "24MiB",
+	"limits.commit_timeout": "3s",
+	"limits.stall":          "30s",
+	"heartbeat.doze":        "2s",
+	"failover.mode":         "automatic",
+	"failover.backoff":      "0s",
+}
 
 // member is a node of a serialCluster. Its peers dial Addr, which is relayed to listen.
 type member struct {
@@ -57,45 +59,26 @@ func (m *member) route(group string) workload.Route {
 	return workload.Route{Name: "socket-" + m.Name, Socket: m.Socket + "-" + group}
 }
 
-func (m *member) role() string {
-	if m.Witness {
-		return "witness"
-	}
-	return "data"
-}
-
-// writeConfig writes the configuration file. membership is from peersSetting or joinSetting.
-func (m *member) writeConfig(membership string) error {
-	var b strings.Builder
-	fmt.Fprintf(&b, "cluster: %s\nnode: %s\nrole: %s\n", serialClusterName, m.Name, m.role())
-	fmt.Fprintf(&b, "data: %q\nlisten: %q\n", m.Dir, m.listen)
-	fmt.Fprintf(&b, "admin: {socket: %q}\nsentinel: {listen: %q}\n", m.AdminSocket(), m.SentinelAddr)
-	b.WriteString(serialSettings + membership)
-	if !m.Witness {
-		b.WriteString("client: {forward: on, forward_wait: 5s}\n")
-	}
-	b.WriteString("groups:\n")
-	for i, group := range serialGroups {
-		fmt.Fprintf(&b, "  - name: %s\n", group)
+// writeConfig writes the configuration file. membership is from [harness.Peers] or [harness.Join].
+func (m *member) writeConfig(membership harness.Settings) error {
+	var groups []harness.Settings
+	for i, name := range serialGroups {
+		group := harness.Settings{"name": name}
 		if !m.Witness {
-			fmt.Fprintf(&b, "    client: {socket: %q, tcp: %q}\n", m.route(group).Socket, m.tcp[i])
+			group["client.socket"], group["client.tcp"] = m.route(name).Socket, m.tcp[i]
 		}
+		groups = append(groups, group)
 	}
-	return m.WriteConfig(b.String())
+	own := harness.Settings{"listen": m.listen, "groups": groups}
+	if !m.Witness {
+		own["client"] = harness.Settings{"socket": nil, "forward": "on", "forward_wait": "5s"}
+	}
+	return m.WriteConfig(serialSettings, membership, own)
 }
 
-func peersSetting(peers []*member) string {
-	text := "peers:\n"
-	for _, m := range peers {
-		text += fmt.Sprintf("  - {name: %s, addr: %q, role: %s}\n", m.Name, m.Addr, m.role())
+func nodesOf(members []*member) (nodes []*harness.Node) {
+	for _, m := range members {
+		nodes = append(nodes, m.Node)
 	}
-	return text
-}
-
-func joinSetting(contacts []*member) string {
-	text := "join:\n"
-	for _, m := range contacts {
-		text += fmt.Sprintf("  - %q\n", m.Addr)
-	}
-	return text
+	return nodes
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 )
 
 // takeoverTime is long enough for a standby to replace a paused active.
@@ -105,7 +106,8 @@ func (r *serialRound) takeSpare(names []string) *member {
 // once, so the history includes anything that it serves before it is a member.
 func (r *serialRound) startJoining(contacts []*member) error {
 	m := r.joining
-	if err := errors.Join(os.RemoveAll(m.Dir), m.writeConfig(joinSetting(contacts))); err != nil {
+	join := harness.Join(nodesOf(contacts)...)
+	if err := errors.Join(os.RemoveAll(m.Dir), m.writeConfig(join)); err != nil {
 		return err
 	}
 	if !m.Witness {

@@ -26,6 +26,7 @@ import (
 
 // Spec declares a cluster.
 type Spec struct {
+	Name  string // of the cluster; "" = test
 	Nodes []NodeSpec
 	K     int // sync k of every node
 	// failover.mode automatic, with a token store that the nodes share.
@@ -60,12 +61,14 @@ type Spec struct {
 	Retain  int64         // log budget in bytes, 0 = default
 	Commit  time.Duration // commit timeout, 0 = default
 	Stall   time.Duration // stall limit, 0 = default
-	// Returns extra lines for a node's configuration (processes only).
+	// Returns YAML that is merged into a node's configuration (processes only).
 	ExtraConfig func(*Node) string
 	Group       string // the group to address if ExtraConfig lists no default group
 	// Disables TLS between nodes, for proxies that inspect the traffic.
 	Plain bool
 }
+
+func (s Spec) name() string { return cmp.Or(s.Name, "test") }
 
 // LenientSuspect is a heartbeat timeout that a busy machine does not trigger. A node that is killed
 // or shut down is still detected immediately.
@@ -130,7 +133,7 @@ type Node struct {
 
 // Processes starts each node as a process of the repld binary. All nodes start as standbys.
 func Processes(t testing.TB, spec Spec) *Cluster {
-	return start(t, spec, Binary(t, "repld"), func(n *Node) runner { return specProcess{n.Node, n.config} })
+	return start(t, spec, Binary(t, "repld"), func(n *Node) runner { return specProcess{n.Node, n} })
 }
 
 // InProcess starts each node in this process, on real files and sockets.
@@ -451,11 +454,7 @@ func (n *Node) WaitCaughtUp(active *Node, limit time.Duration) {
 		if err != nil {
 			return err
 		}
-		if s.Epoch != target.Epoch || !s.Voter || s.Durable.LSN < target.Committed || s.Applied.LSN < target.Committed {
-			return fmt.Errorf("node %s: epoch %d voter %t durable %d applied %d link %s, want epoch %d lsn %d",
-				n.Name, s.Epoch, s.Voter, s.Durable.LSN, s.Applied.LSN, s.Link, target.Epoch, target.Committed)
-		}
-		return nil
+		return harness.CheckCaughtUp(s, target)
 	})
 }
 

@@ -37,7 +37,7 @@ func (p *inProcess) Launch() error {
 	}
 	o := n.options()
 	if n.c.secure() {
-		if o.TLS, err = certs.Load(certs.Options{Files: n.tls(), Cluster: "test", Node: n.Name}); err != nil {
+		if o.TLS, err = certs.Load(certs.Options{Files: n.tls(), Cluster: n.c.Spec.name(), Node: n.Name}); err != nil {
 			return errors.Join(err, out.Close())
 		}
 	}
@@ -86,7 +86,7 @@ func (p *inProcess) Launch() error {
 func (n *Node) options() node.Options {
 	s := n.c.Spec
 	o := node.Options{
-		Options: groupopts.New("test", n.Name, n.Dir),
+		Options: groupopts.New(s.name(), n.Name, n.Dir),
 		Listen:  func() (net.Listener, error) { return net.Listen("tcp", n.Addr) },
 	}
 	o.StandbyReads, o.ApplyDelay, o.Sync.K = s.StandbyReads, n.spec.Delay, s.K

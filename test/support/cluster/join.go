@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"cmp"
-	"fmt"
 	"path/filepath"
-	"strconv"
-	"strings"
 
 	"repld/internal/operate/certs"
+	"repld/test/support/cluster/harness"
 )
 
 // JoiningNode declares a new node without starting it. Its configuration has only its name,
@@ -15,25 +13,23 @@ import (
 func (c *Cluster) JoiningNode(name string) *Node {
 	n := c.declare(NodeSpec{Name: name})
 	for _, o := range c.Others(name) {
-		n.join = append(n.join, strconv.Quote(cmp.Or(o.Listen, o.Addr)))
+		n.join = append(n.join, cmp.Or(o.Listen, o.Addr))
 	}
 	_, err := certs.Issue(certs.Request{Dir: c.TLSDir(), Node: name})
 	n.must("certificate of", err)
-	n.Repld, n.runner = Binary(c.t, "repld"), specProcess{n.Node, n.config}
+	n.Repld, n.runner = Binary(c.t, "repld"), specProcess{n.Node, n}
 	n.Socket = filepath.Join(n.Dir, "client.sock")
 	_ = n.client.Close()
 	n.client = n.dial()
 	return n
 }
 
-// joinConfig returns the configuration lines specific to a joining node.
-func (n *Node) joinConfig() string {
-	f := n.tls()
-	config := fmt.Sprintf("join: [%s]\ntls: {ca: %s, cert: %s, key: %s}\nadmin: {socket: %s}\n", strings.Join(n.join, ", "), f.CA, f.Cert, f.Key, n.AdminSocket())
-	if n.TCP != "" {
-		config += fmt.Sprintf("client: {tcp: %q}\n", n.TCP)
+// joinSettings returns the settings of a joining node. It uses the default client socket.
+func (n *Node) joinSettings() harness.Settings {
+	return harness.Settings{
+		"join": n.join, "tls": n.tlsSettings(),
+		"client.socket": nil, "client.forward_listen": nil, "sentinel": nil,
 	}
-	return config
 }
 
 // GroupSocket returns the client socket path that Cluster.Group expects for a group.

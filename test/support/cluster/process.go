@@ -1,7 +1,8 @@
 package cluster
 
 import (
-	"fmt"
+	"errors"
+	"maps"
 	"strings"
 
 	"repld/test/support/cluster/harness"
@@ -11,120 +12,114 @@ import (
 // test may change either in between.
 type specProcess struct {
 	*harness.Node
-	config func() string
+	owner *Node
 }
 
 func (p specProcess) Launch() error {
-	if err := p.WriteConfig(p.config()); err != nil {
+	settings, err := p.owner.settings()
+	if err == nil {
+		err = p.WriteConfig(settings...)
+	}
+	if err != nil {
 		return err
 	}
 	return p.Node.Launch()
 }
 
-// config returns the content of the node's configuration file.
-func (n *Node) config() string {
-	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	s := n.c.Spec
-	line("cluster: test")
-	line("node: %s", n.Name)
-	line("data: %s", n.Dir)
-	if s.ExtraConfig != nil {
-		line("%s", s.ExtraConfig(n))
-	}
+// settings returns the node's configuration, as arguments of [harness.Node.WriteConfig].
+func (n *Node) settings() ([]harness.Settings, error) {
+	spec := n.c.Spec
+	own := harness.Settings{"cluster": spec.name()}
 	if n.Listen != "" {
-		line("listen: %q", n.Listen)
+		own["listen"] = n.Listen
 	}
+	var texts []string // the parts of the Spec that are YAML
 	if n.join != nil {
-		return b.String() + n.joinConfig()
-	}
-	if len(s.Nodes) > 1 {
-		if f := n.tls(); n.c.secure() {
-			line("tls: {ca: %s, cert: %s, key: %s}", f.CA, f.Cert, f.Key)
-		} else {
-			line("insecure: true")
+		maps.Copy(own, n.joinSettings())
+	} else {
+		n.addMembership(own)
+		n.addFailover(own)
+		if cert := spec.SentinelTLS; spec.Sentinel && cert != "" {
+			own["sentinel.tls_cert"], own["sentinel.tls_key"] = cert, strings.TrimSuffix(cert, ".crt")+".key"
 		}
-		line("peers:")
-		for _, o := range n.c.Nodes()[:len(s.Nodes)] {
-			role := "data"
-			if o.spec.Witness {
-				role = "witness"
-			}
-			line("  - {name: %s, addr: %q, role: %s}", o.Name, o.Addr, role)
+		if !n.Witness {
+			n.addDataSettings(own)
 		}
-		if s.Shrink > 0 {
-			line("sync: {k: %d, policy: shrink, shrink_after: %s}", s.K, s.Shrink)
-		} else {
-			line("sync: {k: %d}", s.K)
-		}
+		texts = n.sectionTexts()
 	}
-	switch {
-	case s.Token != "":
-		line("token: %s", s.Token)
-	case s.Automatic:
-		line("token: {path: %s, shared: true}", n.c.tokenDir())
+	if spec.ExtraConfig != nil {
+		texts = append(texts, spec.ExtraConfig(n))
 	}
-	if s.Automatic {
-		line("failover:\n  mode: automatic\n%s", s.Failover)
-		if s.Suspect > 0 {
-			line("heartbeat: {suspect: %s}", s.Suspect)
-		}
+	layers, failures := []harness.Settings{own}, []error{}
+	for _, text := range texts {
+		layer, err := harness.ParseSettings(text)
+		layers, failures = append(layers, layer), append(failures, err)
 	}
-	if n.spec.Delay > 0 {
-		line("mode: lagged")
-		line("apply_delay: %s", n.spec.Delay)
-	}
-	if n.spec.Witness {
-		line("role: witness")
-		if s.Sentinel {
-			n.sentinelConfig(line)
-		}
-		line("admin: {socket: %s}", n.AdminSocket())
-		return b.String()
-	}
-	line("client:")
-	line("  socket: %s", n.Socket)
-	line("  standby_reads: %t", s.StandbyReads)
-	if s.ForwardListener {
-		line("  forward_listen: %q", n.ForwardAddr)
-	}
-	if s.Forward {
-		line("  forward: on")
-		line("  forward_wait: 60s")
-	}
-	if s.Client != "" {
-		b.WriteString(s.Client)
-	}
-	if s.Sentinel {
-		line("  tcp: %q", n.TCP)
-		n.sentinelConfig(line)
-	}
-	line("admin: {socket: %s, http: %q}", n.AdminSocket(), n.Web)
-	if s.Segment > 0 || s.Retain > 0 {
-		line("wal:")
-		if s.Segment > 0 {
-			line("  segment_size: %d", s.Segment)
-		}
-		if s.Retain > 0 {
-			line("  retain: %d", s.Retain)
-		}
-	}
-	if s.Commit > 0 || s.Stall > 0 {
-		line("limits:")
-		if s.Commit > 0 {
-			line("  commit_timeout: %s", s.Commit)
-		}
-		if s.Stall > 0 {
-			line("  stall: %s", s.Stall)
-		}
-	}
-	return b.String()
+	return layers, errors.Join(failures...)
 }
 
-// sentinelConfig writes the sentinel section of the configuration.
-func (n *Node) sentinelConfig(line func(format string, args ...any)) {
-	line("sentinel:\n  listen: %q", n.SentinelAddr)
-	if cert := n.c.Spec.SentinelTLS; cert != "" {
-		line("  tls_cert: %s\n  tls_key: %s", cert, strings.TrimSuffix(cert, ".crt")+".key")
+// sectionTexts returns the sections that the Spec gives as YAML.
+func (n *Node) sectionTexts() (texts []string) {
+	spec := n.c.Spec
+	if spec.Token != "" {
+		texts = append(texts, "token: "+spec.Token)
+	}
+	if spec.Automatic && spec.Failover != "" {
+		texts = append(texts, "failover:\n"+spec.Failover)
+	}
+	if !n.Witness && spec.Client != "" {
+		texts = append(texts, "client:\n"+spec.Client)
+	}
+	return texts
+}
+
+func (n *Node) addMembership(s harness.Settings) {
+	spec := n.c.Spec
+	if len(spec.Nodes) == 1 {
+		return
+	}
+	maps.Copy(s, harness.Peers(n.c.Cluster.Nodes[:len(spec.Nodes)]...))
+	if n.c.secure() {
+		s["tls"] = n.tlsSettings()
+	} else {
+		s["insecure"] = true
+	}
+	s["sync.k"] = spec.K
+	if spec.Shrink > 0 {
+		s["sync.policy"], s["sync.shrink_after"] = "shrink", spec.Shrink
+	}
+}
+
+func (n *Node) addFailover(s harness.Settings) {
+	spec := n.c.Spec
+	if !spec.Automatic {
+		return
+	}
+	s["failover.mode"] = "automatic"
+	setPositive(s, "heartbeat.suspect", spec.Suspect)
+	if spec.Token == "" {
+		s["token.path"], s["token.shared"] = n.c.tokenDir(), true
+	}
+}
+
+func (n *Node) addDataSettings(s harness.Settings) {
+	spec := n.c.Spec
+	s["client.standby_reads"], s["admin.http"] = spec.StandbyReads, n.Web
+	if spec.Forward {
+		s["client.forward"], s["client.forward_wait"] = "on", "60s"
+	}
+	if n.spec.Delay > 0 {
+		s["mode"], s["apply_delay"] = "lagged", n.spec.Delay
+	}
+	setPositive(s, "wal.segment_size", spec.Segment)
+	setPositive(s, "wal.retain", spec.Retain)
+	setPositive(s, "limits.commit_timeout", spec.Commit)
+	setPositive(s, "limits.stall", spec.Stall)
+}
+
+// setPositive sets a size or a duration, unless it is zero.
+func setPositive[T ~int64](s harness.Settings, name string, value T) {
+	if value > 0 {
+		s[name] = value
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"repld/internal/operate/certs"
+	"repld/test/support/cluster/harness"
 )
 
 // secure reports whether the nodes talk TLS.
@@ -15,7 +16,7 @@ func (c *Cluster) TLSDir() string { return filepath.Join(c.Dir, "tls") }
 
 // issue creates the CA and a certificate for each node.
 func (c *Cluster) issue() error {
-	if _, err := certs.InitCA(certs.Request{Dir: c.TLSDir(), Cluster: "test"}); err != nil {
+	if _, err := certs.InitCA(certs.Request{Dir: c.TLSDir(), Cluster: c.Spec.name()}); err != nil {
 		return err
 	}
 	for _, n := range c.nodes {
@@ -30,4 +31,9 @@ func (c *Cluster) issue() error {
 func (n *Node) tls() certs.Files {
 	dir := n.c.TLSDir()
 	return certs.Files{CA: filepath.Join(dir, certs.CACert), Cert: filepath.Join(dir, n.Name+".crt"), Key: filepath.Join(dir, n.Name+".key")}
+}
+
+func (n *Node) tlsSettings() harness.Settings {
+	f := n.tls()
+	return harness.Settings{"ca": f.CA, "cert": f.Cert, "key": f.Key}
 }

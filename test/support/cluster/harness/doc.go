@@ -16,8 +16,11 @@
 // Only the paths and the HTTP port in those files are replaced, because the nodes share a machine.
 // Each node has its own loopback address or, with [Namespaces], its own network namespace.
 //
-// For any other configuration, [New] only assigns paths and addresses. The caller then uses
-// [Node.WriteConfig] and [Node.Start].
+// For any other configuration, [New] only assigns paths and addresses. The caller then gives
+// each node its [Settings] and starts it:
+//
+//	err = n.WriteConfig(harness.Peers(c.Nodes...), harness.Settings{"insecure": true})
+//	err = n.Start(ctx)
 //
 // One goroutine at a time may add, start and stop nodes. Any goroutine may query them.
 package harness

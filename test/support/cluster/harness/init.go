@@ -2,21 +2,17 @@ package harness
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
-
-	"gopkg.in/yaml.v3"
 
 	"repld/internal/operate/setup"
 	"repld/test/support/freeport"
 )
 
-// ClusterName is the name of an initialized cluster, and of its master in Sentinel.
+// ClusterName is the name of a cluster unless its settings give another, and that of its master in
+// Sentinel.
 const ClusterName = "shop"
 
 // Offsets from the first reserved port. All nodes use the same ports, on their own addresses.
@@ -37,9 +33,6 @@ type Init struct {
 	// Settings returns changes to a node's configuration; it may be nil.
 	Settings func(*Node) Settings
 }
-
-// Settings maps names of settings, such as "wal.segment_size", to values.
-type Settings map[string]any
 
 // Group is a group that replctl init has created.
 type Group struct {
@@ -122,7 +115,7 @@ func (c *Cluster) initAndLaunch(ctx context.Context, args []string, nodes ...*No
 		if err := os.MkdirAll(filepath.Dir(n.Socket), 0o700); err != nil {
 			return err
 		}
-		if err := n.Configure(n.initSettings()); err != nil {
+		if err := n.Configure(n.initSettings()...); err != nil {
 			return err
 		}
 		if err := n.Launch(); err != nil {
@@ -159,48 +152,10 @@ func (n *Node) initArgument() string {
 }
 
 // initSettings returns the differences from the file that replctl init has written.
-func (n *Node) initSettings() Settings {
-	s := Settings{"data": n.Dir, "admin.socket": n.AdminSocket(), "admin.http": ""}
-	if !n.Witness {
-		s["client.socket"] = n.Socket
-	}
-	if n.ForwardAddr != "" {
-		s["client.forward_listen"] = n.ForwardAddr
-	}
+func (n *Node) initSettings() []Settings {
+	changes := []Settings{n.localSettings(), {"admin.http": ""}}
 	if more := n.cluster.spec.Init.Settings; more != nil {
-		maps.Copy(s, more(n))
+		changes = append(changes, more(n))
 	}
-	return s
-}
-
-// Configure changes settings in the configuration file. The node reads them at its next start or
-// reload.
-func (n *Node) Configure(settings Settings) error {
-	config := map[string]any{}
-	text, err := os.ReadFile(n.ConfigFile)
-	if err := errors.Join(err, yaml.Unmarshal(text, &config)); err != nil {
-		return n.describe("configuration", err)
-	}
-	for name, value := range settings {
-		set(config, name, value)
-	}
-	if text, err = yaml.Marshal(config); err != nil {
-		return n.describe("configuration", err)
-	}
-	return n.WriteConfig(string(text))
-}
-
-// set stores a value under a dotted name, and creates the sections on the way.
-func set(section map[string]any, name string, value any) {
-	key, rest, nested := strings.Cut(name, ".")
-	if !nested {
-		section[key] = value
-		return
-	}
-	inner, ok := section[key].(map[string]any)
-	if !ok {
-		inner = map[string]any{}
-		section[key] = inner
-	}
-	set(inner, rest, value)
+	return changes
 }

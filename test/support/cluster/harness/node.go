@@ -80,9 +80,6 @@ func (n *Node) describe(action string, err error) error {
 	return err
 }
 
-// WriteConfig replaces the configuration file.
-func (n *Node) WriteConfig(text string) error { return os.WriteFile(n.ConfigFile, []byte(text), 0o600) }
-
 // Launch starts the process, and does not wait until it answers.
 func (n *Node) Launch() error {
 	if n.Alive() {

@@ -86,6 +86,26 @@ func (n *Node) CheckPeers(ctx context.Context) (admin.ClusterStatus, error) {
 	return status, nil
 }
 
+// CheckConnected returns an error unless each of the nodes reaches all members.
+func CheckConnected(ctx context.Context, nodes ...*Node) error {
+	for _, n := range nodes {
+		if _, err := n.CheckPeers(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckCaughtUp returns an error unless a node with status s votes in the epoch of the active, and
+// has applied all that was committed when the active's status was taken.
+func CheckCaughtUp(s, active admin.NodeStatus) error {
+	if s.Epoch == active.Epoch && s.Voter && min(s.Durable.LSN, s.Applied.LSN) >= active.Committed {
+		return nil
+	}
+	return fmt.Errorf("node %s: %s, epoch %d voter %t durable %d applied %d link %q alarms %v, want epoch %d lsn %d",
+		s.Node, s.Role, s.Epoch, s.Voter, s.Durable.LSN, s.Applied.LSN, s.Link, s.Alarms, active.Epoch, active.Committed)
+}
+
 // CheckHealth is like [Node.CheckPeers], and also requires an active. Unless that is the only
 // member, a standby must be able to take over.
 func (n *Node) CheckHealth(ctx context.Context) (admin.ClusterStatus, error) {
