@@ -7,24 +7,24 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"path/filepath"
-	"strings"
-	"syscall"
+	"slices"
 	"testing"
 	"time"
 
 	"repld/failover"
 	"repld/failover/tokentest"
-	"repld/test/support/freeport"
+	"repld/test/support/etcd"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
 // server is a real single-member etcd with its own ports and directory.
 type server struct {
-	t    testing.TB
-	url  string
-	args []string
-	cmd  *exec.Cmd
+	t       testing.TB
+	url     string
+	args    []string
+	process *proc.Process
 
 	user, password string // credentials for new stores
 }
@@ -33,54 +33,31 @@ type server struct {
 func startEtcd(t testing.TB, more ...string) *server {
 	t.Helper()
 	bin := testenv.Program(t, "etcd")
-	client, peer := freeURL(t), freeURL(t)
-	s := &server{t: t, url: client, args: []string{bin, "--name", "t", "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--listen-client-urls", client, "--advertise-client-urls", client,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "t=" + peer, "--heartbeat-interval", "50", "--election-timeout", "500", "--log-level", "error"}}
-	s.args = append(s.args, more...)
-	s.start()
-	t.Cleanup(s.kill)
-	return s
-}
-
-func freeURL(t testing.TB) string {
-	t.Helper()
-	l, err := freeport.Listen()
+	member, err := etcd.Single(t.TempDir())
 	if err != nil {
-		t.Fatal(err)
+		testenv.SetupFailed(t, "%v", err)
 	}
-	defer l.Close()
-	return "http://" + l.Addr().String()
+	quick := []string{"--heartbeat-interval", "50", "--election-timeout", "500"}
+	s := &server{t: t, url: member.URL, args: slices.Concat([]string{bin}, member.Args, quick, more)}
+	s.start()
+	return s
 }
 
 func (s *server) start() {
 	s.t.Helper()
-	s.cmd = exec.Command(s.args[0], s.args[1:]...)
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out := new(strings.Builder)
-	s.cmd.Stderr = out
-	if err := s.cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	s.process = proctest.Start(s.t, exec.Command(s.args[0], s.args[1:]...))
 	probe := s.open("/probe")
 	defer probe.Close()
 	for end := time.Now().Add(60 * time.Second); ; {
 		if _, err := probe.Load(context.Background()); err == nil {
 			return
 		} else if time.Now().After(end) {
-			s.kill()
-			s.t.Fatalf("etcd does not answer: %v\n%s", err, out)
+			s.t.Fatalf("etcd does not answer: %v", err)
 		}
 	}
 }
 
-func (s *server) kill() {
-	if s.cmd == nil {
-		return
-	}
-	_ = s.cmd.Process.Kill()
-	_ = s.cmd.Wait()
-	s.cmd = nil
-}
+func (s *server) kill() { s.process.Kill() }
 
 func (s *server) open(key string) *Store {
 	s.t.Helper()

@@ -7,10 +7,7 @@ import (
 	"context"
 	"io"
 	"net"
-	"os/exec"
-	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +15,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/psyncclient"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -32,17 +30,10 @@ type migration struct {
 func quiet(string) {}
 
 func startRedis(t *testing.T) *redis.Client {
-	dir := t.TempDir()
-	socket := filepath.Join(dir, "s")
-	cmd := exec.Command(testenv.Program(t, "redis-server"), "--port", "0", "--unixsocket", socket,
-		"--dir", dir, "--save", "", "--hz", "200", "--repl-diskless-sync", "no",
-		"--repl-ping-replica-period", "3600")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	socket := proctest.Redis(t, testenv.Program(t, "redis-server"),
+		"--hz", "200", "--repl-diskless-sync", "no", "--repl-ping-replica-period", "3600")
 	c := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, ReadTimeout: time.Minute})
-	t.Cleanup(func() { _, _, _ = c.Close(), cmd.Process.Kill(), cmd.Wait() })
+	t.Cleanup(func() { _ = c.Close() })
 	await(t, "Redis to start", func() bool { return c.Ping(t.Context()).Err() == nil })
 	return c
 }

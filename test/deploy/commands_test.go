@@ -76,18 +76,6 @@ func until(t *testing.T, f func() error) {
 	}
 }
 
-// start runs cmd until kill is called or the test ends.
-func start(t *testing.T, cmd *exec.Cmd) (kill func()) {
-	t.Helper()
-	must(t, cmd.Start())
-	kill = func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
-	t.Cleanup(kill)
-	return kill
-}
-
 // documented returns the first shell block under a heading of a page in docs/operating.
 func documented(t *testing.T, page, heading string) string {
 	t.Helper()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"repld/test/support/proc/proctest"
 )
 
 // TestCompose starts the documented cluster and replaces the active's container under writes.
@@ -22,7 +24,7 @@ func TestCompose(t *testing.T) {
 		const engine = "unix:///run/podman.sock"
 		t.Setenv("DOCKER_HOST", engine)
 		t.Setenv("COMPOSE_PROJECT_NAME", "test")
-		start(t, exec.Command("podman", "system", "service", "--time=0", engine))
+		proctest.Start(t, exec.Command("podman", "system", "service", "--time=0", engine))
 		eventually(t, "podman", "--url", engine, "version")
 		dir := t.TempDir()
 		onFailure(t, "podman ps -a; podman logs --names --tail 30 $(podman ps -aq)")

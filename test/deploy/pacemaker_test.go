@@ -16,6 +16,7 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/netns"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -76,10 +77,10 @@ func (p *pacemaker) boot(name string) {
 	must(p.t, machine.Plug(0))
 	cmd := machine.Command("unshare", "--mount", "--uts", "--ipc", "--pid", "--kill-child", "--mount-proc",
 		"testdata/pacemaker.sh", name, binaries(p.t), p.dir+"/shop/"+name)
-	kill := start(p.t, cmd)
-	p.running[name] = host{cmd.Process.Pid, func() {
+	process := proctest.Start(p.t, cmd)
+	p.running[name] = host{process.PID(), func() {
 		must(p.t, machine.Unplug(0))
-		kill()
+		process.Kill()
 		must(p.t, machine.Command("ip", "addr", "flush", "to", virtualIP).Run())
 		delete(p.running, name)
 	}}

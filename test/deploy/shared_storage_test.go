@@ -9,12 +9,14 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sys/unix"
+
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 )
 
 const loopProbe = "mkfs.ext4 -q /run/probe 8M; mount -o loop /run/probe /var/cache"
@@ -31,31 +33,30 @@ func TestSharedStorage(t *testing.T) {
 		disk := newDisk(t)
 		onFailure(t, "tail -n 50 /var/log/repld.log")
 		client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, MaxRetries: -1})
-		takeOver := func() (node *exec.Cmd, kill func()) {
+		takeOver := func() *proc.Process {
 			run(t, "mount", "--mkdir", "-o", "loop", disk, mount)
-			node = exec.Command("sh", "-c", `exec repld "$@" 2>>/var/log/repld.log`, "sh",
-				"--cluster=shop", "--node=a", "--data="+mount, "--client-socket="+socket)
-			kill = start(t, node)
+			node := proctest.Start(t, exec.Command("sh", "-c", `exec repld "$@" 2>>/var/log/repld.log`, "sh",
+				"--cluster=shop", "--node=a", "--data="+mount, "--client-socket="+socket))
 			eventually(t, "redis-cli", "-e", "-s", socket, "INCR", "takeovers")
-			return node, kill
+			return node
 		}
 
-		node, kill := takeOver()
+		node := takeOver()
 		w := startWriter(t, client, time.Millisecond)
 		w.verify(t, "the start")
 		var times []time.Duration
 		for round := range rounds {
 			run(t, "redis-benchmark", "-s", socket, "-q", "-t", "set", "-d", "100", "-P", "100",
 				"-r", "1000000000", "-n", cmp.Or(os.Getenv("KEYS"), "5000"))
-			freeze(t, node.Process)
+			must(t, node.Freeze())
 			unsynced := fmt.Sprint(mount, "/lost+found/", round)
 			must(t, os.WriteFile(unsynced, []byte("unsynced"), 0o600))
 			dropUnsynced(t, mount)
-			kill()
+			node.Kill()
 			eventually(t, "umount", mount)
 
 			began := time.Now()
-			node, kill = takeOver()
+			node = takeOver()
 			times = append(times, time.Since(began).Round(time.Millisecond))
 			if text, _ := os.ReadFile(unsynced); string(text) == "unsynced" {
 				t.Fatal("the simulated power cut kept unsynced data")
@@ -71,13 +72,6 @@ func newDisk(t *testing.T) string {
 	disk := t.TempDir() + "/disk"
 	run(t, "mkfs.ext4", "-q", "-E", "lazy_journal_init", disk, "4G")
 	return disk
-}
-
-// freeze returns when all threads of a child process have stopped.
-func freeze(t *testing.T, p *os.Process) {
-	must(t, p.Signal(syscall.SIGSTOP))
-	_, err := syscall.Wait4(p.Pid, nil, syscall.WUNTRACED, nil)
-	must(t, err)
 }
 
 // dropUnsynced shuts a file system down without a flush. Its users must be stopped, because a

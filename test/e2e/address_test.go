@@ -17,7 +17,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -36,22 +35,15 @@ type vipHost struct {
 	*netns.Host
 	t               *testing.T
 	dir             string // root directory of the cluster
-	node, vipDaemon *exec.Cmd
+	node, vipDaemon *proc.Process
 }
 
-func (s *vipHost) run(program string, args ...string) *exec.Cmd {
+// run starts a program. All programs of a machine share one log.
+func (s *vipHost) run(program string, args ...string) *proc.Process {
 	s.t.Helper()
-	cmd := s.Command(cluster.Binary(s.t, program), args...)
-	log, err := os.OpenFile(filepath.Join(s.dir, s.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer log.Close()
-	cmd.Stderr = log
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	return cmd
+	p, err := proc.Start(s.Command(cluster.Binary(s.t, program), args...), filepath.Join(s.dir, s.Name+".log"))
+	cluster.Must(s.t, err)
+	return p
 }
 
 func (s *vipHost) startNode() {
@@ -67,20 +59,9 @@ func (s *vipHost) startVIPDaemon() {
 	s.vipDaemon = s.run("repld-address", "--address", sharedAddress+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", filepath.Join(s.dir, s.Name+".address"))
 }
 
-// freeze suspends a program and waits until all its threads have stopped, because it may still
-// respond until then.
-func (s *vipHost) freeze(cmd *exec.Cmd) {
+func (s *vipHost) freeze(p *proc.Process) {
 	s.t.Helper()
-	if err := errors.Join(cmd.Process.Signal(syscall.SIGSTOP), proc.WaitFrozen(cmd.Process.Pid, waitLong)); err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func killProcess(cmd *exec.Cmd) {
-	if cmd != nil {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
+	cluster.Must(s.t, p.Freeze())
 }
 
 // hasAddress reports whether the machine's kernel has the virtual IP address.
@@ -111,8 +92,8 @@ func TestSharedAddress(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		for _, s := range stations {
-			killProcess(s.node)
-			killProcess(s.vipDaemon)
+			s.node.Kill()
+			s.vipDaemon.Kill()
 			if t.Failed() {
 				log, _ := os.ReadFile(filepath.Join(dir, s.Name+".log"))
 				t.Logf("machine %s:\n%s", s.Name, log[max(0, len(log)-20000):])
@@ -213,15 +194,15 @@ var hostFaults = []struct {
 	name       string
 	hurt, heal func(*vipHost)
 }{
-	{"node killed", func(s *vipHost) { killProcess(s.node) }, (*vipHost).startNode},
-	{"node frozen", func(s *vipHost) { s.freeze(s.node) }, func(s *vipHost) { _ = s.node.Process.Signal(syscall.SIGCONT) }},
-	{"both killed", func(s *vipHost) { killProcess(s.node); killProcess(s.vipDaemon) }, func(s *vipHost) { s.startVIPDaemon(); s.startNode() }},
+	{"node killed", func(s *vipHost) { s.node.Kill() }, (*vipHost).startNode},
+	{"node frozen", func(s *vipHost) { s.freeze(s.node) }, func(s *vipHost) { _ = s.node.Resume() }},
+	{"both killed", func(s *vipHost) { s.node.Kill(); s.vipDaemon.Kill() }, func(s *vipHost) { s.startVIPDaemon(); s.startNode() }},
 	{"both frozen", func(s *vipHost) {
 		s.freeze(s.vipDaemon)
 		s.freeze(s.node)
 	}, func(s *vipHost) {
-		_ = s.node.Process.Signal(syscall.SIGCONT)
-		_ = s.vipDaemon.Process.Signal(syscall.SIGCONT)
+		_ = s.node.Resume()
+		_ = s.vipDaemon.Resume()
 	}},
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // TestDashboard checks that a real Prometheus scraping a cluster loads the alert rules and returns
@@ -46,19 +47,8 @@ func TestDashboard(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := exec.Command("prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)
-	var log strings.Builder
-	p.Stderr = &log
-	if err := p.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = p.Process.Kill()
-		_ = p.Wait()
-		if t.Failed() {
-			t.Log(log.String())
-		}
-	}()
+	proctest.Start(t, exec.Command("prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"),
+		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr))
 	cluster.Until(t, time.Minute, func() error {
 		write(t, active, "key")
 		for _, panel := range board.Panels {

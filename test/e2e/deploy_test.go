@@ -19,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // TestUnit checks that the systemd unit's sandboxing allows for hooks, which can be any program,
@@ -92,19 +93,9 @@ func TestHAProxy(t *testing.T) {
 		_, port, _ := net.SplitHostPort(n.Web)
 		return n.TCP + " port " + port
 	}
-	proxy := exec.Command("haproxy", "-db", "-f", copyDeployFile(t, "haproxy.cfg", "bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b)))
-	var log strings.Builder
-	proxy.Stdout, proxy.Stderr = &log, &log
-	if err := proxy.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = proxy.Process.Kill()
-		_ = proxy.Wait()
-		if t.Failed() {
-			t.Log(log.String())
-		}
-	}()
+	config := copyDeployFile(t, "haproxy.cfg",
+		"bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b))
+	proctest.Start(t, exec.Command("haproxy", "-db", "-f", config))
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1})
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "before", 1, 0).Err() })

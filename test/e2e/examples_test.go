@@ -32,7 +32,7 @@ func TestExamples(t *testing.T) {
 	shell := readerShell{dir: filepath.Dir(s.dir), setup: fmt.Sprintf(`
 sed -i 's|=/run/repld/client.sock|=%s.%s.client|' shop/users/app/connection.env
 ln -s %q repld; cp -r repld/examples app; cd app; go mod init example.com/app
-app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].Process.Pid)}
+app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].PID())}
 
 	var blocks []shellBlock
 	for _, b := range shellBlocks(t, "docs/applications.md") {

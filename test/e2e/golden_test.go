@@ -10,10 +10,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // TestGoldenCluster starts this version on the directories and configuration files of a cluster of
@@ -101,23 +101,11 @@ func (g goldenCluster) command(program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(g.t.Context(), program, args...)
 	cmd.Dir = g.dir
 	cmd.Env = append(os.Environ(), "REPLD_ARCHIVE_URL=file://"+g.dir+"/archive")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
 
 func (g goldenCluster) start(name string) {
-	cmd := g.command(cluster.Binary(g.t, "repld"), "--config", name+".yml")
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		g.t.Fatal(err)
-	}
-	g.t.Cleanup(func() {
-		_ = cmd.Wait() // it was killed when the test ended
-		if g.t.Failed() {
-			g.t.Logf("log of %s:\n%s", name, &log)
-		}
-	})
+	proctest.Start(g.t, g.command(cluster.Binary(g.t, "repld"), "--config", name+".yml"))
 }
 
 // replctl repeats a command until it succeeds.

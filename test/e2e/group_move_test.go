@@ -18,6 +18,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
+	"repld/test/support/proc"
 )
 
 // twoShards is a cluster of the nodes a, b and c with the groups g1 and g2, and a spare node d.
@@ -27,7 +28,7 @@ type twoShards struct {
 }
 
 func newTwoShards(t *testing.T) *twoShards {
-	s := &twoShards{initCluster: &initCluster{t: t, dir: filepath.Join(t.TempDir(), "shop"), nodes: map[string]*exec.Cmd{}}}
+	s := &twoShards{initCluster: &initCluster{t: t, dir: filepath.Join(t.TempDir(), "shop"), nodes: map[string]*proc.Process{}}}
 	port := func() string { return strings.Split(cluster.FreeAddr(t), ":")[1] }
 	first, second := port(), port()
 	s.ctl("a", 0, "init shop a=127.0.0.2 b=127.0.0.3 c=127.0.0.4 --shards 2 --copies 2",
@@ -83,8 +84,7 @@ func (s *twoShards) startAll() {
 
 func (s *twoShards) kill(nodes ...string) {
 	for _, node := range nodes {
-		_ = s.nodes[node].Process.Kill()
-		_ = s.nodes[node].Wait()
+		s.nodes[node].Kill()
 	}
 }
 

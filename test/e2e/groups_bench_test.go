@@ -132,6 +132,6 @@ func BenchmarkSharedWitness(b *testing.B) {
 	for _, c := range all {
 		waitHealthy(b, c.Node("w"))
 	}
-	b.ReportMetric(idleCost(b, w.cmd.Process.Pid)[0], "idle-%")
-	b.ReportMetric(float64(residentBytes(b, w.cmd.Process.Pid))/1e6, "MB")
+	b.ReportMetric(idleCost(b, w.process.PID())[0], "idle-%")
+	b.ReportMetric(float64(residentBytes(b, w.process.PID()))/1e6, "MB")
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -68,7 +69,7 @@ func TestInitCluster(t *testing.T) {
 	if got := ask(active, "app", nameless, "PING"); strings.Contains(got, "PONG") {
 		t.Error("a client without a certificate is let in")
 	}
-	if err := s.nodes[active].Process.Kill(); err != nil {
+	if err := s.nodes[active].Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	write("after")

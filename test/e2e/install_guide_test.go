@@ -3,11 +3,9 @@
 package e2e
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +16,8 @@ import (
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 	"repld/test/support/netns"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -26,7 +26,7 @@ type machine struct {
 	*netns.Host
 	t    *testing.T
 	root string
-	node *exec.Cmd // the service
+	node *proc.Process // the service
 }
 
 func newMachine(t *testing.T, h *netns.Host, backup string) *machine {
@@ -82,21 +82,9 @@ func (m *machine) until(line, want string) (found []string) {
 }
 
 // start runs a program as user, "UID:GID", until the test ends.
-func (m *machine) start(user, line string) *exec.Cmd {
+func (m *machine) start(user, line string) *proc.Process {
 	cmd := m.Command("chroot", append([]string{"--userspec", user, m.root}, strings.Fields(line)...)...)
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if m.t.Failed() {
-			m.t.Logf("machine %s: %s:\n%s", m.Name, line, &log)
-		}
-	})
-	return cmd
+	return proctest.Start(m.t, cmd)
 }
 
 // startUnit starts the installed unit the way systemd would.
@@ -152,7 +140,7 @@ func TestInstallGuide(t *testing.T) {
 				m.must(line[:strings.Index(line, " &&")])
 				m.startUnit()
 			case line == "systemctl kill --signal KILL repld":
-				if err := m.node.Process.Kill(); err != nil {
+				if err := m.node.Signal(syscall.SIGKILL); err != nil {
 					t.Fatal(err)
 				}
 			case line == "replctl doctor": // findings about the test machine's disk are ignored

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -62,18 +62,8 @@ func TestPackage(t *testing.T) {
 	if err := os.WriteFile(in("etc/repld/repld.yml"), []byte("cluster: shop\nnode: a\ndata: /var/lib/repld\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node := chroot("/usr/bin/repld", "--config", "/etc/repld/repld.yml")
-	var log bytes.Buffer
-	node.Stderr = &log
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = node.Process.Signal(syscall.SIGTERM)
-		if err := node.Wait(); err != nil {
-			t.Errorf("%v\n%s", err, &log)
-		}
-	})
+	node := proctest.Start(t, chroot("/usr/bin/repld", "--config", "/etc/repld/repld.yml"))
+	t.Cleanup(func() { cluster.Must(t, node.Stop(syscall.SIGTERM, waitLong)) })
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: in("var/lib/repld/client.sock"), MaxRetries: -1})
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "k", "v", 0).Err() })

@@ -45,7 +45,7 @@ func TestTwoNetworks(t *testing.T) {
 	}
 	for _, name := range names {
 		s := &vipHost{Host: machines.Host(name), t: t, dir: dir}
-		defer killProcess(s.run("repld", "--config", config, "--node", name, "--data", filepath.Join(dir, name)))
+		defer s.run("repld", "--config", config, "--node", name, "--data", filepath.Join(dir, name)).Kill()
 	}
 	socket := func(name string) string { return filepath.Join(dir, name, "admin.sock") }
 	activeAbove := func(epoch wal.Epoch) (s admin.NodeStatus) {

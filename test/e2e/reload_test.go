@@ -17,6 +17,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // TestReload checks that SIGHUP applies passwords, limits and hooks immediately, and that the
@@ -35,18 +36,8 @@ func TestReload(t *testing.T) {
 	write("old", "one\n", 0o600)
 	write("new", "two", 0o600)
 	file := write("repld.yml", settings+"limits: {script: 1h}\nclient: {socket: client, password_file: old}\n", 0o600)
-	node := exec.Command(cluster.Binary(t, "repld"), "--config", file)
-	node.Stderr = &strings.Builder{}
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = node.Process.Signal(syscall.SIGTERM) // lets a running hook finish
-		_ = node.Wait()
-		if t.Failed() {
-			t.Log(node.Stderr)
-		}
-	})
+	node := proctest.Start(t, exec.Command(cluster.Binary(t, "repld"), "--config", file))
+	t.Cleanup(func() { _ = node.Stop(syscall.SIGTERM, waitLong) }) // lets a running hook finish
 	login := func(password string) *redis.Client {
 		c := redis.NewClient(&redis.Options{Network: "unix", Addr: filepath.Join(dir, "client"), Password: password, MaxRetries: -1})
 		t.Cleanup(func() { _ = c.Close() })
@@ -58,7 +49,7 @@ func TestReload(t *testing.T) {
 	ran := filepath.Join(dir, "ran")
 	hook := write("hook", "#!/bin/sh\ntouch "+ran+"\n", 0o700)
 	write("repld.yml", settings+"client: {socket: client, password_file: new, max_clients: 77}\nhooks: {on_role_change: ["+hook+"]}\nlimits: {script: 10ms, bulk_rate: 1M, processors: 2, stall: 6s}\nwal: {retain: 2G}\nlog: {format: json, level: debug}\n", 0o600)
-	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
+	if err := node.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })

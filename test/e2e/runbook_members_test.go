@@ -12,7 +12,7 @@ var memberRunbooks = []runbook{
 		a.doRest(add)
 		a.awaitRedundancy()
 		a.doRest(s.section("Remove a node"))
-		_ = c.node.Wait() // it stops by itself
+		<-c.node.Done() // it stops by itself
 		c.must("mv /var/lib/repld /var/lib/repld.removed")
 		c.launch()
 		a.do(s.section("Add a removed node again").says("replctl node add c"))

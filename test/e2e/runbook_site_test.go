@@ -192,7 +192,7 @@ func (h *host) do(line string) string {
 	case "systemctl start repld":
 		h.startService()
 	case "systemctl stop repld":
-		cluster.Must(h.t, errors.Join(h.node.Process.Signal(syscall.SIGTERM), h.node.Wait()))
+		cluster.Must(h.t, h.node.Stop(syscall.SIGTERM, harness.RecoveryLimit))
 		h.node = nil
 	default:
 		command, inBackground := strings.CutSuffix(line, " &")
@@ -259,10 +259,10 @@ func (h *host) launch() {
 // kill ends the nodes as a power failure would.
 func kill(hosts ...*host) {
 	for _, h := range hosts {
-		cluster.Must(h.t, h.node.Process.Kill())
+		cluster.Must(h.t, h.node.Signal(syscall.SIGKILL))
 	}
 	for _, h := range hosts {
-		_ = h.node.Wait() // it reports the signal
+		<-h.node.Done()
 		h.node = nil
 	}
 }

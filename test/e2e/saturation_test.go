@@ -7,11 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 )
 
 // TestSaturatedCPU checks that CPU starvation causes no failover with the default settings. Four
@@ -37,17 +38,12 @@ func TestSaturatedCPU(t *testing.T) {
 	writers.WaitAcked(100, 60*time.Second)
 	ctx, cancel := context.WithTimeout(t.Context(), lasts)
 	defer cancel()
-	var hogs []*exec.Cmd
+	var hogs []*proc.Process
 	for range 4 * runtime.NumCPU() {
-		hog := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
-		hog.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := hog.Start(); err != nil {
-			t.Fatal(err)
-		}
-		hogs = append(hogs, hog)
+		hogs = append(hogs, proctest.Start(t, exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")))
 	}
 	for _, hog := range hogs {
-		_ = hog.Wait() // ended by the context
+		<-hog.Done() // ended by the context
 	}
 	after, err := active.Status()
 	if err != nil || after.Epoch != before.Epoch || after.Role != before.Role {

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
@@ -19,6 +18,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // TestNothingLeaks runs a real process with known secrets. Its files must be private, its sockets
@@ -56,41 +56,15 @@ hooks: {on_role_change: [/bin/cat]}
 			t.Fatal(err)
 		}
 	}
-	var log bytes.Buffer
-	node := exec.Command(cluster.Binary(t, "repld"), "--config", in("a.yml"))
-	node.Stdout, node.Stderr = &log, &log
-	node.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- node.Wait() }()
-	stop := func() error {
-		_ = node.Process.Signal(syscall.SIGTERM)
-		select {
-		case err := <-ended:
-			return err
-		case <-time.After(time.Minute):
-			return fmt.Errorf("no end: %w", node.Process.Kill())
-		}
-	}
-	stopped := false
-	defer func() {
-		if !stopped {
-			_ = stop()
-		}
-	}()
+	node := proctest.Start(t, exec.Command(cluster.Binary(t, "repld"), "--config", in("a.yml")))
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	client := redis.NewClient(&redis.Options{Network: "unix", Addr: in("run/client.sock"), Password: password, MaxRetries: -1})
 	defer client.Close()
 	cluster.Until(t, 40*time.Second, func() error {
-		select {
-		case err := <-ended:
-			stopped = true
-			t.Fatalf("the node ended: %v\n%s", err, log.String())
-		default:
+		if err := node.Check(); err != nil {
+			return err
 		}
 		return client.Set(ctx, "k", "v", 0).Err()
 	})
@@ -117,7 +91,7 @@ hooks: {on_role_change: [/bin/cat]}
 	if err := os.WriteFile(in("users.acl"), []byte("user reader off >"+users+" ~* +@read\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_ = node.Process.Signal(syscall.SIGHUP)
+	_ = node.Signal(syscall.SIGHUP)
 	// The connection is closed and cannot log in again.
 	cluster.MustConverge(t, 40*time.Second, func() error {
 		if err := reader.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
@@ -165,8 +139,7 @@ hooks: {on_role_change: [/bin/cat]}
 	if err != nil && len(status) == 0 {
 		t.Error(err)
 	}
-	stopped = true
-	if err := stop(); err != nil {
+	if err := node.Stop(syscall.SIGTERM, time.Minute); err != nil {
 		t.Errorf("stop: %v", err)
 	}
 	journal, err := os.ReadFile(in("data/events/events.jsonl"))
@@ -174,13 +147,13 @@ hooks: {on_role_change: [/bin/cat]}
 		t.Error(err)
 	}
 	for _, secret := range secrets {
-		for what, text := range map[string]string{"log": log.String(), "journal": string(journal), "events": string(out), "status": string(status)} {
+		for what, text := range map[string]string{"log": node.Output(), "journal": string(journal), "events": string(out), "status": string(status)} {
 			if strings.Contains(text, secret) {
 				t.Errorf("the %s holds a secret that begins with %.8s…", what, secret)
 			}
 		}
 	}
-	if !strings.Contains(log.String(), "audit") {
+	if !strings.Contains(node.Output(), "audit") {
 		t.Error("no audit line in the log")
 	}
 }

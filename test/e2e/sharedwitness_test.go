@@ -15,13 +15,16 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/test/support/cluster"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 )
 
 // sharedWitness is a process of `repld witness`.
 type sharedWitness struct {
-	t   testing.TB
-	dir string
-	cmd *exec.Cmd
+	t       testing.TB
+	dir     string
+	process *proc.Process
+	stopped bool
 }
 
 func newSharedWitness(t testing.TB) *sharedWitness { return &sharedWitness{t: t, dir: t.TempDir()} }
@@ -43,15 +46,15 @@ func (w *sharedWitness) adoptCluster(spec cluster.Spec) *cluster.Cluster {
 	own := c.Node("w")
 	own.Stop()
 	w.must(os.Symlink(own.Config(), w.file(c)))
-	if w.cmd == nil {
-		w.cmd = exec.Command(cluster.Binary(w.t, "repld"), "witness", w.dir)
-		w.must(w.cmd.Start())
+	if w.process == nil {
+		w.process = proctest.Start(w.t, exec.Command(cluster.Binary(w.t, "repld"), "witness", w.dir))
 	} else {
-		w.must(w.cmd.Process.Signal(syscall.SIGHUP))
+		w.must(w.process.Signal(syscall.SIGHUP))
 	}
 	w.t.Cleanup(func() { // runs before any cluster directory is removed
-		if w.cmd.ProcessState == nil {
-			w.must(errors.Join(w.cmd.Process.Signal(syscall.SIGTERM), w.cmd.Wait()))
+		if !w.stopped {
+			w.stopped = true
+			w.must(w.process.Stop(syscall.SIGTERM, waitLong))
 		}
 	})
 	c.WaitMeshed()
@@ -70,7 +73,7 @@ func TestSharedWitness(t *testing.T) {
 		active.Kill()
 		next, _ := c.WaitActive(status.Epoch, time.Minute)
 		write(t, next, "afterwards")
-		w.must(errors.Join(os.Remove(w.file(c)), w.cmd.Process.Signal(syscall.SIGHUP)))
+		w.must(errors.Join(os.Remove(w.file(c)), w.process.Signal(syscall.SIGHUP)))
 		cluster.Until(t, time.Minute, func() error {
 			if _, err := c.Node("w").Status(); err == nil {
 				return errors.New("the witness still answers")
@@ -87,7 +90,7 @@ func TestSharedWitnessReopens(t *testing.T) {
 	active, _ := activeAndStandby(c)
 	waitHealthy(t, active)
 	expectReplctl(t, active, "has left", "node", "remove", "w", "--without-failover")
-	wipeAndReopen(t, c.Node("w"), func() error { return w.cmd.Process.Signal(syscall.SIGHUP) })
+	wipeAndReopen(t, c.Node("w"), func() error { return w.process.Signal(syscall.SIGHUP) })
 	expectReplctl(t, active, "is a member", "node", "add", "w")
 }
 

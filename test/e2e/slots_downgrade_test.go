@@ -3,9 +3,8 @@
 package e2e
 
 import (
-	"bufio"
-	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 )
 
 // Release c37610b would serve every key from one shard. It refuses the configuration by name, and
@@ -26,7 +26,7 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 	s.await("a", 0, "slots status", "")
 	s.await("a", 0, "switchover a --group g1", "") // a has now applied the slot record
 	cluster.Until(t, time.Minute, func() error { return s.client().Set(t.Context(), "b", "b", 0).Err() })
-	if err := errors.Join(s.nodes["a"].Process.Signal(syscall.SIGTERM), s.nodes["a"].Wait()); err != nil {
+	if err := s.nodes["a"].Stop(syscall.SIGTERM, waitLong); err != nil {
 		t.Fatal(err)
 	}
 
@@ -48,23 +48,13 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 // does not exit when one of them fails.
 func runUntilLogged(t *testing.T, text, program string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	stderr, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { cancel(); _ = cmd.Wait() }()
-	var logged []string
-	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		if strings.Contains(lines.Text(), text) {
-			return
+	p := proctest.Start(t, exec.Command(program, args...))
+	defer p.Kill()
+	cluster.MustConverge(t, waitLong, func() error {
+		exited := p.Check()
+		if strings.Contains(p.Output(), text) {
+			return nil
 		}
-		logged = append(logged, lines.Text())
-	}
-	t.Fatalf("%v has not logged %q:\n%s", cmd.Args, text, strings.Join(logged, "\n"))
+		return errors.Join(fmt.Errorf("%s %v has not logged %q", program, args, text), exited)
+	})
 }

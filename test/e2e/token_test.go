@@ -6,12 +6,13 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
+	"repld/test/support/etcd"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -122,18 +123,22 @@ func clusterStatus(n *cluster.Node) (admin.ClusterStatus, error) {
 // TestEtcdToken runs three data nodes with the token in a real etcd. While etcd is down, the active
 // keeps serving and no node can be promoted (W15). Once etcd is back, a promotion succeeds.
 func TestEtcdToken(t *testing.T) {
-	url, etcd := startEtcd(t)
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Token: fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", url)})
+	program := testenv.Program(t, "etcd")
+	member, err := etcd.Single(t.TempDir())
+	cluster.Must(t, err)
+	store := proctest.Start(t, exec.Command(program, member.Args...))
+	token := fmt.Sprintf("{store: etcd, etcd: {endpoints: [%q]}}", member.URL)
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Token: token})
 	a, b := c.Node("a"), c.Node("b")
 	first := a.MustPromote()
 	writers := cluster.StartWriters(t, c, 4, a)
 	writers.WaitAcked(50, 60*time.Second)
-	etcd.stop()
+	store.Kill()
 	writers.WaitAcked(50, 60*time.Second)
 	if r, err := b.Promote(admin.PromoteRequest{Reason: "test"}); err == nil {
 		t.Fatalf("promoted without a token: %+v", r)
 	}
-	etcd.start()
+	proctest.Start(t, exec.Command(program, member.Args...))
 	a.Kill()
 	second := b.MustPromote()
 	if second.Epoch <= first.Epoch {
@@ -146,38 +151,4 @@ func TestEtcdToken(t *testing.T) {
 	writers.Stop()
 	writers.Check(b)
 	b.Verify()
-}
-
-// etcdProcess is a single-member etcd cluster.
-type etcdProcess struct {
-	t    *testing.T
-	args []string
-	cmd  *exec.Cmd
-}
-
-func startEtcd(t *testing.T) (url string, p *etcdProcess) {
-	t.Helper()
-	bin := testenv.Program(t, "etcd")
-	client, peer := "http://"+cluster.FreeAddr(t), "http://"+cluster.FreeAddr(t)
-	p = &etcdProcess{t: t, args: []string{bin, "--name", "t", "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--listen-client-urls", client, "--advertise-client-urls", client,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "t=" + peer, "--log-level", "error"}}
-	p.start()
-	t.Cleanup(p.stop)
-	return client, p
-}
-
-func (p *etcdProcess) start() {
-	p.t.Helper()
-	p.cmd = exec.Command(p.args[0], p.args[1:]...)
-	if err := p.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-}
-
-func (p *etcdProcess) stop() {
-	if p.cmd != nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-		p.cmd = nil
-	}
 }

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,6 +24,7 @@ import (
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -166,9 +166,7 @@ func (c *redisShards) add(shard int) clusterNode {
 		"--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-announce-ip", host, "--cluster-node-timeout", "2000",
 		"--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no",
 		"--cluster-replica-no-failover", "yes")
-	p, err := proc.Start(cmd, dir+"/log")
-	cluster.Must(t, err)
-	t.Cleanup(func() { _ = p.Stop(syscall.SIGKILL, time.Minute) })
+	p := proctest.Start(t, cmd)
 	n := connectNode(t, &redis.Options{Addr: addr})
 	for _, other := range slices.Concat(c.shardedCluster[:]...) {
 		other.must("CLUSTER MEET %s %s %s", host, port, bus)

@@ -13,13 +13,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -37,11 +38,11 @@ func TestMain(m *testing.M) {
 
 // server is a redis-server with a directory of its own.
 type server struct {
-	t    testing.TB
-	dir  string
-	addr string
-	args []string
-	cmd  *exec.Cmd
+	t       testing.TB
+	dir     string
+	addr    string
+	args    []string
+	process *proc.Process
 	*redis.Client
 }
 
@@ -58,10 +59,7 @@ func newServer(t testing.TB, args ...string) *server {
 	needRedis(t)
 	s := &server{t: t, dir: t.TempDir(), addr: cluster.FreeAddr(t), args: args}
 	s.Client = redis.NewClient(&redis.Options{Addr: s.addr, MaxRetries: -1, DisableIdentity: true, ReadTimeout: time.Minute})
-	t.Cleanup(func() {
-		_ = s.Close()
-		s.kill()
-	})
+	t.Cleanup(func() { _ = s.Close() })
 	s.start()
 	return s
 }
@@ -72,11 +70,11 @@ func (s *server) start() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.cmd = exec.Command("redis-server", append([]string{"--bind", host, "--port", port, "--dir", s.dir, "--save", "", "--repl-diskless-sync-delay", "0", "--logfile", filepath.Join(s.dir, "log")}, s.args...)...)
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := s.cmd.Start(); err != nil {
-		s.t.Fatal(err)
+	args := []string{
+		"--bind", host, "--port", port, "--dir", s.dir, "--save", "", "--repl-diskless-sync-delay", "0",
+		"--logfile", filepath.Join(s.dir, "log"),
 	}
+	s.process = proctest.Start(s.t, exec.Command("redis-server", append(args, s.args...)...))
 	cluster.Until(s.t, time.Minute, func() error { return s.Ping(context.Background()).Err() })
 }
 
@@ -84,13 +82,7 @@ func (s *server) version() string {
 	return s.InfoMap(s.t.Context(), "server").Item("Server", "redis_version")
 }
 
-func (s *server) kill() {
-	if s.cmd != nil {
-		_ = s.cmd.Process.Kill()
-		_ = s.cmd.Wait()
-		s.cmd = nil
-	}
-}
+func (s *server) kill() { s.process.Kill() }
 
 // fill creates keys of all types and Redis encodings in several databases.
 func fill(t testing.TB, c *redis.Client, n int) {

@@ -12,23 +12,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
 // runInBackground runs a program until the test ends.
 func runInBackground(t testing.TB, program string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() })
+	proctest.Start(t, exec.Command(program, args...))
 }
 
 // waitPageContains waits until the page at url contains all texts.

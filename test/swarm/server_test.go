@@ -3,7 +3,6 @@
 package swarm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -11,12 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -41,30 +40,10 @@ func shortDir(t *testing.T) string {
 	return dir
 }
 
-// start runs a server until the test ends, and waits until it answers on the socket.
-func start(t *testing.T, socket, program string, args ...string) *server {
-	var output bytes.Buffer
-	cmd := exec.Command(program, args...)
-	cmd.Stderr, cmd.SysProcAttr = &output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() && output.Len() > 0 {
-			t.Logf("%s:\n%s", program, &output)
-		}
-	})
-	cluster.Until(t, patience, func() error { _, err := os.Stat(socket); return err })
-	s := connect(t, socket)
+func startRedis(t *testing.T, args ...string) *server {
+	s := connect(t, proctest.Redis(t, testenv.Program(t, "redis-server"), args...))
 	s.await("PING")
 	return s
-}
-
-func startRedis(t *testing.T, args ...string) *server {
-	dir := shortDir(t)
-	socket := filepath.Join(dir, "redis.sock")
-	args = append([]string{"--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir}, args...)
-	return start(t, socket, testenv.Program(t, "redis-server"), args...)
 }
 
 // startSingle starts the only node of the cluster "copy" on dir/data, with the file dir/repld.yml.
@@ -78,7 +57,11 @@ wal: {segment_size: 4MiB}
 disk: {reserve: 0}
 %s
 `, dir, socket, settings), 0o600))
-	return start(t, socket, cluster.Binary(t, "repld"), "--config", config)
+	proctest.Start(t, exec.Command(cluster.Binary(t, "repld"), "--config", config))
+	cluster.Until(t, patience, func() error { _, err := os.Stat(socket); return err })
+	s := connect(t, socket)
+	s.await("PING")
+	return s
 }
 
 // replctl runs the program and returns what it prints and its exit code.

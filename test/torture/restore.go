@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"repld/test/support/freeport"
@@ -110,36 +109,27 @@ func (c *restoreRun) restore(dir string, args []string) (r restoreResult, err er
 			return r, fmt.Errorf("the restore did not complete: %w", errors.Join(err, c.ctx.Err()))
 		}
 		var out, said bytes.Buffer
+		var attempt *proc.Process
 		cmd := exec.Command(siblingBinary(c.o, "replctl"), append([]string{"restore", dir, "-o", "json"}, args...)...)
 		cmd.Env = append(os.Environ(), storeEnv...)
 		cmd.Stdout, cmd.Stderr = &out, &said
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		began := time.Now()
-		if err := cmd.Start(); err != nil {
+		attempt, err = proc.Start(cmd, os.DevNull)
+		if err != nil {
 			return r, err
 		}
-		done := make(chan error, 1)
-		go func() { done <- cmd.Wait() }()
 		if try == 1 && c.rnd.IntN(2) == 0 {
 			c.pause(c.randomDuration(c.took))
 			if err := c.killStore(); err != nil {
 				return r, err
 			}
 		}
-		if try < 2 {
-			select {
-			case err = <-done:
-			case <-time.After(c.randomDuration(c.took + c.took/4)):
-				if cmd.Process.Kill() == nil {
-					c.row.Kills++
-					c.restoreKills++
-				}
-				err = <-done
-			}
-		} else {
-			err = <-done
+		if try < 2 && attempt.Wait(c.randomDuration(c.took+c.took/4)) != nil && attempt.Kill() {
+			c.row.Kills++
+			c.restoreKills++
 		}
-		if err == nil {
+		<-attempt.Done()
+		if attempt.State().Success() {
 			c.took = time.Since(began)
 			return r, json.Unmarshal(out.Bytes(), &r)
 		}
@@ -149,6 +139,6 @@ func (c *restoreRun) restore(dir string, args []string) (r restoreResult, err er
 				return r, err
 			}
 		}
-		err = fmt.Errorf("%w: %s", err, said.String())
+		err = fmt.Errorf("%v: %s", attempt.State(), said.String())
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster/harness"
-	"repld/test/support/freeport"
+	"repld/test/support/etcd"
 	"repld/test/support/proc"
 	"repld/wal"
 )
@@ -54,17 +54,11 @@ func automaticEtcdScenario() scenario {
 
 // startEtcd starts a single-member etcd cluster.
 func (p *scenarioRun) startEtcd() (url string, err error) {
-	var at [2]string
-	for i := range at {
-		addr, err := freeport.Addr()
-		if err != nil {
-			return "", err
-		}
-		at[i] = "http://" + addr
+	member, err := etcd.Single(p.dir)
+	if err != nil {
+		return "", err
 	}
-	etcd := exec.Command("etcd", "--name", "t", "--data-dir", filepath.Join(p.dir, "etcd"), "--listen-client-urls", at[0],
-		"--advertise-client-urls", at[0], "--listen-peer-urls", at[1], "--initial-advertise-peer-urls", at[1], "--initial-cluster", "t="+at[1], "--log-level", "error")
-	e, err := proc.Start(etcd, filepath.Join(p.dir, "etcd.log"))
+	e, err := proc.Start(exec.Command("etcd", member.Args...), filepath.Join(p.dir, "etcd.log"))
 	if err != nil {
 		return "", err
 	}
@@ -72,7 +66,7 @@ func (p *scenarioRun) startEtcd() (url string, err error) {
 		defer e.Kill()
 		return e.Check()
 	})
-	return at[0], nil
+	return member.URL, nil
 }
 
 // runAutomatic covers P1 and P3 with automatic failover and the given token store. Clients follow

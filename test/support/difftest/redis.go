@@ -3,14 +3,13 @@ package difftest
 import (
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
 
 	"repld/test/support/freeport"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
@@ -60,30 +59,8 @@ func RedisCluster(t testing.TB) Dial {
 // Start is like Redis, but runs the given redis-server binary, which may be of any version.
 func Start(t testing.TB, program string, options ...string) Dial {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "difftest") // t.TempDir may be too long for a socket's path
-	if err != nil {
-		t.Fatal(err)
-	}
-	socket := filepath.Join(dir, "redis.sock")
-	cmd := exec.Command(program, "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
-	cmd.Args = append(cmd.Args, options...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it holds nothing worth keeping
-		_ = cmd.Wait()
-		_ = os.RemoveAll(dir)
-	})
-	dial := func() (net.Conn, error) { return net.DialTimeout("unix", socket, time.Second) }
-	if err := await(func() (bool, error) {
-		c, err := open(dial)
-		c.close()
-		return err == nil, nil
-	}); err != nil {
-		testenv.SetupFailed(t, "redis-server does not answer: %v", err)
-	}
-	return dial
+	socket := proctest.Redis(t, program, options...)
+	return func() (net.Conn, error) { return net.DialTimeout("unix", socket, time.Second) }
 }
 
 // await polls until ok returns true or an error, for at most replyTimeout.

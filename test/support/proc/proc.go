@@ -125,6 +125,9 @@ func (p *Process) Freeze() error {
 // Resume continues a frozen process.
 func (p *Process) Resume() error { return p.Signal(syscall.SIGCONT) }
 
+// Done returns a channel that is closed when the process has exited.
+func (p *Process) Done() <-chan struct{} { return p.done }
+
 // Wait waits until the process has exited, with any status.
 func (p *Process) Wait(limit time.Duration) error {
 	select {
@@ -153,6 +156,15 @@ func (p *Process) Stop(s syscall.Signal, limit time.Duration) error {
 	}
 	defer p.Kill()
 	return p.WaitSuccess(limit)
+}
+
+// Output returns the content of the process's log, or why it cannot be read.
+func (p *Process) Output() string {
+	content, err := os.ReadFile(p.log)
+	if err != nil {
+		return err.Error()
+	}
+	return string(content)
 }
 
 // LastLine returns the last line of a log file, or why the file cannot be read.
