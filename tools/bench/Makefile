@@ -26,9 +26,9 @@ BENCHRUN = @bin/bench -bin bin -dir .bench -piece $(@:bench-%=%) -json bin/$@.js
 bench-tool: build
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
 
-# The versions are pinned in tools/bench/peers/go.mod, so that their dependencies are not ours.
-bench-servers: ## build bin/etcd and bin/nats-server for comparison
-	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3 && $(BUILD) -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2
+# The version is pinned in tools/bench/peers/go.mod, so that its dependencies are not ours.
+bench-servers: ## build bin/etcd for comparison
+	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
 
 bench-writes: bench-tool
 	$(BENCHRUN) -rows set:1,set:16,set:64,set:256 $(TURNS) $(BENCH)
@@ -37,16 +37,16 @@ bench-pipelines: bench-tool
 	$(BENCHRUN) -rows set:64x16,set:64:1024 $(TURNS) $(BENCH)
 
 bench-reads: bench-tool
-	$(BENCHRUN) -systems repld,redis,bound -rows get:1,get:64,get:64x16 $(TURNS) $(BENCH)
+	$(BENCHRUN) -systems repld,redis -rows get:1,get:64,get:64x16 $(TURNS) $(BENCH)
 
 bench-memory: bench-tool
 	$(BENCHRUN) -systems repldw -rows set:256,set:64x16 -rounds 1 -seconds 10 $(BENCH)
 
 bench-peers: bench-tool bench-servers
-	$(BENCHRUN) -systems repld1,etcd,postgres,nats -rows set:64 $(TURNS) -keys 100000 $(BENCH)
+	$(BENCHRUN) -systems repld1,etcd,postgres -rows set:64 $(TURNS) -keys 100000 $(BENCH)
 
 bench-open: bench-tool
-	$(BENCHRUN) -systems repld1,redis1,bound -rate 1000,2000,5000,10000,20000,30000,40000,60000 -clients 64 -rounds 3 -seconds 3 -plot bin/bench-open.svg $(BENCH)
+	$(BENCHRUN) -systems repld1,redis1 -rate 1000,2000,5000,10000,20000,30000,40000,60000 -clients 64 -rounds 3 -seconds 3 -plot bin/bench-open.svg $(BENCH)
 
 bench-overload: bench-tool
 	$(BENCHRUN) -overload -systems repld1 -clients 64 -seconds 10 $(BENCH)

@@ -3,48 +3,22 @@
 package main
 
 import (
-	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"repld/test/support/proc/proctest"
+	"repld/test/support/testenv"
 )
 
-// startReference runs the reference server with its standby in this process.
-func startReference(t *testing.T) *deployment {
+// startServer runs a Redis server for the clients under test.
+func startServer(t *testing.T) *deployment {
 	t.Helper()
-	dir := t.TempDir()
-	var logs [2]*ring
-	for i, name := range []string{"a", "b"} {
-		var err error
-		if logs[i], err = openRing(filepath.Join(dir, name), 1<<20); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = logs[i].file.Close() })
-	}
-	standby, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = referenceStandby(standby, logs[1]) }() // ends when the connection does
-	c, err := net.Dial("tcp", standby.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := &deployment{socket: filepath.Join(dir, "s")}
-	clients, err := net.Listen("unix", run.socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := newReferenceServer(logs[0], c)
-	go func() { _ = b.accept(clients) }()
-	t.Cleanup(func() { _, _ = clients.Close(), standby.Close() })
-	return run
+	return &deployment{socket: proctest.Redis(t, testenv.Program(t, "redis-server"))}
 }
 
-func TestReference(t *testing.T) {
-	run := startReference(t)
-	// More than the ring holds.
+func TestClosedLoop(t *testing.T) {
+	run := startServer(t)
 	o := options{seconds: 0.05, keys: 5000, value: 400, dir: t.TempDir()}
 	if _, err := load(t.Context(), run, row{requestGet, 1, 1, o.value}, o); err == nil || !strings.Contains(err.Error(), "missing") {
 		t.Fatalf("GET of keys that nobody wrote: %v", err)
@@ -58,13 +32,13 @@ func TestReference(t *testing.T) {
 			t.Fatalf("%v: %+v, %v", x, s, err)
 		}
 	}
-	if text, err := sendInline(run.socket, "DBSIZE"); err != nil || !strings.HasPrefix(text, "-ERR") {
+	if text, err := sendInline(run.socket, "NO-SUCH-COMMAND"); err != nil || !strings.HasPrefix(text, "-ERR") {
 		t.Fatalf("%q, %v", text, err)
 	}
 }
 
 func TestOpenLoop(t *testing.T) {
-	run := startReference(t)
+	run := startServer(t)
 	const length = 200 * time.Millisecond
 	l := openLoad{conns: 3, maxInFlight: 4, phases: []phase{{500, length}, {1000, length}}, keys: 50, value: 64}
 	flows, err := l.run(t.Context(), run)

@@ -3,10 +3,8 @@
 // sections, and docs/performance.md reports the results.
 //
 // The other systems are redis-server (alone, and with one replica and WAIT 1), etcd (three
-// members), PostgreSQL (one synchronous standby), NATS JetStream (three servers), and "bound". The
-// last is a built-in reference server (reference.go) that implements only the commit path, and so
-// estimates the upper bound for the machine. Systems that are not installed are skipped and
-// reported.
+// members), PostgreSQL (one synchronous standby) and Kvrocks. Systems that are not installed are
+// skipped and reported.
 //
 // Each round starts every system afresh, one after another, and the medians over all rounds are
 // compared. On a shared machine, only ratios between adjacent runs are meaningful. All files are

@@ -45,7 +45,7 @@ func machineFacts(o options) machine {
 		m.Kernel = strings.TrimSpace(string(text))
 	}
 	m.Disk = mountOf(o.dir)
-	for _, c := range [][]string{{"redis-server", "--version"}, {"etcd", "--version"}, {"postgres", "--version"}, {"nats-server", "--version"}} {
+	for _, c := range [][]string{{"redis-server", "--version"}, {"etcd", "--version"}, {"postgres", "--version"}} {
 		if path := o.program(c[0]); path != "" {
 			if text, err := exec.Command(path, c[1:]...).Output(); err == nil {
 				line, _, _ := strings.Cut(string(text), "\n")

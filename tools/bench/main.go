@@ -23,9 +23,6 @@ func main() {
 }
 
 func run() error {
-	if len(os.Args) > 1 && os.Args[1] == referenceCommand {
-		return referenceMain(os.Args[2:])
-	}
 	o, err := parse()
 	if err != nil {
 		return err

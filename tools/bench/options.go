@@ -59,7 +59,7 @@ func parse() (options, error) {
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; medians are reported")
 	flag.StringVar(&clients, "clients", "1,16,64,256", "comma-separated client counts")
 	flag.StringVar(&rows, "rows", "", "workloads as REQUEST:CLIENTS[xPIPELINE][:VALUE_BYTES], such as set:64,set:64x16,set:64:1024,get:64; default: SET and GET with -clients, 64x16, and 1 KiB values")
-	flag.StringVar(&systems, "systems", "repld,redis,repld1,redis1,bound", "systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1 from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), bound (minimal reference server), etcd, postgres, nats")
+	flag.StringVar(&systems, "systems", "repld,redis,repld1,redis1", "systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1 from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), etcd, postgres")
 	flag.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
 	flag.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
 	flag.BoolVar(&quick, "quick", false, "run a single round of 1 s with 100,000 keys")

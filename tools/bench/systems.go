@@ -77,13 +77,11 @@ const (
 	nameRepld1 = "repld + 1 standby"
 	nameRepldW = "repld + 1 standby + witness"
 	nameOther  = "other build + 1 standby"
-	nameBound  = "bound + 1 standby"
 	nameRedis  = "redis"
 	nameRedis1 = "redis + WAIT 1"
 
 	nameEtcd     = "etcd, 3 members"
 	namePostgres = "PostgreSQL, sync standby"
-	nameNats     = "NATS R3, sync always"
 
 	hintPeers = "make bench-servers builds it into bin"
 
@@ -101,8 +99,6 @@ func allSystems() []system {
 		{id: "redis1", name: nameRedis1, types: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedisPair},
 		{id: "etcd", name: nameEtcd, gets: true, needs: "etcd", hint: hintPeers, start: startEtcd},
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own", start: startPostgres},
-		{id: "nats", name: nameNats, needs: "nats-server", hint: hintPeers, start: startNats},
-		{id: "bound", name: nameBound, gets: true, pipelines: true, start: startReferencePair},
 	}, newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"), newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
 }
 
