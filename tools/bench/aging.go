@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"repld/test/support/cluster/harness"
 )
 
 // Names of the series of the aging benchmark.
@@ -117,11 +119,7 @@ func (s *agingServer) restartWithLimit(ctx context.Context, o options, size int,
 		return s.restart(ctx, o, unix.SIGTERM, synced)
 	}
 	// A node that was suspended must not take the pause for a stalled disk.
-	text := fmt.Sprintf("limits: {size: %d, stall: 10m}\nevict: {keys: [%q]}\n", size, cachePrefix+"*")
-	s.flags = []string{"--config", s.dir + ".yml"}
-	if err := os.WriteFile(s.flags[1], []byte(text), 0o644); err != nil {
-		return err
-	}
+	s.settings = harness.Settings{"limits.size": size, "limits.stall": "10m", "evict.keys": []string{cachePrefix + "*"}}
 	if err := s.restart(ctx, o, unix.SIGTERM, synced); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 	"repld/wal"
 )
 
@@ -37,7 +38,7 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	run, err := startRepldWith(ctx, o, dir, 2)
+	run, err := startRepldWith(ctx, o, dir, dataNodes(3), nil)
 	defer run.stop()
 	if err != nil {
 		return nil, err
@@ -69,17 +70,17 @@ type progress struct {
 // buildBacklog stops the standby and writes every key. It returns the active's status, which has
 // the log position to catch up to.
 func (c *catchupBench) buildBacklog(ctx context.Context) (end admin.NodeStatus, bytesPerRecord float64, err error) {
-	before, err := c.active.status(ctx)
+	before, err := c.active.Status(ctx)
 	if err != nil {
 		return end, 0, err
 	}
-	c.run.halt(c.standby)
+	c.run.halt(c.standby.server)
 	net := loopbackBytes()
 	if err := fill(ctx, c.run, c.o); err != nil {
 		return end, 0, err
 	}
 	net = loopbackBytes() - net
-	if end, err = c.active.status(ctx); err != nil {
+	if end, err = c.active.Status(ctx); err != nil {
 		return end, 0, err
 	}
 	fmt.Fprintf(os.Stderr, "  missed: LSN %d to %d, %d bytes over the loopback to the other standby\n", before.End.LSN, end.End.LSN, net)
@@ -88,7 +89,7 @@ func (c *catchupBench) buildBacklog(ctx context.Context) (end admin.NodeStatus, 
 
 // restartStandby starts the standby and records its progress as long as until returns false.
 func (c *catchupBench) restartStandby(ctx context.Context, until func(admin.NodeStatus) bool) ([]progress, error) {
-	if err := c.run.launch(c.o, c.standby); err != nil {
+	if err := c.run.launch(c.standby.server); err != nil {
 		return nil, err
 	}
 	var seen []progress
@@ -97,7 +98,7 @@ func (c *catchupBench) restartStandby(ctx context.Context, until func(admin.Node
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if st, err := c.standby.status(limit); err == nil {
+		if st, err := c.standby.Status(limit); err == nil {
 			seen = append(seen, progress{time.Now(), st})
 			if until(st) {
 				return seen, nil
@@ -158,7 +159,7 @@ func (c *catchupBench) busy(ctx context.Context) ([]part, error) {
 	if err != nil {
 		return nil, err
 	}
-	begin, err := c.active.status(ctx)
+	begin, err := c.active.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -194,8 +195,8 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	o.extraConfig = "wal: {segment_size: 16MiB, retain: 32MiB}\n"
-	run, err := startRepldWith(ctx, o, dir, 2)
+	shortLog := harness.Settings{"wal.segment_size": "16MiB", "wal.retain": "32MiB"}
+	run, err := startRepldWith(ctx, o, dir, dataNodes(3), shortLog)
 	defer run.stop()
 	if err != nil {
 		return nil, err
@@ -207,7 +208,7 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 	if err := c.active.wait(ctx, run, func(s admin.NodeStatus) bool { return s.Start.LSN > 0 }); err != nil {
 		return nil, fmt.Errorf("the log is not trimmed: %w", err)
 	}
-	end, err := c.active.status(ctx)
+	end, err := c.active.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -216,8 +217,8 @@ func seeding(ctx context.Context, o options) ([]part, error) {
 
 // measureSeeding restarts the standby without data and measures the snapshot transfer.
 func (c *catchupBench) measureSeeding(ctx context.Context, end wal.LSN) ([]part, error) {
-	c.run.halt(c.standby)
-	if err := os.RemoveAll(c.standby.data); err != nil {
+	c.run.halt(c.standby.server)
+	if err := os.RemoveAll(c.standby.Dir); err != nil {
 		return nil, err
 	}
 	disk, _, err := diskRates(c.o.dir)

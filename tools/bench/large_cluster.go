@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster/harness"
 )
 
 // measureLoad loads o.keys keys, or as many as o.loadTime allows, and returns their number.
@@ -60,25 +59,11 @@ type largeCluster struct {
 	active, standby *repldNode
 }
 
-// start starts the given number of data nodes. The third node may be a witness.
-func (c *largeCluster) start(ctx context.Context, o options, dataNodes int) error {
-	ports, err := freePorts(3)
-	if err != nil {
+func (c *largeCluster) start(ctx context.Context, o options, nodes []harness.NodeSpec) error {
+	automatic := harness.Settings{"failover.mode": "automatic"}
+	cache := harness.Settings{"state.cache": fmt.Sprint(o.cacheMiB, "MiB")}
+	if err := c.launchRepld(o, o.dir, nodes, automatic, cache); err != nil {
 		return err
-	}
-	common := "insecure: true\nfailover: {mode: automatic}\npeers:\n"
-	for i, port := range ports {
-		common += fmt.Sprintf("  - {name: %s, addr: \"127.0.0.1:%d\"%s}\n", nodeName(i), port, map[bool]string{true: ", role: witness"}[i >= dataNodes])
-	}
-	for i := range ports {
-		if i < dataNodes {
-			_, err = c.repld(o, o.dir, nodeName(i), fmt.Sprintf("%sstate: {cache: %dMiB}\n", common, o.cacheMiB))
-		} else {
-			err = c.witness(o, o.dir, nodeName(i), common)
-		}
-		if err != nil {
-			return err
-		}
 	}
 	if err := c.findActive(ctx); err != nil {
 		return err
@@ -90,8 +75,8 @@ func (c *largeCluster) start(ctx context.Context, o options, dataNodes int) erro
 func (c *largeCluster) findActive(ctx context.Context) error {
 	return poll(ctx, &c.deployment, func(ctx context.Context) bool {
 		for i, n := range c.nodes {
-			if writable(n.client)(ctx) {
-				c.socket, c.active, c.standby = n.client, n, c.nodes[(i+1)%len(c.nodes)]
+			if writable(n.Socket)(ctx) {
+				c.socket, c.active, c.standby = n.Socket, n, c.nodes[(i+1)%len(c.nodes)]
 				return true
 			}
 		}
@@ -104,7 +89,7 @@ func (r *largeReport) loadCluster(ctx context.Context, o options) error {
 	r.Systems = []string{"three data nodes"}
 	var c largeCluster
 	defer c.stop()
-	if err := c.start(ctx, o, 3); err != nil {
+	if err := c.start(ctx, o, dataNodes(3)); err != nil {
 		return err
 	}
 	if _, err := r.measureLoad(ctx, o, &c.deployment); err != nil {
@@ -118,14 +103,14 @@ func (r *largeReport) operateCluster(ctx context.Context, o options) (err error)
 	r.Systems = []string{"two data nodes and a witness"}
 	var c largeCluster
 	defer c.stop()
-	if err := c.start(ctx, o, 2); err != nil {
+	if err := c.start(ctx, o, pairAndWitness()); err != nil {
 		return err
 	}
 	if o.keys, err = r.measureLoad(ctx, o, &c.deployment); err != nil {
 		return err
 	}
-	r.add("tables of a node, MiB", tablesMiB(c.active.data))
-	if err := r.measureWarm(ctx, o, &c.deployment, c.active.data); err != nil {
+	r.add("tables of a node, MiB", tablesMiB(c.active.Dir))
+	if err := r.measureWarm(ctx, o, &c.deployment, c.active.Dir); err != nil {
 		return err
 	}
 	if err := r.addPeakMemory(&c.deployment); err != nil {
@@ -136,8 +121,8 @@ func (r *largeReport) operateCluster(ctx context.Context, o options) (err error)
 
 func (r *largeReport) measureOperations(ctx context.Context, o options, c *largeCluster) error {
 	if err := r.timed("failover: kill -9 until the next write", func() error {
-		c.active.process.stopSignal = syscall.SIGKILL
-		c.halt(c.active)
+		c.active.server.Kill()
+		c.halt(c.active.server)
 		return c.findActive(ctx)
 	}); err != nil {
 		return err
@@ -146,27 +131,27 @@ func (r *largeReport) measureOperations(ctx context.Context, o options, c *large
 	if err := r.measureRate(ctx, o, &c.deployment, largeWorkload{name: "GET, zipfian, first second after the failover", zipfian: true}); err != nil {
 		return err
 	}
-	rejoin := func() error { return c.launchStandby(ctx, o) }
+	rejoin := func() error { return c.launchStandby(ctx) }
 	if err := r.timed("restart of the killed node", rejoin); err != nil {
 		return err
 	}
-	c.halt(c.standby)
-	if err := errors.Join(os.RemoveAll(c.standby.data), c.standby.addArchive(filepath.Join(o.dir, "archive"))); err != nil {
+	c.halt(c.standby.server)
+	if err := errors.Join(os.RemoveAll(c.standby.Dir), c.standby.addArchive(filepath.Join(o.dir, "archive"))); err != nil {
 		return err
 	}
 	if err := r.timed("seeding an empty node", rejoin); err != nil {
 		return err
 	}
-	if err := r.timed("backup", func() error { return c.standby.replctl(ctx, o, "backup", "create") }); err != nil {
+	if err := r.timed("backup", func() error { return c.standby.replctl(ctx, "backup", "create") }); err != nil {
 		return err
 	}
-	return r.timed("verify", func() error { return c.active.replctl(ctx, o, "verify") })
+	return r.timed("verify", func() error { return c.active.replctl(ctx, "verify") })
 }
 
 // launchStandby starts the standby and waits until it has applied all that the active has.
-func (c *largeCluster) launchStandby(ctx context.Context, o options) error {
-	target, err := c.active.status(ctx)
-	if err = errors.Join(err, c.launch(o, c.standby)); err != nil {
+func (c *largeCluster) launchStandby(ctx context.Context) error {
+	target, err := c.active.Status(ctx)
+	if err = errors.Join(err, c.launch(c.standby.server)); err != nil {
 		return err
 	}
 	c.timeout = time.Hour
@@ -177,17 +162,11 @@ func (c *largeCluster) launchStandby(ctx context.Context, o options) error {
 
 // addArchive configures an archive. With one from the start, the load would also measure archiving.
 func (n *repldNode) addArchive(dir string) error {
-	text, err := os.ReadFile(n.config)
-	if err != nil {
-		return err
-	}
-	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(n.config, fmt.Appendf(text, "archive: {url: \"file://%s\", role: any}\n", dir), 0o644))
+	archive := harness.Settings{"archive.url": "file://" + dir, "archive.role": "any"}
+	return errors.Join(os.MkdirAll(dir, 0o755), n.Configure(archive))
 }
 
-func (n *repldNode) replctl(ctx context.Context, o options, args ...string) error {
-	out, err := exec.CommandContext(ctx, filepath.Join(o.bin, "replctl"), append(args, "--config", n.config)...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%w: %s", err, out)
-	}
-	return nil
+func (n *repldNode) replctl(ctx context.Context, args ...string) error {
+	_, err := n.Replctl(ctx, args...)
+	return err
 }

@@ -13,50 +13,66 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"repld/test/support/cluster/harness"
+	"repld/test/support/freeport"
 )
 
 // singleServer is one repld or Kvrocks on TCP. Both get the same cache, memtables and compression.
 type singleServer struct {
 	deployment
-	id, dir string
-	port    int
-	flags   []string // further arguments of the server
+	id, dir  string
+	port     int
+	settings harness.Settings // further ones of repld, for its next start
 }
 
 // newSingleServer returns a server with a directory and a port. It does not start it.
 func newSingleServer(o options, id string) (*singleServer, error) {
+	bin, isRepld := map[string]string{"repld": o.bin, "other": o.other}[id]
+	if !isRepld && (id != "kvrocks" || o.program(id) == "") {
+		return nil, errors.New("-systems may name repld, other and kvrocks; make bench-large and bench-aging install Kvrocks")
+	}
 	dir, err := o.folder(id)
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(1)
+	port, err := freeport.Range(1)
 	if err != nil {
 		return nil, err
 	}
-	return &singleServer{id: id, dir: dir, port: ports[0], deployment: deployment{socket: fmt.Sprint("127.0.0.1:", ports[0])}}, nil
+	s := &singleServer{id: id, dir: dir, port: port, deployment: deployment{socket: fmt.Sprint("127.0.0.1:", port)}}
+	if !isRepld {
+		return s, nil
+	}
+	if err := s.declare(bin, dir, harness.Loopback, dataNodes(1)); err != nil {
+		return nil, err
+	}
+	n := s.cluster.Nodes[0]
+	n.Dir, n.ConfigFile, n.Log, n.TCP = dir, dir+".yml", dir+".log", s.socket
+	return s, nil
 }
 
 // restart ends the server with signal if it runs, starts it, and waits until it accepts a write.
 // repld ignores synced: it always syncs.
-func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Signal, synced bool) error {
+func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Signal, synced bool) (err error) {
 	for _, p := range s.all {
 		p.stopSignal = signal
 		p.stop()
 	}
-	program := map[string]string{"repld": filepath.Join(o.bin, "repld"), "other": filepath.Join(o.other, "repld"), "kvrocks": o.program("kvrocks")}[s.id]
-	if program == "" {
-		return errors.New("-systems may name repld, other and kvrocks; make bench-large and bench-aging install Kvrocks")
+	s.all, s.nodes = nil, nil
+	if s.cluster != nil {
+		memory := harness.Settings{"state.cache": fmt.Sprint(o.cacheMiB, "MiB"), "state.memtable": "16MiB"}
+		_, err = s.addRepld(s.cluster.Nodes[0], memory, s.settings)
+	} else {
+		err = s.launch(program(s.id, s.dir+".log", o.program(s.id),
+			"--bind", "127.0.0.1", "--port", fmt.Sprint(s.port), "--dir", s.dir,
+			"--rocksdb.block_cache_size", fmt.Sprint(o.cacheMiB), "--rocksdb.write_buffer_size", "16",
+			"--rocksdb.compression", "snappy",
+			"--rocksdb.write_options.sync", map[bool]string{true: "yes", false: "no"}[synced]))
 	}
-	args := []string{"--cluster", "bench", "--node", "a", "--data", s.dir, "--insecure", "--client-tcp", s.socket, "--state-cache", fmt.Sprint(o.cacheMiB, "MiB"), "--state-memtable", "16MiB"}
-	if s.id == "kvrocks" {
-		args = []string{"--bind", "127.0.0.1", "--port", fmt.Sprint(s.port), "--dir", s.dir, "--rocksdb.block_cache_size", fmt.Sprint(o.cacheMiB), "--rocksdb.write_buffer_size", "16",
-			"--rocksdb.compression", "snappy", "--rocksdb.write_options.sync", map[bool]string{true: "yes", false: "no"}[synced]}
-	}
-	p, err := start(s.id, filepath.Join(o.dir, s.id+".log"), program, append(args, s.flags...)...)
 	if err != nil {
 		return err
 	}
-	s.all = []*process{p}
 	return poll(ctx, &s.deployment, writable(s.socket))
 }
 

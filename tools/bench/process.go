@@ -11,24 +11,20 @@ import (
 
 // process is a server under test.
 type process struct {
-	*proc.Process
-	name       string
-	stopSignal syscall.Signal // requests a graceful stop
+	*proc.Process // of the last start
+	name          string
+	stopSignal    syscall.Signal // requests a graceful stop
+	launcher      func() (*proc.Process, error)
 }
 
-func start(name, log, program string, args ...string) (*process, error) {
-	return startAs(nil, name, log, program, args...)
+// newProcess returns a server that does not run yet.
+func newProcess(name string, launcher func() (*proc.Process, error)) *process {
+	return &process{name: name, stopSignal: syscall.SIGTERM, launcher: launcher}
 }
 
-// startAs starts a child process as user, or as the current user if user is nil.
-func startAs(user *syscall.Credential, name, log, program string, args ...string) (*process, error) {
-	cmd := exec.Command(program, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: user}
-	p, err := proc.Start(cmd, log)
-	if err != nil {
-		return nil, err
-	}
-	return &process{p, name, syscall.SIGTERM}, nil
+// program returns a server that runs a program on this machine.
+func program(name, log, path string, args ...string) *process {
+	return newProcess(name, func() (*proc.Process, error) { return proc.Start(exec.Command(path, args...), log) })
 }
 
 // stop requests a graceful stop, and kills the process after a timeout.

@@ -55,7 +55,7 @@ func (r *results) sweep(ctx context.Context, o options) error {
 		return r.eachVariant(ctx, o, sweepStandbys+1, func(_ *options, s system, i int) system {
 			s.name = fmt.Sprintf("repld + %d standbys", i)
 			s.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
-				return startRepldWith(ctx, o, dir, i)
+				return startRepldWith(ctx, o, dir, dataNodes(i+1), nil)
 			}
 			return s
 		})

@@ -5,42 +5,35 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"repld/test/support/etcd"
 )
 
 // startEtcd starts three members with etcd's defaults. Each client has its own connection to the
 // leader.
 func startEtcd(ctx context.Context, o options, dir string) (*deployment, error) {
 	run := &deployment{}
-	ports, err := freePorts(6)
+	members, err := etcd.Members(dir, "127.0.0.1", "127.0.0.1", "127.0.0.1")
 	if err != nil {
 		return run, err
 	}
-	url := func(i int) string { return fmt.Sprintf("http://127.0.0.1:%d", ports[i]) }
-	var cluster, clients []string
-	for i := range 3 {
-		cluster = append(cluster, fmt.Sprintf("e%d=%s", i, url(3+i)))
-		clients = append(clients, url(i))
-	}
-	for i := range 3 {
-		name := fmt.Sprintf("e%d", i)
-		p, err := start("etcd "+name, filepath.Join(o.dir, name+".log"), o.program("etcd"), "--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "error",
-			"--listen-client-urls", url(i), "--advertise-client-urls", url(i), "--listen-peer-urls", url(3+i), "--initial-advertise-peer-urls", url(3+i),
-			"--initial-cluster", strings.Join(cluster, ","), "--initial-cluster-state", "new", "--quota-backend-bytes", fmt.Sprint(8<<30))
-		if err != nil {
+	for i, m := range members {
+		name := fmt.Sprint("e", i)
+		args := append(m.Args, "--quota-backend-bytes", fmt.Sprint(8<<30))
+		log := filepath.Join(o.dir, name+".log")
+		if err := run.launch(program("etcd "+name, log, o.program("etcd"), args...)); err != nil {
 			return run, err
 		}
-		run.all = append(run.all, p)
 	}
 	var leader string
 	err = poll(ctx, run, func(ctx context.Context) bool {
-		for _, u := range clients {
-			if isLeader(ctx, u) {
-				leader = u
+		for _, m := range members {
+			if isLeader(ctx, m.URL) {
+				leader = m.URL
 			}
 		}
 		return leader != ""

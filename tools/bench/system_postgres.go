@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"repld/test/support/proc"
 )
 
 // postgres manages a primary and a synchronous standby. PostgreSQL refuses to run as root, so under
@@ -78,12 +80,13 @@ func (p *postgres) tool(ctx context.Context, name string, args ...string) error 
 }
 
 func (p *postgres) server(name, port string) error {
-	child, err := startAs(p.as, "postgres "+name, filepath.Join(p.o.dir, "postgres-"+name+".log"), p.o.program("postgres"), "-D", filepath.Join(p.dir, name), "-k", p.dir, "-p", port)
-	if err == nil {
-		child.stopSignal = syscall.SIGINT // a "fast" stop: SIGTERM would wait for clients
-		p.run.all = append(p.run.all, child)
-	}
-	return err
+	server := newProcess("postgres "+name, func() (*proc.Process, error) {
+		cmd := exec.Command(p.o.program("postgres"), "-D", filepath.Join(p.dir, name), "-k", p.dir, "-p", port)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.as}
+		return proc.Start(cmd, filepath.Join(p.o.dir, "postgres-"+name+".log"))
+	})
+	server.stopSignal = syscall.SIGINT // a "fast" stop: SIGTERM would wait for clients
+	return p.run.launch(server)
 }
 
 func (p *postgres) connect(ctx context.Context, port string) (*pgx.Conn, error) {

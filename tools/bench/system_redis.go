@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"repld/test/support/freeport"
 )
 
 // redisArgs returns the arguments for every Redis server: the same durability as repld, and no
@@ -21,17 +23,17 @@ func (r *deployment) redis(ctx context.Context, o options, dir, name string, mor
 		return "", err
 	}
 	socket := filepath.Join(dir, name+".sock")
-	p, err := start("redis "+name, filepath.Join(o.dir, name+".log"), o.program(cmp.Or(o.redisProgram, "redis-server")), redisArgs(dir, name, socket, more...)...)
-	if err != nil {
+	path := o.program(cmp.Or(o.redisProgram, "redis-server"))
+	log := filepath.Join(o.dir, name+".log")
+	if err := r.launch(program("redis "+name, log, path, redisArgs(dir, name, socket, more...)...)); err != nil {
 		return "", err
 	}
-	r.all = append(r.all, p)
 	return socket, poll(ctx, r, func(context.Context) bool { _, err := sendInline(socket, "PING"); return err == nil })
 }
 
 // newerRedis returns the systems, alone and with a replica, of a server below bin/others.
-func newerRedis(id, name, program string) []system {
-	alone := system{id: id, name: name, types: true, pipelines: true, needs: "others/" + program, hint: "make bench-newer installs it"}
+func newerRedis(id, name, path string) []system {
+	alone := system{id: id, name: name, types: true, pipelines: true, needs: "others/" + path, hint: "make bench-newer installs it"}
 	pair := alone
 	alone.gets, pair.id, pair.name = true, id+"-1", name+" + WAIT 1"
 	alone.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
@@ -53,15 +55,15 @@ func startRedis(ctx context.Context, o options, dir string) (run *deployment, er
 
 func startRedisPair(ctx context.Context, o options, dir string) (*deployment, error) {
 	run := &deployment{}
-	ports, err := freePorts(2)
+	port, err := freeport.Range(2)
 	if err != nil {
 		return run, err
 	}
-	run.socket, err = run.redis(ctx, o, dir, "m", "--port", fmt.Sprint(ports[0]), "--repl-diskless-sync-delay", "0")
+	run.socket, err = run.redis(ctx, o, dir, "m", "--port", fmt.Sprint(port), "--repl-diskless-sync-delay", "0")
 	if err != nil {
 		return run, err
 	}
-	if _, err = run.redis(ctx, o, dir, "r", "--port", fmt.Sprint(ports[1]), "--replicaof", fmt.Sprintf("127.0.0.1 %d", ports[0])); err != nil {
+	if _, err = run.redis(ctx, o, dir, "r", "--port", fmt.Sprint(port+1), "--replicaof", fmt.Sprintf("127.0.0.1 %d", port)); err != nil {
 		return run, err
 	}
 	run.wait = true

@@ -1,19 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
-
-	"repld/test/support/freeport"
 )
 
 // system is a system under test.
@@ -25,50 +20,6 @@ type system struct {
 	needs     string // required program, if any
 	hint      string // how to install it
 	start     func(ctx context.Context, o options, dir string) (*deployment, error)
-}
-
-// deployment is a running instance of a system.
-type deployment struct {
-	all     []*process
-	loads   uint64        // number of loads run so far
-	timeout time.Duration // of poll; default startTimeout
-
-	// For systems that use the Redis protocol: the socket, and whether WAIT 1 follows each SET.
-	socket string
-	wait   bool
-	// waitReplicated waits until all replicas have caught up.
-	waitReplicated func(ctx context.Context) error
-	nodes          []*repldNode // only for repld
-
-	// For other systems: open creates a client, and fill writes every key once.
-	open func(ctx context.Context, x row, w *generator) (caller, error)
-	fill func(ctx context.Context, o options) error
-	// beforeStop is called before the processes are stopped.
-	beforeStop func()
-}
-
-func (r *deployment) stop() {
-	if r.beforeStop != nil {
-		r.beforeStop()
-	}
-	for _, p := range r.all {
-		p.stop()
-	}
-}
-
-func (r *deployment) dial(ctx context.Context, x row, w *generator) (caller, error) {
-	if r.open != nil {
-		return r.open(ctx, x, w)
-	}
-	c, err := dialResp(r.socket)
-	if err != nil {
-		return nil, err
-	}
-	caller := &respCaller{respConn: c, get: x.get(), wait: r.wait && !x.get(), w: w}
-	if x.typed() {
-		return newTyped(caller, x)
-	}
-	return caller, nil
 }
 
 // Names of the systems, as in the tables.
@@ -84,22 +35,29 @@ const (
 	namePostgres = "PostgreSQL, sync standby"
 
 	hintPeers = "make bench-servers builds it into bin"
-
-	startTimeout = 30 * time.Second
-	pollInterval = 20 * time.Millisecond
 )
 
 func allSystems() []system {
+	const hintRedis = "Debian: redis-server"
+	const hintPostgres = "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own"
 	return slices.Concat([]system{
 		{id: "repld", name: nameRepld, types: true, gets: true, pipelines: true, start: startRepld},
-		{id: "redis", name: nameRedis, types: true, gets: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedis},
+		{
+			id: "redis", name: nameRedis, types: true, gets: true, pipelines: true,
+			needs: "redis-server", hint: hintRedis, start: startRedis,
+		},
 		{id: "repld1", name: nameRepld1, types: true, pipelines: true, start: startRepldPair},
 		{id: "other", name: nameOther, types: true, pipelines: true, start: startOther},
 		{id: "repldw", name: nameRepldW, types: true, pipelines: true, start: startRepldWitness},
-		{id: "redis1", name: nameRedis1, types: true, pipelines: true, needs: "redis-server", hint: "Debian: redis-server", start: startRedisPair},
+		{
+			id: "redis1", name: nameRedis1, types: true, pipelines: true,
+			needs: "redis-server", hint: hintRedis, start: startRedisPair,
+		},
 		{id: "etcd", name: nameEtcd, gets: true, needs: "etcd", hint: hintPeers, start: startEtcd},
-		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: "Debian: postgresql-15, installed with RUNLEVEL=1 so that it starts no server of its own", start: startPostgres},
-	}, newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"), newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
+		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: hintPostgres, start: startPostgres},
+	},
+		newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"),
+		newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
 }
 
 // systems returns the requested systems that can run here, and the reasons why the others cannot.
@@ -210,45 +168,4 @@ func (r *results) recordMemory(system string, run *deployment) error {
 		r.memory(system, p.name, n)
 	}
 	return nil
-}
-
-func (r *deployment) exitErrors() error {
-	var errs []error
-	for _, p := range r.all {
-		errs = append(errs, p.alive())
-	}
-	return errors.Join(errs...)
-}
-
-// poll waits until ok returns true, a child process exits, or the timeout elapses.
-func poll(ctx context.Context, r *deployment, ok func(ctx context.Context) bool) error {
-	timeout := cmp.Or(r.timeout, startTimeout)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !ok(ctx) {
-		if err := r.exitErrors(); err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not ready within %v: %w", timeout, ctx.Err())
-		case <-tick.C:
-		}
-	}
-	return nil
-}
-
-func freePorts(n int) ([]int, error) {
-	var out []int
-	for range n {
-		l, err := freeport.Listen()
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		out = append(out, l.Addr().(*net.TCPAddr).Port)
-	}
-	return out, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -35,8 +34,7 @@ func verifyRun(ctx context.Context, o options) error {
 	if err := fill(ctx, run, o); err != nil {
 		return errors.Join(fmt.Errorf("write all keys: %w", err), run.exitErrors())
 	}
-	c := admin.NewClient(filepath.Join(dir, "a.adm"))
-	defer c.Close()
+	c := run.nodes[0].Admin()
 	x := row{requestSet, o.clients[len(o.clients)-1], 1, o.value}
 	if _, err := load(ctx, run, x, o); err != nil {
 		return errors.Join(fmt.Errorf("warm up: %w", err), run.exitErrors())

@@ -80,16 +80,20 @@ func (n *Node) describe(action string, err error) error {
 	return err
 }
 
+// Command returns a command that runs on the node's machine.
+func (n *Node) Command(program string, args ...string) *exec.Cmd {
+	if n.Machine != nil {
+		return n.Machine.Command(program, args...)
+	}
+	return exec.Command(program, args...)
+}
+
 // Launch starts the process, and does not wait until it answers.
 func (n *Node) Launch() error {
 	if n.Alive() {
 		return fmt.Errorf("node %s is already running", n.Name)
 	}
-	command := exec.Command
-	if n.Machine != nil {
-		command = n.Machine.Command
-	}
-	cmd := command(n.Repld, "--config", n.ConfigFile)
+	cmd := n.Command(n.Repld, "--config", n.ConfigFile)
 	cmd.Env = append(os.Environ(), n.Env...)
 	p, err := proc.Start(cmd, n.Log)
 	if err == nil {
