@@ -85,9 +85,8 @@ bench-report:
 	@bin/bench -report $(wildcard $(BENCHPIECES:%=bin/bench-%.json)) >bin/bench.md && echo "the tables are in bin/bench.md"
 
 .PHONY: bench-copies
-bench-copies: build ## measure incremental backup, restore replay and memory use (COPIES='-mib 2048')
-	@$(BUILD) -o bin/benchcopies ./tools/benchcopies
-	@bin/benchcopies -bin bin $(COPIES)
+bench-copies: bench-tool ## measure incremental backup, restore replay and memory use (COPIES='-mib 2048')
+	@bin/bench backup -bin bin $(COPIES)
 
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
@@ -125,13 +124,11 @@ bench-jobs: bench-tool ## end-to-end jobs per second of asynq and BullMQ, compar
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
 
 .PHONY: bench-quick
-bench-quick: build ## the ratios to redis-server at 64 clients, in less than a minute
-	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/bench .
+bench-quick: bench-tool ## the ratios to redis-server at 64 clients, in less than a minute
 	@bin/bench -bin bin -systems repld,redis,repld1,redis1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
-bench-failover: build ## write downtime during failover, compared with Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
-	@$(BUILD) -o bin/benchfailover ./tools/benchfailover
-	@bin/benchfailover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
+bench-failover: bench-tool ## write downtime during failover, compared with Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
+	@bin/bench failover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
 .PHONY: bench-cluster
 bench-cluster: ## cost of cluster mode, pause of a group move and of a switchover, idle shards (ROUNDS=20)

@@ -1,6 +1,10 @@
-// Command bench compares repld with other systems in one run on one disk. It measures durable SET
-// and GET at several client counts, pipeline depths and value sizes. `make bench` runs it in
-// sections, and docs/performance.md reports the results.
+// Command bench compares repld with other systems in one run on one disk. It has three subcommands:
+// throughput, which is the default, failover and backup. docs/performance.md reports the results.
+//
+// # Throughput
+//
+// bench measures durable SET and GET at several client counts, pipeline depths and value sizes.
+// `make bench` runs it in sections.
 //
 // The other systems are redis-server (alone, and with one replica and WAIT 1), etcd (three
 // members), PostgreSQL (one synchronous standby) and Kvrocks. Systems that are not installed are
@@ -42,4 +46,45 @@
 //
 // The live data is the size of the names, values and scores that the clients have stored and not
 // removed. Values are random bytes, so compression does not hide dead rows.
+//
+// # Failover
+//
+// bench failover (`make bench-failover`) measures the write downtime when the active fails, and
+// compares it with Redis Sentinel and etcd. As root, it gives each of the three nodes a network
+// namespace, using ip from iproute2. 16 writers write continuously, one write at a time, and each
+// write must reach one standby before it is acknowledged (sync 1, WAIT 1, or a majority). Each
+// round injects one failure and measures the longest gap between two acknowledged writes:
+//
+//	kill9       SIGKILL of the active
+//	host        all packets to and from the active are dropped; no connection is reset
+//	pause       SIGSTOP of the active
+//	switchover  planned switchover under load
+//
+// Each writer uses the local socket of one node; repld forwards such writes to the active. A writer
+// tries the next node after 100 ms without a reply, or after 1 s with repld, which reports the
+// outcome of a write itself. After each round, the latest acknowledged writes are read back from
+// the new active. A key that is missing or has an older value counts as lost. The failed node then
+// returns and catches up before the next round.
+//
+// A full run takes a long time, but can be split. Select a subset with -systems and -modes, save
+// its results with -out, and combine the files with -merge:
+//
+//	bench failover -systems data -modes kill9 -out kill9.json
+//	bench failover -systems data -modes host -out host.json
+//	bench failover -merge kill9.json host.json
+//
+// # Backup
+//
+// bench backup (`make bench-copies`) starts one node with an archive in a directory, loads -mib of
+// data, and reports:
+//
+//   - the size of an incremental backup after 1% of the data changed, relative to the full backup
+//     (at most 10%),
+//   - the replay rate of a restore, relative to replaying the local log into an empty state (at
+//     least 60%),
+//   - the additional memory of backup and verify on the running node, and the memory of restore,
+//     backup check and verify DIR (at most 256 MiB each),
+//   - how many single-byte corruptions of the archive backup check detects.
+//
+// It exits with 1 if a limit is violated. The last line of output is machine-readable.
 package main

@@ -14,27 +14,49 @@ import (
 	"time"
 )
 
-func main() {
-	err := run()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
+// subcommands maps the first argument to a benchmark. The default is throughput.
+var subcommands = map[string]func(ctx context.Context, args []string) error{
+	"throughput": throughputMain,
+	"failover":   failoverMain,
+	"backup":     backupMain,
 }
 
-func run() error {
-	o, err := parse()
+// exitError is an error with an exit code other than 1.
+type exitError struct {
+	error
+	code int
+}
+
+func main() {
+	run, args := throughputMain, os.Args[1:]
+	if len(args) > 0 && subcommands[args[0]] != nil {
+		run, args = subcommands[args[0]], args[1:]
+	}
+	// Pdeathsig kills a child when the thread that started it exits, so start all children on the
+	// main thread.
+	runtime.LockOSThread()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, args)
+	stop()
+	if err == nil {
+		return
+	}
+	fmt.Fprintln(os.Stderr, "bench:", err)
+	if exit, ok := errors.AsType[exitError](err); ok {
+		os.Exit(exit.code)
+	}
+	os.Exit(1)
+}
+
+// throughputMain runs bench throughput.
+func throughputMain(ctx context.Context, args []string) error {
+	o, err := parse(args)
 	if err != nil {
 		return err
 	}
 	if o.report {
 		return report(os.Stdout, o.files)
 	}
-	// Pdeathsig kills a child when the thread that started it exits, so start all children on the
-	// main thread.
-	runtime.LockOSThread()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	return runInWorkDir(ctx, o)
 }
 
@@ -62,7 +84,10 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.verify {
 		return verifyRun(ctx, o)
 	}
-	r := &results{Piece: o.piece, Time: time.Now(), Machine: machineFacts(o), Seconds: o.seconds, Rounds: o.rounds, Keys: o.keys, Value: o.value}
+	r := &results{
+		Piece: o.piece, Time: time.Now(), Machine: machineFacts(o),
+		Seconds: o.seconds, Rounds: o.rounds, Keys: o.keys, Value: o.value,
+	}
 	if err := r.measure(ctx, o); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// options are the flags.
+// options are the flags of bench throughput.
 type options struct {
 	bin, dir string
 	seconds  float64
@@ -48,74 +48,81 @@ type options struct {
 	files      []string // arguments of -report
 }
 
-func parse() (options, error) {
+func parse(args []string) (options, error) {
+	flags := flag.NewFlagSet("bench", flag.ExitOnError)
+	flags.Usage = func() {
+		fmt.Fprintln(flags.Output(), "usage: bench [throughput] [flags], bench failover -help, bench backup -help")
+		flags.PrintDefaults()
+	}
 	var o options
 	var clients, rows, systems, rates string
 	var quick, few bool
-	flag.StringVar(&o.bin, "bin", "bin", "directory with repld; other programs in it take precedence over the PATH")
-	flag.StringVar(&o.dir, "dir", ".bench", "working directory on the disk to measure; removed before and after the run")
-	flag.Float64Var(&o.seconds, "seconds", 5, "duration of each measurement in seconds")
-	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; medians are reported")
-	flag.StringVar(&clients, "clients", "1,16,64,256", "comma-separated client counts")
-	flag.StringVar(&rows, "rows", "",
+	flags.StringVar(&o.bin, "bin", "bin", "directory with repld; other programs in it take precedence over the PATH")
+	flags.StringVar(&o.dir, "dir", ".bench", "working directory on the disk to measure; removed before and after the run")
+	flags.Float64Var(&o.seconds, "seconds", 5, "duration of each measurement in seconds")
+	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds; medians are reported")
+	flags.StringVar(&clients, "clients", "1,16,64,256", "comma-separated client counts")
+	flags.StringVar(&rows, "rows", "",
 		"workloads as REQUEST:CLIENTS[xPIPELINE][:VALUE_BYTES], such as set:64,set:64x16,set:64:1024,get:64; "+
 			"default: SET and GET with -clients, 64x16, and 1 KiB values")
-	flag.StringVar(&systems, "systems", "repld,redis,repld1,redis1",
+	flags.StringVar(&systems, "systems", "repld,redis,repld1,redis1",
 		"systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1"+
 			" from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), etcd, "+
 			"postgres")
-	flag.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
-	flag.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
-	flag.BoolVar(&quick, "quick", false, "run a single round of 1 s with 100,000 keys")
-	flag.BoolVar(&few, "few", false, "skip the workloads with pipelining and larger values")
-	flag.StringVar(&o.piece, "piece", "", "section name for this run in the JSON output and the report")
-	flag.StringVar(&o.json, "json", "", "also write the results to this `file`, - for standard output")
-	flag.StringVar(&rates, "rate", "",
+	flags.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
+	flags.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
+	flags.BoolVar(&quick, "quick", false, "run a single round of 1 s with 100,000 keys")
+	flags.BoolVar(&few, "few", false, "skip the workloads with pipelining and larger values")
+	flags.StringVar(&o.piece, "piece", "", "section name for this run in the JSON output and the report")
+	flags.StringVar(&o.json, "json", "", "also write the results to this `file`, - for standard output")
+	flags.StringVar(&rates, "rate", "",
 		"run an open-loop load at these requests per second, such as 5000,20000; the last of -clients sets the "+
 			"number of connections")
-	flag.StringVar(&o.plot, "plot", "",
+	flags.StringVar(&o.plot, "plot", "",
 		"with -rate, also plot latency against throughput to this SVG `file`; with -aging, the start of the names"+
 			" of the plots")
-	flag.BoolVar(&o.parts, "parts", false, "measure only components of repld: log append and replay")
-	flag.BoolVar(&o.catchup, "catchup", false,
+	flags.BoolVar(&o.parts, "parts", false, "measure only components of repld: log append and replay")
+	flags.BoolVar(&o.catchup, "catchup", false,
 		"measure how fast a standby catches up from the log, with idle and with busy clients, compared with the "+
 			"disk and apply rates")
-	flag.BoolVar(&o.seeding, "seeding", false,
+	flags.BoolVar(&o.seeding, "seeding", false,
 		"measure how fast an empty standby is initialized from a snapshot, compared with the disk's write rate")
-	flag.BoolVar(&o.overload, "overload", false,
+	flags.BoolVar(&o.overload, "overload", false,
 		"load the first of -systems at half, twice and again half its capacity, for -seconds each; the last of "+
 			"-clients sets the number of connections")
-	flag.StringVar(&o.sweep, "sweep", "",
+	flags.StringVar(&o.sweep, "sweep", "",
 		"vary one parameter: clients (1 to 1,024), value (16 B to 1 MiB), keys (10,000 to -keys) or standbys (0 "+
 			"to 4)")
-	flag.IntVar(&o.jobs, "jobs", 0, "measure asynq and BullMQ instead of single requests, with this many jobs per round")
-	flag.BoolVar(&o.keep, "keep", false, "keep the working directory after the run")
-	flag.BoolVar(&o.together, "together", false,
+	flags.IntVar(&o.jobs, "jobs", 0, "measure asynq and BullMQ instead of single requests, with this many jobs per round")
+	flags.BoolVar(&o.keep, "keep", false, "keep the working directory after the run")
+	flags.BoolVar(&o.together, "together", false,
 		"keep all systems running and alternate the load between them; with short -seconds and many -rounds, this"+
 			" resolves small differences on a noisy machine")
-	flag.StringVar(&o.other, "other", "", "directory with another build of repld, for the system \"other\"")
-	flag.BoolVar(&o.verify, "verify", false,
+	flags.StringVar(&o.other, "other", "", "directory with another build of repld, for the system \"other\"")
+	flags.BoolVar(&o.verify, "verify", false,
 		"measure only how much replctl verify slows the clients of an active with one synchronous standby")
-	flag.StringVar(&o.verifyRate, "verify-rate", "0",
+	flags.StringVar(&o.verifyRate, "verify-rate", "0",
 		"with -verify, the bytes per second that each node reads; 0 adapts to client load, as replctl verify "+
 			"does")
-	flag.BoolVar(&o.report, "report", false, "print the JSON result files given as arguments as Markdown")
-	flag.StringVar(&o.large, "large", "",
+	flags.BoolVar(&o.report, "report", false, "print the JSON result files given as arguments as Markdown")
+	flags.StringVar(&o.large, "large", "",
 		"measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or "+
 			"operate (failover, seeding, backup, verify)")
-	flag.IntVar(&o.cacheMiB, "cache", 40, "with -large or -aging, the cache of each server in MiB")
-	flag.Float64Var(&o.writeSeconds, "write-seconds", 30,
+	flags.IntVar(&o.cacheMiB, "cache", 40, "with -large or -aging, the cache of each server in MiB")
+	flags.Float64Var(&o.writeSeconds, "write-seconds", 30,
 		"with -large, the duration of the SET workload, which should include compactions")
-	flag.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
-	flag.DurationVar(&o.settleTime, "settle-time", 2*time.Minute,
+	flags.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
+	flags.DurationVar(&o.settleTime, "settle-time", 2*time.Minute,
 		"with -aging, the longest wait for the background work after a trim")
-	flag.StringVar(&o.aging, "aging", "",
+	flags.StringVar(&o.aging, "aging", "",
 		"measure workloads that delete as much as they write: churn (-systems repld,kvrocks), trim (of 1 M "+
 			"elements) or all")
-	flag.DurationVar(&o.agingTime, "aging-time", 20*time.Minute,
+	flags.DurationVar(&o.agingTime, "aging-time", 20*time.Minute,
 		"with -aging, the duration of the load; the compared periods and the final wait are shares of it")
-	flag.Parse()
-	if o.files = flag.Args(); o.report != (len(o.files) > 0) {
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	if o.files = flags.Args(); o.report != (len(o.files) > 0) {
 		return o, fmt.Errorf("files are arguments of -report, and it needs some: %q", o.files)
 	}
 	if quick {

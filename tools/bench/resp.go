@@ -16,8 +16,12 @@ import (
 // waitCommand waits up to a second for one replica. A timeout fails the measurement.
 const waitCommand = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$4\r\n1000\r\n"
 
-// errReply indicates an unexpected reply.
-var errReply = errors.New("unexpected answer")
+var (
+	// errReply indicates an unexpected reply.
+	errReply = errors.New("unexpected answer")
+	// errMissing is the [errReply] for a null where a value was expected.
+	errMissing = fmt.Errorf("%w: a key is missing that was written before", errReply)
+)
 
 // respConn is one client of a server that speaks the Redis protocol.
 type respConn struct {
@@ -90,7 +94,7 @@ func (c *respConn) bulk(b *[]byte) error {
 		return err
 	}
 	if string(head) == "$-1" || string(head) == "_" {
-		return fmt.Errorf("%w: a key is missing that was written before", errReply)
+		return errMissing
 	}
 	n, err := strconv.Atoi(string(head[1:]))
 	if head[0] != '$' || err != nil || n < 0 {

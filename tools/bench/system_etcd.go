@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"repld/test/support/etcd"
 )
@@ -53,12 +55,27 @@ func isLeader(ctx context.Context, url string) bool {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	st, err := c.Status(ctx, url)
-	return err == nil && st.Leader != 0 && st.Leader == st.Header.MemberId
+	leads, _ := etcdLeads(ctx, c)
+	return leads
 }
 
-func newEtcdClient(url string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{url}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+// etcdLeads reports whether the client's member is the leader. It is an error if it knows none.
+func etcdLeads(ctx context.Context, c *clientv3.Client) (bool, error) {
+	// Client.Status would open another connection.
+	st, err := etcdserverpb.NewMaintenanceClient(c.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+	if err != nil {
+		return false, err
+	}
+	if st.Leader == 0 {
+		return false, errors.New("no leader")
+	}
+	return st.Leader == st.Header.MemberId, nil
+}
+
+func newEtcdClient(url string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{
+		Endpoints: []string{url}, DialTimeout: 5 * time.Second, DialOptions: options, Logger: zap.NewNop(),
+	})
 }
 
 // etcdCaller is one client; gets are linearizable, as etcd's are by default.
@@ -97,7 +114,7 @@ func (e *etcdCaller) call(ctx context.Context, n int) error {
 		}
 		got, err := e.c.Get(ctx, string(e.w.key))
 		if err == nil && len(got.Kvs) != 1 {
-			err = fmt.Errorf("%w: a key is missing that was written before", errReply)
+			err = errMissing
 		}
 		if err != nil {
 			return err

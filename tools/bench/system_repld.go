@@ -22,14 +22,17 @@ func (r *deployment) declare(bin, dir string, network harness.Network, nodes []h
 	return err
 }
 
-// addRepld writes the configuration of a declared node, and launches it.
-func (r *deployment) addRepld(n *harness.Node, settings ...harness.Settings) (*repldNode, error) {
-	common := harness.Settings{"cluster": "bench", "insecure": true, "log.level": "warn"}
-	layers := []harness.Settings{common}
+// addRepld writes the configuration of a declared node, and launches it. Every node gets the
+// settings in common, and a data node also those in data.
+func (r *deployment) addRepld(n *harness.Node, common, data harness.Settings) (*repldNode, error) {
+	layers := []harness.Settings{{"cluster": "bench", "insecure": true, "log.level": "warn"}, common}
 	if len(r.cluster.Nodes) > 1 {
 		layers = append(layers, harness.Peers(r.cluster.Nodes...))
 	}
-	if err := n.WriteConfig(append(layers, settings...)...); err != nil {
+	if !n.Witness {
+		layers = append(layers, data)
+	}
+	if err := n.WriteConfig(layers...); err != nil {
 		return nil, err
 	}
 	node := &repldNode{n, newProcess("repld "+n.Name, func() (*proc.Process, error) {
@@ -42,19 +45,14 @@ func (r *deployment) addRepld(n *harness.Node, settings ...harness.Settings) (*r
 	return node, r.launch(node.server)
 }
 
-// launchRepld launches a cluster on this machine. All nodes get the settings in common, and the
-// data nodes also those in data.
+// launchRepld declares a cluster on this machine, and calls [deployment.addRepld] for each node.
 func (r *deployment) launchRepld(o options, dir string, nodes []harness.NodeSpec, common, data harness.Settings) error {
 	if err := r.declare(o.bin, dir, harness.Loopback, nodes); err != nil {
 		return err
 	}
 	for _, n := range r.cluster.Nodes {
 		n.Log = filepath.Join(o.dir, n.Name+".log") // dir is removed after each round
-		layers := []harness.Settings{common}
-		if !n.Witness {
-			layers = append(layers, data)
-		}
-		if _, err := r.addRepld(n, layers...); err != nil {
+		if _, err := r.addRepld(n, common, data); err != nil {
 			return err
 		}
 	}

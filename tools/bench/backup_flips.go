@@ -12,7 +12,7 @@ import (
 
 // flips corrupts random bytes of the archive, one at a time, and counts how many of them backup
 // check detects. A separate test covers every byte of a small archive.
-func (b *bench) flips(ctx context.Context) (tried, found int, err error) {
+func (b *backupBench) flips(ctx context.Context) (tried, found int, err error) {
 	var paths []string
 	var ends []int64
 	total := int64(0)

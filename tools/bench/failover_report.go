@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// report holds the results of one system. Reports from several runs can be merged.
-type report struct {
+// failoverReport holds the results of one system. Reports from several runs can be merged.
+type failoverReport struct {
 	System string
 	Ours   bool
 	Order  []string                   // failure modes in the order first measured
@@ -21,11 +21,11 @@ type report struct {
 	Notes  []string
 }
 
-func newReport(system string, ours bool) *report {
-	return &report{System: system, Ours: ours, Gaps: map[string][]time.Duration{}, Errors: map[string]int{}}
+func newFailoverReport(system string, ours bool) *failoverReport {
+	return &failoverReport{System: system, Ours: ours, Gaps: map[string][]time.Duration{}, Errors: map[string]int{}}
 }
 
-func (r *report) add(mode string, errors int, gaps ...time.Duration) {
+func (r *failoverReport) add(mode string, errors int, gaps ...time.Duration) {
 	if !slices.Contains(r.Order, mode) {
 		r.Order = append(r.Order, mode)
 	}
@@ -33,14 +33,14 @@ func (r *report) add(mode string, errors int, gaps ...time.Duration) {
 	r.Errors[mode] += errors
 }
 
-func (r *report) note(text string) {
+func (r *failoverReport) note(text string) {
 	if !slices.Contains(r.Notes, text) {
 		r.Notes = append(r.Notes, text)
 	}
 }
 
 // merge adds the results of another run of the same system.
-func (r *report) merge(other *report) {
+func (r *failoverReport) merge(other *failoverReport) {
 	for _, mode := range other.Order {
 		r.add(mode, other.Errors[mode], other.Gaps[mode]...)
 	}
@@ -52,7 +52,7 @@ func (r *report) merge(other *report) {
 }
 
 // percentile is the smallest gap that p percent of the rounds do not exceed.
-func (r *report) percentile(mode string, p int) (time.Duration, bool) {
+func (r *failoverReport) percentile(mode string, p int) (time.Duration, bool) {
 	g := slices.Sorted(slices.Values(r.Gaps[mode]))
 	if len(g) == 0 {
 		return 0, false
@@ -60,7 +60,7 @@ func (r *report) percentile(mode string, p int) (time.Duration, bool) {
 	return g[(len(g)*p+99)/100-1], true
 }
 
-func (r *report) ms(mode string, p int) string {
+func (r *failoverReport) ms(mode string, p int) string {
 	d, ok := r.percentile(mode, p)
 	if !ok {
 		return "-"
@@ -68,7 +68,7 @@ func (r *report) ms(mode string, p int) string {
 	return fmt.Sprintf("%.0f", float64(d)/1e6)
 }
 
-func (r *report) print(w io.Writer) {
+func (r *failoverReport) print(w io.Writer) {
 	fmt.Fprintf(w, "%s: %d writes acked, %d lost\n", r.System, r.Acked, r.Lost)
 	fmt.Fprintf(w, "  %-11s %6s %8s %8s %8s  %s\n", "failure", "rounds", "p50 ms", "p99 ms", "max ms", "errors seen by 16 writers")
 	for _, m := range r.Order {
@@ -79,11 +79,11 @@ func (r *report) print(w io.Writer) {
 	}
 }
 
-// reports holds the report of each system, in the order measured.
-type reports []*report
+// failoverReports holds the report of each system, in the order measured.
+type failoverReports []*failoverReport
 
 // add merges r into the report of the same system.
-func (all *reports) add(r *report) {
+func (all *failoverReports) add(r *failoverReport) {
 	for _, have := range *all {
 		if have.System == r.System {
 			have.merge(r)
@@ -94,7 +94,7 @@ func (all *reports) add(r *report) {
 }
 
 // worst returns the highest value of a percentile among the repld configurations, in milliseconds.
-func (all reports) worst(mode string, p int) string {
+func (all failoverReports) worst(mode string, p int) string {
 	text, longest := "-", time.Duration(-1)
 	for _, r := range all {
 		if d, ok := r.percentile(mode, p); ok && r.Ours && d > longest {
@@ -106,7 +106,7 @@ func (all reports) worst(mode string, p int) string {
 
 // print prints all reports, followed by a line with repld's worst values. client_errors counts only
 // switchovers, because a crash always leaves writes in flight with an unknown outcome.
-func (all reports) print(w io.Writer) {
+func (all failoverReports) print(w io.Writer) {
 	lost, errors, ours := 0, 0, false
 	for _, r := range all {
 		r.print(w)
@@ -117,20 +117,22 @@ func (all reports) print(w io.Writer) {
 		}
 	}
 	if ours {
-		fmt.Fprintf(w, "kill9_p50_ms=%s kill9_p99_ms=%s host_p99_ms=%s pause_p99_ms=%s switchover_p99_ms=%s client_errors=%d lost=%d\n",
-			all.worst("kill9", 50), all.worst("kill9", 99), all.worst("host", 99), all.worst("pause", 99), all.worst("switchover", 99), errors, lost)
+		fmt.Fprintf(w, "kill9_p50_ms=%s kill9_p99_ms=%s host_p99_ms=%s pause_p99_ms=%s "+
+			"switchover_p99_ms=%s client_errors=%d lost=%d\n",
+			all.worst("kill9", 50), all.worst("kill9", 99), all.worst("host", 99), all.worst("pause", 99),
+			all.worst("switchover", 99), errors, lost)
 	}
 }
 
 // load merges the reports from files that contain one report per line.
-func (all *reports) load(files []string) error {
+func (all *failoverReports) load(files []string) error {
 	for _, name := range files {
 		f, err := os.Open(name)
 		if err != nil {
 			return err
 		}
 		for d := json.NewDecoder(f); ; {
-			r := newReport("", false)
+			r := newFailoverReport("", false)
 			if err = d.Decode(r); err != nil {
 				break
 			}
@@ -145,7 +147,7 @@ func (all *reports) load(files []string) error {
 }
 
 // save appends the report to a file, as one line.
-func (r *report) save(name string) error {
+func (r *failoverReport) save(name string) error {
 	b, err := json.Marshal(r)
 	if err != nil {
 		return err

@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -25,36 +22,36 @@ import (
 )
 
 const (
-	valueBytes = 1000
-	perBatch   = 250
+	backupValueBytes = 1000
+	backupBatchKeys  = 250
 )
 
-type bench struct {
+// backupBench is a single node with an archive in a directory.
+type backupBench struct {
 	bin, dir string
 	mib      int
 	sampled  int
 	seed     uint64
-	cluster  *harness.Cluster
-	node     *harness.Node
-	admin    *admin.Client
-	redis    *redis.Client
 	rnd      *rand.Rand
+
+	servers deployment
+	node    *repldNode
 }
 
-func (b *bench) keys() int { return b.mib << 20 / valueBytes }
+func (b *backupBench) keys() int { return b.mib << 20 / backupValueBytes }
 
-func (b *bench) logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+func (b *backupBench) logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
-func (b *bench) run(ctx context.Context) (r result, err error) {
+func (b *backupBench) run(ctx context.Context) (r backupResult, err error) {
 	b.rnd = rand.New(rand.NewPCG(b.seed, 1))
+	defer b.servers.stop()
 	if err := b.start(ctx); err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, b.stop()) }()
-	if _, err := admin.Backup.Call(ctx, b.admin, admin.BackupRequest{Note: "empty"}, nil); err != nil {
+	if _, err := admin.Backup.Call(ctx, b.node.Admin(), admin.BackupRequest{Note: "empty"}, nil); err != nil {
 		return r, err
 	}
-	b.logf("loading %d keys of %d bytes", b.keys(), valueBytes)
+	b.logf("loading %d keys of %d bytes", b.keys(), backupValueBytes)
 	if err := b.write(ctx, b.keys(), func(i int) int { return i }); err != nil {
 		return r, err
 	}
@@ -87,7 +84,7 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if err := b.waitArchived(ctx, st.Committed); err != nil {
 		return r, err
 	}
-	if err := b.stop(); err != nil {
+	if err := b.node.Stop(); err != nil {
 		return r, err
 	}
 	if r.check, _, err = b.ctl(ctx, "backup", "check", "--from", b.url(), "--of", "bench"); err != nil {
@@ -96,7 +93,7 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 	if r.flips, r.found, err = b.flips(ctx); err != nil {
 		return r, err
 	}
-	if r.verifyPeak, _, err = b.ctl(ctx, "verify", filepath.Join(b.dir, "data")); err != nil {
+	if r.verifyPeak, _, err = b.ctl(ctx, "verify", b.node.Dir); err != nil {
 		return r, err
 	}
 	// Just before the full backup, so that the restore starts from the empty one.
@@ -105,8 +102,9 @@ func (b *bench) run(ctx context.Context) (r result, err error) {
 
 // measureReplay restores the data from the archived log alone, and then replays the same log from
 // the node's disk.
-func (b *bench) measureReplay(ctx context.Context, r *result, loaded wal.LSN) error {
-	peak, out, err := b.ctl(ctx, "restore", filepath.Join(b.dir, "restored"), "--from", b.url(), "--of", "bench", "--as", "bench-2", "--node", "a", "--to-lsn", strconv.FormatUint(uint64(loaded), 10), "-o", "json")
+func (b *backupBench) measureReplay(ctx context.Context, r *backupResult, loaded wal.LSN) error {
+	peak, out, err := b.ctl(ctx, "restore", filepath.Join(b.dir, "restored"), "--from", b.url(), "--of", "bench",
+		"--as", "bench-2", "--node", "a", "--to-lsn", strconv.FormatUint(uint64(loaded), 10), "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -126,8 +124,8 @@ func (b *bench) measureReplay(ctx context.Context, r *result, loaded wal.LSN) er
 
 // localReplayRate measures replaying the local log into an empty state, as a node does on startup
 // and promotion.
-func (b *bench) localReplayRate(to wal.LSN) (float64, error) {
-	dir := filepath.Join(b.dir, "data", "groups", "default", "wal")
+func (b *backupBench) localReplayRate(to wal.LSN) (float64, error) {
+	dir := filepath.Join(b.node.Dir, "groups", "default", "wal")
 	rep, err := wal.Verify(vfs.Default, dir, wal.VerifyOptions{})
 	if err != nil {
 		return 0, err
@@ -137,7 +135,9 @@ func (b *bench) localReplayRate(to wal.LSN) (float64, error) {
 		return 0, err
 	}
 	defer log.Close()
-	state, err := kv.Open(kv.Options{Dir: filepath.Join(b.dir, "raw"), StallLimit: 2 * time.Minute, OnFatal: func(err error) { panic(err) }})
+	state, err := kv.Open(kv.Options{
+		Dir: filepath.Join(b.dir, "raw"), StallLimit: 2 * time.Minute, OnFatal: func(err error) { panic(err) },
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -171,47 +171,35 @@ func (b *bench) localReplayRate(to wal.LSN) (float64, error) {
 	return float64(state.Applied().LSN) / time.Since(began).Seconds(), nil
 }
 
-func (b *bench) url() string { return "file://" + filepath.Join(b.dir, "archive") }
+func (b *backupBench) url() string { return "file://" + filepath.Join(b.dir, "archive") }
 
-func (b *bench) start(ctx context.Context) (err error) {
-	spec := harness.Spec{Nodes: harness.Hot("a"), Repld: filepath.Join(b.bin, "repld"), Dir: b.dir}
-	if b.cluster, err = harness.New(spec); err != nil {
+func (b *backupBench) start(ctx context.Context) error {
+	b.servers.timeout = 2 * time.Minute
+	err := b.servers.launchRepld(options{bin: b.bin, dir: b.dir}, b.dir, dataNodes(1), nil, harness.Settings{
+		"wal.retain":        "1TiB",
+		"archive.url":       b.url(),
+		"archive.interval":  "1s",
+		"checkpoints.every": "0s",
+		"scrub.every":       "1000h",
+	})
+	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, b.cluster.Close())
-		}
-	}()
-	b.node = b.cluster.Nodes[0]
-	b.node.Dir = filepath.Join(b.dir, "data")
-	text := fmt.Sprintf("cluster: bench\nnode: a\ndata: %s\nclient: {socket: %s}\nadmin: {socket: %s}\nwal: {retain: 1TiB}\narchive: {url: %q, interval: 1s}\ncheckpoints: {every: 0s}\nscrub: {every: 1000h}\n",
-		b.node.Dir, b.node.Socket, b.node.AdminSocket(), b.url())
-	if err := b.node.WriteConfig(text); err != nil {
-		return err
-	}
-	if err := b.node.Start(ctx); err != nil {
-		return err
-	}
-	b.admin = b.node.Admin()
-	b.redis = redis.NewClient(&redis.Options{Network: "unix", Addr: b.node.Socket, PoolSize: 1, DisableIdentity: true, ReadTimeout: time.Minute, WriteTimeout: time.Minute})
-	return until(ctx, "the node serves", func() error { return b.redis.Set(ctx, "probe", "1", 0).Err() })
-}
-
-func (b *bench) stop() error {
-	if b.node == nil {
-		return nil
-	}
-	defer func() { b.node = nil }()
-	return errors.Join(b.redis.Close(), b.node.Stop(), b.cluster.Close())
+	b.node = b.servers.nodes[0]
+	return poll(ctx, &b.servers, writable(b.node.Socket))
 }
 
 // write writes n keys with incompressible values.
-func (b *bench) write(ctx context.Context, n int, key func(i int) int) error {
-	value := make([]byte, valueBytes)
+func (b *backupBench) write(ctx context.Context, n int, key func(i int) int) error {
+	client := redis.NewClient(&redis.Options{
+		Network: "unix", Addr: b.node.Socket, PoolSize: 1, DisableIdentity: true,
+		ReadTimeout: time.Minute, WriteTimeout: time.Minute,
+	})
+	defer client.Close()
+	value := make([]byte, backupValueBytes)
 	for i := 0; i < n; {
-		p := b.redis.Pipeline()
-		for end := min(n, i+perBatch); i < end; i++ {
+		p := client.Pipeline()
+		for end := min(n, i+backupBatchKeys); i < end; i++ {
 			for j := 0; j+8 <= len(value); j += 8 {
 				u := b.rnd.Uint64()
 				for k := range 8 {
@@ -228,7 +216,7 @@ func (b *bench) write(ctx context.Context, n int, key func(i int) int) error {
 }
 
 // waitForCompactions waits until the size of the state stops changing.
-func (b *bench) waitForCompactions(ctx context.Context) (st admin.NodeStatus, err error) {
+func (b *backupBench) waitForCompactions(ctx context.Context) (st admin.NodeStatus, err error) {
 	const rest = 8 // polls, 500 ms apart; the node measures its size every 5 s
 	same := 0
 	var size int64
@@ -240,11 +228,9 @@ func (b *bench) waitForCompactions(ctx context.Context) (st admin.NodeStatus, er
 		case <-ctx.Done():
 			return st, ctx.Err()
 		}
-		all, err := b.admin.Status(ctx, true)
-		if err != nil {
+		if st, err = b.node.Status(ctx); err != nil {
 			return st, err
 		}
-		st = all.Nodes[0]
 		if same++; st.StateBytes != size {
 			same, size = 0, st.StateBytes
 		}
@@ -252,51 +238,44 @@ func (b *bench) waitForCompactions(ctx context.Context) (st admin.NodeStatus, er
 	return st, nil
 }
 
-func (b *bench) waitArchived(ctx context.Context, to wal.LSN) error {
-	return until(ctx, "the log is archived", func() error {
-		all, err := b.admin.Status(ctx, true)
-		if err != nil {
-			return err
-		}
-		if a := all.Nodes[0].Archive; a == nil || a.Archived.LSN < to {
-			return fmt.Errorf("%+v, want LSN %d", a, to)
-		}
-		return nil
+func (b *backupBench) waitArchived(ctx context.Context, to wal.LSN) error {
+	err := b.node.wait(ctx, &b.servers, func(s admin.NodeStatus) bool {
+		return s.Archive != nil && s.Archive.Archived.LSN >= to
 	})
+	if err != nil {
+		return fmt.Errorf("the log is not archived up to LSN %d: %w", to, err)
+	}
+	return nil
 }
 
 // backup makes a backup and measures the node's memory.
-func (b *bench) backup(ctx context.Context) (r admin.BackupResult, above int64, err error) {
+func (b *backupBench) backup(ctx context.Context) (r admin.BackupResult, above int64, err error) {
 	above, err = b.memoryGrowth(func() error {
-		r, err = admin.Backup.Call(ctx, b.admin, admin.BackupRequest{}, nil)
+		r, err = admin.Backup.Call(ctx, b.node.Admin(), admin.BackupRequest{}, nil)
 		return err
 	})
 	return r, above, err
 }
 
 // memoryGrowth returns how far the node's memory peaks above its initial level while do runs.
-func (b *bench) memoryGrowth(do func() error) (int64, error) {
-	before, err := memory(b.node.Process().PID(), "VmRSS")
-	if err != nil {
-		return 0, err
-	}
-	reset := fmt.Sprintf("/proc/%d/clear_refs", b.node.Process().PID())
-	if err := os.WriteFile(reset, []byte("5"), 0); err != nil {
+func (b *backupBench) memoryGrowth(do func() error) (int64, error) {
+	before := b.node.server.rss()
+	if err := b.node.server.resetPeak(); err != nil {
 		return 0, fmt.Errorf("begin to measure the peak: %w", err)
 	}
 	if err := do(); err != nil {
 		return 0, err
 	}
-	peak, err := memory(b.node.Process().PID(), "VmHWM")
+	peak, err := b.node.server.peak()
 	return peak - before, err
 }
 
 // measureVerify measures the memory that the running node needs to digest its state, as for replctl
 // verify. Only the second pass is measured, because the first fills the node's regular cache
 // (state.cache).
-func (b *bench) measureVerify(ctx context.Context) (int64, error) {
+func (b *backupBench) measureVerify(ctx context.Context) (int64, error) {
 	pass := func() error {
-		v, err := admin.Verify.Call(ctx, b.admin, admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
+		v, err := admin.Verify.Call(ctx, b.node.Admin(), admin.VerifyRequest{WaitSeconds: time.Hour.Seconds()}, nil)
 		if err == nil && !v.OK {
 			err = fmt.Errorf("verify: %v", v.Notes)
 		}
@@ -311,23 +290,8 @@ func (b *bench) measureVerify(ctx context.Context) (int64, error) {
 	return b.memoryGrowth(pass)
 }
 
-// memory returns a field of /proc/PID/status in bytes.
-func memory(pid int, name string) (int64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.SplitSeq(string(text), "\n") {
-		if rest, ok := strings.CutPrefix(line, name+":"); ok {
-			kib, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
-			return kib << 10, err
-		}
-	}
-	return 0, fmt.Errorf("process %d has no %s", pid, name)
-}
-
 // ctl runs replctl and returns its peak memory and its output.
-func (b *bench) ctl(ctx context.Context, args ...string) (peak int64, out []byte, err error) {
+func (b *backupBench) ctl(ctx context.Context, args ...string) (peak int64, out []byte, err error) {
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, filepath.Join(b.bin, "replctl"), args...)
 	cmd.Stderr = &said
@@ -336,11 +300,4 @@ func (b *bench) ctl(ctx context.Context, args ...string) (peak int64, out []byte
 		return 0, out, fmt.Errorf("replctl %s: %w: %s%s", args[0], err, said.String(), out)
 	}
 	return cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10, out, nil
-}
-
-func until(ctx context.Context, what string, ok func() error) error {
-	if err := harness.UntilSlowly(ctx, 2*time.Minute, ok); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
-	}
-	return nil
 }

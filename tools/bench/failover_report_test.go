@@ -10,9 +10,9 @@ import (
 )
 
 // Merging the saved results of several runs gives the same output as a single run.
-func TestReportsMerge(t *testing.T) {
-	piece := func(system string, ours bool, mode string, errors, lost int, ms ...int) *report {
-		r := newReport(system, ours)
+func TestFailoverReportsMerge(t *testing.T) {
+	piece := func(system string, ours bool, mode string, errors, lost int, ms ...int) *failoverReport {
+		r := newFailoverReport(system, ours)
 		for _, m := range ms {
 			r.add(mode, 0, time.Duration(m)*time.Millisecond)
 		}
@@ -20,12 +20,13 @@ func TestReportsMerge(t *testing.T) {
 		r.Acked, r.Lost = 1000, lost
 		return r
 	}
-	pieces := []*report{
-		piece("three", true, "kill9", 5, 0, 90, 100, 80), piece("three", true, "kill9", 0, 0, 300), piece("three", true, "switchover", 1, 1, 20),
+	pieces := []*failoverReport{
+		piece("three", true, "kill9", 5, 0, 90, 100, 80), piece("three", true, "kill9", 0, 0, 300),
+		piece("three", true, "switchover", 1, 1, 20),
 		piece("two", true, "kill9", 0, 0, 95, 400), piece("redis", false, "kill9", 0, 9, 2000),
 	}
 	file := filepath.Join(t.TempDir(), "out.json")
-	var once, merged reports
+	var once, merged failoverReports
 	for _, p := range pieces {
 		if err := p.save(file); err != nil {
 			t.Fatal(err)

@@ -1,32 +1,29 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"repld/test/support/cluster/harness"
 )
 
 const (
-	writerCount = 16
-	ringKeys    = 2048                   // keys per writer, which it overwrites cyclically
-	opTimeout   = 100 * time.Millisecond // after which a writer tries another node
-	avoidFor    = 2 * time.Second        // how long a writer avoids an unresponsive node
+	writerCount  = 16
+	ringKeys     = 2048                   // keys per writer, which it overwrites cyclically
+	writeTimeout = 100 * time.Millisecond // after which a writer tries another node
+	avoidFor     = 2 * time.Second        // how long a writer avoids an unresponsive node
 )
 
-// conn writes and reads on one node.
-type conn interface {
-	set(key string, n int) error
-	get(keys []string) ([]int, error) // 0 for a missing key
-	close()
-}
-
-// writers is a set of clients that write continuously.
-type writers struct {
-	dial      func(node int) (conn, error)
+// failoverWriters is a set of clients that write continuously.
+type failoverWriters struct {
+	dial      func(node int) (counterConn, error)
 	dataNodes []int // writers are spread over these nodes and use no others
-	all       []*writer
+	all       []*failoverWriter
 	stop      atomic.Bool
 	pauseMu   sync.RWMutex // read-locked during a write; write-locked to pause the writers
 	wg        sync.WaitGroup
@@ -42,31 +39,31 @@ type writers struct {
 	}
 }
 
-type writer struct {
+type failoverWriter struct {
 	id    int
 	at    int // index of its current node in dataNodes
-	conns [machineCount]conn
+	conns [machineCount]counterConn
 	avoid [machineCount]time.Time
 	next  int
 	acked [ringKeys]int // newest acked value of each ring key, 0 for none
 }
 
-func startWriters(dial func(node int) (conn, error), home []int) *writers {
-	w := &writers{dial: dial, dataNodes: home}
+func startFailoverWriters(dial func(node int) (counterConn, error), home []int) *failoverWriters {
+	w := &failoverWriters{dial: dial, dataNodes: home}
 	w.mu.kinds = map[string]int{}
 	for i := range writerCount {
-		x := &writer{id: i, at: i % len(home)}
+		x := &failoverWriter{id: i, at: i % len(home)}
 		w.all = append(w.all, x)
 		w.wg.Go(func() { w.run(x) })
 	}
 	return w
 }
 
-func (w *writers) run(x *writer) {
+func (w *failoverWriters) run(x *failoverWriter) {
 	defer func() {
 		for _, c := range x.conns {
 			if c != nil {
-				c.close()
+				_ = c.Close()
 			}
 		}
 	}()
@@ -81,7 +78,7 @@ func (w *writers) run(x *writer) {
 	}
 }
 
-func (w *writers) writeOnce(x *writer) error {
+func (w *failoverWriters) writeOnce(x *failoverWriter) error {
 	if time.Now().Before(x.avoid[w.dataNodes[x.at]]) {
 		w.switchNode(x)
 	}
@@ -99,18 +96,17 @@ func (w *writers) writeOnce(x *writer) error {
 	began := time.Now()
 	err := x.conns[n].set(ringKey(x.id, slot), x.next)
 	if err != nil {
-		var refused *replyError
-		if asReplyError(err, &refused) {
-			if !strings.HasPrefix(refused.text, "UNKNOWN") {
+		if refused, ok := errors.AsType[errRefused](err); ok {
+			if !strings.HasPrefix(string(refused), "UNKNOWN") {
 				// A node that replies UNKNOWN, however late, is alive and will accept or forward
 				// the next write.
 				w.switchNode(x)
 			}
 			return err
 		}
-		x.conns[n].close()
+		_ = x.conns[n].Close()
 		x.conns[n] = nil
-		if time.Since(began) >= opTimeout {
+		if time.Since(began) >= writeTimeout {
 			x.avoid[n] = time.Now().Add(avoidFor)
 		}
 		w.switchNode(x)
@@ -122,11 +118,11 @@ func (w *writers) writeOnce(x *writer) error {
 }
 
 // switchNode directs the writer to the next node.
-func (w *writers) switchNode(x *writer) { x.at = (x.at + 1) % len(w.dataNodes) }
+func (w *failoverWriters) switchNode(x *failoverWriter) { x.at = (x.at + 1) % len(w.dataNodes) }
 
 func ringKey(writer, slot int) string { return fmt.Sprintf("w%02d:%04d", writer, slot) }
 
-func (w *writers) ack() {
+func (w *failoverWriters) ack() {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,7 +133,7 @@ func (w *writers) ack() {
 	w.mu.acked++
 }
 
-func (w *writers) failed(err error) {
+func (w *failoverWriters) failed(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.errors++
@@ -149,7 +145,7 @@ func (w *writers) failed(err error) {
 }
 
 // takeErrorCounts returns how often each error occurred since the last call.
-func (w *writers) takeErrorCounts() map[string]int {
+func (w *failoverWriters) takeErrorCounts() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	kinds := w.mu.kinds
@@ -158,7 +154,7 @@ func (w *writers) takeErrorCounts() map[string]int {
 }
 
 // begin resets the measurements and returns each writer to its initial node.
-func (w *writers) begin() {
+func (w *failoverWriters) begin() {
 	w.pauseMu.Lock()
 	for _, x := range w.all {
 		x.at, x.avoid = x.id%len(w.dataNodes), [machineCount]time.Time{}
@@ -171,7 +167,7 @@ func (w *writers) begin() {
 
 // stats returns the longest gap since begin, the total number of acks, the errors since begin, and
 // the time of the last ack.
-func (w *writers) stats() (gap time.Duration, acked, errors int, last time.Time) {
+func (w *failoverWriters) stats() (gap time.Duration, acked, errors int, last time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.gap, w.mu.acked, w.mu.errors, w.mu.last
@@ -179,7 +175,7 @@ func (w *writers) stats() (gap time.Duration, acked, errors int, last time.Time)
 
 // describeGap returns the start and end of the longest gap since begin, in the time format of the
 // node logs.
-func (w *writers) describeGap() string {
+func (w *failoverWriters) describeGap() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	const clock = "15:04:05.000"
@@ -190,14 +186,14 @@ func (w *writers) describeGap() string {
 const checkBatchSize = 128
 
 // check pauses the writers and counts the acknowledged writes that the node lacks.
-func (w *writers) check(node int) (lost int, err error) {
+func (w *failoverWriters) check(ctx context.Context, node int) (lost int, err error) {
 	w.pauseMu.Lock()
 	defer w.pauseMu.Unlock()
 	c, err := w.dial(node)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { c.close() }()
+	defer func() { _ = c.Close() }()
 	for _, x := range w.all {
 		var keys []string
 		var acked []int
@@ -210,9 +206,9 @@ func (w *writers) check(node int) (lost int, err error) {
 			some := keys[:min(len(keys), checkBatchSize)]
 			var have []int
 			// retry, because a busy machine may exceed the writers' timeout.
-			err := until(settleLimit, func() (err error) {
+			err := harness.Until(ctx, settleLimit, func() (err error) {
 				if have, err = c.get(some); err != nil {
-					c.close()
+					_ = c.Close()
 					if again, e := w.dial(node); e == nil {
 						c = again
 					}
@@ -234,7 +230,7 @@ func (w *writers) check(node int) (lost int, err error) {
 	return lost, nil
 }
 
-func (w *writers) end() {
+func (w *failoverWriters) end() {
 	w.stop.Store(true)
 	w.wg.Wait()
 }

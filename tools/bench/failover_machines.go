@@ -1,0 +1,76 @@
+package main
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/test/support/cluster/harness"
+	"repld/test/support/netns"
+	"repld/test/support/proc"
+)
+
+const machineCount = 3
+
+// machines is a deployment on three machines, which are those of its cluster's nodes. They are
+// network namespaces. Without permission to create these, all share this host's network.
+type machines struct {
+	deployment
+	servers [machineCount]*process // the process that fails on each machine
+}
+
+func newMachines(bin, dir string, nodes []harness.NodeSpec) (*machines, error) {
+	m := &machines{deployment: deployment{timeout: settleLimit}}
+	err := m.declare(bin, dir, harness.Namespaces, nodes)
+	if errors.Is(err, netns.ErrUnavailable) {
+		err = m.declare(bin, dir, harness.Loopback, nodes)
+	}
+	return m, err
+}
+
+// dataMachines returns the indexes of the machines that clients can use.
+func (m *machines) dataMachines() (indexes []int) {
+	for i, n := range m.cluster.Nodes {
+		if !n.Witness {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+func (m *machines) path(name string) string { return filepath.Join(m.cluster.Dir, name) }
+
+// startOn starts a program on a machine.
+func (m *machines) startOn(machine int, name, path string, args ...string) (*process, error) {
+	p := newProcess(name, func() (*proc.Process, error) {
+		return proc.Start(m.cluster.Nodes[machine].Command(path, args...), m.path(name+".log"))
+	})
+	return p, m.launch(p)
+}
+
+// logsSince merges the slog lines that all processes wrote since the given time, in time order and
+// labeled with the process name.
+func (m *machines) logsSince(since time.Time) string {
+	const layout = "2006-01-02T15:04:05.000Z"
+	from := "time=" + since.UTC().Format(layout)
+	var lines []string
+	for _, p := range m.all {
+		for line := range strings.Lines(p.Output()) {
+			if strings.HasPrefix(line, "time=") && len(line) > len(from) && line >= from {
+				lines = append(lines, line[:len(from)]+" "+p.name+line[len(from):])
+			}
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// close kills all processes, because a frozen or isolated one would delay a graceful stop.
+func (m *machines) close() {
+	for _, p := range m.all {
+		p.Kill()
+	}
+	m.stop()
+}

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+)
+
+// failureModes lists the failures in the order in which they are measured.
+var failureModes = []string{"kill9", "host", "pause", "switchover"}
+
+// failoverTarget is a system that runs on three machines, which are identified by their index.
+type failoverTarget interface {
+	dial(machine int) (counterConn, error)
+	active(context.Context) (machine int, err error) // the one that accepts writes
+	healthy(context.Context) error                   // nil if all copies are in sync
+}
+
+// switcher is a [failoverTarget] that has planned switchovers.
+type switcher interface {
+	switchover(ctx context.Context, from int) error
+}
+
+const (
+	settleLimit  = 90 * time.Second
+	quietBefore  = 200 * time.Millisecond // period of normal writes before each failure
+	measureAfter = 300 * time.Millisecond
+)
+
+// failoverRun is a running system under load.
+type failoverRun struct {
+	*machines
+	target  failoverTarget
+	writers *failoverWriters
+}
+
+// roundResult is the effect of one failure.
+type roundResult struct {
+	gap          time.Duration // the longest between two acknowledged writes
+	errors, lost int
+}
+
+// measureFailovers runs all rounds for a system. On error it also returns any results so far.
+func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) (*failoverReport, error) {
+	dir, err := o.folder(s.id)
+	if err != nil {
+		return nil, err
+	}
+	nodes := dataNodes(machineCount)
+	if s.witness {
+		nodes = pairAndWitness()
+	}
+	f := &failoverRun{}
+	if f.machines, err = newMachines(o.bin, dir, nodes); err != nil {
+		return nil, err
+	}
+	defer f.close()
+	if f.target, err = s.start(o, f.machines); err != nil {
+		return nil, err
+	}
+	if err := f.until(ctx, f.target.healthy); err != nil {
+		return nil, fmt.Errorf("start: %w", err)
+	}
+	f.writers = startFailoverWriters(f.target.dial, f.dataMachines())
+	defer f.writers.end()
+	r := newFailoverReport(s.title, s.ours)
+	defer func() { _, r.Acked, _, _ = f.writers.stats() }()
+	for _, mode := range s.modes {
+		switch {
+		case !slices.Contains(o.modes, mode):
+		case mode == "host" && f.cluster.Net == nil:
+			r.note("host: not measured, that needs network namespaces (root)")
+		default:
+			if err := f.measureMode(ctx, o, s, mode, r); err != nil {
+				return r, fmt.Errorf("%w (see %s)", err, dir)
+			}
+		}
+	}
+	return r, nil
+}
+
+func (f *failoverRun) measureMode(
+	ctx context.Context, o failoverOptions, s failoverSystem, mode string, r *failoverReport,
+) error {
+	for round := range min(o.rounds, s.rounds) {
+		began := time.Now()
+		got, err := f.runRound(ctx, mode)
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return fmt.Errorf("%s, round %d: %w", mode, round+1, err)
+		}
+		r.add(mode, got.errors, got.gap)
+		r.Lost += got.lost
+		name, gap := fmt.Sprint(s.id, " ", mode, " ", round+1), got.gap.Round(time.Millisecond)
+		if o.verbose {
+			fmt.Fprintf(os.Stderr, "%s: %s, %d errors, %d lost; until now %v\n",
+				name, gap, got.errors, got.lost, f.writers.takeErrorCounts())
+		}
+		if o.slow > 0 && got.gap > o.slow {
+			fmt.Fprintf(os.Stderr, "%s took %s: %s\n%s", name, gap, f.writers.describeGap(), f.logsSince(began))
+		}
+		time.Sleep(s.pause)
+	}
+	return nil
+}
+
+// runRound injects one failure, measures its effect, and undoes it.
+func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult, err error) {
+	if err := f.until(ctx, f.target.healthy); err != nil {
+		return r, fmt.Errorf("before: %w", err)
+	}
+	failed, err := f.waitActive(ctx)
+	if err != nil {
+		return r, err
+	}
+	f.writers.begin()
+	time.Sleep(quietBefore)
+	undo, err := f.inject(ctx, mode, failed)
+	if err != nil {
+		return r, err
+	}
+	if err := f.waitResumed(ctx, failed); err != nil {
+		return r, err
+	}
+	time.Sleep(measureAfter)
+	r.gap, _, r.errors, _ = f.writers.stats()
+	next, err := f.waitActive(ctx)
+	if err != nil {
+		return r, err
+	}
+	if r.lost, err = f.writers.check(ctx, next); err != nil {
+		return r, err
+	}
+	return r, undo()
+}
+
+// waitActive waits until a machine reports that it accepts writes.
+func (f *failoverRun) waitActive(ctx context.Context) (machine int, err error) {
+	err = f.until(ctx, func(ctx context.Context) (err error) {
+		machine, err = f.target.active(ctx)
+		return err
+	})
+	return machine, err
+}
+
+// waitResumed waits until another machine has taken over, and a later write is acknowledged.
+func (f *failoverRun) waitResumed(ctx context.Context, failed int) error {
+	var taken time.Time
+	return f.until(ctx, func(ctx context.Context) error {
+		if now, err := f.target.active(ctx); err != nil || now == failed {
+			return errors.Join(fmt.Errorf("no node took over from node %d", failed), err)
+		}
+		if taken.IsZero() {
+			taken = time.Now()
+		}
+		if _, _, _, last := f.writers.stats(); last.Before(taken) {
+			return errors.New("no write is acked")
+		}
+		return nil
+	})
+}
+
+// inject injects a failure and returns a function that undoes it.
+func (f *failoverRun) inject(ctx context.Context, mode string, active int) (undo func() error, err error) {
+	server, host := f.servers[active], f.cluster.Nodes[active].Machine
+	switch mode {
+	case "kill9":
+		err = server.alive()
+		server.Kill()
+		f.halt(server)
+		return func() error { return f.launch(server) }, err
+	case "pause":
+		return server.Resume, server.Freeze()
+	case "host": // the link stays up, so no process is notified
+		return func() error { return host.Plug(0) }, host.Unplug(0)
+	}
+	return func() error { return nil }, f.target.(switcher).switchover(ctx, active)
+}
