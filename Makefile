@@ -62,9 +62,14 @@ packages: ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units,
 	CGO_ENABLED=0 $(MAKE) install DESTDIR=$(CURDIR)/bin/root PREFIX=/usr LDFLAGS='-s -w -X main.version=$(PACKAGE_VERSION)'
 	@for kind in deb rpm; do ARCH=$$(go env GOARCH) PACKAGE_VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/package/nfpm.yaml --packager $$kind --target bin/ || exit 1; done
 
+# A demonstration is a test that prints its steps. Its summary stays the last line of the output.
+define run_demo
+@GOGC=400 go test $(ALL_TIERS) -vet=off -c -o bin/demo.test ./test/demo
+@DEMO=1 REPLD_BIN=bin bash -o pipefail -c 'bin/demo.test -test.run $(1) -test.timeout 5m | grep --line-buffered -vx PASS'
+endef
+
 demo: build ## kill and freeze the active of three real nodes without data loss (under a minute)
-	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
-	@bin/demo -bin bin
+	$(call run_demo,TestFailoverDemo)
 
 # Minimum fault counts for a two-minute CI run; NIGHTLY=1 requires five times as many.
 TORTURE_BUDGET := $(if $(NIGHTLY),12m,2m)
@@ -80,8 +85,7 @@ torture-jobs: ## asynq, BullMQ, Celery and Sidekiq across kill -9 and switchover
 
 .PHONY: demo-timetravel
 demo-timetravel: build ## undo an accidental DEL of 10,000 out of 1 M keys under load (under 90 s)
-	@mkdir -p bin && $(BUILD) -o bin/demo ./tools/demo
-	@bin/demo -bin bin -timetravel
+	$(call run_demo,TestTimeTravelDemo)
 
 .PHONY: demo-groups
 demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
@@ -230,4 +234,4 @@ faults-report: ## run every test that asserts a row of the fault catalogue; writ
 	go run ./tools/faultsreport
 
 clean: ## remove build output and temporary files
-	rm -rf bin .demo .bench .torture
+	rm -rf bin .bench .torture

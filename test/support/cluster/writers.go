@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -17,44 +18,59 @@ import (
 // Writers is a set of concurrent clients that each write their own keys as fast as possible and
 // record which writes were acked. Move redirects them to another node.
 type Writers struct {
-	t         testing.TB
-	c         *Cluster
-	target    atomic.Pointer[Node]
-	moved     sync.Cond // signaled by Move and Stop
-	movedMu   sync.Mutex
-	latencyMu sync.Mutex
-	stopped   atomic.Bool
-	all       []*writer
-	wg        sync.WaitGroup
+	t       testing.TB
+	c       *Cluster
+	target  atomic.Pointer[Node]
+	moved   sync.Cond // signaled by Move and Stop
+	movedMu sync.Mutex
+	stopped atomic.Bool
+	all     []*writer
+	wg      sync.WaitGroup
+
+	refused, unknown atomic.Int64
+
+	acks struct {
+		sync.Mutex
+		count     int
+		latencies []time.Duration // since the last call of Percentile
+		first     time.Time       // of the present target; zero before it has acked a write
+		lastSent  time.Time       // when the newest acked write was sent
+	}
 }
 
+// writer belongs to its goroutine until the Writers have stopped.
 type writer struct {
-	id        int
-	acked     []int // sequence numbers, rising
-	next      int
-	unknown   int
-	refused   int
-	latencies []time.Duration // since the last Percentile call; guarded by Writers.latencyMu
-	ackCount  atomic.Int64    // total number of acked writes
+	id    int64
+	acked []int // sequence numbers, rising
+	next  int
 }
+
+// writerIDs keeps the keys of all Writers apart.
+var writerIDs atomic.Int64
+
+// key returns the key of a write. It is also the value, so that one under a wrong key is detected.
+func (x *writer) key(n int) string { return fmt.Sprintf("w:%d:%d", x.id, n) }
 
 // StartWriters starts n writers on node target.
 func StartWriters(t testing.TB, c *Cluster, n int, target *Node) *Writers {
 	w := &Writers{t: t, c: c}
 	w.moved.L = &w.movedMu
 	w.target.Store(target)
-	for i := range n {
-		one := &writer{id: i}
+	for range n {
+		one := &writer{id: writerIDs.Add(1)}
 		w.all = append(w.all, one)
 		w.wg.Go(func() { w.run(one) })
 	}
 	return w
 }
 
-// Move sends the writers to another node.
+// Move sends each writer to another node, once its present write has ended.
 func (w *Writers) Move(to *Node) {
 	w.movedMu.Lock()
+	w.acks.Lock()
 	w.target.Store(to)
+	w.acks.first = time.Time{}
+	w.acks.Unlock()
 	w.movedMu.Unlock()
 	w.moved.Broadcast()
 }
@@ -71,30 +87,36 @@ func (w *Writers) Stop() int {
 
 // Acked is how many writes were acked so far.
 func (w *Writers) Acked() int {
-	n := 0
-	for _, x := range w.all {
-		n += int(x.ackCount.Load())
-	}
-	return n
+	w.acks.Lock()
+	defer w.acks.Unlock()
+	return w.acks.count
 }
 
-// Failures returns how many writes were refused and how many had an unknown outcome. Call it only
-// after Stop.
+// FirstAck returns when the present target first acked a write, or the zero time.
+func (w *Writers) FirstAck() time.Time {
+	w.acks.Lock()
+	defer w.acks.Unlock()
+	return w.acks.first
+}
+
+// AckedAnySentAfter reports whether a write that was sent after the given time has been acked.
+func (w *Writers) AckedAnySentAfter(at time.Time) bool {
+	w.acks.Lock()
+	defer w.acks.Unlock()
+	return w.acks.lastSent.After(at)
+}
+
+// Failures returns how many writes were refused so far, and how many had an unknown outcome.
 func (w *Writers) Failures() (refused, unknown int) {
-	for _, x := range w.all {
-		refused, unknown = refused+x.refused, unknown+x.unknown
-	}
-	return refused, unknown
+	return int(w.refused.Load()), int(w.unknown.Load())
 }
 
 // Percentile returns the p-th percentile latency of the writes acked since the previous call.
 func (w *Writers) Percentile(p int) time.Duration {
-	all := []time.Duration{0}
-	w.latencyMu.Lock()
-	for _, x := range w.all {
-		all, x.latencies = append(all, x.latencies...), nil
-	}
-	w.latencyMu.Unlock()
+	w.acks.Lock()
+	all := append(w.acks.latencies, 0)
+	w.acks.latencies = nil
+	w.acks.Unlock()
 	slices.Sort(all)
 	return all[(len(all)-1)*p/100]
 }
@@ -114,8 +136,10 @@ func (w *Writers) WaitAcked(more int, limit time.Duration) {
 func (w *Writers) run(x *writer) {
 	for !w.stopped.Load() {
 		node := w.target.Load()
-		client := redis.NewClient(&redis.Options{Network: "unix", Addr: node.Socket, MaxRetries: -1, PoolSize: 1, ReadTimeout: 20 * time.Second,
-			DisableIdentity: true})
+		client := redis.NewClient(&redis.Options{
+			Network: "unix", Addr: node.Socket, PoolSize: 1, DisableIdentity: true,
+			MaxRetries: -1, DialerRetries: 1, ReadTimeout: 20 * time.Second,
+		})
 		w.writeTo(x, node, client)
 		_ = client.Close()
 		w.await(node)
@@ -127,22 +151,33 @@ func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
 	for !w.stopped.Load() && w.target.Load() == node {
 		n := x.next
 		x.next++
-		began := time.Now()
-		err := client.Set(context.Background(), key(x.id, n), n, 0).Err()
-		switch {
+		sent := time.Now()
+		err := client.Set(context.Background(), x.key(n), x.key(n), 0).Err()
+		switch failed, _ := errors.AsType[*net.OpError](err); {
 		case err == nil:
 			x.acked = append(x.acked, n)
-			x.ackCount.Add(1)
-			w.latencyMu.Lock()
-			x.latencies = append(x.latencies, time.Since(began))
-			w.latencyMu.Unlock()
-		case Refused(err):
-			x.refused++
+			w.recordAck(node, sent)
+		case Refused(err), failed != nil && failed.Op == "dial":
+			w.refused.Add(1)
 			return
 		default:
-			x.unknown++ // broken connection or -UNKNOWN: the write may have executed
+			w.unknown.Add(1) // broken connection or -UNKNOWN: the write may have executed
 			return
 		}
+	}
+}
+
+func (w *Writers) recordAck(by *Node, sent time.Time) {
+	now := time.Now()
+	w.acks.Lock()
+	defer w.acks.Unlock()
+	w.acks.count++
+	w.acks.latencies = append(w.acks.latencies, now.Sub(sent))
+	if w.acks.first.IsZero() && by == w.target.Load() {
+		w.acks.first = now
+	}
+	if sent.After(w.acks.lastSent) {
+		w.acks.lastSent = sent
 	}
 }
 
@@ -175,20 +210,15 @@ func Refused(err error) bool {
 	return false
 }
 
-func key(writer, n int) string { return fmt.Sprintf("w:%d:%d", writer, n) }
-
-// Check reads every acked write on node and fails the test for each one that is missing (R1). It
-// may be called once the writers are stopped.
-func (w *Writers) Check(node *Node) {
+// Missing reads every acked write on node, and returns the keys that are absent or have another
+// value. It may be called once the writers are stopped.
+func (w *Writers) Missing(node *Node) (missing []string) {
 	w.t.Helper()
-	lost, unknown := 0, 0
 	for _, x := range w.all {
-		unknown += x.unknown
-		for at := 0; at < len(x.acked); at += 500 {
-			batch := x.acked[at:min(at+500, len(x.acked))]
+		for batch := range slices.Chunk(x.acked, 500) {
 			keys := make([]string, len(batch))
 			for i, n := range batch {
-				keys[i] = key(x.id, n)
+				keys[i] = x.key(n)
 			}
 			var values []any
 			// Reads are refused while a lease has lapsed.
@@ -198,17 +228,22 @@ func (w *Writers) Check(node *Node) {
 				}
 				return err
 			})
-			for i, v := range values {
-				if v != fmt.Sprint(batch[i]) {
-					if lost++; lost <= 5 {
-						w.t.Errorf("acked write %s is lost on %s: read %v", keys[i], node.Name, v)
-					}
+			for i, key := range keys {
+				if values[i] != key {
+					missing = append(missing, key)
 				}
 			}
 		}
 	}
-	if lost > 0 {
-		w.t.Fatalf("%d acked writes lost (R1)", lost)
+	return missing
+}
+
+// Check fails the test if any acked write is missing on node (R1). It may be called once the
+// writers are stopped.
+func (w *Writers) Check(node *Node) {
+	w.t.Helper()
+	if lost := w.Missing(node); len(lost) > 0 {
+		w.t.Fatalf("%d acked writes are lost on %s, such as %v (R1)", len(lost), node.Name, lost[:min(len(lost), 5)])
 	}
-	w.t.Logf("%d writes acked, %d of unknown outcome, 0 lost", w.Acked(), unknown)
+	w.t.Logf("%d writes acked, %d of unknown outcome, 0 lost", w.Acked(), w.unknown.Load())
 }

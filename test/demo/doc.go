@@ -1,0 +1,11 @@
+// Package demo contains end-to-end tests that print their steps for a reader. They need only Go,
+// and no root.
+//
+// `make demo` starts three nodes and writes to them, kills one active, freezes the next, and
+// verifies that no acknowledged write was lost. Its last line is:
+//
+//	demo: acked=N lost=0 fenced=ok verify=ok promote_ms=…
+//
+// `make demo-timetravel` undoes an accidental DEL under load, by promoting the delayed standby to
+// the point just before it.
+package demo
