@@ -68,7 +68,8 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	log := stop()
 	results, complete := parse(bytes.NewReader(out))
 	if !complete { // the exit code shows only whether all tests passed
-		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s", errors.Join(err, ctx.Err()), lastLines(string(out), 20), lastLines(log, 20))
+		return results, fmt.Errorf("it did not come to its end: %w\n%s\n%s",
+			errors.Join(err, ctx.Err()), lastLines(string(out), 20), lastLines(log, 20))
 	}
 	return results, nil
 }

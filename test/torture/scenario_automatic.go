@@ -40,8 +40,9 @@ func automaticFileScenario() scenario {
 
 func automaticEtcdScenario() scenario {
 	return scenario{
-		name: "automatic-etcd", share: 2, kills: true, faultIDs: []string{"P1", "P3"}, skipReason: func(Options) string { return missingTool("etcd") },
-		about: "like automatic, with the token in etcd",
+		name: "automatic-etcd", share: 2, kills: true, faultIDs: []string{"P1", "P3"},
+		skipReason: func(Options) string { return missingTool("etcd") },
+		about:      "like automatic, with the token in etcd",
 		run: func(_ context.Context, p *scenarioRun) error {
 			url, err := p.startEtcd()
 			if err != nil {

@@ -51,7 +51,8 @@ func agingRun(ctx context.Context, o options) error {
 		return fmt.Errorf("-aging needs -keys of at least %d, -value of at most 16384 and -aging-time of at least 5s", minAgingKeys)
 	}
 	r := &agingReport{largeReport: largeReport{Systems: []string{nameRepld}, Machine: machineFacts(o)}}
-	r.Title = fmt.Sprintf("aging: %v, %d elements in each workload, values of %d bytes, cache %d MiB", o.agingTime, o.keys, o.value, o.cacheMiB)
+	r.Title = fmt.Sprintf("aging: %v, %d elements in each workload, values of %d bytes, cache %d MiB",
+		o.agingTime, o.keys, o.value, o.cacheMiB)
 	var churnErr, trimErr error
 	if o.aging != "trim" {
 		churnErr = errors.Join(r.measureChurn(ctx, o), r.plotSamples(o.plot))
@@ -186,7 +187,8 @@ func (s *agingServer) slice(ctx context.Context, o options, workloads int) (agin
 	}
 	live, err := s.liveMiB()
 	return agingSample{
-		PerSecond: got.PerSecond, P99: 1000 * got.P99.Seconds(), CPU: got.Cost.PerOp, ClientCPU: 1e6 * got.Cost.Generator / float64(s.data.turn.Load()-before),
+		PerSecond: got.PerSecond, P99: 1000 * got.P99.Seconds(),
+		CPU: got.Cost.PerOp, ClientCPU: 1e6 * got.Cost.Generator / float64(s.data.turn.Load()-before),
 		Disk: s.diskMiB(), Live: live, Memory: float64(s.all[0].rss()) / (1 << 20),
 	}, err
 }
@@ -253,7 +255,8 @@ func (r *agingReport) mean(series string, from, to float64) (m agingSample, ok b
 	}
 	n := float64(len(in))
 	for _, s := range in {
-		m.PerSecond, m.P99, m.Disk, m.Live, m.Memory = m.PerSecond+s.PerSecond/n, m.P99+s.P99/n, m.Disk+s.Disk/n, m.Live+s.Live/n, m.Memory+s.Memory/n
+		m.PerSecond, m.P99 = m.PerSecond+s.PerSecond/n, m.P99+s.P99/n
+		m.Disk, m.Live, m.Memory = m.Disk+s.Disk/n, m.Live+s.Live/n, m.Memory+s.Memory/n
 	}
 	for _, s := range in {
 		weight := s.PerSecond / m.PerSecond / n

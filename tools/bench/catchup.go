@@ -23,7 +23,8 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 	if err != nil {
 		return nil, err
 	}
-	out = append(out, part{"disk: new blocks, 1 MiB writes, synced at the end", newBlocks, "MB/s"}, part{"disk: the same blocks again", over, "MB/s"})
+	out = append(out, part{"disk: new blocks, 1 MiB writes, synced at the end", newBlocks, "MB/s"},
+		part{"disk: the same blocks again", over, "MB/s"})
 	built, _, err := buildLog(ctx, o, o.keys)
 	if err != nil {
 		return nil, err
@@ -32,7 +33,8 @@ func catchup(ctx context.Context, o options) (out []part, err error) {
 	if err != nil {
 		return nil, err
 	}
-	out = append(out, part{"evaluate, log, apply on the active, one caller", built, "records/s"}, part{"replay of a log into an empty state", replay, "records/s"})
+	out = append(out, part{"evaluate, log, apply on the active, one caller", built, "records/s"},
+		part{"replay of a log into an empty state", replay, "records/s"})
 	dir, err := o.folder("s")
 	if err != nil {
 		return nil, err

@@ -128,7 +128,8 @@ func (r *largeReport) measureOperations(ctx context.Context, o options, c *large
 		return err
 	}
 	o.seconds = min(o.seconds, 1)
-	if err := r.measureRate(ctx, o, &c.deployment, largeWorkload{name: "GET, zipfian, first second after the failover", zipfian: true}); err != nil {
+	reads := largeWorkload{name: "GET, zipfian, first second after the failover", zipfian: true}
+	if err := r.measureRate(ctx, o, &c.deployment, reads); err != nil {
 		return err
 	}
 	rejoin := func() error { return c.launchStandby(ctx) }

@@ -51,7 +51,8 @@ func (r *results) sweep(ctx context.Context, o options) error {
 			return s
 		})
 	case "standbys":
-		o.systems, o.rows = []string{"repld"}, []row{{requestSet, 16, 1, o.value}, {requestSet, 64, 1, o.value}, {requestSet, 256, 1, o.value}}
+		o.systems = []string{"repld"}
+		o.rows = []row{{requestSet, 16, 1, o.value}, {requestSet, 64, 1, o.value}, {requestSet, 256, 1, o.value}}
 		return r.eachVariant(ctx, o, sweepStandbys+1, func(_ *options, s system, i int) system {
 			s.name = fmt.Sprintf("repld + %d standbys", i)
 			s.start = func(ctx context.Context, o options, dir string) (*deployment, error) {

@@ -28,7 +28,8 @@ type postgres struct {
 
 // postgresConfig only avoids checkpoints during a measurement and allows enough connections. fsync
 // and synchronous_commit keep their default, on.
-const postgresConfig = "listen_addresses = ''\nmax_connections = 600\nmax_wal_size = 8GB\ncheckpoint_timeout = 1h\nwal_keep_size = 1GB\nhot_standby = on\n"
+const postgresConfig = "listen_addresses = ''\nmax_connections = 600\nmax_wal_size = 8GB\n" +
+	"checkpoint_timeout = 1h\nwal_keep_size = 1GB\nhot_standby = on\n"
 
 func startPostgres(ctx context.Context, o options, dir string) (*deployment, error) {
 	p := &postgres{o: o, dir: dir, run: &deployment{}}
@@ -96,7 +97,8 @@ func (p *postgres) connect(ctx context.Context, port string) (*pgx.Conn, error) 
 const primaryPort, standbyPort = "5432", "5433"
 
 func (p *postgres) primary(ctx context.Context) error {
-	if err := p.tool(ctx, "initdb", "-D", filepath.Join(p.dir, "a"), "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale", "C"); err != nil {
+	if err := p.tool(ctx, "initdb", "-D", filepath.Join(p.dir, "a"),
+		"-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale", "C"); err != nil {
 		return err
 	}
 	if err := appendFile(filepath.Join(p.dir, "a", "postgresql.conf"), postgresConfig); err != nil {
@@ -112,10 +114,12 @@ func (p *postgres) primary(ctx context.Context) error {
 
 // standby creates a standby from a base backup, starts it, and then makes it synchronous.
 func (p *postgres) standby(ctx context.Context) error {
-	if err := p.tool(ctx, "pg_basebackup", "-D", filepath.Join(p.dir, "b"), "-h", p.dir, "-p", primaryPort, "-U", "postgres", "-X", "stream", "-c", "fast"); err != nil {
+	if err := p.tool(ctx, "pg_basebackup", "-D", filepath.Join(p.dir, "b"),
+		"-h", p.dir, "-p", primaryPort, "-U", "postgres", "-X", "stream", "-c", "fast"); err != nil {
 		return err
 	}
-	if err := appendFile(filepath.Join(p.dir, "b", "postgresql.conf"), fmt.Sprintf("primary_conninfo = 'host=%s port=%s user=postgres application_name=b'\n", p.dir, primaryPort)); err != nil {
+	primary := fmt.Sprintf("primary_conninfo = 'host=%s port=%s user=postgres application_name=b'\n", p.dir, primaryPort)
+	if err := appendFile(filepath.Join(p.dir, "b", "postgresql.conf"), primary); err != nil {
 		return err
 	}
 	if err := appendFile(filepath.Join(p.dir, "b", "standby.signal"), ""); err != nil {

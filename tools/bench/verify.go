@@ -56,12 +56,15 @@ func verifyRun(ctx context.Context, o options) error {
 			}
 		}
 		off, on = append(off, plain.PerSecond), append(on, verified.PerSecond)
-		fmt.Printf("round %d: %.0f SET/s without (p99 %v), %.0f with verify (p99 %v), ratio %.3f; %d comparisons ended\n", round+1, plain.PerSecond, plain.P99, verified.PerSecond, verified.P99, verified.PerSecond/plain.PerSecond, done)
+		fmt.Printf("round %d: %.0f SET/s without (p99 %v), %.0f with verify (p99 %v), ratio %.3f; %d comparisons ended\n",
+			round+1, plain.PerSecond, plain.P99, verified.PerSecond, verified.P99,
+			verified.PerSecond/plain.PerSecond, done)
 	}
 	slices.Sort(off)
 	slices.Sort(on)
 	a, b := off[len(off)/2], on[len(on)/2]
-	fmt.Printf("%d keys of %d bytes, %d clients, verify at %s/s: median %.0f SET/s without, %.0f with verify, ratio %.3f\n", o.keys, o.value, x.Clients, o.verifyRate, a, b, b/a)
+	fmt.Printf("%d keys of %d bytes, %d clients, verify at %s/s: median %.0f SET/s without, %.0f with verify, ratio %.3f\n",
+		o.keys, o.value, x.Clients, o.verifyRate, a, b, b/a)
 	return nil
 }
 
@@ -77,7 +80,8 @@ func loadDuringVerify(ctx context.Context, c *admin.Client, rate int64, run *dep
 		defer close(ended)
 		first := true
 		for !over.Load() && ctx.Err() == nil {
-			v, err := admin.Verify.Call(ctx, c, admin.VerifyRequest{BytesPerSec: rate, WaitSeconds: time.Hour.Seconds()}, func(admin.Event) {
+			request := admin.VerifyRequest{BytesPerSec: rate, WaitSeconds: time.Hour.Seconds()}
+			v, err := admin.Verify.Call(ctx, c, request, func(admin.Event) {
 				if first {
 					first = false
 					close(began)

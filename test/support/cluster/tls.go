@@ -30,7 +30,11 @@ func (c *Cluster) issue() error {
 // tls returns the paths of the node's TLS files.
 func (n *Node) tls() certs.Files {
 	dir := n.c.TLSDir()
-	return certs.Files{CA: filepath.Join(dir, certs.CACert), Cert: filepath.Join(dir, n.Name+".crt"), Key: filepath.Join(dir, n.Name+".key")}
+	return certs.Files{
+		CA:   filepath.Join(dir, certs.CACert),
+		Cert: filepath.Join(dir, n.Name+".crt"),
+		Key:  filepath.Join(dir, n.Name+".key"),
+	}
 }
 
 func (n *Node) tlsSettings() harness.Settings {
