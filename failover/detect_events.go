@@ -41,6 +41,8 @@ type Beat struct {
 
 	// Delay is the apply delay of a lagged node. Releases up to 0.3.0 omit it.
 	Delay Mono `json:"delay_ns,omitempty"`
+	// Prefers is the node that the sender would fail back to. Releases up to 0.3.0 omit it.
+	Prefers string `json:"prefers,omitempty"`
 }
 
 // OlderThan reports whether b was sent before o. Both must come from the same node. Heartbeats can

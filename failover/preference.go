@@ -25,6 +25,9 @@ func (m *Members) IsDrained(b Beat) bool {
 
 // failsBackTo reports whether the active should hand its role to the healthy sender of b.
 func (m *Members) failsBackTo(b Beat, configured string) bool {
+	if b.Prefers != "" && b.Prefers != b.Node {
+		return false // its setting differs, so it would hand the role back
+	}
 	if b.Node != m.Preferred(configured) || m == nil {
 		return b.Node == m.Preferred(configured)
 	}

@@ -30,6 +30,7 @@ func TestFailsBackTo(t *testing.T) {
 		"recorded":                     {m, "a", Beat{Node: "b", Members: m}, true},
 		"overridden":                   {m, "a", Beat{Node: "a", Members: m}, false},
 		"the setting has changed":      {m, "c", Beat{Node: "c", Members: m}, true},
+		"it prefers another node":      {m, "c", Beat{Node: "c", Members: m, Prefers: "a"}, false},
 		"an older release":             {m, "a", Beat{Node: "b", Members: &Members{}}, false},
 		"an older release, configured": {&Members{}, "a", Beat{Node: "a"}, true},
 		"while a node is seeded":       {&joining, "a", Beat{Node: "b", Members: m}, false},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"repld/internal/operate/admin"
 )
@@ -23,7 +24,9 @@ func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
 // prefer makes the new active the preferred node.
 func prefer(ctx context.Context, c *admin.Client, active string) error {
 	// Not wrapped: the switchover has happened.
-	if _, err := c.Failback(ctx, admin.FailbackRequest{Prefer: active}); err != nil {
+	if _, err := c.Failback(ctx, admin.FailbackRequest{Prefer: active}); exitCodeOf(err) == exitUsage && strings.Contains(err.Error(), admin.PathFailback) {
+		return fmt.Errorf("%s is the active, but not the preferred node, because it runs an older release; upgrade it and repeat", active)
+	} else if err != nil {
 		return fmt.Errorf("%s is the active, but not the preferred node: %v", active, err)
 	}
 	return nil

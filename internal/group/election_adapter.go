@@ -113,6 +113,7 @@ func (g *Group) heartbeatState() failover.Self {
 			Voter: st.Voter, Blank: durable == (wal.Position{}) && g.Log.Start() == (wal.Position{}), Lagged: g.o.Mode == ModeLagged, Held: g.Hold.Info() != nil, Unfit: cmp.Or(admin.ValueOrZero(g.blockers.hookProblem.Load()), g.State.MissingReason()),
 			Priority: g.o.Failover.Priority, Zone: g.o.Failover.Zone, Sick: g.probe.Failure(), Full: g.Seq.DiskFull(), Paused: g.Maintenance.Get(), Linked: peers.ConnectedPeers(g.Peers.Mesh), Members: g.Members.Get(),
 			Delay: failover.Mono(g.o.ApplyDelay), Service: g.o.Service(), Limited: st.Holder() != g.o.Name && g.lacksActiveService(),
+			Prefers: g.Members.Get().Preferred(g.o.Failover.Preferred),
 		},
 		Seen: g.autoPromoter.knownLag.ActiveEndLSN(),
 		Away: g.quorum.excludedVoters(),
