@@ -198,7 +198,11 @@ func (q *takeoverEval) tokenBlocker() string {
 	if len(left) > 0 {
 		names = " (" + strings.Join(left, ", ") + ")"
 	}
-	return fmt.Sprintf("quorum would be lost: %d of %d voters left%s, %d required; start %s", len(left), len(q.voters()), names, need, strings.Join(append(missing, q.Away...), ", "))
+	fix := "add a voter with replctl node add"
+	if missing = append(missing, q.Away...); len(missing) > 0 {
+		fix = "start " + strings.Join(missing, ", ")
+	}
+	return fmt.Sprintf("quorum would be lost: %d of %d voters left%s, %d required; %s", len(left), len(q.voters()), names, need, fix)
 }
 
 // nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".

@@ -37,7 +37,7 @@ func (g *groupSupervisor) installRestored(ctx context.Context, group string, req
 		return err
 	}
 	directory := g.Directory()
-	if err := directory.CheckReleases(); err != nil || req.Plan {
+	if err := directory.CheckRestore(group); err != nil || req.Plan {
 		return err
 	}
 	history, err := admitRestored(c, directory)
@@ -118,12 +118,10 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	if directory.IsReplaced(c.Group, historyOf(c, c.Data)) {
 		return sharding.ErrReplaced
 	}
-	if !record.Forced {
-		if err := directory.CheckStopped(ctx, c.Group, record.Replaces); ctx.Err() != nil {
-			return nil
-		} else if err != nil {
-			return err
-		}
+	if err := directory.CheckStopped(ctx, c.Group, record); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return err
 	}
 	if err := directory.MarkReplaced(c.Group, record.Replaces...); err != nil {
 		return fmt.Errorf("record what the restore replaces: %w", err)

@@ -272,9 +272,12 @@ func (d *Directory) mismatch() (text string) {
 }
 
 // otherHistory returns a node that is active for the slots of own with different data, or "". That
-// happens if a group is restored while its members still run elsewhere.
+// happens if a group is restored while its members still run elsewhere. A restored copy that does
+// not serve yet is no reason to stop.
 func (d *Directory) otherHistory(own report) (node string) {
-	owns := func(r report) bool { return r.Open && r.hasRecord() && r.History != "" }
+	owns := func(r report) bool {
+		return r.Open && r.hasRecord() && r.History != "" && r.State != admin.SlotsRestoring
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for from, result := range d.mu.polled {

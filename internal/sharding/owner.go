@@ -139,6 +139,9 @@ func (o *Owner) Run(ctx context.Context, deliver func(channel, payload []byte)) 
 func (o *Owner) refresh(ctx context.Context) {
 	r := o.describeGroup() // first, because the state is current only after the node has opened
 	r.State, r.Problem = o.readState()
+	if o.awaitsStandby = o.awaitsStandby && !hasStandby(r.GroupPlacement); o.awaitsStandby && r.State == admin.SlotsServing {
+		r.State, r.Problem = admin.SlotsRestoring, "it has been restored, and waits for its first standby; see replctl status "+r.Group
+	}
 	if other := o.directory.otherHistory(r); other != "" {
 		r.State = admin.SlotsConflict
 		r.Problem = "it has a second active, " + other + ", with another history; stop the nodes of the wrong one (docs/operating/histories.md)"
@@ -152,9 +155,6 @@ func (o *Owner) refresh(ctx context.Context) {
 		if err != nil {
 			r.Problem, needsOperator = err.Error(), errors.Is(err, errDataLost) || errors.Is(err, errDataElsewhere)
 		}
-	}
-	if o.awaitsStandby = o.awaitsStandby && !hasStandby(r.GroupPlacement); o.awaitsStandby && r.State == admin.SlotsServing {
-		r.State, r.Problem = admin.SlotsRestoring, "it has been restored, and waits for its first standby; see replctl status "+r.Group
 	}
 	if r.Active == "" && r.Problem == "" {
 		r.Problem = "it has never had an active; see replctl status " + r.Group

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -144,12 +145,30 @@ func (d *Directory) historiesLocked(group string, match func(report) bool) (ids 
 	return ids
 }
 
-// CheckReleases refuses a restore of a running cluster that a node would not learn of.
-func (d *Directory) CheckReleases() error {
+// fromOldRelease reports whether the polled node runs release 0.3.0, which does not know of
+// restores, and whose standbys redirect reads after READONLY.
+func (r pollResult) fromOldRelease() bool { return r.Version != 0 && r.Replaced == nil }
+
+func (d *Directory) runsOldReleaseLocked(node string) bool {
+	for from, result := range d.mu.polled {
+		if from.Node == node && result.fromOldRelease() {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckRestore refuses a restore of a running cluster that a node would not learn of, or would not
+// believe.
+func (d *Directory) CheckRestore(group string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if r := d.mu.best[group]; r.hasRecord() && d.hasLeftLocked(d.o.Self.Node) {
+		return refused("node %s has left all groups, so it may not replace the data of %s; run the command on a member, such as %s",
+			d.o.Self.Node, group, r.from.Node)
+	}
 	for from, result := range d.mu.polled {
-		if result.Version != 0 && result.Replaced == nil {
+		if result.fromOldRelease() {
 			return refused("node %s runs a release that would keep serving the former data; upgrade it, "+
 				"or stop the group's nodes and give DIR (docs/operating/cluster-mode.md)", from.Node)
 		}
@@ -171,30 +190,69 @@ func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empt
 	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
 }
 
-// CheckStopped returns an error if one of the histories of a group still runs: it has an active, or
-// several members that could elect one. It first waits until each known node has answered or failed
-// to.
-func (d *Directory) CheckStopped(ctx context.Context, group string, histories []string) error {
-	if !slices.ContainsFunc(histories, func(id string) bool { return !d.IsReplaced(group, id) }) {
+// stoppedPatience is how long a restored copy waits for the former members before it reports them.
+const stoppedPatience = 15 * time.Second
+
+// CheckStopped returns an error unless the histories that a restored copy replaces cannot serve:
+// they have no active, and a majority of their voters is known not to have them. A node that does
+// not answer may still run, so it waits for such nodes, which are usually being started too.
+func (d *Directory) CheckStopped(ctx context.Context, group string, record shardrestore.Record) error {
+	if record.Forced && !d.hasLeft(d.o.Self.Node) ||
+		!slices.ContainsFunc(record.Replaces, func(id string) bool { return !d.IsReplaced(group, id) }) {
 		return nil
 	}
-	for !d.hasPolledAll() {
+	for began := time.Now(); ; {
+		if d.hasPolledAll() {
+			switch active, unproven := d.formerMembers(group, record); {
+			case active != "":
+				return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
+					"stop its former members, restore it on a member with --force, or move this directory away", active)
+			case unproven == nil:
+				return nil
+			case time.Since(began) > stoppedPatience:
+				return fmt.Errorf("the restored copy is not opened, because the group may still run on %s; "+
+					"start them without their former copies, or restore it with --force", strings.Join(unproven, " and "))
+			}
+		}
 		select {
 		case <-time.After(pendingInterval):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// formerMembers returns a node that serves or follows a history which record replaces. Otherwise it
+// returns the members that may have such a history, if they are a majority.
+func (d *Directory) formerMembers(group string, record shardrestore.Record) (active string, unproven []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	running := slices.DeleteFunc(d.reportsLocked(group), func(r report) bool {
-		return !slices.Contains(histories, r.History) || d.mu.replaced.has(group, r.History)
-	})
-	if len(running) > 1 || len(running) == 1 && running[0].Open {
-		return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
-			"stop its former members, restore it with --force, or move this directory away", running[0].from.Node)
+	voters := map[string]bool{d.o.Self.Node: false} // true if it may have a former history
+	for _, m := range d.mu.confirmed[group] {
+		voters[m.Node] = m.Node != d.o.Self.Node
 	}
-	return nil
+	if len(d.mu.confirmed[group]) == 0 {
+		for _, m := range record.Add {
+			voters[m.Name] = true
+		}
+	}
+	size := max(len(d.mu.confirmed[group]), len(record.Add)+1)
+	for from, result := range d.mu.polled {
+		if result.err == nil && result.Version != 0 {
+			voters[from.Node] = false
+		}
+	}
+	for _, r := range d.reportsLocked(group) {
+		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) {
+			if voters[r.from.Node] = true; r.Open || r.Follows {
+				return r.from.Node, nil
+			}
+		}
+	}
+	if maps.DeleteFunc(voters, func(_ string, may bool) bool { return !may }); 2*len(voters) <= size {
+		return "", nil
+	}
+	return "", slices.Sorted(maps.Keys(voters))
 }
 
 func (d *Directory) hasPolledAll() bool {
@@ -239,8 +297,10 @@ func (d *Directory) restoredCopyIsReady(group string) bool {
 
 // AwaitHistory waits until a group has an active in the given history.
 func (d *Directory) AwaitHistory(ctx context.Context, group, history string) error {
-	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history })
-	if err != nil {
+	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history || r.serves() })
+	if err == nil && r.History != history {
+		return fmt.Errorf("another restore of %s has completed first, on node %s; this node keeps its copy in replaced/ and joins that one", group, r.Active)
+	} else if err != nil {
 		r, _ = d.lookup(group)
 		return fmt.Errorf("the restored copy of %s has not become active (state %s): %w; see replctl status %[1]s", group, r.State, err)
 	}
@@ -251,12 +311,16 @@ func (d *Directory) AwaitHistory(ctx context.Context, group, history string) err
 // record is own. best is the group's best report.
 //
 // That includes a blank copy which the restored group has not invited. It was opened with the
-// group's first members, and may have begun a token log with them.
+// group's first members, and may have begun a token log with them. It also includes a restored copy
+// that has never served, once another restore does.
 func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	group, id := best.Group, own.Cluster.ID
 	if ready := d.mu.restored[group]; ready != "" && ready != id || d.mu.replaced.has(group, id) {
+		return true
+	}
+	if d.mu.local[group].State == admin.SlotsRestoring && best.serves() && best.History != id {
 		return true
 	}
 	m, listed := best.FindMember(d.o.Self.Node)

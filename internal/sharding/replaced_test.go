@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
 	"repld/internal/testutil/bubble"
@@ -113,10 +114,10 @@ func TestRestoreNeedsConsent(t *testing.T) {
 	if _, err := d.AdmitRestore("g1", shardrestore.Record{Forced: true, Replaces: []string{"LIVE"}}); err != nil {
 		t.Error(err)
 	}
-	if err := d.CheckStopped(t.Context(), "g1", []string{"LIVE"}); !strings.Contains(fmt.Sprint(err), "still runs on node b") {
+	if err := d.CheckStopped(t.Context(), "g1", shardrestore.Record{Replaces: []string{"LIVE"}}); !strings.Contains(fmt.Sprint(err), "still runs on node b") {
 		t.Errorf("a copy from a stopped node replaces a running group: %v", err)
 	}
-	if err := d.CheckReleases(); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
+	if err := d.CheckRestore("g1"); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
 		t.Errorf("with a node of an older release: %v", err)
 	}
 }
@@ -140,4 +141,73 @@ func testMemberIsInvitedWhenItWaits(t *testing.T) {
 	expect("")
 	cancel()
 	expect("b has not closed its former copy")
+}
+
+// R23: silence does not prove that the former members have stopped.
+func TestRestoreWaitsForSilentMembers(t *testing.T) { bubble.Test(t, testRestoreWaitsForSilentMembers) }
+func testRestoreWaitsForSilentMembers(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("a"))
+	record := shardrestore.Record{Replaces: []string{"OLD"}, Add: []shardrestore.Member{{Name: "b"}, {Name: "c"}}}
+	nodes, _ := d.dataNodes()
+	for _, e := range nodes {
+		d.mu.polled[e] = pollResult{err: context.DeadlineExceeded}
+	}
+	if err := d.CheckStopped(t.Context(), "g1", record); !strings.Contains(fmt.Sprint(err), "may still run on b and c") {
+		t.Errorf("while both are silent: %v", err)
+	}
+	forced := record
+	forced.Forced = true
+	if err := d.CheckStopped(t.Context(), "g1", forced); err != nil {
+		t.Errorf("with --force: %v", err)
+	}
+	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1}
+	if err := d.CheckStopped(t.Context(), "g1", record); err != nil {
+		t.Errorf("once b has answered without a copy: %v", err)
+	}
+}
+
+func TestMachineThatLeftCannotRestore(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("c"))
+	live := historyReport("LIVE", 3, "a", "b", "c")
+	live.Members[2].Stage = admin.StageLeft
+	receiveReport(d, live)
+	if err := d.CheckRestore("g1"); !strings.Contains(fmt.Sprint(err), "has left all groups") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Of two restores, the one that has never served gives way, and does not stop the other.
+func TestRestoreThatLoses(t *testing.T) {
+	winner, loser := historyReport("WINNER", 2, "b", "c"), historyReport("LOSER", 2, "a")
+	loser.State = admin.SlotsRestoring
+	a, b := NewDirectory(twoGroupOptions("a")), NewDirectory(twoGroupOptions("b"))
+	receiveReport(b, loser)
+	if other := b.otherHistory(*winner); other != "" {
+		t.Errorf("the winner stops because of %s", other)
+	}
+	own := &failover.Members{Epoch: 2, Cluster: failover.ClusterID{ID: "LOSER"}}
+	a.setLocal("g1", loser)
+	receiveReport(a, winner)
+	if best, _ := a.lookup("g1"); !a.replacesCopy(best, own) || a.AwaitHistory(t.Context(), "g1", "LOSER") == nil {
+		t.Error("the loser keeps waiting")
+	}
+	a.setLocal("g1", historyReport("LOSER", 2, "a"))
+	if a.replacesCopy(*winner, own) {
+		t.Error("a copy that has served is closed")
+	}
+}
+
+// R25: a standby of release 0.3.0 redirects reads after READONLY.
+func TestOldStandbyIsNoReplica(t *testing.T) {
+	d := NewDirectory(twoGroupOptions("b"))
+	d.mu.polled[Endpoint{"c", "c"}] = pollResult{Version: 1}
+	r := historyReport("H", 2, "a", "b", "c")
+	for i := range r.Members {
+		r.Members[i].Client, r.Members[i].Online = r.Members[i].Node+":6379", true
+	}
+	receiveReport(d, r)
+	replicas := d.Map().Group("g1").Replicas
+	if len(replicas) != 2 || replicas[0].Health != slots.Online || replicas[1].Health != slots.Loading {
+		t.Errorf("replicas: %+v", replicas)
+	}
 }

@@ -44,7 +44,8 @@ func (o *Owner) AddRestoredMembers(ctx context.Context) error {
 // missingMembers returns the wanted nodes that g has yet to add. An operator may have added others
 // in their place.
 func missingMembers(wanted []shardrestore.Member, g admin.GroupPlacement) []shardrestore.Member {
-	if countMembers(g) >= g.Size {
+	moving := slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Replaces != "" })
+	if countMembers(g) >= g.Size && !moving {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(wanted), func(w shardrestore.Member) bool {
@@ -100,7 +101,7 @@ func (d *Directory) cannotInvite(group, node string) string {
 	c := d.mu.callers[node]
 	answer := d.mu.polled[Endpoint{node, c.Addr}]
 	// Release 0.3.0 does not say that it waits. Its operator has moved the former copy away.
-	blankAndOld := answer.Version != 0 && answer.Replaced == nil && !answer.Groups[group].hasCopy()
+	blankAndOld := answer.fromOldRelease() && !answer.Groups[group].hasCopy()
 	switch {
 	case time.Since(c.at) >= pollTimeout:
 		return node + " is unreachable, and is added when it returns"

@@ -9,7 +9,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// shard returns the group of r as the clients of this node see it (R25).
+// shard returns the group of r as the clients of this node see it (R25). The caller holds d.mu.
 func (d *Directory) shard(r report, owned *slots.Set, down bool) slots.Shard {
 	s := slots.Shard{Group: r.Group, Slots: owned, Epoch: uint64(r.Epoch), Down: down}
 	// Such a group answers a command, if need be after a failover.
@@ -23,7 +23,7 @@ func (d *Directory) shard(r report, owned *slots.Set, down bool) slots.Shard {
 		n := slots.Node{Name: m.Node, ID: slots.NodeID(d.o.Cluster, r.Group, m.Node), Host: host, Port: port, Health: slots.Online}
 		if !m.Online {
 			n.Health = slots.Failed
-		} else if m.Loading || joins || !available && !m.StandbyReads {
+		} else if m.Loading || joins || !m.StandbyReads && (!available || m.Node != r.Active && d.runsOldReleaseLocked(m.Node)) {
 			n.Health = slots.Loading
 		}
 		s.Replicas = append(s.Replicas, n)
