@@ -90,9 +90,9 @@
 //	verify each file on close; then check the whole snapshot, rename and install it
 //	resumed: start, end, applied ──►            the search restarts from there
 //
-// A standby whose disk is too small rejects the manifest or a file with CodeNoSpace. After that,
-// and after [Sender.FailSeeds], the sender refuses the next attempts for a while and states the
-// cause.
+// A standby whose disk is too small rejects the manifest or a file with CodeNoSpace, and also
+// frames while it is not a voter. After that, and after [Sender.FailSeeds], the sender refuses the
+// next snapshots for a while and states the cause.
 //
 // The binary payloads are little endian:
 //

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -118,6 +119,9 @@ func (f *receiverStream) handleFrame(b []byte) error {
 // received (R4), and is checked again before the ack; see Receiver.Run.
 func (f *receiverStream) appendAndAck() error {
 	last := f.batch[len(f.batch)-1]
+	if err := f.checkSpaceToCatchUp(); err != nil {
+		return err
+	}
 	end, err := f.o.Log.AppendFrames(f.batch)
 	clear(f.batch)
 	f.batch, f.batchBytes = f.batch[:0], 0
@@ -131,6 +135,16 @@ func (f *receiverStream) appendAndAck() error {
 		return err
 	}
 	return f.reportProgress(last.Committed, last.Time)
+}
+
+// checkSpaceToCatchUp gives a copy that is made from the log the disk budget of a snapshot. The
+// frames need their space twice, in the log and in the state. A voter always accepts them, because
+// commits may depend on it.
+func (f *receiverStream) checkSpaceToCatchUp() error {
+	if f.o.SnapshotHeadroom == 0 || f.purpose != Follow || f.o.Voter() {
+		return nil
+	}
+	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+f.o.SnapshotHeadroom)
 }
 
 // classifyAppendError distinguishes protocol errors from local failures. A correct sender never

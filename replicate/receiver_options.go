@@ -41,8 +41,9 @@ type ReceiverOptions struct {
 	FS          vfs.FS
 	IncomingDir string
 	StagedDir   string
-	// SnapshotHeadroom is how many bytes a snapshot must leave free. Otherwise Run fails with
-	// snapshot.ErrNoSpace, and the sender is told.
+	// SnapshotHeadroom is how many bytes a snapshot must leave free, and so must the frames that a
+	// node receives before it is a voter. Otherwise Run fails with snapshot.ErrNoSpace, and the
+	// sender is told.
 	SnapshotHeadroom int64
 	// Install replaces this node's state with the snapshot in dir, and resets the log so that
 	// Log.End() is m.Position. It must save the records after known, which the new history may lack

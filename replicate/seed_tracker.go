@@ -101,9 +101,15 @@ func (t *seedTracker) finish(st *senderStream) {
 
 // disconnect records that st has ended with err.
 func (t *seedTracker) disconnect(st *senderStream, err error) {
+	refusal, refused := errors.AsType[*RefusedError](err)
+	noSpace := refused && refusal.Code == CodeNoSpace
+	t.mu.Lock()
+	if noSpace && t.by[st.peer.Node] == nil { // it was copying the log
+		t.by[st.peer.Node] = &seeding{stream: st}
+	}
+	t.mu.Unlock()
 	t.update(st, func(s *seeding) {
-		s.stream, s.left, s.interruption = nil, time.Now(), err
-		if refusal, ok := errors.AsType[*RefusedError](err); ok && refusal.Code == CodeNoSpace {
+		if s.stream, s.left, s.interruption = nil, time.Now(), err; noSpace {
 			s.fail(fmt.Errorf("%s; free up disk space on %s", refusal.Message, st.peer.Node), shortPause)
 		}
 	})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -51,9 +52,16 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 		}
 		req.AllGroups = a.group == ""
 		return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
+			free, err := a.checkSpaceForCopy(ctx, c, req)
+			if err != nil {
+				return err
+			}
 			out, err := c.AddNode(ctx, req, a.showProgress)
 			if err != nil {
 				return err
+			}
+			if out.Copy != nil {
+				out.Copy.FreeBytes = free
 			}
 			return a.emitMembershipChange(out, out.Node+" would not be added", out.Reasons, func(w io.Writer) { printAddResult(w, out) })
 		})
@@ -62,6 +70,26 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&req.Witness, "witness", false, "add the node as a witness, which votes but holds no data")
 	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	return cmd
+}
+
+// checkSpaceForCopy refuses a new member whose copy would not fit, and returns its free space. That
+// is known only in a sharded cluster, whose machines run before they join a group. Elsewhere it
+// returns 0, and the node itself refuses the copy.
+func (a *app) checkSpaceForCopy(ctx context.Context, c *admin.Client, req admin.AddNodeRequest) (free int64, err error) {
+	p, _ := c.Placement(ctx) // empty without cluster mode
+	node, _ := p.FindNode(req.Node)
+	g, _ := p.FindGroup(a.group)
+	if m, listed := g.FindMember(req.Node); node.FreeBytes == 0 || listed && m.Stage != admin.StageLeft {
+		return 0, nil
+	}
+	req.Plan = true
+	if plan, _ := c.AddNode(ctx, req, nil); plan.Copy != nil { // the request itself reports any error
+		plan.Copy.FreeBytes = node.FreeBytes
+		if why := plan.Copy.Shortage(req.Node); why != "" {
+			return 0, &exitCodeError{exitRefused, errors.New(why + ", or choose another node")}
+		}
+	}
+	return node.FreeBytes, nil
 }
 
 func printAddResult(w io.Writer, out admin.AddNodeResult) {

@@ -253,3 +253,16 @@ func testRestartListsOnlyTheEnd(t *testing.T) {
 		t.Errorf("%d listing calls, want at most 10", n)
 	}
 }
+
+// A restore beside a running node leaves that node's reserve free, also while it replays the log.
+func TestReplayLeavesReserve(t *testing.T) { bubble.Test(t, testReplayLeavesReserve) }
+func testReplayLeavesReserve(t *testing.T) {
+	store := newFaultyStore(t)
+	startArchivingNode(t, store, time.Hour).stop("a")
+	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
+	requireNoError(t, err)
+	_, err = restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), Reserve: 1 << 60})
+	if !strings.Contains(fmt.Sprint(err), "the next part of the log") {
+		t.Errorf("got %v", err)
+	}
+}

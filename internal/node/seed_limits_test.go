@@ -187,3 +187,29 @@ func testReseedFailsWithCause(t *testing.T) {
 		t.Errorf("reseed: %v", err)
 	}
 }
+
+// A copy that is made from the log has the disk budget of a snapshot.
+func TestCopyOfLogMustFit(t *testing.T) { bubble.Test(t, testCopyOfLogMustFit) }
+func testCopyOfLogMustFit(t *testing.T) {
+	const reserve = 512 << 10
+	var disk *faultfs.Disk
+	c, a := withSpare(t, func(name string, o *Options) {
+		if name == "d" && disk != nil {
+			o.FS, o.DiskReserve = disk, reserve
+		}
+	})
+	a.fill(1 << 20)
+	disk = faultfs.NewDisk()
+	c.start("d")
+	disk.SetCapacity(disk.Used() + reserve + 1<<20)
+	added := a.startAdd(admin.AddNodeRequest{Node: "d"})
+	requireSeedingFailure(t, mustReceive(t, added, "the end of node add"), "not enough disk space")
+	a.waitSeedingAlarm("not enough disk space")
+	disk.SetCapacity(disk.Used() + 16<<20)
+	a.waitSeedingAlarm("")
+	_, err := a.add("d")
+	requireNoError(t, err)
+	if n := c.nodes["d"].snapshotsInstalled(); n != 0 {
+		t.Errorf("d has installed %d snapshots instead of copying the log", n)
+	}
+}

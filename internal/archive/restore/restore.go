@@ -216,7 +216,7 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 		r.result.Backup = ""
 		return path, err
 	}
-	if err := r.checkSpace(b.TotalSize()); err != nil {
+	if err := r.checkSpace("the backup", b.TotalSize()); err != nil {
 		return nil, err
 	}
 	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
@@ -230,14 +230,14 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 	})
 }
 
-// checkSpace refuses a backup that would take the reserve of a node that runs on the same disk.
-func (r *restorer) checkSpace(size int64) error {
+// checkSpace refuses data that would take the reserve of a node that runs on the same disk.
+func (r *restorer) checkSpace(what string, size int64) error {
 	usage, err := vfs.Default.GetDiskUsage(r.dir)
 	if r.Reserve <= 0 || err != nil || uint64(size+r.Reserve) <= usage.AvailBytes {
 		return nil // a file system that reports no usage fails when it is full
 	}
-	return fmt.Errorf("the backup has %d MiB and the node's reserve is %d MiB, but only %d MiB are free in %s; free space, or restore on another node",
-		size>>20, r.Reserve>>20, usage.AvailBytes>>20, r.Dir)
+	return fmt.Errorf("%s has %d MiB and the node's reserve is %d MiB, but only %d MiB are free in %s; free space, or restore on another node",
+		what, size>>20, r.Reserve>>20, usage.AvailBytes>>20, r.Dir)
 }
 
 // checkEnd refuses a path that ends before the target, or before a damaged backup that it stands in
@@ -334,6 +334,13 @@ func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error 
 	g.Go(func() error {
 		last := time.Now()
 		for frames := range batches {
+			size := int64(0)
+			for _, f := range frames {
+				size += int64(len(f.Bytes))
+			}
+			if err := r.checkSpace("the next part of the log", size); err != nil {
+				return err
+			}
 			if err := r.store.Apply(frames); err != nil {
 				return err
 			}
