@@ -139,6 +139,9 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	if g.CheckReport, err = a.checkArchive(ctx, ar, deep); err != nil {
 		return g, err
 	}
+	if superseded, err := ar.Superseded(ctx); err == nil && superseded {
+		return g, nil // the nodes have a later history
+	}
 	for _, n := range nodes {
 		g.compareWithNode(n.Node, n.Epoch, *n.Archive)
 	}

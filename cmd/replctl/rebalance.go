@@ -35,7 +35,7 @@ witnesses stay where they are. A node that switchover --off has drained receives
 restarts, or until --undrain names it.
 
 All groups must serve and reach their members; otherwise the exit code is 4 or 5. You can interrupt
-the command, and repeat it on any data node.`,
+the command, and repeat it on any member of a group.`,
 		Example: "  replctl rebalance --plan\n  replctl rebalance\n  replctl rebalance --actives-only -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -92,7 +92,7 @@ func (g *Group) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, 
 func (g *Group) refusedAsReplaced() bool {
 	return slices.ContainsFunc(g.Peers.Mesh.Peers(), func(p replicate.PeerStatus) bool {
 		r := p.Refusal
-		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation &&
+		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation && !g.Members.Get().IsOut(p.Name) &&
 			r.At.After(p.Since) && !g.IsFollowing() && !g.Active() && time.Since(r.At) < refusalCounts
 	})
 }

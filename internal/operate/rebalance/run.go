@@ -3,6 +3,7 @@ package rebalance
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -23,7 +24,10 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 			err = groupmove.Retry(ctx, stepPatience, progress, func() error { return runStep(ctx, c.ForGroup(s.Group), s) })
 		}
 		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
-			return i, fmt.Errorf("could not %s: %v; repeat the command to continue", s, err)
+			if !strings.Contains(err.Error(), "repeat the command") {
+				err = fmt.Errorf("%w; repeat the command to continue", err)
+			}
+			return i, fmt.Errorf("could not %s: %v", s, err)
 		}
 	}
 	return len(plan.Steps), nil
