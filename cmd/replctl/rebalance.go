@@ -17,7 +17,7 @@ import (
 type rebalanceResult struct {
 	rebalance.Plan
 	DryRun bool `json:"plan,omitempty"`
-	Done   int  `json:"done"` // number of the steps that are complete
+	rebalance.Outcome
 }
 
 func (a *app) rebalanceCmd() *cobra.Command {
@@ -47,7 +47,7 @@ the command, and repeat it on any member of a group.`,
 					return err
 				}
 				if !out.DryRun {
-					out.Done, err = rebalance.Run(ctx, c, out.Plan, drain, a.showProgress)
+					out.Outcome, err = rebalance.Run(ctx, c, out.Plan, drain, a.showProgress)
 				}
 				return cmp.Or(a.emit(out, func(w io.Writer) { rebalanceText(w, out) }), err)
 			})
@@ -63,6 +63,9 @@ the command, and repeat it on any member of a group.`,
 }
 
 func rebalanceText(w io.Writer, r rebalanceResult) {
+	for _, why := range r.Kept {
+		fmt.Fprintln(w, "WARNING: "+why)
+	}
 	if !r.DryRun && r.Done < len(r.Steps) {
 		fmt.Fprintf(w, "%d of %s are complete\n", r.Done, plural(uint64(len(r.Steps)), "step"))
 		return

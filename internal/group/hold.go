@@ -45,13 +45,9 @@ type applyHold struct {
 	stalledIn atomic.Uint64
 }
 
-// Names of the file and of the alarm.
-const (
-	holdFile  = "hold"
-	alarmHeld = "held"
-)
+const alarmHeld = "held"
 
-func (h *applyHold) path() string { return h.fs.PathJoin(h.dir, holdFile) }
+func (h *applyHold) path() string { return h.fs.PathJoin(h.dir, store.HoldFile) }
 
 // open restores the hold of an earlier process. A file that cannot be parsed also counts as a hold,
 // because it exists only if one was requested.

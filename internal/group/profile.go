@@ -13,6 +13,7 @@ func (g *Group) rosterProfile() peers.Profile {
 		Node: g.o.Name, Incarnation: g.node.Identity.Incarnation, Epoch: st.Epoch(), Holder: st.Holder(), Client: g.o.AdvertisedAddr, Sentinel: g.o.Announce,
 		Mode: string(g.o.Mode), Voter: st.Voter, Reads: g.o.StandbyReads, Durable: g.Log.Durable().LSN, Applied: g.State.Applied().LSN,
 	}
+	m.Held = g.Hold.Info() != nil
 	m.Open = g.Active() && wal.Epoch(g.Gate.openedEpoch.Load()) == m.Epoch
 	m.Lapsed = m.Open && !g.leases.healthy()
 	if m.Open {

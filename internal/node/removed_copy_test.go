@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/sharding"
 	"repld/internal/testutil/bubble"
@@ -55,6 +56,8 @@ func testRemovedCopyNeedsProof(t *testing.T) {
 	expect("a", false, "the group lacks its records")
 	expect("c", false, "<nil>")
 	expect("c", true, "nothing proves")
+	requireNoError(t, durable.ReplaceFile(c.disks["c"], "data/groups/default/hold", []byte("{}")))
+	expect("c", false, "it is held")
 	requireNoError(t, c.disks["c"].MkdirAll("data/groups/default/diverged/1-2-3", 0o700))
 	expect("c", false, "diverged records")
 }

@@ -55,6 +55,9 @@ func CheckCopy(files vfs.FS, dir string, delay time.Duration, contains func(admi
 	if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return refused("it has diverged records")
 	}
+	if durable.Exists(files, files.PathJoin(dir, store.HoldFile)) {
+		return refused("it is held, so its state is older than that of the group")
+	}
 	c, err := readCopy(files, dir)
 	switch until := c.lastWrite.Add(delay); {
 	case err != nil:

@@ -28,8 +28,9 @@ type Profile struct {
 	Sentinel string  `json:"sentinel"` // host:port of its Sentinel API, "" if it has none
 	Mode     string  `json:"mode"`
 	Voter    bool    `json:"voter"`
-	Linked   bool    `json:"linked"` // receives the log of Holder
-	Reads    bool    `json:"reads"`  // serves reads as a standby
+	Linked   bool    `json:"linked"`         // receives the log of Holder
+	Reads    bool    `json:"reads"`          // serves reads as a standby
+	Held     bool    `json:"held,omitempty"` // an operator has paused applying
 	Durable  wal.LSN `json:"durable"`
 	Applied  wal.LSN `json:"applied"`
 	// On the active: why no automatic failover would happen.

@@ -6,6 +6,9 @@ import (
 	"repld/internal/base/durable"
 )
 
+// HoldFile exists in the directory of a group while an operator holds its state.
+const HoldFile = "hold"
+
 // ErrHeld means that the state was not replaced because an operator has put the node on hold.
 var ErrHeld = errors.New("the node is held, so its state is not replaced; end the hold with replctl release")
 

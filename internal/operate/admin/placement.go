@@ -128,7 +128,8 @@ type GroupMember struct {
 	Client  string `json:"client,omitempty"`
 	Witness bool   `json:"witness,omitempty"`
 	Lagged  bool   `json:"lagged,omitempty"`
-	Stage   string `json:"stage"` // one of the Stage… values
+	Held    bool   `json:"held,omitempty"` // by replctl hold
+	Stage   string `json:"stage"`          // one of the Stage… values
 	Online  bool   `json:"online"`
 	Loading bool   `json:"loading,omitempty"` // it has no complete copy yet
 	// StandbyReads is set if the node answers reads without the active.

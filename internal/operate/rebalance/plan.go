@@ -153,7 +153,7 @@ func (b *planner) newShard(g admin.GroupPlacement) (*shard, error) {
 			return nil, refused("the members of group %s are changing; finish that with replctl group move, and see replctl slots status", g.Group)
 		case !m.Online || !m.Witness && !slices.Contains(b.nodes, m.Node):
 			return nil, refused("%s, a member of group %s, is unreachable; start it, or replace it with replctl group move", m.Node, g.Group)
-		case m.Lagged:
+		case m.Lagged, m.Held:
 			s.lagged = append(s.lagged, m.Node)
 		case !m.Witness:
 			s.hot = append(s.hot, m.Node)

@@ -39,6 +39,8 @@ func TestPlans(t *testing.T) {
 	moving.Groups[0].Size, moving.Groups[0].Members[3].Replaces = 3, "c"
 	failed := placement("abc", "abc", "abc")
 	failed.Groups[1].Members[2].Online = false
+	held := placement("abcd", "aBc", "aBc")
+	held.Groups[0].Members[2].Held, held.Groups[1].Members[2].Held = true, true
 	for name, tc := range map[string]struct {
 		p    admin.Placement
 		r    Request
@@ -51,6 +53,7 @@ func TestPlans(t *testing.T) {
 		"a chain":       {placement("abcw", "abw", "abw", "bcw"), Request{ActivesOnly: true}, "switch g1 over from a to b; switch g3 over from b to c"},
 		"a new machine": {placement("abcd", "abc>a", "bca>b", "cab>c", "abc>a"), Request{}, "move g1 from a to d; move g2 from c to d; move g3 from b to d"},
 		"lagged copies": {placement("abcd", "aBC", "aBC"), Request{}, "move g1 from a to d"},
+		"held copies":   {held, Request{}, "move g1 from a to d"},
 		"excluded":      {placement("abcd", "abc", "bca"), Request{Exclude: []string{"d"}}, ""},
 		"drained":       {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{}, ""},
 		"undrained": {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{Undrain: []string{"a"}},

@@ -13,13 +13,23 @@ import (
 // stepPatience lets a standby catch up after a move, or a failover finish.
 const stepPatience = time.Minute
 
-// Run executes the steps of a plan in order, and returns how many are complete. drain is as in
-// groupmove.Request.
-func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, progress func(admin.Event)) (done int, err error) {
+// Outcome is what [Run] has done.
+type Outcome struct {
+	Done int      `json:"done"`           // steps that are complete
+	Kept []string `json:"kept,omitempty"` // why the source of a move still has its copy
+}
+
+// Run executes the steps of a plan in order. drain is as in [groupmove.Request].
+func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, progress func(admin.Event)) (out Outcome, err error) {
 	for i, s := range plan.Steps {
 		progress(admin.Event{Message: fmt.Sprintf("step %d of %d: %s", i+1, len(plan.Steps), s)})
 		if s.Action == ActionMove {
-			_, err = groupmove.Run(ctx, c, groupmove.Request{Group: s.Group, From: s.From, To: s.To, Drain: drain}, progress)
+			var moved groupmove.Result
+			moved, err = groupmove.Run(ctx, c, groupmove.Request{Group: s.Group, From: s.From, To: s.To, Drain: drain}, progress)
+			if moved.Kept != "" {
+				out.Kept = append(out.Kept, fmt.Sprintf("the copy of %[1]s on %[2]s was kept: %[4]s; to delete it later, "+
+					"run replctl group move %[1]s --from %[2]s --to %[3]s", s.Group, s.From, s.To, moved.Kept))
+			}
 		} else {
 			err = groupmove.Retry(ctx, stepPatience, progress, func() error { return runStep(ctx, c.ForGroup(s.Group), s) })
 		}
@@ -27,10 +37,11 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 			if !strings.Contains(err.Error(), "repeat the command") {
 				err = fmt.Errorf("%w; repeat the command to continue", err)
 			}
-			return i, fmt.Errorf("could not %s: %v", s, err)
+			return out, fmt.Errorf("could not %s: %v", s, err)
 		}
+		out.Done++
 	}
-	return len(plan.Steps), nil
+	return out, nil
 }
 
 func runStep(ctx context.Context, group *admin.Client, s Step) (err error) {
