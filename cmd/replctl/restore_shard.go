@@ -45,6 +45,8 @@ type shardRestore struct {
 	node *admin.Client
 	// members is nil if the group cannot add members, and starts with the configured ones.
 	members []shardrestore.Member
+	// serving lists the group's histories if it serves.
+	serving []string
 }
 
 // shardRestoreResult is the result of replctl restore --in-place.
@@ -71,7 +73,7 @@ func (a *app) restoreShard(ctx context.Context, f archiveFlags, o restore.Option
 	if err := s.plan(ctx, flags.members, latest && f == archiveFlags{}); err != nil {
 		return err
 	}
-	result, err := s.buildCopy(ctx, f)
+	result, err := s.buildCopy(ctx, f, latest)
 	if err != nil {
 		return withRestoreCode(err)
 	}
@@ -128,7 +130,9 @@ func (s *shardRestore) plan(ctx context.Context, named []string, toOwnEnd bool) 
 		return err
 	}
 	g, _ := selection.Placement.FindGroup(s.group)
-	s.record.Replaces = g.Histories
+	if s.record.Replaces = g.Histories; g.Open && g.State == admin.SlotsServing {
+		s.serving = g.Histories
+	}
 	return shardrestore.CheckConsent(selection, s.members, s.record, toOwnEnd)
 }
 
@@ -181,7 +185,7 @@ func (s *shardRestore) checkConfiguredMembers(selection shardrestore.Selection) 
 }
 
 // buildCopy restores the group's data, and leaves it where the node finds it.
-func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore.Result, err error) {
+func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest bool) (r restore.Result, err error) {
 	c, o := s.settings, s.options
 	if _, err := s.fillArchiveFlags(ctx, &f); err != nil {
 		return r, err
@@ -199,11 +203,20 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore
 	if err := s.addArchivedHistories(ctx, o.Archive); err != nil {
 		return r, err
 	}
+	behind, err := s.awaitArchive(ctx, o, latest)
+	if err != nil {
+		return r, err
+	}
 	s.record.Add = slices.DeleteFunc(slices.Clone(s.members), func(m shardrestore.Member) bool { return m.Name == c.Node })
 	o.Files[shardrestore.RecordFile] = s.record.Encode()
 	if r, err = restore.Run(ctx, o); s.node == nil {
 		return r, err
-	} else if err != nil {
+	}
+	if err == nil && behind && !r.Ends.IsZero() {
+		err = &exitCodeError{exitRefused, fmt.Errorf("the archive lacks writes from before the target time, so nothing was changed; "+
+			"see replctl status %s, or give those up too with --to-lsn %d", s.group, r.Position.LSN)}
+	}
+	if err != nil {
 		return r, errors.Join(err, removeUnlessLocked(o.Dir))
 	}
 	r.Dir = c.Data
@@ -211,6 +224,49 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore
 		platform.InheritOwner(path)
 		return err
 	})
+}
+
+// archivePatience is how much longer than archive.interval a restore waits for the archive.
+const archivePatience = 30 * time.Second
+
+// awaitArchive waits until the archive of a serving group has the writes before the target time,
+// because --force gives up only later ones (R26). It reports whether the archive is still behind.
+func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest bool) (behind bool, err error) {
+	owners, err := o.Archive.Owners(ctx)
+	switch {
+	case err != nil || !slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(s.serving, id) }):
+		return false, err
+	case latest:
+		return false, shardrestore.RefuseLatest(s.group)
+	case o.ToTime.IsZero():
+		return false, nil
+	}
+	began := time.Now()
+	for told := false; time.Since(began) < s.settings.Archive.Interval+archivePatience; told = true {
+		st, err := s.node.ForGroup(s.group).Status(ctx, false)
+		if err != nil {
+			return true, err
+		}
+		for _, n := range st.Nodes {
+			switch a := n.Archive; {
+			case a == nil || !a.Archives:
+			case a.Error != "":
+				return true, nil
+			case a.Archived.LSN == 0: // the archiver has not found its position yet
+			case a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds():
+				return false, nil
+			}
+		}
+		if !told {
+			o.Progress("waiting until the archive has the writes before the target time", 0)
+		}
+		select {
+		case <-time.After(memberPollInterval):
+		case <-ctx.Done():
+			return true, context.Cause(ctx)
+		}
+	}
+	return true, nil
 }
 
 // inspectCopy refuses a copy that could not serve in the place of the group (R23), and reports

@@ -40,7 +40,11 @@ type Owner struct {
 	started   time.Time
 	refusal   atomic.Pointer[error] // nil while the group may serve
 	contact   func() backend.Contact
-	hasQuorum atomic.Bool // as of the last refresh
+	// expectsActive is set if this node will learn of the next active itself.
+	expectsActive atomic.Bool
+	// cutOffSince is when other nodes began to reach an active that this one does not. It is owned
+	// by Run.
+	cutOffSince time.Time
 	// awaitsStandby is set while a restored copy is the only one, so that no acknowledged write has
 	// fewer copies than configured (R1). It is owned by Run.
 	awaitsStandby bool
@@ -87,9 +91,8 @@ func (o *Owner) Active() (endpoint string, serving bool) {
 		}
 		return endpoint, true
 	}
-	// With a quorum, this node learns of the next active itself.
 	master := o.Map().Group(o.claim.group).Master
-	if o.hasQuorum.Load() || master == nil || master.Name == o.options.Name || o.group.Voter.ProvenDead(master.Name) {
+	if o.expectsActive.Load() || master == nil || master.Name == o.options.Name || o.group.Voter.ProvenDead(master.Name) {
 		return "", false
 	}
 	return master.Endpoint(), master.Health == slots.Online
@@ -170,10 +173,24 @@ func (o *Owner) refresh(ctx context.Context) {
 	}
 	setAlarm(o.alarms, alarmSlots, needsOperator || r.Open && r.Problem != "" && time.Since(o.started) > pendingGrace, text)
 	r.Open = r.Open || r.Follows && o.claim.space == "" // a single group exchanges no reports
-	o.hasQuorum.Store(r.hasQuorum())
+	r.cutOff = o.isCutOff(r)
+	o.expectsActive.Store(r.hasQuorum() && !r.cutOff)
 	o.directory.setLocal(r.Group, &r)
 	mismatch := cmp.Or(o.directory.mismatch(), o.directory.replacedActive(r.Group))
 	setAlarm(o.alarms, alarmDirectory, mismatch != "", mismatch)
+}
+
+// isCutOff reports whether the group has had an active that this node does not reach, for longer
+// than the reports of other nodes can lag behind a failure.
+func (o *Owner) isCutOff(own report) bool {
+	if best, _ := o.directory.lookup(own.Group); own.hasActive() || !best.hasActive() || best.from == own.from {
+		o.cutOffSince = time.Time{}
+		return false
+	}
+	if o.cutOffSince.IsZero() {
+		o.cutOffSince = time.Now()
+	}
+	return time.Since(o.cutOffSince) > o.options.Failover.Suspect+o.options.Failover.Lease+servingInterval
 }
 
 // readState compares the applied state with the configuration.

@@ -187,7 +187,41 @@ func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empt
 			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
 		}
 	}
+	for _, m := range d.formerMembersLocked(group, record) {
+		if !record.Forced && !m.Witness && !d.hasNoCopyLocked(group, m.Node) {
+			return nil, refused("node %s may still have data of %s, but has not opened it, so nothing was changed; "+
+				"see replctl status %[2]s there, or lose its writes after the recovery target with --force", m.Node, group)
+		}
+	}
 	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
+}
+
+// formerMembersLocked returns the last known members of a group, or else those that it gets.
+func (d *Directory) formerMembersLocked(group string, record shardrestore.Record) []admin.GroupMember {
+	if known := d.mu.confirmed[group]; len(known) > 0 {
+		return known
+	}
+	members := []admin.GroupMember{{Node: d.o.Self.Node}}
+	for _, m := range record.Add {
+		members = append(members, admin.GroupMember{Node: m.Name, Witness: m.Witness})
+	}
+	return members
+}
+
+// hasNoCopyLocked reports whether a node has said that it has no current data of a group. A node
+// that reports nothing may have a copy that it could not open.
+func (d *Directory) hasNoCopyLocked(group, node string) bool {
+	for _, r := range d.reportsLocked(group) {
+		if r.from.Node == node {
+			return r.State == admin.SlotsUnclaimed || d.mu.replaced.has(group, r.History)
+		}
+	}
+	if node == d.o.Self.Node {
+		return d.mu.waiting[group]
+	}
+	// Release 0.3.0 does not say that it waits.
+	c := d.mu.callers[node]
+	return time.Since(c.at) < pollTimeout && slices.Contains(c.waiting, group) || d.runsOldReleaseLocked(node)
 }
 
 // stoppedPatience is how long a restored copy waits for the former members before it reports them.
@@ -203,7 +237,7 @@ func (d *Directory) CheckStopped(ctx context.Context, group string, record shard
 	}
 	for began := time.Now(); ; {
 		if d.hasPolledAll() {
-			switch active, unproven := d.formerMembers(group, record); {
+			switch active, unproven := d.stillRunning(group, record); {
 			case active != "":
 				return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
 					"stop its former members, restore it on a member with --force, or move this directory away", active)
@@ -222,37 +256,26 @@ func (d *Directory) CheckStopped(ctx context.Context, group string, record shard
 	}
 }
 
-// formerMembers returns a node that serves or follows a history which record replaces. Otherwise it
+// stillRunning returns a node that serves or follows a history which record replaces. Otherwise it
 // returns the members that may have such a history, if they are a majority.
-func (d *Directory) formerMembers(group string, record shardrestore.Record) (active string, unproven []string) {
+func (d *Directory) stillRunning(group string, record shardrestore.Record) (active string, unproven []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	voters := map[string]bool{d.o.Self.Node: false} // true if it may have a former history
-	for _, m := range d.mu.confirmed[group] {
-		voters[m.Node] = m.Node != d.o.Self.Node
-	}
-	if len(d.mu.confirmed[group]) == 0 {
-		for _, m := range record.Add {
-			voters[m.Name] = true
-		}
-	}
-	size := max(len(d.mu.confirmed[group]), len(record.Add)+1)
-	for from, result := range d.mu.polled {
-		if result.err == nil && result.Version != 0 {
-			voters[from.Node] = false
-		}
-	}
 	for _, r := range d.reportsLocked(group) {
-		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) {
-			if voters[r.from.Node] = true; r.Open || r.Follows {
-				return r.from.Node, nil
-			}
+		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && (r.Open || r.Follows) {
+			return r.from.Node, nil
 		}
 	}
-	if maps.DeleteFunc(voters, func(_ string, may bool) bool { return !may }); 2*len(voters) <= size {
+	members := d.formerMembersLocked(group, record)
+	for _, m := range members {
+		if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {
+			unproven = append(unproven, m.Node)
+		}
+	}
+	if 2*len(unproven) <= len(members) {
 		return "", nil
 	}
-	return "", slices.Sorted(maps.Keys(voters))
+	return "", unproven
 }
 
 func (d *Directory) hasPolledAll() bool {

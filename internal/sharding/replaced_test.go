@@ -141,6 +141,10 @@ func testMemberIsInvitedWhenItWaits(t *testing.T) {
 	expect("")
 	cancel()
 	expect("b has not closed its former copy")
+	a.mu.Lock()
+	a.recordStandingLocked("b", standing{Removed: true, Version: 1})
+	a.mu.Unlock()
+	expect("b has been removed from the cluster")
 }
 
 // R23: silence does not prove that the former members have stopped.
@@ -160,9 +164,17 @@ func testRestoreWaitsForSilentMembers(t *testing.T) {
 	if err := d.CheckStopped(t.Context(), "g1", forced); err != nil {
 		t.Errorf("with --force: %v", err)
 	}
-	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1}
+	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1, Replaced: replacedHistories{}}
+	if err := d.CheckStopped(t.Context(), "g1", record); err == nil {
+		t.Error("b counts as empty, although it has not opened the group")
+	}
+	d.mu.callers["b"] = caller{at: time.Now(), waiting: []string{"g1"}}
 	if err := d.CheckStopped(t.Context(), "g1", record); err != nil {
 		t.Errorf("once b has answered without a copy: %v", err)
+	}
+	d.setWaiting("g1", true)
+	if _, err := d.AdmitRestore("g1", record); !strings.Contains(fmt.Sprint(err), "node c may still have data") {
+		t.Errorf("the only copy is replaced without consent: %v", err)
 	}
 }
 
@@ -197,8 +209,9 @@ func TestRestoreThatLoses(t *testing.T) {
 	}
 }
 
-// R25: a standby of release 0.3.0 redirects reads after READONLY.
-func TestOldStandbyIsNoReplica(t *testing.T) {
+// R25: a standby of release 0.3.0 redirects reads after READONLY, and one that is cut off from the
+// active cannot answer them.
+func TestListedReplicasAnswer(t *testing.T) {
 	d := NewDirectory(twoGroupOptions("b"))
 	d.mu.polled[Endpoint{"c", "c"}] = pollResult{Version: 1}
 	r := historyReport("H", 2, "a", "b", "c")
@@ -209,5 +222,12 @@ func TestOldStandbyIsNoReplica(t *testing.T) {
 	replicas := d.Map().Group("g1").Replicas
 	if len(replicas) != 2 || replicas[0].Health != slots.Online || replicas[1].Health != slots.Loading {
 		t.Errorf("replicas: %+v", replicas)
+	}
+
+	own := *r
+	own.Open, own.cutOff = false, true
+	d.setLocal("g1", &own)
+	if replicas := d.Map().Group("g1").Replicas; replicas[0].Health != slots.Loading {
+		t.Errorf("b lists itself although it does not reach the active: %+v", replicas)
 	}
 }

@@ -27,7 +27,8 @@ type report struct {
 	// Applied has each data node's LSN. Its changes do not count as changes of the report.
 	Applied map[string]uint64 `json:"applied,omitempty"`
 
-	from Endpoint // the reporting node; zero if no node of the group answers
+	from   Endpoint // the reporting node; zero if no node of the group answers
+	cutOff bool     // in a local report: see [Owner.isCutOff]
 }
 
 // describeGroup returns this node's report, without the state of the slots.
@@ -54,7 +55,7 @@ func (o *Owner) describeGroup() report {
 		member.Online = m.Node == self.Node || answered && m.Stage != admin.StageLeft && !o.group.Voter.Suspected(m.Node)
 		if !node.Witness {
 			member.Client, member.Lagged = cmp.Or(profile.Client, node.Client), profile.Mode == string(group.ModeLagged)
-			member.Loading, member.StandbyReads = answered && !profile.Voter, profile.Reads
+			member.Loading, member.StandbyReads, member.Held = answered && !profile.Voter, profile.Reads, profile.Held
 			if answered {
 				r.Applied[m.Node] = uint64(profile.Applied)
 			}

@@ -103,6 +103,8 @@ func (d *Directory) cannotInvite(group, node string) string {
 	// Release 0.3.0 does not say that it waits. Its operator has moved the former copy away.
 	blankAndOld := answer.fromOldRelease() && !answer.Groups[group].hasCopy()
 	switch {
+	case d.isRemovedLocked(node):
+		return node + " has been removed from the cluster"
 	case time.Since(c.at) >= pollTimeout:
 		return node + " is unreachable, and is added when it returns"
 	case !slices.Contains(c.waiting, group) && !blankAndOld:

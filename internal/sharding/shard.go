@@ -23,7 +23,7 @@ func (d *Directory) shard(r report, owned *slots.Set, down bool) slots.Shard {
 		n := slots.Node{Name: m.Node, ID: slots.NodeID(d.o.Cluster, r.Group, m.Node), Host: host, Port: port, Health: slots.Online}
 		if !m.Online {
 			n.Health = slots.Failed
-		} else if m.Loading || joins || !m.StandbyReads && (!available || m.Node != r.Active && d.runsOldReleaseLocked(m.Node)) {
+		} else if m.Loading || joins || !m.StandbyReads && (!available || m.Node != r.Active && !d.forwardsReadsLocked(r.Group, m.Node)) {
 			n.Health = slots.Loading
 		}
 		s.Replicas = append(s.Replicas, n)
@@ -48,6 +48,14 @@ func (d *Directory) shard(r report, owned *slots.Set, down bool) slots.Shard {
 		master.Health = slots.Online // it holds commands and redirects them
 	}
 	return s
+}
+
+// forwardsReadsLocked reports whether a standby can have the active answer reads after READONLY.
+func (d *Directory) forwardsReadsLocked(group, node string) bool {
+	if node == d.o.Self.Node {
+		return !d.mu.local[group].cutOff
+	}
+	return !d.runsOldReleaseLocked(node)
 }
 
 // offsets returns the latest applied LSNs of a group, from the node that has its best report.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/operate/admin"
 )
@@ -59,8 +60,16 @@ func TestRestoreShard(t *testing.T) {
 		t.Errorf("after the return to the first history, GET b = %q, %v", got, err)
 	}
 	s.await("a", 0, "backup check --group g1 --generation 3", "")
+	s.await("a", 0, "backup check --group g1 --generation 1", "")
 	if kept, err := os.ReadDir(s.file("b", "data/replaced/g1")); len(kept) != 1 {
 		t.Errorf("the former copy on b: %v, %v", kept, err)
+	}
+
+	// --force gives up no write from before the target, although the archive does not have it yet.
+	set("not archived")
+	restore(0, "--force --to-time "+time.Now().Add(time.Millisecond).UTC().Format(time.RFC3339Nano))
+	if got, err := s.client().Get(t.Context(), "b").Result(); got != "not archived" {
+		t.Errorf("after a restore to the present, GET b = %q, %v", got, err)
 	}
 }
 

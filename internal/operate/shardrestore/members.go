@@ -92,9 +92,6 @@ func (s Selection) addr(name string) string {
 // the operator's consent (R23). toOwnEnd is set if the target is the end of the group's own
 // archive.
 func CheckConsent(s Selection, members []Member, r Record, toOwnEnd bool) error {
-	refused := func(format string, args ...any) error {
-		return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
-	}
 	online := func(name string) bool {
 		n, _ := s.Placement.FindNode(name)
 		return n.Online
@@ -104,7 +101,7 @@ func CheckConsent(s Selection, members []Member, r Record, toOwnEnd bool) error 
 	silent := slices.DeleteFunc(s.current(), func(name string) bool { return strings.HasSuffix(name, witnessSuffix) || online(name) })
 	switch {
 	case toOwnEnd && g.Open && g.State == admin.SlotsServing:
-		return refused("group %s serves, so its archive lacks its latest writes; give the recovery target with --to-time or --to-lsn", s.Group)
+		return RefuseLatest(s.Group)
 	case !r.Forced && g.State != admin.SlotsUnclaimed && g.State != admin.SlotsUnknown:
 		return refused("group %s still has data"+force, s.Group)
 	case !r.Forced && len(silent) > 0:
@@ -114,4 +111,13 @@ func CheckConsent(s Selection, members []Member, r Record, toOwnEnd bool) error 
 			"or accept writes with a single copy with --alone", s.Group)
 	}
 	return nil
+}
+
+// RefuseLatest returns the error for a restore of a serving group to the end of its own archive.
+func RefuseLatest(group string) error {
+	return refused("group %s serves, so its archive lacks its latest writes; give the recovery target with --to-time or --to-lsn", group)
+}
+
+func refused(format string, args ...any) error {
+	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
 }
