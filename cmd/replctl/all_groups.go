@@ -165,16 +165,23 @@ func (g *allGroups) search() (code int) {
 		code      int
 	}
 	var found []string
+	differing := 0
 	results := map[string]*result{}
 	for _, group := range g.groups {
 		r := new(result)
 		a := newApp(ioStreams{g.in, &r.out, &r.errs})
 		if r.code, results[group] = g.runFor(a, group), r; r.code == exitOK || r.code == exitDegraded {
 			found = append(found, group)
+		} else if r.code == exitDifference {
+			differing++
 		}
 	}
 	switch len(found) {
 	case 0:
+		// Every wrong group differs, so that is an answer only if no group is left.
+		if differing > 0 && differing < len(g.groups) {
+			return g.reportError(fmt.Errorf("no group gives a definite answer; %w", &groupNeededError{groups: g.groups}))
+		}
 		return g.inSections()
 	case 1:
 		r := results[found[0]]

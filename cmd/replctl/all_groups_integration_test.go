@@ -136,6 +136,17 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 	n.mu.Unlock()
 }
 
+// Every other group has another record at the LSN of a receipt, which proves no loss.
+func TestReceiptWithoutDefiniteAnswer(t *testing.T) {
+	const receipt = `{"done":true,"receipt":{"nodes":[{"node":"a","verdict":%q},{"node":"b","verdict":"unknown"}]}}`
+	n := startTwoGroupNode(t, map[string]string{
+		"/groups/g1" + admin.PathReceipt: fmt.Sprintf(receipt, "not-in"), "/groups/g2" + admin.PathReceipt: fmt.Sprintf(receipt, "in"),
+	})
+	if out, errs, code := n.replctl(t, "receipt check 3/1042/9f86d081884c7d65"); code == exitDifference || !strings.Contains(errs, "--group") {
+		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+}
+
 func TestOutputOfAllGroups(t *testing.T) {
 	const receipt = `{"done":true,"receipt":{"nodes":[{"node":"a","verdict":%q}]}}`
 	n := startTwoGroupNode(t, map[string]string{

@@ -26,7 +26,10 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 	advice := rebalance.Advise(placement)
 	code, byGroup := exitOK, map[string]diagnosis{}
 	for i, name := range groups {
-		if errs[i] != nil {
+		if g, _ := placement.FindGroup(name); errs[i] != nil && g.Down() {
+			kind := doctor.KindOf("shard-down")
+			all[i].Findings = []admin.Finding{{Subject: kind.Prefix, Message: shardDownText(g), Fix: kind.Fix}}
+		} else if errs[i] != nil {
 			code = cmp.Or(code, a.reportError(fmt.Errorf("group %s: %w", name, errs[i])))
 			continue
 		}
@@ -69,4 +72,9 @@ func groupDiagnosesText(w io.Writer, groups []string, byGroup map[string]diagnos
 	if len(findings) == 0 && len(byGroup) == len(groups) {
 		fmt.Fprintln(w, "no problems found")
 	}
+}
+
+// shardDownText describes a shard that none of its own nodes can report on.
+func shardDownText(g admin.GroupPlacement) string {
+	return fmt.Sprintf("shard %s is down: %s", g.Group, cmp.Or(g.Problem, "it has no active"))
 }

@@ -22,6 +22,7 @@ func (a *app) exportCmd() *cobra.Command {
 exports its own state: use a standby to keep the load off the active, or a lagged standby to export
 an earlier state. FILE must not exist, and appears only when it is complete.
 If it covers several groups, each gets a file FILE-GROUP.rdb, and their snapshots differ in time.
+The active then exports a shard whose local standby serves no reads.
 
 Redis and Valkey 7.0 and later can load the file: stop the server, replace its dump.rdb with the
 file, turn appendonly off, and start it.
@@ -37,12 +38,26 @@ Hash field TTLs need Redis 7.4 or later. If there are any, the export requires -
 				name = strings.TrimSuffix(name, extension) + "-" + a.group + extension
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				if a.oneOfAll {
+					c = readableMember(ctx, c, a.group)
+				}
 				return a.export(ctx, c, name, admin.ExportRequest{FieldTTLs: reader == "7.4"})
 			})
 		},
 	}
 	cmd.Flags().StringVar(&reader, "for", reader, "oldest Redis `version` that must load the file: 7.0 or 7.4")
 	return cmd
+}
+
+// readableMember returns c, or a client of the active if c reaches a hot standby of a shard that
+// serves no reads. Otherwise no node could export all shards.
+func readableMember(ctx context.Context, c *admin.Client, group string) *admin.Client {
+	p, _ := c.Placement(ctx) // empty without cluster mode
+	g, _ := p.FindGroup(group)
+	if m, listed := g.FindMember(p.ReportedBy); listed && g.Open && m.Node != g.Active && !m.StandbyReads && !m.Lagged && !m.Held {
+		return c.ForMember(group, g.Active)
+	}
+	return c
 }
 
 func (a *app) export(ctx context.Context, c *admin.Client, name string, req admin.ExportRequest) (err error) {

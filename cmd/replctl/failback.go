@@ -21,6 +21,21 @@ func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
 	}
 }
 
+// undrainActive ends the drain that was to last from a scheduled switchover on.
+func (a *app) undrainActive(ctx context.Context, c *admin.Client) {
+	f, err := c.Failback(ctx, admin.FailbackRequest{})
+	if err != nil || len(f.Drained) == 0 {
+		return // an older release drains no node
+	}
+	st, err := c.Status(ctx, false)
+	if err == nil && slices.Contains(f.Drained, st.Active) {
+		_, err = c.Failback(ctx, admin.FailbackRequest{Undrain: st.Active})
+	}
+	if err != nil {
+		fmt.Fprintf(a.err, "WARNING: the active may still be drained: %v; see replctl slots status\n", err)
+	}
+}
+
 // prefer makes the new active the preferred node.
 func prefer(ctx context.Context, c *admin.Client, active string) error {
 	// Not wrapped: the switchover has happened.
@@ -47,7 +62,7 @@ func failbackNotes(p admin.Placement) (notes []string) {
 	for _, g := range p.Groups {
 		drained = append(drained, g.Drained...)
 		m, _ := g.FindMember(g.Preferred)
-		if g.Open && m.Stage == admin.StageMember && g.Preferred != g.Active && !slices.Contains(g.Drained, g.Preferred) {
+		if g.Open && m.Stage == admin.StageMember && !m.Witness && !m.Held && g.Preferred != g.Active && !slices.Contains(g.Drained, g.Preferred) {
 			notes = append(notes, fmt.Sprintf("group %s: fails back to %s after %s", g.Group, g.Preferred, g.After))
 		}
 	}

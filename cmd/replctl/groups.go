@@ -119,9 +119,13 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 		})
 	}
 	asked.Wait()
-	for _, g := range out.Groups {
+	for i, g := range out.Groups {
 		if g.Error != "" {
 			code = max(code, exitDegraded)
+			p, _ := c.Placement(ctx) // empty without cluster mode
+			if shard, _ := p.FindGroup(g.Group); shard.Down() {
+				code, out.Groups[i].Error = max(code, exitNoActive), shardDownText(shard)+"; see replctl slots status"
+			}
 			continue
 		}
 		if code = max(code, statusExitCode(g.ClusterStatus)); g.Group == config.DefaultGroup {

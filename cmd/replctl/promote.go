@@ -144,6 +144,9 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				}
 				out, err := c.Switchover(ctx, req, a.showProgress)
 				if req.Cancel && err == nil {
+					if out.Scheduled != nil {
+						a.undrainActive(ctx, c)
+					}
 					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { printCanceledSwitchover(w, out.Scheduled) })
 				}
 				if err == nil && out.Scheduled != nil {

@@ -79,7 +79,9 @@ func (r *initRun) moveWithFault(g *sharded.Group, fault func(*sharded.Node)) {
 	from, to := pickOne(r.rnd, append(members, active)), r.RunningNode(members...)
 	victim := pickOne(r.rnd, []*sharded.Node{from, to, active})
 	r.t.Logf("  move from %s to %s; the active is %s", from.Name, to.Name, active.Name)
-	result := g.StartMove(from, to, r.RunningNode(victim))
+	// A machine that belongs to no group has no right to move one.
+	stays := slices.IndexFunc(members, func(n *sharded.Node) bool { return n != from && n != victim })
+	result := g.StartMove(from, to, members[stays])
 	r.randomDelay()
 	fault(victim)
 	if err := <-result; err != nil {

@@ -5,6 +5,7 @@ package server
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -105,6 +106,13 @@ func TestClusterHoldEnds(t *testing.T) {
 		t.Errorf("a write after a retryable error (R17): %s", got)
 	}
 	refused.expectClosed()
+}
+
+// Each blocking command is a batch of its own. If each waited anew, these would take 100 s.
+func TestClusterPipelineIsHeldOnce(t *testing.T) {
+	n := startClusterStandby(t, 500*time.Millisecond)
+	n.cluster.setActive("", false)
+	expect(t, n.dialTCP().pipeline(slices.Repeat([]string{"BLPOP b 0"}, 200)...), slices.Repeat([]string{"-" + errNoActive}, 200)...)
 }
 
 // A node that stops answers the commands that it holds. A blocked worker only sees the close.

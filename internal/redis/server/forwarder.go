@@ -241,6 +241,10 @@ func (f *forwarder) refuseRest(end int, last *resp.Error) {
 		st := f.s.call.groupStatus()
 		last = backend.ReadOnlyError(st.Epoch, st.Active)
 	}
+	if f.s.srv.opts.Cluster != nil && last.Code == "READONLY" {
+		f.failCommands(end, errNoActive, errNoActive)
+		return
+	}
 	last = f.s.clientRefusal(last)
 	if last.Code == "MASTERDOWN" || last.Code == "LOADING" || last.Code == "TRYAGAIN" {
 		f.failCommands(end, last.Error(), last.Error())

@@ -147,7 +147,8 @@ func (f *forwarder) relayReply(reply []byte) {
 // concernsConnection reports whether a command in a forwarded transaction is executed by the node
 // that has the client's connection. That happens once the active has executed the others.
 func concernsConnection(cmd *commands.Command) bool {
-	return strings.HasPrefix(cmd.Full, "client|") || cmd.Has(commands.PubSub) && !cmd.Has(commands.ActiveOnly)
+	return strings.HasPrefix(cmd.Full, "client|") || strings.HasPrefix(cmd.Full, "cluster|") ||
+		cmd.Has(commands.PubSub) && !cmd.Has(commands.ActiveOnly)
 }
 
 func (f *forwarder) relayExecReply(e *batchEntry, reply []byte) {

@@ -72,7 +72,8 @@ func (s *Session) updateRoute() (held bool) {
 	}
 	// A node that stops answers what it holds, but see finishBlocked.
 	stops := s.info.CloseRequested.Load() && !s.mayBlockOnKey()
-	if r.held = time.Since(r.heldSince) < o.ForwardWait && !stops; !r.held {
+	s.holdExpired = s.holdExpired || time.Since(r.heldSince) >= o.ForwardWait
+	if r.held = !s.holdExpired && !stops; !r.held {
 		r.active = cmp.Or(r.active, lastResort)
 	}
 	return r.held

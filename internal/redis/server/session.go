@@ -92,6 +92,7 @@ type Session struct {
 	refused      *resp.Error
 	writeBlock   *resp.Error          // if set, the reply to all writes; see blockWrites
 	redirectedTo string               // see noteRedirect
+	holdExpired  bool                 // the input that has arrived has waited for an active long enough
 	writeRefused bool                 // see closeIfWritesRepeat
 	lastWrite    forward.LastWritePos // for WAIT
 	lastBatch    struct {             // for DEBUG LASTLSN
@@ -247,8 +248,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	case len(s.batch) == 0 && s.protoErr != nil:
 		return s.protocolError()
 	case len(s.batch) == 0:
-		if s.redirectedTo != "" && !s.in.HasPartialRequest() {
-			s.redirectedTo = ""
+		if (s.redirectedTo != "" || s.holdExpired) && !s.in.HasPartialRequest() {
+			s.redirectedTo, s.holdExpired = "", false
 		}
 		s.recordUsage()
 		return conn.NeedInput
