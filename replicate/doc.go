@@ -91,7 +91,7 @@
 //	resumed: start, end, applied ──►            the search restarts from there
 //
 // A standby whose disk is too small rejects the manifest or a file with CodeNoSpace, and also
-// frames while it is not a voter. After that, and after [Sender.FailSeeds], the sender refuses the
+// frames while it copies the log. After that, and after [Sender.FailSeeds], the sender refuses the
 // next snapshots for a while and states the cause.
 //
 // The binary payloads are little endian:

@@ -137,14 +137,22 @@ func (f *receiverStream) appendAndAck() error {
 	return f.reportProgress(last.Committed, last.Time)
 }
 
+// minCopyBytes is how much log a node must lack for its catch-up to count as a copy.
+const minCopyBytes = 1 << 20
+
 // checkSpaceToCatchUp gives a copy that is made from the log the disk budget of a snapshot. The
 // frames need their space twice, in the log and in the state. A voter always accepts them, because
-// commits may depend on it.
+// commits may depend on it, and so does a node that lacks little to become one.
 func (f *receiverStream) checkSpaceToCatchUp() error {
-	if f.o.SnapshotHeadroom == 0 || f.purpose != Follow || f.o.Voter() {
+	if f.o.CatchUpHeadroom == nil || f.purpose != Follow || f.o.Voter() {
 		return nil
 	}
-	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+f.o.SnapshotHeadroom)
+	first, last := f.batch[0].First, f.batch[len(f.batch)-1].Last()
+	bytesPerRecord := float64(f.batchBytes) / float64(last-first+1)
+	if float64(max(f.target, last)-first+1)*bytesPerRecord < minCopyBytes {
+		return nil
+	}
+	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+f.o.CatchUpHeadroom())
 }
 
 // classifyAppendError distinguishes protocol errors from local failures. A correct sender never

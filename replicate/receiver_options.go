@@ -41,10 +41,12 @@ type ReceiverOptions struct {
 	FS          vfs.FS
 	IncomingDir string
 	StagedDir   string
-	// SnapshotHeadroom is how many bytes a snapshot must leave free, and so must the frames that a
-	// node receives before it is a voter. Otherwise Run fails with snapshot.ErrNoSpace, and the
-	// sender is told.
+	// SnapshotHeadroom is how many bytes a snapshot must leave free. Otherwise Run fails with
+	// snapshot.ErrNoSpace, and the sender is told.
 	SnapshotHeadroom int64
+	// CatchUpHeadroom returns the same for the frames of a node that copies the log to become a
+	// voter. It may be nil.
+	CatchUpHeadroom func() int64
 	// Install replaces this node's state with the snapshot in dir, and resets the log so that
 	// Log.End() is m.Position. It must save the records after known, which the new history may lack
 	// (wal.SaveOptions.Known, R9). If it is nil, snapshots are refused.

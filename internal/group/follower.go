@@ -10,6 +10,7 @@ import (
 	"repld/internal/base/chanmutex"
 	"repld/internal/group/peers"
 	"repld/replicate"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -168,12 +169,16 @@ func (f *follower) run(ctx context.Context) error {
 		if target != "" && err == nil {
 			wait = minFollowWait
 		}
+		wake := f.wake
+		if errors.Is(err, snapshot.ErrNoSpace) {
+			wait, wake = maxFollowWait, nil // only time can help
+		}
 		retry := time.NewTimer(wait)
 		if target == "" {
 			retry.Stop() // nothing to do until woken
 		}
 		select {
-		case <-f.wake:
+		case <-wake:
 			wait = minFollowWait
 		case <-retry.C:
 			wait = min(2*wait, maxFollowWait)

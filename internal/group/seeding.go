@@ -31,12 +31,21 @@ func isSeedingFailure(err error) bool {
 	return errors.Is(err, snapshot.ErrNoSpace) || refused && refusal.Code == replicate.CodeSnapshot
 }
 
+// catchUpHeadroom returns the free space that a copy of the log must leave. That includes what the
+// records so far will yet take: the next segment, and the state's files.
+func (g *Group) catchUpHeadroom() int64 {
+	return diskspace.Headroom(g.o.DiskReserve) + g.o.SegmentBytes + unflushedBytes(g.Log.Bytes(), g.Store.StateDiskBytes())
+}
+
+// unflushedBytes estimates how much of a complete log has not reached the state's files.
+func unflushedBytes(log, state int64) int64 { return min(max(log-state, 0), 128<<20) }
+
 // estimateNewCopy predicts the seeding of an empty node that is configured like this one.
 func (g *Group) estimateNewCopy() *admin.CopyEstimate {
 	s := g.NodeStatus()
 	bytes, log := s.StateBytes, 2*g.o.SegmentBytes
 	if s.Start.LSN == 0 { // it copies the log instead of a snapshot
-		bytes, log = 0, log+s.LogBytes
+		bytes, log = 0, log+s.LogBytes+unflushedBytes(s.LogBytes, s.StateBytes)
 		for _, segment := range g.Log.Segments() {
 			bytes += segment.Bytes
 		}

@@ -198,14 +198,14 @@ func testCopyOfLogMustFit(t *testing.T) {
 			o.FS, o.DiskReserve = disk, reserve
 		}
 	})
-	a.fill(1 << 20)
+	a.fill(4 << 20)
 	disk = faultfs.NewDisk()
 	c.start("d")
 	disk.SetCapacity(disk.Used() + reserve + 1<<20)
 	added := a.startAdd(admin.AddNodeRequest{Node: "d"})
 	requireSeedingFailure(t, mustReceive(t, added, "the end of node add"), "not enough disk space")
 	a.waitSeedingAlarm("not enough disk space")
-	disk.SetCapacity(disk.Used() + 16<<20)
+	disk.SetCapacity(disk.Used() + 1<<30)
 	a.waitSeedingAlarm("")
 	_, err := a.add("d")
 	requireNoError(t, err)
