@@ -109,8 +109,10 @@ func (g *Group) StartMove(from, to, via *Node) <-chan error {
 // Move runs or completes a move, and checks the resulting membership.
 func (g *Group) Move(from, to *Node) {
 	g.c.t.Helper()
-	cluster.Must(g.c.t, <-g.StartMove(from, to, g.c.RunningNode()))
-	if members := g.Members(); slices.Contains(members, from) || !slices.Contains(members, to) {
+	members := g.Members() // a machine that belongs to no group has no right to move one
+	stays := slices.IndexFunc(members, func(n *Node) bool { return n != from && n.Alive() })
+	cluster.Must(g.c.t, <-g.StartMove(from, to, members[stays]))
+	if members = g.Members(); slices.Contains(members, from) || !slices.Contains(members, to) {
 		g.c.t.Fatalf("replctl succeeded, but %s has not moved from %s to %s", g.Name, from.Name, to.Name)
 	}
 }
