@@ -80,7 +80,7 @@ func rebalanceText(w io.Writer, r rebalanceResult) {
 	for _, n := range r.Nodes {
 		note := ""
 		if n.Excluded {
-			note = "drained or excluded"
+			note = "drained, lagged or excluded"
 		}
 		rows = append(rows, []string{n.Node, change(n.Before.Actives, n.After.Actives), change(n.Before.Copies, n.After.Copies), note})
 	}

@@ -26,6 +26,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/shardrestore"
+	"repld/wal"
 )
 
 // shardRestoreFlags are the flags that only --in-place has.
@@ -45,8 +46,8 @@ type shardRestore struct {
 	node *admin.Client
 	// members is nil if the group cannot add members, and starts with the configured ones.
 	members []shardrestore.Member
-	// serving lists the group's histories if it serves.
-	serving []string
+	// current is the group as the running node saw it before the restore.
+	current admin.GroupPlacement
 }
 
 // shardRestoreResult is the result of replctl restore --in-place.
@@ -130,9 +131,7 @@ func (s *shardRestore) plan(ctx context.Context, named []string, toOwnEnd bool) 
 		return err
 	}
 	g, _ := selection.Placement.FindGroup(s.group)
-	if s.record.Replaces = g.Histories; g.Open && g.State == admin.SlotsServing {
-		s.serving = g.Histories
-	}
+	s.current, s.record.Replaces = g, g.Histories
 	return shardrestore.CheckConsent(selection, s.members, s.record, toOwnEnd)
 }
 
@@ -203,7 +202,7 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 	if err := s.addArchivedHistories(ctx, o.Archive); err != nil {
 		return r, err
 	}
-	behind, err := s.awaitArchive(ctx, o, latest)
+	needed, err := s.awaitArchive(ctx, o, latest)
 	if err != nil {
 		return r, err
 	}
@@ -212,12 +211,15 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 	if r, err = restore.Run(ctx, o); s.node == nil {
 		return r, err
 	}
-	if err == nil && behind && !r.Ends.IsZero() {
+	if err == nil && !r.Ends.IsZero() && r.Position.LSN < needed {
 		err = &exitCodeError{exitRefused, fmt.Errorf("the archive lacks writes from before the target time, so nothing was changed; "+
 			"see replctl status %s, or give those up too with --to-lsn %d", s.group, r.Position.LSN)}
 	}
 	if err != nil {
 		return r, errors.Join(err, removeUnlessLocked(o.Dir))
+	}
+	if needed != 0 && s.current.Open {
+		r.Ends = time.Time{} // nothing is missing
 	}
 	r.Dir = c.Data
 	return r, filepath.WalkDir(o.Dir, func(path string, _ fs.DirEntry, err error) error {
@@ -229,33 +231,38 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 // archivePatience is how much longer than archive.interval a restore waits for the archive.
 const archivePatience = 30 * time.Second
 
-// awaitArchive waits until the archive of a serving group has the writes before the target time,
-// because --force gives up only later ones (R26). It reports whether the archive is still behind.
-func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest bool) (behind bool, err error) {
+// awaitArchive waits until the group's archive has the writes before the target time, because
+// --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
+// ends before that time, or 0 if no running node has records of the archive's history.
+func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest bool) (needed wal.LSN, err error) {
 	owners, err := o.Archive.Owners(ctx)
-	switch {
-	case err != nil || !slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(s.serving, id) }):
-		return false, err
-	case latest:
-		return false, shardrestore.RefuseLatest(s.group)
-	case o.ToTime.IsZero():
-		return false, nil
+	switch g := s.current; {
+	case err != nil || !slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) }):
+		return 0, err
+	case latest && g.Open && g.State == admin.SlotsServing:
+		return 0, shardrestore.RefuseLatest(s.group)
+	case o.ToTime.IsZero() || g.State == admin.SlotsUnknown || g.State == admin.SlotsUnclaimed:
+		return 0, nil
 	}
-	began := time.Now()
-	for told := false; time.Since(began) < s.settings.Archive.Interval+archivePatience; told = true {
+	for began, told := time.Now(), false; ; told = true {
 		st, err := s.node.ForGroup(s.group).Status(ctx, false)
 		if err != nil {
-			return true, err
+			return 0, err
 		}
+		advancing := false
 		for _, n := range st.Nodes {
-			switch a := n.Archive; {
-			case a == nil || !a.Archives:
-			case a.Error != "":
-				return true, nil
-			case a.Archived.LSN == 0: // the archiver has not found its position yet
-			case a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds():
-				return false, nil
+			needed = max(needed, n.Durable.LSN)
+			a := n.Archive
+			if a == nil || !a.Archives || a.Error != "" || st.Active == "" {
+				continue
 			}
+			if a.Archived.LSN != 0 && (a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds()) {
+				return a.Archived.LSN, nil
+			}
+			advancing = true
+		}
+		if !advancing || time.Since(began) > s.settings.Archive.Interval+archivePatience {
+			return needed, nil
 		}
 		if !told {
 			o.Progress("waiting until the archive has the writes before the target time", 0)
@@ -263,10 +270,9 @@ func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, late
 		select {
 		case <-time.After(memberPollInterval):
 		case <-ctx.Done():
-			return true, context.Cause(ctx)
+			return 0, context.Cause(ctx)
 		}
 	}
-	return true, nil
 }
 
 // inspectCopy refuses a copy that could not serve in the place of the group (R23), and reports

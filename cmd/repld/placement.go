@@ -30,6 +30,7 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 		Options: sharding.Options{
 			Cluster: c.Cluster, Space: c.SlotSpace, Self: sharding.Endpoint{Node: c.Node, Addr: c.PeerAddr()},
 			Witness: c.Role == config.RoleWitness, CacheFile: filepath.Join(c.Data, "directory.json"), Logger: logger,
+			Lagged:       c.Mode == config.ModeLagged,
 			MachinesFile: filepath.Join(c.Data, "machines.json"),
 			FreeBytes: func() int64 {
 				u, err := vfs.Default.GetDiskUsage(c.Data)

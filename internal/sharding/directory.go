@@ -40,6 +40,7 @@ type Options struct {
 	Groups         []Assignment
 	Self           Endpoint
 	Witness        bool            // the process holds no data
+	Lagged         bool            // its copies are lagged standbys
 	Seeds          []Endpoint      // configured data nodes; a join address has no name
 	CacheFile      string          // keeps the members of all groups over a restart; optional
 	MachinesFile   string          // keeps which machines have left over a restart; optional
@@ -207,8 +208,8 @@ func (d *Directory) isDataNode(name string) bool {
 // caller has its data: nodes that have lost their volumes do not know where it has moved.
 func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 	g := d.mu.best[group].GroupPlacement
-	if g.State == admin.SlotsUnclaimed {
-		g.LastMembers = d.mu.confirmed[group]
+	if lists := d.lastMembersLocked(group); g.State == admin.SlotsUnclaimed && len(lists) > 0 {
+		g.LastMembers = lists[0]
 	}
 	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
@@ -248,9 +249,9 @@ func (d *Directory) Placement() admin.Placement {
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		n := nodes[name]
 		if c := d.mu.callers[name]; time.Since(c.at) < pollTimeout {
-			n.FreeBytes = c.free
+			n.FreeBytes, n.Lagged = c.free, c.lagged
 		} else if name == d.o.Self.Node {
-			n.FreeBytes = free
+			n.FreeBytes, n.Lagged = free, d.o.Lagged
 		}
 		if n.Removed = d.isRemovedLocked(name); n.Online || !n.Removed {
 			p.Nodes = append(p.Nodes, n)

@@ -36,14 +36,17 @@ type pollResult struct {
 	// Replaced lists the histories that restores have replaced, as far as the process knows. It
 	// is nil if the process runs release 0.3.0.
 	Replaced replacedHistories `json:"replaced"`
-	err      error
+	// Members are the last known ones of each group. A node with a new disk has lost its own list.
+	Members memberCache `json:"members,omitempty"`
+	err     error
 }
 
 // caller is a node that polls this one. That is how a new node becomes known.
 type caller struct {
 	hello
-	at   time.Time
-	free int64 // disk space, 0 if unknown
+	at     time.Time
+	free   int64 // disk space, 0 if unknown
+	lagged bool  // its copies are lagged standbys
 	// serving lists the groups with a complete record on a caller that is not a known data node.
 	// Such a caller is not trusted, so the list can only prevent a claim.
 	serving []string
@@ -57,6 +60,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now(), waiting: r.URL.Query()["waiting"]}
 	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
+	from.lagged = r.FormValue("lagged") != ""
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]
 	}
@@ -64,7 +68,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
 		d.mu.callers[from.Node] = from
 		result, changed := pollResult{Version: d.mu.version, Groups: maps.Clone(d.mu.local), Machines: maps.Clone(d.mu.machines)}, d.mu.changed
-		result.Replaced = d.mu.replaced
+		result.Replaced, result.Members = d.mu.replaced, maps.Clone(d.mu.confirmed)
 		for _, a := range d.o.Groups {
 			if source := d.mu.best[a.Group].from; source.Node != "" && source != d.o.Self {
 				result.Sources = append(result.Sources, source)
@@ -137,6 +141,9 @@ func (d *Directory) pollQuery(seen uint64) url.Values {
 		if r.State == admin.SlotsServing {
 			query.Add("serving", name)
 		}
+	}
+	if d.o.Lagged {
+		query.Set("lagged", "1")
 	}
 	query["waiting"] = slices.Collect(maps.Keys(d.mu.waiting))
 	return query

@@ -187,25 +187,35 @@ func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empt
 			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
 		}
 	}
-	for _, m := range d.formerMembersLocked(group, record) {
+	for _, m := range slices.Concat(d.formerMembersLocked(group, record)...) {
 		if !record.Forced && !m.Witness && !d.hasNoCopyLocked(group, m.Node) {
-			return nil, refused("node %s may still have data of %s, but has not opened it, so nothing was changed; "+
+			return nil, refused("node %s may still have data of %s, but does not answer for it, so nothing was changed; "+
 				"see replctl status %[2]s there, or lose its writes after the recovery target with --force", m.Node, group)
 		}
 	}
 	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
 }
 
-// formerMembersLocked returns the last known members of a group, or else those that it gets.
-func (d *Directory) formerMembersLocked(group string, record shardrestore.Record) []admin.GroupMember {
-	if known := d.mu.confirmed[group]; len(known) > 0 {
-		return known
+// lastMembersLocked returns what this node and the others know as the last members of a group, its
+// own list first. The lists differ if a node has missed a move.
+func (d *Directory) lastMembersLocked(group string) (lists [][]admin.GroupMember) {
+	lists = append(lists, d.mu.confirmed[group])
+	for _, from := range slices.SortedFunc(maps.Keys(d.mu.polled), func(a, b Endpoint) int { return cmp.Compare(a.Node, b.Node) }) {
+		lists = append(lists, d.mu.polled[from].Members[group])
+	}
+	return slices.DeleteFunc(lists, func(members []admin.GroupMember) bool { return len(members) == 0 })
+}
+
+// formerMembersLocked is like lastMembersLocked, but falls back on the members that the group gets.
+func (d *Directory) formerMembersLocked(group string, record shardrestore.Record) [][]admin.GroupMember {
+	if lists := d.lastMembersLocked(group); len(lists) > 0 {
+		return lists
 	}
 	members := []admin.GroupMember{{Node: d.o.Self.Node}}
 	for _, m := range record.Add {
 		members = append(members, admin.GroupMember{Node: m.Name, Witness: m.Witness})
 	}
-	return members
+	return [][]admin.GroupMember{members}
 }
 
 // hasNoCopyLocked reports whether a node has said that it has no current data of a group. A node
@@ -266,16 +276,18 @@ func (d *Directory) stillRunning(group string, record shardrestore.Record) (acti
 			return r.from.Node, nil
 		}
 	}
-	members := d.formerMembersLocked(group, record)
-	for _, m := range members {
-		if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {
-			unproven = append(unproven, m.Node)
+	for _, members := range d.formerMembersLocked(group, record) {
+		unproven = nil
+		for _, m := range members {
+			if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {
+				unproven = append(unproven, m.Node)
+			}
+		}
+		if 2*len(unproven) > len(members) {
+			return "", unproven
 		}
 	}
-	if 2*len(unproven) <= len(members) {
-		return "", nil
-	}
-	return "", unproven
+	return "", nil
 }
 
 func (d *Directory) hasPolledAll() bool {

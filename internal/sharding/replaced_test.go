@@ -176,6 +176,14 @@ func testRestoreWaitsForSilentMembers(t *testing.T) {
 	if _, err := d.AdmitRestore("g1", record); !strings.Contains(fmt.Sprint(err), "node c may still have data") {
 		t.Errorf("the only copy is replaced without consent: %v", err)
 	}
+
+	// This node has a new disk, and only b remembers that the group has moved.
+	d.mu.callers["c"] = d.mu.callers["b"]
+	moved := memberCache{"g1": {{Node: "a"}, {Node: "d"}, {Node: "e"}}}
+	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 2, Replaced: replacedHistories{}, Members: moved}
+	if _, err := d.AdmitRestore("g1", record); !strings.Contains(fmt.Sprint(err), "node d may still have data") {
+		t.Errorf("after a move: %v", err)
+	}
 }
 
 func TestMachineThatLeftCannotRestore(t *testing.T) {

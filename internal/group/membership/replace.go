@@ -63,6 +63,8 @@ func (c *Manager) checkReplaced(m *failover.Members, old, successor string) (rea
 	switch r, pending := m.Replacing(); {
 	case !stays, pending && r != failover.Replacement{Old: old, New: successor}:
 		reasons.add("%s does not replace %s any more; see replctl node list", successor, old)
+	case c.Sharded && was.Held && c.reachable(old):
+		reasons.add("%[1]s is held; run replctl release %[1]s --group %[2]s, or abandon the move with replctl node remove %[3]s", old, c.Group, successor)
 	case !c.isReady(successor):
 		reasons.add("%s is unreachable or has not caught up, so it cannot replace %s yet", successor, old)
 	case (was.Lagged || m.Intent.Delays[old].For > 0) && heard && !now.Lagged:

@@ -95,6 +95,12 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 		return plan{}, refused("%s is still leaving %s; see replctl slots status", r.To, r.Group)
 	case !node.Online:
 		return plan{}, refused("node %s is not running, or is not connected to this node; start it (replctl init --add writes its files), and see replctl slots status there", r.To)
+	case source.Held && source.Online && source.Stage == admin.StageMember:
+		return plan{}, finalError{refused("%[1]s is held, and its state would not move with the group; run replctl release %[1]s --group %[2]s first",
+			r.From, r.Group)}
+	case !added && node.Lagged && !source.Lagged && !source.Witness && source.Online:
+		return plan{}, finalError{refused("%s has a hot copy, but %s is configured as a lagged standby; choose another node, "+
+			"or use replctl node add and replctl node remove", r.From, r.To)}
 	case node.Witness && !source.Witness:
 		return plan{}, refused("%s holds data of %s, but node %s has the role witness; choose a data node", r.From, r.Group, r.To)
 	}

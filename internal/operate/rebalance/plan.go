@@ -56,7 +56,7 @@ type NodeLoad struct {
 	Node   string `json:"node"`
 	Before Load   `json:"before"`
 	After  Load   `json:"after"`
-	// Excluded is set if the node is drained, or excluded by the request.
+	// Excluded is set if the node is drained, lagged, or excluded by the request.
 	Excluded bool `json:"excluded,omitempty"`
 }
 
@@ -113,14 +113,14 @@ func newPlanner(p admin.Placement, r Request) (*planner, error) {
 	b := &planner{excluded: map[string]bool{}}
 	for _, n := range p.Nodes {
 		if n.Online && !n.Witness && !n.Removed {
-			b.nodes = append(b.nodes, n.Node)
+			b.nodes, b.excluded[n.Node] = append(b.nodes, n.Node), n.Lagged
 		}
 	}
 	for _, node := range slices.Concat(r.Exclude, r.Undrain) {
 		if _, known := p.FindNode(node); !known {
 			return nil, admin.UsageErrorf("there is no node %s; see replctl slots status", node)
 		}
-		b.excluded[node] = slices.Contains(r.Exclude, node)
+		b.excluded[node] = b.excluded[node] || slices.Contains(r.Exclude, node)
 	}
 	for _, g := range p.Groups {
 		s, err := b.newShard(g)

@@ -39,6 +39,8 @@ func TestPlans(t *testing.T) {
 	moving.Groups[0].Size, moving.Groups[0].Members[3].Replaces = 3, "c"
 	failed := placement("abc", "abc", "abc")
 	failed.Groups[1].Members[2].Online = false
+	lagged := placement("abcd", "abc", "bca")
+	lagged.Nodes[3].Lagged = true
 	held := placement("abcd", "aBc", "aBc")
 	held.Groups[0].Members[2].Held, held.Groups[1].Members[2].Held = true, true
 	for name, tc := range map[string]struct {
@@ -50,12 +52,13 @@ func TestPlans(t *testing.T) {
 		"after a rolling restart": {placement("abc", "cab>a", "cab>b", "cab>c"), Request{}, "switch g1 over from c to a; switch g2 over from c to b"},
 		"even, but not as preferred": {placement("abc", "abc>b", "bca>a"), Request{},
 			"let g1 fail back to a instead of b; let g2 fail back to b instead of a"},
-		"a chain":       {placement("abcw", "abw", "abw", "bcw"), Request{ActivesOnly: true}, "switch g1 over from a to b; switch g3 over from b to c"},
-		"a new machine": {placement("abcd", "abc>a", "bca>b", "cab>c", "abc>a"), Request{}, "move g1 from a to d; move g2 from c to d; move g3 from b to d"},
-		"lagged copies": {placement("abcd", "aBC", "aBC"), Request{}, "move g1 from a to d"},
-		"held copies":   {held, Request{}, "move g1 from a to d"},
-		"excluded":      {placement("abcd", "abc", "bca"), Request{Exclude: []string{"d"}}, ""},
-		"drained":       {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{}, ""},
+		"a chain":          {placement("abcw", "abw", "abw", "bcw"), Request{ActivesOnly: true}, "switch g1 over from a to b; switch g3 over from b to c"},
+		"a new machine":    {placement("abcd", "abc>a", "bca>b", "cab>c", "abc>a"), Request{}, "move g1 from a to d; move g2 from c to d; move g3 from b to d"},
+		"lagged copies":    {placement("abcd", "aBC", "aBC"), Request{}, "move g1 from a to d"},
+		"a lagged machine": {lagged, Request{}, ""},
+		"held copies":      {held, Request{}, "move g1 from a to d"},
+		"excluded":         {placement("abcd", "abc", "bca"), Request{Exclude: []string{"d"}}, ""},
+		"drained":          {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{}, ""},
 		"undrained": {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{Undrain: []string{"a"}},
 			"end the drain of a in g1; end the drain of a in g2; end the drain of a in g3; switch g1 over from b to a"},
 		"interrupted":  {moving, Request{}, "move g1 from c to d"},
