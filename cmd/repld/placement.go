@@ -54,7 +54,8 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 	for _, g := range c.Groups {
 		if g.Sharded() {
 			o.Groups = append(o.Groups, sharding.Assignment{
-				Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize, Detection: g.Heartbeat.Suspect + g.Failover.Lease,
+				Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize, First: g.FirstMembers(),
+				Detection: g.Heartbeat.Suspect + g.Failover.Lease,
 			})
 		}
 	}

@@ -23,7 +23,8 @@ import (
 type Assignment struct {
 	Group string
 	Slots *slots.Set
-	Size  int // number of members
+	Size  int      // number of members
+	First []string // the configured members: NAME, or NAME:witness
 	// Detection is how long its standbys may need to notice a failure and outwait the lease.
 	Detection time.Duration
 }

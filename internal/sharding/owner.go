@@ -141,7 +141,9 @@ func (o *Owner) Run(ctx context.Context, deliver func(channel, payload []byte)) 
 
 func (o *Owner) refresh(ctx context.Context) {
 	r := o.describeGroup() // first, because the state is current only after the node has opened
+	applied := o.group.State.Applied().LSN
 	r.State, r.Problem = o.readState()
+	r.Unapplied = r.State == admin.SlotsUnclaimed && o.group.Log.End().LSN > applied
 	if o.awaitsStandby = o.awaitsStandby && !hasStandby(r.GroupPlacement); o.awaitsStandby && r.State == admin.SlotsServing {
 		r.State, r.Problem = admin.SlotsRestoring, "it has been restored, and waits for its first standby; see replctl status "+r.Group
 	}

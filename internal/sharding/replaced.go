@@ -187,9 +187,9 @@ func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empt
 			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
 		}
 	}
-	for _, m := range slices.Concat(d.formerMembersLocked(group, record)...) {
+	for _, m := range slices.Concat(d.formerMembersLocked(group)...) {
 		if !record.Forced && !m.Witness && !d.hasNoCopyLocked(group, m.Node) {
-			return nil, refused("node %s may still have data of %s, but does not answer for it, so nothing was changed; "+
+			return nil, refused("node %s may still have data of %s, so nothing was changed; "+
 				"see replctl status %[2]s there, or lose its writes after the recovery target with --force", m.Node, group)
 		}
 	}
@@ -206,16 +206,17 @@ func (d *Directory) lastMembersLocked(group string) (lists [][]admin.GroupMember
 	return slices.DeleteFunc(lists, func(members []admin.GroupMember) bool { return len(members) == 0 })
 }
 
-// formerMembersLocked is like lastMembersLocked, but falls back on the members that the group gets.
-func (d *Directory) formerMembersLocked(group string, record shardrestore.Record) [][]admin.GroupMember {
+// formerMembersLocked is like lastMembersLocked, but falls back on the configured members.
+func (d *Directory) formerMembersLocked(group string) [][]admin.GroupMember {
 	if lists := d.lastMembersLocked(group); len(lists) > 0 {
 		return lists
 	}
-	members := []admin.GroupMember{{Node: d.o.Self.Node}}
-	for _, m := range record.Add {
-		members = append(members, admin.GroupMember{Node: m.Name, Witness: m.Witness})
+	var first []admin.GroupMember
+	for _, text := range d.o.Groups[slices.IndexFunc(d.o.Groups, func(a Assignment) bool { return a.Group == group })].First {
+		name, witness := strings.CutSuffix(text, ":witness")
+		first = append(first, admin.GroupMember{Node: name, Witness: witness})
 	}
-	return [][]admin.GroupMember{members}
+	return [][]admin.GroupMember{first}
 }
 
 // hasNoCopyLocked reports whether a node has said that it has no current data of a group. A node
@@ -223,7 +224,7 @@ func (d *Directory) formerMembersLocked(group string, record shardrestore.Record
 func (d *Directory) hasNoCopyLocked(group, node string) bool {
 	for _, r := range d.reportsLocked(group) {
 		if r.from.Node == node {
-			return r.State == admin.SlotsUnclaimed || d.mu.replaced.has(group, r.History)
+			return r.State == admin.SlotsUnclaimed && !r.Unapplied || d.mu.replaced.has(group, r.History)
 		}
 	}
 	if node == d.o.Self.Node {
@@ -276,7 +277,7 @@ func (d *Directory) stillRunning(group string, record shardrestore.Record) (acti
 			return r.from.Node, nil
 		}
 	}
-	for _, members := range d.formerMembersLocked(group, record) {
+	for _, members := range d.formerMembersLocked(group) {
 		unproven = nil
 		for _, m := range members {
 			if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {

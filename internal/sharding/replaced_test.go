@@ -150,8 +150,10 @@ func testMemberIsInvitedWhenItWaits(t *testing.T) {
 // R23: silence does not prove that the former members have stopped.
 func TestRestoreWaitsForSilentMembers(t *testing.T) { bubble.Test(t, testRestoreWaitsForSilentMembers) }
 func testRestoreWaitsForSilentMembers(t *testing.T) {
-	d := NewDirectory(twoGroupOptions("a"))
-	record := shardrestore.Record{Replaces: []string{"OLD"}, Add: []shardrestore.Member{{Name: "b"}, {Name: "c"}}}
+	options := twoGroupOptions("a")
+	options.Groups[0].First = []string{"a", "b", "c"}
+	d := NewDirectory(options)
+	record := shardrestore.Record{Replaces: []string{"OLD"}, Add: []shardrestore.Member{{Name: "b"}, {Name: "x"}}}
 	nodes, _ := d.dataNodes()
 	for _, e := range nodes {
 		d.mu.polled[e] = pollResult{err: context.DeadlineExceeded}
@@ -176,6 +178,14 @@ func testRestoreWaitsForSilentMembers(t *testing.T) {
 	if _, err := d.AdmitRestore("g1", record); !strings.Contains(fmt.Sprint(err), "node c may still have data") {
 		t.Errorf("the only copy is replaced without consent: %v", err)
 	}
+
+	lagged := historyReport("OLD", 2, "c")
+	lagged.State, lagged.Open, lagged.Unapplied = admin.SlotsUnclaimed, false, true
+	receiveReport(d, lagged)
+	if _, err := d.AdmitRestore("g1", record); !strings.Contains(fmt.Sprint(err), "node c may still have data") {
+		t.Errorf("a lagged copy that has applied nothing yet: %v", err)
+	}
+	delete(d.mu.polled, Endpoint{"c", "c"})
 
 	// This node has a new disk, and only b remembers that the group has moved.
 	d.mu.callers["c"] = d.mu.callers["b"]
