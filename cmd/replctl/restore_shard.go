@@ -48,6 +48,7 @@ type shardRestore struct {
 	members []shardrestore.Member
 	// current is the group as the running node saw it before the restore.
 	current admin.GroupPlacement
+	history string // of the restored copy
 }
 
 // shardRestoreResult is the result of replctl restore --in-place.
@@ -185,7 +186,7 @@ func (s *shardRestore) checkConfiguredMembers(selection shardrestore.Selection) 
 
 // buildCopy restores the group's data, and leaves it where the node finds it.
 func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest bool) (r restore.Result, err error) {
-	c, o := s.settings, s.options
+	c, o, own := s.settings, s.options, f == archiveFlags{}
 	if _, err := s.fillArchiveFlags(ctx, &f); err != nil {
 		return r, err
 	}
@@ -202,7 +203,7 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 	if err := s.addArchivedHistories(ctx, o.Archive); err != nil {
 		return r, err
 	}
-	needed, err := s.awaitArchive(ctx, o, latest)
+	needed, err := s.awaitArchive(ctx, o, latest, own)
 	if err != nil {
 		return r, err
 	}
@@ -233,15 +234,22 @@ const archivePatience = 30 * time.Second
 
 // awaitArchive waits until the group's archive has the writes before the target time, because
 // --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
-// ends before that time, or 0 if no running node has records of the archive's history.
-func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest bool) (needed wal.LSN, err error) {
+// ends before that time, or 0 if no running node has records of the archive's history. own is set
+// if the operator has not named the archive.
+func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest, own bool) (needed wal.LSN, err error) {
 	owners, err := o.Archive.Owners(ctx)
-	switch g := s.current; {
-	case err != nil || !slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) }):
+	g := s.current
+	hasData := s.node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
+	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
+	switch {
+	case err == nil && own && hasData && !holdsGroup && len(owners) > 0:
+		return 0, &exitCodeError{exitRefused, fmt.Errorf("the archive holds an earlier history of %s, and none of its current writes, "+
+			"so nothing was changed; to return to that history, name it with --generation", s.group)}
+	case err != nil || !holdsGroup:
 		return 0, err
 	case latest && g.Open && g.State == admin.SlotsServing:
 		return 0, shardrestore.RefuseLatest(s.group)
-	case o.ToTime.IsZero() || g.State == admin.SlotsUnknown || g.State == admin.SlotsUnclaimed:
+	case o.ToTime.IsZero() || !hasData:
 		return 0, nil
 	}
 	for began, told := time.Now(), false; ; told = true {
@@ -335,7 +343,12 @@ const (
 
 // install has the node replace the group with the copy.
 func (s *shardRestore) install(ctx context.Context) error {
-	err := s.node.ForGroup(s.group).InstallRestored(ctx, admin.InstallRequest{})
+	m, err := failover.ReadMembers(vfs.Default, s.settings.MembersPath(s.settings.RestoringDir()))
+	if err != nil {
+		return err
+	}
+	s.history = m.Cluster.ID
+	err = s.node.ForGroup(s.group).InstallRestored(ctx, admin.InstallRequest{})
 	switch exitCodeOf(err) {
 	case exitOK:
 		return nil
@@ -380,6 +393,9 @@ func (s *shardRestore) pending(ctx context.Context, out *shardRestoreResult) (wa
 		return "", false, err
 	}
 	g, _ := p.FindGroup(s.group)
+	if len(g.Histories) > 0 && !slices.Contains(g.Histories, s.history) {
+		return "", false, fmt.Errorf("another restore of %s has prevailed; this copy is in %s", s.group, s.settings.ReplacedDir())
+	}
 	out.Serving = g.Open && g.State == admin.SlotsServing
 	out.Missing = slices.DeleteFunc(out.Missing, func(node string) bool {
 		m, _ := g.FindMember(node)

@@ -118,9 +118,16 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	if directory.IsReplaced(c.Group, historyOf(c, c.Data)) {
 		return sharding.ErrReplaced
 	}
-	if err := directory.CheckStopped(ctx, c.Group, record); ctx.Err() != nil {
+	if record.Refused {
+		return sharding.ErrStillRunning
+	}
+	switch err := directory.CheckStopped(ctx, c.Group, record); {
+	case ctx.Err() != nil:
 		return nil
-	} else if err != nil {
+	case errors.Is(err, sharding.ErrStillRunning):
+		record.Refused = true
+		return errors.Join(err, shardrestore.WriteRecord(vfs.Default, c.Data, record))
+	case err != nil:
 		return err
 	}
 	if err := directory.MarkReplaced(c.Group, record.Replaces...); err != nil {

@@ -323,6 +323,11 @@ func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr str
 func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) (why error) {
 	_, _ = d.await(ctx, o.Group, func(r report) bool { // fails only when ctx ends
 		switch own := members.Get(); {
+		case d.losesToOtherRestore(o.Group, own):
+			// This lets the winner begin a generation of the archive. It holds even if the disk
+			// fails.
+			_ = d.MarkReplaced(o.Group, own.Cluster.ID)
+			why = ErrReplaced
 		case d.replacesCopy(r, own):
 			why = ErrReplaced
 		case r.supersedes(o.Own, own, o.AllNodes()):

@@ -235,12 +235,17 @@ func (d *Directory) hasNoCopyLocked(group, node string) bool {
 	return time.Since(c.at) < pollTimeout && slices.Contains(c.waiting, group) || d.runsOldReleaseLocked(node)
 }
 
+// ErrStillRunning refuses a copy that was restored on a stopped node.
+var ErrStillRunning = errors.New("the restored copy is not opened, because the group was still running; " +
+	"restore it again on a member with --force, or move this directory away")
+
 // stoppedPatience is how long a restored copy waits for the former members before it reports them.
 const stoppedPatience = 15 * time.Second
 
 // CheckStopped returns an error unless the histories that a restored copy replaces cannot serve:
-// they have no active, and a majority of their voters is known not to have them. A node that does
-// not answer may still run, so it waits for such nodes, which are usually being started too.
+// no node reports them, and a majority of their voters is known not to have them. A node that does
+// not answer may still run, so it waits for such nodes, which are usually being started too. An
+// error that matches [ErrStillRunning] must be final: the group goes on acknowledging writes.
 func (d *Directory) CheckStopped(ctx context.Context, group string, record shardrestore.Record) error {
 	if record.Forced && !d.hasLeft(d.o.Self.Node) ||
 		!slices.ContainsFunc(record.Replaces, func(id string) bool { return !d.IsReplaced(group, id) }) {
@@ -250,8 +255,7 @@ func (d *Directory) CheckStopped(ctx context.Context, group string, record shard
 		if d.hasPolledAll() {
 			switch active, unproven := d.stillRunning(group, record); {
 			case active != "":
-				return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
-					"stop its former members, restore it on a member with --force, or move this directory away", active)
+				return fmt.Errorf("%w (node %s has its data)", ErrStillRunning, active)
 			case unproven == nil:
 				return nil
 			case time.Since(began) > stoppedPatience:
@@ -267,13 +271,13 @@ func (d *Directory) CheckStopped(ctx context.Context, group string, record shard
 	}
 }
 
-// stillRunning returns a node that serves or follows a history which record replaces. Otherwise it
+// stillRunning returns a node that has a history which record replaces. Otherwise it
 // returns the members that may have such a history, if they are a majority.
 func (d *Directory) stillRunning(group string, record shardrestore.Record) (active string, unproven []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, r := range d.reportsLocked(group) {
-		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && (r.Open || r.Follows) {
+		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && r.hasRecord() {
 			return r.from.Node, nil
 		}
 	}
@@ -347,8 +351,7 @@ func (d *Directory) AwaitHistory(ctx context.Context, group, history string) err
 // record is own. best is the group's best report.
 //
 // That includes a blank copy which the restored group has not invited. It was opened with the
-// group's first members, and may have begun a token log with them. It also includes a restored copy
-// that has never served, once another restore does.
+// group's first members, and may have begun a token log with them.
 func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -356,12 +359,21 @@ func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 	if ready := d.mu.restored[group]; ready != "" && ready != id || d.mu.replaced.has(group, id) {
 		return true
 	}
-	if d.mu.local[group].State == admin.SlotsRestoring && best.serves() && best.History != id {
-		return true
-	}
 	m, listed := best.FindMember(d.o.Self.Node)
 	blank := own.Epoch == 0 && (id == "" || id == best.History)
 	return len(d.mu.replaced[group]) > 0 && blank && best.Open && best.hasRecord() && (!listed || m.Stage == admin.StageLeft)
+}
+
+// losesToOtherRestore reports whether this node's restored copy, which has never served, must give
+// way: to a history that serves, or to a copy on a node with a lower name that waits too.
+func (d *Directory) losesToOtherRestore(group string, own *failover.Members) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	alone := len(own.Voters) <= 1 && own.Joining.Node == "" // so it cannot begin to serve meanwhile
+	return d.mu.local[group].State == admin.SlotsRestoring && slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
+		waits := r.State == admin.SlotsRestoring && r.Open && r.from.Node < d.o.Self.Node
+		return r.History != own.Cluster.ID && !d.mu.replaced.has(group, r.History) && (r.serves() || waits && alone)
+	})
 }
 
 func (d *Directory) setWaiting(group string, waiting bool) {

@@ -114,7 +114,7 @@ func TestRestoreNeedsConsent(t *testing.T) {
 	if _, err := d.AdmitRestore("g1", shardrestore.Record{Forced: true, Replaces: []string{"LIVE"}}); err != nil {
 		t.Error(err)
 	}
-	if err := d.CheckStopped(t.Context(), "g1", shardrestore.Record{Replaces: []string{"LIVE"}}); !strings.Contains(fmt.Sprint(err), "still runs on node b") {
+	if err := d.CheckStopped(t.Context(), "g1", shardrestore.Record{Replaces: []string{"LIVE"}}); !errors.Is(err, ErrStillRunning) {
 		t.Errorf("a copy from a stopped node replaces a running group: %v", err)
 	}
 	if err := d.CheckRestore("g1"); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
@@ -218,12 +218,22 @@ func TestRestoreThatLoses(t *testing.T) {
 	own := &failover.Members{Epoch: 2, Cluster: failover.ClusterID{ID: "LOSER"}}
 	a.setLocal("g1", loser)
 	receiveReport(a, winner)
-	if best, _ := a.lookup("g1"); !a.replacesCopy(best, own) || a.AwaitHistory(t.Context(), "g1", "LOSER") == nil {
+	if !a.losesToOtherRestore("g1", own) || a.AwaitHistory(t.Context(), "g1", "LOSER") == nil {
 		t.Error("the loser keeps waiting")
 	}
 	a.setLocal("g1", historyReport("LOSER", 2, "a"))
-	if a.replacesCopy(*winner, own) {
+	if a.losesToOtherRestore("g1", own) {
 		t.Error("a copy that has served is closed")
+	}
+
+	// Each of a pair waits for the other.
+	rival := historyReport("RIVAL", 2, "b")
+	rival.State = admin.SlotsRestoring
+	a.setLocal("g1", loser)
+	receiveReport(a, rival)
+	b.setLocal("g1", rival)
+	if a.losesToOtherRestore("g1", own) || !b.losesToOtherRestore("g1", &failover.Members{Cluster: failover.ClusterID{ID: "RIVAL"}}) {
+		t.Error("exactly the node with the higher name must give way")
 	}
 }
 

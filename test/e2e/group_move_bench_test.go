@@ -18,8 +18,8 @@ import (
 )
 
 // BenchmarkLargeMove moves the active of a group of 2 GB, one of 16 with default settings, while a
-// client overwrites its keys at up to 20 MB/s. It fails unless one copy suffices, and needs about 20 GB
-// of disk space.
+// client overwrites its keys at up to 20 MB/s. It fails unless one copy suffices, and needs about
+// 20 GB of disk space.
 func BenchmarkLargeMove(b *testing.B) {
 	const valueBytes, keys, writesPerSecond = 200_000, 10_000, 100
 	c := sharded.Start(b, sharded.Spec{Shards: 16})

@@ -22,8 +22,11 @@ const maxRecordBytes = 64 << 10
 type Record struct {
 	Replaces []string `json:"replaces"` // history ids
 	// Forced is the operator's consent to replace histories that still serve.
-	Forced bool     `json:"forced,omitempty"`
-	Add    []Member `json:"add,omitempty"`
+	Forced bool `json:"forced,omitempty"`
+	// Refused is set once the node has seen the former group running. The copy is then never
+	// opened.
+	Refused bool     `json:"refused,omitempty"`
+	Add     []Member `json:"add,omitempty"`
 	// Alone lets the node serve before it has a standby.
 	Alone bool `json:"alone,omitempty"`
 }
