@@ -149,10 +149,11 @@ func (f *receiverStream) checkSpaceToCatchUp() error {
 	}
 	first, last := f.batch[0].First, f.batch[len(f.batch)-1].Last()
 	bytesPerRecord := float64(f.batchBytes) / float64(last-first+1)
-	if float64(max(f.target, last)-first+1)*bytesPerRecord < minCopyBytes {
+	headroom := f.o.CatchUpHeadroom()
+	if headroom == 0 || float64(max(f.target, last)-first+1)*bytesPerRecord < minCopyBytes {
 		return nil
 	}
-	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+f.o.CatchUpHeadroom())
+	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+headroom)
 }
 
 // classifyAppendError distinguishes protocol errors from local failures. A correct sender never

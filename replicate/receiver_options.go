@@ -45,7 +45,7 @@ type ReceiverOptions struct {
 	// snapshot.ErrNoSpace, and the sender is told.
 	SnapshotHeadroom int64
 	// CatchUpHeadroom returns the same for the frames of a node that copies the log to become a
-	// voter. It may be nil.
+	// voter, or 0 if there is no limit. It may be nil.
 	CatchUpHeadroom func() int64
 	// Install replaces this node's state with the snapshot in dir, and resets the log so that
 	// Log.End() is m.Position. It must save the records after known, which the new history may lack

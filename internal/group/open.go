@@ -228,7 +228,7 @@ func (g *Group) wireComponents(mesh *replicate.Mesh) (err error) {
 		OnDiverged:  g.divergedTracker.onDiverged, DivergedDir: g.Path("diverged"), DiskReserve: g.o.DiskReserve, FS: g.o.FS, IncomingDir: g.Path("incoming"), StagedDir: g.Path("state.new"), Install: g.installReceived,
 		ReplaceState: g.replaceFromSnapshot, StateDir: g.Path(store.SeedStagingDir), Rewind: g.Store.Rewind, MayDiscard: g.checkDiscardRecords,
 		MayReplaceState: g.Store.CheckReplaceable, SnapshotHeadroom: diskspace.Headroom(g.o.DiskReserve),
-		CatchUpHeadroom: g.catchUpHeadroom,
+		CatchUpHeadroom: g.catchUpHeadroom(),
 		Epochs:          func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
 		Logger:          g.logger,
 	})

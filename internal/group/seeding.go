@@ -8,6 +8,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/replicate"
 	"repld/snapshot"
+	"repld/wal"
 )
 
 // alarmSeeding is the name prefix of the active's alarms about a standby whose seeding has failed.
@@ -31,10 +32,17 @@ func isSeedingFailure(err error) bool {
 	return errors.Is(err, snapshot.ErrNoSpace) || refused && refusal.Code == replicate.CodeSnapshot
 }
 
-// catchUpHeadroom returns the free space that a copy of the log must leave. That includes what the
-// records so far will yet take: the next segment, and the state's files.
-func (g *Group) catchUpHeadroom() int64 {
-	return diskspace.Headroom(g.o.DiskReserve) + g.o.SegmentBytes + unflushedBytes(g.Log.Bytes(), g.Store.StateDiskBytes())
+// catchUpHeadroom returns the function for [replicate.ReceiverOptions.CatchUpHeadroom]. The result
+// includes what the records so far will yet take: the next segment, and the state's files. Only a
+// new copy is limited. A member that has lost the end of its log must be able to take over again.
+func (g *Group) catchUpHeadroom() func() int64 {
+	wasBlank := g.Log.End() == wal.Position{}
+	return func() int64 {
+		if !wasBlank && !g.Members.Get().Joins(g.o.Name) {
+			return 0
+		}
+		return diskspace.Headroom(g.o.DiskReserve) + g.o.SegmentBytes + unflushedBytes(g.Log.Bytes(), g.Store.StateDiskBytes())
+	}
 }
 
 // unflushedBytes estimates how much of a complete log has not reached the state's files.
