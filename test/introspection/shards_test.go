@@ -123,6 +123,7 @@ func (c *shardedCluster) describe(n clusterNode) (facts []string) {
 			addNode("REPLICAS", line)
 		}
 	}
+	//lint:ignore SA1019 most clients still use this command
 	for _, r := range n.ClusterSlots(ctx).Val() {
 		for i, node := range r.Nodes {
 			add("SLOTS", "%d-%d %s %s master:%t", r.Start, r.End, c.name(node.Addr), names[node.ID], i == 0)
