@@ -83,7 +83,8 @@ func (a *app) checkSpaceForCopy(ctx context.Context, c *admin.Client, req admin.
 		return 0, nil
 	}
 	req.Plan = true
-	if plan, _ := c.AddNode(ctx, req, nil); plan.Copy != nil { // the request itself reports any error
+	plan, _ := c.AddNode(ctx, req, nil) // the request itself reports any error
+	if plan.Copy != nil {
 		plan.Copy.FreeBytes = node.FreeBytes
 		if why := plan.Copy.Shortage(req.Node); why != "" {
 			return 0, &exitCodeError{exitRefused, errors.New(why + ", or choose another node")}

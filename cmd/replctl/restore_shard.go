@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -213,8 +214,8 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 		return r, err
 	}
 	if err == nil && !r.Ends.IsZero() && r.Position.LSN < needed {
-		err = &exitCodeError{exitRefused, fmt.Errorf("the archive lacks writes from before the target time, so nothing was changed; "+
-			"see replctl status %s, or give those up too with --to-lsn %d", s.group, r.Position.LSN)}
+		err = &exitCodeError{exitRefused, fmt.Errorf("the archive may lack writes from before the target time, so nothing was changed; "+
+			"see replctl status %s on a node that has its data, or give those up too with --to-lsn %d", s.group, r.Position.LSN)}
 	}
 	if err != nil {
 		return r, errors.Join(err, removeUnlessLocked(o.Dir))
@@ -232,6 +233,9 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest boo
 // archivePatience is how much longer than archive.interval a restore waits for the archive.
 const archivePatience = 30 * time.Second
 
+// unknownEnd stands for the end of a log that exists, but that the node cannot ask for.
+const unknownEnd = wal.LSN(math.MaxUint64)
+
 // awaitArchive waits until the group's archive has the writes before the target time, because
 // --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
 // ends before that time, or 0 if no running node has records of the archive's history. own is set
@@ -242,7 +246,9 @@ func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, late
 	hasData := s.node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
 	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
 	switch {
-	case err == nil && own && hasData && !holdsGroup && len(owners) > 0:
+	case err == nil && hasData && len(g.Histories) == 0 && !o.ToTime.IsZero():
+		return unknownEnd, nil // the data is on a node that this one does not ask
+	case err == nil && own && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
 		return 0, &exitCodeError{exitRefused, fmt.Errorf("the archive holds an earlier history of %s, and none of its current writes, "+
 			"so nothing was changed; to return to that history, name it with --generation", s.group)}
 	case err != nil || !holdsGroup:
@@ -268,6 +274,12 @@ func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, late
 				return a.Archived.LSN, nil
 			}
 			advancing = true
+		}
+		for _, m := range g.CurrentMembers() {
+			asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
+			if !advancing && m.Online && !m.Witness && !asked {
+				return unknownEnd, nil
+			}
 		}
 		if !advancing || time.Since(began) > s.settings.Archive.Interval+archivePatience {
 			return needed, nil

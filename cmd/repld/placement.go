@@ -30,7 +30,6 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 		Options: sharding.Options{
 			Cluster: c.Cluster, Space: c.SlotSpace, Self: sharding.Endpoint{Node: c.Node, Addr: c.PeerAddr()},
 			Witness: c.Role == config.RoleWitness, CacheFile: filepath.Join(c.Data, "directory.json"), Logger: logger,
-			Lagged:       c.Mode == config.ModeLagged,
 			MachinesFile: filepath.Join(c.Data, "machines.json"),
 			FreeBytes: func() int64 {
 				u, err := vfs.Default.GetDiskUsage(c.Data)
@@ -52,6 +51,9 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 		},
 	}
 	for _, g := range c.Groups {
+		if g.Sharded() && g.Mode == config.ModeLagged {
+			o.Lagged = append(o.Lagged, g.Group)
+		}
 		if g.Sharded() {
 			o.Groups = append(o.Groups, sharding.Assignment{
 				Group: g.Group, Slots: g.SlotSet(), Size: g.GroupSize, First: g.FirstMembers(),

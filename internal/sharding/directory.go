@@ -41,7 +41,7 @@ type Options struct {
 	Groups         []Assignment
 	Self           Endpoint
 	Witness        bool            // the process holds no data
-	Lagged         bool            // its copies are lagged standbys
+	Lagged         []string        // groups of which it is, or would be, a lagged standby
 	Seeds          []Endpoint      // configured data nodes; a join address has no name
 	CacheFile      string          // keeps the members of all groups over a restart; optional
 	MachinesFile   string          // keeps which machines have left over a restart; optional
@@ -323,7 +323,7 @@ func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr str
 func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) (why error) {
 	_, _ = d.await(ctx, o.Group, func(r report) bool { // fails only when ctx ends
 		switch own := members.Get(); {
-		case d.losesToOtherRestore(o.Group, own):
+		case d.losesToOtherRestore(o.Group, own, o.AllNodes()):
 			// This lets the winner begin a generation of the archive. It holds even if the disk
 			// fails.
 			_ = d.MarkReplaced(o.Group, own.Cluster.ID)

@@ -45,8 +45,8 @@ type pollResult struct {
 type caller struct {
 	hello
 	at     time.Time
-	free   int64 // disk space, 0 if unknown
-	lagged bool  // its copies are lagged standbys
+	free   int64    // disk space, 0 if unknown
+	lagged []string // see Options.Lagged
 	// serving lists the groups with a complete record on a caller that is not a known data node.
 	// Such a caller is not trusted, so the list can only prevent a claim.
 	serving []string
@@ -60,7 +60,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now(), waiting: r.URL.Query()["waiting"]}
 	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
-	from.lagged = r.FormValue("lagged") != ""
+	from.lagged = r.URL.Query()["lagged"]
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]
 	}
@@ -142,9 +142,7 @@ func (d *Directory) pollQuery(seen uint64) url.Values {
 			query.Add("serving", name)
 		}
 	}
-	if d.o.Lagged {
-		query.Set("lagged", "1")
-	}
+	query["lagged"] = d.o.Lagged
 	query["waiting"] = slices.Collect(maps.Keys(d.mu.waiting))
 	return query
 }

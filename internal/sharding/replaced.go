@@ -366,10 +366,13 @@ func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 
 // losesToOtherRestore reports whether this node's restored copy, which has never served, must give
 // way: to a history that serves, or to a copy on a node with a lower name that waits too.
-func (d *Directory) losesToOtherRestore(group string, own *failover.Members) bool {
+func (d *Directory) losesToOtherRestore(group string, own *failover.Members, known failover.Roster) bool {
+	// Without another data node, it cannot begin to serve meanwhile.
+	alone := !slices.ContainsFunc(known, func(p failover.Peer) bool {
+		return p.Name != d.o.Self.Node && !p.Witness && (slices.Contains(own.Voters, p.Name) || own.Joins(p.Name))
+	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	alone := len(own.Voters) <= 1 && own.Joining.Node == "" // so it cannot begin to serve meanwhile
 	return d.mu.local[group].State == admin.SlotsRestoring && slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
 		waits := r.State == admin.SlotsRestoring && r.Open && r.from.Node < d.o.Self.Node
 		return r.History != own.Cluster.ID && !d.mu.replaced.has(group, r.History) && (r.serves() || waits && alone)

@@ -218,11 +218,11 @@ func TestRestoreThatLoses(t *testing.T) {
 	own := &failover.Members{Epoch: 2, Cluster: failover.ClusterID{ID: "LOSER"}}
 	a.setLocal("g1", loser)
 	receiveReport(a, winner)
-	if !a.losesToOtherRestore("g1", own) || a.AwaitHistory(t.Context(), "g1", "LOSER") == nil {
+	if !a.losesToOtherRestore("g1", own, nil) || a.AwaitHistory(t.Context(), "g1", "LOSER") == nil {
 		t.Error("the loser keeps waiting")
 	}
 	a.setLocal("g1", historyReport("LOSER", 2, "a"))
-	if a.losesToOtherRestore("g1", own) {
+	if a.losesToOtherRestore("g1", own, nil) {
 		t.Error("a copy that has served is closed")
 	}
 
@@ -232,7 +232,9 @@ func TestRestoreThatLoses(t *testing.T) {
 	a.setLocal("g1", loser)
 	receiveReport(a, rival)
 	b.setLocal("g1", rival)
-	if a.losesToOtherRestore("g1", own) || !b.losesToOtherRestore("g1", &failover.Members{Cluster: failover.ClusterID{ID: "RIVAL"}}) {
+	withWitness := &failover.Members{Voters: []string{"b", "w"}, Cluster: failover.ClusterID{ID: "RIVAL"}}
+	known := failover.Roster{{Name: "a"}, {Name: "b"}, {Name: "w", Witness: true}}
+	if a.losesToOtherRestore("g1", own, known) || !b.losesToOtherRestore("g1", withWitness, known) {
 		t.Error("exactly the node with the higher name must give way")
 	}
 }

@@ -58,6 +58,8 @@ func (a *Archiver) leaveReplacedHistory(ctx context.Context, ar *archive.Archive
 		return ar, nil
 	}
 	owners, err := ar.Owners(ctx)
+	// Two restores at once may both have labeled the generation.
+	owners = slices.DeleteFunc(owners, func(id string) bool { return id == own })
 	if err != nil || len(owners) == 0 || slices.ContainsFunc(owners, func(id string) bool { return !replaced(id) }) {
 		return ar, err
 	}

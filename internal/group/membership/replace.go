@@ -65,6 +65,9 @@ func (c *Manager) checkReplaced(m *failover.Members, old, successor string) (rea
 		reasons.add("%s does not replace %s any more; see replctl node list", successor, old)
 	case c.Sharded && was.Held && c.reachable(old):
 		reasons.add("%[1]s is held; run replctl release %[1]s --group %[2]s, or abandon the move with replctl node remove %[3]s", old, c.Group, successor)
+	case c.Sharded && heard && now.Lagged && !was.Lagged && c.reachable(old) && !c.isWitness(old):
+		reasons.add("%[1]s is a hot standby, but %[2]s is a lagged one; give up the hot copy with replctl node remove %[1]s, "+
+			"or abandon the change with replctl node remove %[2]s", old, successor)
 	case !c.isReady(successor):
 		reasons.add("%s is unreachable or has not caught up, so it cannot replace %s yet", successor, old)
 	case (was.Lagged || m.Intent.Delays[old].For > 0) && heard && !now.Lagged:

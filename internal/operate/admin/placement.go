@@ -147,8 +147,8 @@ type PlacementNode struct {
 	Error   string `json:"error,omitempty"` // why it is not online
 	// FreeBytes is the free space of its data directory, or 0 if that is unknown.
 	FreeBytes int64 `json:"free_bytes,omitempty"`
-	// Lagged is set if the copies that it receives become lagged standbys.
-	Lagged bool `json:"lagged,omitempty"`
+	// Lagged lists the groups of which it is, or would be, a lagged standby.
+	Lagged []string `json:"lagged,omitempty"`
 	// Removed is set if the machine still runs after its removal from the cluster.
 	Removed bool `json:"removed,omitempty"`
 }

@@ -98,7 +98,7 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	case source.Held && source.Online && source.Stage == admin.StageMember:
 		return plan{}, finalError{refused("%[1]s is held, and its state would not move with the group; run replctl release %[1]s --group %[2]s first",
 			r.From, r.Group)}
-	case !added && node.Lagged && !source.Lagged && !source.Witness && source.Online:
+	case !added && slices.Contains(node.Lagged, r.Group) && !source.Lagged && !source.Witness && source.Online:
 		return plan{}, finalError{refused("%s has a hot copy, but %s is configured as a lagged standby; choose another node, "+
 			"or use replctl node add and replctl node remove", r.From, r.To)}
 	case node.Witness && !source.Witness:

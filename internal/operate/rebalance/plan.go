@@ -113,7 +113,7 @@ func newPlanner(p admin.Placement, r Request) (*planner, error) {
 	b := &planner{excluded: map[string]bool{}}
 	for _, n := range p.Nodes {
 		if n.Online && !n.Witness && !n.Removed {
-			b.nodes, b.excluded[n.Node] = append(b.nodes, n.Node), n.Lagged
+			b.nodes, b.excluded[n.Node] = append(b.nodes, n.Node), len(n.Lagged) > 0
 		}
 	}
 	for _, node := range slices.Concat(r.Exclude, r.Undrain) {

@@ -40,7 +40,7 @@ func TestPlans(t *testing.T) {
 	failed := placement("abc", "abc", "abc")
 	failed.Groups[1].Members[2].Online = false
 	lagged := placement("abcd", "abc", "bca")
-	lagged.Nodes[3].Lagged = true
+	lagged.Nodes[3].Lagged = []string{"g1"}
 	held := placement("abcd", "aBc", "aBc")
 	held.Groups[0].Members[2].Held, held.Groups[1].Members[2].Held = true, true
 	for name, tc := range map[string]struct {

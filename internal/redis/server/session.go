@@ -92,7 +92,7 @@ type Session struct {
 	refused      *resp.Error
 	writeBlock   *resp.Error          // if set, the reply to all writes; see blockWrites
 	redirectedTo string               // see noteRedirect
-	holdExpired  bool                 // the input that has arrived has waited for an active long enough
+	holdExpired  bool                 // the input so far has waited for an active long enough
 	writeRefused bool                 // see closeIfWritesRepeat
 	lastWrite    forward.LastWritePos // for WAIT
 	lastBatch    struct {             // for DEBUG LASTLSN
