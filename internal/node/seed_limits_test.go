@@ -33,9 +33,13 @@ func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *me
 		}
 	})
 	a.fill(1 << 20)
+	state, err := a.group.State.Acquire()
+	requireNoError(t, err)
+	requireNoError(t, state.Flush()) // trimming alone may leave the last records in the memtable
+	a.group.State.Release()
 	until(t, func() error {
-		if a.logStart().LSN < 100 || a.group.Store.StateDiskBytes() < 1<<20 {
-			return errors.New("the log is not trimmed")
+		if start, size := a.logStart().LSN, a.group.Store.StateDiskBytes(); start < 100 || size < 1<<20 {
+			return fmt.Errorf("the log starts at %d, and the state has %d bytes", start, size)
 		}
 		return nil
 	})

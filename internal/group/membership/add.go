@@ -78,10 +78,10 @@ func (c *Manager) planAdd(ctx context.Context, m *failover.Members, req admin.Ad
 	checkAddressFree(&reasons, stay, p)
 	inside, same := known && !m.IsOut(p.Name), slices.Equal(was.Addrs(), p.Addrs()) && was.Witness == p.Witness
 	switch overlap := checkReplacement(m, req, inside); {
-	case len(overlap) > 0:
-		reasons = overlap
 	case old != "" && p.Witness && !c.isWitness(old):
 		reasons.add("%[1]s is a data node and %[2]s would be a witness, so a copy would be lost; replace %[1]s with a data node, or add the witness and then run replctl node remove %[1]s", old, p.Name)
+	case len(overlap) > 0:
+		reasons = overlap
 	case c.Sharded && !inside && c.reachable(old) && c.lastRun(old).Held:
 		reasons.add("%[1]s is held, and its state would not move with the group; run replctl release %[1]s --group %[2]s first", old, c.Group)
 	case req.Replaces == c.Node:
