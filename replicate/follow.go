@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -118,6 +119,9 @@ func (f *receiverStream) handleFrame(b []byte) error {
 // received (R4), and is checked again before the ack; see Receiver.Run.
 func (f *receiverStream) appendAndAck() error {
 	last := f.batch[len(f.batch)-1]
+	if err := f.checkSpaceToCatchUp(); err != nil {
+		return err
+	}
 	end, err := f.o.Log.AppendFrames(f.batch)
 	clear(f.batch)
 	f.batch, f.batchBytes = f.batch[:0], 0
@@ -131,6 +135,25 @@ func (f *receiverStream) appendAndAck() error {
 		return err
 	}
 	return f.reportProgress(last.Committed, last.Time)
+}
+
+// minCopyBytes is how much log a node must lack for its catch-up to count as a copy.
+const minCopyBytes = 1 << 20
+
+// checkSpaceToCatchUp gives a copy that is made from the log the disk budget of a snapshot. The
+// frames need their space twice, in the log and in the state. A voter always accepts them, because
+// commits may depend on it, and so does a node that lacks little to become one.
+func (f *receiverStream) checkSpaceToCatchUp() error {
+	if f.o.CatchUpHeadroom == nil || f.purpose != Follow || f.o.Voter() {
+		return nil
+	}
+	first, last := f.batch[0].First, f.batch[len(f.batch)-1].Last()
+	bytesPerRecord := float64(f.batchBytes) / float64(last-first+1)
+	headroom := f.o.CatchUpHeadroom()
+	if headroom == 0 || float64(max(f.target, last)-first+1)*bytesPerRecord < minCopyBytes {
+		return nil
+	}
+	return snapshot.CheckSpace(f.o.FS, f.o.FS.PathDir(f.o.IncomingDir), 2*int64(f.batchBytes)+headroom)
 }
 
 // classifyAppendError distinguishes protocol errors from local failures. A correct sender never

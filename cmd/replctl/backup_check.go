@@ -130,6 +130,9 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	if g.CheckReport, err = inspect.CheckArchive(ctx, ar, deep, a.archiveProgress()); err != nil {
 		return g, err
 	}
+	if superseded, err := ar.Superseded(ctx); err == nil && superseded {
+		return g, nil // the nodes have a later history
+	}
 	g.CompareWithCluster(before)
 	return g, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"repld/internal/operate/admin"
 )
@@ -20,10 +21,27 @@ func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
 	}
 }
 
+// undrainActive ends the drain that was to last from a scheduled switchover on.
+func (a *app) undrainActive(ctx context.Context, c *admin.Client) {
+	f, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{}, nil)
+	if err != nil || len(f.Drained) == 0 {
+		return // an older release drains no node
+	}
+	st, err := c.Status(ctx, false)
+	if err == nil && slices.Contains(f.Drained, st.Active) {
+		_, err = admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Undrain: st.Active}, nil)
+	}
+	if err != nil {
+		fmt.Fprintf(a.err, "WARNING: the active may still be drained: %v; see replctl slots status\n", err)
+	}
+}
+
 // prefer makes the new active the preferred node.
 func prefer(ctx context.Context, c *admin.Client, active string) error {
 	// Not wrapped: the switchover has happened.
-	if _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Prefer: active}, nil); err != nil {
+	if _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Prefer: active}, nil); exitCodeOf(err) == exitUsage && strings.Contains(err.Error(), admin.ChangeFailback.Path) {
+		return fmt.Errorf("%s is the active, but not the preferred node, because it runs an older release; upgrade it and repeat", active)
+	} else if err != nil {
 		return fmt.Errorf("%s is the active, but not the preferred node: %v", active, err)
 	}
 	return nil
@@ -44,7 +62,7 @@ func failbackNotes(p admin.Placement) (notes []string) {
 	for _, g := range p.Groups {
 		drained = append(drained, g.Drained...)
 		m, _ := g.FindMember(g.Preferred)
-		if g.Open && m.Stage == admin.StageMember && g.Preferred != g.Active && !slices.Contains(g.Drained, g.Preferred) {
+		if g.Open && m.Stage == admin.StageMember && !m.Witness && !m.Held && g.Preferred != g.Active && !slices.Contains(g.Drained, g.Preferred) {
 			notes = append(notes, fmt.Sprintf("group %s: fails back to %s after %s", g.Group, g.Preferred, g.After))
 		}
 	}

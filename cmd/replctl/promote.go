@@ -145,6 +145,9 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				}
 				out, err := admin.Switchover.Call(ctx, c, req, a.showProgress)
 				if req.Cancel && err == nil {
+					if out.Scheduled != nil {
+						a.undrainActive(ctx, c)
+					}
 					return a.emit(map[string]bool{"cancelled": out.Scheduled != nil}, func(w io.Writer) { printCanceledSwitchover(w, out.Scheduled) })
 				}
 				if err == nil && out.Scheduled != nil {

@@ -18,7 +18,7 @@ import (
 type rebalanceResult struct {
 	rebalance.Plan
 	DryRun bool `json:"plan,omitempty"`
-	Done   int  `json:"done"` // number of the steps that are complete
+	rebalance.Outcome
 }
 
 func (a *app) rebalanceCmd() *cobra.Command {
@@ -36,7 +36,7 @@ witnesses stay where they are. A node that switchover --off has drained receives
 restarts, or until --undrain names it.
 
 All groups must serve and reach their members; otherwise the exit code is 4 or 5. You can interrupt
-the command, and repeat it on any data node.`,
+the command, and repeat it on any member of a group.`,
 		Example: "  replctl rebalance --plan\n  replctl rebalance\n  replctl rebalance --actives-only -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -48,7 +48,7 @@ the command, and repeat it on any data node.`,
 					return err
 				}
 				if !out.DryRun {
-					out.Done, err = rebalance.Run(ctx, c, out.Plan, drain, a.showProgress)
+					out.Outcome, err = rebalance.Run(ctx, c, out.Plan, drain, a.showProgress)
 				}
 				return cmp.Or(a.emit(out, func(w io.Writer) { rebalanceText(w, out) }), err)
 			})
@@ -64,6 +64,9 @@ the command, and repeat it on any data node.`,
 }
 
 func rebalanceText(w io.Writer, r rebalanceResult) {
+	for _, why := range r.Kept {
+		fmt.Fprintln(w, "WARNING: "+why)
+	}
 	if !r.DryRun && r.Done < len(r.Steps) {
 		fmt.Fprintf(w, "%d of %s are complete\n", r.Done, plural.Count(uint64(len(r.Steps)), "step"))
 		return
@@ -78,7 +81,7 @@ func rebalanceText(w io.Writer, r rebalanceResult) {
 	for _, n := range r.Nodes {
 		note := ""
 		if n.Excluded {
-			note = "drained or excluded"
+			note = "drained, lagged or excluded"
 		}
 		rows = append(rows, []string{n.Node, change(n.Before.Actives, n.After.Actives), change(n.Before.Copies, n.After.Copies), note})
 	}

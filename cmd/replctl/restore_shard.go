@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/shardrestore"
+	"repld/wal"
 )
 
 // shardRestoreFlags are the flags that only --in-place has.
@@ -45,6 +47,9 @@ type shardRestore struct {
 	node *admin.Client
 	// members is nil if the group cannot add members, and starts with the configured ones.
 	members []shardrestore.Member
+	// current is the group as the running node saw it before the restore.
+	current admin.GroupPlacement
+	history string // of the restored copy
 }
 
 // shardRestoreResult is the result of replctl restore --in-place.
@@ -71,7 +76,7 @@ func (a *app) restoreShard(ctx context.Context, f archiveFlags, o restore.Option
 	if err := s.plan(ctx, flags.members, latest && f == archiveFlags{}); err != nil {
 		return err
 	}
-	result, err := s.buildCopy(ctx, f)
+	result, err := s.buildCopy(ctx, f, latest)
 	if err != nil {
 		return withRestoreCode(err)
 	}
@@ -128,7 +133,7 @@ func (s *shardRestore) plan(ctx context.Context, named []string, toOwnEnd bool) 
 		return err
 	}
 	g, _ := selection.Placement.FindGroup(s.group)
-	s.record.Replaces = g.Histories
+	s.current, s.record.Replaces = g, g.Histories
 	return shardrestore.CheckConsent(selection, s.members, s.record, toOwnEnd)
 }
 
@@ -181,8 +186,8 @@ func (s *shardRestore) checkConfiguredMembers(selection shardrestore.Selection) 
 }
 
 // buildCopy restores the group's data, and leaves it where the node finds it.
-func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore.Result, err error) {
-	c, o := s.settings, s.options
+func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags, latest bool) (r restore.Result, err error) {
+	c, o, own := s.settings, s.options, f == archiveFlags{}
 	if _, err := s.fillArchiveFlags(ctx, &f); err != nil {
 		return r, err
 	}
@@ -199,18 +204,95 @@ func (s *shardRestore) buildCopy(ctx context.Context, f archiveFlags) (r restore
 	if err := s.addArchivedHistories(ctx, o.Archive); err != nil {
 		return r, err
 	}
+	needed, err := s.awaitArchive(ctx, o, latest, own)
+	if err != nil {
+		return r, err
+	}
 	s.record.Add = slices.DeleteFunc(slices.Clone(s.members), func(m shardrestore.Member) bool { return m.Name == c.Node })
 	o.Files[shardrestore.RecordFile] = s.record.Encode()
 	if r, err = restore.Run(ctx, o); s.node == nil {
 		return r, err
-	} else if err != nil {
+	}
+	if err == nil && !r.Ends.IsZero() && r.Position.LSN < needed {
+		err = &exitCodeError{exitRefused, fmt.Errorf("the archive may lack writes from before the target time, so nothing was changed; "+
+			"see replctl status %s on a node that has its data, or give those up too with --to-lsn %d", s.group, r.Position.LSN)}
+	}
+	if err != nil {
 		return r, errors.Join(err, removeUnlessLocked(o.Dir))
+	}
+	if needed != 0 && s.current.Open {
+		r.Ends = time.Time{} // nothing is missing
 	}
 	r.Dir = c.Data
 	return r, filepath.WalkDir(o.Dir, func(path string, _ fs.DirEntry, err error) error {
 		platform.InheritOwner(path)
 		return err
 	})
+}
+
+// archivePatience is how much longer than archive.interval a restore waits for the archive.
+const archivePatience = 30 * time.Second
+
+// unknownEnd stands for the end of a log that exists, but that the node cannot ask for.
+const unknownEnd = wal.LSN(math.MaxUint64)
+
+// awaitArchive waits until the group's archive has the writes before the target time, because
+// --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
+// ends before that time, or 0 if no running node has records of the archive's history. own is set
+// if the operator has not named the archive.
+func (s *shardRestore) awaitArchive(ctx context.Context, o restore.Options, latest, own bool) (needed wal.LSN, err error) {
+	owners, err := o.Archive.Owners(ctx)
+	g := s.current
+	hasData := s.node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
+	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
+	switch {
+	case err == nil && hasData && len(g.Histories) == 0 && !o.ToTime.IsZero():
+		return unknownEnd, nil // the data is on a node that this one does not ask
+	case err == nil && own && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
+		return 0, &exitCodeError{exitRefused, fmt.Errorf("the archive holds an earlier history of %s, and none of its current writes, "+
+			"so nothing was changed; to return to that history, name it with --generation", s.group)}
+	case err != nil || !holdsGroup:
+		return 0, err
+	case latest && g.Open && g.State == admin.SlotsServing:
+		return 0, shardrestore.RefuseLatest(s.group)
+	case o.ToTime.IsZero() || !hasData:
+		return 0, nil
+	}
+	for began, told := time.Now(), false; ; told = true {
+		st, err := s.node.ForGroup(s.group).Status(ctx, false)
+		if err != nil {
+			return 0, err
+		}
+		advancing := false
+		for _, n := range st.Nodes {
+			needed = max(needed, n.Durable.LSN)
+			a := n.Archive
+			if a == nil || !a.Archives || a.Error != "" || st.Active == "" {
+				continue
+			}
+			if a.Archived.LSN != 0 && (a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds()) {
+				return a.Archived.LSN, nil
+			}
+			advancing = true
+		}
+		for _, m := range g.CurrentMembers() {
+			asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
+			if !advancing && m.Online && !m.Witness && !asked {
+				return unknownEnd, nil
+			}
+		}
+		if !advancing || time.Since(began) > s.settings.Archive.Interval+archivePatience {
+			return needed, nil
+		}
+		if !told {
+			o.Progress("waiting until the archive has the writes before the target time", 0)
+		}
+		select {
+		case <-time.After(memberPollInterval):
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	}
 }
 
 // inspectCopy refuses a copy that could not serve in the place of the group (R23), and reports
@@ -273,7 +355,12 @@ const (
 
 // install has the node replace the group with the copy.
 func (s *shardRestore) install(ctx context.Context) error {
-	_, err := admin.InstallRestored.Call(ctx, s.node.ForGroup(s.group), admin.InstallRequest{}, nil)
+	m, err := failover.ReadMembers(vfs.Default, s.settings.MembersPath(s.settings.RestoringDir()))
+	if err != nil {
+		return err
+	}
+	s.history = m.Cluster.ID
+	_, err = admin.InstallRestored.Call(ctx, s.node.ForGroup(s.group), admin.InstallRequest{}, nil)
 	switch exitCodeOf(err) {
 	case exitOK:
 		return nil
@@ -318,6 +405,9 @@ func (s *shardRestore) pending(ctx context.Context, out *shardRestoreResult) (wa
 		return "", false, err
 	}
 	g, _ := p.FindGroup(s.group)
+	if len(g.Histories) > 0 && !slices.Contains(g.Histories, s.history) {
+		return "", false, fmt.Errorf("another restore of %s has prevailed; this copy is in %s", s.group, s.settings.ReplacedDir())
+	}
 	out.Serving = g.Open && g.State == admin.SlotsServing
 	out.Missing = slices.DeleteFunc(out.Missing, func(node string) bool {
 		m, _ := g.FindMember(node)

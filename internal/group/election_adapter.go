@@ -119,6 +119,7 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 			Linked:   peers.ConnectedPeers(ea.peers.Mesh),
 			Members:  ea.members.Get(),
 			Delay:    failover.Mono(ea.o.ApplyDelay),
+			Prefers:  ea.members.Get().Preferred(ea.o.Failover.Preferred),
 			Service:  ea.o.Service(),
 			Limited:  st.Holder() != ea.o.Name && ea.survey.lacksActiveService(),
 		},

@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
+	"repld/internal/group/diskspace"
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/history"
@@ -342,6 +343,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		MayDiscard:       g.lineage.checkDiscardRecords,
 		MayReplaceState:  g.Store.CheckReplaceable,
 		SnapshotHeadroom: g.o.headroom(),
+		CatchUpHeadroom:  g.catchUpHeadroom(),
 		Epochs:           func(ctx context.Context, peer string) (wal.Epochs, error) { return fetchEpochs(ctx, g.Peers, peer) },
 		Logger:           g.logger,
 	})
@@ -433,4 +435,17 @@ func (g *builder) openTokenStore(mesh *replicate.Mesh) error {
 		g.Token, g.closeTok = store, store.Close
 	}
 	return nil
+}
+
+// catchUpHeadroom returns the function for [replicate.ReceiverOptions.CatchUpHeadroom]. The result
+// includes what the records so far will yet take: the next segment, and the state's files. Only a
+// new copy is limited. A member that has lost the end of its log must be able to take over again.
+func (g *builder) catchUpHeadroom() func() int64 {
+	wasBlank := g.Log.End() == wal.Position{}
+	return func() int64 {
+		if !wasBlank && !g.Members.Get().Joins(g.o.Name) {
+			return 0
+		}
+		return g.o.headroom() + int64(g.o.WAL.SegmentSize) + diskspace.Unflushed(g.Log.Bytes(), g.Store.StateDiskBytes())
+	}
 }

@@ -345,6 +345,7 @@ func (g *builder) bindProfiler() {
 		fence:       g.Fence,
 		survey:      g.Survey,
 		leases:      g.leases,
+		hold:        g.Hold,
 	}
 }
 

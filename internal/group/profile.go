@@ -21,6 +21,7 @@ type profiler struct {
 	fence       *failover.Fence
 	survey      *surveyor
 	leases      *leasePolicy
+	hold        *applyHold
 }
 
 // profile returns the role and addresses that this node publishes to its peers.
@@ -36,6 +37,7 @@ func (p *profiler) profile() peers.Profile {
 		Mode:        string(p.o.Mode),
 		Voter:       st.Voter,
 		Reads:       p.o.StandbyReads,
+		Held:        p.hold.Info() != nil,
 		Durable:     p.log.Durable().LSN,
 		Applied:     p.state.Applied().LSN,
 	}

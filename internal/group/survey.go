@@ -124,7 +124,7 @@ func (sv *surveyor) lacksActiveService() bool {
 func (sv *surveyor) refusedAsReplaced() bool {
 	return slices.ContainsFunc(sv.peers.Mesh.Peers(), func(p replicate.PeerStatus) bool {
 		r := p.Refusal
-		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation &&
+		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation && !sv.members.Get().IsOut(p.Name) &&
 			r.At.After(p.Since) && !sv.self.IsFollowing() && !sv.self.Active() && time.Since(r.At) < refusalCounts
 	})
 }

@@ -33,9 +33,13 @@ func withTrimmedLog(t *testing.T, disks map[string]*faultfs.Disk) (*cluster, *te
 		}
 	})
 	a.fill(1 << 20)
+	state, err := a.group.State.Acquire()
+	requireNoError(t, err)
+	requireNoError(t, state.Flush()) // trimming alone may leave the last records in the memtable
+	a.group.State.Release()
 	until(t, func() error {
-		if a.logStart().LSN < 100 || a.group.Store.StateDiskBytes() < 1<<20 {
-			return errors.New("the log is not trimmed")
+		if start, size := a.logStart().LSN, a.group.Store.StateDiskBytes(); start < 100 || size < 1<<20 {
+			return fmt.Errorf("the log starts at %d, and the state has %d bytes", start, size)
 		}
 		return nil
 	})
@@ -185,5 +189,31 @@ func testReseedFailsWithCause(t *testing.T) {
 	defer cancel()
 	if _, err := admin.Reseed.Run(ctx, c.nodes["c"].api(), admin.ReseedRequest{}, ignore); !strings.Contains(fmt.Sprint(err), "wal.retain") {
 		t.Errorf("reseed: %v", err)
+	}
+}
+
+// A copy that is made from the log has the disk budget of a snapshot.
+func TestCopyOfLogMustFit(t *testing.T) { bubble.Test(t, testCopyOfLogMustFit) }
+func testCopyOfLogMustFit(t *testing.T) {
+	const reserve = 512 << 10
+	var disk *faultfs.Disk
+	c, a := withSpare(t, func(name string, o *Options) {
+		if name == "d" && disk != nil {
+			o.FS, o.DiskReserve = disk, reserve
+		}
+	})
+	a.fill(4 << 20)
+	disk = faultfs.NewDisk()
+	c.start("d")
+	disk.SetCapacity(disk.Used() + reserve + 1<<20)
+	added := a.startAdd(admin.AddNodeRequest{Node: "d"})
+	requireSeedingFailure(t, mustReceive(t, added, "the end of node add"), "not enough disk space")
+	a.waitSeedingAlarm("not enough disk space")
+	disk.SetCapacity(disk.Used() + 1<<30)
+	a.waitSeedingAlarm("")
+	_, err := a.add("d")
+	requireNoError(t, err)
+	if n := c.nodes["d"].snapshotsInstalled(); n != 0 {
+		t.Errorf("d has installed %d snapshots instead of copying the log", n)
 	}
 }

@@ -23,7 +23,8 @@ import (
 type Assignment struct {
 	Group string
 	Slots *slots.Set
-	Size  int // number of members
+	Size  int      // number of members
+	First []string // the configured members: NAME, or NAME:witness
 	// Detection is how long its standbys may need to notice a failure and outwait the lease.
 	Detection time.Duration
 }
@@ -40,6 +41,7 @@ type Options struct {
 	Groups         []Assignment
 	Self           Endpoint
 	Witness        bool            // the process holds no data
+	Lagged         []string        // groups of which it is, or would be, a lagged standby
 	Seeds          []Endpoint      // configured data nodes; a join address has no name
 	CacheFile      string          // keeps the members of all groups over a restart; optional
 	MachinesFile   string          // keeps which machines have left over a restart; optional
@@ -207,8 +209,8 @@ func (d *Directory) isDataNode(name string) bool {
 // caller has its data: nodes that have lost their volumes do not know where it has moved.
 func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 	g := d.mu.best[group].GroupPlacement
-	if g.State == admin.SlotsUnclaimed {
-		g.LastMembers = d.mu.confirmed[group]
+	if lists := d.lastMembersLocked(group); g.State == admin.SlotsUnclaimed && len(lists) > 0 {
+		g.LastMembers = lists[0]
 	}
 	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
@@ -248,9 +250,9 @@ func (d *Directory) Placement() admin.Placement {
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		n := nodes[name]
 		if c := d.mu.callers[name]; time.Since(c.at) < pollTimeout {
-			n.FreeBytes = c.free
+			n.FreeBytes, n.Lagged = c.free, c.lagged
 		} else if name == d.o.Self.Node {
-			n.FreeBytes = free
+			n.FreeBytes, n.Lagged = free, d.o.Lagged
 		}
 		if n.Removed = d.isRemovedLocked(name); n.Online || !n.Removed {
 			p.Nodes = append(p.Nodes, n)
@@ -272,9 +274,12 @@ func (d *Directory) mismatch() (text string) {
 }
 
 // otherHistory returns a node that is active for the slots of own with different data, or "". That
-// happens if a group is restored while its members still run elsewhere.
+// happens if a group is restored while its members still run elsewhere. A restored copy that does
+// not serve yet is no reason to stop.
 func (d *Directory) otherHistory(own report) (node string) {
-	owns := func(r report) bool { return r.Open && r.hasRecord() && r.History != "" }
+	owns := func(r report) bool {
+		return r.Open && r.hasRecord() && r.History != "" && r.State != admin.SlotsRestoring
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for from, result := range d.mu.polled {
@@ -318,6 +323,11 @@ func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr str
 func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) (why error) {
 	_, _ = d.await(ctx, o.Group, func(r report) bool { // fails only when ctx ends
 		switch own := members.Get(); {
+		case d.losesToOtherRestore(o.Group, own, o.AllNodes()):
+			// This lets the winner begin a generation of the archive. It holds even if the disk
+			// fails.
+			_ = d.MarkReplaced(o.Group, own.Cluster.ID)
+			why = ErrReplaced
 		case d.replacesCopy(r, own):
 			why = ErrReplaced
 		case r.supersedes(o.Own, own, o.AllNodes()):

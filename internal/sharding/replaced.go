@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -144,12 +145,30 @@ func (d *Directory) historiesLocked(group string, match func(report) bool) (ids 
 	return ids
 }
 
-// CheckReleases refuses a restore of a running cluster that a node would not learn of.
-func (d *Directory) CheckReleases() error {
+// fromOldRelease reports whether the polled node runs release 0.3.0, which does not know of
+// restores, and whose standbys redirect reads after READONLY.
+func (r pollResult) fromOldRelease() bool { return r.Version != 0 && r.Replaced == nil }
+
+func (d *Directory) runsOldReleaseLocked(node string) bool {
+	for from, result := range d.mu.polled {
+		if from.Node == node && result.fromOldRelease() {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckRestore refuses a restore of a running cluster that a node would not learn of, or would not
+// believe.
+func (d *Directory) CheckRestore(group string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if r := d.mu.best[group]; r.hasRecord() && d.hasLeftLocked(d.o.Self.Node) {
+		return refused("node %s has left all groups, so it may not replace the data of %s; run the command on a member, such as %s",
+			d.o.Self.Node, group, r.from.Node)
+	}
 	for from, result := range d.mu.polled {
-		if result.Version != 0 && result.Replaced == nil {
+		if result.fromOldRelease() {
 			return refused("node %s runs a release that would keep serving the former data; upgrade it, "+
 				"or stop the group's nodes and give DIR (docs/operating/cluster-mode.md)", from.Node)
 		}
@@ -168,33 +187,112 @@ func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empt
 			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
 		}
 	}
+	for _, m := range slices.Concat(d.formerMembersLocked(group)...) {
+		if !record.Forced && !m.Witness && !d.hasNoCopyLocked(group, m.Node) {
+			return nil, refused("node %s may still have data of %s, so nothing was changed; "+
+				"see replctl status %[2]s there, or lose its writes after the recovery target with --force", m.Node, group)
+		}
+	}
 	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
 }
 
-// CheckStopped returns an error if one of the histories of a group still runs: it has an active, or
-// several members that could elect one. It first waits until each known node has answered or failed
-// to.
-func (d *Directory) CheckStopped(ctx context.Context, group string, histories []string) error {
-	if !slices.ContainsFunc(histories, func(id string) bool { return !d.IsReplaced(group, id) }) {
+// lastMembersLocked returns what this node and the others know as the last members of a group, its
+// own list first. The lists differ if a node has missed a move.
+func (d *Directory) lastMembersLocked(group string) (lists [][]admin.GroupMember) {
+	lists = append(lists, d.mu.confirmed[group])
+	for _, from := range slices.SortedFunc(maps.Keys(d.mu.polled), func(a, b Endpoint) int { return cmp.Compare(a.Node, b.Node) }) {
+		lists = append(lists, d.mu.polled[from].Members[group])
+	}
+	return slices.DeleteFunc(lists, func(members []admin.GroupMember) bool { return len(members) == 0 })
+}
+
+// formerMembersLocked is like lastMembersLocked, but falls back on the configured members.
+func (d *Directory) formerMembersLocked(group string) [][]admin.GroupMember {
+	if lists := d.lastMembersLocked(group); len(lists) > 0 {
+		return lists
+	}
+	var first []admin.GroupMember
+	for _, text := range d.o.Groups[slices.IndexFunc(d.o.Groups, func(a Assignment) bool { return a.Group == group })].First {
+		name, witness := strings.CutSuffix(text, ":witness")
+		first = append(first, admin.GroupMember{Node: name, Witness: witness})
+	}
+	return [][]admin.GroupMember{first}
+}
+
+// hasNoCopyLocked reports whether a node has said that it has no current data of a group. A node
+// that reports nothing may have a copy that it could not open.
+func (d *Directory) hasNoCopyLocked(group, node string) bool {
+	for _, r := range d.reportsLocked(group) {
+		if r.from.Node == node {
+			return r.State == admin.SlotsUnclaimed && !r.Unapplied || d.mu.replaced.has(group, r.History)
+		}
+	}
+	if node == d.o.Self.Node {
+		return d.mu.waiting[group]
+	}
+	// Release 0.3.0 does not say that it waits.
+	c := d.mu.callers[node]
+	return time.Since(c.at) < pollTimeout && slices.Contains(c.waiting, group) || d.runsOldReleaseLocked(node)
+}
+
+// ErrStillRunning refuses a copy that was restored on a stopped node.
+var ErrStillRunning = errors.New("the restored copy is not opened, because the group was still running; " +
+	"restore it again on a member with --force, or move this directory away")
+
+// stoppedPatience is how long a restored copy waits for the former members before it reports them.
+const stoppedPatience = 15 * time.Second
+
+// CheckStopped returns an error unless the histories that a restored copy replaces cannot serve:
+// no node reports them, and a majority of their voters is known not to have them. A node that does
+// not answer may still run, so it waits for such nodes, which are usually being started too. An
+// error that matches [ErrStillRunning] must be final: the group goes on acknowledging writes.
+func (d *Directory) CheckStopped(ctx context.Context, group string, record shardrestore.Record) error {
+	if record.Forced && !d.hasLeft(d.o.Self.Node) ||
+		!slices.ContainsFunc(record.Replaces, func(id string) bool { return !d.IsReplaced(group, id) }) {
 		return nil
 	}
-	for !d.hasPolledAll() {
+	for began := time.Now(); ; {
+		if d.hasPolledAll() {
+			switch active, unproven := d.stillRunning(group, record); {
+			case active != "":
+				return fmt.Errorf("%w (node %s has its data)", ErrStillRunning, active)
+			case unproven == nil:
+				return nil
+			case time.Since(began) > stoppedPatience:
+				return fmt.Errorf("the restored copy is not opened, because the group may still run on %s; "+
+					"start them without their former copies, or restore it with --force", strings.Join(unproven, " and "))
+			}
+		}
 		select {
 		case <-time.After(pendingInterval):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// stillRunning returns a node that has a history which record replaces. Otherwise it
+// returns the members that may have such a history, if they are a majority.
+func (d *Directory) stillRunning(group string, record shardrestore.Record) (active string, unproven []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	running := slices.DeleteFunc(d.reportsLocked(group), func(r report) bool {
-		return !slices.Contains(histories, r.History) || d.mu.replaced.has(group, r.History)
-	})
-	if len(running) > 1 || len(running) == 1 && running[0].Open {
-		return fmt.Errorf("the restored copy is not opened, because the group still runs on node %s; "+
-			"stop its former members, restore it with --force, or move this directory away", running[0].from.Node)
+	for _, r := range d.reportsLocked(group) {
+		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && r.hasRecord() {
+			return r.from.Node, nil
+		}
 	}
-	return nil
+	for _, members := range d.formerMembersLocked(group) {
+		unproven = nil
+		for _, m := range members {
+			if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {
+				unproven = append(unproven, m.Node)
+			}
+		}
+		if 2*len(unproven) > len(members) {
+			return "", unproven
+		}
+	}
+	return "", nil
 }
 
 func (d *Directory) hasPolledAll() bool {
@@ -239,8 +337,10 @@ func (d *Directory) restoredCopyIsReady(group string) bool {
 
 // AwaitHistory waits until a group has an active in the given history.
 func (d *Directory) AwaitHistory(ctx context.Context, group, history string) error {
-	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history })
-	if err != nil {
+	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history || r.serves() })
+	if err == nil && r.History != history {
+		return fmt.Errorf("another restore of %s has completed first, on node %s; this node keeps its copy in replaced/ and joins that one", group, r.Active)
+	} else if err != nil {
 		r, _ = d.lookup(group)
 		return fmt.Errorf("the restored copy of %s has not become active (state %s): %w; see replctl status %[1]s", group, r.State, err)
 	}
@@ -262,6 +362,21 @@ func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 	m, listed := best.FindMember(d.o.Self.Node)
 	blank := own.Epoch == 0 && (id == "" || id == best.History)
 	return len(d.mu.replaced[group]) > 0 && blank && best.Open && best.hasRecord() && (!listed || m.Stage == admin.StageLeft)
+}
+
+// losesToOtherRestore reports whether this node's restored copy, which has never served, must give
+// way: to a history that serves, or to a copy on a node with a lower name that waits too.
+func (d *Directory) losesToOtherRestore(group string, own *failover.Members, known failover.Roster) bool {
+	// Without another data node, it cannot begin to serve meanwhile.
+	alone := !slices.ContainsFunc(known, func(p failover.Peer) bool {
+		return p.Name != d.o.Self.Node && !p.Witness && (slices.Contains(own.Voters, p.Name) || own.Joins(p.Name))
+	})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.local[group].State == admin.SlotsRestoring && slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
+		waits := r.State == admin.SlotsRestoring && r.Open && r.from.Node < d.o.Self.Node
+		return r.History != own.Cluster.ID && !d.mu.replaced.has(group, r.History) && (r.serves() || waits && alone)
+	})
 }
 
 func (d *Directory) setWaiting(group string, waiting bool) {

@@ -24,10 +24,14 @@ type report struct {
 	Lapsed        bool      `json:"lapsed,omitempty"` // Open, but the active has no lease
 	// Follows is set if a standby reaches an active that serves. The reader may not reach that one.
 	Follows bool `json:"follows,omitempty"`
+	// Unapplied is set if the state is unclaimed, but the log has further records, as on a lagged
+	// node or after a crash.
+	Unapplied bool `json:"unapplied,omitempty"`
 	// Applied has each data node's LSN. Its changes do not count as changes of the report.
 	Applied map[string]uint64 `json:"applied,omitempty"`
 
-	from Endpoint // the reporting node; zero if no node of the group answers
+	from   Endpoint // the reporting node; zero if no node of the group answers
+	cutOff bool     // in a local report: see [Owner.isCutOff]
 }
 
 // describeGroup returns this node's report, without the state of the slots.
@@ -54,7 +58,7 @@ func (o *Owner) describeGroup() report {
 		member.Online = m.Node == self.Node || answered && m.Stage != admin.StageLeft && !o.group.Voter.Suspected(m.Node)
 		if !node.Witness {
 			member.Client, member.Lagged = cmp.Or(profile.Client, node.Client), profile.Mode == string(settings.ModeLagged)
-			member.Loading, member.StandbyReads = answered && !profile.Voter, profile.Reads
+			member.Loading, member.StandbyReads, member.Held = answered && !profile.Voter, profile.Reads, profile.Held
 			if answered {
 				r.Applied[m.Node] = uint64(profile.Applied)
 			}

@@ -311,7 +311,7 @@ func (rp *Reporter) EstimateNewCopy() *admin.CopyEstimate {
 	s := rp.NodeStatus()
 	bytes, log := s.StateBytes, 2*rp.Settings.SegmentBytes
 	if s.Start.LSN == 0 { // it copies the log instead of a snapshot
-		bytes, log = 0, log+s.LogBytes
+		bytes, log = 0, log+s.LogBytes+diskspace.Unflushed(s.LogBytes, s.StateBytes)
 		for _, segment := range rp.Store.Log.Segments() {
 			bytes += segment.Bytes
 		}

@@ -68,6 +68,9 @@ func (w *Watcher) minFree() int64 { return w.o.Reserve / 4 }
 // disk with the given reserve. It is twice the amount at which a group refuses writes.
 func Headroom(reserve int64) int64 { return reserve / 2 }
 
+// Unflushed estimates how much of a complete log has not reached the state's files.
+func Unflushed(log, state int64) int64 { return min(max(log-state, 0), 128<<20) }
+
 // requiredFree returns the free space needed to create the reserve and accept writes. It is higher
 // after a shortage, to avoid flapping.
 func (w *Watcher) requiredFree() int64 {

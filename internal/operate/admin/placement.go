@@ -107,7 +107,8 @@ type GroupMember struct {
 	Client  string `json:"client,omitempty"`
 	Witness bool   `json:"witness,omitempty"`
 	Lagged  bool   `json:"lagged,omitempty"`
-	Stage   string `json:"stage"` // one of the Stage… values
+	Held    bool   `json:"held,omitempty"` // by replctl hold
+	Stage   string `json:"stage"`          // one of the Stage… values
 	Online  bool   `json:"online"`
 	Loading bool   `json:"loading,omitempty"` // it has no complete copy yet
 	// StandbyReads is set if the node answers reads without the active.
@@ -125,6 +126,8 @@ type PlacementNode struct {
 	Error   string `json:"error,omitempty"` // why it is not online
 	// FreeBytes is the free space of its data directory, or 0 if that is unknown.
 	FreeBytes int64 `json:"free_bytes,omitempty"`
+	// Lagged lists the groups of which it is, or would be, a lagged standby.
+	Lagged []string `json:"lagged,omitempty"`
 	// Removed is set if the machine still runs after its removal from the cluster.
 	Removed bool `json:"removed,omitempty"`
 }

@@ -56,7 +56,7 @@ type NodeLoad struct {
 	Node   string `json:"node"`
 	Before Load   `json:"before"`
 	After  Load   `json:"after"`
-	// Excluded is set if the node is drained, or excluded by the request.
+	// Excluded is set if the node is drained, lagged, or excluded by the request.
 	Excluded bool `json:"excluded,omitempty"`
 }
 
@@ -113,14 +113,14 @@ func newPlanner(p admin.Placement, r Request) (*planner, error) {
 	b := &planner{excluded: map[string]bool{}}
 	for _, n := range p.Nodes {
 		if n.Online && !n.Witness && !n.Removed {
-			b.nodes = append(b.nodes, n.Node)
+			b.nodes, b.excluded[n.Node] = append(b.nodes, n.Node), len(n.Lagged) > 0
 		}
 	}
 	for _, node := range slices.Concat(r.Exclude, r.Undrain) {
 		if _, known := p.FindNode(node); !known {
 			return nil, admin.UsageErrorf("there is no node %s; see replctl slots status", node)
 		}
-		b.excluded[node] = slices.Contains(r.Exclude, node)
+		b.excluded[node] = b.excluded[node] || slices.Contains(r.Exclude, node)
 	}
 	for _, g := range p.Groups {
 		s, err := b.newShard(g)
@@ -153,7 +153,7 @@ func (b *planner) newShard(g admin.GroupPlacement) (*shard, error) {
 			return nil, refused("the members of group %s are changing; finish that with replctl group move, and see replctl slots status", g.Group)
 		case !m.Online || !m.Witness && !slices.Contains(b.nodes, m.Node):
 			return nil, refused("%s, a member of group %s, is unreachable; start it, or replace it with replctl group move", m.Node, g.Group)
-		case m.Lagged:
+		case m.Lagged, m.Held:
 			s.lagged = append(s.lagged, m.Node)
 		case !m.Witness:
 			s.hot = append(s.hot, m.Node)

@@ -49,6 +49,7 @@ type router struct {
 	s            *Session
 	route        route  // of the batch in progress
 	redirectedTo string // see noteRedirect
+	holdExpired  bool   // the input so far has waited for an active long enough
 }
 
 // ownsSlot implements commands.Shared.OwnsSlot.
@@ -80,7 +81,8 @@ func (rt *router) update() (held bool) {
 	}
 	// A node that stops answers what it holds, but see [blocker.finish].
 	stops := s.info.CloseRequested.Load() && !s.batch.mayBlockOnKey()
-	if r.held = time.Since(r.heldSince) < o.ForwardWait && !stops; !r.held {
+	rt.holdExpired = rt.holdExpired || time.Since(r.heldSince) >= o.ForwardWait
+	if r.held = !rt.holdExpired && !stops; !r.held {
 		r.active = cmp.Or(r.active, lastResort)
 	}
 	return r.held

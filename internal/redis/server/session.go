@@ -185,8 +185,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	case len(s.batch.entries) == 0 && s.input.err != nil:
 		return s.protocolError()
 	case len(s.batch.entries) == 0:
-		if s.router.redirectedTo != "" && !s.input.buffer.HasPartialRequest() {
-			s.router.redirectedTo = ""
+		if rt := &s.router; (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
+			rt.redirectedTo, rt.holdExpired = "", false
 		}
 		s.recordUsage()
 		return conn.NeedInput
