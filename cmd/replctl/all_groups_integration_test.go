@@ -140,7 +140,7 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 func TestReceiptWithoutDefiniteAnswer(t *testing.T) {
 	const receipt = `{"done":true,"receipt":{"nodes":[{"node":"a","verdict":%q},{"node":"b","verdict":"unknown"}]}}`
 	n := startTwoGroupNode(t, map[string]string{
-		"/groups/g1" + admin.PathReceipt: fmt.Sprintf(receipt, "not-in"), "/groups/g2" + admin.PathReceipt: fmt.Sprintf(receipt, "in"),
+		"/groups/g1" + admin.CheckReceipt.Path: fmt.Sprintf(receipt, "not-in"), "/groups/g2" + admin.CheckReceipt.Path: fmt.Sprintf(receipt, "in"),
 	})
 	if out, errs, code := n.replctl(t, "receipt check 3/1042/9f86d081884c7d65"); code == exitDifference || !strings.Contains(errs, "--group") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)

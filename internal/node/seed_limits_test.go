@@ -199,7 +199,7 @@ func testCopyOfLogMustFit(t *testing.T) {
 	var disk *faultfs.Disk
 	c, a := withSpare(t, func(name string, o *Options) {
 		if name == "d" && disk != nil {
-			o.FS, o.DiskReserve = disk, reserve
+			o.FS, o.Disk.Reserve = disk, reserve
 		}
 	})
 	a.fill(4 << 20)

@@ -192,7 +192,7 @@ func (o *Owner) isCutOff(own report) bool {
 	if o.cutOffSince.IsZero() {
 		o.cutOffSince = time.Now()
 	}
-	return time.Since(o.cutOffSince) > o.options.Failover.Suspect+o.options.Failover.Lease+servingInterval
+	return time.Since(o.cutOffSince) > o.options.Heartbeat.Suspect+o.options.Failover.Lease+servingInterval
 }
 
 // readState compares the applied state with the configuration.

@@ -18,6 +18,7 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/internal/operate/settings"
 	"repld/internal/sharding"
 )
 
@@ -51,7 +52,7 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 		},
 	}
 	for _, g := range c.Groups {
-		if g.Sharded() && g.Mode == config.ModeLagged {
+		if g.Sharded() && g.Mode == settings.ModeLagged {
 			o.Lagged = append(o.Lagged, g.Group)
 		}
 		if g.Sharded() {

@@ -71,7 +71,7 @@ func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []st
 			t.Fatal(err)
 		}
 	}
-	c := &commands.Call{W: resp.NewWriter(1 << 20), Shared: &s.srv.shared, Host: s, Args: args,
+	c := &commands.Call{W: resp.NewWriter(1 << 20), Shared: &s.srv.shared, Host: commandHost{s}, Args: args,
 		View: txn, Txn: txn, Now: now, NowMs: now.UnixMilli(), InExec: true}
 	c.Cmd, _ = c.Shared.Table.Lookup(args)
 	if err := c.Cmd.Do(c); err != nil && !errors.Is(err, commands.ErrReplied) {

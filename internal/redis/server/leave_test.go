@@ -32,7 +32,7 @@ func TestNothingIsTakenAfterLeaving(t *testing.T) {
 	run(blocked, "BLPOP jobs 0")
 	live.send(encode("BLPOP", "jobs", "0"))
 	f.awaitBlocked(2)
-	blocked.markUnblocked() // hides the wait from ClientLeft
+	blocked.blocker.markUnblocked() // hides the wait from ClientLeft
 	blocked.presence.Leave()
 	expect(t, []string{p.do("RPUSH jobs a b"), live.reply(), p.do("LLEN jobs")}, ":2", `["jobs" "a"]`, ":1")
 
