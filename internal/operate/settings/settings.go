@@ -79,7 +79,7 @@ type Limits struct {
 	BulkRate      Size          `key:"bulk_rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for snapshots and standby catch-up; 0: adapt to client load"`
 	DigestRate    Size          `key:"digest_rate" default:"0" zero:"ok" doc:"rate limit in bytes per second for replctl verify on this node; 0: adapt to client load"`
 	CommitTimeout time.Duration `key:"commit_timeout" default:"10s" doc:"how long a write waits for acknowledgements before the client gets -UNKNOWN"`
-	Stall         time.Duration `key:"stall" default:"5s" doc:"how long disk I/O for the log or state may stall before the node steps down"`
+	Stall         time.Duration `key:"stall" default:"5s" doc:"how long disk I/O for the log or state may stall before the node exits"`
 	Processors    int           `key:"processors" default:"0" zero:"ok" doc:"number of processors to use, except that flushes, compactions and uncached reads may use all; 0: half of them, which lowers latency for clients on the same host; GOMAXPROCS overrides it"`
 	Script        time.Duration `key:"script" default:"10s" doc:"time after which a script is aborted and its writes are discarded; a running script blocks other writes"`
 	QueueBytes    Size          `key:"queue_bytes" default:"64MiB" doc:"size of queued writes at which clients are throttled"`
