@@ -25,15 +25,15 @@
 //
 // # Promotion
 //
-// Every promotion takes this path:
+// Every promotion takes this path, except that singleNode calls the runner without the hook:
 //
-//	promoter.Promote (operator), electionAdapter.ExecuteAction (automatic), switchover.Target
-//	    │ prePromoteHook.run runs the pre_promote hook
+//	promoter.Promote (operator), autoPromoter.promote (automatic), switchover.Target
+//	    │ prePromoteHook runs the pre_promote hook
 //	    ▼
 //	failover.Runner.Promote
 //	    │ calls the group through host
 //	    ▼
-//	Survey, StopFollowing, acquire the token, FencePeers, FastForward, StartEpoch,
+//	Survey, acquire the token, StopFollowing, FencePeers, FastForward, StartEpoch,
 //	Replay, OpenClients
 //
 // Package writes describes the write path. Client sessions reach it through [Backend].

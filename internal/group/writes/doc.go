@@ -1,13 +1,13 @@
 // Package writes implements the write path on the active, except for the log itself:
 //
 //	session
-//	   │ Submit
+//	   │ SubmitForClient
 //	   ▼
 //	Sequencer ─────────────▶ wal.Writer (one frame, one pwrite, one fsync)
 //	   │ evaluates and         │ publishes before the fsync
 //	   │ appends under         ├──▶ replicate.Sender ──▶ standbys: append, fsync, ack
 //	   │ one lock              ▼                            │
-//	   │                     Commit (the rule) ◀────────────┘
+//	   │                     CommitTracker ◀────────────────┘
 //	   ▼                       ▼ committed
 //	replies, in LSN order ◀─ store.Applier ──▶ state (Pebble)
 //
