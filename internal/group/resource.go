@@ -15,7 +15,7 @@ import (
 // node stops accepting writes. A brief overlap between two machines is inconvenient but safe,
 // because a node that is not the active never replies as if it were.
 type ExclusiveResource interface {
-	// Acquire acquires or renews the resource. The resource expires unless Take is called about
+	// Acquire acquires or renews the resource. The resource expires unless it is called about
 	// once per resourceRenewInterval.
 	Acquire(ctx context.Context) error
 	Release(ctx context.Context) error

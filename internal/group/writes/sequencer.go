@@ -77,8 +77,8 @@ func NewSequencer(applied func() wal.LSN, limit int64, wait time.Duration, refus
 	return s
 }
 
-// StartEpoch gives the sequencer the log writer of a new epoch. The gate stays paused until Open is
-// called.
+// StartEpoch gives the sequencer the log writer of a new epoch. The gate stays paused until
+// AdmitWrites is called.
 func (s *Sequencer) StartEpoch(w *wal.Writer, epoch wal.Epoch, overlay *kv.Evaluator, last wal.LSN) {
 	overlay.OnTouch(s.onTouch)
 	s.mu.Lock()
@@ -119,8 +119,8 @@ func (s *Sequencer) AdmitWrites() {
 	}
 }
 
-// Pause makes new submissions wait until Open or Stop is called. Records that are already in the
-// log continue to commit.
+// Pause makes new submissions wait until AdmitWrites or Stop is called. Records that are already in
+// the log continue to commit.
 func (s *Sequencer) Pause() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
