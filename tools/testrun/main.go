@@ -1,5 +1,5 @@
-// Command testrun runs the tests of one tier and prints a summary of skipped, flaky and failed
-// tests.
+// Command testrun runs the tests of one tier and prints a summary of slow, skipped, flaky and
+// failed tests.
 //
 //	testrun -tier e2e -alone repld/internal/torture ./... -- -timeout 20m
 //

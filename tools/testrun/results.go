@@ -17,6 +17,7 @@ import (
 type result struct {
 	pkg, test string // test is empty for a package
 	action    string // pass, fail or skip; empty if it never ended
+	seconds   float64
 	output    strings.Builder
 	children  []*result // the tests of a package; all subtests, at any depth, of a test
 }
@@ -109,7 +110,7 @@ func readResults(events io.Reader, out io.Writer) ([]*result, error) {
 				r.output.WriteString(e.Output)
 			}
 		case "pass", "fail", "skip":
-			r.action = e.Action
+			r.action, r.seconds = e.Action, e.Elapsed
 			if e.Test == "" && r.failed() {
 				fmt.Fprint(out, r.failure())
 			} else if e.Test == "" {

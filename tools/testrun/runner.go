@@ -49,6 +49,7 @@ func (r *runner) run(patterns []string) error {
 			}
 		}
 	}
+	r.printSlow(packages)
 	r.printSkipped(packages)
 	r.printFailures("FLAKY", flaky)
 	r.printFailures("FAILED", failed)
@@ -102,6 +103,19 @@ func (r *runner) goCommand(args []string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
 	cmd.Dir, cmd.Stderr = r.dir, os.Stderr
 	return cmd
+}
+
+// slowSeconds is the duration from which a test is listed, because it adds noticeably to CI.
+const slowSeconds = 10
+
+func (r *runner) printSlow(packages []*result) {
+	for _, p := range packages {
+		for _, t := range p.children {
+			if t.seconds >= slowSeconds {
+				fmt.Fprintf(r.out, "SLOW %s: %.0f s\n", t, t.seconds)
+			}
+		}
+	}
 }
 
 func (r *runner) printSkipped(results []*result) {
