@@ -35,7 +35,7 @@ func (c *Config) placeGroup(e groupEntry, process *Config, p *problems) {
 	first := slices.Concat(e.Nodes, e.Witnesses)
 	c.GroupSize, c.firstNodes, c.firstWitnesses = len(first), e.Nodes, e.Witnesses
 	c.Peers = slices.DeleteFunc(c.Peers, func(x Peer) bool { return !slices.Contains(first, x.Name) })
-	moved := exists(c.InvitationPath()) || (exists(c.RemovedDir()) || exists(c.ReplacedDir())) && !exists(c.Data)
+	moved := exists(c.InvitationPath()) || exists(c.RemovedDir()) && !exists(c.Data)
 	if hasPeer(c.Peers, c.Node) && !moved {
 		return
 	}
