@@ -34,6 +34,7 @@ func cmdEcho(c *call) error {
 func cmdQuit(c *call) error {
 	c.W.OK()
 	c.s.closing = true
+	c.s.pushes.quit.Store(true) // the session is unregistered only after its client has the reply
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/redis/conn"
+	"repld/internal/redis/tracking"
 )
 
 // awaitGone waits until the server has closed the connection with the given name.
@@ -131,5 +132,23 @@ func TestIdleTimeCountsFromTheReply(t *testing.T) {
 	worker.reply()
 	if active := time.Unix(0, session.info.LastActive.Load()); active.Before(before) {
 		t.Errorf("idle since %s before its wait ended", before.Sub(active))
+	}
+}
+
+// A client has the reply to QUIT before its session is unregistered. An invalidation that is
+// redirected to it meanwhile must not vanish.
+func TestRedirectBreaksAtQuit(t *testing.T) {
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	target, reader := newSession(s, 100, "here", "there", false), newSession(s, 101, "here", "there", false)
+	target.info.CloseCtx, target.info.Interrupt = t.Context(), func() {}
+	s.register(target, func() {})
+	defer s.unregister(target)
+	target.Input().Feed([]byte("QUIT\r\n"))
+	if target.Step(t.Context()) == conn.Blocking {
+		target.RunBlocking(t.Context())
+	}
+	reader.pushes.redirectID.Store(100)
+	if reader.Invalidate(tracking.NewInvalidation()); !reader.pushes.redirectBroken.Load() {
+		t.Error("the redirect is not reported as broken")
 	}
 }

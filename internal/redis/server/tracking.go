@@ -19,6 +19,7 @@ type trackingState struct {
 	cachingOverride bool
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
+	quit            atomic.Bool  // this client has sent QUIT, so redirects to it are broken
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
 	seenLSN         uint64       // tracking.Table.NextLSN before the view was opened
 }
@@ -171,7 +172,7 @@ func (s *Session) Invalidate(n *tracking.Invalidation) {
 	t, target := &s.pushes.trackingState, s
 	id := t.redirectID.Load()
 	if id != 0 {
-		if target = s.srv.session(id); target == nil {
+		if target = s.srv.session(id); target == nil || target.pushes.quit.Load() {
 			t.redirectBroken.Store(true)
 			s.notifyRedirectBroken(id)
 			return
