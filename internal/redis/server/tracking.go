@@ -28,6 +28,7 @@ type tracker struct {
 	cachingOverride bool
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
+	quit            atomic.Bool  // this client has sent QUIT, so redirects to it are broken
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
 }
 
@@ -140,7 +141,7 @@ func (t *tracker) Invalidate(n *tracking.Invalidation) {
 	target, id := t, t.redirectID.Load()
 	if id != 0 {
 		other := t.srv.session(id)
-		if other == nil {
+		if other == nil || other.tracker.quit.Load() {
 			t.redirectBroken.Store(true)
 			t.notifyRedirectBroken(id)
 			return
