@@ -100,6 +100,7 @@ client:
   # password_file: /etc/repld/password  # mode 0600, one line
   # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/security.md.
   # acl_file: /etc/repld/users.acl
+  replicated_users: false         # true: ACL SETUSER and replctl user store users in the group
   # System users, by name or id, that may use the socket. Default: all that its mode allows.
   # users: [shop]
   # groups: [www-data]            # like users, by primary group

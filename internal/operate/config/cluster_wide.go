@@ -15,7 +15,8 @@ import (
 // which node is active.
 var clusterWideKeys = []string{
 	"insecure", "sync.k", "sync.members", "sync.policy", "token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
-	"client.insecure", "client.max_bulk", "client.reads", "client.events", "sentinel.name", "limits.commit_timeout",
+	"client.insecure", "client.max_bulk", "client.reads", "client.events", "client.replicated_users",
+	"sentinel.name", "limits.commit_timeout",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
 	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
 	"limits.size", "evict.keys", "evict.databases",

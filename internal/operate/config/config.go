@@ -161,31 +161,32 @@ func (t *Token) IsShared() bool { return t.Store != StoreFile || t.Shared }
 
 // Client configures the Redis protocol server.
 type Client struct {
-	Socket        string         `key:"socket" kind:"path" doc:"unix socket for clients (default: DATA/client.sock)"`
-	SocketMode    fs.FileMode    `key:"socket_mode" default:"0660" doc:"permissions of the socket, octal"`
-	TCP           string         `key:"tcp" doc:"host:port for clients over TCP (default: none)"`
-	Announce      string         `key:"announce" doc:"host:port, or :port, to which cluster clients are sent, if tcp is mapped to another address (default: client in peers, or tcp)"`
-	TLSCert       string         `key:"tls_cert" kind:"path" doc:"server certificate for TCP clients; TLS 1.2 or newer"`
-	TLSKey        string         `key:"tls_key" kind:"path" doc:"private key of tls_cert, mode 0600"`
-	TLSCA         string         `key:"tls_ca" kind:"path" doc:"CA of the certificates that TCP clients must present (default: no client certificates)"`
-	Insecure      bool           `key:"insecure" default:"false" doc:"allow plain-text TCP clients; required without TLS if other hosts can connect"`
-	PasswordFile  string         `key:"password_file" kind:"path" doc:"file with the password that clients must send, mode 0600"`
-	ACLFile       string         `key:"acl_file" kind:"path" doc:"file with users and permissions in Redis ACL syntax, mode 0600 (default: only the user default exists)"`
-	Users         []string       `key:"users" doc:"system users, by name or id, that may connect to the socket (default: all that its permissions allow)"`
-	Groups        []string       `key:"groups" doc:"system groups, by name or id, that may connect to the socket; only a process's primary group counts"`
-	Shutdown      bool           `key:"allow_shutdown" default:"false" doc:"let clients stop the node with SHUTDOWN"`
-	RedisVersion  string         `key:"redis_version" default:"7.4.0" doc:"version of Redis that clients are told; where versions differ, repld answers like this one"`
-	MaxClients    int            `key:"max_clients" default:"10000" doc:"maximum number of connections, for TCP and the socket each; reduced to fit the open file limit"`
-	IdleTimeout   time.Duration  `key:"idle_timeout" default:"0s" zero:"ok" doc:"close a connection after this idle time; 0s: never"`
-	MaxBulk       settings.Size  `key:"max_bulk" default:"512MiB" doc:"largest value a client may send"`
-	OutputLimit   settings.Size  `key:"output_limit" default:"auto" doc:"size of unread replies at which a client is disconnected (default: 64MiB more than max_bulk)"`
-	Reads         settings.Reads `key:"reads" default:"linearizable" oneof:"linearizable confirmed local" doc:"read consistency on the active: linearizable needs a valid lease, confirmed checks with the other nodes on each read, local does not check"`
-	Forward       string         `key:"forward" default:"off" oneof:"off on" doc:"on: while this node is a standby, forward commands from the unix socket to the active"`
-	ForwardListen string         `key:"forward_listen" doc:"host:port for TCP clients whose commands are forwarded while this node is a standby; has the TLS settings and users of tcp (default: none)"`
-	ForwardWait   time.Duration  `key:"forward_wait" default:"10s" doc:"how long a forwarded command waits for an active"`
-	StandbyReads  bool           `key:"standby_reads" default:"false" doc:"answer reads while this node is a standby (they may be stale)"`
-	AddressFrom   string         `key:"address_from" kind:"path" doc:"socket of repld-address, which assigns a virtual IP address to the active's host (default: none)"`
-	Events        string         `key:"events" doc:"keyspace events to publish until a client sets notify-keyspace-events, in Redis syntax (default: none)"`
+	Socket          string         `key:"socket" kind:"path" doc:"unix socket for clients (default: DATA/client.sock)"`
+	SocketMode      fs.FileMode    `key:"socket_mode" default:"0660" doc:"permissions of the socket, octal"`
+	TCP             string         `key:"tcp" doc:"host:port for clients over TCP (default: none)"`
+	Announce        string         `key:"announce" doc:"host:port, or :port, to which cluster clients are sent, if tcp is mapped to another address (default: client in peers, or tcp)"`
+	TLSCert         string         `key:"tls_cert" kind:"path" doc:"server certificate for TCP clients; TLS 1.2 or newer"`
+	TLSKey          string         `key:"tls_key" kind:"path" doc:"private key of tls_cert, mode 0600"`
+	TLSCA           string         `key:"tls_ca" kind:"path" doc:"CA of the certificates that TCP clients must present (default: no client certificates)"`
+	Insecure        bool           `key:"insecure" default:"false" doc:"allow plain-text TCP clients; required without TLS if other hosts can connect"`
+	PasswordFile    string         `key:"password_file" kind:"path" doc:"file with the password that clients must send, mode 0600"`
+	ACLFile         string         `key:"acl_file" kind:"path" doc:"file with users and permissions in Redis ACL syntax, mode 0600 (default: only the user default exists)"`
+	ReplicatedUsers bool           `key:"replicated_users" default:"false" doc:"admit the users that ACL SETUSER and replctl user store in the group, and accept these commands"`
+	Users           []string       `key:"users" doc:"system users, by name or id, that may connect to the socket (default: all that its permissions allow)"`
+	Groups          []string       `key:"groups" doc:"system groups, by name or id, that may connect to the socket; only a process's primary group counts"`
+	Shutdown        bool           `key:"allow_shutdown" default:"false" doc:"let clients stop the node with SHUTDOWN"`
+	RedisVersion    string         `key:"redis_version" default:"7.4.0" doc:"version of Redis that clients are told; where versions differ, repld answers like this one"`
+	MaxClients      int            `key:"max_clients" default:"10000" doc:"maximum number of connections, for TCP and the socket each; reduced to fit the open file limit"`
+	IdleTimeout     time.Duration  `key:"idle_timeout" default:"0s" zero:"ok" doc:"close a connection after this idle time; 0s: never"`
+	MaxBulk         settings.Size  `key:"max_bulk" default:"512MiB" doc:"largest value a client may send"`
+	OutputLimit     settings.Size  `key:"output_limit" default:"auto" doc:"size of unread replies at which a client is disconnected (default: 64MiB more than max_bulk)"`
+	Reads           settings.Reads `key:"reads" default:"linearizable" oneof:"linearizable confirmed local" doc:"read consistency on the active: linearizable needs a valid lease, confirmed checks with the other nodes on each read, local does not check"`
+	Forward         string         `key:"forward" default:"off" oneof:"off on" doc:"on: while this node is a standby, forward commands from the unix socket to the active"`
+	ForwardListen   string         `key:"forward_listen" doc:"host:port for TCP clients whose commands are forwarded while this node is a standby; has the TLS settings and users of tcp (default: none)"`
+	ForwardWait     time.Duration  `key:"forward_wait" default:"10s" doc:"how long a forwarded command, or one of a replicated user, waits for an active"`
+	StandbyReads    bool           `key:"standby_reads" default:"false" doc:"answer reads while this node is a standby (they may be stale)"`
+	AddressFrom     string         `key:"address_from" kind:"path" doc:"socket of repld-address, which assigns a virtual IP address to the active's host (default: none)"`
+	Events          string         `key:"events" doc:"keyspace events to publish until a client sets notify-keyspace-events, in Redis syntax (default: none)"`
 
 	// Password is the content of PasswordFile without the line end, ACL that of ACLFile.
 	Password Secret `key:"-"`

@@ -25,7 +25,9 @@ var unusedRules = []struct {
 	}},
 	{func(c *Config) bool { return c.Token.Store != StoreRaft }, "it is for token.store raft", []string{"token.election"}},
 	{func(c *Config) bool { return c.Token.Store != StoreEtcd }, "it is for token.store etcd", []string{"token.etcd."}},
-	{func(c *Config) bool { return c.Client.Forward != "on" && c.Client.ForwardListen == "" && c.Slots == "" }, "client.forward is off", []string{"client.forward_wait"}},
+	{func(c *Config) bool {
+		return c.Client.Forward != "on" && c.Client.ForwardListen == "" && c.Slots == "" && !c.Client.ReplicatedUsers
+	}, "client.forward is off", []string{"client.forward_wait"}},
 	{func(c *Config) bool { return c.Client.tcpListeners() == nil }, "client.tcp is not set", []string{"client.insecure", "client.tls_key"}},
 	{func(c *Config) bool { return c.Sentinel.Listen == "" }, "sentinel.listen is not set", []string{"sentinel.failover"}},
 	{func(c *Config) bool { return c.Archive.URL == "" }, "archive.url is not set", []string{"archive."}},

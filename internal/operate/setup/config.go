@@ -90,6 +90,7 @@ client:
   tls_ca: client-ca.crt # clients over TCP show a certificate of this authority
   password_file: password
   acl_file: users.acl
+  replicated_users: true # see replctl user
 {{- if .Archive}}
 archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}}{{end}}{{with .Retain}}, retain: {{.}}{{end}}}
 {{- end}}
