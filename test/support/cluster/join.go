@@ -27,7 +27,7 @@ func (c *Cluster) JoiningNode(name string) *Node {
 // joinSettings returns the settings of a joining node. It uses the default client socket.
 func (n *Node) joinSettings() harness.Settings {
 	return harness.Settings{
-		"join": n.join, "tls": n.tlsSettings(),
+		"join": n.join, "tls": n.tlsSettings(), "role": nil,
 		"client.socket": nil, "client.forward_listen": nil, "sentinel": nil,
 	}
 }
