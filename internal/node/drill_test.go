@@ -218,7 +218,6 @@ func TestDrillKilled(t *testing.T) {
 			o := c.options("c")
 			o.FS = fs
 			o.Listen = freeport.Listen
-			o.Logger = nil
 			if _, err := kv.VerifyDir(t.Context(), fs, "data/groups/default/state", nil); err != nil {
 				t.Fatal(err)
 			}
