@@ -120,12 +120,13 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 	$(MAKE) race RACE='$(RACE_CORE)'
 	$(MAKE) fuzz-seeded
 
+# The tests run the binaries that the packages contain.
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
-	$(TESTRUN) -tier e2e -alone repld/test/torture ./test/e2e ./... -- -timeout 45m
+	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -alone repld/test/torture ./test/e2e ./... -- -timeout 45m
 	$(MAKE) -j1 demo redis-suite torture
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
-	$(TESTRUN),integration $(RACE) -- -race -short -timeout 20m
+	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- -race -short -timeout 20m
 
 OTHER_SERVERS := $(addprefix $(CURDIR)/bin/others/,redis-server@6.2 redis-server@7.4 redis-server@8.8 valkey-server@9.1)
 

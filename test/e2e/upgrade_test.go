@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/replicate"
 	"repld/test/support/cluster"
 )
 
@@ -22,8 +23,8 @@ import (
 // directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
 // A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
-	next := buildVersion(t, "next", "const ProtocolVersion = 5\n", "const ProtocolVersion = 6\n")
-	foreign := buildVersion(t, "foreign", "const ProtocolVersion = 5\n", "const ProtocolVersion = 7\n", "oldestVersion = 2\n", "oldestVersion = 6\n")
+	next := buildVersion(t, "next", 0, replicate.ProtocolVersion+1)
+	foreign := buildVersion(t, "foreign", replicate.ProtocolVersion+1, replicate.ProtocolVersion+2)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b, x := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
@@ -70,23 +71,18 @@ func TestRollingUpgrade(t *testing.T) {
 	writers.Check(b)
 }
 
-// buildVersion builds repld with the given version name, after applying the replacement pairs to
-// replicate/options.go.
-func buildVersion(t *testing.T, name string, pairs ...string) string {
+// buildVersion builds repld with the given version name and range of peer protocols; 0 keeps the
+// oldest one. It changes the file that is nearest to main, so that little is compiled again.
+func buildVersion(t *testing.T, name string, oldest, newest int) string {
 	t.Helper()
-	const file = "../../replicate/options.go"
+	const file, options = "../../internal/node/member.go", "replicate.MeshOptions{"
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+	if n := bytes.Count(text, []byte(options)); err != nil || n != 1 {
+		t.Fatalf("%s has %q %d times: %v", file, options, n, err)
 	}
-	for i := 0; i < len(pairs); i += 2 {
-		if n := bytes.Count(text, []byte(pairs[i])); n != 1 {
-			t.Fatalf("%s has %q %d times", file, pairs[i], n)
-		}
-		text = bytes.Replace(text, []byte(pairs[i]), []byte(pairs[i+1]), 1)
-	}
+	text = bytes.Replace(text, []byte(options), fmt.Appendf(nil, "%sMinVersion: %d, Version: %d,", options, oldest, newest), 1)
 	dir := t.TempDir()
-	changed, plan, bin := filepath.Join(dir, "options.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "repld")
+	changed, plan, bin := filepath.Join(dir, "member.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "repld")
 	path, err := filepath.Abs(file)
 	overlay, err2 := json.Marshal(map[string]any{"Replace": map[string]string{path: changed}})
 	if err := errors.Join(err, err2, os.WriteFile(changed, text, 0o600), os.WriteFile(plan, overlay, 0o600)); err != nil {
