@@ -38,7 +38,7 @@ var agreementMutants = []Mutant{
 		Replace: "p.divergedEpoch = 0", Layers: layers(nodeTests.only("TestActiveVMRollback"))},
 	{Name: "rollback-node-keeps-vote", Rule: "R11", Critical: true, File: "internal/group/role.go",
 		Find:    "errors.Join(why, r.SetDataVoter(false))",
-		Replace: "why", Layers: layers(nodeTests.only("TestActiveVMRollback"))},
+		Replace: "errors.Join(why)", Layers: layers(nodeTests.only("TestActiveVMRollback"))},
 	{Name: "rollback-log-is-copied", Rule: "R1", Critical: true, File: "replicate/rollback.go",
 		Find:    "return st.o.WasActive(end.Epoch) &&",
 		Replace: "return false &&", Layers: layers(replicateTests.only("TestFastForwardFromRolledBackNode"))},
