@@ -178,6 +178,8 @@ $(APIDIFF):
 # first. The cgocall analyzer opens that path, and fails once it is gone. No Go code here calls C.
 VET := go vet -cgocall=false $(ALL_TIERS)
 
+# Cached findings name the checkout that was analyzed first, and cannot be filtered once it is gone.
+lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/bin/golangci-cache
 lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lint on new code, actionlint, go mod verify
 	@files=$$(gofmt -l $(filter-out bin/,$(wildcard */))); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
 	$(VET) ./... && cd tools/bench && $(VET) ./...

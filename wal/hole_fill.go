@@ -30,7 +30,7 @@ func Fill(o Options, h Hole, r io.Reader, saveDir string) error {
 	if err != nil {
 		return err
 	}
-	defer dir.close()
+	defer func() { _ = dir.close() }()
 	staged, err := stageRepair(dir, h, r, o.MaxFrameBytes)
 	if err == nil {
 		err = staged.distributePadding(h)

@@ -158,7 +158,7 @@ func pushClients(t *testing.T, a *testNode) pushers {
 		requireNoError(t, err)
 		p := &pusher{conn: conn, key: fmt.Sprintf("key%02d", i), codes: map[string]int{}}
 		out = append(out, p)
-		t.Cleanup(func() { conn.Close(); p.wg.Wait() })
+		t.Cleanup(func() { _ = conn.Close(); p.wg.Wait() })
 	}
 	return out
 }

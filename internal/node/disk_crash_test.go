@@ -41,6 +41,7 @@ func newCrashRecorder() *crashRecorder {
 			if c.on && len(c.all) < 400 {
 				c.takeLocked(fmt.Sprintf("operation %d on %s", op.Kind, op.Path))
 			}
+		default:
 		}
 		return nil
 	}))

@@ -29,7 +29,7 @@ func TestGoRedis(t *testing.T) {
 		if got, err := client.Ping(ctx).Result(); err != nil || got != "PONG" {
 			t.Fatalf("RESP%d ping: %q, %v", proto, got, err)
 		}
-		client.Close()
+		_ = client.Close()
 	}
 	if err := rdb.Set(ctx, "k", "v", time.Hour).Err(); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func TestNothingLeaks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	replctl, addr := cluster.Binary(t, "replctl"), cluster.FreeAddr(t)
 	for _, args := range [][]string{{"init", "test"}, {"issue", "a"}} {

@@ -151,7 +151,7 @@ var diskSkipReason = sync.OnceValue(func() string {
 	if err != nil {
 		return err.Error()
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	d, err := newDisk(dir, "probe", 16<<20)
 	if err != nil {
 		return "cannot mount ext4 on a loop device: " + err.Error()

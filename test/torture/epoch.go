@@ -17,7 +17,7 @@ func epochOnDisk(data string) (wal.Epoch, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	if err := copyFile(filepath.Join(data, "groups", "default", "epoch"), filepath.Join(dir, "epoch")); err != nil {
 		return 0, err
 	}

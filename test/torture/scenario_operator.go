@@ -77,7 +77,7 @@ func (p *scenarioRun) restoreOldCopy() error {
 	if err := copyDir(n.Dir, saved); err != nil {
 		return err
 	}
-	defer os.RemoveAll(saved)
+	defer func() { _ = os.RemoveAll(saved) }()
 	if err := p.up(n); err != nil {
 		return err
 	}

@@ -45,6 +45,7 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxCon
 			}
 		case http.StateClosed, http.StateHijacked:
 			limiter.Release(c)
+		default:
 		}
 	}
 	return service{

@@ -70,6 +70,7 @@ func TestSectionsReachTheGroup(t *testing.T) {
 			v.SetBool(true)
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), i+1, i+1))
+		default:
 		}
 		given[f.Key] = f.Value.Interface()
 	}

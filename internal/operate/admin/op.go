@@ -157,6 +157,7 @@ func (op Op[Req, Res]) remoteNode(o *Options, req *Req) (string, error) {
 		return takeRemoteName(req, o.Node), nil
 	case ActiveNode:
 		return o.remoteActive(cmp.Or(op.NoActive, "there is no active node; see replctl status"))
+	default:
 	}
 	return "", nil
 }

@@ -77,6 +77,7 @@ func (f field) acceptedYAMLTags() []string {
 		return []string{"!!bool", "!!str"}
 	case reflect.Int:
 		return []string{"!!int"}
+	default:
 	}
 	return []string{"!!str"}
 }

@@ -131,6 +131,7 @@ func (f field) yamlNode() *yaml.Node {
 		return scalar(strconv.FormatBool(f.Value.Bool()), "!!bool")
 	case reflect.Int:
 		return scalar(strconv.FormatInt(f.Value.Int(), 10), "!!int")
+	default:
 	}
 	if f.Value.String() == "" {
 		return nil

@@ -52,6 +52,7 @@ func (f field) describeType() string {
 		return "true or false"
 	case reflect.Int:
 		return "a whole number"
+	default:
 	}
 	return "text"
 }

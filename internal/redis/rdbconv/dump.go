@@ -106,6 +106,7 @@ func (c *call) dumpValue(key []byte, e kv.Entry) (*rdb.Object, error) {
 		var err error
 		o.Stream, err = dumpStream(&c.stream)
 		return o, err
+	default:
 	}
 	o.Text = e.Value
 	return o, nil

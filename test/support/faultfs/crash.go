@@ -150,6 +150,7 @@ func (c *copier) applyDirChange(e *effect) {
 	case OpRename:
 		c.drop(e)
 		c.of(e.to).names[e.new] = c.of(e.node)
+	default:
 	}
 }
 

@@ -91,6 +91,7 @@ func (l *Log) add(f *wal.Frame) error {
 			if err != nil {
 				return fmt.Errorf("record %d: %w", r.LSN, err)
 			}
+		default:
 		}
 		l.Records = append(l.Records, rec)
 		return nil

@@ -94,7 +94,7 @@ var SkipReason = sync.OnceValue(func() string {
 	if err != nil {
 		return err.Error()
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	f, err := New(dir+"/below", dir+"/mnt")
 	if err != nil {
 		return err.Error()

@@ -77,7 +77,7 @@ func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out 
 		return nil, nil, 0, e
 	}
 	if r, ok := below.(fs.FileReleaser); ok {
-		r.Release(ctx)
+		_ = r.Release(ctx)
 	}
 	path := n.path() + "/" + name
 	x, err := n.f.openFile(path, true)
