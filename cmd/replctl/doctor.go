@@ -57,7 +57,7 @@ The exit code is 0, or 3 if problems were found.`,
 				}
 				return a.showDiagnosis(diagnoseCluster(ctx, c))
 			})
-			if notRunning(err) && a.config != "" {
+			if admin.NotRunning(err) && a.config != "" {
 				return a.showDiagnosis(a.diagnoseOffline(cmd.Context()))
 			}
 			return err
@@ -73,11 +73,6 @@ func (a *app) showDiagnosis(d diagnosis, err error) error {
 		return err
 	}
 	return exitSilently(exitDegraded)
-}
-
-// notRunning reports whether err means that no process is listening on the admin socket.
-func notRunning(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }
 
 func diagnoseCluster(ctx context.Context, c *admin.Client) (diagnosis, error) {

@@ -164,10 +164,6 @@ var errPartialImport = errors.New("the recovery target is inside an import, so t
 	"cluster starts empty, or refuses clients if the import used --merge; " +
 	"restore to a point before or after the import")
 
-var errPartialImportInPlace = errors.New("the recovery target is inside an import, so the restored " +
-	"group aborts it if the source was a file, and otherwise refuses clients until " +
-	"replctl import --cut-over; to avoid that, restore to a point before or after the import")
-
 func restoreText(w io.Writer, r restore.Result, latest bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
 	if !r.RecoveryPoint.IsZero() {

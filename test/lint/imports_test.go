@@ -41,9 +41,12 @@ var layers = map[string][]string{
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group",
 	},
+	"internal/operate/inplace": {
+		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive", "internal/migrate",
+	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/operate/inspect", "test/torture"},
+		"internal/sharding", "internal/migrate", "internal/operate/inspect", "internal/operate/inplace", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

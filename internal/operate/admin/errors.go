@@ -1,6 +1,10 @@
 package admin
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"syscall"
+)
 
 // Error is a failure with one of the Code… values.
 type Error struct {
@@ -21,4 +25,17 @@ func UsageErrorf(format string, args ...any) error {
 // RefusedErrorf returns an [*Error] with [CodeRefused] for a request that a safety rule forbids.
 func RefusedErrorf(format string, args ...any) error {
 	return &Error{Code: CodeRefused, Message: fmt.Sprintf(format, args...)}
+}
+
+// CodeOf returns the code of the [*Error] that err matches, or "" if there is none.
+func CodeOf(err error) string {
+	if coded, ok := errors.AsType[*Error](err); ok {
+		return coded.Code
+	}
+	return ""
+}
+
+// NotRunning reports whether err means that no process is listening on the admin socket.
+func NotRunning(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }

@@ -82,13 +82,13 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 				progress(admin.Event{Message: r.Describe(announced)})
 			}
 			err = r.runStep(ctx, c, p, progress)
-			changed = changed || codeOf(err) != admin.CodeRefused || p.add.Replaces != ""
+			changed = changed || admin.CodeOf(err) != admin.CodeRefused || p.add.Replaces != ""
 			return err
 		})
-		if codeOf(err) == admin.CodeRefused && !changed {
+		if admin.CodeOf(err) == admin.CodeRefused && !changed {
 			return result, err
 		}
-		if codeOf(err) == admin.CodeSeeding {
+		if admin.CodeOf(err) == admin.CodeSeeding {
 			return result, fmt.Errorf("the move is incomplete: %w", err)
 		}
 		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
@@ -161,10 +161,10 @@ func (r Request) deleteCopy(ctx context.Context, c *admin.Client) (kept error) {
 		if err == nil {
 			_, err = admin.DeleteCopy.Call(ctx, c.ForMember(r.Group, r.From), req, nil)
 		}
-		if codeOf(err) == admin.CodeUsage {
+		if admin.CodeOf(err) == admin.CodeUsage {
 			err = refused("%s runs a release that cannot check whether the group has all of its records; upgrade it and repeat the command", r.From)
 		}
-		if codeOf(err) == admin.CodeRefused {
+		if admin.CodeOf(err) == admin.CodeRefused {
 			kept, err = err, nil
 		}
 		return err
@@ -187,7 +187,7 @@ type finalError struct{ error }
 func (e finalError) Unwrap() error { return e.error }
 
 func isFinal(err error) bool {
-	return errors.As(err, new(finalError)) || codeOf(err) == admin.CodeUsage || codeOf(err) == admin.CodeSeeding
+	return errors.As(err, new(finalError)) || admin.CodeOf(err) == admin.CodeUsage || admin.CodeOf(err) == admin.CodeSeeding
 }
 
 // Retry calls try until it succeeds, fails finally, or has failed for too long.
@@ -207,13 +207,6 @@ func Retry(ctx context.Context, patience time.Duration, progress func(admin.Even
 			progress(admin.Event{Message: "retrying: " + last})
 		}
 	}
-}
-
-func codeOf(err error) string {
-	if coded, ok := errors.AsType[*admin.Error](err); ok {
-		return coded.Code
-	}
-	return ""
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

@@ -1,0 +1,98 @@
+package inplace
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/archive/restore"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
+	"repld/wal"
+)
+
+// archivePatience is how much longer than archive.interval a restore waits for the archive.
+const archivePatience = 30 * time.Second
+
+// unknownEnd stands for the end of a log that exists, but that the node cannot ask for.
+const unknownEnd = wal.LSN(math.MaxUint64)
+
+// awaitArchive waits until the group's archive has the writes before the target time, because
+// --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
+// ends before that time, or 0 if no running node has records of the archive's history.
+func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed wal.LSN, err error) {
+	owners, err := o.Archive.Owners(ctx)
+	g := r.current
+	hasData := r.o.Node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
+	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
+	switch {
+	case err == nil && hasData && len(g.Histories) == 0 && !o.ToTime.IsZero():
+		return unknownEnd, nil // the data is on a node that this one does not ask
+	case err == nil && r.o.FromOwnArchive && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
+		return 0, admin.RefusedErrorf("the archive holds an earlier history of %s, and none of its current writes, "+
+			"so nothing was changed; to return to that history, name it with --generation", r.group)
+	case err != nil || !holdsGroup:
+		return 0, err
+	case r.o.Latest && g.Open && g.State == admin.SlotsServing:
+		return 0, shardrestore.RefuseLatest(r.group)
+	case o.ToTime.IsZero() || !hasData:
+		return 0, nil
+	}
+	for began, told := time.Now(), false; ; told = true {
+		st, err := r.o.Node.ForGroup(r.group).Status(ctx, false)
+		if err != nil {
+			return 0, err
+		}
+		advancing := false
+		for _, n := range st.Nodes {
+			needed = max(needed, n.Durable.LSN)
+			a := n.Archive
+			if a == nil || !a.Archives || a.Error != "" || st.Active == "" {
+				continue
+			}
+			if a.Archived.LSN != 0 && (a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds()) {
+				return a.Archived.LSN, nil
+			}
+			advancing = true
+		}
+		for _, m := range g.CurrentMembers() {
+			asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
+			if !advancing && m.Online && !m.Witness && !asked {
+				return unknownEnd, nil
+			}
+		}
+		if !advancing || time.Since(began) > r.o.Group.ArchiveInterval+archivePatience {
+			return needed, nil
+		}
+		if !told {
+			o.Progress("waiting until the archive has the writes before the target time", 0)
+		}
+		if err := awaitNextPoll(ctx); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// addArchivedHistories records that the copy replaces the history that it comes from, and the one
+// that the group's own archive holds.
+func (r *Restore) addArchivedHistories(ctx context.Context, source *archive.Archive) error {
+	ids, err := source.Owners(ctx)
+	if err != nil {
+		return err
+	}
+	if r.o.Group.OpenArchive != nil {
+		own, err := r.o.Group.OpenArchive(ctx)
+		var more []string
+		if err == nil {
+			more, err = own.Owners(ctx)
+		}
+		if ids = append(ids, more...); err != nil && !errors.Is(err, archive.ErrNotFound) {
+			r.o.Copy.Progress("warning: the group's own archive cannot be read, and may refuse the restored group: "+err.Error(), 0)
+		}
+	}
+	r.record.Replaces = slices.Compact(slices.Sorted(slices.Values(append(ids, r.record.Replaces...))))
+	return nil
+}

@@ -1,0 +1,119 @@
+package inplace
+
+import (
+	"context"
+	"time"
+
+	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/archive/restore"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
+)
+
+// Options describes a restore.
+type Options struct {
+	// Copy has the names of the cluster, the node and the group, the recovery target, the
+	// operator's consent, and Progress, which is required. Its Dir is used only if Node is nil.
+	Copy restore.Options
+	// Latest is set if the target is the end of the archive.
+	Latest bool
+	// FromOwnArchive is set if the operator has not named an archive or a generation.
+	FromOwnArchive bool
+	// Members is the operator's choice, as NAME or NAME:witness, or nil for the current members.
+	Members []string
+	// Alone lets the group serve before it has a standby.
+	Alone bool
+	// Node is a client of the local node, or nil if that node is stopped.
+	Node  *admin.Client
+	Group Group
+}
+
+// Group is what the local node's configuration says about the group.
+type Group struct {
+	SlotSpace    string
+	FirstMembers []string // as NAME or NAME:witness
+
+	DataDir      string
+	RestoringDir string // where the copy is built while the node runs
+	MembersDir   string // holds the membership record of the copy in RestoringDir
+	ReplacedDir  string // keeps the copies that restores have replaced
+	DiskReserve  int64  // bytes
+
+	ArchiveInterval time.Duration
+	// OpenArchive opens the archive that the group writes. It is nil if there is none.
+	OpenArchive func(context.Context) (*archive.Archive, error)
+	// ChooseMembers adds the configured addresses to a selection, and returns its outcome.
+	ChooseMembers func(shardrestore.Selection) (Membership, error)
+}
+
+// Membership lets the local node start as the only member of the group, and add the others.
+type Membership struct {
+	// Members is nil if the group cannot add members, and starts with the configured ones.
+	Members []shardrestore.Member
+	Roster  failover.Roster
+	Files   map[string][]byte // further files of the group's directory, by name
+}
+
+// Result describes a restored group.
+type Result struct {
+	restore.NodeResult
+	Serving bool     `json:"serving"`           // the restored group serves clients
+	Members []string `json:"members,omitempty"` // that the group has, or will get
+	Missing []string `json:"missing,omitempty"` // those of Members that have not been added yet
+}
+
+// Restore is a restore that [Plan] has accepted. It runs once, on one goroutine.
+type Restore struct {
+	o          Options
+	group      string
+	membership Membership
+	record     shardrestore.Record
+	// current is the group as the running node saw it before the restore.
+	current admin.GroupPlacement
+}
+
+// errPartialImport is returned only for a stopped node. A running one is given no such copy.
+var errPartialImport = &admin.Error{
+	Code: admin.CodeDegraded,
+	Message: "the recovery target is inside an import, so the restored " +
+		"group aborts it if the source was a file, and otherwise refuses clients until " +
+		"replctl import --cut-over; to avoid that, restore to a point before or after the import",
+}
+
+// Run restores the group from source. It returns a result once the copy has taken the place of the
+// group. An error beside a result says what the restored group still lacks.
+func (r *Restore) Run(ctx context.Context, source archive.Options) (*Result, error) {
+	copied, err := r.buildCopy(ctx, source)
+	if err != nil {
+		return nil, err
+	}
+	out := &Result{NodeResult: restore.NodeResult{Result: copied, Groups: []restore.Result{copied}}}
+	for _, m := range r.membership.Members {
+		if out.Members = append(out.Members, m.Name); m.Name != copied.Node {
+			out.Missing = append(out.Missing, m.Name)
+		}
+	}
+	if r.o.Node == nil {
+		if copied.PartialImport {
+			return out, errPartialImport
+		}
+		return out, nil
+	}
+	history, err := r.install(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return out, r.awaitCompletion(ctx, history, out)
+}
+
+const pollInterval = 250 * time.Millisecond
+
+func awaitNextPoll(ctx context.Context) error {
+	select {
+	case <-time.After(pollInterval):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
