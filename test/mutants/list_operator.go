@@ -2,6 +2,7 @@ package mutants
 
 var (
 	archiveTests = Layer{Name: "archive", Package: "./internal/archive"}
+	inPlaceTests = Layer{Name: "inplace", Package: "./internal/operate/inplace"}
 	restoreTests = Layer{Name: "restore", Package: "./internal/archive/restore"}
 )
 
@@ -61,6 +62,9 @@ var operatorMutants = []Mutant{
 	{Name: "removed-copy-deleted-without-proof", Rule: "R9", Critical: true, File: "internal/group/api/removed_copy.go",
 		Find:    "trimmed && common >= end.LSN:",
 		Replace: "trimmed:", Layers: layers(nodeTests.only("TestRemovedCopyNeedsProof"))},
+	{Name: "restore-trusts-lag-of-standby", Rule: "R26", Critical: true, File: "internal/operate/inplace/archive.go",
+		Find:    "current := n.Node == st.Active && ",
+		Replace: "current := ", Layers: layers(inPlaceTests.only("TestArchiveProgress"))},
 	{Name: "one-node-replaces-two", Rule: "R16", File: "internal/group/membership/replace.go",
 		Find:    "i.Replacement = want",
 		Replace: "i.Replacement = failover.Replacement{}", Layers: layers(nodeTests.only("TestReplacementsKeepSize"))},

@@ -41,30 +41,14 @@ func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed w
 	case o.ToTime.IsZero() || !hasData:
 		return 0, nil
 	}
+	var progress archiveProgress
 	for began, told := time.Now(), false; ; told = true {
 		st, err := r.o.Node.ForGroup(r.group).Status(ctx, false)
 		if err != nil {
 			return 0, err
 		}
-		advancing := false
-		for _, n := range st.Nodes {
-			needed = max(needed, n.Durable.LSN)
-			a := n.Archive
-			if a == nil || !a.Archives || a.Error != "" || st.Active == "" {
-				continue
-			}
-			if a.Archived.LSN != 0 && (a.LagRecords == 0 || a.LagSeconds < max(time.Since(o.ToTime), time.Since(began)).Seconds()) {
-				return a.Archived.LSN, nil
-			}
-			advancing = true
-		}
-		for _, m := range g.CurrentMembers() {
-			asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
-			if !advancing && m.Online && !m.Witness && !asked {
-				return unknownEnd, nil
-			}
-		}
-		if !advancing || time.Since(began) > r.o.Group.ArchiveInterval+archivePatience {
+		needed, wait := progress.observe(st, g.CurrentMembers(), max(time.Since(o.ToTime), time.Since(began)))
+		if !wait || time.Since(began) > r.o.Group.ArchiveInterval+archivePatience {
 			return needed, nil
 		}
 		if !told {
@@ -74,6 +58,43 @@ func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed w
 			return 0, err
 		}
 	}
+}
+
+// archiveProgress decides from successive statuses of a group whether its archive has the writes
+// before a target time.
+type archiveProgress struct {
+	activeEnd wal.LSN // the end of the active's log in the first status that had an active
+	highest   wal.LSN // the highest LSN that a node has reported as durable
+}
+
+// observe returns the LSN that a copy must reach, and whether waiting may let the archive reach it.
+// age is how long ago the target time was.
+func (p *archiveProgress) observe(st admin.ClusterStatus, members []admin.GroupMember, age time.Duration) (needed wal.LSN, wait bool) {
+	for _, n := range st.Nodes {
+		p.highest = max(p.highest, n.Durable.LSN)
+		if n.Node == st.Active && p.activeEnd == 0 {
+			p.activeEnd = n.End.LSN
+		}
+	}
+	for _, n := range st.Nodes {
+		a := n.Archive
+		if a == nil || !a.Archives || a.Error != "" || st.Active == "" {
+			continue
+		}
+		// A node measures its lag against its own commit LSN. That of a standby may be far behind.
+		current := n.Node == st.Active && (a.LagRecords == 0 || a.LagSeconds < age.Seconds())
+		if a.Archived.LSN != 0 && (current || p.activeEnd != 0 && a.Archived.LSN >= p.activeEnd) {
+			return a.Archived.LSN, false
+		}
+		wait = true
+	}
+	for _, m := range members {
+		asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
+		if !wait && m.Online && !m.Witness && !asked {
+			return unknownEnd, false
+		}
+	}
+	return p.highest, wait
 }
 
 // addArchivedHistories records that the copy replaces the history that it comes from, and the one

@@ -1,0 +1,53 @@
+package inplace
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// nodeAt returns the status of a node whose log ends at end. It archives unless archived is 0.
+func nodeAt(name string, end, archived wal.LSN) admin.NodeStatus {
+	n := admin.NodeStatus{Node: name, End: wal.Position{LSN: end}, Durable: wal.Position{LSN: end}, Committed: end}
+	n.Archive = &admin.ArchiveStatus{Archives: archived != 0, Archived: wal.Position{LSN: archived}, LagRecords: uint64(end - archived)}
+	return n
+}
+
+func statusOf(active string, nodes ...admin.NodeStatus) admin.ClusterStatus {
+	return admin.ClusterStatus{Active: active, Nodes: nodes}
+}
+
+// R26: only the active knows which acknowledged writes the archive lacks.
+func TestArchiveProgress(t *testing.T) {
+	members := []admin.GroupMember{{Node: "a", Online: true}, {Node: "b", Online: true}}
+	behind := nodeAt("a", 150, 100)
+	behind.Archive.LagSeconds = 120
+	for name, tc := range map[string]struct {
+		status admin.ClusterStatus
+		needed wal.LSN
+		wait   bool
+	}{
+		"the active has archived all":      {statusOf("a", nodeAt("a", 150, 150), nodeAt("b", 150, 0)), 150, false},
+		"the active lacks later writes":    {statusOf("a", nodeAt("a", 150, 100), nodeAt("b", 150, 0)), 100, false},
+		"the active lacks earlier writes":  {statusOf("a", behind, nodeAt("b", 150, 0)), 150, true},
+		"a standby has archived all":       {statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 150, 150)), 150, false},
+		"a standby receives no log":        {statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 100, 100)), 150, true},
+		"a standby is behind, with a lag":  {statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 110, 100)), 150, true},
+		"another standby has archived all": {statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 100, 100), nodeAt("c", 150, 150)), 150, false},
+		"no active":                        {statusOf("", nodeAt("a", 150, 0), nodeAt("b", 100, 100)), 150, false},
+		"a member was not asked":           {statusOf("", nodeAt("b", 100, 100)), unknownEnd, false},
+	} {
+		if needed, wait := new(archiveProgress).observe(tc.status, members, time.Minute); needed != tc.needed || wait != tc.wait {
+			t.Errorf("%s: needs LSN %d, waits: %t", name, needed, wait)
+		}
+	}
+
+	// Writes that arrive during the wait do not prolong it.
+	var p archiveProgress
+	p.observe(statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 150, 100)), members, time.Minute)
+	if needed, wait := p.observe(statusOf("a", nodeAt("a", 200, 0), nodeAt("b", 200, 160)), members, time.Minute); needed != 160 || wait {
+		t.Errorf("under load: needs LSN %d, waits: %t", needed, wait)
+	}
+}
