@@ -213,6 +213,9 @@ func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 		g.LastMembers = lists[0]
 	}
 	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
+	g.Unapplied = slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
+		return r.Unapplied && !d.mu.replaced.has(group, r.History)
+	})
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
 		if g.State == admin.SlotsUnclaimed && slices.Contains(d.mu.callers[name].serving, group) {
 			g.State = admin.SlotsConflict

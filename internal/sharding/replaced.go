@@ -277,7 +277,7 @@ func (d *Directory) stillRunning(group string, record shardrestore.Record) (acti
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, r := range d.reportsLocked(group) {
-		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && r.hasRecord() {
+		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && (r.hasRecord() || r.Unapplied) {
 			return r.from.Node, nil
 		}
 	}

@@ -196,6 +196,55 @@ func testRestoreWaitsForSilentMembers(t *testing.T) {
 	}
 }
 
+// directoryWith returns the directory of a, to which the other members of g1, b and c, have
+// answered: each with its report, or else that it has no copy.
+func directoryWith(reports ...*report) *Directory {
+	options := twoGroupOptions("a")
+	options.Groups[0].First = []string{"a", "b", "c"}
+	d := NewDirectory(options)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, node := range []string{"b", "c"} {
+		blank := report{GroupPlacement: admin.GroupPlacement{Group: "g1", State: admin.SlotsUnclaimed}}
+		d.mu.polled[Endpoint{node, node}] = pollResult{Version: 1, Replaced: replacedHistories{}, Groups: map[string]report{"g1": blank}}
+	}
+	for _, r := range reports {
+		d.mu.polled[Endpoint{r.Active, r.Active}].Groups["g1"] = *r
+	}
+	d.rebuildLocked()
+	return d
+}
+
+// standbyReport returns the report of a node that has a copy of g1, and no active.
+func standbyReport(node, history string) *report {
+	r := historyReport(history, 2, "a", "b", "c")
+	r.Active, r.Open = node, false
+	return r
+}
+
+// unappliedReport is like standbyReport, but the node has not applied the slot record.
+func unappliedReport(node, history string) *report {
+	r := standbyReport(node, history)
+	r.State, r.Unapplied = admin.SlotsUnclaimed, true
+	return r
+}
+
+// R23: a log counts as data before it is applied, also if another node has the best report.
+func TestUnappliedLogIsData(t *testing.T) {
+	empty := historyReport("EMPTY", 1, "b")
+	empty.State = admin.SlotsUnclaimed
+	d := directoryWith(empty, unappliedReport("c", "OLD"))
+	if g := d.Placement().Groups[0]; !g.Unapplied || g.Active != "b" {
+		t.Errorf("the placement is %+v", g)
+	}
+	if node, _ := d.stillRunning("g1", shardrestore.Record{Replaces: []string{"OLD"}}); node != "c" {
+		t.Errorf("a copy from a stopped node is refused because of %q, want c", node)
+	}
+	if err := d.MarkReplaced("g1", "OLD"); err != nil || d.Placement().Groups[0].Unapplied {
+		t.Errorf("the log of a replaced history counts (%v)", err)
+	}
+}
+
 func TestMachineThatLeftCannotRestore(t *testing.T) {
 	d := NewDirectory(twoGroupOptions("c"))
 	live := historyReport("LIVE", 3, "a", "b", "c")

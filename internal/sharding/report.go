@@ -24,9 +24,6 @@ type report struct {
 	Lapsed        bool      `json:"lapsed,omitempty"` // Open, but the active has no lease
 	// Follows is set if a standby reaches an active that serves. The reader may not reach that one.
 	Follows bool `json:"follows,omitempty"`
-	// Unapplied is set if the state is unclaimed, but the log has further records, as on a lagged
-	// node or after a crash.
-	Unapplied bool `json:"unapplied,omitempty"`
 	// Applied has each data node's LSN. Its changes do not count as changes of the report.
 	Applied map[string]uint64 `json:"applied,omitempty"`
 

@@ -3,6 +3,7 @@ package mutants
 var (
 	archiveTests = Layer{Name: "archive", Package: "./internal/archive"}
 	inPlaceTests = Layer{Name: "inplace", Package: "./internal/operate/inplace"}
+	shardTests   = Layer{Name: "sharding", Package: "./internal/sharding"}
 	restoreTests = Layer{Name: "restore", Package: "./internal/archive/restore"}
 )
 
@@ -65,6 +66,15 @@ var operatorMutants = []Mutant{
 	{Name: "restore-trusts-lag-of-standby", Rule: "R26", Critical: true, File: "internal/operate/inplace/archive.go",
 		Find:    "current := n.Node == st.Active && ",
 		Replace: "current := ", Layers: layers(inPlaceTests.only("TestArchiveProgress"))},
+	{Name: "forced-restore-ignores-unapplied-log", Rule: "R26", Critical: true, File: "internal/operate/inplace/archive.go",
+		Find:    "case !hasData && g.Unapplied && !toTime.IsZero():",
+		Replace: "case false:", Layers: layers(inPlaceTests.only("TestAssessArchive"))},
+	{Name: "placement-hides-unapplied-log", Rule: "R26", Critical: true, File: "internal/sharding/directory.go",
+		Find:    "return r.Unapplied && !d.mu.replaced.has(group, r.History)",
+		Replace: "return false", Layers: layers(shardTests.only("TestUnappliedLogIsData"))},
+	{Name: "stopped-restore-ignores-unapplied-log", Rule: "R23", Critical: true, File: "internal/sharding/replaced.go",
+		Find:    "(r.hasRecord() || r.Unapplied)",
+		Replace: "r.hasRecord()", Layers: layers(shardTests.only("TestUnappliedLogIsData"))},
 	{Name: "one-node-replaces-two", Rule: "R16", File: "internal/group/membership/replace.go",
 		Find:    "i.Replacement = want",
 		Replace: "i.Replacement = failover.Replacement{}", Layers: layers(nodeTests.only("TestReplacementsKeepSize"))},

@@ -62,6 +62,9 @@ type GroupPlacement struct {
 	// Histories lists the ids of the histories whose data the nodes have, or had when they last
 	// answered. There is more than one only in a conflict.
 	Histories []string `json:"histories,omitempty"`
+	// Unapplied is set if a node's state is unclaimed, but its log has further records, as on a
+	// lagged node or after a crash. The group may then have data that Histories does not show.
+	Unapplied bool `json:"unapplied,omitempty"`
 	// LastMembers lists the members that the group had when it last served, if Members comes from
 	// nodes without its data.
 	LastMembers []GroupMember `json:"last_members,omitempty"`

@@ -25,21 +25,11 @@ const unknownEnd = wal.LSN(math.MaxUint64)
 // ends before that time, or 0 if no running node has records of the archive's history.
 func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed wal.LSN, err error) {
 	owners, err := o.Archive.Owners(ctx)
-	g := r.current
-	hasData := r.o.Node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
-	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
-	switch {
-	case err == nil && hasData && len(g.Histories) == 0 && !o.ToTime.IsZero():
-		return unknownEnd, nil // the data is on a node that this one does not ask
-	case err == nil && r.o.FromOwnArchive && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
-		return 0, admin.RefusedErrorf("the archive holds an earlier history of %s, and none of its current writes, "+
-			"so nothing was changed; to return to that history, name it with --generation", r.group)
-	case err != nil || !holdsGroup:
+	if err != nil {
 		return 0, err
-	case r.o.Latest && g.Open && g.State == admin.SlotsServing:
-		return 0, shardrestore.RefuseLatest(r.group)
-	case o.ToTime.IsZero() || !hasData:
-		return 0, nil
+	}
+	if needed, ask, err := r.assessArchive(owners, o.ToTime); !ask {
+		return needed, err
 	}
 	var progress archiveProgress
 	for began, told := time.Now(), false; ; told = true {
@@ -47,7 +37,7 @@ func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed w
 		if err != nil {
 			return 0, err
 		}
-		needed, wait := progress.observe(st, g.CurrentMembers(), max(time.Since(o.ToTime), time.Since(began)))
+		needed, wait := progress.observe(st, r.current.CurrentMembers(), max(time.Since(o.ToTime), time.Since(began)))
 		if !wait || time.Since(began) > r.o.Group.ArchiveInterval+archivePatience {
 			return needed, nil
 		}
@@ -58,6 +48,26 @@ func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed w
 			return 0, err
 		}
 	}
+}
+
+// assessArchive returns the result of awaitArchive for an archive of the histories in owners, or
+// ask if that depends on the status of the group. toTime is zero for other kinds of target.
+func (r *Restore) assessArchive(owners []string, toTime time.Time) (needed wal.LSN, ask bool, err error) {
+	g := r.current
+	hasData := r.o.Node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
+	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
+	switch {
+	case hasData && len(g.Histories) == 0 && !toTime.IsZero():
+		return unknownEnd, false, nil // the data is on a node that this one does not ask
+	case !hasData && g.Unapplied && !toTime.IsZero():
+		return unknownEnd, false, nil // the data may be in a log that its node has not applied
+	case r.o.FromOwnArchive && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
+		return 0, false, admin.RefusedErrorf("the archive holds an earlier history of %s, and none of its current writes, "+
+			"so nothing was changed; to return to that history, name it with --generation", r.group)
+	case holdsGroup && r.o.Latest && g.Open && g.State == admin.SlotsServing:
+		return 0, false, shardrestore.RefuseLatest(r.group)
+	}
+	return 0, holdsGroup && hasData && !toTime.IsZero(), nil
 }
 
 // archiveProgress decides from successive statuses of a group whether its archive has the writes

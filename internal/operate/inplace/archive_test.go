@@ -51,3 +51,26 @@ func TestArchiveProgress(t *testing.T) {
 		t.Errorf("under load: needs LSN %d, waits: %t", needed, wait)
 	}
 }
+
+// R26: --force gives up no write from before the target time that a running node may have.
+func TestAssessArchive(t *testing.T) {
+	target, own := time.Unix(1, 0), []string{"H"}
+	for name, tc := range map[string]struct {
+		group  admin.GroupPlacement
+		toTime time.Time
+		needed wal.LSN
+		ask    bool
+	}{
+		"all volumes are lost":          {admin.GroupPlacement{State: admin.SlotsUnclaimed}, target, 0, false},
+		"an unapplied log":              {admin.GroupPlacement{State: admin.SlotsUnclaimed, Unapplied: true}, target, unknownEnd, false},
+		"an unapplied log, with an LSN": {admin.GroupPlacement{State: admin.SlotsUnclaimed, Unapplied: true}, time.Time{}, 0, false},
+		"data on an unknown node":       {admin.GroupPlacement{State: admin.SlotsConflict}, target, unknownEnd, false},
+		"serving, with a new standby":   {admin.GroupPlacement{State: admin.SlotsServing, Histories: own, Unapplied: true}, target, 0, true},
+		"serving, with an LSN":          {admin.GroupPlacement{State: admin.SlotsServing, Histories: own}, time.Time{}, 0, false},
+	} {
+		r := &Restore{o: Options{Node: new(admin.Client), FromOwnArchive: true}, group: "g1", current: tc.group}
+		if needed, ask, err := r.assessArchive(own, tc.toTime); needed != tc.needed || ask != tc.ask || err != nil {
+			t.Errorf("%s: needs LSN %d, asks: %t, %v", name, needed, ask, err)
+		}
+	}
+}
