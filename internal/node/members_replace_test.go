@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
@@ -144,6 +145,23 @@ func testLaggedMemberStaysLagged(t *testing.T) {
 	})
 	if m := a.group.Members.Get(); !m.IsOut("c") || m.Intent.Delays["d"].For != time.Hour {
 		t.Errorf("left: %v, intent: %+v", m.Left, m.Intent)
+	}
+}
+
+// A held member of a shard is removed only after its release.
+func TestHeldMemberIsNotRemoved(t *testing.T) { bubble.Test(t, testHeldMemberIsNotRemoved) }
+func testHeldMemberIsNotRemoved(t *testing.T) {
+	c := startThreeNodes(t, func(_ string, o *Options) { o.Slots = slots.NewSet(slots.Range{Last: 8191}) })
+	for _, held := range []bool{true, false} {
+		_, err := admin.HoldReplay.Run(t.Context(), c.nodes["b"].group.API(), admin.HoldReplayRequest{Release: !held}, nil)
+		requireNoError(t, err)
+		until(t, func() error {
+			r, err := admin.RemoveNode.Run(t.Context(), c.nodes["a"].api(), admin.RemoveNodeRequest{Node: "b", Plan: true}, ignore)
+			if err == nil && strings.Contains(fmt.Sprint(r.Reasons), "could not be promoted after its removal") != held {
+				return fmt.Errorf("b is held: %t; the reasons are %q", held, r.Reasons)
+			}
+			return err
+		})
 	}
 }
 

@@ -57,6 +57,8 @@ func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admi
 	reasons := c.checkPreconditions(m, node)
 	if req.ReplacedBy != "" && !m.Leaves(node) {
 		reasons = append(reasons, c.checkReplaced(m, node, req.ReplacedBy)...)
+	} else if c.Sharded && !m.Leaves(node) && c.reachable(node) && c.lastRun(node).Held {
+		reasons.add("%[1]s is held, and could not be promoted after its removal; run replctl release %[1]s --group %[2]s first", node, c.Group)
 	}
 	switch {
 	case node == c.Node:

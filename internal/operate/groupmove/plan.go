@@ -46,10 +46,31 @@ type plan struct {
 	free   int64 // disk space on To, 0 if unknown
 	add    admin.AddNodeRequest
 	remove admin.RemoveNodeRequest
+	// mayBeHeld is set if the active runs release 0.3.0, which does not say whether From is held.
+	mayBeHeld bool
 }
 
 func refused(format string, args ...any) error {
 	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
+}
+
+func (r Request) refuseHeld() error {
+	return refused("%[1]s is held, and its state would not move with the group; run replctl release %[1]s --group %[2]s first", r.From, r.Group)
+}
+
+// checkHold refuses a source that may be held, unless its own status says that it is not.
+func (r Request) checkHold(p plan, status func() (admin.ClusterStatus, error)) error {
+	if !p.mayBeHeld {
+		return nil
+	}
+	st, err := status()
+	if err != nil {
+		return refused("%s does not say whether it is held: %v; repeat the command, or stop that node first", r.From, err)
+	}
+	if slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == r.From && n.Hold != nil }) {
+		return r.refuseHeld()
+	}
+	return nil
 }
 
 // mayContinue reports whether To, which is a member of g beside From, has joined in order to
@@ -96,8 +117,7 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	case !node.Online:
 		return plan{}, refused("node %s is not running, or is not connected to this node; start it (replctl init --add writes its files), and see replctl slots status there", r.To)
 	case source.Held && source.Online && source.Stage == admin.StageMember:
-		return plan{}, finalError{refused("%[1]s is held, and its state would not move with the group; run replctl release %[1]s --group %[2]s first",
-			r.From, r.Group)}
+		return plan{}, finalError{r.refuseHeld()}
 	case !added && slices.Contains(node.Lagged, r.Group) && !source.Lagged && !source.Witness && source.Online:
 		return plan{}, finalError{refused("%s has a hot copy, but %s is configured as a lagged standby; choose another node, "+
 			"or use replctl node add and replctl node remove", r.From, r.To)}
@@ -109,6 +129,7 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 	members := g.CurrentMembers()
 	offline := slices.ContainsFunc(members, func(m admin.GroupMember) bool { return !m.Online })
 	next.remove = admin.RemoveNodeRequest{Node: r.From, WithoutFailover: (r.addsTarget || target.Replaces != "") && len(members) <= 3 && !offline}
+	next.mayBeHeld = !g.RecordsMoves && source.Online && !source.Witness && source.Stage == admin.StageMember
 	if g.RecordsMoves {
 		next.add.InPlaceOf, next.remove.ReplacedBy = r.From, r.To
 	}

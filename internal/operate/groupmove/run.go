@@ -43,6 +43,13 @@ func Plan(ctx context.Context, c *admin.Client, r Request) (Result, error) {
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error // the placement may not show the end of the previous command yet
 		}
+		if err == nil {
+			err = r.checkHold(p, func() (admin.ClusterStatus, error) {
+				ctx, cancel := context.WithTimeout(ctx, startPatience)
+				defer cancel()
+				return c.ForMember(r.Group, r.From).Status(ctx, true)
+			})
+		}
 		if err != nil || p.moved() || p.steps[0] != StepAdd {
 			return err
 		}
