@@ -237,30 +237,60 @@ func (d *Directory) hasNoCopyLocked(group, node string) bool {
 
 // ErrStillRunning refuses a copy that was restored on a stopped node.
 var ErrStillRunning = errors.New("the restored copy is not opened, because the group was still running; " +
-	"restore it again on a member with --force, or move this directory away")
+	"to keep the group's data, move this directory away; to replace it, restore again on a running member " +
+	"with --force and without DIR, or stop the members, move their copies away and restore again")
 
 // stoppedPatience is how long a restored copy waits for the former members before it reports them.
 const stoppedPatience = 15 * time.Second
 
-// CheckStopped returns an error unless the histories that a restored copy replaces cannot serve:
-// no node reports them, and a majority of their voters is known not to have them. A node that does
-// not answer may still run, so it waits for such nodes, which are usually being started too. An
-// error that matches [ErrStillRunning] must be final: the group goes on acknowledging writes.
-func (d *Directory) CheckStopped(ctx context.Context, group string, record shardrestore.Record) error {
-	if record.Forced && !d.hasLeft(d.o.Self.Node) ||
-		!slices.ContainsFunc(record.Replaces, func(id string) bool { return !d.IsReplaced(group, id) }) {
+// AdmitCopy returns nil if this node may open its copy of a group, which is in dir and has the
+// given history. A copy that was restored on a stopped node is checked against the group first, and
+// its record keeps an admission or a final refusal. The histories that the copy replaces are then
+// published. AdmitCopy returns [ErrReplaced] if the copy itself has been replaced.
+func (d *Directory) AdmitCopy(ctx context.Context, group, dir, history string) error {
+	record, err := shardrestore.ReadRecord(vfs.Default, dir)
+	switch {
+	case err != nil:
+		return err
+	case d.IsReplaced(group, history):
+		return ErrReplaced
+	case record.Refused:
+		return ErrStillRunning
+	case !record.Admitted:
+		err = d.checkStopped(ctx, group, history, record)
+	}
+	if errors.Is(err, ErrStillRunning) {
+		record.Refused = true
+		return errors.Join(err, shardrestore.WriteRecord(vfs.Default, dir, record))
+	} else if err != nil {
+		return err
+	}
+	if err := d.MarkReplaced(group, record.Replaces...); err != nil {
+		return fmt.Errorf("record what the restore replaces: %w", err)
+	}
+	if record.Admitted {
 		return nil
 	}
+	record.Admitted = true // last, so that the check is repeated after a crash
+	return shardrestore.WriteRecord(vfs.Default, dir, record)
+}
+
+// checkStopped returns an error unless no other history than own can serve the group: no node
+// reports one, and a majority of the former voters is known not to have one. A node that does not
+// answer may still run, so it waits for such nodes, which are usually being started too. An error
+// that matches [ErrStillRunning] must be final: the group goes on acknowledging writes.
+func (d *Directory) checkStopped(ctx context.Context, group, own string, record shardrestore.Record) error {
+	record.Forced = record.Forced && !d.hasLeft(d.o.Self.Node)
 	for began := time.Now(); ; {
 		if d.hasPolledAll() {
-			switch active, unproven := d.stillRunning(group, record); {
+			switch active, unproven := d.stillRunning(group, own, record); {
 			case active != "":
 				return fmt.Errorf("%w (node %s has its data)", ErrStillRunning, active)
 			case unproven == nil:
 				return nil
 			case time.Since(began) > stoppedPatience:
 				return fmt.Errorf("the restored copy is not opened, because the group may still run on %s; "+
-					"start them without their former copies, or restore it with --force", strings.Join(unproven, " and "))
+					"start them without their former copies, or restore it on a member with --force", strings.Join(unproven, " and "))
 			}
 		}
 		select {
@@ -271,20 +301,33 @@ func (d *Directory) CheckStopped(ctx context.Context, group string, record shard
 	}
 }
 
-// stillRunning returns a node that has a history which record replaces. Otherwise it
-// returns the members that may have such a history, if they are a majority.
-func (d *Directory) stillRunning(group string, record shardrestore.Record) (active string, unproven []string) {
+// stillRunning returns a node that has data of another history than own. Otherwise it returns the
+// nodes that may have such data and must be waited for. As in [Directory.AdmitRestore], --force
+// covers nodes that may have data, and the histories that record names. It does not cover another
+// history with data, whose writes no archive known to the restore has.
+func (d *Directory) stillRunning(group, own string, record shardrestore.Record) (active string, unproven []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	cleared := map[string]bool{d.o.Self.Node: true}
 	for _, r := range d.reportsLocked(group) {
-		if slices.Contains(record.Replaces, r.History) && !d.mu.replaced.has(group, r.History) && (r.hasRecord() || r.Unapplied) {
+		switch named := slices.Contains(record.Replaces, r.History); {
+		case own != "" && r.History == own, d.mu.replaced.has(group, r.History), named && record.Forced:
+			cleared[r.from.Node] = true
+		case r.hasRecord(), named && r.Unapplied:
 			return r.from.Node, nil
+		case r.Unapplied: // it may be the start of an empty history, which shows once it is applied
+			unproven = append(unproven, r.from.Node)
 		}
+	}
+	if record.Forced {
+		return "", nil
+	} else if unproven != nil {
+		return "", unproven
 	}
 	for _, members := range d.formerMembersLocked(group) {
 		unproven = nil
 		for _, m := range members {
-			if m.Node != d.o.Self.Node && !d.hasNoCopyLocked(group, m.Node) {
+			if !cleared[m.Node] && !d.hasNoCopyLocked(group, m.Node) {
 				unproven = append(unproven, m.Node)
 			}
 		}

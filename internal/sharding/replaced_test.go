@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/failover"
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
@@ -114,7 +116,7 @@ func TestRestoreNeedsConsent(t *testing.T) {
 	if _, err := d.AdmitRestore("g1", shardrestore.Record{Forced: true, Replaces: []string{"LIVE"}}); err != nil {
 		t.Error(err)
 	}
-	if err := d.CheckStopped(t.Context(), "g1", shardrestore.Record{Replaces: []string{"LIVE"}}); !errors.Is(err, ErrStillRunning) {
+	if err := d.checkStopped(t.Context(), "g1", "NEW", shardrestore.Record{Replaces: []string{"LIVE"}}); !errors.Is(err, ErrStillRunning) {
 		t.Errorf("a copy from a stopped node replaces a running group: %v", err)
 	}
 	if err := d.CheckRestore("g1"); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
@@ -158,20 +160,20 @@ func testRestoreWaitsForSilentMembers(t *testing.T) {
 	for _, e := range nodes {
 		d.mu.polled[e] = pollResult{err: context.DeadlineExceeded}
 	}
-	if err := d.CheckStopped(t.Context(), "g1", record); !strings.Contains(fmt.Sprint(err), "may still run on b and c") {
+	if err := d.checkStopped(t.Context(), "g1", "NEW", record); !strings.Contains(fmt.Sprint(err), "may still run on b and c") {
 		t.Errorf("while both are silent: %v", err)
 	}
 	forced := record
 	forced.Forced = true
-	if err := d.CheckStopped(t.Context(), "g1", forced); err != nil {
+	if err := d.checkStopped(t.Context(), "g1", "NEW", forced); err != nil {
 		t.Errorf("with --force: %v", err)
 	}
 	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1, Replaced: replacedHistories{}}
-	if err := d.CheckStopped(t.Context(), "g1", record); err == nil {
+	if err := d.checkStopped(t.Context(), "g1", "NEW", record); err == nil {
 		t.Error("b counts as empty, although it has not opened the group")
 	}
 	d.mu.callers["b"] = caller{at: time.Now(), waiting: []string{"g1"}}
-	if err := d.CheckStopped(t.Context(), "g1", record); err != nil {
+	if err := d.checkStopped(t.Context(), "g1", "NEW", record); err != nil {
 		t.Errorf("once b has answered without a copy: %v", err)
 	}
 	d.setWaiting("g1", true)
@@ -237,11 +239,66 @@ func TestUnappliedLogIsData(t *testing.T) {
 	if g := d.Placement().Groups[0]; !g.Unapplied || g.Active != "b" {
 		t.Errorf("the placement is %+v", g)
 	}
-	if node, _ := d.stillRunning("g1", shardrestore.Record{Replaces: []string{"OLD"}}); node != "c" {
+	if node, _ := d.stillRunning("g1", "NEW", shardrestore.Record{Replaces: []string{"OLD"}}); node != "c" {
 		t.Errorf("a copy from a stopped node is refused because of %q, want c", node)
 	}
 	if err := d.MarkReplaced("g1", "OLD"); err != nil || d.Placement().Groups[0].Unapplied {
 		t.Errorf("the log of a replaced history counts (%v)", err)
+	}
+}
+
+// R23: a copy from a stopped node displaces no history without consent, whichever history its
+// archive belongs to.
+func TestAdmitCopy(t *testing.T) { bubble.Test(t, testAdmitCopy) }
+func testAdmitCopy(t *testing.T) {
+	const opened, refused, waits = "<nil>", "was still running", "may still run on c"
+	plain := &shardrestore.Record{Replaces: []string{"OLD"}}
+	forced := &shardrestore.Record{Replaces: []string{"OLD"}, Forced: true}
+	live, old := standbyReport("b", "LIVE"), standbyReport("b", "OLD")
+	for name, tc := range map[string]struct {
+		record   *shardrestore.Record
+		reports  []*report
+		replaced string // by an earlier restore
+		want     string
+	}{
+		"no restore":                     {nil, []*report{live}, "", opened},
+		"all copies are lost":            {plain, nil, "", opened},
+		"the archived history":           {plain, []*report{old}, "", refused},
+		"the archived history, forced":   {forced, []*report{old}, "", opened},
+		"a former member returns":        {plain, []*report{old}, "OLD", opened},
+		"its own history":                {plain, []*report{standbyReport("b", "NEW"), standbyReport("c", "NEW")}, "", opened},
+		"another history":                {plain, []*report{live}, "", refused},
+		"another history, forced":        {forced, []*report{live}, "", refused},
+		"the history of another restore": {plain, []*report{live}, "OLD", refused},
+		"an archive without a history":   {new(shardrestore.Record), []*report{live}, "", refused},
+		"another unapplied log":          {plain, []*report{unappliedReport("c", "LIVE")}, "", waits},
+		"another unapplied log, forced":  {forced, []*report{unappliedReport("c", "LIVE")}, "", opened},
+	} {
+		d, dir := directoryWith(tc.reports...), t.TempDir()
+		err := d.MarkReplaced("g1", tc.replaced)
+		if err == nil && tc.record != nil {
+			err = shardrestore.WriteRecord(vfs.Default, dir, *tc.record)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW"); !strings.Contains(fmt.Sprint(err), tc.want) {
+			t.Errorf("%s: got %v, want %s", name, err, tc.want)
+		}
+		if got, want := d.IsReplaced("g1", "OLD"), tc.replaced != "" || tc.record != nil && tc.want == opened; got != want {
+			t.Errorf("%s: OLD is replaced: %t", name, got)
+		}
+
+		// After a restart, an admission and a refusal hold whatever the other nodes report.
+		restarted, want := directoryWith(), tc.want
+		if tc.want == opened {
+			restarted = directoryWith(live)
+		} else if tc.want == waits {
+			want = opened
+		}
+		if err := restarted.AdmitCopy(t.Context(), "g1", dir, "NEW"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s, after a restart: got %v, want %s", name, err, want)
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,7 +74,7 @@ func admitRestored(c *config.Config, directory *sharding.Directory) (history str
 	if err != nil {
 		return "", err
 	}
-	record.Replaces, record.Forced = append(record.Replaces, empty...), true
+	record.Replaces, record.Admitted = append(record.Replaces, empty...), true
 	if err := shardrestore.WriteRecord(vfs.Default, dir, record); err != nil {
 		return "", err
 	}
@@ -114,27 +113,11 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	if durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)) {
 		return d.run(ctx) // refuses a restore that is incomplete, which must replace nothing
 	}
-	record, err := shardrestore.ReadRecord(vfs.Default, c.Data)
-	if err != nil {
-		return err
-	}
-	if directory.IsReplaced(c.Group, historyOf(c, c.Data)) {
-		return sharding.ErrReplaced
-	}
-	if record.Refused {
-		return sharding.ErrStillRunning
-	}
-	switch err := directory.CheckStopped(ctx, c.Group, record); {
+	switch err := directory.AdmitCopy(ctx, c.Group, c.Data, historyOf(c, c.Data)); {
 	case ctx.Err() != nil:
 		return nil
-	case errors.Is(err, sharding.ErrStillRunning):
-		record.Refused = true
-		return errors.Join(err, shardrestore.WriteRecord(vfs.Default, c.Data, record))
 	case err != nil:
 		return err
-	}
-	if err := directory.MarkReplaced(c.Group, record.Replaces...); err != nil {
-		return fmt.Errorf("record what the restore replaces: %w", err)
 	}
 	return d.run(ctx)
 }

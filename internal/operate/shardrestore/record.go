@@ -21,7 +21,7 @@ const maxRecordBytes = 64 << 10
 // Record says what a restored copy replaces, and which nodes it has yet to add.
 type Record struct {
 	Replaces []string `json:"replaces"` // history ids
-	// Forced is the operator's consent to replace histories that still serve.
+	// Forced is the operator's consent to replace those histories even if they still serve.
 	Forced bool `json:"forced,omitempty"`
 	// Refused is set once the node has seen the former group running. The copy is then never
 	// opened.
@@ -29,6 +29,9 @@ type Record struct {
 	Add     []Member `json:"add,omitempty"`
 	// Alone lets the node serve before it has a standby.
 	Alone bool `json:"alone,omitempty"`
+	// Admitted is set once the node has checked the copy against the group. It is not checked
+	// again, so that the restored group can restart while other nodes are down.
+	Admitted bool `json:"admitted,omitempty"`
 }
 
 // Member is a node of a restored group.
@@ -44,12 +47,13 @@ func (r Record) Encode() []byte {
 	return append(text, '\n')
 }
 
-// ReadRecord reads the record in dir. It is empty if the directory is not the result of a restore.
+// ReadRecord reads the record in dir. A directory that is not the result of a restore counts as
+// admitted, and replaces nothing.
 func ReadRecord(files vfs.FS, dir string) (r Record, err error) {
 	path := files.PathJoin(dir, RecordFile)
 	text, err := durable.ReadFile(files, path, maxRecordBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return r, nil
+		return Record{Admitted: true}, nil
 	} else if err == nil {
 		err = json.Unmarshal(text, &r)
 	}
