@@ -33,10 +33,15 @@ type Step struct {
 	Group  string `json:"group"`
 	From   string `json:"from,omitempty"`
 	To     string `json:"to"`
+	// KeepData is set for the rest of an interrupted move, which may have had --keep-data.
+	KeepData bool `json:"keep_data,omitempty"`
 }
 
 // String describes the step.
 func (s Step) String() string {
+	if s.KeepData {
+		return fmt.Sprintf("move %s from %s to %s, and keep the copy on %[2]s", s.Group, s.From, s.To)
+	}
 	return map[Action]string{
 		ActionUndrain:    fmt.Sprintf("end the drain of %s in %s", s.To, s.Group),
 		ActionMove:       fmt.Sprintf("move %s from %s to %s", s.Group, s.From, s.To),
@@ -145,6 +150,10 @@ func (b *planner) newShard(g admin.GroupPlacement) (*shard, error) {
 		return nil, &admin.Error{Code: admin.CodeNoActive, Message: fmt.Sprintf("group %s does not serve; see replctl slots status", g.Group)}
 	}
 	if i := slices.IndexFunc(members, func(m admin.GroupMember) bool { return m.Replaces != "" }); i >= 0 {
+		if source, _ := g.FindMember(members[i].Replaces); source.Held && source.Online && source.Stage == admin.StageMember {
+			return nil, refused("group %[1]s is moving from %[2]s, which is held; run replctl release %[2]s --group %[1]s, "+
+				"or abandon the move with replctl node remove %[3]s --group %[1]s", g.Group, source.Node, members[i].Node)
+		}
 		members = b.finishMove(s, members, i)
 	}
 	for _, m := range members {
@@ -166,7 +175,7 @@ func (b *planner) newShard(g admin.GroupPlacement) (*shard, error) {
 // finishMove plans the rest of an interrupted move to members[target], and returns the members
 // after it.
 func (b *planner) finishMove(s *shard, members []admin.GroupMember, target int) []admin.GroupMember {
-	step := Step{ActionMove, s.Group, members[target].Replaces, members[target].Node}
+	step := Step{Action: ActionMove, Group: s.Group, From: members[target].Replaces, To: members[target].Node, KeepData: true}
 	b.steps, members[target].Stage = append(b.steps, step), admin.StageMember
 	s.moveRoles(step)
 	return slices.DeleteFunc(members, func(m admin.GroupMember) bool { return m.Node == step.From })
@@ -213,7 +222,7 @@ func (b *planner) moveOneCopy() bool {
 					gain[2] = 2*(loads[from].Actives-loads[to].Actives) - 3
 				}
 				if gain[0] >= 2 && !b.excluded[to] && !slices.Contains(s.members, to) && slices.Compare(gain[:], bestGain[:]) > 0 {
-					best, moved, bestGain = Step{ActionMove, s.Group, from, to}, s, gain
+					best, moved, bestGain = Step{Action: ActionMove, Group: s.Group, From: from, To: to}, s, gain
 				}
 			}
 		}
@@ -252,10 +261,10 @@ func (b *planner) placeActives() {
 		to := chosen[s]
 		// A group returns to a drained node after its maintenance.
 		if s.Preferred != "" && s.Preferred != to && !slices.Contains(s.Drained, s.Preferred) || b.undrains(s, to) {
-			b.steps = append(b.steps, Step{ActionPrefer, s.Group, s.Preferred, to})
+			b.steps = append(b.steps, Step{Action: ActionPrefer, Group: s.Group, From: s.Preferred, To: to})
 		}
 		if to != s.Active {
-			b.steps = append(b.steps, Step{ActionSwitchover, s.Group, s.Active, to})
+			b.steps = append(b.steps, Step{Action: ActionSwitchover, Group: s.Group, From: s.Active, To: to})
 			s.Active = to
 		}
 	}

@@ -61,7 +61,7 @@ func TestPlans(t *testing.T) {
 		"drained":          {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{}, ""},
 		"undrained": {drained(placement("abc", "bca>a", "bca>b", "cab>c")), Request{Undrain: []string{"a"}},
 			"end the drain of a in g1; end the drain of a in g2; end the drain of a in g3; switch g1 over from b to a"},
-		"interrupted":  {moving, Request{}, "move g1 from c to d"},
+		"interrupted":  {moving, Request{}, "move g1 from c to d, and keep the copy on c"},
 		"failure":      {failed, Request{}, "c, a member of group g2, is unreachable; start it, or replace it with replctl group move"},
 		"unknown node": {failed, Request{Exclude: []string{"x"}}, "there is no node x; see replctl slots status"},
 	} {
@@ -76,6 +76,19 @@ func TestPlans(t *testing.T) {
 		if got := strings.Join(steps, "; "); got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
+	}
+}
+
+// The command that began a move may have had --keep-data, and its source may be held by now.
+func TestInterruptedMove(t *testing.T) {
+	p := placement("abcd", "abcd", "bca")
+	p.Groups[0].Size, p.Groups[0].Members[3].Replaces = 3, "c"
+	if plan, err := NewPlan(p, Request{}); err != nil || len(plan.Steps) != 1 || !plan.Steps[0].moveRequest(0).KeepData {
+		t.Errorf("the copy is not kept: %+v, %v", plan.Steps, err)
+	}
+	p.Groups[0].Members[2].Held = true
+	if _, err := NewPlan(p, Request{}); err == nil || !strings.Contains(err.Error(), "replctl release c --group g1") {
+		t.Errorf("with a held source: %v", err)
 	}
 }
 

@@ -25,7 +25,10 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 		progress(admin.Event{Message: fmt.Sprintf("step %d of %d: %s", i+1, len(plan.Steps), s)})
 		if s.Action == ActionMove {
 			var moved groupmove.Result
-			moved, err = groupmove.Run(ctx, c, groupmove.Request{Group: s.Group, From: s.From, To: s.To, Drain: drain}, progress)
+			moved, err = groupmove.Run(ctx, c, s.moveRequest(drain), progress)
+			if err == nil && s.KeepData {
+				moved.Kept = "an earlier command began the move, possibly with --keep-data"
+			}
 			if moved.Kept != "" {
 				out.Kept = append(out.Kept, fmt.Sprintf("the copy of %[1]s on %[2]s was kept: %[4]s; to delete it later, "+
 					"run replctl group move %[1]s --from %[2]s --to %[3]s", s.Group, s.From, s.To, moved.Kept))
@@ -42,6 +45,10 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 		out.Done++
 	}
 	return out, nil
+}
+
+func (s Step) moveRequest(drain time.Duration) groupmove.Request {
+	return groupmove.Request{Group: s.Group, From: s.From, To: s.To, KeepData: s.KeepData, Drain: drain}
 }
 
 func runStep(ctx context.Context, group *admin.Client, s Step) (err error) {
