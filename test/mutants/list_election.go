@@ -148,7 +148,7 @@ var electionMutants = []Mutant{
 		Replace: "p.HasQuorum = p.ReachableVoters > 0", Layers: layers(nodeTests.only("TestSentinelAnswers"))},
 	{Name: "sentinel-uses-stale-peer-state", Rule: "P3", Critical: false, File: "internal/node/sentinel.go",
 		Find:    "down := silent > v.roles.MaxProfileAge()",
-		Replace: "down := silent < 0 && v.roster != nil", Layers: layers(nodeTests.only("TestSentinelAnswers"))},
+		Replace: "down := silent < 0 && v.roles != nil", Layers: layers(nodeTests.only("TestSentinelAnswers"))},
 	{Name: "sentinel-older-epoch", Rule: "R15", Critical: false, File: "internal/node/sentinel.go",
 		Find:    "if uint64(m.Epoch) == p.Epoch && m.Open && !m.Lapsed {",
 		Replace: "if m.Open && !m.Lapsed {", Layers: layers(nodeTests.only("TestSentinelAnswers"))},

@@ -72,7 +72,7 @@ var nodeMutants = []Mutant{
 		Replace: "if !b.historyContains(0, lsn) {", Layers: layers(nodeTests.only("TestWaitAfter"))},
 	{Name: "wait-forgets-the-unknown-write", Rule: "R13", File: "internal/redis/server/submission_failure.go",
 		Find:    "s.lastWrite = forward.LastWritePos{Epoch: sub.epoch, LSN: sub.result.LSN}\n		s.srv.stats.Unknown.Add(1)",
-		Replace: "s.srv.stats.Unknown.Add(1)", Layers: layers(nodeTests.only("TestWaitAfter"))},
+		Replace: "_ = forward.LastWritePos{}\n		s.srv.stats.Unknown.Add(1)", Layers: layers(nodeTests.only("TestWaitAfter"))},
 	{Name: "cluster-alarm-not-reported", Rule: "R18", File: "internal/group/alarms/cluster_monitor.go",
 		Find:    "report && !alreadyReported(st, a.Name)",
 		Replace: "report && alreadyReported(st, a.Name)", Layers: layers(groupLayer("alarms"))},
