@@ -175,6 +175,7 @@ func (s *Store) announceBranch(ctx context.Context) {
 		}
 		var all sync.WaitGroup
 		var mu sync.Mutex
+		var stale []string
 		for _, v := range append(s.Away(), s.silentVoters()...) {
 			if !s.o.Connected(v) {
 				continue
@@ -185,6 +186,9 @@ func (s *Store) announceBranch(ctx context.Context) {
 				err := s.announceTo(ctx, v)
 				mu.Lock()
 				defer mu.Unlock()
+				if err != nil {
+					stale = append(stale, v)
+				}
 				if err != nil && lastError[v] != err.Error() {
 					lastError[v] = err.Error()
 					s.o.Logger.Warn("a node cannot vote with the token log that it has: stop it, move its directory token/raft away and start it again", "voter", v, "error", err)
@@ -192,6 +196,8 @@ func (s *Store) announceBranch(ctx context.Context) {
 			})
 		}
 		all.Wait()
+		slices.Sort(stale)
+		s.stale.Store(new(slices.Compact(stale)))
 	}
 }
 

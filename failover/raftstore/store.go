@@ -41,6 +41,7 @@ type Store struct {
 	trans         atomic.Pointer[transport] // set before raft
 	waitReason    atomic.Pointer[string]    // why this voter has not joined yet
 	leaderChanged atomic.Pointer[chan struct{}]
+	stale         atomic.Pointer[[]string] // see Status.Stale; nil until the first announcement
 
 	branchSwitches chan branchSwitch // requests to Run
 	admitted       sync.Map          // names of voters that are or are about to be admitted
@@ -361,6 +362,9 @@ type Status struct {
 	Voters  []string `json:"voters,omitempty"` // names in the Raft configuration
 	Away    []string `json:"away,omitempty"`   // excluded by a quorum recovery and not back yet
 	Rev     uint64   `json:"rev"`              // revision of the local token
+	// Stale names the running nodes that cannot vote until an operator removes their token log.
+	// Only the leader notices one that was started from an old copy of its disk.
+	Stale []string `json:"stale,omitempty"`
 }
 
 // Status describes this voter.
@@ -380,5 +384,8 @@ func (s *Store) Status() Status {
 		}
 	}
 	slices.Sort(out.Voters)
+	if stale := s.stale.Load(); stale != nil {
+		out.Stale = slices.Clone(*stale)
+	}
 	return out
 }

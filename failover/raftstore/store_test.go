@@ -203,6 +203,10 @@ func testVoterWithPreviousID(t *testing.T, recovered bool) {
 		if advised.Load() == recovered {
 			t.Errorf("the operator is told to act: %v", advised.Load())
 		}
+		stale := func() []string { return append(c.get("b").Status().Stale, c.get("c").Status().Stale...) }
+		if slices.Equal(stale(), []string{"a"}) == recovered {
+			t.Errorf("stale voters: %v", stale())
+		}
 		if !recovered {
 			if slices.Contains(c.get(leader).helloResponse().Voters, oldID) {
 				t.Errorf("%s votes again", oldID)
@@ -212,6 +216,10 @@ func testVoterWithPreviousID(t *testing.T, recovered bool) {
 			c.start("a")
 		}
 		c.until(allVote)
+		time.Sleep(2 * announceInterval)
+		if len(stale()) > 0 {
+			t.Errorf("stale voters after the repair: %v", stale())
+		}
 		c.kill("b")
 		c.waitAllLoad(c.set("a", "x"))
 	})

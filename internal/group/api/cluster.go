@@ -84,10 +84,23 @@ func summarizeCluster(c *admin.ClusterStatus) {
 			c.RaiseAlarm("not-serving "+n.Node, n.Node+": the active cannot serve: "+n.NotServing)
 		}
 	}
+	for _, name := range staleVoters(c.Nodes) {
+		c.RaiseAlarm("stale-voter "+name, name+": cannot vote, because its token log is an old copy or belongs to another "+
+			"cluster; stop it, move the directory token/raft of its group away, and start it again")
+	}
 	if c.LacksActive() {
 		c.RaiseAlarm("no-active", "no reachable node is active: writes are refused")
 	}
 	c.AtRisk = dataAtRisk(*c)
+}
+
+// staleVoters returns the nodes whose token log some node has found unusable.
+func staleVoters(nodes []admin.NodeStatus) (names []string) {
+	for _, n := range nodes {
+		names = append(names, admin.ValueOrZero(n.Token).Stale...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // dataAtRisk returns the data that would be lost if the active and its disk failed now. It applies

@@ -326,5 +326,5 @@ func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
 		return nil
 	}
 	st := s.Status()
-	return &admin.TokenVoter{Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev}
+	return &admin.TokenVoter{Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev, Stale: st.Stale}
 }

@@ -191,7 +191,8 @@ type TokenVoter struct {
 	WaitingFor string   `json:"waits,omitempty"`  // why it does not participate yet
 	Leader     string   `json:"leader,omitempty"` // empty if unknown
 	Voters     []string `json:"voters,omitempty"`
-	Rev        uint64   `json:"rev"` // token revision on this node
+	Rev        uint64   `json:"rev"`             // token revision on this node
+	Stale      []string `json:"stale,omitempty"` // running nodes that cannot vote with their token log
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
