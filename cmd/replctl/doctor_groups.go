@@ -28,7 +28,7 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 	for i, name := range groups {
 		if g, _ := placement.FindGroup(name); errs[i] != nil && g.Down() {
 			kind := doctor.KindOf("shard-down")
-			all[i].Findings = []admin.Finding{{Subject: kind.Prefix, Message: shardDownText(g), Fix: kind.Fix}}
+			all[i].Findings = []admin.Finding{{Subject: kind.Prefix, Message: shardDownText(g), Fix: kind.PlainFix()}}
 		} else if errs[i] != nil {
 			code = cmp.Or(code, a.reportError(fmt.Errorf("group %s: %w", name, errs[i])))
 			continue

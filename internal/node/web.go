@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"repld/internal/group/api"
+	"repld/internal/operate/doctor"
 	"repld/internal/redis/server"
 )
 
@@ -27,12 +28,24 @@ func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(api.NewMetricDesc(name, help), prometheus.CounterValue, v)
 	}
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
+	m.collectAlarmKinds(out)
 	if end := m.o.certificateExpiry(); !end.IsZero() {
 		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
 	}
 	count("events_lost_total", "events that the journal could not write", float64(m.events.LostCount()))
 	if lost := m.o.LogLost; lost != nil {
 		count("log_lines_lost_total", "lines of the program's own log that were dropped because nobody read them", float64(lost()))
+	}
+}
+
+func (m memberMetrics) collectAlarmKinds(out chan<- prometheus.Metric) {
+	raised := map[doctor.AlarmKind]float64{}
+	for _, name := range m.alarms.AllNames() {
+		raised[doctor.KindOf(name)]++
+	}
+	desc := api.NewMetricDesc("alarm_raised", "alarms of one kind that are raised; absent if there is none", "alarm", "level")
+	for kind, n := range raised {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, n, kind.Name(), string(kind.Severity))
 	}
 }
 

@@ -52,8 +52,13 @@ func testWeb(t *testing.T) {
 		h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
 		return w.Code, w.Body.String()
 	}
+	n.alarms.Raise("seeding b", "text")
+	n.alarms.Raise("seeding c", "text")
+	n.alarms.RaiseClusterWide("no-token", "text", false)
 	code, text := get("GET", "/metrics")
 	for _, want := range []string{
+		`repld_alarm_raised{alarm="seeding",cluster="shop",level="warning",node="a"} 2`,
+		`repld_alarm_raised{alarm="no-token",cluster="shop",level="critical",node="a"} 1`,
 		`repld_role{cluster="shop",node="a",role="active"} 1`, `repld_role{cluster="shop",node="a",role="standby"} 0`,
 		`repld_epoch{cluster="shop",node="a"} 1`, `repld_degraded{cluster="shop",node="a"} 0`, `repld_log_syncs_total{cluster="shop",node="a"}`,
 	} {

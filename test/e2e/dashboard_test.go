@@ -53,10 +53,13 @@ func TestDashboard(t *testing.T) {
 		write(t, active, "key")
 		for _, panel := range board.Panels {
 			for _, target := range panel.Targets {
+				if !strings.Contains(target.Expr, `namespace="$namespace"`) {
+					t.Fatalf("%s mixes clusters of the same name: %s", panel.Title, target.Expr)
+				}
 				if strings.Contains(target.Expr, "archive") {
 					continue // this cluster has no such series
 				}
-				n, err := queryPrometheus(addr, strings.NewReplacer("$cluster", "test", "$group", "").Replace(target.Expr))
+				n, err := queryPrometheus(addr, strings.NewReplacer("$namespace", "", "$cluster", "test", "$group", "").Replace(target.Expr))
 				if err == nil && n == 0 {
 					err = fmt.Errorf("no answer to %s", target.Expr)
 				}

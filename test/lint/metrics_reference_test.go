@@ -21,9 +21,10 @@ metrics. [Monitoring](../operating/monitoring.md#metrics) recommends alerts. A m
 while its feature is not in use.
 
 All have the labels ~cluster~ and ~node~, and ~group~ if the node has several groups. Those of a
-standby, a role, a background job or a phase also have ~standby~, ~role~, ~task~ or ~phase~. Names
-that end in ~_total~ are counters, ~repld_write_phase_seconds~ is a histogram, and the rest are
-gauges.
+standby, a role, a background job or a phase also have ~standby~, ~role~, ~task~ or ~phase~, and
+~repld_alarm_raised~ has the name of the [alarm](alarms.md) and its severity as ~alarm~ and ~level~.
+Names that end in ~_total~ are counters, ~repld_write_phase_seconds~ is a histogram, and the rest
+are gauges.
 
 | Name | Meaning |
 |---|---|

@@ -81,6 +81,13 @@ func (a *Registry) Names() []string {
 	return slices.Sorted(maps.Keys(a.texts))
 }
 
+// AllNames returns the names of the local and the cluster-wide alarms, in no order.
+func (a *Registry) AllNames() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.AppendSeq(slices.Collect(maps.Keys(a.texts)), maps.Keys(a.clusterWide))
+}
+
 // Get returns one alarm's text, "" if it is not raised.
 func (a *Registry) Get(name string) string {
 	a.mu.Lock()

@@ -1,109 +1,182 @@
 package doctor
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// AlarmKind is a generic description of one kind of alarm. It is shown to readers who must not see
-// the alarm's own text, which may quote keys and reasons.
+// AlarmKind describes one kind of alarm for the status page, the metrics, replctl doctor and the
+// manual. Unlike the text of a raised alarm, it quotes no keys, addresses or errors, so anyone may
+// read it. In Cause and Fix, commands are enclosed in backquotes.
 type AlarmKind struct {
-	Prefix       string // prefix of the alarm's name
-	Message, Fix string
+	Prefix              string // prefix of the alarm's name
+	Severity            Severity
+	Message, Cause, Fix string
 }
+
+// Severity says how urgent an alarm is.
+type Severity string
+
+// Severities.
+const (
+	// Critical means that clients are refused, that the next failure would stop the service, or
+	// that data is in doubt.
+	Critical Severity = "critical"
+	Warning  Severity = "warning"
+)
 
 var kinds = []AlarmKind{
-	{"active-address", "The active could not acquire the virtual IP address.",
-		"Check that repld-address is running."},
-	{"archive", "Log archiving is failing.",
-		"Check that the archive is writable; replctl status shows the error."},
-	{"background-", "A background job, such as expiry, stays behind or fails.",
-		"replctl status shows the job and the cause."},
-	{"backup", "Scheduled backups or their expiry are failing.",
-		"replctl status shows the error."},
-	{"certificate", "A certificate has expired or expires soon.",
-		"Run replctl certs renew, and copy the certificate to the node."},
-	{"clocks-differ", "The clocks of the nodes differ.",
-		"Synchronize them: timedatectl set-ntp true."},
-	{"copies-differ", "The data differs between nodes.",
-		"replctl verify --keys 100 lists the keys; --repair-from repairs a standby."},
-	{"degraded", "Writes are acknowledged with fewer synchronous standbys than configured.",
+	{"active-address", Critical, "The active could not acquire the virtual IP address.",
+		"The helper repld-address is stopped, or it may not change the network interface.",
+		"Check that repld-address is running, and read its log."},
+	{"archive", Warning, "Log archiving is failing.",
+		"The archive is unreachable, full or not writable, or it lacks records that the log no longer has.",
+		"Restore access to the archive, and run `replctl backup check`. Close a gap with `replctl backup create`."},
+	{"background-", Warning, "A background job, such as expiry, stays behind or fails.",
+		"Clients write faster than the job cleans up, its records cannot be committed, or a key is inconsistent.",
+		"Reduce the writes, or use a faster disk. If the job skips data, run `replctl verify --repair-keys`."},
+	{"backup", Warning, "Scheduled backups or their expiry are failing.",
+		"The archive refuses writes or deletions, or is too slow.",
+		"Run `replctl backup check`, correct what it reports, and run `replctl backup create`."},
+	{"certificate", Warning, "A certificate has expired or expires soon.",
+		"The certificate of the node, or its CA, has not been renewed.",
+		"Run `replctl certs renew`, and copy the certificate to the node."},
+	{"clocks-differ", Warning, "The clocks of the nodes differ.",
+		"A machine does not synchronize its clock.",
+		"Run `timedatectl set-ntp true` on each machine."},
+	{"copies-differ", Critical, "The data differs between nodes.",
+		"Faulty memory, a faulty disk or a bug has changed one copy.",
+		"`replctl verify --keys 100` lists the keys, and `replctl verify --repair-from NODE` repairs a standby."},
+	{"degraded", Warning, "Writes are acknowledged with fewer synchronous standbys than configured.",
+		"A standby is down or too slow, and the active has removed it from the sync set.",
 		"Bring the missing standby back. It rejoins the sync set automatically."},
-	{"disk-full", "The disk is nearly full: writes are refused.",
-		"Free up disk space. Deleting keys is still allowed."},
-	{"diverged-no-room", "A standby cannot replicate, because its diverged records do not fit on its disk.",
+	{"disk-full", Critical, "The disk is nearly full: writes are refused.",
+		"The data, the log or other files have filled the file system of the data directory.",
+		"Free up disk space; `replctl usage` shows what takes it. Deleting keys is still allowed."},
+	{"diverged-no-room", Warning, "A standby cannot replicate, because its diverged records do not fit on its disk.",
+		"It must save the records that the active lacks before it removes them from its log.",
 		"Free up disk space on that node."},
-	{"drill", "The last failover drill missed its objectives.",
-		"replctl drill shows the duration of each step."},
-	{"epoch-conflict", "The same epoch was granted to two nodes.",
-		"If this persists, demote the active and promote it again."},
-	{"event-journal", "The event journal cannot be written.",
+	{"drill", Warning, "The last failover drill missed its objectives.",
+		"The standby was too far behind or too slow, or the drill could not run.",
+		"Run `replctl drill` to see the duration of each step."},
+	{"epoch-conflict", Critical, "The same epoch was granted to two nodes.",
+		"Two promotions did not see each other, for example with separate token files.",
+		"If this persists, run `replctl demote` and `replctl promote` on the active."},
+	{"event-journal", Warning, "The event journal cannot be written.",
+		"The disk is full or faulty, or the directory events/ is not writable.",
 		"Check the disk of that node."},
-	{"former-voters", "The active cannot serve until a majority of the former voters knows the new ones.",
-		"Start the former voters that replctl status names."},
-	{"held", "An operator has paused log replay on the node.",
-		"Resume it with replctl release."},
-	{"history-conflict", "A node keeps committed records that the active lacks.",
+	{"former-voters", Critical, "The active cannot serve until a majority of the former voters knows the new ones.",
+		"The voters were changed while too many of the former ones were down.",
+		"Start the former voters that `replctl status` names."},
+	{"held", Warning, "An operator has paused log replay on the node.",
+		"`replctl hold` was run. The log of the node grows meanwhile.",
+		"Resume replay with `replctl release`."},
+	{"history-conflict", Critical, "A node keeps committed records that the active lacks.",
+		"An old copy of a data directory was promoted, or two nodes were active apart.",
 		"Choose which data to keep: docs/operating/histories.md."},
-	{"history-differs", "Two nodes have different histories.",
-		"Keep both data directories, and run replctl verify on them."},
-	{"import", "A migration from or to Redis blocks writes.",
-		"replctl status shows the next step."},
-	{"keys-inconsistent", "The rows of some keys contradict each other.",
-		"Run replctl verify --repair-keys."},
-	{"log-repaired", "The log was damaged.",
-		"Check the disk; replctl status shows what was repaired."},
-	{"log-shipping", "Log shipping from the other cluster's archive has stopped.",
-		"replctl status shows the cause."},
-	{"no-active", "There is no active node: writes are refused.",
-		"replctl status shows what blocks the failover."},
-	{"no-answer", "A node does not answer.",
-		"Start it, or check its network."},
-	{"no-take-over", "No node would take over if the active failed.",
-		"replctl status shows the cause and the fix."},
-	{"no-token", "The token (leader lock) cannot be read, so no node can be promoted.",
+	{"history-differs", Critical, "Two nodes have different histories.",
+		"Their logs differ at the same position, so one of them is damaged.",
+		"Keep both data directories, and run `replctl verify DIR` on each."},
+	{"import", Warning, "A migration from or to Redis blocks writes.",
+		"An import or a hand-back is running, or was interrupted.",
+		"Finish or cancel it; `replctl status` shows the next step."},
+	{"keys-inconsistent", Critical, "The rows of some keys contradict each other.",
+		"The state is damaged, or an earlier release has written it wrongly.",
+		"Run `replctl verify --repair-keys`."},
+	{"log-repaired", Warning, "The log was damaged.",
+		"The disk has lost or changed data.",
+		"Check the disk, and replace it if this recurs. `replctl events --kind repair` shows what was repaired."},
+	{"log-shipping", Warning, "Log shipping from the other cluster's archive has stopped.",
+		"The archive is unreachable, has a gap or belongs to another history, or a promotion was interrupted.",
+		"Check ship.url and the access to the archive. After an interrupted promotion, promote the node again."},
+	{"no-active", Critical, "There is no active node: writes are refused.",
+		"Too few voters are running, no standby is known to have every write, or failover is manual or paused.",
+		"Start the missing nodes. Otherwise check `replctl promote NODE --plan`, and promote that node."},
+	{"no-answer", Warning, "A node does not answer.",
+		"Its process or machine is down, or the network to it is interrupted.",
+		"Start it with `systemctl start repld`, or check its network."},
+	{"no-take-over", Critical, "No node would take over if the active failed.",
+		"Too few voters would be left, or each standby is down, held, incomplete or configured for manual failover.",
+		"Start the missing nodes, and resolve the other alarms. `replctl status` names what blocks each standby."},
+	{"no-token", Critical, "The token (leader lock) cannot be read, so no node can be promoted.",
+		"A majority of the voters is down, or the external token store is unreachable.",
 		"Start the missing voters, or check the token store."},
-	{"not-promoted", "A node without peers could not become the active.",
-		"replctl status shows the cause."},
-	{"not-serving", "The active cannot answer reads or acknowledge writes.",
-		"replctl status shows the cause and the fix."},
-	{"path", "A node answers on only one of its addresses.",
+	{"not-promoted", Critical, "A node without peers could not become the active.",
+		"Its data belongs to a cluster with other nodes, or its token store does not answer.",
+		"Put peers back into its configuration. If the other nodes are gone for good, run `replctl promote NODE`."},
+	{"not-serving", Critical, "The active cannot answer reads or acknowledge writes.",
+		"It reaches too few voters for its lease, or too few synchronous standbys.",
+		"Start or reconnect the other nodes. To write with fewer standbys, run `replctl promote NODE --sync K`."},
+	{"path", Warning, "A node answers on only one of its addresses.",
+		"One of the networks between the nodes has failed.",
 		"Check the network of the other address."},
-	{"restored-members", "A restored group does not have all its members yet.",
-		"replctl status names the nodes that it waits for."},
-	{"scrub", "The corruption scan could not read all of the log or state.",
-		"Check the disk."},
-	{"seeding", "The seeding of a standby has failed, and is retried.",
-		"replctl status shows the cause and the fix."},
-	{"service-differs", "A failover can lock clients out or stop the archive.",
+	{"restored-members", Warning, "A restored group does not have all its members yet.",
+		"Its other members are down, or are still copying the data.",
+		"Start the nodes that `replctl slots status` shows as unreachable, and wait for the copies."},
+	{"scrub", Warning, "The corruption scan could not read all of the log or state.",
+		"The disk has returned an error or damaged data.",
+		"Check the disk of that node."},
+	{"seeding", Warning, "The seeding of a standby has failed, and is retried.",
+		"Its disk is too small, the transfer was interrupted, or the log grows faster than the copy.",
+		"Free up disk space on the standby, or raise limits.bulk_rate or wal.retain."},
+	{"service-differs", Warning, "A failover can lock clients out or stop the archive.",
+		"The data nodes differ in client port, TLS, password, users or archive.",
 		"Give all data nodes the same client and archive settings."},
-	{"shard-down", "A shard has had no active for longer than a failover takes.",
-		"replctl slots status shows the cause and the fix."},
-	{"size-limit-pending", "The configured size limit is not in force.",
-		"Give all data nodes the same limits.size and evict; replctl status shows the cause."},
-	{"size-limit-reached", "The data has reached its size limit: writes that add data are refused.",
-		"Delete keys or raise limits.size; replctl usage shows what uses the space."},
-	{"slot-directory", "Two nodes disagree about the cluster or its hash slots.",
+	{"shard-down", Critical, "A shard has had no active for longer than a failover takes.",
+		"Too many of its members are down, or none of them can be promoted.",
+		"Start its members; `replctl slots status` lists them. If all have lost their data, restore the group."},
+	{"size-limit-pending", Warning, "The configured size limit is not in force.",
+		"The data nodes differ in limits.size or evict, or an upgrade is not finalized.",
+		"Give all data nodes the same limits.size and evict. After an upgrade, run `replctl upgrade finalize`."},
+	{"size-limit-reached", Critical, "The data has reached its size limit: writes that add data are refused.",
+		"Eviction is off, or no key may be evicted.",
+		"Delete keys or raise limits.size; `replctl usage` shows what takes the space."},
+	{"slot-directory", Warning, "Two nodes disagree about the cluster or its hash slots.",
+		"Their configuration files differ.",
 		"Give all nodes the same cluster, slot_space and slots."},
-	{"slots", "The group does not serve its hash slots.",
-		"replctl slots status shows the cause and the fix."},
-	{"state-damaged", "The state is damaged or is being replaced.",
-		"Check the disk; replctl status shows the progress of the repair."},
-	{"stranger", "A node was refused, because its identity or history is wrong.",
-		"replctl status shows the cause and the fix."},
-	{"token-taken", "The token (leader lock) was taken by a node that never became active.",
-		"Switch over, or demote and promote the active."},
-	{"token-unowned", "The token store does not record which cluster it belongs to.",
+	{"slots", Critical, "The group does not serve its hash slots.",
+		"Its data is lost or belongs to other slots, or it waits for the other groups.",
+		"Start all nodes, and correct slots if it was changed. `replctl slots status` shows the state of each group."},
+	{"stale-voter", Warning, "A node cannot vote on the token (leader lock).",
+		"It was started from an old copy of its disk, or has the token log of another cluster.",
+		"Stop that node, move the directory token/raft of its group away, and start it again."},
+	{"state-damaged", Warning, "The state is damaged or is being replaced.",
+		"The disk has lost or changed data, or an operator has ordered a new copy.",
+		"Check the disk. The node rebuilds its state from its log or a peer; if it has neither, restore a backup."},
+	{"stranger", Warning, "A node was refused, because its identity or history is wrong.",
+		"It was removed, runs on a copy of another data directory, or is known only to a witness.",
+		"`replctl status` says which: correct its configuration, or start it with an empty data directory."},
+	{"token-taken", Warning, "The token (leader lock) was taken by a node that never became active.",
+		"A promotion was interrupted.",
+		"Run `replctl switchover`, or demote and promote the active."},
+	{"token-unowned", Warning, "The token store does not record which cluster it belongs to.",
+		"The etcd user lacks a permission.",
 		"Grant the etcd user readwrite on the key token.owner."},
-	{"unchecked-scripts", "A standby of an older release forwards scripts without the rules of their user.",
+	{"unchecked-scripts", Warning, "A standby of an older release forwards scripts without the rules of their user.",
+		"A rolling upgrade is not finished.",
 		"Upgrade that standby."},
-	{"unsafe-settings", "Some settings allow unauthorized access.",
-		"repld check-config lists them."},
+	{"unsafe-settings", Warning, "Some settings allow unauthorized access.",
+		"A port that other machines can reach has no TLS or no password.",
+		"Correct the settings that `repld check-config` lists."},
 }
 
-// KindOf returns the kind of the alarm called name.
+// Kinds returns all kinds of alarms, sorted by name.
+func Kinds() []AlarmKind { return slices.Clone(kinds) }
+
+// KindOf returns the kind of the alarm called name, which may come from a later release.
 func KindOf(name string) AlarmKind {
 	for _, k := range kinds {
 		if strings.HasPrefix(name, k.Prefix) {
 			return k
 		}
 	}
-	return AlarmKind{Prefix: name, Message: "An alarm was raised: " + name + ".", Fix: "replctl status shows the details."}
+	name, _, _ = strings.Cut(name, " ")
+	return AlarmKind{name, Warning, "An alarm was raised: " + name + ".",
+		"The node runs a later release than this one.", "`replctl status` on that node shows the details."}
 }
+
+// Name returns the name that all alarms of the kind share.
+func (k AlarmKind) Name() string { return strings.TrimSuffix(k.Prefix, "-") }
+
+// PlainFix returns Fix for a terminal.
+func (k AlarmKind) PlainFix() string { return strings.ReplaceAll(k.Fix, "`", "") }

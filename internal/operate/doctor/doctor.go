@@ -295,7 +295,7 @@ func (e *diagnosis) reportAlarms() {
 				return f.Subject == alarmSubjects[name] && (f.Node == n.Node || f.Subject == "clock")
 			})
 			if !reported && i < len(n.Alarms) {
-				e.addFinding(n.Node, "alarm "+name, KindOf(name).Fix, "%s", n.Alarms[i])
+				e.addFinding(n.Node, "alarm "+name, KindOf(name).PlainFix(), "%s", n.Alarms[i])
 			}
 		}
 	}

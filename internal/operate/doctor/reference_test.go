@@ -18,14 +18,15 @@ func TestAlarmsReference(t *testing.T) {
 
 ~replctl status~ shows the text of each raised alarm, which gives the details. Its name appears in
 the [events, the metrics and the hook](../operating/monitoring.md). A name may be followed by that
-of a node, a group or a job.
+of a node, a group or a job. A critical alarm means that clients are refused, that the next failure
+would stop the service, or that data is in doubt.
 
-| Name | Meaning | What to do |
-|---|---|---|
+| Name | Severity | Meaning | Cause | What to do |
+|---|---|---|---|---|
 `
 	page = strings.ReplaceAll(page, "~", "`")
 	for _, k := range kinds {
-		page += fmt.Sprintf("| `%s` | %s | %s |\n", strings.TrimSuffix(k.Prefix, "-"), k.Message, k.Fix)
+		page += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", k.Name(), k.Severity, k.Message, k.Cause, k.Fix)
 	}
 	generated.Check(t, "../../../docs/reference/alarms.md", page)
 }

@@ -101,7 +101,7 @@ func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Eve
 		v.Nodes = append(v.Nodes, nodeRow(s, n))
 		for _, kind := range n.AlarmNames {
 			k := doctor.KindOf(kind)
-			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Fix: k.Fix})
+			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Fix: k.PlainFix()})
 		}
 		v.Checks = append(v.Checks, nodeChecks(n)...)
 	}
