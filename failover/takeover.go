@@ -176,12 +176,14 @@ func (q *takeoverEval) voters() []string {
 
 // tokenBlocker returns the reason why no node could acquire the token, or "".
 func (q *takeoverEval) tokenBlocker() string {
-	var left, missing []string
+	var left, missing, waiting []string
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
 		switch s := q.Stands[n]; {
 		case here && s.Voteless == "":
 			left = append(left, n)
+		case here:
+			waiting = append(waiting, fmt.Sprintf("%s runs, but is %s", n, s.Voteless))
 		case n != q.Without:
 			missing = append(missing, n)
 		}
@@ -199,10 +201,23 @@ func (q *takeoverEval) tokenBlocker() string {
 		names = " (" + strings.Join(left, ", ") + ")"
 	}
 	fix := "add a voter with replctl node add"
-	if missing = append(missing, q.Away...); len(missing) > 0 {
-		fix = "start " + strings.Join(missing, ", ")
+	for _, n := range q.Away {
+		if _, here := q.answers[n]; here {
+			waiting = append(waiting, n+" runs, but has not been readmitted")
+		} else {
+			missing = append(missing, n)
+		}
 	}
-	return fmt.Sprintf("quorum would be lost: %d of %d voters left%s, %d required; %s", len(left), len(q.voters()), names, need, fix)
+	if len(missing) > 0 {
+		fix = "start " + strings.Join(missing, ", ")
+	} else if len(waiting) > 0 {
+		fix = strings.Join(waiting, "; ")
+	}
+	fact := "quorum would be lost"
+	if q.Without == "" {
+		fact = "there is no quorum"
+	}
+	return fmt.Sprintf("%s: %d of %d voters left%s, %d required; %s", fact, len(left), len(q.voters()), names, need, fix)
 }
 
 // nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".

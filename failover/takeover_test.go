@@ -53,7 +53,13 @@ func TestTakeOver(t *testing.T) {
 	}{
 		{"all is well", func(*TakeoverInput) {}, "b", "b", ""},
 		{"the witness is down", func(p *TakeoverInput) { gone(p, "w") }, "", "", "1 of 3 voters left (b), 2 required; start w"},
-		{"the witness has not been taken into the token log", func(p *TakeoverInput) { set(p, "w", func(s *FailoverStatus) { s.Voteless = "it waits" }) }, "", "", "start w"},
+		{"the witness has not been taken into the token log", func(p *TakeoverInput) { set(p, "w", func(s *FailoverStatus) { s.Voteless = "waiting" }) }, "", "", "required; w runs, but is waiting"},
+		{"the first node of a new cluster", func(p *TakeoverInput) {
+			gone(p, "b")
+			gone(p, "w")
+			set(p, "a", func(s *FailoverStatus) { s.Voteless = "waiting" })
+			p.Without = ""
+		}, "", "", "there is no quorum: 0 of 3 voters left, 2 required; start b, w"},
 		{"the witness is down, the token elsewhere", func(p *TakeoverInput) { gone(p, "w"); p.Voted = false }, "", "b", "supported by 1 of 3 voters"},
 		{"the standby is down", func(p *TakeoverInput) { gone(p, "b") }, "", "", "1 of 3 voters left"},
 		{"the standby is down, the token elsewhere", func(p *TakeoverInput) { gone(p, "b"); p.Voted = false }, "", "", "b does not answer; start it"},
