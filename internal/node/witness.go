@@ -104,6 +104,9 @@ func (w *Witness) openDisk() error {
 	if err := w.lockDirectory(); err != nil {
 		return err
 	}
+	if err := w.setAsideSingleNode(); err != nil {
+		return err
+	}
 	fresh, err := w.readIdentity()
 	if err != nil {
 		return err
@@ -112,9 +115,6 @@ func (w *Witness) openDisk() error {
 		if err := durable.MakeDir(o.FS, d); err != nil {
 			return err
 		}
-	}
-	if durable.Exists(o.FS, o.FS.PathJoin(w.groupDir(), "wal")) {
-		return fmt.Errorf("data directory %s holds the log of a data node: give the witness an empty one", o.Dir)
 	}
 	slots, rec, err := failover.OpenSlots(failover.StateFileOptions{FS: o.FS, Dir: w.groupDir(), Name: "epoch", Create: fresh})
 	if err != nil {

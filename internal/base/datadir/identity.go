@@ -40,7 +40,10 @@ const (
 // file is unreadable.
 var ErrIdentity = errors.New("identity")
 
-func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, "identity") }
+// IdentityFile is the name of the file that holds the [Identity].
+const IdentityFile = "identity"
+
+func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, IdentityFile) }
 
 // OpenIdentity reads the identity of a data directory. For a fresh directory it generates one,
 // which the caller must write after the epoch file is durable. A crash then leaves either a
