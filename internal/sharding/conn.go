@@ -171,9 +171,11 @@ func (l verifiedListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// verifyConns runs handshakes until l is closed. The dialing side reports their errors.
+// verifyConns runs handshakes until l is closed.
 func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 	defer close(l.conns)
+	failures := connlimit.NewLogLimiter(d.o.Logger, nil)
+	defer failures.Close()
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
 	limiter := connlimit.New(connlimit.Options{Max: maxHandshakes, WaitWhenFull: true})
@@ -190,6 +192,9 @@ func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 			defer limiter.Release(raw)
 			c, err := d.handshake(raw, func() (net.Conn, error) { return d.o.TLS.WrapServer(ctx, raw) })
 			if err != nil {
+				if ctx.Err() == nil {
+					certs.LogHandshakeError(failures, "inbound handshake with the slot directory failed", raw, err)
+				}
 				return
 			}
 			select {

@@ -172,7 +172,7 @@ func (s *Server) handshake(c net.Conn) {
 	stays := s.limiter.MarkAuthenticated(c)
 	if err != nil {
 		if stays { // otherwise the eviction was already logged
-			s.o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake of a client failed", slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
+			LogHandshakeError(s.o.LogLimiter, "tls handshake of a client failed", c, err)
 		}
 		_ = c.Close()
 		return
@@ -182,6 +182,16 @@ func (s *Server) handshake(c net.Conn) {
 	case <-s.ctx.Done():
 		_ = c.Close()
 	}
+}
+
+// LogHandshakeError logs the failure of an inbound handshake. Each cause is limited separately, so
+// that a health check, which only connects, does not hide a client on the same host.
+func LogHandshakeError(to *connlimit.LogLimiter, msg string, c net.Conn, err error) {
+	cause := err
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		cause = op.Err // without the port
+	}
+	to.Log(fmt.Sprint(connlimit.RemoteHost(c), " ", cause), msg, slog.String("addr", c.RemoteAddr().String()), slog.Any("error", err))
 }
 
 // Accept implements net.Listener.

@@ -7,11 +7,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"repld/internal/base/connlimit"
 )
 
 // echo serves lines over TLS until the test ends.
@@ -130,5 +133,22 @@ func TestServer(t *testing.T) {
 	}
 	if _, err := NewServer(nil, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "cli.key")}); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Errorf("key of another certificate: %v", err)
+	}
+}
+
+// A connection that only probes the port does not hide another failure from the same host.
+func TestEachHandshakeFailureIsLogged(t *testing.T) {
+	dir, causes := newTestCA(t, "shop", P256, "a"), make(chan string, 8)
+	limiter := connlimit.NewLogLimiter(slog.New(slog.DiscardHandler), func(_ string, attrs ...slog.Attr) { causes <- attrs[1].String() })
+	t.Cleanup(limiter.Close)
+	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), LogLimiter: limiter})
+	for _, x := range []struct{ send, cause string }{{"", "EOF"}, {"PING\r\n", "does not look like a TLS handshake"}} {
+		c, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = c.Write([]byte(x.send))
+		_ = c.Close()
+		waitUntil(t, "the log has "+x.cause, func() bool { return len(causes) > 0 && strings.Contains(<-causes, x.cause) })
 	}
 }
