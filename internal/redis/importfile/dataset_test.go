@@ -252,3 +252,18 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+// The data directory of Redis is refused with the names of what it holds.
+func TestRedisDataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	aof, dump := filepath.Join(dir, "appendonlydir"), filepath.Join(dir, "dump.rdb")
+	err := errors.Join(os.Mkdir(aof, 0o700), os.WriteFile(filepath.Join(aof, "appendonly.aof.manifest"), nil, 0o600),
+		os.WriteFile(dump, nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = open(t, dir, "")
+	if !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), "import "+aof+" if") || !strings.Contains(err.Error(), dump) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -32,7 +33,7 @@ func resolve(name string) (paths []string, multiPart bool, err error) {
 	case info.IsDir():
 		found := manifestsIn(name)
 		if len(found) != 1 {
-			return nil, false, fmt.Errorf("%w, but %d: name a file in it", ErrDirectory, len(found))
+			return nil, false, fmt.Errorf("%w, but %d: %s", ErrDirectory, len(found), directoryAdvice(name))
 		}
 		paths, err = readManifest(found[0])
 		return paths, true, err
@@ -53,6 +54,28 @@ func resolve(name string) (paths []string, multiPart bool, err error) {
 
 // ErrDirectory is returned for a directory that is not an appendonlydir.
 var ErrDirectory = errors.New("the directory does not have one readable AOF manifest")
+
+// directoryAdvice says what to import instead of dir, which may be the data directory of Redis.
+// There, the AOF is what Redis itself loads if it is enabled.
+func directoryAdvice(dir string) string {
+	var aofs, dumps []string
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		switch path := filepath.Join(dir, entry.Name()); {
+		case entry.IsDir() && len(manifestsIn(path)) == 1, entry.Name() == "appendonly.aof":
+			aofs = append(aofs, path)
+		case filepath.Ext(path) == ".rdb" && !partName.MatchString(path):
+			dumps = append(dumps, path)
+		}
+	}
+	switch {
+	case len(aofs) > 0 && len(dumps) > 0:
+		return fmt.Sprintf("import %s if Redis ran with appendonly yes, and otherwise %s", aofs[0], strings.Join(dumps, " or "))
+	case len(aofs)+len(dumps) > 0:
+		return "import " + strings.Join(append(aofs, dumps...), " or ")
+	}
+	return "name a file in it"
+}
 
 func manifestsIn(dir string) (paths []string) {
 	entries, _ := os.ReadDir(dir)
