@@ -105,6 +105,7 @@ client:
   # users: [shop]
   # groups: [www-data]            # like users, by primary group
   allow_shutdown: false           # true: clients may stop the node with SHUTDOWN
+  debug_sleep: true               # false: refuse DEBUG SLEEP, as the files of replctl init do
   redis_version: 7.4.0            # what clients are told; repld answers like that version
   max_clients: 10000
   idle_timeout: 0s                # 0s: never

@@ -66,7 +66,9 @@ password, users and archive, and joins the running cluster with replctl node add
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.Dir, "dir", "", "`folder` to write to (default: the cluster's name)")
-	f.StringSliceVar(&users, "user", []string{"app", "report:read"}, "`names` of the first users; NAME:read may only read")
+	f.StringSliceVar(&users, "user", []string{"app", "report:read", "exporter:monitor"},
+		"`names` of the first users; NAME:read may only read, and NAME:monitor has what redis_exporter needs")
+	f.BoolVar(&c.NoClientCerts, "no-client-certs", false, "do not require certificates of TCP clients; they still need TLS and a password")
 	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
 	f.StringSliceVar(&c.ExtraNames, "also", nil, "additional host `names` of the active to include in the certificates")
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
@@ -77,7 +79,7 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
 	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
-	for _, inherited := range []string{"user", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies"} {
+	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	return cmd
@@ -128,13 +130,17 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
 	if c.Address != "" {
 		units = "repld repld-address"
 	}
+	credentials, authorities := "password", filepath.Join(c.Dir, setup.CADir)
+	if !c.NoClientCerts {
+		credentials, authorities = "certificate, password", authorities+" and "+filepath.Join(c.Dir, setup.ClientCADir)
+	}
 	_, err := fmt.Fprintf(a.out, `
   chown -R repld: /etc/repld && systemctl enable --now %s   # on that node
-  replctl doctor                                               # on any node, to check the setup
+  replctl status --wait && replctl doctor                      # on any node, to check the setup
 
-Give each service its folder from %s (certificate, password and `+setup.ConnectionFile+`).
+Give each service its folder from %s (%s and `+setup.ConnectionFile+`).
 The operator's password is in /etc/repld/%s.
-Keep %s and %s in a safe place, away from the nodes.
-`, units, filepath.Join(c.Dir, setup.UsersDir), setup.PasswordFile, filepath.Join(c.Dir, setup.CADir), filepath.Join(c.Dir, setup.ClientCADir))
+Keep %s in a safe place, away from the nodes.
+`, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile, authorities)
 	return err
 }

@@ -123,6 +123,7 @@ func clientOptions(c *config.Config) server.Options {
 		SocketMode:     c.Client.SocketMode,
 		MaxClients:     c.Client.MaxClients,
 		RedisVersion:   c.Client.RedisVersion,
+		NoDebugSleep:   !c.Client.DebugSleep,
 		IdleTimeout:    c.Client.IdleTimeout,
 		ForwardWait:    c.Client.ForwardWait,
 		ScriptLimit:    c.Limits.Script,

@@ -175,6 +175,7 @@ type Client struct {
 	Users           []string       `key:"users" doc:"system users, by name or id, that may connect to the socket (default: all that its permissions allow)"`
 	Groups          []string       `key:"groups" doc:"system groups, by name or id, that may connect to the socket; only a process's primary group counts"`
 	Shutdown        bool           `key:"allow_shutdown" default:"false" doc:"let clients stop the node with SHUTDOWN"`
+	DebugSleep      bool           `key:"debug_sleep" default:"true" doc:"let clients occupy their connection with DEBUG SLEEP, as test suites do"`
 	RedisVersion    string         `key:"redis_version" default:"7.4.0" doc:"version of Redis that clients are told; where versions differ, repld answers like this one"`
 	MaxClients      int            `key:"max_clients" default:"10000" doc:"maximum number of connections, for TCP and the socket each; reduced to fit the open file limit"`
 	IdleTimeout     time.Duration  `key:"idle_timeout" default:"0s" zero:"ok" doc:"close a connection after this idle time; 0s: never"`

@@ -62,7 +62,11 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 		return added, err
 	}
 	access := files{}
-	for _, name := range []string{ClientCAFile, UsersFile, PasswordFile} {
+	names := []string{UsersFile, PasswordFile}
+	if !c.NoClientCerts {
+		names = append(names, ClientCAFile)
+	}
+	for _, name := range names {
 		if access[name], err = os.ReadFile(filepath.Join(model.dir, name)); err != nil {
 			return added, err
 		}
@@ -81,6 +85,7 @@ type nodeFolder struct {
 	Client              struct {
 		TCP           string
 		ForwardListen string `yaml:"forward_listen"`
+		TLSCA         string `yaml:"tls_ca"`
 	}
 	Sentinel struct{ Listen, Announce string }
 	Archive  struct {
@@ -139,6 +144,7 @@ func (f nodeFolder) node() Node {
 func (f nodeFolder) cluster() (*Cluster, error) {
 	c := &Cluster{Name: f.Cluster, Dir: filepath.Dir(f.dir), Archive: f.Archive.URL}
 	c.BackupEvery, c.Retain = f.Archive.BackupEvery, f.Archive.Retain
+	c.NoClientCerts = f.Client.TLSCA == ""
 	for _, p := range f.Peers {
 		n := Node{Name: p.Name, Witness: p.Role == "witness"}
 		n.Host, c.Port = splitAddr(p.Addr)

@@ -89,3 +89,38 @@ func TestAddRepeated(t *testing.T) {
 		}
 	}
 }
+
+// Without client certificates there is no client CA, also for a node that is added later.
+func TestNoClientCerts(t *testing.T) {
+	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
+	c.NoClientCerts = true
+	if err := c.WriteFiles(); err != nil {
+		t.Fatal(err)
+	}
+	if added, err := AddNode("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"}); err != nil || added.Edited {
+		t.Fatalf("%+v, %v", added, err)
+	}
+	for _, node := range []string{"a", "c"} {
+		o, err := config.Load(config.LoadOptions{File: filepath.Join(c.Dir, node, ConfigFile)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if client := o.Client; client.TLSCA != "" || client.TLSCert == "" || client.PasswordFile == "" {
+			t.Errorf("%s: %+v", node, client)
+		}
+	}
+	for _, unwanted := range []string{ClientCADir, "a/" + ClientCAFile, "users/app/app.key"} {
+		if _, err := os.Stat(filepath.Join(c.Dir, unwanted)); err == nil {
+			t.Errorf("%s exists", unwanted)
+		}
+	}
+	if text, err := os.ReadFile(filepath.Join(c.Dir, UsersDir, "app", ConnectionFile)); err != nil || strings.Contains(string(text), "app.crt") {
+		t.Errorf("%s, %v", text, err)
+	}
+}
+
+func TestUnknownUserRole(t *testing.T) {
+	if err := checkUsers([]User{ParseUser("app:admin")}); err == nil {
+		t.Error("an unknown role is accepted")
+	}
+}

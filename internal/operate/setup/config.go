@@ -87,7 +87,10 @@ client:
 {{- end}}
   tls_cert: {{.Node.Name}}.crt
   tls_key: {{.Node.Name}}.key
+{{- if not .NoClientCerts}}
   tls_ca: client-ca.crt # clients over TCP show a certificate of this authority
+{{- end}}
+  debug_sleep: false
   password_file: password
   acl_file: users.acl
   replicated_users: true # see replctl user

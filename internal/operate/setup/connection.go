@@ -33,10 +33,8 @@ REDIS_USERNAME=%[1]s
 REDIS_PASSWORD=%[2]s
 %[4]s
 REDIS_TLS_CA=ca.crt
-REDIS_TLS_CERT=%[1]s.crt
-REDIS_TLS_KEY=%[1]s.key
-REDIS_NODES=%[3]s
-`, u.Name, password, strings.Join(nodes, ","), socket)
+%[5]sREDIS_NODES=%[3]s
+`, u.Name, password, strings.Join(nodes, ","), socket, c.certSettings(u, "REDIS_TLS_CERT", "REDIS_TLS_KEY"))
 	if c.ForwardPort != 0 {
 		text = fmt.Appendf(text, "# Each of these takes writes:\nREDIS_FORWARDING_NODES=%s\n", strings.Join(forwarding, ","))
 	}
@@ -45,4 +43,26 @@ REDIS_NODES=%[3]s
 	}
 	return fmt.Appendf(text, "REDIS_SENTINELS=%s\nREDIS_MASTER_NAME=%s\n",
 		strings.Join(sentinels, ","), c.Name)
+}
+
+// ExporterFile, in the folder of a user with [RoleMonitor], is like [ConnectionFile], but has the
+// variables that redis_exporter reads.
+const ExporterFile = "exporter.env"
+
+func (c *Cluster) exporterSettings(u User, password string) []byte {
+	return fmt.Appendf(nil, `# Settings of redis_exporter. Paths are relative to this folder. Add -redis.addr rediss://HOST:PORT,
+# with one of REDIS_NODES in %s.
+REDIS_USER=%s
+REDIS_PASSWORD=%s
+REDIS_EXPORTER_TLS_CA_CERT_FILE=ca.crt
+%s`, ConnectionFile, u.Name, password, c.certSettings(u, "REDIS_EXPORTER_TLS_CLIENT_CERT_FILE", "REDIS_EXPORTER_TLS_CLIENT_KEY_FILE"))
+}
+
+// certSettings returns the lines that set two variables to a user's certificate and key, if users
+// have those.
+func (c *Cluster) certSettings(u User, cert, key string) string {
+	if c.NoClientCerts {
+		return ""
+	}
+	return fmt.Sprintf("%s=%s.crt\n%s=%[2]s.key\n", cert, u.Name, key)
 }

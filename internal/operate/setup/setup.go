@@ -37,6 +37,8 @@ type Cluster struct {
 	Dir                            string // output directory
 	Port, ClientPort, SentinelPort int
 	ForwardPort                    int // of client.forward_listen; 0 for none
+	// NoClientCerts lets TCP clients log in with TLS and a password, without a certificate.
+	NoClientCerts bool
 	// Virtual IP of the active, with prefix length; "" for none.
 	Address    string
 	Archive    string    // URL that backups and the log go to; "" for none
@@ -182,7 +184,10 @@ func (c *Cluster) writeNode(n Node, access files) error {
 			own[AddressFile] = []byte("ADDRESS=" + c.Address + "\n")
 		}
 	}
-	return c.writeFolder(n.Name, r, own)
+	if err := own.addCertificate(r); err != nil {
+		return err
+	}
+	return c.writeFolder(n.Name, own)
 }
 
 // certRequest returns a certificate request for the CA in the given folder. It uses P-256, which
@@ -191,9 +196,9 @@ func (c *Cluster) certRequest(authority, name string) certs.Request {
 	return certs.Request{Dir: filepath.Join(c.Dir, authority), Cluster: c.Name, Clients: authority == ClientCADir, Node: name, Algorithm: certs.P256, Rand: c.Rand}
 }
 
-// writeFolder creates a folder with the files in own, the key and certificate requested by r, and
-// the node CA's certificate. The CA's folder keeps the issued files, which renewal needs.
-func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err error) {
+// addCertificate adds the key and certificate that r requests. The CA's folder keeps a copy, which
+// renewal needs.
+func (f files) addCertificate(r certs.Request) (err error) {
 	issue := certs.Issue
 	if _, err := os.Stat(filepath.Join(r.Dir, r.Node+".key")); err == nil {
 		issue = certs.Renew // an interrupted AddNode left the key
@@ -201,14 +206,22 @@ func (c *Cluster) writeFolder(name string, r certs.Request, own files) (err erro
 	if _, err := issue(r); err != nil {
 		return err
 	}
-	for _, path := range []string{filepath.Join(r.Dir, r.Node+".key"), filepath.Join(r.Dir, r.Node+".crt"), filepath.Join(c.Dir, CADir, certs.CACert)} {
-		if own[filepath.Base(path)], err = os.ReadFile(path); err != nil {
+	for _, name := range []string{r.Node + ".key", r.Node + ".crt"} {
+		if f[name], err = os.ReadFile(filepath.Join(r.Dir, name)); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// writeFolder creates a folder with the files in own and the node CA's certificate.
+func (c *Cluster) writeFolder(name string, own files) (err error) {
+	if own[certs.CACert], err = os.ReadFile(filepath.Join(c.Dir, CADir, certs.CACert)); err != nil {
+		return err
+	}
 	dir := filepath.Join(c.Dir, name)
 	// Renamed later, so that dir appears atomically.
-	partial := filepath.Join(filepath.Dir(dir), ".partial-"+r.Node)
+	partial := filepath.Join(filepath.Dir(dir), ".partial-"+filepath.Base(dir))
 	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
 		return err
 	}

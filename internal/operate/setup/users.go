@@ -13,31 +13,42 @@ import (
 
 // User is a service that logs in under a name of its own.
 type User struct {
-	Name     string
-	ReadOnly bool
+	Name string
+	Role UserRole
 }
 
-// ParseUser reads NAME or NAME:read.
-func ParseUser(s string) (u User) {
-	u.Name, u.ReadOnly = strings.CutSuffix(s, ":read")
-	return u
+// UserRole selects the permissions of a [User].
+type UserRole string
+
+// Roles of users.
+const (
+	RoleWrite   UserRole = ""
+	RoleRead    UserRole = "read"
+	RoleMonitor UserRole = "monitor" // redis_exporter
+)
+
+// aclRules holds the permissions of each role in ACL file syntax. ROLE is an admin command, but
+// Sentinel clients need it to verify the node that they were sent to. A monitor has the commands
+// that redis_exporter sends with its default flags, and no key or channel.
+var aclRules = map[UserRole]string{
+	RoleWrite: "~* &* +@all -@admin -flushall -flushdb -swapdb +role",
+	RoleRead:  "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish +cluster -@admin +info +role",
+	RoleMonitor: "-@all +info +config|get +client|setname +cluster|info +command|info " +
+		"+slowlog|get +slowlog|len +latency|latest +latency|histogram",
 }
 
-// aclRules returns u's permissions in ACL file syntax. ROLE is an admin command, but Sentinel
-// clients need it to verify the node that they were sent to.
-func (u User) aclRules() string {
-	if u.ReadOnly {
-		return "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish +cluster -@admin +info +role"
-	}
-	return "~* &* +@all -@admin -flushall -flushdb -swapdb +role"
+// ParseUser reads NAME, NAME:read or NAME:monitor. [Cluster.Check] rejects other roles.
+func ParseUser(s string) User {
+	name, role, _ := strings.Cut(s, ":")
+	return User{name, UserRole(role)}
 }
 
 func checkUsers(users []User) error {
 	names := map[string]bool{}
 	for _, u := range users {
 		switch {
-		case !certs.ValidNodeName(u.Name) || u.Name == "ca" || u.Name == "default":
-			return fmt.Errorf("user %q: want NAME or NAME:read (%s; not ca or default)", u.Name, certs.NodeNameRule)
+		case !certs.ValidNodeName(u.Name) || u.Name == "ca" || u.Name == "default" || aclRules[u.Role] == "":
+			return fmt.Errorf("user %q: want NAME, NAME:read or NAME:monitor (%s; not ca or default)", u.Name, certs.NodeNameRule)
 		case names[u.Name]:
 			return fmt.Errorf("two users are named %s", u.Name)
 		}
@@ -46,16 +57,20 @@ func checkUsers(users []User) error {
 	return nil
 }
 
-// writeUsers creates the client CA and a folder for each user. It returns the files with which a
-// node authenticates those users and the operator.
+// writeUsers creates a folder for each user, and the client CA if there is one. It returns the
+// files with which a node authenticates those users and the operator.
 func (c *Cluster) writeUsers() (files, error) {
-	authority := c.certRequest(ClientCADir, "")
-	if _, err := certs.InitCA(authority); err != nil {
-		return nil, err
-	}
-	ca, err := os.ReadFile(filepath.Join(authority.Dir, certs.CACert))
-	if err != nil {
-		return nil, err
+	access := files{}
+	if !c.NoClientCerts {
+		authority := c.certRequest(ClientCADir, "")
+		if _, err := certs.InitCA(authority); err != nil {
+			return nil, err
+		}
+		ca, err := os.ReadFile(filepath.Join(authority.Dir, certs.CACert))
+		if err != nil {
+			return nil, err
+		}
+		access[ClientCAFile] = ca
 	}
 	list := []byte("# Users and permissions. Keep this file the same on every node; after a change, run systemctl reload repld. The value after # is the SHA-256 of a password.\n")
 	for _, u := range c.Users {
@@ -63,17 +78,30 @@ func (c *Cluster) writeUsers() (files, error) {
 		if err != nil {
 			return nil, err
 		}
-		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), u.aclRules())
-		r := c.certRequest(ClientCADir, u.Name)
-		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
-		r.Lifetime = certs.CALifetime
-		own := files{PasswordFile: []byte(password + "\n"), ConnectionFile: c.connectionSettings(u, password)}
-		if err := c.writeFolder(filepath.Join(UsersDir, u.Name), r, own); err != nil {
+		list = fmt.Appendf(list, "user %s on #%x %s\n", u.Name, sha256.Sum256([]byte(password)), aclRules[u.Role])
+		if err := c.writeUserFolder(u, password); err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}
 	password, err := c.generatePassword()
-	return files{ClientCAFile: ca, UsersFile: list, PasswordFile: []byte(password + "\n")}, err
+	access[UsersFile], access[PasswordFile] = list, []byte(password+"\n")
+	return access, err
+}
+
+func (c *Cluster) writeUserFolder(u User, password string) error {
+	own := files{PasswordFile: []byte(password + "\n"), ConnectionFile: c.connectionSettings(u, password)}
+	if u.Role == RoleMonitor {
+		own[ExporterFile] = c.exporterSettings(u, password)
+	}
+	if !c.NoClientCerts {
+		r := c.certRequest(ClientCADir, u.Name)
+		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
+		r.Lifetime = certs.CALifetime
+		if err := own.addCertificate(r); err != nil {
+			return err
+		}
+	}
+	return c.writeFolder(filepath.Join(UsersDir, u.Name), own)
 }
 
 func (c *Cluster) generatePassword() (string, error) {

@@ -55,6 +55,9 @@ func cmdDebug(c *call) error {
 
 // debugSleep delays this connection only.
 func debugSleep(c *call) error {
+	if c.s.srv.opts.NoDebugSleep {
+		return c.Fail("ERR DEBUG command not allowed. Set client.debug_sleep in the configuration file to enable DEBUG SLEEP.")
+	}
 	seconds, err := strconv.ParseFloat(string(c.Args[2]), 64)
 	if err != nil || !(seconds >= 0 && seconds <= maxSleep.Seconds()) {
 		return c.Fail(commands.NotFloat)

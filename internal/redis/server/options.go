@@ -103,6 +103,8 @@ type Options struct {
 	SlowlogThreshold time.Duration
 	// SlowlogEntries is how many entries SLOWLOG keeps. Default 128.
 	SlowlogEntries int
+	// NoDebugSleep refuses DEBUG SLEEP.
+	NoDebugSleep bool
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
 	// command.
 	OnShutdown func()

@@ -29,13 +29,18 @@ func (c *Cluster) User(name string) (User, error) {
 	file := func(base string) string { return c.InitPath(setup.UsersDir, name, base) }
 	u := User{Name: name, CA: file(certs.CACert), Cert: file(name + ".crt"), Key: file(name + ".key")}
 	password, passwordErr := os.ReadFile(file(setup.PasswordFile))
-	own, ownErr := tls.LoadX509KeyPair(u.Cert, u.Key)
+	u.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: make([]tls.Certificate, 1)}
+	var ownErr error
+	if c.spec.Init.NoClientCerts {
+		u.Cert, u.Key, u.TLS.Certificates = "", "", nil
+	} else {
+		u.TLS.Certificates[0], ownErr = tls.LoadX509KeyPair(u.Cert, u.Key)
+	}
 	ca, caErr := os.ReadFile(u.CA)
 	if err := errors.Join(passwordErr, ownErr, caErr); err != nil {
 		return User{}, fmt.Errorf("user %s: %w", name, err)
 	}
 	u.Password = strings.TrimSpace(string(password))
-	u.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}}
 	u.TLS.RootCAs.AppendCertsFromPEM(ca)
 	return u, nil
 }

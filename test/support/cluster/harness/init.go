@@ -25,9 +25,11 @@ const (
 
 // Init holds the arguments of replctl init, and what an operator changes afterwards.
 type Init struct {
-	Shards  int      // 0 turns cluster mode off
-	Users   []string // NAME or NAME:read; default: app and report:read
-	Archive bool     // archive to [Cluster.ArchiveURL]
+	Shards int      // 0 turns cluster mode off
+	Users  []string // as --user takes them; default: app, report:read and exporter:monitor
+	// NoClientCerts passes --no-client-certs.
+	NoClientCerts bool
+	Archive       bool // archive to [Cluster.ArchiveURL]
 	// ForwardListener sets client.forward_listen on each data node.
 	ForwardListener bool
 	// Settings returns changes to a node's configuration; it may be nil.
@@ -94,6 +96,9 @@ func (c *Cluster) initFlags() []string {
 	}
 	for _, user := range c.spec.Init.Users {
 		flags = append(flags, "--user", user)
+	}
+	if c.spec.Init.NoClientCerts {
+		flags = append(flags, "--no-client-certs")
 	}
 	if c.spec.Init.Archive {
 		flags = append(flags, "--archive", c.ArchiveURL())
