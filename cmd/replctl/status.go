@@ -20,6 +20,7 @@ import (
 func (a *app) statusCmd() *cobra.Command {
 	var every int
 	var local, ping bool
+	var await []string
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show roles, replication lag, alarms and failover readiness",
@@ -37,11 +38,17 @@ group, or the details of GROUP.
 The exit code is 0, 3 (degraded, including when automatic failover is blocked or the active cannot
 serve) or 4 (no active).
 A log-shipping standby needs no active: the exit code is 0 while it follows its archive.
-With --local, 4 means only that this node is not the active; --ping is the health check.`,
+With --local, 4 means only that this node is not the active; --ping is the health check.
+
+--wait is for scripts that start nodes. It prints nothing, and returns once the nodes answer and
+follow the active. With manual failover, it does not wait for an active. --timeout limits it.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group = cmp.Or(append(args, a.group)...)
+			if len(await) > 0 {
+				return a.awaitNodes(cmd.Context(), await)
+			}
 			return a.withNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if ping {
 					_, err := c.Groups(ctx) // any node answers this, whatever its role
@@ -58,6 +65,11 @@ With --local, 4 means only that this node is not the active; --ping is the healt
 	cmd.Flags().IntVarP(&every, "watch", "w", 0, "refresh at this interval in `seconds` until interrupted")
 	cmd.Flags().BoolVar(&local, "local", false, "show only the local node, without contacting its peers")
 	cmd.Flags().BoolVar(&ping, "ping", false, "print nothing, and exit with 0 if the node responds: a health check for containers")
+	cmd.Flags().StringSliceVar(&await, "wait", nil, "wait until all `nodes` are ready, or with --wait=a,b those named")
+	cmd.Flags().Lookup("wait").NoOptDefVal = allNodes
+	for _, other := range []string{"watch", "local", "ping"} {
+		cmd.MarkFlagsMutuallyExclusive("wait", other)
+	}
 	return cmd
 }
 
@@ -128,9 +140,12 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	}
 	writeTable(w, []string{"NODE", "ROLE", "MODE", ">EPOCH", ">DURABLE", ">COMMITTED", ">APPLIED", "LAG", "LINK", "SYNC"}, rows)
 	fmt.Fprintln(w)
-	if len(st.Sync.Members) > 0 || st.Sync.K > 0 {
+	switch {
+	case len(st.Sync.Members) > 0 || st.Sync.K > 0:
 		fmt.Fprintf(w, "synchronous standbys: %s (version %d)\n", st.Sync, st.Sync.Version)
-	} else {
+	case st.Epoch == 0 || st.Sync.Version == 0 && st.LacksActive():
+		fmt.Fprintln(w, "synchronous standbys: not known until a node is promoted")
+	default:
 		fmt.Fprintln(w, "synchronous standbys: none; writes are acknowledged once the active has them")
 	}
 	if st.Slots != "" {

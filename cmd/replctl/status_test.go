@@ -1,10 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // A log-shipping standby is healthy without an active, as long as it follows its archive.
@@ -45,5 +47,49 @@ func TestStatusOfActiveThatCannotServe(t *testing.T) {
 	var out strings.Builder
 	if statusTable(&out, st); statusExitCode(st) != exitDegraded || !strings.Contains(out.String(), "ALARM a: the active cannot serve: no lease") {
 		t.Errorf("exit code %d:\n%s", statusExitCode(st), &out)
+	}
+}
+
+// Before the first promotion there is no sync set, which does not mean that writes need no standby.
+func TestStatusBeforeFirstPromotion(t *testing.T) {
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleStandby}, {Node: "b", Error: "no answer"}}}
+	var out strings.Builder
+	if statusTable(&out, st); !strings.Contains(out.String(), "synchronous standbys: not known until") {
+		t.Error(&out)
+	}
+}
+
+func TestLogHelpExplainsEachKind(t *testing.T) {
+	for kind := wal.KindEffects; !strings.HasPrefix(kind.String(), "kind-"); kind++ {
+		if !strings.Contains(logHelp, " "+kind.String()+" ") {
+			t.Errorf("the help of replctl log does not explain %s", kind)
+		}
+	}
+}
+
+func TestAwaitedProblem(t *testing.T) {
+	active := admin.NodeStatus{Node: "a", Role: admin.RoleActive, Standbys: []admin.Standby{{Node: "b", InSync: true}}}
+	standby := admin.NodeStatus{Node: "b", Role: admin.RoleStandby, Link: "stream", Voter: true}
+	for _, x := range []struct {
+		want, names string
+		change      func(*admin.ClusterStatus)
+	}{
+		{"", "a,b", func(*admin.ClusterStatus) {}},
+		{"c does not answer", "all", func(*admin.ClusterStatus) {}},
+		{"b is not in sync", "b", func(st *admin.ClusterStatus) { st.Nodes[0].Standbys = nil }},
+		{"b does not follow", "b", func(st *admin.ClusterStatus) { st.Nodes[1].Link = "snapshot" }},
+		// With manual failover:
+		{"", "b", func(st *admin.ClusterStatus) { st.Active, st.Nodes[1].Link = "", "" }},
+		{"no active", "b", func(st *admin.ClusterStatus) { st.Active, st.TakeOver = "", &admin.TakeoverForecast{Enabled: true} }},
+		{"no active", "all", func(st *admin.ClusterStatus) { st.Active, st.Nodes = "", st.Nodes[1:2] }},
+	} {
+		st := admin.ClusterStatus{
+			Active: "a", Sync: wal.SyncSet{Members: []string{"b"}, K: 1},
+			Nodes: []admin.NodeStatus{active, standby, {Node: "c", Error: "refused"}},
+		}
+		x.change(&st)
+		if err := awaitedProblem(st, strings.Split(x.names, ",")); (err == nil) != (x.want == "") || !strings.Contains(fmt.Sprint(err), x.want) {
+			t.Errorf("got %v, want %q", err, x.want)
+		}
 	}
 }

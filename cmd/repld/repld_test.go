@@ -53,6 +53,7 @@ func TestVerbs(t *testing.T) {
 		{"check-config --config " + absent, 2, "no-such-folder: no such file"},
 		{"check-config --config /nonexistent.yml", 2, "no such file"},
 		{"print-config --wal-codec zstd --config " + good, 0, "codec: zstd # --wal-codec"},
+		{"", 2, "repld dev"},
 		{"version", 0, "repld devel"},
 		{"frobnicate", 2, "unknown command"},
 		{"--help", 0, "Exit codes"},

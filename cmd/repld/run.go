@@ -18,6 +18,9 @@ import (
 // run runs the node until a signal or a failure.
 func (a *app) run(cmd *cobra.Command) error {
 	c, err := a.loadConfig(cmd)
+	if err != nil && a.file == "" && cmd.Flags().NFlag() == 0 {
+		return fmt.Errorf("%w\nRun a node with repld --config FILE, or try a cluster on this machine with repld dev", err)
+	}
 	if err != nil {
 		return err
 	}

@@ -9,18 +9,17 @@ import (
 	"testing"
 )
 
-// These tests run the shell blocks of the getting-started pages. Where a page sleeps, they wait for
-// the condition that the reader waits for.
+// These tests run the shell blocks of the getting-started pages. The pages wait for conditions, and
+// never sleep.
 
 // TestQuickStart runs the README. It then starts repld dev again, and checks that the data is kept,
 // that the printed addresses work, that a killed node returns, and that no node is left behind.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	shell := readerShell{dir: t.TempDir(), isolated: true, setup: `
-export REPLD_SYNC_K=9 # must not reach the nodes
-sleep() { poll redis-cli -p 7379 PING; }`}
+export REPLD_SYNC_K=9 # must not reach the nodes`}
 	out := shell.run(t, append(shellBlocks(t, "README.md"), shellBlock{commands: `wait $!
-repld dev > second.txt & sleep
+repld dev > second.txt & poll redis-cli -p 7379 PING
 repld dev || echo "exit $?"
 repld dev --port 8000 || echo "exit $?"
 repld dev --sync-k 2 || echo "exit $?"
@@ -39,12 +38,12 @@ cat second.txt
 		"apples", "is the active in epoch", "Stopped")
 }
 
-// awaitNodes defines sleep to wait until all running nodes see each other and follow the active.
+// awaitNodes defines settled, which succeeds if all running nodes see each other and follow the
+// active.
 const awaitNodes = `
-kill() { builtin kill "$@" && { wait ${*#-9} || true; }; }
 settled() {
   local n running=() status
-  for n in a b c; do builtin kill -0 $(cat $n.pid) && running+=($n); done
+  for n in a b c; do kill -0 $(cat $n.pid) && running+=($n); done
   for n in ${running[*]}; do
     status=$(replctl --config $n.yml status)
     [ $(grep -cE '^[abc] +(active|standby)' <<< $status) = ${#running[*]} ] || return
@@ -53,7 +52,6 @@ settled() {
     fi
   done
 }
-sleep() { poll settled; }
 `
 
 // TestTour also compares the output: all replies of redis-cli, and the lines of replctl that depend
@@ -63,7 +61,7 @@ func TestTour(t *testing.T) {
 	blocks := shellBlocks(t, "docs/tour.md")
 	for i, b := range blocks {
 		if strings.Contains(b.output, " is active at epoch ") {
-			blocks[i].commands += "sleep\n" // the reader's pause
+			blocks[i].commands += "poll settled\n" // the reader's pause
 		}
 	}
 	out := readerShell{dir: t.TempDir(), isolated: true, setup: awaitNodes}.run(t, blocks)
@@ -95,8 +93,18 @@ func TestManualSetup(t *testing.T) {
 for n in a b c; do cat > $n.yml <<YML
 ` + config + `YML
   repld --config $n.yml 2> $n.log & echo $! > $n.pid
-done; sleep`}.run(t, blocks)
+done; poll settled`}.run(t, blocks)
 	requireInOrder(t, out, "ok: node a of cluster shop", "active none", "a would become active", "a is active")
+}
+
+func TestGettingStartedDoesNotSleep(t *testing.T) {
+	for _, page := range []string{"README.md", "docs/tour.md", "docs/operating/install-and-configure.md"} {
+		for _, b := range shellBlocks(t, page) {
+			if strings.Contains(b.commands, "sleep ") {
+				t.Errorf("%s sleeps instead of waiting for a condition:\n%s", page, b.commands)
+			}
+		}
+	}
 }
 
 // TestGettingStartedIsCovered fails if another getting-started page gets a shell block.

@@ -143,13 +143,15 @@ func TestInstallGuide(t *testing.T) {
 				if err := m.node.Signal(syscall.SIGKILL); err != nil {
 					t.Fatal(err)
 				}
-			case line == "replctl doctor": // findings about the test machine's disk are ignored
+			case strings.HasSuffix(line, " && replctl doctor"):
+				// Findings about the test machine's disk are ignored.
 				who := m.until(line, `if ([ab]) failed now, ([ab]) would take over`)
 				places["the active"], places["the other"] = []*machine{named[who[1]]}, []*machine{named[who[2]]}
 			case strings.Contains(line, " SET "):
 				m.until(line, "^OK$")
 			case strings.Contains(line, " MGET "):
-				restored = m.until(line, "^hello\nagain$") != nil
+				out, err := m.shell(line) // once, because the line itself must wait
+				restored = err == nil && out == "hello\nagain"
 			case strings.HasSuffix(line, " &"):
 				m.start("0:0", strings.TrimSuffix(line, " &"))
 			default:

@@ -39,7 +39,7 @@ type readerShell struct {
 // yet, or is degraded. The binaries of make build are already in PATH, and the tiers run
 // what make demo and make test do.
 const shellPrelude = `set -o pipefail
-trap 'code=$?; [[ $code:$BASH_COMMAND == [34]:replctl*status ]] || exit $code' ERR
+trap 'code=$?; [[ $code:$BASH_COMMAND == [34]:replctl*status || $code:$BASH_COMMAND == 137:wait* ]] || exit $code' ERR
 make() { [[ $* =~ ^(build|demo|test)$ ]]; }
 poll() { until "$@" > /dev/null 2>&1; do command sleep 0.1; done; }
 `
