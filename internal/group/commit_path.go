@@ -4,6 +4,7 @@ import (
 	"repld/internal/group/clocks"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
+	"repld/internal/operate/admin"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -22,7 +23,7 @@ type commitPath struct {
 	sender     *replicate.Sender
 	gossip     *gossip
 	pauseGuard *clocks.PauseGuard
-	load       func() (clients int, commands uint64)
+	load       func() (clients int, load admin.NodeLoad)
 }
 
 // onCommitAdvanced is called, with the commit lock held, whenever the committed LSN advances. It
@@ -52,6 +53,6 @@ func (cp *commitPath) onApplied(at wal.Position, frames []*wal.Frame) {
 // this node.
 func (cp *commitPath) operationCount() uint64 {
 	n := uint64(cp.commit.LSN())
-	_, commands := cp.load()
-	return n + commands
+	_, load := cp.load()
+	return n + load.Commands
 }

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/settings"
 	"repld/replicate"
@@ -45,7 +46,8 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *builder {
 	o.SetMembers(members)
 	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(), NewImporter: func(*Group) Importer { return noImport{} },
 		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
-		Load: func() (int, uint64) { return 0, 0 }, CertificateExpiry: func() time.Time { return time.Time{} },
+		ResidentMemory: func() (uint64, uint64) { return 0, 0 },
+		Load:           func() (int, admin.NodeLoad) { return 0, admin.NodeLoad{} }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})
 	check(t, err)
 	t.Cleanup(func() {

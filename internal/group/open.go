@@ -26,6 +26,7 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/internal/redis/backend"
@@ -51,8 +52,10 @@ type NodeDeps struct {
 	Fork func(*Options, drill.Sandbox) (drill.ForkedNode, error)
 	// Creates the group's importer. Open calls it once the state and the sequencer exist.
 	NewImporter func(*Group) Importer
-	// Returns open connections and total commands executed.
-	Load func() (clients int, commands uint64)
+	// Returns the open connections, and the counters of their commands.
+	Load func() (clients int, load admin.NodeLoad)
+	// Returns the current and the peak resident memory of the process. It reads a file.
+	ResidentMemory func() (now, peak uint64)
 
 	CertificateExpiry func() time.Time // returns zero without certificates
 }

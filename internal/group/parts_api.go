@@ -82,6 +82,9 @@ func (g *builder) bindReporter() {
 		Alarms:            g.Alarms,
 		Hooks:             g.hooks,
 		Load:              g.node.Load,
+		ResidentMemory:    g.node.ResidentMemory,
+		History:           new(api.LoadHistory),
+		Backlogs:          g.jobs.Backlogs,
 		CertificateExpiry: g.node.CertificateExpiry,
 	}
 	g.metrics = api.Collector{

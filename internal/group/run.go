@@ -57,7 +57,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		services = append(services, Task{Name: "resource", Run: g.Gate.resource.run})
 	}
 	if len(g.o.Peers) == 0 {
-		return role, services
+		return role, append(services, Task{Name: "load history", Run: g.status.SampleAlone})
 	}
 	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus {
 		return g.status.ClusterStatus(ctx, false)

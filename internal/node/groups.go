@@ -29,6 +29,7 @@ type HostedGroup interface {
 	Status(ctx context.Context, local bool) admin.ClusterStatus
 	registerMetrics(prometheus.Registerer)
 	isReady() bool
+	adminAPI() *admin.Server
 }
 
 // Groups holds what the groups of one process share: the peer ports, the Sentinel API, the admin

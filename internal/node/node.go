@@ -18,6 +18,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
 	"repld/internal/sharding"
@@ -99,6 +100,7 @@ func Open(o Options) (_ *Node, err error) {
 		Fail:              n.fail,
 		Fork:              openDrillFork,
 		Load:              n.clientLoad,
+		ResidentMemory:    info.ResidentMemory,
 		CertificateExpiry: n.o.certificateExpiry,
 		NewImporter: func(g *group.Group) group.Importer {
 			n.importer = n.newImporter(g, logger)
@@ -149,12 +151,14 @@ func (n *Node) newServers() (err error) {
 }
 
 // clientLoad implements group.NodeDeps.Load.
-func (n *Node) clientLoad() (clients int, commands uint64) {
+func (n *Node) clientLoad() (clients int, load admin.NodeLoad) {
 	if n.server == nil {
-		return 0, 0 // the node is still being opened
+		return 0, load // the node is still being opened
 	}
 	s := n.server.Stats()
-	return s.Clients, s.Commands
+	return s.Clients, admin.NodeLoad{
+		Commands: s.Commands, Errors: s.Errors, KeyHits: s.KeyspaceHits, KeyMisses: s.KeyspaceMisses,
+	}
 }
 
 // peerChanged is called for each session that comes up or goes away.

@@ -126,7 +126,7 @@ func (g *Groups) monitorDirectory(mux *http.ServeMux, metrics prometheus.Registe
 	if g.directory == nil {
 		return
 	}
-	mux.Handle("GET /{$}", web.PlacementHandler(g.o.Sharding.Hosts, g.directory.Placement))
+	mux.Handle("GET /{$}", web.OverviewHandler(g.o.Sharding.Hosts, shardSource{g}))
 	metrics.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "repld_publish_dropped_total", Help: "published messages that may not have reached another group",
 	}, func() float64 { return float64(g.directory.DroppedMessages()) }))

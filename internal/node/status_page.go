@@ -21,7 +21,7 @@ func statusPage(api *admin.Server, journal *events.Log, hosts []string) http.Han
 
 // Status implements web.Source.
 func (s pageSource) Status(ctx context.Context) admin.ClusterStatus {
-	c, err := admin.Status.Run(ctx, s.api, admin.Scope{})
+	c, err := admin.Status.Run(ctx, s.api, admin.Scope{Load: true})
 	if err != nil {
 		return admin.ClusterStatus{}
 	}
@@ -37,4 +37,19 @@ func (s pageSource) History(ctx context.Context) ([]admin.Epoch, error) {
 func (s pageSource) Events(limit int) []events.Event {
 	all, _ := s.journal.Since(0, limit)
 	return all
+}
+
+// shardSource supplies the overview of a sharded cluster.
+type shardSource struct{ *Groups }
+
+// Placement implements web.ShardSource.
+func (s shardSource) Placement() admin.Placement { return s.directory.Placement() }
+
+// GroupStatus implements web.ShardSource.
+func (s shardSource) GroupStatus(ctx context.Context, group string) (admin.ClusterStatus, error) {
+	of := admin.Scope{Load: true}
+	if local := s.entries[group].Load(); local.down == nil {
+		return admin.Status.Run(ctx, local.adminAPI(), of)
+	}
+	return s.directory.RemoteStatus(ctx, group, of)
 }

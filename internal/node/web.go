@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"repld/internal/group/api"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
 	"repld/internal/redis/server"
 )
@@ -128,6 +129,8 @@ func (n *Node) registerMetrics(to prometheus.Registerer) {
 	n.o.withLabels(to).MustRegister(n.group.Metrics(), clientMetrics{n.server}, memberMetrics{&n.member})
 	n.registerSlotMetrics(n.o.withLabels(to))
 }
+
+func (n *Node) adminAPI() *admin.Server { return n.group.API() }
 
 func (n *Node) isReady() bool { return n.group.Ready() == nil }
 

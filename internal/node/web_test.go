@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -74,6 +75,32 @@ func testWeb(t *testing.T) {
 	for _, path := range []string{admin.Promote.Path, admin.Demote.Path, admin.Switchover.Path, admin.Status.Path} {
 		if code, _ := get("POST", path); code != 404 {
 			t.Errorf("%s is served over TCP: %d", path, code)
+		}
+	}
+}
+
+// The first request for the page already has graphs, on a witness too, and on a node without peers.
+func TestPageHasHistory(t *testing.T) { bubble.Test(t, testPageHasHistory) }
+func testPageHasHistory(t *testing.T) {
+	c, alone := newWitnessCluster(t, 1, nil, "a", "b"), newCluster(t, 0, nil, "a")
+	w, _ := c.witness(c.disks["w"])
+	c.start("a", "b")
+	alone.start("a")
+	until(t, w.checkReady)
+	c.promote("a")
+	c.waitSettled("a")
+	alone.waitSettled("a")
+	for range 200 { // 10 writes per second
+		c.nodes["a"].mustSet("key")
+		alone.nodes["a"].mustSet("key")
+		<-time.After(100 * time.Millisecond)
+	}
+	writes := regexp.MustCompile(`writes <b>(9|9\.\d|10|11)</b>`)
+	for name, m := range map[string]HostedGroup{"witness": w, "standby": c.nodes["b"].Node, "alone": alone.nodes["a"].Node} {
+		reply := httptest.NewRecorder()
+		m.MonitoringHandler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/", nil))
+		if _, page, _ := strings.Cut(reply.Body.String(), "<main>"); !writes.MatchString(page) {
+			t.Errorf("%s:\n%s", name, page)
 		}
 	}
 }

@@ -44,6 +44,7 @@ type Witness struct {
 	roster  *peers.RoleTracker
 	hooks   *hooks.Runner
 
+	load          api.LoadHistory
 	peerPositions election.PeerPositions
 	maintenance   maintenancefile.Maintenance
 }
@@ -317,6 +318,7 @@ func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 		token = w.raft
 	}
 	if !local {
+		w.load.Record(c)
 		group.AddTakeoverForecast(&c, group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, c.Active))
 	}
 	return c

@@ -21,7 +21,7 @@ func (w *Witness) newAdminServer() *admin.Server {
 		Logger:       w.logger,
 	})
 	admin.Status.Handle(s, func(ctx context.Context, of admin.Scope) (admin.ClusterStatus, error) {
-		return w.Status(ctx, of.Local), nil
+		return w.load.AddTo(w.Status(ctx, of.Local), of), nil
 	})
 	admin.DivergedSuffixes.Handle(s, func(context.Context, admin.None) ([]admin.DivergedSuffix, error) {
 		return nil, nil // a witness has no records to quarantine
@@ -54,6 +54,8 @@ func (w *Witness) checkReady() error {
 func (w *Witness) registerMetrics(to prometheus.Registerer) {
 	w.o.withLabels(to).MustRegister(witnessMetrics{w}, memberMetrics{&w.member})
 }
+
+func (w *Witness) adminAPI() *admin.Server { return w.admin }
 
 func (w *Witness) isReady() bool { return w.checkReady() == nil }
 

@@ -69,6 +69,15 @@ func (d *Directory) RemoteMember(group string) (Endpoint, bool) {
 	return r.from, r.from.Node != "" && r.from != d.o.Self
 }
 
+// RemoteStatus asks the [Directory.RemoteMember] of a group for its status.
+func (d *Directory) RemoteStatus(ctx context.Context, group string, of admin.Scope) (admin.ClusterStatus, error) {
+	to, ok := d.RemoteMember(group)
+	if !ok {
+		return admin.ClusterStatus{}, fmt.Errorf("no other member of group %s answers", group)
+	}
+	return admin.Status.Call(ctx, admin.NewClientOver("node "+to.Node, d.transport(to)).ForGroup(group), of)
+}
+
 // Proxy forwards an admin request to another node and streams the response back.
 func (d *Directory) Proxy(w http.ResponseWriter, r *http.Request, to Endpoint) {
 	// Progress can arrive before the request's body has been passed on completely.

@@ -274,7 +274,7 @@ func (c *repldShards) expectOutageReported(n *cluster.Node) {
 		for pattern, text := range map[string]string{
 			`g1 +0-5460 +down +none`:                         fmt.Sprint(placement, err),
 			n.Name + `: shard g1 \(slots 0-5460\) is down`:   fmt.Sprint(status, statusErr),
-			`Group g1 is down: it has no active`:             get("/"),
+			`Clients get errors for the hash slots of g1\.`:  get("/"),
 			`repld_shard_down.*"g1".* 1\n.*"g2".* 0\n.* 0\n`: get("/metrics"),
 		} {
 			if !regexp.MustCompile(pattern).MatchString(text) {

@@ -98,7 +98,7 @@ func (h *Handlers) NewServer(logger *slog.Logger) *admin.Server {
 	admin.Compact.Handle(s, h.compact)
 
 	admin.Status.Handle(s, func(ctx context.Context, of admin.Scope) (admin.ClusterStatus, error) {
-		return h.Status.ClusterStatus(ctx, of.Local), nil
+		return h.Status.History.AddTo(h.Status.ClusterStatus(ctx, of.Local), of), nil
 	})
 	admin.HandleReady(s, h.Status.Ready)
 	admin.HandleEvents(s, h.Events.Since)

@@ -100,6 +100,8 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 		count("disk_restarts_total", "restarts of a command or internal write because it needed data from the disk", float64(engine.Misses))
 		count("blocking_writes_total", "writes that could not be restarted again and were allowed to read the disk "+
 			"under the sequencer lock", float64(engine.BlockingRecords))
+		count("block_cache_hits_total", "lookups that found their block in Pebble's cache", float64(engine.CacheHits))
+		count("block_cache_misses_total", "lookups that read their block from a file", float64(engine.CacheMisses))
 		count("state_skipped_rows_total", "deleted or overwritten rows that scans have stepped over", float64(engine.SkippedRows))
 		gauge("state_l0_sublevels", "flushed memtables that await a compaction; an uncached read searches each",
 			float64(engine.L0Sublevels))

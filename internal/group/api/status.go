@@ -74,7 +74,10 @@ type Reporter struct {
 	// The process.
 	Alarms            *alarms.Registry
 	Hooks             *hooks.Runner
-	Load              func() (clients int, commands uint64)
+	Load              func() (clients int, load admin.NodeLoad)
+	ResidentMemory    func() (now, peak uint64)
+	History           *LoadHistory
+	Backlogs          func() map[string]time.Duration // by background job
 	CertificateExpiry func() time.Time
 }
 
@@ -82,6 +85,9 @@ type Reporter struct {
 // set.
 func (rp *Reporter) ClusterStatus(ctx context.Context, local bool) admin.ClusterStatus {
 	c := rp.Cluster.Status(ctx, rp.NodeStatus(), local)
+	if !local || !rp.Settings.HasPeers {
+		rp.History.Record(c)
+	}
 	if !local && c.ShipSource() == "" { // there is no failover from another cluster
 		rp.AddForecast(ctx, &c)
 	}
@@ -117,7 +123,12 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		Token:             TokenStatus(rp.Raft),
 		Failover:          rp.failoverStatus(),
 	}
-	s.Clients, _ = rp.Load()
+	clients, load := rp.Load()
+	s.Clients, s.Load = clients, &load
+	load.MemoryBytes, _ = rp.ResidentMemory()
+	for _, age := range rp.Backlogs() {
+		load.BacklogSeconds = max(load.BacklogSeconds, age.Seconds())
+	}
 	s.LogWriteRate, s.BulkRate = rp.Store.LogWriteRate(), rp.Sender.BulkRate()
 	s.SizeLimit = rp.sizeLimitStatus()
 	s.PendingRestart = rp.Settings.PendingRestart.Get()
@@ -127,6 +138,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 	if st, err := rp.Store.State.Acquire(); err == nil {
 		m := st.Metrics()
 		s.Applied, s.Keys, s.StateBytes = st.Applied(), m.Keys, int64(m.DiskBytes)
+		load.DiskReads, load.BlockHits, load.BlockMisses = m.Misses, uint64(m.CacheHits), uint64(m.CacheMisses)
 		rp.Store.State.Release()
 	}
 	if saved, err := wal.ListDiverged(rp.Settings.FS, rp.Settings.DivergedDir); err == nil {

@@ -42,6 +42,12 @@ func NewClientDial(name string, dial func(ctx context.Context) (net.Conn, error)
 		IdleConnTimeout:       30 * time.Second,
 		ResponseHeaderTimeout: 60 * time.Second,
 	}
+	return NewClientOver(name, t)
+}
+
+// NewClientOver returns a client that uses the connections of t. name identifies the node in
+// errors.
+func NewClientOver(name string, t http.RoundTripper) *Client {
 	return &Client{http: &http.Client{Transport: t}, name: name}
 }
 

@@ -85,17 +85,24 @@ func (None) decode(url.Values) (None, error) { return None{}, nil }
 // Scope selects the nodes that a query covers: all of them, unless Local is set.
 type Scope struct {
 	Local bool // only the receiving node, which then asks no peer
+	Load  bool // [Status] includes [ClusterStatus.Load]
 }
 
 func (s Scope) encode() url.Values {
+	params := url.Values{}
 	if s.Local {
-		return url.Values{"local": {"1"}}
+		params.Set("local", "1")
 	}
-	return nil
+	if s.Load {
+		params.Set("load", "1")
+	}
+	return params
 }
 
 func (Scope) decode(params url.Values) (s Scope, err error) {
-	s.Local, err = boolParam(params, "local")
+	if s.Local, err = boolParam(params, "local"); err == nil {
+		s.Load, err = boolParam(params, "load")
+	}
 	return s, err
 }
 

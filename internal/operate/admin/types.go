@@ -34,7 +34,9 @@ type ClusterStatus struct {
 	// TakeOver is nil in a local status.
 	TakeOver    *TakeoverForecast `json:"take_over,omitempty"`
 	Alarms      []string          `json:"alarms,omitempty"`
-	NamedAlarms []Alarm           `json:"-"` // Alarms with their names; see Raise
+	NamedAlarms []Alarm           `json:"named_alarms,omitempty"` // Alarms with their names
+	// Load is the load of the last minutes, oldest first. It is set only for [Scope.Load].
+	Load []LoadPoint `json:"load,omitempty"`
 }
 
 // ShipSource returns the cluster whose archive this one replays, or "" if it is not a log-shipping
@@ -52,8 +54,8 @@ func (c *ClusterStatus) LacksActive() bool { return c.Active == "" && c.ShipSour
 
 // Alarm is a cluster-wide alarm.
 type Alarm struct {
-	Name string // stable identifier, unlike Text
-	Text string
+	Name string `json:"name"` // stable identifier, unlike Text
+	Text string `json:"text"`
 }
 
 // RaiseAlarm adds a cluster-wide alarm. If it persists, it is reported in the journal, to on_alarm
@@ -171,6 +173,8 @@ type NodeStatus struct {
 	// queueing their first record to applying them.
 	Fsyncs  Timing `json:"fsyncs,omitzero"`
 	Commits Timing `json:"commits,omitzero"`
+	// Load is nil on a witness, and before release 0.4.0.
+	Load *NodeLoad `json:"load,omitempty"`
 }
 
 // Timing is the number and total duration of operations since the node started.
@@ -192,7 +196,7 @@ type TokenVoter struct {
 	Leader     string   `json:"leader,omitempty"` // empty if unknown
 	Voters     []string `json:"voters,omitempty"`
 	Rev        uint64   `json:"rev"`             // token revision on this node
-	Stale      []string `json:"stale,omitempty"` // running nodes that cannot vote with their token log
+	Stale      []string `json:"stale,omitempty"` // running nodes whose token log is unusable
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.

@@ -3,63 +3,40 @@
 package web
 
 import (
-	"bytes"
 	"context"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"repld/internal/operate/admin"
 	"repld/test/support/testenv"
-	"repld/wal"
 )
 
-// advancingSource is a cluster that advances by two seconds and thousands of writes on each query.
-type advancingSource struct{ *staticSource }
-
-func newAdvancingSource() advancingSource {
-	began := time.Date(2027, 1, 5, 9, 30, 0, 0, time.UTC)
-	node := func(name, role string) admin.NodeStatus {
-		return admin.NodeStatus{
-			Node: name, Role: role, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331,
-			Version: "0.3.0", StateBytes: 12_700 << 20, LogBytes: 1 << 30, DiskUsedBytes: 31 << 30, DiskFreeBytes: 69 << 30,
-		}
-	}
-	a, b, c := node("a", admin.RoleActive), node("b", admin.RoleStandby), node("c", admin.RoleStandby)
-	a.Clients = 64
-	a.Verified = &admin.Verification{OK: true, At: began.Add(-3 * time.Hour)}
-	a.Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2, Backup: admin.LastBackup{Node: "b", Created: began.Add(-7 * time.Hour)}}
-	b.Drill = &admin.DrillResult{Node: "b", OK: true, RTO: 0.61, At: began.Add(-9 * time.Hour)}
-	c.AlarmNames = []string{"certificate"}
-	return advancingSource{&staticSource{
-		status: admin.ClusterStatus{
-			Cluster: "shop", ReportedBy: "a", Time: began, Epoch: 4, Active: "a", Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1}, AtRisk: admin.DataAtRisk{Promotable: []string{"b", "c"}},
-			Nodes: []admin.NodeStatus{a, b, c},
-		},
-		epochs: []admin.Epoch{{Epoch: 3, Holder: "b", Time: began.Add(-80 * time.Hour), Millis: 73}, {Epoch: 4, Holder: "a", Time: began.Add(-79 * time.Hour), Millis: 15}},
-	}}
+// changingSource returns the status that was stored last.
+type changingSource struct {
+	staticSource
+	current atomic.Pointer[admin.ClusterStatus]
 }
 
-func (a advancingSource) Status(ctx context.Context) admin.ClusterStatus {
-	s := a.staticSource.Status(ctx)
-	looks := int(a.asked.Load())
-	s.Time = s.Time.Add(time.Duration(2*looks) * time.Second)
-	s.Nodes = append([]admin.NodeStatus(nil), s.Nodes...)
-	for i := range s.Nodes {
-		s.Nodes[i].Fsyncs = admin.Timing{Count: uint64(1000 * looks), Seconds: float64(looks*(60+7*i)) / 100}
-		for n := range looks {
-			// Not a straight line.
-			s.Nodes[i].Committed += 60_000 + 2_500*[]wal.LSN{0, 1, 3, 2, 4, 2, 1}[n*n%7]
-		}
+func (c *changingSource) Status(context.Context) admin.ClusterStatus { return *c.current.Load() }
+
+// serveGroup serves the page of s, with backups and a history, until the test ends.
+func serveGroup(t *testing.T, s admin.ClusterStatus) (*httptest.Server, *changingSource) {
+	s.Nodes[0].Verified = &admin.Verification{OK: true, At: sampleTime.Add(-3 * time.Hour)}
+	s.Nodes[0].Archive = &admin.ArchiveStatus{Archives: true, LagSeconds: 2, Backup: admin.LastBackup{Node: "b", Created: sampleTime.Add(-7 * time.Hour)}}
+	source := new(changingSource)
+	source.epochs = []admin.Epoch{
+		{Epoch: 3, Holder: "b", Time: sampleTime.Add(-80 * time.Hour), Millis: 73},
+		{Epoch: 4, Holder: "a", Time: sampleTime.Add(-79 * time.Hour), Millis: 15},
 	}
-	s.Nodes[2].Lag.Records = uint64(looks * looks % 9 * 40)
-	s.Nodes[2].Lag.Seconds = float64(s.Nodes[2].Lag.Records) / 4000
-	s.Nodes[0].Commits = admin.Timing{Count: uint64(1000 * looks), Seconds: 1.4 * float64(looks)}
-	return s
+	source.current.Store(&s)
+	srv := httptest.NewServer(Handler(Options{Source: source, CacheTTL: time.Nanosecond}))
+	t.Cleanup(srv.Close)
+	return srv, source
 }
 
 // chromium returns a headless browser that is stopped when the test ends.
@@ -78,47 +55,71 @@ func chromium(t *testing.T, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, browser, append(all, args...)...)
 }
 
-// TestBrowser opens the page in Chromium and checks that the script runs under the Content Security
-// Policy, draws the charts and logs no errors. With REPLD_PICTURES=DIR it takes the screenshots for
-// the manual.
+// TestBrowser checks in Chromium that the style and the script pass the Content Security Policy,
+// that the graphs are there at once, and that the page follows the cluster by itself.
 func TestBrowser(t *testing.T) {
 	t.Parallel()
-	srv := httptest.NewServer(Handler(Options{Source: newAdvancingSource(), CacheTTL: time.Nanosecond}))
-	defer srv.Close()
-	open := func(args ...string) (page, said string) {
-		t.Helper()
-		cmd := chromium(t, append(args, "--virtual-time-budget=300000", srv.URL)...)
-		var out, log bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &log
-		if err := cmd.Run(); err != nil {
-			t.Fatalf("%v\n%s", err, log.String())
-		}
-		return out.String(), log.String()
+	srv, source := serveGroup(t, sampleGroup("a", "b", "c"))
+	p := newTab(t, srv.URL)
+	p.waitUntil(`typeof look === "function" && document.title === "shop: Healthy."`)
+	p.waitUntil(`[...document.querySelectorAll("figure")].filter(f => f.querySelector(".line").getBoundingClientRect().width > 100 &&
+		getComputedStyle(f.querySelector(".line")).stroke !== "none").length === 6`)
+
+	degraded := sampleGroup("a", "b", "c")
+	fail(&degraded, "c")
+	source.current.Store(&degraded)
+	p.waitUntil(`document.title.includes("no node would take over") && document.querySelector(".alarms").innerText.includes("systemctl start repld")`)
+	const equalsNewPage = `look().then(() => fetch("/")).then(r => r.text()).then(text =>
+		new DOMParser().parseFromString(text, "text/html").querySelector("main").isEqualNode(document.querySelector("main")))`
+	p.waitUntil(equalsNewPage)
+	source.current.Store(new(sampleGroup("a")))
+	p.waitUntil(equalsNewPage)
+
+	srv.Close()
+	p.waitUntil(`look().then(() => document.querySelector(".stale #verdict[data-level=bad]").innerText.includes("unreachable"))`)
+}
+
+// TestLayout checks that no page is wider than its window. With REPLD_PICTURES=DIR it also takes
+// screenshots, of which the manual uses some.
+func TestLayout(t *testing.T) {
+	t.Parallel()
+	group := func(change func(*admin.ClusterStatus)) string {
+		s := sampleGroup("a", "b", "c")
+		change(&s)
+		srv, _ := serveGroup(t, s)
+		return srv.URL
 	}
-	page, said := open("--dump-dom")
-	for _, line := range strings.Split(said, "\n") {
-		if strings.Contains(line, "CONSOLE") && strings.Contains(line, srv.URL) {
-			// Ignore the browser's own messages.
-			t.Error(line)
-		}
+	shards := func(failed ...string) string {
+		srv := httptest.NewServer(OverviewHandler(nil, newSampleShards(failed...)))
+		t.Cleanup(srv.Close)
+		return srv.URL
 	}
-	if strings.Contains(page, `class="curves" hidden`) || strings.Count(page, "<polyline") != 3 || strings.Contains(page, `<b id="rate">0</b>`) {
-		t.Errorf("the curves are not drawn:\n%s", page)
-	}
-	for _, want := range []string{"31% of 100.0 GiB", "1.40 ms", "0.3.0"} {
-		if !strings.Contains(page, ">"+want+"</td>") {
-			t.Errorf("no cell shows %q", want)
-		}
-	}
-	dir := os.Getenv("REPLD_PICTURES")
-	if dir == "" {
-		return
-	}
-	for name, look := range map[string][]string{
-		"light":  {"--window-size=1000,1400"},
-		"dark":   {"--window-size=1000,1400", "--blink-settings=preferredColorScheme=0"},
-		"narrow": {"--window-size=500,1500"},
+	healthy := group(func(*admin.ClusterStatus) {})
+	warning := group(func(s *admin.ClusterStatus) { s.Nodes[2].AlarmNames = []string{"certificate"} })
+	degraded := group(func(s *admin.ClusterStatus) { fail(s, "c") })
+	p := newTab(t, "about:blank")
+	for _, c := range []struct {
+		name, url, scheme string
+		width             int
+	}{
+		{"light", warning, "light", 1100}, {"dark", healthy, "dark", 1100}, {"narrow", degraded, "light", 380},
+		{"degraded", degraded, "light", 800}, {"shards", shards(), "light", 1100},
+		{"shards-down", shards("c", "d"), "dark", 1100}, {"shards-narrow", shards("w"), "dark", 380},
 	} {
-		open(append(look, "--hide-scrollbars", "--screenshot="+filepath.Join(dir, "status-"+name+".png"))...)
+		resize := func(height any) {
+			p.call("Emulation.setDeviceMetricsOverride", object{"width": c.width, "height": height, "deviceScaleFactor": 1, "mobile": false})
+		}
+		resize(300)
+		p.call("Emulation.setScrollbarsHidden", object{"hidden": true})
+		p.call("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": c.scheme}}})
+		p.call("Page.navigate", object{"url": c.url + "/?" + c.name})
+		p.waitUntil(`location.search === "?` + c.name + `" && document.readyState === "complete"`)
+		p.waitUntil(`document.documentElement.scrollWidth <= innerWidth`)
+		if dir := os.Getenv("REPLD_PICTURES"); dir != "" {
+			resize(p.call("Runtime.evaluate", object{"expression": "document.documentElement.scrollHeight"}).Result.Value)
+			if err := os.WriteFile(filepath.Join(dir, "status-"+c.name+".png"), p.call("Page.captureScreenshot", object{}).Data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/http/httptest"
 	"os"
 	"testing"
 	"time"
@@ -27,6 +26,7 @@ type tab struct {
 // devtoolsResult holds the result fields of the calls that these tests make.
 type devtoolsResult struct {
 	TargetID, SessionID string
+	Data                []byte
 	Result              struct{ Value any }
 }
 
@@ -111,8 +111,7 @@ func (p *tab) press(key string, code int, text string) {
 // it and the state of the page.
 func TestKeyboard(t *testing.T) {
 	t.Parallel()
-	srv := httptest.NewServer(Handler(Options{Source: newAdvancingSource(), CacheTTL: time.Nanosecond}))
-	t.Cleanup(srv.Close)
+	srv, source := serveGroup(t, sampleGroup("a", "b", "c"))
 	p := newTab(t, srv.URL)
 	at := func(selector string) {
 		t.Helper()
@@ -126,6 +125,7 @@ func TestKeyboard(t *testing.T) {
 	p.press("Tab", 9, "")
 	at("summary")
 	p.press("Enter", 13, "\r")
+	source.current.Store(new(sampleGroup("b", "a")))
 	p.waitUntil(`look().then(() => document.querySelector("details").open)`)
 	at("summary")
 }

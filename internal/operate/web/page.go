@@ -2,9 +2,10 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -16,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/base/chanmutex"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 )
@@ -38,18 +38,12 @@ type Options struct {
 	CacheTTL time.Duration
 }
 
-// page serves the status page and its data.
-type page struct {
-	o Options
-
-	mu struct {
-		chanmutex.Mutex // held during a query, so that concurrent requests share its result
-		view            View
-		nodes           []admin.NodeStatus // of the last query
-		at              time.Time
-		epochs          []admin.Epoch
-		history         time.Time
-	}
+// groupQuery builds the view of a group. It remembers what it needs from one query to the next.
+type groupQuery struct {
+	source  Source
+	nodes   []admin.NodeStatus
+	epochs  []admin.Epoch
+	history time.Time // when epochs was read
 }
 
 // historyInterval is how often the epoch history is refreshed. A refresh reads the log.
@@ -58,19 +52,20 @@ const historyInterval = 30 * time.Second
 // Handler serves the page at / and what it shows as JSON at /view.json. It answers GET and HEAD
 // only.
 func Handler(o Options) http.Handler {
-	if o.CacheTTL == 0 {
-		o.CacheTTL = time.Second
-	}
-	p := &page{o: o}
-	p.mu.Mutex = chanmutex.New()
+	view := newCache(cmp.Or(o.CacheTTL, defaultCacheTTL), (&groupQuery{source: o.Source}).run)
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", p.withSecurityChecks(p.serveHTML))
-	mux.HandleFunc("GET /view.json", p.withSecurityChecks(p.serveJSON))
+	mux.HandleFunc("GET /{$}", withSecurityChecks(o.Hosts, func(w http.ResponseWriter, r *http.Request) {
+		render(w, "page.html", view.get(r.Context()))
+	}))
+	mux.HandleFunc("GET /view.json", withSecurityChecks(o.Hosts, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(view.get(r.Context())) // the browser may have disconnected
+	}))
 	return mux
 }
 
-//go:embed page.html
-var source string
+//go:embed *.html
+var sources embed.FS
 
 //go:embed page.css
 var style string
@@ -79,7 +74,10 @@ var style string
 var script string
 
 var (
-	tmpl   = template.Must(template.New("page").Funcs(template.FuncMap{"clock": formatTime, "css": func() template.CSS { return template.CSS(style) }, "js": func() template.JS { return template.JS(script) }}).Parse(source))
+	templates = template.Must(template.New("").Funcs(template.FuncMap{
+		"clock": formatTime, "count": formatKnown, "spans": splitCode,
+		"css": func() template.CSS { return template.CSS(style) }, "js": func() template.JS { return template.JS(script) },
+	}).ParseFS(sources, "*.html"))
 	policy = fmt.Sprintf("default-src 'none'; style-src '%s'; script-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", cspHash(style), cspHash(script))
 )
 
@@ -97,9 +95,9 @@ func formatTime(t time.Time) string {
 }
 
 // withSecurityChecks rejects unknown Host headers and sets the security headers.
-func (p *page) withSecurityChecks(next http.HandlerFunc) http.HandlerFunc {
+func withSecurityChecks(hosts []string, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !p.allowedHost(r.Host) {
+		if !allowedHost(r.Host, hosts) {
 			http.Error(w, "Unknown host name. Open this page by the node's address.", http.StatusMisdirectedRequest)
 			return
 		}
@@ -112,7 +110,7 @@ func (p *page) withSecurityChecks(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-func (p *page) allowedHost(host string) bool {
+func allowedHost(host string, hosts []string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -121,12 +119,12 @@ func (p *page) allowedHost(host string) bool {
 	if _, err := netip.ParseAddr(name); err == nil {
 		return true
 	}
-	return strings.EqualFold(name, "localhost") || slices.ContainsFunc(p.o.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
+	return strings.EqualFold(name, "localhost") || slices.ContainsFunc(hosts, func(h string) bool { return strings.EqualFold(h, name) })
 }
 
-func (p *page) serveHTML(w http.ResponseWriter, r *http.Request) {
+func render(w http.ResponseWriter, name string, data any) {
 	var b bytes.Buffer
-	if err := tmpl.Execute(&b, p.currentView(r.Context())); err != nil {
+	if err := templates.ExecuteTemplate(&b, name, data); err != nil {
 		http.Error(w, "The page could not be rendered.", http.StatusInternalServerError)
 		return
 	}
@@ -134,27 +132,15 @@ func (p *page) serveHTML(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b.Bytes()) // the browser may have disconnected
 }
 
-func (p *page) serveJSON(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(p.currentView(r.Context())) // the browser may have disconnected
-}
-
-// currentView returns the cached view, or queries the cluster if it is stale.
-func (p *page) currentView(ctx context.Context) View {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.mu.at.IsZero() && time.Since(p.mu.at) < p.o.CacheTTL {
-		return p.mu.view
-	}
-	ctx = context.WithoutCancel(ctx) // other requests share this result
-	s := p.o.Source.Status(ctx)
-	if n := len(p.mu.epochs); p.mu.history.IsZero() || time.Since(p.mu.history) > historyInterval || n > 0 && p.mu.epochs[n-1].Epoch != s.Epoch {
-		if epochs, err := p.o.Source.History(ctx); err == nil {
-			p.mu.epochs = epochs
+func (q *groupQuery) run(ctx context.Context) View {
+	s := q.source.Status(ctx)
+	if n := len(q.epochs); q.history.IsZero() || time.Since(q.history) > historyInterval || n > 0 && q.epochs[n-1].Epoch != s.Epoch {
+		if epochs, err := q.source.History(ctx); err == nil {
+			q.epochs = epochs
 		}
-		p.mu.history = time.Now()
+		q.history = time.Now()
 	}
-	p.mu.view, p.mu.at = buildView(s, p.mu.epochs, p.o.Source.Events(10*maxEvents)), time.Now()
-	p.mu.view.Resources, p.mu.nodes = resourceRows(s.Nodes, p.mu.nodes), s.Nodes
-	return p.mu.view
+	v := buildView(s, q.epochs, q.source.Events(10*maxEvents))
+	v.Resources, q.nodes = resourceRows(s.Nodes, q.nodes), s.Nodes
+	return v
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"encoding/json"
+	"html"
 	"net/http/httptest"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
 	"repld/internal/operate/events"
 	"repld/wal"
 )
@@ -45,7 +47,8 @@ func threeNodeSource() *staticSource {
 	}
 	return &staticSource{
 		status: admin.ClusterStatus{
-			Cluster: "shop", ReportedBy: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
+			Cluster: "shop", ReportedBy: "a", Time: time.Unix(1000, 0), Epoch: 3, Active: "a", Alarms: []string{secret},
+			NamedAlarms: []admin.Alarm{{Name: "stranger " + secret, Text: secret}, {Name: "future " + secret}}, Sync: wal.SyncSet{Members: []string{"b", "c"}, K: 1},
 			AtRisk: admin.DataAtRisk{Promotable: []string{"b", "c"}, Statement: secret},
 			Nodes:  []admin.NodeStatus{node("a", admin.RoleActive, 0), node("b", admin.RoleStandby, 0), node("c", admin.RoleStandby, 12)},
 		},
@@ -137,14 +140,21 @@ func TestVerdict(t *testing.T) {
 		"no heir":           {func(s *admin.ClusterStatus) { s.AtRisk.Promotable = nil }, Bad, "no node would take over"},
 		"no heir by itself": {func(s *admin.ClusterStatus) { s.TakeOver = &admin.TakeoverForecast{Enabled: true} }, Bad, "no node would take over"},
 		"one silent":        {func(s *admin.ClusterStatus) { s.Nodes[2].Error = secret }, Warn, "1 node does not answer"},
-		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"disk-full"} }, Warn, "1 alarm needs attention"},
-		"log shipping":      {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{ShipSource: "shop"}} }, OK, "follows the archive"},
-		"a node only":       {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "the data is not replicated"},
+		"an alarm":          {func(s *admin.ClusterStatus) { s.Nodes[1].AlarmNames = []string{"clocks-differ"} }, Warn, "1 alarm needs attention"},
+		"a critical alarm":  {func(s *admin.ClusterStatus) { s.RaiseAlarm("no-token", secret) }, Bad, "1 alarm needs attention"},
+		"no lease":          {func(s *admin.ClusterStatus) { s.Nodes[0].NotServing = secret }, Bad, "cannot serve"},
+		"size limit":        {func(s *admin.ClusterStatus) { s.Nodes[0].AlarmNames = []string{"size-limit-reached"} }, Bad, "refuses writes"},
+		"paused": {func(s *admin.ClusterStatus) {
+			s.Nodes[0].Failover = &admin.FailoverStatus{Paused: new(admin.FailoverPause)}
+		}, Warn, "replctl resume"},
+		"log shipping": {func(s *admin.ClusterStatus) { s.Active, s.Nodes = "", []admin.NodeStatus{{ShipSource: "shop"}} }, OK, "follows the archive"},
+		"a node only":  {func(s *admin.ClusterStatus) { s.Nodes, s.AtRisk.Promotable = s.Nodes[:1], nil }, OK, "the data is not replicated"},
 	} {
 		s := threeNodeSource().status
 		for i := range s.Nodes {
-			s.Nodes[i].AlarmNames = nil
+			s.Nodes[i].AlarmNames, s.Nodes[i].Failover = nil, nil
 		}
+		s.NamedAlarms = nil
 		c.change(&s)
 		if v := buildView(s, nil, nil); v.Level != c.level || !strings.Contains(v.Title+" "+v.Text, c.says) {
 			t.Errorf("%s: %s, %s %s", name, v.Level, v.Title, v.Text)
@@ -177,7 +187,7 @@ func TestNewestBackup(t *testing.T) {
 	}
 }
 
-// The script needs empty lists instead of null.
+// Readers of view.json get empty lists instead of null.
 func TestViewHasNoNullLists(t *testing.T) {
 	b, err := json.Marshal(buildView(admin.ClusterStatus{}, nil, nil))
 	if err != nil || strings.Contains(string(b), "null") {
@@ -190,5 +200,45 @@ func TestActiveThatRefusesWrites(t *testing.T) {
 	v := buildView(admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{a}}, nil, nil)
 	if v.Level != Bad || v.Nodes[0].Copy != "refusing writes" {
 		t.Errorf("%s: %s %+v", v.Level, v.Title, v.Nodes)
+	}
+}
+
+// plainText returns the text of a page, with single spaces.
+func plainText(page string) string {
+	page = regexp.MustCompile(`(?s)<style>.*</style>|<script>.*</script>|</?code>`).ReplaceAllString(page, "")
+	return strings.Join(strings.Fields(html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, " "))), " ")
+}
+
+func requireTexts(t *testing.T, page string, texts ...string) {
+	t.Helper()
+	for _, want := range texts {
+		if text := plainText(page); !strings.Contains(text, want) {
+			t.Errorf("the page does not say %q:\n%s", want, text)
+		}
+	}
+}
+
+// Each alarm is shown with its cause and fix, whether a node or the cluster has it.
+func TestEveryAlarmIsExplained(t *testing.T) {
+	for _, k := range doctor.Kinds() {
+		local, wide := sampleGroup("a", "b", "c"), sampleGroup("a", "b", "c")
+		local.Nodes[1].AlarmNames = []string{k.Prefix}
+		wide.RaiseAlarm(k.Prefix, secret)
+		for _, s := range []admin.ClusterStatus{local, wide} {
+			page := get(Options{Source: &staticSource{status: s}}, "GET", "localhost", "/").Body.String()
+			requireTexts(t, page, string(k.Severity)+" "+k.Message, "Cause "+strings.ReplaceAll(k.Cause, "`", ""), "Fix "+k.PlainFix())
+		}
+	}
+}
+
+// A node that reports no keys does not have 0.
+func TestUnknownCounts(t *testing.T) {
+	s := sampleGroup("a", "b", "c", "w")
+	fail(&s, "c")
+	o := Options{Source: &staticSource{status: s}}
+	requireTexts(t, get(o, "GET", "localhost", "/").Body.String(),
+		"c down unreachable – – – –", "w witness voting, holds no data – – – 0.4.0", "1,204,331", "A node does not answer. node c Cause")
+	if text := get(o, "GET", "localhost", "/view.json").Body.String(); strings.Contains(text, `"keys":0`) {
+		t.Error(text)
 	}
 }

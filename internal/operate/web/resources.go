@@ -19,6 +19,9 @@ type Resources struct {
 	Fsync   string      `json:"fsync"`
 	Write   string      `json:"write"`
 	Version string      `json:"version"`
+
+	HasData     bool `json:"-"` // the node answers, and is no witness
+	DiskPercent int  `json:"-"`
 }
 
 const (
@@ -38,13 +41,14 @@ func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
 		}
 		version, _, _ := strings.Cut(n.Version, " ") // without the version of Go
 		r := Resources{
-			Name: n.Node, Level: OK, Version: cmp.Or(version, noValue),
+			Name: n.Node, Level: OK, HasData: holdsData(n), Version: cmp.Or(version, noValue),
 			Data: sizeOrNoValue(n.StateBytes), Log: sizeOrNoValue(n.LogBytes), Disk: noValue,
 			Fsync: meanLatency(n.Fsyncs, before.Fsyncs), Write: meanLatency(n.Commits, before.Commits),
 		}
 		if total := n.DiskUsedBytes + n.DiskFreeBytes; total > 0 {
 			percent := 100 * float64(n.DiskUsedBytes) / float64(total)
 			r.Disk = fmt.Sprintf("%.0f%% of %s", percent, sizeOrNoValue(total))
+			r.DiskPercent = int(percent)
 			if percent >= diskWarnPercent {
 				r.Level = Warn
 			}
@@ -53,6 +57,8 @@ func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
 	}
 	return rows
 }
+
+func holdsData(n admin.NodeStatus) bool { return n.Error == "" && n.Role != admin.RoleWitness }
 
 func meanLatency(now, before admin.Timing) string {
 	if now.Count <= before.Count {

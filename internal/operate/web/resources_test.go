@@ -21,9 +21,9 @@ func TestResourceRows(t *testing.T) {
 		{Node: "c", Error: "no answer"},
 	}, earlier)
 	want := []Resources{
-		{"a", Warn, "1.5 GiB", "64.0 MiB", "90% of 10.0 GiB", "2.00 ms", "–", "0.3.0"},
-		{"b", OK, "–", "–", "–", "5.00 ms", "–", "–"}, // its restart has reset the counters
-		{"c", OK, "–", "–", "–", "–", "–", "–"},
+		{"a", Warn, "1.5 GiB", "64.0 MiB", "90% of 10.0 GiB", "2.00 ms", "–", "0.3.0", true, 90},
+		{"b", OK, "–", "–", "–", "5.00 ms", "–", "–", true, 0}, // a restart resets the counters
+		{"c", OK, "–", "–", "–", "–", "–", "–", false, 0},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)

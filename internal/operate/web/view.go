@@ -12,22 +12,32 @@ import (
 	"repld/internal/operate/events"
 )
 
-// View holds everything that the page shows. page.html refers to its fields by name.
-type View struct {
+// Summary holds what the page of a group and the overview have in common.
+type Summary struct {
 	Cluster    string      `json:"cluster"`
+	Group      string      `json:"group,omitempty"`
 	ReportedBy string      `json:"asked"` // the node that serves the page
 	Time       time.Time   `json:"time"`
 	Level      HealthLevel `json:"level"`
 	Title      string      `json:"title"` // one-sentence summary
-	Text       string      `json:"text"`  // the consequence or next step
-	Active     string      `json:"active"`
-	Epoch      uint64      `json:"epoch"`
-	Nodes      []Node      `json:"nodes"`
-	Resources  []Resources `json:"resources"`
-	Alarms     []Alarm     `json:"alarms"`
-	Checks     []Check     `json:"checks"`
-	Epochs     []Epoch     `json:"epochs"` // the newest first
-	Events     []Event     `json:"events"` // events of the serving node, newest first
+	Text       string      `json:"text"`  // the next step, with commands in backquotes
+
+	Sharded  bool     `json:"-"` // the page is below an overview
+	Problems Problems `json:"-"`
+	Charts   []Chart  `json:"-"`
+}
+
+// View holds everything that the page of a group shows. The templates refer to its fields by name.
+type View struct {
+	Summary
+	Active    string      `json:"active"`
+	Epoch     uint64      `json:"epoch"`
+	Nodes     []Node      `json:"nodes"`
+	Resources []Resources `json:"resources"`
+	Alarms    []Alarm     `json:"alarms"`
+	Checks    []Check     `json:"checks"`
+	Epochs    []Epoch     `json:"epochs"` // the newest first
+	Events    []Event     `json:"events"` // events of the serving node, newest first
 }
 
 // HealthLevel is a health rating.
@@ -40,6 +50,15 @@ const (
 	Bad  HealthLevel = "bad"
 )
 
+func (l HealthLevel) rank() int { return slices.Index([]HealthLevel{OK, Warn, Bad}, l) }
+
+func worse(a, b HealthLevel) HealthLevel {
+	if b.rank() > a.rank() {
+		return b
+	}
+	return a
+}
+
 // Node is one row of the node table.
 type Node struct {
 	Name      string      `json:"name"`
@@ -50,10 +69,18 @@ type Node struct {
 	Committed uint64      `json:"committed"`
 	Behind    uint64      `json:"behind"` // replication lag in records
 	Seconds   float64     `json:"seconds"`
-	Lag       string      `json:"lag"` // Behind and Seconds for display
-	Keys      int64       `json:"keys"`
-	Clients   int         `json:"clients"`
+	Lag       string      `json:"lag"`            // Behind and Seconds for display
+	Keys      *int64      `json:"keys,omitempty"` // nil, like Clients, if the node reports none
+	Clients   *int64      `json:"clients,omitempty"`
 	Version   string      `json:"version"`
+}
+
+// RoleText returns the role for display.
+func (n Node) RoleText() string {
+	if n.Role == roleSilent {
+		return "down"
+	}
+	return n.Role
 }
 
 // Alarm is the generic description of a node's alarm, with its fix.
@@ -61,6 +88,7 @@ type Alarm struct {
 	Node    string `json:"node"`
 	Kind    string `json:"kind"`
 	Message string `json:"says"`
+	Cause   string `json:"cause"`
 	Fix     string `json:"cure"`
 }
 
@@ -96,12 +124,18 @@ const (
 
 // buildView builds a View from the status, the epoch history and the journal.
 func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Event) View {
-	v := View{Cluster: s.Cluster, ReportedBy: s.ReportedBy, Time: s.Time, Active: s.Active, Epoch: uint64(s.Epoch), Nodes: []Node{}, Resources: []Resources{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{}}
+	v := View{
+		Summary: Summary{Cluster: s.Cluster, Group: s.Group, ReportedBy: s.ReportedBy, Time: s.Time, Sharded: s.Group != "" && s.Slots != ""},
+		Active:  s.Active, Epoch: uint64(s.Epoch),
+		Nodes: []Node{}, Resources: []Resources{}, Alarms: []Alarm{}, Checks: []Check{}, Epochs: []Epoch{}, Events: []Event{},
+	}
+	v.Charts = loadCharts(s)
+	v.Problems.addStatus(s, "")
 	for _, n := range s.Nodes {
 		v.Nodes = append(v.Nodes, nodeRow(s, n))
 		for _, kind := range n.AlarmNames {
 			k := doctor.KindOf(kind)
-			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Fix: k.PlainFix()})
+			v.Alarms = append(v.Alarms, Alarm{Node: n.Node, Kind: k.Prefix, Message: k.Message, Cause: k.Cause, Fix: k.PlainFix()})
 		}
 		v.Checks = append(v.Checks, nodeChecks(n)...)
 	}
@@ -119,45 +153,8 @@ func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Eve
 			v.Events = append(v.Events, Event{Time: e.Time, Kind: string(e.Kind), Text: text})
 		}
 	}
-	v.Level, v.Title, v.Text = healthSummary(s, v)
+	v.Level, v.Title, v.Text = healthSummary(s, v.Problems)
 	return v
-}
-
-// healthSummary returns the level, headline and explanation at the top of the page.
-func healthSummary(s admin.ClusterStatus, v View) (HealthLevel, string, string) {
-	silent := 0
-	for _, n := range v.Nodes {
-		if n.Role == roleSilent {
-			silent++
-		}
-	}
-	others := len(v.Nodes) > 1
-	switch who := s.AtRisk.Promotable; {
-	case s.LacksActive():
-		return Bad, "There is no active node: writes are refused.", "Run replctl status on a node to see which node can take over, and how."
-	case s.Active == "" && len(v.Alarms) > 0:
-		return Warn, "This is a log-shipping standby. " + pluralize(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
-	case s.Active == "":
-		return OK, "Healthy.", "This node follows the archive of another cluster and accepts no writes."
-	case slices.ContainsFunc(s.Nodes, refusesWrites):
-		return Bad, "The active refuses writes.", "The fixes are listed below."
-	case others && (len(who) == 0 || s.TakeOver.Blocked()):
-		return Bad, "Writes work. If " + s.Active + " failed now, no node would take over.", "Run replctl status on a node to see the cause and the fix."
-	case silent > 0:
-		return Warn, "Writes work, but " + pluralize(silent, "node does", "nodes do") + " not answer.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
-	case len(v.Alarms) > 0:
-		return Warn, "Writes work. " + pluralize(len(v.Alarms), "alarm needs", "alarms need") + " attention.", "The fixes are listed below."
-	case !others:
-		return OK, "Healthy.", "This cluster has one node, so the data is not replicated."
-	default:
-		return OK, "Healthy.", "If " + s.Active + " failed now, " + joinWithOr(who) + " would have every acknowledged write."
-	}
-}
-
-// refusesWrites reports whether n is an active that a migration or a full disk blocks.
-func refusesWrites(n admin.NodeStatus) bool {
-	return n.Role == admin.RoleActive &&
-		(slices.Contains(n.AlarmNames, "import") || slices.Contains(n.AlarmNames, "disk-full"))
 }
 
 func pluralize(n int, one, many string) string {
@@ -175,13 +172,18 @@ const roleSilent = "silent"
 func nodeRow(s admin.ClusterStatus, n admin.NodeStatus) Node {
 	r := Node{
 		Name: n.Node, Role: n.Role, Mode: n.Mode, Level: OK, Committed: uint64(n.Committed), Behind: n.Lag.Records, Seconds: n.Lag.Seconds,
-		Keys: n.Keys, Clients: n.Clients, Version: n.Version, Lag: lagText(n),
+		Version: n.Version, Lag: lagText(n),
+	}
+	if holdsData(n) {
+		r.Keys, r.Clients = new(n.Keys), new(int64(n.Clients))
 	}
 	switch {
 	case n.Error != "":
 		r.Role, r.Level, r.Copy = roleSilent, Bad, "unreachable"
 	case n.Role == admin.RoleWitness:
 		r.Copy = "voting, holds no data"
+	case cannotServe(n):
+		r.Level, r.Copy = Bad, "cannot serve"
 	case refusesWrites(n):
 		r.Level, r.Copy = Bad, "refusing writes"
 	case n.Role == admin.RoleActive:

@@ -9,9 +9,9 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// residentMemory returns the current and peak resident set size in bytes, of which the Go heap is
+// ResidentMemory returns the current and peak resident set size in bytes, of which the Go heap is
 // the smaller part. It returns 0 if /proc is unavailable.
-func residentMemory() (now, peak uint64) {
+func ResidentMemory() (now, peak uint64) {
 	p, err := procfs.Self()
 	if err != nil {
 		return 0, 0
@@ -69,7 +69,7 @@ func (t *replyBuilder) writeBytes(name string, bytes uint64) {
 }
 
 func (t *replyBuilder) memory() {
-	used, peak := residentMemory()
+	used, peak := ResidentMemory()
 	heap, scripts, clients := readHeapUsage(), t.c.Shared.Scripts.Usage(), t.clientSums()
 	t.linef("# Memory")
 	t.writeBytes("used_memory", used)
@@ -113,7 +113,7 @@ func WriteMemoryStats(c *commands.Call, f Sources) error {
 	if keys > 0 {
 		bytesPerKey = f.Status.DiskBytes / keys
 	}
-	used, peak := residentMemory()
+	used, peak := ResidentMemory()
 	heap, scripts, clients := readHeapUsage(), c.Shared.Scripts.Usage(), sumClients(f.Clients())
 	sizes := []struct {
 		name  string
