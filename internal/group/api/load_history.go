@@ -86,7 +86,7 @@ func ratesBetween(before, after []nodeTotals, period time.Duration) (rates *admi
 			continue
 		}
 		if !now.active || !before[i].active {
-			// A standby also counts the commands that it forwards, and the records that it receives.
+			// A standby also counts the commands that it forwards and the records it receives.
 			now.counts = admin.LoadRates{Fsyncs: now.counts.Fsyncs, FsyncSeconds: now.counts.FsyncSeconds}
 		}
 		if rates == nil {
