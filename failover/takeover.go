@@ -33,6 +33,10 @@ type FailoverStatus struct {
 	Unwritten string `json:"unwritten,omitempty"`
 
 	// Older releases leave these empty.
+
+	// Stopping is set while the node shuts down, or is drained in order to stop.
+	Stopping bool `json:"stopping,omitempty"`
+
 	Service *Service `json:"service,omitempty"`
 	// The data nodes in its view: it votes for no other.
 	Nodes     []string `json:"nodes,omitempty"`

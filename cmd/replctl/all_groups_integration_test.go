@@ -100,7 +100,8 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"verify --repair-from a", "watch --from 1-1",
 	}
 	noGroup := []string{
-		"backup keygen", "certs", "group move", "init", "man", "pod-role", "rebalance", "slots", "torture", "version",
+		"backup keygen", "certs", "drain", "group move", "init", "man", "may-stop", "pod-role", "pod-update", "rebalance", "slots", "torture",
+		"version", "wait",
 	}
 	var walk func(*cobra.Command)
 	walk = func(cmd *cobra.Command) {

@@ -9,9 +9,9 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// drain suspends the failback to a node that is about to give up its role. The switchover matters
-// more, so a failure is only a warning.
-func (a *app) drain(ctx context.Context, c *admin.Client, node string) {
+// suspendFailback suspends the failback to a node that is about to give up its role. The switchover
+// matters more, so a failure is only a warning.
+func (a *app) suspendFailback(ctx context.Context, c *admin.Client, node string) {
 	switch _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Drain: node}, nil); exitCodeOf(err) {
 	case exitOK, exitNoActive:
 	case exitUsage:

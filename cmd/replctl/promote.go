@@ -138,7 +138,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 			}
 			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if off != "" && !req.Plan && !req.Cancel {
-					a.drain(ctx, c, off)
+					a.suspendFailback(ctx, c, off)
 				}
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err

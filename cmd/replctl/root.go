@@ -116,9 +116,10 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 		}
 		root.AddCommand(commands...)
 	}
-	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.nodeCmd(), a.groupCmd(), a.rebalanceCmd(), a.upgradeCmd(), a.podRoleCmd())
+	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.nodeCmd(), a.groupCmd(), a.rebalanceCmd(), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd())
 	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
+	task("Restart a node", a.mayStopCmd(), a.drainCmd(), a.waitCmd())
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
 	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())

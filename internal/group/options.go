@@ -84,6 +84,9 @@ type Options struct {
 	// settings change. By default it returns nil, which is compared with no other node.
 	Service func() *failover.Service
 
+	// Stopping reports whether the node shuts down, or is drained in order to stop. It may be nil.
+	Stopping func() bool
+
 	Logger *slog.Logger // discards by default
 	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be
 	// nil.

@@ -104,6 +104,7 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 		Full:      sv.seq.DiskFull(),
 		Voteless:  NonVotingReason(api.TokenStatus(sv.raft)),
 		Service:   sv.o.Service(),
+		Stopping:  sv.o.Stopping != nil && sv.o.Stopping(),
 	}
 	s.Nodes, s.Witnesses = sv.o.NodesByRole()
 	if sv.o.Failover.AllowsLoss() && sv.self.RemoteEpochHolder() != "" {

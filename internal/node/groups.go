@@ -30,6 +30,7 @@ type HostedGroup interface {
 	registerMetrics(prometheus.Registerer)
 	isReady() bool
 	adminAPI() *admin.Server
+	checkStop(ctx context.Context, node string) (check admin.GroupStopCheck, member bool)
 }
 
 // Groups holds what the groups of one process share: the peer ports, the Sentinel API, the admin
@@ -40,6 +41,7 @@ type Groups struct {
 	peers, heartbeats sharedPort
 	roundRobin        heartbeat.RoundRobin
 	directory         *sharding.Directory // nil without GroupsOptions.Sharding
+	drain             drainState
 	entries           map[string]*atomic.Pointer[groupEntry]
 }
 
@@ -104,6 +106,7 @@ func (g *Groups) Close() error { return g.sentinel.Close() }
 func (g *Groups) AdminHandler() http.Handler {
 	mux := g.route(func(p *groupEntry) http.Handler { return p.admin })
 	mux.HandleFunc("GET "+admin.PathGroups, peers.JSONHandler(func(context.Context, struct{}) ([]string, error) { return g.reachableGroups(), nil }))
+	g.stopGuard().handleAdmin(mux)
 	return adminMux(g.withRemoteGroups(mux))
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/base/connlimit"
@@ -53,6 +54,9 @@ type member struct {
 	certificate certificateMonitor
 	sentinelService
 
+	drain    *drainState // shared by the groups of a process
+	stopping atomic.Bool // set once a shutdown has begun
+
 	ready    chan struct{} // closed once all tasks have started
 	failed   chan struct{} // closed by fail
 	failure  error         // set before failed is closed
@@ -62,6 +66,10 @@ type member struct {
 // init sets the fields that need no disk.
 func (m *member) init(kind string, o Options) {
 	o.Logger = o.Logger.With("node", o.Name)
+	if m.drain = new(drainState); o.Groups != nil {
+		m.drain = &o.Groups.drain
+	}
+	o.Stopping = func() bool { return m.stopping.Load() || m.drain.announced.Load() }
 	m.o, m.kind, m.logger = o, kind, o.Logger
 	m.ready, m.failed = make(chan struct{}), make(chan struct{})
 }
@@ -153,6 +161,7 @@ func (m *member) directoryTasks() []group.Task {
 	return []group.Task{
 		{Name: "events", Run: m.events.Run},
 		{Name: "data directory", Run: func(ctx context.Context) error { return datadir.WatchForRemoval(ctx, m.o.FS, m.o.Dir) }},
+		{Name: "drain alarm", Run: func(ctx context.Context) error { return m.drain.watch(ctx, m.alarms) }},
 	}
 }
 

@@ -171,7 +171,9 @@ func (n *Node) peerChanged(name string, up bool) {
 
 // AdminHandler returns the handler of the admin socket, which serves the admin API and, under
 // /debug/pprof/, Go's profiles.
-func (n *Node) AdminHandler() http.Handler { return adminMux(n.withSlotRoutes(n.group.API())) }
+func (n *Node) AdminHandler() http.Handler {
+	return adminMux(n.withStopRoutes(n, n.withSlotRoutes(n.group.API())))
+}
 
 func adminMux(api http.Handler) http.Handler {
 	mux := http.NewServeMux()
@@ -241,6 +243,7 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.ready)
 	select {
 	case <-ctx.Done():
+		n.stopping.Store(true)
 		n.group.SwitchoverOnShutdown(n.o.Limits.Stall)
 	case <-n.failed:
 	}

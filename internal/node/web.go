@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -105,6 +106,9 @@ func (m *member) monitoringHandler(of monitored) http.Handler {
 	health("/readyz", of.isReady)
 	health("/active", of.active)
 	health("/standby", of.standby)
+	if m.o.Groups == nil {
+		m.stopGuard(of.HostedGroup).handleMonitoring(mux)
+	}
 	return mux
 }
 
@@ -158,6 +162,7 @@ func (g *Groups) MonitoringHandler() http.Handler {
 	registerProcessMetrics(labelled)
 	mux := g.route(func(p *groupEntry) http.Handler { return p.web })
 	g.monitorDirectory(mux, labelled)
+	g.stopGuard().handleMonitoring(mux)
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{own}
 		for name, at := range g.entries {
@@ -174,13 +179,28 @@ func (g *Groups) MonitoringHandler() http.Handler {
 		promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	})
 	mux.HandleFunc("/livez", func(http.ResponseWriter, *http.Request) {})
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
-		for _, at := range g.entries {
-			if p := at.Load(); !p.removed && (p.down != nil || !p.isReady()) {
-				w.WriteHeader(http.StatusServiceUnavailable)
-				return
-			}
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
+		if !g.isReady(r.Context(), r.URL.Query().Get("new") == "skip") {
+			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
 	return mux
+}
+
+// isReady reports whether all groups are ready. With skipNew, those that have never had an active
+// do not count if another one is ready: they get an active only once more nodes have restarted.
+func (g *Groups) isReady(ctx context.Context, skipNew bool) bool {
+	ready, skipped := false, false
+	for _, at := range g.entries {
+		switch p := at.Load(); {
+		case p.removed:
+		case p.down == nil && p.isReady():
+			ready = true
+		case p.down == nil && skipNew && p.Status(ctx, true).Epoch == 0:
+			skipped = true
+		default:
+			return false
+		}
+	}
+	return ready || !skipped
 }

@@ -271,6 +271,7 @@ func (w *Witness) surveyResponse() group.SurveyResponse {
 		Automatic: w.o.Failover.Mode == settings.FailoverAutomatic,
 		Paused:    w.maintenance.Get().On,
 		Voteless:  group.NonVotingReason(api.TokenStatus(w.raft)),
+		Stopping:  w.o.Stopping(),
 	}
 	s.Nodes, s.Witnesses = w.o.NodesByRole()
 	return group.SurveyResponse{Answer: a, Stand: &s}
@@ -313,15 +314,20 @@ func (w *Witness) status() admin.NodeStatus {
 // Status returns the witness's view of the cluster. If local is set, it covers only the witness.
 func (w *Witness) Status(ctx context.Context, local bool) admin.ClusterStatus {
 	c := w.o.ClusterView(w.peers).Status(ctx, w.status(), local)
+	if !local {
+		w.load.Record(c)
+		group.AddTakeoverForecast(&c, w.takeoverInput(ctx, c.Active))
+	}
+	return c
+}
+
+// takeoverInput collects the input of a forecast in which the node named by without is gone.
+func (w *Witness) takeoverInput(ctx context.Context, without string) failover.TakeoverInput {
 	token := w.o.Token
 	if w.raft != nil {
 		token = w.raft
 	}
-	if !local {
-		w.load.Record(c)
-		group.AddTakeoverForecast(&c, group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, c.Active))
-	}
-	return c
+	return group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, without)
 }
 
 func (w *Witness) peerHandler() http.Handler {
@@ -369,6 +375,7 @@ func (w *Witness) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-w.failed:
 	}
+	w.stopping.Store(true)
 	return w.shutDown(func() error { return w.close(stopTasks(all)) })
 }
 
@@ -398,4 +405,6 @@ func (w *Witness) closeDisk() error {
 func (w *Witness) Close() error { return w.close(nil) }
 
 // AdminHandler returns the handler of the admin socket.
-func (w *Witness) AdminHandler() http.Handler { return adminMux(w.withProxy(w.admin)) }
+func (w *Witness) AdminHandler() http.Handler {
+	return adminMux(w.withStopRoutes(w, w.withProxy(w.admin)))
+}

@@ -163,6 +163,16 @@ var (
 	InstallRestored = Op[InstallRequest, None]{Path: "/v1/restored/install", Detached: true}
 )
 
+// The calls of a rolling restart. They cover all groups of a node, and only its admin socket serves
+// them.
+var (
+	// MayStop says whether a node may stop now. It reserves nothing.
+	MayStop = Query[StopQuery, StopCheck]{Path: "/v1/may-stop"}
+	// Drain checks whether the receiving node may stop after a switchover. If so, no other node of
+	// its groups may stop until it has restarted. A refusal is a result, not an error.
+	Drain = Op[DrainRequest, StopCheck]{Path: "/v1/drain", Field: "drain"}
+)
+
 // declaration is an [Op] or a [Query] of any type.
 type declaration interface {
 	serveOnWitness(*Server)

@@ -1,0 +1,171 @@
+package failover
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"repld/wal"
+)
+
+// StopInput holds everything that determines what happens if the node named by Without stops. The
+// caller collects it anew for each question: first the active's view, then the survey.
+type StopInput struct {
+	TakeoverInput
+	Active     string    // the active whose view the following fields are, or ""
+	Epoch      wal.Epoch // its epoch
+	NotServing string    // why it cannot serve, or ""
+	// Lags has an entry for each standby that streams from the active: the number of committed
+	// records that it has not acknowledged.
+	Lags      map[string]wal.LSN
+	Suspected []string // nodes whose heartbeats the active does not receive
+}
+
+// StopForecast describes what would happen if a node stopped now.
+type StopForecast struct {
+	// Why lists the reasons against the stop. It is empty if the group would keep its quorum and
+	// commit writes, provided that an active switches over first.
+	Why []string
+	// Successor is the hot standby to switch over to, if the node is the active.
+	Successor string
+	// NeedsSwitchover is set if the node is the active and would not switch over when it stops.
+	NeedsSwitchover bool
+	// Unready is why the stop of another node could not rely on this one, or "".
+	Unready string
+}
+
+// MayStop forecasts whether a group would keep serving if a node stopped now. It applies the rules
+// of [TakeOver] (R18) to the nodes that are known to be ready; any other one counts as down.
+//
+// It allows one planned stop at a time. A node that sets [FailoverStatus.Stopping] before it
+// collects the input excludes all others that do the same: of two such nodes, at least one sees the
+// other's flag, or gets no answer from it and does not count on it.
+func MayStop(p StopInput) StopForecast {
+	active, why := p.confirmActive()
+	if why != "" {
+		return StopForecast{Why: []string{why}, Unready: why}
+	}
+	o := StopForecast{Unready: p.unreadyReason(p.Without, active), NeedsSwitchover: p.Without == p.Active && !p.Meant()}
+	left := p.TakeoverInput
+	left.Answers = nil
+	var unready []string
+	for _, n := range without(slices.Concat(p.Nodes, p.Witnesses), []string{p.Without}) {
+		if p.Stands[n].Stopping {
+			o.Why = append(o.Why, n+" is drained or stopping; restart it first, or run replctl drain --cancel there")
+		}
+		if why := p.unreadyReason(n, active); why != "" {
+			unready = append(unready, why)
+		} else {
+			left.Answers = append(left.Answers, p.answer(n))
+		}
+	}
+	if p.Members != nil && !p.Members.Settled() {
+		o.Why = append(o.Why, "the membership is changing; see replctl node list")
+	}
+	if o.Successor, why = stopBlocker(left, active); why != "" {
+		if len(unready) > 0 { // its fix would be to start nodes that may be running
+			why, _, _ = strings.Cut(why, "; ")
+		}
+		o.Why = append(append(o.Why, unready...), why)
+	}
+	return o
+}
+
+// answer returns the survey answer of node, which is not Reachable if there is none.
+func (p *TakeoverInput) answer(node string) Answer {
+	if i := slices.IndexFunc(p.Answers, func(a Answer) bool { return a.Node == node }); i >= 0 {
+		return p.Answers[i]
+	}
+	return Answer{Node: node}
+}
+
+// confirmActive returns the survey answer of the active, or why its view cannot be used.
+func (p *StopInput) confirmActive() (active Answer, why string) {
+	active = p.answer(p.Active)
+	superseded := p.Token.Epoch > p.Epoch || slices.ContainsFunc(p.Answers, func(a Answer) bool { return a.Epoch > p.Epoch })
+	switch {
+	case p.Active == "":
+		why = "no reachable node is active; see replctl status"
+	case !active.Reachable || active.Role != RoleActive || active.Epoch != p.Epoch || superseded:
+		why = "the active is changing"
+	case p.NotServing != "":
+		why = fmt.Sprintf("the active %s cannot serve: %s", p.Active, p.NotServing)
+	}
+	return active, why
+}
+
+// unreadyReason returns why the group cannot rely on node for votes and acknowledgements, or "".
+func (p *StopInput) unreadyReason(node string, active Answer) string {
+	a := p.answer(node)
+	s, reported := p.Stands[node]
+	lag, streams := p.Lags[node]
+	configured := p.Stands[p.Active].Next
+	switch {
+	case !a.Reachable || !reported:
+		return node + " does not answer"
+	case s.Voteless != "":
+		return node + " is " + s.Voteless
+	case node == p.Active:
+	case slices.Contains(p.Suspected, node):
+		return fmt.Sprintf("%s receives no heartbeats from %s", p.Active, node)
+	case a.Epoch != p.Epoch:
+		return fmt.Sprintf("%s has not reached epoch %d", node, p.Epoch)
+	case p.Members != nil && (p.Members.Joins(node) || !p.Members.Incarnations[node].MayVote(a.Incarnation)):
+		return node + " does not vote yet"
+	case slices.Contains(p.Witnesses, node):
+	case !streams || !a.Voter || a.Stateless != "":
+		return node + " has not caught up"
+	case lag > maxCandidateLag:
+		return fmt.Sprintf("%s is %d records behind", node, lag)
+	case configured.K > 0 && configured.Has(node) && !active.Sync.Has(node):
+		return node + " is not in the sync set yet"
+	}
+	return ""
+}
+
+// stopBlocker returns why the nodes that have an answer in p could not serve by themselves, or "".
+// If the active is the one that stops, it also returns its successor.
+func stopBlocker(p TakeoverInput, active Answer) (successor, why string) {
+	q := newTakeoverEval(p)
+	if why := q.tokenBlocker(); why != "" {
+		return "", why
+	}
+	if p.Without != active.Node {
+		return "", q.servingBlocker(active.Node, active.Sync)
+	}
+	o := TakeOver(p)
+	candidates, reasons := o.Heirs, o.Why
+	if !o.Meant || active.Sync.K == 0 {
+		// Only a switchover keeps every write, and it needs no quorum of logs.
+		candidates, reasons = nil, nil
+		for _, n := range without(p.Nodes, []string{p.Without}) {
+			if why := cmp.Or(q.nodeBlocker(n), q.servingBlocker(n, p.Stands[n].Next)); why != "" {
+				reasons = append(reasons, why)
+			} else {
+				candidates = append(candidates, n)
+			}
+		}
+	}
+	for _, n := range candidates {
+		if !p.Stands[n].Lagged {
+			return n, ""
+		}
+		reasons = append(reasons, n+" is a lagged standby, and would lose its delay; run replctl switchover to accept that")
+	}
+	return "", cmp.Or(append(reasons, "there is no other data node")...)
+}
+
+// servingBlocker returns why node, as the active with the given sync set, would lose its lease or
+// could not commit writes. It returns "" if the node would serve.
+func (q *takeoverEval) servingBlocker(node string, sync wal.SyncSet) string {
+	present := func(n string) bool { return q.answers[n].Reachable }
+	if t := q.Members.tally(node, q.voters(), q.Away, present); q.Meant() && !t.won {
+		return fmt.Sprintf("%s would lose its lease: %d of %d voters left, %d required; add a voter", node, t.support, len(t.voters)+1, t.quorum())
+	}
+	left := slices.DeleteFunc(without(sync.Members, []string{node}), func(n string) bool { return !present(n) })
+	if len(left) < sync.K && !q.Stands[node].Shrink {
+		return fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and %d would be left; add a data node, or set sync.policy: shrink", node, sync.K, len(left))
+	}
+	return ""
+}

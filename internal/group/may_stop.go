@@ -1,0 +1,50 @@
+package group
+
+import (
+	"context"
+	"slices"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/replicate"
+	"repld/wal"
+)
+
+// CheckStop says whether a group would keep serving if node stopped now (R18). c is a fresh status
+// of all nodes, and survey runs a new survey. member is false if the group has no such node.
+func CheckStop(c admin.ClusterStatus, node string, survey func() failover.TakeoverInput) (check admin.GroupStopCheck, member bool) {
+	i := slices.IndexFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Node == node })
+	if i < 0 {
+		return check, false
+	}
+	check.Role = c.Nodes[i].Role
+	if len(c.Nodes) == 1 {
+		check.Alone, check.Why = true, []string{node + " is the only node, so its clients would have no server"}
+		if c.LacksActive() {
+			check.Unready = node + " is not active"
+		}
+		return check, true
+	}
+	p := failover.StopInput{TakeoverInput: survey(), Active: c.Active, Epoch: c.Epoch, Lags: map[string]wal.LSN{}}
+	for _, n := range c.Nodes {
+		if n.Node != c.Active {
+			continue
+		}
+		p.NotServing, p.Suspected = n.NotServing, admin.ValueOrZero(n.Failover).Suspects
+		for _, s := range n.Standbys {
+			if s.State == string(replicate.StateStream) && (s.InSync || !n.Sync.Has(s.Node)) {
+				p.Lags[s.Node] = n.Committed - min(n.Committed, s.Durable)
+			}
+		}
+	}
+	o := failover.MayStop(p)
+	check.Why, check.Unready, check.New = o.Why, o.Unready, c.Epoch == 0 && p.Token.Epoch == 0
+	check.Successor, check.NeedsSwitchover = o.Successor, o.NeedsSwitchover
+	return check, true
+}
+
+// CheckStop runs [CheckStop] on this data node.
+func (g *Group) CheckStop(ctx context.Context, node string) (check admin.GroupStopCheck, member bool) {
+	c := g.status.Cluster.Status(ctx, g.NodeStatus(), false)
+	return CheckStop(c, node, func() failover.TakeoverInput { return g.Survey.takeoverInput(ctx, node) })
+}

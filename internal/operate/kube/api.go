@@ -1,0 +1,84 @@
+package kube
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// The API groups.
+const (
+	coreAPI = "/api/v1"
+	appsAPI = "/apis/apps/v1"
+)
+
+const (
+	requestTimeout   = 8 * time.Second // below the default hook timeout of ten seconds
+	maxResponseBytes = 4 << 20
+)
+
+// errNotFound means that the requested object or path does not exist.
+var errNotFound = errors.New("404 Not Found")
+
+// object is a JSON object in a request.
+type object = map[string]any
+
+// call sends a request for a resource in the pod's namespace, as its service account. A PATCH is a
+// JSON merge patch. body and result may be nil.
+func (p Pod) call(ctx context.Context, method, api, resource string, body object, result any) error {
+	account := map[string]string{}
+	for _, name := range []string{"token", "namespace", "ca.crt"} { // the token is rotated
+		b, err := os.ReadFile(filepath.Join(p.Account, name))
+		if err != nil {
+			return fmt.Errorf("read the service account of this pod: %w", err)
+		}
+		account[name] = strings.TrimSpace(string(b))
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM([]byte(account["ca.crt"])) {
+		return fmt.Errorf("%s holds no certificate", filepath.Join(p.Account, "ca.crt"))
+	}
+	var text []byte
+	if body != nil {
+		text, _ = json.Marshal(body) // maps of strings cannot fail
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	url := fmt.Sprintf("%s%s/namespaces/%s/%s", p.API, api, account["namespace"], resource)
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+account["token"])
+	if req.Header.Set("Content-Type", "application/json"); method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if text, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)); err != nil {
+		return err
+	}
+	switch {
+	case resp.StatusCode == http.StatusNotFound:
+		return errNotFound
+	case resp.StatusCode/100 != 2:
+		return fmt.Errorf("%s: %.300s", resp.Status, bytes.TrimSpace(text))
+	case result != nil:
+		return json.Unmarshal(text, result)
+	}
+	return nil
+}

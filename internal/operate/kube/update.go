@@ -1,0 +1,182 @@
+package kube
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+// ChartAnnotation is the annotation of a StatefulSet that [Updater.Chart] is compared with.
+const ChartAnnotation = "checksum/chart"
+
+// Updater replaces the outdated pods of a cluster, one at a time and only if their nodes may stop.
+// It keeps no state between rounds, so it can be restarted at any time.
+//
+// The StatefulSet controller must not replace pods itself, because it ignores pods with lower
+// ordinals, other StatefulSets and disruption budgets. A partition above all ordinals prevents
+// that. The controller creates pods below the partition from status.currentRevision, which the
+// updater therefore sets to the newest revision. Lowering the partition instead would fix the order
+// of the pods, could not repair a broken one with a low ordinal, and would hand the next change of
+// the template back to the controller.
+type Updater struct {
+	Pod  Pod      // the updater's own
+	Sets []string // names of the StatefulSets, in the order of their update
+	// Chart, if set, is the ChartAnnotation that the StatefulSets must have before the update
+	// counts as complete. Helm applies them after the updater's Deployment.
+	Chart  string
+	Port   string // the nodes' monitoring port
+	Logger *slog.Logger
+
+	complete atomic.Bool
+}
+
+const (
+	updateInterval = 2 * time.Second
+	checkTimeout   = 15 * time.Second
+)
+
+// Run updates pods until ctx ends.
+func (u *Updater) Run(ctx context.Context) {
+	for last := "starting"; ; {
+		pending, err := u.round(ctx)
+		if err != nil {
+			pending = err.Error()
+		}
+		u.complete.Store(pending == "")
+		switch {
+		case pending == last || ctx.Err() != nil:
+		case pending == "":
+			u.Logger.Info("all pods are up to date and ready")
+		default:
+			u.Logger.Info("waiting", "reason", pending)
+		}
+		last = pending
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(updateInterval):
+		}
+	}
+}
+
+// ServeHTTP is the readiness probe. It passes while all pods are up to date and ready.
+func (u *Updater) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	if !u.complete.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+}
+
+// round takes at most one step. It returns what the update waits for, or "" if it is complete.
+func (u *Updater) round(ctx context.Context) (pending string, err error) {
+	pods, pending, err := u.readPods(ctx)
+	if pending != "" || err != nil {
+		return pending, err
+	}
+	step := nextStep(pods, time.Now(), func(asked nodePod, node string) error { return u.mayStop(ctx, asked, node) })
+	if step.waitFor != "" || step.pod.name() == "" {
+		return step.waitFor, nil
+	}
+	if err := u.remove(ctx, step); err != nil {
+		return "", fmt.Errorf("replace %s: %w", step.pod.name(), err)
+	}
+	u.Logger.Info("replacing a pod", "pod", step.pod.name(), "was_down", step.down)
+	return step.pod.name() + " is being replaced", nil
+}
+
+// readPods returns the pods of all StatefulSets, each set's from the highest ordinal down, or what
+// has to happen before they can be replaced.
+func (u *Updater) readPods(ctx context.Context) (pods []nodePod, pending string, err error) {
+	for _, name := range u.Sets {
+		var set statefulSet
+		if err := u.Pod.call(ctx, http.MethodGet, appsAPI, "statefulsets/"+name, nil, &set); err != nil {
+			return nil, "", fmt.Errorf("read StatefulSet %s: %w", name, err)
+		}
+		switch status := set.Status; {
+		case u.Chart != "" && set.Metadata.Annotations[ChartAnnotation] != u.Chart:
+			return nil, "StatefulSet " + name + " is from another revision of the chart", nil
+		case status.ObservedGeneration != set.Metadata.Generation || status.UpdateRevision == "":
+			return nil, "the controller has not seen the change of StatefulSet " + name, nil
+		case status.CurrentRevision != status.UpdateRevision:
+			return nil, "StatefulSet " + name + " has a new template", u.adoptRevision(ctx, set)
+		}
+		for i := set.Spec.Replicas - 1; i >= 0; i-- {
+			p := nodePod{Metadata: metadata{Name: fmt.Sprintf("%s-%d", name, i)}}
+			err := u.Pod.call(ctx, http.MethodGet, coreAPI, "pods/"+p.name(), nil, &p)
+			if p.missing = errors.Is(err, errNotFound); err != nil && !p.missing {
+				return nil, "", fmt.Errorf("read pod %s: %w", p.name(), err)
+			}
+			p.outdated = !p.missing && p.Metadata.Labels["controller-revision-hash"] != set.Status.UpdateRevision
+			pods = append(pods, p)
+		}
+	}
+	return pods, "", nil
+}
+
+// adoptRevision makes the controller create all pods of set from its newest template.
+func (u *Updater) adoptRevision(ctx context.Context, set statefulSet) error {
+	patch := object{
+		"metadata": object{"resourceVersion": set.Metadata.ResourceVersion},
+		"status":   object{"currentRevision": set.Status.UpdateRevision},
+	}
+	if err := u.Pod.call(ctx, http.MethodPatch, appsAPI, "statefulsets/"+set.Metadata.Name+"/status", patch, nil); err != nil {
+		return fmt.Errorf("set the revision of StatefulSet %s: %w", set.Metadata.Name, err)
+	}
+	return nil
+}
+
+// remove evicts a pod, so that the disruption budget orders this with the drain of a machine. A pod
+// that is down is deleted instead, because the budget would refuse to repair several of them.
+func (u *Updater) remove(ctx context.Context, s step) error {
+	m := s.pod.Metadata
+	if s.down {
+		unchanged := object{"preconditions": object{"uid": m.UID, "resourceVersion": m.ResourceVersion}}
+		return u.Pod.call(ctx, http.MethodDelete, coreAPI, "pods/"+m.Name, unchanged, nil)
+	}
+	return u.Pod.call(ctx, http.MethodPost, coreAPI, "pods/"+m.Name+"/eviction", object{
+		"apiVersion": "policy/v1", "kind": "Eviction", "metadata": object{"name": m.Name},
+		"deleteOptions": object{"preconditions": object{"uid": m.UID}},
+	}, nil)
+}
+
+// mayStop returns nil if the node in the pod asked says that node may stop. The error is
+// errNotFound if it runs a release without that check.
+func (u *Updater) mayStop(ctx context.Context, asked nodePod, node string) error {
+	if asked.Status.PodIP == "" {
+		return fmt.Errorf("%s has no address", asked.name())
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	at := "http://" + net.JoinHostPort(asked.Status.PodIP, u.Port) + admin.PathMayStop + "?node=" + url.QueryEscape(node)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+	if err != nil {
+		return err
+	}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	var check admin.StopCheck
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(&check)
+	switch {
+	case resp.StatusCode == http.StatusNotFound:
+		return errNotFound
+	case err != nil || check.Node != node:
+		return fmt.Errorf("%s answered %s, without a check of %s", asked.name(), resp.Status, node)
+	case resp.StatusCode != http.StatusOK || !check.MayStop:
+		return errors.New(strings.Join(check.Objections(), "; "))
+	}
+	return nil
+}
