@@ -44,7 +44,7 @@ PREFIX ?= /usr/local
 install: build ## binaries, manual pages, completion and the systemd units (PREFIX=/usr/local, DESTDIR=)
 	install -D -t $(DESTDIR)$(PREFIX)/bin bin/repld bin/replctl bin/repld-address bin/repld-torture
 	install -d $(addprefix $(DESTDIR)$(PREFIX)/, lib/systemd/system share/man/man8 share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d)
-	@for unit in repld repld-address; do sed 's,/usr/local/bin,$(PREFIX)/bin,g' deploy/$$unit.service > $(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service; done
+	@for unit in repld repld-restart repld-address; do sed 's,/usr/local/bin,$(PREFIX)/bin,g' deploy/$$unit.service > $(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service; done
 	@set -e; cd $(DESTDIR)$(PREFIX)/share; for b in repld replctl; do \
 	  $(CURDIR)/bin/$$b man > man/man8/$$b.8; \
 	  $(CURDIR)/bin/$$b completion bash > bash-completion/completions/$$b; \
@@ -231,7 +231,7 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 
 .PHONY: references
 references: ## regenerate the pages in docs/reference that come from the code
-	go test ./cmd/replctl ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
+	go test ./cmd/replctl ./internal/operate/config ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
 
 faults-report: ## run every test that asserts a row of the fault catalogue; writes test/RESULTS.md
 	go run ./tools/faultsreport

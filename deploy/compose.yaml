@@ -1,9 +1,13 @@
 # Three data nodes on one machine. See docs/operating/platforms.md: `replctl init` must first
-# create the directory shop next to this file.
+# create the directory shop next to this file. To restart or upgrade, do this for one node at a time:
+#
+#   docker-compose exec a replctl drain && docker-compose up -d --force-recreate a
 x-node: &node
   image: ${IMAGE:-localhost/repld:0.4.0}
   restart: unless-stopped
   stop_grace_period: 45s # more than stop.timeout, because the active switches over first
+  healthcheck: # healthy once the node votes and has caught up
+    test: [CMD, /usr/bin/replctl, wait, --timeout, 5s]
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

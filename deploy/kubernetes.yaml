@@ -1,4 +1,4 @@
-# Generated from deploy/helm/repld by `make manifest`. See docs/operating/platforms.md.
+# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.
 ---
 # Source: repld/templates/disruption-budget.yaml
 apiVersion: policy/v1
@@ -9,10 +9,17 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: repld}}
 
 ---
-# Source: repld/templates/active-service.yaml
+# Source: repld/templates/service-account.yaml
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: repld}
+metadata:
+  name: repld
+
+---
+# Source: repld/templates/updater.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: repld-updater}
 ---
 # Source: repld/templates/configmap.yaml
 apiVersion: v1
@@ -60,6 +67,16 @@ rules:
       - repld-1
       - repld-2
 ---
+# Source: repld/templates/updater.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: repld-updater}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: ["repld"]}
+  - {apiGroups: [apps], resources: [statefulsets/status], verbs: [patch], resourceNames: ["repld"]}
+  - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: ["repld-0","repld-1","repld-2"]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: ["repld-0","repld-1","repld-2"]}
+---
 # Source: repld/templates/active-service.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -67,6 +84,13 @@ metadata: {name: repld}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: repld}
 subjects: [{kind: ServiceAccount, name: repld}]
 
+---
+# Source: repld/templates/updater.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: repld-updater}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: repld-updater}
+subjects: [{kind: ServiceAccount, name: repld-updater}]
 ---
 # Source: repld/templates/active-service.yaml
 apiVersion: v1
@@ -90,14 +114,56 @@ spec:
     - {name: redis, port: 6379}
 
 ---
+# Source: repld/templates/updater.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: repld-updater}
+spec:
+  replicas: 1
+  strategy: {type: Recreate}
+  progressDeadlineSeconds: 86400 # the pod is ready once the update is complete
+  selector: {matchLabels: {app: repld-updater}}
+  template:
+    metadata:
+      labels:
+        app: repld-updater
+        app.kubernetes.io/name: repld-updater # not a node, and outside the disruption budget
+        app.kubernetes.io/instance: repld
+    spec:
+      serviceAccountName: repld-updater
+      enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: updater
+          image: localhost/repld:0.4.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          command: [/usr/bin/replctl, pod-update, --chart, "fffdfee8e7b8b93c", repld]
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2, failureThreshold: 1}
+
+---
 # Source: repld/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: repld}
+metadata:
+  name: repld
+  annotations: {checksum/chart: "fffdfee8e7b8b93c"}
 spec:
   serviceName: repld
   replicas: 3
   podManagementPolicy: Parallel # the first pod cannot become ready alone
+  # Kubernetes would replace a pod even while another voter is down, so it replaces none.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # repld-updater does
   selector: {matchLabels: {app: repld}}
   template:
     metadata:
@@ -110,8 +176,8 @@ spec:
         checksum/config: de87efeaa18028ca90db4ee07bd61b0d7a7f4756a137c401afc26c7ef02b4f22
     spec:
       serviceAccountName: repld
+      terminationGracePeriodSeconds: 60 # more than preStop and stop.timeout
       enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
-      terminationGracePeriodSeconds: 45 # more than stop.timeout
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -156,7 +222,10 @@ spec:
             {httpGet: {path: /livez, port: http}, periodSeconds: 2, failureThreshold: 1800}
           livenessProbe: # not /readyz, which fails while a standby is seeded
             {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
+          readinessProbe: # a new group has no active until most pods are updated
+            {httpGet: {path: "/readyz?new=skip", port: http}, periodSeconds: 2}
+          lifecycle: # it cannot prevent the stop, but keeps other nodes from draining
+            preStop: {exec: {command: [/usr/bin/replctl, drain, --timeout, 10s]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/repld}
             - {name: run, mountPath: /run/repld}

@@ -3,6 +3,7 @@
 IMAGE      ?= localhost/repld:$(RELEASE)
 HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
+RELEASED   := bin/tools/repld@0.3.0
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
@@ -12,13 +13,18 @@ $(KUBERNETES):
 	micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge coredns=1.8.4 \
 	  $(foreach part,server node client,kubernetes-$(part)=$(tool_version))
 
+# The chart and the static binaries of release 0.3.0, from which test-kubernetes upgrades.
+$(RELEASED)/bin/repld:
+	mkdir -p $(RELEASED) && git archive 6c6602c3 | tar -x -C $(RELEASED)
+	CGO_ENABLED=0 $(MAKE) -C $(RELEASED) build VERSION=0.3.0
+
 .PHONY: image manifest release test-kubernetes test-pacemaker
 
 image: packages ## the container image, built by Podman from the packages' binaries (IMAGE=name:tag)
 	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
 
 manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart
-	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/platforms.md.' >bin/kubernetes.yaml
+	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.' >bin/kubernetes.yaml
 	$(HELM) template repld deploy/helm/repld >>bin/kubernetes.yaml
 	mv bin/kubernetes.yaml deploy/
 
@@ -37,8 +43,8 @@ release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums 
 test-e2e test-kubernetes: $(HELM)
 test-e2e test-kubernetes: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
 
-test-kubernetes: packages $(KUBERNETES) ## the manifest and the chart on Kubernetes with three kubelets (needs root)
-	TEST_KUBERNETES=1 $(DEPLOYTEST) TestKubernetes
+test-kubernetes: packages $(KUBERNETES) $(RELEASED)/bin/repld ## the manifest and the chart on Kubernetes with three kubelets (needs root)
+	TEST_KUBERNETES=1 RELEASED=$(CURDIR)/$(RELEASED) $(DEPLOYTEST) TestKubernetes
 
 test-pacemaker: packages ## the resource agent under Pacemaker on three simulated hosts (needs root)
 	TEST_PACEMAKER=1 $(DEPLOYTEST) TestPacemaker

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Creates the user and directories. An upgrade restarts nothing: the operator, who knows which node
-# is active, does a rolling restart.
+# Creates the user and directories. An upgrade restarts nothing: the operator starts
+# repld-restart.service.
 set -e
 getent group repld >/dev/null || groupadd --system repld
 getent passwd repld >/dev/null || useradd --system --gid repld --home-dir /var/lib/repld --no-create-home --shell /usr/sbin/nologin repld

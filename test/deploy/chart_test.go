@@ -3,8 +3,16 @@
 package deploy
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"gopkg.in/yaml.v3"
+
+	"repld/internal/operate/config"
+	"repld/internal/operate/doctor"
 )
 
 const chart = "../../deploy/helm/repld"
@@ -22,24 +30,103 @@ func TestChartValues(t *testing.T) {
 	out := run(t, "helm", "template", "db", chart, "--values", "testdata/values.yaml",
 		"--set", "monitoring.podMonitor=true,monitoring.rules=true")
 	for text, want := range map[string]int{
-		"addr: db-3.db.shop.svc:7600": 2,
-		"lease: 400ms":                2,
-		"mode: automatic":             2,
-		"cache: 1GiB":                 1, // not on the witness
-		"mountPath: /secret/password": 1,
-		"storageClassName: fast":      1,
-		"alert: RepldNobodyActive\n":  1,
-		"kind: PodMonitor":            1,
-		"kind: Role":                  0,
-		"kind: PodDisruptionBudget":   0,
+		"addr: db-3.db.shop.svc:7600":     2,
+		"lease: 400ms":                    2,
+		"mode: automatic":                 2,
+		"cache: 1GiB":                     1, // not on the witness
+		"mountPath: /secret/password":     1,
+		"storageClassName: fast":          1,
+		"alert: RepldNobodyActive\n":      1,
+		"kind: PodMonitor":                1,
+		"kind: Role\nmetadata":            1, // the updater's
+		"role-arn":                        1,
+		"key_file: /secret/archive-k":     1,
+		"name: db-forward":                1,
+		"app.kubernetes.io/name: repld\n": 2, // the updater is no node
+		"kind: PodDisruptionBudget":       0,
 	} {
 		if got := strings.Count(out, text); got != want {
 			t.Errorf("%q occurs %d times, want %d", text, got, want)
 		}
 	}
-	for set, want := range map[string]string{"replicas=2": "three voters", "replica=5": "not allowed"} {
+	for set, want := range map[string]string{
+		"replicas=2":        "three voters",
+		"replica=5":         "not allowed",
+		"sharding.shards=2": "set sharding.firstNodes",
+		"sharding.shards=2,sharding.firstNodes=4":                     "cannot be less than",
+		"sharding.shards=2,config.groups[0].name=orders":              "remove it or config.groups",
+		"forwardService=true,sharding.shards=2,sharding.firstNodes=3": "forwardService needs",
+		"serviceAccount.name=own,serviceAccount.annotations.role=s3":  "existing account",
+	} {
 		if _, err := try("helm", "template", chart, "--set", set); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", set, err, want)
 		}
+	}
+}
+
+// The program accepts the chart's configuration of every pod, and the nodes of each group agree on
+// the settings that must match.
+func TestChartConfigurations(t *testing.T) {
+	need(t, "helm")
+	for _, values := range []string{
+		`{"replicas": 2, "forwardService": true, "archive": {"url": "file:///backup", "encrypted": true},
+			"config": {"token": {"election": "900ms"}, "failover.lease": "400ms", "sentinel": {"name": "main"}, "sync": {"k": 1}}}`,
+		`{"replicas": 2, "config": {"groups": [{"name": "default"}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
+		`{"config": {"groups": [{"name": "carts", "nodes": ["db-0", "db-1"]}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
+		`{"sharding": {"shards": 1}}`,
+		`{"replicas": 2, "sharding": {"shards": 3, "firstNodes": 2}}`,
+		`{"replicas": 7, "sharding": {"shards": 3, "firstNodes": 6}}`,
+	} {
+		out := run(t, "helm", "template", "db", chart, "--set", "witness.enabled=true", "--set-json", values)
+		agreed := map[string]string{}
+		groups := map[string][]string{}
+		for _, node := range []string{"db-0", "db-1", "db-witness-0"} {
+			c := loadPodConfig(t, out, node)
+			groups[node] = c.GroupNames()
+			for _, g := range c.GroupConfigs() {
+				if g.HasToJoin() {
+					continue // the node is not a member of this shard
+				}
+				for key, value := range g.ClusterWideSettings() {
+					key = g.Group + " " + key
+					if other, ok := agreed[key]; ok && other != value && !strings.Contains(key, doctor.PeerSetting) {
+						t.Errorf("%s: %s is %q on %s, and %q on another node", values, key, value, node, other)
+					}
+					agreed[key] = value
+				}
+			}
+		}
+		if !slices.Equal(groups["db-0"], groups["db-witness-0"]) {
+			t.Errorf("%s: the nodes have the groups %v", values, groups)
+		}
+	}
+}
+
+// loadPodConfig loads a pod's configuration from the chart's output.
+func loadPodConfig(t *testing.T, manifest, pod string) *config.Config {
+	t.Helper()
+	for documents := yaml.NewDecoder(strings.NewReader(manifest)); ; {
+		var object struct {
+			Metadata struct{ Name string }
+			Data     map[string]string
+		}
+		must(t, documents.Decode(&object))
+		if object.Data == nil || object.Metadata.Name != pod[:len(pod)-2] {
+			continue
+		}
+		file := filepath.Join(t.TempDir(), "repld.yml")
+		must(t, os.WriteFile(file, []byte(object.Data["repld.yml"]), 0o600))
+		env := map[string]string{"NODE": pod, "ANNOUNCE": pod + ":7600", "SENTINEL_ANNOUNCE": pod + ":26379", "TLS_CA": "/ca", "TLS_CERT": "/crt", "TLS_KEY": "/key"}
+		if env["CLIENT_TLS_CERT"], env["CLIENT_TLS_KEY"] = "", ""; !strings.Contains(pod, "witness") {
+			env["CLIENT_TLS_CERT"], env["CLIENT_TLS_KEY"] = "/crt", "/key"
+		}
+		for name, value := range env {
+			t.Setenv("REPLD_"+name, value)
+		}
+		c, err := config.Load(config.LoadOptions{File: file, WithoutSecrets: true})
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", pod, err, object.Data["repld.yml"])
+		}
+		return c
 	}
 }

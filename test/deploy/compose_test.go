@@ -43,7 +43,7 @@ func TestCompose(t *testing.T) {
 		w := startWriter(t, redis.NewUniversalClient(o), 10*time.Millisecond)
 		w.verify(t, "the start")
 
-		active := activeNode(t, "podman", "exec", container("a"))
+		active := activeNode(t, "podman", "exec", container("a"), "replctl")
 		identity := func() string {
 			return read(t, "/proc/"+run(t, "podman", "inspect", "--format", "{{.State.Pid}}", container(active))+"/root/var/lib/repld/identity")
 		}
@@ -59,15 +59,21 @@ func TestCompose(t *testing.T) {
 		}
 		eventually(t, "podman", "exec", replacement, "replctl", "switchover", active)
 		w.verify(t, "a switchover to the new container")
+
+		shell(t, dir, documented(t, "platforms.md", "Restart or upgrade"))
+		if container(active) == replacement {
+			t.Error("the rolling restart has kept a container")
+		}
+		w.verify(t, "a rolling restart")
 	})
 }
 
 // activeNode waits until the cluster is healthy and returns the active's name. The arguments are a
-// command prefix that runs a program on a node.
+// command that runs replctl on a node.
 func activeNode(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	var status struct{ Active string }
-	out := eventually(t, name, append(args, "replctl", "status", "-o", "json")...)
+	out := eventually(t, name, append(args, "status", "-o", "json")...)
 	must(t, json.Unmarshal([]byte(out), &status))
 	if status.Active == "" {
 		t.Fatalf("the status names no active: %s", out)

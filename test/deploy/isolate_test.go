@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"strings"
@@ -31,7 +32,8 @@ func isolated(t *testing.T, feature, probe string, body func(*testing.T)) {
 	if _, err := try(isolate, "sh", "-ec", probe); errors.As(err, new(*exec.ExitError)) {
 		testenv.Unsupported(t, feature, "%v", err)
 	}
-	cmd := exec.Command(isolate, os.Args[0], "-test.v", "-test.timeout=25m", "-test.run=^"+t.Name()+"$")
+	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	cmd := exec.Command(isolate, os.Args[0], "-test.v", "-test.timeout=50m", "-test.run=^"+t.Name()+"$/"+subtests)
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "PATH="+binaries(t)+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	// The prefix keeps go test from taking the inner results for its own.

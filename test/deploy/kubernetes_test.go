@@ -22,9 +22,10 @@ func TestKubernetes(t *testing.T) {
 	withImage(t, func(t *testing.T, image string) {
 		t.Setenv("HOME", t.TempDir())
 		t.Setenv("KUBECONFIG", "/run/kubeconfig")
-		onFailure(t, `tail -n 8 /var/log/*.log; kubectl get pods,pvc -o wide; kubectl events | tail -n 30
-			kubectl logs --prefix --all-containers --tail 30 -l app.kubernetes.io/name=repld`)
-		run(t, "testdata/kubernetes.sh", image)
+		onFailure(t, "tail -n 8 /var/log/*.log")
+		released := os.Getenv("RELEASED") // the tree of release 0.3.0, with static binaries
+		run(t, "../../deploy/image/build.sh", released+"/bin", "localhost/repld:0.3.0")
+		run(t, "testdata/kubernetes.sh", image, "localhost/repld:0.3.0")
 		shell(t, ".", "helm template other "+chart+" --values testdata/values.yaml |"+
 			"kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f -")
 
@@ -33,32 +34,55 @@ func TestKubernetes(t *testing.T) {
 			o := appOptions(t, dir)
 			o.Username, o.Password = "", strings.TrimSpace(read(t, dir+"/shop/repld-0/password"))
 			o.Addrs, o.TLSConfig.Certificates = []string{"repld-active:6379"}, nil
-			testPods(t, "repld", dir, o)
-			run(t, "kubectl", "delete", "-f", "../../deploy/kubernetes.yaml")
+			w := startWriter(t, redis.NewUniversalClient(o), 50*time.Millisecond)
+			testPods(t, "repld", dir, w)
+			updateWithPodDown(t, w, "repld", "repld-0", func() { shell(t, dir, documented(t, "kubernetes.md", "Restart the pods")) })
 		})
 		t.Run("chart with a witness", func(t *testing.T) {
 			dir := deployAsDocumented(t, "Deploy with Helm")
-			o := appOptions(t, dir)
-			o.MasterName = "shop"
-			o.Addrs = []string{"db-0.db:26379", "db-1.db:26379", "db-witness-0.db-witness:26379"}
 			checkOwnKeyOnly(t, dir, "db-witness-0")
-			testPods(t, "db", dir, o)
+			w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
+			testPods(t, "db", dir, w)
+			testNewGroup(t, dir, w)
 		})
+		t.Run("upgrade from 0.3.0", func(t *testing.T) { testUpgradeAndResize(t, released) })
+		t.Run("shards", testShards)
 	})
 }
 
+// deployAsDocumented runs an example of the manual in a new directory. The cluster is deleted when
+// the test ends.
 func deployAsDocumented(t *testing.T, heading string) (dir string) {
-	dir = t.TempDir()
-	run(t, "cp", "-r", "../../deploy", dir)
-	shell(t, dir, documented(t, "platforms.md", heading))
+	dir = newDeployment(t, "../../deploy")
+	shell(t, dir, documented(t, "kubernetes.md", heading))
 	return dir
 }
 
-func testPods(t *testing.T, release, dir string, o *redis.UniversalOptions) {
+// newDeployment returns a directory with a copy of deploy.
+func newDeployment(t *testing.T, deploy string) (dir string) {
+	dir = t.TempDir()
+	run(t, "cp", "-r", deploy, dir)
+	t.Cleanup(func() {
+		shell(t, dir, `kubectl uncordon machine{1..3}; helm uninstall db --ignore-not-found
+			kubectl delete --ignore-not-found -f deploy/kubernetes.yaml
+			kubectl delete pods --all --now; kubectl delete pvc,secrets --all`)
+	})
+	onFailure(t, `kubectl get pods,pvc -o wide; kubectl events | tail -n 30
+		kubectl logs --prefix --all-containers --tail 30 -l app.kubernetes.io/instance`)
+	return dir
+}
+
+// sentinelClient returns a client for a master of the release db.
+func sentinelClient(t *testing.T, dir, master string) redis.UniversalClient {
+	o := appOptions(t, dir)
+	o.MasterName, o.Addrs = master, []string{"db-0.db:26379", "db-1.db:26379", "db-witness-0.db-witness:26379"}
+	return redis.NewUniversalClient(o)
+}
+
+func testPods(t *testing.T, release, dir string, w *writer) {
 	first := release + "-0"
-	active := func() string { return activeNode(t, "kubectl", "exec", first, "--") }
+	active := func() string { return activeNode(t, "kubectl", "exec", first, "--", "replctl") }
 	identity := func() string { return read(t, "/proc/"+podPID(t, first)+"/root/var/lib/repld/identity") }
-	w := startWriter(t, redis.NewUniversalClient(o), 50*time.Millisecond)
 	w.verify(t, "the start")
 	checkOwnKeyOnly(t, dir, first)
 	run(t, "kubectl", "wait", "pdb/"+release, "--for=jsonpath={.status.disruptionsAllowed}=1")
@@ -74,9 +98,8 @@ func testPods(t *testing.T, release, dir string, o *redis.UniversalOptions) {
 	})
 
 	before := identity()
-	run(t, "kubectl", "rollout", "restart", "statefulset/"+release)
-	run(t, "kubectl", "rollout", "status", "statefulset/"+release, "--timeout=5m")
-	w.verify(t, "a rolling restart")
+	run(t, "kubectl", "delete", "pod", first)
+	eventually(t, "kubectl", "exec", first, "--", "replctl", "wait")
 	if identity() != before {
 		t.Fatal("the new pod has another data directory")
 	}
@@ -87,17 +110,31 @@ func testPods(t *testing.T, release, dir string, o *redis.UniversalOptions) {
 	w.verify(t, "a switchover to a pod that lost its volume")
 }
 
+// nodeProcesses returns the process ID of each pod's repld, by pod.
+func nodeProcesses() map[string]string {
+	all := map[string]string{}
+	files, _ := filepath.Glob("/proc/[0-9]*/comm") // the pattern is valid
+	for _, file := range files {
+		if name, _ := os.ReadFile(file); string(name) != "repld\n" {
+			continue
+		}
+		env, _ := os.ReadFile(filepath.Dir(file) + "/environ") // the process may have ended
+		if _, rest, ok := strings.Cut(string(env), "REPLD_NODE="); ok {
+			pod, _, _ := strings.Cut(rest, "\x00")
+			all[pod] = filepath.Base(filepath.Dir(file))
+		}
+	}
+	return all
+}
+
 // podPID returns the process ID of a pod's repld.
 func podPID(t *testing.T, pod string) string {
 	t.Helper()
-	for pid := range strings.FieldsSeq(run(t, "pgrep", "-x", "repld")) {
-		env, _ := os.ReadFile("/proc/" + pid + "/environ") // the process may have ended
-		if strings.Contains(string(env), "REPLD_NODE="+pod+"\x00") {
-			return pid
-		}
+	pid, ok := nodeProcesses()[pod]
+	if !ok {
+		t.Fatalf("%s has no process", pod)
 	}
-	t.Fatalf("%s has no process", pod)
-	return ""
+	return pid
 }
 
 func checkOwnKeyOnly(t *testing.T, dir, pod string) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,6 +42,8 @@ type writer struct {
 		sync.Mutex
 		acked   []string
 		lastErr error
+		lastAck time.Time
+		pause   time.Duration // the longest time between two acknowledgements
 	}
 }
 
@@ -58,11 +61,14 @@ func startWriter(t *testing.T, client redis.UniversalClient, interval time.Durat
 
 func (w *writer) run(ctx context.Context, interval time.Duration) {
 	for i, tick := 0, time.Tick(interval); ctx.Err() == nil; i++ {
-		key := fmt.Sprint("written:", i)
+		key := fmt.Sprintf("written:%p:%d", w, i)
 		err := w.client.Set(ctx, key, key, 0).Err()
 		w.mu.Lock()
 		if w.mu.lastErr = err; err == nil {
-			w.mu.acked = append(w.mu.acked, key)
+			if len(w.mu.acked) > 0 {
+				w.mu.pause = max(w.mu.pause, time.Since(w.mu.lastAck))
+			}
+			w.mu.acked, w.mu.lastAck = append(w.mu.acked, key), time.Now()
 		}
 		w.mu.Unlock()
 		<-tick
@@ -73,6 +79,14 @@ func (w *writer) progress() (acked []string, lastErr error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.acked, w.mu.lastErr
+}
+
+// longestPause returns the longest time without an acknowledged write since the last call.
+func (w *writer) longestPause() (pause time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	pause, w.mu.pause = w.mu.pause, 0
+	return pause
 }
 
 // verify waits for new writes to succeed, then reads back every acknowledged write (R1).
@@ -88,16 +102,25 @@ func (w *writer) verify(t *testing.T, after string) {
 		return nil
 	})
 	for keys := range slices.Chunk(acked, 500) {
-		var values []any
-		until(t, func() (err error) {
-			values, err = w.client.MGet(t.Context(), keys...).Result()
+		var values []redis.Cmder
+		until(t, func() (err error) { // not MGET, because the keys may be on several shards
+			values, err = w.client.Pipelined(t.Context(), func(p redis.Pipeliner) error {
+				for _, key := range keys {
+					p.Get(t.Context(), key)
+				}
+				return nil
+			})
+			if errors.Is(err, redis.Nil) {
+				return nil
+			}
 			return err
 		})
 		for i, key := range keys {
-			if values[i] != key {
+			if values[i].(*redis.StringCmd).Val() != key {
 				t.Fatalf("after %s, the acknowledged key %s is %v", after, key, values[i])
 			}
 		}
 	}
-	t.Logf("%.1f s after %s: all %d writes are present", time.Since(began).Seconds(), after, len(acked))
+	t.Logf("%.1f s after %s: all %d writes are present; the longest pause was %.1f s",
+		time.Since(began).Seconds(), after, len(acked), w.longestPause().Seconds())
 }

@@ -11,8 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +38,28 @@ func TestUnit(t *testing.T) {
 	}
 	if has["ExecStart"] == "" || has["User"] == "" {
 		t.Errorf("that is no unit: %v", has)
+	}
+}
+
+// TestUnitRestartsAfterCrash checks that a crash in the Go runtime does not end the node with the
+// exit status that the unit excludes from restarts.
+func TestUnitRestartsAfterCrash(t *testing.T) {
+	t.Parallel()
+	unit, dir := parseUnit(read(t, "../../deploy/repld.service")), t.TempDir()
+	cmd := exec.Command("sh", "-c", `ulimit -c 0; exec "$@"`, "sh", cluster.Binary(t, "repld"), "--cluster", "shop", "--node", "a", "--data", dir, "--disk-reserve", "0")
+	cmd.Env = strings.Fields(unit["Environment"])
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	cluster.Until(t, time.Minute, func() error {
+		_, err := os.Stat(filepath.Join(dir, "admin.sock"))
+		return err
+	})
+	_ = cmd.Process.Signal(syscall.SIGABRT) // the runtime treats it like a fatal error
+	err := cmd.Wait()
+	if status := strconv.Itoa(cmd.ProcessState.ExitCode()); err == nil || slices.Contains(strings.Fields(unit["RestartPreventExitStatus"]), status) {
+		t.Errorf("systemd would not restart a node that ends with %v", err)
 	}
 }
 
@@ -70,9 +95,9 @@ func copyDeployFile(t *testing.T, name string, oldNew ...string) string {
 func TestUnitsVerified(t *testing.T) {
 	t.Parallel()
 	need(t, "systemd-analyze", "systemd")
-	for _, name := range []string{"repld", "repld-address"} {
+	for name, program := range map[string]string{"repld": "repld", "repld-address": "repld-address", "repld-restart": "replctl"} {
 		// The binary must exist.
-		unit := copyDeployFile(t, name+".service", "/usr/local/bin/"+name, "/bin/true")
+		unit := copyDeployFile(t, name+".service", "/usr/local/bin/"+program, "/bin/true")
 		for line := range strings.Lines(run(t, "systemd-analyze", "verify", unit)) {
 			if strings.Contains(line, "repld") { // ignore the test machine's own units
 				t.Error(line)

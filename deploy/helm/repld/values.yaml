@@ -1,4 +1,4 @@
-# See docs/operating/platforms.md. All objects are named after the release.
+# See docs/operating/kubernetes.md. All objects are named after the release.
 
 cluster: shop          # the name given to replctl init
 replicas: 3            # data nodes: at least 3, or 2 with a witness
@@ -20,11 +20,38 @@ storage:
 resources:
   requests: {cpu: 250m, memory: 512Mi}
 
-# Further settings of repld.yml for the data nodes, like {state: {cache: 1GiB}}. The witness gets
-# the sections failover, heartbeat, log and token.
+# Further settings of repld.yml, like {state: {cache: 1GiB}} or a list of groups. The witness gets
+# those in witness-settings.yaml.
 config: {}
 # Further environment of the data nodes, like [{secretRef: {name: s3-credentials}}].
 envFrom: []
+
+# Cluster mode. These values cannot be changed after the installation.
+sharding:
+  shards: 0            # groups on the ports from 6379 on; 0: no cluster mode
+  firstNodes: 0        # with several shards: replicas at the installation
+  copies: 3            # data nodes of each shard: 3, or 2 and a witness
+  slotSpace: ""        # default: derived from the namespace and the release's name
+
+# Backups and log archiving. The credentials come from envFrom or the ServiceAccount's role.
+archive:
+  url: ""              # like s3://bucket/prefix?region=eu-west-1
+  backupEvery: 1d
+  retain: 7d
+  encrypted: false     # true: with the Secret's archive-key, from replctl backup keygen
+
+# The ServiceAccount of the data nodes.
+serviceAccount:
+  name: ""             # an existing one; default: the chart creates RELEASE
+  annotations: {}      # like {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/repld"}
+
+# The Deployment RELEASE-updater, which replaces outdated pods without a loss of quorum.
+updater:
+  enabled: true        # false: a pod is updated only when you delete it
+  imageTag: ""         # default: image.tag; set it if that is 0.3.0
+
+# Nodes that replctl node remove has removed. Lowering replicas is refused for any other.
+removedNodes: []
 
 # A node that votes and holds no data.
 witness:
@@ -45,6 +72,7 @@ podAnnotations: {}
 
 disruptionBudget: true # evict at most one pod at a time
 activeService: true    # the Service RELEASE-active, for which the data nodes may patch their pods
+forwardService: false  # the Service RELEASE-forward, on which every data node takes writes
 
 # Objects for the Prometheus Operator.
 monitoring:

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Usage: kubernetes.sh IMAGE
-# Starts a Kubernetes cluster of three machines that have Podman's IMAGE, and writes $KUBECONFIG.
+# Usage: kubernetes.sh IMAGE...
+# Starts a Kubernetes cluster of three machines that have Podman's IMAGEs, and writes $KUBECONFIG.
 # Run it below isolate.sh, after podman.sh. The logs are in /var/log.
 #
 # 10.80.0.254 is the control plane and DNS server, 10.80.0.N machine N, 10.81.N.0/24 its pods.
@@ -8,7 +8,7 @@ set -euo pipefail
 here=$(realpath "$(dirname "$0")")
 mkdir /run/kubernetes
 cd /run/kubernetes
-podman save --quiet --multi-image-archive -o images.tar "$1" localhost/pause
+podman save --quiet --multi-image-archive -o images.tar "$@" localhost/pause
 
 daemon() { "$@" >"/var/log/$1.log" 2>&1 & }
 

@@ -15,3 +15,6 @@ priorityClassName: high
 podAnnotations: {team: shop}
 disruptionBudget: false
 activeService: false
+forwardService: true
+archive: {url: "s3://backups/shop", encrypted: true}
+serviceAccount: {annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/repld"}}

@@ -25,58 +25,86 @@ witness:
 {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: {{ .Release.Name }}}}
 {{- end }}
 
-{{/* The fields that all containers share. */}}
+{{/*
+The values that the chart of 0.3.0 lacks, with their defaults, because helm upgrade --reuse-values
+does not add those of values.yaml.
+*/}}
+{{- define "repld.added" -}}
+{{- $defaults := dict "forwardService" false "removedNodes" list "sharding" dict "serviceAccount" dict }}
+{{- $_ := set $defaults "archive" (dict "backupEvery" "1d" "retain" "7d") }}
+{{- $_ := set $defaults "updater" (dict "enabled" true) }}
+{{- range $key, $default := $defaults }}
+{{- $given := index $.Values $key }}
+{{- if kindIs "map" $given }}
+{{- range $field, $value := $given }}{{ $_ := set $default $field $value }}{{ end }}
+{{- else if $given }}
+{{- $_ := set $defaults $key $given }}
+{{- end }}
+{{- end }}
+{{- toYaml $defaults }}
+{{- end }}
+
+{{/* Identifies the chart and its values. */}}
+{{- define "repld.checksum" -}}
+{{ list .Chart.Version .Values | toJson | sha256sum | trunc 16 | quote }}
+{{- end }}
+
+{{/* The fields that all containers share. .tag, if set, replaces that of the image. */}}
 {{- define "repld.container" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- $image := .root.Values.image -}}
+image: {{ $image.repository }}:{{ .tag | default $image.tag | default .root.Chart.AppVersion }}
+imagePullPolicy: {{ $image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The repld.yml that all pods of .role share. */}}
-{{- define "repld.config" -}}
-{{- $values := .root.Values }}
-{{- $defaults := include "repld.defaults" . | fromYaml }}
-{{- $extra := $values.config }}
-{{- if eq .role "witness" }}
-{{- $extra = pick $extra "failover" "heartbeat" "log" "token" }}
+{{/* The fields that all pods share. */}}
+{{- define "repld.pod" -}}
+enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{ toJson . }}
 {{- end }}
-{{- mergeOverwrite $defaults $extra | toYaml }}
+{{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
 {{- end }}
 
-{{- define "repld.defaults" -}}
-{{- $values := .root.Values }}
-cluster: {{ quote $values.cluster }}
-role: {{ .role }}
-data: /var/lib/repld
-listen: ":7600"
-peers:
-{{- range $role, $set := include "repld.sets" .root | fromYaml }}
-{{- range until (int $set.replicas) }}
-  - name: {{ $set.name }}-{{ . }}
-    addr: {{ $set.name }}-{{ . }}.{{ $set.domain }}:7600
-    {{- if eq $role "data" }}
-    client: {{ $set.name }}-{{ . }}.{{ $set.domain }}:6379
-    {{- else }}
-    role: witness
-    {{- end }}
+{{/* The ServiceAccount of the data nodes. */}}
+{{- define "repld.serviceAccount" -}}
+{{ (include "repld.added" . | fromYaml).serviceAccount.name | default .Release.Name }}
+{{- end }}
+
+{{/* "true" if there is a Service for the active, which needs the group default. */}}
+{{- define "repld.hasActiveService" -}}
+{{- $client := (include "repld.dataConfig" . | fromYaml).client }}
+{{- if and .Values.activeService $client.tcp }}true{{ end }}
+{{- end }}
+
+{{/*
+Refuses to remove the pod of a node that may still be a voter. Kubernetes would delete it at once,
+whatever the other pods do.
+*/}}
+{{- define "repld.checkRemovals" -}}
+{{- $wanted := dict .Release.Name .Values.replicas (printf "%s-witness" .Release.Name) (ternary 1 0 .Values.witness.enabled) }}
+{{- $confirmed := (include "repld.added" . | fromYaml).removedNodes }}
+{{- range $name, $replicas := $wanted }}
+{{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "spec" "replicas" 0 }}
+{{- range untilStep (int $replicas) (int $live) 1 }}
+{{- $node := printf "%s-%d" $name . }}
+{{- if not (has $node $confirmed) }}
+{{- fail (printf "this would delete %s, which may be a voter: run replctl node remove %s, then add it to removedNodes" $node $node) }}
 {{- end }}
 {{- end }}
-failover: {mode: automatic}
-sentinel: {listen: ":26379"}
-admin: {socket: /run/repld/admin.sock, http: ":7680"}
-{{- if eq .role "data" }}
-client:
-  socket: /run/repld/client.sock
-  tcp: ":6379"
-  password_file: /secret/password
-  {{- if $values.acl }}
-  acl_file: /secret/users.acl
-  {{- end }}
-  {{- if $values.clientCertificates }}
-  tls_ca: /secret/client-ca.crt
-  {{- end }}
 {{- end }}
 {{- end }}

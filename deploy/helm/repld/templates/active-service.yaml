@@ -1,4 +1,4 @@
-{{- if .Values.activeService }}
+{{- if include "repld.hasActiveService" . }}
 {{- $name := .Release.Name }}
 apiVersion: v1
 kind: Service
@@ -6,10 +6,6 @@ metadata: {name: {{ $name }}-active}
 spec:
   selector: {app: {{ $name }}, repld.io/role: active}
   ports: [{name: redis, port: 6379}]
----
-apiVersion: v1
-kind: ServiceAccount
-metadata: {name: {{ $name }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -27,5 +23,5 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: {{ $name }}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects: [{kind: ServiceAccount, name: {{ $name }}}]
+subjects: [{kind: ServiceAccount, name: {{ include "repld.serviceAccount" . }}}]
 {{- end }}

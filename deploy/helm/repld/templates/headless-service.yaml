@@ -11,6 +11,6 @@ spec:
     - {name: peers, port: 7600}
     - {name: sentinel, port: 26379}
     {{- if eq $role "data" }}
-    - {name: redis, port: 6379}
+    {{- with include "repld.clientPorts" (dict "root" $ "key" "tcp") }}{{ trim . | nindent 4 }}{{ end }}
     {{- end }}
 {{- end }}

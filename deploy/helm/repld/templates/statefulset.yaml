@@ -1,17 +1,24 @@
 {{- $values := .Values }}
+{{- $added := include "repld.added" . | fromYaml }}
+{{- include "repld.checkRemovals" . }}
 {{- range $role, $set := include "repld.sets" . | fromYaml }}
 {{- $data := eq $role "data" }}
-{{- $labelsItself := and $data $values.activeService }}
+{{- $labelsItself := and $data (include "repld.hasActiveService" $) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: {{ $set.name }}}
+metadata:
+  name: {{ $set.name }}
+  annotations: {checksum/chart: {{ include "repld.checksum" $ }}}
 spec:
   serviceName: {{ $set.name }}
   replicas: {{ $set.replicas }}
   podManagementPolicy: Parallel # the first pod cannot become ready alone
-  {{- if not $data }}
-  updateStrategy: {type: OnDelete} # a restart together with a data node would lose the quorum
+  # Kubernetes would replace a pod even while another voter is down, so it replaces none.
+  {{- if and $data $added.updater.enabled }}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # {{ $.Release.Name }}-updater does
+  {{- else }}
+  updateStrategy: {type: OnDelete}
   {{- end }}
   selector: {matchLabels: {app: {{ $set.name }}}}
   template:
@@ -27,28 +34,14 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      {{- if $labelsItself }}
-      serviceAccountName: {{ $set.name }}
-      {{- else }}
+      {{- if $data }}
+      serviceAccountName: {{ include "repld.serviceAccount" $ }}
+      {{- end }}
+      {{- if not $labelsItself }}
       automountServiceAccountToken: false
       {{- end }}
-      enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
-      terminationGracePeriodSeconds: 45 # more than stop.timeout
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- with $values.image.pullSecrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
-      {{- range $key, $value := pick $values "nodeSelector" "tolerations" "priorityClassName" }}
-      {{- if $value }}
-      {{ $key }}: {{ toJson $value }}
-      {{- end }}
-      {{- end }}
+      terminationGracePeriodSeconds: 60 # more than preStop and stop.timeout
+      {{- include "repld.pod" $ | nindent 6 }}
       affinity:
         podAntiAffinity:
           {{- if $values.antiAffinity.required }}
@@ -64,7 +57,7 @@ spec:
           {{- end }}
       containers:
         - name: repld
-          {{- include "repld.container" $ | nindent 10 }}
+          {{- include "repld.container" (dict "root" $) | nindent 10 }}
           env:
             - {name: REPLD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: REPLD_ANNOUNCE, value: "$(REPLD_NODE).{{ $set.domain }}:7600"}
@@ -86,7 +79,9 @@ spec:
             - {name: sentinel, containerPort: 26379}
             - {name: http, containerPort: 7680}
             {{- if $data }}
-            - {name: redis, containerPort: 6379}
+            {{- range include "repld.clientPorts" (dict "root" $ "key" "tcp") | fromYamlArray }}
+            - { {{- if eq .name "redis" }}name: redis, {{ end }}containerPort: {{ .port }}}
+            {{- end }}
             {{- end }}
           resources:
             {{- toYaml $set.resources | nindent 12 }}
@@ -94,7 +89,10 @@ spec:
             {httpGet: {path: /livez, port: http}, periodSeconds: 2, failureThreshold: 1800}
           livenessProbe: # not /readyz, which fails while a standby is seeded
             {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2}
+          readinessProbe: # a new group has no active until most pods are updated
+            {httpGet: {path: "/readyz?new=skip", port: http}, periodSeconds: 2}
+          lifecycle: # it cannot prevent the stop, but keeps other nodes from draining
+            preStop: {exec: {command: [/usr/bin/replctl, drain, --timeout, 10s]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/repld}
             - {name: run, mountPath: /run/repld}
@@ -108,13 +106,14 @@ spec:
             {{- $files = append $files "password" }}
             {{- if $values.acl }}{{ $files = append $files "users.acl" }}{{ end }}
             {{- if $values.clientCertificates }}{{ $files = append $files "client-ca.crt" }}{{ end }}
+            {{- if $added.archive.encrypted }}{{ $files = append $files "archive-key" }}{{ end }}
             {{- end }}
             {{- range $files }}
             - {name: secret, subPath: {{ . }}, mountPath: /secret/{{ . }}}
             {{- end }}
         {{- if $labelsItself }}
         - name: role-label
-          {{- include "repld.container" $ | nindent 10 }}
+          {{- include "repld.container" (dict "root" $) | nindent 10 }}
           command: [/usr/bin/replctl, pod-role, --watch, "http://127.0.0.1:7680/active"]
           resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
         {{- end }}

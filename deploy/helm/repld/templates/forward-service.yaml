@@ -1,0 +1,13 @@
+{{- if (include "repld.added" . | fromYaml).forwardService }}
+{{- $ports := include "repld.clientPorts" (dict "root" . "key" "forward_listen") | trim }}
+{{- if not $ports }}
+{{- fail "forwardService needs the group default, or client.forward_listen in an entry of config.groups" }}
+{{- end }}
+apiVersion: v1
+kind: Service
+metadata: {name: {{ .Release.Name }}-forward}
+spec:
+  selector: {app: {{ .Release.Name }}}
+  ports:
+    {{- $ports | nindent 4 }}
+{{- end }}
