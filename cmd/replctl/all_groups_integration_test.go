@@ -92,6 +92,8 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"node list", "receipt check 3/1042/9f86d081884c7d65", "salvage list", "salvage show NAME", "status", "usage", "verify", "watch",
 		// These change every group.
 		"node add d --addr d:1", "node remove b", "node replace b d --addr d:1", "node set-address b b:1", "pause", "resume", "switchover --all",
+		"user add u --password-file DIR/u", "user adopt u", "user export DIR/saved", "user import DIR/users", "user list", "user remove u",
+		"user rotate u --password-file DIR/u", "user set u --rules off",
 	}
 	asks := []string{
 		"backup create", "backup expire", "backup protect 3f9c0a1b77de", "checkpoints --create", "compact", "demote", "drill", "hold",
@@ -118,6 +120,9 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 
 	n := startTwoGroupNode(t, nil)
 	if err := os.WriteFile(filepath.Join(n.dir, "empty.aof"), []byte("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(n.dir, "users"), []byte("user u off\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range covers {

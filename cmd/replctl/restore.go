@@ -8,6 +8,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -175,6 +176,10 @@ func restoreText(w io.Writer, r restore.Result, latest bool) {
 	}
 	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
+	if r.Users != nil {
+		fmt.Fprintf(w, "  replicated users, as they were then: %s\n", escape.Line(strings.Join(r.Users, ", ")))
+		fmt.Fprintln(w, "  repeat any later removal or change of password; see replctl user")
+	}
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))
 	}

@@ -87,6 +87,9 @@ func (p *promotion) findTarget(ctx context.Context) error {
 	}
 	m.Held, m.Quarantined = p.self.IsOnHold(), max(m.Quarantined, uint64(c.End.LSN-min(m.LSN, c.End.LSN)))
 	p.target, p.opts.Cut, p.archived = &m.RecoveryTarget, &m.Cut, &c
+	if p.req.Plan {
+		p.noteUserRollback(ctx)
+	}
 	// A standby that lags behind the archive knows of the epoch all the same.
 	if newest := c.Newest(); newest.Epoch > max(c.End.Epoch, p.fence.Epoch()) && !p.shipping {
 		p.noteUnknownWrites(newest)

@@ -45,6 +45,7 @@ type applyBatch struct {
 	recs  uint64
 
 	dropsScripts, flushesScripts bool
+	changesUsers                 bool
 }
 
 // Apply applies committed frames in order. It normally uses a single commit, but starts a new one
@@ -140,6 +141,7 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 			}
 			g.formatV2 = g.formatV2 || p.FormatV2
 			g.version = max(g.version, p.Version)
+			g.changesUsers = g.changesUsers || p.Users
 			g.dropsScripts = g.dropsScripts || p.DroppedScripts > 0
 			// An eviction stores another script in the same record.
 			g.flushesScripts = g.flushesScripts || p.DroppedScripts > p.StoredScripts
@@ -199,6 +201,9 @@ func (s *Store) commit(g *applyBatch) error {
 	s.version.Store(uint32(g.version))
 	if g.dropsScripts {
 		s.scriptsRemoved(end, g.flushesScripts)
+	}
+	if g.changesUsers {
+		s.usersChanged.Store(uint64(end.LSN))
 	}
 	s.applied.Store(&end)
 	s.records.Add(g.recs)

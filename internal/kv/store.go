@@ -71,16 +71,17 @@ type Store struct {
 	misses          atomic.Uint64 // see Metrics
 	blockingRecords atomic.Uint64
 
-	buffer      *writeBuffer
-	empty       *emptyranges.Cache
-	waste       compactions.Waste
-	pacer       compactions.Pacer
-	boundaries  compactions.Boundaries
-	skippedRows atomic.Uint64 // see Metrics
-	sublevels   atomic.Int32  // see Sublevels
-	clock       expiryClock
-	scripts     atomic.Pointer[ScriptsVersion]
-	scriptOrder scriptOrder
+	buffer       *writeBuffer
+	empty        *emptyranges.Cache
+	waste        compactions.Waste
+	pacer        compactions.Pacer
+	boundaries   compactions.Boundaries
+	skippedRows  atomic.Uint64 // see Metrics
+	sublevels    atomic.Int32  // see Sublevels
+	clock        expiryClock
+	scripts      atomic.Pointer[ScriptsVersion]
+	usersChanged atomic.Uint64 // see UsersChanged
+	scriptOrder  scriptOrder
 
 	apply struct { // held to write to Pebble or to start a drain
 		chanmutex.Mutex
@@ -143,6 +144,7 @@ func (s *Store) loadSystemState() error {
 	}
 	s.applied.Store(&sys.pos)
 	s.resetScripts(sys.pos)
+	s.usersChanged.Store(uint64(sys.pos.LSN))
 	for i, n := range sys.keys {
 		s.keys[i].Store(n)
 	}

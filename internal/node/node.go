@@ -34,6 +34,7 @@ type Node struct {
 	server    *server.Server
 	slots     *sharding.Owner // nil if cluster mode is off
 	forwarder *forwarder
+	users     userGroup
 }
 
 // Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or
@@ -135,7 +136,7 @@ func (n *Node) newServers() (err error) {
 	opts.Logger = n.logger
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms, active: n.group.Active, node: n.o.Name, name: n.o.Group}
-	opts.Messages = n.forwarder
+	opts.Messages, opts.Users = n.forwarder, &n.users
 	if n.o.Forward {
 		opts.Forward = n.forwarder
 	}
@@ -143,7 +144,9 @@ func (n *Node) newServers() (err error) {
 	if err != nil {
 		return err
 	}
-	n.group.SetServer(n.server)
+	opts.EnsureDefaults()
+	n.openUsers(opts.ForwardWait)
+	n.group.SetServer(groupServer{n.server, n.users.authority})
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
 	n.serveImportExport()
 	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
@@ -221,9 +224,11 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 func (n *Node) tasks() []group.Task {
 	role, services := n.group.Tasks()
 	tasks := append(n.directoryTasks(), role...)
-	tasks = append(tasks, n.peerTasks(restrictCallsByRole(&n.o, n.group.PeerHandler()))...)
+	tasks = append(tasks, n.peerTasks(restrictCallsByRole(&n.o, n.users.withPeerCalls(n.group.PeerHandler())))...)
 	tasks = append(tasks,
 		group.Task{Name: "links to the active", Run: n.forwarder.run},
+		group.Task{Name: "lease on users", Run: n.users.Run},
+		group.Task{Name: "inherited leases on users", Run: n.users.authority.Run},
 		group.Task{
 			Name: "client moves",
 			Run:  func(ctx context.Context) error { return n.group.Gate.DisconnectAfterFailover(ctx, n.server) },

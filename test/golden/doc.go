@@ -21,6 +21,9 @@
 // state3/ and state4/ hold a node and its archive with the rows of that state version, for
 // TestGoldenStates.
 //
+// users/ holds a node and its archive with the rows and records of replicated users, also for
+// TestGoldenStates.
+//
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.
 //

@@ -55,7 +55,7 @@ func TestSecurityTable(t *testing.T) {
 			}
 		}
 	}
-	if rows != 20 {
+	if rows != 21 {
 		t.Errorf("%d rows", rows)
 	}
 }

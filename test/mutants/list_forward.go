@@ -63,7 +63,7 @@ var forwardMutants = []Mutant{
 		Find:    "\t\t\ts.discardInput()\n",
 		Replace: "", Layers: layers(sessionTests.only("TestWatchSurvivesAFullAnswer"))},
 	{Name: "rights-not-forwarded", Rule: "R21", Critical: true, File: "internal/redis/server/forwarder_request.go",
-		Find:    ", Rights: s.identity.user.Rights()",
+		Find:    ", Rights: s.identity.login.Load().Rights()",
 		Replace: "", Layers: layers(sessionTests.only("TestForwardedScriptObeysACL"))},
 	{Name: "old-active-gets-restricted-script", Rule: "R21", Critical: true, File: "internal/redis/server/forwarder_old_active.go",
 		Find:    "return errUncheckedScript",

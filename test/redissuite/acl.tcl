@@ -1,51 +1,39 @@
 # Runs the first part of Redis' unit/acl. The later parts restart the server with other files.
 #
-# Clients of repld cannot change users, so ACL SETUSER and ACL DELUSER become edits of the ACL file
-# and a reload. A reload disconnects a changed user, so the client then logs in again. For that, every
-# user has the extra password "adapter", which also cancels nopass.
+# ACL SETUSER and ACL DELUSER reach the node as they are, with two adaptations:
+#
+# - repld closes the connections of a user whose permissions change, or who loses the password of
+#   the login. The client then logs in again, as default if no password of its user works any more.
+# - An enabled user needs a password, so nopass becomes the password "adapter", which then replaces
+#   an empty password in AUTH.
 
-set ::users {}
 set ::login default
 set ::selected 9
+set ::passwords {}
+set ::nopass {}
 
-proc contents {path} {
-    set f [open $path]
-    try { return [read $f] } finally { close $f }
-}
-
-proc reload_results {} {
-    regexp -all -inline -line {users (?:not )?reloaded.*} [contents $::env(NODE_DIR)/log]
-}
-
-proc reload_users {users} {
-    set f [open $::env(NODE_DIR)/users.acl w]
-    dict for {name rules} $users { puts $f "user $name [join $rules] >adapter" }
-    close $f
-    set before [llength [reload_results]]
-    exec sh -c "kill -HUP $::env(NODE_PID)"
-    wait_for_condition 2000 5 {[llength [reload_results]] > $before} else { error "no reload" }
-    set result [lindex [reload_results] end]
-    if {[string match "users not*" $result]} { error "Error in ACL SETUSER modifier: $result" }
-    set ::users $users
-    if {![string match "*connections_closed=0" $result]} {
-        reconnect
-        send_command select $::selected
-        catch {send_command auth $::login adapter}
+proc log_in_again_if_closed {} {
+    if {![catch {send_command ping} reply] || [string match NOPERM* $reply]} return
+    reconnect
+    send_command select $::selected
+    foreach password $::passwords {
+        if {![catch {send_command auth $::login $password}]} return
     }
+    set ::login default
 }
 
 rename r send_command
 proc r {args} {
-    set users $::users
     switch -glob -nocase -- [join [lrange $args 0 1]] {
         "acl setuser" {
-            dict lappend users [lindex $args 2] {*}[lrange $args 3 end]
-            reload_users $users
-            return OK
-        }
-        "acl deluser" {
-            reload_users [dict remove $users [lindex $args 2]]
-            return [dict exists $users [lindex $args 2]]
+            set name [lindex $args 2]
+            if {"nopass" in $args && $name ne "default"} {
+                set args [lmap rule $args {expr {$rule eq "nopass" ? ">adapter" : $rule}}]
+                lappend ::nopass $name
+            }
+            set reply [send_command {*}$args]
+            if {$name eq $::login} log_in_again_if_closed
+            return $reply
         }
         "select *" {
             send_command {*}$args
@@ -53,18 +41,24 @@ proc r {args} {
             return OK
         }
         "auth *" {
-            set name [lindex $args 1]
-            if {[dict exists $users $name] && "nopass" in [dict get $users $name]} {
+            lassign $args command name password
+            if {$name in $::nopass && $password eq ""} {
+                set password adapter
+            } elseif {$name in $::nopass} {
                 # This test fails below, but later ones rely on its login.
                 send_command auth [set ::login $name] adapter
+                lappend ::passwords adapter
             }
-            set reply [send_command {*}$args]
+            set reply [send_command $command $name $password]
             set ::login $name
+            set ::passwords [linsert $::passwords 0 $password]
             return $reply
         }
     }
     send_command {*}$args
 }
 
-set unit [contents tests/unit/acl.tcl]
+set f [open tests/unit/acl.tcl]
+set unit [read $f]
+close $f
 eval [string map {" external:skip" ""} [string range $unit 0 [string first "\n\}\n" $unit]+1]]

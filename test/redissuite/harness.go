@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"regexp"
@@ -33,13 +32,7 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	}
 	port, stop, file := node.port, node.stop, unit
 	if unit == aclUnit {
-		front, err := freeport.Listen()
-		if err != nil {
-			return nil, errors.Join(err, errors.New(stop()))
-		}
-		defer func() { _ = front.Close() }()
-		go relay(front, node.Socket)
-		port, file = front.Addr().(*net.TCPAddr).Port, aclAdapter
+		file = aclAdapter
 	}
 	base, err := freeport.Range(1)
 	if err != nil {
@@ -59,7 +52,6 @@ func runUnit(ctx context.Context, o options, sources, unit string, l skipList) (
 	tcl := exec.CommandContext(ctx, "tclsh", args...)
 	tcl.Dir = sources
 	tcl.Env = append(os.Environ(), "TERM=dumb") // no colours
-	tcl.Env = append(tcl.Env, "NODE_DIR="+node.cluster.Dir, fmt.Sprint("NODE_PID=", node.Process().PID()))
 	tcl.WaitDelay = time.Second
 	out, err := tcl.Output()
 	if o.all {

@@ -33,7 +33,6 @@ func startNode(ctx context.Context, o options, sources, unit string) (*testNode,
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	n := &testNode{Node: c.Nodes[0], cluster: c}
-	n.Log = filepath.Join(dir, "log") // acl.tcl reads it
 	if err := n.start(ctx, sources, unit); err != nil {
 		return nil, fmt.Errorf("the node does not answer: %w\n%s", err, n.stop())
 	}
@@ -45,10 +44,9 @@ func (n *testNode) start(ctx context.Context, sources, unit string) (err error) 
 		return err
 	}
 	n.TCP = fmt.Sprint("127.0.0.1:", n.port)
-	settings := harness.Settings{"cluster": "suite", "client.redis_version": version, "state.cache": "64MiB"}
+	settings := harness.Settings{"cluster": "suite", "client.redis_version": version, "state.cache": "64MiB", "client.replicated_users": true}
 	if unit == aclUnit {
-		settings["client.acl_file"] = "users.acl"
-		if err := prepareACL(sources, n.cluster.Dir); err != nil {
+		if err := installACLAdapter(sources); err != nil {
 			return err
 		}
 	}

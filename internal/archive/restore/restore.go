@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -81,6 +83,8 @@ type Result struct {
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
 	// PartialImport is set if the target is inside an import, whose data no node serves (R24).
 	PartialImport bool `json:"partial_import,omitempty"`
+	// Users names the replicated users that the restored state has, as they were at the target.
+	Users []string `json:"users,omitempty"`
 	// Warnings name the backups that could not be used.
 	Warnings []string `json:"warnings,omitempty"`
 	// Generation is that of the archive, if the group has been restored into its cluster before.
@@ -180,6 +184,9 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 	if err == nil {
 		err = r.initLogAndEpoch(ctx, id)
 	}
+	if err == nil {
+		err = r.listUsers()
+	}
 	if err == nil && r.HasPartialImport != nil {
 		state := r.store.View(time.Time{})
 		r.result.PartialImport, err = r.HasPartialImport(state)
@@ -195,6 +202,15 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 		}
 	}
 	return r.install(id)
+}
+
+// listUsers names the restored users, before the copy replaces anything.
+func (r *restorer) listUsers() error {
+	users, err := r.store.Users()
+	if r.result.Users = slices.Sorted(maps.Keys(users)); len(users) > 0 {
+		r.Progress("the copy brings back the replicated users "+strings.Join(r.result.Users, ", "), 0)
+	}
+	return err
 }
 
 // fetchBase downloads a backup if the log leads from it to the target, and returns that log.

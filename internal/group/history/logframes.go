@@ -58,6 +58,9 @@ func effectText(e layout.Effect) (text string) {
 	case layout.RowResultExpiry:
 		return fmt.Sprintf("%s expiry of the result of id %q", e.Op, e.Key)
 	}
+	if e.Section == layout.SectionUser {
+		return fmt.Sprintf("%s user %q", e.Op, e.Name)
+	}
 	if e.Op == layout.OpRemoveRange {
 		return fmt.Sprintf("remove a range of %d elements of %q", e.Count, e.Key)
 	}

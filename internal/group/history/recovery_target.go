@@ -24,8 +24,8 @@ type resolvedTarget struct {
 // errFound ends a walk.
 var errFound = errors.New("found")
 
-// walkFrames calls fn for every durable frame after the given LSN.
-func (h *History) walkFrames(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
+// WalkFrames calls fn for every durable frame after the given LSN.
+func (h *History) WalkFrames(ctx context.Context, after wal.LSN, fn func(*wal.Frame) error) error {
 	end := h.o.Log.Durable().LSN
 	r, err := h.o.Log.NewReader(after)
 	if err != nil {
@@ -136,7 +136,7 @@ func firstMatch(f *wal.Frame, bad predicate.EffectFilter, req admin.PromoteReque
 // lsnBeforeMatch returns the LSN just before the first record that matches the predicate.
 func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
-	err := h.walkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) (err error) {
+	err := h.WalkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) (err error) {
 		if found, err = firstMatch(f, bad, req); err == nil && found != 0 {
 			return errFound
 		}
@@ -156,7 +156,7 @@ func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter
 // share one timestamp.
 func (h *History) lsnAtTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	at := h.o.Applied().LSN
-	err := h.walkFrames(ctx, at, func(f *wal.Frame) error {
+	err := h.WalkFrames(ctx, at, func(f *wal.Frame) error {
 		if f.Time.After(t) {
 			return errFound
 		}
@@ -201,7 +201,7 @@ func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted
 	if t, err := h.o.Log.TimeOf(lsn); err == nil && lsn > 0 {
 		m.Time = t
 	}
-	return h.walkFrames(ctx, at.LSN, func(f *wal.Frame) error {
+	return h.WalkFrames(ctx, at.LSN, func(f *wal.Frame) error {
 		if !counted && f.First > lsn+shownAfter {
 			return errFound
 		}

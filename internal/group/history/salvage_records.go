@@ -42,7 +42,7 @@ func (s *salvage) locateSuffix(ctx context.Context) error {
 		return err
 	}
 	var start wal.EpochStart
-	return s.walkFrames(ctx, from.LSN, func(f *wal.Frame) error {
+	return s.WalkFrames(ctx, from.LSN, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == from.LSN+1 {
 				return json.Unmarshal(r.Payload, &start)

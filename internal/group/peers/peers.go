@@ -39,6 +39,9 @@ const (
 	PathReplace  = "/peer/v1/replace-state" // POST: quarantine the state and fetch the active's
 	PathRoster   = "/peer/v1/roster"        // POST: long poll for the node's Profile
 	PathAdmin    = "/admin"                 // the admin API, for commands that concern another node
+
+	PathUsersLease   = "/peer/v1/users/lease"   // POST: ask the active for the replicated users
+	PathUsersInstall = "/peer/v1/users/install" // POST: the active sends changed users
 )
 
 // maxPeerBody limits the size of a request or response body.

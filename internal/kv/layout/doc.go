@@ -25,6 +25,7 @@
 //	                             source · library
 //	07 'o' name                uvarint 0 · value                   replicated setting
 //	07 'r' id                  00                                  collection with removed ranges
+//	07 'u' name                uvarint 0 · ACL rules               replicated user
 //	07 'v'                     version u8                          state version, from 3 on
 //	10 ks userkey              as for 01                           meta row, ks other than 0
 //	11 expireAt(8) ks userkey  empty                               expiry index for class 10
@@ -69,7 +70,7 @@
 // release without collections rejects the state with a version error. It becomes 3 with the record
 // that writes row 07 'v'. Only from that record on may meta rows have the flags 10 to 80. Readers
 // go by these flags, so the forms of both versions can coexist. Version 4 is a later value of that
-// row. It admits FlagRemoved, the rows NameRemoved and 07 'r', and NoteRemoved.
+// row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved.
 //
 // # Effects
 //

@@ -79,6 +79,7 @@ type parsedEffects struct {
 	Swept       []ID   // collections whose rows were removed as a range
 
 	DroppedScripts, StoredScripts int  // script rows that are deleted and set
+	Users                         bool // a user row is set or deleted
 	Version                       byte // the value written to VersionRow, or 0
 }
 

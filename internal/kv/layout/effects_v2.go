@@ -172,6 +172,7 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			if string(op.Key) == VersionRow {
 				p.Version = op.Value[0]
 			}
+			p.Users = p.Users || op.isUser()
 			last = op.Key
 		}
 		p.countOp(op)

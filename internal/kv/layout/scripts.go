@@ -57,6 +57,8 @@ func (op Operation) checkScript() error {
 		return op.checkSetting()
 	case len(op.Key) > 1 && op.Key[1] == SectionRemoved:
 		return op.checkRemovedMark()
+	case op.isUser():
+		return op.CheckUser()
 	case len(op.Key) > 1 && op.Key[1] != 's':
 		return fmt.Errorf("%w: %w: script row %02x", ErrBadEffects, ErrVersion, op.Key[1])
 	case len(op.Key) != 2+SHABytes:

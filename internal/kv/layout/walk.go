@@ -246,6 +246,9 @@ func (op Operation) effect() (Effect, error) {
 		return e, nil
 	case RowScript:
 		e.Section, e.Name, e.Value = op.Key[1], op.Key[2:], ScriptSource(op.Value)
+		if op.isUser() {
+			e.Value = nil // no reader of the log may show password hashes
+		}
 		return e, nil
 	}
 	e.Key = op.Key[1:]

@@ -15,7 +15,7 @@ type Caller struct {
 	UID, GID, PID int
 	Known         bool   // UID, GID and PID were reported by the kernel
 	Node          string // the node that forwarded the request
-	For           string // the original caller, as reported by Node
+	For           string // the original caller, as reported by Node, or a Redis client
 }
 
 // String names the caller: "uid 1000 pid 4711", or "node a for uid 1000 pid 4711".
@@ -23,6 +23,8 @@ func (c Caller) String() string {
 	switch {
 	case c.Node != "":
 		return fmt.Sprintf("node %s for %s", c.Node, c.For)
+	case c.For != "":
+		return c.For
 	case c.Known:
 		return fmt.Sprintf("uid %d pid %d", c.UID, c.PID)
 	}

@@ -154,7 +154,7 @@ func HandleImport(s *Server, load func(context.Context, ImportRequest, io.Reader
 			writeError(w, http.StatusBadRequest, &Error{Code: CodeUsage, Message: err.Error()})
 			return
 		}
-		done, events := s.o.record(r, req), newEventWriter(w)
+		done, events := s.o.record(requestCaller(r), r.URL.Path, req), newEventWriter(w)
 		out, err := run(r.Context(), req, r.Body)
 		done(err)
 		events.finish(importField, out, err)

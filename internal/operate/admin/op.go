@@ -32,6 +32,8 @@ type Op[Req, Res any] struct {
 	Detached bool
 	// ReadOnly, if not nil, selects the requests that change nothing. They are not audited.
 	ReadOnly func(Req) bool
+	// MaxRequest is the size limit of a request in bytes. Default 64 KiB.
+	MaxRequest int64
 
 	RunsOn Route
 	// NoActive is the message with which an operation for the [ActiveNode] fails if there is none.
@@ -125,6 +127,19 @@ func (op Op[Req, Res]) Run(ctx context.Context, s *Server, req Req, emit func(Ev
 	return run(ctx, req, emit)
 }
 
+// RunFor is like Run for a caller that is not an admin client, and writes an audit entry. While the
+// operation fails, it is repeated if again returns true.
+func (op Op[Req, Res]) RunFor(ctx context.Context, s *Server, who Caller, req Req, again func(error) bool) (res Res, err error) {
+	done := s.o.record(who, op.Path, req)
+	ctx = context.WithValue(ctx, callerKey{}, who)
+	for {
+		if res, err = op.Run(ctx, s, req, nil); err == nil || !again(err) {
+			done(err)
+			return res, err
+		}
+	}
+}
+
 // Call sends the request through c, and passes each progress event to on, which may be nil. A
 // failure that the node reports is an [*Error], and may come with a result.
 func (op Op[Req, Res]) Call(ctx context.Context, c *Client, req Req, on func(Event)) (none Res, err error) {
@@ -211,7 +226,7 @@ func (op Op[Req, Res]) streamHandler(o *Options, run Func[Req, Res]) http.Handle
 			return
 		}
 		var req Req
-		if err := decodeRequest(w, r, &req); err != nil {
+		if err := decodeRequest(w, r, cmp.Or(op.MaxRequest, maxRequestBytes), &req); err != nil {
 			writeError(w, http.StatusBadRequest, &Error{Code: CodeUsage, Message: err.Error()})
 			return
 		}
@@ -228,7 +243,7 @@ func (op Op[Req, Res]) streamHandler(o *Options, run Func[Req, Res]) http.Handle
 		}
 		done := func(error) {}
 		if op.ReadOnly == nil || !op.ReadOnly(req) {
-			done = o.record(r, req)
+			done = o.record(requestCaller(r), r.URL.Path, req)
 		}
 		res, err := run(ctx, req, events.emit)
 		done(err)

@@ -70,6 +70,23 @@ func refuseMembershipChange(w Options) error {
 		w.Node, w.Witness.Group, strings.Join(w.Witness.DataNodes(), " or "))
 }
 
+// Replicated users. A witness may use neither operation, because both carry password hashes.
+var (
+	// ListUsers returns the current users.
+	ListUsers = declare(Op[None, UsersResult]{
+		Path: "/v1/users", Field: "users", OmitFailed: true, RunsOn: ActiveNode, MinProtocol: 5,
+		NoActive: "cannot list the users: there is no active node; see replctl status",
+		ReadOnly: func(None) bool { return true },
+	})
+	// ChangeUsers changes users, and returns once no node uses their former definitions. It has
+	// changed nothing if it fails with [CodeUsage], [CodeRefused] or [CodeNoActive].
+	ChangeUsers = declare(Op[ChangeUsersRequest, ChangeUsersResult]{
+		Path: "/v1/users/change", Field: "change", Detached: true, RunsOn: ActiveNode, MinProtocol: 5,
+		NoActive:   "cannot change users: there is no active node; see replctl status",
+		MaxRequest: 2 * MaxUsersBytes,
+	})
+)
+
 // Checks. A difference or a missed objective is a result with OK false, not an error.
 var (
 	// Verify compares the chain heads and state digests of all nodes.

@@ -23,6 +23,8 @@ type RecoveryTarget struct {
 	Applied wal.Position   `json:"applied"`
 	Held    bool           `json:"held"`
 	Around  []NearbyRecord `json:"around,omitempty"`
+	// Users is set in a plan whose discarded records change replicated users.
+	Users *UserRollback `json:"users,omitempty"`
 }
 
 // NearbyRecord is a record just before or after the recovery target.

@@ -79,12 +79,12 @@ func (o *Options) remoteActive(ifNone string) (string, error) {
 }
 
 // record begins the audit of a mutating request. done completes it and logs the outcome.
-func (o *Options) record(r *http.Request, req any) (done func(error)) {
+func (o *Options) record(who Caller, path string, req any) (done func(error)) {
 	text := requestText(req)
-	audited := o.Audit(requestCaller(r), strings.TrimPrefix(r.URL.Path, "/v1/"), text)
+	audited := o.Audit(who, strings.TrimPrefix(path, "/v1/"), text)
 	return func(err error) {
 		audited(err)
-		o.Logger.Info("admin request done", "path", r.URL.Path, "request", text, "err", err)
+		o.Logger.Info("admin request done", "path", path, "request", text, "err", err)
 	}
 }
 
@@ -149,7 +149,13 @@ func HandleReady(s *Server, check func() error) {
 	})
 }
 
+// secretHolder is a request with parts that must not be logged.
+type secretHolder interface{ redacted() any }
+
 func requestText(req any) string {
+	if r, ok := req.(secretHolder); ok {
+		req = r.redacted()
+	}
 	text, err := json.Marshal(req)
 	if err != nil {
 		return err.Error()
@@ -169,8 +175,8 @@ func requireMethod(w http.ResponseWriter, r *http.Request, method string) bool {
 
 // decodeRequest reads one JSON object of limited size and rejects trailing data. An empty body is
 // an empty request.
-func decodeRequest(w http.ResponseWriter, r *http.Request, into any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+func decodeRequest(w http.ResponseWriter, r *http.Request, limit int64, into any) error {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	if err != nil {
 		return fmt.Errorf("read request: %w", err)
 	}

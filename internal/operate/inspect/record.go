@@ -149,6 +149,9 @@ func DecodeRecord(h wal.Header, r wal.Record, key string) (Record, error) {
 		return rec, nil
 	}
 	err := layout.WalkEffects(r, func(e layout.Effect) error {
+		if e.Section == layout.SectionUser && key == "" {
+			rec.Note = strings.TrimPrefix(fmt.Sprintf("%s, %s user %q", rec.Note, e.Op, e.Name), ", ")
+		}
 		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchKey(key, e.Key)) {
 			rec.Effects = append(rec.Effects, keyEffectOf(e))
 		}

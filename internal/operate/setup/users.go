@@ -37,6 +37,9 @@ var aclRules = map[UserRole]string{
 		"+slowlog|get +slowlog|len +latency|latest +latency|histogram",
 }
 
+// ACLRules returns the permissions of the role in ACL file syntax.
+func (r UserRole) ACLRules() string { return aclRules[r] }
+
 // ParseUser reads NAME, NAME:read or NAME:monitor. [Cluster.Check] rejects other roles.
 func ParseUser(s string) User {
 	name, role, _ := strings.Cut(s, ":")

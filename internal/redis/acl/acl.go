@@ -23,20 +23,30 @@ type List struct {
 	Names []string // in the order of the file
 }
 
-// User is an ACL user. It is immutable once the file has been parsed.
-type User struct {
-	Name        string
-	Rules       string // as written, passwords hidden
-	On          bool
-	Passwords   [][sha256.Size]byte
-	Commands    map[string]bool     // by full name
-	firstArgs   map[string][]string // by command; allowed although the command is not
-	keys        []aclPattern
-	channels    [][]byte // patterns
-	nopass      bool
-	openDefault bool // see isOpenDefault
+// Get returns the named user, or nil. The list may be nil.
+func (a *List) Get(name string) *User {
+	if a == nil {
+		return nil
+	}
+	return a.Users[name]
+}
 
-	rights            string // see Rights
+// User is an ACL user. It is immutable once it has been parsed.
+type User struct {
+	Name         string
+	Rules        string // as in the file with passwords hidden, or as stored if Replicated
+	Replicated   bool   // the user is stored in the group, not in the file
+	On           bool
+	Passwords    [][sha256.Size]byte
+	Commands     map[string]bool     // by full name
+	firstArgs    map[string][]string // by command; allowed although the command is not
+	commandRules []string            // see noteCommandRule
+	keys         []aclPattern
+	channels     [][]byte // patterns
+	nopass       bool
+	openDefault  bool // see isOpenDefault
+
+	rights            string // see Login.Rights
 	scriptsRestricted bool   // see ScriptsRestricted
 }
 
@@ -80,8 +90,28 @@ func Parse(t *commands.Table, text string) (*List, error) {
 	return a, nil
 }
 
+func isValidName(name string) bool {
+	return name != "" && len(name) <= maxUserNameLen && commands.IsValidName([]byte(name))
+}
+
+// ruleError is an invalid rule, for which ACL SETUSER replies with the words of Redis.
+type ruleError struct{ inFile, inReply string }
+
+func (e *ruleError) Error() string { return e.inFile }
+
+var (
+	errUnknownRule    = &ruleError{"unknown rule; a password must begin with >", "Syntax error"}
+	errUnknownCommand = &ruleError{"unknown command or category", "Unknown command or category name in ACL"}
+	errSubcommandArg  = &ruleError{errUnknownCommand.inFile, "Allowing first-arg of a subcommand is not supported"}
+	errKeyPermission  = &ruleError{"invalid key permission: expected %R~pattern, %W~pattern or %RW~pattern", "Syntax error"}
+	errNoSuchPassword = &ruleError{
+		"the user does not have the password to remove",
+		"The password you are trying to remove from the user does not exist",
+	}
+)
+
 func parseUser(t *commands.Table, words []string) (*User, error) {
-	if words[0] != "user" || len(words) < 2 || !commands.IsValidName([]byte(words[1])) || len(words[1]) > maxUserNameLen {
+	if words[0] != "user" || len(words) < 2 || !isValidName(words[1]) {
 		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", maxUserNameLen)
 	}
 	u := &User{Name: words[1], Commands: map[string]bool{}}
@@ -113,7 +143,7 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 	case "on", "off":
 		u.On = strings.EqualFold(rule, "on")
 		return nil
-	case "allkeys":
+	case "allkeys", "~*":
 		u.keys = []aclPattern{{glob: []byte("*"), read: true, write: true}}
 		return nil
 	case "resetkeys":
@@ -123,7 +153,7 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 		return u.setAllowed(t, "@all", true)
 	case "nocommands":
 		return u.setAllowed(t, "@all", false)
-	case "allchannels":
+	case "allchannels", "&*":
 		u.channels = [][]byte{[]byte("*")}
 		return nil
 	case "resetchannels":
@@ -152,17 +182,19 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 		mode, glob, ok := strings.Cut(rest, "~")
 		mode = strings.ToUpper(mode)
 		if !ok || mode == "" || strings.Trim(mode, "RW") != "" {
-			return errors.New("invalid key permission: expected %R~pattern, %W~pattern or %RW~pattern")
+			return errKeyPermission
 		}
 		u.addKeyPattern(aclPattern{glob: []byte(glob), read: strings.Contains(mode, "R"), write: strings.Contains(mode, "W")})
 	case '+', '-':
 		return u.setAllowed(t, strings.ToLower(rest), rule[0] == '+')
 	case '&':
-		u.channels = append(u.channels, []byte(rest))
+		if !slices.ContainsFunc(u.channels, func(p []byte) bool { return string(p) == rest }) {
+			u.channels = append(u.channels, []byte(rest))
+		}
 	case '(':
 		return errors.New("selectors are not supported; give these permissions to a separate user")
 	default:
-		return errors.New("unknown rule; a password must begin with >")
+		return errUnknownRule
 	}
 	return nil
 }
@@ -175,7 +207,10 @@ func (u *User) applyPasswordRule(op byte, text string) error {
 	if op == '#' || op == '!' {
 		b, err := hex.DecodeString(text)
 		if err != nil || len(b) != sha256.Size {
-			return fmt.Errorf("%c must be followed by 64 hexadecimal digits, the SHA-256 of a password", op)
+			return &ruleError{
+				fmt.Sprintf("%c must be followed by 64 hexadecimal digits, the SHA-256 of a password", op),
+				"The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters",
+			}
 		}
 		hash = [sha256.Size]byte(b)
 	}
@@ -184,7 +219,7 @@ func (u *User) applyPasswordRule(op byte, text string) error {
 	case text == "":
 		return errors.New("empty password")
 	case remove && at < 0:
-		return errors.New("the user does not have the password to remove")
+		return errNoSuchPassword
 	case remove:
 		u.Passwords = slices.Delete(u.Passwords, at, at+1)
 	case at < 0:
@@ -216,18 +251,51 @@ func (u *User) setAllowed(t *commands.Table, what string, yes bool) error {
 			delete(u.firstArgs, c.Full)
 		}
 	})
-	if found || isUnsupported(what) {
-		return nil
+	if !found && !isUnsupported(what) {
+		if err := u.allowFirstArg(t, what, yes); err != nil {
+			return err
+		}
 	}
+	u.noteCommandRule(what, yes)
+	return nil
+}
+
+func (u *User) allowFirstArg(t *commands.Table, what string, yes bool) error {
 	name, arg, _ := strings.Cut(what, "|")
+	if c := t.ByName[name]; yes && c != nil && len(c.Subs) > 0 && strings.Contains(arg, "|") {
+		return errSubcommandArg
+	}
 	if !yes || name != "select" && name != "debug" || arg == "" || strings.Contains(arg, "|") {
-		return errors.New("unknown command or category")
+		return errUnknownCommand
+	}
+	if u.Commands[name] || slices.Contains(u.firstArgs[name], arg) {
+		return nil
 	}
 	if u.firstArgs == nil {
 		u.firstArgs = map[string][]string{}
 	}
 	u.firstArgs[name] = append(u.firstArgs[name], arg)
 	return nil
+}
+
+// noteCommandRule adds a rule to commandRules, which apply after an implicit -@all. It drops only
+// rules that have no effect with any command table, because a later release may parse the rest.
+func (u *User) noteCommandRule(what string, yes bool) {
+	rules := slices.DeleteFunc(u.commandRules, func(r string) bool {
+		return what == "@all" || r[1:] == what || strings.HasPrefix(r[1:], what+"|")
+	})
+	if yes {
+		rules = append(rules, "+"+what)
+	} else {
+		rules = append(rules, "-"+what)
+	}
+	for len(rules) > 0 && rules[0][0] == '-' {
+		rules = rules[1:]
+	}
+	for len(rules) > 1 && rules[0] == "+@all" && rules[1][0] == '+' {
+		rules = slices.Delete(rules, 1, 2)
+	}
+	u.commandRules = rules
 }
 
 // MayAccessChannel reports whether the user may publish or subscribe to a channel. Unless the user
@@ -269,13 +337,4 @@ func (u *User) MayAccessKey(key []byte, read, write bool) bool {
 	return slices.ContainsFunc(u.keys, func(p aclPattern) bool {
 		return (!read || p.read) && (!write || p.write) && glob.Match(p.glob, key, false)
 	})
-}
-
-// Equal reports whether u and v have the same rules and passwords. Nil stands for a user that is
-// not in the file.
-func (u *User) Equal(v *User) bool {
-	if u == nil || v == nil {
-		return u == v
-	}
-	return u.Rules == v.Rules && slices.Equal(u.Passwords, v.Passwords)
 }

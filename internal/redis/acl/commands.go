@@ -9,25 +9,28 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// Commands returns the ACL command and its subcommands. Clients can inspect users but not change
-// them; only the operator edits the ACL file.
+// Commands returns the ACL command and its subcommands. Clients can change replicated users; only
+// the operator edits the ACL file.
 func Commands() []*commands.Command {
 	const base = commands.NoScript | commands.Loading | commands.Stale
 	const admin = base | commands.Admin
+	const change = admin | commands.Blocking | commands.Unbatched
 	refused := func(name string, arity int) *commands.Command {
 		return &commands.Command{Name: name, Arity: arity, Flags: admin, Doc: "Not supported: edit the ACL file instead.", Do: cmdACLRefused}
 	}
 	return commands.WithDocGroup("server", []*commands.Command{
-		{Name: "acl", Arity: -2, Flags: commands.NoCategories, Since: "6.0.0", Doc: "Inspects users and their permissions.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
+		{Name: "acl", Arity: -2, Flags: commands.NoCategories, Since: "6.0.0", Doc: "Inspects and changes users and their permissions.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "whoami", Arity: 2, Flags: base, Doc: "Returns the user of the connection.", Do: cmdACLWhoAmI},
 			{Name: "users", Arity: 2, Flags: admin, Doc: "Lists the users.", Do: cmdACLUsers},
-			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user, passwords hidden.", Do: cmdACLList},
+			{Name: "list", Arity: 2, Flags: admin, Doc: "Returns the rules of each user. Password hashes of the ACL file are hidden.", Do: cmdACLList},
 			{Name: "cat", Arity: -2, Flags: base, Doc: "Lists the categories, or the commands in a category.", Do: cmdACLCat},
-			{Name: "getuser", Arity: 3, Flags: admin, Doc: "Describes a user, passwords hidden.", Do: cmdACLGetUser},
+			{Name: "getuser", Arity: 3, Flags: admin, Doc: "Describes a user. Password hashes of the ACL file are hidden.", Do: cmdACLGetUser},
 			{Name: "dryrun", Arity: -4, Flags: admin, Doc: "Checks whether a user may execute a command.", Do: cmdACLDryRun},
 			{Name: "genpass", Arity: -2, Flags: base, Doc: "Returns a random password.", Do: cmdACLGenPass},
 			{Name: "log", Arity: -2, Flags: admin, Doc: "Lists or clears this node's recent denied commands and failed logins.", Do: cmdACLLog},
-			refused("setuser", -3), refused("deluser", -3), refused("load", 2), refused("save", 2),
+			{Name: "setuser", Arity: -3, Flags: change, Doc: "Creates or changes a replicated user, on all nodes of the group.", Do: cmdACLSetUser},
+			{Name: "deluser", Arity: -3, Flags: change, Doc: "Deletes replicated users, on all nodes of the group.", Do: cmdACLDelUser},
+			refused("load", 2), refused("save", 2),
 			commands.HelpSubcommand("server"),
 		}},
 	})
@@ -37,11 +40,61 @@ func Commands() []*commands.Command {
 type Host interface {
 	// UserName returns the name of the session's user.
 	UserName() string
-	// Users returns the users of the ACL file, or nil if there is no file. It also reports whether
-	// a password for "default" is configured outside the file.
+	// Users returns the users of the ACL file and the replicated ones, or nil if there are none. It
+	// also reports whether a password for "default" is configured outside the file.
 	Users() (list *List, password bool)
 	// ACLLog returns the node's log and the session's user, which is nil if it is unrestricted.
 	ACLLog() (*Log, *User)
+	// ChangeUsers applies rules to the named replicated users, or deletes them if rules is nil. It
+	// returns the number of users that have changed, or the error for the client.
+	ChangeUsers(names, rules []string) (changed int, err error)
+}
+
+// ReadsUsers reports whether the reply to cmd depends on which users exist.
+func ReadsUsers(cmd *commands.Command) bool {
+	switch cmd.Full {
+	case "acl|users", "acl|list", "acl|getuser", "acl|dryrun":
+		return true
+	}
+	return false
+}
+
+// ChangesUsers reports whether cmd is ACL SETUSER or ACL DELUSER.
+func ChangesUsers(cmd *commands.Command) bool {
+	return cmd.Full == "acl|setuser" || cmd.Full == "acl|deluser"
+}
+
+// cmdACLSetUser implements ACL SETUSER user [rule ...].
+func cmdACLSetUser(c *commands.Call) error {
+	name := string(c.Args[2])
+	rules, err := PrepareRules(c.Shared.Table, name, c.Args[3:])
+	if err != nil {
+		return c.Fail(commands.SingleLine("ERR " + err.Error()))
+	}
+	if _, err := c.Host.(Host).ChangeUsers([]string{name}, rules); err != nil {
+		return err
+	}
+	c.W.OK()
+	return nil
+}
+
+// cmdACLDelUser implements ACL DELUSER user [user ...].
+func cmdACLDelUser(c *commands.Call) error {
+	var names []string
+	for _, name := range c.Args[2:] {
+		if string(name) == "default" {
+			return c.Fail("ERR The 'default' user cannot be removed")
+		}
+		if isValidName(string(name)) { // no user has any other name
+			names = append(names, string(name))
+		}
+	}
+	deleted, err := c.Host.(Host).ChangeUsers(names, nil)
+	if err != nil {
+		return err
+	}
+	c.W.Int(int64(deleted))
+	return nil
 }
 
 func cmdACLWhoAmI(c *commands.Call) error {
@@ -189,5 +242,5 @@ func cmdACLGenPass(c *commands.Call) error {
 }
 
 func cmdACLRefused(c *commands.Call) error {
-	return c.Fail("ERR clients cannot change ACL users: edit client.acl_file and send SIGHUP to the node")
+	return c.Fail("ERR clients cannot load or save the ACL file: edit client.acl_file and send SIGHUP to the node. Replicated users need no saving")
 }

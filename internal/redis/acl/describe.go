@@ -1,6 +1,9 @@
 package acl
 
-import "strings"
+import (
+	"encoding/hex"
+	"strings"
+)
 
 // Description is a user as ACL GETUSER shows it.
 type Description struct {
@@ -8,24 +11,25 @@ type Description struct {
 	Commands, Keys, Channels string
 }
 
-// Describe returns the user's permissions in ACL syntax. Each password is shown as "***".
+// Describe returns the user's permissions in ACL syntax. The passwords of a replicated user are
+// shown as hashes, and those of the operator's file as "***".
 func (u *User) Describe() Description {
-	d := Description{Flags: []string{"off"}, Commands: "-@all"}
+	d := Description{Flags: []string{"off"}, Commands: strings.Join(u.commandRules, " ")}
 	if u.On {
 		d.Flags[0] = "on"
 	}
-	for range u.Passwords {
-		d.Passwords = append(d.Passwords, "***")
+	if u.nopass {
+		d.Flags = append(d.Flags, "nopass")
 	}
-	for _, rule := range strings.Fields(u.Rules)[2:] {
-		switch lower := strings.ToLower(rule); {
-		case lower == "allcommands" || lower == "+@all":
-			d.Commands = "+@all"
-		case lower == "nocommands" || lower == "-@all" || lower == "reset":
-			d.Commands = "-@all"
-		case rule[0] == '+' || rule[0] == '-':
-			d.Commands += " " + lower
+	for _, hash := range u.Passwords {
+		text := "***"
+		if u.Replicated {
+			text = hex.EncodeToString(hash[:])
 		}
+		d.Passwords = append(d.Passwords, text)
+	}
+	if len(u.commandRules) == 0 || u.commandRules[0] != "+@all" {
+		d.Commands = strings.TrimSpace("-@all " + d.Commands)
 	}
 	var keys, channels []string
 	for _, p := range u.keys {

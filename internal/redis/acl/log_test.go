@@ -31,7 +31,7 @@ func TestSecretsAreHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := list.Users["a"]
-	if shown := u.Rules + u.Rights(); strings.Contains(shown, "secret") {
+	if shown := u.Rules + u.rights; strings.Contains(shown, "secret") {
 		t.Errorf("a removed password is shown: %s", shown)
 	}
 	for reason, want := range map[Reason]bool{ReasonCommand: true, ReasonKey: false, ReasonChannel: false} {

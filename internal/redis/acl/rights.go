@@ -17,46 +17,53 @@ func rightsOf(words []string) string {
 	return strings.Join(slices.Concat(words[:2], rules), " ")
 }
 
-// Rights returns the user's permissions without passwords, for RightsCache.User to parse on another
-// node. It returns "" for nil, which is the unrestricted default user.
-func (u *User) Rights() string {
-	if u == nil {
-		return ""
-	}
-	return u.rights
-}
-
 // RightsCache parses the rights that come with forwarded commands. The zero value is ready.
 type RightsCache struct {
-	mu    sync.Mutex
-	users map[string]*User
+	mu     sync.Mutex
+	logins map[string]*Login
 }
 
 const maxCachedRights = 4096
 
-// User is the inverse of User.Rights.
-func (c *RightsCache) User(t *commands.Table, rights string) (*User, error) {
+// Login is the inverse of [Login.Rights]. The result has a password only if its user is replicated.
+func (c *RightsCache) Login(t *commands.Table, rights string) (*Login, error) {
 	if rights == "" {
 		return nil, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if u := c.users[rights]; u != nil {
-		return u, nil
+	if l := c.logins[rights]; l != nil {
+		return l, nil
 	}
-	words := strings.Fields(rights)
-	if len(words) == 0 {
-		return nil, errors.New("missing user name")
-	}
-	u, err := parseUser(t, words)
+	l, err := parseRights(t, strings.Fields(rights))
 	if err != nil {
 		return nil, err
 	}
-	if c.users == nil || len(c.users) >= maxCachedRights {
-		c.users = map[string]*User{}
+	if c.logins == nil || len(c.logins) >= maxCachedRights {
+		c.logins = map[string]*Login{}
 	}
-	c.users[rights] = u
-	return u, nil
+	c.logins[rights] = l
+	return l, nil
+}
+
+func parseRights(t *commands.Table, words []string) (l *Login, err error) {
+	l = new(Login)
+	replicated := len(words) > 0 && words[0][0] == '#'
+	if replicated {
+		var given User
+		if err := given.applyPasswordRule('#', words[0][1:]); err != nil {
+			return nil, err
+		}
+		l.Password, words = given.Passwords[0], words[1:]
+	}
+	if len(words) == 0 {
+		return nil, errors.New("missing user name")
+	}
+	if l.User, err = parseUser(t, words); err != nil {
+		return nil, err
+	}
+	l.User.Replicated = replicated
+	return l, nil
 }
 
 // ScriptsRestricted reports whether the user may run scripts but lacks access to some command, key

@@ -123,7 +123,7 @@ func parseCondition(c *commands.Call, a *acl.List, name string, i int) (predicat
 		}
 		return func(s *info.Client) bool { return strings.Trim(value, s.Flags()) == "" }, nil
 	case "user":
-		if value != "default" && (a == nil || a.Users[value] == nil) {
+		if value != "default" && a.Get(value) == nil {
 			return nil, c.Fail("ERR No such user '" + commands.CString(c.Args[i]) + "'")
 		}
 	}

@@ -41,7 +41,18 @@ func (c *Client) MonitorLine(args [][]byte, db int) []byte {
 
 // isSecretArg reports whether an argument is, or may be, a password.
 func isSecretArg(args [][]byte, i int) bool {
-	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello"))
+	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello")) || followsSetUser(args[:i])
+}
+
+// followsSetUser reports whether an argument after args belongs to ACL SETUSER, which commands such
+// as REPLD.ONCE and ACL DRYRUN may have as their own arguments.
+func followsSetUser(args [][]byte) bool {
+	for i := 1; i < len(args); i++ {
+		if commands.EqualFold(args[i], "setuser") && commands.EqualFold(args[i-1], "acl") {
+			return true
+		}
+	}
+	return false
 }
 
 // quoted quotes and escapes an argument as Redis does.

@@ -11,19 +11,24 @@ import (
 
 const errWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
 
-// login switches the session to the named user. It returns false if the credentials are wrong.
-func (s *Session) login(name, password []byte) bool {
-	list, secret := s.srv.acl.Load(), s.srv.password()
-	u, ok := s.identity.authenticate(list, secret, name, password)
+// login switches the session to the named user, or fails the command.
+func (c *call) login(name, password []byte) error {
+	s := c.s
+	if s.srv.mayBeReplicated(name) && !s.srv.opts.Users.Leased() {
+		s.closing = true // the lease has ended since the batch began
+		return errNoUserLease
+	}
+	secret, file := s.srv.password(), s.srv.users.file.Load()
+	l, ok := s.identity.authenticate(s.srv.users.admitted.Load(), secret, name, password)
 	if !ok {
-		return false
+		return c.failLogin(name)
 	}
-	s.setUser(u)
+	s.setLogin(l)
 	s.setAuthed(true)
-	if s.srv.acl.Load() != list || s.srv.password() != secret {
-		s.closing = true // a concurrent reload may have missed this session, so force a reconnect
+	if _, valid := s.identity.currentLogin(); !valid || s.srv.users.file.Load() != file || s.srv.password() != secret {
+		s.closing = true // a concurrent change may have missed this session, so force a reconnect
 	}
-	return true
+	return nil
 }
 
 // delayedAuthReply is a reply to a wrong password that is delayed to slow down guessing.
@@ -38,7 +43,7 @@ func (c *call) failLogin(user []byte) error {
 	s := c.s
 	host := s.identity.host()
 	name := "unknown" // an unknown user name may be a misplaced password
-	if list := s.srv.acl.Load(); string(user) == "default" || list != nil && list.Users[string(user)] != nil {
+	if string(user) == "default" || s.srv.users.admitted.Load().Get(string(user)) != nil {
 		name = string(user)
 	}
 	s.srv.opts.LogLimiter.Log(host+" "+name, "wrong password", slog.String("user", name), slog.String("from", host))
@@ -86,23 +91,13 @@ func (s *Server) SetPassword(next Secret) (closed int) {
 	return closed
 }
 
-// SetACL applies a reloaded ACL file; the server must already have one. Connections of removed or
-// changed users are closed after their current batch. It returns their number.
-func (s *Server) SetACL(next *acl.List) (closed int) {
-	old := s.acl.Swap(next)
-	for _, session := range s.sessions() {
-		name := session.info.User()
-		if !old.Users[name].Equal(next.Users[name]) && session.info.Close() {
-			closed++
-		}
+// setLogin changes the session's user. Nil is the unrestricted default user.
+func (s *Session) setLogin(l *acl.Login) {
+	var u *acl.User
+	if l != nil {
+		u = l.User
 	}
-	return closed
-}
-
-// ParseACL reads an ACL file.
-func ParseACL(text string) (*acl.List, error) { return acl.Parse(allCommands(), text) }
-
-func (s *Session) setUser(u *acl.User) {
+	s.identity.login.Store(l)
 	s.batch.deferRest() // the batch was built with the previous user's permissions
 	// Other sessions read the user of a MONITOR connection.
 	s.srv.monitors.mu.Lock()

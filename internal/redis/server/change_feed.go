@@ -60,6 +60,10 @@ func cmdReadFeed(c *call) error {
 	case errBlockTimeout:
 		err = nil
 	}
+	if len(changes) > 0 && !c.s.identity.awaitConfirmed() {
+		c.s.closing = true
+		return errNoUserLease
+	}
 	return c.replyChanges(name, changes, err)
 }
 

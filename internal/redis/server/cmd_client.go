@@ -89,7 +89,7 @@ func (c *call) setFromOnOffArg(flag *atomic.Bool) error {
 }
 
 func cmdClientList(c *call) error {
-	f, err := control.ParseFilter(&c.Call, c.s.srv.acl.Load())
+	f, err := control.ParseFilter(&c.Call, c.s.srv.users.admitted.Load())
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func cmdClientList(c *call) error {
 }
 
 func cmdClientKill(c *call) error {
-	f, err := control.ParseFilter(&c.Call, c.s.srv.acl.Load())
+	f, err := control.ParseFilter(&c.Call, c.s.srv.users.admitted.Load())
 	if err != nil {
 		return err
 	}

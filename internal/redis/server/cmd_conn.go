@@ -49,7 +49,7 @@ func cmdReset(c *call) error {
 	s.info.NoEvict.Store(false)
 	s.info.NoTouch.Store(false)
 	s.setProto(2)
-	s.setUser(nil)
+	s.setLogin(nil)
 	s.setAuthed(!s.identity.mustLogin())
 	c.W.Simple("RESET")
 	return nil
@@ -67,11 +67,11 @@ func cmdAuth(c *call) error {
 		return c.Fail(commands.SyntaxError)
 	case len(c.Args) == 3:
 		user, password = c.Args[1], c.Args[2]
-	case c.s.srv.password() == "" && c.s.srv.acl.Load() == nil:
+	case c.s.srv.password() == "" && c.s.srv.users.file.Load() == nil:
 		return c.Fail("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 	}
-	if !c.s.login(user, password) {
-		return c.failLogin(user)
+	if err := c.login(user, password); err != nil {
+		return err
 	}
 	c.W.OK()
 	return nil
@@ -105,8 +105,8 @@ func cmdHello(c *call) error {
 	}
 	s := c.s
 	if user != nil {
-		if !s.login(user, password) {
-			return c.failLogin(user)
+		if err := c.login(user, password); err != nil {
+			return err
 		}
 	}
 	if !s.identity.authed {

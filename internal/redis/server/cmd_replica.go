@@ -45,7 +45,7 @@ func cmdSync(c *call) error {
 	s.replConf.Addr, s.replConf.PSync = s.info.Addr, c.Cmd.Name == "psync"
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
-	err := s.srv.replicas.Serve(s.info.CloseCtx, s.hijack(), s.replConf)
+	err := s.srv.replicas.Serve(s.info.CloseCtx, leasedConn{s.hijack(), &s.identity}, s.replConf)
 	s.closing = err == nil
 	return err
 }

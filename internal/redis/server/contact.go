@@ -88,6 +88,9 @@ func (s *Server) invalidateCaches() {
 		if t.visibleMode.Load() != 0 && t.redirectID.Load() == 0 && session.info.Proto.Load() == 3 {
 			session.pushes.pushBeforeReply(all)
 		}
+		if target := s.session(t.redirectID.Load()); target != nil && target.pushes.awaitsLease() {
+			target.info.Close() // which also makes the client drop its cache
+		}
 	}
 }
 

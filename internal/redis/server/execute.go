@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
@@ -134,7 +135,7 @@ func (s *Session) rejectReason(e *batchEntry) string {
 		return "ERR wrong number of arguments for '" + e.cmd.Full + "' command"
 	case !s.identity.authed && !e.cmd.Has(commands.NoAuth):
 		return "NOAUTH Authentication required."
-	case s.tx.open && (e.cmd.Has(commands.NoMulti) || e.cmd.Has(commands.ChangesConn) && s.fwd.enabled()):
+	case s.tx.open && (e.cmd.Has(commands.NoMulti) || acl.ChangesUsers(e.cmd) || e.cmd.Has(commands.ChangesConn) && s.fwd.enabled()):
 		return "ERR Command not allowed inside a transaction"
 	case e.size > maxRecordBytes && e.cmd.Has(commands.Write):
 		return errLargeRecord

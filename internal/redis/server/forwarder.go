@@ -139,6 +139,11 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			f.refuseRest(end, last)
 			return false
 		}
+		if !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(limited) || s.identity.revoked()) {
+			f.refuseRest(end, errNoUserLease)
+			s.closing = true
+			return false
+		}
 		var refusal *resp.Error
 		first := s.batch.next
 		f.sent = f.sent && f.wait != nil

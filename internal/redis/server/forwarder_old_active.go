@@ -44,7 +44,7 @@ func (s *Session) runsScript(cmd *commands.Command, args [][]byte) bool {
 // RestrictsScripts reports whether the ACL file has a user whose scripts would escape its rules on
 // the socket of an older standby, which does not tell the active who its client is.
 func (s *Server) RestrictsScripts() bool {
-	list := s.acl.Load()
+	list := s.users.file.Load()
 	return list != nil && slices.ContainsFunc(list.Names, func(name string) bool {
 		return list.Users[name].On && list.Users[name].ScriptsRestricted()
 	})

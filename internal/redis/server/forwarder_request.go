@@ -87,7 +87,7 @@ func (f *forwarder) pollClient() bool {
 // send writes a request with the commands from s.batch.next to end.
 func (f *forwarder) send(l *forward.Link, end int) error {
 	s := f.s
-	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.user.Rights()}
+	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
 	for i := s.batch.next; i < end; i++ {
 		r.Commands += f.wireCommandCount(&s.batch.entries[i])
 	}

@@ -32,6 +32,8 @@ func (h commandHost) LogRefusal(cmd *commands.Command, args [][]byte) {
 	h.s.identity.logDenied(cmd, args, "lua")
 }
 
-func (h commandHost) UserName() string              { return h.s.identity.name() }
-func (h commandHost) Users() (*acl.List, bool)      { return h.s.srv.acl.Load(), h.s.srv.password() != "" }
+func (h commandHost) UserName() string { return h.s.identity.name() }
+func (h commandHost) Users() (*acl.List, bool) {
+	return h.s.srv.users.admitted.Load(), h.s.srv.password() != ""
+}
 func (h commandHost) ACLLog() (*acl.Log, *acl.User) { return &h.s.srv.aclLog, h.s.identity.user }

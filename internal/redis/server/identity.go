@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/redis/acl"
@@ -13,7 +14,8 @@ import (
 )
 
 // identity is who a session's client is, and what it may do. Only the goroutine that drives the
-// session changes it. Others read user only under the lock of [monitors].
+// session changes it. Others read user only under the lock of [monitors], and may use
+// [identity.currentLogin].
 type identity struct {
 	srv    *Server
 	client *info.Client
@@ -23,6 +25,13 @@ type identity struct {
 	user              *acl.User // nil for the unrestricted default user
 	markAuthenticated func()    // notifies the connection limiter
 	delayedReply      delayedAuthReply
+
+	// login is nil for the default user outside the file, and on a link unless it executes a
+	// request of a replicated user. It must be valid in users.
+	login        atomic.Pointer[acl.Login]
+	users        *atomic.Pointer[acl.List]
+	changesUsers atomic.Bool // see [Server.AwaitDisconnected]
+	awaitsLease  bool        // Step has left the wait for the lease to RunBlocking
 }
 
 // name returns the name of the user.
@@ -46,25 +55,25 @@ func (id *identity) host() string {
 // without authentication, every client is the unrestricted "default" user, unless the ACL file
 // defines that user.
 func (id *identity) mustLogin() bool {
-	list := id.srv.acl.Load()
+	list := id.srv.users.file.Load()
 	return id.required && (id.srv.password() != "" || list != nil) || list != nil && list.Users["default"] != nil
 }
 
-// authenticate checks the credentials and returns the user. It compares hashes in constant time,
+// authenticate checks the credentials and returns the login. It compares hashes in constant time,
 // for unknown users too, so timing reveals neither the password nor its length.
 //
 // If the ACL file does not define "default", that user is unrestricted. It authenticates with the
 // configured password or, as in Redis, with any password if none is required.
-func (id *identity) authenticate(list *acl.List, secret Secret, name, password []byte) (u *acl.User, ok bool) {
+func (id *identity) authenticate(list *acl.List, secret Secret, name, password []byte) (l *acl.Login, ok bool) {
 	got := sha256.Sum256(password)
-	if list != nil {
-		u = list.Users[string(name)]
-	}
-	if u != nil {
+	if u := list.Get(string(name)); u != nil {
 		for _, want := range u.Passwords {
 			ok = subtle.ConstantTimeCompare(want[:], got[:]) == 1 || ok
 		}
-		return u, ok && u.On
+		if !ok || !u.On {
+			return nil, false
+		}
+		return acl.NewLogin(u, got), true
 	}
 	want := sha256.Sum256([]byte(secret))
 	ok = subtle.ConstantTimeCompare(want[:], got[:]) == 1 && secret != ""

@@ -19,7 +19,7 @@ import (
 // returns when nc or the server closes, or when this node is no longer the active.
 func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
-	session.relayed, session.peer = true, peer
+	session.relayed, session.peer, session.identity.users = true, peer, &s.users.replicated
 	session.setAuthed(true) // the standby has authenticated the client
 	closed, cancel := context.WithCancel(s.ctx)
 	defer cancel()
@@ -140,21 +140,55 @@ func (h *linkHandler) serveMessage(ctx context.Context) error {
 		return h.serveQuery(*query)
 	}
 	h.mayHaveExecuted = true
-	if err := h.loadClientState(r); err != nil {
-		h.refusal = "NOPERM the active cannot read this user's ACL rules: " + err.Error()
+	h.loadClientState(r)
+	if refusal := h.loadUser(r.Rights); refusal != nil {
+		h.refusal = refusal.Error()
 	} else if err := h.execute(ctx, r.Commands); err != nil {
 		return err
 	}
+	h.s.identity.login.Store(nil)
 	return h.answer()
 }
 
 // loadClientState gives the session the state of the client that sent a request.
-func (h *linkHandler) loadClientState(r forward.Request) (err error) {
+func (h *linkHandler) loadClientState(r forward.Request) {
 	s := h.s
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
-	s.identity.user, err = s.srv.rights.User(s.srv.shared.Table, r.Rights)
-	return err
+}
+
+// loadUser gives the session the permissions that came with a request. A replicated user must also
+// be valid here, because the standby may have been paused since its own check.
+func (h *linkHandler) loadUser(rights string) (refusal *resp.Error) {
+	srv, id := h.s.srv, &h.s.identity
+	l, err := srv.rights.Login(srv.shared.Table, rights)
+	if err != nil {
+		return resp.Errorf("NOPERM", "the active cannot read this user's ACL rules: %v", err)
+	}
+	if id.user = nil; l != nil {
+		id.user = l.User
+	}
+	switch {
+	case l == nil || !l.User.Replicated:
+		return nil
+	case !h.awaitLease():
+		return errNoUserLease
+	}
+	id.login.Store(l) // first, so that a concurrent change closes the link
+	if !l.ValidIn(id.users.Load()) {
+		return errUserChanged
+	}
+	return nil
+}
+
+func (h *linkHandler) awaitLease() bool {
+	group := h.s.srv.opts.Users
+	if group == nil || group.Leased() {
+		return group != nil
+	}
+	ctx, cancel := context.WithTimeout(h.s.info.CloseCtx, shortLeaseWait)
+	defer cancel()
+	return group.AwaitLease(ctx)
 }
 
 func (h *linkHandler) serveQuery(q forward.OutcomeQuery) error {

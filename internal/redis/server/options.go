@@ -38,6 +38,10 @@ type Options struct {
 	// ACL holds additional users and their permissions, or is nil. On listeners that require
 	// authentication, a client must log in as one of them, or as "default" with Password.
 	ACL *acl.List
+	// Users is the group's side of replicated users. It may be nil unless ReplicatedUsers is set.
+	Users UserGroup
+	// ReplicatedUsers lets clients log in as replicated users, and change them.
+	ReplicatedUsers bool
 	// SocketMode is the mode of unix sockets. Default 0660.
 	SocketMode fs.FileMode
 	// MaxClients is the maximum number of concurrent connections, counted separately for TCP and
@@ -173,6 +177,9 @@ func (o *Options) EnsureDefaults() {
 func (o *Options) Validate() error {
 	if o.Backend == nil {
 		return fmt.Errorf("server options: no backend")
+	}
+	if o.ReplicatedUsers && o.Users == nil {
+		return fmt.Errorf("server options: replicated users without a group that stores them")
 	}
 	if o.SocketMode&^0o777 != 0 {
 		return fmt.Errorf("server options: socket mode %v has more than permission bits", o.SocketMode)

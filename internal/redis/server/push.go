@@ -11,10 +11,11 @@ import (
 // invalidations, with its replies. Other goroutines send these at any time. While there is a push
 // source, a dedicated goroutine serves the connection and all output goes through its queue.
 type pushQueue struct {
-	client *info.Client
-	open   func() func(b []byte) // see [conn.Conn.Pusher]; nil on a forwarding link
-	send   func(b []byte)        // set when the first source is added
-	count  atomic.Int64          // sources, such as subscriptions and tracking
+	client   *info.Client
+	identity *identity
+	open     func() func(b []byte) // see [conn.Conn.Pusher]; nil on a forwarding link
+	send     func(b []byte)        // set when the first source is added
+	count    atomic.Int64          // sources, such as subscriptions and tracking
 
 	// requested is set if another connection redirects its invalidations to this one, which has no
 	// source of its own.
@@ -26,6 +27,7 @@ type pushQueue struct {
 	mu              sync.Mutex
 	held            bool
 	pending         []byte
+	unconfirmed     bool // pending has messages that wait for the lease of a replicated user
 	atReplyBoundary bool // all output so far went through the queue and ends with a complete reply
 }
 
@@ -40,6 +42,13 @@ func (q *pushQueue) push(b []byte) {
 	defer q.mu.Unlock()
 	switch {
 	case q.count.Load() == 0 && !q.requested.Load():
+	case q.unconfirmed && len(q.pending) > maxPendingPushBytes:
+		q.client.Close()
+	case q.unconfirmed || !q.identity.confirmed():
+		if q.pending = append(q.pending, b...); !q.unconfirmed {
+			q.unconfirmed = true
+			go q.releaseWhenConfirmed()
+		}
 	case q.held || q.count.Load() == 0:
 		q.pending = append(q.pending, b...)
 	default:
@@ -47,11 +56,36 @@ func (q *pushQueue) push(b []byte) {
 	}
 }
 
+// releaseWhenConfirmed sends the messages that wait for the lease, or closes the connection.
+func (q *pushQueue) releaseWhenConfirmed() {
+	if !q.identity.awaitConfirmed() {
+		q.client.Close()
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.identity.confirmed() { // more messages may have arrived since the check
+		go q.releaseWhenConfirmed()
+		return
+	}
+	if q.unconfirmed = false; !q.held && q.count.Load() > 0 && len(q.pending) > 0 {
+		q.send(q.pending)
+		q.pending = nil
+	}
+}
+
+// awaitsLease reports whether messages are held until the user is confirmed.
+func (q *pushQueue) awaitsLease() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.unconfirmed
+}
+
 // pushBeforeReply sends b now if push would hold it, unless that could split a reply.
 func (q *pushQueue) pushBeforeReply(b []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.held && q.atReplyBoundary && q.count.Load() > 0 {
+	if (q.held || q.unconfirmed) && q.atReplyBoundary && q.count.Load() > 0 {
 		q.send(b)
 	}
 }
@@ -70,10 +104,15 @@ func (q *pushQueue) pendingBytes() int {
 	return len(q.pending)
 }
 
-// takePending removes the held messages and returns them.
+// takePending removes the held messages and returns them. If they still wait for the lease, it
+// drops them and closes the connection.
 func (q *pushQueue) takePending() (b []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.unconfirmed && !q.identity.confirmed() {
+		q.pending = nil
+		q.client.Close()
+	}
 	b, q.pending = q.pending, nil
 	return b
 }
@@ -97,7 +136,7 @@ func (q *pushQueue) release() {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.held, q.atReplyBoundary = false, true; len(q.pending) > 0 {
+	if q.held, q.atReplyBoundary = false, true; len(q.pending) > 0 && !q.unconfirmed {
 		q.send(q.pending)
 		q.pending = nil
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/forward"
 )
 
@@ -45,7 +46,7 @@ func TestRestrictedScriptAndOldActive(t *testing.T) {
 
 func TestRightsHaveNoPassword(t *testing.T) {
 	list := readACL(t, "user shop on >secret #"+strings.Repeat("ab", 32)+" ~cart:* +get")
-	expect(t, []string{list.Users["shop"].Rights()}, "user shop ~cart:* +get")
+	expect(t, []string{acl.NewLogin(list.Users["shop"], [32]byte{1}).Rights()}, "user shop ~cart:* +get")
 }
 
 // A restricted user learns no key names or arguments of others.

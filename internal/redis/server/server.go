@@ -50,7 +50,7 @@ type Server struct {
 	stats        info.Counters
 	slowlog      info.Slowlog
 	large        largeKeys
-	acl          atomic.Pointer[acl.List] // nil: there are no named users
+	users        userLists
 	links        *forward.Pool
 	aclLog       acl.Log
 	rights       acl.RightsCache                // of the users of forwarded commands
@@ -119,7 +119,8 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.large.seed = maphash.MakeSeed()
-	s.acl.Store(o.ACL)
+	s.users.file.Store(o.ACL)
+	s.users.admitted.Store(o.ACL)
 	s.aclLog.SetMaxLen(acl.DefaultLogLen)
 	s.slowlog.Threshold.Store(int64(o.SlowlogThreshold))
 	s.slowlog.SetMaxLen(o.SlowlogEntries)

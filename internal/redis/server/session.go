@@ -124,8 +124,8 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: commandHost{s}}}
 	s.call.RandState.Seed(rand.Uint64(), rand.Uint64())
 
-	s.identity = identity{srv: srv, client: &s.info, required: auth, markAuthenticated: func() {}}
-	s.pushes = pushQueue{client: &s.info}
+	s.identity = identity{srv: srv, client: &s.info, users: &srv.users.admitted, required: auth, markAuthenticated: func() {}}
+	s.pushes = pushQueue{client: &s.info, identity: &s.identity}
 	s.subscriptions = subscriptions{srv: srv, client: &s.info, pushes: &s.pushes}
 	s.tracker = tracker{srv: srv, client: &s.info, pushes: &s.pushes, reads: &s.reads}
 	s.published = publications{srv: srv}
@@ -179,9 +179,12 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	if s.fwd.links.Watching() && s.srv.active.Active() {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed
 	}
+	s.identity.awaitsLease = s.batch.unfinished() && s.mustAwaitLease()
 	switch {
 	case s.closing:
 		return conn.Closing
+	case s.identity.awaitsLease:
+		return conn.Blocking
 	case len(s.batch.entries) == 0 && s.input.err != nil:
 		return s.protocolError()
 	case len(s.batch.entries) == 0:
@@ -213,6 +216,11 @@ func (s *Session) Step(ctx context.Context) conn.State {
 func (s *Session) RunBlocking(ctx context.Context) {
 	if s.identity.delayedReply.wait > 0 {
 		s.sendDelayedAuthReply(ctx)
+		return
+	}
+	if s.identity.awaitsLease {
+		s.identity.awaitsLease = false
+		s.awaitLeaseOrRefuse()
 		return
 	}
 	if s.router.route.held {

@@ -106,6 +106,9 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 	if s.relayed && !s.served.MayWrite(seq.Epoch()) {
 		return errLinkClosed
 	}
+	if s.identity.revoked() {
+		return errUserChanged
+	}
 	if s.batch.mayTakeFromKey() && s.presence.Left() {
 		return backend.ErrWaitCanceled
 	}

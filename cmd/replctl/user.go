@@ -1,0 +1,249 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
+	"repld/internal/operate/setup"
+)
+
+const userHelp = `Manage replicated users: the logins that a group stores and applies on all of its nodes. They need
+client.replicated_users. Users of client.acl_file take precedence, and are changed only in that file.
+
+Each command covers all groups, unless --group selects one. When it returns, no node uses the former
+definition of a user. If it fails for some groups, repeat it: every command is safe to repeat.`
+
+func (a *app) userCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "user", Short: "List, add and remove users, and rotate their passwords", Long: userHelp,
+		Example: "  replctl user add billing --password-file billing.password\n  replctl user list",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.userListCmd(), a.userAddCmd(), a.userSetCmd(), a.userRotateCmd(), a.userRemoveCmd(),
+		a.userAdoptCmd(), a.userExportCmd(), a.userImportCmd())
+	return cmd
+}
+
+func (a *app) userAddCmd() *cobra.Command {
+	var file, rules string
+	var readOnly bool
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Add a user",
+		Long: `Add a user with the password in --password-file. If that file does not exist, it is created with a
+random password. Without --rules, the user gets the permissions of a user of replctl init: all keys and
+channels, but no administration. An existing user with another definition is refused.`,
+		Example: "  replctl user add billing --password-file billing.password\n" +
+			"  replctl user add cart --password-file cart.password --rules '~cart:* +@read +@write +@connection'",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			role := setup.RoleWrite
+			if readOnly {
+				role = setup.RoleRead
+			}
+			words, err := permissionRules(cmp.Or(rules, role.ACLRules()))
+			if err != nil {
+				return err
+			}
+			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+				hash, err := a.passwordHash(file, createIfMissing)
+				if err != nil {
+					return err
+				}
+				change := admin.UserChange{Name: args[0], Rules: append([]string{"reset", "on", "#" + hash}, words...), MustBeNew: true}
+				return a.changeUsers(ctx, groups, "added", change)
+			})
+		},
+	}
+	registerPasswordFile(cmd, &file)
+	cmd.Flags().StringVar(&rules, "rules", "", "the user's permissions, as ACL `rules`")
+	cmd.Flags().BoolVar(&readOnly, "read-only", false, "allow only reading all keys and subscribing")
+	cmd.MarkFlagsMutuallyExclusive("rules", "read-only")
+	return cmd
+}
+
+// permissionRules splits --rules. It refuses passwords, which must not be on a command line.
+func permissionRules(text string) ([]string, error) {
+	rules := strings.Fields(text)
+	if len(rules) == 0 || slices.ContainsFunc(rules, admin.IsPasswordRule) {
+		return nil, usageError("--rules takes ACL rules other than passwords; give those in --password-file of replctl user add or rotate")
+	}
+	return rules, nil
+}
+
+func (a *app) userSetCmd() *cobra.Command {
+	var rules string
+	cmd := &cobra.Command{
+		Use: "set NAME", Short: "Change the permissions of a user",
+		Long: `Apply ACL rules to an existing user, as ACL SETUSER does. If its permissions change, its connections are
+closed.`,
+		Example: "  replctl user set cart --rules '~stock:* -keys'\n  replctl user set cart --rules off",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			words, err := permissionRules(rules)
+			if err != nil {
+				return err
+			}
+			return a.changeUsersEverywhere(cmd.Context(), "changed", admin.UserChange{Name: args[0], Rules: words, MustExist: true})
+		},
+	}
+	cmd.Flags().StringVar(&rules, "rules", "", "the ACL `rules` to apply")
+	return cmd
+}
+
+func (a *app) userRemoveCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "remove NAME...", Short: "Remove users and close their connections",
+		Long: `Remove replicated users. The exit code is 3 if an ACL file still defines one of them, because that user
+can still log in.`,
+		Example: "  replctl user remove billing",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var changes []admin.UserChange
+			for _, name := range args {
+				if name == "default" {
+					return usageError("the user default cannot be removed; change client.password_file or client.acl_file")
+				}
+				changes = append(changes, admin.UserChange{Name: name, Delete: true, EvenIfHidden: true})
+			}
+			return a.changeUsersEverywhere(cmd.Context(), "removed", changes...)
+		},
+	}
+}
+
+func (a *app) userAdoptCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "adopt NAME...", Short: "Turn users of the ACL file into replicated users",
+		Long: `Copy users, with their passwords and permissions, from the active's client.acl_file into the group. Then
+remove their lines from the file on each node, and reload. Their connections stay open throughout.`,
+		Example: "  replctl user adopt app report",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var changes []admin.UserChange
+			for _, name := range args {
+				changes = append(changes, admin.UserChange{Name: name, FromFile: true, EvenIfHidden: true})
+			}
+			return a.changeUsersEverywhere(cmd.Context(), "adopted", changes...)
+		},
+	}
+}
+
+// userGroup is a group that replctl user covers.
+type userGroup struct {
+	name   string
+	client *admin.Client
+}
+
+// withUserGroups calls fn with all groups, or with the one in --group.
+func (a *app) withUserGroups(ctx context.Context, fn func(context.Context, []userGroup) error) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
+		names, err := a.groupsToVisit(ctx, c)
+		if err != nil {
+			return err
+		}
+		if names == nil {
+			return fn(ctx, []userGroup{{cmp.Or(a.group, config.DefaultGroup), c}})
+		}
+		var groups []userGroup
+		for _, name := range names {
+			groups = append(groups, userGroup{name, c.ForGroup(name)})
+		}
+		return fn(ctx, groups)
+	})
+}
+
+func (a *app) changeUsersEverywhere(ctx context.Context, done string, changes ...admin.UserChange) error {
+	return a.withUserGroups(ctx, func(ctx context.Context, groups []userGroup) error {
+		return a.changeUsers(ctx, groups, done, changes...)
+	})
+}
+
+// groupChange is the outcome of a change in one group.
+type groupChange struct {
+	Group    string   `json:"group"`
+	Changed  []string `json:"changed"`
+	Warnings []string `json:"warnings,omitempty"`
+	Error    string   `json:"error,omitempty"`
+}
+
+// changeUsers makes the changes in each group, also after one has failed, and prints the outcomes.
+// done is the verb for a user who has changed.
+func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, changes ...admin.UserChange) error {
+	outcomes, failed, code := make([]groupChange, len(groups)), 0, exitOK
+	results, errs := callGroups(ctx, groups, admin.ChangeUsers, admin.ChangeUsersRequest{Changes: changes})
+	for i, r := range results {
+		o := groupChange{Group: groups[i].name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
+		if errs[i] != nil {
+			o.Error, failed, code = errs[i].Error(), failed+1, cmp.Or(code, exitCodeOf(errs[i]))
+		}
+		outcomes[i] = o
+	}
+	if len(groups) == 1 && failed == 1 {
+		return errs[0]
+	}
+	err := a.emit(map[string]any{"groups": outcomes}, func(w io.Writer) { groupChangesText(w, outcomes, done) })
+	switch {
+	case err != nil:
+		return err
+	case failed == len(groups):
+		return &exitCodeError{code, fmt.Errorf("the command failed in all %d groups", failed)}
+	case failed > 0:
+		return fmt.Errorf("the command failed in %d of %d groups, so their users may differ: repeat it", failed, len(groups))
+	case !changes[0].FromFile && slices.ContainsFunc(outcomes, func(o groupChange) bool { return o.Warnings != nil }):
+		return exitSilently(exitDegraded)
+	}
+	return nil
+}
+
+// callGroups sends a request to all groups at once, so that one that is down delays no other.
+func callGroups[Req, Res any](ctx context.Context, groups []userGroup, op admin.Op[Req, Res], req Req) ([]Res, []error) {
+	results, errs := make([]Res, len(groups)), make([]error, len(groups))
+	var calls sync.WaitGroup
+	for i, g := range groups {
+		calls.Go(func() { results[i], errs[i] = op.Call(ctx, g.client, req, nil) })
+	}
+	calls.Wait()
+	return results, errs
+}
+
+// nodeWarnings names the nodes on which a change has no effect.
+func nodeWarnings(nodes []admin.NodeUsers) (warnings []string) {
+	for _, n := range nodes {
+		if n.Off {
+			warnings = append(warnings, fmt.Sprintf("node %s admits no replicated users: set client.replicated_users and restart it", n.Node))
+		}
+		if len(n.InFile) > 0 {
+			warnings = append(warnings, fmt.Sprintf("node %s still takes %s from client.acl_file: edit that file and reload",
+				n.Node, strings.Join(n.InFile, ", ")))
+		}
+	}
+	return warnings
+}
+
+func groupChangesText(w io.Writer, outcomes []groupChange, done string) {
+	for _, o := range outcomes {
+		prefix, text := "", "nothing needed to change"
+		if len(outcomes) > 1 {
+			prefix = "group " + o.Group + ": "
+		}
+		if o.Error != "" {
+			text = "FAILED: " + o.Error
+		} else if len(o.Changed) > 0 {
+			text = done + " " + strings.Join(o.Changed, ", ")
+		}
+		fmt.Fprintln(w, escape.Line(prefix+text))
+		for _, warning := range o.Warnings {
+			fmt.Fprintln(w, escape.Line(prefix+warning))
+		}
+	}
+}

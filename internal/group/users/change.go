@@ -1,0 +1,223 @@
+package users
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"repld/failover"
+	"repld/internal/group/peers"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+)
+
+const (
+	// maxUsers limits the users of a group, because each node keeps all of them parsed.
+	maxUsers = 1000
+	// ChangeTimeout limits a change on the active.
+	ChangeTimeout = 30 * time.Second
+	// courtesyWait is how long a change waits for what its guarantee does not need: for a node
+	// without a lease to close its idle connections, and for asynchronous standbys.
+	courtesyWait = time.Second
+)
+
+// Change serves [admin.ChangeUsers]. The package comment describes its steps.
+func (a *Authority) Change(ctx context.Context, req admin.ChangeUsersRequest, _ func(admin.Event)) (r admin.ChangeUsersResult, err error) {
+	if !a.o.Enabled {
+		return r, admin.RefusedErrorf("replicated users are off on the active, node %s: set client.replicated_users on all data nodes", a.o.Name)
+	}
+	t := a.current()
+	if !a.confirm(t) {
+		return r, errNotActive
+	}
+	ctx, cancel := context.WithTimeout(ctx, ChangeTimeout)
+	defer cancel()
+	file := a.o.Sessions.FileUsers()
+	var changed []string
+	err = a.o.Write(ctx, time.Now(), func(txn *kv.Txn) (err error) {
+		changed, err = a.write(txn, req, file)
+		return err
+	})
+	if err != nil {
+		return r, writeFailure(err)
+	}
+	var names []string
+	for _, c := range req.Changes {
+		names = append(names, c.Name)
+	}
+	if r.Nodes, err = a.distribute(ctx, t, names); err != nil {
+		return r, unknownOutcome(err)
+	}
+	r.Changed = changed
+	return r, nil
+}
+
+// writeFailure returns the admin error for a record that was not committed in time or at all.
+func writeFailure(err error) error {
+	if _, ok := errors.AsType[*admin.Error](err); ok {
+		return err
+	}
+	refusal, ok := errors.AsType[*backend.Error](err)
+	switch {
+	case !ok:
+		return unknownOutcome(err)
+	case refusal.Code == "READONLY", refusal.Code == "LOADING", refusal.Code == "TRYAGAIN":
+		return errNotActive
+	}
+	return admin.RefusedErrorf("no user was changed: %s", refusal.Message)
+}
+
+func unknownOutcome(cause error) error {
+	return &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("the change of users may or may not be in force (%v): repeat it", cause)}
+}
+
+// write applies a request to the rows, and returns the names of the users that differ afterwards.
+func (a *Authority) write(t *kv.Txn, req admin.ChangeUsersRequest, file map[string]string) (changed []string, err error) {
+	if t.FormatVersion() < kv.UsersVersion {
+		return nil, admin.RefusedErrorf("replicated users require state version %d: %v", kv.UsersVersion, kv.ErrNotFinalized)
+	}
+	before, err := t.Users()
+	if err != nil {
+		return nil, err
+	}
+	if req.Author != nil && before[req.Author.Name] != req.Author.Rules {
+		return nil, admin.RefusedErrorf("no user was changed, because the user %s of this connection has changed: log in again", req.Author.Name)
+	}
+	after := maps.Clone(before)
+	for _, c := range req.Changes {
+		if err := a.apply(c, after, file); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkLimits(after); err != nil {
+		return nil, err
+	}
+	for _, c := range req.Changes {
+		rules, exists := after[c.Name]
+		switch {
+		case rules == before[c.Name] || slices.Contains(changed, c.Name):
+			continue
+		case exists:
+			err = t.StoreUser(c.Name, rules)
+		default:
+			err = t.DeleteUser(c.Name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		changed = append(changed, c.Name)
+	}
+	return changed, nil
+}
+
+// apply makes one change in users.
+func (a *Authority) apply(c admin.UserChange, users, file map[string]string) error {
+	old, exists := users[c.Name]
+	inFile, hidden := file[c.Name]
+	base := old
+	switch {
+	case hidden && !c.EvenIfHidden:
+		return admin.RefusedErrorf("user %s is defined in client.acl_file of node %s: edit the file, or see replctl user adopt", c.Name, a.o.Name)
+	case c.MustExist && !exists:
+		return admin.RefusedErrorf("there is no replicated user %s", c.Name)
+	case c.Delete:
+		delete(users, c.Name)
+		return nil
+	case c.FromFile && !hidden:
+		return admin.RefusedErrorf("client.acl_file of node %s has no user %s", a.o.Name, c.Name)
+	case c.FromFile:
+		base = inFile
+	}
+	rules, err := a.o.Sessions.EditUser(c.Name, base, c.Rules)
+	switch {
+	case err != nil:
+		return admin.UsageErrorf("%v", err)
+	case c.MustBeNew && exists && rules != old:
+		return admin.RefusedErrorf("user %s already exists with other passwords or permissions: use replctl user set or rotate", c.Name)
+	}
+	users[c.Name] = rules
+	return nil
+}
+
+func checkLimits(users map[string]string) error {
+	text, err := json.Marshal(sortedUsers(users))
+	if err == nil && (len(users) > maxUsers || len(text) > admin.MaxUsersBytes) {
+		return admin.RefusedErrorf("a group can have at most %d replicated users with %d KiB of rules in all: remove some", maxUsers, admin.MaxUsersBytes>>10)
+	}
+	return err
+}
+
+// distribute returns once no node uses older users than those that are applied now. It returns the
+// reports of the nodes that have answered.
+func (a *Authority) distribute(ctx context.Context, t *term, names []string) ([]admin.NodeUsers, error) {
+	set, err := a.confirmAndRead(t)
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	leases, inherited := maps.Clone(t.granted), t.inherited
+	a.mu.Unlock()
+	for _, node := range append(a.o.Peers.DataNodes(), a.o.Name) {
+		if _, ok := leases[node]; !ok {
+			leases[node] = 0
+		}
+	}
+	nodes := slices.Sorted(maps.Keys(leases))
+	reports := make([]admin.NodeUsers, len(nodes))
+	var waits sync.WaitGroup
+	for i, node := range nodes {
+		waits.Go(func() { reports[i] = a.installOn(ctx, node, installRequest{*set, names}, leases[node]) })
+	}
+	waits.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, courtesyWait)
+		defer cancel()
+		a.o.AwaitStandbys(ctx, t.epoch, a.o.State.Applied().LSN)
+	})
+	waits.Wait()
+	// An empty record waits for those before it. If the epoch has ended, they are settled.
+	if err := a.o.Write(ctx, time.Now(), func(*kv.Txn) error { return nil }); err != nil && a.current() == t {
+		return nil, err
+	}
+	a.sleepUntil(ctx, inherited)
+	return slices.DeleteFunc(reports, func(r admin.NodeUsers) bool { return r.Node == "" }), context.Cause(ctx)
+}
+
+// installOn sends users to a node until it answers or its lease has expired. Without an answer it
+// returns the zero value.
+func (a *Authority) installOn(ctx context.Context, node string, req installRequest, lease failover.Mono) admin.NodeUsers {
+	for first := true; first || a.o.Clock() < lease; first = false {
+		if report, err := a.tryInstall(ctx, node, req, max(time.Duration(lease-a.o.Clock()), courtesyWait)); err == nil {
+			return report
+		}
+		if !sleep(ctx, retryInterval) {
+			break
+		}
+	}
+	return admin.NodeUsers{}
+}
+
+func (a *Authority) tryInstall(ctx context.Context, node string, req installRequest, limit time.Duration) (report admin.NodeUsers, err error) {
+	if node == a.o.Name {
+		return a.holder.handleInstall(ctx, req)
+	}
+	if a.o.Peers.Protocol(node) < Protocol {
+		return report, peers.ErrNotConnected
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err = a.o.Peers.Call(ctx, node, peers.PathUsersInstall, req, &report)
+	return report, err
+}
+
+// sleepUntil waits until the lease clock has reached t, or ctx ends.
+func (a *Authority) sleepUntil(ctx context.Context, t failover.Mono) {
+	for left := t - a.o.Clock(); left > 0 && sleep(ctx, time.Duration(left)); {
+		left = t - a.o.Clock()
+	}
+}

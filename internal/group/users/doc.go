@@ -1,0 +1,55 @@
+// Package users stores a group's replicated users and keeps them current on all of its nodes.
+//
+// # Storage
+//
+// Each user is a row of the state (layout.SectionUser) with ACL rules whose passwords are hashes. A
+// change is an ordinary record, so users are in digests, snapshots, backups and the archive, and go
+// back with a restore or a point-in-time promotion. No flush removes them, and salvage does not
+// reapply them. They need state version 4, which release 0.3.0 refuses.
+//
+// No node takes users from its own rows, because a standby may be behind by any amount. The active
+// ([Authority]) reads them from its applied state, and every node ([Holder]) gets them from there
+// under a lease. That includes the active itself, so a deposed one stops like any other node. None
+// of this is persisted: a process starts without users.
+//
+// # Lease
+//
+//	holder                                   active
+//	  sent = now   ── PathUsersLease ──────▶ 1. notes that the holder has a lease until now + L
+//	                                         2. confirms that it is still the active (R14)
+//	  installs     ◀───── version, users ─── 3. reads the users
+//	  lease until sent + L − margin
+//
+// L is [LeaseLength]. Step 1 precedes step 3, so either a change sees the lease or the lease has
+// the change. A holder asks only while sessions need the lease, so an idle group can quiesce.
+//
+// # Change
+//
+// [Authority.Change] takes these steps, also if the users stay as they are. Repeating a change
+// whose outcome was unknown therefore gives the same guarantee.
+//
+//  1. It commits the rows, and confirms that this node is still the active.
+//  2. It sends the users to every data node (PathUsersInstall). A node installs them, and answers
+//     once the connections that they no longer allow have ended. For a node that does not answer,
+//     it waits until that node's lease has expired.
+//  3. It waits for the records that were evaluated before this node installed the users.
+//  4. It waits until L has passed since this node was first confirmed as the active. Each lease
+//     from an earlier active began before that moment, whichever node holds it. Only changes wait
+//     for this; a promotion does not.
+//
+// If the active fails before it has answered, nodes get the change with their next lease.
+//
+// # Guarantees
+//
+// Once a change has returned, no node accepts a login, starts a command or pushes a message under
+// the former definition, and no write of it commits. The active checks forwarded commands again,
+// because a standby can be paused after its own check. A node without a lease makes replicated
+// users wait, and then refuses them with a retryable error.
+//
+// # Assumptions
+//
+// Those of R14: clock rates differ by less than the margin, and where the active needs no lease of
+// its own, the operator stops it before another is promoted. A change is as durable as any write,
+// so a promotion with data loss can undo it. The new active records that if it had the change
+// installed.
+package users

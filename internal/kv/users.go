@@ -1,0 +1,61 @@
+package kv
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/internal/kv/layout"
+	"repld/wal"
+)
+
+// UsersVersion is the first state version that can hold replicated users.
+const UsersVersion = layout.PositionVersion4
+
+// UsersChanged returns an applied LSN after which no user has changed. It advances once a change is
+// visible, and before Apply returns.
+func (s *Store) UsersChanged() wal.LSN { return wal.LSN(s.usersChanged.Load()) }
+
+// Users returns the ACL rules of the replicated users by name, as of one applied position.
+func (s *Store) Users() (users map[string]string, err error) {
+	v := s.View(time.Time{})
+	if err = v.Pin(); err == nil {
+		users, err = collectUsers(v.scan(scriptSectionRange(layout.SectionUser), 2))
+	}
+	return users, errors.Join(err, v.Close())
+}
+
+// Users is like [Store.Users], but also sees changes that are not applied yet.
+func (t *Txn) Users() (map[string]string, error) {
+	it := t.scanRaw(scriptSectionRange(layout.SectionUser))
+	it.prefixLen = 2
+	return collectUsers(it)
+}
+
+func collectUsers(it *RowIterator) (map[string]string, error) {
+	users := map[string]string{}
+	for it.Next() {
+		name, value := string(it.Name()), it.Value()
+		if err := (layout.Operation{Kind: layout.KindSet, Key: layout.UserRow(name), Value: value}).CheckUser(); err != nil {
+			_ = it.Close() // err takes precedence
+			return nil, fmt.Errorf("user %s: %w: %w", name, ErrCorrupt, err)
+		}
+		users[name] = string(value[1:])
+	}
+	return users, it.Close()
+}
+
+// StoreUser stores a replicated user. It fails the record with ErrNotFinalized before UsersVersion.
+func (t *Txn) StoreUser(name, rules string) error {
+	if t.FormatVersion() < UsersVersion {
+		return t.fail(fmt.Errorf("replicated users require state version %d: %w", UsersVersion, ErrNotFinalized))
+	}
+	return t.setRaw(layout.UserRow(name), append([]byte{0}, rules...))
+}
+
+// DeleteUser deletes a replicated user that exists. That counts for DeletesOnly, so a user can be
+// removed on a full disk.
+func (t *Txn) DeleteUser(name string) error {
+	t.sweeps = true
+	return t.deleteRaw(layout.UserRow(name))
+}

@@ -1,0 +1,143 @@
+package server
+
+import (
+	"context"
+	"encoding/hex"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/acl"
+	"repld/internal/redis/forward"
+)
+
+// UserGroup is the group that stores replicated users. It passes them to
+// [Server.SetReplicatedUsers]. Package users describes the protocol.
+type UserGroup interface {
+	// Leased reports whether the users last passed are known to be current. It does not block, and
+	// has the lease obtained or kept for the near future.
+	Leased() bool
+	// AwaitLease waits until Leased is true, and returns false if ctx ends first.
+	AwaitLease(ctx context.Context) bool
+	// Change is [acl.Host.ChangeUsers] for the given client. author is its user if that is
+	// replicated, and otherwise nil.
+	Change(ctx context.Context, client string, author *acl.User, names, rules []string) (changed int, err error)
+}
+
+// userLists holds the users of a server. Each list is immutable, and nil if there is none.
+type userLists struct {
+	changing   sync.Mutex
+	file       atomic.Pointer[acl.List]
+	replicated atomic.Pointer[acl.List] // also those that this node does not admit
+	admitted   atomic.Pointer[acl.List] // those who can log in here
+}
+
+// ParseACL reads an ACL file.
+func ParseACL(text string) (*acl.List, error) { return acl.Parse(allCommands(), text) }
+
+// SetACL applies a reloaded ACL file; the server must already have one. Connections whose login is
+// no longer valid (see [acl.Login.ValidIn]) are closed after their current batch. It returns their
+// number.
+func (s *Server) SetACL(next *acl.List) (closed int) {
+	if s.opts.ReplicatedUsers {
+		// A replicated user may take the place of one that the file no longer has. If the lease
+		// does not come, the connections of that user are closed.
+		ctx, cancel := context.WithTimeout(s.ctx, shortLeaseWait)
+		s.opts.Users.AwaitLease(ctx)
+		cancel()
+	}
+	return s.changeUsers(func() { s.users.file.Store(next) })
+}
+
+// SetReplicatedUsers is like [Server.SetACL] for the replicated users, given as rules by name.
+func (s *Server) SetReplicatedUsers(stored map[string]string) (closed int) {
+	return s.changeUsers(func() {
+		list, err := acl.ParseReplicated(s.shared.Table, stored, s.users.replicated.Load())
+		if err != nil {
+			s.opts.Logger.Error("replicated users are disabled on this node: their rules are invalid", "error", err)
+		}
+		s.users.replicated.Store(list)
+	})
+}
+
+// changeUsers calls store, which replaces one list, and closes the connections that this affects.
+func (s *Server) changeUsers(store func()) (closed int) {
+	u := &s.users
+	u.changing.Lock()
+	defer u.changing.Unlock()
+	hadDefault := u.file.Load().Get("default") != nil
+	store()
+	admitted := u.file.Load()
+	if s.opts.ReplicatedUsers {
+		admitted = acl.Merge(admitted, u.replicated.Load())
+	}
+	u.admitted.Store(admitted)
+	defaultChanged := hadDefault != (admitted.Get("default") != nil)
+	for _, session := range s.sessions() {
+		l, valid := session.identity.currentLogin()
+		if (!valid || l == nil && defaultChanged) && session.info.Close() {
+			closed++
+		}
+	}
+	return closed
+}
+
+// disconnectGrace is how long a connection whose login has become invalid may take to finish its
+// batch and send the replies.
+const disconnectGrace = 500 * time.Millisecond
+
+// AwaitDisconnected waits until the connections whose replicated login is no longer valid have
+// ended, and cuts them after disconnectGrace. It leaves out those that wait for a change of users
+// themselves: they send that reply and execute nothing more.
+func (s *Server) AwaitDisconnected(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, disconnectGrace)
+	defer cancel()
+	closing := s.sessions()
+	for waits := true; waits && len(closing) > 0; {
+		closing = slices.DeleteFunc(closing, func(x *Session) bool {
+			return !x.identity.revoked() || x.identity.changesUsers.Load() || s.session(x.info.ID) == nil
+		})
+		waits = len(closing) == 0 || forward.AwaitRetry(ctx, nil)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range closing {
+		if cut := s.mu.cuts[x.info.ID]; cut != nil {
+			go cut() // may block; the resulting I/O error ends the session
+		}
+	}
+}
+
+// EditUser is [acl.Edit] with the commands of this server.
+func (s *Server) EditUser(name, stored string, rules []string) (string, error) {
+	return acl.Edit(s.shared.Table, name, stored, rules)
+}
+
+// FileUsers returns the users of the ACL file by name, each as the rules of a replicated user.
+func (s *Server) FileUsers() map[string]string {
+	rules := map[string]string{}
+	if file := s.users.file.Load(); file != nil {
+		for name, u := range file.Users {
+			rules[name] = u.StoredRules()
+		}
+	}
+	return rules
+}
+
+// CountLogins returns how many clients are logged in as one of the named users, by user and by the
+// hash of their password.
+func (s *Server) CountLogins(names []string) map[string]map[string]int {
+	counts := map[string]map[string]int{}
+	for _, session := range s.sessions() {
+		l := session.identity.login.Load()
+		if l == nil || session.relayed || session.info.CloseRequested.Load() || !slices.Contains(names, l.User.Name) {
+			continue
+		}
+		if counts[l.User.Name] == nil {
+			counts[l.User.Name] = map[string]int{}
+		}
+		counts[l.User.Name][hex.EncodeToString(l.Password[:])]++
+	}
+	return counts
+}

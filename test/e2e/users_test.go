@@ -1,0 +1,212 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+)
+
+// replicatedUser returns the credentials in a password file of replctl user.
+func replicatedUser(t *testing.T, name, file string) harness.User {
+	t.Helper()
+	password, err := os.ReadFile(file)
+	cluster.Must(t, err)
+	return harness.User{Name: name, Password: strings.TrimSpace(string(password))}
+}
+
+// repeatReplctl repeats a command until it succeeds, as the manual says of replctl user.
+func repeatReplctl(t *testing.T, n *cluster.Node, args ...string) (out string) {
+	t.Helper()
+	cluster.MustConverge(t, waitLong, func() (err error) {
+		out, err = n.Replctl(t.Context(), args...)
+		return err
+	})
+	return out
+}
+
+func replctlFails(t *testing.T, n *cluster.Node, want string, args ...string) {
+	t.Helper()
+	if out, err := n.Replctl(t.Context(), args...); err == nil || !strings.Contains(out+err.Error(), want) {
+		t.Fatalf("replctl %v: %v; want a failure with %q\n%s", args, err, want, out)
+	}
+}
+
+// userLoad writes through each node's socket as one user, until it is stopped.
+type userLoad struct {
+	stop   func()
+	writes map[string]*atomic.Int64 // by node
+}
+
+// startUserLoad fails the test if a node refuses the login or a command of the user.
+func startUserLoad(t *testing.T, c *cluster.Cluster, u harness.User) userLoad {
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	l := userLoad{stop: func() { cancel(); clients.Wait() }, writes: map[string]*atomic.Int64{}}
+	t.Cleanup(l.stop)
+	for _, n := range c.Nodes() {
+		client, writes := c.Connect(n.OverSocket(u)), new(atomic.Int64)
+		l.writes[n.Name] = writes
+		clients.Go(func() {
+			defer client.Close()
+			for pace := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-pace {
+				if err := client.Incr(ctx, "count").Err(); err == nil {
+					writes.Add(1)
+				} else if redis.IsAuthError(err) || redis.IsPermissionError(err) {
+					t.Errorf("node %s: %v", n.Name, err)
+					return
+				}
+			}
+		})
+	}
+	return l
+}
+
+// awaitWrites waits until each running node has served another write.
+func (l userLoad) awaitWrites(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes() {
+		before := l.writes[n.Name].Load()
+		cluster.MustConverge(t, waitLong, func() error {
+			if n.Alive() && l.writes[n.Name].Load() == before {
+				return fmt.Errorf("node %s serves no write", n.Name)
+			}
+			return nil
+		})
+	}
+}
+
+// The manual's rotation refuses no client although the active is killed, and a removal holds on a
+// node that was frozen meanwhile.
+func TestRotateAndRemoveUser(t *testing.T) {
+	t.Parallel()
+	c := cluster.Initialized(t, harness.Spec{})
+	first, second := filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")
+	active, status := c.WaitActive(0, waitLong)
+	standby := c.Others(active.Name)[0]
+	repeatReplctl(t, standby, "user", "add", "billing", "--password-file", first)
+	old := startUserLoad(t, c, replicatedUser(t, "billing", first))
+	old.awaitWrites(t, c)
+
+	rotate := []string{"user", "rotate", "billing", "--password-file", second}
+	repeatReplctl(t, standby, rotate...)
+	billing := replicatedUser(t, "billing", second)
+	load := startUserLoad(t, c, billing)
+	replctlFails(t, standby, "with another password", append(rotate, "--finish")...)
+	active.Kill()
+	old.awaitWrites(t, c)
+	old.stop()
+	repeatReplctl(t, standby, append(rotate, "--finish")...)
+	active.Start()
+	load.awaitWrites(t, c)
+	load.stop()
+
+	next, _ := c.WaitActive(status.Epoch, waitLong)
+	frozen := c.Others(next.Name)[0]
+	var sessions []*redis.Client
+	for _, n := range c.Nodes() {
+		if err := c.Connect(n.OverSocket(replicatedUser(t, "billing", first))).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+			t.Errorf("the old password on %s: %v", n.Name, err)
+		}
+		sessions = append(sessions, c.Connect(n.OverSocket(billing)))
+		cluster.Must(t, sessions[len(sessions)-1].Ping(t.Context()).Err())
+	}
+	c.WaitHealthy()
+	frozen.Pause()
+	repeatReplctl(t, next, "user", "remove", "billing")
+	frozen.Resume()
+	for i, s := range sessions {
+		if s.Ping(t.Context()).Err() == nil {
+			t.Errorf("node %s serves the removed user", c.Nodes()[i].Name)
+		}
+	}
+	replctlFails(t, next, "still takes app from client.acl_file", "user", "remove", "app")
+}
+
+// replctl user changes all shards, reports where they differ, and makes them equal again.
+func TestUsersOfShards(t *testing.T) {
+	t.Parallel()
+	c := cluster.Initialized(t, harness.Spec{Init: harness.Init{Shards: 2}})
+	a, dir := c.Node("a"), t.TempDir()
+	password, saved := filepath.Join(dir, "password"), filepath.Join(dir, "saved")
+	repeatReplctl(t, a, "user", "add", "billing", "--password-file", password, "--group", "g1")
+	replctlFails(t, a, "DIFFERENT between groups: billing", "user", "list")
+	if out := repeatReplctl(t, a, "user", "add", "billing", "--password-file", password); !strings.Contains(out, "g1: nothing needed to change") {
+		t.Errorf("the repeated command says: %s", out)
+	}
+	replctlFails(t, a, "already exists", "user", "add", "billing", "--password-file", password, "--read-only")
+	repeatReplctl(t, a, "user", "export", saved)
+
+	repeatReplctl(t, a, "user", "set", "billing", "--rules", "off", "--group", "g2")
+	repeatReplctl(t, a, "user", "adopt", "app", "--group", "g2")
+	replctlFails(t, a, "DIFFERENT between groups: app, billing", "user", "list")
+	repeatReplctl(t, a, "user", "import", saved, "--prune")
+	if out := repeatReplctl(t, a, "user", "list"); strings.Count(out, "\n") != 3 || strings.Contains(out, "#") {
+		t.Errorf("the list is:\n%s", out)
+	}
+	for _, g := range c.Groups {
+		client := c.Connect(a.ForGroup(g.Name).OverSocket(replicatedUser(t, "billing", password)))
+		cluster.Must(t, client.Ping(t.Context()).Err())
+	}
+}
+
+// A standby works with an active of 6c6602c3, which has no users. Users are refused until the
+// upgrade is finalized, and that release then refuses the state.
+func TestUsersDuringUpgrade(t *testing.T) {
+	t.Parallel()
+	old, current := cluster.Released(t, "6c6602c3"), cluster.Binary(t, "repld")
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	a, b := c.Node("a"), c.Node("b")
+	reinstall(c, map[string]string{"a": old, "b": old})
+	a.MustPromote()
+	wantReply(t, a, "OK", "SET", "k", "v")
+	config, err := os.ReadFile(b.Config())
+	cluster.Must(t, err)
+	upgrade := func(n, active *cluster.Node) {
+		n.Stop()
+		n.Upgrade(current)
+		cluster.Must(t, n.Configure(harness.Settings{"client.replicated_users": true}))
+		n.Start()
+		c.WaitMeshed()
+		n.WaitCaughtUp(active, waitLong)
+	}
+	refuses := func(n *cluster.Node, want string, command ...any) {
+		t.Helper()
+		if err := n.Redis().Do(t.Context(), command...).Err(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("%v: %v, want %q", command, err, want)
+		}
+	}
+	setUser := []any{"ACL", "SETUSER", "shop", "on", ">s", "+ping"}
+	upgrade(b, a)
+	refuses(b, "WRONGPASS", "AUTH", "shop", "s")
+	refuses(b, "node a runs an older version", setUser...)
+	a.MustSwitchover("b")
+	refuses(b, "replctl upgrade finalize", setUser...)
+	upgrade(a, b)
+	expectReplctl(t, a, "now has version 4", "upgrade", "finalize")
+	wantReply(t, a, "OK", setUser...)
+	wantReply(t, b, "OK", "AUTH", "shop", "s")
+
+	b.Stop()
+	cluster.Must(t, os.WriteFile(b.Config(), config, 0o600)) // it does not know the setting
+	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, old, "--config", b.Config()).CombinedOutput()
+	if !errors.As(err, new(*exec.ExitError)) || ctx.Err() != nil || !strings.Contains(string(out), "version 4") {
+		t.Fatalf("6c6602c3 does not refuse the state because of its version: %v\n%s", err, out)
+	}
+}
