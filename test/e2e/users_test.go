@@ -159,8 +159,9 @@ func TestUsersOfShards(t *testing.T) {
 		t.Errorf("the list is:\n%s", out)
 	}
 	for _, g := range c.Groups {
-		client := c.Connect(a.ForGroup(g.Name).OverSocket(replicatedUser(t, "billing", password)))
-		cluster.Must(t, client.Ping(t.Context()).Err())
+		shard := a.OverSocket(replicatedUser(t, "billing", password))
+		shard.Addr = filepath.Join(filepath.Dir(a.Socket), g.Name+".sock")
+		cluster.Must(t, c.Connect(shard).Ping(t.Context()).Err())
 	}
 }
 
@@ -176,10 +177,10 @@ func TestUsersDuringUpgrade(t *testing.T) {
 	wantReply(t, a, "OK", "SET", "k", "v")
 	config, err := os.ReadFile(b.Config())
 	cluster.Must(t, err)
+	c.Spec.Client = "  replicated_users: true\n" // from the next start of a node on
 	upgrade := func(n, active *cluster.Node) {
 		n.Stop()
 		n.Upgrade(current)
-		cluster.Must(t, n.Configure(harness.Settings{"client.replicated_users": true}))
 		n.Start()
 		c.WaitMeshed()
 		n.WaitCaughtUp(active, waitLong)
