@@ -66,7 +66,7 @@ var nodeMutants = []Mutant{
 		Replace: "	if", Layers: layers(nodeTests.only("TestStateReplacedOrPromoted"))},
 	{Name: "slow-client-pins-state", Rule: "R12", Critical: false, File: "internal/redis/server/session.go",
 		Find:    "			s.reads.close() // the client may take its time",
-		Replace: "			// the client may take its time", Layers: layers(nodeTests.only("TestStateReplacedBesideSlowReader"))},
+		Replace: "			// the client may take its time", Layers: layers(sessionTests.only("TestNoViewIsOpenDuringFlush"))},
 	{Name: "wait-counts-another-history", Rule: "R1", File: "internal/group/backend.go",
 		Find:    "if !b.historyContains(epoch, lsn) {",
 		Replace: "if !b.historyContains(0, lsn) {", Layers: layers(nodeTests.only("TestWaitAfter"))},

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"repld/internal/redis/conn"
 )
 
 // opaqueListener hides the concrete type of its connections, as TLS does, so that each gets its own
@@ -140,4 +142,22 @@ func TestRepliesAfterTheLastRequest(t *testing.T) {
 		}
 	}
 	p.expectClosed()
+}
+
+// R12: a session holds no view while it waits for its client, which would delay replacing the state.
+func TestNoViewIsOpenDuringFlush(t *testing.T) {
+	srv, path := startServer(t, Options{Backend: newFake(t)})
+	dial(t, path).args("SET", "k", strings.Repeat("v", 100<<10))
+	s := newSession(srv, 0, "client", "server", false)
+	defer s.Close()
+	s.Input().Feed([]byte(strings.Repeat(encode("GET", "k"), 300)))
+	flushes := 0
+	for ; s.Step(t.Context()) == conn.Flush; flushes++ {
+		if s.ClearOutput(); s.reads.view != nil {
+			t.Fatal("a view is open")
+		}
+	}
+	if flushes < 100 {
+		t.Errorf("the replies were sent in %d parts", flushes)
+	}
 }
