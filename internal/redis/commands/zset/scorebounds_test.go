@@ -2,6 +2,7 @@ package zset
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 
 	"repld/test/support/commandtest"
@@ -14,15 +15,17 @@ func TestScoreBounds(t *testing.T) {
 		{"(-inf", "+inf", "*1 $3 low"},
 		{"(-0", "+inf", "*2 $3 low $4 zero"},
 	} {
-		d := commandtest.New(t, Commands())
-		fill := []string{"ZADD", "z", "-inf", "low", "0", "zero", "+inf", "high"}
-		for i := range 200 {
-			fill = append(fill, "1", strconv.Itoa(i))
-		}
-		d.Do(fill...)
-		d.Do("ZREMRANGEBYSCORE", "z", c.min, c.max)
-		if got := d.Do("ZRANGE", "z", "0", "-1"); got != c.left {
-			t.Errorf("after %s %s: got %s, want %s", c.min, c.max, got, c.left)
+		for _, between := range []int{2, 200} { // removed one by one, and as a range
+			d := commandtest.New(t, Commands())
+			fill := []string{"ZADD", "z", "-inf", "low", "0", "zero", "+inf", "high"}
+			for i := range between {
+				fill = append(fill, "1", strconv.Itoa(i)+strings.Repeat("x", 2000))
+			}
+			d.Do(fill...)
+			d.Do("ZREMRANGEBYSCORE", "z", c.min, c.max)
+			if got := d.Do("ZRANGE", "z", "0", "-1"); got != c.left {
+				t.Errorf("after %s %s among %d: got %s, want %s", c.min, c.max, between, got, c.left)
+			}
 		}
 	}
 }
