@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/yamux"
 
 	"repld/failover"
+	"repld/internal/base/chanmutex"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
@@ -18,10 +19,12 @@ import (
 	"repld/replicate"
 )
 
-// The first peer protocol versions that support forward.VersionEpochs and forward.VersionOutcomes.
+// The first peer protocol versions that support forward.VersionEpochs, forward.VersionOutcomes and
+// forward.Mux.
 const (
 	epochsSince   = 3
 	outcomesSince = 4
+	muxSince      = 5
 )
 
 // maxOldLinks limits the links to an active that predates forward.VersionOutcomes. Such an active
@@ -49,6 +52,9 @@ type forwarder struct {
 	active     func() bool
 	node, name string // node name and group name
 	links      forwardLinks
+
+	opening chanmutex.Mutex         // guards muxes, and is held while one is opened
+	muxes   map[string]*forward.Mux // by the name of the target node
 }
 
 var _ forward.Forwarder = (*forwarder)(nil)
@@ -125,31 +131,69 @@ func (f *forwarder) Open(ctx context.Context) (net.Conn, forward.Version, error)
 	case m.Node == f.node || m.Epoch < f.fence.Epoch():
 		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", f.fence.Epoch(), f.fence.Holder())
 	}
+	if f.mesh.Speaks(m.Node, muxSince) {
+		c, err := f.openChannel(ctx, m.Node)
+		if err != nil {
+			return nil, 0, err
+		}
+		return c, forward.VersionOutcomes, nil
+	}
 	if !f.mesh.Speaks(m.Node, outcomesSince) && f.links.count() >= maxOldLinks {
 		return nil, 0, fmt.Errorf("all %d links to %s are in use", maxOldLinks, m.Node)
 	}
-	c, err := f.mesh.Open(ctx, m.Node, peers.StreamForward, f.name)
+	l, err := f.openStream(ctx, m.Node, peers.StreamForward)
 	if err != nil {
 		return nil, 0, err
 	}
-	l := &forwardLink{Conn: c, to: m.Node, all: &f.links}
+	return l, linkVersion(l.Conn.(*replicate.Stream).Peer().Version), nil
+}
+
+// openChannel opens a link on the one stream to active, which it opens first if there is none.
+func (f *forwarder) openChannel(ctx context.Context, active string) (*forward.Channel, error) {
+	if err := f.opening.LockContext(ctx); err != nil {
+		return nil, err
+	}
+	defer f.opening.Unlock()
+	if m := f.muxes[active]; m != nil {
+		if c, err := m.Open(); err == nil {
+			return c, nil
+		}
+	}
+	l, err := f.openStream(ctx, active, peers.StreamLinks)
+	if err != nil {
+		return nil, err
+	}
+	f.muxes[active] = forward.NewMux(l)
+	return f.muxes[active].Open()
+}
+
+// openStream opens a stream that is closed once another node is the active.
+func (f *forwarder) openStream(ctx context.Context, active, kind string) (*forwardLink, error) {
+	c, err := f.mesh.Open(ctx, active, kind, f.name)
+	if err != nil {
+		return nil, err
+	}
+	l := &forwardLink{Conn: c, to: active, all: &f.links}
 	f.links.Lock()
 	if f.links.open == nil {
 		f.links.open = map[*forwardLink]bool{}
 	}
 	f.links.open[l] = true
 	f.links.Unlock()
-	if now, ok := f.roles.Active(); ok && now.Node != m.Node {
+	if now, ok := f.roles.Active(); ok && now.Node != active {
 		// Run may have closed the old links before this one was registered.
 		_ = l.Close()
-		return nil, 0, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
+		return nil, fmt.Errorf("the active is changing: epoch %d is held by %q", now.Epoch, now.Node)
 	}
-	return l, linkVersion(c.(*replicate.Stream).Peer().Version), nil
+	return l, nil
 }
 
 // IsStaleLink implements forward.Forwarder.
 func (f *forwarder) IsStaleLink(l net.Conn) bool {
 	m, ok := f.roles.Active()
+	if c, shared := l.(*forward.Channel); shared {
+		l = c.Stream()
+	}
 	return ok && m.Node != l.(*forwardLink).to
 }
 
@@ -198,10 +242,19 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 		n.logger.Warn("forwarded commands for another group refused", "peer", peer.Node, "asked", name)
 		return
 	}
+	stream := s.(*replicate.Stream)
+	stream.Exempt() // the standby's client.max_clients limits them
+	if stream.Kind() == peers.StreamForward {
+		n.serveLink(peer, s)
+	} else if err := forward.ServeMux(s, func(c *forward.Channel) { n.serveLink(peer, c) }); err != nil {
+		n.logger.Debug("forwarding stream from a standby closed", "peer", peer.Node, "error", err)
+	}
+}
+
+func (n *Node) serveLink(peer replicate.PeerInfo, s net.Conn) {
 	if n.members.Get().IsOut(peer.Node) {
 		return // its session is about to be dropped, and an answer with it
 	}
-	s.(*replicate.Stream).Exempt() // the standby's client.max_clients limits them
 	if peer.Version < outcomesSince {
 		n.warnOfOldStandby(peer.Node)
 	}

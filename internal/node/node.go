@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"repld/internal/archive/restore"
+	"repld/internal/base/chanmutex"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group"
@@ -18,6 +19,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
@@ -135,7 +137,11 @@ func (n *Node) newServers() (err error) {
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
-	n.forwarder = &forwarder{fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms, active: n.group.Active, node: n.o.Name, name: n.o.Group}
+	n.forwarder = &forwarder{
+		fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms,
+		active: n.group.Active, node: n.o.Name, name: n.o.Group,
+		opening: chanmutex.New(), muxes: map[string]*forward.Mux{},
+	}
 	opts.Messages, opts.Users = n.forwarder, &n.users
 	if n.o.Forward {
 		opts.Forward = n.forwarder
@@ -148,6 +154,7 @@ func (n *Node) newServers() (err error) {
 	n.openUsers(opts.ForwardWait)
 	n.group.SetServer(groupServer{n.server, n.users.authority})
 	n.mesh.Handle(peers.StreamForward, n.serveForwarded)
+	n.mesh.Handle(peers.StreamLinks, n.serveForwarded)
 	n.serveImportExport()
 	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
 	return n.sentinelService.open(&n.o, n.group.Roles, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)

@@ -5,6 +5,8 @@
 // sync.Mutex, it would stop forever.
 package chanmutex
 
+import "context"
+
 // Mutex is a mutual exclusion lock. It must be created with New.
 type Mutex chan struct{}
 
@@ -13,6 +15,16 @@ func New() Mutex { return make(Mutex, 1) }
 
 // Lock blocks until it has acquired m.
 func (m Mutex) Lock() { m <- struct{}{} }
+
+// LockContext is like Lock, but fails if ctx ends first.
+func (m Mutex) LockContext(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
 
 // Unlock releases m.
 func (m Mutex) Unlock() { <-m }

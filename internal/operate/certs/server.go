@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/tlsio"
 )
 
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
@@ -166,8 +167,7 @@ func (s *Server) acceptLoop() {
 func (s *Server) handshake(c net.Conn) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
 	defer cancel()
-	t := tls.Server(c, s.currentTLSConfig())
-	err := t.HandshakeContext(ctx)
+	t, err := tlsio.Accept(ctx, c, s.currentTLSConfig())
 	defer s.limiter.Release(c)
 	stays := s.limiter.MarkAuthenticated(c)
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *Server) handshake(c net.Conn) {
 		return
 	}
 	select {
-	case s.ready <- &Conn{Conn: t}:
+	case s.ready <- t:
 	case <-s.ctx.Done():
 		_ = c.Close()
 	}

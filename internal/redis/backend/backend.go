@@ -17,8 +17,8 @@ type Backend interface {
 
 	// Submit runs fn under the sequencer lock on the calling goroutine. fn must not block or panic,
 	// and must only return errors that concern the whole submission. done is called exactly once,
-	// in LSN order, from another goroutine, or by Submit itself if the submission is refused before
-	// fn runs. The error passed to done is one of:
+	// in LSN order, from another goroutine, or by Submit itself, which it is for every refusal.
+	// The error passed to done is one of:
 	//
 	//   - nil: everything that fn read and wrote is committed and applied. lsn is the last record
 	//     that the submission depends on.

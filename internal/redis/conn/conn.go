@@ -282,8 +282,7 @@ func (c *Conn) read() bool {
 			c.outQueue.LastInput.Store(time.Now().UnixNano())
 		}
 		in.Advance(n)
-		c.received += n
-		c.sched.opts.Stats.NetInput.Add(uint64(n))
+		c.recordRead(n)
 	}
 	if err == nil || n > 0 && !c.client.CloseRequested.Load() {
 		return true
@@ -298,6 +297,11 @@ func (c *Conn) read() bool {
 		c.reportTimeout()
 	}
 	return false
+}
+
+func (c *Conn) recordRead(n int) {
+	c.received += n
+	c.sched.opts.Stats.NetInput.Add(uint64(n))
 }
 
 // clearWakeDeadline clears the deadline that was set to wake the Conn.

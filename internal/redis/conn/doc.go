@@ -2,7 +2,7 @@
 // their deadlines and the goroutines that serve them, and knows no command.
 //
 // A [Session] is a state machine whose Step tells its [Conn] what to do next. One goroutine at a
-// time drives a session. A plain TCP or unix connection moves between these owners:
+// time drives a session. A TCP, TLS or unix connection moves between these owners:
 //
 //	         input                  Step returns Waiting
 //	idle ───────────▶ event loop ─────────────────────────▶ waiting for the Backend
@@ -11,7 +11,7 @@
 //	                       ├──▶ cold queue: its reads often miss the block cache
 //	                       └──▶ dedicated goroutine: it must block, or receives push messages
 //
-// Any other connection, such as one with TLS, always has a dedicated goroutine.
+// A connection without a socket, or on a system without epoll, always has a dedicated goroutine.
 //
 // # Guarantees
 //

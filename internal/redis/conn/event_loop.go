@@ -7,7 +7,7 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// eventLoop serves many plain connections with two goroutines. One reads and executes requests, and
+// eventLoop serves many connections with two goroutines. One reads and executes requests, and
 // the other sends replies when the Backend has a result. As long as its commands do not block, a
 // connection costs no goroutine, no wake-up and no empty read. A connection that must block, or
 // whose client does not read its replies, temporarily gets its own goroutine (see
@@ -40,6 +40,9 @@ func (l *eventLoop) add(c *Conn, onClose func()) {
 	if err := l.poll.Add(c.raw, id); err != nil {
 		l.sched.opts.Logger.Warn("client disconnected: cannot add its socket to the poller", "client", id, "error", err)
 		c.closeConnAndSession()
+	} else if c.tls != nil {
+		c.ready = true // the handshake may have read the first request
+		l.post(c)
 	}
 }
 

@@ -31,7 +31,7 @@ func newIOBatch(calls *sockio.Batch) *ioBatch {
 func (b *ioBatch) addRead(c *Conn) {
 	c.phase = phaseBatched
 	b.conns = append(b.conns, c)
-	c.buf = c.session.Input().Space()
+	c.buf = c.readSpace()
 	b.calls.Recv(c.fd, c.buf)
 }
 
@@ -41,9 +41,12 @@ func (b *ioBatch) addWrite(c *Conn) bool {
 	if b == nil || c.forceClosed { // a closed descriptor may have been reused
 		return false
 	}
-	out := c.session.Output()[c.sent:]
-	if len(out) == 0 || len(out) > maxIOBatchBytes || b.full() {
+	if n := len(c.session.Output()) - c.sent; n == 0 || n > maxIOBatchBytes || b.full() {
 		return false
+	}
+	out, err := c.unsentBytes()
+	if err != nil {
+		return false // the separate write fails in the same way
 	}
 	if len(b.conns) == 0 {
 		b.since = time.Now()

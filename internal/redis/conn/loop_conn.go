@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/sockio"
+	"repld/internal/base/tlsio"
 	"repld/internal/redis/commands"
 )
 
@@ -28,7 +29,8 @@ const (
 type loopState struct {
 	loop *eventLoop
 	raw  syscall.RawConn
-	fd   uintptr // for an ioBatch; never closed during phaseBatched
+	fd   uintptr     // for an ioBatch; never closed during phaseBatched
+	tls  *tlsio.Conn // nil for a plain connection
 
 	mu           sync.Mutex // held while the loop advances the connection
 	phase        connPhase
@@ -58,6 +60,7 @@ func (c *Conn) attachToLoop(l *eventLoop, raw syscall.RawConn) {
 		return
 	}
 	c.loop, c.raw = l, raw
+	c.tls, _ = c.conn.(*tlsio.Conn)
 	c.input = func(fd uintptr) bool {
 		c.n, c.err = sockio.Recv(fd, c.buf)
 		return true // never wait here; the poller reports when to try again
@@ -82,6 +85,9 @@ func (c *Conn) onReadable(hangup bool, in *ioBatch) {
 	c.hangup = c.hangup || hangup
 	if c.phase == phaseIdle && c.prepareRead() {
 		in.addRead(c)
+	} else if c.phase == phaseWaiting {
+		defer c.recoverPanic()
+		c.useWait()
 	}
 }
 
@@ -105,7 +111,7 @@ func (c *Conn) onPosted(out *ioBatch) {
 			c.closeConnAndSession()
 			return
 		}
-		if c.session.HasPushRequest() {
+		if c.session.HasPushRequest() || c.ready {
 			c.runUntilWait(false, out)
 			return
 		}
@@ -144,8 +150,7 @@ func (c *Conn) closeOnShutdown() {
 }
 
 func (c *Conn) closeOnShutdownLocked() {
-	switch c.phase {
-	case phaseWaiting:
+	for c.phase == phaseWaiting {
 		select {
 		case <-c.session.ResultReady():
 			c.runUntilWait(true, nil)
@@ -153,9 +158,9 @@ func (c *Conn) closeOnShutdownLocked() {
 			c.session.AbandonSubmission()
 			c.runUntilWait(false, nil)
 		}
-	case phaseIdle:
+	}
+	if c.phase == phaseIdle {
 		c.closeConnAndSession()
-	default:
 	}
 }
 
@@ -176,6 +181,7 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 		switch st {
 		case Waiting:
 			c.phase = phaseWaiting
+			c.useWait()
 			return
 		case Blocking:
 			if !c.retryInColdQueue() {
@@ -218,6 +224,21 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 	}
 }
 
+// useWait takes the input that arrives while the session waits for the Backend. If the session can,
+// it evaluates the next batch meanwhile.
+func (c *Conn) useWait() {
+	in := c.session.Input()
+	if (c.ready || in.HasPartialRequest()) && in.Buffered() <= largeRequest && c.session.HoldBatch() {
+		if c.ready {
+			c.readSocket()
+			c.takeInput()
+		}
+		c.restartPartialTimer()
+		c.session.SubmitAhead(c.sched.ctx)
+	}
+	c.readAhead()
+}
+
 // recoverPanic closes the connection after a panic. Functions that advance a connection on an event
 // loop defer it.
 func (c *Conn) recoverPanic() {
@@ -245,7 +266,10 @@ func (c *Conn) send() bool {
 // returns unix.EAGAIN if output remains.
 func (c *Conn) tryWrite() error {
 	for c.sent < len(c.session.Output()) {
-		c.buf = c.session.Output()[c.sent:]
+		var err error
+		if c.buf, err = c.unsentBytes(); err != nil {
+			return err
+		}
 		if err := c.raw.Write(c.output); err != nil {
 			return err
 		}
@@ -258,8 +282,12 @@ func (c *Conn) tryWrite() error {
 }
 
 func (c *Conn) recordWrite() {
-	c.sent += c.n
-	c.sched.opts.Stats.NetOutput.Add(uint64(c.n))
+	n := c.n
+	if c.tls != nil {
+		n = c.tls.Sent(n)
+	}
+	c.sent += n
+	c.sched.opts.Stats.NetOutput.Add(uint64(n))
 }
 
 // prepareRead reports whether input may be available. If not, the connection is now idle or closed.
@@ -290,30 +318,54 @@ func (c *Conn) receive() bool {
 	if !c.prepareRead() {
 		return false
 	}
-	c.buf = c.session.Input().Space()
+	c.readSocket()
+	return c.finishRead()
+}
+
+// readSocket reads from the socket without blocking.
+func (c *Conn) readSocket() {
+	c.buf = c.readSpace()
 	if err := c.raw.Read(c.input); err != nil {
 		c.err = err
 	}
-	return c.finishRead()
 }
 
 // finishRead processes the result of a read. Its result has the same meaning as that of receive.
 func (c *Conn) finishRead() bool {
-	switch {
-	case c.err == unix.EAGAIN:
-		c.ready = false
-		return c.prepareRead()
-	case c.err != nil || c.n == 0:
+	n, ended := c.takeInput()
+	if n == 0 && ended {
 		c.closeConnAndSession()
 		return false
 	}
+	return n > 0 || c.prepareRead()
+}
+
+// takeInput gives the session the result of a read, and returns the number of bytes. If the input
+// has ended, the next read finds the same end.
+func (c *Conn) takeInput() (n int, ended bool) {
+	in := c.session.Input()
+	if c.tls != nil {
+		ahead := c.presence.moveAhead(in)
+		n, ended = c.decrypt(in)
+		n += ahead
+	} else {
+		n, ended = c.inspectRead()
+		in.Advance(n)
+	}
+	c.recordRead(n)
+	return n, ended
+}
+
+// inspectRead returns the length of the last read, and whether it found the end of the input.
+func (c *Conn) inspectRead() (n int, ended bool) {
+	if c.err == nil {
+		n = c.n
+	}
+	ended = n == 0 && c.err != unix.EAGAIN
 	// A short read has drained the socket, and later data triggers a new event. A hangup may have
 	// been reported together with the data.
-	c.ready = c.n == len(c.buf) || c.hangup
-	c.session.Input().Advance(c.n)
-	c.received += c.n
-	c.sched.opts.Stats.NetInput.Add(uint64(c.n))
-	return true
+	c.ready = ended || n == len(c.buf) || n > 0 && c.hangup
+	return n, ended
 }
 
 // detachFromLoop moves the connection to a dedicated goroutine, which returns it to the event loop
@@ -326,7 +378,10 @@ func (c *Conn) detachFromLoop(settle bool) {
 // serveDedicated serves a detached connection until it closes or can return to the event loop.
 func (c *Conn) serveDedicated(settle bool) {
 	c.session.SetOnLoop(false)
+	c.presence.polled = c.tls == nil // the loop reads ahead only for the connections that it owns
 	over := c.serve(c.sched.ctx, settle)
+	c.presence.StopWatching()
+	c.presence.polled = true
 	if over {
 		c.session.StopPushes()
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/base/sockio"
+	"repld/internal/redis/resp"
 )
 
 // Presence is the state "the client has left" of one connection. A client has left once it has
@@ -30,13 +31,28 @@ type Presence struct {
 
 	// Owned by the goroutine that drives the session, and by readAhead while that runs.
 	watching chan struct{} // closed when readAhead returns; nil if it was not started
-	ahead    []byte        // input that readAhead has received
+	ahead    pendingInput  // what readAhead or an event loop has received during a wait
 	err      error         // what follows ahead
 }
+
+// pendingInput is input that the session has not seen.
+type pendingInput []byte
+
+// Space returns free memory behind the input.
+func (b *pendingInput) Space() []byte {
+	*b = slices.Grow(*b, 512)
+	return (*b)[len(*b):cap(*b)]
+}
+
+// Advance adds n bytes of that memory to the input.
+func (b *pendingInput) Advance(n int) { *b = (*b)[:len(*b)+n] }
 
 // maxReadAhead limits the input that is read during a wait. Behind more input than this, only
 // [Presence.Left] notices a close.
 const maxReadAhead = 64 << 10
+
+// keepReadAhead is the largest buffer for that input that a connection on an event loop keeps.
+const keepReadAhead = 4 << 10
 
 // expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
 var expiredDeadline = time.Unix(1, 0)
@@ -79,6 +95,9 @@ func (p *Presence) Left() bool {
 	return p.left.Load()
 }
 
+// KnownToHaveLeft is like [Presence.Left], but does not ask the kernel.
+func (p *Presence) KnownToHaveLeft() bool { return p.left.Load() }
+
 // Watch makes sure that a close is noticed until the next [Presence.StopWatching]. The goroutine
 // that drives the session calls it before a wait.
 func (p *Presence) Watch() {
@@ -97,9 +116,8 @@ func (p *Presence) readAhead() {
 		if p.stopping.Load() {
 			return
 		}
-		p.ahead = slices.Grow(p.ahead, 512)
-		n, err := p.conn.Read(p.ahead[len(p.ahead):cap(p.ahead)])
-		if p.ahead = p.ahead[:len(p.ahead)+n]; err != nil && !isTimeout(err) {
+		n, err := p.conn.Read(p.ahead.Space())
+		if p.ahead.Advance(n); err != nil && !isTimeout(err) {
 			p.err = err
 			p.Leave()
 			return
@@ -124,6 +142,15 @@ func (p *Presence) StopWatching() bool {
 	_ = p.conn.SetReadDeadline(time.Time{})
 	p.watching = nil
 	return true
+}
+
+// moveAhead gives in the input that was read ahead, and returns its length.
+func (p *Presence) moveAhead(in *resp.Reader) (n int) {
+	in.Feed(p.ahead)
+	if n, p.ahead = len(p.ahead), p.ahead[:0]; cap(p.ahead) > keepReadAhead {
+		p.ahead = nil
+	}
+	return n
 }
 
 // Read returns the input that was read ahead, and then reads from the connection. The caller must

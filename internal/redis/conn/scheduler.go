@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/sockio"
+	"repld/internal/base/tlsio"
 	"repld/internal/base/workers"
 	"repld/internal/redis/info"
 )
@@ -84,10 +85,14 @@ func (s *Scheduler) NewConn(nc net.Conn, session Session, client *info.Client) *
 
 // assignLoop assigns c to an event loop, unless it always needs a dedicated goroutine.
 func (s *Scheduler) assignLoop(c *Conn) {
+	socket := c.conn
+	if secure, ok := socket.(*tlsio.Conn); ok {
+		socket = secure.NetConn()
+	}
 	var raw syscall.RawConn
-	switch c.conn.(type) {
+	switch socket.(type) {
 	case *net.UnixConn, *net.TCPConn:
-		raw = socketOf(c.conn)
+		raw = socketOf(socket)
 	}
 	if raw == nil {
 		return

@@ -60,6 +60,13 @@ type Session interface {
 	SettleBatch()
 	// TrySettleBatch is like SettleBatch, but does nothing and returns false if it might block.
 	TrySettleBatch() bool
+	// HoldBatch may be called while the session is Waiting. It reports whether the session can take
+	// more input although its result has not arrived. If so, the caller may add to Input, and calls
+	// SubmitAhead.
+	HoldBatch() bool
+	// SubmitAhead submits the next batch if that need not wait for the earlier ones. It does not
+	// block. Each batch has a result of its own, and Step returns Waiting until all are settled.
+	SubmitAhead(ctx context.Context)
 	// AbandonSubmission stops waiting for the result, because the server is closing.
 	AbandonSubmission()
 

@@ -50,6 +50,32 @@ func encodeProgress(stamp wal.LSN) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kindProgress}, uint64(stamp))
 }
 
+// NotifyAnswer calls notify once, when the answer to [Link.TrySend] begins to arrive or the link
+// fails. notify must not block.
+func (l *Link) NotifyAnswer(notify func()) {
+	if l.r.Buffered() > 0 { // the refusal of an active that has closed the link
+		notify()
+		return
+	}
+	l.channel.notifyWhenReadable(notify)
+}
+
+// HasFullAnswer reports whether the answer to [Link.TrySend] can be read without blocking, and has
+// a reply to each of the request's commands.
+func (l *Link) HasFullAnswer(commands int) bool {
+	const countAt, lengthsAt = 1 + 8 + 8, 1 + 8 + 8 + 4 + 8
+	b, refusalAt := l.channel.peek(), lengthsAt+4*commands
+	if l.r.Buffered() > 0 || len(b) < refusalAt+2 || b[0] != kindAnswer ||
+		int(binary.BigEndian.Uint32(b[countAt:])) != commands || binary.BigEndian.Uint16(b[refusalAt:]) != 0 {
+		return false
+	}
+	size := refusalAt + 2
+	for at := lengthsAt; at < refusalAt; at += 4 {
+		size += int(binary.BigEndian.Uint32(b[at:]))
+	}
+	return size <= min(len(b), maxFrame)
+}
+
 // ReceiveHeader reads the header of an answer. The replies follow it.
 func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
 	d := decoder{r: l.r}

@@ -28,4 +28,17 @@
 // query on another link. docs/decisions/clients.md explains why that is safe (R21).
 //
 // [Client] is the standby's end of a link, and [ServedLink] the active's.
+//
+// # Streams
+//
+// Up to peer protocol 4, each link is a yamux stream. From version 5 on, all links of a standby and
+// group are the channels of a [Mux], which is one stream of these frames:
+//
+//	channel u64 · kind u8 · length u24 · bytes            (at most 64 KiB)
+//
+//	1 open   from the standby, with a channel number above all earlier ones
+//	2 data   the next bytes of the link; dropped if the receiver has closed it
+//	3 end    the sender has closed its sending side of the link
+//
+// Any other frame ends the stream, and the end of the stream ends all links.
 package forward

@@ -45,10 +45,18 @@ func (l *Link) CheckClient() {
 	case s.left():
 		s.sent = true
 		_ = l.Conn.SetReadDeadline(time.Now().Add(s.grace)) // fails only if already closed
-		_ = l.Conn.Close()                                  // a yamux stream stays readable
+		l.closeWrite()
 	case s.polls:
 		s.poll.Reset(leavePollInterval)
 	}
+}
+
+func (l *Link) closeWrite() {
+	if l.channel != nil {
+		_ = l.channel.CloseWrite() // never fails
+		return
+	}
+	_ = l.Conn.Close() // a yamux stream stays readable
 }
 
 // EndWait is called when the answer has begun to arrive, or never will.

@@ -55,6 +55,7 @@ type Link struct {
 	Version  Version
 	Identity Identity // set from VersionOutcomes on
 
+	channel    *Channel // Conn, if that is on a Mux
 	r          *bufio.Reader
 	buf        []byte
 	leaving    leaveSignal
@@ -78,6 +79,7 @@ func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 	if v < VersionOutcomes {
 		return l, nil
 	}
+	l.channel, _ = conn.(*Channel)
 	stop := context.AfterFunc(ctx, l.Abort)
 	d := decoder{r: l.r}
 	l.Identity = d.identity()

@@ -38,6 +38,18 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	if r.Commands > MaxForwarded {
 		return fmt.Errorf("%d commands in one request, at most %d", r.Commands, MaxForwarded)
 	}
+	_, err := l.Conn.Write(l.encode(r, appendCommands))
+	return err
+}
+
+// TrySend is like [Link.Send], but sends nothing and returns false if it might block. That is so
+// for every link that is not on a [Mux].
+func (l *Link) TrySend(r Request, appendCommands func([]byte) []byte) bool {
+	return l.channel != nil && l.channel.tryWrite(l.encode(r, appendCommands))
+}
+
+// encode returns the bytes of a request, which becomes the last one of the link.
+func (l *Link) encode(r Request, appendCommands func([]byte) []byte) []byte {
 	b := append(l.buf[:0], byte(l.Version), byte(r.Proto))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
@@ -54,11 +66,10 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	b = appendCommands(b)
 	binary.BigEndian.PutUint64(b[RequestHead-8:], uint64(len(b)-head))
 	l.number, l.stamp = r.Number, r.Stamp
-	_, err := l.Conn.Write(b)
 	if l.buf = b; cap(b) > 64<<10 {
 		l.buf = nil
 	}
-	return err
+	return b
 }
 
 // ReadRequest reads the header of a request of version v. It is followed by size bytes of commands.

@@ -1,7 +1,6 @@
 package info
 
 import (
-	"crypto/tls"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -85,7 +84,7 @@ func (c *Client) SetOutputQueue(q *outbox.Queue) { c.usage.queue.Store(q) }
 // SetSocket records the file descriptor of conn, if it has one. Call it before the session is
 // registered.
 func (c *Client) SetSocket(conn net.Conn) {
-	if secure, ok := conn.(*tls.Conn); ok {
+	if secure, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = secure.NetConn()
 	}
 	if socket, ok := conn.(syscall.Conn); ok {

@@ -50,7 +50,7 @@ func (b *blocker) blockOnKeys(r commands.BlockRequest) bool {
 	if b.foundNothing = true; b.onKeys != nil {
 		return true // the command keeps its queue position and its timer
 	}
-	k := &keyWait{waiter: backend.Waiter{Try: b.retryFn, Done: s.submission.doneFn, Kind: r.Kind}}
+	k := &keyWait{waiter: backend.Waiter{Try: b.retryFn, Done: s.submission.result.done, Kind: r.Kind}}
 	b.onKeys, b.writeTimeoutReply, b.since = k, r.OnTimeout, s.clock.now
 	s.submission.seq.Wait(s.call.DB, r.Keys, &k.waiter)
 	k.presence, k.onEnd = s.presence, func(why error) { go s.srv.opts.Backend.EndWait(&k.waiter, why) }

@@ -161,7 +161,10 @@ func (f *fakeBackend) Submit(_ context.Context, fn func(backend.Sequence) error,
 	for _, w := range f.mu.served {
 		f.done <- func() { w.Done(lsn, err) }
 	}
-	if f.mu.served = nil; !f.mu.waited {
+	f.mu.served = nil
+	if _, refused := errors.AsType[*backend.Error](err); refused && !f.mu.waited {
+		done(lsn, err)
+	} else if !f.mu.waited {
 		f.done <- func() { done(lsn, err) }
 	}
 }

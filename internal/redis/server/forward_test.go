@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -103,7 +104,8 @@ func activeNode(t *testing.T) (*fakeBackend, func() (net.Conn, error)) {
 func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	t.Helper()
 	s, _ := startServer(t, o)
-	return linksTo(t, s, forward.VersionOutcomes)
+	open, _ = channelsTo(t, s)
+	return open
 }
 
 // activeOfVersion starts an active that speaks the given link version.
@@ -113,21 +115,37 @@ func activeOfVersion(t *testing.T, b *fakeBackend, v forward.Version) (open func
 	return linksTo(t, s, v)
 }
 
+// linksTo returns a function that opens links of version v to s, each on a stream of its own.
 func linksTo(t *testing.T, s *Server, v forward.Version) (open func() (net.Conn, error)) {
 	var all sync.WaitGroup
 	t.Cleanup(func() { _ = s.Close(); all.Wait() })
 	return func() (net.Conn, error) {
 		near, far := net.Pipe()
-		all.Go(func() {
-			defer far.Close()
-			if err := s.ServeForwarded(far, "a", v); err != nil && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, backend.ErrClosed) {
-				t.Errorf("link ended: %v", err)
-			}
-		})
+		all.Go(func() { serveLink(t, s, far, v) })
 		if v < forward.VersionOutcomes {
 			return oldLink{near, v}, nil
 		}
 		return near, nil
+	}
+}
+
+// channelsTo returns a function that opens links to s on one stream, and that stream.
+func channelsTo(t *testing.T, s *Server) (open func() (net.Conn, error), stream net.Conn) {
+	var served sync.WaitGroup
+	near, far := net.Pipe()
+	t.Cleanup(func() { _, _ = s.Close(), near.Close(); served.Wait() })
+	served.Go(func() {
+		_ = forward.ServeMux(far, func(c *forward.Channel) { serveLink(t, s, c, forward.VersionOutcomes) })
+	})
+	mux := forward.NewMux(near)
+	return func() (net.Conn, error) { return mux.Open() }, near
+}
+
+func serveLink(t *testing.T, s *Server, c net.Conn, v forward.Version) {
+	defer c.Close()
+	err, expected := s.ServeForwarded(c, "a", v), []error{nil, io.ErrClosedPipe, net.ErrClosed, forward.ErrNotSent, backend.ErrClosed}
+	if !slices.ContainsFunc(expected, func(target error) bool { return errors.Is(err, target) }) {
+		t.Errorf("link ended: %v", err)
 	}
 }
 

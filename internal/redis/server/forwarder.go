@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/redis/backend"
@@ -30,6 +31,9 @@ type forwarder struct {
 	unapplied wal.LSN // see awaitOwnInvalidations
 
 	sent bool // an active may have received the last request, or any for a blocking command
+	// The link on which trySend has sent the batch, until its answer is read. Other goroutines may
+	// load it.
+	inFlight atomic.Pointer[forward.Link]
 
 	// Set while the batch is one command that may block on the active.
 	wait    *wait
@@ -53,13 +57,17 @@ func (f *forwarder) run(ctx context.Context) {
 		}()
 	}
 	for s.batch.unfinished() && !s.closing {
-		e := &s.batch.entries[s.batch.next]
-		if !f.runsOnActive(e) {
+		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
+		switch {
+		case f.inFlight.Load() != nil: // the client's rights may have changed since
+		case f.runsOnActive(e):
+			end = f.requestEnd()
+		default:
 			s.batch.next++
 			f.runLocal(e)
 			continue
 		}
-		if here := f.forwardCommands(ctx, f.requestEnd()); here {
+		if here := f.forwardCommands(ctx, end); here {
 			s.batch.deferRest()
 			f.links.CloseLink()
 			return
@@ -130,24 +138,26 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	defer cancel()
 	began := time.Now()
 	var last *resp.Error
-	for s.batch.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
+	for f.inFlight.Load() != nil || s.batch.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
 		changed := s.srv.active.Changed()
-		if s.srv.active.Active() {
+		var refusal *resp.Error
+		var err error
+		first, l := s.batch.next, f.inFlight.Load()
+		switch {
+		case l != nil:
+		case s.srv.active.Active():
 			return true
-		}
-		if s.info.CloseRequested.Load() && f.wait == nil {
+		case s.info.CloseRequested.Load() && f.wait == nil:
 			f.refuseRest(end, last)
 			return false
-		}
-		if !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(limited) || s.identity.revoked()) {
+		case !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(limited) || s.identity.revoked()):
 			f.refuseRest(end, errNoUserLease)
 			s.closing = true
 			return false
+		default:
+			f.sent = f.sent && f.wait != nil
+			l, err = f.linkFor(limited, end)
 		}
-		var refusal *resp.Error
-		first := s.batch.next
-		f.sent = f.sent && f.wait != nil
-		l, err := f.linkFor(limited, end)
 		if err == nil {
 			var ok bool
 			if refusal, ok = f.try(ctx, l, end); ok || s.batch.next == end {
@@ -197,14 +207,17 @@ func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error)
 // try sends one request with some of the commands up to end, and releases l. Commands that it
 // leaves unanswered had no effect. ok is false if the active refused or did not answer.
 func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, ok bool) {
-	s := f.s
+	s, first := f.s, f.s.batch.next
+	if f.inFlight.Load() != nil {
+		refusal, err := f.roundTrip(ctx, l, end)
+		return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+	}
 	if s.writeBlock != nil && !f.onlyReads(end) {
 		f.links.Release()
 		f.failCommands(end, s.writeBlock.Error(), s.writeBlock.Error())
 		s.closing = true
 		return nil, true
 	}
-	first := s.batch.next
 	if text := f.unsupportedByActive(l, &s.batch.entries[first]); text != "" {
 		f.links.Release()
 		f.failCommands(first+1, text, text)
@@ -220,6 +233,12 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 	}
 	end = s.batch.find(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
 	refusal, err := f.roundTrip(ctx, l, end)
+	return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+}
+
+// endRequest releases l after a request with the commands from first to end, and recovers an answer
+// that was lost. It reports whether the active answered without a refusal.
+func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, first, end int, refusal *resp.Error, err error) bool {
 	switch {
 	case l.SendClosed():
 		f.links.CloseLink()
@@ -229,10 +248,10 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal 
 		f.links.Release()
 	}
 	if err != nil && !errors.Is(err, forward.ErrNotSent) {
-		s.presence.Watch()
+		f.s.presence.Watch()
 		f.recoverAnswer(ctx, l, first, end, err)
 	}
-	return refusal, err == nil && refusal == nil
+	return err == nil && refusal == nil
 }
 
 func (f *forwarder) onlyReads(end int) bool {

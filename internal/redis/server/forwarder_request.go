@@ -13,15 +13,34 @@ import (
 	"repld/wal"
 )
 
-// roundTrip sends the commands from s.batch.next to end and receives the replies of those that were
-// executed. refusal gives the reason why the others were not, unless the answer was full.
+// roundTrip sends the commands from s.batch.next to end, unless [forwarder.trySend] has, and
+// receives the answer. If the client leaves or is unblocked meanwhile, it tells the active (R25).
 func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, err error) {
-	s := f.s
 	defer context.AfterFunc(ctx, l.Abort)()
-	f.trackKeys(end)
+	if f.inFlight.Swap(nil) == nil {
+		f.trackKeys(end)
+		err := l.Send(f.request(l, end), func(b []byte) []byte { return f.appendCommands(b, end) })
+		f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if w := f.wait; w != nil {
+		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
+		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
+	} else {
+		l.BeginWait(f.pollClient, true, f.s.srv.opts.ForwardWait)
+	}
+	return f.receive(l, end)
+}
+
+// receive reads an answer, and relays the replies of the commands up to end that were executed.
+// refusal gives the reason why the others were not, unless the answer was full.
+func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err error) {
+	s := f.s
 	writes := !f.onlyReads(end)
-	head, err := f.exchange(l, end)
-	if err != nil {
+	head, err := l.ReceiveHeader()
+	if l.EndWait(); err != nil {
 		return nil, err
 	}
 	f.updateWritePos(head.Last)
@@ -58,34 +77,16 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 	return &resp.Error{Code: code, Message: text}, nil
 }
 
-// exchange sends the commands from s.batch.next to end and waits for the header of the answer. If
-// the client leaves or is unblocked meanwhile, it tells the active (R25).
-func (f *forwarder) exchange(l *forward.Link, end int) (forward.AnswerHeader, error) {
-	err := f.send(l, end)
-	f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
-	if err != nil {
-		return forward.AnswerHeader{}, err
-	}
-	defer l.EndWait()
-	if w := f.wait; w != nil {
-		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
-		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
-	} else {
-		l.BeginWait(f.pollClient, true, f.s.srv.opts.ForwardWait)
-	}
-	return l.ReceiveHeader()
-}
-
 // pollClient reports whether the client has left while an answer is late. Most answers come too
 // soon for watching the client to pay, so the watching begins only here. The link calls it only
-// while the goroutine that drives the session waits in exchange.
+// while the goroutine that drives the session waits in roundTrip.
 func (f *forwarder) pollClient() bool {
 	f.s.presence.Watch()
 	return f.s.presence.Left()
 }
 
-// send writes a request with the commands from s.batch.next to end.
-func (f *forwarder) send(l *forward.Link, end int) error {
+// request returns the header of a request on l with the commands from s.batch.next to end.
+func (f *forwarder) request(l *forward.Link, end int) forward.Request {
 	s := f.s
 	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
 	for i := s.batch.next; i < end; i++ {
@@ -94,21 +95,25 @@ func (f *forwarder) send(l *forward.Link, end int) error {
 	if l.Version >= forward.VersionOutcomes && s.batch.find(end, f.wantsSavedReply) < end {
 		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
 	}
-	return l.Send(r, func(b []byte) []byte {
-		for i := s.batch.next; i < end; i++ {
-			e := &s.batch.entries[i]
-			if e.cmd.Name == "exec" {
-				b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
-				for _, q := range s.tx.queued {
-					if !concernsConnection(q.cmd) {
-						b = forward.AppendCommand(b, q.args)
-					}
+	return r
+}
+
+// appendCommands encodes the commands from s.batch.next to end.
+func (f *forwarder) appendCommands(b []byte, end int) []byte {
+	s := f.s
+	for i := s.batch.next; i < end; i++ {
+		e := &s.batch.entries[i]
+		if e.cmd.Name == "exec" {
+			b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
+			for _, q := range s.tx.queued {
+				if !concernsConnection(q.cmd) {
+					b = forward.AppendCommand(b, q.args)
 				}
 			}
-			b = forward.AppendCommand(b, e.args)
 		}
-		return b
-	})
+		b = forward.AppendCommand(b, e.args)
+	}
+	return b
 }
 
 // wireCommandCount returns the number of commands that are sent over the link for e.

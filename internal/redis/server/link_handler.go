@@ -42,6 +42,9 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 		return backend.ErrClosed
 	}
 	defer s.unregister(session)
+	if c, ok := nc.(*forward.Channel); ok {
+		defer c.Flush() // a node that stops waits for its sessions, and then closes the stream
+	}
 	defer session.Close()
 	defer session.presence.StopWatching()
 	defer func() {

@@ -4,20 +4,23 @@ package server
 
 import (
 	"bufio"
+	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"repld/internal/base/tlsio"
 	"repld/internal/redis/conn"
 )
 
-// opaqueListener hides the concrete type of its connections, as TLS does, so that each gets its own
-// goroutine.
+// opaqueListener hides the concrete type of its connections, so that each gets its own goroutine.
 type opaqueListener struct{ net.Listener }
 
 func (l opaqueListener) Accept() (net.Conn, error) {
@@ -25,11 +28,25 @@ func (l opaqueListener) Accept() (net.Conn, error) {
 	return struct{ net.Conn }{c}, err
 }
 
+// tlsListener completes the handshake before it returns a connection.
+type tlsListener struct {
+	net.Listener
+	config *tls.Config
+}
+
+func (l tlsListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return tlsio.Accept(context.Background(), c, l.config)
+}
+
 // dialers starts a server and returns a dial function for each kind of connection.
 func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 	s, path := startServer(t, o)
 	kinds := map[string]func() *peer{"unix": func() *peer { return dial(t, path) }}
-	for name, network := range map[string]string{"tcp": "tcp", "apart": "unix"} {
+	for name, network := range map[string]string{"tcp": "tcp", "tls": "tcp", "apart": "unix"} {
 		addr := "127.0.0.1:0"
 		if network == "unix" {
 			addr = filepath.Join(t.TempDir(), "s.sock")
@@ -39,8 +56,13 @@ func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 			t.Fatal(err)
 		}
 		served := l
-		if name == "apart" {
+		switch name {
+		case "apart":
 			served = opaqueListener{l}
+		case "tls":
+			web := httptest.NewTLSServer(nil) // only for its certificate
+			web.Close()
+			served = tlsListener{l, &tls.Config{Certificates: web.TLS.Certificates}}
 		}
 		go func() { _ = s.Serve(served, false) }() // until the server is shut down
 		kinds[name] = func() *peer {
@@ -51,6 +73,12 @@ func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 			t.Cleanup(func() { _ = conn.Close() })
 			if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 				t.Fatal(err)
+			}
+			if name == "tls" {
+				secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+				if conn = secure; secure.Handshake() != nil {
+					t.Fatal("the handshake failed")
+				}
 			}
 			return &peer{t: t, conn: conn, r: bufio.NewReader(conn)}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"repld/internal/kv"
@@ -38,8 +39,10 @@ const (
 //
 //   - Reads run at once on committed state ([committedReader]).
 //   - A batch with a write becomes a [submission]. Step returns conn.Waiting, and the Backend owns
-//     the session until it has reported the result.
-//   - On a standby, the [forwarder] sends the batch to the active, in RunBlocking.
+//     the session until it has reported the result. An event loop may have the next such batches
+//     evaluated meanwhile; see [heldBatches].
+//   - On a standby, the [forwarder] sends the batch to the active. Step returns conn.Waiting if an
+//     event loop could send it. Otherwise RunBlocking does.
 //   - A command that may wait runs alone in RunBlocking, or is held by the [blocker].
 //
 // Replies are in the order of the commands, and none is released before everything that it depends
@@ -101,6 +104,7 @@ type Session struct {
 	// The ways to execute it.
 	reads      committedReader
 	submission submission
+	held       heldBatches
 	uploads    uploader
 	blocker    blocker
 	fwd        forwarder
@@ -133,7 +137,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock}
 	s.fwd = forwarder{s: s, links: srv.links.NewClient()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
-	s.tx.s, s.uploads.s, s.router.s = s, s, s
+	s.tx.s, s.uploads.s, s.router.s, s.held.s = s, s, s, s
 	s.submission.init(s)
 	s.setAuthed(!s.identity.mustLogin())
 	return s
@@ -143,15 +147,29 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 func (s *Session) Input() *resp.Reader { return s.input.buffer }
 
 // Output returns the replies to send. Call [Session.ClearOutput] after sending them.
-func (s *Session) Output() []byte { return s.out.Bytes() }
+func (s *Session) Output() []byte {
+	if len(s.held.settled) > 0 {
+		return s.held.settled
+	}
+	return s.out.Bytes()
+}
 
 // TakeOutput transfers ownership of the output buffer to the caller, which must then call
 // [Session.ClearOutput].
-func (s *Session) TakeOutput() []byte { return s.out.Take() }
+func (s *Session) TakeOutput() []byte {
+	if len(s.held.settled) > 0 {
+		return slices.Clone(s.held.settled)
+	}
+	return s.out.Take()
+}
 
 // ClearOutput drops the output.
 func (s *Session) ClearOutput() {
-	s.out.Reset(keepOutput)
+	if len(s.held.settled) > 0 {
+		s.held.clearSettled()
+	} else {
+		s.out.Reset(keepOutput)
+	}
 	if s.submission.resultTime != 0 {
 		s.srv.opts.OnReply(time.Since(s.srv.started) - s.submission.resultTime)
 		s.submission.resultTime = 0
@@ -163,6 +181,12 @@ func (s *Session) ResultReady() <-chan struct{} { return s.submission.doneCh }
 
 // Step executes the next batch: all complete commands that were received, within limits.
 func (s *Session) Step(ctx context.Context) conn.State {
+	switch {
+	case len(s.held.settled) > 0:
+		return conn.Deliver
+	case s.held.pending():
+		return conn.Waiting
+	}
 	s.pushes.acceptRequest()
 	if s.streamed != nil {
 		if s.inLoop {
@@ -170,7 +194,7 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		}
 		return s.writeNextChunk()
 	}
-	if s.identity.delayedReply.wait > 0 {
+	if s.identity.delayedReply.wait > 0 || s.fwd.inFlight.Load() != nil {
 		return conn.Blocking
 	}
 	if !s.batch.unfinished() && !s.closing {
@@ -197,7 +221,12 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		return conn.Blocking
 	case s.inLoop && s.mayStallLoop():
 		return conn.Blocking
-	case s.batch.blocking, s.fwd.mustForward():
+	case s.batch.blocking:
+		return conn.Blocking
+	case s.fwd.mustForward():
+		if s.inLoop && s.fwd.trySend() {
+			return conn.Waiting
+		}
 		return conn.Blocking
 	case s.batch.needsSequencer && s.batch.entries[0].mayBlock && s.out.Len() > 0 && !s.relayed:
 		return conn.Deliver
@@ -214,6 +243,10 @@ func (s *Session) Step(ctx context.Context) conn.State {
 
 // RunBlocking executes a batch of one command that may wait, or forwards a batch to the active.
 func (s *Session) RunBlocking(ctx context.Context) {
+	if s.fwd.inFlight.Load() != nil {
+		s.fwd.run(ctx)
+		return
+	}
 	if s.identity.delayedReply.wait > 0 {
 		s.sendDelayedAuthReply(ctx)
 		return
@@ -273,15 +306,29 @@ func (s *Session) runReadOnlyBatch() conn.State {
 
 // SettleBatch processes the result of a submission. It keeps the replies on success and rewrites
 // them otherwise.
-func (s *Session) SettleBatch() { s.submission.settle(false) }
+func (s *Session) SettleBatch() { s.settle(false) }
+
+func (s *Session) settle(confirmed bool) {
+	if s.held.pending() {
+		s.held.settle(confirmed)
+	} else {
+		s.submission.settle(confirmed)
+	}
+}
 
 // TrySettleBatch implements [conn.Session].
 func (s *Session) TrySettleBatch() bool {
-	confirmed := s.submission.result.err == nil && len(s.uploads.list) == 0 && !s.uploads.inFlight && s.srv.opts.Backend.TryConfirmActive()
+	if s.fwd.inFlight.Load() != nil {
+		s.fwd.tryRelay() // otherwise the next Step asks for a goroutine
+		return true
+	}
+	r := s.submission.result
+	failed := r.arrived.Load() && r.err != nil
+	confirmed := !failed && len(s.uploads.list) == 0 && !s.uploads.inFlight && s.srv.opts.Backend.TryConfirmActive()
 	if !confirmed && !s.srv.opts.Backend.Ready() {
 		return false
 	}
-	s.submission.settle(confirmed)
+	s.settle(confirmed)
 	return true
 }
 
@@ -292,6 +339,15 @@ func (s *Session) batchInProgress() bool { return s.batch.unfinished() || s.stre
 // is better than just closing the connection, after which many clients retry the write. A later
 // call to done is ignored.
 func (s *Session) AbandonSubmission() {
+	if l := s.fwd.inFlight.Load(); l != nil {
+		s.fwd.abandonRequest(l)
+		return
+	}
+	defer s.held.takeOutput()
+	if s.held.pending() && !s.held.abandon() {
+		s.closing = true
+		return
+	}
 	if k := s.blocker.onKeys; k != nil { // first take the session back from the sequencer
 		s.srv.opts.Backend.EndWait(&k.waiter, backend.ErrWaitCanceled)
 	}

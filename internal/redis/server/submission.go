@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/base/failpoint"
@@ -19,7 +20,8 @@ import (
 //  1. submitBatch hands it to the Backend, which calls evaluate under the sequencer lock. Commands
 //     append their records and write their replies, which are not sent yet.
 //  2. The Backend calls done, on a goroutine of its own, when the records are committed and
-//     applied, or cannot be. Until then the session executes nothing else.
+//     applied, or cannot be. Until then the session executes nothing else, unless the batch
+//     joins the [heldBatches].
 //  3. settle keeps the replies, or replaces those that are no longer true (R13).
 //
 // A session reuses its submission, so a batch allocates nothing.
@@ -35,20 +37,39 @@ type submission struct {
 	current       *batchEntry      // the command whose record is being evaluated
 	panicked      any
 
-	doneCh chan struct{}
-	result struct { // written by done, read after doneCh
-		LSN wal.LSN
-		err error
-		at  time.Duration // since the server's start
-	}
+	doneCh chan struct{} // signaled once for each result
+	result *result
 	// When the result for the unsent output arrived; zero if there is none or OnReply is nil.
 	resultTime time.Duration
 	onResult   func() // notifies the connection of a result; may be nil
 
 	// The methods that the Backend calls, bound once.
 	evaluateFn func(backend.Sequence) error
-	doneFn     func(wal.LSN, error)
 	recordFn   func(*kv.Txn) error
+	signalFn   func()
+}
+
+// result is what the Backend has reported for a submission. It is read after the session was
+// signaled.
+type result struct {
+	done    func(wal.LSN, error) // for the Backend, which calls it on its own goroutine
+	arrived atomic.Bool
+	LSN     wal.LSN
+	err     error
+	at      time.Duration // since the server's start
+}
+
+func newResult(sub *submission) *result {
+	r := &result{}
+	r.done = func(lsn wal.LSN, err error) {
+		r.LSN, r.err = lsn, err
+		if srv := sub.s.srv; srv.opts.OnReply != nil {
+			r.at = time.Since(srv.started)
+		}
+		r.arrived.Store(true)
+		sub.signal()
+	}
+	return r
 }
 
 // A submission ends after so many bytes of replies or of records. A 20-byte APPEND can write a
@@ -62,14 +83,22 @@ const (
 var errPanicked = errors.New("the command's code panicked")
 
 func (sub *submission) init(s *Session) {
-	sub.s, sub.doneCh = s, make(chan struct{}, 1)
-	sub.evaluateFn, sub.doneFn, sub.recordFn = sub.evaluate, sub.done, sub.executeInTxn
+	sub.s, sub.doneCh = s, make(chan struct{}, maxHeldBatches+1)
+	sub.evaluateFn, sub.recordFn, sub.signalFn = sub.evaluate, sub.executeInTxn, sub.signal
+	sub.result = newResult(sub)
 }
 
 // submitBatch gives the batch to the sequencer.
 func (sub *submission) submitBatch(ctx context.Context) conn.State {
+	sub.start(ctx)
+	return sub.settleIfDone()
+}
+
+// start is like submitBatch, but leaves even an immediate result to be settled later.
+func (sub *submission) start(ctx context.Context) {
 	s := sub.s
 	s.mode = modeSubmit
+	sub.result.arrived.Store(false)
 	s.reads.misses.recordWrite()
 	sub.base, sub.db = s.out.Len(), s.call.DB
 	sub.evaluated, sub.recordedBytes = false, 0
@@ -77,11 +106,10 @@ func (sub *submission) submitBatch(ctx context.Context) conn.State {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
 	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
-		sub.doneFn(0, busy)
+		sub.result.done(0, busy)
 	} else {
-		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.doneFn)
+		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.result.done)
 	}
-	return sub.settleIfDone()
 }
 
 // settleIfDone settles a submission whose result is already there, such as a refusal.
@@ -203,12 +231,8 @@ func (sub *submission) executeCurrent() error {
 	return sub.current.cmd.Do(&sub.s.call.Call)
 }
 
-// done is called by the Backend, on its goroutine.
-func (sub *submission) done(lsn wal.LSN, err error) {
-	sub.result.LSN, sub.result.err = lsn, err
-	if sub.s.srv.opts.OnReply != nil {
-		sub.result.at = time.Since(sub.s.srv.started)
-	}
+// signal tells the driver of the session that its wait is over.
+func (sub *submission) signal() {
 	sub.doneCh <- struct{}{}
 	if sub.onResult != nil {
 		sub.onResult()

@@ -84,13 +84,15 @@ func (sub *submission) rewriteUnknown() {
 	if k := s.tracker.subscriber; k != nil {
 		s.srv.tracking.ForgetWriter(k)
 	}
-	sub.rewriteReplies(func(e *batchEntry) {
-		if e.effects {
-			s.out.Error(unknownWrite)
-			return
-		}
-		s.out.Error(unknownRead)
-	})
+	sub.rewriteReplies(func(e *batchEntry) { s.out.Error(unknownReply(e.effects)) })
+}
+
+// unknownReply returns the error for a command of such a batch that did or did not have effects.
+func unknownReply(effects bool) string {
+	if effects {
+		return unknownWrite
+	}
+	return unknownRead
 }
 
 // rewriteReplies regenerates the replies of the batch. It calls again for each executed command

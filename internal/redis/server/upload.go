@@ -76,7 +76,7 @@ func (up *uploader) submitChunk(ctx context.Context) conn.State {
 	s.clock.read()
 	s.submission.base = s.out.Len()
 	s.submission.evaluated, up.inFlight = false, true
-	s.srv.opts.Backend.Submit(ctx, up.writeChunk, s.submission.doneFn)
+	s.srv.opts.Backend.Submit(ctx, up.writeChunk, s.submission.result.done)
 	return s.submission.settleIfDone()
 }
 

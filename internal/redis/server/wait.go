@@ -74,6 +74,9 @@ func (b *blocker) markUnblocked() { b.wait.Store(nil) }
 
 // ClientLeft implements [conn.Session].
 func (s *Session) ClientLeft() {
+	if l := s.fwd.inFlight.Load(); l != nil {
+		l.CheckClient()
+	}
 	if w := s.blocker.wait.Load(); w != nil {
 		w.interrupt(backend.ErrWaitCanceled)
 	}

@@ -1,0 +1,77 @@
+package server
+
+import (
+	"context"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
+)
+
+// A session on an event loop sends a simple request without leaving the loop, and waits as it does
+// for the Backend. If the whole answer then arrives at once, the loop relays it. In any other case
+// [forwarder.run] continues on a dedicated goroutine, as if it had sent the request itself.
+
+// maxLoopRequest is the most argument bytes that an event loop forwards in one request.
+const maxLoopRequest = 32 << 10
+
+// trySend sends the whole batch if that needs no waiting, and reports whether it did. If so, the
+// session is signaled as for a result of the Backend when the answer begins to arrive or never will.
+func (f *forwarder) trySend() bool {
+	s := f.s
+	if !f.canSendFromLoop() {
+		return false
+	}
+	l := f.links.TryAcquire()
+	if l == nil {
+		return false
+	}
+	s.mode, s.miss = modeView, nil
+	s.clock.read()
+	if end := len(s.batch.entries); !l.TrySend(f.request(l, end), func(b []byte) []byte { return f.appendCommands(b, end) }) {
+		f.links.Release()
+		return false
+	}
+	f.sent = true
+	f.inFlight.Store(l)
+	l.BeginWait(s.presence.Left, false, s.srv.opts.ForwardWait)
+	if s.presence.KnownToHaveLeft() { // ClientLeft may have found no request
+		l.CheckClient()
+	}
+	l.NotifyAnswer(s.submission.signalFn)
+	return true
+}
+
+// canSendFromLoop reports whether the batch is one small request of commands that neither wait on
+// the active nor need more than their replies here.
+func (f *forwarder) canSendFromLoop() bool {
+	s := f.s
+	if s.batch.next > 0 || s.batch.blocking || s.writeBlock != nil || s.tracker.subscriber != nil || s.tx.open ||
+		s.info.CloseRequested.Load() || s.presence.KnownToHaveLeft() || s.srv.active.Active() {
+		return false
+	}
+	size := 0
+	for i := range s.batch.entries {
+		e := &s.batch.entries[i]
+		if size += e.size; !f.runsOnActive(e) || e.mayBlock || e.cmd.IsWait() || e.cmd.Has(commands.Unbatched) {
+			return false
+		}
+	}
+	return size <= maxLoopRequest && (len(s.batch.entries) == 1 || f.requestEnd() == len(s.batch.entries))
+}
+
+// tryRelay completes the batch of [forwarder.trySend] if all of its replies have arrived.
+func (f *forwarder) tryRelay() {
+	s, l := f.s, f.inFlight.Load()
+	if end := len(s.batch.entries); l.HasFullAnswer(end) {
+		f.inFlight.Store(nil)
+		refusal, err := f.receive(l, end)
+		f.endRequest(context.Background(), l, 0, end, refusal, err)
+		s.finishBatch()
+	}
+}
+
+// abandonRequest gives up the request of [forwarder.trySend], because the server is closing.
+func (f *forwarder) abandonRequest(l *forward.Link) {
+	l.Abort()
+	<-f.s.ResultReady()
+}

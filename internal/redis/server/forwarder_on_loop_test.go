@@ -1,0 +1,103 @@
+//go:build integration
+
+package server
+
+import (
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+)
+
+// loopForwarding is a client of a standby whose next request an event loop sends.
+type loopForwarding struct {
+	*peer
+	forwarder       *fakeForwarder
+	standby, active *Server
+	backend         *fakeBackend // of the active
+	direct          *peer        // a client of the active
+	stream          net.Conn
+}
+
+func newLoopForwarding(t *testing.T) *loopForwarding {
+	l := &loopForwarding{forwarder: &fakeForwarder{changed: make(chan struct{})}, backend: newFake(t)}
+	var path string
+	l.active, path = startServer(t, Options{Backend: l.backend})
+	l.direct = dial(t, path)
+	l.forwarder.open, l.stream = channelsTo(t, l.active)
+	local := newFake(t)
+	makeStandby(local)
+	l.standby, path = startServer(t, Options{Backend: local, Forward: l.forwarder, ForwardWait: 30 * time.Second})
+	expect(t, dial(t, path).pipeline("RPUSH jobs a"), ":1") // leaves an idle link
+	l.peer = dial(t, path)
+	return l
+}
+
+// sendFromLoop sends a command, and waits until an event loop has forwarded it.
+func (l *loopForwarding) sendFromLoop(args ...string) {
+	l.t.Helper()
+	l.send(encode(args...))
+	eventually(l.t, "an event loop has sent the request", func() bool {
+		return slices.ContainsFunc(l.standby.sessions(), func(s *Session) bool { return s.fwd.inFlight.Load() != nil })
+	})
+}
+
+// R13, R21: a request whose stream fails is never repeated.
+func TestLoopRequestLosesItsAnswer(t *testing.T) {
+	for want, command := range map[string][]string{
+		"-" + unknownWrite: {"INCR", "n"},
+		":1":               {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "n"},
+	} {
+		l := newLoopForwarding(t)
+		release := l.backend.holdResults(t)
+		l.sendFromLoop(command...)
+		eventually(t, "the active has executed it", func() bool { return len(l.backend.done) == 1 })
+		open, _ := channelsTo(t, l.active)
+		l.forwarder.set(false, open)
+		_ = l.stream.Close()
+		eventually(t, "the standby has noticed", func() bool {
+			return !slices.ContainsFunc(l.standby.sessions(), func(s *Session) bool { return s.fwd.inFlight.Load() != nil })
+		})
+		release()
+		expect(t, []string{l.reply(), l.do("GET n")}, want, `"1"`)
+	}
+}
+
+func TestLoopRequestIsRefusedAndSentAgain(t *testing.T) {
+	l := newLoopForwarding(t)
+	l.backend.set(func(f *fakeBackend) { f.knobs.refuse = backend.LoadingError() })
+	l.send(encode("INCR", "n"))
+	eventually(t, "the request is refused", func() bool { return l.backend.refused.Load() > 0 })
+	l.backend.set(func(f *fakeBackend) { f.knobs.refuse = nil })
+	expect(t, []string{l.reply(), l.do("INCR n")}, ":1", ":2")
+}
+
+func TestLoopRequestWithLargeAnswer(t *testing.T) {
+	l, value := newLoopForwarding(t), strings.Repeat("v", 300<<10)
+	l.direct.args("SET", "k", value)
+	expect(t, l.pipeline("GET k", "LLEN jobs"), `"`+value+`"`, ":1")
+}
+
+// R25: nothing is taken for a client that leaves while the active holds its request.
+func TestLoopRequestOfClientThatLeaves(t *testing.T) {
+	l := newLoopForwarding(t)
+	l.direct.do("CLIENT PAUSE 60000 WRITE")
+	l.sendFromLoop("LPOP", "jobs")
+	_ = l.conn.Close()
+	eventually(t, "the link has ended", func() bool { return len(l.active.sessions()) == 1 })
+	l.direct.do("CLIENT UNPAUSE")
+	expect(t, []string{l.direct.do("LLEN jobs")}, ":1")
+}
+
+func TestCloseAnswersLoopRequest(t *testing.T) {
+	l := newLoopForwarding(t)
+	l.backend.holdResults(t)
+	l.sendFromLoop("INCR", "n")
+	if err := l.standby.Close(); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, []string{l.reply()}, "-"+unknownWrite)
+}
