@@ -7,13 +7,16 @@ endif
 
 BENCH ?=
 
+# The packages contain binaries without cgo.
+export CGO_ENABLED := 0
+
 .PHONY: build bench bench-types bench-failover bench-groups
 build:
 	@$(MAKE) build
 
 # Each part of the benchmark takes under ten minutes and writes bin/bench-PART.json. `make
 # bench-report` builds the tables. BENCH is passed to each part.
-BENCHPIECES := writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
+BENCHPIECES := tls forward writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
 
 bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## run all benchmarks of docs/performance.md against redis-server and others on the same disk (an hour); for one part: make bench-writes, …
 
@@ -29,6 +32,14 @@ bench-tool: build
 # The version is pinned in tools/bench/peers/go.mod, so that its dependencies are not ours.
 bench-servers: ## build bin/etcd for comparison
 	@cd tools/bench/peers && $(BUILD) -o $(CURDIR)/bin/etcd go.etcd.io/etcd/server/v3
+
+NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
+
+bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs
+	$(BENCHRUN) -systems tls,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64 $(TURNS) -keys 100000 $(BENCH)
+
+bench-forward: bench-tool ## the socket of a standby, compared with that of the active
+	$(BENCHRUN) -systems standby,socket -rows set:1,set:64,get:1,get:64 $(TURNS) -keys 100000 $(BENCH)
 
 bench-writes: bench-tool
 	$(BENCHRUN) -rows set:1,set:16,set:64,set:256 $(TURNS) $(BENCH)
@@ -95,7 +106,7 @@ bin/others/%:
 	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge $(subst @,=,$*)
 
 .PHONY: bench-newer bench-large bench-large-values bench-large-load bench-large-operate
-bench-newer: bench-tool bin/others/redis-server@8.8 bin/others/valkey-server@9.1 ## cached SET and GET, compared with Redis 8 and Valkey 9, which micromamba installs
+bench-newer: bench-tool $(NEWER) ## cached SET and GET, compared with Redis 8 and Valkey 9, which micromamba installs
 	$(BENCHRUN) -systems repld,redis8,valkey9,repld1,redis8-1,valkey9-1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
 KVROCKS := bin/others/kvrocks@2.14

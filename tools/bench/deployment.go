@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"time"
 
@@ -24,6 +25,8 @@ type deployment struct {
 	// For systems that use the Redis protocol: the socket, and whether WAIT 1 follows each SET.
 	socket string
 	wait   bool
+	// connector opens the connections of the load, if that takes more than dialing the socket.
+	connector func(context.Context) (net.Conn, error)
 	// waitReplicated waits until all replicas have caught up.
 	waitReplicated func(ctx context.Context) error
 
@@ -68,11 +71,23 @@ func (r *deployment) stop() {
 	}
 }
 
+// connect opens a connection for the load.
+func (r *deployment) connect(ctx context.Context) (*respConn, error) {
+	if r.connector == nil {
+		return dialResp(r.socket)
+	}
+	c, err := r.connector(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return newRespConn(c), nil
+}
+
 func (r *deployment) dial(ctx context.Context, x row, w *generator) (caller, error) {
 	if r.open != nil {
 		return r.open(ctx, x, w)
 	}
-	c, err := dialResp(r.socket)
+	c, err := r.connect(ctx)
 	if err != nil {
 		return nil, err
 	}

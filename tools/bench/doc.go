@@ -59,6 +59,8 @@
 //	host        all packets to and from the active are dropped; no connection is reset
 //	pause       SIGSTOP of the active
 //	switchover  planned switchover under load
+//	standby     SIGKILL of a standby, which must cause no failover
+//	witness     SIGKILL of the witness, likewise
 //
 // Each writer uses the local socket of one node; repld forwards such writes to the active. A writer
 // tries the next node after 100 ms without a reply, or after 1 s with repld, which reports the

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// failureModes lists the failures in the order in which they are measured.
-var failureModes = []string{"kill9", "host", "pause", "switchover"}
+// failureModes lists the failures in the order in which they are measured. The last two kill another
+// node than the active.
+var failureModes = []string{"kill9", "host", "pause", "switchover", "standby", "witness"}
 
 // failoverTarget is a system that runs on three machines, which are identified by their index.
 type failoverTarget interface {
@@ -70,7 +71,7 @@ func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) 
 	defer func() { _, r.Acked, _, _ = f.writers.stats() }()
 	for _, mode := range s.modes {
 		switch {
-		case !slices.Contains(o.modes, mode):
+		case !slices.Contains(o.modes, mode), mode == "witness" && !s.witness:
 		case mode == "host" && f.cluster.Net == nil:
 			r.note("host: not measured, that needs network namespaces (root)")
 		default:
@@ -111,10 +112,11 @@ func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult,
 	if err := f.until(ctx, f.target.healthy); err != nil {
 		return r, fmt.Errorf("before: %w", err)
 	}
-	failed, err := f.waitActive(ctx)
+	active, err := f.waitActive(ctx)
 	if err != nil {
 		return r, err
 	}
+	failed := f.victim(mode, active)
 	f.writers.begin()
 	time.Sleep(quietBefore)
 	undo, err := f.inject(ctx, mode, failed)
@@ -130,10 +132,24 @@ func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult,
 	if err != nil {
 		return r, err
 	}
+	if failed != active && next != active {
+		return r, fmt.Errorf("the loss of node %d caused a failover from node %d to %d", failed, active, next)
+	}
 	if r.lost, err = f.writers.check(ctx, next); err != nil {
 		return r, err
 	}
 	return r, undo()
+}
+
+// victim returns the machine that fails.
+func (f *failoverRun) victim(mode string, active int) int {
+	switch mode {
+	case "standby":
+		return (active + 1) % len(f.dataMachines())
+	case "witness":
+		return machineCount - 1
+	}
+	return active
 }
 
 // waitActive waits until a machine reports that it accepts writes.
@@ -145,7 +161,7 @@ func (f *failoverRun) waitActive(ctx context.Context) (machine int, err error) {
 	return machine, err
 }
 
-// waitResumed waits until another machine has taken over, and a later write is acknowledged.
+// waitResumed waits until another machine is the active, and a later write is acknowledged.
 func (f *failoverRun) waitResumed(ctx context.Context, failed int) error {
 	var taken time.Time
 	return f.until(ctx, func(ctx context.Context) error {
@@ -163,10 +179,10 @@ func (f *failoverRun) waitResumed(ctx context.Context, failed int) error {
 }
 
 // inject injects a failure and returns a function that undoes it.
-func (f *failoverRun) inject(ctx context.Context, mode string, active int) (undo func() error, err error) {
-	server, host := f.servers[active], f.cluster.Nodes[active].Machine
+func (f *failoverRun) inject(ctx context.Context, mode string, machine int) (undo func() error, err error) {
+	server, host := f.servers[machine], f.cluster.Nodes[machine].Machine
 	switch mode {
-	case "kill9":
+	case "kill9", "standby", "witness":
 		err = server.alive()
 		server.Kill()
 		f.halt(server)
@@ -176,5 +192,5 @@ func (f *failoverRun) inject(ctx context.Context, mode string, active int) (undo
 	case "host": // the link stays up, so no process is notified
 		return func() error { return host.Plug(0) }, host.Unplug(0)
 	}
-	return func() error { return nil }, f.target.(switcher).switchover(ctx, active)
+	return func() error { return nil }, f.target.(switcher).switchover(ctx, machine)
 }

@@ -116,7 +116,7 @@ func touch(ctx context.Context, run *deployment, o options, get bool) error {
 	var wg sync.WaitGroup
 	errs := make([]error, workers)
 	for w := range workers {
-		c, err := dialResp(run.socket)
+		c, err := run.connect(ctx)
 		if err != nil {
 			return err
 		}

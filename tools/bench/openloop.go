@@ -63,7 +63,7 @@ func (l openLoad) run(ctx context.Context, r *deployment) ([]connResult, error) 
 	begin := make(chan struct{})
 	var start time.Time
 	for i := range out {
-		c, err := dialResp(r.socket)
+		c, err := r.connect(ctx)
 		if err != nil {
 			return nil, err
 		}

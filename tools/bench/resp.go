@@ -42,8 +42,10 @@ func dialResp(address string) (*respConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &respConn{Conn: c, r: bufio.NewReaderSize(c, 64<<10)}, nil
+	return newRespConn(c), nil
 }
+
+func newRespConn(c net.Conn) *respConn { return &respConn{Conn: c, r: bufio.NewReaderSize(c, 64<<10)} }
 
 // appendRequest encodes the current request of w.
 func appendRequest(b []byte, get bool, w *generator) []byte {

@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,39 +33,58 @@ func (r *deployment) redis(ctx context.Context, o options, dir, name string, mor
 	return socket, poll(ctx, r, func(context.Context) bool { _, err := sendInline(socket, "PING"); return err == nil })
 }
 
-// newerRedis returns the systems, alone and with a replica, of a server below bin/others.
-func newerRedis(id, name, path string) []system {
-	alone := system{id: id, name: name, types: true, pipelines: true, needs: "others/" + path, hint: "make bench-newer installs it"}
-	pair := alone
-	alone.gets, pair.id, pair.name = true, id+"-1", name+" + WAIT 1"
-	alone.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
-		o.redisProgram = alone.needs
-		return startRedis(ctx, o, dir)
+// newerRedis returns the systems of a server below bin/others: alone and with a replica, each
+// without and with TLS.
+func newerRedis(id, name, path string) (all []system) {
+	for _, v := range []struct {
+		id, name string
+		setup    redisSetup
+	}{
+		{"", "", redisSetup{}},
+		{"-1", " + WAIT 1", redisSetup{replica: true}},
+		{"-tls", ", TLS", redisSetup{tls: true}},
+		{"-tls-1", ", TLS + WAIT 1", redisSetup{replica: true, tls: true}},
+	} {
+		all = append(all, system{
+			id: id + v.id, name: name + v.name, types: true, pipelines: true, gets: !v.setup.replica,
+			needs: "others/" + path, hint: "make bench-newer installs it",
+			start: func(ctx context.Context, o options, dir string) (*deployment, error) {
+				o.redisProgram = "others/" + path
+				return v.setup.start(ctx, o, dir)
+			},
+		})
 	}
-	pair.start = func(ctx context.Context, o options, dir string) (*deployment, error) {
-		o.redisProgram = pair.needs
-		return startRedisPair(ctx, o, dir)
-	}
-	return []system{alone, pair}
+	return all
 }
 
-func startRedis(ctx context.Context, o options, dir string) (run *deployment, err error) {
-	run = &deployment{}
-	run.socket, err = run.redis(ctx, o, dir, "m", "--port", "0")
-	return run, err
+// redisSetup is a way to run Redis or Valkey.
+type redisSetup struct {
+	replica bool // each write waits for one
+	tls     bool // for the load and for replication
 }
 
-func startRedisPair(ctx context.Context, o options, dir string) (*deployment, error) {
+var (
+	startRedis     = redisSetup{}.start
+	startRedisPair = redisSetup{replica: true}.start
+)
+
+func (s redisSetup) start(ctx context.Context, o options, dir string) (*deployment, error) {
 	run := &deployment{}
 	port, err := freeport.Range(2)
 	if err != nil {
 		return run, err
 	}
-	run.socket, err = run.redis(ctx, o, dir, "m", "--port", fmt.Sprint(port), "--repl-diskless-sync-delay", "0")
-	if err != nil {
+	listen := func(port int) []string { return []string{"--port", fmt.Sprint(port)} }
+	if s.tls {
+		if listen, err = run.useTLS(dir, port); err != nil {
+			return run, err
+		}
+	}
+	run.socket, err = run.redis(ctx, o, dir, "m", append(listen(port), "--repl-diskless-sync-delay", "0")...)
+	if err != nil || !s.replica {
 		return run, err
 	}
-	if _, err = run.redis(ctx, o, dir, "r", "--port", fmt.Sprint(port+1), "--replicaof", fmt.Sprintf("127.0.0.1 %d", port)); err != nil {
+	if _, err = run.redis(ctx, o, dir, "r", append(listen(port+1), "--replicaof", fmt.Sprint("127.0.0.1 ", port))...); err != nil {
 		return run, err
 	}
 	run.wait = true
@@ -74,6 +95,30 @@ func startRedisPair(ctx context.Context, o options, dir string) (*deployment, er
 		text, err := sendInline(run.socket, "INFO replication")
 		return err == nil && strings.Contains(text, "state=online")
 	})
+}
+
+// useTLS creates a certificate in dir, and makes the load connect to port with it. It returns the
+// arguments with which a server listens on a port.
+func (r *deployment) useTLS(dir string, port int) (listen func(port int) []string, err error) {
+	request := certs.Request{Dir: dir, Cluster: "bench", Node: "server"}
+	if _, err := certs.InitCA(request); err != nil {
+		return nil, err
+	}
+	if _, err := certs.Issue(request); err != nil {
+		return nil, err
+	}
+	cert, key := filepath.Join(dir, "server.crt"), filepath.Join(dir, "server.key")
+	own, err := tls.LoadX509KeyPair(cert, key)
+	dialer := tls.Dialer{Config: &tls.Config{Certificates: []tls.Certificate{own}, InsecureSkipVerify: true}}
+	r.connector = func(ctx context.Context) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", port))
+	}
+	return func(port int) []string {
+		return []string{
+			"--port", "0", "--tls-port", fmt.Sprint(port), "--tls-replication", "yes",
+			"--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", filepath.Join(dir, certs.CACert),
+		}
+	}, err
 }
 
 // replicaCaughtUp reports whether redis' replica has acknowledged all that was written.

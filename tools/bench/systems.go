@@ -56,6 +56,7 @@ func allSystems() []system {
 		{id: "etcd", name: nameEtcd, gets: true, needs: "etcd", hint: hintPeers, start: startEtcd},
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: hintPostgres, start: startPostgres},
 	},
+		initSystems(),
 		newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"),
 		newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
 }

@@ -134,11 +134,15 @@ func (r *results) printOverview(w io.Writer, markdown bool) {
 }
 
 // printRow compares all systems for one workload. The ratio is the median over the rounds of
-// repld's throughput (with a standby, for writes) divided by that of the system.
+// repld's throughput (with a standby, for writes) divided by that of the system. Without these
+// two, the first system takes their place.
 func (r *results) printRow(w io.Writer, markdown bool, x row) {
 	ours := nameRepld1
 	if x.get() || r.find(ours, x) == nil {
 		ours = nameRepld
+	}
+	if r.find(ours, x) == nil {
+		ours = r.Lines[0].System
 	}
 	mine := r.find(ours, x)
 	title(w, markdown, "%v", x)

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	"repld/test/support/cluster/harness"
+)
+
+// initSystems returns two data nodes and a witness as replctl init writes them, with an archive.
+// The systems differ in where their clients connect.
+func initSystems() (all []system) {
+	for _, way := range []struct {
+		id, name string
+		endpoint func(active, standby *harness.Node, u harness.User) harness.Endpoint
+	}{
+		{"tls", "repld, TLS", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverTLS(u) }},
+		{"socket", "repld, active's socket", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }},
+		{"standby", "repld, standby's socket", func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }},
+	} {
+		start := func(ctx context.Context, o options, dir string) (*deployment, error) {
+			run := &deployment{}
+			active, err := run.initialize(ctx, o, dir)
+			if err != nil {
+				return run, err
+			}
+			standby := run.cluster.Nodes[0]
+			if standby == active {
+				standby = run.cluster.Nodes[1]
+			}
+			user, err := run.cluster.User("app")
+			endpoint := way.endpoint(active, standby, user)
+			run.socket = endpoint.Addr
+			run.connector = func(ctx context.Context) (net.Conn, error) { return logIn(ctx, endpoint) }
+			return run, err
+		}
+		all = append(all, system{id: way.id, name: way.name, types: true, gets: true, pipelines: true, start: start})
+	}
+	return all
+}
+
+// initialize runs replctl init, and returns the active of the new cluster.
+func (r *deployment) initialize(ctx context.Context, o options, dir string) (active *harness.Node, err error) {
+	r.cluster, err = harness.Start(ctx, harness.Spec{
+		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: dir, Init: harness.Init{Archive: true},
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range r.cluster.Nodes {
+		server := newProcess("repld "+n.Name, nil)
+		server.Process = n.Process()
+		r.all = append(r.all, server)
+	}
+	active, _, err = harness.FindActive(ctx, 0, r.cluster.Nodes[:2])
+	return active, err
+}
+
+// logIn connects to an endpoint as its user.
+func logIn(ctx context.Context, e harness.Endpoint) (net.Conn, error) {
+	conn, err := e.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = fmt.Fprintf(conn, "AUTH %s %s\r\n", e.User.Name, e.User.Password); err == nil {
+		err = newRespConn(conn).simple("+OK")
+	}
+	if err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("log in as %s: %w", e.User.Name, err)
+	}
+	return conn, nil
+}
