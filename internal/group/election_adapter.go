@@ -16,6 +16,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
+	"repld/internal/group/syncset"
 	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -48,6 +49,7 @@ type electionAdapter struct {
 	members        *election.Members
 	settingsWriter *settingsWriter
 	voter          *election.Voter
+	syncSet        *syncset.Manager
 	peerPositions  *election.PeerPositions
 	maintenance    *maintenance
 	lease          *election.Lease
@@ -76,7 +78,9 @@ func (ea *electionAdapter) CurrentEpoch() (wal.Epoch, string) {
 
 // OnSuspected implements [election.Node].
 func (ea *electionAdapter) OnSuspected(peer string, proof bool) {
-	RaftFailureNotifier(ea.raft)(peer, proof)
+	if RaftFailureNotifier(ea.raft)(peer, proof); proof {
+		ea.syncSet.NodeDied()
+	}
 }
 
 // HasLease implements [election.Candidate].

@@ -71,6 +71,10 @@ type Options struct {
 	// vote. If both are nil, a file store in Dir is used.
 	Raft *RaftOptions
 
+	// ShrinkOnDeath makes the policy shrink drop a standby that is proven dead without waiting for
+	// sync.shrink_after. It is set unless the configuration has that setting.
+	ShrinkOnDeath bool
+
 	Reads        settings.Reads    // client.reads
 	StandbyReads bool              // client.standby_reads
 	Resource     ExclusiveResource // held by this machine while it is the active; may be nil

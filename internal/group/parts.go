@@ -267,6 +267,7 @@ func (g *builder) bindHost() {
 
 func (g *builder) bindElectionAdapter() {
 	*g.elections = electionAdapter{
+		syncSet:        g.syncSet,
 		o:              g.o,
 		incarnation:    g.node.Identity.Incarnation,
 		log:            g.Log,

@@ -55,7 +55,12 @@ func layers(l ...Layer) []Layer { return l }
 // List returns all mutants.
 func List() []Mutant {
 	var all []Mutant
-	for _, part := range [][]Mutant{logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants, typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants, backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants, promotionMutants, userMutants} {
+	for _, part := range [][]Mutant{
+		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
+		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
+		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
+		promotionMutants, userMutants, connectionMutants,
+	} {
 		all = append(all, part...)
 	}
 	return all

@@ -209,12 +209,12 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 		} else {
 			v.o.Logger.Warn("node suspected", "peer", m.Node, "evidence", m.Evidence)
 		}
-		v.o.Node.OnSuspected(m.Node, m.Proof)
 		if m.Proof {
 			v.promise.Lock()
 			v.promise.Dead(m.Node)
 			v.promise.Unlock()
 		}
+		v.o.Node.OnSuspected(m.Node, m.Proof)
 	case failover.Recovered:
 		if !m.Unseen {
 			v.o.Logger.Info("node reachable again", "peer", m.Node)

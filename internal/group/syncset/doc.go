@@ -1,7 +1,8 @@
 // Package syncset changes the sync set of the epoch that this node holds. It follows the order of
 // R6: tighten the commit rule, record the new set, then loosen the rule.
 //
-// With the policy "shrink", the set is reduced when a commit has waited ShrinkAfter for acks. A set
-// that was reduced this way or by an operator grows back when enough members have caught up. The
-// status, the log and the metrics report the reduced durability meanwhile.
+// With the policy "shrink", the set is reduced when a commit has waited ShrinkAfter for acks, or
+// with ShrinkOnDeath as soon as the missing members are proven dead. A set that was reduced this
+// way or by an operator grows back when enough members have caught up. The status, the log and the
+// metrics report the reduced durability meanwhile.
 package syncset

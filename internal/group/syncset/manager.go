@@ -31,8 +31,10 @@ const AlarmToken = "token-taken"
 type Options struct {
 	Node        string
 	ShrinkAfter time.Duration // how long a commit waits before the set is reduced
-	StepDown    time.Duration // how long an elected active continues without a lease
-	Timeout     time.Duration // limits each step of a change
+	// ShrinkOnDeath reduces the set without that wait if the missing members are proven dead.
+	ShrinkOnDeath bool
+	StepDown      time.Duration // how long an elected active continues without a lease
+	Timeout       time.Duration // limits each step of a change
 
 	Log        *wal.Log
 	Commit     *writes.CommitTracker
@@ -47,6 +49,7 @@ type Options struct {
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
 	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected     func(node string) bool
+	ProvenDead    func(node string) bool
 	Configured    func() wal.SyncSet // returns the configured set
 
 	Alarms *alarms.Registry
@@ -58,6 +61,7 @@ type Options struct {
 type Manager struct {
 	o        Options
 	changing chanmutex.Mutex // one change at a time
+	died     chan struct{}   // capacity 1; see NodeDied
 
 	// Owned by the goroutine of Run.
 	stuckAt wal.LSN   // committed LSN at which the stall was first seen
@@ -65,7 +69,17 @@ type Manager struct {
 }
 
 // New returns a Manager. Call Run to start it.
-func New(o Options) *Manager { return &Manager{o: o, changing: chanmutex.New()} }
+func New(o Options) *Manager {
+	return &Manager{o: o, changing: chanmutex.New(), died: make(chan struct{}, 1)}
+}
+
+// NodeDied tells the Manager that a node is proven dead. It does not block.
+func (s *Manager) NodeDied() {
+	select {
+	case s.died <- struct{}{}:
+	default:
+	}
+}
 
 // Run manages the sync set while this node is active.
 func (s *Manager) Run(ctx context.Context) error {
@@ -74,17 +88,16 @@ func (s *Manager) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-t.C:
-			if !s.o.Active() {
-				s.since = time.Time{}
-				s.o.Alarms.Clear(AlarmDegraded)
-				s.o.Alarms.Clear(AlarmToken)
-				continue
-			}
-			if err := s.reconcile(ctx); err != nil {
-				s.o.Logger.Warn("failed to change the sync set", "error", err)
-			}
+		case <-s.died:
 		case <-ctx.Done():
 			return nil
+		}
+		if !s.o.Active() {
+			s.since = time.Time{}
+			s.o.Alarms.Clear(AlarmDegraded)
+			s.o.Alarms.Clear(AlarmToken)
+		} else if err := s.reconcile(ctx); err != nil {
+			s.o.Logger.Warn("failed to change the sync set", "error", err)
 		}
 	}
 }
@@ -122,7 +135,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	}
 	// Lower k only to the number of members that can still acknowledge.
 	here := slices.DeleteFunc(s.ackingMembers(current.Members, 0), s.o.Suspected)
-	if !s.o.Shrinks() || !s.commitsStalled(len(here) < current.K) {
+	tooFew := len(here) < current.K
+	if !s.o.Shrinks() || !s.commitsStalled(tooFew) && !(tooFew && s.othersAreDead(current, here)) {
 		return nil
 	}
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
@@ -134,6 +148,14 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
+}
+
+// othersAreDead reports whether there is no point in waiting for the members of set that are not in
+// here.
+func (s *Manager) othersAreDead(set wal.SyncSet, here []string) bool {
+	return s.o.ShrinkOnDeath && !slices.ContainsFunc(set.Members, func(m string) bool {
+		return m != s.o.Node && !slices.Contains(here, m) && !s.o.ProvenDead(m)
+	})
 }
 
 // catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
@@ -323,7 +345,8 @@ func (s *Manager) persistSet(ctx context.Context, to wal.SyncSet) error {
 func (s *Manager) ackingMembers(members []string, lsn wal.LSN) []string {
 	here := []string{}
 	for _, p := range s.o.Sender.Standbys() {
-		if p.Purpose == replicate.Follow && p.Counts && p.Durable >= lsn && slices.Contains(members, p.Name) {
+		if p.Purpose == replicate.Follow && p.Counts && p.Durable >= lsn && slices.Contains(members, p.Name) &&
+			!s.o.ProvenDead(p.Name) {
 			here = append(here, p.Name)
 		}
 	}

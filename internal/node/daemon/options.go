@@ -69,7 +69,7 @@ func groupOptions(c *config.Config, logger *slog.Logger) group.Options {
 	o.Reads, o.StandbyReads, o.AdvertisedAddr = c.Client.Reads, c.Client.StandbyReads, c.ClientAddr()
 
 	o.Apply = c.Apply
-	o.Sync = c.Sync
+	o.Sync, o.ShrinkOnDeath = c.Sync, c.ShrinksOnDeath()
 	o.Sync.Policy = c.SyncPolicy()
 	o.Hooks = c.Hooks
 	o.WAL.WAL = c.WAL

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/operate/settings"
+	"repld/test/support/bubble"
+)
+
+// The sync set shrinks without a wait only if the processes of the missing standbys are gone, and
+// only if the configuration allows it (R6).
+func TestStandbyDeath(t *testing.T) {
+	const shrinkAfter = time.Second
+	for name, test := range map[string]struct{ onDeath, silent, waits bool }{
+		"dead":                  {onDeath: true},
+		"silent":                {onDeath: true, silent: true, waits: true},
+		"explicit shrink_after": {waits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c, f := newAutoCluster(t, func(_ string, o *Options) {
+					o.Sync.K, o.Sync.Policy = 2, settings.PolicyShrink
+					o.Sync.ShrinkAfter, o.ShrinkOnDeath, o.Failover.StepDown = shrinkAfter, test.onDeath, 5*shrinkAfter
+				})
+				c.start()
+				active := c.waitElected(0)
+				c.waitSettled(active)
+				c.waitSyncRestored(active, 2)
+				a, standby := c.nodes[active], c.others(active)[0]
+				epoch, began := a.epoch(), time.Now()
+				if test.silent {
+					f.isolate(standby, c.others(standby)...)
+				} else {
+					c.stop(standby)
+				}
+				a.mustSet("x")
+				if took := time.Since(began); took >= shrinkAfter != test.waits || !test.waits && took > shrinkAfter/10 {
+					t.Errorf("the write took %v", took)
+				}
+				if recorded := a.group.Fence.State().Sync(); recorded.K != 1 || recorded.Has(standby) {
+					t.Errorf("the recorded sync set is %s", recorded)
+				}
+				if f.heal(); !test.silent {
+					c.start(standby)
+				}
+				if c.waitSyncRestored(active, 2); a.epoch() != epoch {
+					t.Errorf("the epoch is now %d", a.epoch())
+				}
+			})
+		})
+	}
+}
