@@ -145,10 +145,8 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 				return true
 			}
 		case Blocking:
-			if !c.flush() { // commands that arrived together with the close are still executed
-				c.presence.Leave()
-				c.session.ClearOutput()
-				c.sent = 0
+			if !c.flush() {
+				c.dropOutput()
 			}
 			c.session.RunBlocking(ctx)
 		case Flush:
@@ -158,7 +156,7 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 			}
 		case Deliver:
 			if !c.flush() {
-				return true
+				c.dropOutput()
 			}
 		case NeedInput:
 			if !c.flush() {
@@ -248,6 +246,14 @@ func (c *Conn) queueOutput() {
 		c.outQueue.Add(c.session.TakeOutput()[c.sent:], true)
 	}
 	c.sent = 1 // makes clearOutput reset the session's output
+}
+
+// dropOutput discards output that could not be sent. The session goes on, because it must settle
+// its submissions, and execute the commands that arrived together with the close.
+func (c *Conn) dropOutput() {
+	c.presence.Leave()
+	c.session.ClearOutput()
+	c.sent = 0
 }
 
 // clearOutput forgets output that was sent.

@@ -193,7 +193,9 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 				return
 			}
 		case Deliver:
-			if !c.send() {
+			if err := c.tryWrite(); err != nil && err != unix.EAGAIN {
+				c.dropOutput()
+			} else if !c.afterTryWrite(err) {
 				return
 			}
 		case Closing:
@@ -249,8 +251,10 @@ func (c *Conn) recoverPanic() {
 }
 
 // send writes the session's output. It returns false if the connection was detached or closed.
-func (c *Conn) send() bool {
-	switch c.tryWrite() {
+func (c *Conn) send() bool { return c.afterTryWrite(c.tryWrite()) }
+
+func (c *Conn) afterTryWrite(err error) bool {
+	switch err {
 	case nil:
 		c.clearOutput()
 		return true

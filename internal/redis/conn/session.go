@@ -15,7 +15,8 @@ const (
 	NeedInput State = iota
 	// Flush: send Output, either now or batched with later replies, then call Step.
 	Flush
-	// Deliver: send Output now, because the next command may block indefinitely, then call Step.
+	// Deliver: send Output now, because the session is about to wait. Then call Step, also if the
+	// client is gone.
 	Deliver
 	// Waiting: a batch has been submitted to the Backend. Receive from ResultReady, call
 	// SettleBatch, then Step.

@@ -11,7 +11,8 @@ import (
 // for the Backend. If the whole answer then arrives at once, the loop relays it. In any other case
 // [forwarder.run] continues on a dedicated goroutine, as if it had sent the request itself.
 
-// maxLoopRequest is the most argument bytes that an event loop forwards in one request.
+// maxLoopRequest limits the arguments of a request that an event loop sends, together with the
+// session's unsent replies.
 const maxLoopRequest = 32 << 10
 
 // trySend sends the whole batch if that needs no waiting, and reports whether it did. If so, the
@@ -49,7 +50,7 @@ func (f *forwarder) canSendFromLoop() bool {
 		s.info.CloseRequested.Load() || s.presence.KnownToHaveLeft() || s.srv.active.Active() {
 		return false
 	}
-	size := 0
+	size := s.out.Len() // earlier replies wait for the answer, and must not delay reading it
 	for i := range s.batch.entries {
 		e := &s.batch.entries[i]
 		if size += e.size; !f.runsOnActive(e) || e.mayBlock || e.cmd.IsWait() || e.cmd.Has(commands.Unbatched) {

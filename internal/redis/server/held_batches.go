@@ -27,7 +27,9 @@ type heldBatches struct {
 	s     *Session
 	queue []heldBatch // oldest first
 	bytes int         // length of their output
-	ahead bool        // the session's submission was made behind them, and is not settled
+	// Input has been read early. If it had stayed in the socket, a close would have discarded it.
+	tookInput bool
+	ahead     bool // the session's submission was made behind them, and is not settled
 	// Results that were signaled and are not settled. A refusal can overtake earlier results.
 	signals int
 	settled []byte    // replies that the client gets before the session's output
@@ -57,7 +59,9 @@ func (s *Session) HoldBatch() bool {
 	switch {
 	case s.batch.mayBlockOnKey(): // the sequencer may own the session
 		return false
-	case s.closing || len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil || s.info.CloseRequested.Load():
+	case s.closing || len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil:
+		return false
+	case s.info.CloseRequested.Load() || s.HasPushRequest():
 		return false
 	case len(h.queue) > 0 && !h.ahead:
 		return true // the last input had no complete command
@@ -65,6 +69,7 @@ func (s *Session) HoldBatch() bool {
 		return false
 	}
 	h.holdSubmission()
+	h.tookInput = true
 	return true
 }
 

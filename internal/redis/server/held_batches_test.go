@@ -188,3 +188,35 @@ func TestCloseNotifyEndsWait(t *testing.T) {
 		t.Errorf("%d panics", n)
 	}
 }
+
+// R25: a client's close loses neither the message of a batch in flight nor the commands behind it.
+func TestClientClosesBehindHeldBatch(t *testing.T) {
+	f := newFake(t)
+	_, path := startServer(t, Options{Backend: f})
+	p, other, subscriber := dial(t, path), dial(t, path), dial(t, path)
+	subscriber.do("SUBSCRIBE news")
+	release := f.holdResults(t)
+	sendEvaluated(p, f, 1, "INCR n")
+	sendEvaluated(p, f, 2, "MULTI", "INCR n", "PUBLISH news hello", "EXEC", "INFO server", "INCR n")
+	_ = p.conn.Close()
+	release()
+	expect(t, subscriber.replies(1), `["message" "news" "hello"]`)
+	eventually(t, "the last command is executed", func() bool { return other.do("GET n") == `"3"` })
+}
+
+func TestKilledClientStartsNoBatch(t *testing.T) {
+	f := newFake(t)
+	s, path := startServer(t, Options{Backend: f})
+	p, other := dial(t, path), dial(t, path)
+	id, release := strings.TrimPrefix(p.do("CLIENT ID"), ":"), f.holdResults(t)
+	sendEvaluated(p, f, 1, "SET k first")
+	other.do("CLIENT PAUSE 60000 WRITE")
+	late, before := encode("SET", "k", "late"), s.stats.NetInput.Load()
+	p.send(late)
+	eventually(t, "the input is read", func() bool { return s.stats.NetInput.Load() == before+uint64(len(late)) })
+	expect(t, []string{other.do("CLIENT KILL ID " + id), other.do("CLIENT UNPAUSE")}, ":1", "+OK")
+	release()
+	expect(t, p.replies(1), "+OK")
+	p.expectClosed()
+	expect(t, []string{other.do("GET k")}, `"first"`)
+}

@@ -38,13 +38,12 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 		_ = nc.SetWriteDeadline(time.Now().Add(s.grace))
 		if h.link.Greet() == nil {
 			h.sendFinalRefusal()
+			h.flush()
 		}
 		return backend.ErrClosed
 	}
 	defer s.unregister(session)
-	if c, ok := nc.(*forward.Channel); ok {
-		defer c.Flush() // a node that stops waits for its sessions, and then closes the stream
-	}
+	defer h.flush()
 	defer session.Close()
 	defer session.presence.StopWatching()
 	defer func() {
@@ -112,6 +111,14 @@ func (h *linkHandler) serve(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// flush waits until the last answer has left the link's queue. A node that stops waits for its
+// sessions, and then closes the stream.
+func (h *linkHandler) flush() {
+	if c, ok := h.conn.(*forward.Channel); ok {
+		c.Flush()
+	}
 }
 
 // wake interrupts the wait for a request. A request that is being executed is answered first.

@@ -203,6 +203,9 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	if s.fwd.links.Watching() && s.srv.active.Active() {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed
 	}
+	if s.held.tookInput && s.batch.next == 0 && s.info.CloseRequested.Load() {
+		s.closing = true // the writes of a killed client must not run after those that followed CLIENT KILL
+	}
 	s.identity.awaitsLease = s.batch.unfinished() && s.mustAwaitLease()
 	switch {
 	case s.closing:
@@ -215,6 +218,7 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		if rt := &s.router; (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
 			rt.redirectedTo, rt.holdExpired = "", false
 		}
+		s.held.tookInput = false
 		s.recordUsage()
 		return conn.NeedInput
 	case s.srv.opts.Cluster != nil && s.router.update(), s.isPaused():
