@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -178,33 +177,6 @@ func forEachDataGroup(ctx context.Context, c *admin.Client, check admin.StopChec
 		}
 	}
 	return err
-}
-
-func (a *app) waitCmd() *cobra.Command {
-	return &cobra.Command{
-		Use:   "wait",
-		Short: "Wait until the local node has started and caught up",
-		Long: `Wait until the local node answers, and each of its groups has an active and can rely on the node: it
-votes and, if it is a standby, has caught up. If --timeout passes first, the exit code is 3.`,
-		Example: "  replctl wait --timeout 10m",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withWholeNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				var check admin.StopCheck
-				err := a.retryWhileBlocked(ctx, exitDegraded, func() (blockers []string, err error) {
-					check, err = checkStop(ctx, c, "")
-					if err != nil && exitCodeOf(err) != exitUsage && !errors.Is(err, fs.ErrPermission) {
-						return []string{err.Error()}, nil // the node may be starting
-					}
-					return check.UnreadyReasons(), err
-				})
-				if err != nil {
-					return err
-				}
-				return a.emit(check, func(w io.Writer) { fmt.Fprintf(w, "%s is ready\n", check.Node) })
-			})
-		},
-	}
 }
 
 // withWholeNode is like withNode, for a command that always covers all groups.

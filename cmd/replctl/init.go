@@ -136,7 +136,7 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
 	}
 	_, err := fmt.Fprintf(a.out, `
   chown -R repld: /etc/repld && systemctl enable --now %s   # on that node
-  replctl status --wait && replctl doctor                      # on any node, to check the setup
+  replctl wait --nodes && replctl doctor                       # on any node, to check the setup
 
 Give each service its folder from %s (%s and `+setup.ConnectionFile+`).
 The operator's password is in /etc/repld/%s.

@@ -20,7 +20,6 @@ import (
 func (a *app) statusCmd() *cobra.Command {
 	var every int
 	var local, ping bool
-	var await []string
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show roles, replication lag, alarms and failover readiness",
@@ -38,17 +37,11 @@ group, or the details of GROUP.
 The exit code is 0, 3 (degraded, including when automatic failover is blocked or the active cannot
 serve) or 4 (no active).
 A log-shipping standby needs no active: the exit code is 0 while it follows its archive.
-With --local, 4 means only that this node is not the active; --ping is the health check.
-
---wait is for scripts that start nodes. It prints nothing, and returns once the nodes answer and
-follow the active. With manual failover, it does not wait for an active. --timeout limits it.`,
+With --local, 4 means only that this node is not the active; --ping is the health check.`,
 		Example: "  replctl status\n  replctl status --watch 2\n  replctl status -o json | jq .at_risk",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.group = cmp.Or(append(args, a.group)...)
-			if len(await) > 0 {
-				return a.awaitNodes(cmd.Context(), await)
-			}
 			return a.withNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if ping {
 					_, err := c.Groups(ctx) // any node answers this, whatever its role
@@ -65,11 +58,6 @@ follow the active. With manual failover, it does not wait for an active. --timeo
 	cmd.Flags().IntVarP(&every, "watch", "w", 0, "refresh at this interval in `seconds` until interrupted")
 	cmd.Flags().BoolVar(&local, "local", false, "show only the local node, without contacting its peers")
 	cmd.Flags().BoolVar(&ping, "ping", false, "print nothing, and exit with 0 if the node responds: a health check for containers")
-	cmd.Flags().StringSliceVar(&await, "wait", nil, "wait until all `nodes` are ready, or with --wait=a,b those named")
-	cmd.Flags().Lookup("wait").NoOptDefVal = allNodes
-	for _, other := range []string{"watch", "local", "ping"} {
-		cmd.MarkFlagsMutuallyExclusive("wait", other)
-	}
 	return cmd
 }
 

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+)
+
+const waitHelp = `Wait until the local node answers, and each of its groups has an active and can rely on the node: it
+votes and, if it is a standby, has caught up. If --timeout passes first, the exit code is 3.
+
+--nodes is for scripts that start a cluster. It waits until all nodes, or those named, answer and
+follow the active. With manual failover, it does not wait for an active.`
+
+// allNodes is the value of --nodes without names.
+const allNodes = "all"
+
+func (a *app) waitCmd() *cobra.Command {
+	var names []string
+	cmd := &cobra.Command{
+		Use:     "wait",
+		Short:   "Wait until nodes have started and caught up",
+		Long:    waitHelp,
+		Example: "  replctl wait --timeout 10m\n  replctl wait --nodes=a,b",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(names) > 0 {
+				return a.awaitNodes(cmd.Context(), names)
+			}
+			return a.withWholeNode(cmd.Context(), a.awaitLocalNode)
+		},
+	}
+	cmd.Flags().StringSliceVar(&names, "nodes", nil, "wait for all nodes, or with --nodes=a,b for those `named`")
+	cmd.Flags().Lookup("nodes").NoOptDefVal = allNodes
+	return cmd
+}
+
+func (a *app) awaitLocalNode(ctx context.Context, c *admin.Client) error {
+	var check admin.StopCheck
+	err := a.retryWhileBlocked(ctx, exitDegraded, func() (blockers []string, err error) {
+		if check, err = checkStop(ctx, c, ""); err != nil {
+			return asBlocker(err)
+		}
+		return check.UnreadyReasons(), nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.emit(check, func(w io.Writer) { fmt.Fprintf(w, "%s is ready\n", check.Node) })
+}
+
+// asBlocker turns an error into a reason to wait, unless waiting cannot help. The local node may
+// still be starting.
+func asBlocker(err error) (blockers []string, _ error) {
+	if err == nil || exitCodeOf(err) == exitUsage || errors.Is(err, fs.ErrPermission) {
+		return nil, err
+	}
+	return []string{err.Error()}, nil
+}
+
+// awaitNodes waits until the named nodes are ready in each selected group.
+func (a *app) awaitNodes(ctx context.Context, names []string) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := a.withTimeout(ctx)
+	defer cancel()
+	return a.retryWhileBlocked(ctx, exitDegraded, func() ([]string, error) { return asBlocker(a.checkAwaited(ctx, c, names)) })
+}
+
+func (a *app) checkAwaited(ctx context.Context, node *admin.Client, names []string) error {
+	c, err := a.groupClient(ctx, node)
+	if err != nil {
+		return err
+	}
+	groups, err := a.groupsToVisit(ctx, c)
+	if err != nil {
+		return err
+	}
+	clients := []*admin.Client{c}
+	if groups != nil {
+		clients = nil
+		for _, name := range groups {
+			clients = append(clients, c.ForGroup(name))
+		}
+	}
+	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == allNodes })
+	for _, c := range clients {
+		st, err := c.Status(ctx, false)
+		if err == nil {
+			err = awaitedProblem(st, names)
+		}
+		if err != nil {
+			return err
+		}
+		for _, n := range st.Nodes {
+			unknown = slices.DeleteFunc(unknown, func(name string) bool { return name == n.Node })
+		}
+	}
+	if len(unknown) > 0 {
+		return usageError("--nodes: the cluster has no node %s", unknown[0])
+	}
+	return nil
+}
+
+// awaitedProblem returns why the named nodes of a group are not ready, or nil. It expects an active
+// only where one appears without an operator.
+func awaitedProblem(st admin.ClusterStatus, names []string) error {
+	for _, n := range st.Nodes {
+		switch {
+		case !slices.Contains(names, n.Node) && !slices.Contains(names, allNodes):
+		case n.Error != "":
+			return fmt.Errorf("%s does not answer", n.Node)
+		case n.NotServing != "":
+			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
+		case st.Active == "" || n.Node == st.Active || n.Role == admin.RoleWitness:
+		case n.Link != "stream" || !n.Voter:
+			return fmt.Errorf("%s does not follow the active yet", n.Node)
+		case syncColumn(st, n) == "no":
+			return fmt.Errorf("%s is not in sync yet", n.Node)
+		}
+	}
+	if st.LacksActive() && (len(st.Nodes) == 1 || admin.ValueOrZero(st.TakeOver).Enabled) {
+		return errors.New("there is no active node")
+	}
+	return nil
+}
