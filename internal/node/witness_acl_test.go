@@ -38,7 +38,7 @@ func testWitnessReachesNoData(t *testing.T) {
 			said++
 		}
 	}
-	if said != 3 {
+	if said != 4 {
 		t.Errorf("%d events on refused streams", said)
 	}
 }

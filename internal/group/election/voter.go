@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -194,9 +195,21 @@ func (v *Voter) Run(ctx context.Context) error {
 			return nil
 		}
 		if now := d.Suspects(); len(now)+len(*v.suspects.Load()) > 0 {
-			v.suspects.Store(&now)
+			v.setSuspects(now)
 		}
 		z.update()
+	}
+}
+
+// setSuspects publishes the detector's suspects. A peer also stops being one when it is removed, and
+// the proof of its death must not apply to a later member of that name.
+func (v *Voter) setSuspects(now []string) {
+	v.promise.Lock()
+	defer v.promise.Unlock()
+	for _, peer := range *v.suspects.Swap(&now) {
+		if !slices.Contains(now, peer) {
+			v.promise.Alive(peer)
+		}
 	}
 }
 
