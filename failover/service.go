@@ -8,6 +8,11 @@ type Service struct {
 	Password string `json:"password,omitempty"` // fingerprint of the password, "" for none
 	Users    string `json:"users,omitempty"`    // fingerprint of the users, "" for none
 	Archive  bool   `json:"archive,omitempty"`  // the log is archived
+
+	// ReplicatedUsers is true if the node admits the users that the group stores. It is compared
+	// only if one of the nodes has StoresUsers: it knows that the group's state can hold such users.
+	ReplicatedUsers bool `json:"replicated_users,omitempty"`
+	StoresUsers     bool `json:"stores_users,omitempty"`
 }
 
 // Lacks names the parts of other that s does not have. A nil Service is unknown, as that of an
@@ -24,6 +29,7 @@ func (s *Service) Lacks(other *Service) (parts []string) {
 		{"client TLS", other.TLS && !s.TLS},
 		{"password", other.Password != "" && s.Password != other.Password},
 		{"users", other.Users != "" && s.Users != other.Users},
+		{"replicated users", other.ReplicatedUsers && !s.ReplicatedUsers && (s.StoresUsers || other.StoresUsers)},
 		{"archive", other.Archive && !s.Archive},
 	} {
 		if part.missing {

@@ -17,6 +17,10 @@ func TestTakeOverComparesService(t *testing.T) {
 		{nil, full, ""},
 		{full, &Service{}, "b lacks these settings of a: client port, client TLS, password, users, archive"},
 		{&Service{Password: "p"}, &Service{Password: "q"}, "b lacks these settings of a: password"},
+		{&Service{ReplicatedUsers: true}, &Service{}, ""}, // during an upgrade
+		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{ReplicatedUsers: true}, ""},
+		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{}, "b lacks these settings of a: replicated users"},
+		{&Service{StoresUsers: true}, &Service{ReplicatedUsers: true}, "a lacks these settings of b: replicated users"},
 		{&Service{}, &Service{Port: true}, "a lacks these settings of b: client port"},
 	} {
 		p := pair()

@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 	"repld/internal/operate/setup"
+	"repld/internal/redis/acl"
 )
 
 const userHelp = `Manage replicated users: the logins that a group stores and applies on all of its nodes. They need
@@ -44,7 +45,7 @@ func (a *app) userAddCmd() *cobra.Command {
 random password. Without --rules, the user gets the permissions of a user of replctl init: all keys and
 channels, but no administration. An existing user with another definition is refused.`,
 		Example: "  replctl user add billing --password-file billing.password\n" +
-			"  replctl user add cart --password-file cart.password --rules '~cart:* +@read +@write +@connection'",
+			"  replctl user add cart --password-file cart.password --rules '~cart:* +@read +@write +@connection -@dangerous'",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role := setup.RoleWrite
@@ -72,11 +73,21 @@ channels, but no administration. An existing user with another definition is ref
 	return cmd
 }
 
-// permissionRules splits --rules. It refuses passwords, which must not be on a command line.
+// permissionRules splits --rules. It refuses passwords, which must not be on a command line, and so
+// also the rules that remove all passwords.
 func permissionRules(text string) ([]string, error) {
 	rules := strings.Fields(text)
 	if len(rules) == 0 || slices.ContainsFunc(rules, admin.IsPasswordRule) {
 		return nil, usageError("--rules takes ACL rules other than passwords; give those in --password-file of replctl user add or rotate")
+	}
+	for _, rule := range rules {
+		if slices.Contains([]string{"reset", "resetpass", "nopass"}, strings.ToLower(rule)) {
+			return nil, usageError("--rules: %s would remove the user's passwords; to start without permissions, use "+
+				"'resetkeys resetchannels -@all', and to replace a password, replctl user rotate", rule)
+		}
+	}
+	if err := acl.CheckRules(rules); err != nil {
+		return nil, usageError("--rules: %v", err)
 	}
 	return rules, nil
 }
@@ -87,7 +98,7 @@ func (a *app) userSetCmd() *cobra.Command {
 		Use: "set NAME", Short: "Change the permissions of a user",
 		Long: `Apply ACL rules to an existing user, as ACL SETUSER does. If its permissions change, its connections are
 closed.`,
-		Example: "  replctl user set cart --rules '~stock:* -keys'\n  replctl user set cart --rules off",
+		Example: "  replctl user set cart --rules 'resetkeys ~stock:* -keys'\n  replctl user set cart --rules off",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			words, err := permissionRules(rules)
@@ -105,7 +116,7 @@ func (a *app) userRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME...", Short: "Remove users and close their connections",
 		Long: `Remove replicated users. The exit code is 3 if an ACL file still defines one of them, because that user
-can still log in.`,
+can still log in, or if a node did not answer, so that its file was not checked.`,
 		Example: "  replctl user remove billing",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -125,7 +136,8 @@ func (a *app) userAdoptCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "adopt NAME...", Short: "Turn users of the ACL file into replicated users",
 		Long: `Copy users, with their passwords and permissions, from the active's client.acl_file into the group. Then
-remove their lines from the file on each node, and reload. Their connections stay open throughout.`,
+remove their lines from the file on each node, and reload. Their connections stay open throughout.
+Remove the lines in the directory of replctl init too, because a node that is added gets that file.`,
 		Example: "  replctl user adopt app report",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -181,8 +193,16 @@ type groupChange struct {
 func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, changes ...admin.UserChange) error {
 	outcomes, failed, code := make([]groupChange, len(groups)), 0, exitOK
 	results, errs := callGroups(ctx, groups, admin.ChangeUsers, admin.ChangeUsersRequest{Changes: changes})
+	adopts := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile })
+	deletes := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete })
+	degraded := false
 	for i, r := range results {
 		o := groupChange{Group: groups[i].name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
+		degraded = degraded || !adopts && o.Warnings != nil || deletes && len(r.Silent) > 0
+		for _, node := range r.Silent {
+			o.Warnings = append(o.Warnings, fmt.Sprintf("node %s did not answer, so its client.acl_file was not checked: "+
+				"repeat the command when it is back", node))
+		}
 		if errs[i] != nil {
 			o.Error, failed, code = errs[i].Error(), failed+1, cmp.Or(code, exitCodeOf(errs[i]))
 		}
@@ -198,8 +218,9 @@ func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, 
 	case failed == len(groups):
 		return &exitCodeError{code, fmt.Errorf("the command failed in all %d groups", failed)}
 	case failed > 0:
-		return fmt.Errorf("the command failed in %d of %d groups, so their users may differ: repeat it", failed, len(groups))
-	case !changes[0].FromFile && slices.ContainsFunc(outcomes, func(o groupChange) bool { return o.Warnings != nil }):
+		return fmt.Errorf("the command failed in %d of %d groups, so their users may differ: repeat it. If a group "+
+			"lacks the user (see replctl user list), first export the users of another with --group and import them", failed, len(groups))
+	case degraded:
 		return exitSilently(exitDegraded)
 	}
 	return nil

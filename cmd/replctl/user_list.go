@@ -27,7 +27,8 @@ type listedUser struct {
 	Permissions string   `json:"permissions"`
 	Groups      []string `json:"groups"` // those with this definition
 
-	rules string // with the hashes, sorted
+	rules  string // with the hashes, sorted
+	stored string // with the hashes in the order of their addition
 }
 
 // userListing is the result of replctl user list.
@@ -92,7 +93,7 @@ func listUsers(ctx context.Context, groups []userGroup) (l userListing, failure 
 }
 
 func describeUser(u admin.User) listedUser {
-	d := listedUser{Name: u.Name}
+	d := listedUser{Name: u.Name, stored: u.Rules}
 	var state, hashes, permissions []string
 	for _, rule := range strings.Fields(u.Rules) {
 		switch {
@@ -153,6 +154,10 @@ func (l userListing) writeText(w io.Writer, severalGroups bool) {
 	}
 }
 
+// exportHeader begins an exported file. It tells an export of no users from a file that is empty by
+// mistake, with which import --prune would remove all users.
+const exportHeader = "# replctl user export"
+
 func (a *app) userExportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "export FILE", Short: "Write the users to a file",
@@ -170,9 +175,9 @@ select one with --group.`,
 				if l.Differing != nil {
 					return usageError("the groups differ in %s: select one with --group NAME", strings.Join(l.Differing, ", "))
 				}
-				var text []byte
+				text := []byte(exportHeader + "\n")
 				for _, u := range l.Users {
-					text = fmt.Appendf(text, "user %s %s\n", u.Name, u.rules)
+					text = fmt.Appendf(text, "user %s %s\n", u.Name, u.stored)
 				}
 				if err := createPrivateFile(args[0], text); err != nil {
 					return err
@@ -218,13 +223,17 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, line := range strings.Split(string(textfile.ToUTF8(text)), "\n") {
+	lines := strings.Split(string(textfile.ToUTF8(text)), "\n")
+	for i, line := range lines {
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0 || words[0][0] == '#':
 		case words[0] != "user" || len(words) < 2:
 			return nil, usageError("%s: line %d: expected: user NAME RULE...", path, i+1)
 		case words[1] != "default":
+			if err := acl.CheckRules(words[2:]); err != nil {
+				return nil, usageError("%s: line %d: %v", path, i+1, err)
+			}
 			rules := []string{"reset"}
 			for _, rule := range words[2:] {
 				rules = append(rules, acl.HashPasswordRule(rule))
@@ -232,8 +241,8 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 			changes = append(changes, admin.UserChange{Name: words[1], Rules: rules, EvenIfHidden: true})
 		}
 	}
-	if changes == nil {
-		return nil, usageError("%s defines no users", path)
+	if changes == nil && strings.TrimSpace(lines[0]) != exportHeader {
+		return nil, usageError("%s defines no users; to remove users, use replctl user remove", path)
 	}
 	return changes, nil
 }

@@ -28,8 +28,10 @@ const rotateHelp = `Replace the password of a user in three steps, during which 
   2. Give the new password to all clients, and have them reconnect.
   3. The same command with --finish removes all other passwords.
 
-Step 3 is refused while a connection is logged in with another password. After a leak, use --force to
-close such connections. It cannot know of a client that is not connected at that moment.`
+Use a new FILE for each rotation. Step 3 is refused while a connection is logged in with another
+password, while a data node does not answer, and if FILE does not have the password that was added last.
+--force overrides all three, and closes such connections; use it after a leak. The command cannot know of
+a client that is not connected at that moment.`
 
 func (a *app) userRotateCmd() *cobra.Command {
 	var file string
@@ -62,6 +64,10 @@ func (a *app) beginRotation(ctx context.Context, groups []userGroup, name, file 
 	if err != nil {
 		return err
 	}
+	lists, errs := callGroups(ctx, groups, admin.ListUsers, admin.None{})
+	if isOnlyPassword(lists, errs, name, hash) {
+		return admin.RefusedErrorf("nothing was rotated: %s has the current password of %s; name a new file in --password-file", file, name)
+	}
 	err = a.changeUsers(ctx, groups, "added the password to", admin.UserChange{Name: name, Rules: []string{"#" + hash}, MustExist: true})
 	if err == nil {
 		fmt.Fprintf(a.err, "reconnect the clients of %s with the password in %s, then repeat this command with --finish\n", name, file)
@@ -69,12 +75,35 @@ func (a *app) beginRotation(ctx context.Context, groups []userGroup, name, file 
 	return err
 }
 
+// passwordsOf returns the password hashes of a user, in the order of their addition.
+func passwordsOf(list admin.UsersResult, name string) (hashes []string) {
+	for _, u := range list.Users {
+		for rule := range strings.FieldsSeq(u.Rules) {
+			if hash, ok := strings.CutPrefix(rule, "#"); ok && u.Name == name {
+				hashes = append(hashes, hash)
+			}
+		}
+	}
+	return hashes
+}
+
+// isOnlyPassword reports whether a group has answered, and the user has just this password in each
+// one that has.
+func isOnlyPassword(lists []admin.UsersResult, errs []error, name, hash string) bool {
+	for i, list := range lists {
+		if errs[i] == nil && !slices.Equal(passwordsOf(list, name), []string{hash}) {
+			return false
+		}
+	}
+	return slices.Contains(errs, nil)
+}
+
 func (a *app) finishRotation(ctx context.Context, groups []userGroup, name, file string, force bool) error {
 	hash, err := a.passwordHash(file, mustExist)
 	if err != nil {
 		return err
 	}
-	if err := checkHasPassword(ctx, groups, name, hash); err != nil {
+	if err := checkHasPassword(ctx, groups, name, hash, force); err != nil {
 		return err
 	}
 	if !force {
@@ -87,31 +116,37 @@ func (a *app) finishRotation(ctx context.Context, groups []userGroup, name, file
 	return a.changeUsers(ctx, groups, "removed the other passwords of", change)
 }
 
-// checkHasPassword refuses unless the user has the password in every group.
-func checkHasPassword(ctx context.Context, groups []userGroup, name, hash string) error {
+// checkHasPassword refuses unless the user has the password in every group. Without force, it must
+// be the one that was added last.
+func checkHasPassword(ctx context.Context, groups []userGroup, name, hash string, force bool) error {
 	lists, errs := callGroups(ctx, groups, admin.ListUsers, admin.None{})
 	for i, list := range lists {
 		if errs[i] != nil {
 			return fmt.Errorf("no password was removed: group %s: %w", groups[i].name, errs[i])
 		}
-		has := func(u admin.User) bool { return u.Name == name && slices.Contains(strings.Fields(u.Rules), "#"+hash) }
-		if !slices.ContainsFunc(list.Users, has) {
+		switch hashes := passwordsOf(list, name); {
+		case !slices.Contains(hashes, hash):
 			return admin.RefusedErrorf("no password was removed: group %s has no user %s with this password; run the command without --finish first",
 				groups[i].name, name)
+		case !force && hashes[len(hashes)-1] != hash:
+			return admin.RefusedErrorf("no password was removed: in group %s, %s got another password after this one; "+
+				"name the file of the new password, or keep this one with --force", groups[i].name, name)
 		}
 	}
 	return nil
 }
 
-// checkOnlyPasswordInUse refuses if a connection of the user has logged in with another password.
+// checkOnlyPasswordInUse refuses if a connection of the user has logged in with another password,
+// or if a node that may have such a connection does not answer.
 func checkOnlyPasswordInUse(ctx context.Context, groups []userGroup, name, hash string) error {
 	unchanged := admin.ChangeUsersRequest{Changes: []admin.UserChange{{Name: name, MustExist: true}}}
 	results, errs := callGroups(ctx, groups, admin.ChangeUsers, unchanged)
-	others, nodes := 0, []string(nil)
+	others, nodes, silent := 0, []string(nil), []string(nil)
 	for i, r := range results {
 		if errs[i] != nil {
 			return fmt.Errorf("no password was removed: group %s: %w", groups[i].name, errs[i])
 		}
+		silent = append(silent, r.Silent...)
 		for _, n := range r.Nodes {
 			for used, count := range n.Logins[name] {
 				if used != hash {
@@ -120,12 +155,17 @@ func checkOnlyPasswordInUse(ctx context.Context, groups []userGroup, name, hash 
 			}
 		}
 	}
+	if others == 0 && len(silent) > 0 {
+		slices.Sort(silent)
+		return admin.RefusedErrorf("no password was removed: %s did not answer, and may have clients with another password; "+
+			"repeat the command when all data nodes are up, or use --force", strings.Join(slices.Compact(silent), ", "))
+	}
 	if others == 0 {
 		return nil
 	}
 	slices.Sort(nodes)
 	return admin.RefusedErrorf("no password was removed: %s has %s with another password, on %s; reconnect those clients "+
-		"(see CLIENT LIST), or close them with --force", name, plural.Count(uint64(others), "connection"), strings.Join(slices.Compact(nodes), ", "))
+		"with the new one, or close them with --force", name, plural.Count(uint64(others), "connection"), strings.Join(slices.Compact(nodes), ", "))
 }
 
 func registerPasswordFile(cmd *cobra.Command, path *string) {

@@ -77,7 +77,7 @@ type builder struct {
 }
 
 func newBuilder(o *Options, node NodeDeps) *builder {
-	return &builder{
+	b := &builder{
 		Group: &Group{
 			o:       o,
 			dir:     o.FS.PathJoin(o.Dir, datadir.Groups, o.Group),
@@ -110,4 +110,6 @@ func newBuilder(o *Options, node NodeDeps) *builder {
 		monitor:    new(peerMonitor),
 		commitPath: new(commitPath),
 	}
+	o.Service = b.format.withStoresUsers(o.Service)
+	return b
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"repld/failover"
 	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -41,6 +42,27 @@ func (r *formatGate) newEvaluator(st *kv.Store, log *wal.Log) *kv.Evaluator {
 		return version
 	})
 	return q
+}
+
+// withStoresUsers returns a function like [Options.Service] that also sets StoresUsers, once this
+// gate requires the state version with replicated users.
+func (r *formatGate) withStoresUsers(configured func() *failover.Service) func() *failover.Service {
+	type derived struct{ from, service *failover.Service }
+	var last atomic.Pointer[derived]
+	return func() *failover.Service {
+		from := configured()
+		if from == nil || int(r.required.Load()) < protocolFor(kv.UsersVersion) {
+			return from
+		}
+		d := last.Load()
+		if d == nil || d.from != from {
+			service := *from
+			service.StoresUsers = true
+			d = &derived{from, &service}
+			last.Store(d)
+		}
+		return d.service
+	}
 }
 
 // neverWritten reports whether the log is complete and holds no write.

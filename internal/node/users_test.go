@@ -107,6 +107,20 @@ func testUserChangesRefused(t *testing.T) {
 	b.expectClosed()
 }
 
+// A change names the nodes whose ACL files and connections it could not check.
+func TestUserChangeNamesSilentNodes(t *testing.T) { bubble.Test(t, testUserChangeNamesSilentNodes) }
+func testUserChangeNamesSilentNodes(t *testing.T) {
+	c, _, nodes := startUserCluster(t)
+	active := c.nodes[nodes[0]]
+	active.connect().expect("ACL SETUSER shop on >s", "+OK")
+	c.stop(nodes[2])
+	r, err := active.changeUser(admin.UserChange{Name: "shop", Delete: true})
+	requireNoError(t, err)
+	if !reflect.DeepEqual(r.Silent, nodes[2:]) {
+		t.Errorf("the silent nodes are %v, want %v", r.Silent, nodes[2:])
+	}
+}
+
 // A user moves from the file to the group without losing a connection, and can then be revoked.
 func TestAdoptFileUser(t *testing.T) { bubble.Test(t, testAdoptFileUser) }
 func testAdoptFileUser(t *testing.T) {
@@ -123,6 +137,8 @@ func testAdoptFileUser(t *testing.T) {
 		}
 	}
 	root.expect("SET k v", "+OK")
+	_, err = c.nodes["c"].changeUser(admin.UserChange{Name: "root", FromFile: true, EvenIfHidden: true})
+	requireNoError(t, err) // it is safe to repeat
 	c.nodes["a"].connect().expect("ACL DELUSER root", ":1")
 	root.expectClosed()
 }

@@ -107,11 +107,14 @@ func TestRotateAndRemoveUser(t *testing.T) {
 	billing := replicatedUser(t, "billing", second)
 	load := startUserLoad(t, c, billing)
 	replctlFails(t, standby, "with another password", append(rotate, "--finish")...)
+	replctlFails(t, standby, "another password after this one", "user", "rotate", "billing", "--password-file", first, "--finish")
 	active.Kill()
 	old.awaitWrites(t, c)
 	old.stop()
-	repeatReplctl(t, standby, append(rotate, "--finish")...)
+	replctlFails(t, standby, "no password was removed", append(rotate, "--finish")...) // a node is down
 	active.Start()
+	repeatReplctl(t, standby, append(rotate, "--finish")...)
+	replctlFails(t, standby, "has the current password", rotate...)
 	load.awaitWrites(t, c)
 	load.stop()
 
@@ -127,7 +130,13 @@ func TestRotateAndRemoveUser(t *testing.T) {
 	}
 	c.WaitHealthy()
 	frozen.Pause()
-	repeatReplctl(t, next, "user", "remove", "billing")
+	cluster.MustConverge(t, waitLong, func() error {
+		out, err := next.Replctl(t.Context(), "user", "remove", "billing")
+		if err == nil || !strings.Contains(out+err.Error(), "node "+frozen.Name+" did not answer, so") {
+			return errors.Join(err, fmt.Errorf("no failure that names the frozen node: %s", out))
+		}
+		return nil
+	})
 	frozen.Resume()
 	for i, s := range sessions {
 		if s.Ping(t.Context()).Err() == nil {

@@ -55,6 +55,11 @@ func (a *Authority) Change(ctx context.Context, req admin.ChangeUsersRequest, _ 
 		return r, unknownOutcome(err)
 	}
 	r.Changed = changed
+	for _, node := range a.o.Peers.DataNodes() {
+		if !slices.ContainsFunc(r.Nodes, func(n admin.NodeUsers) bool { return n.Node == node }) {
+			r.Silent = append(r.Silent, node)
+		}
+	}
 	return r, nil
 }
 
@@ -69,6 +74,8 @@ func writeFailure(err error) error {
 		return unknownOutcome(err)
 	case refusal.Code == "READONLY", refusal.Code == "LOADING", refusal.Code == "TRYAGAIN":
 		return errNotActive
+	case refusal.Code == "OOM":
+		return admin.RefusedErrorf("no user was changed: %s. While deletions are accepted, replctl user remove can lock a user out", refusal.Message)
 	}
 	return admin.RefusedErrorf("no user was changed: %s", refusal.Message)
 }
@@ -129,6 +136,8 @@ func (a *Authority) apply(c admin.UserChange, users, file map[string]string) err
 	case c.Delete:
 		delete(users, c.Name)
 		return nil
+	case c.FromFile && !hidden && exists:
+		return nil // it has been adopted, and removed from the file
 	case c.FromFile && !hidden:
 		return admin.RefusedErrorf("client.acl_file of node %s has no user %s", a.o.Name, c.Name)
 	case c.FromFile:

@@ -85,7 +85,12 @@ func loadACL(c *config.Config) (*acl.List, error) {
 		return nil, nil
 	}
 	a, err := server.ParseACL(string(c.Client.ACL))
-	if err != nil {
+	switch {
+	case errors.Is(err, acl.ErrNoUsers) && c.Client.ReplicatedUsers:
+		return &acl.List{Users: map[string]*acl.User{}}, nil // not nil: clients must still log in
+	case errors.Is(err, acl.ErrNoUsers):
+		return nil, fmt.Errorf("%s: %w; add one, or set client.replicated_users", c.Client.ACLFile, err)
+	case err != nil:
 		return nil, fmt.Errorf("%s: %w", c.Client.ACLFile, err)
 	}
 	return a, nil

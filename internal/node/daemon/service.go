@@ -15,5 +15,7 @@ func (d *daemon) setEffectiveConfig(c *config.Config) {
 		Password: password,
 		Users:    users,
 		Archive:  c.Archive.URL != "" && c.Archive.Role != "standby",
+
+		ReplicatedUsers: c.Client.ReplicatedUsers,
 	})
 }

@@ -53,6 +53,8 @@ type ChangeUsersResult struct {
 	// Nodes has the reports of the data nodes that have confirmed the change. The others serve no
 	// replicated user until they have it.
 	Nodes []NodeUsers `json:"nodes,omitempty"`
+	// Silent names those other data nodes. Their ACL files and connections are unknown.
+	Silent []string `json:"silent,omitempty"`
 }
 
 // NodeUsers is what one node reports about the users of a [ChangeUsersRequest].

@@ -102,6 +102,9 @@ func normalizeACL(text string) string {
 			lines = append(lines, line)
 		}
 	}
+	if lines == nil && text != "" {
+		return "#" // unlike no file, one without users requires a login
+	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +53,7 @@ func (c *Config) readSecrets(p *problems) {
 		if err != nil {
 			c.reportError(p, "client.acl_file", "%v", err)
 		}
-		c.Client.ACL = Secret(text)
+		c.Client.ACL = Secret(cmp.Or(text, "\n")) // "" means that there is no file
 	}
 }
 

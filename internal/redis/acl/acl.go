@@ -56,8 +56,13 @@ type aclPattern struct {
 	read, write bool
 }
 
+func (p aclPattern) allowsAll() bool { return p.read && p.write && string(p.glob) == "*" }
+
 // ErrFile is wrapped by all errors about an invalid ACL file.
 var ErrFile = errors.New("acl")
+
+// ErrNoUsers is the error for a file that is valid but defines no user.
+var ErrNoUsers = fmt.Errorf("%w: the file defines no users", ErrFile)
 
 const maxUserNameLen = 64
 
@@ -85,7 +90,7 @@ func Parse(t *commands.Table, text string) (*List, error) {
 		a.Names = append(a.Names, u.Name)
 	}
 	if len(seen) == 0 {
-		return nil, fmt.Errorf("%w: the file defines no users", ErrFile)
+		return nil, ErrNoUsers
 	}
 	return a, nil
 }
@@ -104,6 +109,16 @@ var (
 	errUnknownCommand = &ruleError{"unknown command or category", "Unknown command or category name in ACL"}
 	errSubcommandArg  = &ruleError{errUnknownCommand.inFile, "Allowing first-arg of a subcommand is not supported"}
 	errKeyPermission  = &ruleError{"invalid key permission: expected %R~pattern, %W~pattern or %RW~pattern", "Syntax error"}
+	errAfterAllKeys   = &ruleError{
+		"a key pattern after ~* has no effect; put resetkeys before it",
+		"Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. " +
+			"Try 'resetkeys' to start with an empty list of patterns",
+	}
+	errAfterAllChannels = &ruleError{
+		"a channel pattern after &* has no effect; put resetchannels before it",
+		"Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. " +
+			"Try 'resetchannels' to start with an empty list of channels",
+	}
 	errNoSuchPassword = &ruleError{
 		"the user does not have the password to remove",
 		"The password you are trying to remove from the user does not exist",
@@ -188,7 +203,7 @@ func (u *User) applyRule(t *commands.Table, rule string) error {
 	case '+', '-':
 		return u.setAllowed(t, strings.ToLower(rest), rule[0] == '+')
 	case '&':
-		if !slices.ContainsFunc(u.channels, func(p []byte) bool { return string(p) == rest }) {
+		if !slices.ContainsFunc(u.channels, func(p []byte) bool { return string(p) == rest || string(p) == "*" }) {
 			u.channels = append(u.channels, []byte(rest))
 		}
 	case '(':
@@ -229,8 +244,14 @@ func (u *User) applyPasswordRule(op byte, text string) error {
 }
 
 // addKeyPattern grants access to the keys that match a pattern. As in Redis, permissions for the
-// same pattern are merged: %R~x %W~x equals ~x.
+// same pattern are merged: %R~x %W~x equals ~x. No pattern is kept beside ~*, because [Edit] would
+// refuse such rules when they are exported and imported.
 func (u *User) addKeyPattern(p aclPattern) {
+	defer func() {
+		if i := slices.IndexFunc(u.keys, aclPattern.allowsAll); i >= 0 {
+			u.keys = u.keys[i : i+1]
+		}
+	}()
 	for i, q := range u.keys {
 		if string(q.glob) == string(p.glob) {
 			u.keys[i].read, u.keys[i].write = q.read || p.read, q.write || p.write

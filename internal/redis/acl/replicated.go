@@ -27,8 +27,13 @@ func Edit(t *commands.Table, name, stored string, rules []string) (string, error
 		stored = "" // it need not be readable
 	}
 	u := &User{Name: name, Commands: map[string]bool{}}
-	for _, rule := range slices.Concat(strings.Fields(stored), rules) {
+	for rule := range strings.FieldsSeq(stored) {
 		if err := u.applyModifier(t, rule); err != nil {
+			return "", err
+		}
+	}
+	for _, rule := range rules {
+		if err := u.applyNewModifier(t, rule); err != nil {
 			return "", err
 		}
 	}
@@ -73,6 +78,32 @@ func (u *User) applyModifier(t *commands.Table, rule string) error {
 	return &modifierError{rule, err}
 }
 
+// applyNewModifier is applyModifier for a rule that is not stored yet. Like Redis, it refuses a
+// pattern after the one for all keys or channels, which looks like a restriction but is none.
+func (u *User) applyNewModifier(t *commands.Table, rule string) error {
+	switch {
+	case rule == "" || rule == "~*" || rule == "&*":
+	case (rule[0] == '~' || rule[0] == '%') && slices.ContainsFunc(u.keys, aclPattern.allowsAll):
+		return &modifierError{rule, errAfterAllKeys}
+	case rule[0] == '&' && u.MayAccessChannel([]byte("*"), true):
+		return &modifierError{rule, errAfterAllChannels}
+	}
+	return u.applyModifier(t, rule)
+}
+
+// CheckRules checks rules as far as that is possible without the stored user and the commands of a
+// server. The error has the number of the rule, but not its text, which may be a password.
+func CheckRules(rules []string) error {
+	u, none := &User{Commands: map[string]bool{}}, new(commands.Table)
+	for i, rule := range rules {
+		err := errors.Unwrap(u.applyNewModifier(none, rule))
+		if err != nil && !errors.Is(err, errUnknownCommand) && !errors.Is(err, errNoSuchPassword) {
+			return fmt.Errorf("rule %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
 // modifierError is an invalid argument of ACL SETUSER.
 type modifierError struct {
 	rule string
@@ -103,7 +134,7 @@ func PrepareRules(t *commands.Table, name string, args [][]byte) ([]string, erro
 		if size += len(rules[i]) + 1; size > 2*maxRulesBytes {
 			return nil, fmt.Errorf("the rules are too long: a user has at most %d bytes", maxRulesBytes)
 		}
-		if err := u.applyModifier(t, rules[i]); err != nil && !errors.Is(err, errNoSuchPassword) {
+		if err := u.applyNewModifier(t, rules[i]); err != nil && !errors.Is(err, errNoSuchPassword) {
 			return nil, err
 		}
 	}

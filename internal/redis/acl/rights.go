@@ -80,8 +80,7 @@ func (u *User) restrictsScripts(t *commands.Table) bool {
 }
 
 func (u *User) mayAccessAllKeysAndChannels() bool {
-	all := func(p aclPattern) bool { return p.read && p.write && string(p.glob) == "*" }
-	return slices.ContainsFunc(u.keys, all) && u.MayAccessChannel([]byte("*"), true)
+	return slices.ContainsFunc(u.keys, aclPattern.allowsAll) && u.MayAccessChannel([]byte("*"), true)
 }
 
 // MayMonitor reports whether MONITOR shows the user a command sent by author. The user must be

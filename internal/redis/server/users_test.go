@@ -14,13 +14,14 @@ func TestEditUser(t *testing.T) {
 	table := allCommands()
 	hash := fmt.Sprintf("#%x", sha256.Sum256([]byte("p")))
 	for rules, want := range map[string]string{
-		"":                                     "off resetchannels -@all",
-		"on >p >q <q ~a %R~b %W~b &c &c +GET":  "on " + hash + " ~a ~b resetchannels &c -@all +get",
-		"~a allkeys &c allchannels +get +@all": "off ~* &* +@all",
-		"+@all +get -set -@string +set":        "off resetchannels +@all -@string +set",
-		"-get +client|id +select|1 +client":    "off resetchannels -@all +select|1 +client",
-		"+@all -@json":                         "off resetchannels +@all -@json",
-		"on >p ~a +get reset nopass":           "off nopass resetchannels -@all",
+		"":                                    "off resetchannels -@all",
+		"on >p >q <q ~a %R~b %W~b &c &c +GET": "on " + hash + " ~a ~b resetchannels &c -@all +get",
+		"reset ~a allkeys &c allchannels +get +@all": "off ~* &* +@all",
+		"resetkeys %R~* ~a %W~*":                     "off ~* resetchannels -@all",
+		"+@all +get -set -@string +set":              "off resetchannels +@all -@string +set",
+		"-get +client|id +select|1 +client":          "off resetchannels -@all +select|1 +client",
+		"+@all -@json":                               "off resetchannels +@all -@json",
+		"on >p ~a +get reset nopass":                 "off nopass resetchannels -@all",
 	} {
 		once, err := acl.Edit(table, "u", "", strings.Fields(rules))
 		if err != nil || once != want {
@@ -34,6 +35,26 @@ func TestEditUser(t *testing.T) {
 		if stored, err := acl.Edit(table, "u", "", []string{rule}); err == nil {
 			t.Errorf("%.20q is stored as %.50q", rule, stored)
 		}
+	}
+}
+
+// A pattern after the one for all keys or channels is refused, except in a file.
+func TestPatternAfterAll(t *testing.T) {
+	table := allCommands()
+	for rule, hint := range map[string]string{"~a": "resetkeys", "%R~a": "resetkeys", "&a": "resetchannels"} {
+		if _, err := acl.Edit(table, "u", "off ~* &*", []string{rule}); err == nil || !strings.Contains(err.Error(), hint) {
+			t.Errorf("%s: %v, want a refusal that names %s", rule, err, hint)
+		}
+		if _, err := acl.Edit(table, "u", "off ~* &*", []string{hint, rule}); err != nil {
+			t.Errorf("%s %s: %v", hint, rule, err)
+		}
+	}
+	file, err := acl.Parse(table, "user u off ~* ~a &* &a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := file.Get("u").StoredRules(); got != "off ~* &* -@all" {
+		t.Errorf("the user of the file is adopted as %q", got)
 	}
 }
 
