@@ -96,7 +96,7 @@ var forwardMutants = []Mutant{
 		Find:    "q.mu.used || to <= q.mu.stamp",
 		Replace: "true", Layers: layers(nodeTests.only("TestLongPopSurvivesFailover"))},
 	{Name: "links-count-as-streams", Rule: "R12", File: "internal/node/forward.go",
-		Find:    "s.(*replicate.Stream).Exempt()",
+		Find:    "stream.Exempt()",
 		Replace: "", Layers: layers(nodeTests.only("TestClientsCannotExhaustLinks"))},
 	{Name: "cut-off-node-keeps-caches", Rule: "R14", Critical: true, File: "internal/redis/server/contact.go",
 		Find:    "s.tracking.InvalidateAll()",

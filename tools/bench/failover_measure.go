@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// failureModes lists the failures in the order in which they are measured. The last two kill another
-// node than the active.
+// failureModes lists the failures in the order in which they are measured. The last two spare the
+// active.
 var failureModes = []string{"kill9", "host", "pause", "switchover", "standby", "witness"}
 
 // failoverTarget is a system that runs on three machines, which are identified by their index.

@@ -23,7 +23,7 @@ func (c *Conn) readSpace() []byte {
 	return c.session.Input().Space()
 }
 
-// unsentBytes returns what to write to the socket next. Some of the session's output must be unsent.
+// unsentBytes returns what to write to the socket next. The session must have unsent output.
 func (c *Conn) unsentBytes() ([]byte, error) {
 	out := c.session.Output()[c.sent:]
 	if c.tls != nil {

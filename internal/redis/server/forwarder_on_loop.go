@@ -16,7 +16,7 @@ import (
 const maxLoopRequest = 32 << 10
 
 // trySend sends the whole batch if that needs no waiting, and reports whether it did. If so, the
-// session is signaled as for a result of the Backend when the answer begins to arrive or never will.
+// session is signaled when the answer begins to arrive, or never will.
 func (f *forwarder) trySend() bool {
 	s := f.s
 	if !f.canSendFromLoop() {

@@ -18,11 +18,11 @@ const (
 // heldBatches lets a session evaluate its next batch while earlier ones commit, so that a single
 // connection can keep the log busy.
 //
-// A batch that was evaluated can only succeed or have an unknown outcome. If nothing but its replies
-// depends on which, they are held here and the session goes on. Only a batch for the sequencer may
-// follow at once, because only there do commands see uncommitted writes. Any other batch waits until
-// nothing is held. Results are settled in the order of the batches, so a refusal is handled only
-// after all earlier replies (R13, R17).
+// A batch that was evaluated can only succeed or have an unknown outcome. If nothing but its
+// replies depends on which, they are held here and the session goes on. Only a batch for the
+// sequencer may follow at once, because only there do commands see uncommitted writes. Any other
+// batch waits until nothing is held. Results are settled in the order of the batches, so a refusal
+// is handled only after all earlier replies (R13, R17).
 type heldBatches struct {
 	s     *Session
 	queue []heldBatch // oldest first
@@ -50,7 +50,7 @@ type heldReply struct {
 	effects  bool
 }
 
-// pending reports whether the session waits for a result of these batches or of the one behind them.
+// pending reports whether the session waits for a result of these batches or of the next one.
 func (h *heldBatches) pending() bool { return len(h.queue) > 0 || h.ahead }
 
 // HoldBatch implements [conn.Session].

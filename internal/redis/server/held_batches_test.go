@@ -132,7 +132,8 @@ func TestHeldBatchesAreLimited(t *testing.T) {
 		sendEvaluated(p, f, i+1, "INCR n")
 	}
 	p.send(encode("INCR", "n"))
-	if got := dial(t, path).do("GET n"); got != fmt.Sprintf(`"%d"`, evaluated) { // the fake applies at once
+	// The fake applies a batch when it is evaluated.
+	if got := dial(t, path).do("GET n"); got != fmt.Sprintf(`"%d"`, evaluated) {
 		t.Errorf("n is %s", got)
 	}
 	release()

@@ -172,7 +172,7 @@ func TestRepliesAfterTheLastRequest(t *testing.T) {
 	p.expectClosed()
 }
 
-// R12: a session holds no view while it waits for its client, which would delay replacing the state.
+// R12: a session holds no view while it waits for its client, because replacing the state waits.
 func TestNoViewIsOpenDuringFlush(t *testing.T) {
 	srv, path := startServer(t, Options{Backend: newFake(t)})
 	dial(t, path).args("SET", "k", strings.Repeat("v", 100<<10))

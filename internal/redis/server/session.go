@@ -204,7 +204,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed
 	}
 	if s.held.tookInput && s.batch.next == 0 && s.info.CloseRequested.Load() {
-		s.closing = true // the writes of a killed client must not run after those that followed CLIENT KILL
+		// The writes of a killed client must not run after those that followed CLIENT KILL.
+		s.closing = true
 	}
 	s.identity.awaitsLease = s.batch.unfinished() && s.mustAwaitLease()
 	switch {
