@@ -191,7 +191,8 @@ func (a *app) withWholeNode(ctx context.Context, fn func(context.Context, *admin
 func checkStop(ctx context.Context, c *admin.Client, node string) (admin.StopCheck, error) {
 	check, err := admin.MayStop.Call(ctx, c, admin.StopQuery{Node: node})
 	if exitCodeOf(err) == exitUsage && !strings.Contains(err.Error(), "member of no group") {
-		err = usageError("the local node runs an older release without this check; run replctl may-stop NODE on an upgraded node")
+		err = usageError("the local node runs an older release without this check; stop it without a drain, one node at a time, " +
+			"once replctl may-stop NODE on an upgraded node allows it or, if none can tell, once replctl status succeeds here")
 	}
 	return check, err
 }

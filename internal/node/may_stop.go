@@ -117,14 +117,13 @@ func (g *Groups) checkStop(ctx context.Context, node string) (all []admin.GroupS
 	checks, member := make([]admin.GroupStopCheck, len(g.o.Names)), make([]bool, len(g.o.Names))
 	var asked sync.WaitGroup
 	for i, name := range g.o.Names {
-		unknown := func(why string) { checks[i], member[i] = admin.GroupStopCheck{Why: []string{why}, Unready: why}, true }
 		switch p := g.entries[name].Load(); {
 		case p.down == nil:
 			asked.Go(func() { checks[i], member[i] = p.checkStop(ctx, node) })
 		case !p.removed:
-			unknown(p.down.Error())
-		case node != g.o.Node:
-			unknown(fmt.Sprintf("%s does not run group %s; ask %s itself", g.o.Node, name, node))
+			checks[i], member[i] = failedStopCheck(p.down.Error()), true
+		case node != g.o.Node && !g.directory.IsOutside(name, node):
+			asked.Go(func() { checks[i], member[i] = g.checkRemoteStop(ctx, name, node), true })
 		}
 	}
 	asked.Wait()
@@ -134,6 +133,38 @@ func (g *Groups) checkStop(ctx context.Context, node string) (all []admin.GroupS
 		}
 	}
 	return all
+}
+
+// checkRemoteStop returns the check of a group that runs on other nodes.
+func (g *Groups) checkRemoteStop(ctx context.Context, name, node string) admin.GroupStopCheck {
+	if c, answered := g.directory.RemoteStopCheck(ctx, name, node); answered {
+		return c
+	}
+	return failedStopCheck(fmt.Sprintf("%s does not run group %s, and has no check from a member; run replctl may-stop on %s, "+
+		"or, if that runs release 0.3.0 or older, stop it once replctl status succeeds there", g.o.Node, name, node))
+}
+
+// failedStopCheck returns the refusal for a group that could not be checked.
+func failedStopCheck(why string) admin.GroupStopCheck {
+	return admin.GroupStopCheck{Why: []string{why}, Unready: why}
+}
+
+// groupStopHandler serves the check of one group to the nodes that do not run it. It fails if this
+// process cannot tell, so that another member answers.
+func (g *Groups) groupStopHandler(name string) http.Handler {
+	server := admin.NewServer(admin.Options{Node: g.o.Node})
+	admin.MayStop.Handle(server, func(ctx context.Context, q admin.StopQuery) (admin.StopCheck, error) {
+		p := g.entries[name].Load()
+		if p.down != nil {
+			return admin.StopCheck{}, p.down
+		}
+		c, member := p.checkStop(ctx, q.Node)
+		if c.Group = name; !member {
+			return admin.StopCheck{}, admin.UsageErrorf("node %q is not a member of group %s", q.Node, name)
+		}
+		return admin.NewStopCheck(q.Node, []admin.GroupStopCheck{c}), ctx.Err()
+	})
+	return http.StripPrefix(admin.GroupPrefix+name, server)
 }
 
 func (n *Node) checkStop(ctx context.Context, node string) (admin.GroupStopCheck, bool) {

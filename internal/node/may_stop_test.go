@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/settings"
+	"repld/internal/sharding"
 	"repld/test/support/bubble"
 )
 
@@ -134,4 +137,41 @@ func TestDrainLasts(t *testing.T) {
 			t.Errorf("after the release: announced %v, alarms %v", d.announced.Load(), registry.List())
 		}
 	})
+}
+
+// groupOfA is a group whose only known member, a, may stop.
+type groupOfA struct{ HostedGroup }
+
+func (groupOfA) checkStop(_ context.Context, node string) (admin.GroupStopCheck, bool) {
+	return admin.GroupStopCheck{}, node == "a"
+}
+
+// A member answers for its group on the peer port. A node that gets no such answer refuses, and
+// names the way out.
+func TestMayStopOfRemoteGroup(t *testing.T) {
+	entry := new(atomic.Pointer[groupEntry])
+	g := &Groups{
+		o: GroupsOptions{Node: "b", Names: []string{"g1"}, Sharding: &ShardingOptions{
+			Options: sharding.Options{Groups: []sharding.Assignment{{Group: "g1"}}},
+		}},
+		entries: map[string]*atomic.Pointer[groupEntry]{"g1": entry},
+	}
+	mayStop := func(node string) bool {
+		w := httptest.NewRecorder()
+		g.localSlotGroups().ServeHTTP(w, httptest.NewRequest("GET", admin.GroupPrefix+"g1"+admin.MayStop.Path+"?node="+node, nil))
+		var c admin.StopCheck
+		return json.Unmarshal(w.Body.Bytes(), &c) == nil && c.MayStop && len(c.Groups) == 1 && c.Groups[0].Group == "g1"
+	}
+	entry.Store(&groupEntry{HostedGroup: groupOfA{}})
+	if !mayStop("a") || mayStop("z") {
+		t.Error("a member must answer for a, and not for z")
+	}
+	g.MarkDown("g1", ErrNotMember)
+	if mayStop("a") {
+		t.Error("a node answers for a group that it does not run")
+	}
+	c := admin.NewStopCheck("a", g.checkStop(t.Context(), "a"))
+	if c.MayStop || !strings.Contains(fmt.Sprint(c.Objections()), "replctl status succeeds") {
+		t.Errorf("without an answer of a member: %+v", c)
+	}
 }

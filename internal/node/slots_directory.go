@@ -66,6 +66,7 @@ func (g *Groups) localSlotGroups() http.Handler {
 			return o.DeleteCopy(a.Group, func(dir string) error { return g.directory.CheckRemovedCopy(ctx, a.Group, dir, req.Delay) })
 		})
 		mux.Handle(admin.GroupPrefix+a.Group+admin.DeleteCopy.Path, deleteCopy)
+		mux.Handle(admin.GroupPrefix+a.Group+admin.MayStop.Path, g.groupStopHandler(a.Group))
 	}
 	return mux
 }

@@ -39,6 +39,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+pathReports, d.serveReports)
 	mux.Handle("GET "+admin.GroupPrefix+"{group}"+admin.Status.Path, api)
+	mux.Handle("GET "+admin.GroupPrefix+"{group}"+admin.MayStop.Path, api)
 	mux.Handle(admin.GroupPrefix+"{group}"+admin.Checkups.Path, api)
 	mux.Handle("POST "+admin.GroupPrefix+"{group}"+admin.PathContains, api)
 	mux.Handle(admin.GroupPrefix, d.dataNodesOnly(api))
