@@ -226,7 +226,10 @@ func (c *Config) checkGroups(at source, p *problems) {
 	if len(c.Groups) == 0 || slices.Contains(c.GroupNames(), DefaultGroup) {
 		return
 	}
-	if _, err := os.Stat(filepath.Join(c.Data, "groups", DefaultGroup)); err == nil {
+	dir := filepath.Join(c.Data, "groups", DefaultGroup)
+	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil && c.Role == RoleWitness {
+		p.add("groups", at, "%s holds the log of a data node: give the witness an empty data directory", c.Data)
+	} else if _, err := os.Stat(dir); err == nil {
 		p.add("groups", at, "%s holds the group default, which would not be served: add {name: default} to the list", c.Data)
 	}
 	for _, key := range []string{"slots", "client.tcp", "client.announce", "client.forward_listen", "client.address_from", "sentinel.name", "token.path"} {

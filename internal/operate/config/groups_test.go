@@ -73,6 +73,20 @@ func TestGroupsRefused(t *testing.T) {
 	}
 }
 
+// A witness is not told to add a group for the files that a data node has left in its directory.
+func TestWitnessOnDirectoryOfDataNode(t *testing.T) {
+	for dir, want := range map[string]string{"token": "add {name: default}", "wal": "an empty data directory"} {
+		file := write(t, `{cluster: shop, node: w, role: witness, data: d, insecure: true, failover: {mode: automatic}, groups: [{name: x}],
+  peers: [{name: a, addr: "ha:1"}, {name: b, addr: "hb:1"}, {name: w, addr: "hw:1", role: witness}]}`)
+		if err := os.MkdirAll(filepath.Join(filepath.Dir(file), "d/groups/default", dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := config.Load(config.LoadOptions{File: file}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %s: want %q, got %v", dir, want, err)
+		}
+	}
+}
+
 // A joining node inherits the cluster-wide settings, with lower precedence than its own. It
 // inherits no setting that runs a program.
 func TestInvitation(t *testing.T) {
