@@ -114,8 +114,11 @@ func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 	}
 	var committed wal.LSN // highest committed LSN that any node reports
 	var best wal.LSN
-	voters, members := 0, 0
+	voters, members, lastActive := 0, 0, ""
 	for _, n := range c.Nodes {
+		if n.Epoch == c.Epoch && n.Holder != "" {
+			lastActive = n.Holder
+		}
 		committed = max(committed, n.Committed)
 		r.Known = r.Known || n.Node == c.Active
 	}
@@ -139,6 +142,8 @@ func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 	switch {
 	case c.Active == "" && len(r.Lossless) == 0:
 		r.Statement = "unknown (there is no active, and no reachable standby is known to have every acknowledged write)"
+	case c.Active == "" && c.Sync.K == 0 && lastActive != "" && !slices.Contains(r.Lossless, lastActive):
+		r.Statement = "unknown (there is no active, and " + lastActive + " may have acknowledged writes alone)"
 	case c.Active == "":
 		r.Statement = "none known (there is no active; all writes known to be acknowledged are on " + strings.Join(r.Lossless, ", ") + ")"
 	case voters == 0:

@@ -18,3 +18,15 @@ func TestStaleVoterAlarm(t *testing.T) {
 		t.Errorf("alarms: %v", all)
 	}
 }
+
+// A standby cannot vouch for an active that had no synchronous standby.
+func TestDataAtRiskAfterShrink(t *testing.T) {
+	for lastActive, want := range map[string]string{"b": "unknown", "a": "none known"} {
+		c := admin.ClusterStatus{Nodes: []admin.NodeStatus{
+			{Node: "a", Role: admin.RoleStandby, Voter: true, Epoch: 1, Holder: lastActive}, {Node: "b", Error: "down"},
+		}}
+		if summarizeCluster(&c); !strings.HasPrefix(c.AtRisk.Statement, want) {
+			t.Errorf("after the active %s: %s", lastActive, c.AtRisk.Statement)
+		}
+	}
+}
