@@ -2,6 +2,8 @@
 # create the directory shop next to this file. To restart or upgrade, do this for one node at a time:
 #
 #   docker-compose exec a replctl drain && docker-compose up -d --force-recreate a
+#
+# A container of 0.3.0 or older has no drain: write `replctl status` in its place.
 x-node: &node
   image: ${IMAGE:-localhost/repld:0.4.0}
   restart: unless-stopped
