@@ -137,7 +137,7 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 
 func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	var rows [][]string
-	var trouble []string
+	var trouble, stopping []string
 	for _, g := range groups {
 		if g.Error != "" {
 			rows, trouble = append(rows, []string{g.Group, "?", "?", "?", "?", "?"}), append(trouble, g.Error)
@@ -155,6 +155,7 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 			}
 		}
 		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dashIfEmpty(strings.Join(standbys, ", ")), dashIfEmpty(strings.Join(admin.ValueOrZero(g.TakeOver).Successors, ", "))})
+		stopping = append(stopping, admin.ValueOrZero(g.TakeOver).Stopping...)
 		for _, text := range alarms(g.ClusterStatus) {
 			trouble = append(trouble, g.Group+": "+text)
 		}
@@ -169,6 +170,10 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	writeTable(w, header, rows)
 	for _, text := range trouble {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
+	}
+	slices.Sort(stopping)
+	for _, node := range slices.Compact(stopping) {
+		fmt.Fprintf(w, "note: %s\n", stoppingNote(node))
 	}
 }
 

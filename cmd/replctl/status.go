@@ -239,6 +239,9 @@ func alarms(st admin.ClusterStatus) []string {
 // statusNotes returns informational messages that are not alarms.
 func statusNotes(st admin.ClusterStatus) []string {
 	out := failoverNotes(st)
+	for _, node := range admin.ValueOrZero(st.TakeOver).Stopping {
+		out = append(out, stoppingNote(node))
+	}
 	for _, n := range st.Nodes {
 		if len(n.PendingRestart) > 0 {
 			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
@@ -248,6 +251,10 @@ func statusNotes(st admin.ClusterStatus) []string {
 		}
 	}
 	return out
+}
+
+func stoppingNote(node string) string {
+	return node + " is drained or stopping, which blocks other restarts; restart it, or run replctl drain --cancel there"
 }
 
 func statusExitCode(st admin.ClusterStatus) int {

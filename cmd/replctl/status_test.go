@@ -41,6 +41,22 @@ func TestLocalStatusOfStandby(t *testing.T) {
 	}
 }
 
+func TestStatusOfDrainedNode(t *testing.T) {
+	st := admin.ClusterStatus{
+		Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive}, {Node: "b", Role: admin.RoleStandby}},
+		TakeOver: &admin.TakeoverForecast{Stopping: []string{"b"}},
+	}
+	var out strings.Builder
+	if statusTable(&out, st); statusExitCode(st) != exitOK || !strings.Contains(out.String(), "note: b is drained") {
+		t.Errorf("exit code %d:\n%s", statusExitCode(st), &out)
+	}
+	out.Reset()
+	overviewTable(&out, []groupStatus{{ClusterStatus: st}, {ClusterStatus: st}}, false)
+	if strings.Count(out.String(), "note: b is drained") != 1 {
+		t.Errorf("overview of two groups:\n%s", &out)
+	}
+}
+
 func TestStatusOfActiveThatCannotServe(t *testing.T) {
 	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive, NotServing: "no lease"}}}
 	st.RaiseAlarm("not-serving a", "a: the active cannot serve: no lease")

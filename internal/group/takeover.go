@@ -123,6 +123,11 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 	}
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
 	c.TakeOver = &admin.TakeoverForecast{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
+	for _, n := range c.Nodes {
+		if p.Stands[n.Node].Stopping {
+			c.TakeOver.Stopping = append(c.TakeOver.Stopping, n.Node)
+		}
+	}
 	if len(o.Mismatches) > 0 {
 		c.RaiseAlarm("service-differs", fmt.Sprintf(
 			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",

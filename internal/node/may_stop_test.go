@@ -64,6 +64,12 @@ func testMayStopWithWitnessDown(t *testing.T) {
 		t.Fatal("the witness is not drained")
 	}
 	waitMayStop(t, c.nodes["a"], "", "w is drained")
+	until(t, func() error {
+		if got := admin.ValueOrZero(c.nodes["a"].Status(t.Context(), false).TakeOver).Stopping; fmt.Sprint(got) != "[w]" {
+			return fmt.Errorf("the status shows %v as drained", got)
+		}
+		return nil
+	})
 
 	stop()
 	for _, n := range c.nodes {

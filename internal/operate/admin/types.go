@@ -73,6 +73,8 @@ type TakeoverForecast struct {
 
 	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
 	Mismatches []string `json:"mismatches,omitempty"`
+	// Stopping lists the nodes that are drained or shutting down.
+	Stopping []string `json:"stopping,omitempty"`
 }
 
 // Blocked reports whether automatic failover is enabled but no node would take over.
