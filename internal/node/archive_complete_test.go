@@ -105,9 +105,13 @@ func testHandOverCompletesArchive(t *testing.T) {
 	})
 	a := c.nodes["a"]
 	a.waitArchived(t, 1)
+	store.down.Store(true) // so that no upload of the active's succeeds
 	a.mustSet("one", "two")
 	end := a.logEnd()
 	c.promote("b")
+	c.waitSettled("b")
+	time.Sleep(time.Second)
+	store.down.Store(false)
 	a.waitArchived(t, end.LSN)
 	if r := restoreLatest(t, store); r.Position.LSN < end.LSN {
 		t.Errorf("restored %s, want at least %s", r.Position, end)
