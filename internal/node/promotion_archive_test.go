@@ -233,8 +233,16 @@ func testArchiveDoesNotVouchForOlderCopy(t *testing.T) {
 		_, err := b.promote(admin.PromoteRequest{Sync: new(0)})
 		return err
 	})
-	if r := b.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)}); r.LostFrom != end.LSN+1 {
-		t.Errorf("the archive ends at %s; result %+v", end, r)
+	var r admin.PromoteResult
+	distrusted := false // if the promotion were interrupted here, the next one would see no older copy
+	until(t, func() (err error) {
+		r, err = admin.Promote.Run(t.Context(), b.api(), admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)}, func(e admin.Event) {
+			distrusted = distrusted || strings.Contains(e.Message, "copied from the archive") && !b.group.Fence.Voter()
+		})
+		return err
+	})
+	if r.LostFrom != end.LSN+1 || !distrusted {
+		t.Errorf("the archive ends at %s; result %+v; the copy was distrusted: %v", end, r, distrusted)
 	}
 	b.mustHave("later")
 }

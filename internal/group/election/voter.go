@@ -201,8 +201,8 @@ func (v *Voter) Run(ctx context.Context) error {
 	}
 }
 
-// setSuspects publishes the detector's suspects. A peer also stops being one when it is removed, and
-// the proof of its death must not apply to a later member of that name.
+// setSuspects publishes the detector's suspects. A peer also stops being one when it is removed,
+// and the proof of its death must not apply to a later member of that name.
 func (v *Voter) setSuspects(now []string) {
 	v.promise.Lock()
 	defer v.promise.Unlock()
