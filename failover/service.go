@@ -10,8 +10,7 @@ type Service struct {
 	Archive  bool   `json:"archive,omitempty"`  // the log is archived
 
 	// ReplicatedUsers is true if the node admits the users that the group stores. It is compared
-	// only if one of the nodes has StoresUsers: it knows that the group's state can hold such
-	// users.
+	// only if one of the nodes has StoresUsers: it knows that the state can hold such users.
 	ReplicatedUsers bool `json:"replicated_users,omitempty"`
 	StoresUsers     bool `json:"stores_users,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"repld/internal/operate/certs"
 	"repld/test/support/freeport"
 )
 
