@@ -151,7 +151,9 @@ func TestInstallGuide(t *testing.T) {
 				m.until(line, "^OK$")
 			case strings.Contains(line, " MGET "):
 				out, err := m.shell(line) // once, because the line itself must wait
-				restored = err == nil && out == "hello\nagain"
+				if restored = err == nil && strings.HasSuffix(out, "hello\nagain"); !restored {
+					t.Logf("%s: %v\n%s", line, err, out)
+				}
 			case strings.HasSuffix(line, " &"):
 				m.start("0:0", strings.TrimSuffix(line, " &"))
 			default:

@@ -12,8 +12,8 @@ import (
 
 var buildingRelease sync.Mutex
 
-// Released returns the path of repld as built from a released commit. Each commit is built once in
-// a test process.
+// Released returns the path of repld as built from a released commit. Each commit is built once for
+// the test processes that share a directory of binaries.
 func Released(t testing.TB, commit string) string {
 	t.Helper()
 	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
@@ -26,7 +26,8 @@ func Released(t testing.TB, commit string) string {
 		return path
 	}
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
-		go build -C "$2" -ldflags '-w -X main.version=released' -o "$3" ./cmd/repld`
+		go build -C "$2" -ldflags '-w -X main.version=released' -o "$3.$$" ./cmd/repld
+		mv "$3.$$" "$3"`
 	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path)
 	if out, err := build.CombinedOutput(); err != nil {
 		testenv.SetupFailed(t, "build %s: %v\n%s", filepath.Base(path), err, out)
