@@ -234,7 +234,7 @@ func testArchiveDoesNotVouchForOlderCopy(t *testing.T) {
 		return err
 	})
 	var r admin.PromoteResult
-	distrusted := false // if the promotion were interrupted here, the next one would see no older copy
+	distrusted := false // otherwise a promotion after an interrupted one would see no older copy
 	until(t, func() (err error) {
 		r, err = admin.Promote.Run(t.Context(), b.api(), admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)}, func(e admin.Event) {
 			distrusted = distrusted || strings.Contains(e.Message, "copied from the archive") && !b.group.Fence.Voter()

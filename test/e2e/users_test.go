@@ -111,7 +111,8 @@ func TestRotateAndRemoveUser(t *testing.T) {
 	active.Kill()
 	old.awaitWrites(t, c)
 	old.stop()
-	replctlFails(t, standby, "no password was removed", append(rotate, "--finish")...) // a node is down
+	// A node is down.
+	replctlFails(t, standby, "no password was removed", append(rotate, "--finish")...)
 	active.Start()
 	repeatReplctl(t, standby, append(rotate, "--finish")...)
 	replctlFails(t, standby, "has the current password", rotate...)
