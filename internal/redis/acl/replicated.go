@@ -50,7 +50,8 @@ func Edit(t *commands.Table, name, stored string, rules []string) (string, error
 func checkReplicatedName(name string) error {
 	switch {
 	case strings.ContainsAny(name, " \x00"):
-		return errors.New("Usernames can't contain spaces or null characters") //nolint:staticcheck // the words of Redis
+		//lint:ignore ST1005 the words of Redis
+		return errors.New("Usernames can't contain spaces or null characters")
 	case !isValidName(name):
 		return fmt.Errorf("a user name must have 1 to %d printable ASCII characters", maxUserNameLen)
 	case name == "default":
