@@ -10,7 +10,7 @@ import (
 )
 
 // StopInput holds everything that determines what happens if the node named by Without stops. The
-// caller collects it anew for each question: first the active's view, then the survey.
+// caller collects it again for each question: first the active's view, then the survey.
 type StopInput struct {
 	TakeoverInput
 	Active     string    // the active whose view the following fields are, or ""

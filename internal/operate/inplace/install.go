@@ -30,11 +30,11 @@ func (r *Restore) install(ctx context.Context) (history string, err error) {
 	case code == admin.CodeRefused, code == admin.CodeUsage:
 		return "", errors.Join(err, removeUnlessLocked(r.o.Group.RestoringDir))
 	}
-	return "", fmt.Errorf("%w; if the node has admitted the copy, it continues by itself: see replctl slots status", err)
+	return "", fmt.Errorf("%w; if the node has admitted the copy, it continues on its own: see replctl slots status", err)
 }
 
 // awaitCompletion waits until the other members are added and the new history has a backup. The
-// node does both by itself.
+// node does both without a caller.
 func (r *Restore) awaitCompletion(ctx context.Context, history string, out *Result) error {
 	for progressAt, last := time.Now(), ""; ; {
 		waits, advancing, err := r.pending(ctx, history, out)
@@ -53,7 +53,7 @@ func (r *Restore) awaitCompletion(ctx context.Context, history string, out *Resu
 			}
 			return &admin.Error{
 				Code:    code,
-				Message: fmt.Sprintf("%s is restored, but %s; the node continues by itself, see replctl status %[1]s", r.group, waits),
+				Message: fmt.Sprintf("%s is restored, but %s; the node continues on its own, see replctl status %[1]s", r.group, waits),
 			}
 		}
 		if err := awaitNextPoll(ctx); err != nil {

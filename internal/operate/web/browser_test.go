@@ -56,7 +56,7 @@ func chromium(t *testing.T, args ...string) *exec.Cmd {
 }
 
 // TestBrowser checks in Chromium that the style and the script pass the Content Security Policy,
-// that the graphs are there at once, and that the page follows the cluster by itself.
+// that the graphs are there at once, and that the page updates without a reload.
 func TestBrowser(t *testing.T) {
 	t.Parallel()
 	srv, source := serveGroup(t, sampleGroup("a", "b", "c"))
