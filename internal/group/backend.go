@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/striped"
 	"repld/internal/group/archiving"
 	"repld/internal/group/clocks"
 	"repld/internal/group/election"
@@ -73,6 +74,7 @@ type View struct {
 	b *Backend
 
 	store   *kv.Store
+	stripe  striped.Stripe // of its reference to the state
 	pinned  bool
 	checked importCheck
 }
@@ -82,7 +84,7 @@ func (v *View) Close() error {
 	err := v.ReadView.Close()
 	b := v.b
 	v.ReadView, v.b = nil, nil
-	b.state.Release()
+	b.state.ReleaseOn(v.stripe)
 	b.views.Put(v)
 	return err
 }
@@ -100,7 +102,8 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 }
 
 func (b *Backend) openView(now time.Time) (*View, error) {
-	st, err := b.state.Acquire()
+	stripe := striped.Here()
+	st, err := b.state.AcquireOn(stripe)
 	if err != nil {
 		return nil, backend.LoadingError()
 	}
@@ -109,7 +112,7 @@ func (b *Backend) openView(now time.Time) (*View, error) {
 		v = new(View)
 	}
 	v.ReadView, v.b = st.View(now), b
-	v.store, v.pinned = st, false
+	v.store, v.stripe, v.pinned = st, stripe, false
 	if err := v.checkImport(nil); err != nil {
 		_ = v.Close() // it holds no snapshot
 		return nil, err
@@ -139,6 +142,9 @@ func (b *Backend) checkReadable() error {
 func (b *Backend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	b.seq.SubmitForClient(ctx, fn, done)
 }
+
+// LookAhead implements [backend.Backend].
+func (b *Backend) LookAhead(l *kv.Lookahead) { b.seq.LookAhead(l) }
 
 // ConfirmActive implements [backend.Backend].
 //

@@ -61,7 +61,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 	if err := s.acquire(); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	if err := s.lockApply(); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}
@@ -182,7 +182,7 @@ func (s *Store) commit(g *applyBatch) error {
 	if s.buffer.shouldBuffer(ops, g) {
 		err = s.bufferOps(ops, g)
 	} else if err = s.drainBufferLocked(); err == nil {
-		s.beginPublish(ops, false)
+		s.beginPublish(ops, g, false)
 		s.apply.buf, err = s.writeToPebble(s.apply.buf, g)
 		s.endPublish()
 	}
@@ -221,23 +221,22 @@ func (s *Store) bufferOps(ops []byte, g *applyBatch) error {
 		}
 		s.drainAsync(s.buffer.rotate())
 	}
-	s.beginPublish(ops, true)
+	s.beginPublish(ops, g, true)
 	s.buffer.add(ops, g)
 	s.endPublish()
 	return nil
 }
 
 // beginPublish is called before ops become visible, and endPublish afterwards. sure means that the
-// commit cannot fail. Both increment s.changes, so that a multi-key read can detect a concurrent
-// commit.
-func (s *Store) beginPublish(ops []byte, sure bool) {
-	s.changes.Add(1)
+// commit cannot fail.
+func (s *Store) beginPublish(ops []byte, g *applyBatch, sure bool) {
+	s.changes.beginCommit(ops, g)
 	s.readCache.BeginCommit(ops, sure)
 }
 
 func (s *Store) endPublish() {
 	s.readCache.EndCommit()
-	s.changes.Add(1)
+	s.changes.endCommit()
 }
 
 // maxBufferedSkips is the number of deleted rows that scans may skip in the write buffer before it
@@ -262,12 +261,12 @@ func (s *Store) recordBufferedSkips(n int) {
 
 // drainAsync drains a stage in the background.
 func (s *Store) drainAsync(st *stage) {
-	if !s.refs.acquire() { // the state is being closed
+	if !s.refs.Acquire(0) { // the state is being closed
 		s.drainStage(st)
 		return
 	}
 	go func() {
-		defer s.refs.release()
+		defer s.release()
 		defer maxprocs.BeginBusy()()
 		s.drainStage(st)
 	}()
@@ -326,7 +325,7 @@ func (s *Store) drainBufferStep(rotation *uint64) (<-chan struct{}, error) {
 	if err := s.acquire(); err != nil {
 		return nil, err
 	}
-	defer s.refs.release()
+	defer s.release()
 	if err := s.lockApply(); err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ func (s *Store) walkKeyBatch(from, to []byte, found func(row []byte)) (next []by
 	if err := s.acquire(); err != nil {
 		return nil, err
 	}
-	defer s.refs.release()
+	defer s.release()
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return nil, err

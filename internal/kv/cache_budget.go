@@ -76,7 +76,7 @@ func (s *Store) Warm() error {
 	if err := s.acquire(); err != nil {
 		return err
 	}
-	defer s.refs.release()
+	defer s.release()
 	s.maintainKeyFilter()
 	tables, err := s.listTables()
 	if err != nil {

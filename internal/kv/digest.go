@@ -32,7 +32,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if err := s.acquire(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	if err := s.drainBuffer(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -48,7 +48,7 @@ func (s *Store) snapshot() (*Snapshot, error) {
 	sys, err := readSystemState(sn)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("snapshot: %w", err), sn.Close())
-		s.refs.release()
+		s.release()
 		return nil, err
 	}
 	return &Snapshot{s: s, sn: sn, pos: sys.pos}, nil
@@ -76,7 +76,7 @@ func (sn *Snapshot) Close() error {
 	}
 	err := sn.sn.Close()
 	sn.sn = nil
-	sn.s.refs.release()
+	sn.s.release()
 	return err
 }
 

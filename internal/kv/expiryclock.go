@@ -1,8 +1,9 @@
 package kv
 
 import (
-	"slices"
+	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -21,11 +22,33 @@ import (
 //  3. Until its record is applied, they use its time for the keys that it has renewed.
 //
 // No reader waits, and a record that cannot be committed delays the expiry of its own keys only.
+//
+// Readers take the lock only to advance the clock, about once per millisecond.
 type expiryClock struct {
-	mu         sync.Mutex
-	latest     int64       // the latest time given out, unix milliseconds
-	evaluating bool        // a write is being evaluated at latest
-	renewals   ttlRenewals // views share the array, so elements are never overwritten
+	latest   atomic.Int64 // the latest time given out, unix milliseconds
+	renewals atomic.Pointer[renewalArray]
+	_        [48]byte // the rest changes with every write
+
+	mu         sync.Mutex  // held to change latest, and to set evaluating
+	evaluating atomic.Bool // a write is being evaluated at latest
+}
+
+// renewalArray holds the latest renewals. Views share it, so elements are never overwritten.
+type renewalArray struct {
+	list ttlRenewals
+	used atomic.Int64
+}
+
+// after returns the renewals of the records after lsn.
+func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
+	if a == nil {
+		return nil
+	}
+	list := a.list[:a.used.Load()]
+	if len(list) == 0 || list[len(list)-1].lsn <= lsn {
+		return nil
+	}
+	return list[sort.Search(len(list), func(i int) bool { return list[i].lsn > lsn }):]
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
@@ -65,44 +88,52 @@ func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
 	return e.Expired(now) && e.Expired(list.expiryCutoff(key, e.ExpireAt))
 }
 
-// advanceLocked moves the clock to now, if it may, and drops the renewals that are applied.
-func (c *expiryClock) advanceLocked(now int64, applied wal.LSN) {
-	if !c.evaluating && (now > c.latest || now < c.latest-maxClockStep) {
-		c.latest = now
-	}
-	for len(c.renewals) > 0 && c.renewals[0].lsn <= applied {
-		c.renewals = c.renewals[1:]
+// isBehind reports whether the clock should move to now.
+func (c *expiryClock) isBehind(now int64) bool {
+	latest := c.latest.Load()
+	return (now > latest || now < latest-maxClockStep) && !c.evaluating.Load()
+}
+
+// advanceLocked moves the clock to now, if it may.
+func (c *expiryClock) advanceLocked(now int64) {
+	if c.isBehind(now) {
+		c.latest.Store(now)
 	}
 }
 
 // endWrite ends an evaluation whose record, lsn, has renewed keys.
-func (c *expiryClock) endWrite(lsn wal.LSN, keys []uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.evaluating = false
-	if len(c.renewals)+len(keys) > cap(c.renewals) {
-		c.renewals = slices.Grow(c.renewals, max(len(keys), renewalsPerArray))
+func (c *expiryClock) endWrite(lsn, applied wal.LSN, keys []uint64) {
+	if len(keys) > 0 {
+		a := c.renewals.Load()
+		if a == nil || int(a.used.Load())+len(keys) > len(a.list) {
+			pending := a.after(applied)
+			a = &renewalArray{list: make(ttlRenewals, 2*len(pending)+max(len(keys), renewalsPerArray))}
+			a.used.Store(int64(copy(a.list, pending)))
+			c.renewals.Store(a)
+		}
+		free := a.list[a.used.Load():]
+		for i, key := range keys {
+			free[i] = ttlRenewal{lsn: lsn, at: c.latest.Load(), key: key}
+		}
+		a.used.Add(int64(len(keys)))
 	}
-	for _, key := range keys {
-		c.renewals = append(c.renewals, ttlRenewal{lsn: lsn, at: c.latest, key: key})
-	}
+	c.evaluating.Store(false) // only now may the clock pass the time of these renewals
 }
 
 // reset drops the renewals of earlier epochs, whose records are either applied or discarded.
-func (c *expiryClock) reset() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.renewals = nil
-}
+func (c *expiryClock) reset() { c.renewals.Store(nil) }
 
 // LinearizeExpiry orders the view with the reads and writes of other clients; see expiryClock. It
 // must be called before the first read, and may change Now.
 func (v *ReadView) LinearizeExpiry() {
 	c := &v.s.clock
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.advanceLocked(v.nowMs, v.s.Applied().LSN)
-	v.now, v.nowMs, v.renewals = time.UnixMilli(c.latest), c.latest, c.renewals
+	if c.isBehind(v.nowMs) {
+		c.mu.Lock()
+		c.advanceLocked(v.nowMs)
+		c.mu.Unlock()
+	}
+	v.nowMs = c.latest.Load() // first, so that the renewals include all those of an earlier time
+	v.now, v.renewals = time.UnixMilli(v.nowMs), c.renewals.Load().after(v.s.Applied().LSN)
 }
 
 // LinearizeExpiry orders the write with the reads and writes of other clients; see expiryClock. It
@@ -111,9 +142,10 @@ func (t *Txn) LinearizeExpiry() int64 {
 	c := &t.q.s.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.advanceLocked(t.nowMs, t.q.s.Applied().LSN)
-	c.evaluating, t.linearized = true, true
-	t.now, t.nowMs = time.UnixMilli(c.latest), c.latest
+	c.advanceLocked(t.nowMs)
+	c.evaluating.Store(true)
+	t.nowMs, t.linearized = c.latest.Load(), true
+	t.now = time.UnixMilli(t.nowMs)
 	return t.nowMs
 }
 
@@ -133,7 +165,7 @@ func (t *Txn) recordTTLRenewal(key []byte, e *Entry) {
 // releaseExpiryClock lets the expiry clock advance again.
 func (t *Txn) releaseExpiryClock(lsn wal.LSN, renewed []uint64) {
 	if t.linearized {
-		t.q.s.clock.endWrite(lsn, renewed)
+		t.q.s.clock.endWrite(lsn, t.q.s.Applied().LSN, renewed)
 		t.linearized, t.renewed = false, t.renewed[:0]
 	}
 }

@@ -90,7 +90,7 @@ func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID,
 	if err := q.s.acquire(); err != nil {
 		return nil, fmt.Errorf("find garbage: %w", err)
 	}
-	defer q.s.refs.release()
+	defer q.s.release()
 	g := &q.work.garbage
 	held := func(id ID) bool { return q.uploading(id) || retained[id] }
 	g.held = slices.DeleteFunc(g.held, func(item garbageItem) bool {

@@ -73,7 +73,7 @@ func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 	if err := t.q.s.acquire(); err != nil {
 		return Result{}, false, t.fail(err)
 	}
-	defer t.q.s.refs.release()
+	defer t.q.s.release()
 	if value, present, known := t.q.s.buffer.get(layout.ResultRow(id), nil); known {
 		if !present {
 			return Result{}, false, nil

@@ -41,7 +41,7 @@ func newBaseIter(r *stateReader, in layout.KeyspaceID, o RangeOptions, now int64
 	}
 	var err error
 	if b.rows, err = r.openSource(rowRange{from: lower, to: upper, reverse: o.Reverse}); err != nil {
-		r.s.refs.release()
+		r.s.release()
 		return nil, err
 	}
 	b.large = largeValueReader{keysOnly: o.KeysOnly, scan: b.scan}
@@ -84,7 +84,7 @@ func (b *baseIter) Close() error {
 	}
 	err := b.rows.close()
 	b.rows = nil
-	b.s.refs.release()
+	b.s.release()
 	if b.err != nil {
 		return b.err
 	}

@@ -132,15 +132,14 @@ func (t *Txn) readLargeString(e Entry) (Entry, bool, error) {
 	return e, true, nil
 }
 
-// readLargeString assembles a large string for Get. If a write is applied meanwhile, the meta row
-// and the chunks may not belong together. It then reads them again from a snapshot.
+// readLargeString assembles a large string for Get. If it is changed meanwhile, the meta row and
+// the chunks may not belong together. It then reads them again from a snapshot.
 func (v *ReadView) readLargeString(key []byte) (Entry, bool, error) {
-	before := v.ChangeCounter()
 	e, ok, err := v.Lookup(key)
 	if ok && e.Type == TypeLargeString {
 		e, err = scanRows(v.ScanRows).joinChunks(e)
 	}
-	if before%2 == 0 && v.ChangeCounter() == before {
+	if v.snap != nil || !v.conflict {
 		return e, ok && err == nil, err
 	}
 	if err := v.Pin(); err != nil {

@@ -44,6 +44,7 @@ func (r *stateReader) lookup(in layout.KeyspaceID, key []byte, buf *[]byte, part
 		}
 	}
 	if !buffered {
+		r.searched = true
 		switch value, closer, err = r.Get(r.metaRow); {
 		case errors.Is(err, pebble.ErrNotFound):
 			if latest {

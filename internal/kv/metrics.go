@@ -39,7 +39,7 @@ func (s *Store) Metrics() Metrics {
 	if s.acquire() != nil {
 		return m
 	}
-	defer s.refs.release()
+	defer s.release()
 	p := s.db.Metrics()
 	m.DiskBytes, m.TableBytes = p.DiskSpaceUsage(), p.Total().TablesSize
 	m.MemTableBytes = p.MemTable.Size

@@ -100,7 +100,7 @@ func (s *Store) fetch(read missedRead) error {
 	if err := s.acquire(); err != nil {
 		return err
 	}
-	defer s.refs.release()
+	defer s.release()
 	if read.count == 0 {
 		_, closer, err := seekRow(s.db, read.rows.from) // reads every block that Get reads
 		if err != nil {

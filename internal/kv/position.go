@@ -22,7 +22,7 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 	if err := s.acquire(); err != nil {
 		return pos, fmt.Errorf("durably applied position: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	it, err := s.db.NewIter(&pebble.IterOptions{
 		OnlyReadGuaranteedDurable: true,
 		LowerBound:                []byte(layout.PositionRow),
@@ -51,7 +51,7 @@ func (s *Store) Flush() error {
 	if err := s.acquire(); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	t := s.health.startStallTimer("flush", s.o.StallLimit)
 	defer t.Stop()
 	if err := s.flush(); err != nil {
@@ -97,7 +97,7 @@ func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 	if err := s.acquire(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	t := s.health.startProgressTimer("checkpoint", 4*s.o.StallLimit, &s.health.copied)
 	defer t.Stop()
 	if err := s.flush(); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/base/striped"
 	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/nowait"
 )
@@ -17,7 +18,9 @@ type stateReader struct {
 	snap      *pebble.Snapshot // nil for the latest state
 	snapEmpty emptyranges.View // the ranges that are empty in snap
 
-	metaRow     []byte // buffer for lookup
+	stripe      striped.Stripe // of its references to the store
+	searched    bool           // lookup has searched Pebble
+	metaRow     []byte         // buffer for lookup
 	nonblocking bool
 	readTables  bool  // see ReadTables
 	miss        *Miss // what nonblocking reads could not read; nil if they all succeeded

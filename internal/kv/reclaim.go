@@ -55,7 +55,7 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	if s.acquire() != nil {
 		return nil // the caller of Close, or OnFatal, reports the reason
 	}
-	defer s.refs.release()
+	defer s.release()
 	round, ok := s.waste.BeginRound(s.Sublevels(), func(r compactions.Range) int64 {
 		n, _ := s.db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
 		return int64(n)
@@ -111,7 +111,7 @@ func (s *Store) CompactAll(ctx context.Context, room int64, progress func(done, 
 	if err := s.acquire(); err != nil {
 		return fmt.Errorf("compact: %w", err)
 	}
-	defer s.refs.release()
+	defer s.release()
 	tables, err := s.listTables()
 	if err != nil {
 		return err

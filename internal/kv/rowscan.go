@@ -3,10 +3,10 @@ package kv
 import (
 	"bytes"
 	"errors"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/base/striped"
 	"repld/internal/kv/layout"
 )
 
@@ -32,9 +32,10 @@ type RowIterator struct {
 	key        []byte
 	value      []byte
 	err        error
-	store      *Store // holds a reference until Close; nil if Pebble is not a source
-	unapplied  int    // number of sources before those of the write buffer
-	buffered   int    // rows skipped because of deletions in the write buffer
+	store      *Store         // holds a reference until Close; nil if Pebble is not a source
+	stripe     striped.Stripe // of that reference
+	unapplied  int            // number of sources before those of the write buffer
+	buffered   int            // rows skipped because of deletions in the write buffer
 	cost       *Cost
 }
 
@@ -108,7 +109,7 @@ func (it *RowIterator) Close() error {
 	it.sources = nil
 	if it.store != nil {
 		it.store.recordBufferedSkips(it.buffered)
-		it.store.refs.release()
+		it.store.refs.Release(it.stripe)
 		it.store = nil
 	}
 	return it.err
@@ -117,10 +118,10 @@ func (it *RowIterator) Close() error {
 // scan iterates over the applied state, overlaid with the trees in over (newest first).
 func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterator {
 	s, it := r.s, &RowIterator{reverse: rows.reverse, prefixLen: head}
-	if it.err = s.acquire(); it.err != nil {
+	if it.err = s.acquireOn(r.stripe); it.err != nil {
 		return it
 	}
-	it.store = s
+	it.store, it.stripe = s, r.stripe
 	it.addTrees(rows, over)
 	if it.unapplied = len(it.sources); r.snap == nil {
 		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
@@ -173,14 +174,17 @@ func pebbleRow(r pointReader, key, buf []byte) ([]byte, bool, error) {
 	return buf, true, closeRead(closer)
 }
 
+// scan is [stateReader.scan] for a range within one collection or one class other than keys.
+func (v *ReadView) scan(rows rowRange, head int) *RowIterator {
+	it := v.stateReader.scan(rows, head)
+	v.validate(rows.from)
+	return it
+}
+
 // Row implements Rows.
 func (v *ReadView) Row(id ID, name []byte) (value []byte, ok bool, err error) {
-	if v.err != nil {
-		return nil, false, v.err
-	}
 	v.key = layout.AppendRowKey(v.key[:0], id, name)
-	v.row, ok, err = v.appendRow(v.key, v.row[:0])
-	return slices.Clip(v.row), ok, err
+	return v.getRaw(v.key)
 }
 
 // ScanRows implements Rows.

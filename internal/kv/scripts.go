@@ -2,6 +2,7 @@ package kv
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -24,7 +25,8 @@ func (v *ReadView) getRaw(row []byte) (value []byte, ok bool, err error) {
 		return nil, false, v.err
 	}
 	v.row, ok, err = v.appendRow(row, v.row[:0])
-	return v.row, ok, err
+	v.validate(row)
+	return slices.Clip(v.row), ok, err
 }
 
 // Script implements View.

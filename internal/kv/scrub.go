@@ -17,7 +17,7 @@ func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error
 	}
 	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: s.db}
 	tables, err := v.listTables()
-	s.refs.release() // the files are read directly, so a long scrub blocks nothing
+	s.release() // the files are read directly, so a long scrub blocks nothing
 	if err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}

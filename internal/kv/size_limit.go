@@ -65,7 +65,7 @@ func (s *Store) SizeStatus() (SizeStatus, error) {
 	if err := s.acquire(); err != nil {
 		return SizeStatus{}, err
 	}
-	defer s.refs.release()
+	defer s.release()
 	return readSizeStatus(s.appliedRow)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/base/chanmutex"
+	"repld/internal/base/striped"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/compactions"
 	"repld/internal/kv/emptyranges"
@@ -46,7 +47,7 @@ type Store struct {
 	o      Options
 	db     *pebble.DB
 	files  *nowait.FS
-	refs   *refGuard
+	refs   *striped.Refs // users of Pebble, which panics if it is used after Close
 	health *health
 
 	compactions       *compactions.Scheduler
@@ -61,7 +62,7 @@ type Store struct {
 	version   atomic.Uint32                    // applied layout.VersionRow; 0 before version 3
 	records   atomic.Uint64
 	commits   atomic.Uint64
-	changes   atomic.Uint64 // see ReadView.ChangeCounter
+	changes   *changeTable
 	readCache *cache.ReadCache
 	views     sync.Pool // of *ReadView
 
@@ -109,7 +110,7 @@ func Open(o Options) (*Store, error) {
 	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
 	disk, watch := h.withDiskChecks(o.FS)
 	s := &Store{
-		o: o, files: nowait.Wrap(disk), refs: newRefGuard(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
+		o: o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
 		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()), keyFilter: keyFilter{minKeys: filterMinKeys},
 		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}
@@ -272,11 +273,16 @@ func (s *Store) Err() error { return s.health.err() }
 
 // acquire takes a reference to Pebble, which the caller must release. It returns an error after
 // Close or after a failure.
-func (s *Store) acquire() error {
+func (s *Store) acquire() error { return s.acquireOn(0) }
+
+func (s *Store) release() { s.refs.Release(0) }
+
+// acquireOn is acquire for concurrent readers, which release the reference on the same stripe.
+func (s *Store) acquireOn(stripe striped.Stripe) error {
 	if err := s.health.err(); err != nil {
 		return err
 	}
-	if !s.refs.acquire() {
+	if !s.refs.Acquire(stripe) {
 		return ErrClosed
 	}
 	return nil
@@ -298,7 +304,8 @@ func (s *Store) Close() error {
 	if s.health.err() != nil {
 		limit = s.o.StallLimit
 	}
-	if n := s.refs.close(limit); n > 0 {
+	s.refs.Close()
+	if n := s.refs.Wait(limit); n > 0 {
 		return errors.Join(fmt.Errorf("close state: %w: %d users", ErrBusy, n), s.health.err())
 	}
 	s.closing.done = true

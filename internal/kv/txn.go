@@ -71,10 +71,11 @@ type Txn struct {
 	value   []byte // the value that Get returned last
 	readBuf []byte // for reads that must leave value as it is
 
-	rowValue []byte // the value that Row returned last
-	uploads  []*Upload
-	size     byteCounter
-	work     txnWork
+	rowValue  []byte // the value that Row returned last
+	uploads   []*Upload
+	lookahead *Lookahead // may be nil
+	size      byteCounter
+	work      txnWork
 
 	version    byte // the state version after the record; 0 before version 3
 	raises     bool // layout.VersionRow is to be added if the record has effects
@@ -249,12 +250,20 @@ func (t *Txn) peekEntryHashed(row []byte, h cache.Hash) (e Entry, present bool, 
 
 // readApplied reads a meta row from the applied state.
 func (t *Txn) readApplied(row []byte, h cache.Hash, buf *[]byte, part lookupPart) (Entry, bool, error) {
+	if e, present, known := t.lookahead.find(t.q, h, buf, part); known {
+		t.q.metaCache.Update(h, present, e)
+		return e, present, nil
+	}
 	if err := t.q.s.acquire(); err != nil {
 		return Entry{}, false, t.fail(err)
 	}
-	defer t.q.s.refs.release()
+	defer t.q.s.release()
 	in, key := layout.SplitKeyRow(row)
+	t.q.reader.searched = false
 	e, present, err := t.q.reader.lookup(in, key, buf, part)
+	if t.q.reader.searched && t.lookahead != nil {
+		t.lookahead.wanted = lookaheadBatches
+	}
 	if err != nil {
 		return Entry{}, false, t.failRead(err)
 	}
@@ -412,7 +421,7 @@ func (t *Txn) end() {
 	}
 	clear(t.changes)
 	clear(t.results)
-	t.uploads = nil
+	t.uploads, t.lookahead = nil, nil
 	if t.rows != nil {
 		t.rows.Clear(true)
 	}

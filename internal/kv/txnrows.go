@@ -77,7 +77,7 @@ func (t *Txn) getRaw(row []byte) (value []byte, ok bool, err error) {
 	if err := t.q.s.acquire(); err != nil {
 		return nil, false, t.fail(err)
 	}
-	defer t.q.s.refs.release()
+	defer t.q.s.release()
 	if t.rowValue, ok, err = t.q.reader.appendRow(row, t.rowValue[:0]); err != nil {
 		if scripts { // callers cache what they learn about scripts and settings
 			return nil, false, t.fail(err)

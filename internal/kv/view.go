@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"repld/internal/base/striped"
 	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/layout"
 )
@@ -23,6 +24,9 @@ type ReadView struct {
 	value   []byte            // the value that Get returned last
 	row     []byte            // the value that Row returned last
 
+	since    uint64 // version of the state at BeginReads
+	conflict bool   // a read since then may have seen a later state
+
 	renewals ttlRenewals // not applied when the view was opened
 	scripts  *ScriptsVersion
 }
@@ -32,7 +36,9 @@ type ReadView struct {
 func (s *Store) View(now time.Time) *ReadView {
 	v := s.views.Get().(*ReadView)
 	v.now, v.nowMs = now, now.UnixMilli()
-	v.err = s.acquire()
+	v.stripe = striped.Here()
+	v.err = s.acquireOn(v.stripe)
+	v.BeginReads()
 	v.open, v.db = true, 0
 	v.renewals, v.scripts = nil, s.scripts.Load()
 	return v
@@ -88,16 +94,6 @@ func (v *ReadView) Pin() error {
 	return nil
 }
 
-// ChangeCounter returns a sequence counter that increases with every commit and is odd during one.
-// Reads between two calls that return the same even number saw the same state. This is cheaper than
-// Pin.
-func (v *ReadView) ChangeCounter() uint64 {
-	if v.err != nil || v.snap != nil {
-		return 0
-	}
-	return v.s.changes.Load()
-}
-
 // Now implements View.
 func (v *ReadView) Now() time.Time { return v.now }
 
@@ -126,7 +122,9 @@ func (v *ReadView) lookupLive(key []byte, part lookupPart) (Entry, bool, error) 
 		if err != nil {
 			return Entry{}, false, err
 		}
+		v.key = layout.AppendKeyRow(v.key[:0], in, key)
 		e, ok, err := v.lookup(in, key, &v.value, part)
+		v.validate(v.key)
 		switch {
 		case err == nil && v.mappingChanged():
 		case !ok || v.renewals.expired(key, &e, v.nowMs):
@@ -147,6 +145,7 @@ func (v *ReadView) Len() (int64, error) {
 		return readKeyCount(&v.stateReader, in)
 	}
 	n := v.s.keys[in].Load()
+	v.validateAll()
 	if v.mappingChanged() {
 		return v.Len()
 	}
@@ -166,7 +165,7 @@ func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v.mappingChanged() {
+	if v.validateAll(); v.mappingChanged() {
 		if err := it.Close(); err != nil {
 			return nil, err
 		}
@@ -189,7 +188,7 @@ func (v *ReadView) Close() error {
 		v.snap = nil
 	}
 	if v.err == nil {
-		v.s.refs.release()
+		v.s.refs.Release(v.stripe)
 	}
 	v.err = ErrClosed
 	if cap(v.value) > maxRetainedValue {

@@ -177,7 +177,7 @@ func (c *rowCursor) scan(q *Evaluator, stop, to []byte, limit int, take func(row
 	if err := q.s.acquire(); err != nil {
 		return nil, err
 	}
-	defer q.s.refs.release()
+	defer q.s.release()
 	if err := q.s.drainBuffer(); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ var dataMutants = []Mutant{
 		Find:    "\t\tc.outside++\n",
 		Replace: "", Layers: layers(collectionTests.only("TestRepair$"))},
 	{Name: "expiry-overtakes-evaluation", Rule: "R14", Critical: false, File: "internal/kv/expiryclock.go",
-		Find:    "!c.evaluating && ",
+		Find:    " && !c.evaluating.Load()",
 		Replace: "", Layers: layers(stateTests.only("TestExpiryWaitsForRenewal"))},
 	{Name: "expiry-overtakes-replication", Rule: "R14", Critical: false, File: "internal/kv/txn.go",
 		Find:    "t.releaseExpiryClock(lsn, t.renewed)",

@@ -19,7 +19,7 @@ func logAndState(t *testing.T) (*wal.Log, *State) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	st := &State{drainTimeout: time.Second, options: kv.Options{FS: disk, Dir: "state"}}
+	st := newState(kv.Options{FS: disk, Dir: "state"}, time.Second)
 	if err := st.open("state.new", nil); err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func logFS(fs vfs.FS) vfs.FS {
 func (s *Store) open() error {
 	o := &s.o
 	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.OnMark, o.Logger
-	s.State = &State{drainTimeout: o.DrainTimeout, options: o.State}
+	s.State = newState(o.State, o.DrainTimeout)
 	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path("wal"), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
 	if err := s.finishRewind(); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/striped"
 	"repld/internal/kv"
 	"repld/wal"
 )
@@ -34,33 +35,44 @@ type State struct {
 	drainTimeout time.Duration // how long replacing and closing wait for users
 	onReplaced   func()        // called after Replace; may be nil
 
-	// Lets Applied run without a lock; stays set while the store is closed.
-	current atomic.Pointer[kv.Store]
+	current atomic.Pointer[kv.Store] // stays set while the store is closed, for Applied
+	users   *striped.Refs            // refuses new ones while the store is closed or being closed
 
 	mu struct {
 		sync.Mutex
 		store *kv.Store // nil while closed
 		left  *kv.Store // a store that refuses new users but is not closed yet
 		lacks string    // why there is no state, until a snapshot is installed; "" if there is one
-		users int
 		// closing is canceled when the store refuses new users; nil until Use needs it.
 		closing context.Context
 		cancel  context.CancelFunc
-		idle    chan struct{} // closed when users falls to 0; nil if there is no waiter
 	}
+}
+
+// newState returns a State that is closed.
+func newState(o kv.Options, drainTimeout time.Duration) *State {
+	s := &State{options: o, drainTimeout: drainTimeout, users: striped.NewRefs()}
+	s.users.Close()
+	return s
 }
 
 // Acquire returns the store. The caller must call Release when it no longer uses the store or
 // anything obtained from it.
-func (s *State) Acquire() (*kv.Store, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.store == nil {
+func (s *State) Acquire() (*kv.Store, error) { return s.AcquireOn(0) }
+
+// Release ends a use that Acquire began.
+func (s *State) Release() { s.ReleaseOn(0) }
+
+// AcquireOn is Acquire for concurrent readers, which call ReleaseOn with the same stripe.
+func (s *State) AcquireOn(stripe striped.Stripe) (*kv.Store, error) {
+	if !s.users.Acquire(stripe) {
 		return nil, errStateClosed
 	}
-	s.mu.users++
-	return s.mu.store, nil
+	return s.current.Load(), nil
 }
+
+// ReleaseOn ends a use that AcquireOn began.
+func (s *State) ReleaseOn(stripe striped.Stripe) { s.users.Release(stripe) }
 
 // ErrInterrupted is the cause with which the context of [State.Use] ends.
 var ErrInterrupted = errors.New("the state is being replaced or closed")
@@ -69,12 +81,12 @@ var ErrInterrupted = errors.New("the state is being replaced or closed")
 // of fn ends with ErrInterrupted when the store is to be closed.
 func (s *State) Use(ctx context.Context, fn func(context.Context, *kv.Store) error) error {
 	s.mu.Lock()
-	st := s.mu.store
-	if st == nil {
+	st, err := s.Acquire()
+	if err != nil {
 		s.mu.Unlock()
 		return ErrInterrupted
 	}
-	if s.mu.users++; s.mu.closing == nil {
+	if s.mu.closing == nil {
 		s.mu.closing, s.mu.cancel = context.WithCancel(context.Background())
 	}
 	closing := s.mu.closing
@@ -84,16 +96,6 @@ func (s *State) Use(ctx context.Context, fn func(context.Context, *kv.Store) err
 	defer cancel(nil)
 	defer context.AfterFunc(closing, func() { cancel(ErrInterrupted) })()
 	return cmp.Or(fn(ctx, st), context.Cause(ctx))
-}
-
-// Release ends a use that Acquire began.
-func (s *State) Release() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.users--; s.mu.users == 0 && s.mu.idle != nil {
-		close(s.mu.idle)
-		s.mu.idle = nil
-	}
 }
 
 // Applied returns the applied position, without waiting for anything.
@@ -116,22 +118,10 @@ func (s *State) drainAndClose() error {
 		s.mu.closing = nil
 	}
 	st := s.mu.left
-	var idle chan struct{}
-	if s.mu.users > 0 {
-		if s.mu.idle == nil {
-			s.mu.idle = make(chan struct{})
-		}
-		idle = s.mu.idle
-	}
+	s.users.Close()
 	s.mu.Unlock()
-	if idle != nil {
-		late := time.NewTimer(s.drainTimeout)
-		defer late.Stop()
-		select {
-		case <-idle:
-		case <-late.C:
-			return ErrBusy
-		}
+	if s.users.Wait(s.drainTimeout) > 0 {
+		return ErrBusy
 	}
 	if st == nil {
 		return nil
@@ -176,6 +166,7 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.store, s.mu.lacks = st, ""
+	s.users.Reopen()
 	return nil
 }
 
@@ -200,6 +191,9 @@ func (s *State) cancelClose() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.store, s.mu.left, s.mu.lacks = s.mu.left, nil, ""
+	if s.mu.store != nil {
+		s.users.Reopen()
+	}
 }
 
 // Replace closes the store, calls prepare to align the log with the complete snapshot in incoming,

@@ -192,6 +192,18 @@ func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequenc
 	s.submit(ctx, fromClient, fn, done)
 }
 
+// LookAhead implements backend.Backend.
+func (s *Sequencer) LookAhead(l *kv.Lookahead) {
+	if !s.mu.TryLock() && !s.trySpinLock() {
+		return
+	}
+	if s.mu.overlay != nil {
+		s.mu.overlay.SelectUnknown(l)
+	}
+	s.mu.Unlock()
+	l.Read()
+}
+
 func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	client := from == fromClient
 	if err := s.admitAndLock(ctx, from); err != nil {

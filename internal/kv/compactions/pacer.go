@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"repld/internal/base/striped"
 )
 
 const (
@@ -28,7 +30,9 @@ const (
 // many seconds, which costs uncached reads far more than searching the sublevels does. It therefore
 // yields to them, unless writes are so fast that its debt would grow. The zero value is ready.
 type Pacer struct {
-	reads, written atomic.Int64 // in the current window
+	// In the current window.
+	reads   striped.Counter
+	written atomic.Int64
 
 	mu         sync.Mutex
 	began      time.Time // of the current window
@@ -45,7 +49,7 @@ func (p *Pacer) load() (busy, bulk bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if window := time.Since(p.began); window >= rateWindow {
-		p.busy = float64(p.reads.Swap(0)) >= busyReads*window.Seconds()
+		p.busy = float64(p.reads.Reset()) >= busyReads*window.Seconds()
 		p.bulk = float64(p.written.Swap(0)) >= bulkRate*window.Seconds()
 		p.began = time.Now()
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"repld/internal/base/striped"
 )
 
 // The costs that are compared, as measured for rows of 200 bytes.
@@ -75,10 +77,10 @@ type Table struct {
 // Waste records what deleted rows and sublevels cost. Its Record methods are cheap, and safe for
 // concurrent use. The zero value is ready.
 type Waste struct {
-	reads    atomic.Int64 // since the last round, in point reads
-	written  atomic.Int64 // bytes since the last round
-	deletes  atomic.Int64 // point deletions since the last flush
-	upToDate atomic.Bool  // only reads have happened since the last round
+	reads    striped.Counter // since the last round, in point reads
+	written  atomic.Int64    // bytes since the last round
+	deletes  atomic.Int64    // point deletions since the last flush
+	upToDate atomic.Bool     // only reads have happened since the last round
 
 	mu struct {
 		sync.Mutex
@@ -98,7 +100,7 @@ type skippedRange struct {
 }
 
 // RecordRead records a read of Pebble with the given cost per sublevel.
-func (w *Waste) RecordRead(cost int64) { w.reads.Add(cost) }
+func (w *Waste) RecordRead(cost int64) { w.reads.Add(uint64(cost)) }
 
 // RecordWrite records a commit of the given size.
 func (w *Waste) RecordWrite(bytes int) { w.written.Add(int64(bytes)) }
@@ -179,7 +181,7 @@ func (w *Waste) BeginRound(sublevels int, diskUsage func(Range) int64) (*Round, 
 	if sublevels < w.sublevels {
 		w.searched = 0
 	}
-	reads := w.reads.Swap(0)
+	reads := int64(w.reads.Reset())
 	w.sublevels, w.searched = sublevels, w.searched+time.Duration(reads*int64(max(sublevels-1, 0)))*searchTime
 	r := &Round{w: w, divisor: idleDivisor, left: 4 * maxCandidates}
 	busy := w.written.Swap(0) >= busyBytes

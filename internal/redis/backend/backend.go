@@ -30,6 +30,10 @@ type Backend interface {
 	// not block.
 	Submit(ctx context.Context, fn func(seq Sequence) error, done func(lsn wal.LSN, err error))
 
+	// LookAhead reads the keys of l that Submit would otherwise look up under the sequencer lock.
+	// It does not block, and may read none.
+	LookAhead(l *kv.Lookahead)
+
 	// ConfirmActive is called before the replies of a successful submission are sent. It returns
 	// false if this process has stalled since the commit and another node was promoted meanwhile.
 	// The client is then told that the outcome is unknown (R2, R13).
@@ -80,10 +84,12 @@ type View interface {
 	// Pin makes all following reads see the same state. Commands and transactions that read several
 	// keys need this.
 	Pin() error
-	// ChangeCounter returns a counter that works like a seqlock. It advances whenever writes become
-	// visible and is odd while they are being applied. Reads between two calls that return the same
-	// even number saw the same state.
-	ChangeCounter() uint64
+	// Pinned reports whether Pin has been called.
+	Pinned() bool
+	// BeginReads starts a sequence of reads. ReadsAreConsistent reports whether they have all seen
+	// the same state, which is cheaper than Pin.
+	BeginReads()
+	ReadsAreConsistent() bool
 	// LinearizeExpiry is called before the first read for a client; see kv.ReadView.
 	LinearizeExpiry()
 	// BeginNonblocking makes reads fail instead of waiting for the disk, until EndNonblocking is

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"repld/internal/base/slots"
+	"repld/internal/base/striped"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/redis/resp"
@@ -56,7 +56,7 @@ type Shared struct {
 	Table        *Table
 	Cursors      cursorTable
 	MaxString    int // the longest string that a key may hold
-	Hits, Misses atomic.Uint64
+	Hits, Misses striped.Counter
 	Scripts      *Scripts
 	// OwnsSlot reports whether this group serves a slot. It is nil unless cluster mode is on.
 	OwnsSlot func(slots.Slot) bool

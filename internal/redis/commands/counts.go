@@ -40,7 +40,7 @@ func (c *Counts) Commit(to *Shared) {
 		to.Misses.Add(c.misses)
 	}
 	for _, call := range c.calls {
-		call.cmd.Stats.Calls.Add(call.n)
+		call.cmd.Stats.AddCalls(call.n)
 	}
 	c.Discard()
 }

@@ -1,38 +1,20 @@
 package commands
 
-import (
-	"math/bits"
-	"sync/atomic"
-)
-
-// latencies is a histogram of a command's execution times. sum is in nanoseconds, and the buckets
-// have upper bounds of 1, 2, 4, … microseconds.
-type latencies struct {
-	sum     atomic.Uint64
-	buckets [26]atomic.Uint64 // the last bucket has no upper bound
+// Latencies is a histogram of a command's execution times. The buckets have upper bounds of 1, 2,
+// 4, … microseconds, except for the last, which has none.
+type Latencies struct {
+	TotalNanos uint64
+	buckets    [latencyBuckets]uint64
 }
 
-func (l *latencies) Add(nanos uint64) {
-	l.sum.Add(nanos)
-	micros := (nanos + 999) / 1000
-	l.buckets[min(bits.Len64(max(micros, 1)-1), len(l.buckets)-1)].Add(1)
-}
-
-func (l *latencies) TotalNanos() uint64 { return l.sum.Load() }
-
-func (l *latencies) reset() {
-	l.sum.Store(0)
-	for i := range l.buckets {
-		l.buckets[i].Store(0)
-	}
-}
+const latencyBuckets = 26
 
 // LatencyHistogram implements LATENCY HISTOGRAM [command …]. It writes a cumulative histogram in
 // microseconds for each command that has run. A container command includes its subcommands.
 func LatencyHistogram(c *Call) error {
 	at, n := c.W.Len(), 0
 	answer := func(cmd *Command) {
-		if cmd.Stats.Nanos.writeHistogram(c, cmd.Full) {
+		if cmd.Stats.Latencies().writeHistogram(c, cmd.Full) {
 			n++
 		}
 	}
@@ -58,11 +40,11 @@ func LatencyHistogram(c *Call) error {
 }
 
 // writeHistogram writes the histogram of one command. It returns false if there are no samples.
-func (l *latencies) writeHistogram(c *Call, name string) bool {
+func (l *Latencies) writeHistogram(c *Call, name string) bool {
 	var counts [len(l.buckets)]int64
 	total, n := int64(0), 0
 	for i := range l.buckets {
-		if counts[i] = int64(l.buckets[i].Load()); counts[i] > 0 {
+		if counts[i] = int64(l.buckets[i]); counts[i] > 0 {
 			total += counts[i]
 			n++
 		}
@@ -87,14 +69,14 @@ func (l *latencies) writeHistogram(c *Call, name string) bool {
 }
 
 // Quantile returns the upper bound, in microseconds, of the bucket that contains the p-quantile.
-func (l *latencies) Quantile(p float64) float64 {
+func (l *Latencies) Quantile(p float64) float64 {
 	total := uint64(0)
 	for i := range l.buckets {
-		total += l.buckets[i].Load()
+		total += l.buckets[i]
 	}
 	seen, last := uint64(0), 0
 	for i := range l.buckets {
-		if n := l.buckets[i].Load(); n > 0 {
+		if n := l.buckets[i]; n > 0 {
 			seen, last = seen+n, i
 		}
 		if seen > 0 && float64(seen) >= p*float64(total) {

@@ -3,7 +3,6 @@ package commands
 import (
 	"cmp"
 	"strings"
-	"sync/atomic"
 )
 
 // Flag is a set of command properties. COMMAND reports the first group of flags, in this order.
@@ -90,19 +89,6 @@ var (
 	KeyPair = KeyArgRange{1, 2, 1}
 	KeysAll = KeyArgRange{1, -1, 1}
 )
-
-// commandStats are counters since start or CONFIG RESETSTAT.
-type commandStats struct {
-	Calls, Rejected, Failed atomic.Uint64
-	Nanos                   latencies
-}
-
-func (s *commandStats) Reset() {
-	s.Calls.Store(0)
-	s.Nanos.reset()
-	s.Rejected.Store(0)
-	s.Failed.Store(0)
-}
 
 func (c *Command) Has(f Flag) bool { return c.Flags&f != 0 }
 

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"repld/internal/base/striped"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 )
@@ -25,7 +26,8 @@ type Stats struct {
 
 // Counters holds the atomic counters from which Stats is read.
 type Counters struct {
-	Connections, Rejected, Commands, Errors, NetInput, NetOutput             atomic.Uint64
+	Commands, NetInput, NetOutput                                            striped.Counter
+	Connections, Rejected, Errors                                            atomic.Uint64
 	ProtocolErrors, Panics, Unknown, Idle, Partial, Overflows, WriteTimeouts atomic.Uint64
 	ErrorKinds                                                               errorCounts
 	rates                                                                    rates
@@ -37,8 +39,11 @@ type Counters struct {
 // So do those of the group, which also feed its metrics: INFO subtracts their present values.
 func (c *Counters) Reset(group backend.Totals) {
 	c.groupBase.Store(&group)
-	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Commands, &c.Errors, &c.NetInput, &c.NetOutput} {
+	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Errors} {
 		n.Store(0)
+	}
+	for _, n := range []*striped.Counter{&c.Commands, &c.NetInput, &c.NetOutput} {
+		n.Reset()
 	}
 	c.ErrorKinds.reset()
 }

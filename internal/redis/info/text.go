@@ -306,11 +306,11 @@ func (t *replyBuilder) repld() {
 func (t *replyBuilder) commandstats() {
 	t.linef("# Commandstats")
 	t.c.Shared.Table.Each(func(c *commands.Command) {
-		calls, rejected := c.Stats.Calls.Load(), c.Stats.Rejected.Load()
+		calls, rejected := c.Stats.Calls(), c.Stats.Rejected.Load()
 		if calls+rejected == 0 {
 			return
 		}
-		usec := c.Stats.Nanos.TotalNanos() / 1000
+		usec := c.Stats.Latencies().TotalNanos / 1000
 		t.linef("cmdstat_%s:calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d", c.Full, calls, usec,
 			float64(usec)/float64(max(calls, 1)), rejected, c.Stats.Failed.Load())
 	})
@@ -319,8 +319,8 @@ func (t *replyBuilder) commandstats() {
 func (t *replyBuilder) latencystats() {
 	t.linef("# Latencystats")
 	t.c.Shared.Table.Each(func(c *commands.Command) {
-		if c.Stats.Calls.Load() > 0 {
-			n := &c.Stats.Nanos
+		if c.Stats.Calls() > 0 {
+			n := c.Stats.Latencies()
 			t.linef("latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f", c.Full, n.Quantile(0.5), n.Quantile(0.99), n.Quantile(0.999))
 		}
 	})

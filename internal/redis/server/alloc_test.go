@@ -41,7 +41,9 @@ func (v *hotView) Iter(kv.RangeOptions) (kv.Iterator, error) { panic("not used")
 func (v *hotView) Len() (int64, error)                       { return 1, nil }
 func (v *hotView) Now() time.Time                            { return time.Time{} }
 func (v *hotView) Pin() error                                { return nil }
-func (v *hotView) ChangeCounter() uint64                     { return 0 }
+func (v *hotView) Pinned() bool                              { return true }
+func (v *hotView) BeginReads()                               {}
+func (v *hotView) ReadsAreConsistent() bool                  { return true }
 func (v *hotView) LinearizeExpiry()                          {}
 func (v *hotView) ScriptsVersion() kv.ScriptsVersion         { return kv.ScriptsVersion{} }
 func (v *hotView) UseScript([20]byte)                        {}

@@ -179,7 +179,7 @@ func (b *blocker) answer(e *batchEntry, write func()) {
 	s.out.Truncate(s.submission.base)
 	e.from = s.out.Len()
 	write()
-	e.cmd.Stats.Calls.Add(1)
+	e.cmd.Stats.AddCalls(1)
 	if s.countError(e.from) {
 		e.cmd.Stats.Failed.Add(1)
 	}

@@ -52,8 +52,8 @@ func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.replicat
 func cmdConfigResetStat(c *call) error {
 	s := c.s.srv
 	s.stats.Reset(c.groupStatus().Local.Details().Totals)
-	s.shared.Hits.Store(0)
-	s.shared.Misses.Store(0)
+	s.shared.Hits.Reset()
+	s.shared.Misses.Reset()
 	s.replicas.Syncs.Store(0)
 	s.aclLog.ResetDenied()
 	s.shared.Table.Each(func(cmd *commands.Command) { cmd.Stats.Reset() })

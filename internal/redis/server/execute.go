@@ -75,8 +75,7 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	if failed {
 		e.cmd.Stats.Failed.Add(1)
 	}
-	e.cmd.Stats.Calls.Add(1)
-	e.cmd.Stats.Nanos.Add(uint64(took))
+	e.cmd.Stats.AddTimedCall(took)
 	if s.srv.slowlog.IsSlow(took) && !e.cmd.Has(commands.SkipSlowlog) {
 		user := "" // not "default", which may be a restricted user's name
 		if s.identity.user != nil {
@@ -237,9 +236,9 @@ func (s *Session) replyIfError(from int, err error) {
 }
 
 // executeRead executes a command on committed state. A command that reads several keys, or a
-// collection stored in several rows, must see a consistent state. In the rare case that a write is
-// applied meanwhile, the command runs again on a pinned view. A script that may run long has a
-// pinned view from the start, so that it never runs again after it was killed or timed out.
+// collection stored in several rows, must see a consistent state. If a write changes one of them
+// meanwhile, the command runs again on a pinned view. A script that may run long has a pinned view
+// from the start, so that it never runs again after it was killed or timed out.
 func (s *Session) executeRead(e *batchEntry) (err error) {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
 	if err := s.reads.open(s.scriptBudget() == 0 && e.cmd.RunsScript()); err != nil {
@@ -248,10 +247,10 @@ func (s *Session) executeRead(e *batchEntry) (err error) {
 	defer s.reads.end(&err)
 	s.beginViewReads()
 	for from, published := s.out.Len(), len(s.published.messages); ; {
-		before := s.reads.view.ChangeCounter()
+		s.reads.view.BeginReads()
 		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.MultiRow || before%2 == 0 && s.reads.view.ChangeCounter() == before || mustRestart(err) {
+		if !several && !c.MultiRow || s.reads.view.ReadsAreConsistent() || mustRestart(err) {
 			return err
 		}
 		s.out.Truncate(from)

@@ -138,6 +138,13 @@ func (v *countedView) Close() error {
 	return v.ReadView.Close()
 }
 
+func (f *fakeBackend) LookAhead(l *kv.Lookahead) {
+	f.mu.Lock()
+	f.mu.seq.SelectUnknown(l)
+	f.mu.Unlock()
+	l.Read()
+}
+
 func (f *fakeBackend) Submit(_ context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	f.knobs.Lock()
 	refuse, result := f.knobs.refuse, f.knobs.result

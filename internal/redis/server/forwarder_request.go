@@ -184,7 +184,7 @@ func (f *forwarder) completeTransaction(reply []byte) {
 	for _, q := range s.tx.queued {
 		if concernsConnection(q.cmd) {
 			c.Cmd, c.Args = q.cmd, q.args
-			q.cmd.Stats.Calls.Add(1)
+			q.cmd.Stats.AddCalls(1)
 			s.replyIfError(c.W.Len(), q.cmd.Do(&c.Call))
 			continue
 		}

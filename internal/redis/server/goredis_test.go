@@ -94,7 +94,7 @@ func TestGoRedisDoesNotRetryUnknown(t *testing.T) {
 	if err := rdb.Incr(ctx, "n").Err(); err == nil || !strings.HasPrefix(err.Error(), "UNKNOWN ") {
 		t.Errorf("got %v", err)
 	}
-	if calls := s.shared.Table.ByName["incr"].Stats.Calls.Load(); calls != 1 || dials != 1 {
+	if calls := s.shared.Table.ByName["incr"].Stats.Calls(); calls != 1 || dials != 1 {
 		t.Errorf("INCR executed %d times over %d connections, want once", calls, dials)
 	}
 }

@@ -30,12 +30,7 @@ func (v *changingView) Pin() error {
 	return nil
 }
 
-func (v *changingView) ChangeCounter() uint64 {
-	if v.pinned {
-		return 0
-	}
-	return uint64(2 * v.moved)
-}
+func (v *changingView) ReadsAreConsistent() bool { return v.pinned }
 
 type changingBackend struct {
 	*fakeBackend

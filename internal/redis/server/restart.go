@@ -84,15 +84,16 @@ func (sub *submission) beginTxnReads(t *kv.Txn) {
 func (s *Session) fetchMissing() {
 	miss, db := s.miss, s.call.DB
 	s.miss = nil
+	add := func(db int, key []byte, _ bool) { miss.AddKey(db, key) }
 	if !s.batch.entries[0].prefetched {
 		for _, q := range s.tx.queued {
-			db = eachKey(q, db, miss.AddKey)
+			db = eachKey(q, db, add)
 		}
 	}
 	for i := range s.batch.entries {
 		if e := &s.batch.entries[i]; !e.prefetched && s.mayPrefetch(e) {
 			e.prefetched = true
-			db = eachKey(queuedCommand{e.cmd, e.args}, db, miss.AddKey)
+			db = eachKey(queuedCommand{e.cmd, e.args}, db, add)
 		}
 	}
 	if !s.batch.needsSequencer && miss.Len() == 1 {
@@ -110,15 +111,15 @@ func (s *Session) mayPrefetch(e *batchEntry) bool {
 }
 
 // eachKey calls fn for the keys of a command that runs in db, and returns the database of the next
-// command.
-func eachKey(q queuedCommand, db int, fn func(db int, key []byte)) int {
+// command. value is false if the command probably needs no more than the key's type and TTL.
+func eachKey(q queuedCommand, db int, fn func(db int, key []byte, value bool)) int {
 	if q.cmd.Name == "select" {
 		if next, ok := commands.ParseDatabase(q.args[1]); ok {
 			return next
 		}
 	}
-	q.cmd.EachKey(q.args, func(i int, _ commands.KeyAccess) bool {
-		fn(db, q.args[i])
+	q.cmd.EachKey(q.args, func(i int, a commands.KeyAccess) bool {
+		fn(db, q.args[i], a.Read || q.cmd.Group != "string" && q.cmd.Group != "generic")
 		return true
 	})
 	return db
@@ -152,7 +153,7 @@ func (tx *transaction) prepareIrreversible() error {
 		if s.inLoop && q.cmd.RunsScript() {
 			return commands.ErrOverrun
 		}
-		db = eachKey(q, db, func(db int, key []byte) {
+		db = eachKey(q, db, func(db int, key []byte, _ bool) {
 			t.SelectDB(db)
 			_, _, _ = t.Lookup(key) // errors are sticky
 		})

@@ -36,6 +36,7 @@ type submission struct {
 	seq           backend.Sequence // set while the sequencer lock is held
 	current       *batchEntry      // the command whose record is being evaluated
 	panicked      any
+	lookahead     kv.Lookahead
 
 	doneCh chan struct{} // signaled once for each result
 	result *result
@@ -108,8 +109,29 @@ func (sub *submission) start(ctx context.Context) {
 	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
 		sub.result.done(0, busy)
 	} else {
+		sub.lookAhead()
 		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.result.done)
+		sub.lookahead.Reset()
 	}
+}
+
+// lookAhead looks up the old keys of the batch before it takes the sequencer lock. It leaves out a
+// command that may block, which the sequencer evaluates later and on another goroutine.
+func (sub *submission) lookAhead() {
+	s := sub.s
+	if !sub.lookahead.Wanted() || s.batch.mayBlockOnKey() {
+		return
+	}
+	db := s.call.DB
+	for _, q := range s.tx.queued {
+		db = eachKey(q, db, sub.lookahead.Add)
+	}
+	for i := range s.batch.entries {
+		if e := &s.batch.entries[i]; s.mayPrefetch(e) {
+			db = eachKey(queuedCommand{e.cmd, e.args}, db, sub.lookahead.Add)
+		}
+	}
+	s.srv.opts.Backend.LookAhead(&sub.lookahead)
 }
 
 // settleIfDone settles a submission whose result is already there, such as a refusal.
@@ -189,6 +211,9 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	c.NowMs = t.LinearizeExpiry()
 	c.BeginOOMCheck(sub.current.cmd)
 	sub.beginTxnReads(t)
+	if !sub.current.mayBlock {
+		t.UseLookahead(&sub.lookahead)
+	}
 	defer func() {
 		c.Txn, c.View = nil, nil
 		if v, miss := recover(), t.Missed(); miss != nil {

@@ -234,7 +234,7 @@ func (tx *transaction) run() error {
 		from := c.W.Len()
 		if i == tx.reported {
 			tx.reported++
-			q.cmd.Stats.Calls.Add(1)
+			q.cmd.Stats.AddCalls(1)
 			s.srv.monitors.feed(s, q.cmd, q.args, c.DB)
 		}
 		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
