@@ -65,11 +65,12 @@ func allSystems() []system {
 func systems(o options) (out []system, left []string, err error) {
 	all := allSystems()
 	for _, id := range o.systems {
+		id, build, _ := strings.Cut(id, "@")
 		i := slices.IndexFunc(all, func(s system) bool { return s.id == id })
 		if i < 0 {
 			return nil, nil, fmt.Errorf("-systems: no %q", id)
 		}
-		if s := all[i]; s.needs == "" || o.program(s.needs) != "" {
+		if s := all[i].from(build); s.needs == "" || o.program(s.needs) != "" {
 			out = append(out, s)
 		} else {
 			left = append(left, fmt.Sprintf("%s: %s is not installed (%s)", s.name, s.needs, s.hint))
@@ -79,6 +80,22 @@ func systems(o options) (out []system, left []string, err error) {
 		err = fmt.Errorf("nothing to measure: %s", strings.Join(left, "; "))
 	}
 	return out, left, err
+}
+
+// from returns the system with the repld in the directory build, unless that is "".
+func (s system) from(build string) system {
+	if build == "" {
+		return s
+	}
+	start := s.start
+	s.id, s.name = s.id+"-"+filepath.Base(build), s.name+", "+filepath.Base(build)
+	s.start = func(ctx context.Context, o options, dir string) (_ *deployment, err error) {
+		if o.bin, err = filepath.Abs(build); err != nil {
+			return &deployment{}, err
+		}
+		return start(ctx, o, dir)
+	}
+	return s
 }
 
 // program returns the path of a program, or "" if it is not found. It searches -bin, the PATH, and
