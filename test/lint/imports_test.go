@@ -35,8 +35,9 @@ var layers = map[string][]string{
 	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
 	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
+	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
-	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate"},
+	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard"},
 	"internal/operate/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group",
@@ -46,7 +47,7 @@ var layers = map[string][]string{
 	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/operate/inspect", "internal/operate/inplace", "test/torture"},
+		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect", "internal/operate/inplace", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

@@ -1,0 +1,34 @@
+package backend
+
+import (
+	"context"
+
+	"repld/internal/base/slots"
+)
+
+// Gate keeps clients from a group's data during or after a reshard. It is never modified.
+type Gate struct {
+	// Held makes commands wait, and then fail with TRYAGAIN. Otherwise the data has moved.
+	Held    bool
+	Message string     // of the error, without its code
+	Map     *slots.Map // where cluster clients are sent; nil if they get the error
+	FeedEnd string     // message for a feed reader that has all changes; "" refuses reads
+}
+
+// ErrFrozen refuses a submission that met a [Gate]. Nothing of it was evaluated.
+var ErrFrozen = Errorf("TRYAGAIN", "this group is closed for a reshard. Nothing was written")
+
+// Resharder connects a server to the reshard of its group.
+type Resharder interface {
+	// Gate returns nil if clients are served. It costs one atomic load.
+	Gate() *Gate
+	// Handle executes REPLD.RESHARD. It may block until ctx ends.
+	Handle(ctx context.Context, request []byte) (reply, data []byte)
+}
+
+// Freezer is implemented by the [Sequence] of an internal submission.
+type Freezer interface {
+	// Freeze refuses all later submissions of clients, ends their waits, and refuses internal
+	// records that change data, until the sequencer is thawed or the epoch ends.
+	Freeze()
+}
