@@ -44,6 +44,7 @@ func (t *Txn) CountNextRows(limit int) error {
 	if err := t.q.s.drainBuffer(); err != nil {
 		return t.fail(err)
 	}
+	t.AllowWhileFrozen()
 	rows, next := uncountedRange(count.Cursor)
 	it := t.q.reader.scan(rows, 0, t.q.metaRowsInFlight(), t.q.overlay.rows)
 	scan := byteScan{t: t, count: count}

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"errors"
 
 	"repld/internal/base/slots"
@@ -10,6 +11,14 @@ import (
 // PartialCopySetting exists while the state is an incomplete copy of other groups. Standbys look
 // for it on reads, so its value is not parsed.
 const PartialCopySetting = "reshard-partial"
+
+// HasPartialCopy reports whether [PartialCopySetting] exists.
+func HasPartialCopy(state interface {
+	Setting(name string) (string, bool, error)
+}) (bool, error) {
+	_, ok, err := state.Setting(PartialCopySetting)
+	return ok, err
+}
 
 // CopyCursor is how far a copy of another group's keys has come. The zero value is the start.
 type CopyCursor struct {
@@ -21,6 +30,12 @@ type CopyCursor struct {
 	Key     *KeyCursor   `json:"key,omitempty"`
 }
 
+// Equal reports whether a copy continues at the same place from both cursors.
+func (c CopyCursor) Equal(o CopyCursor) bool {
+	return c.Log == o.Log && c.Skip == o.Skip && c.Seen == o.Seen && bytes.Equal(c.Scan, o.Scan) &&
+		c.Scanned == o.Scanned && c.Key.equal(o.Key)
+}
+
 // KeyCursor is a position in a key that is being copied whole.
 type KeyCursor struct {
 	Row     []byte `json:"row"` // its meta row
@@ -29,6 +44,14 @@ type KeyCursor struct {
 	InGroup bool   `json:"in_group,omitempty"`
 	Group   []byte `json:"group,omitempty"`
 	Next    []byte `json:"next,omitempty"` // name of the next row
+}
+
+func (k *KeyCursor) equal(o *KeyCursor) bool {
+	if k == nil || o == nil {
+		return k == o
+	}
+	return bytes.Equal(k.Row, o.Row) && k.ID == o.ID && k.ByScan == o.ByScan && k.InGroup == o.InGroup &&
+		bytes.Equal(k.Group, o.Group) && bytes.Equal(k.Next, o.Next)
 }
 
 // CopyFilter selects what is copied or compared.

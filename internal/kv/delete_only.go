@@ -16,3 +16,7 @@ func (t *Txn) DeletesOnly() bool {
 	}
 	return frees
 }
+
+// CountAsDeletion makes DeletesOnly true for a record that writes no key. It is for the small
+// records that end an operation, which must also be possible on a full disk.
+func (t *Txn) CountAsDeletion() { t.sweeps = true }

@@ -10,6 +10,19 @@ func (v *ReadView) Setting(name string) (value string, ok bool, err error) {
 	return string(layout.ScriptSource(b)), ok, err
 }
 
+// Setting is like ReadView.Setting.
+func (sn *Snapshot) Setting(name string) (value string, ok bool, err error) {
+	if sn.sn == nil {
+		return "", false, ErrClosed
+	}
+	return fixedRows{sn.sn}.Setting(name)
+}
+
+func (f fixedRows) Setting(name string) (value string, ok bool, err error) {
+	b, ok, err := f.Get(layout.SettingRow(name))
+	return string(layout.ScriptSource(b)), ok, err
+}
+
 // Setting is like ReadView.Setting, but also sees changes that are not applied yet.
 func (t *Txn) Setting(name string) (value string, ok bool, err error) {
 	b, ok, err := t.getRaw(layout.SettingRow(name))

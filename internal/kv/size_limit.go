@@ -107,6 +107,7 @@ func (t *Txn) SetSizeLimit(l SizeLimit) error {
 	if err := t.RequireFormatV3("limits.size"); err != nil {
 		return err
 	}
+	t.AllowWhileFrozen()
 	t.size.replacesLimit = true
 	if !l.IsSet() {
 		t.size.after, t.size.counted = SizeStatus{}, true
@@ -132,6 +133,7 @@ func (t *Txn) RestartByteCount() error {
 	if !t.q.size.Limit.IsSet() {
 		return t.err
 	}
+	t.AllowWhileFrozen()
 	return t.size.storeTotal(t.q.size.Limit, layout.ByteCount{Cursor: firstCountedRow})
 }
 

@@ -84,10 +84,11 @@ type Txn struct {
 	appendHooks []func(wal.LSN) // see OnAppend
 	cost        *Cost           // set during Measure
 
-	sweeps     bool     // the record removes unreferenced rows
-	unlimited  bool     // see LiftRowLimit
-	linearized bool     // see LinearizeExpiry
-	renewed    []uint64 // see recordTTLRenewal
+	sweeps      bool     // the record removes unreferenced rows
+	unlimited   bool     // see LiftRowLimit
+	whileFrozen bool     // see AllowWhileFrozen
+	linearized  bool     // see LinearizeExpiry
+	renewed     []uint64 // see recordTTLRenewal
 }
 
 // change is the value of a key after the record. Its meta row and value point into the payload.
@@ -406,7 +407,7 @@ func (t *Txn) Abort() {
 }
 
 func (t *Txn) end() {
-	t.open, t.appendHooks, t.sweeps = false, nil, false
+	t.open, t.appendHooks, t.sweeps, t.whileFrozen = false, nil, false, false
 	t.payload.N = 0
 	t.err = errTxnEnded
 	t.q.reader.nonblocking, t.q.reader.miss = false, nil

@@ -32,7 +32,7 @@ func (s *rangeSweeper) step(ctx context.Context, scale int) (background.Progress
 	var id kv.ID
 	var rows int
 	var err error
-	if pending {
+	if pending && !s.seq.Frozen() { // the sweep changes rows that a reshard copies and compares
 		// No key has expired at time 0. An import may still renew one that has expired by now.
 		err = s.seq.WriteRecord(ctx, time.UnixMilli(0), func(t *kv.Txn) (err error) {
 			if id, err = t.BeginRemovedSweep(s.last); id != 0 {

@@ -47,6 +47,9 @@ func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit 
 		}
 		err = seq.Record(now, func(t *kv.Txn) error {
 			t.MarkExpiry()
+			if r.Work.Invisible() {
+				t.AllowWhileFrozen()
+			}
 			for ; handled < len(items) && left > 0; handled++ {
 				n, err := r.Remove(t, items[handled], left)
 				if err != nil {

@@ -21,6 +21,8 @@ type sequence struct {
 	blocked bool     // the submission blocks, and is answered through its waiter
 	serving bool     // blocked commands are being served
 	replies []waiter // the served commands, followed by the submission itself
+
+	canceled []*backend.Waiter // by Freeze; they are told once the lock is released
 }
 
 // Record implements backend.Sequence: one atomic record.
@@ -38,6 +40,10 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		effects = t.Effects()
 	}
 	if err = cmp.Or(t.Missed(), err); err != nil || effects == nil {
+		t.Abort()
+		return err
+	}
+	if err := b.checkFrozen(t); err != nil {
 		t.Abort()
 		return err
 	}

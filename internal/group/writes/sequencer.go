@@ -44,6 +44,7 @@ type Sequencer struct {
 		epoch   wal.Epoch
 		refusal error             // error for submissions while the gate is closed
 		kept    error             // error for clients, set by BlockClients; otherwise nil
+		frozen  bool              // see SetFrozen
 		resumed chan struct{}     // closed when a pause ends
 		overlay *kv.Evaluator     // effects in the log that are not applied yet
 		last    wal.LSN           // last record that was appended
@@ -141,7 +142,7 @@ func (s *Sequencer) Stop(refusal error) *wal.Writer {
 		close(s.mu.resumed)
 	}
 	lost, moved := s.replies.endEpoch(), s.mu.waits.Clear()
-	s.mu.gate, s.mu.overlay, s.mu.kept = gateClosed, nil, nil
+	s.mu.gate, s.mu.overlay, s.mu.kept, s.mu.frozen = gateClosed, nil, nil, false
 	s.watches.Invalidate()
 	s.mu.Unlock()
 	notifyWaiters(lost, backend.ErrUnknown)
@@ -175,9 +176,7 @@ func (s *Sequencer) BlockClients(why error) {
 		waited = s.mu.waits.Clear()
 	}
 	s.mu.Unlock()
-	for _, w := range waited {
-		w.Done(0, backend.ErrWaitCanceled)
-	}
+	cancelWaits(waited)
 }
 
 // Submit is like backend.Backend.Submit, for the group's internal writes.
@@ -211,7 +210,7 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 		return
 	}
 	// s.mu is locked from here on.
-	if why := s.mu.kept; client && why != nil {
+	if why := s.clientRefusalLocked(); client && why != nil {
 		s.mu.Unlock()
 		done(0, why)
 		return
@@ -240,8 +239,10 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 	}
 	ready := s.replies.enqueue(wrote, b.replies)
 	clear(b.replies)
-	b.replies = b.replies[:0]
+	canceled := b.canceled
+	b.replies, b.canceled = b.replies[:0], nil
 	s.mu.Unlock()
+	cancelWaits(canceled)
 	notifyWaiters(ready, nil)
 	if err != nil {
 		done(last, err)
