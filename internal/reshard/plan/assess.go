@@ -1,0 +1,114 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"repld/internal/base/plural"
+	"repld/internal/base/slots"
+	"repld/internal/reshard/protocol"
+)
+
+// Assess sets the Refusals and ExpectedSeconds of s from its Plan, Sources and Targets.
+func Assess(s *protocol.Status) {
+	from, to := s.Plan.From, s.Plan.To
+	s.ExpectedSeconds = expectedSeconds(s)
+	if from.Name == to.Name {
+		// The states may be those of one cluster, so further refusals would only mislead.
+		s.Refusals = []string{fmt.Sprintf("both clusters are named %s: run the command on a new cluster, which replctl init --from creates", to.Name)}
+		return
+	}
+	s.Refusals = slices.Concat(
+		obstacles(from, s.Sources), obstacles(to, s.Targets), slotRefusals(from), slotRefusals(to),
+		occupiedTargets(s), otherDatabases(s), differentSharedRows(s), spaceRefusals(s))
+}
+
+// Answered reports whether g is what a group has reported. Otherwise it has only a name and a
+// problem.
+func Answered(g protocol.GroupState) bool {
+	return g.Problem == "" || g.Origin != protocol.Origin{}
+}
+
+// Keys returns the number of keys in all databases of the groups.
+func Keys(groups ...protocol.GroupState) (n int64) {
+	for _, g := range groups {
+		for _, keys := range g.Keys {
+			n += keys
+		}
+	}
+	return n
+}
+
+func obstacles(c protocol.Cluster, groups []protocol.GroupState) (refusals []string) {
+	for _, g := range groups {
+		if !Answered(g) {
+			refusals = append(refusals, fmt.Sprintf("group %s of %s does not answer: %s", g.Group, c.Name, g.Problem))
+		}
+		for _, obstacle := range g.Obstacles {
+			refusals = append(refusals, fmt.Sprintf("group %s of %s: %s", g.Group, c.Name, obstacle))
+		}
+	}
+	return refusals
+}
+
+// slotRefusals requires that each slot is in exactly one group of c.
+func slotRefusals(c protocol.Cluster) (refusals []string) {
+	missing := slots.All()
+	for _, g := range c.Groups {
+		if !hasValidSlots(g) {
+			return []string{fmt.Sprintf("group %s of %s has the invalid slots %v", g.Name, c.Name, g.Slots)}
+		}
+		own := slots.NewSet(g.Slots...)
+		if twice := own.Without(missing); twice.Len() > 0 {
+			refusals = append(refusals, fmt.Sprintf("two groups of %s have the slots %v; see replctl slots status there", c.Name, twice))
+		}
+		missing = missing.Without(own)
+	}
+	if missing.Len() > 0 {
+		refusals = append(refusals, fmt.Sprintf("no group of %s has the slots %v; see replctl slots status there", c.Name, missing))
+	}
+	return refusals
+}
+
+// occupiedTargets refuses targets with data of their own, which the copy would delete.
+func occupiedTargets(s *protocol.Status) (refusals []string) {
+	for _, g := range s.Targets {
+		if keys := Keys(g); keys > 0 && !hasBegun(g, s.ID) {
+			refusals = append(refusals, fmt.Sprintf("group %s of %s has %s: the new cluster must be empty",
+				g.Group, s.Plan.To.Name, plural.Count(uint64(keys), "key")))
+		}
+	}
+	return refusals
+}
+
+func hasBegun(target protocol.GroupState, id string) bool {
+	return id != "" && target.Target != nil && target.Target.ID == id
+}
+
+func otherDatabases(s *protocol.Status) (refusals []string) {
+	if !s.Plan.To.ClusterMode {
+		return nil
+	}
+	for _, g := range s.Sources {
+		for _, db := range slices.Sorted(maps.Keys(g.Keys)) {
+			if db != 0 && g.Keys[db] > 0 {
+				refusals = append(refusals, fmt.Sprintf("%s has %s in database %d, but cluster mode has only database 0: move or delete them",
+					s.Plan.From.Name, plural.Count(uint64(g.Keys[db]), "key"), db))
+			}
+		}
+	}
+	return refusals
+}
+
+// differentSharedRows refuses sources that disagree about what every target gets a single copy of.
+func differentSharedRows(s *protocol.Status) (refusals []string) {
+	answered := slices.DeleteFunc(slices.Clone(s.Sources), func(g protocol.GroupState) bool { return !Answered(g) })
+	for _, g := range answered {
+		if g.Shared != answered[0].Shared {
+			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, replicated users or CONFIG parameters: "+
+				"make them equal with FUNCTION LOAD, replctl user or CONFIG SET", answered[0].Group, g.Group, s.Plan.From.Name))
+		}
+	}
+	return refusals
+}
