@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 
@@ -15,7 +16,7 @@ import (
 func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
 	var users []string
-	var add string
+	var add, from string
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
@@ -28,7 +29,13 @@ failover. The command contacts no node and overwrites no file. With --archive, t
 backup every day, and keeps what a restore to any point of the last 7 days needs.
 
 With --shards, clients use the Redis Cluster protocol. Several shards are groups g1, g2, … on
-consecutive client ports. Their number is fixed; the cluster grows with replctl group move.
+consecutive client ports. replctl group move spreads them over more machines, and replctl reshard
+changes their number.
+
+With --from, the cluster replaces another one by replctl reshard. It gets that cluster's users,
+password and authorities, so clients need no new credentials, and by default its number of shards.
+To run it on the same machines, add --instance: it then uses /etc/repld-NAME, /var/lib/repld-NAME,
+/run/repld-NAME and the unit repld@NAME, and by default the old ports plus 100.
 
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
@@ -36,6 +43,7 @@ password, users and archive, and joins the running cluster with replctl node add
   replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
   replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 4
+  replctl init shop2 a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --from shop --shards 8 --instance shop2
   replctl init shop --add c=192.0.2.14`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
@@ -43,7 +51,7 @@ password, users and archive, and joins the running cluster with replctl node add
 			}
 			return cobra.MinimumNArgs(2)(cmd, args)
 		},
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Name, c.Dir = args[0], cmp.Or(c.Dir, args[0])
 			if add != "" {
 				return a.initJoiningNode(c.Name, c.Dir, add)
@@ -57,6 +65,11 @@ password, users and archive, and joins the running cluster with replctl node add
 			}
 			for _, u := range users {
 				c.Users = append(c.Users, setup.ParseUser(u))
+			}
+			if from != "" {
+				return initReplacement(a.out, &c, from, cmd.Flags())
+			} else if c.Instance != "" {
+				return usageError("--instance needs --from")
 			}
 			if err := c.WriteFiles(); err != nil {
 				return err
@@ -72,14 +85,18 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
 	f.StringSliceVar(&c.ExtraNames, "also", nil, "additional host `names` of the active to include in the certificates")
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
-	f.IntVar(&c.Port, "port", 7600, "port for traffic between nodes")
-	f.IntVar(&c.ClientPort, "client-port", 6379, "port for clients (TLS)")
+	f.IntVar(&c.Port, "port", setup.DefaultPort, "port for traffic between nodes")
+	f.IntVar(&c.ClientPort, "client-port", setup.DefaultClientPort, "port for clients (TLS)")
 	f.IntVar(&c.ForwardPort, "forward-port", 0, "`port` for clients (TLS) on which every data node takes writes, for load balancers and clients without Sentinel support (default: none)")
-	f.IntVar(&c.SentinelPort, "sentinel-port", 26379, "port of the Sentinel API, where Redis clients discover the active")
+	f.IntVar(&c.SentinelPort, "sentinel-port", setup.DefaultSentinelPort, "port of the Sentinel API, where Redis clients discover the active")
 	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
 	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
+	f.StringVar(&from, "from", "", "`folder` that init wrote for the cluster that this one replaces")
+	f.StringVar(&c.Instance, "instance", "", "with --from: `name` of a second repld on the old cluster's machines")
+	cmd.MarkFlagsMutuallyExclusive("from", "user")
+	cmd.MarkFlagsMutuallyExclusive("from", "no-client-certs")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
-	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies"} {
+	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	return cmd
@@ -95,7 +112,8 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	if err != nil {
 		return err
 	}
-	units, flags := "repld", "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
+	paths := added.Cluster.Paths()
+	units, flags := paths.Unit, "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
 	if n.Witness {
 		flags += " --witness"
 	} else if added.Cluster.Address != "" {
@@ -112,19 +130,31 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	_, err = fmt.Fprintf(a.out, `%[1]s is the folder of node %[2]s.
 %[3]s
 
-  scp %[1]s/* root@%[4]s:/etc/repld/
-  chown -R repld: /etc/repld && systemctl enable --now %[5]s   # on that node
+  %[4]s
+  chown -R repld: %[7]s && systemctl enable --now %[5]s   # on that node
   replctl %[6]s   # on a data node of the cluster
   replctl doctor
-`, filepath.Join(dir, n.Name), n.Name, reminder, n.Host, units, join)
+`, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), units, join, paths.Config)
 	return err
+}
+
+// copyFolderCommand returns the command that installs a node's folder on its machine.
+func copyFolderCommand(c *setup.Cluster, n setup.Node) string {
+	folder, to := filepath.Join(c.Dir, n.Name), c.Paths().Config
+	if c.Instance != "" { // no package has created the directory
+		return fmt.Sprintf("scp -rp %s root@%s:%s", folder, n.Host, to)
+	}
+	if _, err := os.Stat(filepath.Join(folder, setup.ReshardDir)); err == nil {
+		return fmt.Sprintf("scp -rp %s/* root@%s:%s/", folder, n.Host, to)
+	}
+	return fmt.Sprintf("scp %s/* root@%s:%s/", folder, n.Host, to)
 }
 
 // printNextSteps prints the remaining installation steps.
 func (a *app) printNextSteps(c *setup.Cluster) error {
 	fmt.Fprintf(a.out, "%s has a folder for each node. Next, for each of them:\n\n", c.Dir)
 	for _, n := range c.Nodes {
-		fmt.Fprintf(a.out, "  scp %s/* root@%s:/etc/repld/\n", filepath.Join(c.Dir, n.Name), n.Host)
+		fmt.Fprintf(a.out, "  %s\n", copyFolderCommand(c, n))
 	}
 	units := "repld"
 	if c.Address != "" {

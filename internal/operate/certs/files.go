@@ -23,8 +23,11 @@ const (
 	pemKey  = "PRIVATE KEY"
 )
 
-func certPEM(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: pemCert, Bytes: der})
+func certPEM(ders ...[]byte) (text []byte) {
+	for _, der := range ders {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: pemCert, Bytes: der})...)
+	}
+	return text
 }
 
 func makeDir(dir string) error {
@@ -36,7 +39,7 @@ func makeDir(dir string) error {
 
 // writeKeyAndCert writes key and certificate, both new. If the certificate cannot be written the
 // key is removed again, so that the call can be repeated.
-func writeKeyAndCert(keyPath string, key crypto.Signer, certPath string, der []byte) error {
+func writeKeyAndCert(keyPath string, key crypto.Signer, certPath string, ders ...[]byte) error {
 	if _, err := os.Lstat(certPath); err == nil {
 		return fmt.Errorf("%s: %w, and is not replaced", certPath, fs.ErrExist)
 	}
@@ -47,7 +50,7 @@ func writeKeyAndCert(keyPath string, key crypto.Signer, certPath string, der []b
 	if err := createFile(keyPath, pem.EncodeToMemory(&pem.Block{Type: pemKey, Bytes: b})); err != nil {
 		return err
 	}
-	if err := createFile(certPath, certPEM(der)); err != nil {
+	if err := createFile(certPath, certPEM(ders...)); err != nil {
 		return errors.Join(err, os.Remove(keyPath))
 	}
 	return syncDir(filepath.Dir(certPath))

@@ -76,6 +76,13 @@ func (r *Request) setDefaults(valid time.Duration) {
 
 var clusterPattern = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
+func checkClusterName(name string) error {
+	if !clusterPattern.MatchString(name) {
+		return fmt.Errorf("%q is not a valid cluster name (a-z, 0-9 and -, at most 32 characters)", name)
+	}
+	return nil
+}
+
 // NodeNameRule describes valid node names in error messages.
 const NodeNameRule = "a-z, 0-9, -, _ and . between them, at most 63 characters"
 
@@ -87,8 +94,8 @@ func ValidNodeName(name string) bool { return len(name) <= 63 && nodePattern.Mat
 // InitCA makes a certificate authority: ca.crt and ca.key in r.Dir. It refuses to replace files.
 func InitCA(r Request) (*x509.Certificate, error) {
 	r.setDefaults(CALifetime)
-	if !clusterPattern.MatchString(r.Cluster) {
-		return nil, fmt.Errorf("%q is not a valid cluster name (a-z, 0-9 and -, at most 32 characters)", r.Cluster)
+	if err := checkClusterName(r.Cluster); err != nil {
+		return nil, err
 	}
 	if err := makeDir(r.Dir); err != nil {
 		return nil, err
@@ -183,18 +190,11 @@ func (r *Request) loadCA() (*x509.Certificate, crypto.Signer, error) {
 	if !ValidNodeName(r.Node) || r.Node == "ca" {
 		return nil, nil, fmt.Errorf("%q is not a valid node name (%s, not ca)", r.Node, NodeNameRule)
 	}
-	all, err := ReadCerts(filepath.Join(r.Dir, CACert))
+	bundle, key, err := readCA(r.Dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	ca := all[0] // the signing CA is first in a bundle
-	key, err := readKey(filepath.Join(r.Dir, CAKey))
-	if err != nil {
-		return nil, nil, err
-	}
-	if p, ok := ca.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !p.Equal(key.Public()) {
-		return nil, nil, fmt.Errorf("%s does not belong to %s", CAKey, CACert)
-	}
+	ca := bundle[0]
 	for _, u := range ca.URIs {
 		if u.Scheme == scheme {
 			r.Cluster, r.Clients = u.Host, u.Path == clientCAPath
@@ -210,6 +210,20 @@ func (r *Request) loadCA() (*x509.Certificate, crypto.Signer, error) {
 		return nil, nil, fmt.Errorf("the CA in %s expired at %s", r.Dir, ca.NotAfter.UTC().Format(time.RFC3339))
 	}
 	return ca, key, nil
+}
+
+// readCA reads the certificates in a CA's directory, and the key of the first, which signs.
+func readCA(dir string) (bundle []*x509.Certificate, key crypto.Signer, err error) {
+	if bundle, err = ReadCerts(filepath.Join(dir, CACert)); err != nil {
+		return nil, nil, err
+	}
+	if key, err = readKey(filepath.Join(dir, CAKey)); err != nil {
+		return nil, nil, err
+	}
+	if checkKeyPair(key, bundle[0]) != nil {
+		return nil, nil, fmt.Errorf("%s does not belong to %s", CAKey, CACert)
+	}
+	return bundle, key, nil
 }
 
 func (r Request) sign(ca *x509.Certificate, caKey crypto.Signer, pub crypto.PublicKey) ([]byte, error) {

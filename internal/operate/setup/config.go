@@ -45,7 +45,7 @@ node: {{.Node.Name}}
 {{- if .Witness}}
 role: witness
 {{- end}}
-data: /var/lib/repld
+data: {{.Paths.Data}}
 {{- if not .Alone}}
 {{- if .Join}}
 join: # the cluster supplies its peers and failover settings
@@ -72,7 +72,7 @@ failover: {mode: automatic}
 {{- if not .Witness}}
 state: {cache: auto} # a quarter of the memory
 client:
-  socket: /run/repld/client.sock
+  socket: {{.Paths.Run}}/client.sock
 {{- if not .Alone}}
   forward: on # the socket also works while this node is a standby
 {{- end}}
@@ -101,7 +101,7 @@ archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}
 {{- if not .Alone}}
 sentinel: {listen: {{here .Host .SentinelPort}},{{if named .Host}} announce: {{at .Host .SentinelPort}},{{end}} tls_cert: {{.Node.Name}}.crt, tls_key: {{.Node.Name}}.key}
 {{- end}}
-admin: {socket: /run/repld/admin.sock, http: "127.0.0.1:7680"}
+admin: {socket: {{.Paths.Run}}/admin.sock, http: "127.0.0.1:{{.AdminPort}}"}
 {{- if eq .Shards 1}}
 slots: 0-16383 # clients use the Redis Cluster protocol
 {{- else if .Groups}}

@@ -23,7 +23,7 @@ func (c *Cluster) connectionSettings(u User, password string) []byte {
 		}
 	}
 	socket := `# On a data node, for members of the system group repld:
-REDIS_SOCKET=/run/repld/client.sock
+REDIS_SOCKET=` + c.Paths().Run + `/client.sock
 # From other machines:`
 	if c.Shards > 0 {
 		socket = "# Use a Redis Cluster client, with REDIS_NODES as its seeds."

@@ -3,10 +3,12 @@
 //
 //	ca/, client-ca/   the node and client CAs and all they have issued; store these securely
 //	NODE/             configuration and certificate; on data nodes also password and users
+//	NODE/reshard/     if the cluster replaces another: the credentials for the reshard
 //	users/NAME/       the certificate, password and settings that a service connects with
 package setup
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -51,12 +53,26 @@ type Cluster struct {
 	Shards int // groups that divide the hash slots; 0 turns cluster mode off
 	Copies int // data nodes of each of several shards; default 3, if there are that many
 
+	// From is the cluster that this one replaces, or nil. It overrides Users and NoClientCerts.
+	From *OldCluster
+	// Instance names a second repld on each machine, which has [Paths] of its own; "" for none.
+	Instance string
+
+	adminPort int // 0 for the default
 	slotSpace string
 	groups    []shard // nil unless there are several shards
 }
 
-// adminPort is the port of admin.http.
-const adminPort = 7680
+// Default ports.
+const (
+	DefaultPort         = 7600
+	DefaultClientPort   = 6379
+	DefaultSentinelPort = 26379
+	defaultAdminPort    = 7680
+)
+
+// AdminPort returns the port of admin.http.
+func (c *Cluster) AdminPort() int { return cmp.Or(c.adminPort, defaultAdminPort) }
 
 // Names of the files in a node's folder, beside NAME.crt and NAME.key.
 const (
@@ -130,14 +146,15 @@ func (c *Cluster) Check() error {
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
 	case c.ForwardPort < 0 || c.ForwardPort > math.MaxUint16,
-		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort, adminPort}, c.ForwardPort):
+		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort, c.AdminPort()}, c.ForwardPort):
 		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
-	return errors.Join(c.checkShards(data), checkUsers(c.Users))
+	return errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom())
 }
 
 // WriteFiles creates all files. It does not overwrite existing ones.
 func (c *Cluster) WriteFiles() error {
+	c.inheritSettings()
 	if err := c.Check(); err != nil {
 		return err
 	}
@@ -147,10 +164,7 @@ func (c *Cluster) WriteFiles() error {
 	if err := c.placeShards(); err != nil {
 		return err
 	}
-	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
-		return err
-	}
-	access, err := c.writeUsers()
+	access, err := c.writeAccess()
 	if err != nil {
 		return err
 	}
@@ -162,8 +176,17 @@ func (c *Cluster) WriteFiles() error {
 	return nil
 }
 
-// files maps file names to contents.
-type files map[string][]byte
+// writeAccess creates the authorities and the folders of the users. It returns the files that all
+// data nodes share.
+func (c *Cluster) writeAccess() (files, error) {
+	if c.From != nil {
+		return c.inheritAccess()
+	}
+	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
+		return nil, err
+	}
+	return c.writeUsers()
+}
 
 // writeNode creates a node's folder. access holds the client authentication files that all data
 // nodes share.
@@ -219,16 +242,5 @@ func (c *Cluster) writeFolder(name string, own files) (err error) {
 	if own[certs.CACert], err = os.ReadFile(filepath.Join(c.Dir, CADir, certs.CACert)); err != nil {
 		return err
 	}
-	dir := filepath.Join(c.Dir, name)
-	// Renamed later, so that dir appears atomically.
-	partial := filepath.Join(filepath.Dir(dir), ".partial-"+filepath.Base(dir))
-	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
-		return err
-	}
-	for name, content := range own {
-		if err := os.WriteFile(filepath.Join(partial, name), content, 0o600); err != nil {
-			return err
-		}
-	}
-	return os.Rename(partial, dir)
+	return own.writeTo(filepath.Join(c.Dir, name))
 }

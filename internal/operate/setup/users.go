@@ -97,14 +97,18 @@ func (c *Cluster) writeUserFolder(u User, password string) error {
 		own[ExporterFile] = c.exporterSettings(u, password)
 	}
 	if !c.NoClientCerts {
-		r := c.certRequest(ClientCADir, u.Name)
-		// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
-		r.Lifetime = certs.CALifetime
-		if err := own.addCertificate(r); err != nil {
+		if err := own.addCertificate(c.clientCertRequest(u.Name)); err != nil {
 			return err
 		}
 	}
 	return c.writeFolder(filepath.Join(UsersDir, u.Name), own)
+}
+
+func (c *Cluster) clientCertRequest(name string) certs.Request {
+	r := c.certRequest(ClientCADir, name)
+	// Nodes cannot warn of a client certificate's expiry, and the ACL file can revoke a user.
+	r.Lifetime = certs.CALifetime
+	return r
 }
 
 func (c *Cluster) generatePassword() (string, error) {

@@ -36,7 +36,9 @@ type Cluster struct {
 	Nodes  []*Node
 	Groups []*Group
 
-	t testing.TB
+	t    testing.TB
+	spec Spec
+	old  *Cluster // the one that this cluster replaces, or nil
 }
 
 // Node is one repld process.
@@ -48,6 +50,11 @@ type Node struct {
 // Start starts a cluster and waits until it is healthy.
 func Start(t testing.TB, spec Spec) *Cluster {
 	t.Helper()
+	return start(t, spec, nil)
+}
+
+func start(t testing.TB, spec Spec, old *Cluster) *Cluster {
+	t.Helper()
 	settings := func(n *harness.Node) harness.Settings {
 		s := harness.Settings{}
 		maps.Copy(s, cluster.WithSuspect(spec.Suspect)(n))
@@ -56,9 +63,12 @@ func Start(t testing.TB, spec Spec) *Cluster {
 		}
 		return s
 	}
-	c := &Cluster{t: t, Cluster: cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Network: spec.Network, Init: harness.Init{
-		Shards: spec.Shards, Archive: spec.Archive, ForwardListener: spec.ForwardListener, Settings: settings,
-	}})}
+	init := harness.Init{Shards: spec.Shards, Archive: spec.Archive, ForwardListener: spec.ForwardListener, Settings: settings}
+	if old != nil {
+		init.From = old.Cluster.Cluster
+	}
+	c := &Cluster{t: t, spec: spec, old: old}
+	c.Cluster = cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Network: spec.Network, Init: init})
 	for _, n := range c.Cluster.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{n, t})
 	}

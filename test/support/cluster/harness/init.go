@@ -32,6 +32,9 @@ type Init struct {
 	Archive       bool // archive to [Cluster.ArchiveURL]
 	// ForwardListener sets client.forward_listen on each data node.
 	ForwardListener bool
+	// From, if not nil, is a cluster on the network Loopback that this one replaces, as a second
+	// instance on its hosts. Users must be empty, and NoClientCerts that of From.
+	From *Cluster
 	// Settings returns changes to a node's configuration; it may be nil.
 	Settings func(*Node) Settings
 }
@@ -78,9 +81,17 @@ func (c *Cluster) Add(ctx context.Context, spec NodeSpec) (*Node, error) {
 	return n, c.initAndLaunch(ctx, []string{"--add", n.initArgument()}, n)
 }
 
+// initName returns the name that replctl init gives the cluster.
+func (c *Cluster) initName() string {
+	if from := c.spec.Init.From; from != nil {
+		return from.initName() + "-new"
+	}
+	return ClusterName
+}
+
 // InitPath returns a path in the folder that replctl init writes.
 func (c *Cluster) InitPath(elem ...string) string {
-	return filepath.Join(c.Dir, ClusterName, filepath.Join(elem...))
+	return filepath.Join(c.Dir, c.initName(), filepath.Join(elem...))
 }
 
 // ArchiveURL returns the location of the archive that [Init.Archive] turns on.
@@ -97,7 +108,9 @@ func (c *Cluster) initFlags() []string {
 	for _, user := range c.spec.Init.Users {
 		flags = append(flags, "--user", user)
 	}
-	if c.spec.Init.NoClientCerts {
+	if from := c.spec.Init.From; from != nil {
+		flags = append(flags, "--from", from.InitPath(), "--instance", c.initName())
+	} else if c.spec.Init.NoClientCerts {
 		flags = append(flags, "--no-client-certs")
 	}
 	if c.spec.Init.Archive {
@@ -112,7 +125,7 @@ func (c *Cluster) initAndLaunch(ctx context.Context, args []string, nodes ...*No
 			return err
 		}
 	}
-	args = append([]string{"init", ClusterName, "--dir", c.InitPath()}, args...)
+	args = append([]string{"init", c.initName(), "--dir", c.InitPath()}, args...)
 	if _, err := c.Replctl(ctx, args...); err != nil {
 		return err
 	}
