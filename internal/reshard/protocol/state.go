@@ -1,0 +1,34 @@
+package protocol
+
+import (
+	"repld/internal/base/slots"
+	"repld/wal"
+)
+
+// GroupState describes a group.
+type GroupState struct {
+	Group     string        `json:"group"`
+	Problem   string        `json:"problem,omitempty"`
+	Obstacles []string      `json:"obstacles,omitempty"` // preconditions that do not hold
+	Origin    Origin        `json:"origin"`
+	Position  wal.Position  `json:"position"`
+	Keys      map[int]int64 `json:"keys"` // by database
+	Shared    wal.Hash      `json:"shared"`
+	DiskBytes int64         `json:"disk_bytes"`
+	FreeBytes int64         `json:"free_bytes"`
+	SizeLimit int64         `json:"size_limit,omitempty"`
+	Source    *SourceMark   `json:"source,omitempty"`
+	Target    *TargetMark   `json:"target,omitempty"`
+	Pairs     []PairState   `json:"pairs,omitempty"`
+}
+
+// PairState is a target's view of one source.
+type PairState struct {
+	Progress
+	Source   string       `json:"source"`
+	Scanned  bool         `json:"scanned"`
+	CaughtUp bool         `json:"caught_up"` // a recent page was exact
+	Behind   uint64       `json:"behind"`
+	Differ   []slots.Slot `json:"differ,omitempty"` // in the last check
+	Problem  string       `json:"problem,omitempty"`
+}
