@@ -137,7 +137,7 @@ func (t *Txn) DeleteLibrary(name string) error {
 	if _, ok, err := t.Library(name); !ok || err != nil {
 		return err
 	}
-	if err := t.deleteScriptRows('c', func(value []byte) bool { return string(value[min(1+layout.SHABytes, len(value)):]) == name }); err != nil {
+	if err := t.deleteScriptRows('c', func(_, value []byte) bool { return string(value[min(1+layout.SHABytes, len(value)):]) == name }); err != nil {
 		return err
 	}
 	return t.deleteRaw(layout.LibraryRow(name))
@@ -156,7 +156,7 @@ func (t *Txn) DeleteLibraryOf(name string, functions []string) error {
 
 // DropLibraries removes all libraries.
 func (t *Txn) DropLibraries() error {
-	all := func([]byte) bool { return true }
+	all := func(_, _ []byte) bool { return true }
 	if err := t.deleteScriptRows('c', all); err != nil {
 		return err
 	}
@@ -164,11 +164,11 @@ func (t *Txn) DropLibraries() error {
 }
 
 // deleteScriptRows deletes each row of the given section for which the predicate returns true.
-func (t *Txn) deleteScriptRows(section byte, match func(value []byte) bool) error {
+func (t *Txn) deleteScriptRows(section byte, match func(row, value []byte) bool) error {
 	var rows [][]byte
 	it := t.scanRaw(scriptSectionRange(section))
 	for it.Next() {
-		if match(it.Value()) {
+		if match(it.key, it.Value()) {
 			rows = append(rows, slices.Clone(it.key))
 		}
 	}

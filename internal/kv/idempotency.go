@@ -124,10 +124,15 @@ func (t *Txn) DropExpiredResult(id []byte) (bool, error) {
 	if err != nil || !present || !layout.ExpiredAt(r.ExpireAt, t.nowMs) {
 		return false, err
 	}
+	t.deleteResult(id, r)
+	return true, t.raiseReplyWatermark(id, r)
+}
+
+// deleteResult deletes r, the stored result for id.
+func (t *Txn) deleteResult(id []byte, r Result) {
 	t.payload.AppendResultOp(layout.KindDelete, layout.ResultRow(id), nil)
 	t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(r.ExpireAt, id), nil)
 	t.results = append(t.results, txnResult{id: string(id), deleted: true})
-	return true, t.raiseReplyWatermark(id, r)
 }
 
 // Changed reports whether the record has effects so far.

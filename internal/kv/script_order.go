@@ -132,11 +132,17 @@ func (t *Txn) settledScriptOrder() (*scriptOrder, error) {
 
 // evictableScript returns the source of a script if it is stored and not permanent.
 func (t *Txn) evictableScript(sha scriptName) (source []byte, ok bool, err error) {
-	value, _, err := t.getRaw(layout.ScriptRow(sha))
-	if number, _ := binary.Uvarint(value); number == 0 {
+	value, ok, err := t.getRaw(layout.ScriptRow(sha))
+	if !ok || isPermanentScript(value) {
 		return nil, false, err
 	}
 	return layout.ScriptSource(value), true, err
+}
+
+// isPermanentScript reports whether the value of a script's row has no eviction order.
+func isPermanentScript(value []byte) bool {
+	number, _ := binary.Uvarint(value)
+	return number == 0
 }
 
 func (t *Txn) loadScriptOrder(o *scriptOrder) error {

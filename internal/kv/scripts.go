@@ -103,7 +103,7 @@ func (t *Txn) DropScripts() error {
 		return err
 	}
 	order.removeAll()
-	return t.deleteScriptRows(layout.SectionScript, func([]byte) bool { return true })
+	return t.deleteScriptRows(layout.SectionScript, func(_, _ []byte) bool { return true })
 }
 
 // UseScript implements View.

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -235,10 +236,26 @@ func (v *verifier) checkRows() error {
 	return nil
 }
 
+// keyChecker is a [verify.KeyChecker] or noKeyCheck.
+type keyChecker interface {
+	Add(row, value []byte) error
+	End() []Inconsistency
+}
+
+// noKeyCheck is the checker of a partial copy, in which keys may lack rows that a later page
+// brings.
+type noKeyCheck struct{}
+
+func (noKeyCheck) Add(_, _ []byte) error { return nil }
+func (noKeyCheck) End() []Inconsistency  { return nil }
+
 // newKeyChecker returns a checker for a state that does not change. It is usable even with an
 // error.
-func newKeyChecker(r pebble.Reader) (*verify.KeyChecker, error) {
+func newKeyChecker(r pebble.Reader) (keyChecker, error) {
 	rows := fixedRows{r}
+	if partial, err := HasPartialCopy(rows); partial || err != nil {
+		return noKeyCheck{}, err
+	}
 	sys, sysErr := readSystemState(r)
 	state := verify.State{Rows: rows, Keys: sys.keys, Mapping: sys.mapping}
 	size, sizeErr := readSizeStatus(rows.Get)
@@ -255,5 +272,13 @@ type fixedRows struct{ r pebble.Reader }
 func (f fixedRows) Get(row []byte) ([]byte, bool, error) { return pebbleRow(f.r, row, nil) }
 
 func (f fixedRows) Walk(class layout.RowClass, fn func(row, value []byte) error) error {
-	return walkBounded(f.r, &pebble.IterOptions{LowerBound: []byte{byte(class)}, UpperBound: []byte{byte(class) + 1}}, fn)
+	return f.walkRange(classRange(class), fn)
+}
+
+// walkRange calls fn for each row of a range. The arguments are valid only during the call.
+func (f fixedRows) walkRange(r rowRange, fn func(row, value []byte) error) error {
+	if bytes.Compare(r.from, r.to) >= 0 {
+		return nil
+	}
+	return walkBounded(f.r, &pebble.IterOptions{LowerBound: r.from, UpperBound: r.to}, fn)
 }
