@@ -333,6 +333,9 @@ func (u *User) MayReadAll() bool {
 	return slices.ContainsFunc(u.keys, func(p aclPattern) bool { return p.read && string(p.glob) == "*" })
 }
 
+// MayUseAllKeys reports whether the user may read and write every key.
+func (u *User) MayUseAllKeys() bool { return slices.ContainsFunc(u.keys, aclPattern.allowsAll) }
+
 // maySort checks the BY and GET options of SORT. Patterns that refer to other keys require read
 // access to all keys.
 func (u *User) maySort(args [][]byte) bool {

@@ -80,7 +80,7 @@ func (u *User) restrictsScripts(t *commands.Table) bool {
 }
 
 func (u *User) mayAccessAllKeysAndChannels() bool {
-	return slices.ContainsFunc(u.keys, aclPattern.allowsAll) && u.MayAccessChannel([]byte("*"), true)
+	return u.MayUseAllKeys() && u.MayAccessChannel([]byte("*"), true)
 }
 
 // MayMonitor reports whether MONITOR shows the user a command sent by author. The user must be

@@ -15,10 +15,10 @@ type Query struct {
 	Database int    // a database number or AllDatabases
 	Pattern  []byte // glob pattern for keys; nil matches all
 	Allowed  func(key []byte) bool
-	Count    int           // approximate limit on changes; 0 means as many as fit
-	Block    bool          // wait if there are no changes
-	Timeout  time.Duration // limit for Block; 0 means none
-	OnStart  func()        // optional; called once the start position is fixed
+	Count    int            // approximate limit on changes; 0 means as many as fit
+	Block    bool           // wait if there are no changes
+	Timeout  time.Duration  // limit for Block; 0 means none
+	OnStart  func(after ID) // optional; called once the start position is fixed
 }
 
 // AllDatabases is the value of Query.Database that matches every database.
@@ -50,7 +50,7 @@ func (f *Feed) Read(ctx context.Context, q Query) ([]Change, error) {
 	}
 	defer w.close()
 	if q.OnStart != nil {
-		q.OnStart()
+		q.OnStart(w.at)
 	}
 	from := w.at
 	mark := time.NewTimer(markAfter)

@@ -31,7 +31,7 @@ func SubscriberScope(cluster bool) pubsub.Scope {
 
 // Topology writes the replies of the CLUSTER command, as one node of one group sees the cluster.
 type Topology struct {
-	cluster backend.Cluster
+	offsets func(group string) map[string]uint64
 	shards  []slots.Shard
 	myID    string
 	myShard string // the id of this node's group
@@ -41,12 +41,23 @@ type Topology struct {
 // NewTopology returns the current view of the node that st describes.
 func NewTopology(c backend.Cluster, st *backend.Status) *Topology {
 	m := c.Map()
-	t := &Topology{cluster: c, shards: m.Shards, myID: slots.NodeID(st.Cluster, st.Group, st.Node)}
-	t.myShard = slots.NodeID(st.Cluster, st.Group, "")
+	t := NewForeignTopology(m, st)
+	t.offsets = c.Offsets
 	if own := m.Group(st.Group); own != nil {
 		t.epoch = own.Epoch
 	}
 	return t
+}
+
+// NewForeignTopology returns the view of another cluster from the node that st describes. No node
+// in it is "myself", even if the names of groups and nodes are the same.
+func NewForeignTopology(m *slots.Map, st *backend.Status) *Topology {
+	return &Topology{
+		offsets: func(string) map[string]uint64 { return nil },
+		shards:  m.Shards,
+		myID:    slots.NodeID(st.Cluster, st.Group, st.Node),
+		myShard: slots.NodeID(st.Cluster, st.Group, ""),
+	}
 }
 
 // assigned returns the shards that have a master to send clients to.
@@ -136,7 +147,7 @@ func (t *Topology) WriteShards(w *resp.Writer) {
 	shards := t.assigned()
 	w.Array(len(shards))
 	for _, s := range shards {
-		ranges, nodes, offsets := s.Slots.Ranges(), s.Nodes(), t.cluster.Offsets(s.Group)
+		ranges, nodes, offsets := s.Slots.Ranges(), s.Nodes(), t.offsets(s.Group)
 		w.Map(2)
 		w.BulkString("slots")
 		w.Array(2 * len(ranges))

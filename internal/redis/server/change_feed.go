@@ -41,6 +41,9 @@ func cmdReadFeed(c *call) error {
 	if err != nil {
 		return err
 	}
+	if c.s.router.route.gate != nil {
+		return c.readRestOfFeed(name, q)
+	}
 	c.s.srv.watchIsolation()
 	ctx := c.s.info.CloseCtx
 	if q.Block {
@@ -48,8 +51,14 @@ func cmdReadFeed(c *call) error {
 		defer cancel()
 		defer c.s.blocker.markUnblocked()
 		ctx = waiting
-		// Not earlier: a write made after the reader shows as blocked must reach it.
-		q.OnStart = func() { c.s.blocker.markBlocked(w) }
+		q.OnStart = func(after feed.ID) {
+			q.After, q.Now = after, false
+			// Not earlier: a write made after the reader shows as blocked must reach it.
+			c.s.blocker.markBlocked(w)
+			if g := c.s.srv.gate(); g != nil && !g.Held { // dismissListeners may have found no wait
+				w.interrupt(errGateClosed)
+			}
+		}
 	}
 	changes, err := c.s.srv.feed.Read(ctx, q)
 	switch context.Cause(ctx) {
@@ -57,19 +66,34 @@ func cmdReadFeed(c *call) error {
 		return c.Fail(unblockedReply)
 	case errCutOff:
 		return errCutOff
+	case errGateClosed:
+		return c.readRestOfFeed(name, q)
 	case errBlockTimeout:
 		err = nil
 	}
-	if len(changes) > 0 && !c.s.identity.awaitConfirmed() {
-		c.s.closing = true
-		return errNoUserLease
-	}
 	return c.replyChanges(name, changes, err)
+}
+
+// readRestOfFeed answers a reader behind a gate, which has no new changes to wait for.
+func (c *call) readRestOfFeed(name []byte, q feed.Query) error {
+	gate := c.s.srv.gate() // first, so that the read sees all changes that precede it
+	q.Block, q.OnStart = false, nil
+	changes, err := c.s.srv.feed.Read(c.s.info.CloseCtx, q)
+	switch {
+	case len(changes) > 0 || err != nil || gate == nil:
+		return c.replyChanges(name, changes, err)
+	case gate.FeedEnd != "":
+		return c.Fail(commands.SingleLine("ERR " + gate.FeedEnd))
+	}
+	return c.Fail(gateError(gate))
 }
 
 func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error {
 	var lost *feed.ChangesLostError
 	switch {
+	case len(changes) > 0 && !c.s.identity.awaitConfirmed():
+		c.s.closing = true
+		return errNoUserLease
 	case errors.As(err, &lost):
 		return c.Fail(lost.Error())
 	case errors.Is(err, feed.ErrLoading):

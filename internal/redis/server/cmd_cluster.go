@@ -18,6 +18,11 @@ func clusterCommands() []*commands.Command {
 		return &commands.Command{Name: name, Arity: 2, Flags: commands.Stale | commands.Unbatched,
 			Tips: tips, Doc: doc, Do: inClusterMode(func(c *call) { write(c.topology(), c.W) })}
 	}
+	slotMap := func(name, doc string, write func(*info.Topology, *resp.Writer)) *commands.Command {
+		cmd := topology(name, varies, doc, write)
+		cmd.Do = inClusterMode(func(c *call) { c.writeSlotMap(write) })
+		return cmd
+	}
 	myShardID := topology("myshardid", varies, "Cluster mode: returns this group's id.", (*info.Topology).WriteMyShardID)
 	myShardID.Since = "7.2.0"
 	replicas := func(name, doc string) *commands.Command {
@@ -38,9 +43,9 @@ func clusterCommands() []*commands.Command {
 			Doc: "Cluster mode: inspects slots and nodes.", Do: commands.FailMissingSubcommand,
 			Subs: []*commands.Command{
 				topology("info", varies, "Cluster mode: counts slots and nodes.", (*info.Topology).WriteInfo),
-				topology("nodes", varies, "Cluster mode: lists the nodes.", (*info.Topology).WriteNodes),
-				topology("slots", varies, "Cluster mode: maps slots to nodes.", (*info.Topology).WriteSlots),
-				topology("shards", varies, "Cluster mode: lists the groups.", (*info.Topology).WriteShards),
+				slotMap("nodes", "Cluster mode: lists the nodes.", (*info.Topology).WriteNodes),
+				slotMap("slots", "Cluster mode: maps slots to nodes.", (*info.Topology).WriteSlots),
+				slotMap("shards", "Cluster mode: lists the groups.", (*info.Topology).WriteShards),
 				topology("myid", "", "Cluster mode: returns this node's id.", (*info.Topology).WriteMyID),
 				myShardID,
 				replicas("replicas", "Cluster mode: lists the standbys of an active."),
@@ -56,8 +61,22 @@ func clusterCommands() []*commands.Command {
 	})
 }
 
+// topology returns the cluster that clients should use, which is the new one after a reshard.
 func (c *call) topology() *info.Topology {
+	if g := c.s.srv.gate(); g != nil && g.Map != nil {
+		return info.NewForeignTopology(g.Map, c.groupStatus())
+	}
 	return info.NewTopology(c.s.srv.opts.Cluster, c.groupStatus())
+}
+
+// writeSlotMap answers a command from which clients learn where the slots are. It fails if they
+// have moved to where clients cannot be sent.
+func (c *call) writeSlotMap(write func(*info.Topology, *resp.Writer)) {
+	if g := c.s.srv.gate(); g != nil && !g.Held && g.Map == nil {
+		c.W.Error(gateError(g))
+		return
+	}
+	write(c.topology(), c.W)
 }
 
 // inClusterMode adapts a handler that is available only in cluster mode.

@@ -25,6 +25,9 @@ func (s *Server) replicatedSetting(name string) (value string, ok bool) {
 // Opened is called when this node is about to become the active.
 func (s *Server) Opened() { s.config.ApplyReplicated() }
 
+// IsReplicatedSetting reports whether a setting of the state is a replicated parameter.
+func (s *Server) IsReplicatedSetting(name string) bool { return s.config.IsReplicated(name) }
+
 // setsReplicated reports whether e is a CONFIG SET of a replicated parameter, and so a write.
 func (s *Server) setsReplicated(e *batchEntry) bool {
 	for i := 2; e.cmd.Full == "config|set" && i < len(e.args); i += 2 {

@@ -70,7 +70,7 @@ func (s *Server) checkIsolation(c backend.Contact, now time.Time) {
 	}
 	w.feedStale.Store(now.Sub(w.lastLog) > s.opts.ForwardWait)
 	if w.feedStale.Load() {
-		s.endFeedReads()
+		s.endFeedReads(errCutOff)
 	}
 	if now.Sub(w.lastActive) > s.opts.ForwardWait {
 		w.lastActive = now // a client that resubscribes gets a full grace period
@@ -94,10 +94,10 @@ func (s *Server) invalidateCaches() {
 	}
 }
 
-func (s *Server) endFeedReads() {
+func (s *Server) endFeedReads(why error) {
 	for _, session := range s.sessions() {
 		if w := session.blocker.wait.Load(); w != nil && w.kind == waitForFeed {
-			w.interrupt(errCutOff)
+			w.interrupt(why)
 		}
 	}
 }

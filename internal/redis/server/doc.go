@@ -35,6 +35,7 @@
 //   - A command that needs the disk is restarted, and waits neither on an event loop nor under the
 //     sequencer lock (R22; see restart.go).
 //   - A published message is sent once everything executed before it is committed.
+//   - Behind the gate of a reshard, no command uses data, publishes or subscribes (see gate.go).
 //   - A panic in a command aborts its record and closes only its connection.
 //
 // # Differences from Redis

@@ -104,6 +104,8 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		} else if s.tx.open {
 			s.tx.dirty = true
 		}
+		// Some clients ignore the error and wait for messages. After a close they look again.
+		s.closing = s.closing || s.router.route.gate != nil && e.cmd != nil && subscribes(e.cmd)
 		c.W.Error(text)
 		return false
 	}
@@ -141,7 +143,7 @@ func (s *Session) rejectReason(e *batchEntry) string {
 	case s.info.Subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
 		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
-	if text := s.identity.refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil {
+	if text := s.identity.refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil && s.router.route.gate == nil {
 		return text
 	}
 	return s.router.errorFor(e)

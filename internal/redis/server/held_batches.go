@@ -112,7 +112,7 @@ func (s *Session) SubmitAhead(ctx context.Context) {
 	s.collectBatch()
 	switch {
 	case !s.batch.needsSequencer || s.batch.blocking || s.batch.mayBlockOnKey() || s.identity.delayedReply.wait > 0:
-	case s.mustAwaitLease(), s.srv.opts.Cluster != nil && s.router.update(), s.isPaused(), s.mayStallLoop():
+	case s.mustAwaitLease(), s.router.update(), s.router.route.gate != nil, s.isPaused(), s.mayStallLoop():
 	case s.fwd.onStandby(), s.fwd.links.Watching(), s.miss != nil, s.uploads.pending():
 	default:
 		s.held.ahead = true

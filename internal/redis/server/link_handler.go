@@ -165,6 +165,7 @@ func (h *linkHandler) loadClientState(r forward.Request) {
 	s := h.s
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
+	s.router.holdExpired = false
 }
 
 // loadUser gives the session the permissions that came with a request. A replicated user must also

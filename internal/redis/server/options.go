@@ -86,13 +86,15 @@ type Options struct {
 	// Cluster turns on the Redis Cluster protocol. All sessions then forward, and Forward defaults
 	// to Messages.
 	Cluster backend.Cluster
+	// Reshard provides the gate and executes REPLD.RESHARD. If it is nil, there is neither.
+	Reshard backend.Resharder
 	// Setting returns a group-wide parameter set with CONFIG SET, as applied on this node. If it is
 	// nil, all parameters are local to this node.
 	Setting func(name string) (value string, ok bool)
 	// Events is the value of notify-keyspace-events until a client sets another. The default, "",
 	// publishes no events.
 	Events string
-	// ForwardWait is how long a forwarded command waits for an active. Default 10 s.
+	// ForwardWait is how long a command waits for an active, or at a held gate. Default 10 s.
 	ForwardWait time.Duration
 	// Limits bound requests.
 	Limits resp.Limits

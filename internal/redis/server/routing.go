@@ -31,25 +31,29 @@ const (
 // usesData matches the commands that need the group's data.
 const usesData = commands.Read | commands.Write | commands.Sequence
 
-// route is where the commands of a batch go in cluster mode. It changes only between steps, so
-// repeated checks of one command agree.
+// route is where the commands of a batch go. It changes only between steps, so repeated checks of
+// one command agree.
 type route struct {
+	gate      *backend.Gate // see gate.go
+	frozen    bool          // the sequencer has refused the batch since the last update
+	held      bool          // the batch waits for an active, for the group's slots or at the gate
+	heldSince time.Time
+
+	// In cluster mode.
 	owned      *slots.Set
 	err        error  // why the group's own slots are refused
 	standby    bool   // the active's commands are forwarded or redirected
 	redirects  bool   // they are redirected if they have a slot
 	active     string // the endpoint to which they are redirected; "" if there is none
 	staleReads bool   // the client asked for standby reads, and this standby can serve them
-	held       bool   // the batch waits for an active, or until the group owns its slots
-	heldSince  time.Time
 }
 
-// router decides where the commands of a session belong in cluster mode.
+// router decides where the commands of a session belong, in cluster mode and behind a gate.
 type router struct {
 	s            *Session
 	route        route  // of the batch in progress
 	redirectedTo string // see noteRedirect
-	holdExpired  bool   // the input so far has waited for an active long enough
+	holdExpired  bool   // the input so far has been held long enough
 }
 
 // ownsSlot implements commands.Shared.OwnsSlot.
@@ -60,9 +64,31 @@ func (s *Server) ownsSlot(slot slots.Slot) bool {
 
 // update sets the route of the batch and reports whether the batch must wait.
 func (rt *router) update() (held bool) {
+	srv, r := rt.s.srv, &rt.route
+	gate := srv.gate()
+	if gate == nil && r.frozen {
+		gate = frozenGate
+	}
+	r.gate, r.frozen, r.held = gate, false, false
+	stalled, lastResort := false, ""
+	if srv.opts.Cluster != nil {
+		stalled, lastResort = rt.updateSlots()
+	}
+	if !stalled && (gate == nil || !gate.Held) || !rt.mustTryAgain() {
+		return false
+	}
+	if r.held = rt.mayHold(); !r.held {
+		r.active = cmp.Or(r.active, lastResort)
+	}
+	return r.held
+}
+
+// updateSlots sets the part of the route that cluster mode needs. stalled reports whether the
+// group's own slots have no destination now. See [router.findActive] for lastResort.
+func (rt *router) updateSlots() (stalled bool, lastResort string) {
 	s := rt.s
-	o, r, heldSince := &s.srv.opts, &rt.route, rt.route.heldSince
-	*r = route{standby: s.fwd.enabled() && !s.srv.active.Active()}
+	o, r := &s.srv.opts, &rt.route
+	r.standby, r.redirects, r.active, r.staleReads = s.fwd.enabled() && !s.srv.active.Active(), false, "", false
 	r.owned, r.err = o.Cluster.Owned()
 	pending := errors.Is(r.err, backend.ErrSlotsPending)
 	if r.standby && s.readOnly && r.err == nil {
@@ -72,20 +98,20 @@ func (rt *router) update() (held bool) {
 	if r.standby && pending {
 		r.err = nil // only the node that executes a command needs the proof
 	}
-	lastResort := rt.findActive()
-	if !pending && (!r.redirects || r.active != "") || !rt.mustTryAgain() {
-		return false
-	}
-	if r.heldSince = heldSince; heldSince.IsZero() {
+	lastResort = rt.findActive()
+	return pending || r.redirects && r.active == "", lastResort
+}
+
+// mayHold reports whether a batch without a destination may wait, or wait any longer.
+func (rt *router) mayHold() bool {
+	s, r := rt.s, &rt.route
+	if r.heldSince.IsZero() {
 		r.heldSince = time.Now()
 	}
 	// A node that stops answers what it holds, but see [blocker.finish].
 	stops := s.info.CloseRequested.Load() && !s.batch.mayBlockOnKey()
-	rt.holdExpired = rt.holdExpired || time.Since(r.heldSince) >= o.ForwardWait
-	if r.held = !rt.holdExpired && !stops; !r.held {
-		r.active = cmp.Or(r.active, lastResort)
-	}
-	return r.held
+	rt.holdExpired = rt.holdExpired || time.Since(r.heldSince) >= s.srv.opts.ForwardWait
+	return !rt.holdExpired && !stops
 }
 
 // findActive sets where the route redirects the group's own slots. If no active is known, it may
@@ -141,6 +167,16 @@ func (rt *router) readsOnStandby() bool {
 
 // errorFor returns the error reply that redirects or refuses e, or "" if e may run.
 func (rt *router) errorFor(e *batchEntry) string {
+	if rt.route.gate != nil && rt.needsOpenGate(e) {
+		return rt.errorAtGate(e)
+	}
+	if rt.s.srv.opts.Cluster == nil {
+		return ""
+	}
+	return rt.errorInCluster(e)
+}
+
+func (rt *router) errorInCluster(e *batchEntry) string {
 	r, keys := &rt.route, rt.keySlot(e)
 	switch {
 	case keys.Mixed:
@@ -148,8 +184,8 @@ func (rt *router) errorFor(e *batchEntry) string {
 	case !keys.HasKeys && !e.cmd.Has(usesData):
 		return ""
 	case keys.HasKeys && !r.owned.Contains(keys.Slot):
-		if shard := rt.s.srv.opts.Cluster.Map().Owner(keys.Slot); shard != nil && shard.Master != nil {
-			return moved(keys.Slot, shard.Master.Endpoint())
+		if text := redirect(rt.s.srv.opts.Cluster.Map(), keys.Slot); text != "" {
+			return text
 		}
 		if r.err == nil {
 			return fmt.Sprintf("TRYAGAIN no node of the group that owns slot %d is known; see replctl status", keys.Slot)
@@ -203,6 +239,14 @@ func (rt *router) keySlot(e *batchEntry) (keys commands.KeySlot) {
 		keys.Add(s.srv.shared.Table, e.cmd, e.args)
 	}
 	return keys
+}
+
+// redirect returns the error reply that sends a client to the owner of slot, or "" if m has none.
+func redirect(m *slots.Map, slot slots.Slot) string {
+	if shard := m.Owner(slot); shard != nil && shard.Master != nil {
+		return moved(slot, shard.Master.Endpoint())
+	}
+	return ""
 }
 
 func moved(slot slots.Slot, endpoint string) string {

@@ -56,6 +56,7 @@ type Server struct {
 	rights       acl.RightsCache                // of the users of forwarded commands
 	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
 	contact      isolationWatch
+	gateWatch    gateWatch
 	secret       atomic.Pointer[Secret]
 	limiters     connLimiters
 	authThrottle connlimit.AuthThrottle

@@ -222,7 +222,7 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		s.held.tookInput = false
 		s.recordUsage()
 		return conn.NeedInput
-	case s.srv.opts.Cluster != nil && s.router.update(), s.isPaused():
+	case s.router.update(), s.isPaused():
 		return conn.Blocking
 	case s.inLoop && s.mayStallLoop():
 		return conn.Blocking
@@ -233,6 +233,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 			return conn.Waiting
 		}
 		return conn.Blocking
+	case s.router.route.gate != nil:
+		return s.answerAtGate()
 	case s.batch.needsSequencer && s.batch.entries[0].mayBlock && s.out.Len() > 0 && !s.relayed:
 		return conn.Deliver
 	case s.miss != nil:

@@ -290,7 +290,7 @@ func (sub *submission) settle(confirmed bool) {
 	}
 	if err != nil {
 		if !sub.handleFailure(err) {
-			return // the next Step forwards it
+			return // the next Step forwards or holds it
 		}
 	} else {
 		s.lastWrite = forward.LastWritePos{Epoch: sub.epoch, LSN: sub.result.LSN}

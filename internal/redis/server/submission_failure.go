@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 
+	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
@@ -11,11 +12,14 @@ import (
 // This file replaces the replies of a submission that was refused, or whose outcome is unknown.
 
 // handleFailure rewrites the replies of an unsuccessful submission. It returns false if the batch
-// should be forwarded instead.
+// should be forwarded or held instead.
 func (sub *submission) handleFailure(err error) bool {
 	s := sub.s
 	var refusal *resp.Error // escapes to the heap, so it is kept out of settle
 	switch {
+	case err == backend.ErrFrozen && !sub.evaluated:
+		s.router.route.frozen = true
+		return false
 	case errors.As(err, &refusal) && s.fwd.retainRefused(refusal):
 		return false
 	case errors.As(err, &refusal):

@@ -19,6 +19,8 @@ func repldCommands() []*commands.Command {
 			Doc: "Checks whether a receipt's write is in this node's history: [in | not-in | unknown, reason]."},
 		{Name: "repld.lastids", Arity: -2, Flags: commands.Read | commands.Pin | commands.Admin | commands.NoScript | commands.NoMulti, Since: "1.1.0", Do: withSession(cmdLastIDs),
 			Doc: "Internal, for standbys: returns the last IDs of streams."},
+		{Name: "repld.reshard", Arity: 2, Flags: commands.Admin | commands.NoScript | commands.Loading | commands.Stale | commands.SkipSlowlog | commands.NoMulti | commands.Blocking | commands.Unbatched, Since: "1.1.0", Do: withSession(cmdReshard),
+			Doc: "Internal, for the new cluster of a reshard: reads all data, and seals or opens this group."},
 		{Name: "repld.position", ACLCategories: "@connection", Arity: 1, Flags: commands.Read | commands.HideAccess | commands.NoScript | commands.Fast, Since: "1.0.0", Do: withSession(cmdPosition),
 			Doc: "Returns the change feed id of the current state, from which XREAD on repld:log returns later changes. Inside MULTI, this is exactly the state that the transaction reads."},
 	})
