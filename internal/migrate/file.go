@@ -30,8 +30,9 @@ type LoadResult struct {
 
 // Errors of Load.
 var (
-	ErrBusy     = errors.New("another import is in progress")
-	ErrNotEmpty = errors.New("the state is not empty")
+	ErrBusy       = errors.New("another import is in progress")
+	ErrNotEmpty   = errors.New("the state is not empty")
+	ErrResharding = errors.New("this group takes part in a reshard; see replctl reshard status")
 )
 
 // beginImport closes the group to clients and commits the mark of a new import. busy is held.
@@ -52,7 +53,7 @@ func (tm *activeTerm) beginImport(ctx context.Context, m migrationMark) error {
 				return fmt.Errorf("%w: database %d has %d keys", ErrNotEmpty, db, n)
 			}
 		}
-		return cmp.Or(m.prepareSharded(t), m.noteOwnLibraries(t), storeMark(t, m))
+		return cmp.Or(m.prepareSharded(t), m.noteOwnLibraries(t), tm.beginOperation(t, m))
 	})
 	if err != nil {
 		tm.cleanUpFailedImport(m)

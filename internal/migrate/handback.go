@@ -112,7 +112,9 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 			return fmt.Errorf("%w. Nothing was changed: Redis must be a caught-up replica of the active (run REPLICAOF on Redis, then check INFO replication here)", err)
 		}
 		tm.restrictClients(true, m)
-		if err := tm.commitRecord(ctx, c.requireCurrent(func(t *kv.Txn) error { return storeMark(t, m) })); err != nil {
+		if err := tm.commitRecord(ctx, c.requireCurrent(func(t *kv.Txn) error { return i.beginOperation(t, m) })); errors.Is(err, ErrResharding) {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("%w: repeat the command", err)
 		}
 		stillReplica, err := i.promoteRedis(ctx, c, m, report)

@@ -42,10 +42,17 @@ func (h *Handler) importFile(ctx context.Context, req admin.ImportRequest, file 
 	began := time.Now()
 	done, err := h.Importer.LoadRDB(ctx, file, FileOptions{Name: req.Name, Merge: req.Merge, LeaveOut: req.LeaveOut})
 	out := admin.ImportResult{Keys: done.Keys, Libraries: done.Libraries, Expired: done.Expired, LeftOut: done.LeftOut, Seconds: time.Since(began).Seconds()}
-	if errors.Is(err, ErrBusy) || errors.Is(err, ErrNotEmpty) {
-		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	return out, markRefusal(err)
+}
+
+// markRefusal gives the errors that have changed nothing their admin code.
+func markRefusal(err error) error {
+	for _, refusal := range []error{ErrBusy, ErrNotEmpty, ErrNoImport, ErrResharding} {
+		if errors.Is(err, refusal) {
+			return &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+		}
 	}
-	return out, err
+	return err
 }
 
 // exportFile writes a snapshot of this node's state as an RDB file.
@@ -104,10 +111,7 @@ func (h *Handler) follow(ctx context.Context, req admin.FollowRequest, emit func
 		s, err = h.Importer.Status(ctx)
 		out = admin.FollowResult{Source: s.Source, Loading: s.Loading, Linked: s.Linked, Read: s.Read, Size: s.Size, Since: s.Since, Offset: s.Offset, Behind: s.Behind, Problem: s.Problem, HandedBack: s.HandedBack, Sharded: s.Sharded}
 	}
-	if errors.Is(err, ErrBusy) || errors.Is(err, ErrNotEmpty) || errors.Is(err, ErrNoImport) {
-		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
-	}
-	return out, err
+	return out, markRefusal(err)
 }
 
 // isHostPort reports whether addr consists of a host and a valid port number.

@@ -37,6 +37,8 @@ type Options struct {
 	Keys func() (map[int]int64, error)
 	// Slots returns the slots that the group serves, or nil outside cluster mode. It is optional.
 	Slots func() (*slots.Set, error)
+	// Resharding reports whether the group takes part in a reshard. It is optional.
+	Resharding func(*kv.Txn) (bool, error)
 	// Alarm raises the import alarm, or clears it if text is empty.
 	Alarm func(text string)
 	// Audit records a client's request. The returned function records the result.
@@ -94,6 +96,13 @@ func (i *Importer) ExpirySuspended() bool {
 
 // Loading reports whether the state holds a partial import, which clients must not read.
 func (i *Importer) Loading() bool { return i.loading.Load() }
+
+// Unfinished reports whether an import or a hand-back is beginning, or has a mark.
+func (i *Importer) Unfinished() bool {
+	restricts := i.ExpirySuspended() // first, because it is set before the mark is written
+	_, marked := i.committedMark()
+	return restricts || marked
+}
 
 // OnPromoted notifies the Importer that this node is about to accept client writes. It must be
 // called before the sequencer admits a record of the new epoch.

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -64,18 +65,23 @@ type Settings interface {
 	Setting(name string) (value string, ok bool, err error)
 }
 
-// HasPartialImport reports whether a state holds an incomplete import, which no client may read
-// (R24).
+// HasPartialImport reports whether a state holds an incomplete import, or the incomplete copy of a
+// reshard. No client may read either (R24).
 func HasPartialImport(state Settings) (bool, error) {
 	m, ok, err := readMark(state)
-	return ok && m.isPartialImport(), err
+	if ok || err != nil { // the two exclude each other
+		return ok && m.isPartialImport(), err
+	}
+	return kv.HasPartialCopy(state)
 }
 
 // CopyHasPartialImport is HasPartialImport for a state that is restored as another cluster. Such a
 // copy serves a sealed import, because it has no other groups to wait for.
 func CopyHasPartialImport(state Settings) (bool, error) {
-	m, ok, err := readMark(state)
-	return ok && m.isPartialImport() && !m.isSealed(), err
+	if m, ok, err := readMark(state); err != nil || ok && m.isSealed() {
+		return false, err
+	}
+	return HasPartialImport(state)
 }
 
 // HasPartialImport implements group.Importer.
@@ -110,6 +116,16 @@ func storeMark(t *kv.Txn, m migrationMark) error {
 		return err
 	}
 	return t.StoreSetting(markSetting, string(text))
+}
+
+// beginOperation stores the mark of an operation that a reshard would not survive.
+func (i *Importer) beginOperation(t *kv.Txn, m migrationMark) error {
+	if i.o.Resharding != nil {
+		if yes, err := i.o.Resharding(t); yes || err != nil {
+			return cmp.Or(err, ErrResharding)
+		}
+	}
+	return storeMark(t, m)
 }
 
 func dropMark(t *kv.Txn) error {
