@@ -109,6 +109,7 @@ type Group struct {
 	Gate     *writeGate
 	Seq      *writes.Sequencer
 	Commit   *writes.CommitTracker
+	Load     *writes.LoadSignal
 	phases   *writes.Phases
 	notifier clientNotifier
 	evictor  *eviction.Evictor

@@ -9,7 +9,8 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// Importer loads data from Redis into the group. Package migrate implements it.
+// Importer loads data into the group: from Redis (package migrate), or from another cluster
+// (package reshard).
 type Importer interface {
 	// Run is the importer's task. It returns when ctx ends.
 	Run(ctx context.Context) error

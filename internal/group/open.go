@@ -112,7 +112,8 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.Guard = clocks.NewPauseGuard(o.Heartbeat.Pause)
 	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
-	g.digests.Busy = writes.NewLoadSignal(g.commitPath.operationCount).Busy
+	g.Load = writes.NewLoadSignal(g.commitPath.operationCount)
+	g.digests.Busy = g.Load.Busy
 	g.Peers, g.witnesses = peers.New(node.Mesh, o.DataPeers), peers.New(node.Mesh, o.WitnessPeers)
 	g.phases = writes.NewPhases()
 	g.Commit = writes.NewCommit(g.commitPath.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })

@@ -31,6 +31,7 @@ type cluster struct {
 	names   []string
 	disks   map[string]vfs.FS
 	tune    func(name string, o *Options) // changes the options of a node; may be nil
+	started func(*testNode)               // is called when a node has started; may be nil
 	nodes   map[string]*testNode          // running nodes
 	network testNetwork
 }
@@ -141,6 +142,9 @@ func (c *cluster) start(names ...string) {
 		go func() { m.ended <- m.Run(ctx) }()
 		<-m.Ready()
 		c.nodes[name] = m
+		if c.started != nil {
+			c.started(m)
+		}
 	}
 }
 

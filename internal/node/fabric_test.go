@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -13,7 +14,8 @@ import (
 )
 
 // fabric is a simulated network that can silently drop packets in one direction, and can stall
-// sessions while heartbeats get through. Nodes are dialed by name.
+// sessions while heartbeats get through. Nodes are dialed by name, and their other ports as
+// NAME:PORT.
 type fabric struct {
 	delay memnet.Delay // in simulated time; set before the nodes start
 
@@ -29,7 +31,13 @@ func newFabric() *fabric {
 	return &fabric{delay: lanDelay, at: map[string]*socket{}, dialled: map[string]string{}, dropped: map[[2]string]bool{}, conns: map[*fabricConn]bool{}}
 }
 
-func (f *fabric) listen(name string) func() (net.Listener, error) {
+// nodeAt returns the node that has an address.
+func nodeAt(addr string) string {
+	node, _, _ := strings.Cut(addr, ":")
+	return node
+}
+
+func (f *fabric) listen(addr string) func() (net.Listener, error) {
 	return func() (net.Listener, error) {
 		l, err := listenTCP()
 		if err != nil {
@@ -37,8 +45,8 @@ func (f *fabric) listen(name string) func() (net.Listener, error) {
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.at[name] = l
-		return &fabricListener{l, f, name}, nil
+		f.at[addr] = l
+		return &fabricListener{l, f, nodeAt(addr)}, nil
 	}
 }
 
@@ -59,9 +67,10 @@ func (l *fabricListener) Accept() (net.Conn, error) {
 
 // dialer dials for a node.
 func (f *fabric) dialer(from string) func(ctx context.Context, to string) (net.Conn, error) {
-	return func(ctx context.Context, to string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		to := nodeAt(addr)
 		f.mu.Lock()
-		at, cut := f.at[to], f.dropped[[2]string{from, to}] || f.dropped[[2]string{to, from}]
+		at, cut := f.at[addr], f.dropped[[2]string{from, to}] || f.dropped[[2]string{to, from}]
 		f.mu.Unlock()
 		if at == nil {
 			return nil, errors.New("no route")

@@ -21,11 +21,17 @@ import (
 func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster, *fabric) {
 	t.Helper()
 	f := newFabric()
+	return newAutoClusterOn(t, f, tune, "a", "b", "c"), f
+}
+
+// newAutoClusterOn is like newAutoCluster, for given nodes on a network that may have others.
+func newAutoClusterOn(t *testing.T, f *fabric, tune func(name string, o *Options), names ...string) *cluster {
+	t.Helper()
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("token", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	c := newCluster(t, 1, func(name string, o *Options) {
+	return newCluster(t, 1, func(name string, o *Options) {
 		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: disk, Dir: "token", Shared: true})
 		if err != nil {
 			t.Fatal(err)
@@ -36,8 +42,7 @@ func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster,
 		if tune != nil {
 			tune(name, o)
 		}
-	}, "a", "b", "c")
-	return c, f
+	}, names...)
 }
 
 // waitElected waits until a running node other than those in not is active in a later epoch.

@@ -11,6 +11,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/operate/certs"
 	"repld/internal/redis/server"
+	"repld/internal/reshard/link"
 )
 
 // Options configures a [Node] or a [Witness]. The embedded options start from
@@ -43,6 +44,15 @@ type Options struct {
 	// UnsafeSettings describes settings that allow unauthenticated access. They raise an alarm for
 	// as long as the node runs.
 	UnsafeSettings []string
+
+	// MovedFile records that a reshard has moved the group. It must outlast a restore of the group
+	// in place. By default it is in the group's directory.
+	MovedFile string
+	// ReshardCredentials is the directory with which a reshard logs in to both clusters, unless the
+	// operator names another.
+	ReshardCredentials string
+	DialClient         link.DialFunc     // connects a reshard to a client port; default TCP
+	ReshardStep        func(name string) // see reshard.Options.Step; optional
 }
 
 // Complete sets the fields that follow from others.

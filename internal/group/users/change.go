@@ -72,6 +72,7 @@ func writeFailure(err error) error {
 	switch {
 	case !ok:
 		return unknownOutcome(err)
+	case refusal == backend.ErrFrozen: // no other active would accept it either
 	case refusal.Code == "READONLY", refusal.Code == "LOADING", refusal.Code == "TRYAGAIN":
 		return errNotActive
 	case refusal.Code == "OOM":

@@ -32,6 +32,9 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		Invitation:     invitationFunc(c),
 		UnsafeSettings: c.SecurityWarnings,
 	}
+	if c.Sharded() {
+		o.MovedFile = c.MovedFile()
+	}
 	if c.Client.AddressFrom != "" {
 		o.Resource = vip.NewClient(c.Client.AddressFrom)
 	}

@@ -18,6 +18,10 @@ func (c *Config) RestoredDir() string { return c.besideData("restored-" + c.Grou
 // ReplacedDir returns the directory that keeps the copies which restores have replaced.
 func (c *Config) ReplacedDir() string { return c.besideData(filepath.Join("replaced", c.Group)) }
 
+// MovedFile returns the file in which a sharded group records that a reshard has moved it. It is
+// outside the group's directory, because a restore replaces that on all members.
+func (c *Config) MovedFile() string { return c.besideData("moved-" + c.Group) }
+
 func (c *Config) besideData(name string) string { return filepath.Join(filepath.Dir(c.Data), name) }
 
 // MembersPath returns the directory of the group's membership record in the data directory dir.

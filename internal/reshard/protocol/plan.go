@@ -22,8 +22,9 @@ type Group struct {
 
 // Node is a data node and its client address, as HOST:PORT.
 type Node struct {
-	Name string `json:"name"`
-	Addr string `json:"addr"`
+	Name   string `json:"name"`
+	Addr   string `json:"addr"`
+	Lagged bool   `json:"lagged,omitempty"` // clients must not be sent there
 }
 
 // Plan describes a reshard.

@@ -1,0 +1,78 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"repld/internal/base/slots"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+	"repld/internal/reshard/protocol"
+)
+
+// describeCluster implements reshard.Options.Describe.
+func (n *Node) describeCluster() (protocol.Cluster, []protocol.Node) {
+	own := protocol.Group{Name: n.o.Group, Slots: cmp.Or(n.o.Slots, slots.All()).Ranges()}
+	own.Nodes = reachableNodes(n.dataNodes(), n.group.Self.Holder())
+	c := protocol.Cluster{Name: n.o.Cluster, ClusterMode: n.slots != nil, Groups: []protocol.Group{own}}
+	if n.slots == nil {
+		return c, own.Nodes
+	}
+	m := n.slots.Map()
+	for _, g := range n.slots.Placement().Groups {
+		if shard := m.Group(g.Group); shard != nil && g.Group != own.Name {
+			nodes := reachableNodes(g.CurrentMembers(), g.Active)
+			c.Groups = append(c.Groups, protocol.Group{Name: g.Group, Slots: shard.Slots.Ranges(), Nodes: nodes})
+		}
+	}
+	return c, own.Nodes
+}
+
+// dataNodes describes the data nodes of this group. Unlike a placement, it needs no cluster mode.
+// Online only means that a node has described itself since this one started.
+func (n *Node) dataNodes() []admin.GroupMember {
+	members := []admin.GroupMember{{Node: n.o.Name, Client: n.o.AdvertisedAddr, Lagged: n.o.Mode == settings.ModeLagged, Online: true}}
+	profiles := n.group.Roles.All()
+	for _, name := range n.o.DataPeers() {
+		m := admin.GroupMember{Node: name, Client: n.o.ClientAddr(name)}
+		for _, p := range profiles {
+			if p.Node == name {
+				m.Client, m.Lagged, m.Online = cmp.Or(p.Client, m.Client), p.Mode == string(settings.ModeLagged), true
+			}
+		}
+		members = append(members, m)
+	}
+	return members
+}
+
+// reachableNodes returns the members whose client address is known, with the active first.
+func reachableNodes(members []admin.GroupMember, active string) (nodes []protocol.Node) {
+	for _, m := range members {
+		node := protocol.Node{Name: m.Node, Addr: m.Client, Lagged: m.Lagged && m.Node != active}
+		switch {
+		case m.Witness || m.Client == "":
+		case m.Node == active:
+			nodes = slices.Insert(nodes, 0, node)
+		default:
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// reshardObstacles implements reshard.Options.Obstacles.
+func (n *Node) reshardObstacles() (found []string) {
+	if n.importer.Unfinished() {
+		found = append(found, "an import or a hand-back is unfinished; see replctl import --status")
+	}
+	if _, err := n.importSlots(); err != nil {
+		found = append(found, err.Error())
+	}
+	for _, m := range n.dataNodes() {
+		if m.Online && m.Client == "" {
+			found = append(found, fmt.Sprintf("node %s has no address for clients; set client.tcp", m.Node))
+		}
+	}
+	return found
+}
