@@ -100,6 +100,7 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"import --abort", "import DIR/empty.aof", "import redis://127.0.0.1:1", "promote", "promote --plan", "release", "reseed",
 		"restore DIR/new --as shop-2 --to-lsn 1", "salvage apply NAME", "switchover", "upgrade finalize", "verify --repair-keys",
 		"verify --repair-from a", "watch --from 1-1",
+		"reshard abort", "reshard check", "reshard cut-over", "reshard release", "reshard retire", "reshard start --from 127.0.0.1:1", "reshard status",
 	}
 	noGroup := []string{
 		"backup keygen", "certs", "drain", "group move", "init", "man", "may-stop", "pod-role", "pod-update", "rebalance", "slots", "torture",

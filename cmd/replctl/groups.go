@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
@@ -41,6 +42,31 @@ func (a *app) groupsToVisit(ctx context.Context, c *admin.Client) ([]string, err
 		return nil, err
 	}
 	return names, nil
+}
+
+// shardNames returns the groups that share the slots, in the order of their slots. It returns nil
+// if there are fewer than two, or if selected names a group without slots.
+func shardNames(ctx context.Context, c *admin.Client, selected string) (names []string, err error) {
+	p, err := c.Placement(ctx)
+	if err != nil && admin.CodeOf(err) != admin.CodeUsage {
+		return nil, err
+	}
+	if _, hasSlots := p.FindGroup(selected); len(p.Groups) < 2 || selected != "" && !hasSlots {
+		return nil, nil
+	}
+	slices.SortStableFunc(p.Groups, func(a, b admin.GroupPlacement) int { return cmp.Compare(firstSlot(a), firstSlot(b)) })
+	for _, g := range p.Groups {
+		names = append(names, g.Group)
+	}
+	return names, nil
+}
+
+// firstSlot returns the lowest slot of g, or slots.Count if it has none.
+func firstSlot(g admin.GroupPlacement) int {
+	if set, err := slots.Parse(g.Slots); err == nil && set.Len() > 0 {
+		return int(set.Ranges()[0].First)
+	}
+	return slots.Count
 }
 
 // otherGroups returns the groups that a command for a single group leaves out, unless --group has

@@ -15,15 +15,15 @@ import (
 // importGroups returns the groups that a live import covers: all that share the slots, or else the
 // group of c.
 func (a *app) importGroups(ctx context.Context, c *admin.Client) (groups shardimport.Groups, err error) {
-	p, err := c.Placement(ctx)
-	if fault := new(admin.Error); err != nil && (!errors.As(err, &fault) || fault.Code != admin.CodeUsage) {
+	names, err := shardNames(ctx, c, a.group)
+	if err != nil {
 		return nil, err
 	}
-	if _, hasSlots := p.FindGroup(a.group); len(p.Groups) < 2 || a.group != "" && !hasSlots {
+	if names == nil {
 		return shardimport.Groups{{Follow: followThrough(c)}}, a.requireGroup(ctx, c)
 	}
-	for _, g := range p.Groups {
-		groups = append(groups, shardimport.Group{Name: g.Group, Follow: followThrough(c.ForGroup(g.Group))})
+	for _, name := range names {
+		groups = append(groups, shardimport.Group{Name: name, Follow: followThrough(c.ForGroup(name))})
 	}
 	slices.SortFunc(groups, func(x, y shardimport.Group) int { return strings.Compare(x.Name, y.Name) })
 	return groups, nil

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/reshard/protocol"
+)
+
+// reshardReport is the result of replctl reshard status. A cluster that a reshard has filled can
+// later be the source of another, so it may have both parts.
+type reshardReport struct {
+	protocol.Status                       // of the reshard into this cluster
+	Groups          []protocol.GroupState `json:"groups"` // of this cluster
+}
+
+func (r reshardCommands) statusCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show the progress of a reshard, on either cluster",
+		Long: `On the new cluster, show the phase and the groups of both clusters. On the old one, show the state of
+each group:
+
+  attached  it serves, and is being copied
+  sealed    it holds its clients until the new cluster has decided
+  in doubt  it holds its clients, because it has lost data that may have included a seal
+  moved     it redirects its clients
+  retired   it refuses its clients
+
+The exit code is 3 if a group reports a problem or does not answer, or a cut-over would be refused.`,
+		Example: "  replctl reshard status\n  replctl reshard status -o json",
+		Args:    cobra.NoArgs,
+		RunE: r.run(func(ctx context.Context, c *reshardClient) error {
+			var report reshardReport
+			var err error
+			report.Status, err = c.controlWithin(ctx, statusPatience, protocol.ControlRequest{Do: "status"})
+			if exitCodeOf(err) == exitUsage {
+				return err
+			}
+			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{}) // failures are in the states
+			return cmp.Or(r.app.emit(report, report.write), err, exitSilently(report.exitCode()))
+		}),
+	}
+}
+
+// showsGroups reports whether this cluster's groups know something that the coordinator's status
+// lacks.
+func (r reshardReport) showsGroups() bool {
+	return slices.ContainsFunc(r.Groups, func(g protocol.GroupState) bool {
+		return isSource(g) || r.Phase == "" && (g.Problem != "" || isClosedTarget(g))
+	})
+}
+
+func (r reshardReport) write(w io.Writer) {
+	if r.Phase != "" {
+		writeReshard(w, r.Status)
+	}
+	switch {
+	case r.showsGroups() && r.Phase != "":
+		fmt.Fprintln(w)
+		fallthrough
+	case r.showsGroups():
+		writeOwnGroups(w, r.Groups)
+	case r.Phase == "":
+		fmt.Fprintln(w, "this cluster takes part in no reshard")
+	}
+}
+
+func (r reshardReport) exitCode() int {
+	if len(r.Refusals)+len(reshardProblems(r.Status))+len(groupProblems("", r.Groups)) > 0 || r.Phase == protocol.Unsure {
+		return exitDegraded
+	}
+	return exitOK
+}
+
+// isSource reports whether a reshard copies g, or has replaced it.
+func isSource(g protocol.GroupState) bool {
+	return g.Source != nil && g.Source.Phase != "" && g.Source.Phase != protocol.Ended
+}
+
+func isClosedTarget(g protocol.GroupState) bool {
+	return g.Target != nil && (g.Target.Phase == protocol.Copying || g.Target.Phase == protocol.Ended)
+}

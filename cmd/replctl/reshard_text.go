@@ -1,0 +1,208 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
+	"repld/internal/base/slots"
+	"repld/internal/operate/escape"
+	"repld/internal/reshard/plan"
+	"repld/internal/reshard/protocol"
+)
+
+func writeReshardPlan(w io.Writer, s protocol.Status) {
+	fmt.Fprintf(w, "plan: copy %s to %s\n\n", clusterText(s.Plan.From), clusterText(s.Plan.To))
+	writeSources(w, s)
+	var rows [][]string
+	for _, g := range s.Targets {
+		rows = append(rows, groupRow(s.Plan.To, g, bytesize.Format(plan.ExpectedBytes(&s, g.Group)), sizeOrDash(g.FreeBytes), sizeOrDash(g.SizeLimit)))
+	}
+	writeTable(w, []string{"NEW GROUP", "SLOTS", ">EXPECTED", ">FREE", ">LIMIT"}, rows)
+	fmt.Fprintf(w, "\ntime: about %v for the copy, %s\n", max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
+	if !s.Plan.From.ClusterMode || !s.Plan.To.ClusterMode {
+		fmt.Fprintln(w, "note: clients are redirected only if both clusters are in cluster mode; point them at the new one after the cut-over")
+	}
+	writeLines(w, "REFUSED ", s.Refusals)
+}
+
+// writeReshard writes the coordinator's status.
+func writeReshard(w io.Writer, s protocol.Status) {
+	fmt.Fprintf(w, "reshard %s from %s to %s\n\n", s.ID, clusterText(s.Plan.From), clusterText(s.Plan.To))
+	if s.Phase != protocol.Done && s.Phase != protocol.Aborted {
+		writeSources(w, s)
+		writeTargets(w, s)
+	}
+	fmt.Fprintf(w, "%s: %s\n", s.Phase, phaseText(s))
+	writeLines(w, "PROBLEM ", reshardProblems(s))
+	writeLines(w, "REFUSED ", s.Refusals)
+	for _, g := range s.Targets {
+		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
+			fmt.Fprintf(w, "note: the copy of %s has started again (%s): %s\n", g.Group, plural.Count(g.Target.Generation, "time"), escape.Line(g.Target.Restarted))
+		}
+	}
+}
+
+func writeSources(w io.Writer, s protocol.Status) {
+	var rows [][]string
+	for _, g := range s.Sources {
+		rows = append(rows, groupRow(s.Plan.From, g, fmt.Sprint(plan.Keys(g)), bytesize.Format(g.DiskBytes), sourceState(g)))
+	}
+	writeTable(w, []string{"OLD GROUP", "SLOTS", ">KEYS", ">SIZE", "STATE"}, rows)
+	fmt.Fprintln(w)
+}
+
+func writeTargets(w io.Writer, s protocol.Status) {
+	var rows [][]string
+	for _, g := range s.Targets {
+		var received int64
+		var behind uint64
+		for _, p := range g.Pairs {
+			received, behind = received+p.Bytes, behind+p.Behind
+		}
+		rows = append(rows, groupRow(s.Plan.To, g, fmt.Sprint(plan.Keys(g)), bytesize.Format(received), fmt.Sprint(behind), targetState(g)))
+	}
+	writeTable(w, []string{"NEW GROUP", "SLOTS", ">KEYS", ">RECEIVED", ">BEHIND", "STATE"}, rows)
+	fmt.Fprintln(w)
+}
+
+// writeOwnGroups writes what the groups of this cluster know without the coordinator.
+func writeOwnGroups(w io.Writer, groups []protocol.GroupState) {
+	var rows [][]string
+	for _, g := range groups {
+		switch {
+		case !plan.Answered(g):
+			rows = append(rows, []string{g.Group, "?", "?"})
+		case isSource(g):
+			rows = append(rows, []string{g.Group, sourceState(g), g.Source.To.Name})
+		case isClosedTarget(g):
+			rows = append(rows, []string{g.Group, targetState(g), "-"})
+		default:
+			rows = append(rows, []string{g.Group, "serving", "-"})
+		}
+	}
+	writeTable(w, []string{"GROUP", "STATE", "NEW CLUSTER"}, rows)
+	writeLines(w, "PROBLEM ", groupProblems("", groups))
+}
+
+// groupRow returns the name and slots of g and the cells, which are unknown unless g has answered.
+func groupRow(c protocol.Cluster, g protocol.GroupState, cells ...string) []string {
+	if !plan.Answered(g) {
+		cells = slices.Repeat([]string{"?"}, len(cells))
+	}
+	return append([]string{g.Group, rangesText(plan.Find(c, g.Group).Slots)}, cells...)
+}
+
+func sourceState(g protocol.GroupState) string {
+	switch {
+	case !isSource(g):
+		return "serving"
+	case g.Source.Doubt && (g.Source.Phase == protocol.Attached || g.Source.Phase == protocol.Sealed):
+		return "in doubt"
+	}
+	return string(g.Source.Phase)
+}
+
+func targetState(g protocol.GroupState) string {
+	switch {
+	case g.Target == nil || g.Target.Phase == "":
+		return "not started"
+	case g.Target.Clearing:
+		return "clearing"
+	case g.Target.Phase == protocol.Ended:
+		return "closed"
+	case g.Target.Phase == protocol.Copying && len(g.Pairs) > 0 && !slices.ContainsFunc(g.Pairs, func(p protocol.PairState) bool { return !p.Scanned }):
+		return "following"
+	}
+	return string(g.Target.Phase)
+}
+
+// phaseText says what the phase of s means for clients, and what the operator does next.
+func phaseText(s protocol.Status) string {
+	from, to := s.Plan.From.Name, s.Plan.To.Name
+	switch s.Phase {
+	case protocol.Copying:
+		if s.CaughtUp {
+			return fmt.Sprintf("%s serves, and %s has caught up. To move the clients, run replctl reshard cut-over", from, to)
+		}
+		return fmt.Sprintf("%s serves, and %s copies it, %s", from, to, rateText(s.Plan.Rate))
+	case protocol.Cutting:
+		return fmt.Sprintf("%s holds its clients until %s has every write", from, to)
+	case protocol.Open:
+		return fmt.Sprintf("%s serves, and %s sends its clients there. Once they all have the new addresses, run replctl reshard retire", to, from)
+	case protocol.Unsure:
+		return fmt.Sprintf("%s has lost data that may have included a cut-over, and needs an answer from every group of both clusters", to)
+	case protocol.Aborting:
+		return "some groups have not confirmed the abort yet"
+	case protocol.Aborted:
+		return fmt.Sprintf("the reshard is aborted, and %s has every write. %s stays closed until replctl reshard start or release", from, to)
+	case protocol.Done:
+		return fmt.Sprintf("%s serves, and %s is retired. You can stop it", to, from)
+	default:
+		return "no reshard is running"
+	}
+}
+
+// reshardProblems returns what the groups of both clusters report.
+func reshardProblems(s protocol.Status) []string {
+	return slices.Concat(groupProblems(" of "+s.Plan.From.Name, s.Sources), groupProblems(" of "+s.Plan.To.Name, s.Targets))
+}
+
+// groupProblems returns the problems of groups. of follows the name of each.
+func groupProblems(of string, groups []protocol.GroupState) (problems []string) {
+	for _, g := range groups {
+		if g.Problem != "" {
+			problems = append(problems, fmt.Sprintf("group %s%s: %s", g.Group, of, g.Problem))
+		}
+		for _, p := range g.Pairs {
+			if len(p.Differ) > 0 {
+				problems = append(problems, fmt.Sprintf("group %s%s differs from %s in %s, first in slot %d",
+					g.Group, of, p.Source, plural.Count(uint64(len(p.Differ)), "slot"), p.Differ[0]))
+			} else if p.Problem != "" {
+				problems = append(problems, fmt.Sprintf("group %s%s, copying %s: %s", g.Group, of, p.Source, p.Problem))
+			}
+		}
+	}
+	return problems
+}
+
+func writeLines(w io.Writer, prefix string, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, prefix+escape.Line(line))
+	}
+}
+
+func clusterText(c protocol.Cluster) string {
+	if !c.ClusterMode {
+		return c.Name + " (no cluster mode)"
+	}
+	return fmt.Sprintf("%s (%s)", c.Name, plural.Count(uint64(len(c.Groups)), "shard"))
+}
+
+func rangesText(ranges []slots.Range) string {
+	var texts []string
+	for _, r := range ranges {
+		texts = append(texts, r.String())
+	}
+	return strings.Join(texts, ",")
+}
+
+func rateText(rate int64) string {
+	if rate == 0 {
+		return "without a rate limit"
+	}
+	return fmt.Sprintf("at up to %s/s for each old group", bytesize.Format(rate))
+}
+
+func sizeOrDash(bytes int64) string {
+	if bytes == 0 {
+		return "-"
+	}
+	return bytesize.Format(bytes)
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
