@@ -99,6 +99,10 @@ demo-scale: ## spread four shards from three nodes to four while 16 clients writ
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test/e2e
 	@cd test/e2e && DEMO_SCALE=1 bash -o pipefail -c '../../bin/whole.test -test.run TestScaleDemo | grep --line-buffered -vx PASS'
 
+.PHONY: demo-reshard
+demo-reshard: build ## turn one shard into four while 16 clients write, and kill an active of each cluster
+	$(call run_demo,TestReshardDemo)
+
 .PHONY: demo-move
 demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs redis-server)
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration

@@ -17,7 +17,7 @@ import (
 func (a *app) groupCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "group", Short: "Move the groups of a sharded cluster between nodes",
-		Long:    "A sharded cluster grows by moving whole groups to new nodes. Each group keeps its hash slots.",
+		Long:    "A sharded cluster grows by moving whole groups to new nodes. Each group keeps its hash slots.\nTo change the number of groups, use replctl reshard.",
 		Example: "  replctl group move g1 --from a --to d",
 	}
 	cmd.AddCommand(a.groupMoveCmd())

@@ -40,6 +40,13 @@ func TestInvalidArguments(t *testing.T) {
 		{"reseed b c", "at most 1 arg", exitUsage},
 		{"verify --rate fast", "not a size", exitUsage},
 		{"receipt check 1/2", "not a position", exitUsage},
+		{"reshard start", "--from HOST:PORT", exitUsage},
+		{"reshard start --from a:1 --rate fast", "not a size", exitUsage},
+		{"reshard start --from a:1 --credentials login", "not an absolute path", exitUsage},
+		{"reshard cut-over --max-pause 0s", "not positive", exitUsage},
+		{"reshard cutover", "unknown command", exitUsage},
+		{"init shop a=192.0.2.11 --instance two --dir " + nowhere, "--instance needs --from", exitUsage},
+		{"init shop a=192.0.2.11 --from " + dir + " --dir " + nowhere, "no folder of a data node", exitUsage},
 		{"drill a b", "at most 1 arg", exitUsage},
 		{"hold a b", "at most 1 arg", exitUsage},
 	} {

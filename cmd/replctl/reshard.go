@@ -70,14 +70,14 @@ func (r reshardCommands) checkCmd() *cobra.Command {
 reads all data on both sides, and pauses no client. cut-over begins with the same check.`,
 		Example: "  replctl reshard check",
 		Args:    cobra.NoArgs,
-		RunE: r.request(&protocol.ControlRequest{Do: "check"}, func(s protocol.Status) string {
+		RunE: r.request(&protocol.ControlRequest{Do: protocol.DoCheck}, func(s protocol.Status) string {
 			return fmt.Sprintf("all slots are equal in %s and %s", s.Plan.From.Name, s.Plan.To.Name)
 		}),
 	}
 }
 
 func (r reshardCommands) cutOverCmd() *cobra.Command {
-	req := protocol.ControlRequest{Do: "cut-over"}
+	req := protocol.ControlRequest{Do: protocol.DoCutOver}
 	cmd := &cobra.Command{
 		Use: "cut-over", Short: "Seal the old cluster, open the new one, and redirect the clients",
 		Long: `Check the copy, then seal the old cluster, which holds its clients. Once the new cluster has every
@@ -109,7 +109,7 @@ func cutOverText(s protocol.Status) string {
 }
 
 func (r reshardCommands) abortCmd() *cobra.Command {
-	req := protocol.ControlRequest{Do: "abort"}
+	req := protocol.ControlRequest{Do: protocol.DoAbort}
 	cmd := &cobra.Command{
 		Use: "abort", Short: "Give a reshard up before its cut-over",
 		Long: `Stop the copy, let the old cluster serve without it, and delete the copied data. No write is lost.
@@ -124,7 +124,7 @@ is refused.`,
 }
 
 func (r reshardCommands) retireCmd() *cobra.Command {
-	req := protocol.ControlRequest{Do: "retire"}
+	req := protocol.ControlRequest{Do: protocol.DoRetire}
 	cmd := &cobra.Command{
 		Use: "retire", Short: "End the redirections of the old cluster, and finish the reshard",
 		Long: `Make the old cluster answer with an error instead of a redirection. It keeps its data, and never

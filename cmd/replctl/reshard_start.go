@@ -66,9 +66,9 @@ and as needed user, ca.crt (which turns TLS on), client.crt and client.key. init
 }
 
 func (f reshardStartFlags) request() (protocol.ControlRequest, error) {
-	req := protocol.ControlRequest{Do: "start", From: f.from, Credentials: f.credentials, OwnCredentials: f.ownCredentials}
+	req := protocol.ControlRequest{Do: protocol.DoStart, From: f.from, Credentials: f.credentials, OwnCredentials: f.ownCredentials}
 	if f.plan {
-		req.Do = "plan"
+		req.Do = protocol.DoPlan
 	}
 	if len(f.from) == 0 {
 		return req, usageError("name a client address of the old cluster with --from HOST:PORT")
@@ -117,7 +117,7 @@ func (c *reshardClient) awaitCaughtUp(ctx context.Context, s protocol.Status) (_
 		}
 		select {
 		case <-time.After(copyPollInterval):
-			s, err = c.control(ctx, protocol.ControlRequest{Do: "status"})
+			s, err = c.control(ctx, protocol.ControlRequest{Do: protocol.DoStatus})
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}

@@ -37,7 +37,7 @@ The exit code is 3 if a group reports a problem or does not answer, or a cut-ove
 		RunE: r.run(func(ctx context.Context, c *reshardClient) error {
 			var report reshardReport
 			var err error
-			report.Status, err = c.controlWithin(ctx, statusPatience, protocol.ControlRequest{Do: "status"})
+			report.Status, err = c.controlWithin(ctx, statusPatience, protocol.ControlRequest{Do: protocol.DoStatus})
 			if exitCodeOf(err) == exitUsage {
 				return err
 			}

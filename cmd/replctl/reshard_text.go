@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
-	"repld/internal/base/slots"
 	"repld/internal/operate/escape"
 	"repld/internal/reshard/plan"
 	"repld/internal/reshard/protocol"
@@ -94,7 +92,7 @@ func groupRow(c protocol.Cluster, g protocol.GroupState, cells ...string) []stri
 	if !plan.Answered(g) {
 		cells = slices.Repeat([]string{"?"}, len(cells))
 	}
-	return append([]string{g.Group, rangesText(plan.Find(c, g.Group).Slots)}, cells...)
+	return append([]string{g.Group, plan.SlotsOf(c, g.Group).String()}, cells...)
 }
 
 func sourceState(g protocol.GroupState) string {
@@ -181,14 +179,6 @@ func clusterText(c protocol.Cluster) string {
 		return c.Name + " (no cluster mode)"
 	}
 	return fmt.Sprintf("%s (%s)", c.Name, plural.Count(uint64(len(c.Groups)), "shard"))
-}
-
-func rangesText(ranges []slots.Range) string {
-	var texts []string
-	for _, r := range ranges {
-		texts = append(texts, r.String())
-	}
-	return strings.Join(texts, ",")
 }
 
 func rateText(rate int64) string {

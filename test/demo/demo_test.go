@@ -37,10 +37,10 @@ const (
 	exitDegraded = 3
 )
 
-// demo is a cluster with manual failover, and the steps that both demonstrations have.
+// demo is a cluster with manual failover, and the steps that its two demonstrations share.
 type demo struct {
+	timeline
 	t       *testing.T
-	start   time.Time
 	nodes   []*cluster.Node
 	a, b, c *cluster.Node
 	cluster *cluster.Cluster
@@ -53,7 +53,7 @@ type demo struct {
 // begin starts three empty nodes and promotes a. Node c applies writes after the given delay.
 func begin(t *testing.T, delay time.Duration) *demo {
 	testenv.OptIn(t, "DEMO", "run the demonstration, as make demo and make demo-timetravel do")
-	d := &demo{t: t, start: time.Now()}
+	d := &demo{t: t, timeline: timeline{time.Now()}}
 	title("Three nodes: a and b apply writes immediately; c is a delayed standby that applies them %s later", delay)
 	d.cluster = cluster.Processes(t, cluster.Spec{
 		Name:    "demo",
@@ -72,9 +72,12 @@ func begin(t *testing.T, delay time.Duration) *demo {
 
 func title(format string, args ...any) { fmt.Printf("\n== %s\n", fmt.Sprintf(format, args...)) }
 
+// timeline prints the steps of a demonstration.
+type timeline struct{ start time.Time }
+
 // say prints one line with the time since the start.
-func (d *demo) say(format string, args ...any) {
-	fmt.Printf("%5.1fs  %s\n", time.Since(d.start).Seconds(), fmt.Sprintf(format, args...))
+func (l timeline) say(format string, args ...any) {
+	fmt.Printf("%5.1fs  %s\n", time.Since(l.start).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // show prints the output of a command.

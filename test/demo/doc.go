@@ -8,4 +8,6 @@
 //
 // `make demo-timetravel` undoes an accidental DEL under load, by promoting the delayed standby to
 // the point just before it.
+//
+// `make demo-reshard` turns one shard into four under load, and kills an active of each cluster.
 package demo

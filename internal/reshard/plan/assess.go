@@ -21,7 +21,7 @@ func Assess(s *protocol.Status) {
 	}
 	s.Refusals = slices.Concat(
 		obstacles(from, s.Sources), obstacles(to, s.Targets), slotRefusals(from), slotRefusals(to),
-		occupiedTargets(s), otherDatabases(s), differentSharedRows(s), spaceRefusals(s))
+		otherDatabases(s), differentSharedRows(s), spaceRefusals(s))
 }
 
 // Answered reports whether g is what a group has reported. Otherwise it has only a name and a
@@ -69,21 +69,6 @@ func slotRefusals(c protocol.Cluster) (refusals []string) {
 		refusals = append(refusals, fmt.Sprintf("no group of %s has the slots %v; see replctl slots status there", c.Name, missing))
 	}
 	return refusals
-}
-
-// occupiedTargets refuses targets with data of their own, which the copy would delete.
-func occupiedTargets(s *protocol.Status) (refusals []string) {
-	for _, g := range s.Targets {
-		if keys := Keys(g); keys > 0 && !hasBegun(g, s.ID) {
-			refusals = append(refusals, fmt.Sprintf("group %s of %s has %s: the new cluster must be empty",
-				g.Group, s.Plan.To.Name, plural.Count(uint64(keys), "key")))
-		}
-	}
-	return refusals
-}
-
-func hasBegun(target protocol.GroupState, id string) bool {
-	return id != "" && target.Target != nil && target.Target.ID == id
 }
 
 func otherDatabases(s *protocol.Status) (refusals []string) {

@@ -35,9 +35,9 @@ func expectedSeconds(s *protocol.Status) (seconds float64) {
 // ExpectedBytes returns the size of a target once it has its copy. It assumes that each source has
 // equally much data in each of its slots.
 func ExpectedBytes(s *protocol.Status, target string) (bytes int64) {
-	own := slotsOf(s.Plan.To, target)
+	own := SlotsOf(s.Plan.To, target)
 	for _, g := range s.Sources {
-		if all := slotsOf(s.Plan.From, g.Group); all.Len() > 0 {
+		if all := SlotsOf(s.Plan.From, g.Group); all.Len() > 0 {
 			bytes += g.DiskBytes * int64(all.Intersect(own).Len()) / int64(all.Len())
 		}
 	}
@@ -63,11 +63,16 @@ func spaceRefusals(s *protocol.Status) (refusals []string) {
 	return refusals
 }
 
+// hasBegun reports whether a target is copying already, so that its free space proves nothing.
+func hasBegun(target protocol.GroupState, id string) bool {
+	return id != "" && target.Target != nil && target.Target.ID == id
+}
+
 // neededOnActive returns the active of a target, whose free space the target reports, and the space
 // that all groups on that node need.
 func neededOnActive(s *protocol.Status, target string) (node string, bytes int64) {
-	if nodes := Find(s.Plan.To, target).Nodes; len(nodes) > 0 {
-		node = nodes[0].Name
+	if g := s.Plan.To.Group(target); g != nil && len(g.Nodes) > 0 {
+		node = g.Nodes[0].Name
 	}
 	for _, g := range s.Plan.To.Groups {
 		if g.Name == target || slices.ContainsFunc(g.Nodes, func(n protocol.Node) bool { return n.Name == node }) {
@@ -77,17 +82,9 @@ func neededOnActive(s *protocol.Status, target string) (node string, bytes int64
 	return node, bytes
 }
 
-// Find returns the named group of c, or the zero value.
-func Find(c protocol.Cluster, name string) protocol.Group {
-	if i := slices.IndexFunc(c.Groups, func(g protocol.Group) bool { return g.Name == name }); i >= 0 {
-		return c.Groups[i]
-	}
-	return protocol.Group{}
-}
-
-// slotsOf returns the slots of a group of c, or none if they are invalid.
-func slotsOf(c protocol.Cluster, group string) *slots.Set {
-	if g := Find(c, group); hasValidSlots(g) {
+// SlotsOf returns the slots of a group of c, or none if they are invalid.
+func SlotsOf(c protocol.Cluster, group string) *slots.Set {
+	if g := c.Group(group); g != nil && hasValidSlots(*g) {
 		return slots.NewSet(g.Slots...)
 	}
 	return slots.NewSet()

@@ -1,0 +1,120 @@
+package plan
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/internal/base/slots"
+	"repld/internal/operate/admin"
+	"repld/internal/reshard/protocol"
+)
+
+const gib = 1 << 30
+
+// cluster returns groups that all run on node a.
+func cluster(name string, groups int) (c protocol.Cluster, states []protocol.GroupState) {
+	c = protocol.Cluster{Name: name, ClusterMode: true}
+	for i, span := range slots.Split(groups) {
+		g := protocol.Group{Name: fmt.Sprint("g", i+1), Slots: []slots.Range{span}, Nodes: []protocol.Node{{Name: "a"}}}
+		c.Groups = append(c.Groups, g)
+		states = append(states, protocol.GroupState{Group: g.Name, Origin: protocol.Origin{Epoch: 1}, FreeBytes: 16 * gib})
+	}
+	return c, states
+}
+
+// twoToFour returns an acceptable reshard of 8 GiB, which leaves no free space to spare.
+func twoToFour() *protocol.Status {
+	s := new(protocol.Status)
+	s.Plan.From, s.Sources = cluster("old", 2)
+	s.Plan.To, s.Targets = cluster("new", 4)
+	s.Sources[0].DiskBytes, s.Sources[1].DiskBytes = 2*gib, 6*gib
+	return s
+}
+
+func TestRefusals(t *testing.T) {
+	for _, tc := range []struct {
+		name   string
+		change func(*protocol.Status)
+		want   string // in the only refusal; "" for none
+	}{
+		{"acceptable", func(*protocol.Status) {}, ""},
+		{"same name", func(s *protocol.Status) { s.Plan.To.Name = "old" }, "both clusters are named old"},
+		{"obstacle", func(s *protocol.Status) { s.Targets[2].Obstacles = []string{"it has keys"} }, "group g3 of new: it has keys"},
+		{"silent source", func(s *protocol.Status) {
+			s.Sources[0], s.Sources[1].Shared = protocol.GroupState{Group: "g1", Problem: "timeout"}, 7
+		}, "group g1 of old does not answer: timeout"},
+		{"gap", func(s *protocol.Status) { s.Plan.From.Groups[0].Slots[0].First = 10 }, "no group of old has the slots 0-9"},
+		{"overlap", func(s *protocol.Status) { s.Plan.From.Groups[0].Slots[0].Last = 8192 }, "two groups of old have the slots 8192"},
+		{"no such slot", func(s *protocol.Status) { s.Plan.To.Groups[3].Slots[0].Last = slots.Count }, "invalid slots"},
+		{"database 3", func(s *protocol.Status) { s.Sources[0].Keys = map[int]int64{0: 5, 2: 0, 3: 2} }, "2 keys in database 3"},
+		{"database 3 without cluster mode", func(s *protocol.Status) {
+			s.Sources[0].Keys, s.Plan.To.ClusterMode = map[int]int64{3: 2}, false
+		}, ""},
+		{"functions", func(s *protocol.Status) { s.Sources[1].Shared = 7 }, "groups g1 and g2 of old differ"},
+		{"size limit", func(s *protocol.Status) { s.Targets[0].SizeLimit, s.Targets[3].SizeLimit = gib, 2*gib }, "g4 of new would get about 3.0 GiB"},
+		{"groups share a disk", func(s *protocol.Status) { s.Targets[0].FreeBytes = 15 * gib }, "node a of new needs about 16.0 GiB"},
+		{"a disk of its own", func(s *protocol.Status) { s.Targets[0].FreeBytes, s.Plan.To.Groups[0].Nodes[0].Name = 2*gib, "b" }, ""},
+		{"the copy has taken the space", func(s *protocol.Status) {
+			s.ID, s.Targets[0].Target, s.Targets[0].FreeBytes = "r", &protocol.TargetMark{ID: "r"}, gib
+		}, ""},
+	} {
+		s := twoToFour()
+		tc.change(s)
+		Assess(s)
+		if got := strings.Join(s.Refusals, "\n"); len(s.Refusals) != min(len(tc.want), 1) || !strings.Contains(got, tc.want) {
+			t.Errorf("%s: refusals %q, want %q", tc.name, s.Refusals, tc.want)
+		}
+	}
+}
+
+func TestSlowestSourceSetsTheTime(t *testing.T) {
+	s := twoToFour()
+	s.Plan.Rate = 1 << 20
+	if Assess(s); s.ExpectedSeconds != 6<<10 {
+		t.Errorf("6 GiB at 1 MiB/s take %v s", s.ExpectedSeconds)
+	}
+	s.Sources[0].Keys = map[int]int64{0: 10_000 * assumedKeysPerSecond}
+	if Assess(s); s.ExpectedSeconds != 10_000 {
+		t.Errorf("many small keys take %v s", s.ExpectedSeconds)
+	}
+}
+
+// oldCluster answers describe.
+type oldCluster struct {
+	protocol.Caller
+	cluster *protocol.Cluster
+	err     error
+}
+
+func (o oldCluster) Call(context.Context, string, protocol.Request) (protocol.Reply, error) {
+	return protocol.Reply{Cluster: o.cluster}, o.err
+}
+
+func (oldCluster) Close() {}
+
+func (o oldCluster) connect(protocol.Cluster) (protocol.Caller, error) { return o, nil }
+
+func TestDiscover(t *testing.T) {
+	s := twoToFour()
+	slices.Reverse(s.Plan.To.Groups)
+	req := protocol.ControlRequest{From: []string{"old:6379"}, Credentials: "/login", Rate: new(int64(9))}
+	p, err := Discover(t.Context(), req, s.Plan.To, oldCluster{cluster: &s.Plan.From}.connect)
+	if err != nil || p.From.Name != "old" || p.To.Groups[0].Name != "g1" || p.From.Credentials != "/login" || p.To.Credentials != "/login" || p.Rate != 9 {
+		t.Errorf("%+v, %v", p, err)
+	}
+
+	_, err = Discover(t.Context(), req, s.Plan.To, oldCluster{err: errors.New("ERR unknown command 'REPLD.RESHARD'")}.connect)
+	if admin.CodeOf(err) != admin.CodeRefused || !strings.Contains(err.Error(), "upgrade finalize") {
+		t.Errorf("an older release: %v", err)
+	}
+	for _, from := range [][]string{nil, {"old"}, {":6379"}, {"redis://old:6379"}} {
+		req.From = from
+		if _, err := Discover(t.Context(), req, s.Plan.To, oldCluster{}.connect); admin.CodeOf(err) != admin.CodeUsage {
+			t.Errorf("--from %q: %v", from, err)
+		}
+	}
+}
