@@ -26,7 +26,8 @@ config: {}
 # Further environment of the data nodes, like [{secretRef: {name: s3-credentials}}].
 envFrom: []
 
-# Cluster mode. These values cannot be changed after the installation.
+# Cluster mode. Keep these values after the installation. replctl reshard copies the data into a
+# second release that has others.
 sharding:
   shards: 0            # groups on the ports from 6379 on; 0: no cluster mode
   firstNodes: 0        # with several shards: replicas at the installation

@@ -9,7 +9,7 @@ import (
 )
 
 const errClusterSubcommand = "ERR this CLUSTER subcommand is not supported. Try CLUSTER HELP. " +
-	"Slots are fixed, and replctl manages nodes and groups"
+	"replctl manages slots, nodes and groups"
 
 // clusterCommands returns the commands of the Redis Cluster protocol.
 func clusterCommands() []*commands.Command {
