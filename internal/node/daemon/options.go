@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 
 	"repld/failover"
 	"repld/internal/group"
 	"repld/internal/group/archiving"
 	"repld/internal/node"
 	"repld/internal/operate/config"
+	"repld/internal/operate/setup"
 	"repld/internal/operate/vip"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
@@ -31,6 +33,9 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		},
 		Invitation:     invitationFunc(c),
 		UnsafeSettings: c.SecurityWarnings,
+	}
+	if c.FileDir != "" {
+		o.ReshardCredentials = filepath.Join(c.FileDir, setup.ReshardDir)
 	}
 	if c.Sharded() {
 		o.MovedFile = c.MovedFile()

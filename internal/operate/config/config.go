@@ -72,6 +72,8 @@ type Config struct {
 	Checkpoints settings.Checkpoints `key:"checkpoints"`
 	Ship        settings.Ship        `key:"ship"`
 
+	// FileDir is the absolute path of the configuration file's directory; "" without a file.
+	FileDir string `key:"-"`
 	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
 	// HasNodeList reports whether the group's entry lists its data nodes.

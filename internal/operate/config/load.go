@@ -62,6 +62,9 @@ func Load(o LoadOptions) (*Config, error) {
 		if in.broken {
 			return nil, p.err()
 		}
+		if c.FileDir, err = filepath.Abs(filepath.Dir(o.File)); err != nil {
+			return nil, err
+		}
 	}
 	merged, err := mergeSources(all, in, o.Flags)
 	if err != nil {
