@@ -3,7 +3,6 @@ package kv
 import (
 	"cmp"
 	"fmt"
-	"math"
 
 	"repld/internal/kv/copypage"
 	"repld/internal/kv/layout"
@@ -30,25 +29,14 @@ import (
 type logFollower struct {
 	page   *pageBuilder
 	source *copySource
-	// The follower stops at this size of the page, so that an unfinished scan has room too.
-	maxBytes, maxOps int
-
 	sent   map[string]struct{} // rows that the page has
 	owners ownerFinder
 }
 
-func newLogFollower(p *pageBuilder) *logFollower {
-	l := &logFollower{page: p, source: p.source, maxBytes: math.MaxInt, maxOps: math.MaxInt,
-		sent: map[string]struct{}{}, owners: ownerFinder{p.source, map[ID]*rowOwner{}}}
-	if !p.next.Scanned { // half of what is left
-		l.maxBytes, l.maxOps = (len(p.ops.Bytes())+p.limits.bytes+1)/2, (p.ops.Count()+p.limits.ops+1)/2
-	}
-	return l
-}
-
-// follow moves the page's cursor toward the position of the snapshot.
-func (l *logFollower) follow(log *wal.Log) error {
-	at := &l.page.next
+// followLog moves the page's cursor to the position of the snapshot.
+func (p *pageBuilder) followLog(log *wal.Log) error {
+	l := &logFollower{page: p, source: p.source, sent: map[string]struct{}{}, owners: ownerFinder{p.source, map[ID]*rowOwner{}}}
+	at := &p.next
 	if at.Log == at.Seen {
 		return nil
 	}
@@ -58,7 +46,10 @@ func (l *logFollower) follow(log *wal.Log) error {
 	}
 	defer frames.Close()
 	var buf []byte
-	for read := 0; at.Log.LSN < at.Seen.LSN && read < l.page.limits.logBytes; {
+	for read := 0; at.Log.LSN < at.Seen.LSN; {
+		if read >= p.limits.logBytes {
+			return errPageFull
+		}
 		f, err := frames.TryNext()
 		if f == nil || f.Prev != at.Log.Hash {
 			return fmt.Errorf("read the log after %s: %w", at.Log, cmp.Or(err, wal.ErrDiverged))
@@ -104,9 +95,6 @@ func followedOps(r wal.Record) ([]byte, error) {
 
 // followOp handles an operation and moves the cursor past it.
 func (l *logFollower) followOp(op layout.Operation) error {
-	if l.page.ops.Count() >= l.maxOps || len(l.page.ops.Bytes()) >= l.maxBytes {
-		return errStepEnded
-	}
 	if err := l.sendOnce(op); err != nil {
 		return err
 	}

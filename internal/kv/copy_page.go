@@ -20,19 +20,20 @@ type pageLimits struct {
 
 var defaultPageLimits = pageLimits{bytes: 4 << 20, ops: 16 << 10, logBytes: 8 << 20, scanRows: 64 << 10, scanBytes: 16 << 20}
 
-// errStepEnded ends a step of a pageBuilder that has reached a limit.
-var errStepEnded = errors.New("the page is full")
+// errPageFull ends a page that has reached one of its limits.
+var errPageFull = errors.New("the page is full")
 
 // CopyPage returns the page that follows a cursor, for [Txn.ApplyCopyPage]. log is the log of the
 // snapshot's state. The error wraps [ErrCopyRestart] if no page can ever follow that cursor.
 //
 // A copy consists of a scan of all keys, and of the rows that the log has changed since it began.
 // The log says only which rows have changed. All values come from the snapshot, so a page may send
-// a row early or again, but never an older value than before. A page is filled in three steps:
+// a row early or again, but never an older value than before. A page takes these steps, each of
+// them only once the one before is finished:
 //
-//  1. Continue the key that is being copied whole. The other steps wait until it is finished.
+//  1. Continue the key that is being copied whole.
 //  2. Follow the log up to the snapshot; see [logFollower].
-//  3. Continue the scan.
+//  3. Continue the scan. It comes last because the source keeps its log only for a limited time.
 //
 // The cursor is all that is kept between pages, and they may come from any node with the same log.
 // Until a page is exact, the copy can hold parts of keys and of transactions.
@@ -52,17 +53,10 @@ func (sn *Snapshot) copyPage(log *wal.Log, from CopyCursor, f CopyFilter, limits
 	}
 	p := &pageBuilder{source: source, limits: limits, next: from}
 	p.next.Seen, p.next.Scan = sn.pos, bytes.Clone(from.Scan)
-	steps := []func() error{p.continueKey, func() error { return newLogFollower(p).follow(log) }, p.scan}
-	for _, step := range steps {
-		if err := step(); err != nil && !errors.Is(err, errStepEnded) {
-			return CopyPage{}, err
-		}
-		if p.next.Key != nil {
-			break
-		}
+	if err = p.fill(log); err != nil && !errors.Is(err, errPageFull) {
+		return CopyPage{}, err
 	}
-	exact := p.next.Scanned && p.next.Key == nil && p.next.Log == sn.pos
-	return CopyPage{Ops: p.ops.Bytes(), Next: p.next, Exact: exact, BulkBytes: p.bulkBytes}, nil
+	return CopyPage{Ops: p.ops.Bytes(), Next: p.next, Exact: err == nil, BulkBytes: p.bulkBytes}, nil
 }
 
 // check returns an error unless the copy can continue from c with a snapshot at end.
@@ -95,7 +89,18 @@ type pageBuilder struct {
 	bulkBytes int64
 }
 
-// add appends all of ops, or returns errStepEnded and appends none. An empty page takes anything,
+// fill returns nil if the page is exact.
+func (p *pageBuilder) fill(log *wal.Log) error {
+	if err := p.continueKey(); err != nil {
+		return err
+	}
+	if err := p.followLog(log); err != nil {
+		return err
+	}
+	return p.scan()
+}
+
+// add appends all of ops, or returns errPageFull and appends none. An empty page takes anything,
 // so that the copy always advances.
 func (p *pageBuilder) add(ops ...copypage.Op) error {
 	size := len(p.ops.Bytes())
@@ -103,7 +108,7 @@ func (p *pageBuilder) add(ops ...copypage.Op) error {
 		size += op.Size()
 	}
 	if n := p.ops.Count(); n > 0 && (n+len(ops) > p.limits.ops || size > p.limits.bytes) {
-		return errStepEnded
+		return errPageFull
 	}
 	for _, op := range ops {
 		p.ops.Add(op)
@@ -175,7 +180,7 @@ func (p *pageBuilder) scan() error {
 		}
 		err := p.source.rows.walkRange(r, func(row, value []byte) error {
 			if rows >= p.limits.scanRows || size >= p.limits.scanBytes {
-				return errStepEnded
+				return errPageFull
 			}
 			rows, size = rows+1, size+len(row)+len(value)
 			return p.scanRow(row, value)

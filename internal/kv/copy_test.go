@@ -313,3 +313,17 @@ func FuzzApplyCopyPage(f *testing.F) {
 		}
 	})
 }
+
+// The scan is limited by a rate. If it shared pages with a backlog of the log, so would the log be.
+func TestScanWaitsForTheLog(t *testing.T) {
+	source := newTestGroup(t)
+	source.do("mset a 1 b 1 c 1 d 1")
+	page, err := source.page(kv.CopyCursor{}, everything, 1)
+	source.must(err)
+	source.do("set d "+strings.Repeat("v", 1000), "set a 2")
+	source.do("set a 3")
+	page, err = source.page(page.Next, everything, 2)
+	if err != nil || page.Next.Log == page.Next.Seen || page.BulkBytes != 0 {
+		t.Errorf("%d bytes of the scan, then %+v: %v", page.BulkBytes, page.Next, err)
+	}
+}

@@ -59,7 +59,7 @@ func List() []Mutant {
 		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
-		promotionMutants, userMutants, connectionMutants,
+		promotionMutants, userMutants, connectionMutants, copyMutants,
 	} {
 		all = append(all, part...)
 	}
