@@ -1,0 +1,106 @@
+package reshard
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/reshard/protocol"
+)
+
+// Register makes api serve [protocol.Control] and [protocol.Local].
+func (s *Service) Register(api *admin.Server) {
+	protocol.Control.Handle(api, onActive(s, (*term).control))
+	protocol.Local.Handle(api, onActive(s, (*term).local))
+}
+
+// onActive runs an admin operation within a term, and gives its error a code of the admin API.
+func onActive[Req, Res any](s *Service, do func(*term, context.Context, Req) (Res, error)) admin.Func[Req, Res] {
+	return func(ctx context.Context, req Req, _ func(admin.Event)) (res Res, err error) {
+		tm, err := s.activeTerm()
+		if err == nil {
+			ctx, unbind := tm.bind(ctx)
+			defer unbind()
+			res, err = do(tm, ctx, req)
+		}
+		switch {
+		case err == nil:
+		case tm == nil || tm.ctx.Err() != nil || !s.o.Active():
+			err = &admin.Error{Code: admin.CodeNoActive, Message: errRoleChanged.Error()}
+		case protocol.CodeOf(err) == protocol.CodeRefused:
+			err = admin.RefusedErrorf("%v", err)
+		}
+		return res, err
+	}
+}
+
+// control does what an operator asks of the coordinator. An error also comes with the status.
+func (tm *term) control(ctx context.Context, req protocol.ControlRequest) (protocol.Status, error) {
+	var pause time.Duration
+	var err error
+	switch req.Do {
+	case protocol.DoPlan, protocol.DoStart:
+		return tm.start(ctx, req)
+	case protocol.DoStatus:
+	case protocol.DoCheck:
+		err = tm.check(ctx)
+	case protocol.DoCutOver:
+		if req.Timeout < 0 {
+			return protocol.Status{}, admin.UsageErrorf("--max-pause must not be negative")
+		}
+		pause, err = tm.cutOver(ctx, req.Timeout)
+	case protocol.DoAbort:
+		err = tm.abort(ctx, req.Force)
+	case protocol.DoRetire:
+		err = tm.retire(ctx, req.Force)
+	default:
+		return protocol.Status{}, admin.UsageErrorf("unknown action %q: want plan, start, status, check, cut-over, abort or retire", req.Do)
+	}
+	status := tm.status(ctx, tm.coordinatorStage(tm.marks.Load()))
+	status.PauseSeconds = pause.Seconds()
+	return status, err
+}
+
+// currentReshard returns the committed mark of this cluster's reshard, or the zero mark.
+func (tm *term) currentReshard() (protocol.CoordinatorMark, error) {
+	m, err := tm.update("coordinator/read", unchanged)
+	if err != nil {
+		return protocol.CoordinatorMark{}, err
+	}
+	return tm.coordinatorStage(m), nil
+}
+
+// statusTimeout is how long the status waits for a group.
+const statusTimeout = 3 * time.Second
+
+// status asks each group of the plan of m for its state.
+func (tm *term) status(ctx context.Context, m protocol.CoordinatorMark) protocol.Status {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	ps := tm.peersOf(m.Plan)
+	defer ps.close()
+	states := make([]protocol.GroupState, len(ps.all()))
+	var calls sync.WaitGroup
+	for i, p := range ps.all() {
+		calls.Go(func() {
+			if reply, err := ps.send(ctx, p, protocol.Request{Kind: protocol.KindState, ID: m.ID}); err != nil {
+				states[i] = protocol.GroupState{Group: p.name, Problem: err.Error()}
+			} else {
+				states[i] = *reply.State
+				states[i].Problem = tm.problems.get(p)
+			}
+		})
+	}
+	calls.Wait()
+	sources, targets := states[:len(ps.sources):len(ps.sources)], states[len(ps.sources):]
+	return protocol.Status{
+		ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, Sources: sources, Targets: targets,
+		CaughtUp: hasOpened(m) || isUndecided(m) && !slices.ContainsFunc(targets, isBehind),
+	}
+}
+
+func isBehind(target protocol.GroupState) bool {
+	return !allPairs(&target, func(p protocol.PairState) bool { return p.CaughtUp })
+}

@@ -1,0 +1,215 @@
+package reshard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"repld/internal/redis/feed"
+	"repld/internal/reshard/protocol"
+)
+
+// defaultMaxPause is the default of protocol.ControlRequest.Timeout.
+const defaultMaxPause = 2 * time.Second
+
+// exclusively calls fn with the committed mark, while no other check or cut-over runs.
+func (tm *term) exclusively(ctx context.Context, fn func(protocol.CoordinatorMark) error) error {
+	if err := tm.operating.LockContext(ctx); err != nil {
+		return err
+	}
+	defer tm.operating.Unlock()
+	m, err := tm.currentReshard()
+	if err == nil && m.Phase == protocol.Cutting { // nobody runs this attempt any longer
+		m, err = tm.decide(m, protocol.Copying, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return fn(m)
+}
+
+// closeOrphanedAttempt closes an attempt that a former active or a failed record has left.
+func (tm *term) closeOrphanedAttempt(ctx context.Context) error {
+	return tm.exclusively(ctx, func(protocol.CoordinatorMark) error { return nil })
+}
+
+// check compares the contents of all pairs.
+func (tm *term) check(ctx context.Context) error {
+	return tm.exclusively(ctx, func(m protocol.CoordinatorMark) error {
+		ps := tm.peersOf(m.Plan)
+		defer ps.close()
+		_, err := ps.prepare(ctx, m.ID)
+		return err
+	})
+}
+
+// cutOver makes one attempt, unless the new cluster has opened. It returns how long that took from
+// the seal until all groups had the outcome.
+func (tm *term) cutOver(ctx context.Context, maxPause time.Duration) (pause time.Duration, err error) {
+	err = tm.exclusively(ctx, func(m protocol.CoordinatorMark) (err error) {
+		ps := tm.peersOf(m.Plan)
+		defer ps.close()
+		switch {
+		case m.Phase == protocol.Done:
+			return nil
+		case m.Phase == protocol.Open:
+			return ps.announce(ctx, m, nil)
+		}
+		if m, err = ps.prepare(ctx, m.ID); err != nil {
+			return err
+		}
+		if m, err = tm.updateCoordinator("cutting", m.ID, beginAttempt); err != nil {
+			return err
+		}
+		defer func(began time.Time) { pause = time.Since(began) }(time.Now())
+		return ps.attempt(ctx, m, cmp.Or(maxPause, defaultMaxPause))
+	})
+	return pause, err
+}
+
+// prepare runs a new round of the check, and waits until the copy has caught up. That also opens
+// the connections to all groups. It returns the mark with the round.
+func (ps *peers) prepare(ctx context.Context, id string) (protocol.CoordinatorMark, error) {
+	m, err := ps.updateCoordinator("round", id, func(m protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
+		if m.Phase != protocol.Copying {
+			return m, errPhase(m)
+		}
+		m.Round++
+		return m, nil
+	})
+	if err != nil {
+		return m, err
+	}
+	if _, err := ps.insistOnAll(ctx, ps.targets, ps.sending(protocol.Request{Kind: protocol.KindCheck, ID: id, Round: m.Round})); err != nil {
+		return m, refusef("the check has failed: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	sources, targets, err := ps.awaitPages(ctx, protocol.Request{Kind: protocol.KindState, ID: id})
+	if err == nil {
+		err = cmp.Or(ps.requireCopiedDatabases(sources), ps.requireEqualShared(sources, targets))
+	}
+	if err != nil {
+		return m, refusef("the new cluster is not ready: %v", err)
+	}
+	return m, nil
+}
+
+// awaitPages sends toSources to the sources, and an await for the same attempt to the targets.
+func (ps *peers) awaitPages(ctx context.Context, toSources protocol.Request) (sources, targets []protocol.GroupState, err error) {
+	toTargets := protocol.Request{Kind: protocol.KindAwait, ID: toSources.ID, Attempt: toSources.Attempt}
+	states, err := ps.insistOnAll(ctx, ps.all(), func(ctx context.Context, p peer) (protocol.Reply, error) {
+		if p.target {
+			return ps.send(ctx, p, toTargets)
+		}
+		return ps.send(ctx, p, toSources)
+	})
+	return states[:len(ps.sources)], states[len(ps.sources):], err
+}
+
+// attempt seals the sources, decides, and tells all groups the outcome. m is in phase Cutting.
+func (ps *peers) attempt(ctx context.Context, m protocol.CoordinatorMark, maxPause time.Duration) error {
+	sealing, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
+	sources, targets, failure := ps.awaitPages(sealing, protocol.Request{Kind: protocol.KindSeal, ID: m.ID, Attempt: m.Attempt})
+	if failure != nil && errors.Is(sealing.Err(), context.DeadlineExceeded) {
+		failure = fmt.Errorf("the groups were not ready within --max-pause %v: %w", maxPause, failure)
+	} else if failure == nil {
+		failure = ps.requireCompleteCopy(m, sources, targets)
+	}
+	outcome := protocol.Open
+	if failure != nil {
+		outcome, targets = protocol.Copying, nil
+	}
+	m, err := ps.decide(m, outcome, targets)
+	if err != nil {
+		return err
+	}
+	return ps.announce(ctx, m, failure)
+}
+
+// decide commits the deciding record of the attempt of m. targets are those that are ready.
+func (tm *term) decide(m protocol.CoordinatorMark, outcome protocol.Phase, targets []protocol.GroupState) (protocol.CoordinatorMark, error) {
+	var feeds []protocol.Group
+	for _, g := range targets {
+		feeds = append(feeds, protocol.Group{Name: g.Group, FeedAfter: feed.IDAfter(g.Position).String()})
+	}
+	return tm.updateCoordinator("decide", m.ID, func(now protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
+		now, err := decideAttempt(now, m.Attempt, outcome)
+		if err == nil {
+			now.Plan = withFeedPositions(now.Plan, feeds)
+		}
+		return now, err
+	})
+}
+
+// announce tells all groups the decision in m, and returns the result of the cut-over. failure is
+// why the attempt was aborted, if it was.
+func (ps *peers) announce(ctx context.Context, m protocol.CoordinatorMark, failure error) error {
+	ctx, cancel := context.WithTimeout(ctx, unreachableTimeout)
+	defer cancel()
+	const repeated = "The coordinator keeps telling them; see replctl reshard status"
+	if failure == nil {
+		if err := ps.insistOnEach(ctx, ps.all(), ps.telling(m)); err != nil {
+			return fmt.Errorf("the new cluster has replaced the old one, but some groups do not know it yet: %w. %s", err, repeated)
+		}
+		return nil
+	}
+	if err := ps.insistOnEach(ctx, ps.sources, ps.telling(m)); err != nil {
+		return fmt.Errorf("the cut-over was aborted: %w. Some groups may still be sealed: %w. %s", failure, err, repeated)
+	}
+	return fmt.Errorf("the cut-over was aborted, and the old cluster serves again: %w", failure)
+}
+
+// requireCompleteCopy returns an error unless the replies to seal and await allow the attempt of m
+// to open the new cluster.
+func (ps *peers) requireCompleteCopy(m protocol.CoordinatorMark, sources, targets []protocol.GroupState) error {
+	for i, g := range sources {
+		if g.Source == nil || sealOf(*g.Source) != m.Attempt {
+			return fmt.Errorf("%s is not sealed", ps.describe(ps.sources[i]))
+		}
+	}
+	for i, g := range targets {
+		if !isReady(&g, m.Attempt) || !isChecked(&g, m.Round) {
+			return fmt.Errorf("%s has started its copy again since the check", ps.describe(ps.targets[i]))
+		}
+	}
+	if old, copied := sumKeys(sources), sumKeys(targets); !maps.Equal(old, copied) {
+		return fmt.Errorf("the numbers of keys by database are %v in %s, but %v in %s", old, ps.plan.From.Name, copied, ps.plan.To.Name)
+	}
+	return ps.requireEqualShared(sources, targets)
+}
+
+func sumKeys(groups []protocol.GroupState) map[int]int64 {
+	sum := map[int]int64{}
+	for _, g := range groups {
+		for db, n := range g.Keys {
+			sum[db] += n
+		}
+	}
+	return sum
+}
+
+func (ps *peers) requireCopiedDatabases(sources []protocol.GroupState) error {
+	for db := range sumKeys(sources) {
+		if db != 0 && ps.plan.To.ClusterMode {
+			return fmt.Errorf("%s has keys in database %d, but cluster mode has only database 0: move or delete them", ps.plan.From.Name, db)
+		}
+	}
+	return nil
+}
+
+func (ps *peers) requireEqualShared(sources, targets []protocol.GroupState) error {
+	groups := ps.all()
+	for i, g := range slices.Concat(sources, targets) {
+		if g.Shared != sources[0].Shared {
+			return fmt.Errorf("%s and %s differ in their functions, replicated users or CONFIG parameters: make them equal in all groups of %s",
+				ps.describe(groups[0]), ps.describe(groups[i]), ps.plan.From.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package reshard
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+	"repld/internal/base/strictjson"
+	"repld/internal/redis/backend"
+	"repld/internal/reshard/protocol"
+)
+
+// movedFile is the content of the file in which a node of a source keeps the last moved or retire
+// message, as JSON. The file closes a lagged standby, and outlasts a rollback of the state.
+type movedFile struct {
+	message *protocol.Request // nil if there is no file, or it is damaged
+	damage  error
+}
+
+func readMovedFile(files vfs.FS, path string) *movedFile {
+	text, err := durable.ReadFile(files, path, maxRequestBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &movedFile{}
+	}
+	var message protocol.Request
+	if err == nil {
+		err = errors.Join(strictjson.Decode(text, &message), message.Validate())
+	}
+	if err == nil && !closesForGood(message.Kind) {
+		err = fmt.Errorf("unexpected message %s", message.Kind)
+	}
+	if err != nil {
+		return &movedFile{damage: fmt.Errorf("read %s: %w. If this cluster has not moved, remove the file and restart the node", path, err)}
+	}
+	return &movedFile{message: &message}
+}
+
+func closesForGood(k protocol.Kind) bool { return k == protocol.KindMoved || k == protocol.KindRetire }
+
+// gate returns the gate of the file, or nil if the file adds nothing to the state's mark.
+func (f *movedFile) gate(m protocol.SourceMark) *backend.Gate {
+	if f.damage != nil && !hasMoved(m) {
+		return unreadableGate(f.damage)
+	}
+	if m = sourceWithFile(m, f.message, m.Origin); hasMoved(m) {
+		return movedGate(m.To, m.Phase)
+	}
+	return nil
+}
+
+// storeMovedFile stores a moved or retire message, unless the marks refuse it.
+func (s *Service) storeMovedFile(req protocol.Request) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, old := s.marks.Load(), s.file.Load().message
+	if _, err := nextSource(m.source, req, m.source.Origin); err != nil {
+		return err
+	}
+	if old != nil && old.ID == req.ID && (old.Kind == protocol.KindRetire || equal(*old, req)) {
+		return nil
+	}
+	if err := durable.ReplaceFile(s.o.FS, s.o.MovedFile, encode(req)); err != nil {
+		return fmt.Errorf("store that the cluster has moved: %w", err)
+	}
+	s.file.Store(&movedFile{message: &req})
+	s.publishLocked(m)
+	return nil
+}
+
+// dropEndedFileLocked removes the file of a reshard that has ended. Until then the file has no
+// effect, so a removal that fails or is lost in a crash does no harm.
+func (s *Service) dropEndedFileLocked(m *marks) {
+	if message := s.file.Load().message; message == nil || !slices.Contains(m.source.Ended, message.ID) {
+		return
+	}
+	if err := s.o.FS.Remove(s.o.MovedFile); err != nil {
+		s.o.Logger.Warn("failed to remove the file of an ended reshard", "error", err)
+	}
+	s.file.Store(&movedFile{})
+}

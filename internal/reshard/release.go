@@ -1,0 +1,60 @@
+package reshard
+
+import (
+	"context"
+
+	"repld/internal/kv"
+	"repld/internal/reshard/protocol"
+)
+
+// local reads or releases this group, without the coordinator.
+func (tm *term) local(ctx context.Context, req protocol.LocalRequest) (protocol.GroupState, error) {
+	edit, step := unchanged, "group/state"
+	if req.Release {
+		edit, step = func(m *marks, _ *kv.Txn) error { return tm.release(m, req.AllowDataLoss) }, "group/release"
+	}
+	g, err := tm.updateAndDescribe(step, edit)
+	if err == nil && req.Release && g.Target != nil && g.Target.Phase == protocol.Ended {
+		// The group serves only once nothing of the copy is left.
+		if !tm.awaitMarks(ctx, func(m *marks) bool { return !m.target.Clearing }) {
+			return *g, context.Cause(ctx)
+		}
+		g, err = tm.updateAndDescribe(step, func(m *marks, _ *kv.Txn) error {
+			m.target = releaseTarget(m.target)
+			return nil
+		})
+	}
+	if g == nil {
+		return protocol.GroupState{Group: tm.o.Group}, err
+	}
+	return *g, err
+}
+
+// release ends the roles of the group. Their IDs count as ended, so no later message or file closes
+// the group again.
+func (tm *term) release(m *marks, allowDataLoss bool) error {
+	source, target := m.source, m.target
+	switch {
+	case allowDataLoss:
+	case isLiveSource(source) && (source.Phase != protocol.Attached || source.Doubt):
+		phase := string(source.Phase)
+		if source.Doubt {
+			phase = "in doubt"
+		}
+		return refusef("group %s is %s, and %s may have accepted writes: run replctl reshard abort there, or stop that "+
+			"cluster for good and pass --allow-data-loss", tm.o.Group, phase, source.To.Name)
+	case target.Phase == protocol.Copying:
+		return refusef("group %s holds a copy of %s, which may be needed: run replctl reshard abort, or pass "+
+			"--allow-data-loss to delete it", tm.o.Group, m.plan.From.Name)
+	}
+	if isLiveSource(source) {
+		m.source = endSource(source, source.ID)
+	}
+	if target.Phase == protocol.Copying {
+		m.target = endTarget(target, target.ID)
+	}
+	if !m.coordinates(tm.o.Cluster) {
+		m.coordinator = protocol.CoordinatorMark{}
+	}
+	return nil
+}
