@@ -46,10 +46,15 @@ func (f *movedFile) gate(m protocol.SourceMark) *backend.Gate {
 	if f.damage != nil && !hasMoved(m) {
 		return unreadableGate(f.damage)
 	}
-	if m = sourceWithFile(m, f.message, m.Origin); hasMoved(m) {
-		return movedGate(m.To, m.Phase)
+	moved := sourceWithFile(m, f.message, m.Origin)
+	if !hasMoved(moved) {
+		return nil
 	}
-	return nil
+	gate := movedGate(moved.To, moved.Phase)
+	if sealed := m.Phase == protocol.Sealed && m.ID == moved.ID && m.Attempt == moved.Attempt; !sealed && !hasMoved(m) {
+		gate.FeedEnd = "" // a standby that is behind has yet to deliver the last changes
+	}
+	return gate
 }
 
 // storeMovedFile stores a moved or retire message, unless the marks refuse it.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"repld/internal/base/chanmutex"
+	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -53,6 +54,12 @@ func (s *Service) Loading() bool { return isClosedTarget(s.marks.Load().target) 
 
 // Unfinished reports whether the group takes part in a reshard.
 func (s *Service) Unfinished() bool { return s.marks.Load().unfinished(s.o.Cluster) }
+
+// UnfinishedIn is like [Service.Unfinished], but also sees the marks that are not committed yet.
+func (s *Service) UnfinishedIn(t *kv.Txn) (bool, error) {
+	m, err := readMarks(t)
+	return m.unfinished(s.o.Cluster), err
+}
 
 // NeedsLogAfter returns the oldest position from which a target has recently read the log.
 func (s *Service) NeedsLogAfter() (wal.LSN, bool) {
