@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 type serverBackend struct {
 	*group.Backend
 	importer *migrate.Importer
+	reshard  backend.Resharder
 	guard    *sharding.Guard
 }
 
@@ -49,6 +51,9 @@ func (b *serverBackend) Submit(ctx context.Context, fn func(backend.Sequence) er
 
 // UnexpiredView implements psyncserver.Source.
 func (b *serverBackend) UnexpiredView() (psyncserver.View, error) {
+	if err := b.checkGate(); err != nil {
+		return nil, err
+	}
 	v, err := b.View(rdbconv.LoadTime)
 	if err != nil {
 		return nil, err
@@ -57,7 +62,17 @@ func (b *serverBackend) UnexpiredView() (psyncserver.View, error) {
 }
 
 // CheckReplicasAllowed implements psyncserver.Source.
-func (b *serverBackend) CheckReplicasAllowed() error { return b.importer.CheckReplicasAllowed() }
+func (b *serverBackend) CheckReplicasAllowed() error {
+	return cmp.Or(b.checkGate(), b.importer.CheckReplicasAllowed())
+}
+
+// checkGate refuses Redis replicas behind a gate. Sessions check the gate for their commands.
+func (b *serverBackend) checkGate() error {
+	if g := b.reshard.Gate(); g != nil {
+		return backend.Errorf("NOMASTERLINK", "%s", g.Message)
+	}
+	return nil
+}
 
 // SentinelUpstream implements backend.Importer.
 func (b *serverBackend) SentinelUpstream() (backend.Upstream, bool) {

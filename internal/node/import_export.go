@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/group"
+	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/psyncserver"
@@ -22,25 +23,35 @@ func (n *Node) serveImportExport() {
 // alarmImport is raised while a live import cannot replicate from its Redis source.
 const alarmImport = "import"
 
-// newImporter creates the importer of g. It runs during group.Open, before n.group and n.server are
-// set.
+// newImporter creates the importer of g. It runs during group.Open, before n.group, n.reshard and
+// n.server are set.
 func (n *Node) newImporter(g *group.Group, logger *slog.Logger) *migrate.Importer {
 	return migrate.New(migrate.Options{
-		Submit: g.Seq.Submit, BlockClients: g.Seq.BlockClients, Active: g.Active,
+		Submit: g.Seq.Submit, Active: g.Active,
+		Resharding: func(t *kv.Txn) (bool, error) { return n.reshard.UnfinishedIn(t) },
+		BlockClients: func(why error) {
+			n.loaders.restricted.set(byImport, why != nil)
+			g.Seq.BlockClients(why)
+		},
 		Setting: g.Setting, Keys: g.KeyCounts, Slots: n.importSlots,
 		Loader: n.importLoader, Drain: n.drainReplica, CheckSpace: n.checkSpoolSpace,
 		Dir: n.o.Dir, Cluster: n.o.Cluster, Sandbox: n.o.Sandbox, Logger: logger,
 		Audit: func(what string) func(error) {
 			return g.API().Audit(admin.Caller{Node: n.o.Name, For: "a client"}, "import", what)
 		},
-		Alarm: func(text string) {
-			if text == "" {
-				g.Alarms.Clear(alarmImport)
-			} else {
-				g.Alarms.Raise(alarmImport, text)
-			}
-		},
+		Alarm: alarmSetter(g, alarmImport),
 	})
+}
+
+// alarmSetter returns a function that raises an alarm of g, or clears it if text is empty.
+func alarmSetter(g *group.Group, name string) func(text string) {
+	return func(text string) {
+		if text == "" {
+			g.Alarms.Clear(name)
+		} else {
+			g.Alarms.Raise(name, text)
+		}
+	}
 }
 
 // importLoader implements migrate.Options.Loader.

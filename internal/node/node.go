@@ -22,6 +22,7 @@ import (
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
+	"repld/internal/reshard"
 	"repld/internal/sharding"
 	"repld/replicate"
 )
@@ -32,6 +33,8 @@ type Node struct {
 	member
 	group     *group.Group
 	importer  *migrate.Importer
+	reshard   *reshard.Service
+	loaders   loaders
 	server    *server.Server
 	slots     *sharding.Owner // nil if cluster mode is off
 	forwarder *forwarder
@@ -106,12 +109,14 @@ func Open(o Options) (_ *Node, err error) {
 		CertificateExpiry: n.o.certificateExpiry,
 		NewImporter: func(g *group.Group) group.Importer {
 			n.importer = n.newImporter(g, logger)
-			return n.importer
+			n.loaders.Importer = n.importer
+			return &n.loaders
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
+	n.openReshard(logger)
 	if err := n.newServers(); err != nil {
 		return nil, errors.Join(err, n.group.Close())
 	}
@@ -131,7 +136,7 @@ func (n *Node) newServers() (err error) {
 		return err
 	}
 	opts := n.o.Client
-	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, guard: n.slotGuard()}
+	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard, guard: n.slotGuard()}
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
@@ -141,7 +146,7 @@ func (n *Node) newServers() (err error) {
 		active: n.group.Active, node: n.o.Name, name: n.o.Group,
 		opening: chanmutex.New(), muxes: map[string]*forward.Mux{},
 	}
-	opts.Messages, opts.Users = n.forwarder, &n.users
+	opts.Messages, opts.Users, opts.Reshard = n.forwarder, &n.users, n.reshard
 	if n.o.Forward {
 		opts.Forward = n.forwarder
 	}
@@ -241,7 +246,8 @@ func (n *Node) tasks() []group.Task {
 	)
 	tasks = append(tasks, n.certificate.tasks()...)
 	tasks = append(tasks, n.slotTasks()...)
-	return append(tasks, services...)
+	tasks = append(tasks, services...)
+	return append(tasks, group.Task{Name: "reshard", Run: n.reshard.Run})
 }
 
 // Run serves until ctx ends or a fatal error occurs. It then shuts down gracefully: it drains the

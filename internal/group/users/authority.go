@@ -32,6 +32,8 @@ type AuthorityOptions struct {
 	Write func(ctx context.Context, now time.Time, fn func(*kv.Txn) error) error
 	// Confirm is backend.Backend.ConfirmActive.
 	Confirm func() bool
+	// Copying reports whether a reshard is copying the users from another cluster.
+	Copying func() bool
 	// AwaitStandbys waits until all connected standbys have a record durably, or ctx ends.
 	AwaitStandbys func(ctx context.Context, epoch wal.Epoch, lsn wal.LSN)
 	Events        *events.Log
@@ -62,6 +64,8 @@ type term struct {
 }
 
 var errNotActive = &admin.Error{Code: admin.CodeNoActive, Message: "this node is not the active, or has lost its lease; see replctl status"}
+
+var errCopying = &admin.Error{Code: admin.CodeRefused, Message: "the users are being copied by a reshard; see replctl reshard status"}
 
 // NewAuthority returns the authority of the node that has holder.
 func NewAuthority(o AuthorityOptions, holder *Holder) *Authority {
@@ -186,6 +190,9 @@ func (a *Authority) grant(node string, req leaseRequest) (userSet, error) {
 	t := a.current()
 	if t == nil {
 		return userSet{}, errNotActive
+	}
+	if a.o.Copying() {
+		return userSet{}, errCopying
 	}
 	a.mu.Lock()
 	t.granted[node] = a.o.Clock() + failover.Mono(LeaseLength)

@@ -23,6 +23,9 @@
 // L is [LeaseLength]. Step 1 precedes step 3, so either a change sees the lease or the lease has
 // the change. A holder asks only while sessions need the lease, so an idle group can quiesce.
 //
+// The target of a reshard grants no lease until it opens. A change in the old cluster does not wait
+// for such a lease, which could therefore keep a removed user valid after the cut-over.
+//
 // # Change
 //
 // [Authority.Change] takes these steps, also if the users stay as they are. Repeating a change

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+
+	"repld/internal/group"
+	"repld/internal/group/store"
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/reshard"
+	"repld/internal/reshard/link"
+	"repld/internal/reshard/protocol"
+)
+
+// alarmReshard is raised while a reshard needs an operator.
+const alarmReshard = "reshard"
+
+// openReshard creates the group's reshard service. Its callbacks need n.server only once it runs.
+func (n *Node) openReshard(logger *slog.Logger) {
+	g, dial, step := n.group, n.o.DialClient, n.o.ReshardStep
+	if dial == nil {
+		dial = dialClientPort
+	}
+	if step == nil {
+		step = func(string) {}
+	}
+	n.reshard = reshard.New(reshard.Options{
+		Cluster: n.o.Cluster, Group: n.o.Group, Sandbox: n.o.Sandbox, Logger: logger,
+		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path("moved")), Credentials: n.o.ReshardCredentials,
+		Log: g.Log, Acquire: n.acquireState, Committed: g.Commit.Changed,
+		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
+		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive, Busy: g.Load.Busy,
+		Origin: n.presentOrigin, WasCut: n.historyWasCut,
+		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes,
+		IsReplicated: func(name string) bool { return n.server.IsReplicatedSetting(name) },
+		Connect:      func(c protocol.Cluster) (protocol.Caller, error) { return link.New(c, dial) },
+		GateChanged:  n.gateChanged, Alarm: alarmSetter(g, alarmReshard), Step: step,
+	})
+	n.loaders.setReshard(n.reshard)
+	n.reshard.Register(g.API())
+	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: n.reshard.NeedsLogAfter})
+}
+
+func dialClientPort(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+func (n *Node) acquireState() (_ *kv.Store, release func(), err error) {
+	st, err := n.group.State.Acquire()
+	return st, n.group.State.Release, err
+}
+
+func (n *Node) gateChanged(g *backend.Gate) {
+	n.loaders.restricted.set(byReshard, g != nil)
+	n.server.GateChanged()
+}
+
+// presentOrigin takes the epoch from the log. The fence may already be at an epoch that lacks what
+// this node is about to write.
+func (n *Node) presentOrigin() protocol.Origin {
+	return protocol.Origin{History: n.members.Get().Cluster.ID, Epoch: n.group.Log.End().Epoch}
+}
+
+// historyWasCut implements reshard.Options.WasCut. A restore begins a new history. Every other
+// loss of committed records begins an epoch with consent (R23), or one without the node's peers.
+func (n *Node) historyWasCut(since protocol.Origin) bool {
+	if since == n.presentOrigin() {
+		return false // without reading the log
+	}
+	h := n.origin.History(n.group.Log)
+	lossy := append(h.Consented, n.origin.Record().Detached)
+	return h.ID.ID != since.History || slices.Max(lossy) > since.Epoch
+}
+
+// freeBytes returns the free space of the data directory, or 0 if that is unknown.
+func (n *Node) freeBytes() int64 {
+	usage, err := n.o.FS.GetDiskUsage(n.o.Dir)
+	if err != nil {
+		return 0
+	}
+	return int64(usage.AvailBytes)
+}
