@@ -58,6 +58,7 @@ func List() []Mutant {
 	for _, part := range [][]Mutant{
 		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
+		gateMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
 		promotionMutants, userMutants, connectionMutants, copyMutants,
 	} {
