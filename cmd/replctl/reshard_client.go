@@ -80,8 +80,12 @@ func (c *reshardClient) local(ctx context.Context, patience time.Duration, req p
 				states[i], err = protocol.Local.Call(ctx, g.client, req, nil)
 				return err
 			})
-			if err != nil {
-				states[i], errs[i] = protocol.GroupState{Group: g.name, Problem: err.Error()}, fmt.Errorf("group %s: %w", g.name, err)
+			if err == nil {
+				return
+			}
+			states[i], errs[i] = protocol.GroupState{Group: g.name, Problem: err.Error()}, err
+			if admin.CodeOf(err) != admin.CodeRefused { // a refusal names the group
+				errs[i] = fmt.Errorf("group %s: %w", g.name, err)
 			}
 		})
 	}

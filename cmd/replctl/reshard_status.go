@@ -31,7 +31,7 @@ each group:
   moved     it redirects its clients
   retired   it refuses its clients
 
-The exit code is 3 if a group reports a problem or does not answer, or a cut-over would be refused.`,
+The exit code is 3 if an old group holds its clients, or a group reports a problem or does not answer.`,
 		Example: "  replctl reshard status\n  replctl reshard status -o json",
 		Args:    cobra.NoArgs,
 		RunE: r.run(func(ctx context.Context, c *reshardClient) error {
@@ -71,7 +71,7 @@ func (r reshardReport) write(w io.Writer) {
 }
 
 func (r reshardReport) exitCode() int {
-	if len(r.Refusals)+len(reshardProblems(r.Status))+len(groupProblems("", r.Groups)) > 0 || r.Phase == protocol.Unsure {
+	if len(reshardProblems(r.Status))+len(groupProblems("", r.Groups)) > 0 || r.Phase == protocol.Unsure {
 		return exitDegraded
 	}
 	return exitOK

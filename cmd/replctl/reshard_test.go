@@ -57,30 +57,39 @@ func TestReshardRepeatsOnlyOverFailover(t *testing.T) {
 }
 
 func TestReleaseChecksAllGroupsFirst(t *testing.T) {
+	const accepted = `{"done":true,"group":{}}`
+	c := scriptedReshardClient(t, map[string][]string{
+		"/groups/z" + protocol.Local.Path: {accepted, accepted},
+		"/groups/a" + protocol.Local.Path: {`{"done":true,"code":"` + admin.CodeRefused + `","error":"group a is sealed"}`},
+	})
+	if _, err := c.release(t.Context(), false); exitCodeOf(err) != exitRefused {
+		t.Errorf("release: %v", err)
+	}
+	if _, err := protocol.Local.Call(t.Context(), c.groups[0].client, protocol.LocalRequest{}, nil); err != nil {
+		t.Errorf("group z has received more than the dry run: %v", err)
+	}
+}
+
+func TestReshardStatusExitCode(t *testing.T) {
+	silent := []protocol.GroupState{{Group: "g1", Problem: "timeout"}}
+	source := func(m protocol.SourceMark) []protocol.GroupState {
+		return []protocol.GroupState{{Group: "g1", Source: &m}}
+	}
 	for _, tc := range []struct {
-		mark    string
-		refused bool
+		name   string
+		report reshardReport
+		code   int
 	}{
-		{`"source":{"phase":"attached"}`, false},
-		{`"source":{"phase":"ended","doubt":true}`, false},
-		{`"target":{"phase":"ended"}`, false},
-		{`"source":{"phase":"attached","doubt":true}`, true},
-		{`"source":{"phase":"sealed"}`, true},
-		{`"source":{"phase":"retired"}`, true},
-		{`"target":{"phase":"copying"}`, true},
+		{"no reshard", reshardReport{}, exitOK},
+		{"silent source", reshardReport{Status: protocol.Status{Phase: protocol.Open, Sources: silent}}, exitDegraded},
+		{"deleted after its retirement", reshardReport{Status: protocol.Status{Phase: protocol.Done, Sources: silent}}, exitOK},
+		{"moved", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Moved})}, exitOK},
+		{"sealed", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Sealed})}, exitDegraded},
+		{"in doubt", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Attached, Doubt: true})}, exitDegraded},
+		{"reopened", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Moved, Reopened: true})}, exitDegraded},
 	} {
-		for _, consent := range []bool{false, true} {
-			c := scriptedReshardClient(t, map[string][]string{
-				"/groups/z" + protocol.Local.Path: {`{"done":true,"group":{"group":"z"}}`},
-				"/groups/a" + protocol.Local.Path: {`{"done":true,"group":{"group":"a",` + tc.mark + `}}`},
-			})
-			want := exitOK
-			if tc.refused && !consent {
-				want = exitRefused
-			}
-			if err := c.checkRelease(t.Context(), protocol.LocalRequest{Release: true, AllowDataLoss: consent}); exitCodeOf(err) != want {
-				t.Errorf("%s, consent %t: %v", tc.mark, consent, err)
-			}
+		if code := tc.report.exitCode(); code != tc.code {
+			t.Errorf("%s: exit code %d, want %d", tc.name, code, tc.code)
 		}
 	}
 }

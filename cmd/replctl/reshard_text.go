@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -37,7 +38,6 @@ func writeReshard(w io.Writer, s protocol.Status) {
 	}
 	fmt.Fprintf(w, "%s: %s\n", s.Phase, phaseText(s))
 	writeLines(w, "PROBLEM ", reshardProblems(s))
-	writeLines(w, "REFUSED ", s.Refusals)
 	for _, g := range s.Targets {
 		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
 			fmt.Fprintf(w, "note: the copy of %s has started again (%s): %s\n", g.Group, plural.Count(g.Target.Generation, "time"), escape.Line(g.Target.Restarted))
@@ -99,7 +99,7 @@ func sourceState(g protocol.GroupState) string {
 	switch {
 	case !isSource(g):
 		return "serving"
-	case g.Source.Doubt && (g.Source.Phase == protocol.Attached || g.Source.Phase == protocol.Sealed):
+	case g.Source.Doubt:
 		return "in doubt"
 	}
 	return string(g.Source.Phase)
@@ -137,7 +137,11 @@ func phaseText(s protocol.Status) string {
 	case protocol.Aborting:
 		return "some groups have not confirmed the abort yet"
 	case protocol.Aborted:
-		return fmt.Sprintf("the reshard is aborted, and %s has every write. %s stays closed until replctl reshard start or release", from, to)
+		text := fmt.Sprintf("the reshard is aborted, and %s has every write", from)
+		if slices.ContainsFunc(s.Targets, isClosedTarget) {
+			text += fmt.Sprintf(". %s stays closed until replctl reshard start or release", to)
+		}
+		return text
 	case protocol.Done:
 		return fmt.Sprintf("%s serves, and %s is retired. You can stop it", to, from)
 	default:
@@ -147,14 +151,17 @@ func phaseText(s protocol.Status) string {
 
 // reshardProblems returns what the groups of both clusters report.
 func reshardProblems(s protocol.Status) []string {
+	if s.Phase == protocol.Done { // the old cluster may have been deleted
+		s.Sources = nil
+	}
 	return slices.Concat(groupProblems(" of "+s.Plan.From.Name, s.Sources), groupProblems(" of "+s.Plan.To.Name, s.Targets))
 }
 
 // groupProblems returns the problems of groups. of follows the name of each.
 func groupProblems(of string, groups []protocol.GroupState) (problems []string) {
 	for _, g := range groups {
-		if g.Problem != "" {
-			problems = append(problems, fmt.Sprintf("group %s%s: %s", g.Group, of, g.Problem))
+		if problem := cmp.Or(g.Problem, sourceProblem(g)); problem != "" {
+			problems = append(problems, fmt.Sprintf("group %s%s: %s", g.Group, of, problem))
 		}
 		for _, p := range g.Pairs {
 			if len(p.Differ) > 0 {
@@ -166,6 +173,17 @@ func groupProblems(of string, groups []protocol.GroupState) (problems []string) 
 		}
 	}
 	return problems
+}
+
+func sourceProblem(g protocol.GroupState) string {
+	switch {
+	case !isSource(g):
+	case g.Source.Reopened:
+		return fmt.Sprintf("it had lost its seal, and may have accepted writes that %s lacks", g.Source.To.Name)
+	case g.Source.Doubt, g.Source.Phase == protocol.Sealed:
+		return fmt.Sprintf("it holds its clients until %s answers", g.Source.To.Name)
+	}
+	return ""
 }
 
 func writeLines(w io.Writer, prefix string, lines []string) {

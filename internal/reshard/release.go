@@ -10,11 +10,14 @@ import (
 // local reads or releases this group, without the coordinator.
 func (tm *term) local(ctx context.Context, req protocol.LocalRequest) (protocol.GroupState, error) {
 	edit, step := unchanged, "group/state"
-	if req.Release {
+	switch {
+	case req.Release && req.Plan:
+		edit = func(m *marks, _ *kv.Txn) error { return tm.checkRelease(m, req.AllowDataLoss) }
+	case req.Release:
 		edit, step = func(m *marks, _ *kv.Txn) error { return tm.release(m, req.AllowDataLoss) }, "group/release"
 	}
 	g, err := tm.updateAndDescribe(step, edit)
-	if err == nil && req.Release && g.Target != nil && g.Target.Phase == protocol.Ended {
+	if err == nil && req.Release && !req.Plan && g.Target != nil && g.Target.Phase == protocol.Ended {
 		// The group serves only once nothing of the copy is left.
 		if !tm.awaitMarks(ctx, func(m *marks) bool { return !m.target.Clearing }) {
 			return *g, context.Cause(ctx)
@@ -30,9 +33,8 @@ func (tm *term) local(ctx context.Context, req protocol.LocalRequest) (protocol.
 	return *g, err
 }
 
-// release ends the roles of the group. Their IDs count as ended, so no later message or file closes
-// the group again.
-func (tm *term) release(m *marks, allowDataLoss bool) error {
+// checkRelease refuses a release that may lose data without consent.
+func (tm *term) checkRelease(m *marks, allowDataLoss bool) error {
 	source, target := m.source, m.target
 	switch {
 	case allowDataLoss:
@@ -47,11 +49,20 @@ func (tm *term) release(m *marks, allowDataLoss bool) error {
 		return refusef("group %s holds a copy of %s, which may be needed: run replctl reshard abort, or pass "+
 			"--allow-data-loss to delete it", tm.o.Group, m.plan.From.Name)
 	}
-	if isLiveSource(source) {
-		m.source = endSource(source, source.ID)
+	return nil
+}
+
+// release ends the roles of the group. Their IDs count as ended, so no later message or file closes
+// the group again.
+func (tm *term) release(m *marks, allowDataLoss bool) error {
+	if err := tm.checkRelease(m, allowDataLoss); err != nil {
+		return err
 	}
-	if target.Phase == protocol.Copying {
-		m.target = endTarget(target, target.ID)
+	if isLiveSource(m.source) {
+		m.source = endSource(m.source, m.source.ID)
+	}
+	if m.target.Phase == protocol.Copying {
+		m.target = endTarget(m.target, m.target.ID)
 	}
 	if !m.coordinates(tm.o.Cluster) {
 		m.coordinator = protocol.CoordinatorMark{}

@@ -51,6 +51,7 @@ type Status struct {
 // LocalRequest concerns one group, without the coordinator.
 type LocalRequest struct {
 	Release       bool `json:"release,omitempty"` // otherwise it only reads the state
+	Plan          bool `json:"plan,omitempty"`    // dry run: fail as the release would
 	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
 }
 
@@ -63,5 +64,5 @@ var Control = admin.Op[ControlRequest, Status]{
 // Local goes to any group.
 var Local = admin.Op[LocalRequest, GroupState]{
 	Path: "/v1/reshard/group", Field: "group", RunsOn: admin.ActiveNode, MinProtocol: 5, Detached: true,
-	ReadOnly: func(r LocalRequest) bool { return !r.Release },
+	ReadOnly: func(r LocalRequest) bool { return !r.Release || r.Plan },
 }
