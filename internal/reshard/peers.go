@@ -130,7 +130,7 @@ func (ps *peers) sending(req protocol.Request) exchange {
 
 // unreachableTimeout is how long an operation repeats a message to a group that gives no answer.
 // It covers a failover.
-const unreachableTimeout = 30 * time.Second
+const unreachableTimeout = 20 * time.Second
 
 // insist repeats an exchange until the group has accepted or refused it, has given no answer for
 // unreachableTimeout, or ctx ends.

@@ -109,7 +109,7 @@ func (tm *term) obstacles(m *marks, t *kv.Txn, req protocol.Request, ofNode []st
 	case t.FormatVersion() < minStateVersion:
 		found = append(found, fmt.Sprintf("it has state version %d: start and upgrade all its nodes, then run replctl upgrade finalize", t.FormatVersion()))
 	case !unconverted.Empty():
-		found = append(found, "it still converts collections after an upgrade; see replctl upgrade status")
+		found = append(found, "it still converts collections after an upgrade; see replctl status")
 	}
 	if other := tm.otherReshard(m, req); other != "" {
 		return append(found, other), nil

@@ -60,7 +60,7 @@ func List() []Mutant {
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
 		gateMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
-		promotionMutants, userMutants, connectionMutants, copyMutants,
+		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants,
 	} {
 		all = append(all, part...)
 	}

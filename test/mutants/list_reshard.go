@@ -1,0 +1,37 @@
+package mutants
+
+// These mutants break the three rules of a reshard's cut-over.
+
+var (
+	reshardModel = Layer{Name: "reshard", Package: "./internal/reshard", Run: "TestEveryOrderOfMessages"}
+	reshardSteps = nodeTests.only("TestReshardAtEveryStep")
+)
+
+var reshardMutants = []Mutant{
+	// No slot is writable in both clusters, and every acknowledged write is in the one that serves.
+	{Name: "reshard-seal-does-not-freeze", Rule: "R28", Critical: true, File: "internal/reshard/update.go",
+		Find:    "err == nil && gate != nil {\n",
+		Replace: "err == nil && gate != nil && m.source.Phase != protocol.Sealed {\n", Layers: layers(reshardSteps)},
+	{Name: "reshard-opens-before-ready", Rule: "R28", Critical: true, File: "internal/reshard/rules_target.go",
+		Find:    "	case ready != req.Attempt:\n",
+		Replace: "	case false:\n", Layers: layers(reshardModel, reshardSteps)},
+
+	// A source is unsealed only with proof that no target has opened or ever will.
+	{Name: "reshard-resume-ignores-attempt", Rule: "R28", Critical: true, File: "internal/reshard/rules_source.go",
+		Find:    "	if m.Phase == protocol.Sealed && req.Attempt < m.Attempt {\n",
+		Replace: "	if false {\n", Layers: layers(reshardModel, reshardSteps)},
+	{Name: "reshard-unsure-skips-fence", Rule: "R28", Critical: true, File: "internal/reshard/rules_coordinator.go",
+		Find:    "protocol.Request{Kind: protocol.KindFence, ID: m.ID}",
+		Replace: "protocol.Request{Kind: protocol.KindState, ID: m.ID}", Layers: layers(reshardModel)},
+	{Name: "reshard-coordinator-ignores-cut", Rule: "R28", Critical: true, File: "internal/reshard/rules_coordinator.go",
+		Find:    "	if h.mayLackRecords(m.Origin) {\n",
+		Replace: "	if false {\n", Layers: layers(reshardModel, reshardSteps)},
+
+	// The seal survives a failover, and a loss of records does not lift it silently.
+	{Name: "reshard-successor-ignores-seal", Rule: "R28", Critical: true, File: "internal/reshard/service.go",
+		Find:    "		tm.complete(&m)\n",
+		Replace: "		m.source = marks{}.source\n		tm.complete(&m)\n", Layers: layers(nodeTests.only("TestSealNeedsProof"), reshardSteps)},
+	{Name: "reshard-source-ignores-cut", Rule: "R28", Critical: true, File: "internal/reshard/rules_source.go",
+		Find:    "		m.Doubt = m.Doubt || h.mayLackRecords(m.Origin)\n",
+		Replace: "", Layers: layers(reshardModel, reshardSteps)},
+}
