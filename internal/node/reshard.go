@@ -34,7 +34,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		Log: g.Log, Acquire: n.acquireState, Committed: g.Commit.Changed,
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
 		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive, Busy: g.Load.Busy,
-		Origin: n.presentOrigin, WasCut: n.historyWasCut,
+		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
 		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes,
 		IsReplicated: func(name string) bool { return n.server.IsReplicatedSetting(name) },
 		Connect:      func(c protocol.Cluster) (protocol.Caller, error) { return link.New(c, dial) },
@@ -74,6 +74,12 @@ func (n *Node) historyWasCut(since protocol.Origin) bool {
 	h := n.origin.History(n.group.Log)
 	lossy := append(h.Consented, n.origin.Record().Detached)
 	return h.ID.ID != since.History || slices.Max(lossy) > since.Epoch
+}
+
+// isFirstAfterCut implements reshard.Options.FirstAfterCut. A restored log lists no earlier epoch.
+func (n *Node) isFirstAfterCut() bool {
+	h, epoch := n.origin.History(n.group.Log), n.presentOrigin().Epoch
+	return len(h.Epochs.List) == 1 || slices.Contains(h.Consented, epoch) || n.origin.Record().Detached == epoch
 }
 
 // freeBytes returns the free space of the data directory, or 0 if that is unknown.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -28,8 +29,11 @@ var (
 		"coordinator/cutting", "coordinator/send-seal", "source/seal", "target/last-page", "coordinator/decide",
 		"coordinator/send-open", "target/open", "coordinator/send-moved", "source/moved",
 		"coordinator/send-resume", "source/resume", "target/resume", "coordinator/send-begin", "target/begin",
+		"coordinator/send-attached", "source/attached",
 	}
 	abortSteps = []string{"coordinator/abort", "coordinator/send-end", "source/end", "target/end", "target/clear", "coordinator/aborted"}
+	// whileCopying matches the steps that follow only an attempt that fails.
+	whileCopying = regexp.MustCompile("resume|begin|attached")
 )
 
 // reshardFault interrupts a reshard while a node waits at a step. resume lets it continue.
@@ -119,7 +123,7 @@ func (r *faultyReshard) run(t *testing.T, aborts, decisive bool) {
 	r.load.awaitWrites(r.old)
 	r.copy()
 
-	early := strings.Contains(r.point, "resume") || strings.Contains(r.point, "begin") || !decisive && r.rand.IntN(3) == 0
+	early := whileCopying.MatchString(r.point) || !decisive && r.rand.IntN(3) == 0
 	if early {
 		r.arm()
 	}

@@ -47,11 +47,11 @@ func (a *alarmState) ofSource(m protocol.SourceMark) string {
 		a.seal, a.sealedAt = seal, time.Now()
 	}
 	switch {
-	case m.Reopened:
-		return reopenedText(m.To.Name)
 	case m.Doubt:
 		return fmt.Sprintf("the group may have lost the seal of a reshard, and holds its clients until %s confirms its state; "+
 			"see replctl reshard status", m.To.Name)
+	case m.Reopened:
+		return reopenedText(m.To.Name)
 	case m.Phase == protocol.Sealed && time.Since(a.sealedAt) >= alarmAfterSealed:
 		return fmt.Sprintf("the group is sealed and holds its clients, but has heard no decision from %s; "+
 			"see replctl reshard status there", m.To.Name)

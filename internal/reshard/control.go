@@ -44,6 +44,10 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest) (proto
 	case protocol.DoPlan, protocol.DoStart:
 		return tm.start(ctx, req)
 	case protocol.DoStatus:
+		if m := tm.coordinatorStage(tm.marks.Load()); m.Phase == protocol.Done {
+			// The old cluster and the credentials may be gone.
+			return protocol.Status{ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, CaughtUp: true}, nil
+		}
 	case protocol.DoCheck:
 		err = tm.check(ctx)
 	case protocol.DoCutOver:

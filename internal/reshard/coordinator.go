@@ -10,11 +10,8 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// The intervals at which the coordinator repeats a message that was accepted.
-const (
-	repeatUnfinished = time.Second
-	repeatDone       = 10 * time.Second
-)
+// repeatInterval is the time after which the coordinator repeats a message that was accepted.
+const repeatInterval = time.Second
 
 // coordinatorStage returns the mark of this cluster's reshard, or the zero mark.
 func (tm *term) coordinatorStage(m *marks) protocol.CoordinatorMark {
@@ -31,9 +28,9 @@ func (tm *term) runCoordinator(ctx context.Context, m protocol.CoordinatorMark) 
 	defer ps.close()
 	switch m.Phase {
 	case protocol.Copying, protocol.Open:
-		ps.keepTelling(ctx, m, ps.all(), repeatUnfinished)
-	case protocol.Done: // a target that was restored to the middle of the copy can complete it
-		ps.keepTelling(ctx, m, ps.targets, repeatDone)
+		ps.keepTelling(ctx, m)
+	case protocol.Aborted:
+		ps.keepTellingUntilReleased(ctx, m)
 	case protocol.Cutting:
 		retry(ctx, func() error { return tm.closeOrphanedAttempt(ctx) })
 	case protocol.Aborting:
@@ -72,28 +69,32 @@ func (tm *term) updateCoordinator(step, id string, next transition) (protocol.Co
 }
 
 // keepTelling repeats the message of m to each group, which may have lost it.
-func (ps *peers) keepTelling(ctx context.Context, m protocol.CoordinatorMark, groups []peer, interval time.Duration) {
+func (ps *peers) keepTelling(ctx context.Context, m protocol.CoordinatorMark) {
 	var tellers sync.WaitGroup
 	defer tellers.Wait()
-	for _, p := range groups {
+	for _, p := range ps.all() {
 		tellers.Go(func() {
-			for pause := backoff(0); ; {
+			tell := func() error {
 				reply, err := ps.tell(ctx, m, p)
-				wait := interval
-				if err == nil {
-					pause = 0
-				} else if m.Phase != protocol.Done {
-					wait = pause.next()
-				}
-				if m.Phase != protocol.Done {
-					ps.noteReply(m, p, reply, err)
-				}
-				if !sleep(ctx, wait, nil) {
-					return
-				}
+				ps.noteReply(m, p, reply, err)
+				return err
+			}
+			for retry(ctx, tell) && sleep(ctx, repeatInterval, nil) {
 			}
 		})
 	}
+}
+
+// keepTellingUntilReleased frees a source that has missed or lost the abort. Once an operator has
+// put the new cluster to another use, it no longer calls the old one.
+func (ps *peers) keepTellingUntilReleased(ctx context.Context, m protocol.CoordinatorMark) {
+	ctx, cancel := context.WithCancel(ctx)
+	var tellers sync.WaitGroup
+	tellers.Go(func() { ps.keepTelling(ctx, m) })
+	ps.awaitMarks(ctx, func(m *marks) bool { return !isClosedTarget(m.target) })
+	cancel()
+	tellers.Wait()
+	ps.problems.clear()
 }
 
 // noteReply keeps the alarm and the addresses of a group up to date.
@@ -116,66 +117,6 @@ func (ps *peers) noteReply(m protocol.CoordinatorMark, from peer, reply protocol
 			return m, nil
 		})
 	}
-}
-
-// telling returns the exchange that calls tell.
-func (ps *peers) telling(m protocol.CoordinatorMark) exchange {
-	return func(ctx context.Context, to peer) (protocol.Reply, error) { return ps.tell(ctx, m, to) }
-}
-
-// tell brings a group in line with the committed mark m.
-func (ps *peers) tell(ctx context.Context, m protocol.CoordinatorMark, to peer) (protocol.Reply, error) {
-	req, ok := messageFor(m, to)
-	if !ok {
-		return protocol.Reply{}, errPhase(m)
-	}
-	reply, err := ps.send(ctx, to, req)
-	switch {
-	case reply.State == nil, m.Phase != protocol.Copying && m.Phase != protocol.Open:
-		return reply, err
-	case to.target && (m.Phase == protocol.Copying || err != nil):
-		// The target has no mark, or may need the present rate and addresses.
-		if begun, failed := ps.send(ctx, to, beginMessage(m)); failed != nil || m.Phase == protocol.Copying {
-			return begun, failed
-		}
-		return ps.send(ctx, to, req)
-	case to.target, m.Phase == protocol.Open:
-		return reply, err
-	case reply.State.Source == nil || reply.State.Source.ID != m.ID:
-		return ps.attach(ctx, m, to)
-	case reply.State.Source.Doubt:
-		return ps.endDoubt(ctx, m.ID, to, reply.State.Origin)
-	}
-	return reply, err
-}
-
-func beginMessage(m protocol.CoordinatorMark) protocol.Request {
-	return protocol.Request{Kind: protocol.KindBegin, ID: m.ID, Plan: &m.Plan}
-}
-
-// attach leaves the old cluster untouched unless all targets have begun.
-func (ps *peers) attach(ctx context.Context, m protocol.CoordinatorMark, source peer) (protocol.Reply, error) {
-	for _, target := range ps.targets {
-		if _, err := ps.send(ctx, target, beginMessage(m)); err != nil {
-			return protocol.Reply{}, &peerError{"wait for " + ps.describe(target), err}
-		}
-	}
-	return ps.send(ctx, source, protocol.Request{Kind: protocol.KindAttach, ID: m.ID, To: m.Plan.Destination(source.name)})
-}
-
-// endDoubt tells a source that any seal which it lost before it got its origin is void. Only a
-// record that is committed after that origin was seen proves it, so one is written in any case.
-func (ps *peers) endDoubt(ctx context.Context, id string, source peer, origin protocol.Origin) (protocol.Reply, error) {
-	m, err := ps.update("coordinator/confirm", func(m *marks, t *kv.Txn) error {
-		if m.coordinator.ID != id || m.coordinator.Phase != protocol.Copying {
-			return protocol.Errorf(protocol.CodePending, "the reshard is %s", m.coordinator.Phase)
-		}
-		return storeSetting(t, protocol.CoordinatorSetting, m.coordinator)
-	})
-	if err != nil {
-		return protocol.Reply{}, err
-	}
-	return ps.send(ctx, source, protocol.Request{Kind: protocol.KindResume, ID: id, Attempt: m.coordinator.Attempt, Origin: origin})
 }
 
 // finishAbort ends all groups, and then commits that the reshard is aborted.

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"repld/internal/redis/feed"
@@ -91,7 +89,7 @@ func (ps *peers) prepare(ctx context.Context, id string) (protocol.CoordinatorMa
 	defer cancel()
 	sources, targets, err := ps.awaitPages(ctx, protocol.Request{Kind: protocol.KindState, ID: id})
 	if err == nil {
-		err = cmp.Or(ps.requireCopiedDatabases(sources), ps.requireEqualShared(sources, targets))
+		err = cmp.Or(ps.requireCopiedDatabases(sources), ps.requireEqualShared(sources, targets), ps.requireRoom(sources, targets))
 	}
 	if err != nil {
 		return m, refusef("the new cluster is not ready: %v", err)
@@ -163,53 +161,4 @@ func (ps *peers) announce(ctx context.Context, m protocol.CoordinatorMark, failu
 		return fmt.Errorf("the cut-over was aborted: %w. Some groups may still be sealed: %w. %s", failure, err, repeated)
 	}
 	return fmt.Errorf("the cut-over was aborted, and the old cluster serves again: %w", failure)
-}
-
-// requireCompleteCopy returns an error unless the replies to seal and await allow the attempt of m
-// to open the new cluster.
-func (ps *peers) requireCompleteCopy(m protocol.CoordinatorMark, sources, targets []protocol.GroupState) error {
-	for i, g := range sources {
-		if g.Source == nil || sealOf(*g.Source) != m.Attempt {
-			return fmt.Errorf("%s is not sealed", ps.describe(ps.sources[i]))
-		}
-	}
-	for i, g := range targets {
-		if !isReady(&g, m.Attempt) || !isChecked(&g, m.Round) {
-			return fmt.Errorf("%s has started its copy again since the check", ps.describe(ps.targets[i]))
-		}
-	}
-	if old, copied := sumKeys(sources), sumKeys(targets); !maps.Equal(old, copied) {
-		return fmt.Errorf("the numbers of keys by database are %v in %s, but %v in %s", old, ps.plan.From.Name, copied, ps.plan.To.Name)
-	}
-	return ps.requireEqualShared(sources, targets)
-}
-
-func sumKeys(groups []protocol.GroupState) map[int]int64 {
-	sum := map[int]int64{}
-	for _, g := range groups {
-		for db, n := range g.Keys {
-			sum[db] += n
-		}
-	}
-	return sum
-}
-
-func (ps *peers) requireCopiedDatabases(sources []protocol.GroupState) error {
-	for db := range sumKeys(sources) {
-		if db != 0 && ps.plan.To.ClusterMode {
-			return fmt.Errorf("%s has keys in database %d, but cluster mode has only database 0: move or delete them", ps.plan.From.Name, db)
-		}
-	}
-	return nil
-}
-
-func (ps *peers) requireEqualShared(sources, targets []protocol.GroupState) error {
-	groups := ps.all()
-	for i, g := range slices.Concat(sources, targets) {
-		if g.Shared != sources[0].Shared {
-			return fmt.Errorf("%s and %s differ in their functions, replicated users or CONFIG parameters: make them equal in all groups of %s",
-				ps.describe(groups[0]), ps.describe(groups[i]), ps.plan.From.Name)
-		}
-	}
-	return nil
 }

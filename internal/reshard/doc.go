@@ -5,7 +5,7 @@
 // Each role keeps a mark in its replicated state, so a successor continues where an active stopped.
 //
 //	replctl ─▶ coordinator ─▶ targets: begin, check, await, open, resume, fence, end
-//	                       ─▶ sources: attach, seal, moved, resume, end, retire
+//	                       ─▶ sources: attach, attached, seal, moved, resume, end, retire
 //	           each target ─▶ its sources: pull, digest
 //
 // Every message is idempotent, names its reshard by an ID, and states only what its sender has
@@ -36,9 +36,9 @@
 // or a restore, a source may have lost its seal and the coordinator its decision.
 //
 // Such a source is in doubt, and holds its clients until it hears moved, or a resume that names its
-// present origin. Each of its nodes also stores moved in a file, which outlasts a rollback to
-// before attach. A source that has lost both is closed again by the next moved, and raises an
-// alarm.
+// present origin. Each of its nodes also stores attached and moved in a file, which outlasts a
+// rollback to before attach. A source that has lost both mark and file is closed again by the next
+// moved, and raises an alarm.
 //
 // Such a coordinator is unsure. It fences all targets, so that no delayed message can open them,
 // and then completes the cut-over if it finds that one was decided, and otherwise aborts.

@@ -14,8 +14,8 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// movedFile is the content of the file in which a node of a source keeps the last moved or retire
-// message, as JSON. The file closes a lagged standby, and outlasts a rollback of the state.
+// movedFile is the content of the file in which a node of a source keeps the last attached, moved
+// or retire message, as JSON. The file outlasts a rollback of the state, and closes a lagged standby.
 type movedFile struct {
 	message *protocol.Request // nil if there is no file, or it is damaged
 	damage  error
@@ -30,7 +30,7 @@ func readMovedFile(files vfs.FS, path string) *movedFile {
 	if err == nil {
 		err = errors.Join(strictjson.Decode(text, &message), message.Validate())
 	}
-	if err == nil && !closesForGood(message.Kind) {
+	if err == nil && !isStoredInFile(message.Kind) {
 		err = fmt.Errorf("unexpected message %s", message.Kind)
 	}
 	if err != nil {
@@ -39,7 +39,19 @@ func readMovedFile(files vfs.FS, path string) *movedFile {
 	return &movedFile{message: &message}
 }
 
-func closesForGood(k protocol.Kind) bool { return k == protocol.KindMoved || k == protocol.KindRetire }
+func isStoredInFile(k protocol.Kind) bool { return k == protocol.KindAttached || closesForGood(k) }
+
+// isReplacedBy reports whether req says more than the file. A delayed message must not open a node.
+func (f *movedFile) isReplacedBy(req protocol.Request) bool {
+	switch old := f.message; {
+	case req.Kind == protocol.KindAttached:
+		return f.damage == nil && (old == nil || old.Kind == protocol.KindAttached && old.ID != req.ID)
+	case old == nil || old.ID != req.ID:
+		return true
+	default:
+		return old.Kind != protocol.KindRetire && !equal(*old, req)
+	}
+}
 
 // gate returns the gate of the file, or nil if the file adds nothing to the state's mark.
 func (f *movedFile) gate(m protocol.SourceMark) *backend.Gate {
@@ -57,22 +69,21 @@ func (f *movedFile) gate(m protocol.SourceMark) *backend.Gate {
 	return gate
 }
 
-// storeMovedFile stores a moved or retire message, unless the marks refuse it.
+// storeMovedFile stores a message, unless its reshard has ended here.
 func (s *Service) storeMovedFile(req protocol.Request) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m, old := s.marks.Load(), s.file.Load().message
-	if _, err := nextSource(m.source, req, m.source.Origin); err != nil {
-		return err
-	}
-	if old != nil && old.ID == req.ID && (old.Kind == protocol.KindRetire || equal(*old, req)) {
+	m := s.marks.Load()
+	if slices.Contains(m.source.Ended, req.ID) || !s.file.Load().isReplacedBy(req) {
 		return nil
 	}
 	if err := durable.ReplaceFile(s.o.FS, s.o.MovedFile, encode(req)); err != nil {
-		return fmt.Errorf("store that the cluster has moved: %w", err)
+		return fmt.Errorf("store the state of the reshard: %w", err)
 	}
 	s.file.Store(&movedFile{message: &req})
-	s.publishLocked(m)
+	if s.file.Load().gate(m.source) != nil { // an open gate would thaw a seal that is not published yet
+		s.publishLocked(m)
+	}
 	return nil
 }
 

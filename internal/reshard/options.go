@@ -36,6 +36,9 @@ type Options struct {
 	Origin                func() protocol.Origin
 	// WasCut reports whether the history may have lost committed records since an origin.
 	WasCut func(since protocol.Origin) bool
+	// FirstAfterCut reports whether the present epoch began with a loss of records or a restore, so
+	// that no other active has served since.
+	FirstAfterCut func() bool
 	// Describe returns this cluster, and the nodes of this group, as this node knows them.
 	Describe func() (protocol.Cluster, []protocol.Node)
 	// Obstacles lists what the node has against a reshard: an import, or slots that it does not serve.

@@ -46,8 +46,8 @@ func (tm *term) checkRelease(m *marks, allowDataLoss bool) error {
 		return refusef("group %s is %s, and %s may have accepted writes: run replctl reshard abort there, or stop that "+
 			"cluster for good and pass --allow-data-loss", tm.o.Group, phase, source.To.Name)
 	case target.Phase == protocol.Copying:
-		return refusef("group %s holds a copy of %s, which may be needed: run replctl reshard abort, or pass "+
-			"--allow-data-loss to delete it", tm.o.Group, m.plan.From.Name)
+		return refusef("group %s holds a copy of %s, which may be needed: let the reshard finish, run replctl reshard "+
+			"abort, or pass --allow-data-loss to delete it", tm.o.Group, m.plan.From.Name)
 	}
 	return nil
 }
@@ -66,6 +66,8 @@ func (tm *term) release(m *marks, allowDataLoss bool) error {
 	}
 	if !m.coordinates(tm.o.Cluster) {
 		m.coordinator = protocol.CoordinatorMark{}
+	} else if isUndecided(m.coordinator) { // it could never cut over
+		m.coordinator.Phase = protocol.Aborting
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ func hasMoved(m protocol.SourceMark) bool {
 	return m.Phase == protocol.Moved || m.Phase == protocol.Retired
 }
 
+func closesForGood(k protocol.Kind) bool { return k == protocol.KindMoved || k == protocol.KindRetire }
+
 // sealOf returns the attempt for which the source has stopped its writes, or 0.
 func sealOf(m protocol.SourceMark) protocol.Attempt {
 	if m.Phase == protocol.Sealed || hasMoved(m) {
@@ -51,14 +53,12 @@ func nextSource(m protocol.SourceMark, req protocol.Request, now protocol.Origin
 		return endSource(m, req.ID), nil
 	case slices.Contains(m.Ended, req.ID):
 		return m, errEnded
+	case closesForGood(req.Kind) && (m.ID == req.ID || !hasMoved(m)):
+		return moveSource(m, req, now), nil
 	case isLiveSource(m) && m.ID != req.ID:
 		return m, refusef("the group is %s in another reshard, to %s", m.Phase, m.To.Name)
-	case req.Kind == protocol.KindMoved, req.Kind == protocol.KindRetire:
-		return moveSource(m, req, now), nil
-	case req.Kind == protocol.KindAttach && isLiveSource(m):
-		return m, nil
-	case req.Kind == protocol.KindAttach:
-		return protocol.SourceMark{ID: req.ID, Phase: protocol.Attached, Origin: now, To: *req.To, Ended: m.Ended}, nil
+	case req.Kind == protocol.KindAttach, req.Kind == protocol.KindAttached:
+		return attachSource(m, req, now), nil
 	case !isLiveSource(m):
 		return m, errStranger
 	case hasMoved(m):
@@ -69,6 +69,16 @@ func nextSource(m protocol.SourceMark, req protocol.Request, now protocol.Origin
 		return resumeSource(m, req)
 	}
 	return m, refusef("%s is no message for a source", req.Kind)
+}
+
+// attachSource applies attach or attached. The latter follows a committed mark, so a group that has
+// none has lost records, and has served since.
+func attachSource(m protocol.SourceMark, req protocol.Request, now protocol.Origin) protocol.SourceMark {
+	if isLiveSource(m) {
+		return m
+	}
+	lost := req.Kind == protocol.KindAttached
+	return protocol.SourceMark{ID: req.ID, Phase: protocol.Attached, Origin: now, Doubt: lost, Reopened: lost, To: *req.To, Ended: m.Ended}
 }
 
 func sealSource(m protocol.SourceMark, n protocol.Attempt) (protocol.SourceMark, error) {
@@ -91,10 +101,12 @@ func resumeSource(m protocol.SourceMark, req protocol.Request) (protocol.SourceM
 	// A lost seal is older than the present origin. Only a coordinator that has seen that origin
 	// can know that the seal's attempt is closed.
 	m.Doubt = m.Doubt && req.Origin != m.Origin
+	m.Reopened = m.Reopened && m.Doubt
 	return m, nil
 }
 
-// moveSource applies moved or retire. Both also close a group that has lost its mark.
+// moveSource applies moved or retire. Both also close a group that has lost its mark, or has gone
+// back to that of an earlier reshard.
 func moveSource(m protocol.SourceMark, req protocol.Request, now protocol.Origin) protocol.SourceMark {
 	if m.Phase == protocol.Retired {
 		return m
@@ -103,7 +115,7 @@ func moveSource(m protocol.SourceMark, req protocol.Request, now protocol.Origin
 	if req.Kind == protocol.KindRetire {
 		next.Phase = protocol.Retired
 	}
-	next.Reopened = m.Reopened || !m.Doubt && sealOf(m) != req.Attempt
+	next.Reopened = m.Reopened || !m.Doubt && (m.ID != req.ID || sealOf(m) != req.Attempt)
 	return next
 }
 

@@ -51,7 +51,7 @@ func (tm *term) addAppliedFigures(g *protocol.GroupState) error {
 			return err
 		}
 		size, err := st.SizeStatus()
-		g.SizeLimit = size.Limit.Bytes
+		g.SizeLimit, g.SizeUsed, g.Evicts = size.Limit.Bytes, size.Used(), size.Limit.Evicts()
 		return err
 	})
 }

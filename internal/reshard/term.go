@@ -15,6 +15,8 @@ type term struct {
 	ctx     context.Context
 	end     context.CancelCauseFunc
 	history history
+	// The file has kept the group closed ever since it lost records, if it has lost any.
+	guarded bool
 
 	updating  chanmutex.Mutex // held from a change of the marks until it is published
 	operating chanmutex.Mutex // held by a check or a cut-over
@@ -37,6 +39,7 @@ func newTerm(s *Service) *term {
 		Service: s, history: history{origin: s.o.Origin(), wasCut: s.o.WasCut},
 		updating: chanmutex.New(), operating: chanmutex.New(), unsettled: make(chan struct{}, 1),
 	}
+	tm.guarded = s.file.Load().message != nil && s.o.FirstAfterCut()
 	tm.ctx, tm.end = context.WithCancelCause(s.ctx)
 	return tm
 }
@@ -44,7 +47,7 @@ func newTerm(s *Service) *term {
 // run does the background work of the term, and returns when all of it has ended.
 func (tm *term) run() {
 	// No role may act on a doubt or an unsure phase before that is committed.
-	if tm.marks.Load().empty() && tm.Gate() == nil || tm.settle() {
+	if uninvolved := tm.marks.Load().empty() && tm.Gate() == nil; uninvolved || tm.settle() {
 		tm.spawn(func() { runStages(tm, tm.targetStage, tm.runTarget) })
 		tm.spawn(func() { runStages(tm, tm.coordinatorStage, tm.runCoordinator) })
 	}

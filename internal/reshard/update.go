@@ -11,7 +11,11 @@ import (
 
 // complete adds to stored marks what this active knows besides: a cut of the history, and its file.
 func (tm *term) complete(m *marks) {
+	reopened := m.source.Reopened
 	m.source = sourceWithFile(sourceIn(tm.history, m.source), tm.file.Load().message, tm.history.origin)
+	if tm.guarded {
+		m.source.Reopened = reopened
+	}
 	m.coordinator = coordinatorIn(tm.history, m.coordinator)
 }
 

@@ -34,4 +34,7 @@ var reshardMutants = []Mutant{
 	{Name: "reshard-source-ignores-cut", Rule: "R28", Critical: true, File: "internal/reshard/rules_source.go",
 		Find:    "		m.Doubt = m.Doubt || h.mayLackRecords(m.Origin)\n",
 		Replace: "", Layers: layers(reshardModel, reshardSteps)},
+	{Name: "reshard-rollback-forgets-attach", Rule: "R28", Critical: true, File: "internal/reshard/rules_source.go",
+		Find:    "	lost := req.Kind == protocol.KindAttached\n",
+		Replace: "	lost := false\n", Layers: layers(nodeTests.only("TestRollbackOfSealedSource"))},
 }

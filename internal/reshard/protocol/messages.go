@@ -17,6 +17,7 @@ const (
 	KindState    Kind = "state"
 	KindDescribe Kind = "describe" // like state, with Cluster; needs no names, and any node answers
 	KindAttach   Kind = "attach"
+	KindAttached Kind = "attached" // the source has accepted attach; all its nodes store that
 	KindPull     Kind = "pull"
 	KindDigest   Kind = "digest"
 	KindSeal     Kind = "seal"
@@ -43,7 +44,7 @@ type Request struct {
 	Force   bool     `json:"force,omitempty"` // open
 	Origin  Origin   `json:"origin,omitzero"`
 	Plan    *Plan    `json:"plan,omitempty"` // begin
-	To      *Cluster `json:"to,omitempty"`   // attach, moved, retire
+	To      *Cluster `json:"to,omitempty"`   // attach, attached, moved, retire
 	Pull    *Pull    `json:"pull,omitempty"` // pull, digest
 }
 

@@ -17,6 +17,8 @@ type GroupState struct {
 	DiskBytes int64         `json:"disk_bytes"`
 	FreeBytes int64         `json:"free_bytes"`
 	SizeLimit int64         `json:"size_limit,omitempty"`
+	SizeUsed  int64         `json:"size_used,omitempty"` // to which the limit applies
+	Evicts    bool          `json:"evicts,omitempty"`
 	Source    *SourceMark   `json:"source,omitempty"`
 	Target    *TargetMark   `json:"target,omitempty"`
 	Pairs     []PairState   `json:"pairs,omitempty"`

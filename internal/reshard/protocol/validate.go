@@ -20,7 +20,7 @@ func (r *Request) Validate() error {
 		return nil
 	case KindSeal, KindOpen:
 		return r.Attempt.validate()
-	case KindAttach:
+	case KindAttach, KindAttached:
 		return r.To.validate()
 	case KindMoved, KindRetire:
 		return errors.Join(r.Attempt.validate(), r.To.validate())

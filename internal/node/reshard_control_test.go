@@ -1,0 +1,177 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/reshard/protocol"
+	"repld/test/support/bubble"
+)
+
+// A flush restarts the copy, and the check refuses a copy that differs although its key counts are
+// right.
+func TestReshardRestartAndCheck(t *testing.T) { bubble.Test(t, testReshardRestartAndCheck) }
+func testReshardRestartAndCheck(t *testing.T) {
+	p := startReshard(t, 0, 0)
+	c, target := p.at(p.old[0]), p.new[0]
+	p.copy()
+	for _, key := range []string{"a", "b", "c"} {
+		c.expect("SET flushed 1", "+OK")
+		c.expect("FLUSHALL", "+OK")
+		c.expect("SET "+key+" 1", "+OK")
+		p.mustControl(protocol.ControlRequest{Do: protocol.DoCheck})
+	}
+	target.awaitReshardAlarm("has started again 3 times")
+
+	requireNoError(t, target.active().write(func(t *kv.Txn) error {
+		t.AllowWhileFrozen()
+		return t.Set([]byte("c"), []byte("2"), 0)
+	}))
+	_, err := p.control(protocol.ControlRequest{Do: protocol.DoCutOver})
+	requireRefusal(t, err, "the keys differ in 1 slot")
+	c.expect("SET c 3", "+OK")
+	p.cutOver()
+	p.at(target).expect("MGET a c", "$-1 3")
+}
+
+// An abort deletes the copy, but not the keys of a group that has refused to begin. A release opens
+// the emptied groups, and a later reshard works.
+func TestReshardAbort(t *testing.T) { bubble.Test(t, testReshardAbort) }
+func testReshardAbort(t *testing.T) {
+	stall := stallAt(t, "coordinator/start/before")
+	p := startReshard(t, 1, 2, stall.tune)
+	low, high := keyInSlots(0), keyInSlots(5)
+	p.at(p.old[0]).expect("SET "+low+" old", "+OK")
+	second := p.at(p.new[1])
+	go func() {
+		defer stall.end()
+		<-stall.reached.Done()
+		second.do("SET " + high + " own")
+	}()
+	if _, err := p.control(protocol.ControlRequest{Do: protocol.DoStart}); err == nil || !strings.Contains(err.Error(), "it has keys") {
+		t.Fatal(err)
+	}
+	if status := p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}); status.Sources[0].Source != nil {
+		t.Errorf("the source is attached although a target has not begun: %+v", status.Sources[0].Source)
+	}
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoAbort})
+	second.expect("GETDEL "+high, "own")
+
+	p.copy()
+	requireRefusal(t, p.new[0].releaseReshard(false), "holds a copy of old")
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoAbort})
+	p.at(p.new[0]).expect("GET "+low, "-TRYAGAIN this cluster is not open: its copy of old was aborted")
+	requireNoError(t, p.new[0].releaseReshard(false))
+	p.at(p.new[0]).expect("GET "+low, "$-1")
+
+	p.copy()
+	_, err := p.control(protocol.ControlRequest{Do: protocol.DoRetire})
+	requireRefusal(t, err, "has not opened")
+	p.cutOver()
+	_, err = p.control(protocol.ControlRequest{Do: protocol.DoAbort, Force: true})
+	requireRefusal(t, err, "has opened")
+	p.at(p.new[0]).expect("GET "+low, "old")
+}
+
+// With --force, abort and retire do without an old cluster that is gone. It hears of the abort
+// if it returns. A release of the new cluster aborts too.
+func TestReshardWithoutOldCluster(t *testing.T) { bubble.Test(t, testReshardWithoutOldCluster) }
+func testReshardWithoutOldCluster(t *testing.T) {
+	var sent atomic.Int64
+	p := startReshard(t, 0, 0, func(_ string, o *Options) {
+		o.ReshardStep = func(point string) {
+			if strings.HasPrefix(point, "coordinator/send") {
+				sent.Add(1)
+			}
+		}
+	})
+	force := func(do protocol.Action, want protocol.Phase) {
+		p.separateClusters()
+		if status := p.mustControl(protocol.ControlRequest{Do: do, Force: true}); status.Phase != want {
+			t.Fatalf("after %s the phase is %s", do, status.Phase)
+		}
+		p.fabric.heal()
+	}
+	p.copy()
+	force(protocol.DoAbort, protocol.Aborted)
+	p.old[0].awaitSourcePhase(protocol.Ended)
+
+	p.copy()
+	requireNoError(t, p.new[0].releaseReshard(true))
+	p.old[0].awaitSourcePhase(protocol.Ended)
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoAbort})
+
+	p.copy()
+	p.cutOver()
+	force(protocol.DoRetire, protocol.Done)
+	before := sent.Load()
+	time.Sleep(15 * time.Second)
+	if p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}); sent.Load() != before {
+		t.Error("the coordinator sends messages after the retirement")
+	}
+}
+
+func (c *cluster) awaitSourcePhase(want protocol.Phase) {
+	c.t.Helper()
+	until(c.t, func() error {
+		g, err := protocol.Local.Run(c.t.Context(), c.active().api(), protocol.LocalRequest{}, nil)
+		if err != nil || g.Source.Phase != want {
+			time.Sleep(100 * time.Millisecond)
+			return fmt.Errorf("the mark is %+v, %v", g.Source, err)
+		}
+		return nil
+	})
+}
+
+// The copy ignores the size limit, so the cut-over must not open a group that has reached it.
+func TestCutOverNeedsRoom(t *testing.T) { bubble.Test(t, testCutOverNeedsRoom) }
+func testCutOverNeedsRoom(t *testing.T) {
+	p := startReshard(t, 0, 0, func(name string, o *Options) {
+		if strings.HasPrefix(name, "new") {
+			o.Limits.Size = 1 << 20
+		}
+	})
+	p.copy()
+	c := p.at(p.old[0])
+	for i := range 12 {
+		c.expect(fmt.Sprintf("SETRANGE k%d 100000 x", i), ":")
+	}
+	_, err := p.control(protocol.ControlRequest{Do: protocol.DoCutOver})
+	requireRefusal(t, err, "raise that limit")
+	c.expect("DEL k0 k1 k2 k3 k4 k5", ":6")
+	p.cutOver()
+}
+
+// A group refuses malformed requests, and those for another group or reshard.
+func TestInvalidReshardRequests(t *testing.T) { bubble.Test(t, testInvalidReshardRequests) }
+func testInvalidReshardRequests(t *testing.T) {
+	p := startReshard(t, 1, 1)
+	c := p.at(p.old[0])
+	const to = `"cluster":"old","group":"g1","id":"x",`
+	for request, want := range map[string]string{
+		`[`:                              "invalid request",
+		to + `"kind":"seal","a":1`:       "unknown field",
+		to + `"kind":"split"`:            "unknown kind",
+		to + `"kind":"seal"`:             "names no attempt",
+		to + `"kind":"attach"`:           "needs a name and a group",
+		to + `"kind":"begin"`:            "has no plan",
+		to + `"kind":"pull"`:             "has no cursor",
+		to + `"kind":"fence"`:            "takes no part",
+		to + `"kind":"seal","attempt":1`: "takes no part",
+		to + `"kind":"open","attempt":1,"target":true`:                              "takes no part",
+		`"kind":"state","cluster":"new","group":"g1"`:                               "this is group g1 of old",
+		to + `"kind":"pull","pull":{"for":"g1","slots":[{"first":0,"last":20000}]}`: "invalid",
+	} {
+		var reply protocol.Reply
+		requireNoError(t, json.Unmarshal([]byte(c.do("REPLD.RESHARD '{"+request+"}'")), &reply))
+		if reply.Error == nil || !strings.Contains(reply.Error.Message, want) {
+			t.Errorf("%s: got %+v, want %q", request, reply.Error, want)
+		}
+	}
+	c.expect("SET k 1", "+OK")
+}
