@@ -1,6 +1,8 @@
 package writes
 
 import (
+	"context"
+
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 )
@@ -41,9 +43,9 @@ func (b *sequence) checkFrozen(t *kv.Txn) error {
 	return nil
 }
 
-// clientRefusalLocked returns the error for all submissions of clients, or nil.
-func (s *Sequencer) clientRefusalLocked() error {
-	if s.mu.kept == nil && s.mu.frozen {
+// clientRefusalLocked returns the error for the submission of a client, or nil.
+func (s *Sequencer) clientRefusalLocked(ctx context.Context) error {
+	if s.mu.kept == nil && s.mu.frozen && !backend.IsWithoutEffects(ctx) {
 		return backend.ErrFrozen
 	}
 	return s.mu.kept

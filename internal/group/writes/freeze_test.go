@@ -35,6 +35,16 @@ func TestFreezeEndsWaitsAndRefusesClients(t *testing.T) {
 	}
 }
 
+// R21: a standby learns the outcome of a request whose answer was lost, also behind a seal.
+func TestQueryPassesFreeze(t *testing.T) {
+	s := newTestSequencer(0)
+	s.SetFrozen(true)
+	var o outcome
+	if s.SubmitForClient(backend.WithoutEffects(t.Context()), noop, o.done); o != (outcome{1, nil}) {
+		t.Errorf("told %+v", o)
+	}
+}
+
 func TestFreezeEndsWithEpoch(t *testing.T) {
 	s := newTestSequencer(0)
 	s.SetFrozen(true)

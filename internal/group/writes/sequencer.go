@@ -210,7 +210,7 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 		return
 	}
 	// s.mu is locked from here on.
-	if why := s.clientRefusalLocked(); client && why != nil {
+	if why := s.clientRefusalLocked(ctx); client && why != nil {
 		s.mu.Unlock()
 		done(0, why)
 		return

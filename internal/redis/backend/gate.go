@@ -18,6 +18,17 @@ type Gate struct {
 // ErrFrozen refuses a submission that met a [Gate]. Nothing of it was evaluated.
 var ErrFrozen = Errorf("TRYAGAIN", "this group is closed for a reshard. Nothing was written")
 
+type withoutEffectsKey struct{}
+
+// WithoutEffects marks the context of a submission that only reads what the group has done, so that
+// it is evaluated although the sequencer is frozen. A record with effects is still refused.
+func WithoutEffects(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutEffectsKey{}, true)
+}
+
+// IsWithoutEffects reports whether ctx comes from [WithoutEffects].
+func IsWithoutEffects(ctx context.Context) bool { return ctx.Value(withoutEffectsKey{}) != nil }
+
 // Resharder connects a server to the reshard of its group.
 type Resharder interface {
 	// Gate returns nil if clients are served. It costs one atomic load.

@@ -17,7 +17,7 @@ func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (
 	s.fenceLink(q.Link.ID)
 	var o forward.Outcome
 	done := make(chan error, 1)
-	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
+	s.opts.Backend.Submit(backend.WithoutEffects(ctx), func(seq backend.Sequence) error {
 		if o.Last.Epoch = seq.Epoch(); o.Last.Epoch < q.Link.Epoch {
 			return backend.ReadOnlyError(q.Link.Epoch, "")
 		}
