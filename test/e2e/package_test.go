@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"repld/internal/operate/setup"
 	"repld/test/support/cluster"
 	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
@@ -45,6 +46,12 @@ func TestPackage(t *testing.T) {
 	for _, path := range []string{"usr/share/man/man8/replctl.8", "usr/share/bash-completion/completions/replctl", "usr/share/doc/repld/copyright"} {
 		if read(t, in(path)) == "" {
 			t.Errorf("%s is empty", path)
+		}
+	}
+	instance, paths := read(t, in("usr/lib/systemd/system/repld@.service")), (&setup.Cluster{Instance: "%i"}).Paths()
+	for _, want := range []string{"--config " + paths.Config + "/", "StateDirectory=" + filepath.Base(paths.Data), "RuntimeDirectory=" + filepath.Base(paths.Run)} {
+		if !strings.Contains(instance, want) {
+			t.Errorf("the unit of a second instance lacks %q:\n%s", want, instance)
 		}
 	}
 	if unit := read(t, in("usr/lib/systemd/system/repld.service")); !strings.Contains(unit, "ExecStart=/usr/bin/repld ") || strings.Contains(unit, "/usr/local/") {
