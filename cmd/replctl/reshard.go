@@ -119,7 +119,7 @@ is refused.`,
 		Args:    cobra.NoArgs,
 		RunE:    r.request(&req, phaseText),
 	}
-	cmd.Flags().BoolVar(&req.Force, "force", false, "do not wait for groups that do not answer; repeat the command once they do")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "do not wait for groups that do not answer")
 	return cmd
 }
 

@@ -82,7 +82,6 @@ func TestReshardStatusExitCode(t *testing.T) {
 	}{
 		{"no reshard", reshardReport{}, exitOK},
 		{"silent source", reshardReport{Status: protocol.Status{Phase: protocol.Open, Sources: silent}}, exitDegraded},
-		{"deleted after its retirement", reshardReport{Status: protocol.Status{Phase: protocol.Done, Sources: silent}}, exitOK},
 		{"moved", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Moved})}, exitOK},
 		{"sealed", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Sealed})}, exitDegraded},
 		{"in doubt", reshardReport{Groups: source(protocol.SourceMark{Phase: protocol.Attached, Doubt: true})}, exitDegraded},
@@ -90,6 +89,16 @@ func TestReshardStatusExitCode(t *testing.T) {
 	} {
 		if code := tc.report.exitCode(); code != tc.code {
 			t.Errorf("%s: exit code %d, want %d", tc.name, code, tc.code)
+		}
+	}
+}
+
+// Nobody is told to stop nodes whose other groups were not copied.
+func TestReshardNamesOtherGroups(t *testing.T) {
+	s := protocol.Status{Phase: protocol.Done, Plan: protocol.Plan{From: protocol.Cluster{Name: "shop", Others: []string{"orders", "cache"}}}}
+	for _, text := range []string{planNotes(s)[0], phaseText(s)} {
+		if !strings.Contains(text, "not copied") || !strings.Contains(text, "orders, cache") || strings.Contains(text, "stop") {
+			t.Error(text)
 		}
 	}
 }

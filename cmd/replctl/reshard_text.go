@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/base/bytesize"
@@ -22,11 +23,39 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 		rows = append(rows, groupRow(s.Plan.To, g, bytesize.Format(plan.ExpectedBytes(&s, g.Group)), sizeOrDash(g.FreeBytes), sizeOrDash(g.SizeLimit)))
 	}
 	writeTable(w, []string{"NEW GROUP", "SLOTS", ">EXPECTED", ">FREE", ">LIMIT"}, rows)
-	fmt.Fprintf(w, "\ntime: about %v for the copy, %s\n", max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
-	if !s.Plan.From.ClusterMode || !s.Plan.To.ClusterMode {
-		fmt.Fprintln(w, "note: clients are redirected only if both clusters are in cluster mode; point them at the new one after the cut-over")
-	}
+	fmt.Fprintf(w, "\ntime: at least %v for the copy, %s\n", max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
+	writeLines(w, "note: ", planNotes(s))
 	writeLines(w, "REFUSED ", s.Refusals)
+}
+
+func planNotes(s protocol.Status) (notes []string) {
+	from, to := s.Plan.From, s.Plan.To
+	if len(from.Others) > 0 {
+		notes = append(notes, fmt.Sprintf("these groups of %s are not copied, and keep serving: %s", from.Name, strings.Join(from.Others, ", ")))
+	}
+	if !from.ClusterMode || !to.ClusterMode {
+		notes = append(notes, "clients are redirected only if both clusters are in cluster mode; point them at the new one after the cut-over")
+	}
+	limited := func(g protocol.GroupState) bool { return g.SizeLimit > 0 }
+	if slices.ContainsFunc(s.Targets, limited) && !slices.ContainsFunc(s.Sources, limited) {
+		notes = append(notes, fmt.Sprintf("the size limit counts bytes before compression, which replctl usage shows on %s; a cut-over is refused if they do not fit", from.Name))
+	}
+	return notes
+}
+
+// reshardNotes returns what an operator should know beside the phase.
+func reshardNotes(s protocol.Status) (notes []string) {
+	for _, g := range s.Targets {
+		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
+			notes = append(notes, fmt.Sprintf("the copy of %s has started again (%s): %s", g.Group, plural.Count(g.Target.Generation, "time"), g.Target.Restarted))
+		}
+	}
+	for _, g := range s.Plan.To.Groups {
+		if g.FeedAfter != "" {
+			notes = append(notes, fmt.Sprintf("the change feed continues in %s after %s", g.Name, g.FeedAfter))
+		}
+	}
+	return notes
 }
 
 // writeReshard writes the coordinator's status.
@@ -38,11 +67,7 @@ func writeReshard(w io.Writer, s protocol.Status) {
 	}
 	fmt.Fprintf(w, "%s: %s\n", s.Phase, phaseText(s))
 	writeLines(w, "PROBLEM ", reshardProblems(s))
-	for _, g := range s.Targets {
-		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
-			fmt.Fprintf(w, "note: the copy of %s has started again (%s): %s\n", g.Group, plural.Count(g.Target.Generation, "time"), escape.Line(g.Target.Restarted))
-		}
-	}
+	writeLines(w, "note: ", reshardNotes(s))
 }
 
 func writeSources(w io.Writer, s protocol.Status) {
@@ -138,11 +163,17 @@ func phaseText(s protocol.Status) string {
 		return "some groups have not confirmed the abort yet"
 	case protocol.Aborted:
 		text := fmt.Sprintf("the reshard is aborted, and %s has every write", from)
+		if slices.ContainsFunc(s.Sources, func(g protocol.GroupState) bool { return !plan.Answered(g) }) {
+			text += ". Its groups that do not answer may hold their clients until they hear that"
+		}
 		if slices.ContainsFunc(s.Targets, isClosedTarget) {
 			text += fmt.Sprintf(". %s stays closed until replctl reshard start or release", to)
 		}
 		return text
 	case protocol.Done:
+		if others := s.Plan.From.Others; len(others) > 0 {
+			return fmt.Sprintf("%s serves. Keep the nodes of %s, which still have groups that were not copied: %s", to, from, strings.Join(others, ", "))
+		}
 		return fmt.Sprintf("%s serves, and %s is retired. You can stop it", to, from)
 	default:
 		return "no reshard is running"
@@ -151,9 +182,6 @@ func phaseText(s protocol.Status) string {
 
 // reshardProblems returns what the groups of both clusters report.
 func reshardProblems(s protocol.Status) []string {
-	if s.Phase == protocol.Done { // the old cluster may have been deleted
-		s.Sources = nil
-	}
 	return slices.Concat(groupProblems(" of "+s.Plan.From.Name, s.Sources), groupProblems(" of "+s.Plan.To.Name, s.Targets))
 }
 

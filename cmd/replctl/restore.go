@@ -161,9 +161,9 @@ func withRestoreCode(err error) error {
 	return withDamageCode(err)
 }
 
-var errPartialImport = errors.New("the recovery target is inside an import, so the restored " +
-	"cluster starts empty, or refuses clients if the import used --merge; " +
-	"restore to a point before or after the import")
+var errPartialImport = errors.New("the recovery target is inside an import or the copy of a reshard, so the restored " +
+	"cluster starts empty, or refuses clients after a reshard or an import with --merge; " +
+	"restore to an earlier or later point")
 
 func restoreText(w io.Writer, r restore.Result, latest bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)

@@ -48,6 +48,8 @@ type Options struct {
 	// MovedFile records that a reshard has moved the group. It must outlast a restore of the group
 	// in place. By default it is in the group's directory.
 	MovedFile string
+	// AllGroups are the configured groups of the process. A reshard names those that it leaves out.
+	AllGroups []string
 	// ReshardCredentials is the directory with which a reshard logs in to both clusters, unless the
 	// operator names another.
 	ReshardCredentials string

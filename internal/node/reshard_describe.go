@@ -16,17 +16,22 @@ func (n *Node) describeCluster() (protocol.Cluster, []protocol.Node) {
 	own := protocol.Group{Name: n.o.Group, Slots: cmp.Or(n.o.Slots, slots.All()).Ranges()}
 	own.Nodes = reachableNodes(n.dataNodes(), n.group.Self.Holder())
 	c := protocol.Cluster{Name: n.o.Cluster, ClusterMode: n.slots != nil, Groups: []protocol.Group{own}}
-	if n.slots == nil {
-		return c, own.Nodes
+	if n.slots != nil {
+		c.Groups = append(c.Groups, n.otherShards()...)
 	}
+	c.Others = slices.DeleteFunc(slices.Clone(n.o.AllGroups), func(name string) bool { return c.Group(name) != nil })
+	return c, own.Nodes
+}
+
+func (n *Node) otherShards() (groups []protocol.Group) {
 	m := n.slots.Map()
 	for _, g := range n.slots.Placement().Groups {
-		if shard := m.Group(g.Group); shard != nil && g.Group != own.Name {
+		if shard := m.Group(g.Group); shard != nil && g.Group != n.o.Group {
 			nodes := reachableNodes(g.CurrentMembers(), g.Active)
-			c.Groups = append(c.Groups, protocol.Group{Name: g.Group, Slots: shard.Slots.Ranges(), Nodes: nodes})
+			groups = append(groups, protocol.Group{Name: g.Group, Slots: shard.Slots.Ranges(), Nodes: nodes})
 		}
 	}
-	return c, own.Nodes
+	return groups
 }
 
 // dataNodes describes the data nodes of this group. Unlike a placement, it needs no cluster mode.
@@ -71,7 +76,7 @@ func (n *Node) reshardObstacles() (found []string) {
 	}
 	for _, m := range n.dataNodes() {
 		if m.Online && m.Client == "" {
-			found = append(found, fmt.Sprintf("node %s has no address for clients; set client.tcp", m.Node))
+			found = append(found, fmt.Sprintf("node %s has no address for clients; set client.tcp, and client.announce if that has no host", m.Node))
 		}
 	}
 	return found

@@ -33,6 +33,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		},
 		Invitation:     invitationFunc(c),
 		UnsafeSettings: c.SecurityWarnings,
+		AllGroups:      c.AllGroups,
 	}
 	if c.FileDir != "" {
 		o.ReshardCredentials = filepath.Join(c.FileDir, setup.ReshardDir)

@@ -76,6 +76,8 @@ type Config struct {
 	FileDir string `key:"-"`
 	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
+	// AllGroups are the names of all entries in the groups list, also in the settings of one entry.
+	AllGroups []string `key:"-"`
 	// HasNodeList reports whether the group's entry lists its data nodes.
 	HasNodeList bool `key:"-"`
 	// GroupSize is the number of nodes and witnesses in the entry of a sharded group.

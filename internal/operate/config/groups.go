@@ -80,6 +80,9 @@ func (c *Config) loadGroups(in *file, o LoadOptions, p *problems) {
 	c.groupsYAML = in.groups
 	entries := readGroupEntries(in, p)
 	for _, e := range entries {
+		c.AllGroups = append(c.AllGroups, e.Name)
+	}
+	for _, e := range entries {
 		own := &problems{unparsed: maps.Clone(p.unparsed)}
 		g := c.buildGroupConfig(e, len(entries), o, own)
 		g.completeAndCheck(o, own)

@@ -45,6 +45,9 @@ groups:
 			if got := fmt.Sprintln(g.Role, filepath.Base(g.Data), filepath.Base(g.Client.Socket), g.State.Cache, g.Sync.Policy, g.SentinelName(), g.ClientAddr()); !strings.HasPrefix(got, want) {
 				t.Errorf("%s has %s, want %s", g.Group, got, want)
 			}
+			if got := strings.Join(g.AllGroups, " "); got != "default orders carts" {
+				t.Errorf("%s knows the groups %s", g.Group, got)
+			}
 		}
 	}
 }

@@ -79,6 +79,9 @@ client:
 {{- if not .Groups}}
   tcp: {{if .Address}}{{at "" .ClientPort}}{{else}}{{here .Host .ClientPort}}{{end}}
 {{- end}}
+{{- if and .Alone (or .Address (named .Host))}}
+  announce: {{at .Host .ClientPort}}
+{{- end}}
 {{- if .ForwardPort}}
   forward_listen: {{if .Address}}{{at "" .ForwardPort}}{{else}}{{here .Host .ForwardPort}}{{end}} # takes writes in every role
 {{- end}}

@@ -107,6 +107,10 @@ func TestFromSingleNode(t *testing.T) {
 	if addrs := c.From.ClientAddrs(); !slices.Equal(addrs, []string{"db.example.com:6379"}) {
 		t.Errorf("the old cluster is at %v", addrs)
 	}
+	o, err := config.Load(config.LoadOptions{File: filepath.Join(old.Dir, "alone", ConfigFile)})
+	if must(t, err); o.ClientAddr() != "db.example.com:6379" {
+		t.Errorf("the old node announces %q", o.ClientAddr())
+	}
 }
 
 func TestFromRefusals(t *testing.T) {

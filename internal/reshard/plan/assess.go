@@ -10,7 +10,8 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// Assess sets the Refusals and ExpectedSeconds of s from its Plan, Sources and Targets.
+// Assess sets the Refusals and ExpectedSeconds of s from its Plan, Sources and Targets. The plan
+// must be valid.
 func Assess(s *protocol.Status) {
 	from, to := s.Plan.From, s.Plan.To
 	s.ExpectedSeconds = expectedSeconds(s)
@@ -56,9 +57,6 @@ func obstacles(c protocol.Cluster, groups []protocol.GroupState) (refusals []str
 func slotRefusals(c protocol.Cluster) (refusals []string) {
 	missing := slots.All()
 	for _, g := range c.Groups {
-		if !hasValidSlots(g) {
-			return []string{fmt.Sprintf("group %s of %s has the invalid slots %v", g.Name, c.Name, g.Slots)}
-		}
 		own := slots.NewSet(g.Slots...)
 		if twice := own.Without(missing); twice.Len() > 0 {
 			refusals = append(refusals, fmt.Sprintf("two groups of %s have the slots %v; see replctl slots status there", c.Name, twice))

@@ -9,7 +9,7 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// Rates that an estimate assumes for each source, unless the plan has a lower one. The first limits
+// Rates that an estimate assumes for each source. The first limits
 // the copy of large values, and the second that of small keys.
 const (
 	assumedBytesPerSecond = 20 << 20
@@ -20,25 +20,38 @@ const (
 // and for compactions.
 const spaceFactor = 2
 
-// expectedSeconds returns the duration of the initial copy. The sources are read in parallel.
+// expectedSeconds returns the least duration of the initial copy. The sources are read in parallel.
+// Each of a source's targets scans all its keys with their small values, and they share its rate.
 func expectedSeconds(s *protocol.Status) (seconds float64) {
-	rate := int64(assumedBytesPerSecond)
-	if s.Plan.Rate > 0 {
-		rate = min(rate, s.Plan.Rate)
-	}
 	for _, g := range s.Sources {
-		seconds = max(seconds, float64(g.DiskBytes)/float64(rate), float64(Keys(g))/assumedKeysPerSecond)
+		bytes := float64(max(g.DiskBytes, g.SizeUsed))
+		seconds = max(seconds, bytes/assumedBytesPerSecond, float64(Keys(g))/assumedKeysPerSecond)
+		if s.Plan.Rate > 0 {
+			targets := len(s.Plan.To.Overlapping(s.Plan.From.Group(g.Group)))
+			seconds = max(seconds, bytes*float64(targets)/float64(s.Plan.Rate))
+		}
 	}
 	return seconds
 }
 
-// ExpectedBytes returns the size of a target once it has its copy. It assumes that each source has
+// ExpectedBytes returns the size on disk of a target once it has its copy.
+func ExpectedBytes(s *protocol.Status, target string) int64 {
+	return share(s, target, func(g protocol.GroupState) int64 { return g.DiskBytes })
+}
+
+// expectedUse returns how much of its size limit a target needs. That counts bytes before
+// compression, which only sources with a limit of their own know, so it is a lower bound.
+func expectedUse(s *protocol.Status, target string) int64 {
+	return share(s, target, func(g protocol.GroupState) int64 { return g.SizeUsed })
+}
+
+// share returns a target's part of a size that each source has. It assumes that a source has
 // equally much data in each of its slots.
-func ExpectedBytes(s *protocol.Status, target string) (bytes int64) {
+func share(s *protocol.Status, target string, size func(protocol.GroupState) int64) (bytes int64) {
 	own := SlotsOf(s.Plan.To, target)
 	for _, g := range s.Sources {
 		if all := SlotsOf(s.Plan.From, g.Group); all.Len() > 0 {
-			bytes += g.DiskBytes * int64(all.Intersect(own).Len()) / int64(all.Len())
+			bytes += size(g) * int64(all.Intersect(own).Len()) / int64(all.Len())
 		}
 	}
 	return bytes
@@ -50,7 +63,7 @@ func spaceRefusals(s *protocol.Status) (refusals []string) {
 		if !Answered(g) || hasBegun(g, s.ID) {
 			continue
 		}
-		if bytes := ExpectedBytes(s, g.Group); g.SizeLimit > 0 && bytes > g.SizeLimit {
+		if bytes := expectedUse(s, g.Group); g.SizeLimit > 0 && bytes > g.SizeLimit {
 			refusals = append(refusals, fmt.Sprintf("group %s of %s would get about %s, but its size limit is %s: raise limits.size",
 				g.Group, s.Plan.To.Name, bytesize.Format(bytes), bytesize.Format(g.SizeLimit)))
 		}
@@ -82,14 +95,10 @@ func neededOnActive(s *protocol.Status, target string) (node string, bytes int64
 	return node, bytes
 }
 
-// SlotsOf returns the slots of a group of c, or none if they are invalid.
+// SlotsOf returns the slots of a group of c, or none if it has no such group.
 func SlotsOf(c protocol.Cluster, group string) *slots.Set {
-	if g := c.Group(group); g != nil && hasValidSlots(*g) {
+	if g := c.Group(group); g != nil {
 		return slots.NewSet(g.Slots...)
 	}
 	return slots.NewSet()
-}
-
-func hasValidSlots(g protocol.Group) bool {
-	return !slices.ContainsFunc(g.Slots, func(r slots.Range) bool { return r.First > r.Last || r.Last >= slots.Count })
 }

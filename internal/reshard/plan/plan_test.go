@@ -49,13 +49,15 @@ func TestRefusals(t *testing.T) {
 		}, "group g1 of old does not answer: timeout"},
 		{"gap", func(s *protocol.Status) { s.Plan.From.Groups[0].Slots[0].First = 10 }, "no group of old has the slots 0-9"},
 		{"overlap", func(s *protocol.Status) { s.Plan.From.Groups[0].Slots[0].Last = 8192 }, "two groups of old have the slots 8192"},
-		{"no such slot", func(s *protocol.Status) { s.Plan.To.Groups[3].Slots[0].Last = slots.Count }, "invalid slots"},
 		{"database 3", func(s *protocol.Status) { s.Sources[0].Keys = map[int]int64{0: 5, 2: 0, 3: 2} }, "2 keys in database 3"},
 		{"database 3 without cluster mode", func(s *protocol.Status) {
 			s.Sources[0].Keys, s.Plan.To.ClusterMode = map[int]int64{3: 2}, false
 		}, ""},
 		{"functions", func(s *protocol.Status) { s.Sources[1].Shared = 7 }, "groups g1 and g2 of old differ"},
-		{"size limit", func(s *protocol.Status) { s.Targets[0].SizeLimit, s.Targets[3].SizeLimit = gib, 2*gib }, "g4 of new would get about 3.0 GiB"},
+		{"size limit", func(s *protocol.Status) {
+			s.Sources[1].SizeUsed, s.Targets[3].SizeLimit = 20*gib, 8*gib
+		}, "g4 of new would get about 10.0 GiB"},
+		{"deleted data on disk", func(s *protocol.Status) { s.Sources[1].SizeUsed, s.Targets[3].SizeLimit = gib, gib }, ""},
 		{"groups share a disk", func(s *protocol.Status) { s.Targets[0].FreeBytes = 15 * gib }, "node a of new needs about 16.0 GiB"},
 		{"a disk of its own", func(s *protocol.Status) { s.Targets[0].FreeBytes, s.Plan.To.Groups[0].Nodes[0].Name = 2*gib, "b" }, ""},
 		{"the copy has taken the space", func(s *protocol.Status) {
@@ -74,11 +76,11 @@ func TestRefusals(t *testing.T) {
 func TestSlowestSourceSetsTheTime(t *testing.T) {
 	s := twoToFour()
 	s.Plan.Rate = 1 << 20
-	if Assess(s); s.ExpectedSeconds != 6<<10 {
-		t.Errorf("6 GiB at 1 MiB/s take %v s", s.ExpectedSeconds)
+	if Assess(s); s.ExpectedSeconds != 2*6<<10 {
+		t.Errorf("two scans of 6 GiB at 1 MiB/s take %v s", s.ExpectedSeconds)
 	}
-	s.Sources[0].Keys = map[int]int64{0: 10_000 * assumedKeysPerSecond}
-	if Assess(s); s.ExpectedSeconds != 10_000 {
+	s.Sources[0].Keys = map[int]int64{0: 20_000 * assumedKeysPerSecond}
+	if Assess(s); s.ExpectedSeconds != 20_000 {
 		t.Errorf("many small keys take %v s", s.ExpectedSeconds)
 	}
 }

@@ -10,6 +10,8 @@ type Cluster struct {
 	ClusterMode bool    `json:"cluster_mode"`
 	Credentials string  `json:"credentials,omitempty"` // directory on the new cluster's nodes
 	Groups      []Group `json:"groups"`
+	// Others are the groups on the same nodes that are no part of the reshard.
+	Others []string `json:"others,omitempty"`
 }
 
 // Group is a group of a [Cluster].
