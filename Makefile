@@ -20,6 +20,8 @@ TAGS      := pebblegozstd
 ALL_TIERS := -tags $(TAGS),integration,e2e
 NO_DWARF  := $(if $(DEBUG),,-gcflags=all=-dwarf=false -ldflags=-w)
 BUILD     := GOGC=400 go build
+# Static binaries, as in the packages. cgo makes them no faster.
+export CGO_ENABLED ?= 0
 export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 
 .PHONY: help build demo torture test race sim mutants lint fuzz bench faults-report clean

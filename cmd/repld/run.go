@@ -15,6 +15,10 @@ import (
 	"repld/internal/operate/config"
 )
 
+// gcPercent makes the garbage collector run five times as often as by default. Otherwise garbage
+// would take a quarter of the process's memory.
+const gcPercent = 20
+
 // run runs the node until a signal or a failure.
 func (a *app) run(cmd *cobra.Command) error {
 	c, err := a.loadConfig(cmd)
@@ -58,7 +62,6 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
-		go tuneGC(ctx)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- work(ctx, p) }()

@@ -7,9 +7,6 @@ endif
 
 BENCH ?=
 
-# The packages contain binaries without cgo.
-export CGO_ENABLED := 0
-
 .PHONY: build bench bench-types bench-failover bench-groups
 build:
 	@$(MAKE) build
