@@ -181,6 +181,8 @@ func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 	lag, link := lagText(n.Lag), dashIfEmpty(n.Link)
 	if n.Role == admin.RoleActive {
 		lag, link = "-", "-"
+	} else if committed := highestCommitted(st); n.Role == admin.RoleStandby && n.Link != "stream" && lag == "0" && committed > n.Durable.LSN {
+		lag = fmt.Sprintf("%d rec", committed-n.Durable.LSN)
 	}
 	role := n.Role
 	if n.Blank {

@@ -8,6 +8,7 @@ import (
 	"repld/internal/base/bytesize"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
+	"repld/wal"
 )
 
 // recoveryText prints the status lines for holds, log archiving, backups, seeding and checkpoints.
@@ -19,7 +20,7 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 	}
 	for _, n := range st.Nodes {
 		if n.Archive != nil && n.Archive.Archives {
-			fmt.Fprintf(w, "archive: %s\n", archiveText(n.Node, *n.Archive))
+			fmt.Fprintf(w, "archive: %s\n", archiveText(n.Node, *n.Archive, highestCommitted(st)))
 		}
 	}
 	if b := st.LastBackup(); !b.Created.IsZero() {
@@ -72,14 +73,26 @@ func reasonSuffix(reason string) string {
 	return ": " + escape.Line(reason)
 }
 
+// highestCommitted returns the group's commit LSN. A node measures its own lag against what it has
+// received, which is less if it is cut off from the active.
+func highestCommitted(st admin.ClusterStatus) (lsn wal.LSN) {
+	for _, n := range st.Nodes {
+		lsn = max(lsn, n.Committed)
+	}
+	return lsn
+}
+
 // archiveText describes a node's archiving progress in one line.
-func archiveText(node string, a admin.ArchiveStatus) string {
+func archiveText(node string, a admin.ArchiveStatus, committed wal.LSN) string {
 	text := fmt.Sprintf("%s has archived up to LSN %d to %s", node, a.Archived.LSN, a.URL)
+	missing := uint64(committed - min(a.Archived.LSN, committed))
 	switch {
 	case a.Error != "":
 		text += fmt.Sprintf("; FAILING since %s", a.Since.UTC().Format(time.RFC3339))
 	case a.LagRecords > 0:
-		text += fmt.Sprintf("; %d rec, %.1f s behind", a.LagRecords, a.LagSeconds)
+		text += fmt.Sprintf("; %d rec, %.1f s behind", max(a.LagRecords, missing), a.LagSeconds)
+	case missing > 0:
+		text += fmt.Sprintf("; %d rec behind", missing)
 	default:
 		text += "; up to date"
 	}

@@ -41,6 +41,26 @@ func TestLocalStatusOfStandby(t *testing.T) {
 	}
 }
 
+// A standby that is cut off from the active knows of no lag.
+func TestStatusOfCutOffArchiver(t *testing.T) {
+	at := wal.Position{LSN: 8}
+	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{
+		{Node: "a", Role: admin.RoleActive, Committed: 60},
+		{
+			Node: "b", Role: admin.RoleStandby, Link: "connecting", Committed: 8, Durable: at,
+			Archive: &admin.ArchiveStatus{Archives: true, Archived: at},
+		},
+	}}
+	for committed, want := range map[wal.LSN][2]string{60: {"52 rec", "; 52 rec behind"}, 8: {"0", "; up to date"}} {
+		st.Nodes[0].Committed = committed
+		var out strings.Builder
+		recoveryText(&out, st)
+		if lag := statusRow(st, st.Nodes[1])[7]; lag != want[0] || !strings.Contains(out.String(), want[1]) {
+			t.Errorf("at LSN %d: the lag is %q; %s", committed, lag, &out)
+		}
+	}
+}
+
 func TestStatusOfDrainedNode(t *testing.T) {
 	st := admin.ClusterStatus{
 		Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive}, {Node: "b", Role: admin.RoleStandby}},
