@@ -154,7 +154,7 @@ func (p *Plan) Run(ctx context.Context, o Options) (out NodeResult, failed error
 	var lastReason error
 	for i, g := range p.selected {
 		run := o
-		run.BeforeInstall = func() error { return markAllOutdated(o, slices.Concat(p.selected[i+1:], p.outdated)) }
+		run.BeforeInstall = func(Result) error { return markAllOutdated(o, slices.Concat(p.selected[i+1:], p.outdated)) }
 		run.Dir, run.Group, run.WithNode = g.Dir, g.Archive.Group, p.whole && g.Dir != o.Dir
 		if len(p.selected) > 1 && o.Progress != nil {
 			o.Progress("group "+run.Group, 0)

@@ -44,7 +44,7 @@ type Options struct {
 	HasPartialImport func(*kv.ReadView) (bool, error)
 
 	// BeforeInstall, if set, is called when the copy is complete, before it replaces anything.
-	BeforeInstall func() error
+	BeforeInstall func(Result) error
 
 	// InPlace allows Cluster to equal Of, for one group of a sharded cluster.
 	InPlace bool
@@ -197,7 +197,7 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 	}
 	r.result.RecoveryPoint = cmp.Or(r.result.Time, r.backupTime)
 	if r.BeforeInstall != nil {
-		if err := r.BeforeInstall(); err != nil {
+		if err := r.BeforeInstall(r.result); err != nil {
 			return err
 		}
 	}

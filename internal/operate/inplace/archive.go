@@ -22,7 +22,7 @@ const unknownEnd = wal.LSN(math.MaxUint64)
 
 // awaitArchive waits until the group's archive has the writes before the target time, because
 // --force gives up only later ones (R26). It returns the LSN that a copy must reach if the archive
-// ends before that time, or 0 if no running node has records of the archive's history.
+// ends before that time, or 0 if the copy replaces no records of the archive's history.
 func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed wal.LSN, err error) {
 	owners, err := o.Archive.Owners(ctx)
 	if err != nil {
@@ -59,8 +59,8 @@ func (r *Restore) assessArchive(owners []string, toTime time.Time) (needed wal.L
 	switch {
 	case hasData && len(g.Histories) == 0 && !toTime.IsZero():
 		return unknownEnd, false, nil // the data is on a node that this one does not ask
-	case !hasData && g.Unapplied && !toTime.IsZero():
-		return unknownEnd, false, nil // the data may be in a log that its node has not applied
+	case !hasData && r.record.Forced && !toTime.IsZero():
+		return unknownEnd, false, nil // the node would admit the copy without proof that there is no data
 	case r.o.FromOwnArchive && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
 		return 0, false, admin.RefusedErrorf("the archive holds an earlier history of %s, and none of its current writes, "+
 			"so nothing was changed; to return to that history, name it with --generation", r.group)
@@ -68,6 +68,16 @@ func (r *Restore) assessArchive(owners []string, toTime time.Time) (needed wal.L
 		return 0, false, shardrestore.RefuseLatest(r.group)
 	}
 	return 0, holdsGroup && hasData && !toTime.IsZero(), nil
+}
+
+// checkEnd refuses a copy that ends before the target time and before needed, the result of
+// awaitArchive.
+func (r *Restore) checkEnd(copied restore.Result, needed wal.LSN) error {
+	if copied.Ends.IsZero() || copied.Position.LSN >= needed {
+		return nil
+	}
+	return admin.RefusedErrorf("the archive may lack writes from before the target time, so nothing was replaced; "+
+		"see replctl status %s on a node that has its data, or give those up too with --to-lsn %d --force", r.group, copied.Position.LSN)
 }
 
 // archiveProgress decides from successive statuses of a group whether its archive has the writes

@@ -1,10 +1,14 @@
 package inplace
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"repld/internal/archive/restore"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/shardrestore"
 	"repld/wal"
 )
 
@@ -61,16 +65,41 @@ func TestAssessArchive(t *testing.T) {
 		needed wal.LSN
 		ask    bool
 	}{
-		"all volumes are lost":          {admin.GroupPlacement{State: admin.SlotsUnclaimed}, target, 0, false},
-		"an unapplied log":              {admin.GroupPlacement{State: admin.SlotsUnclaimed, Unapplied: true}, target, unknownEnd, false},
-		"an unapplied log, with an LSN": {admin.GroupPlacement{State: admin.SlotsUnclaimed, Unapplied: true}, time.Time{}, 0, false},
-		"data on an unknown node":       {admin.GroupPlacement{State: admin.SlotsConflict}, target, unknownEnd, false},
-		"serving, with a new standby":   {admin.GroupPlacement{State: admin.SlotsServing, Histories: own, Unapplied: true}, target, 0, true},
-		"serving, with an LSN":          {admin.GroupPlacement{State: admin.SlotsServing, Histories: own}, time.Time{}, 0, false},
+		"no data is seen":              {admin.GroupPlacement{State: admin.SlotsUnclaimed}, target, unknownEnd, false},
+		"no node answers":              {admin.GroupPlacement{State: admin.SlotsUnknown}, target, unknownEnd, false},
+		"no data is seen, with an LSN": {admin.GroupPlacement{State: admin.SlotsUnclaimed}, time.Time{}, 0, false},
+		"data on an unknown node":      {admin.GroupPlacement{State: admin.SlotsConflict}, target, unknownEnd, false},
+		"serving, with a new standby":  {admin.GroupPlacement{State: admin.SlotsServing, Histories: own, Unapplied: true}, target, 0, true},
+		"serving, with an LSN":         {admin.GroupPlacement{State: admin.SlotsServing, Histories: own}, time.Time{}, 0, false},
 	} {
 		r := &Restore{o: Options{Node: new(admin.Client), FromOwnArchive: true}, group: "g1", current: tc.group}
+		r.record.Forced = true
 		if needed, ask, err := r.assessArchive(own, tc.toTime); needed != tc.needed || ask != tc.ask || err != nil {
 			t.Errorf("%s: needs LSN %d, asks: %t, %v", name, needed, ask, err)
+		}
+	}
+}
+
+// R26: a stopped node cannot see what the archive lacks. Without --force, it admits the copy only if
+// no node has data.
+func TestStoppedNodeAndTargetTime(t *testing.T) {
+	target := time.Unix(9, 0)
+	for _, tc := range []struct {
+		forced bool
+		ends   time.Time
+		want   string
+	}{
+		{true, time.Unix(1, 0), "--to-lsn 7 --force"},
+		{true, time.Time{}, "<nil>"},
+		{false, time.Unix(1, 0), "<nil>"},
+	} {
+		r := &Restore{group: "g1", record: shardrestore.Record{Forced: tc.forced}}
+		needed, _, err := r.assessArchive([]string{"H"}, target)
+		if err == nil {
+			err = r.checkEnd(restore.Result{Position: wal.Position{LSN: 7}, Ends: tc.ends}, needed)
+		}
+		if !strings.Contains(fmt.Sprint(err), tc.want) {
+			t.Errorf("%+v: got %v", tc, err)
 		}
 	}
 }

@@ -47,12 +47,9 @@ func (r *Restore) buildCopy(ctx context.Context, source archive.Options) (copied
 	r.record.Add = slices.DeleteFunc(slices.Clone(r.membership.Members), func(m shardrestore.Member) bool { return m.Name == o.Node })
 	o.Files = map[string][]byte{shardrestore.RecordFile: r.record.Encode()}
 	maps.Copy(o.Files, r.membership.Files)
+	o.BeforeInstall = func(copied restore.Result) error { return r.checkEnd(copied, needed) }
 	if copied, err = restore.Run(ctx, o); r.o.Node == nil {
 		return copied, err
-	}
-	if err == nil && !copied.Ends.IsZero() && copied.Position.LSN < needed {
-		err = admin.RefusedErrorf("the archive may lack writes from before the target time, so nothing was changed; "+
-			"see replctl status %s on a node that has its data, or give those up too with --to-lsn %d", r.group, copied.Position.LSN)
 	}
 	if err != nil {
 		return copied, errors.Join(err, removeUnlessLocked(o.Dir))
