@@ -82,6 +82,8 @@ type Directory struct {
 		replaced   replacedHistories
 		restored   map[string]string // by group: the history of a restored copy that is ready here
 		waiting    map[string]bool   // groups for which this node awaits an invitation
+		stored     map[string]string // by group; see SetStoredCopy
+		listening  time.Time         // since when other nodes can poll this one
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
 	}
@@ -99,6 +101,7 @@ func NewDirectory(o Options) *Directory {
 	defer d.mu.Unlock()
 	d.mu.machines = d.readMachines()
 	d.mu.replaced, d.mu.restored, d.mu.waiting = d.readReplaced(), map[string]string{}, map[string]bool{}
+	d.mu.stored = map[string]string{}
 	cached := d.readCache()
 	d.mu.confirmed = memberCache{}
 	maps.Copy(d.mu.confirmed, cached)
@@ -213,8 +216,8 @@ func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 		g.LastMembers = lists[0]
 	}
 	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
-	g.Unapplied = slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
-		return r.Unapplied && !d.mu.replaced.has(group, r.History)
+	g.Unapplied = slices.ContainsFunc(slices.Collect(maps.Values(d.copiesLocked(group))), func(c groupCopy) bool {
+		return c.state == copyUnapplied
 	})
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
 		if g.State == admin.SlotsUnclaimed && slices.Contains(d.mu.callers[name].serving, group) {

@@ -9,8 +9,6 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -18,7 +16,6 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/election"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/shardrestore"
 )
 
 // ErrReplaced means that a restore has replaced this node's copy of a group. It matches
@@ -176,178 +173,6 @@ func (d *Directory) CheckRestore(group string) error {
 	return nil
 }
 
-// AdmitRestore checks the record of a restored copy against the group as it is now, which may have
-// recovered or been restored while the copy was built. It returns the further histories to replace:
-// those that have no data.
-func (d *Directory) AdmitRestore(group string, record shardrestore.Record) (empty []string, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, r := range d.reportsLocked(group) {
-		if r.hasRecord() && !d.mu.replaced.has(group, r.History) && !(record.Forced && slices.Contains(record.Replaces, r.History)) {
-			return nil, refused("node %s has data of %s that the restore did not expect, so nothing was changed; see replctl slots status", r.from.Node, group)
-		}
-	}
-	for _, m := range slices.Concat(d.formerMembersLocked(group)...) {
-		if !record.Forced && !m.Witness && !d.hasNoCopyLocked(group, m.Node) {
-			return nil, refused("node %s may still have data of %s, so nothing was changed; "+
-				"see replctl status %[2]s there, or lose its writes after the recovery target with --force", m.Node, group)
-		}
-	}
-	return d.historiesLocked(group, func(r report) bool { return r.State == admin.SlotsUnclaimed }), nil
-}
-
-// lastMembersLocked returns what this node and the others know as the last members of a group, its
-// own list first. The lists differ if a node has missed a move.
-func (d *Directory) lastMembersLocked(group string) (lists [][]admin.GroupMember) {
-	lists = append(lists, d.mu.confirmed[group])
-	for _, from := range slices.SortedFunc(maps.Keys(d.mu.polled), func(a, b Endpoint) int { return cmp.Compare(a.Node, b.Node) }) {
-		lists = append(lists, d.mu.polled[from].Members[group])
-	}
-	return slices.DeleteFunc(lists, func(members []admin.GroupMember) bool { return len(members) == 0 })
-}
-
-// formerMembersLocked is like lastMembersLocked, but falls back on the configured members.
-func (d *Directory) formerMembersLocked(group string) [][]admin.GroupMember {
-	if lists := d.lastMembersLocked(group); len(lists) > 0 {
-		return lists
-	}
-	var first []admin.GroupMember
-	for _, text := range d.o.Groups[slices.IndexFunc(d.o.Groups, func(a Assignment) bool { return a.Group == group })].First {
-		name, witness := strings.CutSuffix(text, ":witness")
-		first = append(first, admin.GroupMember{Node: name, Witness: witness})
-	}
-	return [][]admin.GroupMember{first}
-}
-
-// hasNoCopyLocked reports whether a node has said that it has no current data of a group. A node
-// that reports nothing may have a copy that it could not open.
-func (d *Directory) hasNoCopyLocked(group, node string) bool {
-	for _, r := range d.reportsLocked(group) {
-		if r.from.Node == node {
-			return r.State == admin.SlotsUnclaimed && !r.Unapplied || d.mu.replaced.has(group, r.History)
-		}
-	}
-	if node == d.o.Self.Node {
-		return d.mu.waiting[group]
-	}
-	// Release 0.3.0 does not say that it waits.
-	c := d.mu.callers[node]
-	return time.Since(c.at) < pollTimeout && slices.Contains(c.waiting, group) || d.runsOldReleaseLocked(node)
-}
-
-// ErrStillRunning refuses a copy that was restored on a stopped node.
-var ErrStillRunning = errors.New("the restored copy is not opened, because the group was still running; " +
-	"to keep the group's data, move this directory away; to replace it, restore again on a running member " +
-	"with --force and without DIR, or stop the members, move their copies away and restore again")
-
-// stoppedPatience is how long a restored copy waits for the former members before it reports them.
-const stoppedPatience = 15 * time.Second
-
-// AdmitCopy returns nil if this node may open its copy of a group, which is in dir and has the
-// given history. A copy that was restored on a stopped node is checked against the group first, and
-// its record keeps an admission or a final refusal. The histories that the copy replaces are then
-// published. AdmitCopy returns [ErrReplaced] if the copy itself has been replaced.
-func (d *Directory) AdmitCopy(ctx context.Context, group, dir, history string) error {
-	record, err := shardrestore.ReadRecord(vfs.Default, dir)
-	switch {
-	case err != nil:
-		return err
-	case d.IsReplaced(group, history):
-		return ErrReplaced
-	case record.Refused:
-		return ErrStillRunning
-	case !record.Admitted:
-		err = d.checkStopped(ctx, group, history, record)
-	}
-	if errors.Is(err, ErrStillRunning) {
-		record.Refused = true
-		return errors.Join(err, shardrestore.WriteRecord(vfs.Default, dir, record))
-	} else if err != nil {
-		return err
-	}
-	if err := d.MarkReplaced(group, record.Replaces...); err != nil {
-		return fmt.Errorf("record what the restore replaces: %w", err)
-	}
-	if record.Admitted {
-		return nil
-	}
-	record.Admitted = true // last, so that the check is repeated after a crash
-	return shardrestore.WriteRecord(vfs.Default, dir, record)
-}
-
-// checkStopped returns an error unless no other history than own can serve the group: no node
-// reports one, and a majority of the former voters is known not to have one. A node that does not
-// answer may still run, so it waits for such nodes, which are usually being started too. An error
-// that matches [ErrStillRunning] must be final: the group goes on acknowledging writes.
-func (d *Directory) checkStopped(ctx context.Context, group, own string, record shardrestore.Record) error {
-	record.Forced = record.Forced && !d.hasLeft(d.o.Self.Node)
-	for began := time.Now(); ; {
-		if d.hasPolledAll() {
-			switch active, unproven := d.stillRunning(group, own, record); {
-			case active != "":
-				return fmt.Errorf("%w (node %s has its data)", ErrStillRunning, active)
-			case unproven == nil:
-				return nil
-			case time.Since(began) > stoppedPatience:
-				return fmt.Errorf("the restored copy is not opened, because the group may still run on %s; "+
-					"start them without their former copies, or restore it on a member with --force", strings.Join(unproven, " and "))
-			}
-		}
-		select {
-		case <-time.After(pendingInterval):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// stillRunning returns a node that has data of another history than own. Otherwise it returns the
-// nodes that may have such data and must be waited for. As in [Directory.AdmitRestore], --force
-// covers nodes that may have data, and the histories that record names. It does not cover another
-// history with data, whose writes no archive known to the restore has.
-func (d *Directory) stillRunning(group, own string, record shardrestore.Record) (active string, unproven []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	cleared := map[string]bool{d.o.Self.Node: true}
-	for _, r := range d.reportsLocked(group) {
-		switch named := slices.Contains(record.Replaces, r.History); {
-		case own != "" && r.History == own, d.mu.replaced.has(group, r.History), named && record.Forced:
-			cleared[r.from.Node] = true
-		case r.hasRecord(), named && r.Unapplied:
-			return r.from.Node, nil
-		case r.Unapplied: // it may be the start of an empty history, which shows once it is applied
-			unproven = append(unproven, r.from.Node)
-		}
-	}
-	if record.Forced {
-		return "", nil
-	} else if unproven != nil {
-		return "", unproven
-	}
-	for _, members := range d.formerMembersLocked(group) {
-		unproven = nil
-		for _, m := range members {
-			if !cleared[m.Node] && !d.hasNoCopyLocked(group, m.Node) {
-				unproven = append(unproven, m.Node)
-			}
-		}
-		if 2*len(unproven) > len(members) {
-			return "", unproven
-		}
-	}
-	return "", nil
-}
-
-func (d *Directory) hasPolledAll() bool {
-	nodes, _ := d.dataNodes()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !slices.ContainsFunc(nodes, func(e Endpoint) bool {
-		result := d.mu.polled[e]
-		return result.Version == 0 && result.err == nil
-	})
-}
-
 // replacedActive describes a node that serves a replaced history of a group, or returns "".
 func (d *Directory) replacedActive(group string) string {
 	d.mu.Lock()
@@ -427,5 +252,6 @@ func (d *Directory) setWaiting(group string, waiting bool) {
 	defer d.mu.Unlock()
 	if delete(d.mu.waiting, group); waiting {
 		d.mu.waiting[group] = true
+		delete(d.mu.stored, group)
 	}
 }

@@ -24,6 +24,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
+	d.setListening()
 	verified := verifiedListener{l, make(chan net.Conn)}
 	tasks.Go(func() { d.verifyConns(ctx, verified) })
 	tasks.Go(func() { workers.RunPerKey(ctx, d.dataNodes, d.poll) })

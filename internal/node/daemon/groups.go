@@ -137,8 +137,8 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		}
 		defer func() { c = nil }()
 		if c.Sharded() {
-			return followPlacement(ctx, c, newDaemon, func() {
-				g.MarkDown(name, node.ErrNotMember)
+			return followPlacement(ctx, c, newDaemon, func(why error) {
+				g.MarkDown(name, why)
 				tried()
 			})
 		}

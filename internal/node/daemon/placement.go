@@ -75,8 +75,8 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 }
 
 // followPlacement runs a sharded group whenever this node is one of its members, until ctx ends or
-// the group fails. It calls absent whenever the group runs elsewhere.
-func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*config.Config) *daemon, absent func()) (err error) {
+// the group fails. It calls absent with the reason whenever it waits without running the group.
+func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*config.Config) *daemon, absent func(why error)) (err error) {
 	replaced := false // the group's first members no longer apply
 	for err == nil && ctx.Err() == nil {
 		d := newDaemon(c)
@@ -85,7 +85,7 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 		case installed, err != nil:
 			replaced = false
 		case c.HasToJoin(), replaced:
-			absent()
+			absent(node.ErrNotMember)
 			err = d.joinWhenMember(ctx)
 			replaced = false
 		default:
@@ -94,6 +94,11 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 			case mayStillWrite(err):
 			case replaced:
 				err = d.setReplacedAside()
+			case errors.Is(err, sharding.ErrStillRunning):
+				d.logger.Error("group is not running", "error", err)
+				absent(err)
+				d.siblings.Directory().AwaitRefusedCopy(ctx, c.Group, c.Data)
+				err = nil
 			case errors.Is(err, node.ErrRemoved):
 				d.logger.Info("the group has left this node", "data", c.RemovedDir())
 				err = setCopyAside(c)

@@ -39,7 +39,7 @@ func (g *groupSupervisor) installRestored(ctx context.Context, group string, req
 	if err := directory.CheckRestore(group); err != nil || req.Plan {
 		return err
 	}
-	history, err := admitRestored(c, directory)
+	history, err := admitRestored(ctx, c, directory)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (g *groupSupervisor) installRestored(ctx context.Context, group string, req
 }
 
 // admitRestored commits the copy that replctl has built, and returns its history id.
-func admitRestored(c *config.Config, directory *sharding.Directory) (history string, err error) {
+func admitRestored(ctx context.Context, c *config.Config, directory *sharding.Directory) (history string, err error) {
 	dir := c.RestoringDir()
 	history = historyOf(c, dir)
 	if history == "" || durable.Exists(vfs.Default, filepath.Join(dir, datadir.Restoring)) {
@@ -70,9 +70,12 @@ func admitRestored(c *config.Config, directory *sharding.Directory) (history str
 	if err != nil {
 		return "", err
 	}
-	empty, err := directory.AdmitRestore(c.Group, record)
+	empty, err := directory.AdmitRestore(ctx, c.Group, record)
 	if err != nil {
 		return "", err
+	}
+	if historyOf(c, dir) != history {
+		return "", admin.RefusedErrorf("another restore of %s has begun on this node, so nothing was changed", c.Group)
 	}
 	record.Replaces, record.Admitted = append(record.Replaces, empty...), true
 	if err := shardrestore.WriteRecord(vfs.Default, dir, record); err != nil {
@@ -113,11 +116,14 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	if durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)) {
 		return d.run(ctx) // refuses a restore that is incomplete, which must replace nothing
 	}
-	switch err := directory.AdmitCopy(ctx, c.Group, c.Data, historyOf(c, c.Data)); {
+	history := historyOf(c, c.Data)
+	switch err := directory.AdmitCopy(ctx, c.Group, c.Data, history); {
 	case ctx.Err() != nil:
 		return nil
 	case err != nil:
 		return err
+	case c.Role != config.RoleWitness:
+		directory.SetStoredCopy(c.Group, history)
 	}
 	return d.run(ctx)
 }
