@@ -51,7 +51,7 @@ func (d *Directory) judge(group, own string, record shardrestore.Record) (v verd
 		switch named := slices.Contains(record.Replaces, c.history); {
 		case c.state == copyEmpty, named && record.Forced:
 		case own != "" && (c.history == own || node == d.o.Self.Node):
-		// Another unapplied log may be the start of an empty history, which shows once it is applied.
+		// Another unapplied log may be the start of an empty history. That shows later.
 		case c.state == copyData, named && c.state == copyUnapplied:
 			v.hasData = append(v.hasData, node)
 		case !record.Forced:
@@ -188,8 +188,8 @@ func (d *Directory) replacesRefusedCopy(group string) bool {
 // restore needs its place, or ctx ends.
 func (d *Directory) AwaitRefusedCopy(ctx context.Context, group, dir string) {
 	for ctx.Err() == nil && !d.replacesRefusedCopy(group) {
-		if record, _ := shardrestore.ReadRecord(vfs.Default, dir); !record.Refused { // AdmitCopy reports an error
-			return
+		if record, _ := shardrestore.ReadRecord(vfs.Default, dir); !record.Refused {
+			return // AdmitCopy reports a record that cannot be read
 		}
 		select {
 		case <-time.After(restoredInterval):

@@ -60,7 +60,7 @@ func (r *Restore) assessArchive(owners []string, toTime time.Time) (needed wal.L
 	case hasData && len(g.Histories) == 0 && !toTime.IsZero():
 		return unknownEnd, false, nil // the data is on a node that this one does not ask
 	case !hasData && r.record.Forced && !toTime.IsZero():
-		return unknownEnd, false, nil // the node would admit the copy without proof that there is no data
+		return unknownEnd, false, nil // --force admits the copy although a node may have data
 	case r.o.FromOwnArchive && hasData && !holdsGroup && len(owners) > 0 && len(g.Histories) > 0:
 		return 0, false, admin.RefusedErrorf("the archive holds an earlier history of %s, and none of its current writes, "+
 			"so nothing was changed; to return to that history, name it with --generation", r.group)

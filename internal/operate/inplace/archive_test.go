@@ -80,8 +80,8 @@ func TestAssessArchive(t *testing.T) {
 	}
 }
 
-// R26: a stopped node cannot see what the archive lacks. Without --force, it admits the copy only if
-// no node has data.
+// R26: a stopped node cannot see what the archive lacks. Without --force, it admits the copy only
+// if no node has data.
 func TestStoppedNodeAndTargetTime(t *testing.T) {
 	target := time.Unix(9, 0)
 	for _, tc := range []struct {
