@@ -261,8 +261,19 @@ func (v *Voter) RequestVotes(m failover.AskVotes) {
 	})
 }
 
-// decideVote asks the detector for its vote.
+// decideVote returns this node's vote. The poll of a node that has seen the active die often comes
+// just before this node's own proof. A refusal would cost a quarter of a heartbeat interval, so the
+// proof is awaited for a tenth of one.
 func (v *Voter) decideVote(p failover.Poll) failover.Vote {
+	vote := v.askDetector(p)
+	for waited := time.Duration(0); vote.Wait > 0 && waited < v.o.Interval/10; waited += time.Millisecond {
+		time.Sleep(time.Millisecond)
+		vote = v.askDetector(p)
+	}
+	return vote
+}
+
+func (v *Voter) askDetector(p failover.Poll) failover.Vote {
 	j := voteRequest{poll: p, vote: make(chan failover.Vote, 1)}
 	select {
 	case v.voteRequests <- j:

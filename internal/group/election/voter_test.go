@@ -3,6 +3,7 @@ package election
 import (
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"repld/failover"
@@ -52,6 +53,26 @@ func TestNoLeaseForDeadProcess(t *testing.T) {
 	}
 	if _, left := v.OutstandingLease(4); left == 0 {
 		t.Error("and nothing is owed to it")
+	}
+}
+
+// A voter that still counts the active as alive waits briefly for the proof of its death.
+func TestVoteAwaitsProofOfDeath(t *testing.T) {
+	for proofAfter, want := range map[time.Duration]bool{0: true, 3 * time.Millisecond: true, time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			v, began := &Voter{o: Options{Interval: 100 * time.Millisecond}, voteRequests: make(chan voteRequest)}, time.Now()
+			defer close(v.voteRequests)
+			go func() { // the detector
+				for q := range v.voteRequests {
+					wait := max(proofAfter-time.Since(began), 0)
+					q.vote <- failover.Vote{Support: wait == 0, Wait: failover.Mono(wait)}
+				}
+			}()
+			vote := v.decideVote(failover.Poll{})
+			if took := time.Since(began); vote.Support != want || took != min(proofAfter, 10*time.Millisecond) {
+				t.Errorf("proof after %v: support is %t after %v", proofAfter, vote.Support, took)
+			}
+		})
 	}
 }
 
