@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"sync"
+
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 )
@@ -17,13 +19,19 @@ import (
 //
 // A Lookahead belongs to one client. The zero value is ready for use.
 type Lookahead struct {
+	*lookaheadBatch     // nil between batches, so that an idle client holds no buffers
+	wanted          int // number of batches for which Wanted stays true
+}
+
+type lookaheadBatch struct {
 	keys    []lookaheadKey
 	rows    []byte // the names and values of keys
 	reader  stateReader
 	q       *Evaluator // that selected the keys
 	version uint64     // of the state, before Read
-	wanted  int        // number of batches for which Wanted stays true
 }
+
+var lookaheadBatchPool = sync.Pool{New: func() any { return new(lookaheadBatch) }}
 
 type lookaheadKey struct {
 	db             int
@@ -35,7 +43,7 @@ type lookaheadKey struct {
 }
 
 const (
-	// maxLookaheadKeys and maxLookaheadBytes bound the memory of a client.
+	// maxLookaheadKeys and maxLookaheadBytes bound the memory of a batch.
 	maxLookaheadKeys  = 128
 	maxLookaheadBytes = 64 << 10
 	// lookaheadBatches is how many batches look ahead after one has needed an old key.
@@ -48,6 +56,9 @@ func (l *Lookahead) Wanted() bool { return l.wanted > 0 }
 // Add adds a key, which must not change until SelectUnknown has returned. value says whether the
 // command needs its value.
 func (l *Lookahead) Add(db int, key []byte, value bool) {
+	if l.lookaheadBatch == nil {
+		l.lookaheadBatch = lookaheadBatchPool.Get().(*lookaheadBatch)
+	}
 	if len(l.keys) < maxLookaheadKeys {
 		l.keys = append(l.keys, lookaheadKey{db: db, row: key, part: lookupPart(value)})
 	}
@@ -55,6 +66,9 @@ func (l *Lookahead) Add(db int, key []byte, value bool) {
 
 // SelectUnknown removes the keys from l about which q knows enough.
 func (q *Evaluator) SelectUnknown(l *Lookahead) {
+	if l.lookaheadBatch == nil {
+		return
+	}
 	unknown := l.keys[:0]
 	for _, k := range l.keys {
 		at := len(l.rows)
@@ -78,7 +92,7 @@ func (q *Evaluator) SelectUnknown(l *Lookahead) {
 // Read looks up the selected keys. It never waits for the disk. After a miss or an error it stops,
 // and leaves the rest to the evaluation.
 func (l *Lookahead) Read() {
-	if l.q == nil || len(l.keys) == 0 || l.q.s.acquire() != nil {
+	if l.lookaheadBatch == nil || l.q == nil || len(l.keys) == 0 || l.q.s.acquire() != nil {
 		return
 	}
 	s, r := l.q.s, &l.reader
@@ -103,17 +117,15 @@ func (l *Lookahead) Read() {
 
 // Reset ends a batch.
 func (l *Lookahead) Reset() {
-	switch {
-	case l.reader.searched:
-		l.wanted = lookaheadBatches
-	case l.wanted == 0:
-		return
-	case l.wanted == 1:
-		*l = Lookahead{}
-		return
+	if b := l.lookaheadBatch; b != nil {
+		if b.reader.searched {
+			l.wanted = lookaheadBatches
+		}
+		clear(b.keys)
+		*b = lookaheadBatch{keys: b.keys[:0], rows: b.rows[:0], reader: stateReader{metaRow: b.reader.metaRow}}
+		lookaheadBatchPool.Put(b)
 	}
-	clear(l.keys)
-	*l = Lookahead{keys: l.keys[:0], rows: l.rows[:0], reader: stateReader{metaRow: l.reader.metaRow}, wanted: l.wanted - 1}
+	*l = Lookahead{wanted: max(l.wanted-1, 0)}
 }
 
 // UseLookahead lets the record use the results of l, and tells l if it has to search for a key.
@@ -121,7 +133,7 @@ func (t *Txn) UseLookahead(l *Lookahead) { t.lookahead = l }
 
 // find is like [stateReader.lookup], if l has read the key and it has not changed since.
 func (l *Lookahead) find(q *Evaluator, h cache.Hash, buf *[]byte, part lookupPart) (e Entry, present, known bool) {
-	if l == nil || l.q != q {
+	if l == nil || l.lookaheadBatch == nil || l.q != q {
 		return Entry{}, false, false
 	}
 	for i := range l.keys {

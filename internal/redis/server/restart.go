@@ -111,7 +111,7 @@ func (s *Session) mayPrefetch(e *batchEntry) bool {
 }
 
 // eachKey calls fn for the keys of a command that runs in db, and returns the database of the next
-// command. value is false if the command probably needs no more than the key's type and TTL.
+// command. value says whether the command may read the key's value.
 func eachKey(q queuedCommand, db int, fn func(db int, key []byte, value bool)) int {
 	if q.cmd.Name == "select" {
 		if next, ok := commands.ParseDatabase(q.args[1]); ok {
@@ -119,10 +119,20 @@ func eachKey(q queuedCommand, db int, fn func(db int, key []byte, value bool)) i
 		}
 	}
 	q.cmd.EachKey(q.args, func(i int, a commands.KeyAccess) bool {
-		fn(db, q.args[i], a.Read || q.cmd.Group != "string" && q.cmd.Group != "generic")
+		fn(db, q.args[i], a.Read || !ignoresValue(q.cmd))
 		return true
 	})
 	return db
+}
+
+// ignoresValue reports whether a command needs no more of its keys than their existence and TTL,
+// unless an option makes it read them.
+func ignoresValue(cmd *commands.Command) bool {
+	switch cmd.Name {
+	case "set", "setex", "psetex", "setnx", "mset", "msetnx", "del", "unlink", "exists":
+		return true
+	}
+	return false
 }
 
 // restartable reports whether aborting a transaction undoes all effects of a command in it.
