@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -288,12 +289,30 @@ func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
+	g.awaitReturningStandby()
 	r, err := g.Handover.Run(ctx, "", "node "+g.o.Name+" is stopping", nil)
 	if err != nil {
 		g.logger.Warn("switchover before shutdown failed", "error", err)
 		return
 	}
 	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
+}
+
+// awaitReturningStandby waits briefly until a reduced sync set has grown again. In a rolling restart
+// the standby has just come back, and outside the set it could neither take over nor be elected.
+func (g *Group) awaitReturningStandby() {
+	const catchUpLimit, pollInterval = 3 * time.Second, 10 * time.Millisecond
+	nodes, _ := g.o.NodesByRole()
+	running := func(node string) bool { return node != g.o.Name && !g.Voter.Suspected(node) }
+	for began := time.Now(); g.Fence.State().Sync().K < g.o.Sync.K && g.Self.Active(); time.Sleep(pollInterval) {
+		limit := 2 * g.o.Heartbeat.Interval // for its first heartbeat
+		if slices.ContainsFunc(nodes, running) {
+			limit = catchUpLimit
+		}
+		if time.Since(began) >= min(limit, catchUpLimit) {
+			return
+		}
+	}
 }
 
 // Setting implements server.Options.Setting.

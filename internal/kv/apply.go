@@ -184,7 +184,7 @@ func (s *Store) commit(g *applyBatch) error {
 	} else if err = s.drainBufferLocked(); err == nil {
 		s.beginPublish(ops, g, false)
 		s.apply.buf, err = s.writeToPebble(s.apply.buf, g)
-		s.endPublish()
+		s.endPublish(g, err == nil)
 	}
 	s.apply.buf = append(s.apply.buf[:0], make([]byte, layout.BatchHeader)...)
 	if err != nil {
@@ -192,9 +192,6 @@ func (s *Store) commit(g *applyBatch) error {
 		return fmt.Errorf("apply up to %s: %w", g.end, err)
 	}
 	end := g.end
-	for i := range g.counts.Each() {
-		s.keys[i].Store(g.keys[i])
-	}
 	s.mapping.Store(cmp.Or(g.mapping, places))
 	s.next.Store(uint64(g.next))
 	s.formatV2.Store(g.formatV2)
@@ -223,7 +220,7 @@ func (s *Store) bufferOps(ops []byte, g *applyBatch) error {
 	}
 	s.beginPublish(ops, g, true)
 	s.buffer.add(ops, g)
-	s.endPublish()
+	s.endPublish(g, true)
 	return nil
 }
 
@@ -234,7 +231,12 @@ func (s *Store) beginPublish(ops []byte, g *applyBatch, sure bool) {
 	s.readCache.BeginCommit(ops, sure)
 }
 
-func (s *Store) endPublish() {
+func (s *Store) endPublish(g *applyBatch, committed bool) {
+	if committed {
+		for i := range g.counts.Each() {
+			s.keys[i].Store(g.keys[i])
+		}
+	}
 	s.readCache.EndCommit()
 	s.changes.endCommit()
 }

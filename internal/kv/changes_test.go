@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"strconv"
+	"sync"
 	"testing"
 
 	"repld/internal/kv/layout"
@@ -95,5 +97,37 @@ func TestValidationOfWholeDatabases(t *testing.T) {
 		if err = errors.Join(err, v.Close()); err != nil || consistent {
 			t.Errorf("%s: consistent %t, %v", name, consistent, err)
 		}
+	}
+}
+
+// R14: the key count belongs to the same state as the keys.
+func TestValidatedKeyCount(t *testing.T) {
+	l, key, done := newUploadFixture(t), []byte("k"), make(chan struct{})
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer close(done)
+	reader.Go(func() {
+		v := l.s.View(t0)
+		defer func() { _ = v.Close() }()
+		for ; ; runtime.Gosched() {
+			select {
+			case <-done:
+				return
+			default:
+			}
+			v.BeginReads()
+			exists, err1 := v.Exists(key)
+			n, err2 := v.Len()
+			if err := errors.Join(err1, err2); err != nil || v.ReadsAreConsistent() && exists != (n == 1) {
+				t.Errorf("the key exists: %t, but there are %d keys; %v", exists, n, err)
+				return
+			}
+		}
+	})
+	for range 5000 {
+		l.record(func(x *Txn) error { return x.Set(key, nil, 0) })
+		l.apply()
+		l.record(func(x *Txn) error { _, err := x.Delete(key); return err })
+		l.apply()
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 )
@@ -50,4 +52,28 @@ func TestStandbyDeath(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A rolling restart that does not wait for the standby still moves the role.
+func TestStopRightAfterStandbyRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newWitnessCluster(t, 1, func(_ string, o *Options) {
+			withAutoFailover(o)
+			o.Sync.Policy, o.Sync.ShrinkAfter, o.ShrinkOnDeath = settings.PolicyShrink, 5*time.Second, true
+		}, "a", "b")
+		c.witness(vfs.NewMem())
+		c.start("a", "b")
+		active := c.waitElected(0)
+		c.waitSettled(active)
+		c.waitSyncRestored(active, 1)
+		standby := c.others(active)[0]
+		c.stop(standby)
+		c.nodes[active].mustSet("x")
+		epoch := c.nodes[active].epoch()
+		c.start(standby)
+		c.stop(active)
+		if now := c.waitElected(epoch); now != standby || c.nodes[standby].get("x") == "" {
+			t.Errorf("%s is active, want %s with the write", now, standby)
+		}
+	})
 }

@@ -134,9 +134,13 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return s.changeSet(ctx, wal.SyncSet{Version: current.Version + 1, Members: staying}, (*replicate.CommitRule).Recorded)
 	}
 	// Lower k only to the number of members that can still acknowledge.
-	here := slices.DeleteFunc(s.ackingMembers(current.Members, 0), s.o.Suspected)
+	here := s.presentMembers(current)
 	tooFew := len(here) < current.K
-	if !s.o.Shrinks() || !s.commitsStalled(tooFew) && !(tooFew && s.othersAreDead(current, here)) {
+	if !s.o.Shrinks() {
+		return nil
+	}
+	stalled := s.commitsStalled(tooFew)
+	if !stalled && !(tooFew && s.othersAreDead(current, here)) {
 		return nil
 	}
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
@@ -147,7 +151,15 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		// Without the token, the change would remain half done.
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
+	if !slices.Equal(here, s.presentMembers(current)) || !stalled && !s.othersAreDead(current, here) {
+		return nil // a member has returned, and may have restored the token's quorum
+	}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
+}
+
+// presentMembers returns the members of set that can still acknowledge.
+func (s *Manager) presentMembers(set wal.SyncSet) []string {
+	return slices.DeleteFunc(s.ackingMembers(set.Members, 0), s.o.Suspected)
 }
 
 // othersAreDead reports whether there is no point in waiting for the members of set that are not in

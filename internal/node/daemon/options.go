@@ -69,7 +69,9 @@ func groupOptions(c *config.Config, logger *slog.Logger) group.Options {
 	o.Reads, o.StandbyReads, o.AdvertisedAddr = c.Client.Reads, c.Client.StandbyReads, c.ClientAddr()
 
 	o.Apply = c.Apply
-	o.Sync, o.ShrinkOnDeath = c.Sync, c.ShrinksOnDeath()
+	if o.Sync = c.Sync; c.Sync.ShrinkAfter == 0 {
+		o.Sync.ShrinkAfter, o.ShrinkOnDeath = c.Limits.DefaultShrinkAfter(), true
+	}
 	o.Sync.Policy = c.SyncPolicy()
 	o.Hooks = c.Hooks
 	o.WAL.WAL = c.WAL

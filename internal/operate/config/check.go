@@ -58,9 +58,6 @@ func (c *Config) deriveDefaults() {
 	if c.sources["sync.k"].kind == "default" && len(c.DataNodes()) > 1 {
 		c.Sync.K = 1
 	}
-	if c.Sync.ShrinkAfter == 0 {
-		c.Sync.ShrinkAfter = c.Limits.DefaultShrinkAfter()
-	}
 	if c.Sync.Policy == "" {
 		c.Sync.Policy = settings.PolicyBlock
 		if len(c.DataNodes()) == 2 && c.Token.IsShared() {

@@ -14,7 +14,8 @@ import (
 // clusterWideKeys lists the settings that must match on all nodes, so that a failover changes only
 // which node is active.
 var clusterWideKeys = []string{
-	"insecure", "sync.k", "sync.members", "sync.policy", "token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
+	"insecure", "sync.k", "sync.members", "sync.policy", "sync.shrink_after",
+	"token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.insecure", "client.max_bulk", "client.reads", "client.events", "client.replicated_users",
 	"sentinel.name", "limits.commit_timeout",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",

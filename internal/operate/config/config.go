@@ -132,10 +132,6 @@ func (c *Config) SyncPolicy() string {
 	return c.Sync.Policy
 }
 
-// ShrinksOnDeath reports whether the policy shrink drops a standby as soon as it is proven dead. An
-// explicit sync.shrink_after applies to such a standby too.
-func (c *Config) ShrinksOnDeath() bool { return c.sources["sync.shrink_after"].kind == "default" }
-
 // Token configures the store of the epoch token.
 type Token struct {
 	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd"`

@@ -18,7 +18,8 @@ import (
 // invitationKeys lists the settings that a joining node inherits from the cluster unless it sets
 // them itself. None of them is a secret, names a program or grants access.
 var invitationKeys = []string{
-	"peers", "role", "sync.k", "sync.members", "sync.policy", "token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
+	"peers", "role", "sync.k", "sync.members", "sync.policy", "sync.shrink_after",
+	"token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.max_bulk", "client.reads", "client.events", "limits.commit_timeout", "heartbeat.interval", "heartbeat.suspect", "heartbeat.epochs",
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 }

@@ -39,7 +39,7 @@ func (c *Config) EffectiveYAML() ([]byte, error) {
 			// An explicit value would override the one derived from the cluster or for a group.
 			continue
 		}
-		if n == nil || (f.Key == "sync.shrink_after" && c.Sync.Policy == settings.PolicyBlock) || (idle[f.Key] != "" && c.sources[f.Key].kind == "default") {
+		if n == nil || (f.Key == "sync.shrink_after" && c.Sync.ShrinkAfter == 0) || (idle[f.Key] != "" && c.sources[f.Key].kind == "default") {
 			continue // Load would reject an explicit value
 		}
 		into := root

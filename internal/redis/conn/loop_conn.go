@@ -194,6 +194,7 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 			}
 		case Deliver:
 			if err := c.tryWrite(); err != nil && err != unix.EAGAIN {
+				c.shutDownOutput()
 				c.dropOutput()
 			} else if !c.afterTryWrite(err) {
 				return
@@ -409,4 +410,10 @@ func (c *Conn) clearDeadlines() bool {
 	}
 	c.idleDeadlineSetAt, c.partialSince, c.received = time.Time{}, time.Time{}, 0
 	return c.conn.SetReadDeadline(time.Time{}) == nil
+}
+
+// shutDownOutput makes all further writes fail. After an error such as ENOBUFS, later replies would
+// otherwise be sent with a gap before them.
+func (c *Conn) shutDownOutput() {
+	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) }) // it may be closed
 }

@@ -221,3 +221,20 @@ func TestKilledClientStartsNoBatch(t *testing.T) {
 	p.expectClosed()
 	expect(t, []string{other.do("GET k")}, `"first"`)
 }
+
+// A connection whose client has left may drop its output twice. The second time must not erase the
+// replies of the batch in flight, which settling still reads.
+func TestClearOutputKeepsBatchInFlight(t *testing.T) {
+	srv, err := New(Options{Backend: newFake(t)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newSession(srv, 1, "here", "there", false)
+	s.out.OK()
+	s.held.ahead, s.held.settled = true, []byte(":1\r\n")
+	s.ClearOutput()
+	s.ClearOutput()
+	if got := string(s.out.Bytes()); got != "+OK\r\n" || len(s.held.settled) > 0 {
+		t.Errorf("the batch in flight has %q, and %q is settled", got, s.held.settled)
+	}
+}

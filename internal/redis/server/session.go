@@ -167,7 +167,7 @@ func (s *Session) TakeOutput() []byte {
 func (s *Session) ClearOutput() {
 	if len(s.held.settled) > 0 {
 		s.held.clearSettled()
-	} else {
+	} else if !s.held.pending() { // otherwise it has the replies of a batch in flight
 		s.out.Reset(keepOutput)
 	}
 	if s.submission.resultTime != 0 {
@@ -406,6 +406,9 @@ func (s *Session) Close() {
 		s.reads.view = nil
 	}
 	s.tx.discard()
+	if !s.uploads.inFlight { // otherwise the sequencer may still use them
+		s.uploads.end()
+	}
 }
 
 // OutputQueued implements [conn.Session].
