@@ -65,12 +65,18 @@ type Settings interface {
 	Setting(name string) (value string, ok bool, err error)
 }
 
-// HasPartialImport reports whether a state holds an incomplete import, or the incomplete copy of a
-// reshard. No client may read either (R24).
+// HasPartialImport reports whether a state holds an incomplete import, which no client may read
+// (R24).
 func HasPartialImport(state Settings) (bool, error) {
 	m, ok, err := readMark(state)
-	if ok || err != nil { // the two exclude each other
-		return ok && m.isPartialImport(), err
+	return ok && m.isPartialImport(), err
+}
+
+// isPartial is like HasPartialImport, but also counts the incomplete copy of a reshard. A restore
+// in place does not, because that copy stays closed and is completed.
+func isPartial(state Settings) (bool, error) {
+	if partial, err := HasPartialImport(state); partial || err != nil {
+		return partial, err
 	}
 	return kv.HasPartialCopy(state)
 }
@@ -81,11 +87,11 @@ func CopyHasPartialImport(state Settings) (bool, error) {
 	if m, ok, err := readMark(state); err != nil || ok && m.isSealed() {
 		return false, err
 	}
-	return HasPartialImport(state)
+	return isPartial(state)
 }
 
 // HasPartialImport implements group.Importer.
-func (*Importer) HasPartialImport(state *kv.ReadView) (bool, error) { return HasPartialImport(state) }
+func (*Importer) HasPartialImport(state *kv.ReadView) (bool, error) { return isPartial(state) }
 
 func readMark(state Settings) (migrationMark, bool, error) {
 	text, ok, err := state.Setting(markSetting)

@@ -198,7 +198,7 @@ func (c *userClient) followFeed(after string) (entries, failure string) {
 // A feed reader gets every change of the old cluster, and then misses none of the new one.
 func TestFeedContinuesAfterReshard(t *testing.T) { bubble.Test(t, testFeedContinuesAfterReshard) }
 func testFeedContinuesAfterReshard(t *testing.T) {
-	const lagged, delay = "old1c", 20 * time.Second
+	const lagged, delay = "old1c", 10 * time.Second
 	p := startReshard(t, 1, 1, func(name string, o *Options) {
 		if name == lagged {
 			o.Mode, o.ApplyDelay = settings.ModeLagged, delay
@@ -209,7 +209,7 @@ func testFeedContinuesAfterReshard(t *testing.T) {
 	p.copy()
 	p.at(p.new[0]).expect("XREAD STREAMS repld:log 0", "-TRYAGAIN this cluster is not open")
 	writer.expect("SET last 1", "+OK")
-	waiting := p.at(p.old[0])
+	waiting := p.dial(p.old[0].standby().o.Name)
 	ended := make(chan string, 1)
 	go func() {
 		_, failure := waiting.followFeed("$")
@@ -227,15 +227,33 @@ func testFeedContinuesAfterReshard(t *testing.T) {
 	if got := p.at(p.new[0]).do("XREAD STREAMS repld:log " + feedID.FindString(after)); !strings.Contains(got, "first") || strings.Contains(got, "last") {
 		t.Errorf("after %q, the new cluster delivers %q", failure, got)
 	}
-	if entries, failure := p.dial(lagged).followFeed(start); strings.HasPrefix(failure, end) && !strings.Contains(entries, "last") {
-		t.Errorf("a lagged standby reports the end before the last change: %q", entries)
-	}
-	time.Sleep(delay + 2*time.Second)
+	lsn, rest, _ := strings.Cut(feedID.FindString(after), "-")
+	p.at(p.new[0]).expect("XREAD STREAMS repld:log "+lsn+"000-"+rest, "-ERR this id is not from this group")
 	for _, name := range p.old[0].names {
 		if entries, failure := p.dial(name).followFeed(start); !strings.Contains(entries, "last") || !strings.HasPrefix(failure, end) {
 			t.Errorf("%s delivers %q, and then %q", name, entries, failure)
 		}
 	}
+}
+
+// The gate of a lagged standby is out of date, so it leaves the decision to the active.
+func TestLaggedStandbyOfNewCluster(t *testing.T) { bubble.Test(t, testLaggedStandbyOfNewCluster) }
+func testLaggedStandbyOfNewCluster(t *testing.T) {
+	const lagged, delay = "new1c", 5 * time.Second
+	p := startReshard(t, 1, 1, func(name string, o *Options) {
+		if name == lagged {
+			o.Mode, o.ApplyDelay = settings.ModeLagged, delay
+		}
+	})
+	p.at(p.old[0]).expect("SET a 1", "+OK")
+	p.copy()
+	time.Sleep(delay + 2*time.Second)
+	p.cutOver()
+	if p.node(lagged).reshard.Gate() == nil {
+		t.Fatal("the lagged standby is not behind a gate")
+	}
+	p.node(lagged).connect().expect("INCR a", ":2")
+	p.dial(lagged).expect("GET a", redirectTo(15495, p.new[0]))
 }
 
 // What has no key works in the new cluster without a restart, also after another reshard.

@@ -12,7 +12,7 @@ type Gate struct {
 	Held    bool
 	Message string     // of the error, without its code
 	Map     *slots.Map // where cluster clients are sent; nil if they get the error
-	FeedEnd string     // message for a feed reader that has all changes; "" refuses reads
+	FeedEnd string     // for a feed reader that has all changes; "" while this node lacks some
 }
 
 // ErrFrozen refuses a submission that met a [Gate]. Nothing of it was evaluated.

@@ -69,6 +69,14 @@ func New(source Source) *Feed {
 	return f
 }
 
+// IsAheadInLastEpoch reports whether id is in the log's last epoch, but beyond its end. On the
+// active, which has written all of that epoch, such an id is from another group.
+func (f *Feed) IsAheadInLastEpoch(id ID) bool {
+	log, _ := f.source.Changes()
+	end := log.End()
+	return id.Epoch == end.Epoch && id.LSN > end.LSN && id.Epoch != 0
+}
+
 // OnApplied must be called with newly visible frames, in log order. It does not decode them, so
 // that writers never wait for readers.
 func (f *Feed) OnApplied(frames []*wal.Frame) {

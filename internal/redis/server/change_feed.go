@@ -31,6 +31,9 @@ func (s *Server) initFeed() {
 // Feed returns the group's change feed, or nil if there is no log.
 func (s *Server) Feed() *feed.Feed { return s.feed }
 
+const errForeignFeedID = "ERR this id is not from this group. After a reshard, read the old feed to its end, " +
+	"which names the id at which to continue"
+
 // cmdReadFeed implements XREAD on the change feed.
 func cmdReadFeed(c *call) error {
 	q := feed.Query{Database: c.DB}
@@ -41,7 +44,10 @@ func cmdReadFeed(c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.s.router.route.gate != nil {
+	if c.s.srv.opts.Backend.Active() && c.s.srv.feed.IsAheadInLastEpoch(q.After) {
+		return c.Fail(errForeignFeedID)
+	}
+	if feedHasEnded(c.s.router.route.gate) {
 		return c.readRestOfFeed(name, q)
 	}
 	c.s.srv.watchIsolation()
@@ -55,7 +61,7 @@ func cmdReadFeed(c *call) error {
 			q.After, q.Now = after, false
 			// Not earlier: a write made after the reader shows as blocked must reach it.
 			c.s.blocker.markBlocked(w)
-			if g := c.s.srv.gate(); g != nil && !g.Held { // dismissListeners may have found no wait
+			if feedHasEnded(c.s.srv.gate()) { // dismissListeners may have found no wait
 				w.interrupt(errGateClosed)
 			}
 		}
@@ -82,7 +88,7 @@ func (c *call) readRestOfFeed(name []byte, q feed.Query) error {
 	switch {
 	case len(changes) > 0 || err != nil || gate == nil:
 		return c.replyChanges(name, changes, err)
-	case gate.FeedEnd != "":
+	case feedHasEnded(gate):
 		return c.Fail(commands.SingleLine("ERR " + gate.FeedEnd))
 	}
 	return c.Fail(gateError(gate))

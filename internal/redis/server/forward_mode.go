@@ -25,11 +25,11 @@ const (
 func (f *forwarder) enabled() bool { return f.mode != forwardNever }
 
 // onStandby reports whether the session now forwards the commands that need the active. In cluster
-// mode the role is part of the route, so that no command is forwarded or executed by the rules of
-// the other role.
+// mode and behind a gate, the role is part of the route, so that no command is forwarded or
+// executed by the rules of the other role.
 func (f *forwarder) onStandby() bool {
 	s := f.s
-	if s.srv.opts.Cluster != nil {
+	if s.srv.opts.Cluster != nil || s.router.route.gate != nil {
 		return s.router.route.standby
 	}
 	return f.enabled() && !s.srv.active.Active()

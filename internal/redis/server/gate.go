@@ -36,6 +36,9 @@ func (s *Server) gate() *backend.Gate {
 	return s.opts.Reshard.Gate()
 }
 
+// feedHasEnded reports whether this node has the last changes of a group that has moved.
+func feedHasEnded(g *backend.Gate) bool { return g != nil && g.FeedEnd != "" }
+
 // gateError returns the error reply of a gate for a command that cannot be redirected.
 func gateError(g *backend.Gate) string {
 	if g.Held {
@@ -64,12 +67,15 @@ func (rt *router) errorAtGate(e *batchEntry) string {
 	return gateError(r.gate)
 }
 
-// needsOpenGate reports whether e reads or changes the group's state, publishes or subscribes.
+// needsOpenGate reports whether this node's gate stops e. It concerns the commands that read or
+// change the group's state, publish or subscribe.
 func (rt *router) needsOpenGate(e *batchEntry) bool {
-	s := rt.s
+	s, r := rt.s, &rt.route
 	switch {
 	case e.cmd == &s.srv.feedCmd:
-		return rt.route.gate.FeedEnd == ""
+		return r.gate.Held
+	case r.gate.Held && r.standby && s.fwd.needsActive(e.cmd):
+		return false // the gate of the active decides, because that of a standby may be hours old
 	case e.cmd.Name == "exec":
 		return s.tx.watching || slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool {
 			return rt.needsOpenGate(&batchEntry{cmd: q.cmd, args: q.args})
@@ -130,7 +136,9 @@ func (s *Server) GateChanged() {
 // dismissListeners disconnects subscribers, tracking clients, monitors and Redis replicas, and ends
 // the waits of feed readers. They would take silence to mean that nothing changes (R25).
 func (s *Server) dismissListeners() {
-	s.endFeedReads(errGateClosed)
+	if g := s.gate(); g != nil && (g.Held || feedHasEnded(g)) {
+		s.endFeedReads(errGateClosed)
+	}
 	closed := 0
 	for _, session := range s.sessions() {
 		c := &session.info

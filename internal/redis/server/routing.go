@@ -38,11 +38,13 @@ type route struct {
 	frozen    bool          // the sequencer has refused the batch since the last update
 	held      bool          // the batch waits for an active, for the group's slots or at the gate
 	heldSince time.Time
+	// The active's commands are forwarded or redirected. Outside cluster mode, this is set only
+	// together with a gate.
+	standby bool
 
 	// In cluster mode.
 	owned      *slots.Set
 	err        error  // why the group's own slots are refused
-	standby    bool   // the active's commands are forwarded or redirected
 	redirects  bool   // they are redirected if they have a slot
 	active     string // the endpoint to which they are redirected; "" if there is none
 	staleReads bool   // the client asked for standby reads, and this standby can serve them
@@ -73,6 +75,8 @@ func (rt *router) update() (held bool) {
 	stalled, lastResort := false, ""
 	if srv.opts.Cluster != nil {
 		stalled, lastResort = rt.updateSlots()
+	} else if gate != nil {
+		r.standby = rt.s.fwd.enabled() && !srv.active.Active()
 	}
 	if !stalled && (gate == nil || !gate.Held) || !rt.mustTryAgain() {
 		return false
@@ -91,7 +95,7 @@ func (rt *router) updateSlots() (stalled bool, lastResort string) {
 	r.standby, r.redirects, r.active, r.staleReads = s.fwd.enabled() && !s.srv.active.Active(), false, "", false
 	r.owned, r.err = o.Cluster.Owned()
 	pending := errors.Is(r.err, backend.ErrSlotsPending)
-	if r.standby && s.readOnly && r.err == nil {
+	if r.standby && s.readOnly && r.err == nil && r.gate == nil {
 		st := o.Backend.Status()
 		r.staleReads = st.ReadsAllowed && st.Link != backend.LinkSync
 	}
