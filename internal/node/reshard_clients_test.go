@@ -329,6 +329,7 @@ func testReshardExcludesImportAndExport(t *testing.T) {
 	}
 	p.at(p.old[0]).expect("INCR a", ":2")
 	p.cutOver()
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire})
 	requireNoError(t, load(target.active()))
 	p.at(target).expect("GET a", "2")
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"testing"
@@ -77,6 +78,7 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 		o.DialClient = p.fabric.dialer(name)
 		if side.ClusterMode {
 			o.Slots = slots.NewSet(g.Slots...)
+			o.Listen = func() (net.Listener, error) { return new(sharedPort).Listen(g.Name, p.fabric.listen(name)) }
 		}
 		for _, tune := range p.tune {
 			tune(name, o)
