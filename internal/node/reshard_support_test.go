@@ -78,7 +78,7 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 		o.DialClient = p.fabric.dialer(name)
 		if side.ClusterMode {
 			o.Slots = slots.NewSet(g.Slots...)
-			o.Listen = func() (net.Listener, error) { return new(sharedPort).Listen(g.Name, p.fabric.listen(name)) }
+			o.Dial = withoutGroupHeader(o.Dial)
 		}
 		for _, tune := range p.tune {
 			tune(name, o)
@@ -91,6 +91,33 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 	}
 	c.start()
 	return c
+}
+
+// withoutGroupHeader lets a named group reach peers that have no sharedPort, which needs a socket
+// of the kernel.
+func withoutGroupHeader(dial dialFunc) dialFunc {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := dial(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &headerlessConn{Conn: c}, nil
+	}
+}
+
+// headerlessConn discards its first write, which is that of writeGroupHeader.
+type headerlessConn struct {
+	net.Conn
+	discarded bool
+}
+
+// Write implements net.Conn.
+func (c *headerlessConn) Write(b []byte) (int, error) {
+	if !c.discarded {
+		c.discarded = true
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
 }
 
 func clientAddr(node string) string { return node + ":6379" }
