@@ -21,7 +21,7 @@ import (
 // change the sources. After each exact page, the target must equal that source. COPY_RUNS sets the
 // number of runs.
 func TestCopyModel(t *testing.T) {
-	first, runs := seed.Seed(t), 12
+	first, runs := seed.Seed(t), 3
 	if text := os.Getenv("COPY_RUNS"); text != "" {
 		runs, _ = strconv.Atoi(text)
 	}

@@ -77,7 +77,7 @@ func (g *testGroup) failOver() {
 func (g *testGroup) tryAt(now time.Time, fn func(*kv.Txn) error) error {
 	x := g.q.Begin(now)
 	defer x.Abort()
-	if err := errors.Join(fn(x), x.CountBytes()); err != nil {
+	if err := errors.Join(fn(x), x.CountBytes(), x.Missed()); err != nil {
 		return err
 	}
 	if effects := x.Effects(); effects != nil {

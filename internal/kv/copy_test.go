@@ -96,6 +96,40 @@ func TestSlotDigestNoticesChangesOfKeys(t *testing.T) {
 	}
 }
 
+// These changes give a key or a consumer group other rows than before, but the log does not name
+// all rows that come and go.
+func TestCopyFollowsReplacedRows(t *testing.T) {
+	for _, lines := range [][]string{
+		{"rename set hash"},
+		{"rename set other", "rename hash set", "rename other hash"},
+		{"move stream 1"},
+		{"del chunks", "setrange chunks 40000 v"},
+		{"xgroup destroy stream g", "xgroup create stream g 0"},
+	} {
+		source, target := newTestGroup(t), newTestGroup(t)
+		fillWithAllRows(source)
+		cursor := target.copyFrom(source, kv.CopyCursor{})
+		source.do(lines...)
+		if target.copyFrom(source, cursor); !slices.Equal(target.digests(everything), source.digests(everything)) {
+			t.Errorf("the digests differ after %q", lines)
+		}
+		target.closeAndVerify()
+	}
+}
+
+func TestTargetSweepsRemovedRanges(t *testing.T) {
+	source, target := newTestGroup(t), newTestGroup(t)
+	fillWithAllRows(source)
+	cursor := target.copyFrom(source, kv.CopyCursor{})
+	source.do("zremrangebyrank zset 0 20")
+	target.copyFrom(source, cursor)
+	for source.sweepRemoved(1000) || target.sweepRemoved(1000) {
+	}
+	if !slices.Equal(target.digests(everything), source.digests(everything)) {
+		t.Error("the target keeps removed rows")
+	}
+}
+
 func TestCopyRestarts(t *testing.T) {
 	for name, change := range map[string]func(*testGroup) *testGroup{
 		"flushed": func(g *testGroup) *testGroup { g.do("flushall"); return g },
