@@ -90,8 +90,8 @@ client:
   socket_mode: 0660
   # Default: none. A non-loopback address needs password_file or acl_file, and tls_cert or insecure.
   # tcp: 127.0.0.1:6379
-  # In cluster mode: where clients are sent if tcp is mapped to another address. :port keeps the
-  # host. Default: client in this node's entry of peers, or tcp.
+  # In cluster mode, or on a single node: the address for clients if tcp is mapped to another one.
+  # :port keeps the host. Default: client in this node's entry of peers, or tcp.
   # announce: 203.0.113.11:30379
   # Server certificate for TCP clients (TLS 1.2 or newer). Changed files are reloaded.
   # tls_cert: /etc/repld/tls/clients.crt
