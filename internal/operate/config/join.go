@@ -51,6 +51,9 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 		if f.Key == "sync.policy" && c.SyncPolicy() == settings.PolicyAuto {
 			continue // the joining node also derives it from the membership
 		}
+		if f.Key == "sync.shrink_after" && c.Sync.ShrinkAfter == 0 {
+			continue // the default, which has no valid spelling
+		}
 		if n := f.yamlNode(); n != nil && matchesKey(f.Key, invitationKeys) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.Key}, n)
 		}
