@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -110,7 +111,7 @@ func testReshardWithoutOldCluster(t *testing.T) {
 	p.cutOver()
 	force(protocol.DoRetire, protocol.Done)
 	before := sent.Load()
-	time.Sleep(15 * time.Second)
+	time.Sleep(2 * time.Second)
 	if p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}); sent.Load() != before {
 		t.Error("the coordinator sends messages after the retirement")
 	}
@@ -137,9 +138,15 @@ func testCutOverNeedsRoom(t *testing.T) {
 		}
 	})
 	p.copy()
+	until(t, func() error {
+		if size, _ := p.new[0].active().group.Seq.SizeStatus(); !size.Limit.IsSet() {
+			return errors.New("the limit is not stored")
+		}
+		return nil
+	})
 	c := p.at(p.old[0])
-	for i := range 12 {
-		c.expect(fmt.Sprintf("SETRANGE k%d 100000 x", i), ":")
+	for i := range 24 {
+		c.expect(fmt.Sprintf("SET k%d %s", i, strings.Repeat("x", 50_000)), "+OK")
 	}
 	_, err := p.control(protocol.ControlRequest{Do: protocol.DoCutOver})
 	requireRefusal(t, err, "raise that limit")

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -63,21 +62,22 @@ var decisiveCases = []string{
 	"coordinator/decide/after:partition-and-kill", "target/last-page/before:delay", "coordinator/decide/before:abort",
 }
 
-// R28: a reshard is interrupted at every step, while clients use both clusters. The seed chooses a
-// fault for each point. RESHARD_FAULTS=all runs every fault at every point, which takes minutes.
+// R28: a reshard is interrupted at every step, while clients use both clusters. A case takes about
+// a second, so the seed chooses a quarter of the points, and a fault for each. NIGHTLY runs all
+// points, and RESHARD_FAULTS=all every fault at every point.
 func TestReshardAtEveryStep(t *testing.T) {
-	start, turn := seed.Seed(t), 0
+	start := seed.Seed(t)
+	choices := rand.New(rand.NewPCG(start, 0))
 	for _, step := range slices.Concat(cutOverSteps, abortSteps) {
 		for _, point := range []string{step + "/before", step + "/after"} {
-			turn++
+			chosen := choices.IntN(len(reshardFaults))
+			selected := choices.IntN(4) == 0 || os.Getenv("NIGHTLY") != ""
 			for i, fault := range reshardFaults {
 				name := point + ":" + fault.name
 				decisive := slices.Contains(decisiveCases, name)
-				if decisive || os.Getenv("RESHARD_FAULTS") == "all" || (start+uint64(turn))%uint64(len(reshardFaults)) == uint64(i) {
+				r := &faultyReshard{point: point, fault: fault, rand: rand.New(rand.NewPCG(start, choices.Uint64()))}
+				if decisive || selected && i == chosen || os.Getenv("RESHARD_FAULTS") == "all" {
 					bubble.Run(t, strings.ReplaceAll(name, "/", "."), func(t *testing.T) {
-						h := fnv.New64()
-						h.Write([]byte(name))
-						r := &faultyReshard{point: point, fault: fault, rand: rand.New(rand.NewPCG(start, h.Sum64()))}
 						r.run(t, slices.Contains(abortSteps, step), decisive)
 					})
 				}
@@ -114,14 +114,16 @@ type stoppedNode struct {
 func (r *faultyReshard) run(t *testing.T, aborts, decisive bool) {
 	r.reached, r.messages = make(chan stoppedNode, 1), map[string]string{}
 	r.lost = func(servedCommand) bool { return false }
-	shape := [][2]int{{1, 2}, {2, 1}, {1, 2}, {2, 3}}[r.rand.IntN(4)]
+	shape := [][2]int{{1, 2}, {2, 1}, {1, 2}, {2, 1}, {1, 2}, {2, 3}}[r.rand.IntN(6)]
 	if decisive {
 		shape = [2]int{1, 2}
 	}
 	r.reshardPair = startReshard(t, shape[0], shape[1], r.tuneNode)
-	r.load = startReshardLoad(r.reshardPair)
+	r.load = newReshardLoad(r.reshardPair)
+	r.load.start(r.old)
 	r.load.awaitWrites(r.old)
 	r.copy()
+	r.load.start(r.new)
 
 	early := whileCopying.MatchString(r.point) || !decisive && r.rand.IntN(3) == 0
 	if early {
@@ -143,6 +145,7 @@ func (r *faultyReshard) run(t *testing.T, aborts, decisive bool) {
 }
 
 func (r *faultyReshard) tuneNode(name string, o *Options) {
+	useDefaultHeartbeats(o) // most of the work in simulated time
 	if r.fault.lossy {
 		o.Sync.K, o.Failover.MaxLossRecords = 0, 1<<20
 	}
@@ -371,6 +374,7 @@ func (r *faultyReshard) loseSourceRecords(node string, resume func()) {
 	if !slices.Contains(r.old, c) {
 		c = r.old[r.rand.IntN(len(r.old))]
 	}
+	r.separate(c.others(c.active().o.Name), r.new[0].names) // they hear no moved either
 	r.loseRecords(c, resume, r.separateClusters)
 }
 
@@ -384,7 +388,7 @@ func (r *faultyReshard) loseRecords(c *cluster, resume, beforeFailover func()) {
 	active, from := c.active().o.Name, time.Now().Add(-time.Millisecond)
 	r.separate([]string{active}, c.others(active))
 	resume()
-	time.Sleep(time.Duration(r.rand.Int64N(int64(5 * time.Millisecond))))
+	time.Sleep(5 * time.Millisecond) // enough for the rest of a cut-over
 	to := time.Now().Add(time.Millisecond)
 	r.lost = func(cmd servedCommand) bool {
 		return cmd.group == c && cmd.answered.After(from) && cmd.answered.Before(to)
@@ -423,6 +427,7 @@ func (r *faultyReshard) replayMessages(string, func()) {
 	for _, message := range order {
 		node, _, _ := strings.Cut(messages[message], ":")
 		r.dial(r.groupOf(node).active().o.Name).send(strings.TrimSuffix(message, "\r\n"))
+		time.Sleep(time.Millisecond) // before another message can undo its effect
 	}
 	if len(order) == 0 {
 		r.t.Error("no message was recorded")

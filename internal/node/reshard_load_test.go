@@ -13,12 +13,14 @@ import (
 	"repld/internal/base/slots"
 )
 
-// reshardLoad is clients that append to the same lists, and read their lengths, on both clusters at
-// all times. They ignore redirections, so each cluster alone must refuse them when it has to.
+// reshardLoad is clients that append to the same lists, and read their lengths, on both clusters.
+// They ignore redirections, so each cluster alone must refuse them when it has to.
 type reshardLoad struct {
 	p       *reshardPair
 	keys    []string
-	stop    func()
+	ctx     context.Context
+	cancel  context.CancelFunc
+	clients sync.WaitGroup
 	numbers atomic.Int64
 
 	mu        sync.Mutex
@@ -45,22 +47,30 @@ func keyInSlots(n int) string {
 	}
 }
 
-func startReshardLoad(p *reshardPair) *reshardLoad {
+func newReshardLoad(p *reshardPair) *reshardLoad {
 	// One key for each pair of up to three groups.
 	l := &reshardLoad{p: p, keys: []string{keyInSlots(0), keyInSlots(2), keyInSlots(3), keyInSlots(5)}, rushing: make(chan struct{})}
-	ctx, cancel := context.WithCancel(context.Background())
-	var clients sync.WaitGroup
-	for i, key := range l.keys {
-		for _, side := range [][]*cluster{p.old, p.new} {
-			g := p.owner(side, key)
-			for j, reads := range []bool{false, false, true} {
-				clients.Go(func() { l.runClient(ctx, g, key, reads, time.Duration(3*i+j)*70*time.Microsecond) })
-			}
-		}
+	if len(p.groups()) <= 3 {
+		l.keys = []string{l.keys[0], l.keys[3]}
 	}
-	l.stop = func() { cancel(); clients.Wait() }
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	p.t.Cleanup(l.stop)
 	return l
+}
+
+// start gives each list two writers and a reader on one side.
+func (l *reshardLoad) start(side []*cluster) {
+	for i, key := range l.keys {
+		g := l.p.owner(side, key)
+		for j, reads := range []bool{false, false, true} {
+			l.clients.Go(func() { l.runClient(l.ctx, g, key, reads, time.Duration(3*i+j)*70*time.Microsecond) })
+		}
+	}
+}
+
+func (l *reshardLoad) stop() {
+	l.cancel()
+	l.clients.Wait()
 }
 
 // rush makes the clients send commands almost without a pause, for longer than a cut-over takes. To
@@ -137,6 +147,7 @@ func (l *reshardLoad) history() []servedCommand {
 func (l *reshardLoad) awaitWrites(side []*cluster) {
 	l.p.t.Helper()
 	since := time.Now()
+	l.rush()
 	for _, key := range l.keys {
 		until(l.p.t, func() error {
 			if slices.ContainsFunc(l.history(), func(c servedCommand) bool {
@@ -144,8 +155,7 @@ func (l *reshardLoad) awaitWrites(side []*cluster) {
 			}) {
 				return nil
 			}
-			l.rush()
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 			return fmt.Errorf("nobody can write %s: %s", key, l.p.owner(side, key))
 		})
 	}

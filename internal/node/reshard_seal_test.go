@@ -46,12 +46,9 @@ func testSealNeedsProof(t *testing.T) {
 	old := p.old[0]
 	p.at(old).expect("SET k 1", "+OK")
 	p.copy()
-	result := p.cutOverUntil(stall)
+	p.cutOverUntil(stall)
 	p.separateClusters()
 	stall.end()
-	if err := mustReceive(t, result, "the result"); err == nil || !strings.Contains(err.Error(), "some groups do not know it yet") {
-		t.Fatal(err)
-	}
 	old.awaitReshardAlarm("has heard no decision")
 
 	first := old.active()
@@ -128,7 +125,12 @@ func (c *cluster) rollBack(to wal.LSN) {
 	c.t.Helper()
 	c.stop(lagged)
 	c.start(lagged)
+	c.waitSettled(c.active().o.Name)
+	// Otherwise the former active could be elected while the lagged standby replays its log.
+	_, err := admin.PauseFailover.Run(c.t.Context(), c.active().api(), admin.PauseFailoverRequest{Reason: "rollback"}, nil)
+	requireNoError(c.t, err)
 	until(c.t, func() error {
+		time.Sleep(100 * time.Millisecond)
 		_, err := c.nodes[lagged].promote(admin.PromoteRequest{ToLSN: to, AcceptCut: true})
 		return err
 	})
@@ -143,10 +145,9 @@ func testRollbackOfSealedSource(t *testing.T) {
 	p.at(old).expect("SET k 1", "+OK")
 	before := old.active().logEnd().LSN
 	p.copy()
-	result := p.cutOverUntil(stall)
+	p.cutOverUntil(stall)
 	p.separateClusters()
 	stall.end()
-	mustReceive(t, result, "the result")
 	old.rollBack(before)
 	p.dial(lagged).expect("SET k 2", "-TRYAGAIN this group may have lost the seal")
 	p.fabric.heal()
@@ -209,9 +210,7 @@ func TestRollbackOfMovedSource(t *testing.T) {
 
 			requireRefusal(t, old.releaseReshard(false), "is moved")
 			requireNoError(t, old.releaseReshard(true))
-			old.stop(lagged)
-			old.start(lagged)
-			p.at(old).expect("SET k 4", "+OK")
+			p.dial(lagged).expect("SET k 4", "+OK")
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package reshard
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -36,6 +37,14 @@ type modelTarget struct {
 	reply *protocol.TargetMark // to the fence
 }
 
+// action is a step of the model.
+type action struct {
+	what    string
+	message protocol.Kind
+	attempt protocol.Attempt
+	target  string
+}
+
 type world struct {
 	coordinator protocol.CoordinatorMark
 	lostOnce    bool
@@ -47,42 +56,45 @@ type world struct {
 	reply      *protocol.SourceMark // to an unsure coordinator
 	targets    [2]modelTarget
 	cameFrom   *world
-	lastAction string
+	lastAction action
 }
 
-// key identifies the state of w.
-func (w *world) key() string {
-	var b []byte
-	add := func(values ...any) {
-		for _, v := range values {
-			switch v := v.(type) {
-			case bool:
-				b = strconv.AppendBool(b, v)
-			case protocol.Attempt:
-				b = append(b, byte(v))
-			case protocol.Phase:
-				b = append(b, v...)
-			case protocol.Kind:
-				b = append(b, v...)
-			}
-		}
-		b = append(b, '|')
-	}
-	add(w.coordinator.Phase, w.coordinator.Attempt, w.coordinator.Force, w.lostOnce, w.sealed, w.origin.Epoch > 1)
-	add(w.source.Phase, w.source.Attempt, w.source.Closed, w.source.Doubt, w.source.Reopened, len(w.source.Ended) > 0)
-	if w.reply != nil {
-		add(hasMoved(*w.reply), len(w.reply.Ended) > 0)
-	}
-	for _, req := range w.sent {
-		add(req.Kind, req.Target, req.Attempt, req.Force, req.Origin.Epoch > 1)
-	}
-	for _, t := range w.targets {
-		add(t.mark.Phase, t.mark.Closed, t.mark.Fenced, len(t.mark.Ended) > 0, t.sealed, t.current, t.hasKeys, t.begun, t.ready)
-		if t.reply != nil {
-			add(t.reply.Phase == protocol.Open, len(t.reply.Ended) > 0)
+// pack appends the parts of a state to a key.
+func pack[T ~string](key []byte, name T, attempt protocol.Attempt, flags ...bool) []byte {
+	var bits byte
+	for _, flag := range flags {
+		if bits <<= 1; flag {
+			bits++
 		}
 	}
-	return string(b)
+	return append(append(key, name...), byte(attempt), bits)
+}
+
+// appendKey appends what identifies the state of w. The order of the targets does not matter.
+func (w *world) appendKey(key []byte) []byte {
+	c, s := &w.coordinator, &w.source
+	key = pack(key, c.Phase, c.Attempt, c.Force, w.lostOnce, w.sealed, w.origin.Epoch > 1)
+	key = pack(key, s.Phase, sealOf(*s), s.Doubt, s.Reopened, len(s.Ended) > 0)
+	key = pack(key, "", s.Closed, w.reply != nil && hasMoved(*w.reply), w.reply != nil && len(w.reply.Ended) > 0)
+	for i := range w.sent {
+		req := &w.sent[i]
+		key = pack(key, req.Kind, req.Attempt, req.Target, req.Force, req.Origin.Epoch > 1)
+	}
+	var a, b [32]byte
+	first, second := w.targets[0].appendKey(a[:0]), w.targets[1].appendKey(b[:0])
+	if bytes.Compare(first, second) > 0 {
+		first, second = second, first
+	}
+	return append(append(key, first...), second...)
+}
+
+func (t *modelTarget) appendKey(key []byte) []byte {
+	if t.mark.Phase == protocol.Copying {
+		// A target pulls again before it is ready, so only then do its writes matter.
+		key = pack(pack(key, "", t.mark.Closed, t.mark.Fenced), "", t.readyFor(), t.current && t.readyFor() != 0)
+	}
+	key = pack(key, t.mark.Phase, 0, len(t.mark.Ended) > 0, t.mark.Phase == protocol.Open && t.current, t.hasKeys, t.begun, t.ready)
+	return pack(key, "", 0, t.reply != nil, t.reply != nil && t.reply.Phase == protocol.Open, t.reply != nil && len(t.reply.Ended) > 0)
 }
 
 func compareMessages(a, b protocol.Request) int {
@@ -220,45 +232,44 @@ func firstMark() protocol.CoordinatorMark {
 }
 
 // eachAction calls try for everything that can happen next.
-func (w *world) eachAction(try func(name string, do func(*world))) {
-	try("cut over", func(w *world) {
+func (w *world) eachAction(try func(action, func(*world))) {
+	try(action{what: "cut over"}, func(w *world) {
 		if w.coordinator.Attempt < maxAttempts && w.targets[0].begun && w.targets[1].begun {
 			w.commit(beginAttempt(w.coordinator))
 		}
 	})
-	try("decide to open", func(w *world) {
+	try(action{what: "decide to open"}, func(w *world) {
 		if w.sealed && w.targets[0].ready && w.targets[1].ready {
 			w.commit(decideAttempt(w.coordinator, w.coordinator.Attempt, protocol.Open))
 		}
 	})
-	try("close the attempt", func(w *world) { w.commit(decideAttempt(w.coordinator, w.coordinator.Attempt, protocol.Copying)) })
-	try("abort", func(w *world) { w.commit(abortReshard(w.coordinator)) })
-	try("confirm", (*world).endDoubt)
-	try("ask the source", (*world).inquireSource)
-	try("resolve", (*world).resolve)
-	try("the coordinator loses its records", (*world).cutCoordinator)
-	try("the first group loses its copy too", (*world).cutFirstGroup)
-	try("the source may have lost records", func(w *world) { w.cutSource(w.source) })
-	try("the source loses all since attach", func(w *world) {
+	try(action{what: "close the attempt"}, func(w *world) { w.commit(decideAttempt(w.coordinator, w.coordinator.Attempt, protocol.Copying)) })
+	try(action{what: "abort"}, func(w *world) { w.commit(abortReshard(w.coordinator)) })
+	try(action{what: "confirm"}, (*world).endDoubt)
+	try(action{what: "ask the source"}, (*world).inquireSource)
+	try(action{what: "resolve"}, (*world).resolve)
+	try(action{what: "the coordinator loses its records"}, (*world).cutCoordinator)
+	try(action{what: "the first group loses its copy too"}, (*world).cutFirstGroup)
+	try(action{what: "the source may have lost records"}, func(w *world) { w.cutSource(w.source) })
+	try(action{what: "the source loses all since attach"}, func(w *world) {
 		w.cutSource(protocol.SourceMark{ID: modelID, Phase: protocol.Attached, Origin: w.origin})
 	})
-	try("write to the source", func(w *world) {
+	try(action{what: "write to the source"}, func(w *world) {
 		if w.sourceServes() {
 			w.targets[0].current, w.targets[1].current = false, false
 		}
 	})
 	for i, p := range modelTargets {
-		try("pull to "+p.name, func(w *world) { w.pull(&w.targets[i]) })
-		try("fence "+p.name, func(w *world) { w.inquire(i) })
+		try(action{what: "pull", target: p.name}, func(w *world) { w.pull(&w.targets[i]) })
+		try(action{what: "ask", target: p.name}, func(w *world) { w.inquire(i) })
 	}
 	for _, req := range w.sent {
-		name := fmt.Sprint(req.Kind, " ", req.Attempt)
 		if !req.Target {
-			try(name+" at the source", func(w *world) { w.deliverToSource(req) })
+			try(action{"deliver", req.Kind, req.Attempt, ""}, func(w *world) { w.deliverToSource(req) })
 			continue
 		}
 		for i, p := range modelTargets {
-			try(name+" at target "+p.name, func(w *world) { w.deliverToTarget(&w.targets[i], req) })
+			try(action{"deliver", req.Kind, req.Attempt, p.name}, func(w *world) { w.deliverToTarget(&w.targets[i], req) })
 		}
 	}
 }
@@ -313,7 +324,7 @@ func (w *world) trace() string {
 	if w.cameFrom == nil {
 		return "start"
 	}
-	return w.cameFrom.trace() + "\n" + w.lastAction
+	return fmt.Sprint(w.cameFrom.trace(), "\n", w.lastAction)
 }
 
 // In no order of messages and losses do both clusters serve, and one of them serves in the end
@@ -323,7 +334,9 @@ func TestEveryOrderOfMessages(t *testing.T) {
 		start := &world{origin: protocol.Origin{Epoch: 1}}
 		start.targets[1].hasKeys = occupied
 		start.commit(firstMark(), nil)
-		seen, phases := map[string]bool{start.key(): true}, map[protocol.Phase]bool{}
+		seen, phases := map[string]bool{string(start.appendKey(nil)): true}, map[protocol.Phase]bool{}
+		var next world
+		var key []byte
 		for queue := []*world{start}; len(queue) > 0; queue = queue[1:] {
 			w := queue[0]
 			phases[w.targets[0].mark.Phase] = true
@@ -332,12 +345,11 @@ func TestEveryOrderOfMessages(t *testing.T) {
 					t.Fatalf("%s:\n%s", problem, w.trace())
 				}
 			}
-			var next world
-			w.eachAction(func(name string, do func(*world)) {
+			w.eachAction(func(a action, do func(*world)) {
 				next = *w
 				do(&next)
-				if key := next.key(); !seen[key] {
-					next.cameFrom, next.lastAction, seen[key] = w, name, true
+				if key = next.appendKey(key[:0]); !seen[string(key)] {
+					next.cameFrom, next.lastAction, seen[string(key)] = w, a, true
 					queue = append(queue, new(next))
 				}
 			})

@@ -15,7 +15,7 @@ import (
 )
 
 // movedFile is the content of the file in which a node of a source keeps the last attached, moved
-// or retire message, as JSON. The file outlasts a rollback of the state, and closes a lagged standby.
+// or retire message, as JSON. It outlasts a rollback of the state, and closes a lagged standby.
 type movedFile struct {
 	message *protocol.Request // nil if there is no file, or it is damaged
 	damage  error

@@ -41,7 +41,7 @@ type Options struct {
 	FirstAfterCut func() bool
 	// Describe returns this cluster, and the nodes of this group, as this node knows them.
 	Describe func() (protocol.Cluster, []protocol.Node)
-	// Obstacles lists what the node has against a reshard: an import, or slots that it does not serve.
+	// Obstacles lists what the node has against a reshard, such as an import.
 	Obstacles func() []string
 	FreeBytes func() int64
 	// IsReplicated reports whether a setting is a replicated CONFIG parameter.
