@@ -81,7 +81,8 @@ func (s *Service) storeMovedFile(req protocol.Request) error {
 		return fmt.Errorf("store the state of the reshard: %w", err)
 	}
 	s.file.Store(&movedFile{message: &req})
-	if s.file.Load().gate(m.source) != nil { // an open gate would thaw a seal that is not published yet
+	if s.file.Load().gate(m.source) != nil {
+		// An open gate would thaw a seal that is not published yet.
 		s.publishLocked(m)
 	}
 	return nil

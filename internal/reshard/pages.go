@@ -87,7 +87,8 @@ const (
 // pacePage waits until the next page is due. It returns false if ctx ends first.
 func (tm *term) pacePage(ctx context.Context, pull *protocol.Pull) bool {
 	switch c := pull.Cursor; {
-	case c.Key != nil && c.Key.ByScan, !c.Scanned && c.Key == nil && c.Log == c.Seen: // not while the log is behind
+	case c.Key != nil && c.Key.ByScan, !c.Scanned && c.Key == nil && c.Log == c.Seen:
+		// Not while the log is behind.
 		tm.sleepUnlessSealed(ctx, tm.readers.charge(pull.Rate, 0))
 	case c.Key == nil && c.Skip == 0 && c.Log == c.Seen && !pull.Hurry:
 		tm.sleepUnlessSealed(ctx, gatherWrites)

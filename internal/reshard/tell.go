@@ -23,7 +23,8 @@ func (ps *peers) tell(ctx context.Context, m protocol.CoordinatorMark, to peer) 
 	reply, err := ps.send(ctx, to, req)
 	switch {
 	case reply.State == nil:
-	case m.Phase == protocol.Copying && to.target: // it has no mark, or needs the rate and the addresses
+	case m.Phase == protocol.Copying && to.target:
+		// It has no mark, or needs the rate and the addresses.
 		return ps.send(ctx, to, beginMessage(m))
 	case m.Phase == protocol.Copying:
 		return ps.keepAttached(ctx, m, to, reply.State)

@@ -36,16 +36,17 @@ type ControlRequest struct {
 
 // Status is the result of [Control].
 type Status struct {
-	ID              string       `json:"id,omitempty"`
-	Phase           Phase        `json:"phase,omitempty"`
-	Attempt         Attempt      `json:"attempt,omitempty"`
-	Plan            Plan         `json:"plan"`
-	Sources         []GroupState `json:"sources"`
-	Targets         []GroupState `json:"targets"`
-	Refusals        []string     `json:"refusals,omitempty"`
-	CaughtUp        bool         `json:"caught_up"` // all scans have ended, and a recent page was exact
-	ExpectedSeconds float64      `json:"expected_seconds,omitempty"`
-	PauseSeconds    float64      `json:"pause_seconds,omitempty"` // of the last attempt
+	ID       string       `json:"id,omitempty"`
+	Phase    Phase        `json:"phase,omitempty"`
+	Attempt  Attempt      `json:"attempt,omitempty"`
+	Plan     Plan         `json:"plan"`
+	Sources  []GroupState `json:"sources"`
+	Targets  []GroupState `json:"targets"`
+	Refusals []string     `json:"refusals,omitempty"`
+	// All scans have ended, and a recent page was exact.
+	CaughtUp        bool    `json:"caught_up"`
+	ExpectedSeconds float64 `json:"expected_seconds,omitempty"`
+	PauseSeconds    float64 `json:"pause_seconds,omitempty"` // of the last attempt
 }
 
 // LocalRequest concerns one group, without the coordinator.

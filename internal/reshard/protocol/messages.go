@@ -57,8 +57,9 @@ type Pull struct {
 	Cursor    kv.CopyCursor `json:"cursor"`
 	Rate      int64         `json:"rate,omitempty"`
 	Check     bool          `json:"check,omitempty"`
-	CheckRate int64         `json:"check_rate,omitempty"` // this target's share of Rate, for the digests
-	Hurry     bool          `json:"hurry,omitempty"`
+	// This target's share of Rate, for the digests.
+	CheckRate int64 `json:"check_rate,omitempty"`
+	Hurry     bool  `json:"hurry,omitempty"`
 }
 
 // Reply answers a [Request]. No request waits for more than 2 s; it gets CodePending instead.
