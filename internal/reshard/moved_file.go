@@ -81,8 +81,8 @@ func (s *Service) storeMovedFile(req protocol.Request) error {
 		return fmt.Errorf("store the state of the reshard: %w", err)
 	}
 	s.file.Store(&movedFile{message: &req})
+	// To publish an open gate here could thaw a seal whose record is in flight.
 	if s.file.Load().gate(m.source) != nil {
-		// An open gate would thaw a seal that is not published yet.
 		s.publishLocked(m)
 	}
 	return nil

@@ -88,7 +88,7 @@ const (
 func (tm *term) pacePage(ctx context.Context, pull *protocol.Pull) bool {
 	switch c := pull.Cursor; {
 	case c.Key != nil && c.Key.ByScan, !c.Scanned && c.Key == nil && c.Log == c.Seen:
-		// Not while the log is behind.
+		// The rate limits only the scan, which does not run while the log is behind.
 		tm.sleepUnlessSealed(ctx, tm.readers.charge(pull.Rate, 0))
 	case c.Key == nil && c.Skip == 0 && c.Log == c.Seen && !pull.Hurry:
 		tm.sleepUnlessSealed(ctx, gatherWrites)

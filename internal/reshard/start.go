@@ -117,8 +117,8 @@ func (tm *term) enlist(ctx context.Context, m protocol.CoordinatorMark) error {
 	ps := tm.peersOf(m.Plan)
 	defer ps.close()
 	_, err := ps.insistOnAll(ctx, ps.all(), ps.telling(m))
+	// Groups also refuse if a cut-over has begun meanwhile, which is no failure.
 	if err != nil && tm.marks.Load().coordinator.Attempt == m.Attempt {
-		// Otherwise a cut-over has overtaken it.
 		return fmt.Errorf("%w. The coordinator keeps trying until replctl reshard abort", err)
 	}
 	return nil
