@@ -179,7 +179,8 @@ func testSealedGroupDismissesListeners(t *testing.T) {
 	localSubscriber.expectNext(closed)
 	old.standby().connect().expect("INCR a", "-TRYAGAIN this group is sealed")
 	p.at(old).expect("PSYNC ? -1", "-NOMASTERLINK this group is sealed")
-	_ = mustReceive(t, result, "the cut-over")
+	p.fabric.heal()
+	_ = mustReceive(t, result, "the cut-over") // either outcome is right
 }
 
 var feedID = regexp.MustCompile(`\d+-\d+[-\d]*`)
