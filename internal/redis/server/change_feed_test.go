@@ -283,11 +283,12 @@ func TestFeedRefuses(t *testing.T) {
 	}
 
 	// Past the end of the log, a read waits for an ID of a later epoch, but fails for an ID of an
-	// epoch that has ended.
+	// epoch that has ended. The active also refuses one of its own epoch.
 	p.do("SET k 1")
-	if got := p.do("XREAD STREAMS repld:log 100-" + strconv.Itoa(7<<32)); strings.HasPrefix(got, "-") {
+	if got := p.do("XREAD STREAMS repld:log 100-" + strconv.Itoa(8<<32)); strings.HasPrefix(got, "-") {
 		t.Errorf("ahead: %s", got)
 	}
+	expect(t, p.pipeline("XREAD STREAMS repld:log 100-"+strconv.Itoa(7<<32)), "-"+errForeignFeedID)
 	if got := p.do("XREAD STREAMS repld:log 1-" + strconv.Itoa(6<<32)); !strings.HasPrefix(got, "-GIVENUP") {
 		t.Errorf("of another history: %s", got)
 	}
