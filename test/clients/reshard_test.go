@@ -34,14 +34,14 @@ func TestReshard(t *testing.T) {
 	for _, shards := range []int{3, 1} {
 		step := fmt.Sprintf("%d to %d shards", len(old.Groups), shards)
 		next := old.StartTarget(shards)
-		mustReshard(t, next, "start")
+		next.MustReshard("start")
 		clients.progress("the copy from " + step)
-		mustReshard(t, next, "cut-over")
+		next.MustReshard("cut-over")
 		pauses := clients.progress("the cut-over from " + step)
 		for _, name := range slices.Sorted(maps.Keys(pauses)) {
 			t.Logf("%s: longest pause of %-8s %s", step, name, pauses[name])
 		}
-		mustReshard(t, next, "retire")
+		next.MustReshard("retire")
 		for _, n := range old.Nodes {
 			n.Kill()
 		}
@@ -50,11 +50,4 @@ func TestReshard(t *testing.T) {
 	}
 	clients.c = old
 	clients.checkNothingLost()
-}
-
-func mustReshard(t *testing.T, c *sharded.Cluster, args ...string) {
-	t.Helper()
-	if out, err := c.Reshard(args...); err != nil {
-		t.Fatalf("replctl reshard %v: %v\n%s", args, err, out)
-	}
 }

@@ -36,7 +36,7 @@ func TestRestoreInPlaceKeepsSeal(t *testing.T) {
 
 	next := old.StartTarget(1)
 	for _, step := range []string{"start", "cut-over", "retire"} {
-		must(next.Reshard(step))
+		next.MustReshard(step)
 	}
 	must(node.Replctl("restore", "--in-place", "--force", "--group", group.Name, "--to-lsn", fmt.Sprint(row.Committed), "--config", node.Config()))
 

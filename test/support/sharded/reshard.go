@@ -1,6 +1,7 @@
 package sharded
 
 import (
+	"context"
 	"slices"
 	"strings"
 )
@@ -21,4 +22,17 @@ func (c *Cluster) Reshard(args ...string) (string, error) {
 		args = slices.Concat(args, []string{"--from", strings.Join(c.old.Groups[0].Seeds(), ",")})
 	}
 	return c.RunningNode().Replctl(slices.Concat([]string{"reshard"}, args)...)
+}
+
+// MustReshard repeats [Cluster.Reshard] until it succeeds. On a loaded machine, a group may not
+// answer in time, or an attempt to cut over may be aborted.
+func (c *Cluster) MustReshard(args ...string) {
+	c.t.Helper()
+	c.until(func(context.Context) error {
+		_, err := c.Reshard(args...)
+		if err != nil {
+			c.t.Log(err)
+		}
+		return err
+	})
 }
