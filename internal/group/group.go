@@ -331,6 +331,12 @@ func (g *Group) Setting(name string) (value string, ok bool) {
 	return value, ok && err == nil
 }
 
+// AcquireState returns the applied state, which stays open until release is called.
+func (g *Group) AcquireState() (_ *kv.Store, release func(), err error) {
+	st, err := g.State.Acquire()
+	return st, g.State.Release, err
+}
+
 // KeyCounts returns the number of keys in each non-empty database.
 func (g *Group) KeyCounts() (map[int]int64, error) {
 	st, err := g.State.Acquire()

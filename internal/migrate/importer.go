@@ -38,7 +38,7 @@ type Options struct {
 	// Slots returns the slots that the group serves, or nil outside cluster mode. It is optional.
 	Slots func() (*slots.Set, error)
 	// Resharding reports whether the group takes part in a reshard. It is optional.
-	Resharding func(*kv.Txn) (bool, error)
+	Resharding func(Settings) (bool, error)
 	// Alarm raises the import alarm, or clears it if text is empty.
 	Alarm func(text string)
 	// Audit records a client's request. The returned function records the result.

@@ -7,7 +7,6 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/group"
-	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/psyncserver"
@@ -28,7 +27,7 @@ const alarmImport = "import"
 func (n *Node) newImporter(g *group.Group, logger *slog.Logger) *migrate.Importer {
 	return migrate.New(migrate.Options{
 		Submit: g.Seq.Submit, Active: g.Active,
-		Resharding: func(t *kv.Txn) (bool, error) { return n.reshard.UnfinishedIn(t) },
+		Resharding: func(state migrate.Settings) (bool, error) { return n.reshard.UnfinishedIn(state) },
 		BlockClients: func(why error) {
 			n.loaders.restricted.set(byImport, why != nil)
 			g.Seq.BlockClients(why)

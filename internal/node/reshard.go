@@ -9,7 +9,6 @@ import (
 
 	"repld/internal/group"
 	"repld/internal/group/store"
-	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/reshard"
 	"repld/internal/reshard/link"
@@ -31,7 +30,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 	n.reshard = reshard.New(reshard.Options{
 		Cluster: n.o.Cluster, Group: n.o.Group, Sandbox: n.o.Sandbox, Logger: logger,
 		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path("moved")), Credentials: n.o.ReshardCredentials,
-		Log: g.Log, Acquire: n.acquireState, Committed: g.Commit.Changed,
+		Log: g.Log, Acquire: g.AcquireState, Committed: g.Commit.Changed,
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
 		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive, Busy: g.Load.Busy,
 		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
@@ -47,11 +46,6 @@ func (n *Node) openReshard(logger *slog.Logger) {
 
 func dialClientPort(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
-}
-
-func (n *Node) acquireState() (_ *kv.Store, release func(), err error) {
-	st, err := n.group.State.Acquire()
-	return st, n.group.State.Release, err
 }
 
 func (n *Node) gateChanged(g *backend.Gate) {

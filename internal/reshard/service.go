@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"repld/internal/base/chanmutex"
-	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -55,9 +54,9 @@ func (s *Service) Loading() bool { return isClosedTarget(s.marks.Load().target) 
 // Unfinished reports whether the group takes part in a reshard.
 func (s *Service) Unfinished() bool { return s.marks.Load().unfinished(s.o.Cluster) }
 
-// UnfinishedIn is like [Service.Unfinished], but also sees the marks that are not committed yet.
-func (s *Service) UnfinishedIn(t *kv.Txn) (bool, error) {
-	m, err := readMarks(t)
+// UnfinishedIn is like [Service.Unfinished], for the marks that a state or a record sees.
+func (s *Service) UnfinishedIn(state settings) (bool, error) {
+	m, err := readMarks(state)
 	return m.unfinished(s.o.Cluster), err
 }
 
