@@ -35,7 +35,8 @@ type workload struct {
 func newWorkload(r *rand.Rand, g *testGroup, name string, owned *slots.Set) *workload {
 	w := &workload{Rand: r, g: g, name: name}
 	for i := 0; len(w.keys) < 8; i++ {
-		if key := strings.Repeat(strconv.Itoa(i), min(i, 1)); owned.Contains(slots.Of([]byte(key))) { // the first is empty
+		key := strings.TrimPrefix(strconv.Itoa(i), "0") // the first is empty
+		if owned.Contains(slots.Of([]byte(key))) {
 			w.keys = append(w.keys, key)
 		}
 	}

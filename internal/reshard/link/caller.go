@@ -109,7 +109,8 @@ func (l *caller) callActive(ctx context.Context, group string, request []byte) (
 			addrs.answered(addr, reply.Nodes)
 			return reply, err
 		}
-		if !errors.Is(ctx.Err(), context.Canceled) { // a short deadline must not always end at the same node
+		// A deadline counts as a failure, or short calls would always end at the same silent node.
+		if !errors.Is(ctx.Err(), context.Canceled) {
 			addrs.failed(addr, reply.Nodes)
 		}
 		tried, problems = append(tried, addr), append(problems, fmt.Sprintf("%s: %v", addr, err))
