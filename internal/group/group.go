@@ -299,8 +299,9 @@ func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
 	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
 }
 
-// awaitReturningStandby waits briefly until a reduced sync set has grown again. In a rolling restart
-// the standby has just come back, and outside the set it could neither take over nor be elected.
+// awaitReturningStandby waits briefly until a reduced sync set has grown again. In a rolling
+// restart the standby has just come back, and outside the set it could neither take over nor be
+// elected.
 func (g *Group) awaitReturningStandby() {
 	const catchUpLimit, pollInterval = 3 * time.Second, 10 * time.Millisecond
 	nodes, _ := g.o.NodesByRole()

@@ -13,8 +13,8 @@ import (
 //  1. The reader takes the current version.
 //  2. After each read, it checks that no later commit has changed the row.
 //
-// If all checks pass, it has read the state of that version. Rows share entries, so a check may fail
-// needlessly, but a commit that changes other keys usually disturbs nobody.
+// If all checks pass, it has read the state of that version. Rows share entries, so a check may
+// fail needlessly, but a commit that changes other keys usually disturbs nobody.
 type changeTable struct {
 	// counter is incremented before and after each commit. Its odd value is the commit's version.
 	counter atomic.Uint64

@@ -73,7 +73,8 @@ func TestValidatedReadsSeeOneState(t *testing.T) {
 	}
 }
 
-// These commits change what a key means without writing its row, and these reads depend on all keys.
+// These commits change what a key means without writing its row, and these reads depend on all
+// keys.
 func TestValidationOfWholeDatabases(t *testing.T) {
 	get := func(v *ReadView) error { _, _, err := v.Get([]byte("k")); return err }
 	setOther := func(x *Txn) error { return x.Set([]byte("other"), nil, 0) }
