@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -224,13 +225,15 @@ func testResumeOnFullDisk(t *testing.T) {
 	p.copy()
 	result := p.cutOverUntil(stall)
 	seq := p.old[0].active().group.Seq
-	go func() { // the node's own check resets it
+	var filler sync.WaitGroup
+	t.Cleanup(filler.Wait)
+	filler.Go(func() { // the node's own check resets it
 		for t.Context().Err() == nil {
 			seq.SetDiskFull(backend.Errorf("OOM", "the disk is full"))
 			seq.AllowDeletesWhenFull(true)
 			time.Sleep(time.Millisecond)
 		}
-	}()
+	})
 	if err := mustReceive(t, result, "the result"); err == nil || !strings.Contains(err.Error(), "the old cluster serves again") {
 		t.Fatal(err)
 	}

@@ -42,6 +42,9 @@ func TestNames(t *testing.T) {
 	var called []string
 	fset := token.NewFileSet()
 	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && d.Name() == "bin" { // it may hold the source of a release
+			return fs.SkipDir
+		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
