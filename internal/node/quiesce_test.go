@@ -110,6 +110,7 @@ func waitQuiesced(t *testing.T, all ...idleGroup) {
 func (g idleGroup) waitLeaseExpired(t *testing.T, active string) {
 	t.Helper()
 	until(t, func() error {
+		bubble.Settle() // a heartbeat that is in flight would renew the lease
 		if !g.quiesced() || g.nodes[active].group.Lease.Live() {
 			return fmt.Errorf("dozes: %t, with a lease", g.quiesced())
 		}
