@@ -32,13 +32,13 @@ type reshardDemo struct {
 func TestReshardDemo(t *testing.T) {
 	testenv.OptIn(t, "DEMO", "run the demonstration, as make demo-reshard does")
 	d := &reshardDemo{timeline: timeline{time.Now()}, t: t}
-	title("A cluster with one shard, and its clients")
+	title("A cluster with one shard and its clients, and an empty one with four")
 	d.old = sharded.Start(t, sharded.Spec{Shards: 1, Suspect: cluster.LenientSuspect})
+	d.new = d.old.StartTarget(4)
 	d.load = startReshardLoad(t, d.old)
 	d.say("%d keys are stored; %d cluster clients write, and %d workers wait in BLPOP", storedKeys, writerCount, queueCount)
 
-	title("A new cluster with four shards copies it")
-	d.new = d.old.StartTarget(4)
+	title("The new cluster copies the old one")
 	d.run("start", "--rate", copyRate, "--plan")
 	d.run("start", "--rate", copyRate, "--no-wait")
 	d.load.withoutJobs(func() { d.killActive("old", d.old) })
