@@ -46,10 +46,12 @@ and as needed user, ca.crt (which turns TLS on), client.crt and client.key. init
 			switch {
 			case flags.plan && err == nil, err != nil && len(s.Refusals) > 0:
 				return r.emitPlan(s)
-			case err == nil && !flags.noWait:
-				s, err = c.awaitCaughtUp(ctx, s)
+			case err != nil:
+				return err
+			case flags.noWait: // the states of the groups say little so early
+				return r.app.emit(s, func(w io.Writer) { fmt.Fprintf(w, "%s; see replctl reshard status\n", phaseText(s)) })
 			}
-			if err != nil {
+			if s, err = c.awaitCaughtUp(ctx, s); err != nil {
 				return err
 			}
 			return r.emitStarted(s)

@@ -51,7 +51,8 @@ func (f *follower) advance(ctx context.Context) error {
 	pull := f.nextPull(p, wanted)
 	reply, err := f.call(ctx, protocol.KindPull, pull)
 	switch {
-	case protocol.CodeOf(err) == protocol.CodePending:
+	case protocol.CodeOf(err) == protocol.CodePending: // under a low rate, the next page may take long
+		f.pairs.edit(f.source.Name, func(s *pairStatus) { s.problem = "" })
 		return nil
 	case protocol.CodeOf(err) == protocol.CodeRestart:
 		return f.restart(p.Cursor, "source "+f.source.Name+": "+err.Error())

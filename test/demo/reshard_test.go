@@ -4,6 +4,7 @@ package demo
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 )
 
 // copyRate makes the copy last long enough for two failovers.
-const copyRate = "512KiB"
+const copyRate = "256KiB"
 
 // reshardDemo is the two clusters of a reshard, and their clients.
 type reshardDemo struct {
@@ -84,15 +85,14 @@ func (d *reshardDemo) status() (s protocol.Status) {
 	return s
 }
 
-// killActive kills the active of a cluster's first group once the copy has advanced, and restarts
-// it after the failover. In the new cluster, that node is the coordinator.
+// killActive kills the active of a cluster's first group in the middle of the copy, and
+// restarts it after the failover. In the new cluster, that node is the coordinator.
 func (d *reshardDemo) killActive(side string, c *sharded.Cluster) {
 	d.t.Helper()
-	s := d.status()
-	before := plan.Keys(s.Targets...)
+	var s protocol.Status
 	cluster.Until(d.t, sharded.Limit, func() error {
-		if s = d.status(); plan.Keys(s.Targets...) <= before {
-			return fmt.Errorf("the copy stays at %d keys", before)
+		if s = d.status(); plan.Keys(s.Targets...) == 0 {
+			return errors.New("no key has been copied")
 		}
 		return nil
 	})
