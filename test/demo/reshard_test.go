@@ -4,6 +4,7 @@ package demo
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 )
 
 // copyRate makes the copy last long enough for two failovers.
-const copyRate = "512KiB"
+const copyRate = "256KiB"
 
 // reshardDemo is the two clusters of a reshard, and their clients.
 type reshardDemo struct {
@@ -32,13 +33,13 @@ type reshardDemo struct {
 func TestReshardDemo(t *testing.T) {
 	testenv.OptIn(t, "DEMO", "run the demonstration, as make demo-reshard does")
 	d := &reshardDemo{timeline: timeline{time.Now()}, t: t}
-	title("A cluster with one shard, and its clients")
+	title("A cluster with one shard and its clients, and an empty one with four")
 	d.old = sharded.Start(t, sharded.Spec{Shards: 1, Suspect: cluster.LenientSuspect})
+	d.new = d.old.StartTarget(4)
 	d.load = startReshardLoad(t, d.old)
 	d.say("%d keys are stored; %d cluster clients write, and %d workers wait in BLPOP", storedKeys, writerCount, queueCount)
 
-	title("A new cluster with four shards copies it")
-	d.new = d.old.StartTarget(4)
+	title("The new cluster copies the old one")
 	d.run("start", "--rate", copyRate, "--plan")
 	d.run("start", "--rate", copyRate, "--no-wait")
 	d.load.withoutJobs(func() { d.killActive("old", d.old) })
@@ -84,15 +85,14 @@ func (d *reshardDemo) status() (s protocol.Status) {
 	return s
 }
 
-// killActive kills the active of a cluster's first group once the copy has advanced, and restarts
-// it after the failover. In the new cluster, that node is the coordinator.
+// killActive kills the active of a cluster's first group in the middle of the copy, and
+// restarts it after the failover. In the new cluster, that node is the coordinator.
 func (d *reshardDemo) killActive(side string, c *sharded.Cluster) {
 	d.t.Helper()
-	s := d.status()
-	before := plan.Keys(s.Targets...)
+	var s protocol.Status
 	cluster.Until(d.t, sharded.Limit, func() error {
-		if s = d.status(); plan.Keys(s.Targets...) <= before {
-			return fmt.Errorf("the copy stays at %d keys", before)
+		if s = d.status(); plan.Keys(s.Targets...) == 0 {
+			return errors.New("no key has been copied")
 		}
 		return nil
 	})
