@@ -12,7 +12,7 @@ import (
 // takes these steps:
 //
 //	Add                       names its keys
-//	Evaluator.SelectUnknown   keeps those that the evaluator would search for; needs the lock briefly
+//	Evaluator.SelectUnknown   keeps those that evaluation would search for, under the lock
 //	Read                      searches for them, without the lock
 //	Txn.UseLookahead          evaluation uses each result, unless the key has changed since
 //	Reset

@@ -415,5 +415,5 @@ func (c *Conn) clearDeadlines() bool {
 // shutDownOutput makes all further writes fail. After an error such as ENOBUFS, later replies would
 // otherwise be sent with a gap before them.
 func (c *Conn) shutDownOutput() {
-	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) }) // it may be closed
+	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) })
 }
