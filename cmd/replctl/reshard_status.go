@@ -41,7 +41,7 @@ The exit code is 3 if an old group holds its clients, or a group reports a probl
 			if exitCodeOf(err) == exitUsage {
 				return err
 			}
-			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{}) // see the states
+			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{}) // see Problem
 			return cmp.Or(r.app.emit(report, report.write), err, exitSilently(report.exitCode()))
 		}),
 	}
