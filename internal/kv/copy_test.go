@@ -75,7 +75,7 @@ func TestSlotDigestNoticesEachKindOfRow(t *testing.T) {
 		}
 	}
 	if len(kinds) != 14 {
-		t.Errorf("found the rows %x", kinds)
+		t.Errorf("found the rows %v", kinds)
 	}
 }
 
