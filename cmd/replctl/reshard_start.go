@@ -113,15 +113,15 @@ const copyPollInterval = 500 * time.Millisecond
 func (c *reshardClient) awaitCaughtUp(ctx context.Context, s protocol.Status) (_ protocol.Status, err error) {
 	var shown admin.Event
 	for err == nil && s.Phase == protocol.Copying && !s.CaughtUp {
-		if e := copyProgress(s); e != shown {
-			c.progress(e)
-			shown = e
-		}
 		select {
 		case <-time.After(copyPollInterval):
 			s, err = c.control(ctx, protocol.ControlRequest{Do: protocol.DoStatus})
 		case <-ctx.Done():
 			err = context.Cause(ctx)
+		}
+		if e := copyProgress(s); err == nil && !s.CaughtUp && e != shown {
+			c.progress(e)
+			shown = e
 		}
 	}
 	if err != nil {

@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	storedKeys = 100_000 // before the copy starts
-	keysAtOnce = 1000    // in a pipeline
+	// storedKeys fill four pages of the copy. The rate lets one pass after a failover.
+	storedKeys = 200_000
+	keysAtOnce = 1000 // in a pipeline
 	queueCount = 8
 	// writeInterval limits each writer, because on a saturated machine the pauses show only the
 	// scheduler.
@@ -37,6 +38,7 @@ type reshardLoad struct {
 	writers     []*listWriter
 	stopWriters func()
 	queueing    sync.RWMutex // read-locked while a job is being queued
+	failed      atomic.Int64 // writes that returned an error
 
 	mu struct {
 		sync.Mutex
@@ -51,13 +53,11 @@ type listWriter struct {
 	pauses sharded.PauseMeter
 	writes atomic.Int64
 
-	// Other goroutines read these only after stopWriters.
-	acked  []string
-	failed int
+	acked []string // other goroutines read it only after stopWriters
 }
 
 // loadResult counts the operations of a [reshardLoad].
-type loadResult struct{ acked, jobs, failed, lost, duplicates int }
+type loadResult struct{ acked, jobs, lost, duplicates int }
 
 func startReshardLoad(t *testing.T, c *sharded.Cluster) *reshardLoad {
 	l := &reshardLoad{t: t}
@@ -82,7 +82,7 @@ func startReshardLoad(t *testing.T, c *sharded.Cluster) *reshardLoad {
 }
 
 func queueName(i int) string        { return fmt.Sprint("queue:", i%queueCount) }
-func storedValue(key string) string { return strings.Repeat(key, 20) }
+func storedValue(key string) string { return strings.Repeat(key, 5) }
 
 // forStoredKeys sends one command for each stored key, and returns the replies in that order.
 func forStoredKeys(t *testing.T, c *sharded.Cluster, send func(p redis.Pipeliner, key string)) (replies []redis.Cmder) {
@@ -107,14 +107,14 @@ func (l *reshardLoad) write(writing context.Context, w *listWriter, queue string
 	for n := 0; writing.Err() == nil; n++ {
 		entry := fmt.Sprintf("%s/%d", w.list, n)
 		if err := w.client.RPush(l.t.Context(), w.list, entry).Err(); err != nil {
-			w.failed++
+			l.failed.Add(1)
 		} else {
 			w.acked = append(w.acked, entry)
 			w.pauses.Success()
 			w.writes.Add(1)
 		}
 		if n%writesPerJob == 0 && l.queueJob(w.client, queue, entry) != nil {
-			w.failed++
+			l.failed.Add(1)
 		}
 		<-tick
 	}
@@ -219,7 +219,7 @@ func (l *reshardLoad) verify(c *sharded.Cluster) loadResult {
 		for _, entry := range entries {
 			found[entry]++
 		}
-		r.acked, r.failed = r.acked+len(w.acked), r.failed+w.failed
+		r.acked += len(w.acked)
 		r.compare(w.acked, found)
 	}
 	for _, reply := range forStoredKeys(l.t, c, func(p redis.Pipeliner, key string) { p.Get(l.t.Context(), key) }) {

@@ -48,15 +48,16 @@ func TestReshardDemo(t *testing.T) {
 	copyPause := d.load.takePause()
 
 	title("Cut-over")
+	failed := d.load.failed.Load()
 	d.run("cut-over")
-	cutOverPause, serverPause := d.load.takePause(), time.Duration(d.status().PauseSeconds*float64(time.Second))
-	d.say("all clients follow the redirections; the longest wait of one was %v", cutOverPause)
+	cutOverPause := d.load.takePause()
+	d.say("all clients follow the redirections; their longest wait was %v, and %d writes failed", cutOverPause, d.load.failed.Load()-failed)
 	d.run("retire")
 	longest := max(copyPause, cutOverPause, d.load.takePause())
 
 	r := d.load.verify(d.new)
-	fmt.Printf("\nacked=%d jobs=%d errors=%d lost=%d duplicates=%d server_pause=%v cutover_pause=%v longest_pause=%v\n",
-		r.acked, r.jobs, r.failed, r.lost, r.duplicates, serverPause.Round(time.Millisecond), cutOverPause, longest)
+	fmt.Printf("\nacked=%d jobs=%d errors=%d lost=%d duplicates=%d cutover_pause=%v longest_pause=%v\n",
+		r.acked, r.jobs, d.load.failed.Load(), r.lost, r.duplicates, cutOverPause, longest)
 	if r.lost > 0 {
 		t.Fail()
 	}
