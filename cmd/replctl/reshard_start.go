@@ -137,6 +137,6 @@ func copyProgress(s protocol.Status) admin.Event {
 	copied, all := plan.Keys(s.Targets...), plan.Keys(s.Sources...)
 	return admin.Event{
 		Message: fmt.Sprintf("%d of %d keys copied", copied, all),
-		Percent: min(100*float64(copied)/float64(max(all, 1)), 99), // the log remains to be followed
+		Percent: min(100*float64(copied)/float64(max(all, 1)), 99), // the log is still to come
 	}
 }

@@ -41,7 +41,8 @@ The exit code is 3 if an old group holds its clients, or a group reports a probl
 			if exitCodeOf(err) == exitUsage {
 				return err
 			}
-			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{}) // failures are in the states
+			// The states have the failures.
+			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{})
 			return cmp.Or(r.app.emit(report, report.write), err, exitSilently(report.exitCode()))
 		}),
 	}

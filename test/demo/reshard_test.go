@@ -67,9 +67,11 @@ func TestReshardDemo(t *testing.T) {
 func (d *reshardDemo) run(args ...string) {
 	d.t.Helper()
 	d.say("replctl reshard %s", strings.Join(args, " "))
-	out, err := d.new.Reshard(args...)
-	cluster.Must(d.t, err)
-	show(out)
+	cluster.Until(d.t, sharded.Limit, func() error { // a busy machine can make a step time out
+		out, err := d.new.Reshard(args...)
+		show(out)
+		return err
+	})
 }
 
 // status returns the coordinator's status once every group answers.

@@ -86,7 +86,7 @@ func (c *Config) checkMemberLists(e groupEntry, process *Config, p *problems) {
 // checkSlots validates the slots of one group.
 func (c *Config) checkSlots(p *problems) {
 	if c.Slots == "" {
-		if c.Client.Announce != "" && len(c.Peers)+len(c.Join) > 0 { // a single node has no such entry
+		if c.Client.Announce != "" && len(c.Peers)+len(c.Join) > 0 { // a single node has none
 			c.reportError(p, "client.announce", "needs slots; without cluster mode, set client: host:port in this node's entry of peers")
 		}
 		return

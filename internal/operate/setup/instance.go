@@ -33,7 +33,7 @@ func (c *Cluster) checkInstance() error {
 	switch {
 	case c.Instance == "":
 		return nil
-	case !instancePattern.MatchString(c.Instance) || c.Instance == "address": // /run/repld-address is taken
+	case !instancePattern.MatchString(c.Instance) || c.Instance == "address": // repld-address
 		return fmt.Errorf("--instance %q: want a-z, 0-9 and -, at most 32 characters, and not address", c.Instance)
 	case c.Address != "":
 		return errors.New("--address needs repld-address, which serves only the first instance on a machine")
