@@ -113,15 +113,15 @@ const copyPollInterval = 500 * time.Millisecond
 func (c *reshardClient) awaitCaughtUp(ctx context.Context, s protocol.Status) (_ protocol.Status, err error) {
 	var shown admin.Event
 	for err == nil && s.Phase == protocol.Copying && !s.CaughtUp {
-		if e := copyProgress(s); e != shown {
-			c.progress(e)
-			shown = e
-		}
 		select {
 		case <-time.After(copyPollInterval):
 			s, err = c.control(ctx, protocol.ControlRequest{Do: protocol.DoStatus})
 		case <-ctx.Done():
 			err = context.Cause(ctx)
+		}
+		if e := copyProgress(s); err == nil && !s.CaughtUp && e != shown {
+			c.progress(e)
+			shown = e
 		}
 	}
 	if err != nil {
@@ -137,6 +137,6 @@ func copyProgress(s protocol.Status) admin.Event {
 	copied, all := plan.Keys(s.Targets...), plan.Keys(s.Sources...)
 	return admin.Event{
 		Message: fmt.Sprintf("%d of %d keys copied", copied, all),
-		Percent: min(100*float64(copied)/float64(max(all, 1)), 99), // the log remains
+		Percent: min(100*float64(copied)/float64(max(all, 1)), 99), // the log is still to come
 	}
 }

@@ -29,6 +29,7 @@ type term struct {
 	jobs struct {
 		sync.Mutex // orders Go and Wait
 		sync.WaitGroup
+		closed bool // Wait has been called
 	}
 }
 
@@ -55,7 +56,8 @@ func (tm *term) run() {
 		tm.settle()
 	}
 	tm.jobs.Lock()
-	tm.jobs.Unlock() //nolint:staticcheck // a spawn that saw the term alive has returned
+	tm.jobs.closed = true
+	tm.jobs.Unlock()
 	tm.jobs.Wait()
 }
 
@@ -63,7 +65,7 @@ func (tm *term) run() {
 func (tm *term) spawn(job func()) bool {
 	tm.jobs.Lock()
 	defer tm.jobs.Unlock()
-	if tm.ctx.Err() != nil {
+	if tm.jobs.closed || tm.ctx.Err() != nil {
 		return false
 	}
 	tm.jobs.Go(job)
