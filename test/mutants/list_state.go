@@ -39,7 +39,7 @@ var stateMutants = []Mutant{
 		Replace: "ops = append([]byte(nil), ops...)\n		s.apply.buf, err = s.writeToPebble(s.apply.buf, g)\n		s.beginPublish(ops, g, false)", Layers: layers(stateTests)},
 	{Name: "state-cache-not-invalidated", Rule: "R14", Critical: true, File: "internal/kv/apply.go",
 		Find:    "s.beginPublish(ops, g, true)\n	s.buffer.add(ops, g)",
-		Replace: "s.beginPublish(nil, true)\n	s.buffer.add(ops, g)", Layers: layers(stateTests)},
+		Replace: "s.beginPublish(nil, g, true)\n	s.buffer.add(ops, g)", Layers: layers(stateTests)},
 	{Name: "state-cache-shows-too-early", Rule: "R14", Critical: true, File: "internal/kv/cache/read_cache.go",
 		Find:    " || slot.hidden(c.version.Load())",
 		Replace: "", Layers: layers(Layer{Name: "cache", Package: "./internal/kv/cache"}, stateTests)},
