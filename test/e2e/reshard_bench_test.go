@@ -56,9 +56,10 @@ func BenchmarkReshard(b *testing.B) {
 		reshard("start", "--from", strings.Join(old.Groups[0].Seeds(), ","), "--rate", cmp.Or(os.Getenv("RESHARD_RATE"), "0"))
 	})
 	following := load.during(func() { time.Sleep(baselineTime) })
-	cutting := load.during(func() { reshard("cut-over") })
+	var result string
+	cutting := load.during(func() { result = reshard("cut-over", "-o", "json") })
 	var status protocol.Status
-	cluster.Must(b, json.Unmarshal([]byte(reshard("status", "-o", "json")), &status))
+	cluster.Must(b, json.Unmarshal([]byte(result), &status))
 
 	b.ReportMetric(0, "ns/op") // hides the column
 	b.ReportMetric(before.rate, "writes/s-before")
