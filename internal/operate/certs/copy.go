@@ -11,7 +11,7 @@ import (
 // CopyCA makes the CA in the directory from also that of the cluster r.Cluster, in r.Dir. It
 // refuses to replace files.
 //
-// The copy has the key and subject of the original, so whoever trusts one accepts the certificates
+// The copy has the key and subject of the original, so a peer trusting one accepts the certificates
 // of both. Its URI names the new cluster, and so do the node certificates that it issues. The nodes
 // of the two clusters therefore refuse each other.
 func CopyCA(from string, r Request) error {

@@ -90,7 +90,7 @@ func (s Selection) addr(name string) string {
 
 // CheckConsent refuses to restore a group of a running cluster if that could lose writes without
 // the operator's consent (R23). toOwnEnd is set if the target is the end of the group's own
-// archive. It saves building a copy in vain; the node decides once the copy is complete.
+// archive. It avoids an unnecessary copy; the node decides once the copy is complete.
 func CheckConsent(s Selection, members []Member, r Record, toOwnEnd bool) error {
 	online := func(name string) bool {
 		n, _ := s.Placement.FindNode(name)

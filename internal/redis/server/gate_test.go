@@ -181,7 +181,7 @@ func TestGateRedirects(t *testing.T) {
 		"-ERR moved", "-ERR moved", "-ERR moved", "-ERR moved", "-ERR moved")
 }
 
-// R25: whoever waits for updates is disconnected once another cluster may be making them.
+// R25: a client that awaits updates is disconnected once another cluster may be making them.
 func TestGateDismissesListeners(t *testing.T) {
 	for _, g := range []*backend.Gate{sealedGate, retiredGate} {
 		r := behind(nil)
