@@ -13,8 +13,8 @@ import (
 	"repld/wal"
 )
 
-// SlotDigests returns the digests of the selected slots that have keys, in order. It is throttled
-// like [Snapshot.Digest].
+// SlotDigests returns the digests of the selected slots that have keys, in order. It reads at
+// most rate bytes per second, unless that is 0.
 //
 // The hash of a key is the xxhash64 of the operations that copy it whole; see package copypage. It
 // therefore covers the encoding of the value, but no ID, keyspace, expiry index or byte count.
@@ -23,7 +23,7 @@ func (sn *Snapshot) SlotDigests(ctx context.Context, rate int64, f CopyFilter) (
 	if err != nil {
 		return nil, fmt.Errorf("digests of slots: %w", err)
 	}
-	d := slotDigester{source: source, pace: newDigester(ctx, rate, sn.busy), hash: xxhash.New(), digests: make([]SlotDigest, slots.Count)}
+	d := slotDigester{source: source, pace: newDigester(ctx, rate, nil), hash: xxhash.New(), digests: make([]SlotDigest, slots.Count)}
 	for _, keyspace := range source.keyspaces {
 		if err := source.rows.walkRange(keyspaceRange(keyspace), d.addKey); err != nil {
 			return nil, fmt.Errorf("digests of slots at %s: %w", sn.pos, err)

@@ -16,15 +16,19 @@ type pageLimits struct {
 	bytes, ops          int // of the page; its first operation may be larger
 	logBytes            int // examined, without compression
 	scanRows, scanBytes int // examined, including those of other slots
+	bulkBytes           int // see CopyPage.BulkBytes; 0 is no limit
 }
 
-var defaultPageLimits = pageLimits{bytes: 4 << 20, ops: 16 << 10, logBytes: 8 << 20, scanRows: 64 << 10, scanBytes: 16 << 20}
+var defaultPageLimits = pageLimits{
+	bytes: 4 << 20, ops: 16 << 10, logBytes: 8 << 20, scanRows: 64 << 10, scanBytes: 16 << 20,
+}
 
 // errPageFull ends a page that has reached one of its limits.
 var errPageFull = errors.New("the page is full")
 
 // CopyPage returns the page that follows a cursor, for [Txn.ApplyCopyPage]. log is the log of the
-// snapshot's state. The error wraps [ErrCopyRestart] if no page can ever follow that cursor.
+// snapshot's state. The page ends with the row with which its BulkBytes reach maxBulk, unless that
+// is 0. The error wraps [ErrCopyRestart] if no page can ever follow that cursor.
 //
 // A copy consists of a scan of all keys, and of the rows that the log has changed since it began.
 // The log says only which rows have changed. All values come from the snapshot, so a page may send
@@ -37,8 +41,10 @@ var errPageFull = errors.New("the page is full")
 //
 // The cursor is all that is kept between pages, and they may come from any node with the same log.
 // Until a page is exact, the copy can hold parts of keys and of transactions.
-func (sn *Snapshot) CopyPage(log *wal.Log, from CopyCursor, f CopyFilter) (CopyPage, error) {
-	return sn.copyPage(log, from, f, defaultPageLimits)
+func (sn *Snapshot) CopyPage(log *wal.Log, from CopyCursor, f CopyFilter, maxBulk int) (CopyPage, error) {
+	limits := defaultPageLimits
+	limits.bulkBytes = maxBulk
+	return sn.copyPage(log, from, f, limits)
 }
 
 func (sn *Snapshot) copyPage(log *wal.Log, from CopyCursor, f CopyFilter, limits pageLimits) (CopyPage, error) {
@@ -146,10 +152,12 @@ func (p *pageBuilder) addKeyRows(typ Type) error {
 	if p.next.Key == nil {
 		return nil
 	}
-	key, size := *p.next.Key, len(p.ops.Bytes())
-	p.next.Key = nil
-	err := p.source.walkKeyRows(key, typ, func(op copypage.Op) error {
-		err := p.add(op)
+	key, add := *p.next.Key, p.add
+	if p.next.Key = nil; key.ByScan {
+		add = p.addBulk
+	}
+	return p.source.walkKeyRows(key, typ, func(op copypage.Op) error {
+		err := add(op)
 		if err != nil {
 			rest := key
 			rest.InGroup, rest.Group, rest.Next = op.Place.InGroup, bytes.Clone(op.Place.Group), bytes.Clone(op.Name)
@@ -157,10 +165,21 @@ func (p *pageBuilder) addKeyRows(typ Type) error {
 		}
 		return err
 	})
-	if key.ByScan {
-		p.bulkBytes += int64(len(p.ops.Bytes()) - size)
+}
+
+// addBulk is like add, for rows that count as bulk bytes.
+func (p *pageBuilder) addBulk(ops ...copypage.Op) error {
+	if p.bulkIsFull() {
+		return errPageFull
 	}
+	size := len(p.ops.Bytes())
+	err := p.add(ops...)
+	p.bulkBytes += int64(len(p.ops.Bytes()) - size)
 	return err
+}
+
+func (p *pageBuilder) bulkIsFull() bool {
+	return p.limits.bulkBytes > 0 && p.bulkBytes >= int64(p.limits.bulkBytes)
 }
 
 // scanned reports whether the scan has passed a row. If not, it will read the row's later value.
@@ -179,7 +198,7 @@ func (p *pageBuilder) scan() error {
 			r.from = bytes.Clone(p.next.Scan)
 		}
 		err := p.source.rows.walkRange(r, func(row, value []byte) error {
-			if rows >= p.limits.scanRows || size >= p.limits.scanBytes {
+			if rows >= p.limits.scanRows || size >= p.limits.scanBytes || p.bulkIsFull() {
 				return errPageFull
 			}
 			rows, size = rows+1, size+len(row)+len(value)

@@ -179,10 +179,32 @@ func TestCopyRefusesOlderSnapshot(t *testing.T) {
 	source.withSnapshot(func(older *kv.Snapshot) {
 		source.do("set k v")
 		cursor := newTestGroup(t).copyFrom(source, kv.CopyCursor{})
-		if _, err := older.CopyPage(source.log, cursor, everything); err == nil || errors.Is(err, kv.ErrCopyRestart) {
+		if _, err := older.CopyPage(source.log, cursor, everything, 0); err == nil || errors.Is(err, kv.ErrCopyRestart) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// A rate limit is smooth only if the pages of the scan are small, also within a large key.
+func TestPagesKeepTheBulkLimit(t *testing.T) {
+	source, target := newTestGroup(t), newTestGroup(t)
+	fillWithAllRows(source)
+	var page kv.CopyPage
+	var pages int
+	for ; !page.Exact; pages++ {
+		source.withSnapshot(func(sn *kv.Snapshot) {
+			var err error
+			page, err = sn.CopyPage(source.log, page.Next, everything, 1)
+			source.must(err)
+		})
+		if ops := decodePage(source, page.Ops); len(ops) > 1 {
+			t.Fatalf("page %d has %d operations", pages, len(ops))
+		}
+		target.must(target.applyPage(page.Ops))
+	}
+	if !slices.Equal(target.digests(everything), source.digests(everything)) {
+		t.Errorf("the digests differ after %d pages", pages)
+	}
 }
 
 func TestPageSendsChangedRowOnce(t *testing.T) {

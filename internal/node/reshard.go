@@ -32,7 +32,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path("moved")), Credentials: n.o.ReshardCredentials,
 		Log: g.Log, Acquire: g.AcquireState, Committed: g.Commit.Changed,
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
-		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive, Busy: g.Load.Busy,
+		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive,
 		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
 		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes,
 		IsReplicated: func(name string) bool { return n.server.IsReplicatedSetting(name) },

@@ -59,7 +59,6 @@ func (s *Service) takeSnapshot() (snapshot, error) {
 		release()
 		return snapshot{}, err
 	}
-	sn.ThrottleWhile(s.o.Busy)
 	return snapshot{sn, release}, nil
 }
 

@@ -51,7 +51,7 @@ func (f *follower) advance(ctx context.Context) error {
 	pull := f.nextPull(p, wanted)
 	reply, err := f.call(ctx, protocol.KindPull, pull)
 	switch {
-	case protocol.CodeOf(err) == protocol.CodePending: // a low rate can delay the next page
+	case protocol.CodeOf(err) == protocol.CodePending: // a low rate, or not yet attached
 		f.pairs.edit(f.source.Name, func(s *pairStatus) { s.problem = "" })
 		return nil
 	case protocol.CodeOf(err) == protocol.CodeRestart:

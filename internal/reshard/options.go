@@ -32,7 +32,6 @@ type Options struct {
 	SetFrozen func(frozen bool)
 
 	Active, ConfirmActive func() bool
-	Busy                  func() bool // clients need the processor
 	Origin                func() protocol.Origin
 	// WasCut reports whether the history may have lost committed records since an origin.
 	WasCut func(since protocol.Origin) bool

@@ -27,10 +27,15 @@ func mayRead(m protocol.SourceMark, req protocol.Request) error {
 
 // servePage answers a pull.
 func (tm *term) servePage(ctx context.Context, req protocol.Request) (protocol.Reply, error) {
+	pull := req.Pull
+	// Targets begin before the sources are attached, so the first pull may come early.
+	known := func(m *marks) bool { return !errors.Is(mayRead(m.source, req), errStranger) }
+	if pull.Cursor.Log.LSN == 0 && !tm.awaitMarks(ctx, known) {
+		return protocol.Reply{}, errStopped(ctx, "the coordinator")
+	}
 	if err := mayRead(tm.marks.Load().source, req); err != nil {
 		return protocol.Reply{}, err
 	}
-	pull := req.Pull
 	tm.readers.keepLog(pull.For, pull.Cursor.Log.LSN)
 	if !tm.pacePage(ctx, pull) {
 		return protocol.Reply{}, errStopped(ctx, "the rate limit")
@@ -56,7 +61,7 @@ func (tm *term) buildPage(sn snapshot, req protocol.Request) (protocol.Reply, er
 	if err := mayRead(mark, req); err != nil {
 		return protocol.Reply{}, err
 	}
-	page, err := sn.CopyPage(tm.o.Log, req.Pull.Cursor, tm.filter(req.Pull))
+	page, err := sn.CopyPage(tm.o.Log, req.Pull.Cursor, tm.filter(req.Pull), maxBulk(req.Pull.Rate))
 	if errors.Is(err, kv.ErrCopyRestart) {
 		return protocol.Reply{}, protocol.Errorf(protocol.CodeRestart, "%v", err)
 	} else if err != nil {
@@ -71,6 +76,16 @@ func (tm *term) buildPage(sn snapshot, req protocol.Request) (protocol.Reply, er
 		described.Sealed = sealOf(mark)
 	}
 	return protocol.Reply{Page: described, Data: page.Ops}, nil
+}
+
+// maxBulk returns how many bytes a page may read for the scan at a rate, or 0 for no limit. Large
+// pages would keep the average rate, but stall the source's clients in bursts.
+func maxBulk(rate int64) int {
+	const pagesPerSecond, least, most = 20, 16 << 10, 1 << 30
+	if rate == 0 {
+		return 0
+	}
+	return int(min(max(rate/pagesPerSecond, least), most))
 }
 
 func (s *Service) filter(p *protocol.Pull) kv.CopyFilter {

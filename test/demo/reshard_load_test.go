@@ -20,7 +20,6 @@ import (
 )
 
 const (
-	// storedKeys fill four pages of the copy. The rate lets one pass after a failover.
 	storedKeys = 200_000
 	keysAtOnce = 1000 // in a pipeline
 	queueCount = 8
