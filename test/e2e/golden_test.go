@@ -81,6 +81,25 @@ func TestGoldenShards(t *testing.T) {
 	}
 }
 
+// TestGoldenReshard finishes a reshard that was stopped in the middle of a key. The clusters keep
+// the addresses that their marks name.
+func TestGoldenReshard(t *testing.T) {
+	g := unpackGolden(t, "../golden/reshard/")
+	for _, name := range []string{"first", "second", "third"} {
+		g.start(name)
+	}
+	g.checkReplies("default", "second/client.sock")
+	g.replctl("--config third.yml reshard start --from 127.0.70.1:7002 --rate 0 --credentials " + g.dir + "/reshard")
+	g.replctl("--config third.yml reshard cut-over")
+	g.checkReplies("default", "third/client.sock")
+	for old, next := range map[string]string{"first": "second", "second": "third"} {
+		out, err := g.command("redis-cli", "-s", old+"/client.sock", "SET", "a", "lost").CombinedOutput()
+		if !strings.Contains(string(out), "has moved to the cluster "+next) {
+			t.Errorf("%s answers %q, %v", old, out, err)
+		}
+	}
+}
+
 type goldenCluster struct {
 	t      *testing.T
 	source string // the directory in test/golden

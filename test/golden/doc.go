@@ -24,6 +24,9 @@
 // users/ holds a node and its archive with the rows and records of replicated users, also for
 // TestGoldenStates.
 //
+// reshard/ holds three clusters with the marks, the cursor and the node file of a finished and an
+// unfinished reshard, for TestGoldenReshard.
+//
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.
 //
