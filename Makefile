@@ -130,7 +130,7 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 # The tests run the binaries that the packages contain.
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
 	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -alone repld/test/torture ./test/e2e ./... -- -timeout 45m
-	$(MAKE) -j1 demo redis-suite torture
+	$(MAKE) -j1 demo demo-reshard redis-suite torture
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
 	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- -race -short -timeout 20m

@@ -102,3 +102,17 @@ func TestReshardNamesOtherGroups(t *testing.T) {
 		}
 	}
 }
+
+// The operator learns which clients are not served.
+func TestReshardNamesOutages(t *testing.T) {
+	sharded := protocol.Cluster{ClusterMode: true}
+	for want, s := range map[string]protocol.Status{
+		"sends its clients":   {Phase: protocol.Open, Plan: protocol.Plan{From: sharded, To: sharded}},
+		"refuses its clients": {Phase: protocol.Open, Plan: protocol.Plan{To: sharded}},
+		"hear that: g2":       {Phase: protocol.Aborted, Sources: []protocol.GroupState{{Group: "g2", Problem: "timeout"}}},
+	} {
+		if text := phaseText(s); !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	}
+}

@@ -29,11 +29,11 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 }
 
 func planNotes(s protocol.Status) (notes []string) {
-	from, to := s.Plan.From, s.Plan.To
+	from := s.Plan.From
 	if len(from.Others) > 0 {
 		notes = append(notes, fmt.Sprintf("these groups of %s are not copied, and keep serving: %s", from.Name, strings.Join(from.Others, ", ")))
 	}
-	if !from.ClusterMode || !to.ClusterMode {
+	if !redirects(s.Plan) {
 		notes = append(notes, "clients are redirected only if both clusters are in cluster mode; point them at the new one after the cut-over")
 	}
 	limited := func(g protocol.GroupState) bool { return g.SizeLimit > 0 }
@@ -42,6 +42,9 @@ func planNotes(s protocol.Status) (notes []string) {
 	}
 	return notes
 }
+
+// redirects reports whether the old cluster can send its clients to the new one.
+func redirects(p protocol.Plan) bool { return p.From.ClusterMode && p.To.ClusterMode }
 
 // reshardNotes returns what an operator should know beside the phase.
 func reshardNotes(s protocol.Status) (notes []string) {
@@ -156,15 +159,19 @@ func phaseText(s protocol.Status) string {
 	case protocol.Cutting:
 		return fmt.Sprintf("%s holds its clients until %s has every write", from, to)
 	case protocol.Open:
-		return fmt.Sprintf("%s serves, and %s sends its clients there. Once they all have the new addresses, run replctl reshard retire", to, from)
+		const next = "Once they all have the new addresses, run replctl reshard retire"
+		if !redirects(s.Plan) {
+			return fmt.Sprintf("%s serves, and %s refuses its clients: change their configuration now. %s", to, from, next)
+		}
+		return fmt.Sprintf("%s serves, and %s sends its clients there. %s", to, from, next)
 	case protocol.Unsure:
 		return fmt.Sprintf("%s has lost data that may have included a cut-over, and needs an answer from every group of both clusters", to)
 	case protocol.Aborting:
 		return "some groups have not confirmed the abort yet"
 	case protocol.Aborted:
 		text := fmt.Sprintf("the reshard is aborted, and %s has every write", from)
-		if slices.ContainsFunc(s.Sources, func(g protocol.GroupState) bool { return !plan.Answered(g) }) {
-			text += ". Its groups that do not answer may hold their clients until they hear that"
+		if silent := silentGroups(s.Sources); len(silent) > 0 {
+			text += ". These groups of it do not answer, and may hold their clients until they hear that: " + strings.Join(silent, ", ")
 		}
 		if slices.ContainsFunc(s.Targets, isClosedTarget) {
 			text += fmt.Sprintf(". %s stays closed until replctl reshard start or release", to)
@@ -178,6 +185,15 @@ func phaseText(s protocol.Status) string {
 	default:
 		return "no reshard is running"
 	}
+}
+
+func silentGroups(groups []protocol.GroupState) (names []string) {
+	for _, g := range groups {
+		if !plan.Answered(g) {
+			names = append(names, g.Group)
+		}
+	}
+	return names
 }
 
 // reshardProblems returns what the groups of both clusters report.

@@ -182,3 +182,34 @@ func testInvalidReshardRequests(t *testing.T) {
 	}
 	c.expect("SET k 1", "+OK")
 }
+
+// On the old cluster, a command neither misses the reshard nor repeats the one that has filled it.
+func TestReshardCommandOnOldCluster(t *testing.T) { bubble.Test(t, testReshardCommandOnOldCluster) }
+func testReshardCommandOnOldCluster(t *testing.T) {
+	p := startReshard(t, 0, 0)
+	p.copy()
+	_, err := protocol.Control.Run(t.Context(), p.old[0].active().api(), protocol.ControlRequest{Do: protocol.DoAbort}, ignore)
+	requireRefusal(t, err, "run the command on a data node of new")
+	p.cutOver()
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire})
+	p.next(0).copy()
+	_, err = p.control(protocol.ControlRequest{Do: protocol.DoCutOver})
+	requireRefusal(t, err, "run the command on a data node of next")
+}
+
+// A target that pulls before its source is attached reports no problem.
+func TestFirstPullWaitsForAttach(t *testing.T) { bubble.Test(t, testFirstPullWaitsForAttach) }
+func testFirstPullWaitsForAttach(t *testing.T) {
+	stall := stallAt(t, "source/attach/before")
+	p := startReshard(t, 0, 0, stall.tune)
+	go func() {
+		defer stall.end()
+		<-stall.reached.Done()
+		time.Sleep(time.Second)
+		status, err := p.control(protocol.ControlRequest{Do: protocol.DoStatus})
+		if err != nil || status.Targets[0].Pairs[0].Problem != "" {
+			t.Errorf("%+v, %v", status.Targets, err)
+		}
+	}()
+	p.copy()
+}

@@ -239,3 +239,21 @@ func testResumeOnFullDisk(t *testing.T) {
 	}
 	p.at(p.old[0]).expect("GET k", "1")
 }
+
+// A source is rolled back into an aborted reshard, while its file is from the next. A release
+// ends both.
+func TestReleaseEndsTheFile(t *testing.T) { bubble.Test(t, testReleaseEndsTheFile) }
+func testReleaseEndsTheFile(t *testing.T) {
+	p := startReshard(t, 0, 0, withLaggedSource)
+	old := p.old[0]
+	p.copy()
+	attached := old.active().logEnd().LSN
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoAbort})
+	p.copy()
+	time.Sleep(2 * time.Second) // attached is repeated meanwhile
+	p.separateClusters()
+	old.rollBack(attached)
+	requireNoError(t, old.releaseReshard(true))
+	old.awaitSourcePhase(protocol.Ended) // this reads the file again
+	p.dial(lagged).expect("SET k 1", "+OK")
+}

@@ -16,14 +16,17 @@ func (s *Service) Register(api *admin.Server) {
 	protocol.Local.Handle(api, onActive(s, (*term).local))
 }
 
+// progressFunc tells the operator how far a command has come.
+type progressFunc = func(admin.Event)
+
 // onActive runs an admin operation within a term, and gives its error a code of the admin API.
-func onActive[Req, Res any](s *Service, do func(*term, context.Context, Req) (Res, error)) admin.Func[Req, Res] {
-	return func(ctx context.Context, req Req, _ func(admin.Event)) (res Res, err error) {
+func onActive[Req, Res any](s *Service, do func(*term, context.Context, Req, progressFunc) (Res, error)) admin.Func[Req, Res] {
+	return func(ctx context.Context, req Req, progress progressFunc) (res Res, err error) {
 		tm, err := s.activeTerm()
 		if err == nil {
 			ctx, unbind := tm.bind(ctx)
 			defer unbind()
-			res, err = do(tm, ctx, req)
+			res, err = do(tm, ctx, req, progress)
 		}
 		switch {
 		case err == nil:
@@ -37,7 +40,10 @@ func onActive[Req, Res any](s *Service, do func(*term, context.Context, Req) (Re
 }
 
 // control does what an operator asks of the coordinator. An error also comes with the status.
-func (tm *term) control(ctx context.Context, req protocol.ControlRequest) (protocol.Status, error) {
+func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progress progressFunc) (protocol.Status, error) {
+	if err := tm.refuseOnOldCluster(req.Do); err != nil {
+		return protocol.Status{}, err
+	}
 	var pause time.Duration
 	var err error
 	switch req.Do {
@@ -49,12 +55,12 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest) (proto
 			return protocol.Status{ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, CaughtUp: true}, nil
 		}
 	case protocol.DoCheck:
-		err = tm.check(ctx)
+		err = tm.check(ctx, progress)
 	case protocol.DoCutOver:
 		if req.Timeout < 0 {
 			return protocol.Status{}, admin.UsageErrorf("--max-pause must not be negative")
 		}
-		pause, err = tm.cutOver(ctx, req.Timeout)
+		pause, err = tm.cutOver(ctx, req.Timeout, progress)
 	case protocol.DoAbort:
 		err = tm.abort(ctx, req.Force)
 	case protocol.DoRetire:
@@ -65,6 +71,17 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest) (proto
 	status := tm.status(ctx, tm.coordinatorStage(tm.marks.Load()))
 	status.PauseSeconds = pause.Seconds()
 	return status, err
+}
+
+// refuseOnOldCluster keeps a command for the running reshard from acting on an earlier one, which
+// has filled this cluster, or from finding none.
+func (tm *term) refuseOnOldCluster(do protocol.Action) error {
+	m := tm.marks.Load()
+	if do == protocol.DoStatus || !isLiveSource(m.source) || !isOver(tm.coordinatorStage(m)) {
+		return nil
+	}
+	return refusef("this is the old cluster of a reshard to %[1]s: run the command on a data node of %[1]s, "+
+		"or replctl reshard release here if that is lost", m.source.To.Name)
 }
 
 // currentReshard returns the committed mark of this cluster's reshard, or the zero mark.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"repld/internal/operate/admin"
 	"repld/internal/redis/feed"
 	"repld/internal/reshard/protocol"
 )
@@ -36,18 +37,18 @@ func (tm *term) closeOrphanedAttempt(ctx context.Context) error {
 }
 
 // check compares the contents of all pairs.
-func (tm *term) check(ctx context.Context) error {
+func (tm *term) check(ctx context.Context, progress progressFunc) error {
 	return tm.exclusively(ctx, func(m protocol.CoordinatorMark) error {
 		ps := tm.peersOf(m.Plan)
 		defer ps.close()
-		_, err := ps.prepare(ctx, m.ID)
+		_, err := ps.prepare(ctx, m.ID, progress)
 		return err
 	})
 }
 
 // cutOver makes one attempt, unless the new cluster has opened. It returns how long that took from
 // the seal until all groups had the outcome.
-func (tm *term) cutOver(ctx context.Context, maxPause time.Duration) (pause time.Duration, err error) {
+func (tm *term) cutOver(ctx context.Context, maxPause time.Duration, progress progressFunc) (pause time.Duration, err error) {
 	err = tm.exclusively(ctx, func(m protocol.CoordinatorMark) (err error) {
 		ps := tm.peersOf(m.Plan)
 		defer ps.close()
@@ -57,7 +58,7 @@ func (tm *term) cutOver(ctx context.Context, maxPause time.Duration) (pause time
 		case m.Phase == protocol.Open:
 			return ps.announce(ctx, m, nil)
 		}
-		if m, err = ps.prepare(ctx, m.ID); err != nil {
+		if m, err = ps.prepare(ctx, m.ID, progress); err != nil {
 			return err
 		}
 		if m, err = tm.updateCoordinator("cutting", m.ID, beginAttempt); err != nil {
@@ -71,7 +72,7 @@ func (tm *term) cutOver(ctx context.Context, maxPause time.Duration) (pause time
 
 // prepare runs a new round of the check, and waits until the copy has caught up. That also opens
 // the connections to all groups. It returns the mark with the round.
-func (ps *peers) prepare(ctx context.Context, id string) (protocol.CoordinatorMark, error) {
+func (ps *peers) prepare(ctx context.Context, id string, progress progressFunc) (protocol.CoordinatorMark, error) {
 	m, err := ps.updateCoordinator("round", id, func(m protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
 		if m.Phase != protocol.Copying {
 			return m, errPhase(m)
@@ -82,7 +83,9 @@ func (ps *peers) prepare(ctx context.Context, id string) (protocol.CoordinatorMa
 	if err != nil {
 		return m, err
 	}
-	if _, err := ps.insistOnAll(ctx, ps.targets, ps.sending(protocol.Request{Kind: protocol.KindCheck, ID: id, Round: m.Round})); err != nil {
+	progress(admin.Event{Message: "comparing the contents of both clusters, which reads all data and pauses no client"})
+	check := ps.sending(protocol.Request{Kind: protocol.KindCheck, ID: id, Round: m.Round})
+	if _, err := ps.insistOnAll(ctx, ps.targets, check); err != nil {
 		return m, refusef("the check has failed: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)

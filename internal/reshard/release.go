@@ -8,7 +8,7 @@ import (
 )
 
 // local reads or releases this group, without the coordinator.
-func (tm *term) local(ctx context.Context, req protocol.LocalRequest) (protocol.GroupState, error) {
+func (tm *term) local(ctx context.Context, req protocol.LocalRequest, _ progressFunc) (protocol.GroupState, error) {
 	edit, step := unchanged, "group/state"
 	switch {
 	case req.Release && req.Plan:
@@ -60,6 +60,10 @@ func (tm *term) release(m *marks, allowDataLoss bool) error {
 	}
 	if isLiveSource(m.source) {
 		m.source = endSource(m.source, m.source.ID)
+	}
+	// After a rollback into an earlier reshard, only the file knows of the later one.
+	if file := tm.file.Load().message; file != nil && allowDataLoss {
+		m.source = endSource(m.source, file.ID)
 	}
 	if m.target.Phase == protocol.Copying {
 		m.target = endTarget(m.target, m.target.ID)

@@ -21,7 +21,7 @@ func (tm *term) start(ctx context.Context, req protocol.ControlRequest) (protoco
 	if err != nil {
 		return protocol.Status{}, err
 	}
-	p, err := tm.planFor(ctx, req)
+	p, err := tm.planFor(ctx, req, m)
 	switch {
 	case err != nil:
 		return protocol.Status{}, err
@@ -58,7 +58,8 @@ func (tm *term) start(ctx context.Context, req protocol.ControlRequest) (protoco
 	return started, err
 }
 
-func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest) (p protocol.Plan, err error) {
+// planFor returns the plan that req asks for. m is the mark of the last reshard.
+func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest, m protocol.CoordinatorMark) (p protocol.Plan, err error) {
 	if req.Plan != nil {
 		p = *req.Plan
 		if req.Rate != nil {
@@ -66,7 +67,7 @@ func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest) (p pro
 		}
 	} else {
 		own, _ := tm.o.Describe()
-		req.Credentials = cmp.Or(req.Credentials, tm.o.Credentials)
+		req = withCredentials(req, m, tm.o.Credentials)
 		if p, err = plan.Discover(ctx, req, own, tm.o.Connect); err != nil {
 			return p, err
 		}
@@ -78,6 +79,18 @@ func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest) (p pro
 		return p, admin.UsageErrorf("group %s of %s coordinates the reshard, but this is group %s of %s", first, p.To.Name, tm.o.Group, tm.o.Cluster)
 	}
 	return p, nil
+}
+
+// withCredentials fills in the directories that req omits. A running reshard keeps its own.
+func withCredentials(req protocol.ControlRequest, m protocol.CoordinatorMark, dir string) protocol.ControlRequest {
+	if from, to := m.Plan.From.Credentials, m.Plan.To.Credentials; !isOver(m) {
+		dir = from
+		if to != from {
+			req.OwnCredentials = cmp.Or(req.OwnCredentials, to)
+		}
+	}
+	req.Credentials = cmp.Or(req.Credentials, dir)
+	return req
 }
 
 // sameGroups reports whether two descriptions of a cluster differ at most in how it is reached.

@@ -43,7 +43,11 @@ func BenchmarkReshard(b *testing.B) {
 	}
 	old := sharded.Start(b, sharded.Spec{Shards: 1})
 	loadReshardKeys(b, old, keys)
-	target, load := old.StartTarget(4), startOverwriters(b, old, keys)
+	target := old.StartTarget(4)
+	for i, g := range target.Groups { // or the preferred nodes take their groups back in the middle
+		g.Switchover(target.Nodes[i%len(target.Nodes)])
+	}
+	load := startOverwriters(b, old, keys)
 	reshard := func(args ...string) string { // without the time limit of Cluster.Reshard
 		out, err := target.RunningNode().Node.Replctl(b.Context(), append([]string{"reshard"}, args...)...)
 		cluster.Must(b, err)
@@ -59,7 +63,8 @@ func BenchmarkReshard(b *testing.B) {
 	var result string
 	cutting := load.during(func() { result = reshard("cut-over", "-o", "json") })
 	var status protocol.Status
-	cluster.Must(b, json.Unmarshal([]byte(result), &status))
+	_, result, _ = strings.Cut(result, "{") // after the progress
+	cluster.Must(b, json.Unmarshal([]byte("{"+result), &status))
 
 	b.ReportMetric(0, "ns/op") // hides the column
 	b.ReportMetric(before.rate, "writes/s-before")

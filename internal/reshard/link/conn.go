@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"repld/internal/redis/resp"
@@ -27,7 +28,9 @@ const (
 	maxPageBytes  = wal.DefaultMaxFrameBytes // a page becomes one record
 )
 
-var errInvalidReply = errors.New("invalid reply; is this the client port of repld, and do the credentials have a ca.crt if it uses TLS?")
+const wrongPortHint = "is this the client port of repld, and do the credentials have a ca.crt if it uses TLS?"
+
+var errInvalidReply = errors.New("invalid reply; " + wrongPortHint)
 
 // conn is a connection to a client port. It serves one request at a time, and is useless after an
 // error.
@@ -35,6 +38,8 @@ type conn struct {
 	raw net.Conn
 	w   io.Writer
 	r   *bufio.Reader
+	// It has no TLS and has had no reply, so the port may be one that requires TLS.
+	unproven bool
 }
 
 // connect opens a connection and logs in.
@@ -51,7 +56,7 @@ func connect(ctx context.Context, dial DialFunc, addr string, creds credentials)
 		config.ServerName, _, _ = net.SplitHostPort(addr) // without a name, the handshake fails
 		stream = tls.Client(stream, config)
 	}
-	c := &conn{raw: raw, w: stream, r: bufio.NewReader(stream)}
+	c := &conn{raw: raw, w: stream, r: bufio.NewReader(stream), unproven: creds.tls == nil}
 	if err := c.until(ctx, func() error { return c.login(creds) }); err != nil {
 		return nil, err
 	}
@@ -155,7 +160,10 @@ func (c *conn) readLength(kind byte, least, most int64) (int64, error) {
 // readLine returns the rest of a line that begins with kind. An error reply becomes an error.
 func (c *conn) readLine(kind byte) ([]byte, error) {
 	line, err := c.r.ReadSlice('\n')
+	c.unproven = c.unproven && len(line) == 0
 	switch line = bytes.TrimSuffix(line, []byte("\r\n")); {
+	case c.unproven && !errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, fmt.Errorf("%w; %s", err, wrongPortHint)
 	case len(line) == 0 && err != nil:
 		return nil, err
 	case len(line) > 0 && line[0] == '-':

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -143,6 +144,18 @@ func TestTLSAndLogin(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A port that requires TLS closes a plain connection without a reply.
+func TestMissingAuthority(t *testing.T) {
+	c := &conn{r: bufio.NewReader(strings.NewReader("")), unproven: true}
+	if _, err := c.readReply(); err == nil || !strings.Contains(err.Error(), "ca.crt") {
+		t.Errorf("a new connection: %v", err)
+	}
+	c = &conn{r: bufio.NewReader(strings.NewReader("*2\r\n")), unproven: true}
+	if _, err := c.readReply(); err == nil || strings.Contains(err.Error(), "ca.crt") {
+		t.Errorf("in the middle of a reply: %v", err)
+	}
 }
 
 func TestInvalidCredentials(t *testing.T) {
