@@ -88,6 +88,17 @@ func (a *Archive) Chunks(ctx context.Context) ([]Chunk, error) {
 	return a.chunksBetween(ctx, 0, math.MaxUint64)
 }
 
+// End returns the last archived position of the newest epoch, or zero if there is no log.
+func (a *Archive) End(ctx context.Context) (end wal.Position, err error) {
+	chunks, err := a.Chunks(ctx)
+	for _, c := range chunks {
+		if c.End.Epoch > end.Epoch || c.End.Epoch == end.Epoch && c.End.LSN > end.LSN {
+			end = c.End
+		}
+	}
+	return end, err
+}
+
 // chunksBetween lists the chunks whose first LSN is at least from and less than below.
 func (a *Archive) chunksBetween(ctx context.Context, from, below wal.LSN) ([]Chunk, error) {
 	after := ""

@@ -14,6 +14,7 @@ import (
 	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
+	"repld/wal"
 )
 
 const (
@@ -132,7 +133,7 @@ var ErrStillRunning = errors.New("the restored copy is not opened, because the g
 // given history. A copy that was restored on a stopped node is checked against the group first, and
 // its record keeps an admission or a final refusal. The histories that the copy replaces are then
 // published. AdmitCopy returns [ErrReplaced] if the copy itself has been replaced.
-func (d *Directory) AdmitCopy(ctx context.Context, group, dir, history string) error {
+func (d *Directory) AdmitCopy(ctx context.Context, group, dir, history string, archiveEnd ArchiveEnd) error {
 	record, err := shardrestore.ReadRecord(vfs.Default, dir)
 	switch {
 	case err != nil:
@@ -142,7 +143,9 @@ func (d *Directory) AdmitCopy(ctx context.Context, group, dir, history string) e
 	case record.Refused:
 		return ErrStillRunning
 	case !record.Admitted:
-		err = d.checkStopped(ctx, group, history, record)
+		if err = d.checkStopped(ctx, group, history, record); err == nil {
+			err = checkArchive(ctx, record, archiveEnd) // second, when nothing can add to it
+		}
 	}
 	if errors.Is(err, ErrStillRunning) {
 		record.Refused = true
@@ -175,6 +178,24 @@ func (d *Directory) checkStopped(ctx context.Context, group, own string, record 
 			"start each such node, or give its data up by restoring again on a member with --force", strings.Join(v.unproven, " and "))
 	}
 	return err
+}
+
+// ArchiveEnd returns the last position in a group's own archive.
+type ArchiveEnd func(context.Context) (wal.Position, error)
+
+// checkArchive refuses a copy if the group has archived writes since the restore. Its members may
+// have lost them, so that the archive has the only copy (R26).
+func checkArchive(ctx context.Context, record shardrestore.Record, archiveEnd ArchiveEnd) error {
+	if record.Forced || record.ArchiveEnd == (wal.Position{}) {
+		return nil
+	}
+	switch end, err := archiveEnd(ctx); {
+	case err != nil:
+		return fmt.Errorf("the restored copy is not opened, because the archive, which may have later writes, cannot be read: %w", err)
+	case end != record.ArchiveEnd:
+		return fmt.Errorf("%w (its archive has grown since; if no member has its data, move this directory away and restore again)", ErrStillRunning)
+	}
+	return nil
 }
 
 // replacesRefusedCopy reports whether a later restore needs the place of a refused copy. That has

@@ -14,6 +14,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
 	"repld/test/support/bubble"
+	"repld/wal"
 )
 
 // directoryWith returns the directory of a, to which the other members of g1, b and c, have
@@ -102,7 +103,7 @@ func testAdmitCopy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW"); !strings.Contains(fmt.Sprint(err), tc.want) {
+		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW", nil); !strings.Contains(fmt.Sprint(err), tc.want) {
 			t.Errorf("%s: got %v, want %s", name, err, tc.want)
 		}
 		if got, want := d.IsReplaced("g1", "OLD"), tc.replaced != "" || tc.record != nil && tc.want == opened; got != want {
@@ -116,7 +117,7 @@ func testAdmitCopy(t *testing.T) {
 		} else if tc.want == waits {
 			want = opened
 		}
-		if err := restarted.AdmitCopy(t.Context(), "g1", dir, "NEW"); !strings.Contains(fmt.Sprint(err), want) {
+		if err := restarted.AdmitCopy(t.Context(), "g1", dir, "NEW", nil); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s, after a restart: got %v, want %s", name, err, want)
 		}
 	}
@@ -157,6 +158,10 @@ func TestAdmission(t *testing.T) {
 	}
 	silent, opening := pollResult{err: context.DeadlineExceeded}, pollResult{Version: 1, Replaced: replacedHistories{}}
 	moved, serving := memberCache{"g1": {{Node: "a"}, {Node: "d"}}}, holds(historyReport("OLD", 2, "d", "e"))
+	before := memberCache{"g1": {{Node: "a"}, {Node: "b"}, {Node: "c"}}}
+	waitsWith := func(history string) func(*Directory) {
+		return func(d *Directory) { d.SetStoredCopy("g1", true, history); d.setWaiting("g1", true) }
+	}
 	remembers := func(d *Directory) { d.mu.confirmed = moved }
 	replaces := func(_ context.Context, d *Directory) { _ = d.MarkReplaced("g1", "OLD") }
 	for name, tc := range map[string]struct {
@@ -173,13 +178,16 @@ func TestAdmission(t *testing.T) {
 		"nor has one of 0.3.0":        {answers("c", pollResult{Version: 1}), unproven, admitted},
 		"a member opens slowly":       {both(answers("c", opening), after(10*time.Second, reports(standbyReport("c", "OLD")))), hasData, admitted},
 		"no list, and a silent node":  {answers("x", silent), unproven, admitted},
+		"an old list, a silent node":  {both(answers("y", pollResult{Version: 1, Members: before}), answers("x", silent)), unproven, admitted},
+		"a member waits with data":    {both(answers("c", opening), calls("c", waitsWith("OLD"))), unproven, admitted},
+		"and without a history":       {both(answers("c", opening), calls("c", waitsWith(""))), unproven, admitted},
 		"a node remembers a move":     {answers("x", pollResult{Version: 1, Members: moved}), unproven, admitted},
 		"a caller remembers a move":   {calls("x", remembers), unproven, admitted},
 		"a caller has data":           {calls("d", serving), hasData, admitted},
 		"a caller calls late":         {after(pollTimeout, calls("d", serving)), hasData, admitted},
 		"a caller has other data":     {calls("d", holds(standbyReport("d", "LIVE"))), hasData, hasData},
 		"a caller has not applied":    {calls("d", holds(unappliedReport("d", "OLD"))), hasData, admitted},
-		"a caller has not opened":     {calls("d", func(d *Directory) { d.SetStoredCopy("g1", "OLD") }), unproven, admitted},
+		"a caller has not opened":     {calls("d", func(d *Directory) { d.SetStoredCopy("g1", true, "OLD") }), unproven, admitted},
 		"a caller has replaced data":  {both(replaces, calls("d", holds(standbyReport("d", "OLD")))), admitted, admitted},
 		"a caller has never had data": {calls("d", func(*Directory) {}), admitted, admitted},
 		"a caller has become silent": {func(ctx context.Context, d *Directory) {
@@ -227,6 +235,34 @@ func TestAdmission(t *testing.T) {
 	}
 }
 
+// R26: a copy from a stopped node hides no writes that were archived after the restore.
+func TestAdmitCopyAfterArchiveHasGrown(t *testing.T) {
+	bubble.Test(t, testAdmitCopyAfterArchiveHasGrown)
+}
+func testAdmitCopyAfterArchiveHasGrown(t *testing.T) {
+	restored, later := wal.Position{Epoch: 1, LSN: 7}, wal.Position{Epoch: 1, LSN: 8}
+	for _, tc := range []struct {
+		end     wal.Position
+		failure error
+		forced  bool
+		want    error
+	}{
+		{end: restored},
+		{end: later, want: ErrStillRunning},
+		{end: later, forced: true},
+		{failure: os.ErrPermission, want: os.ErrPermission},
+	} {
+		dir := t.TempDir()
+		if err := shardrestore.WriteRecord(vfs.Default, dir, shardrestore.Record{Forced: tc.forced, ArchiveEnd: restored}); err != nil {
+			t.Fatal(err)
+		}
+		archiveEnd := func(context.Context) (wal.Position, error) { return tc.end, tc.failure }
+		if err := directoryWith().AdmitCopy(t.Context(), "g1", dir, "NEW", archiveEnd); !errors.Is(err, tc.want) {
+			t.Errorf("%+v: got %v", tc, err)
+		}
+	}
+}
+
 func TestRestoreReplacesEmptyHistory(t *testing.T) { bubble.Test(t, testRestoreReplacesEmptyHistory) }
 func testRestoreReplacesEmptyHistory(t *testing.T) {
 	blank := historyReport("EMPTY", 1, "b")
@@ -258,13 +294,13 @@ func testRefusedCopyGivesWay(t *testing.T) {
 			d.AwaitRefusedCopy(ctx, "g1", dir)
 			return ctx.Err()
 		}
-		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW"); !errors.Is(err, ErrStillRunning) || await() == nil {
+		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW", nil); !errors.Is(err, ErrStillRunning) || await() == nil {
 			t.Fatalf("the copy does not stay refused: %v", err)
 		}
 		if err := errors.Join(change(d, dir), await()); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW"); !errors.Is(err, want) {
+		if err := d.AdmitCopy(t.Context(), "g1", dir, "NEW", nil); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}

@@ -40,18 +40,20 @@ func (r report) groupCopy() groupCopy {
 	return groupCopy{copyUnknown, r.History}
 }
 
-// SetStoredCopy gives the history of the copy of a group on this node's disk, or "" if it has none.
-// Other nodes then know of that copy while it is not open.
-func (d *Directory) SetStoredCopy(group, history string) {
+// SetStoredCopy tells whether this node's disk has a log or a state of a group, and its history if
+// that is known. Other nodes then know of that copy while it is not open.
+func (d *Directory) SetStoredCopy(group string, exists bool, history string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.stored[group] = history
+	if delete(d.mu.stored, group); exists {
+		d.mu.stored[group] = history
+	}
 }
 
 func (d *Directory) ownCopyLocked(group string) (_ groupCopy, known bool) {
 	if r, ok := d.mu.local[group]; ok {
 		return r.groupCopy(), true
-	} else if history := d.mu.stored[group]; history != "" {
+	} else if history, ok := d.mu.stored[group]; ok {
 		return groupCopy{copyUnknown, history}, true
 	}
 	return groupCopy{state: copyEmpty}, d.mu.waiting[group]
@@ -114,8 +116,9 @@ func (d *Directory) copiesLocked(group string) map[string]groupCopy {
 	return all
 }
 
-// holdersLocked returns the nodes on which a group may have been last. If no node remembers, those
-// are its configured data members and the data nodes that do not answer.
+// holdersLocked returns the nodes on which a group may have been last: the data members that any
+// node remembers, or else the configured ones, and all data nodes that do not answer. Each list may
+// be from before a move to one of those.
 func (d *Directory) holdersLocked(group string) (nodes []string) {
 	nodes = dataMembers(slices.Concat(d.lastMembersLocked(group)...))
 	remembered := len(nodes) > 0
@@ -124,17 +127,17 @@ func (d *Directory) holdersLocked(group string) (nodes []string) {
 			nodes = append(nodes, from.holders[group]...)
 		}
 	}
+	for e, result := range d.mu.polled {
+		if result.err != nil {
+			nodes = append(nodes, cmp.Or(e.Node, e.Addr))
+		}
+	}
 	if remembered {
 		return nodes
 	}
 	for _, name := range d.o.Groups[slices.IndexFunc(d.o.Groups, func(a Assignment) bool { return a.Group == group })].First {
 		if !strings.HasSuffix(name, ":witness") {
 			nodes = append(nodes, name)
-		}
-	}
-	for e, result := range d.mu.polled {
-		if result.err != nil {
-			nodes = append(nodes, cmp.Or(e.Node, e.Addr))
 		}
 	}
 	return nodes

@@ -252,6 +252,5 @@ func (d *Directory) setWaiting(group string, waiting bool) {
 	defer d.mu.Unlock()
 	if delete(d.mu.waiting, group); waiting {
 		d.mu.waiting[group] = true
-		delete(d.mu.stored, group)
 	}
 }

@@ -86,6 +86,7 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 			replaced = false
 		case c.HasToJoin(), replaced:
 			absent(node.ErrNotMember)
+			d.reportStoredCopy()
 			err = d.joinWhenMember(ctx)
 			replaced = false
 		default:

@@ -11,12 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/shardrestore"
 	"repld/internal/sharding"
+	"repld/wal"
 )
 
 // A restore of a shard takes effect in these steps, each of which is repeated after a crash:
@@ -116,16 +118,33 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	if durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)) {
 		return d.run(ctx) // refuses a restore that is incomplete, which must replace nothing
 	}
-	history := historyOf(c, c.Data)
-	switch err := directory.AdmitCopy(ctx, c.Group, c.Data, history); {
+	switch err := directory.AdmitCopy(ctx, c.Group, c.Data, historyOf(c, c.Data), d.archiveEnd); {
 	case ctx.Err() != nil:
 		return nil
 	case err != nil:
 		return err
-	case c.Role != config.RoleWitness:
-		directory.SetStoredCopy(c.Group, history)
 	}
+	d.reportStoredCopy()
+	defer d.reportStoredCopy() // an empty node may get the data meanwhile
 	return d.run(ctx)
+}
+
+// reportStoredCopy keeps a restore from taking this node for empty while the group is closed (R23).
+func (d *daemon) reportStoredCopy() {
+	c := d.config
+	has := func(name string) bool { return durable.Exists(vfs.Default, filepath.Join(c.MembersPath(c.Data), name)) }
+	d.siblings.Directory().SetStoredCopy(c.Group, has("wal") || has("state"), historyOf(c, c.Data))
+}
+
+// archiveEnd implements [sharding.ArchiveEnd]. An archive that was replaced by another since the
+// restore is an error, like one that is not mounted.
+func (d *daemon) archiveEnd(ctx context.Context) (wal.Position, error) {
+	c := d.config
+	ar, err := archive.Open(ctx, archive.Options{URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Cluster: c.Cluster, Group: c.Group})
+	if err != nil {
+		return wal.Position{}, err
+	}
+	return ar.End(ctx)
 }
 
 // setReplacedAside moves the directory of the closed group away. It is never deleted, because it

@@ -37,7 +37,7 @@ func (r *Restore) awaitArchive(ctx context.Context, o restore.Options) (needed w
 		if err != nil {
 			return 0, err
 		}
-		needed, wait := progress.observe(st, r.current.CurrentMembers(), max(time.Since(o.ToTime), time.Since(began)))
+		needed, wait := progress.observe(st, r.current.CurrentMembers(), time.Since(o.ToTime))
 		if !wait || time.Since(began) > r.o.Group.ArchiveInterval+archivePatience {
 			return needed, nil
 		}
@@ -57,6 +57,9 @@ func (r *Restore) assessArchive(owners []string, toTime time.Time) (needed wal.L
 	hasData := r.o.Node != nil && g.State != admin.SlotsUnknown && g.State != admin.SlotsUnclaimed
 	holdsGroup := slices.ContainsFunc(owners, func(id string) bool { return slices.Contains(g.Histories, id) })
 	switch {
+	case hasData && toTime.After(time.Now()):
+		return 0, false, admin.RefusedErrorf("the target time %s is in the future, and %s has data, so nothing was changed; "+
+			"check the time zone", toTime.UTC().Format(time.RFC3339), r.group)
 	case hasData && len(g.Histories) == 0 && !toTime.IsZero():
 		return unknownEnd, false, nil // the data is on a node that this one does not ask
 	case !hasData && r.record.Forced && !toTime.IsZero():
@@ -110,7 +113,8 @@ func (p *archiveProgress) observe(st admin.ClusterStatus, members []admin.GroupM
 	}
 	for _, m := range members {
 		asked := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == m.Node && n.Error == "" })
-		if !wait && m.Online && !m.Witness && !asked {
+		// Without an active, the members that answer may all be behind.
+		if !wait && (m.Online || p.activeEnd == 0) && !m.Witness && !asked {
 			return unknownEnd, false
 		}
 	}
@@ -118,7 +122,7 @@ func (p *archiveProgress) observe(st admin.ClusterStatus, members []admin.GroupM
 }
 
 // addArchivedHistories records that the copy replaces the history that it comes from, and the one
-// that the group's own archive holds.
+// that the group's own archive holds. If they are the same, a stopped node also gets its end.
 func (r *Restore) addArchivedHistories(ctx context.Context, source *archive.Archive) error {
 	ids, err := source.Owners(ctx)
 	if err != nil {
@@ -129,6 +133,12 @@ func (r *Restore) addArchivedHistories(ctx context.Context, source *archive.Arch
 		var more []string
 		if err == nil {
 			more, err = own.Owners(ctx)
+		}
+		same := slices.ContainsFunc(more, func(id string) bool { return slices.Contains(ids, id) })
+		if same && r.o.Node == nil {
+			if r.record.ArchiveEnd, err = own.End(ctx); err != nil {
+				return err
+			}
 		}
 		if ids = append(ids, more...); err != nil && !errors.Is(err, archive.ErrNotFound) {
 			r.o.Copy.Progress("warning: the group's own archive cannot be read, and may refuse the restored group: "+err.Error(), 0)

@@ -48,6 +48,14 @@ func TestArchiveProgress(t *testing.T) {
 		}
 	}
 
+	// Only the active knows whether a member that is down has more than the others.
+	down := []admin.GroupMember{{Node: "a"}, {Node: "b", Online: true}}
+	for active, want := range map[string]wal.LSN{"": unknownEnd, "b": 100} {
+		if needed, _ := new(archiveProgress).observe(statusOf(active, nodeAt("b", 100, 0)), down, time.Minute); needed != want {
+			t.Errorf("a member is down, and the active is %q: needs LSN %d", active, needed)
+		}
+	}
+
 	// Writes that arrive during the wait do not prolong it.
 	var p archiveProgress
 	p.observe(statusOf("a", nodeAt("a", 150, 0), nodeAt("b", 150, 100)), members, time.Minute)
@@ -77,6 +85,14 @@ func TestAssessArchive(t *testing.T) {
 		if needed, ask, err := r.assessArchive(own, tc.toTime); needed != tc.needed || ask != tc.ask || err != nil {
 			t.Errorf("%s: needs LSN %d, asks: %t, %v", name, needed, ask, err)
 		}
+	}
+}
+
+// R26: every write of a serving group is before a target in the future.
+func TestTargetInTheFuture(t *testing.T) {
+	r := &Restore{o: Options{Node: new(admin.Client)}, current: admin.GroupPlacement{State: admin.SlotsServing, Histories: []string{"H"}}}
+	if _, _, err := r.assessArchive([]string{"H"}, time.Now().Add(time.Hour)); admin.CodeOf(err) != admin.CodeRefused {
+		t.Error(err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/wal"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
@@ -23,6 +24,8 @@ type Record struct {
 	Replaces []string `json:"replaces"` // history ids
 	// Forced is the operator's consent to replace those histories even if they still serve.
 	Forced bool `json:"forced,omitempty"`
+	// ArchiveEnd is where the group's own archive ended when the copy was built from it, or zero.
+	ArchiveEnd wal.Position `json:"archive_end,omitzero"`
 	// Refused is set once the node has seen the former group running. The copy is then never
 	// opened.
 	Refused bool     `json:"refused,omitempty"`
