@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/reshard/plan"
 	"repld/internal/reshard/protocol"
 )
 
@@ -43,8 +44,27 @@ The exit code is 3 if an old group holds its clients, or a group reports a probl
 			}
 			// The states have the failures.
 			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{})
+			if err == nil && report.Phase == "" {
+				noteLostCoordinator(report.Groups)
+			}
 			return cmp.Or(r.app.emit(report, report.write), err, exitSilently(report.exitCode()))
 		}),
+	}
+}
+
+// noteLostCoordinator gives the first group a problem if it has been taken back to before the
+// reshard that the other groups are in. No coordinator is left to report that.
+func noteLostCoordinator(groups []protocol.GroupState) {
+	in := func(phase protocol.Phase) bool {
+		return slices.ContainsFunc(groups, func(g protocol.GroupState) bool { return g.Target != nil && g.Target.Phase == phase })
+	}
+	const lost = "it has lost all that it had of the reshard, and serves without the copied keys: "
+	switch first := &groups[0]; {
+	case !plan.Answered(*first), first.Target != nil, isSource(*first):
+	case in(protocol.Copying):
+		first.Problem = lost + "run replctl reshard release --allow-data-loss here, release on the old cluster, and start again"
+	case in(protocol.Open):
+		first.Problem = lost + "restore it to a later point, or see \"Going back\" in docs/operating/reshard.md"
 	}
 }
 
@@ -57,6 +77,9 @@ func (r reshardReport) showsGroups() bool {
 }
 
 func (r reshardReport) write(w io.Writer) {
+	if r.Phase == protocol.Done && slices.ContainsFunc(r.Groups, isSource) {
+		r.Phase = "" // this cluster may no longer be the one that serves
+	}
 	if r.Phase != "" {
 		writeReshard(w, r.Status)
 	}

@@ -116,3 +116,29 @@ func TestReshardNamesOutages(t *testing.T) {
 		}
 	}
 }
+
+func TestReshardStatusAfterRollback(t *testing.T) {
+	answered := protocol.GroupState{Group: "g1", Origin: protocol.Origin{Epoch: 1}}
+	for phase, want := range map[protocol.Phase]string{protocol.Copying: "start again", protocol.Open: "later point"} {
+		report := reshardReport{Groups: []protocol.GroupState{answered, answered}}
+		if noteLostCoordinator(report.Groups); report.exitCode() != exitOK {
+			t.Fatalf("without a reshard: %+v", report.Groups)
+		}
+		report.Groups[1].Target = &protocol.TargetMark{Phase: phase}
+		noteLostCoordinator(report.Groups)
+		var text strings.Builder
+		if report.write(&text); report.exitCode() != exitDegraded || !strings.Contains(text.String(), want) {
+			t.Errorf("%s: exit code %d\n%s", phase, report.exitCode(), &text)
+		}
+	}
+}
+
+// A cluster that has moved on does not say that it serves, and that its source can be stopped.
+func TestReshardStatusOmitsEarlierReshard(t *testing.T) {
+	moved := protocol.GroupState{Origin: protocol.Origin{Epoch: 1}, Source: &protocol.SourceMark{Phase: protocol.Moved}}
+	var text strings.Builder
+	reshardReport{Status: protocol.Status{Phase: protocol.Done}, Groups: []protocol.GroupState{moved}}.write(&text)
+	if strings.Contains(text.String(), "serves") || !strings.Contains(text.String(), "moved") {
+		t.Error(&text)
+	}
+}

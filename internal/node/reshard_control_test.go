@@ -99,6 +99,10 @@ func testReshardWithoutOldCluster(t *testing.T) {
 		p.fabric.heal()
 	}
 	p.copy()
+	p.separateClusters()
+	if p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}).CaughtUp {
+		t.Error("the copy counts as caught up with a source that does not answer")
+	}
 	force(protocol.DoAbort, protocol.Aborted)
 	p.old[0].awaitSourcePhase(protocol.Ended)
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -121,8 +122,8 @@ func withLaggedSource(name string, o *Options) {
 	}
 }
 
-// rollBack promotes the lagged standby to an LSN. A restart leaves it only what is on its disk.
-func (c *cluster) rollBack(to wal.LSN) {
+// rollBack promotes a lagged standby to an LSN. A restart leaves it only what is on its disk.
+func (c *cluster) rollBack(lagged string, to wal.LSN) {
 	c.t.Helper()
 	c.stop(lagged)
 	c.start(lagged)
@@ -149,7 +150,7 @@ func testRollbackOfSealedSource(t *testing.T) {
 	p.cutOverUntil(stall)
 	p.separateClusters()
 	stall.end()
-	old.rollBack(before)
+	old.rollBack(lagged, before)
 	p.dial(lagged).expect("SET k 2", "-TRYAGAIN this group may have lost the seal")
 	p.fabric.heal()
 	old.awaitReshardAlarm("")
@@ -167,7 +168,7 @@ func TestRollbackIntoAbortedReshard(t *testing.T) {
 			if p.mustControl(protocol.ControlRequest{Do: protocol.DoAbort}); again {
 				p.copy()
 			}
-			old.rollBack(attached)
+			old.rollBack(lagged, attached)
 			until(t, func() error {
 				if reply := p.dial(lagged).do("SET k 1"); reply != "+OK" {
 					return errors.New(reply)
@@ -197,7 +198,7 @@ func TestRollbackOfMovedSource(t *testing.T) {
 			p.cutOver()
 			time.Sleep(2 * time.Second) // moved is repeated meanwhile
 			p.separateClusters()
-			old.rollBack(before)
+			old.rollBack(lagged, before)
 			if !heard {
 				p.dial(lagged).expect("SET k 2", "+OK")
 				p.fabric.heal()
@@ -252,8 +253,39 @@ func testReleaseEndsTheFile(t *testing.T) {
 	p.copy()
 	time.Sleep(2 * time.Second) // attached is repeated meanwhile
 	p.separateClusters()
-	old.rollBack(attached)
+	old.rollBack(lagged, attached)
 	requireNoError(t, old.releaseReshard(true))
 	old.awaitSourcePhase(protocol.Ended) // this reads the file again
 	p.dial(lagged).expect("SET k 1", "+OK")
+}
+
+// A cluster that has moved on is rolled back to before it retired its own source. It must not close
+// whichever cluster has that name and those addresses now.
+func TestRollbackOfRetirement(t *testing.T) { bubble.Test(t, testRollbackOfRetirement) }
+func testRollbackOfRetirement(t *testing.T) {
+	const lagged = "new1c"
+	var moves atomic.Int64
+	p := startReshard(t, 0, 0, func(name string, o *Options) {
+		if name == lagged {
+			o.Mode, o.ApplyDelay = settings.ModeLagged, time.Hour
+			o.ReshardStep = func(step string) {
+				if step == "coordinator/send-moved/before" {
+					moves.Add(1)
+				}
+			}
+		}
+	})
+	p.copy()
+	p.cutOver()
+	opened := p.new[0].active().logEnd().LSN
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire})
+	next := p.next(0)
+	next.copy()
+	next.cutOver()
+	time.Sleep(2 * time.Second) // moved is repeated meanwhile
+	p.new[0].rollBack(lagged, opened)
+	p.dial(lagged).expect("SET k 1", "-ERR this cluster has moved to the cluster next")
+	if time.Sleep(2 * time.Second); moves.Load() != 0 {
+		t.Error("the former coordinator closes its source again")
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/reshard/plan"
 	"repld/internal/reshard/protocol"
 )
 
@@ -118,8 +119,12 @@ func (tm *term) status(ctx context.Context, m protocol.CoordinatorMark) protocol
 	sources, targets := states[:len(ps.sources):len(ps.sources)], states[len(ps.sources):]
 	return protocol.Status{
 		ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, Sources: sources, Targets: targets,
-		CaughtUp: hasOpened(m) || isUndecided(m) && !slices.ContainsFunc(targets, isBehind),
+		CaughtUp: hasOpened(m) || isUndecided(m) && !slices.ContainsFunc(targets, isBehind) && allAnswered(sources),
 	}
+}
+
+func allAnswered(groups []protocol.GroupState) bool {
+	return !slices.ContainsFunc(groups, func(g protocol.GroupState) bool { return !plan.Answered(g) })
 }
 
 func isBehind(target protocol.GroupState) bool {

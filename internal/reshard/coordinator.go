@@ -18,7 +18,13 @@ func (tm *term) coordinatorStage(m *marks) protocol.CoordinatorMark {
 	if !m.coordinates(tm.o.Cluster) {
 		return protocol.CoordinatorMark{}
 	}
-	return m.coordinator
+	stage := m.coordinator
+	if stage.Phase == protocol.Open && isLiveSource(m.source) {
+		// Only a group whose reshard is over can be attached, so a rollback has undone the retire.
+		// The old cluster's name and addresses may be those of the next cluster by now.
+		stage.Phase = protocol.Done
+	}
+	return stage
 }
 
 // runCoordinator does what a committed mark calls for, until ctx ends.

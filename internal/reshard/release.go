@@ -38,7 +38,10 @@ func (tm *term) checkRelease(m *marks, allowDataLoss bool) error {
 	source, target := m.source, m.target
 	switch {
 	case allowDataLoss:
-	case isLiveSource(source) && (source.Phase != protocol.Attached || source.Doubt):
+	case hasMoved(source):
+		return refusef("group %s is %s, and %s may have accepted writes: to give those up, stop that cluster for good "+
+			"and pass --allow-data-loss", tm.o.Group, source.Phase, source.To.Name)
+	case source.Phase == protocol.Sealed, source.Doubt:
 		phase := string(source.Phase)
 		if source.Doubt {
 			phase = "in doubt"
