@@ -145,6 +145,23 @@ func TestClusterExecAfterStepDown(t *testing.T) {
 	expect(t, watching.pipeline("EXEC"), "nil")
 }
 
+// No redirect comes between WATCH and EXEC, because a client may follow it without the WATCH.
+func TestClusterWatchAfterStepDown(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	toActive := n.forwarder.open
+	n.promote()
+	p, pipelining := n.dialTCP(), n.dialTCP()
+	expect(t, slices.Concat(p.pipeline("WATCH b"), pipelining.pipeline("WATCH b")), "+OK", "+OK")
+	makeStandby(n.backend)
+	n.forwarder.set(false, toActive)
+	dial(t, n.socket).do("SET b active")
+	expect(t, p.pipeline("GET b"), `"active"`)
+	expect(t, p.pipeline("MULTI", "SET b lost", "EXEC"), "+OK", "+QUEUED", "nil")
+	expect(t, p.pipeline("WATCH b"), movedToActive)
+	// A read must not overtake a redirected write.
+	expect(t, pipelining.pipeline("SET b 1", "GET b"), movedToActive, movedToActive)
+}
+
 // A client that times out closes its connection and sends the command again on another.
 func TestClusterRetryAfterTimeout(t *testing.T) {
 	n := startClusterStandby(t, time.Hour)

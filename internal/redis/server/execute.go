@@ -97,7 +97,11 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 			s.identity.logDenied(e.cmd, e.args, aclContext(s.tx.open))
 		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
-			s.tx.discard()
+			watchMoved := s.tx.open && !s.tx.dirty && s.tx.hasWatched() && strings.HasPrefix(text, "MOVED ")
+			if s.tx.discard(); watchMoved { // see belongsOnActive
+				c.W.NullArray()
+				return false
+			}
 			if !isRoutingError(text) {
 				text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 			}

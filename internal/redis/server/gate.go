@@ -67,9 +67,18 @@ func (rt *router) errorAtGate(e *batchEntry) string {
 	return gateError(r.gate)
 }
 
-// needsOpenGate reports whether this node's gate stops e. It concerns the commands that read or
-// change the group's state, publish or subscribe.
+// needsOpenGate reports whether this node's gate stops e.
 func (rt *router) needsOpenGate(e *batchEntry) bool {
+	s := rt.s
+	if s.tx.open && e.cmd.Name != "exec" && (s.relayed || s.tx.watching) {
+		// EXEC answers for it. A standby relays no other reply; for WATCH, see belongsOnActive.
+		return false
+	}
+	return rt.gateConcerns(e)
+}
+
+// gateConcerns reports whether e reads or changes the group's state, publishes or subscribes.
+func (rt *router) gateConcerns(e *batchEntry) bool {
 	s, r := rt.s, &rt.route
 	switch {
 	case e.cmd == &s.srv.feedCmd:
@@ -78,7 +87,7 @@ func (rt *router) needsOpenGate(e *batchEntry) bool {
 		return false // the gate of the active decides, because that of a standby may be hours old
 	case e.cmd.Name == "exec":
 		return s.tx.watching || slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool {
-			return rt.needsOpenGate(&batchEntry{cmd: q.cmd, args: q.args})
+			return rt.gateConcerns(&batchEntry{cmd: q.cmd, args: q.args})
 		})
 	}
 	return e.cmd.Has(usesData) || publishes(e.cmd) || subscribes(e.cmd) || acl.ChangesUsers(e.cmd) || s.srv.setsReplicated(e)

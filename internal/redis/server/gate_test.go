@@ -110,6 +110,25 @@ func TestGateStopsQueuedTransaction(t *testing.T) {
 	expect(t, dial(t, path).pipeline("GET a"), "nil")
 }
 
+// A redirect could make the client repeat the transaction without its WATCH.
+func TestGateAbortsWatchedTransaction(t *testing.T) {
+	r := behind(nil)
+	_, path := startServer(t, Options{Backend: newFake(t), Cluster: newFakeCluster(2, "a"), Reshard: r})
+	queued, watching := dial(t, path), dial(t, path)
+	queued.pipeline("WATCH b", "MULTI", "INCR b")
+	watching.pipeline("WATCH b")
+	r.gate.Store(&backend.Gate{Message: "moved", Map: newFakeCluster(2, "x", "y").Map()})
+	expect(t, queued.pipeline("EXEC"), "nil")
+	expect(t, watching.pipeline("MULTI", "INCR b", "EXEC", "WATCH b"), "+OK", "+QUEUED", "nil", "-MOVED 3300 x:7000")
+}
+
+// A standby that has not heard of the move relays the reason why a transaction was not executed.
+func TestGateAnswersForwardedTransaction(t *testing.T) {
+	f, _, path := standby(t, time.Hour)
+	f.set(false, activeNodeOf(t, Options{Backend: newFake(t), Reshard: behind(retiredGate)}))
+	expect(t, dial(t, path).pipeline("MULTI", "INCR a", "EXEC"), "+OK", "+QUEUED", "-EXECABORT Transaction discarded because of: moved")
+}
+
 // R17: after a refusal at the gate, no later write of the connection is executed.
 func TestGateBlocksLaterWrites(t *testing.T) {
 	r := behind(sealedGate)

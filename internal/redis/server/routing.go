@@ -213,15 +213,19 @@ func (rt *router) errorInCluster(e *batchEntry) string {
 // belongsOnActive reports whether a cluster client has to send e to the active itself.
 func (rt *router) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
 	s := rt.s
+	// After a redirect, some clients would continue the transaction without its WATCH. Its reads
+	// are therefore forwarded, its commands are queued, and EXEC returns nil.
+	watched := s.tx.hasWatched()
 	switch tx := &s.tx; {
 	case !keys.HasKeys:
 		return e.cmd.Name == "flushall" || e.cmd.Name == "flushdb"
+	case watched && tx.open:
+		return false
 	case e.cmd.Name == "exec":
-		// A redirect would make some clients repeat the transaction without its WATCH.
-		aborts := tx.dirty || tx.watching || s.fwd.links.WatchLost()
-		return !aborts && (tx.writes || tx.reads && !s.readOnly)
+		return !tx.dirty && (tx.writes || tx.reads && !s.readOnly)
 	}
-	return e.cmd.Has(commands.Write|commands.Sequence) || e.cmd.Has(commands.Read) && !s.readOnly
+	forwardsReads := s.readOnly || watched && rt.redirectedTo == ""
+	return e.cmd.Has(commands.Write|commands.Sequence) || e.cmd.Has(commands.Read) && !forwardsReads
 }
 
 // isRoutingError reports whether text concerns where a command belongs. EXEC returns such an error

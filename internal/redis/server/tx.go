@@ -94,6 +94,9 @@ func (tx *transaction) unwatch() {
 	tx.s.fwd.links.Unwatch()
 }
 
+// hasWatched reports whether the next EXEC depends on a WATCH that no other node can check.
+func (tx *transaction) hasWatched() bool { return tx.watching || tx.s.fwd.links.WatchLost() }
+
 // watchFailed reports whether a watched key has changed or expired. The result is valid only under
 // the sequencer lock.
 func (tx *transaction) watchFailed() bool {
