@@ -163,7 +163,7 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 
 func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	var rows [][]string
-	var trouble, stopping []string
+	var trouble, notes []string
 	for _, g := range groups {
 		if g.Error != "" {
 			rows, trouble = append(rows, []string{g.Group, "?", "?", "?", "?", "?"}), append(trouble, g.Error)
@@ -181,7 +181,10 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 			}
 		}
 		rows = append(rows, []string{g.Group, cmp.Or(g.Active, "none"), fmt.Sprint(g.Epoch), fmt.Sprint(committed), dashIfEmpty(strings.Join(standbys, ", ")), dashIfEmpty(strings.Join(admin.ValueOrZero(g.TakeOver).Successors, ", "))})
-		stopping = append(stopping, admin.ValueOrZero(g.TakeOver).Stopping...)
+		for _, node := range admin.ValueOrZero(g.TakeOver).Stopping {
+			notes = append(notes, stoppingNote(node))
+		}
+		notes = append(notes, closedNotes(g.ClusterStatus)...)
 		for _, text := range alarms(g.ClusterStatus) {
 			trouble = append(trouble, g.Group+": "+text)
 		}
@@ -197,9 +200,9 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	for _, text := range trouble {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}
-	slices.Sort(stopping)
-	for _, node := range slices.Compact(stopping) {
-		fmt.Fprintf(w, "note: %s\n", stoppingNote(node))
+	slices.Sort(notes)
+	for _, note := range slices.Compact(notes) {
+		fmt.Fprintf(w, "note: %s\n", note)
 	}
 }
 

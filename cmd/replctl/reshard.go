@@ -96,7 +96,8 @@ and the exit code is 1. After a cut-over, abort is no longer possible.`,
 		},
 		RunE: r.request(&req, cutOverText),
 	}
-	cmd.Flags().DurationVar(&req.Timeout, "max-pause", 2*time.Second, "give the attempt up if the old cluster has been sealed for so long")
+	cmd.Flags().DurationVar(&req.Timeout, "max-pause", 2*time.Second,
+		"give the attempt up if the old cluster has been sealed for so long")
 	return cmd
 }
 

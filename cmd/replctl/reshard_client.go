@@ -54,7 +54,8 @@ func (c *reshardClient) control(ctx context.Context, req protocol.ControlRequest
 	return c.controlWithin(ctx, changePatience, req)
 }
 
-func (c *reshardClient) controlWithin(ctx context.Context, patience time.Duration, req protocol.ControlRequest) (s protocol.Status, err error) {
+func (c *reshardClient) controlWithin(ctx context.Context, patience time.Duration, req protocol.ControlRequest,
+) (s protocol.Status, err error) {
 	if c.selected {
 		return s, usageError("a reshard covers all groups that have slots: omit --group")
 	}
@@ -70,7 +71,8 @@ func (c *reshardClient) controlWithin(ctx context.Context, patience time.Duratio
 
 // local sends a request to every group. The state of one that fails has only its name and a
 // problem, and the error has all such problems.
-func (c *reshardClient) local(ctx context.Context, patience time.Duration, req protocol.LocalRequest) ([]protocol.GroupState, error) {
+func (c *reshardClient) local(ctx context.Context, patience time.Duration, req protocol.LocalRequest,
+) ([]protocol.GroupState, error) {
 	states, errs := make([]protocol.GroupState, len(c.groups)), make([]error, len(c.groups))
 	var calls sync.WaitGroup
 	for i, g := range c.groups {

@@ -31,7 +31,8 @@ cluster that is still copying, the flag deletes the partial copy.`,
 			return cmp.Or(r.app.emit(reshardReport{Groups: groups}, func(w io.Writer) { writeOwnGroups(w, groups) }), err)
 		}),
 	}
-	cmd.Flags().BoolVar(&allowDataLoss, "allow-data-loss", false, "give up the writes that the new cluster may have accepted, or a partial copy")
+	cmd.Flags().BoolVar(&allowDataLoss, "allow-data-loss", false,
+		"give up the writes that the new cluster may have accepted, or a partial copy")
 	return cmd
 }
 

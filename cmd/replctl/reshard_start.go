@@ -59,9 +59,12 @@ and as needed user, ca.crt (which turns TLS on), client.crt and client.key. init
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&flags.from, "from", nil, "client `addresses` of the old cluster")
-	f.StringVar(&flags.credentials, "credentials", "", "`directory` with the login to the old cluster (default: reshard, beside the node's configuration)")
-	f.StringVar(&flags.ownCredentials, "own-credentials", "", "`directory` with the login to this cluster (default: that of --credentials)")
-	f.StringVar(&flags.rate, "rate", "", "`size` per second that each old group may read for the initial copy and the check; 0 lifts the limit")
+	f.StringVar(&flags.credentials, "credentials", "",
+		"`directory` with the login to the old cluster (default: reshard, beside the node's configuration)")
+	f.StringVar(&flags.ownCredentials, "own-credentials", "",
+		"`directory` with the login to this cluster (default: that of --credentials)")
+	f.StringVar(&flags.rate, "rate", "",
+		"`size` per second that each old group may read for the initial copy and the check; 0 lifts the limit")
 	f.BoolVar(&flags.plan, "plan", false, "dry run: show the sizes, the expected time, and what would be refused")
 	f.BoolVar(&flags.noWait, "no-wait", false, "return once the copy has started")
 	return cmd

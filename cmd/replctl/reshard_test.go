@@ -97,7 +97,7 @@ func TestReshardStatusExitCode(t *testing.T) {
 func TestReshardNamesOtherGroups(t *testing.T) {
 	s := protocol.Status{Phase: protocol.Done, Plan: protocol.Plan{From: protocol.Cluster{Name: "shop", Others: []string{"orders", "cache"}}}}
 	for _, text := range []string{planNotes(s)[0], phaseText(s)} {
-		if !strings.Contains(text, "not copied") || !strings.Contains(text, "orders, cache") || strings.Contains(text, "stop") {
+		if !strings.Contains(text, "not copied") || !strings.Contains(text, "orders, cache") || strings.Contains(text, "delete") {
 			t.Error(text)
 		}
 	}

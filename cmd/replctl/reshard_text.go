@@ -20,10 +20,12 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 	writeSources(w, s)
 	var rows [][]string
 	for _, g := range s.Targets {
-		rows = append(rows, groupRow(s.Plan.To, g, bytesize.Format(plan.ExpectedBytes(&s, g.Group)), sizeOrDash(g.FreeBytes), sizeOrDash(g.SizeLimit)))
+		expected := bytesize.Format(plan.ExpectedBytes(&s, g.Group))
+		rows = append(rows, groupRow(s.Plan.To, g, expected, sizeOrDash(g.FreeBytes), sizeOrDash(g.SizeLimit)))
 	}
 	writeTable(w, []string{"NEW GROUP", "SLOTS", ">EXPECTED", ">FREE", ">LIMIT"}, rows)
-	fmt.Fprintf(w, "\ntime: at least %v for the copy, %s\n", max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
+	fmt.Fprintf(w, "\ntime: at least %v for the copy, %s\n",
+		max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
 	writeLines(w, "note: ", planNotes(s))
 	writeLines(w, "REFUSED ", s.Refusals)
 }
@@ -31,14 +33,17 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 func planNotes(s protocol.Status) (notes []string) {
 	from := s.Plan.From
 	if len(from.Others) > 0 {
-		notes = append(notes, fmt.Sprintf("these groups of %s are not copied, and keep serving: %s", from.Name, strings.Join(from.Others, ", ")))
+		notes = append(notes, fmt.Sprintf("these groups of %s are not copied, and keep serving: %s",
+			from.Name, strings.Join(from.Others, ", ")))
 	}
 	if !redirects(s.Plan) {
-		notes = append(notes, "clients are redirected only if both clusters are in cluster mode; point them at the new one after the cut-over")
+		notes = append(notes, "clients are redirected only if both clusters are in cluster mode; "+
+			"point them at the new one after the cut-over")
 	}
 	limited := func(g protocol.GroupState) bool { return g.SizeLimit > 0 }
 	if slices.ContainsFunc(s.Targets, limited) && !slices.ContainsFunc(s.Sources, limited) {
-		notes = append(notes, fmt.Sprintf("the size limit counts bytes before compression, which replctl usage shows on %s; a cut-over is refused if they do not fit", from.Name))
+		notes = append(notes, fmt.Sprintf("the size limit counts bytes before compression, "+
+			"which replctl usage shows on %s; a cut-over is refused if they do not fit", from.Name))
 	}
 	return notes
 }
@@ -50,7 +55,8 @@ func redirects(p protocol.Plan) bool { return p.From.ClusterMode && p.To.Cluster
 func reshardNotes(s protocol.Status) (notes []string) {
 	for _, g := range s.Targets {
 		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
-			notes = append(notes, fmt.Sprintf("the copy of %s has started again (%s): %s", g.Group, plural.Count(g.Target.Generation, "time"), g.Target.Restarted))
+			notes = append(notes, fmt.Sprintf("the copy of %s has started again (%s): %s",
+				g.Group, plural.Count(g.Target.Generation, "time"), g.Target.Restarted))
 		}
 	}
 	for _, g := range s.Plan.To.Groups {
@@ -134,6 +140,7 @@ func sourceState(g protocol.GroupState) string {
 }
 
 func targetState(g protocol.GroupState) string {
+	scanning := slices.ContainsFunc(g.Pairs, func(p protocol.PairState) bool { return !p.Scanned })
 	switch {
 	case g.Target == nil || g.Target.Phase == "":
 		return "not started"
@@ -141,7 +148,7 @@ func targetState(g protocol.GroupState) string {
 		return "clearing"
 	case g.Target.Phase == protocol.Ended:
 		return "closed"
-	case g.Target.Phase == protocol.Copying && len(g.Pairs) > 0 && !slices.ContainsFunc(g.Pairs, func(p protocol.PairState) bool { return !p.Scanned }):
+	case g.Target.Phase == protocol.Copying && len(g.Pairs) > 0 && !scanning:
 		return "following"
 	}
 	return string(g.Target.Phase)
@@ -165,13 +172,15 @@ func phaseText(s protocol.Status) string {
 		}
 		return fmt.Sprintf("%s serves, and %s sends its clients there. %s", to, from, next)
 	case protocol.Unsure:
-		return fmt.Sprintf("%s has lost data that may have included a cut-over, and needs an answer from every group of both clusters", to)
+		return fmt.Sprintf("%s has lost data that may have included a cut-over, "+
+			"and needs an answer from every group of both clusters", to)
 	case protocol.Aborting:
 		return "some groups have not confirmed the abort yet"
 	case protocol.Aborted:
 		text := fmt.Sprintf("the reshard is aborted, and %s has every write", from)
 		if silent := silentGroups(s.Sources); len(silent) > 0 {
-			text += ". These groups of it do not answer, and may hold their clients until they hear that: " + strings.Join(silent, ", ")
+			text += ". These groups of it do not answer, and may hold their clients until they hear that: " +
+				strings.Join(silent, ", ")
 		}
 		if slices.ContainsFunc(s.Targets, isClosedTarget) {
 			text += fmt.Sprintf(". %s stays closed until replctl reshard start or release", to)
@@ -179,9 +188,11 @@ func phaseText(s protocol.Status) string {
 		return text
 	case protocol.Done:
 		if others := s.Plan.From.Others; len(others) > 0 {
-			return fmt.Sprintf("%s serves. Keep the nodes of %s, which still have groups that were not copied: %s", to, from, strings.Join(others, ", "))
+			return fmt.Sprintf("%s serves. Keep the nodes of %s, which still have groups that were not copied: %s",
+				to, from, strings.Join(others, ", "))
 		}
-		return fmt.Sprintf("%s serves, and %s is retired. You can stop it", to, from)
+		return fmt.Sprintf("%s serves, and %s is retired. Disable its service before you delete its data, "+
+			"or it starts empty", to, from)
 	default:
 		return "no reshard is running"
 	}

@@ -240,7 +240,7 @@ func alarms(st admin.ClusterStatus) []string {
 
 // statusNotes returns informational messages that are not alarms.
 func statusNotes(st admin.ClusterStatus) []string {
-	out := failoverNotes(st)
+	out := append(closedNotes(st), failoverNotes(st)...)
 	for _, node := range admin.ValueOrZero(st.TakeOver).Stopping {
 		out = append(out, stoppingNote(node))
 	}
@@ -253,6 +253,16 @@ func statusNotes(st admin.ClusterStatus) []string {
 		}
 	}
 	return out
+}
+
+// closedNotes says that a group refuses its clients, which none of its nodes reports as an alarm.
+func closedNotes(st admin.ClusterStatus) (notes []string) {
+	for _, n := range st.Nodes {
+		if n.Closed != "" {
+			notes = append(notes, "closed to clients: "+escape.Line(n.Closed))
+		}
+	}
+	return notes
 }
 
 func stoppingNote(node string) string {

@@ -86,6 +86,17 @@ func TestStatusOfActiveThatCannotServe(t *testing.T) {
 	}
 }
 
+// A cluster that has moved is healthy, but the operator may have meant the new one.
+func TestStatusOfClosedGroup(t *testing.T) {
+	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive, Closed: "moved"}}}
+	var out strings.Builder
+	statusTable(&out, st)
+	overviewTable(&out, []groupStatus{{ClusterStatus: st}, {ClusterStatus: st}}, false)
+	if statusExitCode(st) != exitOK || strings.Count(out.String(), "note: closed to clients: moved") != 2 {
+		t.Errorf("exit code %d:\n%s", statusExitCode(st), &out)
+	}
+}
+
 // Before the first promotion there is no sync set, which does not mean that writes need no standby.
 func TestStatusBeforeFirstPromotion(t *testing.T) {
 	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleStandby}, {Node: "b", Error: "no answer"}}}

@@ -63,6 +63,7 @@ type noImport struct{}
 func (noImport) Run(context.Context) error                   { return nil }
 func (noImport) OnPromoted()                                 {}
 func (noImport) ExpirySuspended() bool                       { return false }
+func (noImport) Closed() string                              { return "" }
 func (noImport) Loading() bool                               { return false }
 func (noImport) HasPartialImport(*kv.ReadView) (bool, error) { return false, nil }
 

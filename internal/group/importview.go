@@ -20,6 +20,8 @@ type Importer interface {
 	ExpirySuspended() bool
 	// Loading reports, on the active, whether the state holds an incomplete import.
 	Loading() bool
+	// Closed returns why a reshard keeps clients from the group, or "".
+	Closed() string
 	// HasPartialImport reports, on any node, whether state holds an incomplete import.
 	HasPartialImport(state *kv.ReadView) (bool, error)
 }

@@ -59,6 +59,7 @@ func (g *builder) bindReporter() {
 		Hold:              g.Hold,
 		Evictor:           g.evictor,
 		Size:              g.backend.sizeStatus,
+		Closed:            g.importer.Closed,
 		Sender:            g.Sender,
 		Receiver:          g.Receiver,
 		ServesStandbys:    func() bool { return g.writer.serving.epoch() != 0 },

@@ -40,6 +40,14 @@ func (l *loaders) Loading() bool {
 	return l.restricted.any() && (l.Importer.Loading() || l.reshard.Loading())
 }
 
+// Closed implements [group.Importer].
+func (l *loaders) Closed() string {
+	if gate := l.reshard.Gate(); gate != nil {
+		return gate.Message
+	}
+	return ""
+}
+
 // restrictions is the set of the loaders that keep clients out.
 type restrictions struct{ bits atomic.Uint32 }
 

@@ -195,6 +195,9 @@ func testReshardCommandOnOldCluster(t *testing.T) {
 	_, err := protocol.Control.Run(t.Context(), p.old[0].active().api(), protocol.ControlRequest{Do: protocol.DoAbort}, ignore)
 	requireRefusal(t, err, "run the command on a data node of new")
 	p.cutOver()
+	if old, opened := p.old[0].active().nodeStatus().Closed, p.new[0].active().nodeStatus().Closed; !strings.Contains(old, "has moved") || opened != "" {
+		t.Errorf("the status of the old cluster says %q, and that of the new one %q", old, opened)
+	}
 	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire})
 	p.next(0).copy()
 	_, err = p.control(protocol.ControlRequest{Do: protocol.DoCutOver})

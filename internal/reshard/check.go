@@ -128,5 +128,6 @@ func errBehind(p protocol.PairState) error {
 	case !p.Scanned:
 		why = "it has not read all keys yet"
 	}
-	return refusef("the copy of source %s has not caught up within %v: %s; see replctl reshard status", p.Source, catchUpTimeout, why)
+	return refusef("the copy of source %s has not caught up within %v: %s; see replctl reshard status",
+		p.Source, catchUpTimeout, why)
 }

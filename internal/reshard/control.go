@@ -67,7 +67,8 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progre
 	case protocol.DoRetire:
 		err = tm.retire(ctx, req.Force)
 	default:
-		return protocol.Status{}, admin.UsageErrorf("unknown action %q: want plan, start, status, check, cut-over, abort or retire", req.Do)
+		return protocol.Status{}, admin.UsageErrorf("unknown action %q: want plan, start, status, check, cut-over, "+
+			"abort or retire", req.Do)
 	}
 	status := tm.status(ctx, tm.coordinatorStage(tm.marks.Load()))
 	status.PauseSeconds = pause.Seconds()

@@ -134,7 +134,8 @@ func (ps *peers) attempt(ctx context.Context, m protocol.CoordinatorMark, maxPau
 }
 
 // decide commits the deciding record of the attempt of m. targets are those that are ready.
-func (tm *term) decide(m protocol.CoordinatorMark, outcome protocol.Phase, targets []protocol.GroupState) (protocol.CoordinatorMark, error) {
+func (tm *term) decide(m protocol.CoordinatorMark, outcome protocol.Phase, targets []protocol.GroupState,
+) (protocol.CoordinatorMark, error) {
 	var feeds []protocol.Group
 	for _, g := range targets {
 		feeds = append(feeds, protocol.Group{Name: g.Group, FeedAfter: feed.IDAfter(g.Position).String()})
@@ -156,7 +157,8 @@ func (ps *peers) announce(ctx context.Context, m protocol.CoordinatorMark, failu
 	const repeated = "The coordinator keeps telling them; see replctl reshard status"
 	if failure == nil {
 		if err := ps.insistOnEach(ctx, ps.all(), ps.telling(m)); err != nil {
-			return fmt.Errorf("the new cluster has replaced the old one, but some groups do not know it yet: %w. %s", err, repeated)
+			return fmt.Errorf("the new cluster has replaced the old one, but some groups do not know it yet: %w. %s",
+				err, repeated)
 		}
 		return nil
 	}

@@ -24,7 +24,8 @@ func (ps *peers) requireCompleteCopy(m protocol.CoordinatorMark, sources, target
 		}
 	}
 	if old, copied := sumKeys(sources), sumKeys(targets); !maps.Equal(old, copied) {
-		return fmt.Errorf("the numbers of keys by database are %v in %s, but %v in %s", old, ps.plan.From.Name, copied, ps.plan.To.Name)
+		return fmt.Errorf("the numbers of keys by database are %v in %s, but %v in %s",
+			old, ps.plan.From.Name, copied, ps.plan.To.Name)
 	}
 	return ps.requireEqualShared(sources, targets)
 }
@@ -42,7 +43,8 @@ func sumKeys(groups []protocol.GroupState) map[int]int64 {
 func (ps *peers) requireCopiedDatabases(sources []protocol.GroupState) error {
 	for db := range sumKeys(sources) {
 		if db != 0 && ps.plan.To.ClusterMode {
-			return fmt.Errorf("%s has keys in database %d, but cluster mode has only database 0: move or delete them", ps.plan.From.Name, db)
+			return fmt.Errorf("%s has keys in database %d, but cluster mode has only database 0: move or delete them",
+				ps.plan.From.Name, db)
 		}
 	}
 	return nil
@@ -66,7 +68,8 @@ func (ps *peers) requireEqualShared(sources, targets []protocol.GroupState) erro
 	groups := ps.all()
 	for i, g := range slices.Concat(sources, targets) {
 		if g.Shared != sources[0].Shared {
-			return fmt.Errorf("%s and %s differ in their functions, replicated users or CONFIG parameters: make them equal in all groups of %s",
+			return fmt.Errorf("%s and %s differ in their functions, replicated users or CONFIG parameters: "+
+				"make them equal in all groups of %s",
 				ps.describe(groups[0]), ps.describe(groups[i]), ps.plan.From.Name)
 		}
 	}

@@ -30,7 +30,8 @@ func (tm *term) abort(ctx context.Context, force bool) error {
 	defer ps.close()
 	if m.Phase == protocol.Unsure && force { // the fenced targets are the proof
 		if err := ps.findDecision(ctx, m, ps.targets); err != nil {
-			return fmt.Errorf("%w. If that group is lost, run replctl reshard release --allow-data-loss on %s", err, m.Plan.From.Name)
+			return fmt.Errorf("%w. If that group is lost, run replctl reshard release --allow-data-loss on %s",
+				err, m.Plan.From.Name)
 		}
 	}
 	if m, err = tm.updateCoordinator("abort", m.ID, abortReshard); err != nil {

@@ -53,8 +53,10 @@ func movedGate(to protocol.Cluster, phase protocol.Phase) *backend.Gate {
 		}
 	}
 	gate := &backend.Gate{
-		Message: fmt.Sprintf("this cluster has moved to the cluster %s at %s. Nothing was done", to.Name, strings.Join(addrs, ", ")),
-		FeedEnd: fmt.Sprintf("this feed has ended: the cluster has moved to %s. Continue at %s", to.Name, strings.Join(feeds, ", ")),
+		Message: fmt.Sprintf("this cluster has moved to the cluster %s at %s. Nothing was done",
+			to.Name, strings.Join(addrs, ", ")),
+		FeedEnd: fmt.Sprintf("this feed has ended: the cluster has moved to %s. Continue at %s",
+			to.Name, strings.Join(feeds, ", ")),
 	}
 	if to.ClusterMode && phase == protocol.Moved {
 		gate.Map = slotMap(to)

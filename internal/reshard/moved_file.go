@@ -34,7 +34,8 @@ func readMovedFile(files vfs.FS, path string) *movedFile {
 		err = fmt.Errorf("unexpected message %s", message.Kind)
 	}
 	if err != nil {
-		return &movedFile{damage: fmt.Errorf("read %s: %w. If this cluster has not moved, remove the file and restart the node", path, err)}
+		return &movedFile{damage: fmt.Errorf("read %s: %w. If this cluster has not moved, "+
+			"remove the file and restart the node", path, err)}
 	}
 	return &movedFile{message: &message}
 }

@@ -34,7 +34,8 @@ func (tm *term) start(ctx context.Context, req protocol.ControlRequest) (protoco
 	case !isUndecided(m):
 		return tm.status(ctx, m), errPhase(m)
 	case !sameGroups(m.Plan.From, p.From) || !sameGroups(m.Plan.To, p.To):
-		return tm.status(ctx, m), refusef("the groups or their slots have changed since the reshard began: run replctl reshard abort")
+		return tm.status(ctx, m), refusef("the groups or their slots have changed since the reshard began: " +
+			"run replctl reshard abort")
 	default:
 		if req.Rate == nil {
 			p.Rate = m.Plan.Rate
@@ -59,7 +60,8 @@ func (tm *term) start(ctx context.Context, req protocol.ControlRequest) (protoco
 }
 
 // planFor returns the plan that req asks for. m is the mark of the last reshard.
-func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest, m protocol.CoordinatorMark) (p protocol.Plan, err error) {
+func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest, m protocol.CoordinatorMark,
+) (p protocol.Plan, err error) {
 	if req.Plan != nil {
 		p = *req.Plan
 		if req.Rate != nil {
@@ -76,7 +78,8 @@ func (tm *term) planFor(ctx context.Context, req protocol.ControlRequest, m prot
 		return p, admin.UsageErrorf("invalid plan: %v", err)
 	}
 	if first := p.To.Groups[0].Name; p.To.Name != tm.o.Cluster || first != tm.o.Group {
-		return p, admin.UsageErrorf("group %s of %s coordinates the reshard, but this is group %s of %s", first, p.To.Name, tm.o.Group, tm.o.Cluster)
+		return p, admin.UsageErrorf("group %s of %s coordinates the reshard, but this is group %s of %s",
+			first, p.To.Name, tm.o.Group, tm.o.Cluster)
 	}
 	return p, nil
 }

@@ -107,7 +107,8 @@ func (tm *term) obstacles(m *marks, t *kv.Txn, req protocol.Request, ofNode []st
 	case err != nil:
 		return nil, err
 	case t.FormatVersion() < minStateVersion:
-		found = append(found, fmt.Sprintf("it has state version %d: start and upgrade all its nodes, then run replctl upgrade finalize", t.FormatVersion()))
+		found = append(found, fmt.Sprintf("it has state version %d: start and upgrade all its nodes, "+
+			"then run replctl upgrade finalize", t.FormatVersion()))
 	case !unconverted.Empty():
 		found = append(found, "it still converts collections after an upgrade; see replctl status")
 	}
@@ -135,7 +136,8 @@ func (tm *term) otherReshard(m *marks, req protocol.Request) string {
 	case m.target.Phase == protocol.Open && req.Target:
 		return fmt.Sprintf("it has replaced %s, but the new cluster must be one that has never served", m.plan.From.Name)
 	case m.coordinates(tm.o.Cluster) && !isOver(m.coordinator) && !req.Target:
-		return fmt.Sprintf("its own reshard from %s is not finished: run replctl reshard retire or abort there", m.coordinator.Plan.From.Name)
+		return fmt.Sprintf("its own reshard from %s is not finished: run replctl reshard retire or abort there",
+			m.coordinator.Plan.From.Name)
 	}
 	return ""
 }

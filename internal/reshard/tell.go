@@ -42,7 +42,8 @@ func beginMessage(m protocol.CoordinatorMark) protocol.Request {
 }
 
 // keepAttached continues tell for a source that has answered a resume with its state.
-func (ps *peers) keepAttached(ctx context.Context, m protocol.CoordinatorMark, source peer, g *protocol.GroupState) (protocol.Reply, error) {
+func (ps *peers) keepAttached(ctx context.Context, m protocol.CoordinatorMark, source peer, g *protocol.GroupState,
+) (protocol.Reply, error) {
 	switch {
 	case g.Source == nil || g.Source.ID != m.ID:
 		if reply, err := ps.attach(ctx, m, source, g.Source); err != nil {
@@ -55,7 +56,8 @@ func (ps *peers) keepAttached(ctx context.Context, m protocol.CoordinatorMark, s
 }
 
 // attach leaves the old cluster untouched unless all targets have begun. has is the source's mark.
-func (ps *peers) attach(ctx context.Context, m protocol.CoordinatorMark, source peer, has *protocol.SourceMark) (protocol.Reply, error) {
+func (ps *peers) attach(ctx context.Context, m protocol.CoordinatorMark, source peer, has *protocol.SourceMark,
+) (protocol.Reply, error) {
 	for _, target := range ps.targets {
 		if _, err := ps.send(ctx, target, beginMessage(m)); err != nil {
 			return protocol.Reply{}, &peerError{"wait for " + ps.describe(target), err}

@@ -111,7 +111,8 @@ func (d *Directory) AdmitRestore(ctx context.Context, group string, record shard
 	case err != nil:
 		return nil, err
 	case len(v.hasData) > 0 && record.Forced:
-		return nil, refused("%s has data on %s that the restore did not expect, so nothing was changed; see replctl slots status there",
+		return nil, refused("%s has data on %s that the restore did not expect, so nothing was changed; "+
+			"see replctl slots status there",
 			group, strings.Join(v.hasData, " and "))
 	case len(v.hasData) > 0:
 		return nil, refused("%s has data on %s, so nothing was changed; "+force, group, strings.Join(v.hasData, " and "))
@@ -175,7 +176,8 @@ func (d *Directory) checkStopped(ctx context.Context, group, own string, record 
 		return fmt.Errorf("%w (its data is on %s)", ErrStillRunning, strings.Join(v.hasData, " and "))
 	case len(v.unproven) > 0:
 		return fmt.Errorf("the restored copy is not opened, because %s may still have data of the group; "+
-			"start each such node, or give its data up by restoring again on a member with --force", strings.Join(v.unproven, " and "))
+			"start each such node, or give its data up by restoring again on a member with --force",
+			strings.Join(v.unproven, " and "))
 	}
 	return err
 }
@@ -191,9 +193,11 @@ func checkArchive(ctx context.Context, record shardrestore.Record, archiveEnd Ar
 	}
 	switch end, err := archiveEnd(ctx); {
 	case err != nil:
-		return fmt.Errorf("the restored copy is not opened, because the archive, which may have later writes, cannot be read: %w", err)
+		return fmt.Errorf("the restored copy is not opened, because the archive, which may have later writes, "+
+			"cannot be read: %w", err)
 	case end != record.ArchiveEnd:
-		return fmt.Errorf("%w (its archive has grown since; if no member has its data, move this directory away and restore again)", ErrStillRunning)
+		return fmt.Errorf("%w (its archive has grown since; if no member has its data, "+
+			"move this directory away and restore again)", ErrStillRunning)
 	}
 	return nil
 }

@@ -43,6 +43,7 @@ type Reporter struct {
 	Hold    Hold
 	Evictor *eviction.Evictor
 	Size    func() kv.SizeStatus // the applied size limit, and the size of the data
+	Closed  func() string        // see admin.NodeStatus.Closed
 
 	// Replication.
 	Sender         *replicate.Sender
@@ -147,6 +148,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 	if rp.ServesStandbys() {
 		s.Standbys = rp.standbyStatuses(s)
 		s.NotServing = rp.servingProblem(s)
+		s.Closed = rp.Closed()
 	} else {
 		rp.fillStandbyStatus(&s)
 	}

@@ -139,6 +139,8 @@ type NodeStatus struct {
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
 	// NotServing is set on an active that cannot answer reads or acknowledge writes, and says why.
 	NotServing string `json:"not_serving,omitempty"`
+	// Closed is set on an active that a reshard has closed to clients, and is the error they get.
+	Closed string `json:"closed,omitempty"`
 	// Set if writes need fewer synchronous standbys than configured.
 	Degraded   string   `json:"degraded,omitempty"`
 	Alarms     []string `json:"alarms,omitempty"`

@@ -301,10 +301,13 @@ func (e *diagnosis) reportAlarms() {
 	}
 }
 
-// checkService reports an active that cannot serve.
+// checkService reports an active that cannot serve, or is closed to clients.
 func (e *diagnosis) checkService() {
 	if why := e.rows[e.st.Active].NotServing; why != "" {
 		e.addWithReasons("not-serving", "the active "+e.st.Active+" cannot serve", []string{why})
+	}
+	if text := e.rows[e.st.Active].Closed; text != "" {
+		e.addFinding("", "closed", "see replctl reshard status", "a reshard has closed the group to clients: %s", text)
 	}
 }
 

@@ -36,6 +36,8 @@ func TestDiagnose(t *testing.T) {
 			"", "version", "1.2 on a and c, 1.1 on b", "upgrade all nodes"},
 		"no lease": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[0].NotServing = "no lease; start b" },
 			"", "not-serving", "the active a cannot serve: no lease", "start b"},
+		"closed": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[0].Closed = "it has moved" },
+			"", "closed", "closed the group to clients: it has moved", "replctl reshard status"},
 		"no backup": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
 			st.Nodes[0].Archive = &admin.ArchiveStatus{Archives: true}
 			st.Nodes[0].Archive.Archived.LSN = 7

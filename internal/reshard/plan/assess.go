@@ -17,7 +17,8 @@ func Assess(s *protocol.Status) {
 	s.ExpectedSeconds = expectedSeconds(s)
 	if from.Name == to.Name {
 		// The states may be those of one cluster, so further refusals would only mislead.
-		s.Refusals = []string{fmt.Sprintf("both clusters are named %s: run the command on a new cluster, which replctl init --from creates", to.Name)}
+		s.Refusals = []string{fmt.Sprintf("both clusters are named %s: run the command on a new cluster, "+
+			"which replctl init --from creates", to.Name)}
 		return
 	}
 	s.Refusals = slices.Concat(
@@ -59,12 +60,14 @@ func slotRefusals(c protocol.Cluster) (refusals []string) {
 	for _, g := range c.Groups {
 		own := slots.NewSet(g.Slots...)
 		if twice := own.Without(missing); twice.Len() > 0 {
-			refusals = append(refusals, fmt.Sprintf("two groups of %s have the slots %v; see replctl slots status there", c.Name, twice))
+			refusals = append(refusals, fmt.Sprintf("two groups of %s have the slots %v; "+
+				"see replctl slots status there", c.Name, twice))
 		}
 		missing = missing.Without(own)
 	}
 	if missing.Len() > 0 {
-		refusals = append(refusals, fmt.Sprintf("no group of %s has the slots %v; see replctl slots status there", c.Name, missing))
+		refusals = append(refusals, fmt.Sprintf("no group of %s has the slots %v; see replctl slots status there",
+			c.Name, missing))
 	}
 	return refusals
 }
@@ -76,7 +79,8 @@ func otherDatabases(s *protocol.Status) (refusals []string) {
 	for _, g := range s.Sources {
 		for _, db := range slices.Sorted(maps.Keys(g.Keys)) {
 			if db != 0 && g.Keys[db] > 0 {
-				refusals = append(refusals, fmt.Sprintf("%s has %s in database %d, but cluster mode has only database 0: move or delete them",
+				refusals = append(refusals, fmt.Sprintf("%s has %s in database %d, "+
+					"but cluster mode has only database 0: move or delete them",
 					s.Plan.From.Name, plural.Count(uint64(g.Keys[db]), "key"), db))
 			}
 		}
@@ -89,7 +93,8 @@ func differentSharedRows(s *protocol.Status) (refusals []string) {
 	answered := slices.DeleteFunc(slices.Clone(s.Sources), func(g protocol.GroupState) bool { return !Answered(g) })
 	for _, g := range answered {
 		if g.Shared != answered[0].Shared {
-			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, replicated users or CONFIG parameters: "+
+			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, "+
+				"replicated users or CONFIG parameters: "+
 				"make them equal with FUNCTION LOAD, replctl user or CONFIG SET", answered[0].Group, g.Group, s.Plan.From.Name))
 		}
 	}

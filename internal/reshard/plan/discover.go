@@ -26,7 +26,8 @@ func Discover(ctx context.Context, req protocol.ControlRequest, own protocol.Clu
 	}
 	caller, err := connect(seeds)
 	if err != nil {
-		return protocol.Plan{}, admin.UsageErrorf("%v; --credentials names a directory that each data node of the new cluster has", err)
+		return protocol.Plan{}, admin.UsageErrorf("%v; "+
+			"--credentials names a directory that each data node of the new cluster has", err)
 	}
 	defer caller.Close()
 	old, err := describe(ctx, caller)
@@ -56,7 +57,8 @@ func describe(ctx context.Context, caller protocol.Caller) (protocol.Cluster, er
 	reply, err := caller.Call(ctx, "", protocol.Request{Kind: protocol.KindDescribe})
 	switch {
 	case err != nil && strings.Contains(err.Error(), "unknown command"):
-		return protocol.Cluster{}, fmt.Errorf("%w. Upgrade repld there, and run replctl upgrade finalize; for Redis, use replctl import", err)
+		return protocol.Cluster{}, fmt.Errorf("%w. Upgrade repld there, and run replctl upgrade finalize; "+
+			"for Redis, use replctl import", err)
 	case err != nil:
 		return protocol.Cluster{}, err
 	case reply.Cluster == nil:

@@ -64,12 +64,14 @@ func spaceRefusals(s *protocol.Status) (refusals []string) {
 			continue
 		}
 		if bytes := expectedUse(s, g.Group); g.SizeLimit > 0 && bytes > g.SizeLimit {
-			refusals = append(refusals, fmt.Sprintf("group %s of %s would get about %s, but its size limit is %s: raise limits.size",
+			refusals = append(refusals, fmt.Sprintf("group %s of %s would get about %s, but its size limit is %s: "+
+				"raise limits.size",
 				g.Group, s.Plan.To.Name, bytesize.Format(bytes), bytesize.Format(g.SizeLimit)))
 		}
 		// A free space of 0 is unknown.
 		if node, needed := neededOnActive(s, g.Group); g.FreeBytes > 0 && needed > g.FreeBytes {
-			refusals = append(refusals, fmt.Sprintf("node %s of %s needs about %s for group %s and its other groups, but has %s free: free up disk space there",
+			refusals = append(refusals, fmt.Sprintf("node %s of %s needs about %s for group %s and its other "+
+				"groups, but has %s free: free up disk space there",
 				node, s.Plan.To.Name, bytesize.Format(needed), g.Group, bytesize.Format(g.FreeBytes)))
 		}
 	}
