@@ -44,11 +44,24 @@ The exit code is 3 if an old group holds its clients, or a group reports a probl
 			}
 			// The states have the failures.
 			report.Groups, _ = c.local(ctx, statusPatience, protocol.LocalRequest{})
-			if err == nil && report.Phase == "" {
-				noteLostCoordinator(report.Groups)
+			if err == nil {
+				report.noteRollbacks()
 			}
 			return cmp.Or(r.app.emit(report, report.write), err, exitSilently(report.exitCode()))
 		}),
+	}
+}
+
+// noteRollbacks gives a problem to the groups whose rollback no coordinator reports.
+func (r reshardReport) noteRollbacks() {
+	if r.Phase == "" {
+		noteLostCoordinator(r.Groups)
+	}
+	for i, g := range r.Groups {
+		if r.Phase == protocol.Done && isClosedTarget(g) {
+			r.Groups[i].Problem = fmt.Sprintf("it was taken back into the copy, and is closed: keep the data of %s, "+
+				"start it, and repeat replctl reshard retire", r.Plan.From.Name)
+		}
 	}
 }
 
@@ -77,8 +90,8 @@ func (r reshardReport) showsGroups() bool {
 }
 
 func (r reshardReport) write(w io.Writer) {
-	if r.Phase == protocol.Done && slices.ContainsFunc(r.Groups, isSource) {
-		r.Phase = "" // this cluster may no longer be the one that serves
+	if r.Phase == protocol.Done && (slices.ContainsFunc(r.Groups, isSource) || slices.ContainsFunc(r.Groups, isClosedTarget)) {
+		r.Phase = "" // it may no longer be true that this cluster serves, and that the old one can go
 	}
 	if r.Phase != "" {
 		writeReshard(w, r.Status)

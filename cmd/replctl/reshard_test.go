@@ -121,11 +121,11 @@ func TestReshardStatusAfterRollback(t *testing.T) {
 	answered := protocol.GroupState{Group: "g1", Origin: protocol.Origin{Epoch: 1}}
 	for phase, want := range map[protocol.Phase]string{protocol.Copying: "start again", protocol.Open: "later point"} {
 		report := reshardReport{Groups: []protocol.GroupState{answered, answered}}
-		if noteLostCoordinator(report.Groups); report.exitCode() != exitOK {
+		if report.noteRollbacks(); report.exitCode() != exitOK {
 			t.Fatalf("without a reshard: %+v", report.Groups)
 		}
 		report.Groups[1].Target = &protocol.TargetMark{Phase: phase}
-		noteLostCoordinator(report.Groups)
+		report.noteRollbacks()
 		var text strings.Builder
 		if report.write(&text); report.exitCode() != exitDegraded || !strings.Contains(text.String(), want) {
 			t.Errorf("%s: exit code %d\n%s", phase, report.exitCode(), &text)
@@ -133,12 +133,18 @@ func TestReshardStatusAfterRollback(t *testing.T) {
 	}
 }
 
-// A cluster that has moved on does not say that it serves, and that its source can be stopped.
+// A cluster that has moved on, or was taken back into its copy, does not say that it serves.
 func TestReshardStatusOmitsEarlierReshard(t *testing.T) {
-	moved := protocol.GroupState{Origin: protocol.Origin{Epoch: 1}, Source: &protocol.SourceMark{Phase: protocol.Moved}}
-	var text strings.Builder
-	reshardReport{Status: protocol.Status{Phase: protocol.Done}, Groups: []protocol.GroupState{moved}}.write(&text)
-	if strings.Contains(text.String(), "serves") || !strings.Contains(text.String(), "moved") {
-		t.Error(&text)
+	for want, g := range map[string]protocol.GroupState{
+		"moved":                         {Source: &protocol.SourceMark{Phase: protocol.Moved}},
+		"repeat replctl reshard retire": {Target: &protocol.TargetMark{Phase: protocol.Copying}},
+	} {
+		g.Origin.Epoch = 1
+		report := reshardReport{Status: protocol.Status{Phase: protocol.Done}, Groups: []protocol.GroupState{g}}
+		report.noteRollbacks()
+		var text strings.Builder
+		if report.write(&text); strings.Contains(text.String(), "serves") || !strings.Contains(text.String(), want) {
+			t.Error(&text)
+		}
 	}
 }

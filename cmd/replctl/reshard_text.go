@@ -179,8 +179,8 @@ func phaseText(s protocol.Status) string {
 	case protocol.Aborted:
 		text := fmt.Sprintf("the reshard is aborted, and %s has every write", from)
 		if silent := silentGroups(s.Sources); len(silent) > 0 {
-			text += ". These groups of it do not answer, and may hold their clients until they hear that: " +
-				strings.Join(silent, ", ")
+			text = fmt.Sprintf("the reshard is aborted, and its copy is deleted. These groups of %s do not answer, "+
+				"and may hold their clients until they hear that: %s", from, strings.Join(silent, ", "))
 		}
 		if slices.ContainsFunc(s.Targets, isClosedTarget) {
 			text += fmt.Sprintf(". %s stays closed until replctl reshard start or release", to)

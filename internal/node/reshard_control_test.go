@@ -220,3 +220,15 @@ func testFirstPullWaitsForAttach(t *testing.T) {
 	}()
 	p.copy()
 }
+
+// A copy that cannot continue raises the alarm on its own, without a coordinator.
+func TestStalledCopyRaisesAlarm(t *testing.T) { bubble.Test(t, testStalledCopyRaisesAlarm) }
+func testStalledCopyRaisesAlarm(t *testing.T) {
+	p := startReshard(t, 0, 0)
+	p.copy()
+	p.separateClusters()
+	time.Sleep(30 * time.Second)
+	p.new[0].awaitReshardAlarm("its copy of default of old has stopped")
+	p.fabric.heal()
+	p.new[0].awaitReshardAlarm("")
+}

@@ -213,6 +213,10 @@ func TestRollbackOfMovedSource(t *testing.T) {
 			requireRefusal(t, old.releaseReshard(false), "is moved")
 			requireNoError(t, old.releaseReshard(true))
 			p.dial(lagged).expect("SET k 4", "+OK")
+			p.fabric.heal()
+			p.new[0].awaitReshardAlarm("may accept writes as well")
+			_, err := p.control(protocol.ControlRequest{Do: protocol.DoRetire, Force: true})
+			requireRefusal(t, err, "stop one of them")
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package reshard
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 const (
 	alarmAfterSealed   = 5 * time.Second
+	alarmAfterStall    = 30 * time.Second
 	alarmAfterRestarts = 3
 )
 
@@ -30,7 +32,7 @@ func (a *alarmState) update(tm *term) {
 	var texts []string
 	if tm != nil {
 		m := tm.marks.Load()
-		texts = append(tm.problems.list(), a.ofSource(m.source), ofTarget(m.target))
+		texts = append(tm.problems.list(), a.ofSource(m.source), ofTarget(m.target), tm.stalledPair(m))
 		if gate := tm.Gate(); gate != nil && !m.unfinished(tm.o.Cluster) {
 			texts = append(texts, gate.Message) // the marks or the file are unreadable
 		}
@@ -69,6 +71,21 @@ func ofTarget(m protocol.TargetMark) string {
 		return ""
 	}
 	return fmt.Sprintf("the copy has started again %d times; the last reason: %s", m.Generation, m.Restarted)
+}
+
+// stalledPair describes a pair whose copy has stopped. After a retire, no coordinator reports a
+// target that was restored to the middle of its copy.
+func (tm *term) stalledPair(m *marks) string {
+	if m.target.Phase != protocol.Copying {
+		return ""
+	}
+	for _, source := range m.sourcesOf(tm.o.Group) {
+		if s := tm.pairs.get(source.Name); !s.stalledAt.IsZero() && time.Since(s.stalledAt) >= alarmAfterStall {
+			return fmt.Sprintf("the group is closed, and its copy of %s of %s has stopped: %s; see replctl reshard status",
+				source.Name, m.plan.From.Name, cmp.Or(s.problem, "it has the seal, but has heard no decision"))
+		}
+	}
+	return ""
 }
 
 // problems is what a coordinator has learned about other groups and needs an operator.

@@ -107,7 +107,11 @@ func (ps *peers) keepTellingUntilReleased(ctx context.Context, m protocol.Coordi
 func (ps *peers) noteReply(m protocol.CoordinatorMark, from peer, reply protocol.Reply, err error) {
 	switch {
 	case protocol.CodeOf(err) == protocol.CodeRefused:
-		ps.problems.set(from, ps.describe(from)+" refuses the reshard: "+err.Error())
+		text := ps.describe(from) + " refuses the reshard: " + err.Error()
+		if hasOpened(m) && !from.target {
+			text += ". " + bothServeText
+		}
+		ps.problems.set(from, text)
 		return
 	case err != nil:
 		return // the old cluster may have been stopped for good

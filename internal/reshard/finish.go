@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/reshard/protocol"
@@ -49,8 +50,11 @@ func (tm *term) abort(ctx context.Context, force bool) error {
 	}
 }
 
-// retire ends the redirections of the old cluster. With force, it does not insist that all sources
-// hear it.
+// bothServeText follows the refusal of a source after the new cluster has opened.
+const bothServeText = "It may accept writes as well as the new cluster: stop one of them, and see docs/operating/reshard.md"
+
+// retire ends the redirections of the old cluster. With force, it does without the sources that
+// do not answer.
 func (tm *term) retire(ctx context.Context, force bool) error {
 	m, err := tm.currentReshard()
 	if err != nil || !hasOpened(m) {
@@ -65,10 +69,18 @@ func (tm *term) retire(ctx context.Context, force bool) error {
 	}
 	ctx, cancel = patience(ctx, force)
 	defer cancel()
+	var refused atomic.Bool
 	err = ps.insistOnEach(ctx, ps.sources, func(ctx context.Context, p peer) (protocol.Reply, error) {
-		return ps.send(ctx, p, protocol.Request{Kind: protocol.KindRetire, ID: m.ID, Attempt: m.Attempt, To: destination(m, p)})
+		reply, err := ps.send(ctx, p, protocol.Request{Kind: protocol.KindRetire, ID: m.ID, Attempt: m.Attempt, To: destination(m, p)})
+		if protocol.CodeOf(err) == protocol.CodeRefused {
+			refused.Store(true)
+		}
+		return reply, err
 	})
-	if err != nil && !force {
+	switch {
+	case refused.Load():
+		return refusef("%v. %s", err, bothServeText)
+	case err != nil && !force:
 		return fmt.Errorf("%w. Repeat the command, with --force if that group is gone for good", err)
 	}
 	return tm.enterPhase(m.ID, protocol.Open, protocol.Done)

@@ -44,6 +44,10 @@ func (f *follower) advance(ctx context.Context) error {
 	if err := f.withView(func(v *kv.ReadView) error { return readSetting(v, progressSetting(f.source.Name), &p) }); err != nil {
 		return err
 	}
+	if sealHeld(f.marks.Load().target, p) != 0 {
+		f.pairs.edit(f.source.Name, func(s *pairStatus) { s.sealed = true })
+		defer f.pairs.edit(f.source.Name, func(s *pairStatus) { s.sealed = false })
+	}
 	if !f.awaitMarks(ctx, func(m *marks) bool { return f.copy.isCurrent(m.target) && sealHeld(m.target, p) == 0 }) {
 		return nil
 	}

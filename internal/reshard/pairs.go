@@ -32,6 +32,9 @@ type pairStatus struct {
 	problem string    // of the last pull
 	exactAt time.Time // of the last exact page
 	served  uint64    // the ticket at which that page was requested
+	sealed  bool      // the follower has the source's seal, and waits for the outcome
+
+	stalledAt time.Time // since when there has been a problem or a seal; zero otherwise
 
 	concluded protocol.Round // the last round that has passed or failed
 	failure   string         // why it has failed
@@ -63,7 +66,11 @@ func (p *pairs) edit(source string, fn func(*pairStatus)) {
 		p.of = map[string]pairStatus{}
 	}
 	status := p.of[source]
-	fn(&status)
+	if fn(&status); status.problem == "" && !status.sealed {
+		status.stalledAt = time.Time{}
+	} else if status.stalledAt.IsZero() {
+		status.stalledAt = time.Now()
+	}
 	p.of[source] = status
 	p.changed.notify()
 }
