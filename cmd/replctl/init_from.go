@@ -57,7 +57,12 @@ Then, on a data node:
 If settings, password or users were changed on the nodes of %[5]s since init, change them here too.
 `, paths.Config, units, setup.ConfigFile, strings.Join(c.From.ClientAddrs(), ","), old)
 	if c.From.HasArchive() && c.Archive == "" {
-		_, err = fmt.Fprintf(w, "WARNING: %s has an archive, but %s takes no backups. Set archive.url, or repeat with --archive.\n", old, c.Name)
+		fmt.Fprintf(w, "WARNING: %s has an archive, but %s takes no backups. Set archive.url, or repeat with --archive.\n",
+			old, c.Name)
+	}
+	if flags := c.OmittedFlags(); len(flags) > 0 {
+		fmt.Fprintf(w, "WARNING: clients may rely on these options of %s, which %s lacks: %s.\n",
+			old, c.Name, strings.Join(flags, ", "))
 	}
 	return err
 }

@@ -45,7 +45,16 @@ func planNotes(s protocol.Status) (notes []string) {
 		notes = append(notes, fmt.Sprintf("the size limit counts bytes before compression, "+
 			"which replctl usage shows on %s; a cut-over is refused if they do not fit", from.Name))
 	}
-	return notes
+	return append(notes, userNotes(s)...)
+}
+
+func userNotes(s protocol.Status) []string {
+	missing := plan.MissingUsers(&s)
+	if len(missing) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("these users of %s cannot log in to %s until you add them to its ACL file: %s",
+		s.Plan.From.Name, s.Plan.To.Name, strings.Join(missing, ", "))}
 }
 
 // redirects reports whether the old cluster can send its clients to the new one.
@@ -64,7 +73,7 @@ func reshardNotes(s protocol.Status) (notes []string) {
 			notes = append(notes, fmt.Sprintf("the change feed continues in %s after %s", g.Name, g.FeedAfter))
 		}
 	}
-	return notes
+	return append(notes, userNotes(s)...)
 }
 
 // writeReshard writes the coordinator's status.

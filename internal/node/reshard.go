@@ -34,7 +34,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
 		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive,
 		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
-		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes,
+		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes, Logins: n.logins,
 		IsReplicated: func(name string) bool { return n.server.IsReplicatedSetting(name) },
 		Connect:      func(c protocol.Cluster) (protocol.Caller, error) { return link.New(c, dial) },
 		GateChanged:  n.gateChanged, Alarm: alarmSetter(g, alarmReshard), Step: step,

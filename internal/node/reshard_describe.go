@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"repld/internal/base/slots"
@@ -80,4 +81,9 @@ func (n *Node) reshardObstacles() (found []string) {
 		}
 	}
 	return found
+}
+
+// logins implements reshard.Options.Logins.
+func (n *Node) logins() protocol.Logins {
+	return protocol.Logins{Replicated: n.o.Client.ReplicatedUsers, File: slices.Sorted(maps.Keys(n.server.FileUsers()))}
 }

@@ -43,6 +43,7 @@ type Options struct {
 	// Obstacles lists what the node has against a reshard, such as an import.
 	Obstacles func() []string
 	FreeBytes func() int64
+	Logins    func() protocol.Logins
 	// IsReplicated reports whether a setting is a replicated CONFIG parameter.
 	IsReplicated func(name string) bool
 

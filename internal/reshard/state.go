@@ -44,7 +44,7 @@ func (tm *term) updateAndDescribe(step string, edit change) (*protocol.GroupStat
 }
 
 func (tm *term) addAppliedFigures(g *protocol.GroupState) error {
-	g.FreeBytes = tm.o.FreeBytes()
+	g.FreeBytes, g.Logins = tm.o.FreeBytes(), tm.o.Logins()
 	return tm.withState(func(st *kv.Store) (err error) {
 		g.Position, g.DiskBytes = st.Applied(), int64(st.Metrics().DiskBytes)
 		if g.Shared, err = st.SharedDigest(tm.o.IsReplicated); err != nil {

@@ -95,6 +95,9 @@ func (c *Cluster) checkFrom() error {
 	case c.Name == c.From.Name():
 		return fmt.Errorf("the old cluster is named %s: give the new one another name", c.Name)
 	}
+	if address := c.From.reach().Address; address != "" && sameIP(address, c.Address) {
+		return fmt.Errorf("%s has the address %s, and both actives would take it: choose another one", c.From.Name(), address)
+	}
 	for _, f := range c.From.nodes {
 		if slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Host == f.host() }) {
 			if err := c.checkSharedMachine(f); err != nil {
@@ -103,6 +106,39 @@ func (c *Cluster) checkFrom() error {
 		}
 	}
 	return nil
+}
+
+// sameIP compares two addresses with prefix lengths.
+func sameIP(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
+}
+
+// reach returns the settings of o, with its shared address and further names if they can be read.
+func (o *OldCluster) reach() *Cluster {
+	if c, err := o.model.cluster(); err == nil {
+		return c
+	}
+	return o.model.settings()
+}
+
+// OmittedFlags returns the flags of replctl init by which clients may reach the old cluster, and
+// that c lacks.
+func (c *Cluster) OmittedFlags() (flags []string) {
+	old := c.From.reach()
+	if old.Address != "" && c.Address == "" {
+		flags = append(flags, "--address")
+	}
+	if old.ForwardPort != 0 && c.ForwardPort == 0 {
+		flags = append(flags, "--forward-port")
+	}
+	for _, name := range old.ExtraNames {
+		if !slices.Contains(c.ExtraNames, name) {
+			flags = append(flags, "--also "+name)
+		}
+	}
+	return flags
 }
 
 func (c *Cluster) checkSharedMachine(old nodeFolder) error {

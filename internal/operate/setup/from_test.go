@@ -133,3 +133,17 @@ func TestFromRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestFromWithOtherWaysIn(t *testing.T) {
+	old := cluster(t, threeMachines...)
+	old.Address, old.ForwardPort, old.ExtraNames = "192.0.2.50/24", 6400, []string{"db.example.com"}
+	c := replacement(t, old, "", "d=192.0.2.21", "e=192.0.2.22", "f=192.0.2.23")
+	c.Address, c.ForwardPort, c.ExtraNames = "", 0, nil
+	if got := strings.Join(c.OmittedFlags(), ", "); got != "--address, --forward-port, --also db.example.com" {
+		t.Error(got)
+	}
+	c.Address = "192.0.2.50/25"
+	if err := c.WriteFiles(); err == nil || !strings.Contains(err.Error(), "both actives") {
+		t.Error(err)
+	}
+}

@@ -23,7 +23,7 @@ func Assess(s *protocol.Status) {
 	}
 	s.Refusals = slices.Concat(
 		obstacles(from, s.Sources), obstacles(to, s.Targets), slotRefusals(from), slotRefusals(to),
-		otherDatabases(s), differentSharedRows(s), spaceRefusals(s))
+		otherDatabases(s), differentSharedRows(s), loginRefusals(s), spaceRefusals(s))
 }
 
 // Answered reports whether g is what a group has reported. Otherwise it has only a name and a
@@ -93,10 +93,35 @@ func differentSharedRows(s *protocol.Status) (refusals []string) {
 	answered := slices.DeleteFunc(slices.Clone(s.Sources), func(g protocol.GroupState) bool { return !Answered(g) })
 	for _, g := range answered {
 		if g.Shared != answered[0].Shared {
-			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, "+
-				"replicated users or CONFIG parameters: "+
-				"make them equal with FUNCTION LOAD, replctl user or CONFIG SET", answered[0].Group, g.Group, s.Plan.From.Name))
+			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, replicated "+
+				"users or CONFIG parameters: make them equal with FUNCTION LOAD, replctl user or CONFIG SET",
+				answered[0].Group, g.Group, s.Plan.From.Name))
 		}
 	}
 	return refusals
+}
+
+// loginRefusals refuses a new cluster that would lock the replicated users out. They cannot log in
+// before the cut-over, so an operator has no way to notice that in time.
+func loginRefusals(s *protocol.Status) []string {
+	on := func(g protocol.GroupState) bool { return g.Logins.Replicated }
+	off := func(g protocol.GroupState) bool { return Answered(g) && !on(g) }
+	if !slices.ContainsFunc(s.Sources, on) || !slices.ContainsFunc(s.Targets, off) {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has replicated users: set client.replicated_users on all data nodes of %s",
+		s.Plan.From.Name, s.Plan.To.Name)}
+}
+
+// MissingUsers returns the users in an ACL file of the old cluster that a new group's file lacks.
+func MissingUsers(s *protocol.Status) (names []string) {
+	for _, source := range s.Sources {
+		for _, name := range source.Logins.File {
+			lacks := func(g protocol.GroupState) bool { return Answered(g) && !slices.Contains(g.Logins.File, name) }
+			if slices.ContainsFunc(s.Targets, lacks) && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }

@@ -54,6 +54,7 @@ func TestRefusals(t *testing.T) {
 			s.Sources[0].Keys, s.Plan.To.ClusterMode = map[int]int64{3: 2}, false
 		}, ""},
 		{"functions", func(s *protocol.Status) { s.Sources[1].Shared = 7 }, "groups g1 and g2 of old differ"},
+		{"replicated users", func(s *protocol.Status) { s.Sources[1].Logins.Replicated = true }, "set client.replicated_users"},
 		{"size limit", func(s *protocol.Status) {
 			s.Sources[1].SizeUsed, s.Targets[3].SizeLimit = 20*gib, 8*gib
 		}, "g4 of new would get about 10.0 GiB"},
@@ -70,6 +71,18 @@ func TestRefusals(t *testing.T) {
 		if got := strings.Join(s.Refusals, "\n"); len(s.Refusals) != min(len(tc.want), 1) || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: refusals %q, want %q", tc.name, s.Refusals, tc.want)
 		}
+	}
+}
+
+func TestMissingUsers(t *testing.T) {
+	s := twoToFour()
+	s.Sources[0].Logins.File, s.Sources[1].Logins.File = []string{"app", "report"}, []string{"report"}
+	for i := range s.Targets {
+		s.Targets[i].Logins.File = []string{"app", "new"}
+	}
+	s.Targets[0] = protocol.GroupState{Problem: "timeout"}
+	if got := MissingUsers(s); !slices.Equal(got, []string{"report"}) {
+		t.Error(got)
 	}
 }
 

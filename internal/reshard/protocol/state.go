@@ -19,9 +19,16 @@ type GroupState struct {
 	SizeLimit int64         `json:"size_limit,omitempty"`
 	SizeUsed  int64         `json:"size_used,omitempty"` // to which the limit applies
 	Evicts    bool          `json:"evicts,omitempty"`
+	Logins    Logins        `json:"logins"`
 	Source    *SourceMark   `json:"source,omitempty"`
 	Target    *TargetMark   `json:"target,omitempty"`
 	Pairs     []PairState   `json:"pairs,omitempty"`
+}
+
+// Logins says which users a node lets in. No reshard copies that.
+type Logins struct {
+	Replicated bool     `json:"replicated,omitempty"` // client.replicated_users
+	File       []string `json:"file,omitempty"`       // the names in client.acl_file
 }
 
 // PairState is a target's view of one source.
