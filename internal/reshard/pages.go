@@ -94,7 +94,7 @@ func (s *Service) filter(p *protocol.Pull) kv.CopyFilter {
 
 const (
 	// gatherWrites lets writes accumulate after an exact page, since each page costs a snapshot.
-	gatherWrites = 20 * time.Millisecond
+	gatherWrites = 100 * time.Millisecond
 	// awaitWrite is how long a pull waits for a source that has nothing new.
 	awaitWrite = time.Second
 )

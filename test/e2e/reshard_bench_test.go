@@ -11,6 +11,8 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"os"
+	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,28 +26,36 @@ import (
 )
 
 const (
-	reshardWriters    = 16
-	reshardValueBytes = 100
-	keysPerTag        = 500 // so that one MSET loads them
-	baselineTime      = 10 * time.Second
-	maxReshardPause   = time.Second
+	reshardWriters  = 16
+	keysPerTag      = 500 // so that one MSET loads them
+	baselineTime    = 10 * time.Second
+	maxReshardPause = time.Second
 )
+
+// reshardValueBytes is set by RESHARD_VALUE.
+var reshardValueBytes, errReshardValue = strconv.Atoi(cmp.Or(os.Getenv("RESHARD_VALUE"), "100"))
 
 // BenchmarkReshard turns one shard into four while cluster clients overwrite its keys as fast as
 // they can. RESHARD_KEYS sets the number of keys, and RESHARD_RATE the rate limit of the copy. It
 // fails if the servers pause writes for longer than maxReshardPause.
 //
-// All six nodes share one machine, so the old cluster also pays for the work of the new one.
+// All six nodes share one machine, so the old cluster also pays for the work of the new one. With
+// RESHARD_APART=1, the new cluster gets one half of the cores, and the old one and the clients the
+// other. They still share the disk.
 func BenchmarkReshard(b *testing.B) {
 	keys, err := strconv.Atoi(cmp.Or(os.Getenv("RESHARD_KEYS"), "5000000"))
 	if err != nil || keys <= 0 || keys%keysPerTag != 0 {
 		b.Fatalf("RESHARD_KEYS must be a multiple of %d", keysPerTag)
 	}
+	cluster.Must(b, errReshardValue)
 	old := sharded.Start(b, sharded.Spec{Shards: 1})
 	loadReshardKeys(b, old, keys)
 	target := old.StartTarget(4)
 	for i, g := range target.Groups { // or the preferred nodes take their groups back in the middle
 		g.Switchover(target.Nodes[i%len(target.Nodes)])
+	}
+	if os.Getenv("RESHARD_APART") != "" {
+		divideCores(b, old, target)
 	}
 	load := startOverwriters(b, old, keys)
 	reshard := func(args ...string) string { // without the time limit of Cluster.Reshard
@@ -78,6 +88,24 @@ func BenchmarkReshard(b *testing.B) {
 	b.ReportMetric(float64(load.failed.Load()), "failed-writes")
 	if status.PauseSeconds <= 0 || status.PauseSeconds > maxReshardPause.Seconds() {
 		b.Errorf("the servers report a pause of %.3f s", status.PauseSeconds)
+	}
+}
+
+// divideCores gives half of the cores to the new cluster, as if it had machines of its own.
+func divideCores(b *testing.B, old, target *sharded.Cluster) {
+	half := runtime.NumCPU() / 2
+	pin := func(pid, first int) {
+		cores := fmt.Sprintf("%d-%d", first, first+half-1)
+		if out, err := exec.CommandContext(b.Context(), "taskset", "-acp", cores, strconv.Itoa(pid)).CombinedOutput(); err != nil {
+			b.Fatalf("taskset: %v: %s", err, out)
+		}
+	}
+	pin(os.Getpid(), 0)
+	for _, n := range old.Nodes {
+		pin(n.PID(), 0)
+	}
+	for _, n := range target.Nodes {
+		pin(n.PID(), half)
 	}
 }
 

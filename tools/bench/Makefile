@@ -148,7 +148,7 @@ bench-move: ## move a group of 2 GB under writes, with 16 groups; needs 20 GB of
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench LargeMove -benchtime 1x -timeout 30m
 
 .PHONY: bench-reshard
-bench-reshard: ## pause, write rate and copy rate while one shard becomes four (RESHARD_KEYS=5000000; no limit unless RESHARD_RATE=20MiB)
+bench-reshard: ## pause, write rate and copy rate while one shard becomes four (RESHARD_KEYS=5000000 RESHARD_VALUE=100; optionally RESHARD_RATE=4MiB, RESHARD_APART=1)
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench Reshard -benchtime 1x -timeout 60m
 
 bench-groups: ## cost of 20 groups versus one, 50 clusters on one witness, and writes during membership changes
