@@ -162,6 +162,18 @@ func TestClusterWatchAfterStepDown(t *testing.T) {
 	expect(t, pipelining.pipeline("SET b 1", "GET b"), movedToActive, movedToActive)
 }
 
+// A former active that is cut off cannot forward, so it also sends a watching client elsewhere.
+func TestClusterWatchWhileCutOff(t *testing.T) {
+	n := startClusterStandby(t, time.Millisecond)
+	n.promote()
+	p := n.dialTCP()
+	expect(t, p.pipeline("WATCH b"), "+OK")
+	makeStandby(n.backend)
+	n.forwarder.set(false, dialNoActive)
+	n.cluster.setActive("b:7000", false)
+	expect(t, p.pipeline("GET b"), movedToActive)
+}
+
 // A client that times out closes its connection and sends the command again on another.
 func TestClusterRetryAfterTimeout(t *testing.T) {
 	n := startClusterStandby(t, time.Hour)

@@ -97,8 +97,8 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 			s.identity.logDenied(e.cmd, e.args, aclContext(s.tx.open))
 		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
-			watchMoved := s.tx.open && !s.tx.dirty && s.tx.hasWatched() && strings.HasPrefix(text, "MOVED ")
-			if s.tx.discard(); watchMoved { // see belongsOnActive
+			watched := s.tx.open && !s.tx.dirty && s.tx.hasWatched()
+			if s.tx.discard(); watched && invitesRetry(text) { // the retry would lack the WATCH
 				c.W.NullArray()
 				return false
 			}

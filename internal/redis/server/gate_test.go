@@ -100,11 +100,14 @@ func TestGateRefuses(t *testing.T) {
 func TestGateStopsQueuedTransaction(t *testing.T) {
 	r := behind(nil)
 	_, path := startServer(t, Options{Backend: newFake(t), Reshard: r, ForwardWait: time.Millisecond})
-	for _, lines := range [][]string{{"MULTI", "INCR a"}, {"MULTI", "GET a"}, {"MULTI", "PUBLISH c m"}, {"WATCH a", "MULTI"}} {
+	const held = "-TRYAGAIN sealed"
+	for lines, want := range map[string]string{
+		"MULTI;INCR a": held, "MULTI;GET a": held, "MULTI;PUBLISH c m": held, "WATCH a;MULTI;INCR a": "nil",
+	} {
 		p := dial(t, path)
-		p.pipeline(lines...)
+		p.pipeline(strings.Split(lines, ";")...)
 		r.gate.Store(sealedGate)
-		expect(t, p.pipeline("EXEC"), "-TRYAGAIN sealed")
+		expect(t, p.pipeline("EXEC"), want)
 		r.gate.Store(nil)
 	}
 	expect(t, dial(t, path).pipeline("GET a"), "nil")

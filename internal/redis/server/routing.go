@@ -47,6 +47,7 @@ type route struct {
 	err        error  // why the group's own slots are refused
 	redirects  bool   // they are redirected if they have a slot
 	active     string // the endpoint to which they are redirected; "" if there is none
+	reachable  bool   // that is a node known to serve, so commands could be forwarded too
 	staleReads bool   // the client asked for standby reads, and this standby can serve them
 }
 
@@ -123,7 +124,7 @@ func (rt *router) mayHold() bool {
 func (rt *router) findActive() (lastResort string) {
 	s := rt.s
 	r := &rt.route
-	switch {
+	switch r.reachable = false; {
 	case rt.redirectedTo != "":
 		r.redirects, r.active = true, rt.redirectedTo
 	case r.standby && s.fwd.mode == forwardOrRedirect && !s.fwd.reported:
@@ -132,7 +133,7 @@ func (rt *router) findActive() (lastResort string) {
 			r.redirects = true
 			return endpoint
 		}
-		r.redirects, r.active = endpoint != "", endpoint
+		r.redirects, r.active, r.reachable = endpoint != "", endpoint, true
 	}
 	return ""
 }
@@ -224,14 +225,17 @@ func (rt *router) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
 	case e.cmd.Name == "exec":
 		return !tx.dirty && (tx.writes || tx.reads && !s.readOnly)
 	}
-	forwardsReads := s.readOnly || watched && rt.redirectedTo == ""
+	forwardsReads := s.readOnly || watched && rt.route.reachable && rt.redirectedTo == ""
 	return e.cmd.Has(commands.Write|commands.Sequence) || e.cmd.Has(commands.Read) && !forwardsReads
 }
 
 // isRoutingError reports whether text concerns where a command belongs. EXEC returns such an error
 // as it is, so that clients can act on it.
-func isRoutingError(text string) bool {
-	return text == errCrossSlot || strings.HasPrefix(text, "MOVED ") || strings.HasPrefix(text, "TRYAGAIN ")
+func isRoutingError(text string) bool { return text == errCrossSlot || invitesRetry(text) }
+
+// invitesRetry reports whether a cluster client sends a command again after this error.
+func invitesRetry(text string) bool {
+	return strings.HasPrefix(text, "MOVED ") || strings.HasPrefix(text, "TRYAGAIN ")
 }
 
 // keySlot returns the slot of the keys of e. Those of EXEC are the keys of its transaction.
