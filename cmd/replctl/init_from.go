@@ -61,8 +61,8 @@ If settings, password or users were changed on the nodes of %[5]s since init, ch
 			old, c.Name)
 	}
 	if flags := c.OmittedFlags(); len(flags) > 0 {
-		fmt.Fprintf(w, "WARNING: clients may rely on these options of %s, which %s lacks: %s.\n",
-			old, c.Name, strings.Join(flags, ", "))
+		fmt.Fprintf(w, "WARNING: %s lacks these options of %s: %s. Clients that rely on them need the new nodes' addresses.\n",
+			c.Name, old, strings.Join(flags, ", "))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/operate/admin"
 	"repld/internal/reshard/plan"
 	"repld/internal/reshard/protocol"
 )
@@ -52,33 +53,40 @@ The exit code is 3 if an old group holds its clients, or a group reports a probl
 	}
 }
 
-// noteRollbacks gives a problem to the groups whose rollback no coordinator reports.
+// noteRollbacks gives a problem to the groups whose rollback no coordinator reports, because the
+// reshard is over as far as the first group knows.
 func (r reshardReport) noteRollbacks() {
-	if r.Phase == "" {
-		noteLostCoordinator(r.Groups)
-	}
 	for i, g := range r.Groups {
-		if r.Phase == protocol.Done && isClosedTarget(g) {
-			r.Groups[i].Problem = fmt.Sprintf("it was taken back into the copy, and is closed: keep the data of %s, "+
-				"start it, and repeat replctl reshard retire", r.Plan.From.Name)
+		if r.isOver() && plan.Answered(g) && !isSource(g) {
+			r.Groups[i].Problem = cmp.Or(r.rollbackOf(i), g.Problem)
 		}
 	}
 }
 
-// noteLostCoordinator gives the first group a problem if it has been taken back to before the
-// reshard that the other groups are in. No coordinator is left to report that.
-func noteLostCoordinator(groups []protocol.GroupState) {
-	in := func(phase protocol.Phase) bool {
-		return slices.ContainsFunc(groups, func(g protocol.GroupState) bool { return g.Target != nil && g.Target.Phase == phase })
+func (r reshardReport) isOver() bool {
+	return r.Phase == "" || r.Phase == protocol.Aborted || r.Phase == protocol.Done
+}
+
+// rollbackOf compares group i with the others, which must all be in the same reshard.
+func (r reshardReport) rollbackOf(i int) string {
+	g := r.Groups[i]
+	own := admin.ValueOrZero(g.Target)
+	otherIs := func(phase protocol.Phase) bool {
+		return slices.ContainsFunc(r.Groups, func(other protocol.GroupState) bool {
+			return other.Target != nil && other.Target.Phase == phase && other.Target.ID != own.ID
+		})
 	}
-	const lost = "it has lost all that it had of the reshard, and serves without the copied keys: "
-	switch first := &groups[0]; {
-	case !plan.Answered(*first), first.Target != nil, isSource(*first):
-	case in(protocol.Copying):
-		first.Problem = lost + "run replctl reshard release --allow-data-loss here, release on the old cluster, and start again"
-	case in(protocol.Open):
-		first.Problem = lost + "restore it to a later point, or see \"Going back\" in docs/operating/reshard.md"
+	const lost = "it was taken back to before the reshard, and lacks the copied keys: "
+	switch done := r.Phase == protocol.Done; {
+	case done && own.ID != r.ID, i == 0 && otherIs(protocol.Open):
+		return lost + "keep the old cluster's data, and restore this group to a later point; see docs/operating/reshard.md"
+	case done && isClosedTarget(g):
+		return fmt.Sprintf("it was taken back into the copy, and is closed: keep the data of %s, "+
+			"start it, and repeat replctl reshard retire", r.Plan.From.Name)
+	case i == 0 && otherIs(protocol.Copying):
+		return lost + "run replctl reshard release --allow-data-loss here, release on the old cluster, and start again"
 	}
+	return ""
 }
 
 // showsGroups reports whether this cluster's groups know something that the coordinator's status
@@ -90,8 +98,9 @@ func (r reshardReport) showsGroups() bool {
 }
 
 func (r reshardReport) write(w io.Writer) {
-	if r.Phase == protocol.Done && (slices.ContainsFunc(r.Groups, isSource) || slices.ContainsFunc(r.Groups, isClosedTarget)) {
-		r.Phase = "" // it may no longer be true that this cluster serves, and that the old one can go
+	outdates := func(g protocol.GroupState) bool { return isSource(g) || g.Problem != "" }
+	if r.isOver() && slices.ContainsFunc(r.Groups, outdates) {
+		r.Phase = "" // what it says about the cluster that serves may no longer be true
 	}
 	if r.Phase != "" {
 		writeReshard(w, r.Status)

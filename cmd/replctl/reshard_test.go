@@ -117,34 +117,37 @@ func TestReshardNamesOutages(t *testing.T) {
 	}
 }
 
+// Once the reshard is over, status compares the groups. It must not go on saying which cluster
+// serves, or that the old one can go.
 func TestReshardStatusAfterRollback(t *testing.T) {
-	answered := protocol.GroupState{Group: "g1", Origin: protocol.Origin{Epoch: 1}}
-	for phase, want := range map[protocol.Phase]string{protocol.Copying: "start again", protocol.Open: "later point"} {
-		report := reshardReport{Groups: []protocol.GroupState{answered, answered}}
-		if report.noteRollbacks(); report.exitCode() != exitOK {
-			t.Fatalf("without a reshard: %+v", report.Groups)
-		}
-		report.Groups[1].Target = &protocol.TargetMark{Phase: phase}
-		report.noteRollbacks()
-		var text strings.Builder
-		if report.write(&text); report.exitCode() != exitDegraded || !strings.Contains(text.String(), want) {
-			t.Errorf("%s: exit code %d\n%s", phase, report.exitCode(), &text)
-		}
+	target := func(id string, phase protocol.Phase) protocol.GroupState {
+		return protocol.GroupState{Origin: protocol.Origin{Epoch: 1}, Target: &protocol.TargetMark{ID: id, Phase: phase}}
 	}
-}
-
-// A cluster that has moved on, or was taken back into its copy, does not say that it serves.
-func TestReshardStatusOmitsEarlierReshard(t *testing.T) {
-	for want, g := range map[string]protocol.GroupState{
-		"moved":                         {Source: &protocol.SourceMark{Phase: protocol.Moved}},
-		"repeat replctl reshard retire": {Target: &protocol.TargetMark{Phase: protocol.Copying}},
+	none, opened, copying := protocol.GroupState{Origin: protocol.Origin{Epoch: 1}}, target("r", protocol.Open), target("r", protocol.Copying)
+	moved := opened
+	moved.Source = &protocol.SourceMark{Phase: protocol.Moved}
+	for _, tc := range []struct {
+		phase         protocol.Phase
+		first, second protocol.GroupState
+		code          int
+		want          string
+	}{
+		{"", none, none, exitOK, "no reshard"},
+		{protocol.Done, opened, opened, exitOK, "is retired"},
+		{protocol.Done, moved, moved, exitOK, "moved"},
+		{"", none, copying, exitDegraded, "start again"},
+		{"", none, opened, exitDegraded, "later point"},
+		{protocol.Aborted, target("earlier", protocol.Ended), opened, exitDegraded, "later point"},
+		{protocol.Done, opened, none, exitDegraded, "later point"},
+		{protocol.Done, opened, copying, exitDegraded, "repeat replctl reshard retire"},
 	} {
-		g.Origin.Epoch = 1
-		report := reshardReport{Status: protocol.Status{Phase: protocol.Done}, Groups: []protocol.GroupState{g}}
+		report := reshardReport{protocol.Status{ID: "r", Phase: tc.phase}, []protocol.GroupState{tc.first, tc.second}}
 		report.noteRollbacks()
 		var text strings.Builder
-		if report.write(&text); strings.Contains(text.String(), "serves") || !strings.Contains(text.String(), want) {
-			t.Error(&text)
+		report.write(&text)
+		hasSummary := strings.Contains(text.String(), "reshard r from")
+		if report.exitCode() != tc.code || !strings.Contains(text.String(), tc.want) || hasSummary != (tc.want == "is retired") {
+			t.Errorf("exit code %d, want %d and %q:\n%s", report.exitCode(), tc.code, tc.want, &text)
 		}
 	}
 }

@@ -62,6 +62,10 @@ func redirects(p protocol.Plan) bool { return p.From.ClusterMode && p.To.Cluster
 
 // reshardNotes returns what an operator should know beside the phase.
 func reshardNotes(s protocol.Status) (notes []string) {
+	if silent := silentGroups(s.Sources); len(silent) > 0 && s.Attempt > 0 && s.Phase != protocol.Aborted {
+		notes = append(notes, fmt.Sprintf("these groups of %s do not answer, and may still be sealed: %s",
+			s.Plan.From.Name, strings.Join(silent, ", ")))
+	}
 	for _, g := range s.Targets {
 		if g.Target != nil && g.Target.Restarted != "" && s.Phase == protocol.Copying {
 			notes = append(notes, fmt.Sprintf("the copy of %s has started again (%s): %s",

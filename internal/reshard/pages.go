@@ -79,9 +79,10 @@ func (tm *term) buildPage(sn snapshot, req protocol.Request) (protocol.Reply, er
 }
 
 // maxBulk returns how many bytes a page may read for the scan at a rate, or 0 for no limit. Large
-// pages would keep the average rate, but stall the source's clients in bursts.
+// pages would keep the average rate, but stall the source's clients in bursts. Small ones would
+// miss it, because each takes a round trip and a commit.
 func maxBulk(rate int64) int {
-	const pagesPerSecond, least, most = 20, 16 << 10, 1 << 30
+	const pagesPerSecond, least, most = 5, 16 << 10, 1 << 30
 	if rate == 0 {
 		return 0
 	}

@@ -34,8 +34,8 @@ func (tm *term) start(ctx context.Context, req protocol.ControlRequest) (protoco
 	case !isUndecided(m):
 		return tm.status(ctx, m), errPhase(m)
 	case !sameGroups(m.Plan.From, p.From) || !sameGroups(m.Plan.To, p.To):
-		return tm.status(ctx, m), refusef("the groups or their slots have changed since the reshard began: " +
-			"run replctl reshard abort")
+		return tm.status(ctx, m), refusef("the running reshard has other groups or slots. Each group on the old " +
+			"nodes needs a new cluster of its own; if the slots have changed, run replctl reshard abort")
 	default:
 		if req.Rate == nil {
 			p.Rate = m.Plan.Rate

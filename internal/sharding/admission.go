@@ -194,7 +194,7 @@ func checkArchive(ctx context.Context, record shardrestore.Record, archiveEnd Ar
 	switch end, err := archiveEnd(ctx); {
 	case err != nil:
 		return fmt.Errorf("the restored copy is not opened, because the archive, which may have later writes, "+
-			"cannot be read: %w", err)
+			"cannot be read: %w; if you have changed archive.url since, move this directory away and restore again", err)
 	case end != record.ArchiveEnd:
 		return fmt.Errorf("%w (its archive has grown since; if no member has its data, "+
 			"move this directory away and restore again)", ErrStillRunning)

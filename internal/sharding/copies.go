@@ -129,7 +129,7 @@ func (d *Directory) holdersLocked(group string) (nodes []string) {
 	}
 	for e, result := range d.mu.polled {
 		if result.err != nil {
-			nodes = append(nodes, cmp.Or(e.Node, e.Addr))
+			nodes = append(nodes, cmp.Or(e.Node, e.Addr+" (in join; if it is gone, delete it there and restart)"))
 		}
 	}
 	if remembered {

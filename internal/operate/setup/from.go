@@ -49,7 +49,11 @@ func (o *OldCluster) HasArchive() bool { return o.model.Archive.URL != "" }
 func (o *OldCluster) ClientAddrs() (addrs []string) {
 	for _, f := range o.nodes {
 		if ports := f.settings().clientPorts(f.Node); !f.node().Witness && len(ports) > 0 {
-			addrs = append(addrs, net.JoinHostPort(f.host(), strconv.Itoa(ports[0])))
+			port := strconv.Itoa(ports[0])
+			if ports[0] == 0 { // each group has its own
+				port = "PORT"
+			}
+			addrs = append(addrs, net.JoinHostPort(f.host(), port))
 		}
 	}
 	return addrs
@@ -110,9 +114,9 @@ func (c *Cluster) checkFrom() error {
 
 // sameIP compares two addresses with prefix lengths.
 func sameIP(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
+	first, _, _ := net.ParseCIDR(a)
+	second, _, _ := net.ParseCIDR(b)
+	return first != nil && first.Equal(second)
 }
 
 // reach returns the settings of o, with its shared address and further names if they can be read.

@@ -109,7 +109,7 @@ func loginRefusals(s *protocol.Status) []string {
 	if !slices.ContainsFunc(s.Sources, on) || !slices.ContainsFunc(s.Targets, off) {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s has replicated users: set client.replicated_users on all data nodes of %s",
+	return []string{fmt.Sprintf("%s admits replicated users: set client.replicated_users on all data nodes of %s",
 		s.Plan.From.Name, s.Plan.To.Name)}
 }
 
