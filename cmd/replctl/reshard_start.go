@@ -35,7 +35,7 @@ command shows its progress, and --rate changes its limit. The exit code is 5 if 
 Each data node of this cluster logs in to both clusters with the files of a directory: password,
 and as needed user, ca.crt (which turns TLS on), client.crt and client.key. init --from writes it.`,
 		Example: `  replctl reshard start --from 192.0.2.11:6379,192.0.2.12:6379 --plan
-  replctl reshard start --from 192.0.2.11:6379 --rate 20MiB --no-wait`,
+  replctl reshard start --from 192.0.2.11:6379 --rate 5MiB --no-wait`,
 		Args: cobra.NoArgs,
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			req, err = flags.request()

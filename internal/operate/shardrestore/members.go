@@ -36,7 +36,8 @@ func (s Selection) Members() (members []Member, err error) {
 		node, _ := s.Placement.FindNode(name)
 		switch {
 		case m.Addr == "":
-			return nil, admin.UsageErrorf("the address of node %q is not known; start it, or name the members of %s with --members", name, s.Group)
+			return nil, admin.UsageErrorf("the address of node %q is not known; start it, add it to peers, "+
+				"or name other members of %s with --members", name, s.Group)
 		case slices.ContainsFunc(members, func(other Member) bool { return other.Name == name }):
 			return nil, admin.UsageErrorf("--members names %s twice", name)
 		case node.Removed:

@@ -9,18 +9,18 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// Rates that an estimate assumes for each source. The first limits
-// the copy of large values, and the second that of small keys.
+// Rates that an estimate assumes for each source, from make bench-reshard; see docs/performance.md.
+// The first limits the copy of large values, and the second that of small keys.
 const (
-	assumedBytesPerSecond = 20 << 20
-	assumedKeysPerSecond  = 50_000
+	assumedBytesPerSecond = 7 << 20
+	assumedKeysPerSecond  = 20_000
 )
 
 // spaceFactor is the free space that a copy needs for each of its bytes. It leaves room for the log
 // and for compactions.
 const spaceFactor = 2
 
-// expectedSeconds returns the least duration of the initial copy. The sources are read in parallel.
+// expectedSeconds returns the expected duration of the initial copy. The sources are read in parallel.
 // Each of a source's targets scans all its keys with their small values, and they share its rate.
 func expectedSeconds(s *protocol.Status) (seconds float64) {
 	for _, g := range s.Sources {
