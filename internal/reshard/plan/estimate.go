@@ -20,8 +20,9 @@ const (
 // and for compactions.
 const spaceFactor = 2
 
-// expectedSeconds returns the expected duration of the initial copy. The sources are read in parallel.
-// Each of a source's targets scans all its keys with their small values, and they share its rate.
+// expectedSeconds returns the expected duration of the initial copy. The sources are read in
+// parallel. Each of a source's targets scans all its keys with their small values, and they share
+// its rate.
 func expectedSeconds(s *protocol.Status) (seconds float64) {
 	for _, g := range s.Sources {
 		bytes := float64(max(g.DiskBytes, g.SizeUsed))
