@@ -24,7 +24,7 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 		rows = append(rows, groupRow(s.Plan.To, g, expected, sizeOrDash(g.FreeBytes), sizeOrDash(g.SizeLimit)))
 	}
 	writeTable(w, []string{"NEW GROUP", "SLOTS", ">EXPECTED", ">FREE", ">LIMIT"}, rows)
-	fmt.Fprintf(w, "\ntime: roughly %v for the copy, %s\n",
+	fmt.Fprintf(w, "\ntime: roughly %v for the copy, %s; longer if the data compresses well\n",
 		max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
 	writeLines(w, "note: ", planNotes(s))
 	writeLines(w, "REFUSED ", s.Refusals)
