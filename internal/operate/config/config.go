@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"time"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"repld/internal/operate/settings"
 )
