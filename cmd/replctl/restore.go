@@ -45,9 +45,11 @@ out, and marks its directory so that it does not start empty.
 
 With --in-place and without DIR, one group of a sharded cluster is restored while the nodes run. The
 local node receives the copy and adds the group's other members, or those in --members. The group
-serves once it has a standby. A group that may still have data needs --force. Every node that learns
-of the restore moves its former copy to DATA/replaced. The group continues in a new generation of
-its archive.
+serves once it has a standby. Every node that learns of the restore moves its former copy to
+DATA/replaced. The group continues in a new generation of its archive.
+
+With --in-place, a group that may still have data needs --force. The group then LOSES ALL WRITES
+after the recovery target, including those that it acknowledges while the restore runs.
 
 Former members that reach no other node are not fenced. Stop them permanently: if enough of them
 return together with their data, they can accept writes for the same slots.
@@ -106,7 +108,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
 	p.Uint64Var(&epoch, "epoch", 0, "if the archive has several histories, use the one with this `epoch` (default: the newest)")
 	p.StringVar(&o.Backup, "backup", "", "`id` of the backup to begin with (default: the newest that is usable)")
-	p.BoolVar(&o.Force, "force", false, "move existing contents of DIR to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
+	p.BoolVar(&o.Force, "force", false, "replace existing data. "+
+		"With --in-place, this GIVES UP the group's acknowledged writes after the recovery target. "+
+		"The contents of DIR move to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
 	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
 	p.StringSliceVar(&shard.members, "members", nil, "with --in-place, the group's `nodes`, such as a,b,w:witness (default: its current members)")
 	p.BoolVar(&shard.alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
