@@ -167,7 +167,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	cmd.Flags().BoolVar(&all, "all", false, "switch over every group, one at a time")
-	cmd.Flags().StringVar(&off, "off", "", "drain this `node`: switch over only if it is the active, and suspend the failback to it")
+	cmd.Flags().StringVar(&off, "off", "", "switch over only if this `node` is the active, and suspend the failback to it")
 	cmd.Flags().BoolVar(&preferred, "prefer", false, "make TO the preferred node, so that no failback reverses the switchover")
 	cmd.Flags().StringVar(&at, "at", "", "schedule the switchover for this `time`")
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a scheduled switchover")

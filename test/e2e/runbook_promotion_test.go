@@ -90,9 +90,11 @@ var promotionRunbooks = []runbook{
 		a.until(before.says("replctl status"), `(?m)^b .*stream +yes`)
 		a.do(before.says("replctl pause"))
 		a.doRest(s.section("Switch over"))
+		a.do(steps.says("replctl drain"))
 		a.do(steps.says("systemctl stop repld"))
 		b.mustServe()
 		a.startService()
+		a.do(steps.says("replctl wait"))
 		a.until(steps.says("replctl status"), `(?m)^a .*stream +yes`)
 		a.do(before.says("replctl resume"))
 		// The time of day must not come while the test runs.
