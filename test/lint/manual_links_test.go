@@ -17,7 +17,8 @@ var (
 	manualPagePath = regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
 )
 
-// TestManualLinks checks that each relative link of the manual leads to a file and a heading.
+// TestManualLinks checks that each relative link of the manual leads to a file and to exactly
+// one heading. Of several equal headings, as in the changelog, a link would reach only the first.
 func TestManualLinks(t *testing.T) {
 	pages := []string{root + "/README.md", root + "/CHANGELOG.md", root + "/CONTRIBUTING.md", root + "/examples/README.md"}
 	err := filepath.WalkDir(root+"/docs", func(path string, _ fs.DirEntry, err error) error {
@@ -38,8 +39,10 @@ func TestManualLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: %v", page, err)
-			} else if anchor != "" && !hasAnchor(pageProse(t, target), anchor) {
-				t.Errorf("%s: %s has no such heading", page, link[1])
+			} else if anchor != "" {
+				if n := countHeadings(pageProse(t, target), anchor); n != 1 {
+					t.Errorf("%s: %s matches %d headings, want 1", page, link[1], n)
+				}
 			}
 		}
 	}
@@ -66,12 +69,12 @@ func pageProse(t *testing.T, page string) string {
 	return fencedBlock.ReplaceAllString(string(text), "")
 }
 
-// hasAnchor reports whether a heading of the text has that anchor, as GitHub derives it.
-func hasAnchor(text, anchor string) bool {
+// countHeadings returns how many headings of the text have that anchor, as GitHub derives it.
+func countHeadings(text, anchor string) (n int) {
 	for _, title := range markdownTitle.FindAllStringSubmatch(text, -1) {
 		if strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title[1]), ""), " ", "-") == anchor {
-			return true
+			n++
 		}
 	}
-	return false
+	return n
 }
