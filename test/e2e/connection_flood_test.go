@@ -28,7 +28,7 @@ var (
 // TestConnectionFlood floods every port of the active with unauthenticated connections from many
 // addresses. They stay silent, or leave a request or handshake unfinished. Local clients must keep
 // working, no failover may occur, and memory and log output must stay bounded. The figures in
-// docs/operating/security.md come from:
+// tools/bench/RESULTS.md come from:
 //
 //	go test -tags e2e ./test/e2e -run TestConnectionFlood -v -flood 10000 -flood-for 10s
 //

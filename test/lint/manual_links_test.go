@@ -20,7 +20,10 @@ var (
 // TestManualLinks checks that each relative link of the manual leads to a file and to exactly
 // one heading. Of several equal headings, as in the changelog, a link would reach only the first.
 func TestManualLinks(t *testing.T) {
-	pages := []string{root + "/README.md", root + "/CHANGELOG.md", root + "/CONTRIBUTING.md", root + "/examples/README.md"}
+	pages := []string{
+		root + "/README.md", root + "/CHANGELOG.md", root + "/CONTRIBUTING.md",
+		root + "/examples/README.md", root + "/tools/bench/RESULTS.md",
+	}
 	err := filepath.WalkDir(root+"/docs", func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".md") {
 			pages = append(pages, path)

@@ -1,5 +1,6 @@
 // Command bench compares repld with other systems in one run on one disk. It has three subcommands:
-// throughput, which is the default, failover and backup. docs/performance.md reports the results.
+// throughput, which is the default, failover and backup. docs/performance.md reports the main
+// results, and RESULTS.md the others.
 //
 // # Throughput
 //
