@@ -199,7 +199,7 @@ func TestWriteIsNotRepeated(t *testing.T) {
 // TestDoIsRepeated checks that Do resends the same command until it gets a reply, and does not
 // retry a command error.
 //
-// Faults: R6 (connection broken, -UNKNOWN, refused, then answered)
+// Faults: K6 (connection broken, -UNKNOWN, refused, then answered)
 func TestDoIsRepeated(t *testing.T) {
 	answers := []string{"", "-UNKNOWN the outcome of this write is unknown", "-LOADING x", ":1"}
 	f := startFake(t, "active", 1, func(string) string {

@@ -11,7 +11,7 @@ import (
 
 // A value larger than the write queue does not block other writes. They are appended after it
 // before it commits (R12).
-// Faults: R7 (a value larger than the queue, while the standby is down)
+// Faults: K7 (a value larger than the queue, while the standby is down)
 func TestLargeValueDoesNotBlockWrites(t *testing.T) { bubble.Test(t, testLargeValueDoesNotBlockWrites) }
 func testLargeValueDoesNotBlockWrites(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) {

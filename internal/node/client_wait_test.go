@@ -11,7 +11,7 @@ import (
 
 // WAIT refers to the connection's last write, not to a record that another active wrote at the same
 // LSN. With client.forward, the connection survives such a failover.
-// Faults: R9 (the write is discarded with operator consent)
+// Faults: K9 (the write is discarded with operator consent)
 func TestWaitAfterDiscardedWrite(t *testing.T) { bubble.Test(t, testWaitAfterDiscardedWrite) }
 func testWaitAfterDiscardedWrite(t *testing.T) {
 	f := newFabric()
@@ -47,7 +47,7 @@ func testWaitAfterDiscardedWrite(t *testing.T) {
 }
 
 // After a write with an unknown outcome, WAIT refers to that write and not to the previous one.
-// Faults: R9 (the active is cut off during the write)
+// Faults: K9 (the active is cut off during the write)
 func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterAnUnknownOutcome) }
 func testWaitAfterAnUnknownOutcome(t *testing.T) {
 	f := newFabric()

@@ -59,7 +59,7 @@ func serverCertificate(t *testing.T, dir string) *x509.CertPool {
 // across an automatic failover and a switchover. The client is configured only from one node's
 // file, uses TLS, and is limited by its user's ACL.
 //
-// Faults: P1 (SIGKILL of the active with automatic failover under package client), R6
+// Faults: P1 (SIGKILL of the active with automatic failover under package client), K6
 func TestClientFollowsAutomatic(t *testing.T) {
 	files := t.TempDir()
 	authority := serverCertificate(t, files)

@@ -17,7 +17,7 @@ import (
 // while the active is killed repeatedly. Each counter must return 1, 2, 3 and so on, and end at the
 // number of requested increments.
 //
-// Faults: R6 (INCR by id across SIGKILL of the active and a promotion), P1
+// Faults: K6 (INCR by id across SIGKILL of the active and a promotion), P1
 func TestIdempotentWritesSurviveKill(t *testing.T) {
 	const clients = 8
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})

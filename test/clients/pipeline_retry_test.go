@@ -24,7 +24,7 @@ import (
 // the worst moment. Across switchovers and a kill, no increment may be lost, and none may be
 // duplicated unless its reply was lost (R1, R13, R17).
 //
-// Faults: R8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL
+// Faults: K8 (the rest of a refused pipeline arrives when the node has become active); P1 (SIGKILL
 // of the active under go-redis with its default retries)
 func TestRepeatedPipelines(t *testing.T) {
 	c := startSentinelCluster(t, cluster.Spec{})

@@ -32,7 +32,7 @@ var (
 //
 //	go test -tags e2e ./test/e2e -run TestConnectionFlood -v -flood 10000 -flood-for 10s
 //
-// Faults: R3 (slow and half-open connections), R5 (a flood of connections)
+// Faults: K3 (slow and half-open connections), K5 (a flood of connections)
 func TestConnectionFlood(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "acl")
 	if err := os.WriteFile(users, []byte("user shop on >pw ~* +@all\n"), 0o600); err != nil {

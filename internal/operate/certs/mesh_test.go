@@ -185,7 +185,7 @@ func TestPlainServer(t *testing.T) {
 // A valid peer can connect during a flood of connections that send nothing or only part of a
 // handshake.
 //
-// Faults: R5 (handshake flood at the peer port)
+// Faults: K5 (handshake flood at the peer port)
 func TestFlood(t *testing.T) {
 	dir := newTestCA(t, "shop", Ed25519, "a", "b")
 	b := run(t, "b", "a", "nowhere", load(t, dir, "b"), func(o *replicate.MeshOptions) { o.MaxHandshakes = 8 })

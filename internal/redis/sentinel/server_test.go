@@ -356,7 +356,7 @@ func TestPublisher(t *testing.T) {
 
 // A subscriber that does not read is disconnected, and so is a client over the connection limit.
 //
-// Faults: R4 (subscriber that reads nothing), R5 (more connections than allowed)
+// Faults: K4 (subscriber that reads nothing), K5 (more connections than allowed)
 func TestConnectionLimits(t *testing.T) {
 	_, addr := serve(t, Options{MaxClients: 2, MaxOutputBytes: 4 << 10})
 	flood, other := dial(t, addr), dial(t, addr)

@@ -68,8 +68,8 @@ func TestPanicClosesOneSession(t *testing.T) {
 	}
 }
 
-// Faults: R5 (more connections than allowed)
-func TestMaxClients(t *testing.T) { // docs/faults.md R5
+// Faults: K5 (more connections than allowed)
+func TestMaxClients(t *testing.T) { // docs/faults.md K5
 	s, path := startServer(t, Options{Backend: newFake(t), MaxClients: 2})
 	a, b := dial(t, path), dial(t, path)
 	a.do("PING")
@@ -113,8 +113,8 @@ func TestBlockedTimeDoesNotCountForPartialRequest(t *testing.T) {
 	}
 }
 
-// Faults: R3 (half a request)
-func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md R3
+// Faults: K3 (half a request)
+func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md K3
 	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})
 	p := dial(t, path)
 	p.send(encode("PING") + "*1\r\n$4\r\nPI")
@@ -140,8 +140,8 @@ func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md R3
 	}
 }
 
-// Faults: R4 (a client that does not read)
-func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md R4
+// Faults: K4 (a client that does not read)
+func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md K4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
 	p := dial(t, path)
 	p.args("SET", "big", strings.Repeat("x", 1<<20))
@@ -150,8 +150,8 @@ func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md R4
 	eventually(t, "the connection is closed", func() bool { return s.Stats().WriteTimeouts == 1 && s.Stats().Clients == 0 })
 }
 
-// Faults: R1 (malformed requests)
-func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md R1
+// Faults: K1 (malformed requests)
+func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md K1
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.send(encode("SET", "a", "1") + encode("GET", "a") + "*x\r\n" + encode("PING"))

@@ -68,7 +68,7 @@ func (l *lockedBuffer) String() string {
 // can a TCP client with the password. Authenticated clients stay connected, and logging is
 // rate-limited.
 //
-// Faults: R5 (unauthenticated connections fill all slots)
+// Faults: K5 (unauthenticated connections fill all slots)
 func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 	var log lockedBuffer
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", MaxClients: 20, Logger: slog.New(slog.NewTextHandler(&log, nil))})

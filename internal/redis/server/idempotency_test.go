@@ -12,7 +12,7 @@ import (
 // A command with an ID is executed once. Retries get the first result, whatever happened in
 // between.
 //
-// Faults: R6 (retry by id, pipelined, across FLUSHALL, after -UNKNOWN)
+// Faults: K6 (retry by id, pipelined, across FLUSHALL, after -UNKNOWN)
 func TestOnce(t *testing.T) {
 	f := newFake(t)
 	_, path := startServer(t, Options{Backend: f})

@@ -8,7 +8,7 @@ import (
 )
 
 // A key with a large value is remembered, so that its readers leave the event loop.
-// Faults: R7 (a large value is written and read)
+// Faults: K7 (a large value is written and read)
 func TestLargeValuesLeaveTheLoop(t *testing.T) {
 	b := newFake(t)
 	s, path := startServer(t, Options{Backend: b})

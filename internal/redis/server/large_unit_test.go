@@ -5,7 +5,7 @@ import (
 )
 
 // A write that no record can hold is refused before it is evaluated.
-// Faults: R7 (a write above the limit of a record)
+// Faults: K7 (a write above the limit of a record)
 func TestWriteLargerThanARecord(t *testing.T) {
 	b := newFake(t)
 	s, err := New(Options{Backend: b})

@@ -88,7 +88,7 @@ func dialers(t *testing.T, o Options) (*Server, map[string]func() *peer) {
 
 // A client that sends its whole pipeline before it reads is served on any kind of connection, even
 // if neither the requests nor the replies fit in the socket buffers.
-// Faults: R4 (a client that does not read)
+// Faults: K4 (a client that does not read)
 func TestPipelineIsSentBeforeItIsRead(t *testing.T) {
 	_, kinds := dialers(t, Options{Backend: newFake(t)})
 	f, _, remote := standby(t, 30*time.Second)
@@ -117,7 +117,7 @@ func TestPipelineIsSentBeforeItIsRead(t *testing.T) {
 
 // A client that keeps sending and never reads is disconnected at the output limit, and the server
 // buffers no more than that.
-// Faults: R4 (replies that are not read)
+// Faults: K4 (replies that are not read)
 func TestUnreadRepliesEndAtTheLimit(t *testing.T) {
 	s, kinds := dialers(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, WriteTimeout: 200 * time.Millisecond})
 	n := uint64(0)

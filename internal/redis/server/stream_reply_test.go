@@ -12,8 +12,8 @@ import (
 
 // A reply over the output limit becomes an error, and the connection stays open. A command whose
 // reply cannot be sent has no effect.
-// Faults: R4 (replies that are not read)
-func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md R4
+// Faults: K4 (replies that are not read)
+func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md K4
 	o := Options{Backend: newFake(t), MaxOutputBytes: 600 << 10}
 	_, direct := startServer(t, o)
 	f, _, remote := standby(t, 30*time.Second)

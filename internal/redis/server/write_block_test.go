@@ -18,7 +18,7 @@ import (
 
 // Writes sent after a retryable refusal are refused too, however late they arrive (R17). The first
 // write that would be executed closes the connection.
-// Faults: R8 (the refusal ends in the middle of a pipeline)
+// Faults: K8 (the refusal ends in the middle of a pipeline)
 func TestWritesAreBlockedAfterRefusal(t *testing.T) {
 	lease := func(b *fakeBackend, refusal *resp.Error) {
 		b.set(func(f *fakeBackend) {
