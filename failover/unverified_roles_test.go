@@ -8,6 +8,7 @@ import (
 
 // Membership settings are accepted from any node, but only data nodes can verify a data role, even
 // when it is relayed (R16).
+// Security: SEC4.
 func TestUnverifiedRoles(t *testing.T) {
 	file := Roster{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "w", Witness: true}}
 	first := new(Members).Begin(1, "a", file.Names(), true, time.Second).Without("c")

@@ -47,6 +47,7 @@ func (s *scriptedSender) streaming() {
 
 // An invalid message from the sender ends the stream, and changes neither the log nor the epoch
 // (R3, R4, R7).
+// Security: SEC2.
 func TestReceiverRejectsInvalidMessages(t *testing.T) {
 	frame := func(epoch wal.Epoch, prev wal.Position) *wal.Frame {
 		f, err := wal.EncodeFrame(prev, wal.FrameOptions{Epoch: epoch, Codec: wal.CodecNone, Time: time.Unix(1, 0)},

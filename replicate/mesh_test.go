@@ -38,6 +38,7 @@ func (l *logBuffer) count(text string) int {
 func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
 // An invalid peer is refused, with the same message on both sides (W10, H1, H3).
+// Security: SEC2.
 // Faults: W10, H1, H3 (prefaces of another cluster, name, incarnation)
 func TestHandshake(t *testing.T) {
 	for _, c := range []struct {
@@ -117,6 +118,7 @@ func tcpPair(t testing.TB) (net.Conn, net.Conn) {
 }
 
 // A malformed or oversized preface is refused without reading its body (W12).
+// Security: SEC2.
 // Faults: W12 (junk and long prefaces)
 func TestHandshakeMalformed(t *testing.T) {
 	for _, bytes := range []string{"GET / HTTP/1.1\r\n", prefaceMagic + "\xff\xff", prefaceMagic + "\x02\x00{}", prefaceMagic + "\x01\x00{", prefaceMagic + "\x01\x00}"} {
@@ -396,6 +398,7 @@ func TestSpeaks(t *testing.T) {
 }
 
 // W13: a reader that is stuck makes the write deadline close the session.
+// Security: SEC15.
 // Faults: W13 (a reader that is stuck)
 func TestStuckReaderLosesSession(t *testing.T) {
 	n := newTestNet(t)
@@ -421,6 +424,7 @@ func TestStuckReaderLosesSession(t *testing.T) {
 
 // Streams beyond a peer's limit are closed immediately, and streams without a preface time out. The
 // session survives both (W12, docs/faults.md).
+// Security: SEC15.
 // Faults: W12 (a flood of streams, streams without a preface)
 func TestStreamFlood(t *testing.T) {
 	const most = 8

@@ -176,6 +176,7 @@ func decodeAny(t msgType, p []byte) {
 }
 
 // FuzzPreface checks that readPreface never panics, and that every accepted preface round-trips.
+// Security: SEC2.
 func FuzzPreface(f *testing.F) {
 	var b bytes.Buffer
 	_ = writePreface(&b, preface{Version: 1, MinVersion: 1, Cluster: "c", Node: "a", To: "b", Incarnation: "00112233445566778899aabbccddeeff"})
@@ -198,6 +199,7 @@ func FuzzPreface(f *testing.F) {
 	})
 }
 
+// Security: SEC15.
 func FuzzStreamPreface(f *testing.F) {
 	seed.Add(f, []byte("S\x03log\x07default"))
 	f.Fuzz(func(t *testing.T, b []byte) {

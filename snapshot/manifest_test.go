@@ -94,6 +94,7 @@ func TestManifestRefuses(t *testing.T) {
 
 // TestNames checks that a file name from a peer can neither escape the directory nor match a
 // reserved name.
+// Security: SEC14.
 func TestNames(t *testing.T) {
 	for _, name := range []string{
 		"", ".", "..", "...", "../x", "/etc/passwd", "a/b", `a\b`, "a b", "a\x00", "ä", "a\n", strings.Repeat("x", maxNameBytes+1),
@@ -123,6 +124,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// Security: SEC14.
 func FuzzDecodeManifest(f *testing.F) {
 	b, err := sample().Encode()
 	if err != nil {

@@ -197,6 +197,7 @@ func TestReadFrame(t *testing.T) {
 
 // TestReadFrameAllocates checks that memory usage follows the bytes received, even if the header
 // declares a gigabyte (W12).
+// Security: SEC13.
 // Faults: W12 (a header that claims a gigabyte)
 func TestReadFrameAllocates(t *testing.T) {
 	h := Header{Codec: CodecNone, Stored: MaxFrameBytes, Raw: MaxFrameBytes, Count: 1, Epoch: 1, First: 1, Time: time.Unix(0, 0)}

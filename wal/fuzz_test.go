@@ -23,6 +23,7 @@ func fuzzFrames(f *testing.F) [][]byte {
 }
 
 // FuzzDecodeFrame checks that an accepted frame is complete, is within the limit, and round-trips.
+// Security: SEC13.
 func FuzzDecodeFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
 		seed.Add(f, b)
@@ -45,6 +46,7 @@ func FuzzDecodeFrame(f *testing.F) {
 
 // FuzzReadFrame checks that ReadFrame agrees with DecodeFrame and does not read past the first
 // frame.
+// Security: SEC13.
 func FuzzReadFrame(f *testing.F) {
 	for _, b := range fuzzFrames(f) {
 		seed.Add(f, b)

@@ -27,6 +27,7 @@ func reclaim(t *testing.T, s *Store) {
 }
 
 // The space of deleted keys comes back without further writes, and a few deletions rewrite nothing.
+// Rule: R27.
 func TestReclaimDeletedKeys(t *testing.T) {
 	const keys = 1000
 	for name, c := range map[string]struct {

@@ -65,6 +65,7 @@ func (m *testNode) awaitAlarm(name, text string) {
 }
 
 // A planned stop archives the rest of the log, which is then restored without a backup.
+// Rule: R26.
 func TestStopCompletesArchive(t *testing.T) { bubble.Test(t, testStopCompletesArchive) }
 func testStopCompletesArchive(t *testing.T) {
 	store := newFaultyStore(t)
@@ -95,6 +96,7 @@ func testStopNamesWhatTheArchiveLacks(t *testing.T) {
 }
 
 // A former active uploads what it has committed, whether or not its successor can.
+// Rule: R26.
 func TestHandOverCompletesArchive(t *testing.T) { bubble.Test(t, testHandOverCompletesArchive) }
 func testHandOverCompletesArchive(t *testing.T) {
 	store := newFaultyStore(t)
@@ -120,6 +122,7 @@ func testHandOverCompletesArchive(t *testing.T) {
 
 // A node that is started from an older copy of its disk does not replace the archived writes,
 // unless an operator allows that.
+// Rule: R26.
 func TestCopyDoesNotTakeOverArchive(t *testing.T) { bubble.Test(t, testCopyDoesNotTakeOverArchive) }
 func testCopyDoesNotTakeOverArchive(t *testing.T) {
 	store := newFaultyStore(t)

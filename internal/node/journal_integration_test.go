@@ -15,6 +15,7 @@ import (
 
 // A mutating request is audited with the caller's kernel-reported identity, both on the receiving
 // node and on the node that it is forwarded to. Read-only requests are not audited.
+// Security: SEC18.
 func TestAudit(t *testing.T) {
 	realClocks(t)
 	c := startThreeNodes(t, nil)

@@ -85,6 +85,7 @@ func testMayStopWithWitnessDown(t *testing.T) {
 }
 
 // Of nodes that ask at the same time, at most one is drained.
+// Rule: R18.
 func TestConcurrentDrains(t *testing.T) { bubble.Test(t, testConcurrentDrains) }
 func testConcurrentDrains(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) {

@@ -146,6 +146,7 @@ func (l *userLoad) operate(r *rand.Rand, using []atomic.Int64) {
 
 // Under forwarded load, while nodes are killed and cut off, a rotation refuses no client that
 // follows the manual, and no node serves a user whose deletion has returned.
+// Security: SEC11.
 func TestUsersUnderFaults(t *testing.T) { bubble.Test(t, testUsersUnderFaults) }
 func testUsersUnderFaults(t *testing.T) {
 	start := seed.Seed(t)

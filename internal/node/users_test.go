@@ -145,6 +145,7 @@ func testAdoptFileUser(t *testing.T) {
 
 // A revocation waits for the lease of a standby that it cannot reach. That standby then serves no
 // replicated user, and never claims that a password is wrong.
+// Security: SEC11.
 func TestRevocationWaitsForLease(t *testing.T) { bubble.Test(t, testRevocationWaitsForLease) }
 func testRevocationWaitsForLease(t *testing.T) {
 	c, f, nodes := startUserCluster(t)
@@ -261,6 +262,7 @@ func testActiveChecksForwardedUser(t *testing.T) {
 }
 
 // Neither a password nor its hash leaves the state, except through ACL GETUSER and ACL LIST.
+// Security: SEC11.
 func TestUserSecretsStayHidden(t *testing.T) { bubble.Test(t, testUserSecretsStayHidden) }
 func testUserSecretsStayHidden(t *testing.T) {
 	c := startThreeNodes(t, withUsers)

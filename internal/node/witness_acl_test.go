@@ -20,6 +20,7 @@ import (
 
 // A witness's certificate gives no access to data. Streams and calls that carry data are rejected
 // and logged, while the witness's own work continues.
+// Security: SEC4.
 func TestWitnessReachesNoData(t *testing.T) { bubble.Test(t, testWitnessReachesNoData) }
 func testWitnessReachesNoData(t *testing.T) {
 	c := newWitnessCluster(t, 1, nil, "a", "b")
@@ -77,6 +78,7 @@ func expectNoDataAccess(t *testing.T, w *Witness) {
 
 // A witness whose record lists itself and a new name as data nodes cannot give either that role,
 // even through another node or across a restart. Only an operator can.
+// Security: SEC4.
 // Faults: M7 (a false membership record on a running witness)
 func TestWitnessGivesNoDataRole(t *testing.T) { bubble.Test(t, testWitnessGivesNoDataRole) }
 func testWitnessGivesNoDataRole(t *testing.T) {

@@ -46,6 +46,7 @@ The rows of the slot directory come from a second cluster, with two groups in
 
 // TestAnswers probes every listener with each kind of credential and compares the responses with
 // the table in testdata.
+// Security: SEC8.
 func TestAnswers(t *testing.T) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -32,6 +32,7 @@ var (
 //
 //	go test -tags e2e ./test/e2e -run TestConnectionFlood -v -flood 10000 -flood-for 10s
 //
+// Security: SEC3.
 // Faults: K3 (slow and half-open connections), K5 (a flood of connections)
 func TestConnectionFlood(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "acl")

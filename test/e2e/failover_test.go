@@ -133,6 +133,7 @@ func TestStoppedActive(t *testing.T) {
 
 // TestDivergedSuffix checks R9: records that only the old active had are quarantined when it
 // rejoins, and can be listed and exported.
+// Rule: R13.
 func TestDivergedSuffix(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Commit: 500 * time.Millisecond})
 	a, b, d := c.Node("a"), c.Node("b"), c.Node("c")

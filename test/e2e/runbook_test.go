@@ -42,6 +42,7 @@ var untypedSections = map[string]string{
 
 // TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at
 // once than there are processors.
+// Rule: R26.
 func TestRunbooks(t *testing.T) {
 	image := makeImage(t)
 	var running errgroup.Group

@@ -24,6 +24,7 @@ import (
 // TestNothingLeaks runs a real process with known secrets. Its files must be private, its sockets
 // must have the right modes, and no log, journal or reply may contain a secret, whether clients use
 // right or wrong passwords.
+// Security: SEC9, SEC16, SEC17.
 func TestNothingLeaks(t *testing.T) {
 	const password, wrong, users = "planted-password-7f3a", "planted-guess-91cc", "planted-user-55d0"
 	dir, err := os.MkdirTemp("", "repldsec")

@@ -92,6 +92,7 @@ func (l userLoad) awaitWrites(t *testing.T, c *cluster.Cluster) {
 
 // The manual's rotation refuses no client although the active is killed, and a removal holds on a
 // node that was frozen meanwhile.
+// Security: SEC11.
 func TestRotateAndRemoveUser(t *testing.T) {
 	t.Parallel()
 	c := cluster.Initialized(t, harness.Spec{})

@@ -1,7 +1,6 @@
 package lint
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,53 +8,43 @@ import (
 	"testing"
 )
 
-// TestSecurityTable checks that the tests and files cited by the table in
-// docs/decisions/security.md exist.
+var (
+	securityRow      = regexp.MustCompile(`(?m)^\| (SEC\d+) \|.*`)
+	securityCitation = regexp.MustCompile(`(?m)^// Security: (.*)\.\n(?://.*\n)*func (?:Test|Fuzz)`)
+	quotedPath       = regexp.MustCompile("`([\\w.-]+/[\\w./-]+)`")
+)
+
+// TestSecurityTable checks that a test cites each requirement in docs/decisions/security.md, that
+// no test cites an unknown one, and that the files in the table exist.
 func TestSecurityTable(t *testing.T) {
-	text, err := os.ReadFile(root + "/docs/decisions/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, found := strings.Cut(string(text), "## What must hold")
-	if !found {
+	citedIn := map[string]string{}
+	walk(t, func(path string) {
+		if !strings.HasSuffix(path, "_test.go") {
+			return
+		}
+		for _, citation := range securityCitation.FindAllStringSubmatch(source(t, path), -1) {
+			for id := range strings.SplitSeq(citation[1], ", ") {
+				citedIn[id] = path
+			}
+		}
+	})
+	rows := securityRow.FindAllStringSubmatch(pageProse(t, root+"/docs/decisions/security.md"), -1)
+	if len(rows) == 0 {
 		t.Fatal("the table is gone")
 	}
-	defined := map[string]bool{}
-	function := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
-	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
-			return err
+	for _, row := range rows {
+		id := row[1]
+		if citedIn[id] == "" {
+			t.Errorf("no test cites %s", id)
 		}
-		code, err := os.ReadFile(path)
-		for _, m := range function.FindAllSubmatch(code, -1) {
-			defined[string(m[1])] = true
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := 0
-	for _, line := range strings.Split(table, "\n") {
-		if !strings.HasPrefix(line, "| ") {
-			continue
-		}
-		rows++
-		for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(line, -1) {
-			name := m[1]
-			switch {
-			case strings.HasPrefix(name, "Test"), strings.HasPrefix(name, "Fuzz"):
-				if !defined[name] {
-					t.Errorf("%s does not exist", name)
-				}
-			case strings.Contains(name, "/"):
-				if _, err := os.Stat(filepath.Join(root, name)); err != nil {
-					t.Error(err)
-				}
+		delete(citedIn, id)
+		for _, path := range quotedPath.FindAllStringSubmatch(row[0], -1) {
+			if _, err := os.Stat(filepath.Join(root, path[1])); err != nil {
+				t.Errorf("%s: %v", id, err)
 			}
 		}
 	}
-	if rows != 21 {
-		t.Errorf("%d rows", rows)
+	for id, path := range citedIn {
+		t.Errorf("%s cites %s, which is not in the table", path, id)
 	}
 }

@@ -62,6 +62,7 @@ func enter(t *testing.T, g *Limiter, c *addrConn) {
 
 // A flood from one host evicts its own connections, oldest first. It never evicts an authenticated
 // connection, or one from a host that has fewer.
+// Security: SEC3.
 func TestLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out []string
@@ -140,6 +141,7 @@ func TestLimiterLoginTimeout(t *testing.T) {
 
 // The limiters of a process share its descriptors, and each has a reserve that the others cannot
 // use.
+// Security: SEC3.
 func TestFDBudget(t *testing.T) {
 	files := NewFDBudget(10)
 	a, b := New(Options{Max: 100, Files: files, Reserved: Reservation{"a", 20}}), New(Options{Max: 100, Files: files, Reserved: Reservation{"b", 10}})

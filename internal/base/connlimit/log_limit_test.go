@@ -39,6 +39,7 @@ func TestLogLimiter(t *testing.T) {
 
 // The first few failures are not delayed. Further delays accumulate for that host, and do not
 // affect other hosts.
+// Security: SEC6.
 func TestAuthThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g AuthThrottle

@@ -23,6 +23,7 @@ func (f file) Sys() any           { return &syscall.Stat_t{Uid: f.uid, Gid: f.gi
 
 // A secret file must be readable only by its owner. A file owned by root may also be
 // group-readable, as in a Kubernetes pod.
+// Security: SEC16.
 func TestCheckPrivate(t *testing.T) {
 	for f, ok := range map[file]bool{
 		{0o600, 1000, 1000}: true, {0o400, 1000, 1000}: true, {0o640, 1000, 2000}: false, {0o604, 1000, 1000}: false, {0o644, 0, 2000}: false,
@@ -34,6 +35,7 @@ func TestCheckPrivate(t *testing.T) {
 	}
 }
 
+// Security: SEC16.
 func TestRedactURL(t *testing.T) {
 	for in, want := range map[string]string{
 		"s3://KEY:se/c:r@et@bucket/p?endpoint=h:1": "s3://KEY:***@bucket/p?endpoint=h:1",
@@ -50,6 +52,7 @@ func TestRedactURL(t *testing.T) {
 	}
 }
 
+// Security: SEC16.
 func TestChildEnv(t *testing.T) {
 	got := ChildEnv([]string{"PATH=/bin", "AWS_SECRET_ACCESS_KEY=x", "HOME=/", "AWS_SESSION_TOKEN=y"})
 	if !slices.Equal(got, []string{"PATH=/bin", "HOME=/"}) {

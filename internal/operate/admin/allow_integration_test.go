@@ -18,6 +18,7 @@ import (
 
 // An unlisted user is refused with a message even if the file permissions allow the connection. A
 // listed user is accepted.
+// Security: SEC9.
 func TestRestrict(t *testing.T) {
 	if os.Geteuid() != 0 {
 		// Only root can switch users. TestPermits covers the decision itself.

@@ -45,6 +45,7 @@ func load(t *testing.T, dir, node string) *Identity {
 
 // Files are created with mode 0600 in a directory with mode 0700, and existing files are not
 // overwritten.
+// Security: SEC16.
 func TestCreatedFiles(t *testing.T) {
 	for _, algorithm := range []string{Ed25519, P256} {
 		dir := newTestCA(t, "shop", algorithm, "a")
@@ -107,6 +108,7 @@ func TestIssueRefuses(t *testing.T) {
 }
 
 // Load rejects invalid files and names the file in the error.
+// Security: SEC16.
 func TestLoadRefuses(t *testing.T) {
 	dir, other := newTestCA(t, "shop", Ed25519, "a", "b"), newTestCA(t, "shop", P256, "a")
 	mixed := files(dir, "a")

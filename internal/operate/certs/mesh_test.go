@@ -102,6 +102,7 @@ func TestConnect(t *testing.T) {
 // A peer is rejected unless a certificate from the CA proves its claimed name. The rejecting side
 // reports the reason.
 //
+// Security: SEC1.
 // Faults: W10 (certificate of another CA, expired, of another node, none, plain text, TLS 1.2)
 func TestRefused(t *testing.T) {
 	good, foreign := newTestCA(t, "shop", Ed25519, "a", "b", "c"), newTestCA(t, "shop", Ed25519, "a")
@@ -158,6 +159,7 @@ func TestRefused(t *testing.T) {
 // The dialer rejects a certificate from the right CA with the wrong node name before it sends any
 // data. It also rejects a certificate from another CA.
 //
+// Security: SEC1.
 // Faults: W10 (an impostor at a peer's address), H1 (certificate of another node)
 func TestDialerRefuses(t *testing.T) {
 	good, foreign := newTestCA(t, "shop", Ed25519, "a", "b", "c"), newTestCA(t, "shop", Ed25519, "b")
@@ -172,6 +174,7 @@ func TestDialerRefuses(t *testing.T) {
 }
 
 // A node that talks TLS does not fall back to plain text with one that does not.
+// Security: SEC1.
 func TestPlainServer(t *testing.T) {
 	dir := newTestCA(t, "shop", Ed25519, "a")
 	b := run(t, "b", "a", "nowhere", nil, nil)
@@ -185,6 +188,7 @@ func TestPlainServer(t *testing.T) {
 // A valid peer can connect during a flood of connections that send nothing or only part of a
 // handshake.
 //
+// Security: SEC3.
 // Faults: K5 (handshake flood at the peer port)
 func TestFlood(t *testing.T) {
 	dir := newTestCA(t, "shop", Ed25519, "a", "b")
@@ -235,6 +239,7 @@ const errFloodText = "too many unauthenticated"
 
 // A CA is rotated without downtime: trust both CAs, replace the certificates, then remove the old
 // CA.
+// Security: SEC1.
 func TestCARotation(t *testing.T) {
 	first, second := newTestCA(t, "shop", Ed25519, "a", "b"), newTestCA(t, "shop", Ed25519, "a", "b")
 	both := newTestCA(t, "shop", Ed25519) // only the directory is used

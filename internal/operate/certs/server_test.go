@@ -72,6 +72,7 @@ func echoRoundTrip(addr string, c *tls.Config) error {
 // Clients can connect with TLS 1.2 or newer and the required certificate, even while other
 // connections hold handshakes half open. New connections get a replaced certificate.
 //
+// Security: SEC3.
 // Faults: K3 (half-open TLS handshakes), K5 (handshake flood at the client port)
 func TestServer(t *testing.T) {
 	dir, other := newTestCA(t, "shop", P256, "a", "cli"), newTestCA(t, "shop", P256, "cli")

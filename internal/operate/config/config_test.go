@@ -177,6 +177,7 @@ func TestEnvironmentOnly(t *testing.T) {
 
 // Each transcript holds a file and all its problems. "load" shows the errors at startup; "check"
 // also shows those that only a strict check rejects.
+// Security: SEC1.
 // Faults: H4 (unknown keys and bad values)
 func TestRefused(t *testing.T) {
 	datadriven.RunTest(t, "testdata/refused.txt", func(t *testing.T, d *datadriven.TestData) string {
@@ -202,6 +203,7 @@ func TestRefused(t *testing.T) {
 	})
 }
 
+// Security: SEC10, SEC16.
 func TestPasswordFile(t *testing.T) {
 	dir := t.TempDir()
 	load := func() (*config.Config, error) {
@@ -259,6 +261,7 @@ func TestPrintPeers(t *testing.T) {
 
 // An ACL file needs the same permissions as a password file, and likewise allows listening for
 // other hosts.
+// Security: SEC10, SEC16.
 func TestACLFile(t *testing.T) {
 	dir := t.TempDir()
 	load := func() (*config.Config, error) {

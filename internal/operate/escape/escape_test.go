@@ -50,6 +50,7 @@ func isTerminalSafe(s string) bool {
 
 // For any input, the output has no terminal control characters, Line returns a single line, and
 // documents decode to the original text.
+// Security: SEC7.
 func TestEscapingIsSafeAndReversible(t *testing.T) {
 	seed := seed.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))

@@ -128,6 +128,7 @@ func TestBounded(t *testing.T) {
 }
 
 // Audit events remain in memory and across restarts, however many other events follow.
+// Security: SEC18.
 func TestAuditIsNotPushedOut(t *testing.T) {
 	o := Options{FS: newTestFS(t), Dir: "j", MaxBytes: 8 << 10, Keep: 20}
 	check := func(all []Event, want ...string) {

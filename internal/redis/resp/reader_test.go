@@ -217,6 +217,7 @@ func TestReaderAllocations(t *testing.T) {
 
 // FuzzReader checks that the Reader never panics, that its result does not depend on how the stream
 // is split, and that its memory is bounded by the bytes received.
+// Security: SEC12.
 func FuzzReader(f *testing.F) {
 	for _, s := range []string{
 		"*1\r\n$4\r\nPING\r\n", "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2\r\n\r\n\r\n", "PING\r\nSET a \"b\\x00\"\r\n", "*0\r\n*-3\r\n\r\n",
@@ -256,6 +257,7 @@ func FuzzReader(f *testing.F) {
 func len2(b []byte) int { return max(len(b), 1) }
 
 // FuzzInline checks that a word round-trips when it is quoted as the Redis tools quote it.
+// Security: SEC12.
 func FuzzInline(f *testing.F) {
 	seed.Add(f, []byte("a\x00\"'\\ \n"))
 	f.Fuzz(func(t *testing.T, word []byte) {

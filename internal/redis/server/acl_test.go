@@ -31,6 +31,7 @@ func readACL(t *testing.T, text string) *acl.List {
 
 // TestACL checks a matrix of users, commands and keys. A denied command is refused before anything
 // is executed or queued.
+// Security: SEC10.
 func TestACL(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), ACL: readACL(t, aclText)})
 	const noKey = "-" + noPermKeys
@@ -180,6 +181,7 @@ func TestParseACL(t *testing.T) {
 var longName = strings.Repeat("n", 65)
 
 // Forwarded commands are subject to the ACL rules of the node to which the client is connected.
+// Security: SEC10.
 func TestForwardObeysACL(t *testing.T) {
 	f := &fakeForwarder{changed: make(chan struct{}), open: dialNoActive}
 	b := newFake(t)

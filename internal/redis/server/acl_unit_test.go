@@ -18,6 +18,7 @@ user root on >root allkeys +@all
 user gone off >g ~* +@all
 `
 
+// Security: SEC10.
 func FuzzParseACL(f *testing.F) {
 	seed.Add(f, aclText)
 	seed.Add(f, "user a on >x %RW~a allkeys +@all -get")

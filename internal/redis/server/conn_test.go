@@ -68,6 +68,7 @@ func TestPanicClosesOneSession(t *testing.T) {
 	}
 }
 
+// Security: SEC12.
 // Faults: K5 (more connections than allowed)
 func TestMaxClients(t *testing.T) { // docs/faults.md K5
 	s, path := startServer(t, Options{Backend: newFake(t), MaxClients: 2})
@@ -113,6 +114,7 @@ func TestBlockedTimeDoesNotCountForPartialRequest(t *testing.T) {
 	}
 }
 
+// Security: SEC12.
 // Faults: K3 (half a request)
 func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md K3
 	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})
@@ -140,6 +142,7 @@ func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md K3
 	}
 }
 
+// Security: SEC12.
 // Faults: K4 (a client that does not read)
 func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md K4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
@@ -162,6 +165,7 @@ func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md K1
 	}
 }
 
+// Security: SEC10, SEC12.
 func TestAuth(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "secret"})
 	p := dial(t, path)
@@ -362,6 +366,7 @@ func TestLimits(t *testing.T) {
 	expect(t, p.pipeline("SET a 1", "INCR a", "MULTI", "INCR a", "INCR a", "WAIT 0 0", "EXEC", "GET a"), "+OK", ":2", "+OK", "+QUEUED", "+QUEUED", "+QUEUED", "[:3 :4 :0]", `"4"`)
 }
 
+// Security: SEC9.
 func TestListen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
 	path := filepath.Join(dir, "s.sock")

@@ -68,6 +68,7 @@ func (l *lockedBuffer) String() string {
 // can a TCP client with the password. Authenticated clients stay connected, and logging is
 // rate-limited.
 //
+// Security: SEC3.
 // Faults: K5 (unauthenticated connections fill all slots)
 func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 	var log lockedBuffer
@@ -97,6 +98,7 @@ func TestUnauthenticatedFloodDoesNotLockOutClients(t *testing.T) {
 
 // A client that must authenticate is disconnected if it stays silent or sends a partial request. If
 // no login is required, a silent client may stay.
+// Security: SEC3.
 func TestLoginTimeout(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), Password: "p", LoginTimeout: 2 * time.Second})
 	silent, slow, free := dial(t, path), dial(t, path), serveTCP(t, s, false)()
@@ -110,6 +112,7 @@ func TestLoginTimeout(t *testing.T) {
 
 // Commands in the body of an HTTP request are not executed, because a web page can make a browser
 // send one to this host. The preceding line gets the same reply as in Redis.
+// Security: SEC5.
 func TestHTTPRequestExecutesNothing(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
@@ -132,6 +135,7 @@ func TestHTTPRequestExecutesNothing(t *testing.T) {
 }
 
 // Before authentication, a connection can make the node buffer only one small request.
+// Security: SEC12.
 func TestRequestLimitsBeforeLogin(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t), Password: "p"})
 	long := strings.Repeat("x", 16<<10)
@@ -150,6 +154,7 @@ func TestRequestLimitsBeforeLogin(t *testing.T) {
 
 // Repeated wrong passwords are answered with a growing delay and logged once. Other clients are not
 // delayed, nor is the same client with the right password.
+// Security: SEC6.
 func TestWrongPasswordsAreThrottled(t *testing.T) {
 	var log lockedBuffer
 	notes := connlimit.NewLogLimiter(slog.New(slog.NewTextHandler(&log, nil)), nil)
@@ -226,6 +231,7 @@ func TestChannelPermissions(t *testing.T) {
 }
 
 // No error about an ACL file quotes what may be a password.
+// Security: SEC16.
 func TestACLErrorsKeepSecrets(t *testing.T) {
 	for _, rule := range []string{"hunter2", "+hunter2", "-@hunter2", "%hunter2", "#hunter2", "on hunter2 +@all"} {
 		if _, err := ParseACL(fmt.Sprintf("user a on >x\nuser b %s", rule)); err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "line 2") {

@@ -117,6 +117,7 @@ func TestPipelineIsSentBeforeItIsRead(t *testing.T) {
 
 // A client that keeps sending and never reads is disconnected at the output limit, and the server
 // buffers no more than that.
+// Security: SEC12.
 // Faults: K4 (replies that are not read)
 func TestUnreadRepliesEndAtTheLimit(t *testing.T) {
 	s, kinds := dialers(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, WriteTimeout: 200 * time.Millisecond})

@@ -180,6 +180,7 @@ func TestRestartsAreBounded(t *testing.T) {
 }
 
 // Replies match those of Redis when the data moves to new tables all the time.
+// Rule: R22.
 func TestRestartsAsRedis(t *testing.T) {
 	f := newFakeWith(t, kv.Options{FS: vfs.NewMem(), CacheBytes: 1, MemTableBytes: 64 << 10})
 	f.onApplied(func(frames []*wal.Frame) {

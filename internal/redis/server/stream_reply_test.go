@@ -12,6 +12,7 @@ import (
 
 // A reply over the output limit becomes an error, and the connection stays open. A command whose
 // reply cannot be sent has no effect.
+// Security: SEC12.
 // Faults: K4 (replies that are not read)
 func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md K4
 	o := Options{Backend: newFake(t), MaxOutputBytes: 600 << 10}
