@@ -51,7 +51,7 @@ func (r *ackTracker) majorityAckedAfter(servers []raft.Server, leader raft.Serve
 // confirmLeadership waits until a majority of the voters has accepted a request that this leader
 // sent after the call began.
 //
-// VerifyLeader (raft v1.8.0) sends the necessary heartbeats, but its result is not sufficient. It
+// VerifyLeader (raft v1.7.3) sends the necessary heartbeats, but its result is not sufficient. It
 // counts replies that were already in flight, and replies from non-voters. In either case another
 // leader may have changed the record before the call.
 func (s *Store) confirmLeadership(ctx context.Context, r *raft.Raft) error {

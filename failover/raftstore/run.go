@@ -416,7 +416,7 @@ func (s *Store) leadershipSuccessor() string {
 }
 
 // bestOtherVoter returns the address of the best leader other than this voter, or "" if none is
-// caught up. A leader accepts no entries during a transfer, and in Raft v1.8.0 the second transfer
+// caught up. A leader accepts no entries during a transfer, and in Raft v1.7.3 the second transfer
 // to a voter that takes no entries never ends.
 func (s *Store) bestOtherVoter(r *raft.Raft) string {
 	servers := s.servers(r)

@@ -187,7 +187,7 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 	}
 }
 
-// AppendEntriesPipeline implements raft.Transport. Pipelining is disabled, because Raft v1.8.0
+// AppendEntriesPipeline implements raft.Transport. Pipelining is disabled, because Raft v1.7.3
 // deadlocks if the pipeline is full when a follower replies with a higher term: the sender waits
 // for a consumer that has exited, and Shutdown waits for the sender. The token changes too rarely
 // to need a pipeline.
