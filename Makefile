@@ -113,13 +113,13 @@ demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs
 # The three tiers of tests: see CONTRIBUTING.md. tools/bench is a module of its own, so that the
 # systems that it measures are not dependencies of the product.
 TESTRUN   := go run ./tools/testrun -tags $(TAGS)
+LIST_TESTED := go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...
 RACE_CORE := ./internal/kv ./internal/redis/server ./wal ./replicate ./snapshot ./failover ./client \
   ./internal/operate/events $(addprefix ./internal/redis/,resp conn pubsub sentinel)
 
 .PHONY: test-integration test-e2e
 test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (TESTFLAGS=-count=1)
-	go test -vet=off -timeout 30m $(TESTFLAGS) ./internal/node ./...
-	go test -C tools/bench -vet=off $(TESTFLAGS) ./...
+	GOGC=400 go test -short -vet=off -timeout 30m $(TESTFLAGS) ./internal/node $$($(LIST_TESTED))
 
 test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
 	$(TESTRUN) -tier integration -alone repld/internal/node ./... -- -timeout 20m

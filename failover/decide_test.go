@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -140,6 +141,7 @@ func TestDecideNeverLosesCommitted(t *testing.T) {
 
 // Each clause of the rule is needed: without it the same search finds a lost write.
 func TestDecideClausesAreNeeded(t *testing.T) {
+	testenv.Long(t)
 	for name, r := range map[string]rule{
 		"blank nodes count":         {countBlank: true, countNonVoters: true},
 		"non-voters count":          {countNonVoters: true},

@@ -208,7 +208,7 @@ func describeReport(b *strings.Builder, r Report) {
 // R2, R7, R12: for any order of stale and fresh events, the machine never panics, admits clients
 // only after a replay, never waits without a timeout, and answers every request.
 func TestMachineRandomEvents(t *testing.T) {
-	for seed := range uint64(3000) {
+	for seed := range testenv.Size[uint64](300, 3000) {
 		runRandom(t, seed)
 	}
 }

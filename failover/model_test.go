@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -206,7 +207,7 @@ func nodeNames(ns []*modelNode) []string {
 // of k.
 func TestDecideManyEpochs(t *testing.T) {
 	for _, shared := range []bool{true, false} {
-		for seed := range uint64(8000) {
+		for seed := range testenv.Size[uint64](500, 8000) {
 			m := newModel(rule{}, shared, seed)
 			if err := m.run(); err != nil {
 				t.Fatalf("shared %v, seed %d: %v\n%v", shared, seed, err, join(m.trace))
@@ -217,6 +218,7 @@ func TestDecideManyEpochs(t *testing.T) {
 
 // Each clause about unfinished epochs and grants is needed: without it some run loses a write.
 func TestDecideManyEpochsClausesAreNeeded(t *testing.T) {
+	testenv.Long(t)
 	for name, c := range map[string]struct {
 		rule   rule
 		shared bool

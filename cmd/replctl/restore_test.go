@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/kv"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -69,6 +70,7 @@ func TestRestoredModes(t *testing.T) {
 
 // R26: a restore covers every group, or keeps a node from starting without one.
 func TestRestoreGroups(t *testing.T) {
+	testenv.Long(t)
 	url := "file://" + t.TempDir()
 	for _, group := range []string{"default", "orders", "orders-eu"} {
 		ar, err := archive.Open(t.Context(), archive.Options{URL: url, Cluster: "shop", Group: group, Create: true})

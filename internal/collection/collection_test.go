@@ -126,8 +126,8 @@ func (s *state) word(n int) []byte {
 
 // forEachSeed runs fn for several seeds. The number of distinct words determines how large the
 // collections grow.
-func forEachSeed(t *testing.T, fn func(s *state, words int)) {
-	for seed := range uint64(12) {
+func forEachSeed(t *testing.T, seeds uint64, fn func(s *state, words int)) {
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			s := newState(t, seed)
 			if seed%2 == 0 {
@@ -163,7 +163,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 }
 
 func TestHash(t *testing.T) {
-	forEachSeed(t, func(s *state, words int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, words int) {
 		model := map[string]string{}
 		check := func(v kv.View, what string) {
 			s.Helper()
@@ -237,7 +237,7 @@ func TestHash(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	forEachSeed(t, func(s *state, words int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, words int) {
 		model := map[string]bool{}
 		var set Set
 		for i := range 1500 {
@@ -278,7 +278,7 @@ func TestSet(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	forEachSeed(t, func(s *state, words int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, words int) {
 		var model []string
 		var l List
 		for i := range 1500 {
@@ -395,7 +395,7 @@ func TestNameBetween(t *testing.T) {
 }
 
 func TestZSet(t *testing.T) {
-	forEachSeed(t, func(s *state, words int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, words int) {
 		model := map[string]float64{}
 		var z ZSet
 		sorted := func() []string {

@@ -118,7 +118,7 @@ func (m *ttlHashModel) removeExpired(h *Hash, limit int) {
 }
 
 func TestHashFieldTTLs(t *testing.T) {
-	forEachSeed(t, func(s *state, words int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, words int) {
 		m := &ttlHashModel{s, map[string]modelField{}}
 		var h Hash
 		change := func(fn func()) {

@@ -47,7 +47,7 @@ func TestRemovedRanges(t *testing.T) {
 		"stream":     func() rangeModel { return new(trimmedStream) },
 	}
 	for name, model := range models {
-		for seed := range uint64(3) {
+		for seed := range testenv.Size[uint64](1, 3) {
 			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
 				s, m := newStateWith(t, seed, kv.Options{MaxDeletedElements: 4}), model()
 				s.write((*kv.Txn).RaiseFormat)

@@ -138,7 +138,7 @@ func deliverTo(g *Group, name string, id StreamID) error {
 // TestStream randomly changes a stream and its consumer group, and compares both with a model
 // within a record, after it, and in a copy.
 func TestStream(t *testing.T) {
-	forEachSeed(t, func(s *state, _ int) {
+	forEachSeed(t, testenv.Size[uint64](3, 12), func(s *state, _ int) {
 		m := &streamModel{entries: map[StreamID]string{}, pending: map[StreamID]string{}}
 		open := func(v kv.View, key []byte) (*Stream, *Group) {
 			x := &Stream{}

@@ -11,12 +11,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
 // Flushing a large database writes a single row. Its keys and their collection rows are removed
 // later, after which the keyspace can be reused.
 func TestFlushLargeDatabase(t *testing.T) {
+	testenv.Long(t)
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs})
 	q := &seq{t: t, s: s, q: s.NewEvaluator(), c: frameBuilder{t: t}}

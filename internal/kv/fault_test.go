@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"repld/test/support/crashmem"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -178,6 +179,7 @@ func TestDirSync(t *testing.T) {
 
 // Pebble retries after a single failed table sync, and the state does not fail.
 func TestTransient(t *testing.T) {
+	testenv.Long(t)
 	var once atomic.Bool
 	// The second try has to succeed within it, on a busy machine too.
 	const stallLimit = 3 * time.Second

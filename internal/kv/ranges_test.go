@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/kv/layout"
 	"repld/test/support/seed"
+	"repld/test/support/testenv"
 )
 
 // rangesOf divides rows as a snapshot would.
@@ -38,7 +39,7 @@ func sortedKeys(rows map[string]string) []string {
 func TestRangesNarrowDown(t *testing.T) {
 	seed := seed.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	for round := range 30 {
+	for round := range testenv.Size(5, 30) {
 		a := map[string]string{}
 		n := []int{0, 1, 3, 200, 5000, 30000}[rnd.IntN(6)]
 		for range n {

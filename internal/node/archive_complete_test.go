@@ -16,6 +16,7 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -123,7 +124,10 @@ func testHandOverCompletesArchive(t *testing.T) {
 // A node that is started from an older copy of its disk does not replace the archived writes,
 // unless an operator allows that.
 // Rule: R26.
-func TestCopyDoesNotTakeOverArchive(t *testing.T) { bubble.Test(t, testCopyDoesNotTakeOverArchive) }
+func TestCopyDoesNotTakeOverArchive(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testCopyDoesNotTakeOverArchive)
+}
 func testCopyDoesNotTakeOverArchive(t *testing.T) {
 	store := newFaultyStore(t)
 	c := startArchivingNode(t, store, 10*time.Millisecond)

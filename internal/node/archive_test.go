@@ -21,6 +21,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/groupopts"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -180,7 +181,10 @@ func (f *faultyStore) Get(ctx context.Context, key string) (io.ReadCloser, error
 
 // During an archive outage, writes continue and an alarm is raised. Afterwards the archive is
 // complete.
-func TestArchiveOutage(t *testing.T) { bubble.Test(t, testArchiveOutage) }
+func TestArchiveOutage(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testArchiveOutage)
+}
 func testArchiveOutage(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
 	if err != nil {
@@ -227,7 +231,10 @@ func testArchiveOutage(t *testing.T) {
 }
 
 // If the log is trimmed during an archive outage, the gap is reported and a backup closes it.
-func TestArchiveGap(t *testing.T) { bubble.Test(t, testArchiveGap) }
+func TestArchiveGap(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testArchiveGap)
+}
 func testArchiveGap(t *testing.T) {
 	store, err := archive.OpenStore("file://" + t.TempDir())
 	if err != nil {
@@ -325,7 +332,10 @@ func testArchiveGap(t *testing.T) {
 
 // An interrupted restore leaves a directory that no node opens and that the next restore starts
 // over. A forced restore moves the old data aside.
-func TestRestoreInterrupted(t *testing.T) { bubble.Test(t, testRestoreInterrupted) }
+func TestRestoreInterrupted(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRestoreInterrupted)
+}
 func testRestoreInterrupted(t *testing.T) {
 	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]
@@ -378,7 +388,10 @@ func testRestoreInterrupted(t *testing.T) {
 
 // A backup that contains records discarded by a promotion is neither restored nor shipped, whether
 // or not the new epoch has reached that LSN in the archive.
-func TestRestoreAfterCut(t *testing.T) { bubble.Test(t, testRestoreAfterCut) }
+func TestRestoreAfterCut(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRestoreAfterCut)
+}
 func testRestoreAfterCut(t *testing.T) {
 	c, dir := newArchivingCluster(t, laggedC)
 	a := c.nodes["a"]

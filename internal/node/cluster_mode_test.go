@@ -17,6 +17,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // These tests run one group in cluster mode, in simulated time. The key k is in slot 7629.
@@ -112,7 +113,10 @@ func testSwitchoverRedirects(t *testing.T) {
 }
 
 // R25: a job that is popped for a client of a standby reaches it, although that node is removed.
-func TestRemovedNodeDeliversPops(t *testing.T) { bubble.Test(t, testRemovedNodeDeliversPops) }
+func TestRemovedNodeDeliversPops(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRemovedNodeDeliversPops)
+}
 func testRemovedNodeDeliversPops(t *testing.T) {
 	c, _, active, standbys := startClusterMode(t)
 	leaving, producer := c.detach(standbys[0]), c.nodes[active].client(t)
@@ -160,6 +164,7 @@ func testRemovedNodeDeliversPops(t *testing.T) {
 
 // R25: a node without a quorum does not attract clients, and says that it is down.
 func TestCutOffNode(t *testing.T) {
+	testenv.Long(t)
 	for _, role := range []string{"active", "standby"} {
 		t.Run(role, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) { testCutOffNode(t, role) })

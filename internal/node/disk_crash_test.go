@@ -12,6 +12,7 @@ import (
 
 	"repld/test/support/bubble"
 	"repld/test/support/crashmem"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -72,7 +73,10 @@ func (c *crashRecorder) setRecording(on bool) []crashImage {
 // After a power cut at any point of its first start, a node becomes active again without consent
 // and has the first write if it was acked. Directories must be durable before their contents (R1,
 // R11, D21).
-func TestFirstStartCrash(t *testing.T) { bubble.Test(t, testFirstStartCrash) }
+func TestFirstStartCrash(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testFirstStartCrash)
+}
 func testFirstStartCrash(t *testing.T) {
 	disk := newCrashRecorder()
 	disk.setRecording(true)
@@ -136,7 +140,10 @@ func testWitnessFirstStartCrash(t *testing.T) {
 // crash images is run to completion. The standby's log, which the active has in full, is not copied
 // to diverged/, because the disk may never have enough space for that.
 // Faults: D22 (a power cut at any moment of a re-seeding)
-func TestInstallCrash(t *testing.T) { bubble.Test(t, testInstallCrash) }
+func TestInstallCrash(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testInstallCrash)
+}
 func testInstallCrash(t *testing.T) {
 	disk := newCrashRecorder()
 	c := newCluster(t, 0, withSmallLog(256<<10), "a", "b")

@@ -11,12 +11,16 @@ import (
 	"repld/internal/kv"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
+	"repld/test/support/testenv"
 )
 
 // The disks of both nodes are full of keys. Deletes are allowed while other writes are rejected,
 // reach the standby, and actually free space.
 // Faults: D5 (disks of limited size, full of keys)
-func TestDeleteOnFullDisk(t *testing.T) { bubble.Test(t, testDeleteOnFullDisk) }
+func TestDeleteOnFullDisk(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testDeleteOnFullDisk)
+}
 func testDeleteOnFullDisk(t *testing.T) {
 	c := newCluster(t, 1, func(name string, o *Options) {
 		withTinyFiles(name, o)

@@ -12,6 +12,7 @@ import (
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 	"repld/test/support/groupopts"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -42,6 +43,7 @@ func (m *testNode) writeUntilTrimmed(lsn wal.LSN) {
 // its log no longer has those records, its state is kept (R9, R15).
 // Faults: H9 (records discarded with operator consent, also behind a trimmed log)
 func TestDiscardedRecordsAreQuarantined(t *testing.T) {
+	testenv.Long(t)
 	for name, trims := range map[string]struct{ old, new bool }{
 		"both logs reach back":            {},
 		"the new active's log is trimmed": {new: true},

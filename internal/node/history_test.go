@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/groupopts"
+	"repld/test/support/testenv"
 )
 
 const defaultGroupDir = "data/groups/default"
@@ -124,6 +125,7 @@ func runningPair(t *testing.T, tune func(string, *Options)) *cluster {
 
 // R20, R23: the legitimate ways in which a history begins, grows and shrinks.
 func TestHistoryPaths(t *testing.T) {
+	testenv.Long(t)
 	bubble.Run(t, "interrupted first election", func(t *testing.T) {
 		c := newCluster(t, 1, nil, "a", "b")
 		c.start("a")
@@ -231,6 +233,7 @@ func TestHistoryPaths(t *testing.T) {
 
 // R23: a directory with a higher epoch from elsewhere does not disturb a cluster or its witness.
 func TestHistoryOfAnotherDirectory(t *testing.T) {
+	testenv.Long(t)
 	for _, kind := range []string{"old copy", "foreign", "foreign without id"} {
 		bubble.Run(t, kind, func(t *testing.T) {
 			c := newWitnessCluster(t, 0, nil, "a", "b")

@@ -11,6 +11,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // The last survivor removes the lost voters and adds a node, and accepts writes after each step.
@@ -77,7 +78,10 @@ func testAddEndsWhenWithdrawn(t *testing.T) {
 }
 
 // R12: node add ends, and names the address, when the new node never connects.
-func TestAddEndsWithoutProgress(t *testing.T) { bubble.Test(t, testAddEndsWithoutProgress) }
+func TestAddEndsWithoutProgress(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testAddEndsWithoutProgress)
+}
 func testAddEndsWithoutProgress(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { onRaft(o) }, "a", "b")
 	c.start()

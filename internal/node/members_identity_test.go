@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // waitForAlarmText waits until the node has an alarm that contains words.
@@ -80,7 +81,10 @@ func testClonedStandby(t *testing.T) {
 // R1, R11: a clone at another address connects before the original. It yields to the process at the
 // configured address, whose heartbeats the active needs, and no write that it acked is lost.
 // Faults: H1 (a clone that connects first)
-func TestCloneConnectsFirst(t *testing.T) { bubble.Test(t, testCloneConnectsFirst) }
+func TestCloneConnectsFirst(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testCloneConnectsFirst)
+}
 func testCloneConnectsFirst(t *testing.T) {
 	elsewhere := false
 	var c *cluster

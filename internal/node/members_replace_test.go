@@ -16,6 +16,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // withSpare runs a, b and c with a as the active. The node d is known, but removed and stopped, and
@@ -166,7 +167,10 @@ func testHeldMemberIsNotRemoved(t *testing.T) {
 }
 
 // R18: a joining node has no vote, so the forecast does not wait for it.
-func TestForecastWhileJoining(t *testing.T) { bubble.Test(t, testForecastWhileJoining) }
+func TestForecastWhileJoining(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testForecastWhileJoining)
+}
 func testForecastWhileJoining(t *testing.T) {
 	c, a := withSpare(t, func(name string, o *Options) {
 		withAutoFailover(o)

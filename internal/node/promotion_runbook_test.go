@@ -12,6 +12,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // A node whose peers were deleted serves once the operator has vouched for its former voters (R16).
@@ -45,6 +46,7 @@ func testShrinkByDeletingPeers(t *testing.T) {
 // With a token in a shared folder, the last survivor serves without a majority once the operator
 // has consented. Automatic failover works again when the others are back.
 func TestLastSurvivorWithTokenFolder(t *testing.T) {
+	testenv.Long(t)
 	for name, after := range map[string]time.Duration{"still active": time.Second, "stepped down": 20 * time.Second} {
 		bubble.Run(t, name, func(t *testing.T) {
 			c, _ := newAutoCluster(t, nil)
@@ -97,6 +99,7 @@ func testBootstrapWithNewVoters(t *testing.T) {
 
 // Wherever a switchover is interrupted, what it reports is true.
 func TestSwitchoverReportsOutcome(t *testing.T) {
+	testenv.Long(t)
 	for step := range 8 {
 		bubble.Run(t, fmt.Sprint(step), func(t *testing.T) {
 			c := startThreeNodes(t, nil)
@@ -150,6 +153,7 @@ func TestForwardedPromotionReportsOutcome(t *testing.T) {
 
 // The status names an active that lacks its lease or its synchronous standbys.
 func TestStatusShowsNoService(t *testing.T) {
+	testenv.Long(t)
 	for want, localReads := range map[string]bool{"lease": false, "synchronous standbys": true} {
 		bubble.Run(t, want, func(t *testing.T) {
 			c := startThreeNodes(t, func(_ string, o *Options) { o.Reads = readsOf(localReads) })

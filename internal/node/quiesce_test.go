@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/events"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // These tests run in simulated time, so a sleep is instant and reaches an exact point of the
@@ -132,7 +133,10 @@ func (g idleGroup) sentinelMaster(node string) string {
 
 // Idle groups send less than a quarter of their usual messages and stay quiesced. Status queries
 // and waiting subscribers see no fault and do not wake them.
-func TestQuiescingReducesTraffic(t *testing.T) { bubble.Test(t, testQuiescingReducesTraffic) }
+func TestQuiescingReducesTraffic(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testQuiescingReducesTraffic)
+}
 func testQuiescingReducesTraffic(t *testing.T) {
 	all := startIdleGroups(t, heartbeat.QuiescedIntervals, nil)
 	g := all[0]
@@ -185,7 +189,10 @@ func testQuiescingReducesTraffic(t *testing.T) {
 
 // A group that is quiesced, or about to be, answers any command within a few round trips and wakes
 // no other group.
-func TestCommandWakesQuiescedGroup(t *testing.T) { bubble.Test(t, testCommandWakesQuiescedGroup) }
+func TestCommandWakesQuiescedGroup(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testCommandWakesQuiescedGroup)
+}
 func testCommandWakesQuiescedGroup(t *testing.T) {
 	all := startIdleGroups(t, 6, nil)
 	g := all[0]
@@ -235,7 +242,10 @@ func testCommandWakesQuiescedGroup(t *testing.T) {
 // releases its virtual IP and its role (R14).
 //
 // Faults: W1 (the active of quiesced groups is isolated silently)
-func TestQuiescedGroupsFailOver(t *testing.T) { bubble.Test(t, testQuiescedGroupsFailOver) }
+func TestQuiescedGroupsFailOver(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testQuiescedGroupsFailOver)
+}
 func testQuiescedGroupsFailOver(t *testing.T) {
 	all := startIdleGroups(t, heartbeat.QuiescedIntervals+1, nil)
 	old, next := "a", "b"
@@ -290,7 +300,10 @@ func testQuiescedGroupsFailOver(t *testing.T) {
 // If only one group's connections fail, it notices at its next slot in the heartbeat rotation.
 // Until then its active serves no reads, and the other groups keep their epochs. A quiesced witness
 // does not support a standby that alone has lost contact with the active (R14).
-func TestOneQuiescedGroupPartitioned(t *testing.T) { bubble.Test(t, testOneQuiescedGroupPartitioned) }
+func TestOneQuiescedGroupPartitioned(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testOneQuiescedGroupPartitioned)
+}
 func testOneQuiescedGroupPartitioned(t *testing.T) {
 	all := startIdleGroups(t, heartbeat.QuiescedIntervals, nil)
 	waitQuiesced(t, all...)

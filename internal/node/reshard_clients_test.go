@@ -16,6 +16,7 @@ import (
 	"repld/internal/redis/rdb"
 	"repld/internal/reshard/protocol"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // These tests show what clients see of a reshard. The key b is in slot 3300, and a in slot 15495.
@@ -197,7 +198,10 @@ func (c *userClient) followFeed(after string) (entries, failure string) {
 }
 
 // A feed reader gets every change of the old cluster, and then misses none of the new one.
-func TestFeedContinuesAfterReshard(t *testing.T) { bubble.Test(t, testFeedContinuesAfterReshard) }
+func TestFeedContinuesAfterReshard(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testFeedContinuesAfterReshard)
+}
 func testFeedContinuesAfterReshard(t *testing.T) {
 	const lagged, delay = "old1c", 10 * time.Second
 	p := startReshard(t, 1, 1, func(name string, o *Options) {

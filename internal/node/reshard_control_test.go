@@ -12,6 +12,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/reshard/protocol"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // A flush restarts the copy, and the check refuses a copy that differs although its key counts are
@@ -81,7 +82,10 @@ func testReshardAbort(t *testing.T) {
 
 // With --force, abort and retire do without an old cluster that is gone. It hears of the abort
 // if it returns. A release of the new cluster aborts too.
-func TestReshardWithoutOldCluster(t *testing.T) { bubble.Test(t, testReshardWithoutOldCluster) }
+func TestReshardWithoutOldCluster(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testReshardWithoutOldCluster)
+}
 func testReshardWithoutOldCluster(t *testing.T) {
 	var sent atomic.Int64
 	p := startReshard(t, 0, 0, func(_ string, o *Options) {
@@ -222,7 +226,10 @@ func testFirstPullWaitsForAttach(t *testing.T) {
 }
 
 // A copy that cannot continue raises the alarm on its own, without a coordinator.
-func TestStalledCopyRaisesAlarm(t *testing.T) { bubble.Test(t, testStalledCopyRaisesAlarm) }
+func TestStalledCopyRaisesAlarm(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testStalledCopyRaisesAlarm)
+}
 func testStalledCopyRaisesAlarm(t *testing.T) {
 	p := startReshard(t, 0, 0)
 	p.copy()

@@ -64,7 +64,7 @@ var decisiveCases = []string{
 
 // R28: a reshard is interrupted at every step, while clients use both clusters. A case takes about
 // a second, so the seed chooses a quarter of the points, and a fault for each. NIGHTLY runs all
-// points, and RESHARD_FAULTS=all every fault at every point.
+// points, and RESHARD_FAULTS=all every fault at every point. -short runs one case.
 func TestReshardAtEveryStep(t *testing.T) {
 	start := seed.Seed(t)
 	choices := rand.New(rand.NewPCG(start, 0))
@@ -76,6 +76,9 @@ func TestReshardAtEveryStep(t *testing.T) {
 				name := point + ":" + fault.name
 				decisive := slices.Contains(decisiveCases, name)
 				r := &faultyReshard{point: point, fault: fault, rand: rand.New(rand.NewPCG(start, choices.Uint64()))}
+				if testing.Short() && name != decisiveCases[0] {
+					continue
+				}
 				if decisive || selected && i == chosen || os.Getenv("RESHARD_FAULTS") == "all" {
 					bubble.Run(t, strings.ReplaceAll(name, "/", "."), func(t *testing.T) {
 						r.run(t, slices.Contains(abortSteps, step), decisive)

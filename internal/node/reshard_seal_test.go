@@ -14,6 +14,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/reshard/protocol"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -41,7 +42,10 @@ func requireRefusal(t *testing.T, err error, want string) {
 
 // R28: a source that hears no decision stays sealed, also over a failover, until an operator allows
 // data loss. No later message closes it again.
-func TestSealNeedsProof(t *testing.T) { bubble.Test(t, testSealNeedsProof) }
+func TestSealNeedsProof(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSealNeedsProof)
+}
 func testSealNeedsProof(t *testing.T) {
 	stall := stallAt(t, "coordinator/decide/before")
 	p := startReshard(t, 0, 0, stall.tune)
@@ -185,6 +189,7 @@ func TestRollbackIntoAbortedReshard(t *testing.T) {
 // R28: after the cut-over, the old cluster is rolled back to before the reshard began. A node that
 // has heard of the move stays closed. Another is closed again, and both clusters report that.
 func TestRollbackOfMovedSource(t *testing.T) {
+	testenv.Long(t)
 	for name, heard := range map[string]bool{"with file": true, "without": false} {
 		bubble.Run(t, name, func(t *testing.T) {
 			p := startReshard(t, 0, 0, withLaggedSource)

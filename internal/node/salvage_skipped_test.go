@@ -9,6 +9,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // salvageCase is a rollback followed by a salvage. Commands are separated by semicolons. In them,
@@ -91,6 +92,7 @@ func (c salvageCase) run(t *testing.T) {
 
 // A key that builds on a change which is not reapplied is a conflict and keeps its value (R9).
 func TestSalvageSkippedChanges(t *testing.T) {
+	testenv.Long(t)
 	const before = "HSET a f 1 g 2; HSET b f 1 g 2 h 3; HSET large MANY; SET n 50; SET text old"
 	for name, c := range map[string]salvageCase{
 		"flush": {
@@ -153,6 +155,7 @@ func TestSalvageSkippedChanges(t *testing.T) {
 
 // Expiry and eviction are not conflicts, and take nothing that the quarantined records renew (R9).
 func TestSalvageAfterExpiry(t *testing.T) {
+	testenv.Long(t)
 	for name, c := range map[string]salvageCase{
 		"keys": {
 			before: "SET text old EX 2; SET out old EX 3600; HSET large MANY; HSET moved MANY; HSET idle MANY;" +
@@ -197,6 +200,7 @@ func TestSalvageAfterExpiry(t *testing.T) {
 
 // A source keeps its value as long as the target is not written, whatever their size (R9).
 func TestSalvageKeepsSources(t *testing.T) {
+	testenv.Long(t)
 	const before = "HSET a f 1; HSET b f 1 g 2; SET text old; RPUSH todo 1 2; SADD set 1 2"
 	for name, c := range map[string]salvageCase{
 		"targets are written": {

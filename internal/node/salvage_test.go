@@ -8,6 +8,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // salvageLines runs lines such as "hset KEY PREFIX COUNT", "rename FROM TO", "del KEY" and "flush".
@@ -32,6 +33,7 @@ func (m *testNode) salvageLines(lines string) {
 // Salvage writes the change of a key whole, or leaves the key alone and reports a conflict. At the
 // cut the hash a has 200 fields, b has 300, and s has 3.
 func TestSalvageWholeKeys(t *testing.T) {
+	testenv.Long(t)
 	type sizes = map[string]int
 	for name, c := range map[string]struct {
 		suffix, since, keys, except string

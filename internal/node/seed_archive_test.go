@@ -20,6 +20,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // newSeedingCluster returns an archiving cluster with short logs, a backup and later writes. Node c
@@ -112,6 +113,7 @@ func testSeedFromArchive(t *testing.T) {
 
 // If the archive is unusable, the active seeds the standby and the status shows why.
 func TestSeedFallsBack(t *testing.T) {
+	testenv.Long(t)
 	remove := func(folder string) func(t *testing.T, dir string, f *faultyStore) {
 		return func(t *testing.T, dir string, _ *faultyStore) {
 			// The archiver may be writing there.
@@ -193,7 +195,10 @@ func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) 
 
 // Seeding is interrupted by a shutdown or by another node's epoch (R3), and resumes without
 // fetching completed files again.
-func TestSeedingIsInterrupted(t *testing.T) { bubble.Test(t, testSeedingIsInterrupted) }
+func TestSeedingIsInterrupted(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSeedingIsInterrupted)
+}
 func testSeedingIsInterrupted(t *testing.T) {
 	store, _ := newDirStore(t)
 	slow := &slowStore{Store: store, reached: make(chan struct{}, 1)}

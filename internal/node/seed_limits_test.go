@@ -15,6 +15,7 @@ import (
 	"repld/internal/operate/events"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
+	"repld/test/support/testenv"
 )
 
 const (
@@ -93,7 +94,10 @@ func requireSeedingFailure(t *testing.T, err error, words string) {
 
 // R12: one copy suffices as long as it is faster than the writes, although they exceed the log's
 // budget several times meanwhile, and the transfer is interrupted.
-func TestSeedingOutlastsLogBudget(t *testing.T) { bubble.Test(t, testSeedingOutlastsLogBudget) }
+func TestSeedingOutlastsLogBudget(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSeedingOutlastsLogBudget)
+}
 func testSeedingOutlastsLogBudget(t *testing.T) {
 	c, a := withTrimmedLog(t, nil)
 	stop := a.writeAt(seedRate / 2)
@@ -125,6 +129,7 @@ func testSeedingOutlastsLogBudget(t *testing.T) {
 // R12: a copy that cannot catch up, or whose log does not fit on the active's disk, fails with that
 // cause. It succeeds by itself once the writes have ended.
 func TestSeedingFailsWithCause(t *testing.T) {
+	testenv.Long(t)
 	for cause, free := range map[string]int64{"limits.bulk_rate": 0, "free up disk space": 4 << 20} {
 		bubble.Run(t, cause, func(t *testing.T) {
 			disk := faultfs.NewDisk()

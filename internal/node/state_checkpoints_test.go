@@ -18,6 +18,7 @@ import (
 	"repld/snapshot"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
+	"repld/test/support/testenv"
 )
 
 // checkpoint makes the node take a checkpoint.
@@ -180,7 +181,10 @@ func testRewindImpossible(t *testing.T) {
 
 // After a power cut at any point of a rewind, the node opens and becomes a valid standby (R15,
 // D22).
-func TestRewindCrash(t *testing.T) { bubble.Test(t, testRewindCrash) }
+func TestRewindCrash(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRewindCrash)
+}
 func testRewindCrash(t *testing.T) {
 	disk := newCrashRecorder()
 	c := divergedPair(t, disk)

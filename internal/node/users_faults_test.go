@@ -12,6 +12,7 @@ import (
 
 	"repld/test/support/bubble"
 	"repld/test/support/seed"
+	"repld/test/support/testenv"
 )
 
 // userLoad is clients on all nodes of a cluster whose nodes fail.
@@ -147,7 +148,10 @@ func (l *userLoad) operate(r *rand.Rand, using []atomic.Int64) {
 // Under forwarded load, while nodes are killed and cut off, a rotation refuses no client that
 // follows the manual, and no node serves a user whose deletion has returned.
 // Security: SEC11.
-func TestUsersUnderFaults(t *testing.T) { bubble.Test(t, testUsersUnderFaults) }
+func TestUsersUnderFaults(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testUsersUnderFaults)
+}
 func testUsersUnderFaults(t *testing.T) {
 	start := seed.Seed(t)
 	c, f, _ := startUserCluster(t)

@@ -15,6 +15,7 @@ import (
 	"repld/internal/redis/commands/stream"
 	"repld/internal/redis/commands/zset"
 	"repld/test/support/commandtest"
+	"repld/test/support/testenv"
 )
 
 // live is the number of elements that a workload keeps.
@@ -93,7 +94,7 @@ func (w workload) run(t *testing.T, otherKeys int, ages ...int) (costs []cost) {
 // R27: a round costs the same after eight times as many deletions, and beside 100 times the keys.
 func TestCostAfterChurn(t *testing.T) {
 	const young, old = live + 200, live + 8*200
-	for _, w := range workloads {
+	for _, w := range testenv.Size(workloads[:1], workloads) {
 		t.Run(w.name, func(t *testing.T) {
 			var few, many []cost
 			synctest.Test(t, func(t *testing.T) { few = w.run(t, 50, young, old) })

@@ -48,6 +48,7 @@ func testNames(t *testing.T, dir string) (names []string) {
 // that exist.
 func TestFit(t *testing.T) {
 	names := map[string]bool{}
+	tests := map[string][]string{} // by package
 	for _, m := range List() {
 		if names[m.Name] || len(m.Layers) == 0 {
 			t.Errorf("%s is there twice, or it has no test layer", m.Name)
@@ -56,7 +57,10 @@ func TestFit(t *testing.T) {
 		for _, l := range m.Layers {
 			top, _, _ := strings.Cut(l.Run, "/")
 			run := regexp.MustCompile(top)
-			if !slices.ContainsFunc(testNames(t, filepath.Join(root(t), l.Package)), run.MatchString) {
+			if tests[l.Package] == nil {
+				tests[l.Package] = testNames(t, filepath.Join(root(t), l.Package))
+			}
+			if !slices.ContainsFunc(tests[l.Package], run.MatchString) {
 				t.Errorf("%s: no test %q in %s", m.Name, l.Run, l.Package)
 			}
 		}

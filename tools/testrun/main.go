@@ -20,6 +20,8 @@ func main() {
 	flag.StringVar(&r.tier, "tier", "", "run only the tests that this build tag adds (default: all)")
 	flag.StringVar(&r.tags, "tags", "", "further build tags, separated by commas")
 	flag.StringVar(&r.dir, "C", "", "directory of the module")
+	flag.BoolVar(&r.long, "long", false, "with -tier, also run the untagged tests that -short shortens")
+	flag.StringVar(&r.times, "times", "", "write the duration of each test to this file")
 	alone := flag.String("alone", "", "packages that run one at a time, separated by commas")
 	flag.Parse()
 	r.alone = strings.Split(*alone, ",")

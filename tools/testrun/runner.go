@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,6 +19,8 @@ var errFailed = errors.New("tests failed")
 // runner runs go test and retries the tests that may be retried.
 type runner struct {
 	dir, tier, tags string
+	long            bool     // also run the tests of the first tier that -short shortens
+	times           string   // the file for the duration of each test, or ""
 	alone           []string // import paths
 	flags           []string // for go test
 	out             io.Writer
@@ -53,10 +56,11 @@ func (r *runner) run(patterns []string) error {
 	r.printSkipped(packages)
 	r.printFailures("FLAKY", flaky)
 	r.printFailures("FAILED", failed)
+	err = r.recordTimes(packages)
 	if len(failed) > 0 {
-		return errFailed
+		return errors.Join(errFailed, err)
 	}
-	return nil
+	return err
 }
 
 func (r *runner) passesAlone(t *result) bool {
@@ -116,6 +120,25 @@ func (r *runner) printSlow(packages []*result) {
 			}
 		}
 	}
+}
+
+// recordTimes writes a line for each test and subtest: seconds, result, package and name.
+func (r *runner) recordTimes(packages []*result) error {
+	if r.times == "" {
+		return nil
+	}
+	var lines []byte
+	for _, p := range packages {
+		for _, top := range p.children {
+			for _, t := range append([]*result{top}, top.children...) {
+				lines = fmt.Appendf(lines, "%.2f\t%s\t%s\t%s\n", t.seconds, t.action, t.pkg, t.test)
+			}
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(r.times), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(r.times, lines, 0o644)
 }
 
 func (r *runner) printSkipped(results []*result) {

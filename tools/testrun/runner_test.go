@@ -4,10 +4,24 @@ package main
 
 import (
 	"errors"
+	"io"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
+
+func TestLongTestsRunWithTheNextTier(t *testing.T) {
+	r := runner{tier: "integration", long: true, times: filepath.Join(t.TempDir(), "times"), out: io.Discard}
+	if err := r.run([]string{"./testdata/sample"}); err != nil {
+		t.Fatal(err)
+	}
+	want := regexp.MustCompile(`^[\d.]+\tpass\t\S+\tTestLong\n[\d.]+\tpass\t\S+\tTestSample\n$`)
+	if times, err := os.ReadFile(r.times); err != nil || !want.Match(times) {
+		t.Errorf("recorded %q, %v", times, err)
+	}
+}
 
 func TestOnlyMarkedFailuresAreRetried(t *testing.T) {
 	t.Setenv("CI", "true")

@@ -26,7 +26,11 @@ func (p testPackage) testFiles() (paths []string) {
 // batch is the work of one go test command.
 type batch struct{ packages, tests []string }
 
-var testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\(`)
+var (
+	testName = regexp.MustCompile(`^((?:Test|Fuzz|Example)\w*)\(`)
+	// shortened matches the calls by which a test does less under -short.
+	shortened = regexp.MustCompile(`\b(testing\.Short|testenv\.(Long|Size))\b`)
+)
 
 // batches selects the tests of the tier. A build tag only adds files, so the tests of the first
 // tier have to be left out by name.
@@ -48,9 +52,7 @@ func (r *runner) batches(patterns []string) ([]batch, error) {
 	var batches []batch
 	var shared batch
 	for _, p := range packages {
-		tests, err := testsIn(slices.DeleteFunc(p.testFiles(), func(path string) bool {
-			return slices.Contains(firstTier, path)
-		}))
+		tests, err := r.testsIn(p.testFiles(), firstTier)
 		switch {
 		case err != nil:
 			return nil, err
@@ -70,14 +72,18 @@ func (r *runner) batches(patterns []string) ([]batch, error) {
 	return batches, nil
 }
 
-func testsIn(files []string) (names []string, err error) {
+func (r *runner) testsIn(files, firstTier []string) (names []string, err error) {
 	for _, path := range files {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		for _, match := range testFunction.FindAllSubmatch(text, -1) {
-			names = append(names, string(match[1]))
+		inTier := !slices.Contains(firstTier, path)
+		for function := range bytes.SplitSeq(text, []byte("\nfunc ")) {
+			match := testName.FindSubmatch(function)
+			if match != nil && (inTier || (r.long && shortened.Match(function))) {
+				names = append(names, string(match[1]))
+			}
 		}
 	}
 	return names, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/test/support/seed"
+	"repld/test/support/testenv"
 )
 
 // TestWriteSync checks the file contents for any alignment and order of writes, including a mix
@@ -110,6 +111,7 @@ func TestWriteSyncFallsBack(t *testing.T) {
 
 // Reading data that is already written does not interfere with concurrent appends.
 func TestWriteSyncWhileRead(t *testing.T) {
+	testenv.Long(t)
 	fs, path := New(vfs.Default), filepath.Join(t.TempDir(), "x")
 	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -1,7 +1,8 @@
 // Package testenv separates problems of the test environment from failures of the product.
 //
 // Missing and Program handle a requirement that the machine lacks: the test is skipped on a
-// developer's machine and fails in CI. No other code may skip a test.
+// developer's machine and fails in CI. Long and Size shorten a run with -short. No other package
+// may skip a test.
 //
 // SetupFailed and TimedOut mark the two kinds of failure that a busy machine can cause. The test
 // runner (tools/testrun) repeats a test once if all of its failures are marked.

@@ -148,7 +148,7 @@ func (m *modelHash) command(names int) (args []string, reply string) {
 // TestHashMatchesModel compares the replies to random commands with a model that is independent of
 // the storage format. Like the active, it periodically removes expired fields.
 func TestHashMatchesModel(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range testenv.Size[uint64](2, 8) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			d := commandtest.New(t, Commands())
 			m := &modelHash{rand.New(rand.NewPCG(seed, 9)), map[string]modelField{}, 0}

@@ -1,4 +1,4 @@
-package acl_test
+package server_test
 
 import (
 	"testing"
