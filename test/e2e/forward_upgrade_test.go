@@ -21,7 +21,7 @@ import (
 // A cluster of a release is upgraded node by node while clients write through the sockets of old
 // and new standbys. They see no error, and each write is executed once and in order (R21).
 func TestUpgradeUnderForwardedWrites(t *testing.T) {
-	for _, release := range []string{"c37610b", "6c6602c3"} {
+	for _, release := range cluster.Releases[1:] { // the first cannot forward
 		t.Run(release, func(t *testing.T) { testUpgradeUnderForwardedWrites(t, release) })
 	}
 }

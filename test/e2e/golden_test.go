@@ -63,12 +63,20 @@ func TestGoldenStates(t *testing.T) {
 }
 
 // TestGoldenShards starts this version on the directories and configuration files of a sharded
-// cluster of 6c6602c3, and restores the archive of a shard.
+// cluster of each release that has shards, and restores their archives.
 func TestGoldenShards(t *testing.T) {
-	g := unpackGolden(t, "../golden/6c6602c3/")
+	for _, release := range []string{"6c6602c3", "730195fe"} {
+		t.Run(release, func(t *testing.T) { testGoldenShards(t, release) })
+	}
+}
+
+func testGoldenShards(t *testing.T, release string) {
+	g := unpackGolden(t, "../golden/"+release+"/")
 	g.tags = map[string]string{"g1": "{b}", "g2": "{a}"}
-	g.replctl("restore copy/group-g1 --config a.yml --group g1 --as copy --latest")
-	g.replctl("verify copy/group-g1")
+	for group := range g.tags {
+		g.replctl("restore copy/group-" + group + " --config a.yml --as copy --latest --group " + group)
+		g.replctl("verify copy/group-" + group)
+	}
 
 	for _, node := range []string{"a", "b", "w"} {
 		g.start(node)

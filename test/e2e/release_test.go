@@ -15,7 +15,7 @@ import (
 // anything that it cannot understand, so a node can also be downgraded until the upgrade is
 // finalized.
 func TestUpgradeFromRelease(t *testing.T) {
-	for _, release := range []string{"c9e2632", "c37610b", "6c6602c3"} {
+	for _, release := range cluster.Releases {
 		t.Run(release, func(t *testing.T) { testUpgradeFrom(t, release) })
 	}
 }
@@ -94,7 +94,11 @@ func testUpgradeFrom(t *testing.T, release string) {
 	if err := push(); err != nil {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
-	expectReplctl(t, active, "now has version 4", "upgrade", "finalize")
+	finalized := "now has version 4"
+	if release == "730195fe" {
+		finalized = "already has version 4"
+	}
+	expectReplctl(t, active, finalized, "upgrade", "finalize")
 	killed(now)
 	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
 		t.Fatalf("the list has %d elements after a failover, %v", n, err)

@@ -30,6 +30,9 @@
 // 6c6602c3/ holds a cluster of two shards that this release wrote, with their slot records and
 // archives, for TestGoldenShards.
 //
+// 730195fe/ holds the same from that release, with replicated users, token logs of several epochs,
+// and a shard that was restored in place.
+//
 // intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.

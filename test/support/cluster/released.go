@@ -10,12 +10,19 @@ import (
 	"repld/test/support/testenv"
 )
 
+// Releases lists the released commits, oldest first.
+var Releases = []string{"c9e2632", "c37610b", "6c6602c3", "730195fe"}
+
 var buildingRelease sync.Mutex
 
 // Released returns the path of repld as built from a released commit. Each commit is built once for
-// the test processes that share a directory of binaries.
+// the test processes that share a directory of binaries. That takes about a minute, so a test that
+// needs any release but the last is a long test.
 func Released(t testing.TB, commit string) string {
 	t.Helper()
+	if commit != Releases[len(Releases)-1] {
+		testenv.Long(t)
+	}
 	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		testenv.Missing(t, "git-history", "commit %s is missing: run git fetch --unshallow", commit)
 	}
