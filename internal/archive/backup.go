@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
+	"repld/internal/base/durable"
 	"repld/wal"
 )
 
@@ -400,7 +401,7 @@ func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progres
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return syncFolder(dir)
+	return durable.SyncDir(vfs.Default, dir)
 }
 
 func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {

@@ -14,6 +14,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
 	"repld/internal/base/platform"
 )
 
@@ -147,7 +150,7 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 		_ = os.Remove(f.Name()) // best effort
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	return syncFolder(filepath.Dir(path))
+	return durable.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
 // mkdirAllSynced creates the directories from base down to dir and syncs each parent.
@@ -162,15 +165,7 @@ func mkdirAllSynced(dir, base string) error {
 		return err
 	}
 	platform.InheritOwner(dir)
-	return syncFolder(filepath.Dir(dir))
-}
-
-func syncFolder(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(vfs.Default, filepath.Dir(dir))
 }
 
 // Get implements Store.

@@ -11,6 +11,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
 	"repld/internal/base/secret"
 	"repld/internal/base/textfile"
 )
@@ -53,7 +56,7 @@ func writeKeyAndCert(keyPath string, key crypto.Signer, certPath string, ders ..
 	if err := createFile(certPath, certPEM(ders...)); err != nil {
 		return errors.Join(err, os.Remove(keyPath))
 	}
-	return syncDir(filepath.Dir(certPath))
+	return durable.SyncDir(vfs.Default, filepath.Dir(certPath))
 }
 
 // createFile writes a new file, 0600, and syncs it.
@@ -85,15 +88,7 @@ func replaceFile(path string, content []byte) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return errors.Join(err, os.Remove(tmp))
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
 func readFile(path string) ([]byte, fs.FileInfo, error) {
