@@ -1,7 +1,8 @@
 # `make` alone lists the targets. CI (.ci/run) runs the same ones.
 
 # The changelog's newest heading is the version of a release. An untagged build adds its commit.
-RELEASE  := $(shell sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)
+HASH     := \#
+RELEASE  := $(shell sed -n 's/^$(HASH)$(HASH) \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)
 GIT_TAG  := $(shell git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null)
 COMMIT   := $(shell git log -1 --format=+git%cd.%h --date=format:%Y%m%d 2>/dev/null)
 DIRTY    := $(if $(shell git status --porcelain --untracked-files=no 2>/dev/null),.dirty)
@@ -39,6 +40,20 @@ cross: ## cross-compile into bin/OS-ARCH/: everything for Linux arm64, repld and
 	GOOS=windows GOARCH=amd64 $(CROSS) -o bin/windows-amd64/ ./client ./cmd/replctl
 
 CROSS = CGO_ENABLED=0 $(BUILD) $(CROSSFLAGS) -ldflags '$(LDFLAGS)'
+
+.PHONY: vet-macos test-portable
+vet-macos: ## go vet for macOS of what make build, make demo and make test compile
+	GOOS=darwin GOARCH=arm64 go vet $(CROSSFLAGS) ./...
+	GOOS=darwin GOARCH=arm64 go vet $(CROSSFLAGS) $(ALL_TIERS) ./test/demo
+
+# The tag portable selects the code for other systems. Any target takes it in TAGS.
+PORTABLE := -tags $(TAGS),integration,e2e,portable
+
+test-portable: ## run the code for macOS on Linux: clients that block and close, repld dev and the demo
+	$(BUILD) $(PORTABLE) -o bin/portable/ ./cmd/repld ./cmd/replctl
+	DEMO=1 REPLD_BIN=$(CURDIR)/bin/portable go test $(PORTABLE) -vet=off -count 1 \
+	  -run 'FailoverDemo|QuickStart|ClosedWorker|CloseNotify|WithItsClient|AfterLeaving|Presence|PipelineIsSent' \
+	  ./test/demo ./test/e2e ./internal/redis/server ./internal/redis/conn
 
 PREFIX ?= /usr/local
 

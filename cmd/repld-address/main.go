@@ -1,3 +1,5 @@
+//go:build linux && !portable
+
 // Command repld-address assigns the cluster's virtual IP address to this host while the local node
 // is the active. See docs/operating/clients.md.
 package main

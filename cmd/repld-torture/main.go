@@ -26,6 +26,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"repld/internal/base/platform"
 	"repld/test/torture"
 )
 
@@ -45,6 +46,10 @@ func main() {
 	list := flag.Bool("list", false, "list the scenarios and exit")
 	verbose := flag.Bool("v", false, "log each action")
 	flag.Parse()
+	if !platform.Linux {
+		fmt.Fprintln(os.Stderr, "repld-torture tests a Linux machine and its disk: run it on that machine")
+		os.Exit(2)
+	}
 	if *list {
 		if *format == "replctl" {
 			os.Exit(replctlOutput{Scenarios: torture.About()}.print())

@@ -1,3 +1,5 @@
+//go:build !portable
+
 // Package aio wraps Linux asynchronous I/O, which submits several reads, writes and syncs with one
 // system call. See io_submit(2), io_getevents(2) and linux/aio_abi.h.
 package aio

@@ -5,6 +5,10 @@ import "golang.org/x/sys/unix"
 // BootClock is a monotonic clock that keeps running while the machine is suspended.
 const BootClock = unix.CLOCK_MONOTONIC_RAW
 
+// PollPeerClosed is the poll event of a socket whose peer has stopped sending, even if unread input
+// comes before its close.
+const PollPeerClosed = unix.POLLHUP
+
 func peerOf(fd int) (Process, error) {
 	cred, err := unix.GetsockoptXucred(fd, unix.SOL_LOCAL, unix.LOCAL_PEERCRED)
 	if err != nil {

@@ -5,6 +5,10 @@ import "golang.org/x/sys/unix"
 // BootClock is a monotonic clock that keeps running while the machine is suspended.
 const BootClock = unix.CLOCK_BOOTTIME
 
+// PollPeerClosed is the poll event of a socket whose peer has stopped sending, even if unread input
+// comes before its close.
+const PollPeerClosed = unix.POLLRDHUP
+
 func peerOf(fd int) (Process, error) {
 	cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {

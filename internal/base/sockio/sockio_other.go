@@ -1,10 +1,14 @@
-//go:build !linux
+//go:build !linux || portable
 
 package sockio
 
 import (
 	"errors"
 	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/platform"
 )
 
 // Other systems have no Poller. The server then uses one goroutine per connection, and never calls
@@ -34,5 +38,14 @@ func Send(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
 func Unacknowledged(uintptr) int        { return 0 }
 func Quiet(uintptr) bool                { return false }
 
-// PeerClosed returns false. A close is noticed only by reading.
-func PeerClosed(uintptr) bool { return false }
+// PeerClosed reports whether the peer of a socket has stopped sending, even if unread input comes
+// before its close. It does not block.
+func PeerClosed(fd uintptr) bool {
+	// macOS reports a close only to a caller that also asks for input.
+	poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN | platform.PollPeerClosed}}
+	for {
+		if _, err := unix.Poll(poll, 0); err != unix.EINTR {
+			return err == nil && poll[0].Revents&platform.PollPeerClosed != 0
+		}
+	}
+}

@@ -62,8 +62,8 @@ func makeSocketDir(dir string) error {
 	return os.Chmod(dir, socketDirMode)
 }
 
-// maxSocketPath is the kernel's limit on Linux, without the zero byte.
-const maxSocketPath = 107
+// maxSocketPath is the kernel's limit without the zero byte: 107 on Linux, and 103 on macOS.
+const maxSocketPath = len(unix.RawSockaddrUnix{}.Path) - 1
 
 func bindAndListen(path string, mode fs.FileMode) (net.Listener, error) {
 	syscall.ForkLock.RLock() // so that no child process inherits the descriptor

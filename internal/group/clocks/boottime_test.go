@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/failover"
+	"repld/internal/base/platform"
 )
 
 // The lease clock agrees with the kernel's clock, whether it reads it or extrapolates.
@@ -14,11 +15,11 @@ func TestBootClock(t *testing.T) {
 	b := NewBoot()
 	for range 10_000 {
 		var before, after unix.Timespec
-		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &before); err != nil {
+		if err := unix.ClockGettime(platform.BootClock, &before); err != nil {
 			t.Fatal(err)
 		}
 		got := b.Now()
-		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &after); err != nil {
+		if err := unix.ClockGettime(platform.BootClock, &after); err != nil {
 			t.Fatal(err)
 		}
 		slack := failover.Mono(maxCalibrationTime)

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package nowait
 
 import "golang.org/x/sys/unix"

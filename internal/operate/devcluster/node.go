@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"repld/internal/base/platform"
 	"repld/internal/operate/admin"
 )
 
@@ -137,10 +138,10 @@ func (c *cluster) runProcess(ctx context.Context, n *node) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	// In its own process group, a node does not get Ctrl-C as a second signal.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	exitWithParent(cmd.SysProcAttr)
+	platform.SignalOnParentExit(cmd.SysProcAttr, syscall.SIGKILL)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stopTimeout
-	runtime.LockOSThread() // for exitWithParent, the parent is this thread
+	runtime.LockOSThread() // for SignalOnParentExit, the parent is this thread
 	defer runtime.UnlockOSThread()
 	return cmd.Run()
 }

@@ -16,11 +16,11 @@ const (
 	tries  = 100
 )
 
-// reservations holds an abstract Unix socket for each allocated port until this process exits. They
-// stop other processes from allocating a port while it is briefly unbound.
+// reservations holds the UDP port of the same number as each allocated port until this process
+// exits. They stop other processes from allocating a port while it is briefly unbound.
 var reservations struct {
 	sync.Mutex
-	kept []net.Listener
+	kept []net.PacketConn
 }
 
 // Listen listens on an unused, unreserved port. To give the port to another process, close the
@@ -65,11 +65,12 @@ func reserve(first, n int) error {
 }
 
 func listen(port int) (net.Listener, error) {
-	mark, err := net.Listen("unix", fmt.Sprintf("@repld-port-%d", port))
+	addr := fmt.Sprintf("127.0.0.1:%d", port)
+	mark, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("port %d is reserved for another process: %w", port, err)
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		_ = mark.Close()
 		return nil, err

@@ -4,10 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"repld/internal/base/platform"
 )
 
 // WaitFrozen waits until all threads of a process have stopped, which is later than SIGSTOP was
@@ -26,6 +30,9 @@ func WaitFrozen(pid int, limit time.Duration) error {
 
 // stopped reports whether all threads of a process are in state T (stopped) or t (tracing stop).
 func stopped(pid int) (bool, error) {
+	if !platform.Linux {
+		return stoppedByPS(pid)
+	}
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	if err != nil {
 		return false, err
@@ -53,4 +60,13 @@ func stopped(pid int) (bool, error) {
 		return false, fmt.Errorf("process %d has ended", pid)
 	}
 	return true, nil
+}
+
+// stoppedByPS reports whether ps shows a process as stopped, for systems without /proc.
+func stoppedByPS(pid int) (bool, error) {
+	state, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(pid)).Output()
+	if err != nil { // also if the process has ended
+		return false, fmt.Errorf("find process %d with ps: %w", pid, err)
+	}
+	return strings.Contains(string(state), "T"), nil
 }

@@ -1,5 +1,5 @@
-// Package proc starts, signals and waits for the child processes of tests and tools. A child dies
-// with its parent, so a killed run leaves nothing running.
+// Package proc starts, signals and waits for the child processes of tests and tools. On Linux, a
+// child dies with its parent, so a killed run leaves nothing running.
 package proc
 
 import (
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"repld/internal/base/platform"
 )
 
 // freezeLimit is how long a process may take to stop after SIGSTOP.
@@ -43,7 +45,7 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	platform.SignalOnParentExit(cmd.SysProcAttr, syscall.SIGKILL)
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", cmd.Args[0], err)
 	}

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package host
 
 import "golang.org/x/sys/unix"

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"repld/internal/base/platform"
 )
 
 func (a *app) tortureCmd() *cobra.Command {
@@ -42,6 +44,9 @@ and 1 or 2 if the tests could not run.`,
 		Example: "  replctl torture /var/tmp/torture\n  sudo replctl torture /mnt/newdisk/torture --budget 10m\n  replctl torture /tmp/t --scenario kill,freeze -o json\n  replctl torture --list",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !platform.Linux {
+				return usageError("torture tests a Linux machine and its disk: run it on that machine")
+			}
 			if list {
 				return a.tortureList(cmd.Context())
 			}
@@ -117,7 +122,8 @@ func (a *app) runTorture(ctx context.Context, args ...string) (r tortureOutcome,
 	cmd := exec.CommandContext(ctx, path, append([]string{"-o=replctl"}, args...)...)
 	cmd.Stderr = a.err
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = &syscall.SysProcAttr{}
+	platform.SignalOnParentExit(cmd.SysProcAttr, syscall.SIGTERM)
 	out, runErr := cmd.Output() // an interrupted run also prints its outcome
 	if err := json.Unmarshal(out, &r); err != nil {
 		return r, fmt.Errorf("torture: run %s: %w", path, cmp.Or(runErr, err))
