@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/base/platform"
 	"repld/internal/operate/certs"
 	"repld/test/support/bubble"
 )
@@ -41,6 +42,9 @@ func testMemberMetrics(t *testing.T) {
 			"process_resident_memory_bytes":              "",
 			"go_goroutines":                              "",
 		} {
+			if metric == "process_resident_memory_bytes" && !platform.Linux {
+				continue // on macOS, the Prometheus client needs cgo for it
+			}
 			if want := fmt.Sprintf(`%s{cluster="shop",node=%q} %s`, metric, name, value); !strings.Contains(reply.Body.String(), want) {
 				t.Errorf("the metrics have no %s", want)
 			}
