@@ -41,6 +41,11 @@ cross: ## cross-compile into bin/OS-ARCH/: everything for Linux arm64, repld and
 
 CROSS = CGO_ENABLED=0 $(BUILD) $(CROSSFLAGS) -ldflags '$(LDFLAGS)'
 
+# The default on macOS takes half of the 103 bytes that the path of a test's socket may have.
+ifeq ($(shell uname),Darwin)
+export TMPDIR := /tmp
+endif
+
 .PHONY: vet-macos test-portable
 vet-macos: ## go vet for macOS of what make build, make demo and make test compile
 	GOOS=darwin GOARCH=arm64 go vet $(CROSSFLAGS) ./...
