@@ -20,7 +20,7 @@ git init -q --bare -b main repld.git
 in_copy() { git --git-dir=repld.git --work-tree="$source" -c user.name=test -c user.email=test@example.com "$@"; }
 in_copy add -A
 in_copy commit -q --no-gpg-sign -m copy
-export GIT_ALLOW_PROTOCOL=file GIT_CONFIG_COUNT=1
+export GIT_ALLOW_PROTOCOL=file:https GIT_CONFIG_COUNT=1
 export GIT_CONFIG_KEY_0="url.file://$PWD/.insteadOf" GIT_CONFIG_VALUE_0=https://git.example.com/
 export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOSUMDB=off GOWORK=off
 export GOFLAGS="$(go env GOFLAGS) -trimpath -modcacherw '-gcflags=repld/...=-N -l -dwarf=false'"
