@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/test/support/testenv"
 )
@@ -41,6 +42,7 @@ func TestInstallFromGitURL(t *testing.T) {
 		return !strings.Contains(b.commands, "repld.git")
 	})
 	shell := readerShell{dir: t.TempDir(), setup: fmt.Sprintf("source=%q", source) + gitURLSetup}
+	shell.limit = 15 * time.Minute // it compiles beside other tests
 	out := shell.run(t, append(blocks, shellBlock{commands: `grep ^replace go.mod
 go build .
 "$GOBIN/repld" version

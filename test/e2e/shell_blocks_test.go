@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -33,6 +34,8 @@ type readerShell struct {
 	dir      string // working directory
 	setup    string // commands that run first
 	isolated bool   // has its own ports and processes
+
+	limit time.Duration // for all blocks; default: 3 minutes
 }
 
 // shellPrelude stops at the first failure. replctl status may report a cluster that has no active
@@ -60,7 +63,7 @@ func (s readerShell) run(t *testing.T, blocks []shellBlock) []string {
 		args = []string{"unshare", "--net", "--pid", "--kill-child", "bash", "-c", "ip link set lo up\n" + script}
 	}
 	bin := filepath.Dir(cluster.Binary(t, "repld"))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(s.limit, 3*time.Minute))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir())
