@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

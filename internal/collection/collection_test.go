@@ -16,6 +16,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 )
 
 // modelField is the expected value and expiry time of a field.

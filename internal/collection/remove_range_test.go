@@ -13,6 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 )
 
 // streamModel is what a stream with one consumer group should hold.

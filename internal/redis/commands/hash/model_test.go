@@ -13,6 +13,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/test/support/commandtest"
+	"repld/test/support/testenv"
 )
 
 // modelField is a hash field as a client sees it.
