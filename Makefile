@@ -130,6 +130,7 @@ demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration
 	@CI=true KEYS=$(or $(KEYS),1000000) bin/moving.test -test.run 'TestMove$$' -test.v -test.timeout 30m
 
+# SHORT=1 selects the form of tiers 2 and 3 that every change must pass.
 # The three tiers of tests: see CONTRIBUTING.md. tools/bench is a module of its own, so that the
 # systems that it measures are not dependencies of the product.
 TESTRUN   := go run ./tools/testrun -tags $(TAGS)
@@ -142,15 +143,16 @@ test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go 
 	GOGC=400 go test -short -vet=off -timeout 30m $(TESTFLAGS) ./internal/node $$($(LIST_TESTED))
 
 test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
-	$(TESTRUN) -tier integration -alone repld/internal/node ./... -- -timeout 20m
-	$(TESTRUN) -tier integration -C tools/bench ./...
-	$(MAKE) race RACE='$(RACE_CORE)'
+	$(TESTRUN) -tier integration -long -times bin/times-integration.tsv -alone repld/internal/node ./... -- -timeout $(if $(NIGHTLY),4h,20m)
+	$(TESTRUN),integration -C tools/bench ./...
+	$(if $(SHORT),,$(MAKE) race RACE='$(RACE_CORE)')
 	$(MAKE) fuzz-seeded
 
 # The tests run the binaries that the packages contain.
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
-	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -alone repld/test/torture ./test/e2e ./... -- -timeout 45m
-	$(MAKE) -j1 demo demo-reshard redis-suite torture
+	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -times bin/times-e2e.tsv -alone repld/test/torture ./test/e2e ./... -- \
+	  -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
+	$(MAKE) -j1 demo demo-reshard redis-suite $(if $(SHORT),,torture)
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
 	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- -race -short -timeout 20m

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lint, api-check, cross, test, test-integration, test-e2e]
+        target: [lint, api-check, vet-macos, test, test-portable, test-integration, test-e2e]
     container:
       # Debian 12 has Redis 7.0, which the tests compare with.
       image: golang:1.26-bookworm
@@ -33,4 +33,4 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - if: startsWith(matrix.target, 'test-')
         run: bash .ci/install
-      - run: make ${{ matrix.target }}
+      - run: make ${{ matrix.target }} SHORT=1

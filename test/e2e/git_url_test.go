@@ -32,6 +32,7 @@ go mod init example.com/app`
 
 // TestInstallFromGitURL runs the manual's commands in another module that imports repld/client.
 func TestInstallFromGitURL(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	testenv.Program(t, "git")
 	source, err := filepath.Abs("../..")
