@@ -43,6 +43,9 @@ func (m *testNode) fieldExpiries(key string) (times map[string]int64, there bool
 		m.t.Fatal(err)
 	}
 	defer v.Close()
+	if err := v.Pin(); err != nil { // expiry may delete fields between two reads
+		m.t.Fatal(err)
+	}
 	var h collection.Hash
 	times = map[string]int64{}
 	e, there, err := v.Get([]byte(key))
