@@ -3,7 +3,7 @@ package cache
 import (
 	"encoding/binary"
 	"hash/maphash"
-	"math/bits"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -23,7 +23,7 @@ import (
 //
 // Entries are stored in ring buffers, evicted in FIFO order, and indexed by key hash. A key has at
 // most one live entry. The memory is outside the Go heap, where it would need a fifth more as
-// headroom.
+// headroom. Rings and indexes are used from their start, so an unused part costs nothing.
 type ReadCache struct {
 	seed    maphash.Seed
 	version atomic.Uint64 // incremented by BeginCommit and EndCommit, so odd during a commit
@@ -35,7 +35,7 @@ type ReadCache struct {
 
 const (
 	readCacheShards = 16
-	// The index takes 1/readCacheIndexDivisor of the memory, which is one slot per 96 bytes.
+	// The index grows to 1/readCacheIndexDivisor of the memory, which is one slot per 96 bytes.
 	readCacheIndexDivisor = 12
 	// An entry may take at most 1/readCacheEntryDivisor of a ring, so that large values do not
 	// evict everything else.
@@ -44,7 +44,7 @@ const (
 
 type readCacheShard struct {
 	sync.Mutex
-	index []readCacheBucket
+	index readCacheIndex
 	ring  []byte
 	// Offset of the next entry, not wrapped; starts at len(ring), so that 0 is never valid.
 	head uint64
@@ -95,12 +95,13 @@ func NewReadCache(limit int64) *ReadCache {
 		return nil
 	}
 	c := &ReadCache{seed: maphash.MakeSeed()}
-	buckets := each / readCacheIndexDivisor / readCacheBucketBytes
+	initial, buckets := indexSizes(each / readCacheIndexDivisor / readCacheBucketBytes)
 	index := offHeap[readCacheBucket](c, readCacheShards*buckets)
 	rings := offHeap[byte](c, readCacheShards*(each-buckets*readCacheBucketBytes))
 	for i := range c.shards {
 		s := &c.shards[i]
-		s.index, index = index[:buckets], index[buckets:]
+		s.index = readCacheIndex{buckets: index[:initial:buckets], initial: int(initial)}
+		index = index[buckets:]
 		n := each - buckets*readCacheBucketBytes
 		s.ring, rings = rings[:n:n], rings[n:]
 		s.head = uint64(n)
@@ -109,7 +110,7 @@ func NewReadCache(limit int64) *ReadCache {
 }
 
 // Resize empties the cache and limits it to about limit bytes, at most its initial size. The index
-// keeps its size.
+// keeps its capacity. Calls of Resize must not overlap.
 func (c *ReadCache) Resize(limit int64) {
 	if c == nil {
 		return
@@ -117,20 +118,25 @@ func (c *ReadCache) Resize(limit int64) {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.Lock()
-		n := int(limit/readCacheShards) - len(s.index)*readCacheBucketBytes
+		n := int(limit/readCacheShards) - cap(s.index.buckets)*readCacheBucketBytes
 		s.ring = s.ring[:min(max(n, 4<<10), cap(s.ring))]
-		s.head = uint64(len(s.ring))
-		clear(s.index)
-		releasePages(s.ring[len(s.ring):cap(s.ring)])
+		s.reset()
+		unused := s.ring[len(s.ring):cap(s.ring)]
 		s.Unlock()
+		releasePages(unused) // slow if many are resident
 	}
+	runtime.KeepAlive(c)
 }
 
-func (c *ReadCache) find(in layout.KeyspaceID, key []byte) (s *readCacheShard, b *readCacheBucket, hash uint64) {
+// reset empties the shard in constant time. The shard must be locked.
+func (s *readCacheShard) reset() {
+	s.index.reset()
+	s.head = uint64(len(s.ring))
+}
+
+func (c *ReadCache) find(in layout.KeyspaceID, key []byte) (s *readCacheShard, hash uint64) {
 	hash = in.Salt(maphash.Bytes(c.seed, key))
-	s = &c.shards[hash%readCacheShards]
-	at, _ := bits.Mul64(hash, uint64(len(s.index)))
-	return s, &s.index[at], hash
+	return &c.shards[hash%readCacheShards], hash
 }
 
 // readCacheEntry is a decoded ring entry. Its encoding is:
@@ -174,7 +180,8 @@ func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
 
 // lookup returns the slot and entry of key. The slot is nil if key is not cached. The shard must be
 // locked.
-func (s *readCacheShard) lookup(in layout.KeyspaceID, key []byte, b *readCacheBucket, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
+func (s *readCacheShard) lookup(in layout.KeyspaceID, key []byte, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
+	b := s.index.bucket(hash)
 	for i := range b {
 		if !b[i].mayMatch(hash) {
 			continue
@@ -192,10 +199,10 @@ func (c *ReadCache) Get(in layout.KeyspaceID, key, buf []byte) (e layout.Entry, 
 	if c == nil || !c.used.Load() {
 		return layout.Entry{}, false
 	}
-	s, b, hash := c.find(in, key)
+	s, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, kept := s.lookup(in, key, b, hash)
+	slot, kept := s.lookup(in, key, hash)
 	if slot == nil || slot.hidden(c.version.Load()) {
 		return layout.Entry{}, false
 	}
@@ -211,7 +218,7 @@ func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, versio
 	if c == nil || version%2 != 0 {
 		return
 	}
-	s, b, hash := c.find(in, key)
+	s, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
 	if !s.fits(key, e) {
@@ -223,8 +230,14 @@ func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, versio
 	if c.version.Load() != version {
 		return
 	}
-	to, _ := s.lookup(in, key, b, hash) // another reader may have added it
+	to, _ := s.lookup(in, key, hash) // another reader may have added it
 	if to == nil {
+		s.index.grow(func(slot readCacheSlot) (uint64, bool) {
+			kept, ok := s.entry(slot)
+			_, hash := c.find(kept.space, kept.key)
+			return hash, ok
+		})
+		b := s.index.bucket(hash)
 		to = &b[0]
 		for i := range b {
 			if b[i].offset() < to.offset() {
@@ -265,8 +278,8 @@ func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in lay
 		if rest := n - s.head%n; rest < uint64(size) {
 			s.head += rest
 		}
-		if s.head >= readCacheOffsets-n { // the offset would overflow, so reset the shard
-			clear(s.index)
+		if s.head >= readCacheOffsets-n { // the offset would overflow, so empty the shard
+			clear(s.index.buckets) // keeps its size, because slot points into it
 			s.head = n
 		}
 		at = s.head
@@ -320,10 +333,10 @@ func (c *ReadCache) EndCommit() {
 // updateOrInvalidate invalidates the key of op or, if sure is true, updates its cached value.
 func (c *ReadCache) updateOrInvalidate(op layout.Operation, version uint64, sure bool) {
 	in, key := layout.SplitKeyRow(op.Key)
-	s, b, hash := c.find(in, key)
+	s, hash := c.find(in, key)
 	s.Lock()
 	defer s.Unlock()
-	slot, _ := s.lookup(in, key, b, hash)
+	slot, _ := s.lookup(in, key, hash)
 	if slot == nil {
 		return
 	}
@@ -341,7 +354,7 @@ func (c *ReadCache) invalidateAll() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.Lock()
-		clear(s.index)
+		s.reset()
 		s.Unlock()
 	}
 }

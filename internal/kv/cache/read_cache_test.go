@@ -56,7 +56,7 @@ func TestReadCacheModel(t *testing.T) {
 			c.EndCommit()
 			if v := c.Version(); n%2 == 0 {
 				c.Put(0, key, e, v)
-				if s, _, _ := c.find(0, key); s.fits(key, e) {
+				if s, _ := c.find(0, key); s.fits(key, e) {
 					model[string(key)] = e
 				}
 			} else {
