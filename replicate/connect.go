@@ -104,7 +104,7 @@ func (m *Mesh) pause(ctx context.Context, d time.Duration) bool {
 
 // accept accepts inbound connections until ctx is done.
 func (m *Mesh) accept(ctx context.Context, l net.Listener) {
-	g := connlimit.New(connlimit.Options{Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
+	g := connlimit.New(connlimit.Options{Listener: connlimit.Peer, Max: m.o.MaxHandshakes, WaitWhenFull: true, OnEvict: func(out net.Conn, err error) {
 		if m.logFilter.allowEvery("\x00flood", connlimit.RemoteHost(out), unknownHostLogInterval) {
 			m.log.Warn("too many unauthenticated peer connections, closing the oldest", "limit", m.o.MaxHandshakes, "host", connlimit.RemoteHost(out))
 			m.o.OnRefused("", remoteAddr(out), err)

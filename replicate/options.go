@@ -124,7 +124,7 @@ type MeshOptions struct {
 	// MaxStreams bounds the inbound streams of one session that are open at a time (default 256).
 	MaxStreams int
 	// MaxHandshakes limits the inbound connections that have not finished the handshake (default
-	// 32). Beyond that, the oldest connection of the host that has the most is closed.
+	// 32). Further ones wait until one of these finishes, or stalls and is closed.
 	MaxHandshakes int
 	// WindowBytes is the receive window of each stream (default 4 MiB, at least 256 KiB).
 	WindowBytes uint32

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/group"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
@@ -50,7 +51,8 @@ type GroupsOptions struct {
 	Cluster, Node string
 	Names         []string
 	Sentinel      sentinel.Options
-	Sharding      *ShardingOptions // nil unless the groups divide the hash slots
+	Sharding      *ShardingOptions      // nil unless the groups divide the hash slots
+	LogLimiter    *connlimit.LogLimiter // logs floods on the peer ports; may be nil
 }
 
 // groupEntry holds a running group, or the reason why it is down.
@@ -65,6 +67,7 @@ type groupEntry struct {
 // NewGroups returns a Groups in which every group is initially down.
 func NewGroups(o GroupsOptions) (g *Groups, err error) {
 	g = &Groups{o: o, entries: map[string]*atomic.Pointer[groupEntry]{}}
+	g.peers.logLimiter, g.heartbeats.logLimiter = o.LogLimiter, o.LogLimiter
 	for _, name := range o.Names {
 		g.entries[name] = new(atomic.Pointer[groupEntry])
 		g.MarkDown(name, errors.New("it is being opened"))

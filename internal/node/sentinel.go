@@ -161,7 +161,11 @@ func (g *sentinelService) open(o *Options, roles *peers.RoleTracker, renew func(
 	if o.Groups != nil {
 		g.sentinel = o.Groups.sentinel
 	} else {
-		g.sentinel, err = sentinel.New(sentinel.Options{Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roles.MaxProfileAge(), Files: o.Files, LogLimiter: limiter, Logger: logger})
+		g.sentinel, err = sentinel.New(sentinel.Options{
+			Tick: s.Tick, Password: s.Password, RedisVersion: o.Client.RedisVersion, DownAfter: roles.MaxProfileAge(),
+			MaxClients: max(o.Client.MaxClients, sentinel.DefaultMaxClients),
+			Files:      o.Files, LogLimiter: limiter, Logger: logger,
+		})
 		if err != nil {
 			return err
 		}

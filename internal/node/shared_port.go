@@ -54,6 +54,8 @@ func dialGroup(name string, dial dialFunc) dialFunc {
 // Any other connection belongs to the group "", for compatibility with versions without groups. The
 // name is used only for routing. The handshake verifies the group.
 type sharedPort struct {
+	logLimiter *connlimit.LogLimiter // may be nil
+
 	mu     sync.Mutex
 	shared net.Listener
 	groups map[string]*groupListener
@@ -77,7 +79,10 @@ func (p *sharedPort) Listen(group string, open func() (net.Listener, error)) (_ 
 }
 
 func (p *sharedPort) accept(l net.Listener) {
-	limiter := connlimit.New(connlimit.Options{Max: maxUnrouted, WaitWhenFull: true})
+	limiter := connlimit.New(connlimit.Options{
+		Listener: connlimit.Peer, Max: maxUnrouted, WaitWhenFull: true,
+		OnEvict: p.logLimiter.OnEvict("peer connection rejected"),
+	})
 	for {
 		c, err := l.Accept()
 		switch {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/group/api"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
@@ -68,6 +69,10 @@ func (m clientMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge("clients", "client connections", float64(c.Clients))
 	count("connections_total", "client connections accepted", float64(c.Connections))
+	count("protocol_errors_total", "clients disconnected for a malformed request, or one that exceeds a limit", float64(c.ProtocolErrors))
+	count("request_timeouts_total", "clients disconnected for not completing a request", float64(c.PartialTimeouts))
+	count("output_disconnections_total", "clients disconnected for not reading their replies or messages", float64(c.WriteTimeouts))
+	count("oversized_replies_total", "replies refused for exceeding client.output_limit", float64(c.OutputOverflows))
 	count("commands_total", "commands executed", float64(c.Commands))
 	count("command_errors_total", "commands that were answered with an error", float64(c.Errors))
 	count("unknown_outcomes_total", "writes that were answered with -UNKNOWN", float64(c.UnknownOutcomes))
@@ -140,6 +145,14 @@ func (n *Node) isReady() bool { return n.group.Ready() == nil }
 
 func registerProcessMetrics(to prometheus.Registerer) {
 	to.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	to.MustRegister(prometheus.CollectorFunc(collectRejections))
+}
+
+func collectRejections(out chan<- prometheus.Metric) {
+	desc := api.NewMetricDesc("connections_rejected_total", "connections that the process refused, or closed before their login; has the labels listener and reason, and no group", "listener", "reason")
+	for r, n := range connlimit.Rejections() {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), r.Listener.String(), r.Reason)
+	}
 }
 
 // withLabels wraps r to add the cluster, node and group labels.

@@ -178,7 +178,10 @@ func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 	defer failures.Close()
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
-	limiter := connlimit.New(connlimit.Options{Max: maxHandshakes, WaitWhenFull: true})
+	limiter := connlimit.New(connlimit.Options{
+		Listener: connlimit.Peer, Max: maxHandshakes, WaitWhenFull: true,
+		OnEvict: failures.OnEvict("connection to the slot directory rejected"),
+	})
 	for {
 		raw, err := l.Listener.Accept()
 		if err != nil {
@@ -197,6 +200,7 @@ func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 				}
 				return
 			}
+			limiter.MarkAuthenticated(raw)
 			select {
 			case l.conns <- c:
 			case <-ctx.Done():

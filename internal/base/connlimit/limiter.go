@@ -1,6 +1,7 @@
 package connlimit
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -16,12 +17,18 @@ var ErrFull = errors.New("too many connections")
 var (
 	ErrFlood        = errors.New("too many unauthenticated connections")
 	ErrLoginTimeout = errors.New("no login in time")
+	ErrTooLarge     = errors.New("handshake too large")
 )
 
 // Options configure a Limiter. The zero value of a field selects its default.
 type Options struct {
+	// Listener is the kind under which [Rejections] counts. Default [Client].
+	Listener Listener
 	// Max is the maximum number of connections. Required.
 	Max int
+	// Grace is how long an unauthenticated connection may be idle before it counts as stalled, and
+	// a full limiter evicts it. A flood shortens it. Default 1 s.
+	Grace time.Duration
 	// LoginTimeout is how long a connection may stay unauthenticated. With the default, 0, it stays
 	// until its slot is needed.
 	LoginTimeout time.Duration
@@ -44,13 +51,13 @@ type Limiter struct {
 
 	mu struct {
 		sync.Mutex
-		max    int
-		inside map[net.Conn]*conn
-		left   chan struct{} // closed and replaced by each Release
-		on     int           // number of evicted connections that have not left yet
-		hosts  map[string]*hostConns
-		// Hosts by their number of unauthenticated connections, in the order in which they reached
-		// it.
+		max     int
+		inside  map[net.Conn]*conn
+		grace   gracePeriod
+		changed chan struct{} // closed to wake the calls of Admit; nil if none waits
+		on      int           // number of evicted connections that have not left yet
+		hosts   map[string]*hostConns
+		// Hosts by their number of idle connections, in the order in which they reached it.
 		levels map[int]*list.List
 		most   int // highest key in levels
 	}
@@ -61,12 +68,22 @@ type conn struct {
 	c          net.Conn
 	evict      func()
 	loginTimer *time.Timer   // nil: no deadline
-	host       *hostConns    // nil once authenticated or evicted
+	host       *hostConns    // nil while it cannot be evicted
 	elem       *list.Element // in host.conns
-	evicted    bool
+	idleSince  time.Time
+	state      connState
 }
 
-// hostConns holds the unauthenticated connections from one remote host.
+type connState int
+
+const (
+	idle connState = iota // unauthenticated, and the node waits for it
+	busy                  // unauthenticated, and it waits for the node
+	authenticated
+	evicted
+)
+
+// hostConns holds the idle connections from one remote host.
 type hostConns struct {
 	name  string
 	conns list.List     // oldest first
@@ -78,12 +95,14 @@ func New(o Options) *Limiter {
 	if o.OnEvict == nil {
 		o.OnEvict = func(net.Conn, error) {}
 	}
+	o.Grace = cmp.Or(o.Grace, time.Second)
 	g := &Limiter{o: o}
+	g.mu.grace.full = o.Grace
 	if o.Files != nil {
 		g.reserved = o.Files.reserve(o.Reserved)
 	}
 	g.mu.max = o.Max
-	g.mu.inside, g.mu.hosts, g.mu.levels, g.mu.left = map[net.Conn]*conn{}, map[string]*hostConns{}, map[int]*list.List{}, make(chan struct{})
+	g.mu.inside, g.mu.hosts, g.mu.levels = map[net.Conn]*conn{}, map[string]*hostConns{}, map[int]*list.List{}
 	return g
 }
 
@@ -94,9 +113,10 @@ func (g *Limiter) SetMax(n int) {
 	g.mu.max = n
 }
 
-// Admit admits c as an unauthenticated connection. If the limiter is full, it evicts another
-// unauthenticated connection and waits until that has left or ctx is done. After a successful
-// Admit, the caller must call Release.
+// Admit admits c as an unauthenticated connection. If the limiter is full, it waits until another
+// connection has left, or has stalled and can be evicted, or until ctx is done. The caller should
+// accept nothing meanwhile, so that later connections wait in the kernel's backlog. After a
+// successful Admit, the caller must call Release.
 //
 // evict is called if c is later evicted. It must interrupt the connection's user without blocking.
 // If it is nil, c.Close is used.
@@ -107,29 +127,45 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 	for {
 		g.mu.Lock()
 		if g.acquireSlot() {
-			g.addUnauthenticated(&conn{c: c, evict: evict})
+			g.add(&conn{c: c, evict: evict})
 			g.mu.Unlock()
 			return nil
 		}
-		var victim *conn
-		if g.mu.on == 0 {
-			victim = g.chooseVictim()
-		}
-		left, wait := g.mu.left, victim != nil || g.mu.on > 0 || g.o.WaitWhenFull
-		g.mu.Unlock()
-		if !wait {
-			g.o.OnEvict(c, ErrFull)
+		if g.mu.most == 0 && g.mu.on == 0 && !g.o.WaitWhenFull {
+			g.mu.Unlock()
+			g.report(c, ErrFull)
 			return ErrFull
 		}
+		victim, retry := g.chooseVictim()
+		if g.mu.changed == nil {
+			g.mu.changed = make(chan struct{})
+		}
+		changed := g.mu.changed
+		g.mu.Unlock()
 		if victim != nil {
-			g.o.OnEvict(victim.c, ErrFlood)
+			g.report(victim.c, ErrFlood)
 			victim.evict()
 		}
 		select {
-		case <-left:
+		case <-changed:
+		case <-time.After(retry): // also notices a descriptor that another limiter has released
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+	}
+}
+
+// report counts and reports a connection that is rejected or evicted.
+func (g *Limiter) report(c net.Conn, why error) {
+	g.o.Listener.CountRejection(why)
+	g.o.OnEvict(c, why)
+}
+
+// wake makes the waiting calls of Admit check again. The caller must hold g.mu.
+func (g *Limiter) wake() {
+	if g.mu.changed != nil {
+		close(g.mu.changed)
+		g.mu.changed = nil
 	}
 }
 
@@ -141,9 +177,49 @@ func (g *Limiter) acquireSlot() bool {
 	return n < g.mu.max && (g.o.Files == nil || g.o.Files.acquire(g.reserved))
 }
 
-// addUnauthenticated registers v as an unauthenticated connection. The caller must hold g.mu.
-func (g *Limiter) addUnauthenticated(v *conn) {
+// add registers v as an unauthenticated connection. The caller must hold g.mu.
+func (g *Limiter) add(v *conn) {
 	g.mu.inside[v.c] = v
+	g.setState(v, idle)
+	if g.o.LoginTimeout > 0 {
+		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.evictIfUnauthenticated(v) })
+	}
+}
+
+// setState changes the state of v, unless v is nil or evicted, and reports whether it did. The
+// caller must hold g.mu.
+func (g *Limiter) setState(v *conn, to connState) bool {
+	if v == nil || v.state == evicted {
+		return false
+	}
+	g.removeIdle(v)
+	v.state = to
+	switch to {
+	case idle:
+		g.addIdle(v)
+	case authenticated:
+		v.stopLoginTimer()
+		g.mu.grace.endWait()
+		g.wake()
+	case evicted:
+		g.mu.on++
+	case busy:
+	}
+	return true
+}
+
+func (v *conn) stopLoginTimer() {
+	if v.loginTimer != nil {
+		v.loginTimer.Stop()
+	}
+}
+
+// addIdle makes v the newest candidate for eviction. The caller must hold g.mu.
+func (g *Limiter) addIdle(v *conn) {
+	if g.mu.most == 0 {
+		g.wake()
+	}
+	v.idleSince = time.Now()
 	name := RemoteHost(v.c)
 	h := g.mu.hosts[name]
 	if h == nil {
@@ -152,9 +228,6 @@ func (g *Limiter) addUnauthenticated(v *conn) {
 	}
 	v.host, v.elem = h, h.conns.PushBack(v)
 	g.updateHostRank(h, h.conns.Len()-1)
-	if g.o.LoginTimeout > 0 {
-		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.evictIfUnauthenticated(v) })
-	}
 }
 
 // updateHostRank moves h to the right level after its connection count has changed by one. was is
@@ -181,56 +254,55 @@ func (g *Limiter) updateHostRank(h *hostConns, was int) {
 	}
 }
 
-// removeUnauthenticated removes v from the candidates for eviction, and reports whether it was one.
-// The caller must hold g.mu.
-func (g *Limiter) removeUnauthenticated(v *conn) bool {
-	if v == nil || v.host == nil {
-		return false
+// removeIdle removes v from the candidates for eviction, if it is one. The caller must hold g.mu.
+func (g *Limiter) removeIdle(v *conn) {
+	if h := v.host; h != nil {
+		h.conns.Remove(v.elem)
+		v.host = nil
+		g.updateHostRank(h, h.conns.Len()+1)
 	}
-	h := v.host
-	h.conns.Remove(v.elem)
-	v.host = nil
-	g.updateHostRank(h, h.conns.Len()+1)
-	if v.loginTimer != nil {
-		v.loginTimer.Stop()
-	}
-	return true
 }
 
-// chooseVictim marks as evicted the oldest unauthenticated connection of the host that has the
-// most. It returns that connection, or nil if there is none. The caller must hold g.mu.
-func (g *Limiter) chooseVictim() *conn {
-	if g.mu.most == 0 {
-		return nil
+// chooseVictim looks at the oldest idle connection of the host that has the most. If that has
+// stalled, it marks it as evicted and returns it. It also returns when to look again. The caller
+// must hold g.mu.
+func (g *Limiter) chooseVictim() (victim *conn, retry time.Duration) {
+	if g.mu.most == 0 || g.mu.on > 0 {
+		return nil, g.o.Grace
 	}
 	v := g.mu.levels[g.mu.most].Front().Value.(*hostConns).conns.Front().Value.(*conn)
-	g.removeUnauthenticated(v)
-	v.evicted = true
-	g.mu.on++
-	return v
+	if rest := g.mu.grace.beginWait(v.idleSince); rest > 0 {
+		return nil, rest
+	}
+	g.setState(v, evicted)
+	return v, g.o.Grace
 }
 
 // evictIfUnauthenticated evicts v if it is still unauthenticated.
 func (g *Limiter) evictIfUnauthenticated(v *conn) {
 	g.mu.Lock()
-	late := g.removeUnauthenticated(v)
-	if late {
-		v.evicted = true
-		g.mu.on++
-	}
+	late := g.mu.inside[v.c] == v && v.state != authenticated && g.setState(v, evicted)
 	g.mu.Unlock()
 	if late {
-		g.o.OnEvict(v.c, ErrLoginTimeout)
+		g.report(v.c, ErrLoginTimeout)
 		v.evict()
 	}
 }
 
 // MarkAuthenticated protects c from eviction. It returns false if c has already been evicted.
-func (g *Limiter) MarkAuthenticated(c net.Conn) bool {
+func (g *Limiter) MarkAuthenticated(c net.Conn) bool { return g.mark(c, authenticated) }
+
+// MarkBusy records that c waits for the node, so it does not count as stalled until
+// [Limiter.MarkIdle]. It is for limiters with WaitWhenFull.
+func (g *Limiter) MarkBusy(c net.Conn) { g.mark(c, busy) }
+
+// MarkIdle records that the node waits for c again, and starts a new grace period.
+func (g *Limiter) MarkIdle(c net.Conn) { g.mark(c, idle) }
+
+func (g *Limiter) mark(c net.Conn, state connState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v := g.mu.inside[c]
-	return g.removeUnauthenticated(v) || v != nil && !v.evicted
+	return g.setState(g.mu.inside[c], state)
 }
 
 // Release releases the slot of c.
@@ -241,16 +313,21 @@ func (g *Limiter) Release(c net.Conn) {
 	if v == nil {
 		return
 	}
-	g.removeUnauthenticated(v)
+	g.removeIdle(v)
+	v.stopLoginTimer()
 	delete(g.mu.inside, c)
-	if v.evicted {
+	if v.state == authenticated {
+		g.mu.grace.endWait()
+	} else {
+		g.mu.grace.endWaitInVain()
+	}
+	if v.state == evicted {
 		g.mu.on--
 	}
 	if g.o.Files != nil {
 		g.o.Files.release(g.reserved)
 	}
-	close(g.mu.left)
-	g.mu.left = make(chan struct{})
+	g.wake()
 }
 
 // Len returns the number of admitted connections.

@@ -2,6 +2,7 @@ package connlimit
 
 import (
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -63,6 +64,13 @@ func (n *LogLimiter) Log(source, msg string, attrs ...slog.Attr) {
 	n.sources[msg]++
 	n.mu.Unlock()
 	n.emit(msg, attrs)
+}
+
+// OnEvict returns a function for [Options.OnEvict] that logs msg.
+func (n *LogLimiter) OnEvict(msg string) func(net.Conn, error) {
+	return func(c net.Conn, why error) {
+		n.Log(RemoteHost(c), msg, slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
+	}
 }
 
 // flush emits the count of suppressed messages at the end of an interval. It removes the entry if

@@ -37,11 +37,17 @@ type Conn struct {
 
 // Accept runs the server's side of the handshake on socket.
 func Accept(ctx context.Context, socket net.Conn, config *tls.Config) (*Conn, error) {
-	c := &Conn{Conn: socket, records: transport{Conn: socket}}
+	return AcceptThrough(ctx, socket, socket, config)
+}
+
+// AcceptThrough is like [Accept], but uses a wrapper of socket until the handshake is complete.
+func AcceptThrough(ctx context.Context, socket, wrapper net.Conn, config *tls.Config) (*Conn, error) {
+	c := &Conn{Conn: socket, records: transport{Conn: wrapper}}
 	c.tls = tls.Server(&c.records, config)
 	if err := c.tls.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
+	c.records.Conn = socket
 	c.records.established = true
 	return c, nil
 }

@@ -45,12 +45,14 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 		g.retry[name] = make(chan struct{}, 1)
 	}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
-		Cluster:  c.Cluster,
-		Node:     c.Node,
-		Names:    c.GroupNames(),
-		Sharding: sharding,
+		Cluster:    c.Cluster,
+		Node:       c.Node,
+		Names:      c.GroupNames(),
+		Sharding:   sharding,
+		LogLimiter: g.logLimiter,
 		Sentinel: sentinel.Options{
 			Password:   server.Secret(c.Sentinel.Password),
+			MaxClients: max(c.Client.MaxClients, sentinel.DefaultMaxClients),
 			Files:      d.process.files,
 			LogLimiter: g.logLimiter,
 			Logger:     d.logger,

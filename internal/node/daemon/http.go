@@ -17,11 +17,14 @@ const webTimeout = 30 * time.Second
 
 // httpService serves h on at most maxConns connections. timeout limits each response; 0 disables
 // the limit, for streaming responses.
-func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
+func (d *daemon) httpService(kind connlimit.Listener, l net.Listener, h http.Handler, maxConns int, timeout time.Duration) service {
+	name := kind.String()
 	limiter := connlimit.New(connlimit.Options{
-		Max:      maxConns,
-		Files:    d.process.files,
-		Reserved: connlimit.Reservation{Kind: "http", Percent: 2},
+		Listener:     kind,
+		WaitWhenFull: true,
+		Max:          maxConns,
+		Files:        d.process.files,
+		Reserved:     connlimit.Reservation{Kind: "http", Percent: 2},
 		OnEvict: func(c net.Conn, why error) {
 			d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected",
 				slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
@@ -42,6 +45,15 @@ func (d *daemon) httpService(name string, l net.Listener, h http.Handler, maxCon
 		case http.StateNew: // runs before the next Accept
 			if limiter.Admit(ctx, c, nil) != nil {
 				_ = c.Close()
+			}
+		case http.StateActive:
+			// Anybody can send a request to the health port and then not read the response.
+			if kind == connlimit.Admin {
+				limiter.MarkAuthenticated(c)
+			}
+		case http.StateIdle:
+			if kind == connlimit.Admin {
+				limiter.MarkIdle(c)
 			}
 		case http.StateClosed, http.StateHijacked:
 			limiter.Release(c)

@@ -30,7 +30,7 @@ func TestWebClientThatDoesNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := d.httpService("health", l, endless, 4, 100*time.Millisecond)
+	s := d.httpService(connlimit.Health, l, endless, 4, 100*time.Millisecond)
 	ended := make(chan error, 1)
 	go func() { ended <- s.serve() }()
 	c, err := net.Dial("tcp", l.Addr().String())

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
@@ -58,13 +59,13 @@ func (d *daemon) listenShared() (out []service, err error) {
 		return out, err
 	}
 	api := admin.WithLocations(d.node.AdminHandler(), d.locations)
-	out = append(out, d.httpService("admin", l, api, 1024, 0))
+	out = append(out, d.httpService(connlimit.Admin, l, api, 1024, 0))
 	if d.config.Admin.HTTP != "" {
 		l, err := net.Listen("tcp", d.config.Admin.HTTP)
 		if err != nil {
 			return out, fmt.Errorf("listen for health checks: %w", err)
 		}
-		out = append(out, d.httpService("health", l, d.node.MonitoringHandler(), 256, webTimeout))
+		out = append(out, d.httpService(connlimit.Health, l, d.node.MonitoringHandler(), 256, webTimeout))
 	}
 	if s := d.config.Sentinel; s.Listen != "" {
 		l, err := net.Listen("tcp", s.Listen)
@@ -76,7 +77,7 @@ func (d *daemon) listenShared() (out []service, err error) {
 			Key:        s.TLSKey,
 			ClientCA:   s.TLSCA,
 			Logger:     d.logger,
-			Files:      d.process.files,
+			Handshakes: d.process.handshakes,
 			LogLimiter: d.node.LogLimiter(),
 		}); err != nil {
 			return out, err

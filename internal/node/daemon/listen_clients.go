@@ -68,6 +68,6 @@ func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, err
 		}
 	}
 	return withTLS("client", l, certs.ServerOptions{
-		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Files: d.process.files, LogLimiter: d.node.LogLimiter(),
+		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Handshakes: d.process.handshakes, LogLimiter: d.node.LogLimiter(),
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/maxprocs"
+	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
 )
 
@@ -30,8 +31,9 @@ type Options struct {
 // Process holds what all nodes of a process share: the log, the budget of file descriptors, the
 // number of processors, and requests to reload. It is safe for concurrent use.
 type Process struct {
-	o     Options
-	files *connlimit.FDBudget
+	o          Options
+	files      *connlimit.FDBudget
+	handshakes *certs.Handshakes
 	// reloadRequest is closed and replaced by [Process.Reload].
 	reloadRequest atomic.Pointer[chan struct{}]
 }
@@ -43,6 +45,7 @@ func NewProcess(o Options, c *config.Config) *Process {
 	p.reloadRequest.Store(new(make(chan struct{})))
 	o.LogLevel.Set(levelOf(c.Log.Level))
 	p.limitProcessors(c)
+	p.handshakes = certs.NewHandshakes(p.files) // depends on the number of processors
 	return p
 }
 

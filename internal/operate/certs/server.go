@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -20,13 +21,10 @@ type ServerOptions struct {
 	Cert, Key string // PEM files, required
 	// CA of the required client certificates; if empty, none is required.
 	ClientCA string
-	Timeout  time.Duration // handshake timeout. Default 10 s
-	// Limit on concurrent handshakes; when it is reached, the oldest one of the host with the most
-	// is closed. Default 64.
-	Max    int
-	Logger *slog.Logger // default: discards
-	// Connection budget shared by all listeners of the process; if nil, only Max applies.
-	Files      *connlimit.FDBudget
+	Timeout  time.Duration // how long a handshake may wait for its client in total. Default 30 s
+	Logger   *slog.Logger  // default: discards
+	// Limits shared by all listeners of the process. Default: the listener has its own.
+	Handshakes *Handshakes
 	LogLimiter *connlimit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
 }
 
@@ -39,16 +37,18 @@ func (o ServerOptions) Check() error {
 // Server is a listener that completes the TLS handshake (1.2 or newer) before Accept returns a
 // connection. Handshakes run concurrently, so a stalled one blocks no other, and are limited in
 // number and duration.
+//
+// Clients can resume sessions. crypto/tls then checks the expiry of their certificates again. The
+// keys of the tickets belong to one tls.Config, so no ticket outlives a change of the files.
 type Server struct {
 	net.Listener
-	o       ServerOptions
-	ready   chan net.Conn
-	limiter *connlimit.Limiter
-	ctx     context.Context // canceled by Close
-	stop    context.CancelFunc
-	err     error // why accepting ended; set before ended is closed
-	ended   chan struct{}
-	wg      sync.WaitGroup
+	o     ServerOptions
+	ready chan net.Conn
+	ctx   context.Context // canceled by Close
+	stop  context.CancelFunc
+	err   error // why accepting ended; set before ended is closed
+	ended chan struct{}
+	wg    sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -60,10 +60,10 @@ type Server struct {
 // NewServer reads the files and starts accepting on l. Closing the Server closes l.
 func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 	if o.Timeout == 0 {
-		o.Timeout = 10 * time.Second
+		o.Timeout = 30 * time.Second
 	}
-	if o.Max == 0 {
-		o.Max = 64
+	if o.Handshakes == nil {
+		o.Handshakes = NewHandshakes(nil)
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -72,9 +72,6 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
-	s.limiter = connlimit.New(connlimit.Options{Max: o.Max, WaitWhenFull: true, Files: o.Files, Reserved: connlimit.Reservation{Kind: "handshake", Percent: 1}, OnEvict: func(c net.Conn, why error) {
-		o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake aborted", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
-	}})
 	s.mu.tried = statFiles(s.files())
 	config, err := s.loadTLSConfig()
 	if err != nil {
@@ -155,32 +152,56 @@ func (s *Server) acceptLoop() {
 			s.err = err
 			return
 		}
-		if s.limiter.Admit(s.ctx, c, nil) != nil {
-			// A flood of connections must not become a flood of goroutines.
+		ctx, cancel := context.WithCancelCause(s.ctx)
+		// Waiting here keeps a flood of connections from becoming a flood of goroutines.
+		if err := s.o.Handshakes.limiter.Admit(ctx, c, func() { cancel(connlimit.ErrFlood) }); err != nil {
+			cancel(err)
 			_ = c.Close()
 			continue
 		}
-		s.wg.Go(func() { s.handshake(c) })
+		s.wg.Go(func() {
+			defer cancel(nil)
+			defer s.o.Handshakes.limiter.Release(c)
+			if err := s.handshake(ctx, c); err != nil {
+				s.reportFailure(ctx, c, err)
+				_ = c.Close()
+			}
+		})
 	}
 }
 
-func (s *Server) handshake(c net.Conn) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.o.Timeout)
-	defer cancel()
-	t, err := tlsio.Accept(ctx, c, s.currentTLSConfig())
-	defer s.limiter.Release(c)
-	stays := s.limiter.MarkAuthenticated(c)
+// handshake runs the handshake on c and passes the result to Accept. Until then c can be evicted,
+// so that a listener on which nobody accepts cannot keep the slots of the others.
+func (s *Server) handshake(ctx context.Context, c net.Conn) error {
+	limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, deadline: time.Now().Add(s.o.Timeout)}
+	t, err := tlsio.AcceptThrough(ctx, c, limited, s.currentTLSConfig())
+	limited.endTurn()
 	if err != nil {
-		if stays { // otherwise the eviction was already logged
-			LogHandshakeError(s.o.LogLimiter, "tls handshake of a client failed", c, err)
-		}
-		_ = c.Close()
-		return
+		return err
+	}
+	if err := c.SetDeadline(time.Time{}); err != nil {
+		return err
 	}
 	select {
 	case s.ready <- t:
-	case <-s.ctx.Done():
-		_ = c.Close()
+		s.o.Handshakes.limiter.MarkAuthenticated(c)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *Server) reportFailure(ctx context.Context, c net.Conn, err error) {
+	switch why := context.Cause(ctx); {
+	case why == nil:
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			err = fmt.Errorf("%w: %w", connlimit.ErrLoginTimeout, err)
+		}
+		connlimit.TLS.CountRejection(err)
+		LogHandshakeError(s.o.LogLimiter, "tls handshake of a client failed", c, err)
+	case errors.Is(why, connlimit.ErrFlood):
+		s.o.LogLimiter.Log(connlimit.RemoteHost(c), "tls handshake aborted",
+			slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 	}
 }
 

@@ -83,7 +83,7 @@ func TestServer(t *testing.T) {
 	}
 	pool.AddCert(ca[0])
 	good := func() *tls.Config { return &tls.Config{RootCAs: pool, ServerName: "a"} }
-	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), Max: 4, Timeout: time.Second})
+	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), Handshakes: NewHandshakes(connlimit.NewFDBudget(8)), Timeout: time.Second})
 	var unauthenticated []net.Conn
 	for range 4 {
 		c, err := net.Dial("tcp", addr)

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"log/slog"
-	"net"
 	"time"
 
 	"repld/internal/base/connlimit"
@@ -14,9 +13,11 @@ import (
 // initLimiter creates the connection limiter. If no password is required, a connection counts as
 // unauthenticated until its first command, and may stay until its slot is needed.
 func (s *Server) initLimiter() {
-	o := connlimit.Options{Max: s.opts.MaxClients, Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "sentinel", Percent: 2}, OnEvict: func(c net.Conn, why error) {
-		s.opts.LogLimiter.Log(connlimit.RemoteHost(c), "sentinel client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
-	}}
+	o := connlimit.Options{
+		Listener: connlimit.Sentinel, Max: s.opts.MaxClients,
+		Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "sentinel", Percent: 2},
+		OnEvict: s.opts.LogLimiter.OnEvict("sentinel client connection rejected"),
+	}
 	if s.opts.Password != "" {
 		o.LoginTimeout = s.opts.LoginTimeout
 	}

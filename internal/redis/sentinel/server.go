@@ -15,6 +15,10 @@ import (
 	"repld/internal/redis/server"
 )
 
+// DefaultMaxClients equals the default of the client port, because many clients keep a connection
+// to each Sentinel.
+const DefaultMaxClients = 10000
+
 // Options configure a Server. The zero value of a field means its default.
 type Options struct {
 	// Password must be given with AUTH or HELLO before any other command. "" disables
@@ -26,7 +30,7 @@ type Options struct {
 	DownAfter time.Duration
 	// Tick is how often the topology is polled when no change is signaled. Default 100 ms.
 	Tick time.Duration
-	// MaxClients is the maximum number of concurrent connections. Default 4096.
+	// MaxClients is the maximum number of concurrent connections. Default [DefaultMaxClients].
 	MaxClients int
 	// LoginTimeout is how long a connection has to authenticate, if it must. Default 30 s.
 	LoginTimeout time.Duration
@@ -62,7 +66,7 @@ func (o *Options) EnsureDefaults() {
 	if o.RedisVersion == "" {
 		o.RedisVersion = resp.DefaultRedisVersion
 	}
-	defInt(&o.MaxClients, 4096)
+	defInt(&o.MaxClients, DefaultMaxClients)
 	defInt(&o.MaxOutputBytes, 1<<20)
 	defTime(&o.DownAfter, time.Second)
 	defTime(&o.Tick, 100*time.Millisecond)

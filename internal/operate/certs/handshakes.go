@@ -1,0 +1,110 @@
+package certs
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"runtime"
+	"time"
+
+	"repld/internal/base/connlimit"
+	"repld/internal/base/maxprocs"
+)
+
+const (
+	// maxHandshakes and maxHandshakeBytes, the input of one, bound the memory of all handshakes.
+	maxHandshakes     = 6000
+	maxHandshakeBytes = 32 << 10
+	// handshakeGrace and maxHandshakes are generous, because a client that opens thousands of
+	// connections may attend to the first only after it has opened the last.
+	handshakeGrace = 5 * time.Second
+)
+
+// Handshakes limits the TLS handshakes of the clients of a process. Many may wait for their
+// clients, but only a few compute at a time. Go runs goroutines in the order in which they become
+// ready, so a heartbeat would otherwise wait for the cryptography of a whole burst.
+type Handshakes struct {
+	limiter *connlimit.Limiter
+	turns   chan struct{} // an element for each handshake that computes
+}
+
+// NewHandshakes returns limits that leave half of files to established connections. files may be
+// nil.
+func NewHandshakes(files *connlimit.FDBudget) *Handshakes {
+	o := connlimit.Options{
+		Listener: connlimit.TLS, Max: maxHandshakes, Grace: handshakeGrace, WaitWhenFull: true,
+		Files: files, Reserved: connlimit.Reservation{Kind: "handshake", Percent: 1},
+	}
+	if files != nil {
+		o.Max = min(o.Max, max(files.Total()/2, 1))
+	}
+	return &Handshakes{limiter: connlimit.New(o), turns: make(chan struct{}, maxprocs.Workers())}
+}
+
+// handshakeConn is a socket during its handshake. It takes a turn when input has arrived, and ends
+// it before the next read or write, so a turn never waits for a client.
+type handshakeConn struct {
+	net.Conn
+	all      *Handshakes
+	ctx      context.Context
+	deadline time.Time // postponed by each wait for a turn
+	received int
+	endBusy  func() // set during a turn
+}
+
+func (c *handshakeConn) Read(b []byte) (int, error) {
+	c.endTurn()
+	if c.received >= maxHandshakeBytes {
+		return 0, fmt.Errorf("%w: more than %d bytes; shorten the client's certificate chain",
+			connlimit.ErrTooLarge, maxHandshakeBytes)
+	}
+	if err := c.SetDeadline(c.deadline); err != nil {
+		return 0, err
+	}
+	n, err := c.Conn.Read(b[:min(len(b), maxHandshakeBytes-c.received)])
+	c.received += n
+	if err != nil {
+		return n, err
+	}
+	if err := c.takeTurn(); err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+func (c *handshakeConn) Write(b []byte) (int, error) {
+	c.endTurn()
+	if err := c.SetDeadline(c.deadline); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *handshakeConn) takeTurn() error {
+	c.all.limiter.MarkBusy(c.Conn)
+	began := time.Now()
+	contended := len(c.all.turns) == cap(c.all.turns)
+	select {
+	case c.all.turns <- struct{}{}:
+	case <-c.ctx.Done():
+		return context.Cause(c.ctx)
+	}
+	c.endBusy = func() {}
+	if contended { // a single handshake is not worth a change of GOMAXPROCS
+		c.endBusy = maxprocs.BeginBusy()
+	}
+	// Let everything else run first. Other handshakes thereby move from Go's run queue to ours.
+	runtime.Gosched()
+	c.deadline = c.deadline.Add(time.Since(began))
+	return nil
+}
+
+func (c *handshakeConn) endTurn() {
+	if c.endBusy == nil {
+		return
+	}
+	c.endBusy()
+	c.endBusy = nil
+	<-c.all.turns
+	c.all.limiter.MarkIdle(c.Conn)
+}

@@ -1,0 +1,167 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/internal/base/connlimit"
+	"repld/test/support/memnet"
+)
+
+// greeter is a Server in simulated time that sends one byte to each client. It has slots for four
+// handshakes.
+type greeter struct {
+	*Server
+	port   *memnet.Listener
+	client *tls.Config // its certificate is valid for a day
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func withGreeter(t *testing.T, test func(*testing.T, *greeter)) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := newTestCA(t, "shop", Ed25519, "a")
+		_, err := Issue(Request{Dir: dir, Node: "app", Lifetime: 24 * time.Hour})
+		check(t, err)
+		node, app := files(dir, "a"), files(dir, "app")
+		pair, err := tls.LoadX509KeyPair(app.Cert, app.Key)
+		check(t, err)
+		ca, err := ReadCerts(node.CA)
+		check(t, err)
+		g := &greeter{
+			port:   memnet.Listen(memnet.Addr{}),
+			client: &tls.Config{ServerName: "a", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}},
+		}
+		g.client.RootCAs.AddCert(ca[0])
+		g.Server, err = NewServer(g.port, ServerOptions{
+			Cert: node.Cert, Key: node.Key, ClientCA: node.CA, Handshakes: NewHandshakes(connlimit.NewFDBudget(8)),
+		})
+		check(t, err)
+		defer g.Close()
+		go func() {
+			for c, err := g.Accept(); err == nil; c, err = g.Accept() {
+				_, _ = c.Write([]byte{1}) // the client reports a failure
+			}
+		}()
+		test(t, g)
+	})
+}
+
+func (g *greeter) dial() net.Conn {
+	delay := func(int) time.Duration { return 100 * time.Millisecond }
+	near, far := memnet.Pipe(memnet.Addr{}, memnet.Addr{}, delay, delay)
+	if !g.port.Offer(far) {
+		near.Break()
+	}
+	return near
+}
+
+func (g *greeter) connect() (resumed bool, err error) {
+	c := tls.Client(g.dial(), g.client)
+	defer c.Close()
+	_, err = c.Read(make([]byte, 1))
+	return c.ConnectionState().DidResume, err
+}
+
+// burst starts n clients that must be served.
+func (g *greeter) burst(t *testing.T, n int) (wait func()) {
+	var clients sync.WaitGroup
+	for range n {
+		clients.Go(func() {
+			if _, err := g.connect(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	return clients.Wait
+}
+
+// R29: more clients than slots are all served, although silent connections had every slot.
+func TestBurstOfHandshakes(t *testing.T) {
+	withGreeter(t, func(t *testing.T, g *greeter) {
+		for range 4 {
+			g.dial()
+		}
+		began := time.Now()
+		g.burst(t, 20)()
+		if took := time.Since(began); took >= g.o.Timeout {
+			t.Errorf("the clients waited for %v, until the silent connections timed out", took)
+		}
+	})
+}
+
+// R29: a handshake computes only in its turn, and is not closed for waiting for it.
+func TestHandshakesWaitForTheirTurn(t *testing.T) {
+	withGreeter(t, func(t *testing.T, g *greeter) {
+		turns := g.o.Handshakes.turns
+		for range cap(turns) {
+			turns <- struct{}{}
+		}
+		time.AfterFunc(time.Minute, func() { <-turns })
+		began := time.Now()
+		g.burst(t, 6)()
+		if time.Since(began) < time.Minute {
+			t.Error("the handshakes ran without a turn")
+		}
+	})
+}
+
+func TestHandshakeLimitsAreCounted(t *testing.T) {
+	withGreeter(t, func(t *testing.T, g *greeter) {
+		before := connlimit.Rejections()
+		_, err := io.ReadAll(g.dial())
+		check(t, err)
+		chain := &g.client.Certificates[0].Certificate
+		for range maxHandshakeBytes / len((*chain)[0]) {
+			*chain = append(*chain, (*chain)[0])
+		}
+		if _, err := g.connect(); err == nil {
+			t.Error("an oversized handshake succeeded")
+		}
+		for _, reason := range []string{"timeout", "too_large"} {
+			r := connlimit.Rejection{Listener: connlimit.TLS, Reason: reason}
+			if n := connlimit.Rejections()[r] - before[r]; n != 1 {
+				t.Errorf("%s was counted %d times", reason, n)
+			}
+		}
+	})
+}
+
+func TestResumptionKeepsCertificateChecks(t *testing.T) {
+	for name, invalidate := range map[string]func(*testing.T, *greeter){
+		"expired certificate": func(*testing.T, *greeter) { time.Sleep(25 * time.Hour) },
+		"replaced CA": func(t *testing.T, g *greeter) {
+			check(t, os.Rename(files(newTestCA(t, "another", Ed25519), "").CA, g.o.ClientCA))
+		},
+	} {
+		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+			t.Run(name+"/"+tls.VersionName(version), func(t *testing.T) {
+				withGreeter(t, func(t *testing.T, g *greeter) {
+					g.client.MaxVersion = version
+					g.client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+					for _, want := range []bool{false, true} {
+						if resumed, err := g.connect(); err != nil || resumed != want {
+							t.Fatalf("resumed: %t, want %t; error: %v", resumed, want, err)
+						}
+					}
+					invalidate(t, g)
+					if _, err := g.connect(); err == nil {
+						t.Error("the client is still admitted")
+					}
+				})
+			})
+		}
+	}
+}
