@@ -91,7 +91,7 @@ func (c *call) readRestOfFeed(name []byte, q feed.Query) error {
 	case feedHasEnded(gate):
 		return c.Fail(commands.SingleLine("ERR " + gate.FeedEnd))
 	}
-	return c.Fail(gateError(gate))
+	return c.Fail(gateError(gate).text)
 }
 
 func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error {

@@ -73,7 +73,7 @@ func (c *call) topology() *info.Topology {
 // have moved to where clients cannot be sent.
 func (c *call) writeSlotMap(write func(*info.Topology, *resp.Writer)) {
 	if g := c.s.srv.gate(); g != nil && !g.Held && g.Map == nil {
-		c.W.Error(gateError(g))
+		c.W.Error(gateError(g).text)
 		return
 	}
 	write(c.topology(), c.W)

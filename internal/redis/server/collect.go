@@ -46,7 +46,7 @@ func (s *Session) collectBatch() {
 		case e.cmd.Has(commands.Control):
 			switch e.cmd.Name {
 			case "multi":
-				open = open || s.rejectReason(&e) == ""
+				open = open || s.accepts(&e)
 			case "exec":
 				s.batch.needsSequencer = s.batch.needsSequencer || open && (writes || s.tx.watching)
 				if s.tx.unbatched {

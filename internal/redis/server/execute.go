@@ -90,19 +90,20 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	c := &s.call
 	c.Cmd, c.Args = e.cmd, e.args
-	if text := s.rejectReason(e); text != "" {
+	if why := s.rejectReason(e); why.code != accepted {
+		text := why.text
 		e.local = true
 		s.srv.countRejected(e.cmd)
-		if strings.HasPrefix(text, "NOPERM ") {
+		if why.code == rejectDenied {
 			s.identity.logDenied(e.cmd, e.args, aclContext(s.tx.open))
 		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			watched := s.tx.open && !s.tx.dirty && s.tx.hasWatched()
-			if s.tx.discard(); watched && invitesRetry(text) { // the retry would lack the WATCH
+			if s.tx.discard(); watched && why.code.invitesRetry() { // the retry would lack the WATCH
 				c.W.NullArray()
 				return false
 			}
-			if !isRoutingError(text) {
+			if !why.code.concernsRoute() {
 				text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 			}
 		} else if s.tx.open {
@@ -126,9 +127,9 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 	return true
 }
 
-// rejectReason returns the error reply that prevents a command from being executed or queued, or ""
-// if there is none.
-func (s *Session) rejectReason(e *batchEntry) string {
+// usageError returns the error reply for a command that is malformed or not allowed in the state of
+// the connection, or "".
+func (s *Session) usageError(e *batchEntry) string {
 	switch {
 	case e.cmd == nil && e.container != nil && e.container.Name == "cluster" && s.srv.opts.Cluster != nil:
 		return errClusterSubcommand
@@ -147,10 +148,7 @@ func (s *Session) rejectReason(e *batchEntry) string {
 	case s.info.Subscribed() && s.out.Proto() == 2 && !allowedWhileSubscribed(e.cmd):
 		return "ERR Can't execute '" + e.cmd.Full + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
-	if text := s.identity.refuses(e.cmd, e.args); text != "" || s.srv.opts.Cluster == nil && s.router.route.gate == nil {
-		return text
-	}
-	return s.router.errorFor(e)
+	return ""
 }
 
 // unknownCommand returns the error reply for an unknown command. It quotes about the first 128

@@ -82,7 +82,7 @@ func (f *forwarder) run(ctx context.Context) {
 // runsOnActive reports whether e is executed by the active, given the session's state before it.
 func (f *forwarder) runsOnActive(e *batchEntry) bool {
 	s := f.s
-	if e.cmd == nil || s.rejectReason(e) != "" {
+	if e.cmd == nil || !s.accepts(e) {
 		return false
 	}
 	if e.cmd.Name == "exec" {
@@ -114,7 +114,7 @@ func (f *forwarder) requestEnd() int {
 // queued for EXEC, or ends a transaction.
 func (f *forwarder) runLocal(e *batchEntry) {
 	s := f.s
-	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.rejectReason(e) == "" {
+	if e.cmd != nil && e.cmd.Name == "exec" && s.tx.open && !s.tx.dirty && s.accepts(e) {
 		f.abortExec(e)
 		return
 	}

@@ -39,23 +39,23 @@ func (s *Server) gate() *backend.Gate {
 // feedHasEnded reports whether this node has the last changes of a group that has moved.
 func feedHasEnded(g *backend.Gate) bool { return g != nil && g.FeedEnd != "" }
 
-// gateError returns the error reply of a gate for a command that cannot be redirected.
-func gateError(g *backend.Gate) string {
+// gateError returns the rejection of a gate for a command that cannot be redirected.
+func gateError(g *backend.Gate) rejection {
 	if g.Held {
-		return commands.SingleLine("TRYAGAIN " + g.Message)
+		return rejection{rejectGateHeld, commands.SingleLine("TRYAGAIN " + g.Message)}
 	}
-	return commands.SingleLine("ERR " + g.Message)
+	return rejection{rejectError, commands.SingleLine("ERR " + g.Message)}
 }
 
-// errorAtGate returns the error reply with which the route's gate redirects or refuses e.
-func (rt *router) errorAtGate(e *batchEntry) string {
+// errorAtGate returns the rejection with which the route's gate redirects or refuses e.
+func (rt *router) errorAtGate(e *batchEntry) rejection {
 	r := &rt.route
 	if rt.s.srv.opts.Cluster == nil {
 		return gateError(r.gate)
 	}
 	switch keys := rt.keySlot(e); {
 	case keys.Mixed:
-		return errCrossSlot
+		return rejection{rejectCrossSlot, errCrossSlot}
 	case keys.HasKeys && r.gate.Held && !r.owned.Contains(keys.Slot):
 		return cmp.Or(redirect(rt.s.srv.opts.Cluster.Map(), keys.Slot), gateError(r.gate))
 	case r.gate.Map == nil:
@@ -103,7 +103,7 @@ func subscribes(cmd *commands.Command) bool {
 func (s *Session) answerAtGate() conn.State {
 	s.mode, s.refusal, s.miss = modeRefused, backend.ErrFrozen, nil
 	s.clock.read()
-	if g := s.router.route.gate; s.relayed && g.Held && s.router.mustTryAgain() {
+	if g := s.router.route.gate; s.relayed && g.Held && s.router.missingDestination() != accepted {
 		// Only a refusal of the request makes the standby block its client's writes (R17).
 		s.refused, s.batch.next = backend.Errorf("TRYAGAIN", "%s", g.Message), len(s.batch.entries)
 	}

@@ -15,10 +15,10 @@ func TestWriteLargerThanARecord(t *testing.T) {
 	session := newSession(s, 1, "here", "there", false)
 	cmd, _ := s.shared.Table.Lookup([][]byte{[]byte("MSET")})
 	e := &batchEntry{cmd: cmd, args: [][]byte{[]byte("MSET"), []byte("k"), []byte("v")}, size: maxRecordBytes + 1}
-	if got := session.rejectReason(e); got != errLargeRecord {
+	if got := session.rejectReason(e).text; got != errLargeRecord {
 		t.Errorf("got %q", got)
 	}
-	if e.size = maxRecordBytes; session.rejectReason(e) != "" {
+	if e.size = maxRecordBytes; !session.accepts(e) {
 		t.Error("a write that fits is refused")
 	}
 }

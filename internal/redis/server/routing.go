@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"repld/internal/base/slots"
@@ -26,6 +25,8 @@ import (
 const (
 	errCrossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
 	errNoActive  = "TRYAGAIN this node knows no active of its group. Nothing was done; see replctl status"
+	errNoOwner   = "TRYAGAIN no node of the group that owns slot %d is known; see replctl status"
+	errNotActive = "READONLY You can't write against a read only replica. The active is "
 )
 
 // usesData matches the commands that need the group's data.
@@ -79,7 +80,7 @@ func (rt *router) update() (held bool) {
 	} else if gate != nil {
 		r.standby = rt.s.fwd.enabled() && !srv.active.Active()
 	}
-	if !stalled && (gate == nil || !gate.Held) || !rt.mustTryAgain() {
+	if !stalled && (gate == nil || !gate.Held) || rt.missingDestination() == accepted {
 		return false
 	}
 	if r.held = rt.mayHold(); !r.held {
@@ -138,12 +139,16 @@ func (rt *router) findActive() (lastResort string) {
 	return ""
 }
 
-// mustTryAgain reports whether the route has no destination for a command of the batch.
-func (rt *router) mustTryAgain() bool {
-	s := rt.s
-	return s.batch.find(len(s.batch.entries), func(e *batchEntry) bool {
-		return strings.HasPrefix(s.rejectReason(e), "TRYAGAIN ")
-	}) < len(s.batch.entries)
+// missingDestination returns why the route has no destination for a command of the batch, or
+// accepted if it has one for each.
+func (rt *router) missingDestination() rejectCode {
+	b := &rt.s.batch
+	for i := b.next; i < len(b.entries); i++ {
+		if code := rt.s.rejectReason(&b.entries[i]).code; code.lacksDestination() {
+			return code
+		}
+	}
+	return accepted
 }
 
 // wait waits until the route of a held batch should be checked again.
@@ -170,45 +175,45 @@ func (rt *router) readsOnStandby() bool {
 		!slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(commands.ActiveOnly) })
 }
 
-// errorFor returns the error reply that redirects or refuses e, or "" if e may run.
-func (rt *router) errorFor(e *batchEntry) string {
+// errorFor returns the rejection that redirects or refuses e, if any.
+func (rt *router) errorFor(e *batchEntry) rejection {
 	if rt.route.gate != nil && rt.needsOpenGate(e) {
 		return rt.errorAtGate(e)
 	}
 	if rt.s.srv.opts.Cluster == nil {
-		return ""
+		return rejection{}
 	}
 	return rt.errorInCluster(e)
 }
 
-func (rt *router) errorInCluster(e *batchEntry) string {
+func (rt *router) errorInCluster(e *batchEntry) rejection {
 	r, keys := &rt.route, rt.keySlot(e)
 	switch {
 	case keys.Mixed:
-		return errCrossSlot
+		return rejection{rejectCrossSlot, errCrossSlot}
 	case !keys.HasKeys && !e.cmd.Has(usesData):
-		return ""
+		return rejection{}
 	case keys.HasKeys && !r.owned.Contains(keys.Slot):
-		if text := redirect(rt.s.srv.opts.Cluster.Map(), keys.Slot); text != "" {
-			return text
+		if why := redirect(rt.s.srv.opts.Cluster.Map(), keys.Slot); why.code != accepted {
+			return why
 		}
 		if r.err == nil {
-			return fmt.Sprintf("TRYAGAIN no node of the group that owns slot %d is known; see replctl status", keys.Slot)
+			return rejection{rejectNoOwner, fmt.Sprintf(errNoOwner, keys.Slot)}
 		}
 	}
 	switch {
 	case errors.Is(r.err, backend.ErrSlotsPending):
-		return commands.SingleLine("TRYAGAIN " + r.err.Error())
+		return rejection{rejectSlotsPending, commands.SingleLine("TRYAGAIN " + r.err.Error())}
 	case r.err != nil:
-		return commands.SingleLine("ERR " + r.err.Error())
+		return rejection{rejectError, commands.SingleLine("ERR " + r.err.Error())}
 	case !r.redirects || !rt.belongsOnActive(e, keys):
-		return ""
+		return rejection{}
 	case r.active == "":
-		return errNoActive
+		return rejection{rejectNoActive, errNoActive}
 	case keys.HasKeys:
 		return moved(keys.Slot, r.active)
 	}
-	return "READONLY You can't write against a read only replica. The active is " + r.active
+	return rejection{rejectError, errNotActive + r.active}
 }
 
 // belongsOnActive reports whether a cluster client has to send e to the active itself.
@@ -229,15 +234,6 @@ func (rt *router) belongsOnActive(e *batchEntry, keys commands.KeySlot) bool {
 	return e.cmd.Has(commands.Write|commands.Sequence) || e.cmd.Has(commands.Read) && !forwardsReads
 }
 
-// isRoutingError reports whether text concerns where a command belongs. EXEC returns such an error
-// as it is, so that clients can act on it.
-func isRoutingError(text string) bool { return text == errCrossSlot || invitesRetry(text) }
-
-// invitesRetry reports whether a cluster client sends a command again after this error.
-func invitesRetry(text string) bool {
-	return strings.HasPrefix(text, "MOVED ") || strings.HasPrefix(text, "TRYAGAIN ")
-}
-
 // keySlot returns the slot of the keys of e. Those of EXEC are the keys of its transaction.
 func (rt *router) keySlot(e *batchEntry) (keys commands.KeySlot) {
 	s := rt.s
@@ -253,16 +249,16 @@ func (rt *router) keySlot(e *batchEntry) (keys commands.KeySlot) {
 	return keys
 }
 
-// redirect returns the error reply that sends a client to the owner of slot, or "" if m has none.
-func redirect(m *slots.Map, slot slots.Slot) string {
+// redirect returns the rejection that sends a client to the owner of slot, if m has one.
+func redirect(m *slots.Map, slot slots.Slot) rejection {
 	if shard := m.Owner(slot); shard != nil && shard.Master != nil {
 		return moved(slot, shard.Master.Endpoint())
 	}
-	return ""
+	return rejection{}
 }
 
-func moved(slot slots.Slot, endpoint string) string {
-	return fmt.Sprintf("MOVED %d %s", slot, endpoint)
+func moved(slot slots.Slot, endpoint string) rejection {
+	return rejection{rejectMoved, fmt.Sprintf("MOVED %d %s", slot, endpoint)}
 }
 
 // noteRedirect is called with each error reply. After a redirect to this group's active, the rest

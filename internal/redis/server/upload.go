@@ -57,7 +57,7 @@ func (up *uploader) find() {
 			}
 			continue
 		}
-		if e.cmd == nil || s.rejectReason(e) != "" {
+		if e.cmd == nil || !s.accepts(e) {
 			continue
 		}
 		where, ok := valueArgs[e.cmd.Name]
