@@ -72,16 +72,33 @@ func (c *Command) TimeoutIndex(args [][]byte) int {
 	return 0
 }
 
-// ReduceTimeout returns args with the timeout reduced by the time that the command has already
-// waited elsewhere. If no time remains, expired is true and the timeout is one millisecond.
-func (c *Command) ReduceTimeout(args [][]byte, waited time.Duration) (shorter [][]byte, expired bool) {
-	i, unit := c.TimeoutIndex(args), time.Second
+// timeoutArg returns the index, value and unit of the timeout in args. The value is 0 if there is
+// none or it is not a number.
+func (c *Command) timeoutArg(args [][]byte) (i int, timeout float64, unit time.Duration) {
+	i, unit = c.TimeoutIndex(args), time.Second
 	if c.TimeoutKeyword != "" {
 		unit = time.Millisecond
 	}
-	x, ok := ParseLongDouble(args[i])
-	timeout, _ := x.f.Float64()
-	if !ok || timeout <= 0 {
+	if i <= 0 {
+		return i, 0, unit
+	}
+	if x, ok := ParseLongDouble(args[i]); ok {
+		timeout, _ = x.f.Float64()
+	}
+	return i, timeout, unit
+}
+
+// BlockTimeout returns how long the command may block on a key, or 0 if args set no limit.
+func (c *Command) BlockTimeout(args [][]byte) time.Duration {
+	_, timeout, unit := c.timeoutArg(args)
+	return time.Duration(min(max(timeout, 0)*float64(unit), 1<<62))
+}
+
+// ReduceTimeout returns args with the timeout reduced by the time that the command has already
+// waited elsewhere. If no time remains, expired is true and the timeout is one millisecond.
+func (c *Command) ReduceTimeout(args [][]byte, waited time.Duration) (shorter [][]byte, expired bool) {
+	i, timeout, unit := c.timeoutArg(args)
+	if timeout <= 0 {
 		return args, false
 	}
 	left := timeout - float64(waited)/float64(unit)

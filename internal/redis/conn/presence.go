@@ -22,6 +22,7 @@ import (
 // must therefore go through [Presence.Read].
 type Presence struct {
 	left    atomic.Bool
+	gone    chan struct{} // closed when left is set
 	onLeave func()
 	conn    net.Conn        // nil if there is none
 	polled  bool            // an event loop reports the close
@@ -60,7 +61,7 @@ var expiredDeadline = time.Unix(1, 0)
 // NewPresence returns the Presence of the client of c, which may be nil. When the client leaves,
 // onLeave is called on a goroutine of its own.
 func NewPresence(c net.Conn, onLeave func()) *Presence {
-	return &Presence{conn: c, socket: socketOf(c), onLeave: onLeave}
+	return &Presence{conn: c, socket: socketOf(c), onLeave: onLeave, gone: make(chan struct{})}
 }
 
 // socketOf returns the socket below any layers of c, or nil.
@@ -79,6 +80,7 @@ func socketOf(c net.Conn) syscall.RawConn {
 // Leave records that the client has left.
 func (p *Presence) Leave() {
 	if !p.left.Swap(true) {
+		close(p.gone)
 		go p.onLeave()
 	}
 }
@@ -97,6 +99,9 @@ func (p *Presence) Left() bool {
 
 // KnownToHaveLeft is like [Presence.Left], but does not ask the kernel.
 func (p *Presence) KnownToHaveLeft() bool { return p.left.Load() }
+
+// Gone returns a channel that is closed once [Presence.KnownToHaveLeft] is true.
+func (p *Presence) Gone() <-chan struct{} { return p.gone }
 
 // Watch makes sure that a close is noticed until the next [Presence.StopWatching]. The goroutine
 // that drives the session calls it before a wait.

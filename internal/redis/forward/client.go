@@ -3,7 +3,6 @@ package forward
 import (
 	"context"
 	"errors"
-	"time"
 )
 
 // ErrNotSent is returned by a link's Write if the active will never receive the whole request, and
@@ -97,10 +96,12 @@ func (c *Client) Unwatch() {
 
 // AwaitOutcome repeats a query until an active answers it or ctx ends.
 func (c *Client) AwaitOutcome(ctx context.Context, q OutcomeQuery) (Outcome, error) {
+	type causeNoOutcome struct{}
+	retry := c.pool.opts.Retries.NewWaiter()
+	defer retry.Done()
 	for {
-		changed := c.pool.opts.From.Changed()
 		o, err := c.query(ctx, q)
-		if err == nil || errors.Is(err, errNoQueries) || !AwaitRetry(ctx, changed) {
+		if err == nil || errors.Is(err, errNoQueries) || !retry.Wait(ctx, causeNoOutcome{}, nil) {
 			return o, err
 		}
 	}
@@ -148,19 +149,4 @@ func (c *Client) FenceLostRequest(ctx context.Context) error {
 	}
 	c.unfenced = nil
 	return nil
-}
-
-// retryInterval is how often a standby tries to reach an active, besides when roles change.
-const retryInterval = 5 * time.Millisecond
-
-// AwaitRetry waits until the active should be tried again. It returns false if ctx ends first.
-func AwaitRetry(ctx context.Context, changed <-chan struct{}) bool {
-	retry := time.NewTimer(retryInterval)
-	defer retry.Stop()
-	select {
-	case <-changed:
-	case <-retry.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -5,33 +5,41 @@ import (
 	"time"
 )
 
-// leavePollInterval is how often the client of a request is checked while the answer is
-// outstanding.
-const leavePollInterval = 2 * time.Millisecond
+// watchDelay is how long an answer may be outstanding before the client of its request is watched.
+// Most answers come too soon for that to pay.
+const watchDelay = 2 * time.Millisecond
+
+// Wait describes the client of a request whose answer is outstanding.
+type Wait struct {
+	// Left reports whether the client has left. It is called at each [Link.CheckClient].
+	Left func() bool
+	// CheckIfLate makes the link call Left once by itself if the answer is late.
+	CheckIfLate bool
+	// Grace is how long the answer can still be read after the client has left.
+	Grace time.Duration
+}
 
 // leaveSignal is the state with which a [Link] tells the active that a request's client has left.
 type leaveSignal struct {
-	mu    sync.Mutex
-	sent  bool          // the sending side is closed
-	grace time.Duration // see BeginWait
-	left  func() bool   // nil unless a request is waiting for its answer
-	polls bool
-	poll  *time.Timer // created once
+	mu   sync.Mutex
+	sent bool        // the sending side is closed
+	wait Wait        // zero unless a request is waiting for its answer
+	late *time.Timer // created once
 }
 
-// BeginWait is called when a request has been sent. Until [Link.EndWait], the link asks left
-// whether the client has left: at intervals if poll is set, and at each [Link.CheckClient]. If so,
-// it closes its sending side, and the answer can still be read for the time grace.
-func (l *Link) BeginWait(left func() bool, poll bool, grace time.Duration) {
+// BeginWait is called when a request has been sent. If its client leaves before [Link.EndWait], the
+// link closes its sending side.
+func (l *Link) BeginWait(w Wait) {
 	s := &l.leaving
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch s.left, s.polls, s.grace = left, poll, grace; {
-	case !poll:
-	case s.poll == nil:
-		s.poll = time.AfterFunc(leavePollInterval, l.CheckClient)
+	s.wait = w
+	switch {
+	case !w.CheckIfLate:
+	case s.late == nil:
+		s.late = time.AfterFunc(watchDelay, l.CheckClient)
 	default:
-		s.poll.Reset(leavePollInterval)
+		s.late.Reset(watchDelay)
 	}
 }
 
@@ -40,15 +48,12 @@ func (l *Link) CheckClient() {
 	s := &l.leaving
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.left == nil || s.sent:
-	case s.left():
-		s.sent = true
-		_ = l.Conn.SetReadDeadline(time.Now().Add(s.grace)) // fails only if already closed
-		l.closeWrite()
-	case s.polls:
-		s.poll.Reset(leavePollInterval)
+	if s.wait.Left == nil || s.sent || !s.wait.Left() {
+		return
 	}
+	_ = l.Conn.SetReadDeadline(time.Now().Add(s.wait.Grace)) // fails only if already closed
+	s.sent = true
+	l.closeWrite()
 }
 
 func (l *Link) closeWrite() {
@@ -64,8 +69,9 @@ func (l *Link) EndWait() {
 	s := &l.leaving
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.left = nil; s.poll != nil {
-		s.poll.Stop()
+	s.wait = Wait{}
+	if s.late != nil {
+		s.late.Stop()
 	}
 }
 

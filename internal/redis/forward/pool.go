@@ -30,6 +30,8 @@ type Pool struct {
 type PoolOptions struct {
 	// From opens the links.
 	From Forwarder
+	// Retries has the clients that wait for an active.
+	Retries *Retries
 	// LocalOutcome answers a query while this node is the active.
 	LocalOutcome func(context.Context, OutcomeQuery) (Outcome, error)
 	// MaxReplyBytes is the length above which a recovered reply is replaced by an error.

@@ -107,4 +107,5 @@ func (s *Session) resetBatch() {
 		s.input.buffer.Release()
 	}
 	s.router.route = route{}
+	s.router.retry.Done()
 }

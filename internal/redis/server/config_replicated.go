@@ -43,8 +43,11 @@ func (s *Server) setsReplicated(e *batchEntry) bool {
 func (s *Server) awaitSetting(ctx context.Context, name, value string) {
 	ctx, cancel := context.WithTimeout(ctx, maxApplyWait)
 	defer cancel()
+	retry := s.retries.NewWaiter()
+	defer retry.Done()
 	for {
-		if applied, _ := s.replicatedSetting(name); applied == value || !forward.AwaitRetry(ctx, nil) {
+		applied, _ := s.replicatedSetting(name)
+		if applied == value || !retry.Wait(ctx, causeSetting{name, value}, nil) {
 			return
 		}
 	}

@@ -25,15 +25,18 @@ type forwarder struct {
 	s     *Session
 	mode  forwardMode
 	links forward.Client
+	retry forward.Waiter
 
 	reported  bool    // REPLD.EPOCH told the client that its commands are forwarded
 	written   wal.LSN // Written of the last answer
 	unapplied wal.LSN // see awaitOwnInvalidations
 
 	sent bool // an active may have received the last request, or any for a blocking command
-	// The link on which trySend has sent the batch, until its answer is read. Other goroutines may
-	// load it.
+	// The link on which trySend has sent the batch, until its answer is read.
 	inFlight atomic.Pointer[forward.Link]
+	// The link whose answer the session waits for, on an event loop or not. Other goroutines may
+	// load it.
+	awaited atomic.Pointer[forward.Link]
 
 	// Set while the batch is one command that may block on the active.
 	wait    *wait
@@ -46,6 +49,7 @@ type forwarder struct {
 // being closed still delivers what the active has taken for its client.
 func (f *forwarder) run(ctx context.Context) {
 	s := f.s
+	defer f.retry.Done()
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
 	if first := &s.batch.entries[s.batch.next]; (s.batch.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
@@ -159,8 +163,12 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			l, err = f.linkFor(limited, end)
 		}
 		if err == nil {
+			if by, refused := f.retry.Cause().(causeRefused); !refused || by.epoch != l.Identity.Epoch {
+				f.retry.Done() // now, because the command may block
+			}
 			var ok bool
 			if refusal, ok = f.try(ctx, l, end); ok || s.batch.next == end {
+				f.retry.Done()
 				continue
 			}
 			last = cmp.Or(refusal, last)
@@ -172,20 +180,49 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			return false
 		}
 		if err == nil && s.batch.mayBlockOnKey() {
-			f.prepareBlockingRetry(ctx, began, changed, last != nil)
+			f.prepareBlockingRetry(ctx, began, retryCause(l, refusal), last != nil)
 			return false
 		}
 		// A client that has left may send its commands again elsewhere. They are tried again only
 		// if that is harmless, or if they have merely met a link that was already closed.
 		held := s.batch.next == first && (err != nil || refusal != nil || f.sent && f.anyEffects(end))
-		s.presence.Watch()
-		if !forward.AwaitRetry(limited, changed) || held && f.wait == nil && s.presence.Left() {
+		if !f.awaitRetry(limited, retryCause(l, refusal), changed, held) {
 			if !f.answerIfInterrupted() {
 				f.refuseRest(end, last)
 			}
 		}
 	}
 	return false
+}
+
+// retryCause returns why an attempt has failed. l is its link, if it got one.
+func retryCause(l *forward.Link, refusal *resp.Error) any {
+	switch {
+	case l == nil:
+		return causeNoLink{}
+	case refusal == nil:
+		return causeLinkLost{}
+	}
+	return causeRefused{l.Identity.Epoch, refusal.Code}
+}
+
+// awaitRetry waits until the next attempt is due or the command is interrupted. changed is closed
+// if roles have changed since the last one began. It returns false if ctx ends, or if the commands
+// are held and their client has left.
+func (f *forwarder) awaitRetry(ctx context.Context, cause any, changed <-chan struct{}, held bool) bool {
+	s := f.s
+	s.presence.Watch()
+	switch {
+	case isClosed(changed):
+	case f.wait != nil:
+		f.retry.Wait(ctx, cause, f.waitCtx.Done())
+	case held:
+		f.retry.Wait(ctx, cause, s.presence.Gone())
+	default:
+		f.retry.Wait(ctx, cause, s.info.CloseCtx.Done())
+	}
+	abandoned := held && f.wait == nil && s.presence.Left()
+	return ctx.Err() == nil && !abandoned
 }
 
 // linkFor returns a link on which the commands up to end can be sent.

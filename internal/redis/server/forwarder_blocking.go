@@ -55,7 +55,7 @@ func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
 // prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
 // time. A pop whose request was lost may never have seen its keys, so it gets one more try after
 // its timeout.
-func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, changed <-chan struct{}, refused bool) {
+func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, cause any, refused bool) {
 	s := f.s
 	if f.answerIfInterrupted() {
 		return
@@ -74,7 +74,14 @@ func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, c
 		return
 	}
 	e.overdue = over
-	forward.AwaitRetry(ctx, changed)
+	if left := e.cmd.BlockTimeout(e.args); left > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, left)
+		defer cancel()
+	}
+	began = time.Now()
+	f.awaitRetry(ctx, cause, nil, false)
+	e.args, _ = s.blocker.reduceTimeout(e, time.Since(began))
 }
 
 // lastIDArgs returns the keys that a blocking XREAD reads from the ID "$", and the indexes of those

@@ -34,7 +34,7 @@ func (f *forwarder) trySend() bool {
 	}
 	f.sent = true
 	f.inFlight.Store(l)
-	l.BeginWait(s.presence.Left, false, s.srv.opts.ForwardWait)
+	f.beginWait(l, forward.Wait{Left: s.presence.Left})
 	if s.presence.KnownToHaveLeft() { // ClientLeft may have found no request
 		l.CheckClient()
 	}

@@ -26,12 +26,19 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 		}
 	}
 	if w := f.wait; w != nil {
-		l.BeginWait(func() bool { return w.ended() != nil }, false, f.s.srv.opts.ForwardWait)
+		f.beginWait(l, forward.Wait{Left: func() bool { return w.ended() != nil }})
 		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
 	} else {
-		l.BeginWait(f.pollClient, true, f.s.srv.opts.ForwardWait)
+		f.beginWait(l, forward.Wait{Left: f.watchClient, CheckIfLate: true})
 	}
 	return f.receive(l, end)
+}
+
+// beginWait lets [Session.ClientLeft] reach l until the answer to its request arrives.
+func (f *forwarder) beginWait(l *forward.Link, w forward.Wait) {
+	w.Grace = f.s.srv.opts.ForwardWait
+	f.awaited.Store(l)
+	l.BeginWait(w)
 }
 
 // receive reads an answer, and relays the replies of the commands up to end that were executed.
@@ -40,7 +47,9 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	s := f.s
 	writes := !f.onlyReads(end)
 	head, err := l.ReceiveHeader()
-	if l.EndWait(); err != nil {
+	l.EndWait()
+	f.awaited.Store(nil)
+	if err != nil {
 		return nil, err
 	}
 	f.updateWritePos(head.Last)
@@ -77,10 +86,10 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	return &resp.Error{Code: code, Message: text}, nil
 }
 
-// pollClient reports whether the client has left while an answer is late. Most answers come too
+// watchClient reports whether the client has left while an answer is late. Most answers come too
 // soon for watching the client to pay, so the watching begins only here. The link calls it only
 // while the goroutine that drives the session waits in roundTrip.
-func (f *forwarder) pollClient() bool {
+func (f *forwarder) watchClient() bool {
 	f.s.presence.Watch()
 	return f.s.presence.Left()
 }

@@ -1,8 +1,8 @@
 package server
 
 import (
+	"context"
 	"slices"
-	"time"
 
 	"repld/internal/redis/commands"
 )
@@ -45,29 +45,26 @@ func (s *Session) waitsForWritePause(e batchEntry) bool {
 	return e.cmd.Has(commands.Write|commands.NoRetry) && s.readOnlyVariant(&e) == nil
 }
 
-// pausedLinkPoll is how often a paused forwarding link checks that this node is still the active.
-const pausedLinkPoll = 10 * time.Millisecond
-
 // waitForPause returns when the pause is over or has changed, or the client has left. A forwarded
 // request also stops waiting if it can go to another active.
 func (s *Session) waitForPause() {
 	_, ctx, end := s.blocker.beginWait(waitForResume)
 	defer end()
 	left, over := s.srv.paused.Remaining()
-	t := time.NewTimer(max(left, 0))
-	defer t.Stop()
-	var poll <-chan time.Time
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
 	if s.relayed {
-		poll = time.Tick(pausedLinkPoll)
-	}
-	for waiting := true; waiting; {
-		waiting = false
+		retry := s.srv.retries.NewWaiter()
+		defer retry.Done()
+		for retry.Wait(ctx, causePausedLink{}, over) {
+			if isClosed(over) || !s.srv.opts.Backend.Active() {
+				break
+			}
+		}
+	} else {
 		select {
-		case <-t.C:
 		case <-over:
 		case <-ctx.Done():
-		case <-poll:
-			waiting = s.srv.opts.Backend.Active()
 		}
 	}
 	if s.closing = s.presence.Left(); s.closing && s.relayed {

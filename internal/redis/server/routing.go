@@ -39,6 +39,7 @@ type route struct {
 	frozen    bool          // the sequencer has refused the batch since the last update
 	held      bool          // the batch waits for an active, for the group's slots or at the gate
 	heldSince time.Time
+	cause     causeNoRoute // why it was last held
 	// The active's commands are forwarded or redirected. Outside cluster mode, this is set only
 	// together with a gate.
 	standby bool
@@ -57,7 +58,8 @@ type router struct {
 	s            *Session
 	route        route  // of the batch in progress
 	redirectedTo string // see noteRedirect
-	holdExpired  bool   // the input so far has been held long enough
+	retry        forward.Waiter
+	holdExpired  bool // the input so far has been held long enough
 }
 
 // ownsSlot implements commands.Shared.OwnsSlot.
@@ -80,10 +82,19 @@ func (rt *router) update() (held bool) {
 	} else if gate != nil {
 		r.standby = rt.s.fwd.enabled() && !srv.active.Active()
 	}
-	if !stalled && (gate == nil || !gate.Held) || rt.missingDestination() == accepted {
-		return false
+	missing := accepted
+	if stalled || (gate != nil && gate.Held) {
+		missing = rt.missingDestination()
 	}
-	if r.held = rt.mayHold(); !r.held {
+	switch {
+	case missing == accepted:
+		if !r.cause.frozen {
+			rt.retry.Done()
+		}
+	case rt.mayHold():
+		r.held = true
+		r.cause = causeNoRoute{missing, rt.s.fwd.mode, rt.s.relayed, gate == frozenGate}
+	default:
 		r.active = cmp.Or(r.active, lastResort)
 	}
 	return r.held
@@ -158,12 +169,11 @@ func (rt *router) wait(ctx context.Context) {
 		s.closing = true
 		return
 	}
-	var changed <-chan struct{}
-	if rt.route.standby {
-		changed = s.srv.active.Changed()
-	}
+	limited, cancel := context.WithDeadline(ctx, rt.route.heldSince.Add(s.srv.opts.ForwardWait))
+	defer cancel()
 	s.presence.Watch()
-	left := !forward.AwaitRetry(ctx, changed) || s.presence.Left()
+	rt.retry.Wait(limited, rt.route.cause, s.presence.Gone())
+	left := ctx.Err() != nil || s.presence.Left()
 	s.closing = left && !s.info.CloseRequested.Load()
 }
 

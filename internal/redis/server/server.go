@@ -52,6 +52,7 @@ type Server struct {
 	large        largeKeys
 	users        userLists
 	links        *forward.Pool
+	retries      *forward.Retries
 	aclLog       acl.Log
 	rights       acl.RightsCache                // of the users of forwarded commands
 	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
@@ -141,8 +142,10 @@ func New(o Options) (*Server, error) {
 		LogLimiter:        o.LogLimiter,
 	})
 	s.active = cmp.Or(o.Forward, o.Messages)
+	s.retries = forward.NewRetries(s.ctx, s.active)
 	s.links = forward.NewPool(forward.PoolOptions{
-		From: s.active, LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
+		From: s.active, Retries: s.retries,
+		LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
 	})
 	s.relay = forward.NewRelay(s.ctx, o.Messages, &s.messages, o.Logger)
 	s.mu.listeners = make(map[net.Listener]bool)

@@ -135,9 +135,10 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.published = publications{srv: srv}
 	s.clock = commandClock{srv: srv, call: &s.call.Call}
 	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock}
-	s.fwd = forwarder{s: s, links: srv.links.NewClient()}
+	s.fwd = forwarder{s: s, links: srv.links.NewClient(), retry: srv.retries.NewWaiter()}
+	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
-	s.tx.s, s.uploads.s, s.router.s, s.held.s = s, s, s, s
+	s.tx.s, s.uploads.s, s.held.s = s, s, s
 	s.submission.init(s)
 	s.setAuthed(!s.identity.mustLogin())
 	return s
@@ -398,6 +399,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 // Close releases the session's resources in the Backend. A submission in flight may still call
 // done.
 func (s *Session) Close() {
+	s.router.retry.Done()
 	s.abortStreamedReply()
 	s.StopPushes()
 	if s.relayed {

@@ -74,7 +74,7 @@ func (b *blocker) markUnblocked() { b.wait.Store(nil) }
 
 // ClientLeft implements [conn.Session].
 func (s *Session) ClientLeft() {
-	if l := s.fwd.inFlight.Load(); l != nil {
+	if l := s.fwd.awaited.Load(); l != nil {
 		l.CheckClient()
 	}
 	if w := s.blocker.wait.Load(); w != nil {
@@ -140,4 +140,14 @@ func cmdClientUnblock(c *call) error {
 	}
 	c.W.Int(unblocked)
 	return nil
+}
+
+// isClosed reports whether c, on which nothing is sent, is closed.
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

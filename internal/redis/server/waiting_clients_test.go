@@ -1,0 +1,119 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/backend"
+	"repld/test/support/bubble"
+)
+
+// obstacles has the ways to make the commands of a standby's clients wait.
+var obstacles = map[string]func(*simulatedPair){
+	"no active": func(p *simulatedPair) { p.unreachable.Store(true) },
+	"gate":      func(p *simulatedPair) { p.gate.Store(&backend.Gate{Held: true}) },
+	"refusal":   func(p *simulatedPair) { p.refuse(backend.NoReplicasError()) },
+	"frozen":    func(p *simulatedPair) { p.refuse(backend.ErrFrozen) },
+}
+
+func (p *simulatedPair) refuse(err error) {
+	p.state.set(func(f *fakeBackend) { f.knobs.refuse = err })
+}
+
+func (p *simulatedPair) removeObstacles() {
+	p.unreachable.Store(false)
+	p.gate.Store(nil)
+	p.refuse(nil)
+}
+
+const fleetSize = 100
+
+// startFleet has each of many clients of the standby send line.
+func (p *simulatedPair) startFleet(line string) (clients []*peer) {
+	for range fleetSize {
+		c := p.connect(p.standby)
+		c.send(line + "\r\n")
+		clients = append(clients, c)
+	}
+	passTime(100 * time.Millisecond)
+	return clients
+}
+
+// expectCheapWait checks that the clients in BLPOP wait at the cost of one, and that all of them
+// reach the active soon after the obstacle is gone.
+func (p *simulatedPair) expectCheapWait(workers []*peer) {
+	p.checks.Store(0)
+	passTime(100 * time.Millisecond)
+	if n := p.checks.Load(); n == 0 || n >= fleetSize {
+		p.t.Errorf("%d waiting clients made %d attempts", fleetSize, n)
+	}
+	p.removeObstacles()
+	passTime(200 * time.Millisecond)
+	producer := p.connect(p.active)
+	producer.send("RPUSH jobs" + strings.Repeat(" job", fleetSize) + "\r\nLLEN jobs\r\n")
+	producer.expectPrefixes(":", ":0")
+	for _, w := range workers {
+		w.expectPrefixes(`["jobs" "job"]`)
+	}
+}
+
+func TestWaitingClientsDoNotPoll(t *testing.T) {
+	for name, obstruct := range obstacles {
+		bubble.Run(t, name, func(t *testing.T) {
+			p := newSimulatedPair(t)
+			obstruct(p)
+			p.expectCheapWait(p.startFleet("BLPOP jobs 0"))
+		})
+	}
+	bubble.Run(t, "lost answer", func(t *testing.T) {
+		p := newSimulatedPair(t)
+		workers := p.startFleet("BLPOP jobs 0")
+		p.unreachable.Store(true)
+		for _, s := range p.standby.sessions() {
+			s.fwd.awaited.Load().Abort()
+		}
+		bubble.Settle()
+		p.expectCheapWait(workers)
+	})
+}
+
+// R12, R25: neither a timeout nor the close of a client waits for that client's turn.
+func TestWaitEndsOutOfTurn(t *testing.T) {
+	for name, obstruct := range obstacles {
+		bubble.Run(t, name, func(t *testing.T) {
+			p := newSimulatedPair(t)
+			obstruct(p)
+			began := time.Now()
+			writers := p.startFleet("INCR n")
+			for _, c := range append(p.startFleet("INCR n"), p.startFleet("BLPOP jobs 0")...) {
+				_ = c.conn.Close()
+			}
+			passTime(100 * time.Millisecond)
+			// A frozen fakeBackend also refuses the query for the outcome of a pop.
+			if n := len(p.standby.sessions()); n != fleetSize && name != "frozen" {
+				t.Errorf("%d sessions, want %d", n, fleetSize)
+			}
+			for _, c := range writers {
+				c.expectPrefixes("-")
+			}
+			if took := time.Since(began); took > simulatedWait+100*time.Millisecond {
+				t.Errorf("the last write was refused after %s", took)
+			}
+		})
+	}
+}
+
+func TestRefusedPopKeepsItsTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		p.refuse(backend.NoReplicasError())
+		began := time.Now()
+		for _, w := range p.startFleet("BLPOP jobs 0.3") {
+			w.expectPrefixes("nil")
+		}
+		if took := time.Since(began); took < 300*time.Millisecond || took > 400*time.Millisecond {
+			t.Errorf("the last pop timed out after %s", took)
+		}
+	})
+}
