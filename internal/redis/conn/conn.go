@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,6 +31,8 @@ type Conn struct {
 	presence  *Presence
 	onClose   func() // called once, when the connection has ended
 	loopState        // used if the connection is on an event loop
+
+	outputLost atomic.Bool // see loseOutput
 
 	sent              int           // bytes of the session's output that were sent
 	outQueue          *outbox.Queue // output that the client has not read; nil until needed
@@ -194,7 +197,7 @@ func (c *Conn) awaitBackend(ctx context.Context) bool {
 }
 
 // flush sends as much of the session's output as the socket accepts, and queues the rest. It blocks
-// only if too much is queued. It returns false if the connection is broken.
+// only if too much is queued. It returns false if the server has closed the connection.
 func (c *Conn) flush() bool {
 	if c.loop != nil && c.outQueue.Empty() && !c.session.AcceptsPush() {
 		if err := c.tryWrite(); err != nil && err != unix.EAGAIN {
@@ -226,13 +229,17 @@ func (c *Conn) Hijack() net.Conn {
 func (c *Conn) ensureOutQueue() {
 	if c.outQueue == nil {
 		o := &c.sched.opts
-		onSent := func(n int) { o.Stats.NetOutput.Add(uint64(n)) }
+		onSent := func(n int) {
+			if !c.outputLost.Load() {
+				o.Stats.NetOutput.Add(uint64(n))
+			}
+		}
 		onDrop := func(unsent int) {
 			o.Stats.WriteTimeouts.Add(1)
 			o.Logger.Warn("client disconnected: it is not reading its replies",
 				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
 		}
-		c.outQueue = outbox.New(c.conn, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+		c.outQueue = outbox.New(queueTarget{c.conn, c}, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
 		c.client.SetOutputQueue(c.outQueue)
 	}
 }
@@ -248,8 +255,8 @@ func (c *Conn) queueOutput() {
 	c.sent = 1 // makes clearOutput reset the session's output
 }
 
-// dropOutput discards output that could not be sent. The session goes on, because it must settle
-// its submissions, and execute the commands that arrived together with the close.
+// dropOutput discards the output of a connection that the server has closed. The session goes on,
+// because it must settle its submissions.
 func (c *Conn) dropOutput() {
 	c.presence.Leave()
 	c.session.ClearOutput()

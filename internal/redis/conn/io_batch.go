@@ -41,6 +41,9 @@ func (b *ioBatch) addWrite(c *Conn) bool {
 	if b == nil || c.forceClosed { // a closed descriptor may have been reused
 		return false
 	}
+	if c.outputLost.Load() {
+		return false
+	}
 	if n := len(c.session.Output()) - c.sent; n == 0 || n > maxIOBatchBytes || b.full() {
 		return false
 	}

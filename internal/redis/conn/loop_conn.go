@@ -194,7 +194,6 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 			}
 		case Deliver:
 			if err := c.tryWrite(); err != nil && err != unix.EAGAIN {
-				c.shutDownOutput()
 				c.dropOutput()
 			} else if !c.afterTryWrite(err) {
 				return
@@ -268,8 +267,18 @@ func (c *Conn) afterTryWrite(err error) bool {
 }
 
 // tryWrite writes as much of the session's output as the socket accepts without blocking. It
-// returns unix.EAGAIN if output remains.
+// returns unix.EAGAIN if output remains. Output that the client can no longer get counts as sent.
 func (c *Conn) tryWrite() error {
+	if !c.outputLost.Load() {
+		if err := c.writeSocket(); err == nil || err == unix.EAGAIN || !c.loseOutput(err) {
+			return err
+		}
+	}
+	c.sent = len(c.session.Output())
+	return nil
+}
+
+func (c *Conn) writeSocket() error {
 	for c.sent < len(c.session.Output()) {
 		var err error
 		if c.buf, err = c.unsentBytes(); err != nil {
@@ -410,10 +419,4 @@ func (c *Conn) clearDeadlines() bool {
 	}
 	c.idleDeadlineSetAt, c.partialSince, c.received = time.Time{}, time.Time{}, 0
 	return c.conn.SetReadDeadline(time.Time{}) == nil
-}
-
-// shutDownOutput makes all further writes fail. After an error such as ENOBUFS, later replies would
-// otherwise be sent with a gap before them.
-func (c *Conn) shutDownOutput() {
-	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) })
 }

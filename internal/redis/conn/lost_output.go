@@ -1,0 +1,45 @@
+package conn
+
+import (
+	"errors"
+	"net"
+
+	"golang.org/x/sys/unix"
+)
+
+// A client may send commands and close without reading the replies. A failed write therefore does
+// not end its connection. The session executes the input that has arrived, its output is discarded,
+// and the end of the input closes the connection (R25).
+
+// loseOutput is called, on any goroutine, with the error of a write. It returns false if the server
+// has closed the connection itself, which then executes nothing more.
+func (c *Conn) loseOutput(err error) (goesOn bool) {
+	c.presence.Leave()
+	if socket := c.presence.socket; socket != nil {
+		// After an error such as ENOBUFS, the client is still there. It must get no reply behind
+		// the gap, and a read must not wait for it. This fails only if the connection has ended.
+		_ = socket.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
+	}
+	if errors.Is(err, net.ErrClosed) || c.client.CloseRequested.Load() {
+		return false
+	}
+	c.outputLost.Store(true)
+	return true
+}
+
+// queueTarget is the connection as its output queue sees it. The queue would close it after a
+// failed write.
+type queueTarget struct {
+	net.Conn
+	c *Conn
+}
+
+// Write implements [net.Conn].
+func (t queueTarget) Write(b []byte) (int, error) {
+	if !t.c.outputLost.Load() {
+		if n, err := t.Conn.Write(b); err != nil && !t.c.loseOutput(err) {
+			return n, err
+		}
+	}
+	return len(b), nil
+}
