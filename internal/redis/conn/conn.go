@@ -153,8 +153,7 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 			}
 			c.session.RunBlocking(ctx)
 		case Flush:
-			// Short replies wait for those of the next batch, if there is one.
-			if len(c.session.Output()) > commands.ChunkBytes && !c.flush() {
+			if c.outputDue() && !c.flush() {
 				return true
 			}
 		case Deliver:
@@ -209,7 +208,23 @@ func (c *Conn) flush() bool {
 	}
 	c.clearOutput()
 	until := c.session.OutputQueued()
-	return c.outQueue == nil || c.outQueue.WaitForCapacity(until)
+	switch {
+	case c.outQueue == nil:
+		return true
+	case !c.session.Input().Authenticated():
+		return c.outQueue.WaitUntilSent()
+	}
+	return c.outQueue.WaitForCapacity(until)
+}
+
+// maxOutputBeforeLogin is the length of unsent replies at which a connection without a login stops
+// executing commands until its socket has taken them.
+const maxOutputBeforeLogin = 16 << 10
+
+// outputDue reports whether the output is too long to wait for the replies of the next batch.
+func (c *Conn) outputDue() bool {
+	n := len(c.session.Output())
+	return n > commands.ChunkBytes || (n > maxOutputBeforeLogin && !c.session.Input().Authenticated())
 }
 
 // Pusher returns the function with which other goroutines send push messages to the client. From

@@ -9,7 +9,6 @@ import (
 
 	"repld/internal/base/sockio"
 	"repld/internal/base/tlsio"
-	"repld/internal/redis/commands"
 )
 
 // connPhase identifies the current owner of a connection on an event loop. It is guarded by
@@ -189,7 +188,7 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 			}
 			return
 		case Flush:
-			if len(c.session.Output()) > commands.ChunkBytes && !c.send() {
+			if c.outputDue() && !c.send() {
 				return
 			}
 		case Deliver:

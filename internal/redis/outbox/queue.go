@@ -232,6 +232,20 @@ func (u *Queue) WaitForCapacity(until time.Time) bool {
 	}
 }
 
+// WaitUntilSent is like [Queue.Drain], but other goroutines may push meanwhile. It returns false if
+// the connection is broken.
+func (u *Queue) WaitUntilSent() bool {
+	for {
+		u.mu.Lock()
+		sending, failed := u.mu.sending, u.mu.failed
+		u.mu.Unlock()
+		if !sending || failed {
+			return !failed
+		}
+		<-u.progressed
+	}
+}
+
 // Drain waits until everything is sent or the connection is broken.
 func (u *Queue) Drain() {
 	if u != nil {

@@ -55,6 +55,9 @@ func NewReader(l Limits) *Reader {
 // yet parsed.
 func (r *Reader) SetAuthenticated(ok bool) { r.authed = ok }
 
+// Authenticated returns the value of the last [Reader.SetAuthenticated].
+func (r *Reader) Authenticated() bool { return r.authed }
+
 // Buffered is the number of bytes held that Next has not yet returned as commands.
 func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 
@@ -101,7 +104,7 @@ func (r *Reader) grow() {
 
 // Advance records that n bytes were read into the memory that Space returned.
 func (r *Reader) Advance(n int) {
-	if n == cap(r.buf)-len(r.buf) {
+	if n == cap(r.buf)-len(r.buf) && r.authed {
 		r.readSize = min(r.readSize*2, readBuffer)
 	}
 	r.buf = r.buf[:len(r.buf)+n]
