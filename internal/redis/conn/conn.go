@@ -37,6 +37,7 @@ type Conn struct {
 	sent              int           // bytes of the session's output that were sent
 	outQueue          *outbox.Queue // output that the client has not read; nil until needed
 	idleDeadlineSetAt time.Time     // zero if no idle deadline is set
+	releasing         bool          // that deadline frees buffers instead of closing
 	partialSince      time.Time     // start of the incomplete request; zero if none
 	received          int           // bytes received since partialSince
 }
@@ -319,6 +320,10 @@ func (c *Conn) read() bool {
 		if c.session.HasPushRequest() {
 			return c.clearWakeDeadline()
 		}
+		if c.releasing {
+			c.releaseBuffers()
+			return true
+		}
 		if c.partialSince.IsZero() && !c.outQueue.Empty() {
 			return true // not idle: the client is still reading replies
 		}
@@ -351,6 +356,14 @@ func (c *Conn) setReadDeadline() bool {
 	idle := c.sched.idleLimit()
 	if c.session.AcceptsPush() {
 		idle = 0 // a client that waits for push messages need not send anything
+	}
+	wasReleasing := c.releasing
+	c.releasing = idle == 0 && c.hasSpareBuffers()
+	if c.releasing != wasReleasing && !c.clearWakeDeadline() {
+		return false
+	}
+	if c.releasing {
+		idle = releaseDelay
 	}
 	if !c.session.Input().HasPartialRequest() {
 		wasPartial := !c.partialSince.IsZero()

@@ -18,6 +18,7 @@
 //   - Every kind of connection has a [Presence], which tells the session that its client has left,
 //     in whichever way it closed and whatever it sent before (R25).
 //   - Input that has arrived is executed even if its replies cannot be sent.
+//   - An idle connection frees the buffers that have grown.
 //   - Timeouts close connections that are idle, leave a request incomplete or do not read.
 //   - A panic closes only its connection.
 package conn

@@ -77,6 +77,8 @@ func (s *echoSession) ClearOutput()            { s.out = nil }
 func (s *echoSession) OutputQueued() time.Time { return time.Time{} }
 func (s *echoSession) AcceptsPush() bool       { return s.acceptsPush }
 func (s *echoSession) HasPushRequest() bool    { return s.pushRequested && !s.acceptsPush }
+func (s *echoSession) HasSpareBuffers() bool   { return s.in.HasGrown() }
+func (s *echoSession) ReleaseBuffers()         { s.in.Shrink() }
 func (s *echoSession) StopPushes()             {}
 func (s *echoSession) IsCold() bool            { return s.cold }
 func (s *echoSession) WritesBlocked() bool     { return s.writesBlocked }

@@ -119,7 +119,8 @@ func (c *Conn) onPosted(out *ioBatch) {
 	}
 }
 
-// checkTimeouts closes the connection if its idle or partial-request deadline has passed.
+// checkTimeouts closes the connection if its idle or partial-request deadline has passed. It also
+// frees the buffers of an idle connection.
 func (c *Conn) checkTimeouts(now time.Time) {
 	if !c.mu.TryLock() {
 		return // busy
@@ -128,12 +129,16 @@ func (c *Conn) checkTimeouts(now time.Time) {
 	if c.phase != phaseIdle {
 		return
 	}
+	lastActive := time.Unix(0, c.client.LastActive.Load())
+	if now.Sub(lastActive) >= releaseDelay && c.hasSpareBuffers() {
+		c.releaseBuffers()
+	}
 	due := c.partialRequestDeadline()
 	if limit := c.sched.idleLimit(); c.partialSince.IsZero() {
 		if limit == 0 {
 			return
 		}
-		due = time.Unix(0, c.client.LastActive.Load()).Add(limit)
+		due = lastActive.Add(limit)
 	}
 	if now.After(due) {
 		c.reportTimeout()
@@ -318,6 +323,7 @@ func (c *Conn) prepareRead() bool {
 	}
 	if !c.ready {
 		c.phase = phaseIdle
+		c.buf = nil // the session may have dropped that buffer
 		if c.session.WritesBlocked() {
 			c.scheduleUnblock(minUnblockDelay)
 		}

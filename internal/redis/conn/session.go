@@ -53,6 +53,11 @@ type Session interface {
 	// when the connection may wait for a client that reads slowly. Zero means as long as the client
 	// makes progress.
 	OutputQueued() (until time.Time)
+	// HasSpareBuffers reports whether the session holds more memory than small commands need.
+	HasSpareBuffers() bool
+	// ReleaseBuffers frees that memory. Step must have returned [NeedInput], and the output must
+	// have been cleared.
+	ReleaseBuffers()
 
 	// ResultReady returns a channel that is signaled once each time Step returns [Waiting]. The
 	// session also calls [Conn.ResultArrived] then.

@@ -20,6 +20,7 @@ const (
 	initialBufferSize = 4 << 10 // buffer size of an idle connection
 	// Size reached when reads keep filling the buffer; much larger buffers are freed.
 	readBuffer = 64 << 10
+	idleArgs   = 128 // arguments that an idle connection keeps memory for
 )
 
 // argSpan locates an argument of the request in progress. The offsets are relative to the start of
@@ -133,8 +134,22 @@ func (r *Reader) Release() {
 	r.pos -= r.start
 	r.scan -= r.start
 	r.start = 0
-	if n == 0 && cap(r.buf) > 2*readBuffer {
+	if r.Oversized() {
 		r.buf, r.args, r.readSize = nil, nil, initialBufferSize // args points into buf
+	}
+}
+
+// Oversized reports whether [Reader.Release] would free the buffer.
+func (r *Reader) Oversized() bool { return cap(r.buf) > 2*readBuffer && !r.HasPartialRequest() }
+
+// HasGrown reports whether the Reader holds more memory than small requests need.
+func (r *Reader) HasGrown() bool { return cap(r.buf) > 2*initialBufferSize || cap(r.args) > idleArgs }
+
+// Shrink is like [Reader.Release], but frees all memory unless a request is incomplete.
+func (r *Reader) Shrink() {
+	r.Release()
+	if len(r.buf) == 0 {
+		r.buf, r.args, r.spans, r.readSize = nil, nil, nil, initialBufferSize
 	}
 }
 

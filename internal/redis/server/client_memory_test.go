@@ -3,9 +3,13 @@ package server
 import (
 	"io"
 	"net"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
+	"weak"
 
+	"repld/internal/redis/conn"
 	"repld/test/support/bubble"
 )
 
@@ -26,6 +30,46 @@ func TestRepliesDoNotPileUpBeforeLogin(t *testing.T) {
 		}
 		for range commands {
 			p.expectPrefixes("-NOAUTH")
+		}
+	})
+}
+
+// Nothing refers to the buffer of a large request once it is answered.
+func TestLargeRequestIsFreed(t *testing.T) {
+	s := newSession(newUnlistenedServer(t, Options{Backend: newFake(t)}), 1, "here", "there", false)
+	s.Input().Feed([]byte(encode("PING") + encode("SET", "k", strings.Repeat("x", 200<<10), "XX")))
+	if s.Step(t.Context()) == conn.Waiting {
+		<-s.ResultReady()
+		s.SettleBatch()
+	}
+	buffer := weak.Make(&s.batch.entries[1].args[2][0])
+	s.Step(t.Context())
+	runtime.GC()
+	if buffer.Value() != nil {
+		t.Error("the request is still in memory")
+	}
+	s.Close()
+}
+
+func TestIdleConnectionsFreeBuffers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		plain, subscriber := p.connect(p.standby), p.connect(p.standby)
+		subscriber.do("HELLO 3")
+		subscriber.do("CLIENT TRACKING ON")
+		for _, c := range []*peer{plain, subscriber} {
+			c.args("SET", "k", strings.Repeat("x", 200<<10), "XX")
+			c.args("ECHO", strings.Repeat("x", 40<<10))
+		}
+		passTime(10 * time.Second)
+		for _, s := range append(p.standby.sessions(), p.active.sessions()...) {
+			if n := s.Input().Cap() + s.out.Cap(); n > 2*idleBufferBytes {
+				t.Errorf("%s keeps %d bytes", s.info.Addr, n)
+			}
+		}
+		for _, c := range []*peer{plain, subscriber} {
+			c.send("PING\r\n")
+			c.expectPrefixes("+PONG")
 		}
 	})
 }

@@ -102,6 +102,9 @@ func (s *Session) resetBatch() {
 	if cap(s.call.Scratch) > keepScratch {
 		s.call.Scratch = nil
 	}
+	if s.input.buffer.Oversized() && len(s.batch.deferred) == 0 {
+		s.batch.hasLargeData = true
+	}
 	if s.batch.reset() { // free large arguments now rather than at the next command
 		s.call.Args, s.submission.current = nil, nil
 		s.input.buffer.Release()

@@ -316,6 +316,7 @@ func (h *linkHandler) answer() error {
 	s := h.s
 	err := h.link.Answer(forward.AnswerHeader{Last: s.lastWrite, Lengths: h.lengths, Refusal: h.refusal}, s.out.Bytes())
 	s.ClearOutput()
+	s.resetBatch() // the link may now be idle for long
 	if err == nil && h.refusal != "" && h.refusal != forward.AnswerFull {
 		return io.EOF // close the link, so that the rest of the request is not executed
 	}
