@@ -64,7 +64,7 @@ var stateMutants = []Mutant{
 	{Name: "buffered-rows-not-read", Rule: "R14", Critical: true, File: "internal/kv/write_buffer.go",
 		Find:    "if st != nil && st.rows != nil {",
 		Replace: "if false {", Layers: layers(stateTests)},
-	{Name: "pop-answered-late", Rule: "R12", Critical: false, File: "internal/redis/server/session.go",
+	{Name: "pop-answered-late", Rule: "R12", Critical: false, File: "internal/redis/server/next_action.go",
 		Find:    "case s.batch.needsSequencer && s.batch.entries[0].mayBlock && s.out.Len() > 0 && !s.relayed:",
 		Replace: "case false:", Layers: layers(waitTests)},
 	{Name: "pop-for-disconnected-client", Rule: "R13", Critical: true, File: "internal/redis/server/blocking.go",

@@ -19,9 +19,6 @@ const maxLoopRequest = 32 << 10
 // session is signaled when the answer begins to arrive, or never will.
 func (f *forwarder) trySend() bool {
 	s := f.s
-	if !f.canSendFromLoop() {
-		return false
-	}
 	l := f.links.TryAcquire()
 	if l == nil {
 		return false
@@ -42,9 +39,9 @@ func (f *forwarder) trySend() bool {
 	return true
 }
 
-// canSendFromLoop reports whether the batch is one small request of commands that neither wait on
+// isSimpleRequest reports whether the batch is one small request of commands that neither wait on
 // the active nor need more than their replies here.
-func (f *forwarder) canSendFromLoop() bool {
+func (f *forwarder) isSimpleRequest() bool {
 	s := f.s
 	if s.batch.next > 0 || s.batch.blocking || s.writeBlock != nil || s.tracker.subscriber != nil || s.tx.open ||
 		s.info.CloseRequested.Load() || s.presence.KnownToHaveLeft() || s.srv.active.Active() {

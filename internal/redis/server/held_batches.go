@@ -109,12 +109,7 @@ func (h *heldBatches) holdSubmission() {
 
 // SubmitAhead implements [conn.Session].
 func (s *Session) SubmitAhead(ctx context.Context) {
-	s.collectBatch()
-	switch {
-	case !s.batch.needsSequencer || s.batch.blocking || s.batch.mayBlockOnKey() || s.identity.delayedReply.wait > 0:
-	case s.mustAwaitLease(), s.router.update(), s.router.route.gate != nil, s.isPaused(), s.mayStallLoop():
-	case s.fwd.onStandby(), s.fwd.links.Watching(), s.miss != nil, s.uploads.pending():
-	default:
+	if s.nextAction() == actSubmit && !s.batch.mayBlockOnKey() {
 		s.held.ahead = true
 		s.submission.start(ctx)
 	}

@@ -31,7 +31,6 @@ type identity struct {
 	login        atomic.Pointer[acl.Login]
 	users        *atomic.Pointer[acl.List]
 	changesUsers atomic.Bool // see [Server.AwaitDisconnected]
-	awaitsLease  bool        // Step has left the wait for the lease to RunBlocking
 }
 
 // name returns the name of the user.

@@ -48,6 +48,9 @@ func (s *Session) waitsForWritePause(e batchEntry) bool {
 // waitForPause returns when the pause is over or has changed, or the client has left. A forwarded
 // request also stops waiting if it can go to another active.
 func (s *Session) waitForPause() {
+	if !s.isPaused() {
+		return // it ended while the earlier replies were sent
+	}
 	_, ctx, end := s.blocker.beginWait(waitForResume)
 	defer end()
 	left, over := s.srv.paused.Remaining()

@@ -35,7 +35,7 @@ const (
 //
 // One goroutine at a time drives a session through the methods of [conn.Session]: an event loop, a
 // dedicated goroutine or a [linkHandler]. Each call of Step does a bounded amount of work and says
-// what the driver must do next. It collects a batch, and executes it in one of four ways:
+// what the driver must do next. [Session.nextAction] chooses one of four ways to execute a batch:
 //
 //   - Reads run at once on committed state ([committedReader]).
 //   - A batch with a write becomes a [submission]. Step returns conn.Waiting, and the Backend owns
@@ -93,6 +93,7 @@ type Session struct {
 
 	// The batch in progress.
 	batch     batch
+	action    action // of the last Step
 	mode      batchMode
 	refusal   *resp.Error             // in modeRefused
 	miss      *kv.Miss                // to fetch before the batch runs
@@ -189,96 +190,77 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		return conn.Waiting
 	}
 	s.pushes.acceptRequest()
-	if s.streamed != nil {
-		if s.inLoop {
-			return conn.Blocking // the rest may be on the disk
-		}
-		return s.writeNextChunk()
-	}
-	if s.identity.delayedReply.wait > 0 || s.fwd.inFlight.Load() != nil {
-		return conn.Blocking
-	}
-	if !s.batch.unfinished() && !s.closing {
-		s.collectBatch()
-	}
-	if s.fwd.links.Watching() && s.srv.active.Active() {
-		s.fwd.links.CloseLink() // keys watched on the link count as changed
-	}
-	if s.held.tookInput && s.batch.next == 0 && s.info.CloseRequested.Load() {
-		// The writes of a killed client must not run after those that followed CLIENT KILL.
-		s.closing = true
-	}
-	s.identity.awaitsLease = s.batch.unfinished() && s.mustAwaitLease()
-	switch {
-	case s.closing:
+	s.action = s.nextAction()
+	switch s.action {
+	case actClose:
 		return conn.Closing
-	case s.identity.awaitsLease:
-		return conn.Blocking
-	case len(s.batch.entries) == 0 && s.input.err != nil:
+	case actProtocolError:
 		return s.protocolError()
-	case len(s.batch.entries) == 0:
-		if rt := &s.router; (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
-			rt.redirectedTo, rt.holdExpired = "", false
-		}
-		s.held.tookInput = false
-		s.recordUsage()
-		return conn.NeedInput
-	case s.router.update(), s.isPaused():
-		return conn.Blocking
-	case s.inLoop && s.mayStallLoop():
-		return conn.Blocking
-	case s.batch.blocking:
-		return conn.Blocking
-	case s.fwd.mustForward():
-		if s.inLoop && s.fwd.trySend() {
+	case actNeedInput:
+		return s.needInput()
+	case actStream:
+		return s.writeNextChunk()
+	case actDeliver:
+		return conn.Deliver
+	case actRead:
+		return s.runReadOnlyBatch()
+	case actSubmit:
+		return s.submission.submitBatch(ctx)
+	case actUpload:
+		return s.uploads.submitChunk(ctx)
+	case actSendFromLoop:
+		if s.fwd.trySend() {
 			return conn.Waiting
 		}
 		return conn.Blocking
-	case s.router.route.gate != nil:
+	case actAnswerAtGate:
 		return s.answerAtGate()
-	case s.batch.needsSequencer && s.batch.entries[0].mayBlock && s.out.Len() > 0 && !s.relayed:
-		return conn.Deliver
-	case s.miss != nil:
+	case actFetch:
 		s.fetchMissing()
 		return conn.Flush
-	case s.batch.needsSequencer && s.uploads.pending():
-		return s.uploads.submitChunk(ctx)
-	case s.batch.needsSequencer:
-		return s.submission.submitBatch(ctx)
+	default:
+		return conn.Blocking
 	}
-	return s.runReadOnlyBatch()
 }
 
-// RunBlocking executes a batch of one command that may wait, or forwards a batch to the active.
+// needInput is called when all complete commands are answered.
+func (s *Session) needInput() conn.State {
+	if rt := &s.router; (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
+		rt.redirectedTo, rt.holdExpired = "", false
+	}
+	s.held.tookInput = false
+	s.recordUsage()
+	return conn.NeedInput
+}
+
+// RunBlocking does the action for which Step has returned conn.Blocking.
 func (s *Session) RunBlocking(ctx context.Context) {
-	if s.fwd.inFlight.Load() != nil {
-		s.fwd.run(ctx)
-		return
+	if s.action == actForward || s.action == actRunAlone {
+		s.action = s.nextAction() // sending the earlier replies may have taken long
 	}
-	if s.identity.delayedReply.wait > 0 {
+	switch s.action {
+	case actDelayLogin:
 		s.sendDelayedAuthReply(ctx)
-		return
-	}
-	if s.identity.awaitsLease {
-		s.identity.awaitsLease = false
+	case actAwaitLease:
 		s.awaitLeaseOrRefuse()
-		return
-	}
-	if s.router.route.held {
+	case actAwaitRoute:
 		s.router.wait(ctx)
-		return
-	}
-	if s.isPaused() {
+	case actAwaitUnpause:
 		s.waitForPause()
-		return
-	}
-	if !s.batch.blocking && !s.fwd.onStandby() {
-		return // a pause has ended or the role has changed, so Step decides again
-	}
-	if !s.batch.blocking || s.fwd.mustForward() {
+	case actForward, actAwaitAnswer:
 		s.fwd.run(ctx)
-		return
+	case actForwardReads:
+		if s.fwd.onStandby() {
+			s.fwd.run(ctx)
+		}
+	case actRunAlone:
+		s.runAlone(ctx)
+	default: // the next Step does it
 	}
+}
+
+// runAlone executes a batch of one command that may wait.
+func (s *Session) runAlone(ctx context.Context) {
 	s.call.ctx = ctx
 	defer func() { s.call.ctx = nil }()
 	s.mode = modeView
@@ -295,6 +277,7 @@ func (s *Session) runReadOnlyBatch() conn.State {
 	s.mode = modeView
 	s.clock.read()
 	if !s.fwd.canReadLocally() {
+		s.action = actForwardReads
 		return conn.Blocking
 	}
 	for opened := s.clock.wall; s.batch.unfinished() && !s.closing; {

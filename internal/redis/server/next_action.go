@@ -1,0 +1,94 @@
+package server
+
+// action is what a session does next.
+type action uint8
+
+const (
+	actClose action = iota
+	actProtocolError
+	actNeedInput
+	actStream       // write the next chunk of a streamed reply
+	actDeliver      // send the earlier replies, because the command may block
+	actRead         // execute the batch on committed state
+	actSubmit       // give the batch to the sequencer
+	actUpload       // give it the next chunk of a large string
+	actSendFromLoop // forward the batch without leaving the event loop
+	actAnswerAtGate // refuse or redirect what needs the group's data
+	actFetch        // read from the disk what a command has missed
+
+	// These may wait. Step returns conn.Blocking, and RunBlocking does them.
+	actLeaveLoop    // nothing but a move to a dedicated goroutine
+	actAwaitAnswer  // to the request of actSendFromLoop
+	actDelayLogin   // after a wrong password
+	actAwaitLease   // for replicated users
+	actAwaitRoute   // see [router]
+	actAwaitUnpause // see CLIENT PAUSE
+	actForward
+	actForwardReads // actRead has found that this node serves no reads
+	actRunAlone     // execute a command that may wait, such as WAIT
+)
+
+// nextAction decides what the session does next, and collects a batch if the last one is finished.
+// Every reason for which a batch waits or is executed elsewhere belongs here, in order of priority.
+func (s *Session) nextAction() action {
+	switch {
+	case s.streamed != nil && s.inLoop:
+		return actLeaveLoop // the rest may be on the disk
+	case s.streamed != nil:
+		return actStream
+	case s.fwd.inFlight.Load() != nil:
+		return actAwaitAnswer
+	case s.identity.delayedReply.wait > 0:
+		return actDelayLogin
+	}
+	s.prepareBatch()
+	lacksLease := s.batch.unfinished() && s.mustAwaitLease() // may set closing
+	switch {
+	case s.closing:
+		return actClose
+	case lacksLease:
+		return actAwaitLease
+	case len(s.batch.entries) == 0 && s.input.err != nil:
+		return actProtocolError
+	case len(s.batch.entries) == 0:
+		return actNeedInput
+	case s.router.update():
+		return actAwaitRoute
+	case s.isPaused():
+		return actAwaitUnpause
+	case s.inLoop && s.mayStallLoop():
+		return actLeaveLoop
+	case s.fwd.mustForward():
+		if s.inLoop && s.fwd.isSimpleRequest() {
+			return actSendFromLoop
+		}
+		return actForward
+	case s.batch.blocking:
+		return actRunAlone
+	case s.router.route.gate != nil:
+		return actAnswerAtGate
+	case s.batch.needsSequencer && s.batch.entries[0].mayBlock && s.out.Len() > 0 && !s.relayed:
+		return actDeliver
+	case s.miss != nil:
+		return actFetch
+	case !s.batch.needsSequencer:
+		return actRead
+	case s.uploads.pending():
+		return actUpload
+	}
+	return actSubmit
+}
+
+// prepareBatch collects a batch if there is none, and takes note of a promotion or a CLIENT KILL.
+func (s *Session) prepareBatch() {
+	if !s.batch.unfinished() && !s.closing {
+		s.collectBatch()
+	}
+	if s.fwd.links.Watching() && s.srv.active.Active() {
+		s.fwd.links.CloseLink() // keys watched on the link count as changed
+	}
+	if s.held.tookInput && s.batch.next == 0 && s.info.CloseRequested.Load() {
+		// The writes of a killed client must not run after those that followed CLIENT KILL.
+		s.closing = true
+	}
+}
