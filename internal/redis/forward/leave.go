@@ -15,16 +15,20 @@ type Wait struct {
 	Left func() bool
 	// CheckIfLate makes the link call Left once by itself if the answer is late.
 	CheckIfLate bool
+	// KeepOpen, if not nil, reports whether the active need not be told, and the client's remaining
+	// commands need this link.
+	KeepOpen func() bool
 	// Grace is how long the answer can still be read after the client has left.
 	Grace time.Duration
 }
 
 // leaveSignal is the state with which a [Link] tells the active that a request's client has left.
 type leaveSignal struct {
-	mu   sync.Mutex
-	sent bool        // the sending side is closed
-	wait Wait        // zero unless a request is waiting for its answer
-	late *time.Timer // created once
+	mu    sync.Mutex
+	sent  bool        // the sending side is closed
+	wait  Wait        // zero unless a request is waiting for its answer
+	late  *time.Timer // created once
+	abort *time.Timer // ends the grace of a link that is kept open
 }
 
 // BeginWait is called when a request has been sent. If its client leaves before [Link.EndWait], the
@@ -51,6 +55,12 @@ func (l *Link) CheckClient() {
 	if s.wait.Left == nil || s.sent || !s.wait.Left() {
 		return
 	}
+	if s.wait.KeepOpen != nil && s.wait.KeepOpen() {
+		if s.abort == nil {
+			s.abort = time.AfterFunc(s.wait.Grace, l.Abort)
+		}
+		return
+	}
 	_ = l.Conn.SetReadDeadline(time.Now().Add(s.wait.Grace)) // fails only if already closed
 	s.sent = true
 	l.closeWrite()
@@ -73,6 +83,10 @@ func (l *Link) EndWait() {
 	if s.late != nil {
 		s.late.Stop()
 	}
+	if s.abort != nil && !s.abort.Stop() {
+		s.sent = true
+	}
+	s.abort = nil
 }
 
 // SendClosed reports whether the link has told the active that a client has left. It can then carry

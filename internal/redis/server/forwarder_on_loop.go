@@ -31,7 +31,7 @@ func (f *forwarder) trySend() bool {
 	}
 	f.sent = true
 	f.inFlight.Store(l)
-	f.beginWait(l, forward.Wait{Left: s.presence.Left})
+	f.beginWait(l, len(s.batch.entries), forward.Wait{Left: s.presence.Left})
 	if s.presence.KnownToHaveLeft() { // ClientLeft may have found no request
 		l.CheckClient()
 	}

@@ -26,16 +26,21 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 		}
 	}
 	if w := f.wait; w != nil {
-		f.beginWait(l, forward.Wait{Left: func() bool { return w.ended() != nil }})
+		f.beginWait(l, end, forward.Wait{Left: func() bool { return w.ended() != nil }})
 		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
 	} else {
-		f.beginWait(l, forward.Wait{Left: f.watchClient, CheckIfLate: true})
+		f.beginWait(l, end, forward.Wait{Left: f.watchClient, CheckIfLate: true})
 	}
 	return f.receive(l, end)
 }
 
-// beginWait lets [Session.ClientLeft] reach l until the answer to its request arrives.
-func (f *forwarder) beginWait(l *forward.Link, w forward.Wait) {
+// beginWait lets [Session.ClientLeft] reach l until the commands up to end are answered.
+func (f *forwarder) beginWait(l *forward.Link, end int, w forward.Wait) {
+	watches := f.links.Watching() || f.s.batch.has(commands.Sequence)
+	if watches && f.wait == nil && !f.anyEffects(end) {
+		// Closing the link would prevent no effect, and abort the EXEC that may follow.
+		w.KeepOpen = func() bool { return !f.s.info.CloseRequested.Load() }
+	}
 	w.Grace = f.s.srv.opts.ForwardWait
 	f.awaited.Store(l)
 	l.BeginWait(w)
