@@ -3,6 +3,7 @@ package server
 import (
 	"testing"
 
+	"repld/internal/redis/resp"
 	"repld/test/support/bubble"
 )
 
@@ -28,6 +29,22 @@ func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 		passTime(2 * simulatedWait)
 		if len(p.standby.sessions()) > 0 {
 			t.Error("the session is still open")
+		}
+	})
+}
+
+// R25: beside a busy script, a write is refused without a second attempt, and a read is served.
+func TestForwardedWriteGetsBusy(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		p.refuse(resp.Errorf("BUSY", "a script is running"))
+		for _, s := range []*Server{p.active, p.standby} {
+			c := p.connect(s)
+			c.send("INCR k\r\nGET k\r\nBLPOP q 0\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
+			c.expectPrefixes("-BUSY", "nil", "-BUSY", "+OK", "+QUEUED", "-BUSY")
+			if n := p.state.refused.Swap(0); n != 3 {
+				t.Errorf("%d attempts for 3 writes", n)
+			}
 		}
 	})
 }

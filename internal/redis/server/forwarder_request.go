@@ -155,7 +155,7 @@ func (f *forwarder) relayReply(reply []byte) {
 	if e.mayBlock && readsKeys(e.cmd) {
 		s.tracker.trackReads(e.cmd, e.args, true) // its keys were not tracked while it was blocked
 	}
-	// The active refuses a write in the header of its answer, never in a reply.
+	// A retryable refusal of a write is in the header of the answer, never in a reply.
 	e.scriptError = e.cmd.Has(commands.Write) && s.runsScript(e.cmd, e.args)
 	f.answer(e, func() { s.out.Raw(reply) })
 	if e.cmd.Has(commands.Sequence) && len(reply) > 0 && reply[0] == '+' {

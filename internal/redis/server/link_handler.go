@@ -247,6 +247,9 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 			continue // a read batch or a streamed reply has more chunks
 		}
 		refusal := s.refused
+		if refusal != nil && refusal.Code == "BUSY" {
+			refusal = nil // the client gets it as a reply; after a refusal, its standby would wait
+		}
 		if refusal == nil && s.mode == modeView && h.readsFailed() {
 			refusal = h.refusalIfNotActive()
 		}
