@@ -17,6 +17,7 @@ func cmdClientID(c *call) error {
 }
 
 func cmdClientInfo(c *call) error {
+	c.s.recordActivity()
 	c.s.recordUsage()
 	c.W.Verbatim("txt", c.s.info.ListLine(c.Now))
 	return nil
@@ -93,6 +94,7 @@ func cmdClientList(c *call) error {
 	if err != nil {
 		return err
 	}
+	c.s.recordActivity()
 	c.s.recordUsage()
 	var b strings.Builder
 	for _, s := range c.s.srv.sessions() {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"regexp"
 	"testing"
 
 	"repld/internal/redis/resp"
@@ -44,6 +45,22 @@ func TestForwardedWriteGetsBusy(t *testing.T) {
 			c.expectPrefixes("-BUSY", "nil", "-BUSY", "+OK", "+QUEUED", "-BUSY")
 			if n := p.state.refused.Swap(0); n != 3 {
 				t.Errorf("%d attempts for 3 writes", n)
+			}
+		}
+	})
+}
+
+func TestClientInfoInTransaction(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		want := regexp.MustCompile(`idle=0 flags=xU db=2 .* multi=3 .*flags=U db=3 .* multi=-1 `)
+		for _, s := range []*Server{p.active, p.standby} {
+			c := p.connect(s)
+			passTime(simulatedWait)
+			c.send("MULTI\r\nSELECT 2\r\nCLIENT INFO\r\nSELECT 3\r\nEXEC\r\nCLIENT INFO\r\n")
+			c.expectPrefixes("+OK", "+QUEUED", "+QUEUED", "+QUEUED")
+			if got := c.reply() + c.reply(); !want.MatchString(got) {
+				t.Errorf("got %s, want %s", got, want)
 			}
 		}
 	})

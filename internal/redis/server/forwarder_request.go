@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -201,6 +202,9 @@ func (f *forwarder) completeTransaction(reply []byte) {
 			q.cmd.Stats.AddCalls(1)
 			s.replyIfError(c.W.Len(), q.cmd.Do(&c.Call))
 			continue
+		}
+		if q.cmd.Name == "select" && bytes.HasPrefix(rest, []byte("+")) {
+			c.DB, _ = commands.ParseDatabase(q.args[1]) // the active has accepted it
 		}
 		n := resp.ReplyLen(rest)
 		c.W.Raw(rest[:n])

@@ -363,9 +363,14 @@ func (s *Session) finishBatch() {
 	s.call.statusValid = false
 	s.batch.next = len(s.batch.entries)
 	s.submission.current = nil
+	s.recordActivity()
+}
+
+// recordActivity publishes the time, database and transaction of the session for CLIENT LIST.
+func (s *Session) recordActivity() {
 	s.info.SetDB(s.call.DB)
 	queued := -1
-	if s.tx.open {
+	if s.tx.open || s.call.InExec {
 		queued = len(s.tx.queued)
 	}
 	s.info.RecordActivity(s.clock.now, queued)
