@@ -255,7 +255,8 @@ func (c *Conn) ensureOutQueue() {
 			o.Logger.Warn("client disconnected: it is not reading its replies",
 				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
 		}
-		c.outQueue = outbox.New(queueTarget{c.conn, c}, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+		target := queueTarget{c.conn, c}
+		c.outQueue = outbox.New(target, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
 		c.client.SetOutputQueue(c.outQueue)
 	}
 }

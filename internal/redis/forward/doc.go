@@ -18,7 +18,8 @@
 // refusal is [AnswerFull], which never splits a transaction.
 //
 // If the client of a request leaves, the standby closes its sending side of the link. The active
-// then refuses a command that is blocked or paused, and answers as usual otherwise.
+// then refuses a command that is blocked or paused, and answers as usual otherwise. A link with
+// watched keys stays open during a request without effects.
 //
 // Before a standby sends a blocking XREAD, it replaces each ID "$" with the result of the internal
 // command REPLD.LASTIDS key [key ...]. That returns the last ID of each stream, or 0-0 if the key

@@ -143,7 +143,9 @@ func (r *Reader) Release() {
 func (r *Reader) Oversized() bool { return cap(r.buf) > 2*readBuffer && !r.HasPartialRequest() }
 
 // HasGrown reports whether the Reader holds more memory than small requests need.
-func (r *Reader) HasGrown() bool { return cap(r.buf) > 2*initialBufferSize || cap(r.args) > idleArgs }
+func (r *Reader) HasGrown() bool {
+	return cap(r.buf) > 2*initialBufferSize || cap(r.args) > idleArgs
+}
 
 // Shrink is like [Reader.Release], but frees all memory unless a request is incomplete.
 func (r *Reader) Shrink() {

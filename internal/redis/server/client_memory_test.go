@@ -22,7 +22,7 @@ func TestRepliesDoNotPileUpBeforeLogin(t *testing.T) {
 		p := peerOf(t, near)
 		const commands = 5000
 		go func() {
-			_, _ = io.WriteString(near, strings.Repeat("PING\n", commands)) // or replies are missing
+			_, _ = io.WriteString(near, strings.Repeat("PING\n", commands)) // see the replies
 		}()
 		bubble.Settle()
 		if n := s.stats.Commands.Load(); n > 500 {

@@ -99,7 +99,8 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			watched := s.tx.open && !s.tx.dirty && s.tx.hasWatched()
-			if s.tx.discard(); watched && why.code.invitesRetry() { // the retry would lack the WATCH
+			s.tx.discard()
+			if watched && why.code.invitesRetry() { // the retry would lack the WATCH
 				c.W.NullArray()
 				return false
 			}

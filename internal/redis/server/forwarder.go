@@ -163,7 +163,8 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			l, err = f.linkFor(limited, end)
 		}
 		if err == nil {
-			if by, refused := f.retry.Cause().(causeRefused); !refused || by.epoch != l.Identity.Epoch {
+			by, refused := f.retry.Cause().(causeRefused)
+			if !refused || by.epoch != l.Identity.Epoch {
 				f.retry.Done() // now, because the command may block
 			}
 			var ok bool
@@ -209,7 +210,9 @@ func retryCause(l *forward.Link, refusal *resp.Error) any {
 // awaitRetry waits until the next attempt is due or the command is interrupted. changed is closed
 // if roles have changed since the last one began. It returns false if ctx ends, or if the commands
 // are held and their client has left.
-func (f *forwarder) awaitRetry(ctx context.Context, cause any, changed <-chan struct{}, held bool) bool {
+func (f *forwarder) awaitRetry(
+	ctx context.Context, cause any, changed <-chan struct{}, held bool,
+) bool {
 	s := f.s
 	s.presence.Watch()
 	switch {

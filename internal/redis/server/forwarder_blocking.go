@@ -55,7 +55,9 @@ func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
 // prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
 // time. A pop whose request was lost may never have seen its keys, so it gets one more try after
 // its timeout.
-func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, cause any, refused bool) {
+func (f *forwarder) prepareBlockingRetry(
+	ctx context.Context, began time.Time, cause any, refused bool,
+) {
 	s := f.s
 	if f.answerIfInterrupted() {
 		return

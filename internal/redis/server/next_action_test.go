@@ -19,7 +19,9 @@ func TestNextAction(t *testing.T) {
 		"guessed": func(s *Session, _ *simulatedPair) { s.identity.delayedReply.wait = time.Second },
 		"sealed":  func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{Held: true}) },
 		"moved":   func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{}) },
-		"paused":  func(s *Session, p *simulatedPair) { p.connect(s.srv).do("CLIENT PAUSE 600000 WRITE") },
+		"paused": func(s *Session, p *simulatedPair) {
+			p.connect(s.srv).do("CLIENT PAUSE 600000 WRITE")
+		},
 	}
 	p := &simulatedPair{t: t}
 	srv := newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Reshard: p})

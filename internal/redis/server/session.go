@@ -225,7 +225,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 
 // needInput is called when all complete commands are answered.
 func (s *Session) needInput() conn.State {
-	if rt := &s.router; (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
+	rt := &s.router
+	if (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
 		rt.redirectedTo, rt.holdExpired = "", false
 	}
 	s.held.tookInput = false

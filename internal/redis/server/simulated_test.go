@@ -37,8 +37,8 @@ func newSimulatedPair(t *testing.T) *simulatedPair {
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
 	p.mux = forward.NewMux(near)
-	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p, ForwardWait: simulatedWait})
-	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, ForwardWait: simulatedWait})
+	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p})
+	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p})
 	go func() { // the clients notice any error
 		_ = forward.ServeMux(far, func(c *forward.Channel) {
 			_ = p.active.ServeForwarded(c, "b", forward.VersionOutcomes)
@@ -48,6 +48,7 @@ func newSimulatedPair(t *testing.T) *simulatedPair {
 }
 
 func newUnlistenedServer(t *testing.T, o Options) *Server {
+	o.ForwardWait = simulatedWait
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)
