@@ -14,7 +14,6 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
 	"repld/replicate"
@@ -26,7 +25,6 @@ type userGroup struct {
 	*users.Holder
 	authority *users.Authority
 	api       *admin.Server
-	roles     *peers.RoleTracker
 	wait      time.Duration // for an active
 }
 
@@ -47,7 +45,7 @@ func (n *Node) openUsers(forwardWait time.Duration) {
 			clients.WaitAcked(ctx, epoch, lsn, countConnected(clients.Status().Standbys))
 		},
 	}, holder)
-	n.users = userGroup{Holder: holder, authority: authority, api: g.API(), roles: g.Roles, wait: forwardWait}
+	n.users = userGroup{Holder: holder, authority: authority, api: g.API(), wait: forwardWait}
 	admin.ListUsers.Handle(g.API(), authority.List)
 	admin.ChangeUsers.Handle(g.API(), authority.Change)
 }
@@ -69,8 +67,10 @@ func (u *userGroup) withPeerCalls(others http.Handler) http.Handler {
 	return mux
 }
 
-// Change implements [server.UserGroup]. It waits for an active as a forwarded command does.
-func (u *userGroup) Change(ctx context.Context, client string, author *acl.User, names, rules []string) (changed int, err error) {
+// Change implements [server.UserGroup].
+func (u *userGroup) Change(
+	ctx context.Context, client string, author *acl.User, names, rules []string, awaitRetry func() bool,
+) (changed int, err error) {
 	var req admin.ChangeUsersRequest
 	if author != nil {
 		req.Author = &admin.User{Name: author.Name, Rules: strings.TrimPrefix(author.Rules, "user "+author.Name+" ")}
@@ -80,10 +80,8 @@ func (u *userGroup) Change(ctx context.Context, client string, author *acl.User,
 	}
 	ctx, cancel := context.WithTimeout(ctx, u.wait+users.ChangeTimeout)
 	defer cancel()
-	waiting, stop := context.WithTimeout(ctx, u.wait)
-	defer stop()
 	r, err := admin.ChangeUsers.RunFor(ctx, u.api, admin.Caller{For: client}, req, func(err error) bool {
-		return foundNoActive(err) && forward.AwaitRetry(waiting, u.roles.Changed())
+		return foundNoActive(err) && awaitRetry()
 	})
 	refusal, _ := errors.AsType[*admin.Error](err)
 	switch {

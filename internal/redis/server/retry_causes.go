@@ -23,6 +23,8 @@ type (
 	}
 	// causePausedLink: a forwarded request is paused, and this node is still the active.
 	causePausedLink struct{}
+	// causeUserChange: a change of users has found no active.
+	causeUserChange struct{}
 	// causeSetting: this standby has not applied a replicated parameter.
 	causeSetting struct{ name, value string }
 )

@@ -167,5 +167,10 @@ func (h commandHost) ChangeUsers(names, rules []string) (changed int, err error)
 	}
 	s.identity.changesUsers.Store(true)
 	defer func() { s.identity.changesUsers.Store(s.identity.revoked()) }()
-	return s.srv.opts.Users.Change(s.srv.ctx, "client "+s.info.Addr+" as user "+s.identity.name(), author, names, rules)
+	waiting, cancel := context.WithTimeout(s.srv.ctx, s.srv.opts.ForwardWait)
+	defer cancel()
+	retry := s.srv.retries.NewWaiter()
+	defer retry.Done()
+	awaitRetry := func() bool { return retry.Wait(waiting, causeUserChange{}, nil) }
+	return s.srv.opts.Users.Change(s.srv.ctx, "client "+s.info.Addr+" as user "+s.identity.name(), author, names, rules, awaitRetry)
 }

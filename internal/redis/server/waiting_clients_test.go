@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/test/support/bubble"
 )
@@ -114,6 +116,38 @@ func TestRefusedPopKeepsItsTimeout(t *testing.T) {
 		}
 		if took := time.Since(began); took < 300*time.Millisecond || took > 400*time.Millisecond {
 			t.Errorf("the last pop timed out after %s", took)
+		}
+	})
+}
+
+// pairUsers is a [UserGroup] whose changes succeed once the active of a pair can be reached.
+type pairUsers struct{ *simulatedPair }
+
+func (pairUsers) Leased() bool                    { return true }
+func (pairUsers) AwaitLease(context.Context) bool { return true }
+
+func (u pairUsers) Change(_ context.Context, _ string, _ *acl.User, names, _ []string, awaitRetry func() bool) (int, error) {
+	for u.unreachable.Load() {
+		u.checks.Add(1)
+		if !awaitRetry() {
+			return 0, backend.MasterDownError()
+		}
+	}
+	return len(names), nil
+}
+
+func TestWaitingUserChangesDoNotPoll(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), ReplicatedUsers: true, Users: pairUsers{p}})
+		p.unreachable.Store(true)
+		clients := p.startFleet("ACL DELUSER u")
+		if n := p.checks.Load(); n < fleetSize || n >= 2*fleetSize {
+			t.Errorf("%d waiting clients made %d attempts", fleetSize, n)
+		}
+		p.removeObstacles()
+		for _, c := range clients {
+			c.expectPrefixes(":1")
 		}
 	})
 }
