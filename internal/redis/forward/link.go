@@ -57,7 +57,6 @@ type Link struct {
 
 	channel    *Channel // Conn, if that is on a Mux
 	r          *bufio.Reader
-	buf        []byte
 	leaving    leaveSignal
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request

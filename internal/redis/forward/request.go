@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"sync"
 
 	"repld/wal"
 )
@@ -38,19 +39,38 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	if r.Commands > MaxForwarded {
 		return fmt.Errorf("%d commands in one request, at most %d", r.Commands, MaxForwarded)
 	}
-	_, err := l.Conn.Write(l.encode(r, appendCommands))
+	buf := l.encode(r, appendCommands)
+	_, err := l.Conn.Write(*buf)
+	if err == nil { // a yamux stream that has failed may still read it
+		recycleRequest(buf)
+	}
 	return err
 }
 
 // TrySend is like [Link.Send], but sends nothing and returns false if it might block. That is so
 // for every link that is not on a [Mux].
 func (l *Link) TrySend(r Request, appendCommands func([]byte) []byte) bool {
-	return l.channel != nil && l.channel.tryWrite(l.encode(r, appendCommands))
+	if l.channel == nil {
+		return false
+	}
+	buf := l.encode(r, appendCommands)
+	defer recycleRequest(buf)
+	return l.channel.tryWrite(*buf)
+}
+
+// requestBuffers has the buffers in which requests are encoded, so that an idle link holds none.
+var requestBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func recycleRequest(buf *[]byte) {
+	if cap(*buf) <= maxFrame {
+		requestBuffers.Put(buf)
+	}
 }
 
 // encode returns the bytes of a request, which becomes the last one of the link.
-func (l *Link) encode(r Request, appendCommands func([]byte) []byte) []byte {
-	b := append(l.buf[:0], byte(l.Version), byte(r.Proto))
+func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
+	buf := requestBuffers.Get().(*[]byte)
+	b := append((*buf)[:0], byte(l.Version), byte(r.Proto))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
 	b = binary.BigEndian.AppendUint64(b, 0) // length of the commands, filled in below
@@ -66,10 +86,8 @@ func (l *Link) encode(r Request, appendCommands func([]byte) []byte) []byte {
 	b = appendCommands(b)
 	binary.BigEndian.PutUint64(b[RequestHead-8:], uint64(len(b)-head))
 	l.number, l.stamp = r.Number, r.Stamp
-	if l.buf = b; cap(b) > 64<<10 {
-		l.buf = nil
-	}
-	return b
+	*buf = b
+	return buf
 }
 
 // ReadRequest reads the header of a request of version v. It is followed by size bytes of commands.

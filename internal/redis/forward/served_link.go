@@ -45,6 +45,12 @@ func (l *ServedLink) Greet() error {
 	return err
 }
 
+// AwaitMessage waits for the beginning of the next message. It returns false if the read fails.
+func (l *ServedLink) AwaitMessage() bool {
+	_, err := l.r.Peek(1)
+	return err == nil
+}
+
 // Receive reads the next message. If it is a query, it returns that. Otherwise it returns a request
 // and puts its commands into commands. It succeeds only once it has the whole request, so that a
 // network failure cannot split a transaction.

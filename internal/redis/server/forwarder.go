@@ -105,6 +105,9 @@ func (f *forwarder) requestEnd() int {
 		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
 		}
+		if e != first && e.size > maxAnswerBytes {
+			return true // it would be sent again after each full answer
+		}
 		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
 			return true // reads are still allowed
 		}
@@ -134,8 +137,8 @@ func (f *forwarder) abortExec(e *batchEntry) {
 
 // forwardCommands forwards the commands up to end, all of which must run on the active, and writes
 // their replies. It returns true if this node has become the active; s.batch.next is then the first
-// unanswered command. It returns early if much output is pending, or if a blocking command must be
-// sent again.
+// unanswered command. It returns early after a full answer, if much output is pending, or if a
+// blocking command must be sent again.
 func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	s := f.s
 	limited, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
@@ -170,7 +173,7 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 			var ok bool
 			if refusal, ok = f.try(ctx, l, end); ok || s.batch.next == end {
 				f.retry.Done()
-				continue
+				return false
 			}
 			last = cmp.Or(refusal, last)
 		}

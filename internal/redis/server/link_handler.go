@@ -27,6 +27,7 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 	session.served = forward.NewServedLink(session.presence, nc, version, s.opts.Backend.Status().Epoch)
 	session.input.link = session.served
 	h := &linkHandler{s: session, conn: nc, link: session.served}
+	h.channel, _ = nc.(*forward.Channel)
 	session.info.CloseCtx = closed
 	session.info.Interrupt = func() {
 		cancel()
@@ -77,8 +78,14 @@ func (s *Server) DrainLinks(ctx context.Context, peer string) (resume func()) {
 	return func() { setLeaving("") }
 }
 
-// maxAnswerBytes limits the size of an answer, not counting its last reply.
-const maxAnswerBytes = 4 << 20
+const (
+	// maxAnswerBytes limits the size of an answer, not counting the replies of its last Step.
+	maxAnswerBytes = 1 << 20
+	// maxOldAnswerBytes replaces it for a standby that does not know [forward.AnswerFull].
+	maxOldAnswerBytes = 4 << 20
+	// linkReleaseDelay is how long a link is idle before it frees the buffers that have grown.
+	linkReleaseDelay = 2 * time.Second
+)
 
 // errLinkClosed refuses what a link has not executed when it is closed or fenced.
 var errLinkClosed = resp.Errorf("READONLY", "this link to the active is closed")
@@ -89,6 +96,8 @@ type linkHandler struct {
 	s    *Session
 	conn net.Conn
 	link *forward.ServedLink
+
+	channel *forward.Channel // conn, if that is on a Mux
 
 	// The request in progress.
 	mayHaveExecuted bool
@@ -116,14 +125,35 @@ func (h *linkHandler) serve(ctx context.Context) error {
 // flush waits until the last answer has left the link's queue. A node that stops waits for its
 // sessions, and then closes the stream.
 func (h *linkHandler) flush() {
-	if c, ok := h.conn.(*forward.Channel); ok {
-		c.Flush()
+	if h.channel != nil {
+		h.channel.Flush()
 	}
 }
 
 // wake interrupts the wait for a request. A request that is being executed is answered first.
 func (h *linkHandler) wake() {
 	_ = h.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if closed, which also wakes the reader
+}
+
+// setReadDeadline sets the deadline for the next message, without undoing [linkHandler.wake].
+func (h *linkHandler) setReadDeadline(t time.Time) {
+	_ = h.conn.SetReadDeadline(t) // fails only if closed, and then so does the read
+	if h.s.info.CloseRequested.Load() {
+		h.wake()
+	}
+}
+
+// releaseBuffersIfIdle frees the buffers that have grown, unless the next message comes soon.
+func (h *linkHandler) releaseBuffersIfIdle() {
+	if !h.s.HasSpareBuffers() {
+		return
+	}
+	h.setReadDeadline(time.Now().Add(linkReleaseDelay))
+	if !h.link.AwaitMessage() {
+		h.s.ReleaseBuffers()
+		h.lengths = nil
+	}
+	h.setReadDeadline(time.Time{})
 }
 
 // sendFinalRefusal refuses any request that is still in transit. No part of it was or will be
@@ -139,9 +169,10 @@ func (h *linkHandler) sendFinalRefusal() {
 // serveMessage reads, executes and answers one request or query.
 func (h *linkHandler) serveMessage(ctx context.Context) error {
 	h.mayHaveExecuted, h.lengths, h.refusal = false, h.lengths[:0], ""
-	if h.s.presence.StopWatching() && h.s.info.CloseRequested.Load() {
-		h.wake() // its deadline was just cleared
+	if h.s.presence.StopWatching() {
+		h.setReadDeadline(time.Time{})
 	}
+	h.releaseBuffersIfIdle()
 	r, query, err := h.link.Receive(h.s.input.buffer)
 	if err != nil {
 		return err
@@ -225,7 +256,7 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 		if h.link.Fenced() {
 			return io.EOF // the standby no longer waits for the answer
 		}
-		if from > maxAnswerBytes && !s.batchInProgress() && !s.tx.open {
+		if !s.batchInProgress() && h.answerIsFull() {
 			h.refusal = forward.AnswerFull
 			s.discardInput()
 			return nil
@@ -243,6 +274,7 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 		if s.closing && s.refused == nil && (s.batchInProgress() || s.submission.closesIfUnknown()) {
 			return io.EOF // without an answer
 		}
+		h.cutReadsIfFull()
 		if s.batchInProgress() {
 			continue // a read batch or a streamed reply has more chunks
 		}
@@ -267,6 +299,25 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 		}
 	}
 	return nil
+}
+
+// answerIsFull reports whether the commands that have not started are left to another request.
+func (h *linkHandler) answerIsFull() bool {
+	limit := maxAnswerBytes
+	if h.channel == nil {
+		limit = maxOldAnswerBytes
+	}
+	return h.s.out.Len() > limit && !h.s.tx.open
+}
+
+// cutReadsIfFull ends a batch of reads after the command that has filled the answer. A standby
+// without a Mux gets the whole batch, because any refusal costs it the link and the watched keys.
+func (h *linkHandler) cutReadsIfFull() {
+	s := h.s
+	if s.action == actRead && s.batch.unfinished() && h.channel != nil && h.answerIsFull() {
+		s.batch.deferRest()
+		s.finishBatch()
+	}
 }
 
 // awaitBackend waits for the Backend's result and passes it to the session.
