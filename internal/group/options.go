@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/datadir"
+	"repld/internal/base/membudget"
 	"repld/internal/base/quiesce"
 	"repld/internal/base/slots"
 	"repld/internal/group/archiving"
@@ -32,6 +33,9 @@ const Default = datadir.DefaultGroup
 // zero. A field with a key tag is the section of the configuration with that name, and package
 // settings documents its contents.
 type Options struct {
+	// Memory is the memory budget that all groups of the process share. nil means no limit.
+	Memory *membudget.Budget
+
 	Cluster string // required; the same on all nodes
 	Name    string // required
 	Group   string

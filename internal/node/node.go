@@ -140,6 +140,7 @@ func (n *Node) newServers() (err error) {
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.ClockCorrection = n.group.Voter.Clocks.Correction
 	opts.Logger = n.logger
+	opts.Memory = n.o.Memory
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{
 		fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms,

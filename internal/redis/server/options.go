@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/membudget"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
@@ -52,6 +53,8 @@ type Options struct {
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,
 	// only MaxClients applies.
 	Files *connlimit.FDBudget
+	// Memory is the memory budget of the process. If it is nil, only the other limits apply.
+	Memory *membudget.Budget
 	// LogLimiter rate-limits log lines about misbehaving clients. By default it writes to Logger.
 	LogLimiter *connlimit.LogLimiter
 	// IdleTimeout is how long a client may send nothing before it is disconnected. The default, 0,

@@ -1,0 +1,134 @@
+package membudget
+
+import "sync/atomic"
+
+// Account is the memory of one consumer. It is safe for concurrent use.
+type Account struct {
+	b       *Budget
+	evict   func(held int64)
+	evicted atomic.Bool
+
+	// Guarded by Budget.mu.
+	parts  [partCount]int64
+	closed bool
+}
+
+// Open returns an empty account. If the account is evicted, evict is called once, on a goroutine of
+// its own, with the bytes of its input and output. It must make the consumer free them. With a nil
+// evict, the account is never evicted.
+func (b *Budget) Open(evict func(held int64)) *Account {
+	if b == nil {
+		return nil
+	}
+	return &Account{b: b, evict: evict}
+}
+
+// Budget returns the budget of the account.
+func (a *Account) Budget() *Budget {
+	if a == nil {
+		return nil
+	}
+	return a.b
+}
+
+// Evicted reports whether the account has been evicted.
+func (a *Account) Evicted() bool { return a != nil && a.evicted.Load() }
+
+// Close returns all charges of the account. Later changes of them have no effect.
+func (a *Account) Close() {
+	if a == nil {
+		return
+	}
+	b := a.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for p, n := range a.parts {
+		b.addLocked(a, Part(p), -n)
+	}
+	a.closed = true
+	b.endTurnLocked(a)
+	b.wakeLocked()
+}
+
+// buffers returns the bytes that an eviction would free.
+func (a *Account) buffers() int64 { return a.parts[Input] + a.parts[Output] }
+
+// Unit is the size in bytes to which charges are rounded down.
+const Unit = 8 << 10
+
+// Charge is the size of one thing that an account holds. One goroutine at a time may use it.
+type Charge struct {
+	account *Account
+	bytes   int64
+	part    Part
+	hasTurn bool // it has taken the turn for its account
+}
+
+// NewCharge returns a charge of 0 bytes.
+func (a *Account) NewCharge(p Part) Charge { return Charge{account: a, part: p} }
+
+// Bytes returns the size of the charge.
+func (c *Charge) Bytes() int { return int(c.bytes) }
+
+// missing returns what the charge lacks to have n bytes.
+func (c *Charge) missing(n int) int64 {
+	if c.account == nil {
+		return 0
+	}
+	return int64(n)&^(Unit-1) - c.bytes
+}
+
+// Set records that n bytes are held, whether they fit or not, and ends the turn that the charge has
+// taken. It does not block.
+func (c *Charge) Set(n int) {
+	if more := c.missing(n); more != 0 || c.hasTurn {
+		c.add(more)
+	}
+}
+
+func (c *Charge) add(more int64) {
+	b := c.account.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c.addLocked(more)
+	if c.hasTurn {
+		c.hasTurn = false
+		b.endTurnLocked(c.account)
+	}
+	b.evictLocked(b.markLocked(evictionMark))
+	b.wakeLocked()
+}
+
+func (c *Charge) addLocked(more int64) {
+	c.bytes += more
+	c.account.b.addLocked(c.account, c.part, more)
+}
+
+// TryGrow raises the charge to at least n bytes, unless [Charge.Await] would have to wait. Call
+// [Charge.Set] when the work for which it has grown is done.
+func (c *Charge) TryGrow(n int) bool {
+	more := c.missing(n)
+	if more <= 0 {
+		return true
+	}
+	b := c.account.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.grantLocked(c, more)
+}
+
+// GrowIfFits is like [Charge.TryGrow] for work that cannot wait, and so needs no turn.
+func (c *Charge) GrowIfFits(n int) bool {
+	more := c.missing(n)
+	if more <= 0 {
+		return true
+	}
+	b := c.account.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	fits := b.fitsLocked(more)
+	if fits {
+		c.addLocked(more)
+	}
+	return fits
+}

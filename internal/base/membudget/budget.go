@@ -1,0 +1,162 @@
+package membudget
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Part is a use of memory.
+type Part uint8
+
+// The parts from Connections on share the working memory.
+const (
+	ReadCaches  Part = iota // the caches outside Go's heap
+	BlockCaches             // the caches within it, and memtables
+	Connections             // what a connection takes even while it is idle
+	Input                   // requests and queued transactions
+	Output                  // replies and push messages
+	Records                 // writes that are not applied yet
+	Scripts
+	partCount
+)
+
+// Options configure a [Budget].
+type Options struct {
+	// Total is the memory of the process in bytes. Required.
+	Total int64
+	// SetHeapLimit is called with the bytes that are left for Go's runtime, whenever they change.
+	// It may be nil.
+	SetHeapLimit func(bytes int64)
+}
+
+// Budget is the memory of a process. It is safe for concurrent use.
+type Budget struct {
+	o       Options
+	pressed atomic.Bool // written only when it changes
+
+	mu struct {
+		sync.Mutex
+		parts   [partCount]int64
+		used    int64                 // of the working memory
+		leaving int64                 // input and output of evicted accounts
+		large   map[*Account]struct{} // the candidates for eviction
+		turn    *Account              // may grow under pressure; nil if none does
+		waiters []*waiter             // oldest first
+		timer   *time.Timer           // runs while there are waiters
+
+		waits, refusals, evictions uint64
+	}
+}
+
+// New returns a budget of which nothing is used.
+func New(o Options) *Budget {
+	b := &Budget{o: o}
+	b.mu.large = map[*Account]struct{}{}
+	b.limitHeapLocked()
+	return b
+}
+
+// Reserve returns the bytes of total that are kept for the program, garbage, replication and the
+// kernel's buffers.
+func Reserve(total int64) int64 { return 48<<20 + total/8 }
+
+// MinWorking returns the working memory that total has however large the caches are. They take
+// memory only as they fill, so an oversized cache must not stop all work.
+func MinWorking(total int64) int64 { return total / 4 }
+
+// Total returns [Options.Total].
+func (b *Budget) Total() int64 {
+	if b == nil {
+		return math.MaxInt64
+	}
+	return b.o.Total
+}
+
+// Pressed reports whether consumers should free what they can, and not work ahead. It is cheap
+// enough for every command.
+func (b *Budget) Pressed() bool { return b != nil && b.pressed.Load() }
+
+// Scarce reports whether more than three quarters of the working memory are used.
+func (b *Budget) Scarce() bool {
+	if !b.Pressed() {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.used > b.markLocked(scarceMark)
+}
+
+// AdmitsConnection reports whether the connections themselves leave a quarter of the working
+// memory.
+func (b *Budget) AdmitsConnection() bool {
+	if b == nil {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.parts[Connections] < b.workingLocked()/4*3
+}
+
+// CountRefusal counts a command or connection that was refused for lack of memory.
+func (b *Budget) CountRefusal() {
+	if b != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.mu.refusals++
+	}
+}
+
+func (b *Budget) cachesLocked() int64 { return b.mu.parts[ReadCaches] + b.mu.parts[BlockCaches] }
+
+func (b *Budget) workingLocked() int64 {
+	return max(b.o.Total-Reserve(b.o.Total)-b.cachesLocked(), MinWorking(b.o.Total))
+}
+
+// Marks, in eighths of the working memory that the connections leave.
+const (
+	pressureMark = 4
+	scarceMark   = 6
+	grantMark    = 7
+	evictionMark = 8
+)
+
+// markLocked returns the use of the working memory at which a mark is reached.
+func (b *Budget) markLocked(eighths int64) int64 {
+	working, fixed := b.workingLocked(), b.mu.parts[Connections]
+	return fixed + max(working-fixed, working/4)/8*eighths
+}
+
+// limitHeapLocked leaves half of the reserve for memory that Go's runtime does not know.
+func (b *Budget) limitHeapLocked() {
+	if b.o.SetHeapLimit != nil {
+		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/2)
+	}
+}
+
+// addLocked changes what a holds of a part by n bytes.
+func (b *Budget) addLocked(a *Account, p Part, n int64) {
+	if a.closed || n == 0 {
+		return
+	}
+	a.parts[p] += n
+	b.mu.parts[p] += n
+	if p < Connections {
+		b.limitHeapLocked()
+	} else {
+		b.mu.used += n
+	}
+	switch {
+	case p != Input && p != Output:
+	case a.evicted.Load():
+		b.mu.leaving += n
+	case a.evict != nil && a.buffers() >= minEvicted:
+		b.mu.large[a] = struct{}{}
+	default:
+		delete(b.mu.large, a)
+	}
+	if pressed := b.mu.used > b.markLocked(pressureMark); pressed != b.pressed.Load() {
+		b.pressed.Store(pressed)
+	}
+}

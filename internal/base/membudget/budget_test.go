@@ -1,0 +1,125 @@
+package membudget
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const mib = 1 << 20
+
+// newSmall returns a budget with 64 MiB of working memory.
+func newSmall() *Budget { return New(Options{Total: 128 * mib}) }
+
+// hold returns a charge of n bytes whose account closes when it is evicted.
+func hold(b *Budget, p Part, n int) *Charge {
+	var a *Account
+	a = b.Open(func(int64) { a.Close() })
+	c := a.NewCharge(p)
+	c.Set(n)
+	return &c
+}
+
+func TestCachesReduceWorkingMemoryAndHeapLimit(t *testing.T) {
+	var heap int64
+	b := New(Options{Total: 512 * mib, SetHeapLimit: func(n int64) { heap = n }})
+	hold(b, BlockCaches, 50*mib)
+	reads := hold(b, ReadCaches, 100*mib)
+	if u := b.Usage(); u.Working != 250*mib || heap != 356*mib {
+		t.Errorf("heap limit %d with %+v", heap, u)
+	}
+	reads.Set(1024 * mib)
+	if u := b.Usage(); u.Working != 128*mib || heap != 234*mib {
+		t.Errorf("an oversized cache: heap limit %d with %+v", heap, u)
+	}
+}
+
+func TestSmallChargesTakeNoLock(t *testing.T) {
+	b := newSmall()
+	c := hold(b, Input, Unit)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c.Set(Unit + 100)
+	if !c.TryGrow(2*Unit-1) || b.Pressed() {
+		t.Error("a small charge was not granted")
+	}
+}
+
+func TestGrowingConsumersAllFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSmall()
+		var all sync.WaitGroup
+		for range 50 {
+			all.Go(func() {
+				c := hold(b, Input, 0)
+				defer c.Set(0)
+				for n := mib; n <= 20*mib; n += mib {
+					if err := c.Await(t.Context(), n); err != nil || b.Usage().Used() > 56*mib {
+						t.Errorf("%v with %+v", err, b.Usage())
+					}
+					<-time.After(time.Millisecond)
+				}
+			})
+		}
+		all.Wait()
+		if u := b.Usage(); u.Used() != 0 || u.Waits == 0 || u.Evictions != 0 {
+			t.Errorf("%+v", u)
+		}
+	})
+}
+
+func TestEveryWaitEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		part         Part
+		held, wanted int
+		after        time.Duration
+		err          error
+		evicted      bool
+	}{
+		"can never fit":           {Input, 1, 60, 0, ErrExhausted, false},
+		"another keeps the turn":  {Input, 40, 10, 2 * turnLength, nil, false},
+		"another is larger":       {Output, 50, 10, patience, nil, true},
+		"would be the largest":    {Output, 20, 40, patience, ErrExhausted, false},
+		"records are not evicted": {Records, 50, 10, patience, ErrExhausted, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newSmall()
+			other := hold(b, c.part, 0)
+			other.TryGrow(c.held * mib)
+			began := time.Now()
+			err := hold(b, Input, 0).Await(t.Context(), c.wanted*mib)
+			if !errors.Is(err, c.err) || time.Since(began) != c.after || other.account.Evicted() != c.evicted {
+				t.Errorf("%s: %v after %v with %+v", name, err, time.Since(began), b.Usage())
+			}
+		})
+	}
+}
+
+func TestCanceledWaitHoldsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSmall()
+		other := hold(b, Input, 50*mib)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		err := hold(b, Input, 0).Await(ctx, 10*mib)
+		other.account.Close()
+		other.Set(mib)
+		if u := b.Usage(); !errors.Is(err, context.Canceled) || u.Used() != 0 || u.Waiting != 0 {
+			t.Errorf("%v with %+v", err, u)
+		}
+	})
+}
+
+func TestOnlyTheLargestIsEvicted(t *testing.T) {
+	b := newSmall()
+	slowToClose := b.Open(func(int64) {}).NewCharge(Output)
+	slowToClose.Set(40 * mib)
+	hold(b, Output, 30*mib)
+	hold(b, Output, 30*mib)
+	if u := b.Usage(); !slowToClose.account.Evicted() || u.Evictions != 1 {
+		t.Errorf("%+v", u)
+	}
+}

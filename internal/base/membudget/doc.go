@@ -1,0 +1,22 @@
+// Package membudget divides the memory of a process, and makes clients wait for it (R29).
+//
+//	┌─────────┬─────────────────────┬──────────────────────────────────────────────┐
+//	│ reserve │ caches of all groups│ working memory: connections, input, output,  │
+//	│         │ with their memtables│ records and scripts                          │
+//	└─────────┴─────────────────────┴──────────────────────────────────────────────┘
+//
+// The package allocates nothing. Each consumer, such as a connection, opens an [Account], and keeps
+// a [Charge] for each thing that it holds. What happens depends on the use of the working memory:
+//
+//   - Up to half of what the connections themselves leave, every charge is granted.
+//   - Above that, the budget is under pressure. One account at a time has the turn to grow, and the
+//     others wait. Requests that are half received therefore cannot take all memory from each
+//     other.
+//   - Nothing is granted above seven eighths. The rest is for small commands, which never ask.
+//   - If memory that could not be refused exceeds the whole, or the oldest waiter has waited for
+//     five seconds, the accounts with the most input and output are evicted. A waiter that would
+//     itself be the largest is refused instead.
+//
+// A charge that stays within the same multiple of [Unit] touches no shared memory. A nil Budget, a
+// nil Account and a zero Charge are valid, and have no limit.
+package membudget

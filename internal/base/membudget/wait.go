@@ -1,0 +1,165 @@
+package membudget
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// ErrExhausted means that the memory is not available, and that waiting will not provide it.
+var ErrExhausted = errors.New("not enough memory")
+
+const (
+	// turnLength is how long the oldest waiter respects the turn of another account.
+	turnLength = time.Second
+	// patience is how long it waits before it is refused or others are evicted.
+	patience = 5 * turnLength
+	// minEvicted is the least input and output for which an account is evicted.
+	minEvicted = 32 << 10
+)
+
+type waiter struct {
+	charge *Charge
+	more   int64
+	oldest time.Duration // for how long no waiter has been ahead of it
+	result chan error    // capacity 1
+}
+
+// Await is like [Charge.TryGrow], but waits for the memory. Its error is [ErrExhausted] or that of
+// ctx.
+func (c *Charge) Await(ctx context.Context, n int) error {
+	more := c.missing(n)
+	if more <= 0 {
+		return nil
+	}
+	b := c.account.b
+	w := &waiter{charge: c, more: more, result: make(chan error, 1)}
+	b.enqueue(w)
+	select {
+	case err := <-w.result:
+		return err
+	case <-ctx.Done():
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if i := slices.Index(b.mu.waiters, w); i >= 0 {
+		b.answerLocked(i, ctx.Err())
+	}
+	return <-w.result
+}
+
+func (b *Budget) enqueue(w *waiter) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	a := w.charge.account
+	switch {
+	case b.grantLocked(w.charge, w.more):
+		w.result <- nil
+	case b.mu.parts[Connections]+a.buffers()+a.parts[Records]+w.more > b.markLocked(grantMark):
+		w.result <- ErrExhausted // even if all others were idle
+	default:
+		b.mu.waits++
+		b.mu.waiters = append(b.mu.waiters, w)
+		if b.mu.timer == nil {
+			b.mu.timer = time.AfterFunc(turnLength, b.helpOldest)
+		}
+		b.endTurnLocked(a) // others may need it to finish, and to free what this one waits for
+		b.wakeLocked()
+	}
+}
+
+func (b *Budget) fitsLocked(more int64) bool { return b.mu.used+more <= b.markLocked(grantMark) }
+
+// grantLocked adds more to c if it fits and needs no turn that another account has.
+func (b *Budget) grantLocked(c *Charge, more int64) bool {
+	switch {
+	case c.account.closed || b.mu.used+more <= b.markLocked(pressureMark):
+	case !b.fitsLocked(more):
+		return false
+	case b.mu.turn == nil:
+		b.mu.turn = c.account
+		c.hasTurn = true
+	case b.mu.turn != c.account:
+		return false
+	}
+	c.addLocked(more)
+	return true
+}
+
+func (b *Budget) endTurnLocked(a *Account) {
+	if b.mu.turn == a {
+		b.mu.turn = nil
+	}
+}
+
+// wakeLocked grants what can be granted, to the oldest waiters first.
+func (b *Budget) wakeLocked() {
+	for i := 0; i < len(b.mu.waiters) && (b.mu.turn == nil || !b.pressed.Load()); {
+		if w := b.mu.waiters[i]; b.grantLocked(w.charge, w.more) {
+			b.answerLocked(i, nil)
+		} else {
+			i++
+		}
+	}
+}
+
+func (b *Budget) answerLocked(i int, err error) {
+	b.mu.waiters[i].result <- err
+	b.mu.waiters = slices.Delete(b.mu.waiters, i, i+1)
+}
+
+// helpOldest runs once in each turnLength while there are waiters, and makes sure that each wait
+// ends.
+func (b *Budget) helpOldest() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.mu.waiters) == 0 {
+		b.mu.timer = nil
+		return
+	}
+	b.mu.timer.Reset(turnLength)
+	w := b.mu.waiters[0]
+	w.oldest += turnLength
+	switch {
+	case w.oldest == turnLength: // it may have just become the oldest
+	case b.fitsLocked(w.more):
+		b.mu.turn = nil
+		b.wakeLocked()
+	case w.oldest < patience:
+	case w.oldest == patience && b.outranksLargestLocked(w):
+		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)))
+	default:
+		b.answerLocked(0, ErrExhausted)
+	}
+}
+
+// outranksLargestLocked reports whether others are evicted for w: it wants little, or less than the
+// largest account has.
+func (b *Budget) outranksLargestLocked(w *waiter) bool {
+	largest := b.largestLocked()
+	wanted := w.charge.account.buffers() + w.more
+	return largest != nil && wanted < max(largest.buffers(), b.workingLocked()/16)
+}
+
+func (b *Budget) largestLocked() (largest *Account) {
+	for a := range b.mu.large {
+		if largest == nil || a.buffers() > largest.buffers() {
+			largest = a
+		}
+	}
+	return largest
+}
+
+// evictLocked evicts the largest accounts, until at most target bytes will be used when they have
+// closed.
+func (b *Budget) evictLocked(target int64) {
+	for b.mu.used-b.mu.leaving > target && len(b.mu.large) > 0 {
+		a := b.largestLocked()
+		delete(b.mu.large, a)
+		a.evicted.Store(true)
+		b.mu.leaving += a.buffers()
+		b.mu.evictions++
+		go a.evict(a.buffers())
+	}
+}
