@@ -78,6 +78,7 @@ func (s *vipHost) hasAddress() (found bool, err error) {
 // after the old one is killed, frozen, or killed together with repld-address. Two machines must
 // never both hold the address for longer than its lifetime. REPLD_ROUNDS sets the number of rounds.
 func TestSharedAddress(t *testing.T) {
+	t.Parallel()
 	rounds := rounds(t, 4)
 	machines := cluster.Machines(t, "a", "b", "w", "client")
 	dir := t.TempDir()

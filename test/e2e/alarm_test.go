@@ -17,6 +17,7 @@ import (
 // TestNoActiveRaisesAlarm kills the active while no node takes over. The on_alarm hook must run,
 // and repld_alarms must rise on each remaining node.
 func TestNoActiveRaisesAlarm(t *testing.T) {
+	t.Parallel()
 	paged := filepath.Join(t.TempDir(), "paged")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Web: true, ExtraConfig: func(*cluster.Node) string {
 		return fmt.Sprintf("hooks: {timeout: 1m, on_alarm: [/bin/sh, -c, 'cat >>%s']}\n", paged)

@@ -18,6 +18,7 @@ import (
 // TestAlertRules checks that deploy/alert-rules.yml, the dashboard and the monitoring guide refer
 // only to metrics that nodes export.
 func TestAlertRules(t *testing.T) {
+	t.Parallel()
 	reference, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)

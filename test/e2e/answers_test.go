@@ -48,6 +48,7 @@ The rows of the slot directory come from a second cluster, with two groups in
 // the table in testdata.
 // Security: SEC8.
 func TestAnswers(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	createCA(t, dir, "test", "b")

@@ -60,6 +60,7 @@ func TestCatchUp(t *testing.T) {
 // TestCatchUpBySnapshot checks that a standby is seeded from a snapshot, while 16 clients write, if
 // the log that it needs has been trimmed.
 func TestCatchUpBySnapshot(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Segment: 128 << 10, Retain: 512 << 10})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
@@ -121,6 +122,7 @@ func fill(t *testing.T, n *cluster.Node, records int) uint64 {
 // TestLagged checks that a lagged standby acks immediately and applies late. Promoting it reports
 // the backlog and then replays it.
 func TestLagged(t *testing.T) {
+	t.Parallel()
 	spec := cluster.Spec{Nodes: []cluster.NodeSpec{{Name: "a"}, {Name: "b", Delay: time.Hour}}, K: 1}
 	c := cluster.Processes(t, spec)
 	a, b := c.Node("a"), c.Node("b")

@@ -15,6 +15,7 @@ import (
 // TestDifferential checks that a replicated node and a real redis-server give the same reply to
 // each command.
 func TestDifferential(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		needTool(t, "redis-server", "apt-get install redis-server")
 	}

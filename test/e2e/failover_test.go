@@ -46,6 +46,7 @@ func seededRand(t *testing.T) *rand.Rand {
 // the old active must rejoin automatically, and all replicas must match at the end.
 // Faults: P1 (SIGKILL of the active under writes)
 func TestKillActive(t *testing.T) {
+	t.Parallel()
 	rnd := seededRand(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	active := c.Node("a")
@@ -80,6 +81,7 @@ func TestKillActive(t *testing.T) {
 // its diverged suffix.
 // Faults: P3 (SIGSTOP of the active, another one promoted, SIGCONT)
 func TestStoppedActive(t *testing.T) {
+	t.Parallel()
 	// The freeze exceeds the stall limit, and must not be mistaken for a stalled disk (P3).
 	const stall = 3 * time.Second // longer than a sync on a busy disk
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Stall: stall})
@@ -135,6 +137,7 @@ func TestStoppedActive(t *testing.T) {
 // rejoins, and can be listed and exported.
 // Rule: R13.
 func TestDivergedSuffix(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Commit: 500 * time.Millisecond})
 	a, b, d := c.Node("a"), c.Node("b"), c.Node("c")
 	a.MustPromote()
@@ -218,6 +221,7 @@ func exportSuffix(t *testing.T, n *cluster.Node, name string) {
 // TestSwitchover rotates the active role through the nodes under 16 writers. No acked write may be
 // lost, and no write may have an unknown outcome.
 func TestSwitchover(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	active := c.Node("a")
 	active.MustPromote()
@@ -252,6 +256,7 @@ func TestSwitchover(t *testing.T) {
 // refused with a reason. If data loss is allowed, it reports what is discarded.
 // Faults: H6 (the active and one of two members killed, promotion of the other requested)
 func TestPromoteRefused(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
@@ -285,6 +290,7 @@ func TestPromoteRefused(t *testing.T) {
 // the highest epoch.
 // Faults: H7 (two real nodes promoted at once)
 func TestPromoteTwiceAtOnce(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})
 	c.Node("a").MustPromote()
 	for _, n := range c.Others("a") {

@@ -144,6 +144,7 @@ func randomWrite(ctx context.Context, c *redis.Client, rnd *rand.Rand) {
 //
 // Faults: P1 (the active dies while clients read its log)
 func TestFeedOverFailovers(t *testing.T) {
+	t.Parallel()
 	rnd := seededRand(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Forward: true, StandbyReads: true})
 	active := c.Node("a")
@@ -301,6 +302,7 @@ func compare(t *testing.T, c *redis.Client, keys map[string]map[string]string) {
 // TestWatch checks that replctl watch prints changes, resumes after its node restarts, and reports
 // the position to resume from.
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")
 	a.MustPromote()
@@ -352,6 +354,7 @@ func TestWatch(t *testing.T) {
 // TestFeedUnblocked checks that CLIENT UNBLOCK wakes a blocked feed reader and leaves its
 // connection usable.
 func TestFeedUnblocked(t *testing.T) {
+	t.Parallel()
 	a, ctx := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")}).Node("a"), t.Context()
 	waitWritable(t, a)
 	reader := a.Redis().Conn()

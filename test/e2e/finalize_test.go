@@ -16,6 +16,7 @@ import (
 // Data of c37610b stays readable for that release until the upgrade is finalized. It is then
 // converted, although the active is killed in the middle, and that release refuses it by name.
 func TestFinalizeUpgrade(t *testing.T) {
+	t.Parallel()
 	old, current := cluster.Released(t, "c37610b"), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	a, b := c.Node("a"), c.Node("b")
@@ -95,6 +96,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 
 // A new cluster starts at the highest state version that all of its nodes can read.
 func TestVersionOfNewCluster(t *testing.T) {
+	t.Parallel()
 	old := cluster.Released(t, "c37610b")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	a, b := c.Node("a"), c.Node("b")
@@ -121,6 +123,7 @@ func TestVersionOfNewCluster(t *testing.T) {
 // Until the upgrade from 6c6602c3 is finalized, that release can follow a large trim and take over.
 // Afterwards a trim writes a removed range, which a successor respects.
 func TestFinalizeUpgradeFromVersion3(t *testing.T) {
+	t.Parallel()
 	old, current := cluster.Released(t, "6c6602c3"), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
 	a, b := c.Node("a"), c.Node("b")

@@ -21,6 +21,7 @@ import (
 // A cluster of a release is upgraded node by node while clients write through the sockets of old
 // and new standbys. They see no error, and each write is executed once and in order (R21).
 func TestUpgradeUnderForwardedWrites(t *testing.T) {
+	t.Parallel()
 	for _, release := range cluster.Releases[1:] { // the first cannot forward
 		t.Run(release, func(t *testing.T) { testUpgradeUnderForwardedWrites(t, release) })
 	}

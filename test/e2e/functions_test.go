@@ -13,6 +13,7 @@ import (
 // TestFunctionLibrariesReplicate checks that a function library is available on a standby that
 // serves reads, on the next active, and after a full restart.
 func TestFunctionLibrariesReplicate(t *testing.T) {
+	t.Parallel()
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, StandbyReads: true})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()

@@ -17,7 +17,8 @@ import (
 )
 
 // TestGoldenCluster starts this version on the directories and configuration files of a cluster of
-// c37610b, and restores its archive. Every copy must answer as that version did.
+// c37610b, and restores its archive. Every copy must answer as that version did, also after the
+// upgrade is finalized.
 func TestGoldenCluster(t *testing.T) {
 	g := unpackGolden(t, "../golden/c37610b/")
 	sockets := map[string]string{"default": "client.sock", "orders": "orders.sock"}
@@ -44,6 +45,10 @@ func TestGoldenCluster(t *testing.T) {
 		g.replctl("--config c.yml verify --group " + group)
 		g.replctl("--config c.yml backup create --group " + group)
 		g.replctl("--config c.yml status --group " + group)
+
+		g.replctl("--config c.yml upgrade finalize --group " + group)
+		g.checkReplies(group, "c/"+socket)
+		g.replctl("--config c.yml verify --group " + group)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 // TestEmptyAndRemoveMachine moves both groups away from a lagged machine, and removes it.
 func TestEmptyAndRemoveMachine(t *testing.T) {
+	t.Parallel()
 	s := sharded.Start(t, sharded.Spec{Shards: 2, Suspect: cluster.LenientSuspect})
 	a, c, d := s.Nodes[0], s.Nodes[2], s.AddNode()
 	cluster.Must(t, c.Configure(harness.Settings{"mode": "lagged", "apply_delay": "1h"}))

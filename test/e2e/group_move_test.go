@@ -151,6 +151,7 @@ func (s *twoShards) checkPublish() {
 // TestGroupMove moves a group under load while its active is killed, restarts all nodes with
 // unchanged files, and moves the group back.
 func TestGroupMove(t *testing.T) {
+	t.Parallel()
 	s := newTwoShards(t)
 	s.startAll()
 	s.await("d", 0, "slots status", "")
@@ -201,6 +202,7 @@ func TestGroupMove(t *testing.T) {
 // TestLostShard checks that a group without its volumes refuses clients until it is restored, or
 // an operator gives its keys up.
 func TestLostShard(t *testing.T) {
+	t.Parallel()
 	s := newTwoShards(t)
 	s.startAll()
 	s.await("b", 0, "slots status", "")

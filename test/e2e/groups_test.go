@@ -25,6 +25,7 @@ import (
 // the default group.
 // Faults: M3 (directory moved during writes)
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	spec, ports := pairAndWitness(), map[string]string{}
 	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true
 	archive := t.TempDir()
@@ -151,6 +152,7 @@ func withGroups(groups int) func(*cluster.Node) string {
 // TestGroupIsAdded adds a second group with a rolling restart and checks that the existing data
 // survives.
 func TestGroupIsAdded(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, pairAndWitness())
 	active, _ := activeAndStandby(c)
 	c.Spec.ExtraConfig = withGroups(2)
@@ -170,6 +172,7 @@ func TestGroupIsAdded(t *testing.T) {
 // TestGroupReopensOnSIGHUP checks that SIGHUP reopens a group from which the node was removed. The
 // process exits once it is removed from all groups.
 func TestGroupReopensOnSIGHUP(t *testing.T) {
+	t.Parallel()
 	spec := pairAndWitness()
 	spec.ExtraConfig = withGroups(2)
 	c := cluster.Processes(t, spec)

@@ -19,6 +19,7 @@ import (
 // edits, that it survives the loss of the active, and that the generated users can connect.
 // Separate addresses stand in for machines.
 func TestInitCluster(t *testing.T) {
+	t.Parallel()
 	s := newInitCluster(t, "a", "b", "w:witness")
 	var guides []string
 	for name, host := range s.hosts {

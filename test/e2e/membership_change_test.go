@@ -84,7 +84,10 @@ func waitHealthy(t testing.TB, n *cluster.Node) {
 // TestNodesJoinUnderWrites adds, replaces and removes a node that no configuration lists, while 16
 // clients write through a forwarding socket. No client may see an error, and no write may be lost
 // (R1, R6, R16).
-func TestNodesJoinUnderWrites(t *testing.T) { joinUnderWrites(t, 500, func(string, time.Duration) {}) }
+func TestNodesJoinUnderWrites(t *testing.T) {
+	t.Parallel()
+	joinUnderWrites(t, 500, func(string, time.Duration) {})
+}
 
 // BenchmarkMembers reports the p99 write latency during each membership change, relative to the
 // latency before the first change.
@@ -129,6 +132,7 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 // keep its data.
 // Faults: M5 (set-address of a running node)
 func TestReplaceAllNodes(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, pairAndWitness())
 	first, second := activeAndStandby(c)
 	writers := cluster.StartWriters(t, c, 2, first)
@@ -175,6 +179,7 @@ func TestReplaceAllNodes(t *testing.T) {
 // learn about the new node and follow it (R11, R16).
 // Faults: M4 (a copy of the directory restored)
 func TestOldCopyLearnsMembership(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, pairAndWitness())
 	active, old := activeAndStandby(c)
 	old.Stop()

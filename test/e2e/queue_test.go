@@ -21,6 +21,7 @@ import (
 //
 // Faults: P1 (the active dies while workers wait for jobs)
 func TestQueueOverFailovers(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Failover: "  backoff: 0s\n"})
 	home := c.Node("c")
 	active, s := c.WaitActive(0, 30*time.Second)

@@ -19,6 +19,7 @@ import (
 // regardless of what they decided in the meantime (R2, R5, R15).
 // Faults: M6 (one data node survives out of two data nodes and a witness)
 func TestLastSurvivor(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s",
 	})

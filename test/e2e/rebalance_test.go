@@ -17,6 +17,7 @@ import (
 // TestRebalance piles the actives of a cluster from replctl init on one node, adds a machine, and
 // follows the advice of doctor.
 func TestRebalance(t *testing.T) {
+	t.Parallel()
 	c := sharded.Start(t, sharded.Spec{Shards: 3, Suspect: cluster.LenientSuspect})
 	a, b := c.Nodes[0], c.Nodes[1]
 	// await repeats a command until its output has the text exactly n times.

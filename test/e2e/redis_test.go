@@ -18,6 +18,7 @@ import (
 
 // TestGoRedis uses the real go-redis client, RESP3 handshake and all, on a replicated node.
 func TestGoRedis(t *testing.T) {
+	t.Parallel()
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, StandbyReads: true})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()
@@ -78,6 +79,7 @@ func TestGoRedis(t *testing.T) {
 
 // TestRedisCLI uses the real redis-cli, if it is installed.
 func TestRedisCLI(t *testing.T) {
+	t.Parallel()
 	cli, err := exec.LookPath("redis-cli")
 	if err != nil {
 		needTool(t, "redis-cli", "apt-get install redis-tools")
@@ -120,6 +122,7 @@ func TestRedisCLI(t *testing.T) {
 // TestRestart checks R1 for a single node: acked writes and their expiry times survive SIGKILL and
 // SIGTERM.
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")
 	ctx := context.Background()

@@ -22,6 +22,7 @@ import (
 // TestRedisTools checks that the modes of redis-cli and a default redis-benchmark run work against
 // a node.
 func TestRedisTools(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			needTool(t, tool, "apt-get install redis-tools")
@@ -114,6 +115,7 @@ func waitForOutput(t *testing.T, want, tool string, args ...string) {
 
 // TestRedisExporterCommands checks the commands that redis_exporter sends.
 func TestRedisExporterCommands(t *testing.T) {
+	t.Parallel()
 	c := cluster.InProcess(t, cluster.Spec{Nodes: cluster.Hot("a")})
 	a := c.Node("a")
 	waitWritable(t, a)

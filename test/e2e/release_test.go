@@ -15,6 +15,7 @@ import (
 // anything that it cannot understand, so a node can also be downgraded until the upgrade is
 // finalized.
 func TestUpgradeFromRelease(t *testing.T) {
+	t.Parallel()
 	for _, release := range cluster.Releases {
 		t.Run(release, func(t *testing.T) { testUpgradeFrom(t, release) })
 	}

@@ -23,6 +23,7 @@ import (
 // TestReload checks that SIGHUP applies passwords, limits and hooks immediately, and that the
 // status lists the settings that need a restart. Connections that used the old password are closed.
 func TestReload(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) string {
 		t.Helper()

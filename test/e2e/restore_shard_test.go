@@ -16,6 +16,7 @@ import (
 // TestRestoreShard restores a running group with one command on a node that init --add has written,
 // while a former member is down. It then goes back to the history that it has replaced.
 func TestRestoreShard(t *testing.T) {
+	t.Parallel()
 	s := newTwoShards(t)
 	s.startAll()
 	s.await("d", 0, "slots status", "")
@@ -76,6 +77,7 @@ func TestRestoreShard(t *testing.T) {
 // R1: a restored copy acknowledges nothing while it is the only one. A member that returns with its
 // former copy sets that aside, and becomes the standby.
 func TestRestoredShardWaitsForStandby(t *testing.T) {
+	t.Parallel()
 	s := newTwoShards(t)
 	s.startAll()
 	s.await("b", 0, "slots status", "")

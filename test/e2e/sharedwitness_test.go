@@ -65,6 +65,7 @@ func (w *sharedWitness) adoptCluster(spec cluster.Spec) *cluster.Cluster {
 // same names but different CAs. An invalid file affects no other witness, and removing a file stops
 // only its witness.
 func TestSharedWitness(t *testing.T) {
+	t.Parallel()
 	w := newSharedWitness(t)
 	w.must(os.WriteFile(filepath.Join(w.dir, "broken.yml"), []byte("role: [witness"), 0o600))
 	for _, c := range []*cluster.Cluster{w.adoptCluster(pairAndWitness()), w.adoptCluster(pairAndWitness())} {
@@ -85,6 +86,7 @@ func TestSharedWitness(t *testing.T) {
 
 // TestSharedWitnessReopens checks that SIGHUP reopens a witness that was removed from its cluster.
 func TestSharedWitnessReopens(t *testing.T) {
+	t.Parallel()
 	w := newSharedWitness(t)
 	c := w.adoptCluster(pairAndWitness())
 	active, _ := activeAndStandby(c)

@@ -20,6 +20,7 @@ import (
 // Release c37610b would serve every key from one shard. It refuses the configuration by name, and
 // the state too if the operator removes the unknown settings.
 func TestOldReleaseRefusesSlots(t *testing.T) {
+	t.Parallel()
 	old := cluster.Released(t, "c37610b")
 	s := newTwoShards(t)
 	s.startAll()

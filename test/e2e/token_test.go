@@ -20,6 +20,7 @@ import (
 // store. The active is killed under writes and another node is promoted manually. The old active
 // must rejoin automatically, and a wiped standby must become a voter again.
 func TestRaftKillActive(t *testing.T) {
+	t.Parallel()
 	rnd := seededRand(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Token: "{store: raft}"})
 	active := c.Node("a")
@@ -69,6 +70,7 @@ func waitVoters(t *testing.T, n *cluster.Node, want int) {
 // node catches up when it returns. Every node, including the witness, reports which nodes can be
 // promoted without loss, even while there is no active. The witness must have a small footprint.
 func TestWitnessFailover(t *testing.T) {
+	t.Parallel()
 	c := cluster.Processes(t, cluster.Spec{
 		Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Token: "{store: raft}", Shrink: time.Second, Failover: "  startup: 1s",
 	})
@@ -123,6 +125,7 @@ func clusterStatus(n *cluster.Node) (admin.ClusterStatus, error) {
 // TestEtcdToken runs three data nodes with the token in a real etcd. While etcd is down, the active
 // keeps serving and no node can be promoted (W15). Once etcd is back, a promotion succeeds.
 func TestEtcdToken(t *testing.T) {
+	t.Parallel()
 	program := testenv.Program(t, "etcd")
 	member, err := etcd.Single(t.TempDir())
 	cluster.Must(t, err)

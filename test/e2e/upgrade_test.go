@@ -23,6 +23,7 @@ import (
 // directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
 // A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	next := buildVersion(t, "next", 0, replicate.ProtocolVersion+1)
 	foreign := buildVersion(t, "foreign", replicate.ProtocolVersion+1, replicate.ProtocolVersion+2)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1})

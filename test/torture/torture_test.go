@@ -5,7 +5,6 @@ package torture
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -29,10 +28,7 @@ var built struct {
 }
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f != nil && f.Value.String() == f.DefValue {
-		_ = f.Value.Set("6") // scenarios mostly wait
-	}
+	testenv.DefaultParallel(6)
 	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
 	code := m.Run()
 	if built.dir != "" {
