@@ -151,7 +151,7 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 # The tests run the binaries that the packages contain.
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
 	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -times bin/times-e2e.tsv -alone repld/test/torture ./test/e2e ./... -- \
-	  -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
+	  -p 3 -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
 	$(MAKE) -j1 demo demo-reshard redis-suite $(if $(SHORT),,torture)
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
@@ -194,12 +194,13 @@ APIDIFF       := bin/tools/apidiff@0.0.0-20261009195045-ca0d7ba23607/bin/apidiff
 tool_version   = $(lastword $(subst @, ,$(@D:/bin=)))
 go_install     = GOBIN=$(CURDIR)/$(@D) go install $(1)@v$(tool_version)
 
-# Compiling golangci-lint takes minutes, so conda-forge's build is used where micromamba is present.
+# Compiling the linters takes minutes, so conda-forge's builds are used where micromamba is present.
+conda_install = command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge $(@F)=$(tool_version)
+
 $(GOLANGCI_LINT):
-	command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge golangci-lint=$(tool_version) || \
-	  $(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
+	$(conda_install) || $(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
 $(ACTIONLINT):
-	$(call go_install,github.com/rhysd/actionlint/cmd/actionlint)
+	$(conda_install) || $(call go_install,github.com/rhysd/actionlint/cmd/actionlint)
 $(APIDIFF):
 	$(call go_install,golang.org/x/exp/cmd/apidiff)
 

@@ -11,7 +11,13 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        nightly: ["", "1"] # fixed seeds; random seeds and long runs
+    env:
+      NIGHTLY: ${{ matrix.nightly }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --volume /dev:/dev
@@ -27,4 +33,4 @@ jobs:
     container: golang:1.26-bookworm
     steps:
       - uses: actions/checkout@v4
-      - run: GOFLAGS=-buildvcs=false go run golang.org/x/vuln/cmd/govulncheck@latest ./...
+      - run: GOFLAGS=-buildvcs=false go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
