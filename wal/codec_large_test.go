@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/base/largevalue"
 	"repld/test/support/seed"
+	"repld/test/support/testenv"
 )
 
 // mixedPayload returns alternating runs of compressible text, random bytes and long repetitions.
@@ -39,6 +40,7 @@ func mixedPayload(seed uint64, n int) []byte {
 // The standard S2 decoder reads a payload that was compressed in chunks, and decodeLarge reads one
 // that was compressed in a single call.
 func TestLargePayloadIsS2Compatible(t *testing.T) {
+	testenv.Long(t)
 	for seed := range uint64(6) {
 		raw := mixedPayload(seed, largevalue.Threshold+int(seed)*2_700_001)
 		out := encodeLarge(raw)

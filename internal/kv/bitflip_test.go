@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/kv/verify"
 	"repld/test/support/seed"
+	"repld/test/support/testenv"
 )
 
 func wholeFile(t testing.TB, fs vfs.FS, path string) []byte {
@@ -103,6 +104,7 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 
 // This test samples bit flips in a state with several tables of many blocks.
 func TestVerifyFindsFlipsInLargeState(t *testing.T) {
+	testenv.Long(t)
 	fs := vfs.NewMem()
 	s, err := Open(Options{FS: fs, Dir: "state", MemTableBytes: 1 << 20})
 	if err != nil {

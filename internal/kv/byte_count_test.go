@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/kv/layout"
+	"repld/test/support/testenv"
 )
 
 // sizeFixture is a store at version 3 whose records stay in flight until the test applies them.
@@ -109,6 +110,7 @@ func randomSizeChange(x *Txn, r *rand.Rand) (err error) {
 // The count equals a recount at every point of a scan that is interleaved with writes, sweeps,
 // uploads, failovers and removals of the limit.
 func TestByteCountEqualsRecount(t *testing.T) {
+	testenv.Long(t)
 	f, r := newSizeFixture(t), rand.New(rand.NewPCG(1, 2))
 	checked := map[bool]int{} // by whether the scan was complete
 	var upload *Upload

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -16,6 +17,7 @@ import (
 // position. Replaying the log then restores the rest or reports a gap (N3, D10).
 // Faults: D10 (bits of the MANIFEST flipped)
 func TestManifestFlip(t *testing.T) {
+	testenv.Long(t)
 	base := vfs.NewMem()
 	s := openTest(t, Options{FS: base})
 	c := &frameBuilder{t: t}

@@ -12,6 +12,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/psyncclient"
 	"repld/internal/redis/rdb"
+	"repld/test/support/testenv"
 )
 
 const (
@@ -104,6 +105,7 @@ func (g *model) takeOver(n *node) {
 // R24: whatever interrupts an import, clients see all of it or nothing; of a merge, whole keys.
 // What they write afterwards stays.
 func TestFileInterruptedAtEveryStep(t *testing.T) {
+	testenv.Long(t)
 	file := sampleFile(t)
 	faults := map[string]func(g *model, kill func()){
 		"kill":          func(g *model, kill func()) { kill(); g.takeOver(g.b) },

@@ -67,7 +67,10 @@ func (m *testNode) awaitAlarm(name, text string) {
 
 // A planned stop archives the rest of the log, which is then restored without a backup.
 // Rule: R26.
-func TestStopCompletesArchive(t *testing.T) { bubble.Test(t, testStopCompletesArchive) }
+func TestStopCompletesArchive(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testStopCompletesArchive)
+}
 func testStopCompletesArchive(t *testing.T) {
 	store := newFaultyStore(t)
 	c := startArchivingNode(t, store, time.Hour)
@@ -98,7 +101,10 @@ func testStopNamesWhatTheArchiveLacks(t *testing.T) {
 
 // A former active uploads what it has committed, whether or not its successor can.
 // Rule: R26.
-func TestHandOverCompletesArchive(t *testing.T) { bubble.Test(t, testHandOverCompletesArchive) }
+func TestHandOverCompletesArchive(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testHandOverCompletesArchive)
+}
 func testHandOverCompletesArchive(t *testing.T) {
 	store := newFaultyStore(t)
 	c := startThreeNodes(t, func(name string, o *Options) {

@@ -118,7 +118,10 @@ func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
 }
 
 // A recovery target may be inside a frame.
-func TestRestoreWithinFrame(t *testing.T) { bubble.Test(t, testRestoreWithinFrame) }
+func TestRestoreWithinFrame(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRestoreWithinFrame)
+}
 func testRestoreWithinFrame(t *testing.T) {
 	c, dir := newArchivingCluster(t, nil)
 	a := c.nodes["a"]

@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/redis/forward"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // These tests run in simulated time.
@@ -105,7 +106,10 @@ func TestInvalidationWithinLease(t *testing.T) {
 }
 
 // A quiesced group has no lease and few heartbeats, but does not count as isolated.
-func TestQuiescingKeepsCaches(t *testing.T) { bubble.Test(t, testQuiescingKeepsCaches) }
+func TestQuiescingKeepsCaches(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testQuiescingKeepsCaches)
+}
 func testQuiescingKeepsCaches(t *testing.T) {
 	all := startIdleGroups(t, 3, nil)
 	g := all[0]
@@ -155,7 +159,10 @@ func testClientsCannotExhaustLinks(t *testing.T) {
 
 // R21: a blocking pop continues on the next active, even if newer saved replies have expired in the
 // meantime.
-func TestLongPopSurvivesFailover(t *testing.T) { bubble.Test(t, testLongPopSurvivesFailover) }
+func TestLongPopSurvivesFailover(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testLongPopSurvivesFailover)
+}
 func testLongPopSurvivesFailover(t *testing.T) {
 	c, f, active, standby := forwardingCluster(t)
 	worker, other := c.nodes[standby].client(t), c.nodes[standby].client(t)

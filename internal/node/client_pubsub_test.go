@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // rawClient is a client's connection.
@@ -124,7 +125,10 @@ func testStandbySubscriberIsCounted(t *testing.T) {
 }
 
 // A standby's subscriber gets all messages of a burst that exceeds the usual backlog (R25).
-func TestStandbySubscriberGetsBurst(t *testing.T) { bubble.Test(t, testStandbySubscriberGetsBurst) }
+func TestStandbySubscriberGetsBurst(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testStandbySubscriberGetsBurst)
+}
 func testStandbySubscriberGetsBurst(t *testing.T) {
 	publisher, subscriber := startPubSub(t)
 	subscriber.send("SUBSCRIBE n\r\n")

@@ -207,7 +207,10 @@ func testCutOffNode(t *testing.T, role string) {
 }
 
 // A node is not listed for reads while it is seeded, and redirects without delay.
-func TestSeededNodeRedirects(t *testing.T) { bubble.Test(t, testSeededNodeRedirects) }
+func TestSeededNodeRedirects(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSeededNodeRedirects)
+}
 func testSeededNodeRedirects(t *testing.T) {
 	c, _, active, standbys := startClusterMode(t, withSmallLog(128<<10))
 	a, name := c.nodes[active], standbys[0]
@@ -232,7 +235,10 @@ func testSeededNodeRedirects(t *testing.T) {
 }
 
 // Cluster clients add up what the nodes say about subscribers.
-func TestSubscribersAreCountedOnce(t *testing.T) { bubble.Test(t, testSubscribersAreCountedOnce) }
+func TestSubscribersAreCountedOnce(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSubscribersAreCountedOnce)
+}
 func testSubscribersAreCountedOnce(t *testing.T) {
 	c, _, active, standbys := startClusterMode(t)
 	for _, home := range []string{active, standbys[0]} {

@@ -111,7 +111,10 @@ func testFirstStartCrash(t *testing.T) {
 
 // A witness reopens after a power cut at any point of its first start. That needs the epoch file to
 // be durable before the identity (R3).
-func TestWitnessFirstStartCrash(t *testing.T) { bubble.Test(t, testWitnessFirstStartCrash) }
+func TestWitnessFirstStartCrash(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testWitnessFirstStartCrash)
+}
 func testWitnessFirstStartCrash(t *testing.T) {
 	c, disk := newWitnessCluster(t, 1, nil, "a", "b"), newCrashRecorder()
 	open := func(fs vfs.FS) error {

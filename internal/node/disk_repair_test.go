@@ -21,6 +21,7 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -94,6 +95,7 @@ func (c *cluster) expectSameState(active string) {
 // Faults: D8, D9, D12 (bytes overwritten in the log of a stopped node: middle, end, header); D19 (a
 // segment removed)
 func TestRepairFromPeer(t *testing.T) {
+	testenv.Long(t)
 	var c *cluster
 	noise := bytes.Repeat([]byte("not a frame, whatever one may think. "), 30)
 	for name, harm := range map[string]func(s []wal.SegmentInfo){
@@ -174,7 +176,10 @@ func testRepairWithoutPeers(t *testing.T) {
 // If the peers have trimmed the frames needed for a repair, the log is quarantined once another
 // node is active. The node is reseeded and does not count until then (R8, R9, R11).
 // Faults: D8 (bytes overwritten; the peers' logs begin later)
-func TestUnrepairableLogIsQuarantined(t *testing.T) { bubble.Test(t, testUnrepairableLogIsQuarantined) }
+func TestUnrepairableLogIsQuarantined(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testUnrepairableLogIsQuarantined)
+}
 func testUnrepairableLogIsQuarantined(t *testing.T) {
 	c := startThreeNodes(t, func(name string, o *Options) {
 		withTinyFiles(name, o)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.
@@ -35,7 +36,10 @@ func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric)
 // cannot commit, so it steps down and another node takes over (R12).
 //
 // Faults: W2 (of the data network alone)
-func TestDataNetworkDies(t *testing.T) { bubble.Test(t, testDataNetworkDies) }
+func TestDataNetworkDies(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testDataNetworkDies)
+}
 func testDataNetworkDies(t *testing.T) {
 	c, data := twoNetworks(t, func(o *Options) { o.Failover.StepDown = time.Second })
 	c.start()

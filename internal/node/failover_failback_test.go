@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // The preferred node becomes active again after it has been healthy for take_back, by an automatic
@@ -72,7 +73,10 @@ func (c *cluster) expectActiveAfterFailback(want string) {
 }
 
 // A drain outlasts changes of the active, and ends when the drained node restarts.
-func TestDrainSuspendsFailback(t *testing.T) { bubble.Test(t, testDrainSuspendsFailback) }
+func TestDrainSuspendsFailback(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testDrainSuspendsFailback)
+}
 func testDrainSuspendsFailback(t *testing.T) {
 	c := startPreferring(t)
 	c.changeFailback("b", admin.FailbackRequest{Drain: "a"})
@@ -94,7 +98,10 @@ func testDrainSuspendsFailback(t *testing.T) {
 }
 
 // An operator's preference overrides the configuration, also after all nodes have restarted.
-func TestPreferenceIsRecorded(t *testing.T) { bubble.Test(t, testPreferenceIsRecorded) }
+func TestPreferenceIsRecorded(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testPreferenceIsRecorded)
+}
 func testPreferenceIsRecorded(t *testing.T) {
 	c := startPreferring(t)
 	c.changeFailback("b", admin.FailbackRequest{Prefer: "c"})

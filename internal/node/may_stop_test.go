@@ -20,6 +20,7 @@ import (
 	"repld/internal/operate/settings"
 	"repld/internal/sharding"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // waitMayStop waits until the monitoring port of h allows node to stop or, if why is set, refuses
@@ -86,7 +87,10 @@ func testMayStopWithWitnessDown(t *testing.T) {
 
 // Of nodes that ask at the same time, at most one is drained.
 // Rule: R18.
-func TestConcurrentDrains(t *testing.T) { bubble.Test(t, testConcurrentDrains) }
+func TestConcurrentDrains(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testConcurrentDrains)
+}
 func testConcurrentDrains(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) {
 		onRaft(o)

@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // R5, R11: b's directory is restored from an older copy while all nodes are down. The copy looks
@@ -128,6 +129,7 @@ func testOlderCopyBesideAWitness(t *testing.T) {
 // is not a rollback (R11), so the status lists promotable nodes and a switchover succeeds under
 // write load.
 func TestSurveyAnswersAtDifferentTimes(t *testing.T) {
+	testenv.Long(t)
 	t.Run("status", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			c := startWritingOverSlowLink(t, 1, "a", "c")

@@ -355,6 +355,7 @@ func testOneQuiescedGroupPartitioned(t *testing.T) {
 // A group does not quiesce if one of its nodes does not, if its allowed data loss is measured from
 // the last heartbeat, or if its timeouts leave no time to wake.
 func TestQuiescePreconditions(t *testing.T) {
+	testenv.Long(t)
 	for name, tune := range map[string]func(o *Options){
 		"told not to":     func(o *Options) { o.Heartbeat.Doze = 0 },
 		"max_loss_time":   func(o *Options) { o.Failover.MaxLossTime = time.Second },
@@ -394,7 +395,10 @@ func testQuiescedGroupRaisesAlarms(t *testing.T) {
 
 // The groups of a machine open at other times than those of its peers. Neither that nor their
 // quiescing is a suspicion.
-func TestIdleGroupsSuspectNobody(t *testing.T) { bubble.Test(t, testIdleGroupsSuspectNobody) }
+func TestIdleGroupsSuspectNobody(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testIdleGroupsSuspectNobody)
+}
 func testIdleGroupsSuspectNobody(t *testing.T) {
 	all := startIdleGroups(t, 3, func(name string, o *Options) {
 		if listen := o.Listen; name == "b" {

@@ -76,7 +76,10 @@ func (p *reshardPair) cutOverUntil(s *stall) (result <-chan error) {
 const afterSeal = "source/seal/after"
 
 // Commands that arrive during the pause wait, and are then sent to the new cluster.
-func TestReshardHoldsAndRedirects(t *testing.T) { bubble.Test(t, testReshardHoldsAndRedirects) }
+func TestReshardHoldsAndRedirects(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testReshardHoldsAndRedirects)
+}
 func testReshardHoldsAndRedirects(t *testing.T) {
 	seal := stallAt(t, afterSeal)
 	p := startReshard(t, 1, 2, seal.tune)
@@ -124,6 +127,7 @@ func testReshardHoldsAndRedirects(t *testing.T) {
 
 // An attempt that is aborted only delays commands, on every kind of connection.
 func TestAbortedCutOverReleasesClients(t *testing.T) {
+	testenv.Long(t)
 	bubble.Test(t, testAbortedCutOverReleasesClients)
 }
 func testAbortedCutOverReleasesClients(t *testing.T) {
@@ -160,6 +164,7 @@ func testAbortedCutOverReleasesClients(t *testing.T) {
 
 // R25: a sealed group that hears nothing more does not keep its listeners waiting.
 func TestSealedGroupDismissesListeners(t *testing.T) {
+	testenv.Long(t)
 	bubble.Test(t, testSealedGroupDismissesListeners)
 }
 func testSealedGroupDismissesListeners(t *testing.T) {
@@ -242,7 +247,10 @@ func testFeedContinuesAfterReshard(t *testing.T) {
 }
 
 // The gate of a lagged standby is out of date, so it leaves the decision to the active.
-func TestLaggedStandbyOfNewCluster(t *testing.T) { bubble.Test(t, testLaggedStandbyOfNewCluster) }
+func TestLaggedStandbyOfNewCluster(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testLaggedStandbyOfNewCluster)
+}
 func testLaggedStandbyOfNewCluster(t *testing.T) {
 	const lagged, delay = "new1c", 5 * time.Second
 	p := startReshard(t, 1, 1, func(name string, o *Options) {
@@ -262,7 +270,10 @@ func testLaggedStandbyOfNewCluster(t *testing.T) {
 }
 
 // What has no key works in the new cluster without a restart, also after another reshard.
-func TestReshardCarriesWhatHasNoKey(t *testing.T) { bubble.Test(t, testReshardCarriesWhatHasNoKey) }
+func TestReshardCarriesWhatHasNoKey(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testReshardCarriesWhatHasNoKey)
+}
 func testReshardCarriesWhatHasNoKey(t *testing.T) {
 	p := startReshard(t, 1, 2, withUsers)
 	c := p.at(p.old[0])

@@ -43,7 +43,10 @@ func testReshardRestartAndCheck(t *testing.T) {
 
 // An abort deletes the copy, but not the keys of a group that has refused to begin. A release opens
 // the emptied groups, and a later reshard works.
-func TestReshardAbort(t *testing.T) { bubble.Test(t, testReshardAbort) }
+func TestReshardAbort(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testReshardAbort)
+}
 func testReshardAbort(t *testing.T) {
 	stall := stallAt(t, "coordinator/start/before")
 	p := startReshard(t, 1, 2, stall.tune)

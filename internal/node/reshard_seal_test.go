@@ -77,6 +77,7 @@ func testSealNeedsProof(t *testing.T) {
 // R28: each kind of promotion that can lose a seal leaves the source in doubt, until the
 // coordinator confirms that it may serve.
 func TestLossyPromotionHoldsSource(t *testing.T) {
+	testenv.Long(t)
 	for name, promote := range map[string]func(p *reshardPair, c *cluster) (restart func()){
 		"max_loss": func(p *reshardPair, c *cluster) func() {
 			first := c.active()
@@ -143,7 +144,10 @@ func (c *cluster) rollBack(lagged string, to wal.LSN) {
 }
 
 // R28: a sealed source that has heard no decision is rolled back to before the reshard began.
-func TestRollbackOfSealedSource(t *testing.T) { bubble.Test(t, testRollbackOfSealedSource) }
+func TestRollbackOfSealedSource(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRollbackOfSealedSource)
+}
 func testRollbackOfSealedSource(t *testing.T) {
 	stall := stallAt(t, "coordinator/decide/before")
 	p := startReshard(t, 0, 0, stall.tune, withLaggedSource)
@@ -163,6 +167,7 @@ func testRollbackOfSealedSource(t *testing.T) {
 
 // A source that is rolled back into an aborted reshard serves again, also if another has begun.
 func TestRollbackIntoAbortedReshard(t *testing.T) {
+	testenv.Long(t)
 	for name, again := range map[string]bool{"aborted": false, "started again": true} {
 		bubble.Run(t, name, func(t *testing.T) {
 			p := startReshard(t, 0, 0, withLaggedSource)
@@ -270,7 +275,10 @@ func testReleaseEndsTheFile(t *testing.T) {
 
 // A cluster that has moved on is rolled back to before it retired its own source. It must not close
 // whichever cluster has that name and those addresses now.
-func TestRollbackOfRetirement(t *testing.T) { bubble.Test(t, testRollbackOfRetirement) }
+func TestRollbackOfRetirement(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRollbackOfRetirement)
+}
 func testRollbackOfRetirement(t *testing.T) {
 	const lagged = "new1c"
 	var moves atomic.Int64

@@ -153,7 +153,10 @@ func TestSeedingFailsWithCause(t *testing.T) {
 }
 
 // Faults: D5 (a snapshot that is larger than the free space)
-func TestSnapshotMustFit(t *testing.T) { bubble.Test(t, testSnapshotMustFit) }
+func TestSnapshotMustFit(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testSnapshotMustFit)
+}
 func testSnapshotMustFit(t *testing.T) {
 	disks := map[string]*faultfs.Disk{}
 	c, a := withTrimmedLog(t, disks)
@@ -185,7 +188,10 @@ func testSnapshotMustFit(t *testing.T) {
 }
 
 // A reseed that falls behind ends with the cause.
-func TestReseedFailsWithCause(t *testing.T) { bubble.Test(t, testReseedFailsWithCause) }
+func TestReseedFailsWithCause(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testReseedFailsWithCause)
+}
 func testReseedFailsWithCause(t *testing.T) {
 	c, a := withTrimmedLog(t, nil)
 	a.group.Sender.SetBulkRate(seedRate / 8)
@@ -198,7 +204,10 @@ func testReseedFailsWithCause(t *testing.T) {
 }
 
 // A copy that is made from the log has the disk budget of a snapshot.
-func TestCopyOfLogMustFit(t *testing.T) { bubble.Test(t, testCopyOfLogMustFit) }
+func TestCopyOfLogMustFit(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testCopyOfLogMustFit)
+}
 func testCopyOfLogMustFit(t *testing.T) {
 	const reserve = 512 << 10
 	var disk *faultfs.Disk

@@ -12,6 +12,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // inlineClient sends inline commands and returns their replies as text.
@@ -99,7 +100,10 @@ func (c *cluster) requireExactByteCount(active string) {
 
 // A queue and a lock share a group with a cache that overflows. Each active is cut off while it
 // evicts. No job and no lock is lost (R1), and the count equals a recount.
-func TestQueueAndLockBesideCache(t *testing.T) { bubble.Test(t, testQueueAndLockBesideCache) }
+func TestQueueAndLockBesideCache(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testQueueAndLockBesideCache)
+}
 func testQueueAndLockBesideCache(t *testing.T) {
 	const limit = 256 << 10
 	c, network := newAutoCluster(t, func(_ string, o *Options) {

@@ -14,6 +14,7 @@ import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/server"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 func hashOf(password string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(password))) }
@@ -217,7 +218,10 @@ func testRevocationAfterFailover(t *testing.T) {
 
 // A revocation ends the user's subscriptions and blocked commands on all nodes, also if they have
 // been idle for so long that no node has a lease. Other subscribers get their messages then.
-func TestRevokeWaitingClients(t *testing.T) { bubble.Test(t, testRevokeWaitingClients) }
+func TestRevokeWaitingClients(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testRevokeWaitingClients)
+}
 func testRevokeWaitingClients(t *testing.T) {
 	c := startThreeNodes(t, withUsers)
 	operator := c.nodes["a"].connect()

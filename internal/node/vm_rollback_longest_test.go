@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -13,6 +14,7 @@ import (
 // is promoted, the former active exits and the standby's log is continued. The test gives the
 // standby a different record at an LSN that the active writes.
 func TestRolledBackLogIsTheLongest(t *testing.T) {
+	testenv.Long(t)
 	for _, candidate := range []string{"a", "b"} {
 		bubble.Run(t, candidate, func(t *testing.T) { promoteAfterVMRollback(t, candidate, admin.PromoteRequest{}) })
 	}

@@ -13,6 +13,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/groupopts"
+	"repld/test/support/testenv"
 )
 
 // startSingleNode runs a node without peers on a file system in memory until the test ends, and
@@ -80,7 +81,10 @@ func testWeb(t *testing.T) {
 }
 
 // The first request for the page already has graphs, on a witness too, and on a node without peers.
-func TestPageHasHistory(t *testing.T) { bubble.Test(t, testPageHasHistory) }
+func TestPageHasHistory(t *testing.T) {
+	testenv.Long(t)
+	bubble.Test(t, testPageHasHistory)
+}
 func testPageHasHistory(t *testing.T) {
 	c, alone := newWitnessCluster(t, 1, nil, "a", "b"), newCluster(t, 0, nil, "a")
 	w, _ := c.witness(c.disks["w"])
