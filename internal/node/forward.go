@@ -12,6 +12,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
+	"repld/internal/base/membudget"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
@@ -19,12 +20,13 @@ import (
 	"repld/replicate"
 )
 
-// The first peer protocol versions that support forward.VersionEpochs, forward.VersionOutcomes and
-// forward.Mux.
+// The first peer protocol versions that support forward.VersionEpochs, forward.VersionOutcomes,
+// forward.Mux and its windows.
 const (
 	epochsSince   = 3
 	outcomesSince = 4
 	muxSince      = 5
+	windowsSince  = 6
 )
 
 // maxOldLinks limits the links to an active that predates forward.VersionOutcomes. Such an active
@@ -49,6 +51,7 @@ type forwarder struct {
 	roles      *peers.RoleTracker
 	voter      *election.Voter
 	alarms     *alarms.Registry
+	memory     *membudget.Budget
 	active     func() bool
 	node, name string // node name and group name
 	links      forwardLinks
@@ -163,8 +166,14 @@ func (f *forwarder) openChannel(ctx context.Context, active string) (*forward.Ch
 	if err != nil {
 		return nil, err
 	}
-	f.muxes[active] = forward.NewMux(l)
+	f.muxes[active] = forward.NewMux(l, f.muxOptions(l.Conn.(*replicate.Stream)))
 	return f.muxes[active].Open()
+}
+
+// muxOptions follows the session of the stream, on whose version both ends agree. The peer's latest
+// session may be with another program.
+func (f *forwarder) muxOptions(s *replicate.Stream) forward.MuxOptions {
+	return forward.MuxOptions{Windows: s.Peer().Version >= windowsSince, Memory: f.memory}
 }
 
 // openStream opens a stream that is closed once another node is the active.
@@ -246,7 +255,7 @@ func (n *Node) serveForwarded(peer replicate.PeerInfo, name string, s net.Conn) 
 	stream.Exempt() // the standby's client.max_clients limits them
 	if stream.Kind() == peers.StreamForward {
 		n.serveLink(peer, s)
-	} else if err := forward.ServeMux(s, func(c *forward.Channel) { n.serveLink(peer, c) }); err != nil {
+	} else if err := forward.ServeMux(s, n.forwarder.muxOptions(stream), func(c *forward.Channel) { n.serveLink(peer, c) }); err != nil {
 		n.logger.Debug("forwarding stream from a standby closed", "peer", peer.Node, "error", err)
 	}
 }

@@ -144,7 +144,7 @@ func (n *Node) newServers() (err error) {
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{
 		fence: n.group.Fence, mesh: n.mesh, roles: n.group.Roles, voter: n.group.Voter, alarms: n.group.Alarms,
-		active: n.group.Active, node: n.o.Name, name: n.o.Group,
+		active: n.group.Active, node: n.o.Name, name: n.o.Group, memory: n.o.Memory,
 		opening: chanmutex.New(), muxes: map[string]*forward.Mux{},
 	}
 	opts.Messages, opts.Users, opts.Reshard = n.forwarder, &n.users, n.reshard

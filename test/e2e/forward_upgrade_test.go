@@ -72,10 +72,13 @@ func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
 		restrictedScriptFails(t, first, "replctl switchover")
 	}
 	messagesArrive(t, active, first)
+	largeValuesArrive(t, first)
 	switchTo(first)
 	messagesArrive(t, active, second)
+	largeValuesArrive(t, second)
 	awaitOldStandbyAlarm(t, active, !forwardsRights)
 	replace(second, current)
+	largeValuesArrive(t, second)
 	restrictedScriptFails(t, second, "no permissions")
 	switchTo(last) // a step back: the old version takes over a state with saved replies
 	switchTo(first)
@@ -127,6 +130,30 @@ func countThree(ctx context.Context, client *redis.Client, key string, count int
 		return fmt.Errorf("replies %s, want %s", got, want)
 	}
 	return nil
+}
+
+// largeValuesArrive forwards messages that exceed a window, and reads that fill several answers.
+func largeValuesArrive(t *testing.T, standby *cluster.Node) {
+	t.Helper()
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: standby.Socket, MaxRetries: -1, ReadTimeout: waitLong})
+	defer func() { _ = client.Close() }()
+	value := strings.Repeat(standby.Name, 400<<10)
+	if err := client.Set(t.Context(), "large", value, 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	pipe := client.Pipeline()
+	var reads []*redis.StringCmd
+	for range 16 {
+		reads = append(reads, pipe.Get(t.Context(), "large"))
+	}
+	if _, err := pipe.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for i, read := range reads {
+		if read.Val() != value {
+			t.Fatalf("read %d through %s returns another value, of %d bytes", i, standby.Name, len(read.Val()))
+		}
+	}
 }
 
 // messagesArrive checks that the active counts a standby's subscriber while it is subscribed, and

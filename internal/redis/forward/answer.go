@@ -27,6 +27,14 @@ type AnswerHeader struct {
 	Refusal string   // why the remaining commands were not executed
 }
 
+// Size returns the bytes of the replies.
+func (a AnswerHeader) Size() (n int) {
+	for _, length := range a.Lengths {
+		n += int(length)
+	}
+	return n
+}
+
 // Append encodes a for a link of version v. The replies follow it.
 func (a AnswerHeader) Append(b []byte, v Version) []byte {
 	if v >= VersionOutcomes {
@@ -101,12 +109,15 @@ func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
 		a.Lengths = append(a.Lengths, uint32(d.uint(4)))
 	}
 	a.Refusal = d.text(d.uint(2), math.MaxUint16)
+	l.announced = a.Size()
 	return a, d.err
 }
 
 // ReceiveReplies reads replies of the given lengths and returns the last one. A reply longer than
 // limit is replaced by an error reply.
 func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
+	l.channel.expect(l.announced - l.r.Buffered())
+	l.announced = 0
 	for _, n := range lengths {
 		if int64(n) > int64(limit) {
 			if _, err := io.CopyN(io.Discard, l.r, int64(n)); err != nil {

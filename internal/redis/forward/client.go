@@ -66,10 +66,12 @@ func (c *Client) CloseLink() {
 }
 
 // CloseFailedLink closes a link that returned a refusal or no answer, and also the idle links,
-// which lead to the same node. They stay open if the cause was that ctx has ended.
+// which lead to the same node. They stay open if the cause was that ctx has ended, or that the
+// client has left.
 func (c *Client) CloseFailedLink(ctx context.Context) {
+	left := c.link != nil && c.link.clientLeft()
 	c.CloseLink()
-	if !errors.Is(ctx.Err(), context.Canceled) {
+	if !left && !errors.Is(ctx.Err(), context.Canceled) {
 		c.pool.DropIdle()
 	}
 }

@@ -17,9 +17,15 @@
 // were not executed, and the refusal gives the reason. The active then closes the link, unless the
 // refusal is [AnswerFull], which never splits a transaction.
 //
+// An answer is full at 1 MiB of replies. It exceeds that by its last reply, or by the replies of a
+// batch with writes. For a standby without a [Mux] the limit is 4 MiB, and no batch is divided.
+//
 // If the client of a request leaves, the standby closes its sending side of the link. The active
-// then refuses a command that is blocked or paused, and answers as usual otherwise. A link with
-// watched keys stays open during a request without effects.
+// then refuses a command that is blocked or paused, and answers as usual otherwise. If keys are
+// watched on the link, the standby sends a leave frame instead. That means the same, for this and
+// all later requests, but the link stays open for EXEC unless a command is refused. It then serves
+// no other client. Before peer protocol 6, such a link stays open only during a request without
+// effects, and the active is not told.
 //
 // Before a standby sends a blocking XREAD, it replaces each ID "$" with the result of the internal
 // command REPLD.LASTIDS key [key ...]. That returns the last ID of each stream, or 0-0 if the key
@@ -37,9 +43,25 @@
 //
 //	channel u64 · kind u8 · length u24 · bytes            (at most 64 KiB)
 //
-//	1 open   from the standby, with a channel number above all earlier ones
-//	2 data   the next bytes of the link; dropped if the receiver has closed it
-//	3 end    the sender has closed its sending side of the link
+//	1 open     from the standby, with a channel number above all earlier ones
+//	2 data     the next bytes of the link
+//	3 end      the sender has closed its sending side of the link
+//	4 credit⁶  count u32: the receiver of this frame may send that much more data
+//	5 leave⁶   no bytes; from the standby, after a whole request: the link's client has left
+//	6 close⁶   no bytes; like end, and the sender will neither read nor credit any more
 //
-// Any other frame ends the stream, and the end of the stream ends all links.
+// Kinds marked ⁶ exist from peer protocol 6 on. Both ends take the version from the session that
+// carries the stream. A frame for a channel that the receiver has closed is dropped. Any other
+// frame ends the stream, and the end of the stream ends all links.
+//
+// # Windows and turns
+//
+// From version 6 on, each direction of a channel has a window of 64 KiB, which data reduces and
+// credits raise. Data beyond the window, or a window above 4 MiB, ends the stream. The receiver
+// restores the window as it reads. It grants more only for a message whose header it has read, and
+// for all of which it has memory. So a link that waits for memory holds one window, and stops no
+// other link. In version 5, a channel with 4 MiB unread stops the stream, and no reader may wait.
+//
+// While the stream is busy, channels take turns of one frame. Messages of one frame and longer ones
+// wait in separate lines, and each line has its share of every write. Only data waits.
 package forward

@@ -15,9 +15,11 @@ type Wait struct {
 	Left func() bool
 	// CheckIfLate makes the link call Left once by itself if the answer is late.
 	CheckIfLate bool
-	// KeepOpen, if not nil, reports whether the active need not be told, and the client's remaining
-	// commands need this link.
+	// KeepOpen, if not nil, reports whether the client's remaining commands need this link.
 	KeepOpen func() bool
+	// Harmless says that the request neither blocks nor has effects. An active that can be told
+	// only by closing the link is then not told, if KeepOpen is true.
+	Harmless bool
 	// Grace is how long the answer can still be read after the client has left.
 	Grace time.Duration
 }
@@ -26,13 +28,14 @@ type Wait struct {
 type leaveSignal struct {
 	mu    sync.Mutex
 	sent  bool        // the sending side is closed
+	left  bool        // the active was told, and the link kept open
 	wait  Wait        // zero unless a request is waiting for its answer
 	late  *time.Timer // created once
 	abort *time.Timer // ends the grace of a link that is kept open
 }
 
 // BeginWait is called when a request has been sent. If its client leaves before [Link.EndWait], the
-// link closes its sending side.
+// link tells the active.
 func (l *Link) BeginWait(w Wait) {
 	s := &l.leaving
 	s.mu.Lock()
@@ -55,7 +58,12 @@ func (l *Link) CheckClient() {
 	if s.wait.Left == nil || s.sent || !s.wait.Left() {
 		return
 	}
-	if s.wait.KeepOpen != nil && s.wait.KeepOpen() {
+	canTell := l.channel != nil && l.channel.mux.windows
+	if s.wait.KeepOpen != nil && s.wait.KeepOpen() && (canTell || s.wait.Harmless) {
+		if canTell && !s.left {
+			s.left = true
+			l.channel.sendControl(frameLeave, nil)
+		}
 		if s.abort == nil {
 			s.abort = time.AfterFunc(s.wait.Grace, l.Abort)
 		}
@@ -89,8 +97,15 @@ func (l *Link) EndWait() {
 	s.abort = nil
 }
 
-// SendClosed reports whether the link has told the active that a client has left. It can then carry
-// no further request.
+// clientLeft reports whether the active takes the client of each further request to have left.
+func (l *Link) clientLeft() bool {
+	l.leaving.mu.Lock()
+	defer l.leaving.mu.Unlock()
+	return l.leaving.left
+}
+
+// SendClosed reports whether the link has closed its sending side because a client has left. It can
+// then carry no further request.
 func (l *Link) SendClosed() bool {
 	l.leaving.mu.Lock()
 	defer l.leaving.mu.Unlock()

@@ -57,6 +57,7 @@ type Link struct {
 
 	channel    *Channel // Conn, if that is on a Mux
 	r          *bufio.Reader
+	announced  int // bytes of replies behind the last header, until their reading begins
 	leaving    leaveSignal
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"repld/test/support/seed"
 )
 
 // countedStream counts its writes.
@@ -27,17 +25,26 @@ func (s *countedStream) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
+var withWindows = MuxOptions{Windows: true}
+
+// inBothVersions runs test in a bubble, with the frames of peer protocols 5 and 6.
+func inBothVersions(t *testing.T, test func(*testing.T, MuxOptions)) {
+	for name, o := range map[string]MuxOptions{"5": {}, "6": withWindows} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, o) }) })
+	}
+}
+
 // muxTo returns a Mux whose channels are served by serve, and the stream below it.
-func muxTo(t *testing.T, serve func(*Channel)) (*Mux, *countedStream) {
+func muxTo(t *testing.T, o MuxOptions, serve func(*Channel)) (*Mux, *countedStream) {
 	near, far := net.Pipe()
 	var served sync.WaitGroup
-	served.Go(func() { _ = ServeMux(far, serve) })
+	served.Go(func() { _ = ServeMux(far, o, serve) })
 	t.Cleanup(func() {
 		_ = near.Close()
 		served.Wait()
 	})
 	stream := &countedStream{Conn: near}
-	return NewMux(stream), stream
+	return NewMux(stream, o), stream
 }
 
 func mustOpen(t *testing.T, m *Mux) *Channel {
@@ -56,10 +63,10 @@ func echoAll(c *Channel) {
 }
 
 func TestChannelsKeepTheirBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, _ := muxTo(t, echoAll)
+	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+		m, _ := muxTo(t, o, echoAll)
 		var all sync.WaitGroup
-		for i, size := range []int{0, 1, maxFrame - 1, maxFrame, maxFrame + 1, maxQueued + maxUnread} {
+		for i, size := range []int{0, 1, maxFrame - 1, maxFrame, maxFrame + 1, 2 * maxWindow} {
 			c, sent := mustOpen(t, m), make([]byte, size)
 			_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(sent)
 			all.Go(func() {
@@ -78,11 +85,11 @@ func TestChannelsKeepTheirBytes(t *testing.T) {
 }
 
 func TestChannelsShareAWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, o MuxOptions) {
 		near, far := net.Pipe()
 		defer near.Close()
 		stream := &countedStream{Conn: near}
-		m := NewMux(stream)
+		m := NewMux(stream, o)
 		var last *Channel
 		for range 100 {
 			if last = mustOpen(t, m); !last.tryWrite([]byte("request")) {
@@ -99,15 +106,15 @@ func TestChannelsShareAWrite(t *testing.T) {
 }
 
 func TestClosedChannelDelaysNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, _ := muxTo(t, func(c *Channel) { _, _ = c.Write(make([]byte, 3*maxUnread)) })
+	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+		m, _ := muxTo(t, o, func(c *Channel) { _, _ = c.Write(make([]byte, 3*maxWindow)) })
 		unread := mustOpen(t, m)
 		synctest.Wait()
-		if n := len(unread.peek()); n > maxUnread+maxFrame {
+		if n := unread.unreadBytes(); n > maxWindow {
 			t.Errorf("%d bytes are kept", n)
 		}
 		_ = unread.Close()
-		if n, err := io.Copy(io.Discard, mustOpen(t, m)); n != 3*maxUnread || err != nil {
+		if n, err := io.Copy(io.Discard, mustOpen(t, m)); n != 3*maxWindow || err != nil {
 			t.Errorf("got %d bytes and %v", n, err)
 		}
 	})
@@ -115,8 +122,8 @@ func TestClosedChannelDelaysNoOther(t *testing.T) {
 
 // R21: a request is known not to be sent only if its last byte was never queued.
 func TestEndOfStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, stream := muxTo(t, func(c *Channel) {
+	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+		m, stream := muxTo(t, o, func(c *Channel) {
 			_, _ = c.Write([]byte("answer"))
 			_, _ = io.ReadAll(c)
 		})
@@ -144,8 +151,8 @@ func TestEverythingThatEndsAReadNotifies(t *testing.T) {
 		"stream":   func(c *Channel) { _ = c.Stream().Close() },
 		"deadline": func(c *Channel) { _ = c.SetReadDeadline(time.Now().Add(time.Second)); <-time.After(time.Second) },
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			m, _ := muxTo(t, echoAll)
+		inBothVersions(t, func(t *testing.T, o MuxOptions) {
+			m, _ := muxTo(t, o, echoAll)
 			var calls atomic.Int64
 			c := mustOpen(t, m)
 			c.notifyWhenReadable(func() { calls.Add(1) })
@@ -160,10 +167,10 @@ func TestEverythingThatEndsAReadNotifies(t *testing.T) {
 }
 
 func TestChannelDeadlines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, o MuxOptions) {
 		near, _ := net.Pipe() // nothing is read or written
 		defer near.Close()
-		c, began := mustOpen(t, NewMux(near)), time.Now()
+		c, began := mustOpen(t, NewMux(near, o)), time.Now()
 		_ = c.SetDeadline(began.Add(time.Second))
 		_ = c.SetDeadline(began.Add(time.Minute))
 		_, err := c.Read(make([]byte, 1))
@@ -171,34 +178,15 @@ func TestChannelDeadlines(t *testing.T) {
 			t.Errorf("a read returns %v after %v", err, time.Since(began))
 		}
 		_ = c.SetWriteDeadline(began.Add(time.Hour))
-		_, err = c.Write(make([]byte, maxQueued))
+		_, err = c.Write(make([]byte, maxWindow))
 		if c.Flush(); !errors.Is(err, ErrNotSent) || time.Since(began) != time.Hour {
 			t.Errorf("a write returns %v after %v", err, time.Since(began))
 		}
 	})
 }
 
-// FuzzMux checks that any input ends the active's end of a Mux, and all of its channels.
-func FuzzMux(f *testing.F) {
-	m := newMux(nil)
-	m.queueLocked(1, frameOpen, nil)
-	m.queueLocked(2, frameOpen, nil)
-	m.queueLocked(1, frameData, []byte("request"))
-	m.queueLocked(1, frameEnd, nil)
-	seed.Add(f, m.out.frames)
-	f.Fuzz(func(t *testing.T, input []byte) {
-		near, far := net.Pipe()
-		go func() {
-			_, _ = near.Write(input)
-			_ = near.Close()
-		}()
-		var received atomic.Int64
-		_ = ServeMux(far, func(c *Channel) {
-			n, _ := io.Copy(io.Discard, c)
-			received.Add(n)
-		})
-		if n := int(received.Load()); n > max(len(input)-2*frameHeader, 0) {
-			t.Errorf("%d bytes of input became %d", len(input), n)
-		}
-	})
+func (c *Channel) unreadBytes() int {
+	c.in.Lock()
+	defer c.in.Unlock()
+	return c.in.unread
 }

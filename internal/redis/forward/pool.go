@@ -74,8 +74,9 @@ func (p *Pool) takeIdle() *Link {
 
 // Put takes back a link whose last answer was read completely.
 func (p *Pool) Put(l *Link) {
+	reusable := !l.clientLeft()
 	p.mu.Lock()
-	keep := !p.mu.closed && len(p.mu.idle) < maxIdle
+	keep := reusable && !p.mu.closed && len(p.mu.idle) < maxIdle
 	if keep {
 		p.mu.idle = append(p.mu.idle, l)
 	}

@@ -24,6 +24,7 @@ type ServedLink struct {
 
 	r       *bufio.Reader
 	w       io.Writer
+	channel *Channel // w, if that is on a Mux
 	fenced  atomic.Bool
 	request servedRequest
 }
@@ -31,6 +32,7 @@ type ServedLink struct {
 // NewServedLink returns the active's end of a link that is opened in epoch.
 func NewServedLink(r io.Reader, w io.Writer, v Version, epoch wal.Epoch) *ServedLink {
 	l := &ServedLink{Identity: Identity{Epoch: epoch}, Version: v, r: bufio.NewReader(r), w: w}
+	l.channel, _ = w.(*Channel)
 	_, _ = rand.Read(l.Identity.ID[:]) // never fails
 	l.request.onAppend = func(lsn wal.LSN) { l.request.written = max(l.request.written, lsn) }
 	return l
@@ -70,6 +72,7 @@ func (l *ServedLink) Receive(commands *resp.Reader) (Request, *OutcomeQuery, err
 	if r.DB >= kv.Databases {
 		return r, nil, fmt.Errorf("forwarded request: database %d", r.DB)
 	}
+	l.channel.expect(int(size) - l.r.Buffered())
 	for size > 0 {
 		space := commands.Space()
 		n, err := l.r.Read(space[:min(uint64(len(space)), size)])

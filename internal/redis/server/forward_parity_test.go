@@ -4,14 +4,15 @@ import (
 	"regexp"
 	"testing"
 
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 	"repld/test/support/bubble"
 )
 
-// R25: a half-close behind a transaction does not abort it.
+// R25: a half-close behind a transaction does not abort it, even if the active is of 0.4.0.
 func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPair(t)
+		p := newSimulatedPairWith(t, forward.MuxOptions{})
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\nPING\r\nGET k\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
 		p.standby.sessions()[0].presence.Leave()
@@ -22,7 +23,7 @@ func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 // R12: the link that stays open for it does not keep the session of a client that is gone.
 func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPair(t)
+		p := newSimulatedPairWith(t, forward.MuxOptions{})
 		p.connect(p.active).do("CLIENT PAUSE 600000 ALL")
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\n")
@@ -32,6 +33,56 @@ func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 			t.Error("the session is still open")
 		}
 	})
+}
+
+// R25: neither a write nor a command that may block loses the keys that a half-closed client
+// watches. The next client does not count as having left.
+func TestHalfCloseKeepsWatchAcrossAnyCommand(t *testing.T) {
+	for line, want := range map[string][]string{
+		"SET other 1":               {"+OK", "[:1]"},
+		"SET k 1":                   {"+OK", "nil"},
+		"PUBLISH news 1":            {":0", "[:1]"},
+		"XREAD BLOCK 0 STREAMS s 0": {`[["s"`, "[:1]"},
+		"WAIT 0 0":                  {":0", "[:1]"},
+	} {
+		bubble.Run(t, line, func(t *testing.T) {
+			p := newSimulatedPair(t)
+			c := p.connect(p.standby)
+			c.pipeline("XADD s * f v", "RPUSH jobs a")
+			c.send("WATCH k\r\n" + line + "\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
+			p.standby.sessions()[0].presence.Leave()
+			c.expectPrefixes("+OK", want[0], "+OK", "+QUEUED", want[1])
+			bubble.Settle()
+			p.checks.Store(0)
+			next := p.connect(p.standby)
+			next.do("GET k")
+			if p.checks.Load() == 0 {
+				t.Error("the next client has got the same link")
+			}
+			expect(t, next.pipeline("BLPOP jobs 0"), `["jobs" "a"]`)
+		})
+	}
+}
+
+// R25: the active learns of a close also if keys are watched on the link.
+func TestNothingIsTakenForWatcherThatLeft(t *testing.T) {
+	for _, windows := range []bool{false, true} {
+		for line, before := range map[string]string{"BLPOP jobs 0": "PING", "RPUSH jobs b": "CLIENT PAUSE 1000 WRITE"} {
+			bubble.Test(t, func(t *testing.T) {
+				p := newSimulatedPairWith(t, forward.MuxOptions{Windows: windows})
+				c, direct := p.connect(p.standby), p.connect(p.active)
+				c.do("WATCH k")
+				direct.do(before)
+				c.send(line + "\r\n")
+				passTime(10 * simulatedLatency)
+				_ = c.conn.Close()
+				passTime(10 * simulatedLatency)
+				direct.do("RPUSH jobs a")
+				bubble.Settle()
+				expect(t, direct.pipeline("LLEN jobs"), ":1")
+			})
+		}
+	}
 }
 
 // R25: beside a busy script, a write is refused without a second attempt, and a read is served.

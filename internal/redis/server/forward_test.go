@@ -135,9 +135,9 @@ func channelsTo(t *testing.T, s *Server) (open func() (net.Conn, error), stream 
 	near, far := net.Pipe()
 	t.Cleanup(func() { _, _ = s.Close(), near.Close(); served.Wait() })
 	served.Go(func() {
-		_ = forward.ServeMux(far, func(c *forward.Channel) { serveLink(t, s, c, forward.VersionOutcomes) })
+		_ = forward.ServeMux(far, forward.MuxOptions{Windows: true}, func(c *forward.Channel) { serveLink(t, s, c, forward.VersionOutcomes) })
 	})
-	mux := forward.NewMux(near)
+	mux := forward.NewMux(near, forward.MuxOptions{Windows: true})
 	return func() (net.Conn, error) { return mux.Open() }, near
 }
 

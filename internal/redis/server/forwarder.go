@@ -31,6 +31,10 @@ type forwarder struct {
 	written   wal.LSN // Written of the last answer
 	unapplied wal.LSN // see awaitOwnInvalidations
 
+	// Limits the request after a full answer, so that the rest of a long pipeline is not sent again
+	// with each one; 0 after other answers.
+	maxCommands int
+
 	sent bool // an active may have received the last request, or any for a blocking command
 	// The link on which trySend has sent the batch, until its answer is read.
 	inFlight atomic.Pointer[forward.Link]
@@ -101,12 +105,13 @@ func (f *forwarder) requestEnd() int {
 	s := f.s
 	first := &s.batch.entries[s.batch.next]
 	saves, publishes := false, false
-	return max(s.batch.next+1, s.batch.find(len(s.batch.entries), func(e *batchEntry) bool {
+	end := len(s.batch.entries)
+	if f.maxCommands > 0 {
+		end = min(end, s.batch.next+f.maxCommands)
+	}
+	return max(s.batch.next+1, s.batch.find(end, func(e *batchEntry) bool {
 		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
-		}
-		if e != first && e.size > maxAnswerBytes {
-			return true // it would be sent again after each full answer
 		}
 		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
 			return true // reads are still allowed

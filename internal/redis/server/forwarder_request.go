@@ -37,10 +37,10 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 
 // beginWait lets [Session.ClientLeft] reach l until the commands up to end are answered.
 func (f *forwarder) beginWait(l *forward.Link, end int, w forward.Wait) {
-	watches := f.links.Watching() || f.s.batch.has(commands.Sequence)
-	if watches && f.wait == nil && !f.anyEffects(end) {
-		// Closing the link would prevent no effect, and abort the EXEC that may follow.
-		w.KeepOpen = func() bool { return !f.s.info.CloseRequested.Load() }
+	if f.links.Watching() || f.s.batch.has(commands.Sequence) {
+		// Closing the link would abort the EXEC that may follow a half-close.
+		w.KeepOpen = func() bool { return f.s.presence.KnownToHaveLeft() && !f.s.info.CloseRequested.Load() }
+		w.Harmless = f.wait == nil && !f.anyEffects(end)
 	}
 	w.Grace = f.s.srv.opts.ForwardWait
 	f.awaited.Store(l)
@@ -60,6 +60,10 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	}
 	f.updateWritePos(head.Last)
 	f.written = head.Written
+	f.maxCommands = 0
+	if head.Refusal == forward.AnswerFull {
+		f.maxCommands = 2 * len(head.Lengths)
+	}
 	lengths := head.Lengths
 	for s.batch.next < end {
 		n := f.wireCommandCount(&s.batch.entries[s.batch.next])

@@ -27,7 +27,10 @@ func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Versio
 	session.served = forward.NewServedLink(session.presence, nc, version, s.opts.Backend.Status().Epoch)
 	session.input.link = session.served
 	h := &linkHandler{s: session, conn: nc, link: session.served}
-	h.channel, _ = nc.(*forward.Channel)
+	if c, ok := nc.(*forward.Channel); ok {
+		h.channel = c
+		c.OnLeave(session.presence.Leave)
+	}
 	session.info.CloseCtx = closed
 	session.info.Interrupt = func() {
 		cancel()

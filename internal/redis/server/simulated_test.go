@@ -33,14 +33,18 @@ const (
 )
 
 func newSimulatedPair(t *testing.T) *simulatedPair {
+	return newSimulatedPairWith(t, forward.MuxOptions{Windows: true})
+}
+
+func newSimulatedPairWith(t *testing.T, o forward.MuxOptions) *simulatedPair {
 	p := &simulatedPair{t: t, state: newFake(t)}
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
-	p.mux = forward.NewMux(near)
+	p.mux = forward.NewMux(near, o)
 	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p})
 	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p})
 	go func() { // the clients notice any error
-		_ = forward.ServeMux(far, func(c *forward.Channel) {
+		_ = forward.ServeMux(far, o, func(c *forward.Channel) {
 			_ = p.active.ServeForwarded(c, "b", forward.VersionOutcomes)
 		})
 	}()
