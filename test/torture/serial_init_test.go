@@ -3,6 +3,7 @@
 package torture
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -29,6 +30,7 @@ type initTopology struct {
 	faults []initFault // injected in this order, each into a random group
 	// addClients starts clients of a load. It is called when a round begins, and in a pause.
 	addClients func(*initRun, *groupLoad)
+	fleetSize  int // further clients, which stay for all rounds
 }
 
 type initFault struct {
@@ -77,6 +79,7 @@ type groupLoad struct {
 
 func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.Duration, seed uint64) {
 	deadline := time.Now().Add(budget)
+	seed = cmp.Or(seed, rand.Uint64())
 	t.Logf("REPLD_SEED=%d", seed)
 	r := &initRun{initTopology: topology, t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
 	if i := slices.IndexFunc(r.faults, func(f initFault) bool { return f.name == os.Getenv("REPLD_SERIAL_FAULT") }); i > 0 {
@@ -89,10 +92,17 @@ func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.
 	if r.spec.Shards > 0 {
 		r.AddNode()
 	}
+	others := r.startFleet()
 	for ; r.row.Rounds == 0 || time.Now().Before(deadline); r.row.Rounds++ {
 		if r.runRound(); t.Failed() {
 			return
 		}
+		if others != nil {
+			cluster.Must(t, others.AwaitServed(t.Context()))
+		}
+	}
+	if others != nil {
+		verifyClientFleet(t, others)
 	}
 	r.verifyData()
 	if r.spec.Archive {

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,19 +21,12 @@ const serialPace = 5 * time.Millisecond
 // REPLD_SERIAL_FAULT the first fault, and REPLD_SERIAL_BIN a folder with the repld and replctl to
 // test.
 func TestSerial(t *testing.T) {
-	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("REPLD_SEED"), "0"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	budget, seed := serialBudgetAndSeed(t)
 	bin, dir := serialBinaries(t), keptOnFailure(t)
 	for name, topology := range map[string]initTopology{"serial-init": oneGroup, "serial-sharded": twoShards} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runSerialInit(t, topology, bin, budget, cmp.Or(seed, rand.Uint64()))
+			runSerialInit(t, topology, bin, budget, seed)
 		})
 	}
 	for _, name := range []string{"serial-witness", "serial-three"} {
@@ -60,6 +52,19 @@ func TestSerial(t *testing.T) {
 			}
 		})
 	}
+}
+
+// serialBudgetAndSeed reads the environment. The seed 0 stands for a random one.
+func serialBudgetAndSeed(t *testing.T) (time.Duration, uint64) {
+	budget, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_SERIAL_TIME"), "38s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("REPLD_SEED"), "0"), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return budget, seed
 }
 
 // serialBinaries returns a folder with repld and replctl.

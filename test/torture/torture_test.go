@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"repld/test/support/cluster"
 	"repld/test/support/testenv"
 )
 
@@ -31,6 +32,7 @@ func TestMain(m *testing.M) {
 	testenv.DefaultParallel(6)
 	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
 	code := m.Run()
+	cluster.Cleanup()
 	if built.dir != "" {
 		_ = os.RemoveAll(built.dir)
 	}

@@ -138,6 +138,10 @@ bench-quick: bench-tool ## the ratios to redis-server at 64 clients, in less tha
 bench-failover: bench-tool ## write downtime during failover, compared with Redis with Sentinel and etcd (ROUNDS=50; pieces: BENCH='-systems data -modes kill9 -out f.json')
 	@bin/bench failover -bin bin -rounds $(or $(ROUNDS),50) $(BENCH)
 
+.PHONY: bench-fleet
+bench-fleet: bench-tool bin/others/valkey-server@9.1 ## thousands of clients connect at once and meet failovers, compared with Valkey (CLIENTS=5000; MEMORY=512 limits each node, in MiB)
+	@bin/bench fleet -bin bin $(CLIENTS:%=-clients %) $(MEMORY:%=-memory %) $(BENCH)
+
 .PHONY: bench-cluster
 bench-cluster: ## cost of cluster mode, pause of a group move and of a switchover, idle shards (ROUNDS=20)
 	go test $(ALL_TIERS) ./test/e2e -run '^$$' -bench 'ClusterMode|MovePause' -benchtime $(or $(ROUNDS),20)x -timeout 30m

@@ -1,5 +1,5 @@
-// Command bench compares repld with other systems in one run on one disk. It has three subcommands:
-// throughput, which is the default, failover and backup. docs/performance.md reports the main
+// Command bench compares repld with other systems in one run on one disk. It has four subcommands:
+// throughput, which is the default, failover, fleet and backup. docs/performance.md has the main
 // results, and RESULTS.md the others.
 //
 // # Throughput
@@ -75,6 +75,11 @@
 //	bench failover -systems data -modes kill9 -out kill9.json
 //	bench failover -systems data -modes host -out host.json
 //	bench failover -merge kill9.json host.json
+//
+// # Fleet
+//
+// bench fleet (`make bench-fleet`) measures thousands of clients beside Valkey with Sentinel.
+// docs/performance.md describes its parts, and package clientfleet has the clients.
 //
 // # Backup
 //

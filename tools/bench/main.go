@@ -18,6 +18,7 @@ import (
 var subcommands = map[string]func(ctx context.Context, args []string) error{
 	"throughput": throughputMain,
 	"failover":   failoverMain,
+	"fleet":      fleetMain,
 	"backup":     backupMain,
 }
 

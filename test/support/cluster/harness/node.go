@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -44,9 +45,10 @@ type Node struct {
 	ForwardAddr  string // client.forward_listen; "" for none
 	SentinelAddr string // "" for none
 
-	Repld string   // the binary for the next start
-	Env   []string // additional environment for the next start
-	Group string   // the group that admin requests address; "" for the default
+	Repld   string   // the binary for the next start
+	Env     []string // additional environment for the next start
+	Wrapper []string // a command that the next start runs with that of repld as further arguments
+	Group   string   // the group that admin requests address; "" for the default
 
 	cluster  *Cluster
 	instance *instance
@@ -93,7 +95,8 @@ func (n *Node) Launch() error {
 	if n.Alive() {
 		return fmt.Errorf("node %s is already running", n.Name)
 	}
-	cmd := n.Command(n.Repld, "--config", n.ConfigFile)
+	args := slices.Concat(n.Wrapper, []string{n.Repld, "--config", n.ConfigFile})
+	cmd := n.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), n.Env...)
 	p, err := proc.Start(cmd, n.Log)
 	if err == nil {
