@@ -173,7 +173,7 @@ wal:
 
 # Read cache and write buffer of the key-value store.
 state:
-  cache: 160MiB                   # auto: a quarter of the memory of the machine or cgroup
+  cache: 160MiB                   # auto: a quarter of limits.memory
   memtable: 16MiB
 
 limits:
@@ -183,6 +183,7 @@ limits:
   stall: 5s                       # the node exits if disk I/O stalls for longer
   # Number of processors to use; 0 means half of them. Compactions and uncached reads may use all.
   processors: 0
+  memory: 0                       # memory budget of the process; 0: that of its cgroup or machine
   script: 10s                     # a longer script is aborted and its writes are discarded
   queue_bytes: 64MiB              # size of queued writes at which clients are throttled
   write_rows: 1000000             # most keys and elements that one write may change

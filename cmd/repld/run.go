@@ -19,6 +19,13 @@ import (
 // would take a quarter of the process's memory.
 const gcPercent = 20
 
+// setHeapLimit sets Go's memory limit, unless the environment does.
+func setHeapLimit(bytes int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(bytes)
+	}
+}
+
 // run runs the node until a signal or a failure.
 func (a *app) run(cmd *cobra.Command) error {
 	c, err := a.loadConfig(cmd)
@@ -58,6 +65,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		LogLost:         pipe.Lost,
 		NotifySocket:    os.Getenv("NOTIFY_SOCKET"),
 		FixedProcessors: os.Getenv("GOMAXPROCS") != "",
+		SetHeapLimit:    setHeapLimit,
 		Stop:            stop,
 	}, c)
 	if os.Getenv("GOGC") == "" {

@@ -235,7 +235,7 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 		},
 		State: kv.Options{
 			CacheBytes: int64(o.State.Cache), MemTableBytes: int64(o.State.Memtable), MaxRecordRows: o.Limits.WriteRows,
-			OpenFiles: o.State.OpenFiles, OnFetch: o.State.OnFetch, StallLimit: o.Limits.Stall,
+			OpenFiles: o.State.OpenFiles, OnFetch: o.State.OnFetch, StallLimit: o.Limits.Stall, Memory: o.Memory,
 		},
 		DrainTimeout: o.Limits.CommitTimeout,
 		ApplyDelay:   o.ApplyDelay,

@@ -50,6 +50,7 @@ func (g *builder) apiSettings() api.Settings {
 
 func (g *builder) bindReporter() {
 	*g.status = api.Reporter{
+		Memory:            g.o.Memory,
 		Settings:          g.apiSettings(),
 		Cluster:           g.o.ClusterView(g.Peers),
 		Self:              g.Self,

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"repld/internal/base/membudget"
 )
 
 // CacheBytes is divided into equal shares. The ReadCache gets as many as possible: it serves a hit
@@ -59,9 +61,37 @@ func (c *blockCache) resize(shares int64) {
 	c.shares, c.release = shares, c.Reserve(int((maxBlockShares-shares)*c.share))
 }
 
+func (o *Options) metaCacheBytes() int64 {
+	return min(o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)
+}
+
+// cacheCharges is what a Store takes from Options.Memory.
+type cacheCharges struct {
+	account         *membudget.Account
+	offHeap, onHeap membudget.Charge
+}
+
+func newCacheCharges(o *Options) cacheCharges {
+	a := o.Memory.Open(nil)
+	c := cacheCharges{account: a, offHeap: a.NewCharge(membudget.ReadCaches), onHeap: a.NewCharge(membudget.BlockCaches)}
+	c.divide(o, 1)
+	return c
+}
+
+// divide charges the caches for a block cache of so many shares. It includes the MetaCache in every
+// role, so that a promotion takes nothing from the clients.
+func (c *cacheCharges) divide(o *Options, blockShares int64) {
+	reads := readCacheShares(blockShares) * o.cacheShare()
+	onHeap := int(o.CacheBytes - reads + 2*o.MemTableBytes)
+	c.onHeap.Set(min(onHeap, c.onHeap.Bytes())) // the shares that move must not count twice
+	c.offHeap.Set(int(reads + o.metaCacheBytes()))
+	c.onHeap.Set(onHeap)
+}
+
 // warmState is the state of Store.Warm.
 type warmState struct {
-	sync.Mutex             // guards Store.blocks
+	sync.Mutex // guards Store.blocks and charges
+	charges    cacheCharges
 	current    atomic.Bool // no table was written since the last call
 }
 
@@ -92,6 +122,7 @@ func (s *Store) Warm() error {
 	if shares := s.o.blockSharesFor(metadata, s.blocks.shares); shares != s.blocks.shares {
 		s.readCache.Resize(readCacheShares(shares) * s.o.cacheShare())
 		s.blocks.resize(shares)
+		s.warm.charges.divide(&s.o, shares)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ const (
 // nothing may be applied that did not pass through the Evaluator (epoch starts and marks excepted,
 // which change no keys).
 func (s *Store) NewEvaluator() *Evaluator {
-	q := &Evaluator{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(min(s.o.CacheBytes/metaCacheDivisor, maxMetaCacheBytes)), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
+	q := &Evaluator{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(s.o.metaCacheBytes()), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
 	q.work.init(q.formatV2)
 	q.txn.q, q.txn.size.t, q.reader.s = q, &q.txn, s
 	q.version = byte(s.version.Load())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/membudget"
 	"repld/wal"
 )
 
@@ -30,6 +31,8 @@ type Options struct {
 	// together take CacheBytes + 2*MemTableBytes. An Evaluator uses another quarter of CacheBytes,
 	// at most 14 MiB.
 	CacheBytes int64
+	// Memory is charged for the caches and memtables at their full size. It may be nil.
+	Memory *membudget.Budget
 	// OpenFiles is the maximum number of open files, at least 74. The default, 2048, is more than
 	// level 0 ever holds.
 	OpenFiles int

@@ -17,6 +17,27 @@ func (t *Txn) ReserveRows(n int) error { return t.checkRoom(n, 0) }
 // server has acknowledged, which cannot be split or refused.
 func (t *Txn) LiftRowLimit() { t.unlimited = true }
 
+// The peak memory of a record, from its evaluation until Pebble has it, as measured with large
+// MSET, HSET, RPUSH and ZUNIONSTORE commands.
+const (
+	memoryPerRow  = 512
+	memoryPerByte = 7
+)
+
+// LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
+// error of reserve fails the record. nil, with which each record begins, means no limit.
+func (t *Txn) LimitMemory(reserve func(bytes int) error) { t.reserve = reserve }
+
+func (t *Txn) reserveMemory(rows, bytes int) error {
+	if t.reserve == nil || t.unlimited {
+		return nil
+	}
+	if err := t.reserve(memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(len(t.payload.Buf)+bytes)); err != nil {
+		return t.fail(err)
+	}
+	return nil
+}
+
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its
 // rows is in several trees and buffers, so its memory depends on both its rows and its bytes.
 func (t *Txn) checkRoom(rows, bytes int) error {
@@ -27,7 +48,7 @@ func (t *Txn) checkRoom(rows, bytes int) error {
 	case len(t.payload.Buf)+bytes > o.MaxRecordBytes:
 		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes))
 	case t.unlimited || rows <= o.MaxRecordRows-t.changedRowCount():
-		return nil
+		return t.reserveMemory(rows, bytes)
 	}
 	advice := "split it, or raise limits.write_rows"
 	if t.version < layout.PositionVersion4 {

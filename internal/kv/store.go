@@ -133,6 +133,7 @@ func Open(o Options) (*Store, error) {
 		h.close()
 		return nil, err
 	}
+	s.warm.charges = newCacheCharges(&o)
 	return s, nil
 }
 
@@ -309,6 +310,7 @@ func (s *Store) Close() error {
 		return errors.Join(fmt.Errorf("close state: %w: %d users", ErrBusy, n), s.health.err())
 	}
 	s.closing.done = true
+	s.warm.charges.account.Close()
 	if s.health.isParked() {
 		s.closing.err = fmt.Errorf("%w: %w", ErrParked, s.health.err())
 	} else {

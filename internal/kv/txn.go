@@ -84,11 +84,12 @@ type Txn struct {
 	appendHooks []func(wal.LSN) // see OnAppend
 	cost        *Cost           // set during Measure
 
-	sweeps      bool     // the record removes unreferenced rows
-	unlimited   bool     // see LiftRowLimit
-	whileFrozen bool     // see AllowWhileFrozen
-	linearized  bool     // see LinearizeExpiry
-	renewed     []uint64 // see recordTTLRenewal
+	sweeps      bool                  // the record removes unreferenced rows
+	unlimited   bool                  // see LiftRowLimit
+	reserve     func(bytes int) error // see LimitMemory
+	whileFrozen bool                  // see AllowWhileFrozen
+	linearized  bool                  // see LinearizeExpiry
+	renewed     []uint64              // see recordTTLRenewal
 }
 
 // change is the value of a key after the record. Its meta row and value point into the payload.
@@ -121,6 +122,7 @@ func (t *Txn) begin(now time.Time) {
 	t.results = t.results[:0]
 	t.formatV2, t.next, t.owners, t.dbChanges = false, t.q.next, t.owners[:0], t.dbChanges[:0]
 	t.removals, t.origins, t.ownerIDs, t.unlimited = nil, nil, nil, false
+	t.reserve = nil
 	t.size.reset()
 	t.work.reset()
 	t.beginFormat()

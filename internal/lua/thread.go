@@ -34,7 +34,8 @@ type interpreter struct {
 	stringMeta *Table
 	// The iterators that pairs and ipairs return. A for loop recognizes them and avoids the calls.
 	nextPair, nextItem *Function
-	savedTables        []savedTable // for [Thread.Restore]
+	savedTables        []savedTable    // for [Thread.Restore]
+	onLargeAllocation  func(bytes int) // may be nil
 
 	// These belong to the current run.
 	ctx            context.Context

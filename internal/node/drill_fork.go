@@ -18,6 +18,7 @@ func openDrillFork(from *group.Options, s drill.Sandbox) (drill.ForkedNode, erro
 	o.WAL.Codec, o.WAL.SegmentSize, o.WAL.Retain = from.WAL.Codec, from.WAL.SegmentSize, from.WAL.Retain
 	o.WAL.MaxFrameBytes = from.WAL.MaxFrameBytes
 	o.State.Cache, o.State.Memtable = min(from.State.Cache, 32<<20), min(from.State.Memtable, 16<<20)
+	o.Memory = from.Memory
 	o.Limits.Stall = from.Limits.Stall
 	o.Disk.Reserve, o.Checkpoints.Every, o.Verify.Every = 0, 0, 0
 	return Open(Options{Options: o})

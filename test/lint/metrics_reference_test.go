@@ -24,7 +24,7 @@ All have the labels ~cluster~ and ~node~, and ~group~ if the node has several gr
 standby, a role, a background job or a phase also have ~standby~, ~role~, ~task~ or ~phase~, and
 ~repld_alarm_raised~ has the name of the [alarm](alarms.md) and its severity as ~alarm~ and ~level~.
 Names that end in ~_total~ are counters, ~repld_write_phase_seconds~ is a histogram, and the rest
-are gauges.
+are gauges. The ~repld_memory_~ metrics describe the whole process, so do not sum them over groups.
 
 | Name | Meaning |
 |---|---|

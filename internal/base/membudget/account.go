@@ -10,6 +10,7 @@ type Account struct {
 
 	// Guarded by Budget.mu.
 	parts  [partCount]int64
+	lent   int64 // its part of what the budget has lent
 	closed bool
 }
 
@@ -46,6 +47,8 @@ func (a *Account) Close() {
 		b.addLocked(a, Part(p), -n)
 	}
 	a.closed = true
+	b.mu.lent -= a.lent
+	a.lent = 0
 	b.endTurnLocked(a)
 	b.wakeLocked()
 }
@@ -60,6 +63,7 @@ const Unit = 8 << 10
 type Charge struct {
 	account *Account
 	bytes   int64
+	lent    int64 // its part of what its account was lent
 	part    Part
 	hasTurn bool // it has taken the turn for its account
 }
@@ -69,6 +73,16 @@ func (a *Account) NewCharge(p Part) Charge { return Charge{account: a, part: p} 
 
 // Bytes returns the size of the charge.
 func (c *Charge) Bytes() int { return int(c.bytes) }
+
+// Account returns the account of the charge.
+func (c *Charge) Account() *Account { return c.account }
+
+// TakeOver moves the bytes of another charge of the same account and part to c. Memory that changes
+// its owner in this way never counts twice or as free.
+func (c *Charge) TakeOver(from *Charge) {
+	c.bytes += from.bytes
+	from.bytes = 0
+}
 
 // missing returns what the charge lacks to have n bytes.
 func (c *Charge) missing(n int) int64 {
@@ -81,7 +95,7 @@ func (c *Charge) missing(n int) int64 {
 // Set records that n bytes are held, whether they fit or not, and ends the turn that the charge has
 // taken. It does not block.
 func (c *Charge) Set(n int) {
-	if more := c.missing(n); more != 0 || c.hasTurn {
+	if more := c.missing(n); more != 0 || c.hasTurn || c.lent > 0 {
 		c.add(more)
 	}
 }
@@ -91,6 +105,7 @@ func (c *Charge) add(more int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c.addLocked(more)
+	c.lendLocked(-c.lent)
 	if c.hasTurn {
 		c.hasTurn = false
 		b.endTurnLocked(c.account)
@@ -102,6 +117,14 @@ func (c *Charge) add(more int64) {
 func (c *Charge) addLocked(more int64) {
 	c.bytes += more
 	c.account.b.addLocked(c.account, c.part, more)
+}
+
+func (c *Charge) lendLocked(n int64) {
+	c.lent += n
+	if a := c.account; !a.closed {
+		a.lent += n
+		a.b.mu.lent += n
+	}
 }
 
 // TryGrow raises the charge to at least n bytes, unless [Charge.Await] would have to wait. Call

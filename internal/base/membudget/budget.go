@@ -29,6 +29,8 @@ type Options struct {
 	// SetHeapLimit is called with the bytes that are left for Go's runtime, whenever they change.
 	// It may be nil.
 	SetHeapLimit func(bytes int64)
+	// FreeMemory is called after idle consumers have released much memory. It may be nil.
+	FreeMemory func()
 }
 
 // Budget is the memory of a process. It is safe for concurrent use.
@@ -43,8 +45,10 @@ type Budget struct {
 		leaving int64                 // input and output of evicted accounts
 		large   map[*Account]struct{} // the candidates for eviction
 		turn    *Account              // may grow under pressure; nil if none does
-		waiters []*waiter             // oldest first
-		timer   *time.Timer           // runs while there are waiters
+		lent    int64                 // to small charges under pressure
+		idle    idleMemory
+		waiters []*waiter   // oldest first
+		timer   *time.Timer // runs while there are waiters
 
 		waits, refusals, evictions uint64
 	}
@@ -128,10 +132,10 @@ func (b *Budget) markLocked(eighths int64) int64 {
 	return fixed + max(working-fixed, working/4)/8*eighths
 }
 
-// limitHeapLocked leaves half of the reserve for memory that Go's runtime does not know.
+// limitHeapLocked leaves three quarters of the reserve for memory that Go's runtime does not know.
 func (b *Budget) limitHeapLocked() {
 	if b.o.SetHeapLimit != nil {
-		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/2)
+		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/4)
 	}
 }
 

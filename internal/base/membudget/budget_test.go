@@ -28,11 +28,11 @@ func TestCachesReduceWorkingMemoryAndHeapLimit(t *testing.T) {
 	b := New(Options{Total: 512 * mib, SetHeapLimit: func(n int64) { heap = n }})
 	hold(b, BlockCaches, 50*mib)
 	reads := hold(b, ReadCaches, 100*mib)
-	if u := b.Usage(); u.Working != 250*mib || heap != 356*mib {
+	if u := b.Usage(); u.Working != 250*mib || heap != 328*mib {
 		t.Errorf("heap limit %d with %+v", heap, u)
 	}
 	reads.Set(1024 * mib)
-	if u := b.Usage(); u.Working != 128*mib || heap != 234*mib {
+	if u := b.Usage(); u.Working != 128*mib || heap != 206*mib {
 		t.Errorf("an oversized cache: heap limit %d with %+v", heap, u)
 	}
 }
@@ -122,4 +122,38 @@ func TestOnlyTheLargestIsEvicted(t *testing.T) {
 	if u := b.Usage(); !slowToClose.account.Evicted() || u.Evictions != 1 {
 		t.Errorf("%+v", u)
 	}
+}
+
+func TestSmallChargesNeedNoTurn(t *testing.T) {
+	b := newSmall()
+	hold(b, Input, 0).TryGrow(40 * mib)
+	var granted []*Charge
+	for c := hold(b, Input, 0); c.TryGrow(mib / 2); c = hold(b, Input, 0) {
+		granted = append(granted, c)
+	}
+	if len(granted) != 8 {
+		t.Fatalf("%d were granted", len(granted))
+	}
+	granted[0].Set(0)
+	granted[1].account.Close()
+	granted[1].Set(0)
+	if b.mu.lent != 3*mib {
+		t.Errorf("%d bytes are still lent", b.mu.lent)
+	}
+}
+
+func TestMemoryIsFreedAfterClientsBecomeIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		freed := make(chan bool, 10)
+		b := New(Options{Total: 128 * mib, FreeMemory: func() { freed <- true }})
+		for range 10 {
+			b.NoteIdle(minIdleBytes)
+			<-time.After(time.Second)
+		}
+		early := len(freed)
+		<-time.After(time.Minute)
+		if early != 0 || len(freed) != 1 {
+			t.Errorf("freed %d times during the releases, and %d times in all", early, len(freed))
+		}
+	})
 }

@@ -11,7 +11,7 @@
 //   - Up to half of what the connections themselves leave, every charge is granted.
 //   - Above that, the budget is under pressure. One account at a time has the turn to grow, and the
 //     others wait. Requests that are half received therefore cannot take all memory from each
-//     other.
+//     other. Small charges share a sixteenth of the working memory without a turn.
 //   - Nothing is granted above seven eighths. The rest is for small commands, which never ask.
 //   - If memory that could not be refused exceeds the whole, or the oldest waiter has waited for
 //     five seconds, the accounts with the most input and output are evicted. A waiter that would

@@ -71,12 +71,18 @@ func (b *Budget) enqueue(w *waiter) {
 
 func (b *Budget) fitsLocked(more int64) bool { return b.mu.used+more <= b.markLocked(grantMark) }
 
+// loanLimitLocked returns how much small charges together may grow under pressure without the turn,
+// so that a pipeline does not wait for every large transfer ahead of it.
+func (b *Budget) loanLimitLocked() int64 { return b.workingLocked() / 16 }
+
 // grantLocked adds more to c if it fits and needs no turn that another account has.
 func (b *Budget) grantLocked(c *Charge, more int64) bool {
 	switch {
 	case c.account.closed || b.mu.used+more <= b.markLocked(pressureMark):
 	case !b.fitsLocked(more):
 		return false
+	case c.bytes+more <= b.loanLimitLocked()/8 && b.mu.lent < b.loanLimitLocked():
+		c.lendLocked(more)
 	case b.mu.turn == nil:
 		b.mu.turn = c.account
 		c.hasTurn = true
@@ -95,7 +101,7 @@ func (b *Budget) endTurnLocked(a *Account) {
 
 // wakeLocked grants what can be granted, to the oldest waiters first.
 func (b *Budget) wakeLocked() {
-	for i := 0; i < len(b.mu.waiters) && (b.mu.turn == nil || !b.pressed.Load()); {
+	for i := 0; i < len(b.mu.waiters) && (b.mu.turn == nil || !b.pressed.Load() || b.mu.lent < b.loanLimitLocked()); {
 		if w := b.mu.waiters[i]; b.grantLocked(w.charge, w.more) {
 			b.answerLocked(i, nil)
 		} else {

@@ -92,6 +92,7 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))
+	emitMemoryMetrics(s.Memory, out)
 	emitSizeLimitMetrics(s.SizeLimit, out)
 	emitBackgroundMetrics(m.Jobs, m.Seq, out)
 	if st, err := m.Status.Store.State.Acquire(); err == nil {

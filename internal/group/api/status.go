@@ -8,6 +8,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
+	"repld/internal/base/membudget"
 	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
@@ -33,6 +34,7 @@ import (
 // fields are required, unless they say otherwise.
 type Reporter struct {
 	Settings Settings
+	Memory   *membudget.Budget // may be nil
 	Cluster  Cluster
 	Self     Self
 
@@ -131,6 +133,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		load.BacklogSeconds = max(load.BacklogSeconds, age.Seconds())
 	}
 	s.LogWriteRate, s.BulkRate = rp.Store.LogWriteRate(), rp.Sender.BulkRate()
+	s.Memory = rp.Memory.Usage()
 	s.SizeLimit = rp.sizeLimitStatus()
 	s.PendingRestart = rp.Settings.PendingRestart.Get()
 	if rp.Settings.HasPeers {

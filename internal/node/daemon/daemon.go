@@ -87,6 +87,7 @@ func (d *daemon) open() (err error) {
 		}()
 	}
 	d.budgetFileDescriptors(&o)
+	o.Memory = d.process.memory
 	if d.siblings != nil {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/maxprocs"
+	"repld/internal/base/membudget"
 	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
 )
@@ -24,15 +25,18 @@ type Options struct {
 	NotifySocket string
 	// FixedProcessors makes the process ignore limits.processors.
 	FixedProcessors bool
+	// SetHeapLimit receives the part of the memory budget that Go may use. It may be nil.
+	SetHeapLimit func(bytes int64)
 	// Stop ends the context of [Process.Run]. A client's SHUTDOWN calls it.
 	Stop func()
 }
 
-// Process holds what all nodes of a process share: the log, the budget of file descriptors, the
-// number of processors, and requests to reload. It is safe for concurrent use.
+// Process holds what all nodes of a process share: the log, the budgets of memory and file
+// descriptors, the number of processors, and requests to reload. It is safe for concurrent use.
 type Process struct {
 	o          Options
 	files      *connlimit.FDBudget
+	memory     *membudget.Budget
 	handshakes *certs.Handshakes
 	// reloadRequest is closed and replaced by [Process.Reload].
 	reloadRequest atomic.Pointer[chan struct{}]
@@ -41,11 +45,12 @@ type Process struct {
 // NewProcess returns a process that has applied log.level and limits.processors of c.
 func NewProcess(o Options, c *config.Config) *Process {
 	connections, _ := connlimit.SplitFDLimit()
-	p := &Process{o: o, files: connlimit.NewFDBudget(connections)}
+	p := &Process{o: o, files: connlimit.NewFDBudget(connections), memory: newMemoryBudget(o, c)}
 	p.reloadRequest.Store(new(make(chan struct{})))
 	o.LogLevel.Set(levelOf(c.Log.Level))
 	p.limitProcessors(c)
 	p.handshakes = certs.NewHandshakes(p.files) // depends on the number of processors
+	p.handshakes.FitToMemory(p.memory.Total())
 	return p
 }
 

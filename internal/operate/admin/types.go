@@ -3,6 +3,7 @@ package admin
 import (
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/wal"
 )
 
@@ -162,6 +163,7 @@ type NodeStatus struct {
 	Archive     *ArchiveStatus    `json:"archive,omitempty"`
 	Checkpoints *CheckpointStatus `json:"checkpoints,omitempty"`
 	SizeLimit   *SizeLimitStatus  `json:"size_limit,omitempty"`
+	Memory      membudget.Usage   `json:"memory,omitzero"` // of the whole process
 	// Seed is the origin of the node's state, or nil if the node has not been seeded since it
 	// started.
 	Seed *SeedStatus `json:"seed,omitempty"`

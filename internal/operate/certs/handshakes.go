@@ -25,6 +25,7 @@ const (
 // ready, so a heartbeat would otherwise wait for the cryptography of a whole burst.
 type Handshakes struct {
 	limiter *connlimit.Limiter
+	max     int           // of the limiter, without regard to memory
 	turns   chan struct{} // an element for each handshake that computes
 }
 
@@ -38,7 +39,15 @@ func NewHandshakes(files *connlimit.FDBudget) *Handshakes {
 	if files != nil {
 		o.Max = min(o.Max, max(files.Total()/2, 1))
 	}
-	return &Handshakes{limiter: connlimit.New(o), turns: make(chan struct{}, maxprocs.Workers())}
+	return &Handshakes{limiter: connlimit.New(o), max: o.Max, turns: make(chan struct{}, maxprocs.Workers())}
+}
+
+// memoryPerHandshake is the memory budget that allows one handshake, which takes a fraction of it.
+const memoryPerHandshake = 256 << 10
+
+// FitToMemory lowers the number of simultaneous handshakes for a process with so many bytes.
+func (h *Handshakes) FitToMemory(total int64) {
+	h.limiter.SetMax(int(min(int64(h.max), total/memoryPerHandshake)))
 }
 
 // handshakeConn is a socket during its handshake. It takes a turn when input has arrived, and ends

@@ -8,7 +8,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"repld/internal/base/platform"
 	"repld/internal/operate/settings"
 )
 
@@ -18,7 +17,8 @@ func (f field) setText(text string) error {
 	case f.Value.Type() == typePeers:
 		return f.setPeersText(text)
 	case f.Key == "state.cache" && text == "auto":
-		text = autoCache(platform.Memory()).String()
+		f.Value.SetInt(int64(autoCache))
+		return nil
 	}
 	return f.SetText(text)
 }

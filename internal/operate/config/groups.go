@@ -26,7 +26,7 @@ var (
 	// processWideKeys lists the settings that all groups share.
 	processWideKeys = []string{
 		"cluster", "node", "listen", "announce", "peers", "join", "insecure", "role", "slot_space", "tls.", "admin.", "log.", "stop.", "heartbeat.listen", "limits.processors", "client.allow_shutdown",
-		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_",
+		"sentinel.listen", "sentinel.announce", "sentinel.password_file", "sentinel.tls_", "limits.memory",
 	}
 	// uniquePerGroupKeys lists the settings that must differ between groups. At the top level of
 	// the file they apply to the default group.

@@ -73,6 +73,7 @@ func Load(o LoadOptions) (*Config, error) {
 	for _, f := range all {
 		c.setField(f, effectiveInput(merged, f), in, p)
 	}
+	c.fitToMemory()
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)
 	} else {
@@ -80,6 +81,7 @@ func Load(o LoadOptions) (*Config, error) {
 		c.completeAndCheck(o, p)
 	}
 	c.checkSlotSpace(p)
+	c.checkMemory(p)
 	if o.Strict {
 		p.list = append(p.list, p.warnings...)
 	} else {
@@ -174,6 +176,7 @@ func (c *Config) overlay(in *file, wanted func(key string) bool, p *problems) {
 			c.setField(f, in.input(f.Key), in, p)
 		}
 	}
+	c.fitToMemory()
 }
 
 // checkSizeUnit warns about a size that probably lacks its unit.

@@ -70,7 +70,7 @@ type WAL struct {
 
 // State is the Pebble store.
 type State struct {
-	Cache    Size `key:"cache" default:"160MiB" doc:"read cache size; auto: a quarter of the memory of the machine or cgroup"`
+	Cache    Size `key:"cache" default:"160MiB" doc:"read cache size; auto: a quarter of limits.memory"`
 	Memtable Size `key:"memtable" default:"16MiB" doc:"size of one memtable"`
 }
 
@@ -81,6 +81,7 @@ type Limits struct {
 	CommitTimeout time.Duration `key:"commit_timeout" default:"10s" doc:"how long a write waits for acknowledgements before the client gets -UNKNOWN"`
 	Stall         time.Duration `key:"stall" default:"5s" doc:"how long disk I/O for the log or state may stall before the node exits"`
 	Processors    int           `key:"processors" default:"0" zero:"ok" doc:"number of processors to use, except that flushes, compactions and uncached reads may use all; 0: half of them, which lowers latency for clients on the same host; GOMAXPROCS overrides it"`
+	Memory        Size          `key:"memory" default:"0" zero:"ok" doc:"memory budget of the process; 0: that of its cgroup or machine"`
 	Script        time.Duration `key:"script" default:"10s" doc:"time after which a script is aborted and its writes are discarded; a running script blocks other writes"`
 	QueueBytes    Size          `key:"queue_bytes" default:"64MiB" doc:"size of queued writes at which clients are throttled"`
 	WriteRows     int           `key:"write_rows" default:"1000000" doc:"most keys and elements that one command, transaction or script may change, which bounds its memory; a member of a sorted set counts twice, and a removed range once"`

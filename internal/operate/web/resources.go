@@ -19,6 +19,7 @@ type Resources struct {
 	Fsync   string      `json:"fsync"`
 	Write   string      `json:"write"`
 	Version string      `json:"version"`
+	Memory  Memory      `json:"memory,omitzero"` // zero for a node of an older version
 
 	HasData     bool `json:"-"` // the node answers, and is no witness
 	DiskPercent int  `json:"-"`
@@ -44,6 +45,9 @@ func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
 			Name: n.Node, Level: OK, HasData: holdsData(n), Version: cmp.Or(version, noValue),
 			Data: sizeOrNoValue(n.StateBytes), Log: sizeOrNoValue(n.LogBytes), Disk: noValue,
 			Fsync: meanLatency(n.Fsyncs, before.Fsyncs), Write: meanLatency(n.Commits, before.Commits),
+		}
+		if n.Memory.Total > 0 {
+			r.Memory = describeMemory(n.Memory)
 		}
 		if total := n.DiskUsedBytes + n.DiskFreeBytes; total > 0 {
 			percent := 100 * float64(n.DiskUsedBytes) / float64(total)

@@ -167,10 +167,10 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 }
 
 // ReserveRows refuses a write whose result of n rows would exceed the record's budget. Commands
-// call it while they collect the result. It does nothing for a command that only replies with it.
+// call it while they collect the result. A command that only replies with it needs less memory.
 func (c *Call) ReserveRows(n int) error {
 	if !c.Cmd.Has(Write) {
-		return nil
+		return c.reserve(n * collectedRowBytes)
 	}
 	return c.Txn.ReserveRows(n)
 }

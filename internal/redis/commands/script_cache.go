@@ -4,6 +4,7 @@ import (
 	"crypto/sha1" // as scripts are named
 
 	"repld/internal/base/lru"
+	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/script"
 )
@@ -23,11 +24,11 @@ type codeCache[V interface{ size() script.Size }] struct {
 
 func (c *codeCache[V]) get(sha [sha1.Size]byte) (V, bool) { return c.entries.Get(sha) }
 
-func (c *codeCache[V]) put(sha [sha1.Size]byte, v V) {
+func (c *codeCache[V]) put(sha [sha1.Size]byte, v V, limit int64) {
 	c.remove(sha)
 	c.entries.Put(sha, v, codeOverhead+v.size().Total())
 	c.account(v, +1)
-	for _, old, ok := c.entries.Evict(maxCodeBytes); ok; _, old, ok = c.entries.Evict(maxCodeBytes) {
+	for _, old, ok := c.entries.Evict(limit); ok; _, old, ok = c.entries.Evict(limit) {
 		c.account(old, -1)
 	}
 }
@@ -42,6 +43,24 @@ func (c *codeCache[V]) remove(sha [sha1.Size]byte) {
 func (c *codeCache[V]) account(v V, sign int64) {
 	c.size.Source += sign * v.size().Source
 	c.size.Compiled += sign * v.size().Compiled
+}
+
+// codeLimit returns the size of each codeCache.
+func (s *Scripts) codeLimit() int64 { return min(maxCodeBytes, s.Budget.Total()/32) }
+
+func (s *Scripts) chargeCodeLocked() {
+	if s.code.Account() == nil {
+		s.code = s.Budget.Open(nil).NewCharge(membudget.Scripts)
+	}
+	s.code.Set(int(s.cache.size.Total() + s.libraries.size.Total()))
+}
+
+// Close returns the memory of the compiled code to the budget.
+func (s *Scripts) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.chargeCodeLocked() // so that a later script finds a closed account
+	s.code.Account().Close()
 }
 
 type cachedLibrary struct{ *script.Library }
@@ -74,7 +93,8 @@ func (s *Scripts) lookup(v kv.View, sha [sha1.Size]byte) (k cachedScript, curren
 func (s *Scripts) addToCache(sha [sha1.Size]byte, k cachedScript) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cache.put(sha, k)
+	s.cache.put(sha, k, s.codeLimit())
+	s.chargeCodeLocked()
 }
 
 // forget removes a script from the cache.
@@ -82,6 +102,7 @@ func (s *Scripts) forget(sha [sha1.Size]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache.remove(sha)
+	s.chargeCodeLocked()
 }
 
 // loadProgram returns a compiled script, or nil if there is no such script. source is nil if the

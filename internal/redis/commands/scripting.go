@@ -191,6 +191,7 @@ func flushScriptCache(c *Call) error {
 	s := c.Shared.Scripts
 	s.mu.Lock()
 	s.cache, s.engines = codeCache[cachedScript]{}, nil
+	s.chargeCodeLocked()
 	s.mu.Unlock()
 	c.W.OK()
 	return nil

@@ -6,6 +6,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/script"
 )
 
@@ -30,20 +31,44 @@ func (s *Scripts) checkLimits(r *scriptRun) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	left := s.Limit - time.Since(r.started)
-	switch held := liveHeapBytes(); {
+	switch {
 	case !s.running[r]:
-		return
 	case left <= 0:
 		r.cancel(context.DeadlineExceeded)
-		return
-	case r.baseHeap == 0, held < r.baseHeap:
-		r.baseHeap = held
-	case held > r.baseHeap+cmp.Or(s.Memory, defaultScriptMemory):
-		r.outOfMemory = true
-		r.cancel(script.ErrMemory)
-		return
+	case s.checkMemoryLocked(r, 0):
+		r.timer.Reset(min(left, limitCheckInterval))
 	}
-	r.timer.Reset(min(left, limitCheckInterval))
+}
+
+// BeforeLargeAllocation implements [script.AllocationWatcher].
+func (r *scriptRun) BeforeLargeAllocation(bytes int) {
+	if s := r.scripts; s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.checkMemoryLocked(r, uint64(bytes))
+	}
+}
+
+// checkMemoryLocked cancels r and returns false unless it may allocate more bytes.
+func (s *Scripts) checkMemoryLocked(r *scriptRun, more uint64) bool {
+	held := liveHeapBytes()
+	if r.baseHeap == 0 {
+		r.baseHeap = held
+		r.charge = s.Budget.Open(nil).NewCharge(membudget.Scripts)
+	}
+	r.baseHeap = min(r.baseHeap, held)
+	grown := held - r.baseHeap
+	if grown <= cmp.Or(s.Memory, defaultScriptMemory) {
+		// The heap has grown further since it was measured. Little growth may be that of others.
+		needed := grown/2*3 + more
+		if r.charge.GrowIfFits(int(needed)) || int64(needed) < s.Budget.Total()/16 {
+			return true
+		}
+		s.Budget.CountRefusal()
+	}
+	r.outOfMemory = true
+	r.cancel(script.ErrMemory)
+	return false
 }
 
 // liveHeapBytes returns the size of the live heap after the last garbage collection.

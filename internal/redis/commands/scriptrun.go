@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
@@ -15,6 +16,7 @@ import (
 // scriptRun is one execution of a script or function. It executes the commands that the script
 // calls.
 type scriptRun struct {
+	scripts  *Scripts // nil while a library loads
 	outer    *Call
 	inner    *Call
 	readOnly bool
@@ -26,10 +28,11 @@ type scriptRun struct {
 	firstWriteDecides bool // see checkOOM
 
 	// Other goroutines access the fields below while holding Scripts.mu.
-	function    string    // "" for a script
-	started     time.Time // as if the discarded runs were part of this one
-	baseHeap    uint64    // smallest live heap seen during the run; 0 before the first check
-	outOfMemory bool      // the run was canceled for exceeding the memory limit
+	function    string           // "" for a script
+	started     time.Time        // as if the discarded runs were part of this one
+	baseHeap    uint64           // smallest live heap seen during the run; 0 before the first check
+	charge      membudget.Charge // for the growth since then
+	outOfMemory bool             // the run was canceled for exceeding the memory limit
 	cancel      context.CancelCauseFunc
 	timer       *time.Timer
 }
@@ -66,6 +69,8 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	}
 	if w.Overflow() {
 		r.failure = r.outer.OutputLimitError()
+		w.Truncate(0)
+		w.Error(r.failure.Error())
 	}
 	return w.Bytes()
 }
@@ -132,6 +137,7 @@ func (c *Call) enterScript(outer *Call) {
 		c.W = resp.NewWriter(outer.W.Limit())
 	}
 	c.W.SetProto(2)
+	c.W.SetGate(outer.W.Gate())
 	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
 	c.InExec, c.Script, c.MultiRow, c.RandState, c.Replay = true, true, false, outer.RandState, outer.Replay
 }
@@ -140,6 +146,7 @@ func (c *Call) enterScript(outer *Call) {
 func (c *Call) leaveScript() {
 	c.W.Truncate(0) // clears the overflow state
 	c.W.Reset(retainedReplyBytes)
+	c.W.SetGate(nil)
 	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
 }
 

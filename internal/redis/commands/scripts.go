@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
 )
@@ -19,6 +20,8 @@ type Scripts struct {
 	// Memory is how many bytes the process heap may grow during a script before the script is
 	// stopped. The default is 512 MiB.
 	Memory uint64
+	// Budget is charged for that growth and for the compiled code. It may be nil.
+	Budget *membudget.Budget
 	// RedisVersion is the value of redis.REDIS_VERSION. The default is resp.DefaultRedisVersion.
 	RedisVersion string
 	// Log receives the messages that scripts log, with their level.
@@ -32,6 +35,7 @@ type Scripts struct {
 	mu        sync.Mutex
 	cache     codeCache[cachedScript]
 	libraries codeCache[cachedLibrary]
+	code      membudget.Charge // for both caches
 	running   map[*scriptRun]bool
 	engines   []*engine // idle interpreters
 }
@@ -66,7 +70,8 @@ func (s *Scripts) loadLibrary(sha [20]byte, source func() ([]byte, error)) (*scr
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.libraries.put(b.SHA, cachedLibrary{b})
+	s.libraries.put(b.SHA, cachedLibrary{b}, s.codeLimit())
+	s.chargeCodeLocked()
 	return b, nil
 }
 
@@ -122,6 +127,7 @@ func (s *Scripts) releaseEngineLocked(e *engine) {
 
 func (s *Scripts) beginRun(r *scriptRun) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
+	r.scripts = s
 	r.used = r.outer.beginScript()
 	r.cancel, r.started = cancel, time.Now().Add(-*r.used)
 	if r.outer.Txn != nil {
@@ -148,6 +154,7 @@ func (s *Scripts) endRun(r *scriptRun, e *engine) {
 	s.mu.Lock()
 	delete(s.running, r)
 	r.timer.Stop()
+	r.charge.Account().Close()
 	if !r.outOfMemory {
 		s.releaseEngineLocked(e)
 	}

@@ -256,7 +256,7 @@ func (c *Conn) ensureOutQueue() {
 				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
 		}
 		target := queueTarget{c.conn, c}
-		c.outQueue = outbox.New(target, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+		c.outQueue = outbox.New(target, c.session.OutputCharge().Account(), o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
 		c.client.SetOutputQueue(c.outQueue)
 	}
 }
@@ -265,9 +265,9 @@ func (c *Conn) ensureOutQueue() {
 func (c *Conn) queueOutput() {
 	c.ensureOutQueue()
 	if out := c.session.Output()[c.sent:]; len(out) < outbox.NoCopyThreshold {
-		c.outQueue.Add(out, false)
+		c.outQueue.Add(out)
 	} else {
-		c.outQueue.Add(c.session.TakeOutput()[c.sent:], true)
+		c.outQueue.Adopt(c.session.TakeOutput(), c.sent, c.session.OutputCharge())
 	}
 	c.sent = 1 // makes clearOutput reset the session's output
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/membudget"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/test/support/testenv"
@@ -190,3 +191,5 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		}
 	}
 }
+
+func (s *echoSession) OutputCharge() *membudget.Charge { return new(membudget.Charge) }

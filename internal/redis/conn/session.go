@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/resp"
 )
 
@@ -47,6 +48,8 @@ type Session interface {
 	Output() []byte
 	// TakeOutput is like Output, but transfers ownership of the bytes to the caller.
 	TakeOutput() []byte
+	// OutputCharge returns the charge for the output, which passes to its new owner too.
+	OutputCharge() *membudget.Charge
 	// ClearOutput drops the output after it was sent or queued.
 	ClearOutput()
 	// OutputQueued is called when push messages can no longer overtake the output. It returns until

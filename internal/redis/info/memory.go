@@ -98,6 +98,19 @@ func (t *replyBuilder) memory() {
 	t.linef("mem_clients_slaves:%d", clients.replicaMemory)
 	t.linef("mem_clients_normal:%d", clients.memory)
 	t.linef("mem_allocator:go")
+	t.memoryBudget()
+}
+
+func (t *replyBuilder) memoryBudget() {
+	u := t.Memory.Usage()
+	t.writeBytes("mem_budget", uint64(u.Total))
+	t.linef("mem_budget_working:%d", u.Working)
+	for _, s := range u.Shares() {
+		t.linef("mem_budget_%s:%d", s.Name, s.Bytes)
+	}
+	t.linef("mem_budget_waiting_clients:%d", u.Waiting)
+	t.linef("mem_budget_waits:%d", u.Waits)
+	t.linef("mem_budget_refusals:%d", u.Refusals)
 }
 
 // WriteMemoryStats implements MEMORY STATS with the fields that apply to a dataset on disk.

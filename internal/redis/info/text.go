@@ -13,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
@@ -57,6 +58,7 @@ type Sources struct {
 	Clients          func() []*Client
 	Denials          *acl.Log
 	Counters         *Counters
+	Memory           *membudget.Budget
 	Messages         *pubsub.Hub
 	Tracking         *tracking.Table
 	Replicas         *psyncserver.Hub
@@ -201,6 +203,7 @@ func (t *replyBuilder) stats() {
 	t.linef("expired_subkeys:%d", group.ExpiredFields)
 	t.linef("expired_keys:%d", group.ExpiredKeys)
 	t.linef("evicted_keys:%d", group.EvictedKeys)
+	t.linef("evicted_clients:%d", t.Memory.Usage().Evictions)
 	t.linef("keyspace_hits:%d", n.KeyspaceHits)
 	t.linef("keyspace_misses:%d", n.KeyspaceMisses)
 	scope := SubscriberScope(t.c.Shared.ClusterMode())

@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
+	"repld/internal/base/membudget"
 	"repld/internal/redis/commands"
 )
 
@@ -16,9 +18,11 @@ import (
 //
 // A client that reads slowly gets backpressure. Replies accumulate, up to the output limit, only
 // for a client that keeps sending and reads nothing. A client that neither reads nor sends for
-// WriteTimeout is disconnected.
+// WriteTimeout is disconnected. While the memory budget is under pressure, backpressure begins with
+// the first unsent chunk.
 type Queue struct {
 	conn       net.Conn
+	account    *membudget.Account
 	limit      int           // MaxOutputBytes
 	timeout    time.Duration // WriteTimeout
 	onSent     func(n int)
@@ -29,10 +33,12 @@ type Queue struct {
 
 	mu struct {
 		sync.Mutex
-		queue   [][]byte
-		spare   []byte // last sent chunk, kept for reuse
-		bytes   int    // total unsent bytes
-		ahead   int    // unsent bytes above which requests must wait
+		queue   []chunk
+		memory  int              // capacity of the chunks, including the one being sent
+		charge  membudget.Charge // for that memory
+		stalled bool             // nothing was sent for stallInterval
+		bytes   int              // total unsent bytes
+		ahead   int              // unsent bytes above which requests must wait
 		sending bool
 		failed  bool
 		watch   *time.Timer
@@ -40,7 +46,14 @@ type Queue struct {
 	}
 }
 
+// chunk is a buffer whose bytes from an offset on are to be sent.
+type chunk struct {
+	buf  []byte
+	from int
+}
+
 const (
+	minChunk = 4 << 10
 	// Bytes that any client may leave unread without backpressure.
 	initialBufferLimit = 16 << 20
 	// The buffer limit doubles after this long without progress.
@@ -48,8 +61,11 @@ const (
 	NoCopyThreshold = 64 << 10 // replies of at least this length are not copied
 )
 
-func New(conn net.Conn, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
+// New returns an empty queue that charges its memory to account, which may be nil.
+func New(conn net.Conn, account *membudget.Account, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
 	u := &Queue{conn: conn, limit: limit, timeout: timeout, onSent: sent, onDrop: late, progressed: make(chan struct{}, 1)}
+	u.account = account
+	u.mu.charge = account.NewCharge(membudget.Output)
 	u.mu.ahead = min(initialBufferLimit, limit)
 	return u
 }
@@ -79,25 +95,40 @@ func (u *Queue) Unsent() (chunks, bytes int) {
 	return len(u.mu.queue) + 1, u.mu.bytes
 }
 
-// Add queues replies for sending. If own is true, the queue takes ownership of b instead of copying
-// it.
-func (u *Queue) Add(b []byte, own bool) {
+// Add queues a copy of b for sending.
+func (u *Queue) Add(b []byte) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.mu.bytes += len(b)
-	last := len(u.mu.queue) - 1
-	switch {
-	case own:
-		u.mu.queue = append(u.mu.queue, b)
-	case last >= 0 && len(u.mu.queue[last])+len(b) <= cap(u.mu.queue[last]):
-		u.mu.queue[last] = append(u.mu.queue[last], b...)
-	default:
-		piece := u.mu.spare
-		if u.mu.spare = nil; cap(piece) < len(b) {
-			piece = make([]byte, 0, max(len(b), 4<<10))
-		}
-		u.mu.queue = append(u.mu.queue, append(piece[:0], b...))
+	if u.mu.failed {
+		return
 	}
+	u.mu.bytes += len(b)
+	if n := len(u.mu.queue); n > 0 {
+		if last := &u.mu.queue[n-1]; len(last.buf)+len(b) <= cap(last.buf) {
+			last.buf = append(last.buf, b...)
+			return
+		}
+	}
+	u.appendLocked(chunk{buf: append(chunkpool.Get(max(len(b), minChunk)), b...)})
+}
+
+// Adopt queues buf[from:] for sending. It takes ownership of buf, and takes over its charge.
+func (u *Queue) Adopt(buf []byte, from int, charge *membudget.Charge) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.mu.bytes += len(buf) - from
+	u.mu.charge.TakeOver(charge)
+	u.appendLocked(chunk{buf, from})
+}
+
+func (u *Queue) chargeLocked(n int) {
+	u.mu.memory += n
+	u.mu.charge.Set(u.mu.memory)
+}
+
+func (u *Queue) appendLocked(c chunk) {
+	u.mu.queue = append(u.mu.queue, c)
+	u.chargeLocked(cap(c.buf))
 	if !u.mu.sending && !u.mu.failed {
 		u.mu.sending, u.mu.since = true, time.Now()
 		if u.mu.watch == nil {
@@ -116,6 +147,7 @@ const maxPushBacklog = 32 << 20
 // Push queues an unsolicited message. It disconnects a client that is too far behind.
 func (u *Queue) Push(b []byte) {
 	u.mu.Lock()
+	u.mu.failed = u.mu.failed || u.account.Evicted() // it is about to be closed
 	behind := u.mu.bytes+len(b) > min(maxPushBacklog, u.limit) && !u.mu.failed
 	if behind {
 		u.mu.failed = true
@@ -126,7 +158,7 @@ func (u *Queue) Push(b []byte) {
 		_ = u.conn.Close() // wakes the reader
 		return
 	}
-	u.Add(b, false)
+	u.Add(b)
 }
 
 // sendLoop writes queued chunks until the queue is empty or the connection fails.
@@ -135,13 +167,16 @@ func (u *Queue) sendLoop() {
 		u.mu.Lock()
 		if len(u.mu.queue) == 0 || u.mu.failed {
 			u.mu.sending = false
+			u.mu.queue = nil
+			u.chargeLocked(-u.mu.memory)
 			u.mu.watch.Stop()
 			u.mu.Unlock()
 			u.signal()
 			return
 		}
-		b := u.mu.queue[0]
-		u.mu.queue[0] = nil // do not keep a possibly large chunk alive
+		c := u.mu.queue[0]
+		b := c.buf[c.from:]
+		u.mu.queue[0] = chunk{} // do not keep a possibly large chunk alive
 		u.mu.queue = u.mu.queue[1:]
 		u.mu.Unlock()
 		end := largevalue.BeginProcessing(len(b))
@@ -155,10 +190,9 @@ func (u *Queue) sendLoop() {
 			}
 		}
 		end()
+		chunkpool.Put(c.buf)
 		u.mu.Lock()
-		if cap(b) <= NoCopyThreshold {
-			u.mu.spare = b
-		}
+		u.chargeLocked(-cap(c.buf))
 		u.mu.Unlock()
 	}
 }
@@ -168,6 +202,7 @@ func (u *Queue) recordSent(n int, err error) {
 	u.mu.Lock()
 	u.mu.bytes -= n
 	u.mu.since = time.Now()
+	u.mu.stalled = false
 	u.mu.ahead = min(initialBufferLimit, u.limit)
 	u.mu.failed = u.mu.failed || err != nil
 	u.mu.Unlock()
@@ -215,7 +250,7 @@ func (u *Queue) isOverdue() bool {
 func (u *Queue) WaitForCapacity(until time.Time) bool {
 	for {
 		u.mu.Lock()
-		ready, failed := u.mu.bytes <= u.mu.ahead, u.mu.failed
+		ready, failed := u.hasCapacityLocked(), u.mu.failed
 		u.mu.Unlock()
 		if ready || failed || !until.IsZero() && time.Now().After(until) {
 			return !failed
@@ -226,10 +261,22 @@ func (u *Queue) WaitForCapacity(until time.Time) bool {
 		case <-quiet.C:
 			u.mu.Lock()
 			u.mu.ahead = min(2*u.mu.ahead, u.limit)
+			u.mu.stalled = true
 			u.mu.Unlock()
 		}
 		quiet.Stop()
 	}
+}
+
+func (u *Queue) hasCapacityLocked() bool {
+	budget := u.account.Budget()
+	switch {
+	case u.mu.bytes > u.mu.ahead:
+		return false
+	case u.mu.bytes <= minChunk || !budget.Pressed():
+		return true
+	}
+	return u.mu.stalled && !budget.Scarce() // the client may read only after it has sent everything
 }
 
 // WaitUntilSent is like [Queue.Drain], but other goroutines may push meanwhile. It returns false if

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
 )
 
@@ -19,8 +20,9 @@ func (e *ProtocolError) Error() string { return "Protocol error: " + e.Text }
 const (
 	initialBufferSize = 4 << 10 // buffer size of an idle connection
 	// Size reached when reads keep filling the buffer; much larger buffers are freed.
-	readBuffer = 64 << 10
-	idleArgs   = 128 // arguments that an idle connection keeps memory for
+	readBuffer    = 64 << 10
+	maxKeptBuffer = 2 * readBuffer
+	idleArgs      = 128 // arguments that an idle connection keeps memory for
 )
 
 // argSpan locates an argument of the request in progress. The offsets are relative to the start of
@@ -39,8 +41,9 @@ type Reader struct {
 	scan     int // where the search for a line ending resumes
 	readSize int // free space to offer to the next read
 
-	argsLeft int // arguments still to come in the request in progress; 0: none in progress
-	bulk     int // length of the argument being received; -1: its length line is still to come
+	argsLeft int  // arguments still to come in the request in progress; 0: none in progress
+	bulk     int  // length of the argument being received; -1: its length line is still to come
+	skipping bool // see SkipRequest; bulk is then what remains of the argument
 	spans    []argSpan
 	args     [][]byte // arguments of the batch
 }
@@ -65,9 +68,60 @@ func (r *Reader) Buffered() int { return len(r.buf) - r.start }
 // Cap returns the size of the buffer.
 func (r *Reader) Cap() int { return cap(r.buf) }
 
+// Sizes of an element of spans and of args.
+const (
+	spanBytes = 8
+	argBytes  = 24
+)
+
+// Memory returns the bytes that the Reader holds.
+func (r *Reader) Memory() int { return cap(r.buf) + cap(r.spans)*spanBytes + cap(r.args)*argBytes }
+
+// MemoryForRequest estimates the bytes that the Reader needs to receive the incomplete request up
+// to the end of its current argument. That is twice their size, because a growing buffer is copied.
+func (r *Reader) MemoryForRequest() int {
+	size := r.Buffered()
+	if r.argsLeft > 0 {
+		size = max(size, r.pos-r.start+r.bulk) + len(r.spans)*(spanBytes+argBytes)
+	}
+	return 2 * size
+}
+
+// CanSkipRequest reports whether an array of arguments is being received. Only such a request can
+// be longer than [Limits.MaxInline].
+func (r *Reader) CanSkipRequest() bool { return r.argsLeft > 0 && !r.skipping }
+
+// SkipRequest drops that request, and its remaining bytes as they arrive. Call it after Next has
+// returned nil.
+func (r *Reader) SkipRequest() {
+	r.skipping = true
+	r.spans = nil
+	r.skipArgs()
+}
+
+// skipArgs drops what has arrived of a skipped request, and reports whether that was all of it.
+func (r *Reader) skipArgs() bool {
+	for r.start = r.pos; r.argsLeft > 0; r.start = r.pos {
+		if r.bulk < 0 && !r.parseBulkHeader() {
+			return false
+		}
+		n := min(r.bulk, len(r.buf)-r.pos)
+		r.pos += n
+		r.bulk -= n
+		if r.pos+2 > len(r.buf) {
+			r.start = r.pos
+			return false
+		}
+		r.pos, r.bulk = r.pos+2, -1
+		r.argsLeft--
+	}
+	r.skipping = false
+	return true
+}
+
 // HasPartialRequest reports whether an incomplete request is buffered. Call it after Next has
 // returned nil.
-func (r *Reader) HasPartialRequest() bool { return len(r.buf) > r.start }
+func (r *Reader) HasPartialRequest() bool { return len(r.buf) > r.start || r.skipping }
 
 // Space returns free buffer space to read into; call Advance after the read. It releases the
 // commands returned by Next, so the caller must be finished with them.
@@ -100,7 +154,25 @@ func (r *Reader) grow() {
 		extra = min(extra, r.missingArgBytes())
 	}
 	extra = max(r.readSize, extra)
-	r.buf = largevalue.Append(make([]byte, 0, len(r.buf)+extra), r.buf)
+	r.resize(len(r.buf) + extra)
+}
+
+// resize moves the input to a buffer of at least size bytes, or to none if size is 0. All commands
+// must have been released.
+func (r *Reader) resize(size int) {
+	old := r.buf
+	switch {
+	case size == 0:
+		r.buf = nil
+	case size <= maxKeptBuffer:
+		r.buf = append(chunkpool.Get(size), old...)
+	default:
+		r.buf = largevalue.Append(make([]byte, 0, size), old)
+	}
+	clear(r.args[:cap(r.args)]) // they point into old
+	if cap(old) <= maxKeptBuffer {
+		chunkpool.Put(old)
+	}
 }
 
 // Advance records that n bytes were read into the memory that Space returned.
@@ -135,23 +207,28 @@ func (r *Reader) Release() {
 	r.scan -= r.start
 	r.start = 0
 	if r.Oversized() {
-		r.buf, r.args, r.readSize = nil, nil, initialBufferSize // args points into buf
+		r.resize(len(r.buf))
+		r.args, r.readSize = nil, initialBufferSize
 	}
 }
 
 // Oversized reports whether [Reader.Release] would free the buffer.
-func (r *Reader) Oversized() bool { return cap(r.buf) > 2*readBuffer && !r.HasPartialRequest() }
+func (r *Reader) Oversized() bool { return cap(r.buf) > maxKeptBuffer && r.Buffered() <= cap(r.buf)/16 }
 
 // HasGrown reports whether the Reader holds more memory than small requests need.
 func (r *Reader) HasGrown() bool {
 	return cap(r.buf) > 2*initialBufferSize || cap(r.args) > idleArgs
 }
 
-// Shrink is like [Reader.Release], but frees all memory unless a request is incomplete.
+// Shrink is like [Reader.Release], but frees all memory that the remaining input does not need.
 func (r *Reader) Shrink() {
 	r.Release()
-	if len(r.buf) == 0 {
-		r.buf, r.args, r.spans, r.readSize = nil, nil, nil, initialBufferSize
+	r.args, r.readSize = nil, initialBufferSize
+	if r.argsLeft == 0 {
+		r.spans = nil
+	}
+	if len(r.buf) <= cap(r.buf)/4 {
+		r.resize(len(r.buf))
 	}
 }
 
@@ -160,6 +237,12 @@ func (r *Reader) Shrink() {
 // valid until Release, Space or Feed. They may be modified in place but not extended.
 func (r *Reader) Next() ([][]byte, error) {
 	for r.err == nil && r.pos < len(r.buf) {
+		if r.skipping {
+			if !r.skipArgs() {
+				break
+			}
+			continue
+		}
 		if r.argsLeft > 0 {
 			return r.parseMultibulk()
 		}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
 )
 
@@ -18,6 +19,25 @@ type Writer struct {
 	limit    int // maximum length of one reply
 	proto    int
 	overflow bool
+	gate     Gate
+}
+
+// Gate reports whether replies may take so many bytes of memory. If not, the reply overflows.
+type Gate func(bytes int) bool
+
+// SetGate makes the Writer ask g before it allocates, and use pooled buffers. g may be nil.
+func (w *Writer) SetGate(g Gate) { w.gate = g }
+
+// Gate returns the value of the last [Writer.SetGate].
+func (w *Writer) Gate() Gate { return w.gate }
+
+// Reserve asks the gate for n bytes besides the buffer, and reports whether they were granted.
+func (w *Writer) Reserve(n int) bool {
+	if w.gate == nil || w.gate(cap(w.buf)+n) {
+		return true
+	}
+	w.overflow = true
+	return false
 }
 
 // NewWriter returns a RESP2 Writer for replies of at most limit bytes.
@@ -57,7 +77,23 @@ func (w *Writer) Limit() int { return w.limit }
 func (w *Writer) SetLimit(limit int) { w.limit = limit }
 
 // Grow reserves capacity for n more bytes.
-func (w *Writer) Grow(n int) { w.buf = slices.Grow(w.buf, n) }
+func (w *Writer) Grow(n int) {
+	if w.gate == nil || len(w.buf)+n <= cap(w.buf) {
+		w.buf = largevalue.Grow(w.buf, n)
+		return
+	}
+	size := max(len(w.buf)+n, len(w.buf)/2*3)
+	if size > chunkpool.MaxSize {
+		size += largeSlack
+	}
+	if w.Reserve(chunkpool.Size(size)) {
+		// The old buffer is not pooled, because the caller may be copying from it.
+		w.buf = largevalue.Append(chunkpool.Get(size), w.buf)
+	}
+}
+
+// largeSlack keeps a few small replies behind a large one from copying it.
+const largeSlack = 16 << 10
 
 // Overflow reports whether something was dropped because the limit was reached.
 func (w *Writer) Overflow() bool { return w.overflow }
@@ -65,6 +101,9 @@ func (w *Writer) Overflow() bool { return w.overflow }
 // Reset empties the buffer, and frees it if its capacity exceeds keep.
 func (w *Writer) Reset(keep int) {
 	if cap(w.buf) > keep {
+		if w.gate != nil {
+			chunkpool.Put(w.buf)
+		}
 		w.buf = nil
 	}
 	w.buf, w.begin = w.buf[:0], 0
@@ -83,7 +122,10 @@ func (w *Writer) fits(n int) bool {
 		w.overflow = true
 		return false
 	}
-	return true
+	if len(w.buf)+n > cap(w.buf) && w.gate != nil {
+		w.Grow(n)
+	}
+	return !w.overflow
 }
 
 const maxLineOverhead = 32 // more than any type byte, number and line end

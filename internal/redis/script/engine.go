@@ -28,6 +28,11 @@ type Host interface {
 	Log(level int, line string)
 }
 
+// AllocationWatcher is a [Host] that learns of large allocations in time to cancel the script.
+type AllocationWatcher interface {
+	BeforeLargeAllocation(bytes int)
+}
+
 // Engine runs scripts, one at a time.
 type Engine struct {
 	l            *lua.Thread
@@ -61,6 +66,11 @@ func NewEngine() *Engine { return NewEngineFor(resp.DefaultRedisVersion) }
 // NewEngineFor is like NewEngine, but reports the given version of Redis to scripts.
 func NewEngineFor(redisVersion string) *Engine {
 	e := &Engine{l: lua.New(), created: time.Now(), redisVersion: redisVersion, reported: resp.ParseVersion(redisVersion)}
+	e.l.OnLargeAllocation(func(bytes int) {
+		if w, ok := e.host.(AllocationWatcher); ok {
+			w.BeforeLargeAllocation(bytes)
+		}
+	})
 	e.initGlobals()
 	e.bytes = e.l.SetupBytes()
 	return e

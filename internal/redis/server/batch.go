@@ -8,26 +8,27 @@ import (
 
 // batchEntry is one command of a batch.
 type batchEntry struct {
-	cmd         *commands.Command // nil: unknown
-	container   *commands.Command // parent of an unknown subcommand
-	args        [][]byte
-	size        int    // total bytes of the arguments
-	from, to    int    // offsets of the reply in the output
-	db          int    // database selected after the command
-	quiet       bool   // the client wants no reply
-	local       bool   // executed without accessing the state
-	effects     bool   // put effects into the log
-	receipt     bool   // is answered with a receipt
-	mayBlock    bool   // may block on a key
-	timedOut    bool   // has blocked, and runs once more to find the stored result of its id
-	restarts    uint8  // discarded executions; see restartCommand
-	requeued    bool   // since the last restart; see RetryWithoutFetch
-	prefetched  bool   // its keys were added to a kv.Miss
-	scriptError bool   // an error reply is that of the script itself; see blockWrites
-	changesConn bool   // a failure closes the connection, because its state cannot be restored
-	overdue     bool   // is forwarded once more after its timeout: see prepareBlockingRetry
-	index       int    // position in its forwarded request
-	id          []byte // ID from an older standby; see executeOnce
+	cmd          *commands.Command // nil: unknown
+	container    *commands.Command // parent of an unknown subcommand
+	args         [][]byte
+	size         int    // total bytes of the arguments
+	from, to     int    // offsets of the reply in the output
+	db           int    // database selected after the command
+	quiet        bool   // the client wants no reply
+	local        bool   // executed without accessing the state
+	effects      bool   // put effects into the log
+	receipt      bool   // is answered with a receipt
+	mayBlock     bool   // may block on a key
+	timedOut     bool   // has blocked, and runs once more to find the stored result of its id
+	restarts     uint8  // discarded executions; see restartCommand
+	requeued     bool   // since the last restart; see RetryWithoutFetch
+	waitedInVain bool   // for memory; see [sessionMemory]
+	prefetched   bool   // its keys were added to a kv.Miss
+	scriptError  bool   // an error reply is that of the script itself; see blockWrites
+	changesConn  bool   // a failure closes the connection, because its state cannot be restored
+	overdue      bool   // is forwarded once more after its timeout: see prepareBlockingRetry
+	index        int    // position in its forwarded request
+	id           []byte // ID from an older standby; see executeOnce
 }
 
 // batch is the commands that a session executes together, and those that it has parsed for later.

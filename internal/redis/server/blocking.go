@@ -44,7 +44,7 @@ type keyWait struct {
 // lock.
 func (b *blocker) blockOnKeys(r commands.BlockRequest) bool {
 	s := b.s
-	if s.mode != modeSubmit || s.submission.current.timedOut || s.call.Txn.ForbidRestart() != nil {
+	if s.mode != modeSubmit || s.submission.current.timedOut || s.memory.denied != nil || s.call.Txn.ForbidRestart() != nil {
 		return false
 	}
 	if b.foundNothing = true; b.onKeys != nil {
@@ -193,5 +193,6 @@ func (b *blocker) answer(e *batchEntry, write func()) {
 func (b *blocker) recordWait(w *backend.Waiter, timeout time.Duration) {
 	s := b.s
 	s.info.SetWait(info.Wait{Keys: w.Keys(), HasTimeout: timeout > 0, NeedsKey: s.call.Cmd.Name == "xreadgroup"})
+	s.memory.settleInput()
 	s.recordUsage()
 }

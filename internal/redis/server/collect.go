@@ -29,6 +29,9 @@ func (s *Session) collectBatch() {
 				s.batch.deferred = slices.Insert(s.batch.deferred, 0, e)
 				return
 			}
+			if e.mayBlock {
+				s.releaseBeforeBlocking(&e)
+			}
 			s.batch.entries = append(s.batch.entries, e)
 			s.batch.needsSequencer = e.mayBlock
 			s.batch.blocking = e.cmd.Has(commands.Blocking) && e.cmd.ArityOK(len(e.args)) && s.identity.authed
@@ -99,15 +102,20 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 
 // resetBatch clears the previous batch and frees oversized buffers.
 func (s *Session) resetBatch() {
+	if len(s.batch.deferred) == 0 {
+		s.memory.wanted = nil // no restarted command is left
+	}
 	if cap(s.call.Scratch) > keepScratch {
 		s.call.Scratch = nil
 	}
-	if s.input.buffer.Oversized() && len(s.batch.deferred) == 0 {
+	if len(s.batch.entries) > 0 && s.input.buffer.Oversized() && len(s.batch.deferred) == 0 {
 		s.batch.hasLargeData = true
 	}
 	if s.batch.reset() { // free large arguments now rather than at the next command
 		s.call.Args, s.submission.current = nil, nil
 		s.input.buffer.Release()
+		s.memory.settleInput()
+		s.memory.settleOutput()
 	}
 	s.router.route = route{}
 	s.router.retry.Done()

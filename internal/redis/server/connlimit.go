@@ -57,6 +57,11 @@ func (s *Server) refuseConn(conn net.Conn, why error) {
 // admitConn registers a connection with its limiter. If no login is required, the connection counts
 // as authenticated immediately.
 func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
+	if !session.info.Unix && !s.opts.Memory.AdmitsConnection() {
+		s.opts.Memory.CountRefusal()
+		s.onConnRejected(nc, errNoMemoryForClient)
+		return errNoMemoryForClient
+	}
 	limiter := s.limiters.forConn(nc)
 	err := limiter.Admit(s.ctx, nc, func() {
 		session.info.Close()

@@ -173,6 +173,7 @@ func (s *Session) execute(e *batchEntry) {
 	e.receipt = s.receipts && (e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && s.tx.writes)
 	var err error
 	ran := true
+	s.memory.beginCommand(e)
 	switch {
 	case e.cmd.Name == "exec":
 		err = s.tx.exec(e)
@@ -203,6 +204,7 @@ func (s *Session) execute(e *batchEntry) {
 		e.local = !e.cmd.Has(commands.ActiveOnly)
 		err = e.cmd.Do(&c.Call)
 	}
+	err = s.memory.endCommand(from, err)
 	if failed := s.out.Len() > from && s.out.Bytes()[from] == '-'; failed && ran && e.cmd.Name != "exec" {
 		e.scriptError = (err == nil || errors.Is(err, commands.ErrReplied)) && s.runsScript(e.cmd, e.args)
 	}

@@ -24,9 +24,10 @@ const (
 // batch waits until nothing is held. Results are settled in the order of the batches, so a refusal
 // is handled only after all earlier replies (R13, R17).
 type heldBatches struct {
-	s     *Session
-	queue []heldBatch // oldest first
-	bytes int         // length of their output
+	s           *Session
+	queue       []heldBatch // oldest first
+	bytes       int         // length of their output
+	recordBytes int         // memory of their records
 	// Input has been read early. If it had stayed in the socket, a close would have discarded it.
 	tookInput bool
 	ahead     bool // the session's submission was made behind them, and is not settled
@@ -43,6 +44,7 @@ type heldBatch struct {
 	output      []byte
 	uncommitted []heldReply // the replies in output that depend on the result
 	wroteRecord bool
+	recordBytes int
 }
 
 type heldReply struct {
@@ -61,7 +63,7 @@ func (s *Session) HoldBatch() bool {
 		return false
 	case s.closing || len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil:
 		return false
-	case s.info.CloseRequested.Load() || s.HasPushRequest():
+	case s.info.CloseRequested.Load() || s.HasPushRequest() || s.srv.opts.Memory.Pressed():
 		return false
 	case len(h.queue) > 0 && !h.ahead:
 		return true // the last input had no complete command
@@ -97,6 +99,8 @@ func (h *heldBatches) holdSubmission() {
 			b.uncommitted = append(b.uncommitted, heldReply{e.from, e.to, e.effects})
 		}
 	}
+	b.recordBytes = s.memory.unapplied - h.recordBytes
+	h.recordBytes += b.recordBytes
 	h.queue, h.bytes, h.ahead = append(h.queue, b), h.bytes+len(b.output), false
 	if n := len(h.spare); n > 0 {
 		sub.result, h.spare = h.spare[n-1], h.spare[:n-1]
@@ -135,6 +139,9 @@ func (h *heldBatches) settle(confirmed bool) {
 func (h *heldBatches) release(committed bool) {
 	s, b := h.s, h.queue[0]
 	h.queue, h.bytes = slices.Delete(h.queue, 0, 1), h.bytes-len(b.output)
+	h.recordBytes -= b.recordBytes
+	s.memory.unapplied -= b.recordBytes
+	s.memory.settleRecords()
 	if b.result.arrived.Load() {
 		s.lastWrite = forward.LastWritePos{Epoch: b.epoch, LSN: b.result.LSN}
 		s.submission.resultTime = b.result.at

@@ -21,6 +21,7 @@ const (
 	actAwaitAnswer  // to the request of actSendFromLoop
 	actDelayLogin   // after a wrong password
 	actAwaitLease   // for replicated users
+	actAwaitMemory  // see [sessionMemory]
 	actAwaitRoute   // see [router]
 	actAwaitUnpause // see CLIENT PAUSE
 	actForward
@@ -50,8 +51,10 @@ func (s *Session) nextAction() action {
 		return actAwaitLease
 	case len(s.batch.entries) == 0 && s.input.err != nil:
 		return actProtocolError
-	case len(s.batch.entries) == 0:
+	case len(s.batch.entries) == 0 && s.memory.admitInput():
 		return actNeedInput
+	case s.memory.wanted != nil:
+		return actAwaitMemory
 	case s.router.update():
 		return actAwaitRoute
 	case s.isPaused():

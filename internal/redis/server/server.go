@@ -112,7 +112,7 @@ func New(o Options) (*Server, error) {
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.ttlStats.Count = s.countExpiring
-	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Log: s.scriptLog, RedisVersion: o.RedisVersion}
+	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Budget: o.Memory, Log: s.scriptLog, RedisVersion: o.RedisVersion}
 	s.shared.Version = resp.ParseVersion(o.RedisVersion)
 	s.shared.Table.UseTipsOf(s.shared.Version)
 	s.config = params.New(s.serverParams(), s.replicatedSetting)
@@ -253,6 +253,7 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 		release()
 		return
 	}
+	session.memory.chargeConnection(nc)
 	c.Start(func() {
 		release()
 		s.unregister(session)
@@ -282,6 +283,7 @@ func (s *Server) register(session *Session, cut func()) bool {
 	s.mu.sessions[session.info.ID], s.mu.cuts[session.info.ID] = session, cut
 	if session.relayed {
 		s.mu.served[session.served.Identity.ID] = session
+		session.memory.chargeConnection(nil)
 	}
 	s.wg.Add(1)
 	return true
@@ -324,6 +326,7 @@ func (s *Server) DisconnectClients(reason string) int {
 // closeListeners stops accepting connections.
 func (s *Server) closeListeners() {
 	s.links.Close()
+	s.shared.Scripts.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true

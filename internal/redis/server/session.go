@@ -59,6 +59,7 @@ type Session struct {
 	presence *conn.Presence // whether the client has left
 	input    commandReader
 	out      *resp.Writer
+	memory   sessionMemory
 	// Returns the connection to a command that uses it directly; nil on a forwarding link.
 	hijack  func() net.Conn
 	inLoop  bool // Step runs on an event loop and must not block
@@ -141,6 +142,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
 	s.submission.init(s)
+	s.memory.init(s)
 	s.setAuthed(!s.identity.mustLogin())
 	return s
 }
@@ -170,8 +172,9 @@ func (s *Session) ClearOutput() {
 	if len(s.held.settled) > 0 {
 		s.held.clearSettled()
 	} else if !s.held.pending() { // otherwise it has the replies of a batch in flight
-		s.out.Reset(keepOutput)
+		s.out.Reset(s.keptOutput())
 	}
+	s.memory.settleOutput()
 	if s.submission.resultTime != 0 {
 		s.srv.opts.OnReply(time.Since(s.srv.started) - s.submission.resultTime)
 		s.submission.resultTime = 0
@@ -244,6 +247,8 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		s.sendDelayedAuthReply(ctx)
 	case actAwaitLease:
 		s.awaitLeaseOrRefuse()
+	case actAwaitMemory:
+		s.memory.await()
 	case actAwaitRoute:
 		s.router.wait(ctx)
 	case actAwaitUnpause:
@@ -364,6 +369,7 @@ func (s *Session) finishBatch() {
 	s.call.statusValid = false
 	s.batch.next = len(s.batch.entries)
 	s.submission.current = nil
+	s.memory.settle()
 	s.recordActivity()
 }
 
@@ -388,6 +394,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 // Close releases the session's resources in the Backend. A submission in flight may still call
 // done.
 func (s *Session) Close() {
+	s.memory.account.Close()
 	s.router.retry.Done()
 	s.abortStreamedReply()
 	s.StopPushes()

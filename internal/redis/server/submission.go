@@ -211,6 +211,7 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	c.NowMs = t.LinearizeExpiry()
 	c.BeginOOMCheck(sub.current.cmd)
 	sub.beginTxnReads(t)
+	t.LimitMemory(s.memory.recordFn)
 	if !sub.current.mayBlock {
 		t.UseLookahead(&sub.lookahead)
 	}
@@ -231,12 +232,16 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	} else {
 		err = sub.executeForwardedOnce(e)
 	}
+	if s.memory.denied != nil {
+		return s.memory.denied
+	}
 	if c.W.Overflow() {
 		return c.OutputLimitError() // abort, because the client could not learn the result
 	}
 	if err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
 	}
+	t.LimitMemory(nil) // the command is complete
 	if s.relayed && t.Missed() == nil {
 		if err := sub.recordForwarded(t, s.out.Bytes()[from:], len(s.published.messages) > published); err != nil {
 			return err

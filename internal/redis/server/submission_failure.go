@@ -133,5 +133,8 @@ func (sub *submission) rewriteReplies(again func(*batchEntry)) {
 	s.call.DB = db
 	for s.batch.next = evaluated; s.batch.unfinished() && !s.closing; {
 		s.runCommand(s.batch.advance())
+		if s.out.Len()-sub.base > replyBytes {
+			s.batch.deferRest()
+		}
 	}
 }

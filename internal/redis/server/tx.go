@@ -50,6 +50,11 @@ func (tx *transaction) queue(e *batchEntry) {
 		s.out.Error("ERR Transaction is larger than the server allows")
 		return
 	}
+	if err := s.memory.reserveQueued(size); err != nil {
+		tx.dirty = true
+		s.out.Error(err.Error())
+		return
+	}
 	memory := make([]byte, 0, size-24*len(e.args))
 	args := make([][]byte, len(e.args))
 	for i, a := range e.args {
@@ -172,7 +177,7 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 		e.local = true
 		return s.call.Fail("ERR EXEC without MULTI")
 	}
-	defer func(db int) { tx.end(err, db) }(s.call.DB)
+	defer func(db int) { tx.end(s.memory.result(err), db) }(s.call.DB)
 	switch {
 	case tx.dirty:
 		e.local = true

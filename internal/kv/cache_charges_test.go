@@ -1,0 +1,24 @@
+package kv
+
+import (
+	"testing"
+
+	"repld/internal/base/membudget"
+)
+
+func TestStoresChargeTheirCaches(t *testing.T) {
+	var heap int64
+	budget := membudget.New(membudget.Options{Total: 1 << 30, SetHeapLimit: func(n int64) { heap = n }})
+	o := Options{Memory: budget, CacheBytes: 12 << 20, MemTableBytes: 1 << 20}
+	const each = (12 + 3 + 2) << 20
+	openTest(t, o)
+	s := openTest(t, o)
+	before := heap
+	s.warm.charges.divide(&o, maxBlockShares)
+	if got := budget.Usage().Caches; got != 2*each || heap != before+8<<20 {
+		t.Errorf("caches of %d bytes; a larger block cache moved the heap limit by %d", got, heap-before)
+	}
+	if err := s.Close(); err != nil || budget.Usage().Caches != each {
+		t.Errorf("after closing one: %v, %+v", err, budget.Usage())
+	}
+}

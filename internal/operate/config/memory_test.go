@@ -1,0 +1,34 @@
+package config_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"repld/internal/base/platform"
+	"repld/internal/operate/config"
+)
+
+func TestSizesFollowTheMemory(t *testing.T) {
+	for text, want := range map[string]string{
+		"limits: {memory: 64GiB}":                                                      "160MiB 16MiB 64MiB []",
+		"limits: {memory: 64GiB}, state: {cache: auto}":                                "16GiB 16MiB 64MiB []",
+		"limits: {memory: 256MiB}":                                                     "64MiB 8MiB 16MiB []",
+		"limits: {memory: 256MiB}, state: {cache: 100MiB, memtable: 16MiB}":            "100MiB 16MiB 16MiB []",
+		"limits: {memory: 256MiB}, state: {cache: 1GiB}":                               "raise it, or lower state.cache",
+		"limits: {memory: 1GiB}, state: {cache: auto}, groups: [{name: x}, {name: z}]": "128MiB 8MiB 32MiB []",
+		"limits: {memory: 1GiB}, groups: [{name: x, state: {cache: auto}}, {name: z}]": "256MiB 8MiB 32MiB []",
+		"groups: [{name: x, limits: {memory: 1GiB}}]":                                  "is the same for all groups",
+		"limits: {memory: 64MiB}":                                                      "is less than 128MiB",
+		"state: {memtable: auto}":                                                      "state.memtable",
+	} {
+		c, err := config.Load(config.LoadOptions{File: write(t, "{cluster: shop, node: a, data: /var/lib/repld, "+text+"}")})
+		g := c.GroupConfigs()[0]
+		if got := fmt.Sprint(g.State.Cache, g.State.Memtable, g.Limits.QueueBytes, c.Warnings, err); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+	if got := new(config.Config).Memory(); got != platform.Memory() {
+		t.Errorf("the default is %d, want %d", got, platform.Memory())
+	}
+}

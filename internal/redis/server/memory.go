@@ -1,0 +1,272 @@
+package server
+
+import (
+	"fmt"
+	"log/slog"
+	"net"
+	"unsafe"
+
+	"repld/internal/base/bytesize"
+	"repld/internal/base/connlimit"
+	"repld/internal/base/membudget"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
+)
+
+// sessionMemory charges what a session holds to the budget of the process (R29).
+//
+// Small commands are charged afterwards, and never wait. A large request, reply or record asks
+// first. If the memory is not granted, the session waits in [sessionMemory.await], and reads
+// nothing meanwhile. A command that has begun is restarted for that, as for a read from the disk.
+// If the wait fails, the command gets -OOM and has no effect.
+type sessionMemory struct {
+	s       *Session
+	account *membudget.Account
+
+	input, output, records membudget.Charge
+	unapplied              int // bytes of the records of the batch and of the held batches
+
+	// The command in progress.
+	command *batchEntry // nil if it cannot be refused
+	record  int         // bytes of its record
+	denied  error       // replaces its result
+
+	// What the session must wait for; wanted is nil if nothing.
+	wanted      *membudget.Charge
+	wantedBytes int
+
+	recordFn func(bytes int) error // reserveRecord, bound once
+}
+
+const (
+	// Memory of a connection besides its grown buffers, and what TLS adds.
+	connectionBytes = 16 << 10
+	tlsBytes        = 16 << 10
+
+	// smallRequest and smallWork are the sizes up to which a request, and the replies or records of
+	// a batch, do not ask for memory.
+	smallRequest = 16 << 10
+	smallWork    = 32 << 10
+	// neverRefused is the size up to which work that cannot wait takes its memory in any case.
+	neverRefused = 1 << 20
+	// maxMemoryRestarts is the number of restarts after which a command no longer waits.
+	maxMemoryRestarts = 16
+)
+
+var errNoMemoryForClient = fmt.Errorf("%w for limits.memory: close some, or raise it", connlimit.ErrFull)
+
+func (m *sessionMemory) init(s *Session) {
+	m.s = s
+	m.account = s.srv.opts.Memory.Open(m.evict)
+	m.input = m.account.NewCharge(membudget.Input)
+	m.output = m.account.NewCharge(membudget.Output)
+	m.records = m.account.NewCharge(membudget.Records)
+	m.recordFn = m.reserveRecord
+	s.out.SetGate(m.reserveOutput)
+}
+
+// chargeConnection charges the memory that the session needs until it closes. nc may be nil.
+func (m *sessionMemory) chargeConnection(nc net.Conn) {
+	n := connectionBytes
+	if _, secure := nc.(interface{ NetConn() net.Conn }); secure {
+		n += tlsBytes
+	}
+	fixed := m.account.NewCharge(membudget.Connections)
+	fixed.Set(n)
+}
+
+// evict closes the connection, which is the largest consumer. It runs on a goroutine of its own.
+func (m *sessionMemory) evict(held int64) {
+	srv, client := m.s.srv, &m.s.info
+	srv.mu.Lock()
+	cut := srv.mu.cuts[client.ID]
+	srv.mu.Unlock()
+	if cut == nil {
+		return // it has closed meanwhile
+	}
+	srv.opts.LogLimiter.Log("memory", "client disconnected: it holds the most memory; make it read its replies, or raise limits.memory",
+		slog.Int64("client", client.ID), slog.String("addr", client.Addr), slog.Int64("bytes", held))
+	client.Close()
+	cut()
+}
+
+// OutputCharge implements [conn.Session].
+func (s *Session) OutputCharge() *membudget.Charge { return &s.memory.output }
+
+func (m *sessionMemory) inputBytes() int {
+	s := m.s
+	return s.input.buffer.Memory() + s.tx.bytes + cap(s.batch.entries)*int(unsafe.Sizeof(batchEntry{}))
+}
+
+// settleInput charges the input that the session holds, and returns what else was granted.
+func (m *sessionMemory) settleInput() { m.input.Set(m.inputBytes()) }
+
+// settleOutput is like settleInput.
+func (m *sessionMemory) settleOutput() {
+	s := m.s
+	m.output.Set(s.out.Cap() + cap(s.call.Scratch) + s.held.bytes + cap(s.held.settled))
+}
+
+// settle is called when the records of the batch are applied, discarded or held.
+func (m *sessionMemory) settle() {
+	m.unapplied = m.s.held.recordBytes
+	m.settleRecords()
+	m.settleInput()
+	m.settleOutput()
+}
+
+func (m *sessionMemory) settleRecords() {
+	if m.unapplied > smallWork {
+		m.records.Set(m.unapplied)
+	} else {
+		m.records.Set(0)
+	}
+}
+
+// admitInput is called when no command is complete. It reports whether the session may read more. A
+// request counts with the length that it declares only after the client has sent a part of it.
+func (m *sessionMemory) admitInput() bool {
+	s, in := m.s, m.s.input.buffer
+	if in.Buffered() <= smallRequest || !in.Authenticated() || !in.CanSkipRequest() {
+		if s.srv.opts.Memory.Pressed() && s.inputHasGrown() {
+			s.releaseInput()
+		}
+		m.settleInput()
+		return true
+	}
+	n := max(m.inputBytes(), in.MemoryForRequest()+s.tx.bytes)
+	if m.input.TryGrow(n) {
+		return true
+	}
+	m.wanted, m.wantedBytes = &m.input, n
+	return false
+}
+
+// await waits for the memory that was not granted.
+func (m *sessionMemory) await() {
+	s, charge := m.s, m.wanted
+	m.wanted = nil
+	switch err := charge.Await(s.info.CloseCtx, m.wantedBytes); {
+	case s.info.CloseCtx.Err() != nil:
+		s.closing = true
+		if s.relayed {
+			s.refused, s.batch.next = errLinkClosed, len(s.batch.entries)
+		}
+	case err == nil:
+	case !s.batch.unfinished():
+		m.refuseRequest()
+	default:
+		s.batch.entries[s.batch.next].waitedInVain = true
+	}
+}
+
+// refuseRequest answers the incomplete request, whose remaining bytes are then skipped.
+func (m *sessionMemory) refuseRequest() {
+	s := m.s
+	from := s.out.BeginReply()
+	s.out.Error(m.refusal(m.wantedBytes).Error())
+	s.countError(from)
+	s.srv.stats.Errors.Add(1)
+	if s.replyOff || s.skipOne {
+		s.out.Truncate(from)
+	}
+	s.skipOne = false
+	s.tx.dirty = s.tx.open
+	s.input.buffer.SkipRequest()
+	s.releaseInput()
+}
+
+// refusal counts and logs a command that lacks memory, and returns its error.
+func (m *sessionMemory) refusal(bytes int) error {
+	o := &m.s.srv.opts
+	o.Memory.CountRefusal()
+	o.LogLimiter.Log(m.s.identity.host(), "command refused: not enough memory; raise limits.memory",
+		slog.Int64("client", m.s.info.ID), slog.Int("bytes", bytes))
+	return resp.Errorf("OOM", "this command needs at least %s of memory, which is not available within limits.memory (%s). "+
+		"Nothing was done: split it, or raise limits.memory", bytesize.Format(int64(bytes)), bytesize.Format(o.Memory.Total()))
+}
+
+// reserveQueued asks for the memory of one more command in a transaction.
+func (m *sessionMemory) reserveQueued(bytes int) error {
+	n := m.inputBytes() + bytes
+	if n <= neverRefused || m.input.GrowIfFits(n) {
+		return nil
+	}
+	return m.refusal(n)
+}
+
+// beginCommand is called before e is executed. Only commands on data can be refused, because only
+// their effects can be undone.
+func (m *sessionMemory) beginCommand(e *batchEntry) {
+	if e.cmd.Has(commands.Read|commands.Write) || e.cmd.Name == "exec" {
+		m.command = e
+	}
+}
+
+// result returns the result of the command in progress, whose handler has returned err.
+func (m *sessionMemory) result(err error) error {
+	if m.denied == nil || mustRestart(err) {
+		return err
+	}
+	return m.denied
+}
+
+// endCommand is like result, and discards the reply, from the given offset, of a denied command.
+func (m *sessionMemory) endCommand(from int, err error) error {
+	if m.denied != nil {
+		err = m.result(err)
+		m.denied = nil
+		m.s.abortStreamedReply()
+		m.s.out.Truncate(from)
+	} else {
+		m.unapplied += m.record
+	}
+	m.command, m.record = nil, 0
+	return err
+}
+
+// reserveOutput is the [resp.Gate] of the session's replies.
+func (m *sessionMemory) reserveOutput(bytes int) bool { return m.reserve(&m.output, bytes) == nil }
+
+// reserveRecord is called as the record of the command in progress grows.
+func (m *sessionMemory) reserveRecord(bytes int) error {
+	m.record = bytes
+	return m.reserve(&m.records, m.unapplied+bytes)
+}
+
+// reserve raises c to n bytes, or denies the command in progress.
+func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
+	if m.denied != nil || n <= max(smallWork, c.Bytes()) {
+		return m.denied
+	}
+	ahead := n + min(n/2, 256<<10) // so that a growing command rarely asks
+	switch {
+	case m.command == nil || m.s.out.Limit() != m.s.srv.opts.MaxOutputBytes: // another node asks
+		c.Set(n)
+	case m.canRestart():
+		if !c.TryGrow(ahead) {
+			m.wanted, m.wantedBytes = c, ahead
+			m.denied = commands.ErrOverrun
+		}
+	case c.GrowIfFits(ahead):
+	case n <= neverRefused:
+		c.Set(n)
+	default:
+		m.denied = m.refusal(n)
+	}
+	return m.denied
+}
+
+// canRestart reports whether the command in progress can be discarded to wait for memory.
+func (m *sessionMemory) canRestart() bool {
+	s, e := m.s, m.command
+	switch {
+	case e.waitedInVain || e.restarts >= maxMemoryRestarts:
+		return false
+	case s.mode == modeRefused || s.batch.blocking || s.blocker.onKeys != nil:
+		return false
+	case e.cmd.Name == "exec":
+		return !s.tx.irreversible
+	}
+	return restartable(e.cmd)
+}
