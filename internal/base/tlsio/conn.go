@@ -8,7 +8,7 @@
 // # Assumptions
 //
 // crypto/tls keeps a partial record, and can read again, after its transport has returned a
-// temporary error. It does the same after a read deadline.
+// temporary error. It does the same after a read deadline. See also [reviewedGo].
 package tlsio
 
 import (
@@ -30,6 +30,7 @@ type Conn struct {
 	net.Conn // the socket
 	tls      *tls.Conn
 	records  transport
+	input    input
 
 	writing   sync.Mutex // held during Write
 	encrypted int        // plain bytes that are encrypted, and not yet reported as sent
@@ -49,6 +50,7 @@ func AcceptThrough(ctx context.Context, socket, wrapper net.Conn, config *tls.Co
 	}
 	c.records.Conn = socket
 	c.records.established = true
+	c.input = newInput(c.tls)
 	return c, nil
 }
 
@@ -56,7 +58,10 @@ func AcceptThrough(ctx context.Context, socket, wrapper net.Conn, config *tls.Co
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
 // Read implements net.Conn.
-func (c *Conn) Read(b []byte) (int, error) { return c.tls.Read(b) }
+func (c *Conn) Read(b []byte) (int, error) {
+	defer c.input.release()
+	return c.tls.Read(b)
+}
 
 // Write implements net.Conn. If the records of the last [Conn.Encrypt] were not sent completely, b
 // must begin with the bytes that it was given.
@@ -90,6 +95,8 @@ type Buffer interface {
 func (c *Conn) Decrypt(received []byte, into Buffer) (total int, err error) {
 	c.records.received, c.records.polled = received, true
 	defer func() { c.records.received, c.records.polled = nil, false }()
+	c.input.reserve(len(received))
+	defer c.input.release()
 	for err == nil {
 		var n int
 		n, err = c.tls.Read(into.Space())
