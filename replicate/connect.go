@@ -182,9 +182,19 @@ func (m *Mesh) handleInbound(ctx context.Context, g *connlimit.Limiter, c net.Co
 	} else {
 		about, every = m.logFilter.unknownHostKey(connlimit.RemoteHost(c)), unknownHostLogInterval
 	}
-	if (errors.Is(err, ErrRefused) || errors.Is(err, errUnauthenticated)) && ctx.Err() == nil && m.logFilter.allowEvery(about, errorWithoutAddr(err), every) {
+	if ctx.Err() != nil {
+		return nil
+	}
+	timedOut := connlimit.IsTimeout(err)
+	if timedOut {
+		connlimit.Peer.CountRejection(err)
+	}
+	refused := errors.Is(err, ErrRefused) || errors.Is(err, errUnauthenticated)
+	if (refused || timedOut) && m.logFilter.allowEvery(about, errorWithoutAddr(err), every) {
 		m.log.Warn("inbound peer handshake failed", "peer", info.Node, "addr", remoteAddr(c), "err", err)
-		m.o.OnRefused(info.Node, remoteAddr(c), err)
+		if refused {
+			m.o.OnRefused(info.Node, remoteAddr(c), err)
+		}
 	}
 	return nil
 }

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"repld/internal/base/connlimit"
 )
 
 // logBuffer collects log lines.
@@ -144,6 +146,20 @@ func TestHandshakeDeadline(t *testing.T) {
 	var timeout net.Error
 	if !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Fatalf("got %v", err)
+	}
+}
+
+func TestHandshakeTimeoutIsCountedAndLogged(t *testing.T) {
+	var log strings.Builder
+	o := meshOptions("b", "a")
+	o.HandshakeTimeout = time.Millisecond
+	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	timeouts := connlimit.Rejection{Listener: connlimit.Peer, Reason: "timeout"}
+	before := connlimit.Rejections()[timeouts]
+	_, silent := pipePair(t)
+	newMesh(t, o).handleInbound(t.Context(), connlimit.New(connlimit.Options{Max: 1}), silent)
+	if n := connlimit.Rejections()[timeouts] - before; n != 1 || !strings.Contains(log.String(), "inbound peer handshake failed") {
+		t.Errorf("counted %d, logged %q", n, &log)
 	}
 }
 

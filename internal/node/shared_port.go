@@ -108,6 +108,9 @@ func (p *sharedPort) routeConn(c net.Conn) bool {
 	_ = c.SetReadDeadline(time.Now().Add(routeTimeout))
 	group, err := readGroupHeader(c)
 	_ = c.SetReadDeadline(time.Time{})
+	if connlimit.IsTimeout(err) {
+		connlimit.Peer.Reject(p.logLimiter, "peer connection rejected", c, err)
+	}
 	p.mu.Lock()
 	l := p.groups[group]
 	p.mu.Unlock()
@@ -128,7 +131,10 @@ func readGroupHeader(c net.Conn) (string, error) {
 		return "", err
 	}
 	var head [len(groupHeaderMagic) + 1]byte
-	if _, err := io.ReadFull(c, head[:]); err != nil || string(head[:len(groupHeaderMagic)]) != groupHeaderMagic {
+	if _, err := io.ReadFull(c, head[:]); err != nil {
+		return "", err
+	}
+	if string(head[:len(groupHeaderMagic)]) != groupHeaderMagic {
 		return "", errors.New("not a repld peer")
 	}
 	name := make([]byte, head[len(groupHeaderMagic)])

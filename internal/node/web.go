@@ -149,7 +149,9 @@ func registerProcessMetrics(to prometheus.Registerer) {
 }
 
 func collectRejections(out chan<- prometheus.Metric) {
-	desc := api.NewMetricDesc("connections_rejected_total", "connections that the process refused, or closed before their login; has the labels listener and reason, and no group", "listener", "reason")
+	desc := api.NewMetricDesc("connections_rejected_total",
+		"connections and Sentinel subscriptions refused or closed at a limit; has the labels listener and reason, and no group",
+		"listener", "reason")
 	for r, n := range connlimit.Rejections() {
 		out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), r.Listener.String(), r.Reason)
 	}

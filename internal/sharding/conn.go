@@ -196,6 +196,7 @@ func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 			c, err := d.handshake(raw, func() (net.Conn, error) { return d.o.TLS.WrapServer(ctx, raw) })
 			if err != nil {
 				if ctx.Err() == nil {
+					connlimit.Peer.CountRejection(err)
 					certs.LogHandshakeError(failures, "inbound handshake with the slot directory failed", raw, err)
 				}
 				return

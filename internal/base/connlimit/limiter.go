@@ -17,7 +17,6 @@ var ErrFull = errors.New("too many connections")
 var (
 	ErrFlood        = errors.New("too many unauthenticated connections")
 	ErrLoginTimeout = errors.New("no login in time")
-	ErrTooLarge     = errors.New("handshake too large")
 )
 
 // Options configure a Limiter. The zero value of a field selects its default.

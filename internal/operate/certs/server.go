@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -194,9 +193,6 @@ func (s *Server) handshake(ctx context.Context, c net.Conn) error {
 func (s *Server) reportFailure(ctx context.Context, c net.Conn, err error) {
 	switch why := context.Cause(ctx); {
 	case why == nil:
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = fmt.Errorf("%w: %w", connlimit.ErrLoginTimeout, err)
-		}
 		connlimit.TLS.CountRejection(err)
 		LogHandshakeError(s.o.LogLimiter, "tls handshake of a client failed", c, err)
 	case errors.Is(why, connlimit.ErrFlood):

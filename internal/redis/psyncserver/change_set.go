@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
@@ -32,7 +33,7 @@ const (
 )
 
 var (
-	errBehind  = fmt.Errorf("the replica is too far behind: its list of pending changes exceeds %d MiB", maxChangeSetBytes>>20)
+	errBehind  = fmt.Errorf("the replica is %w: its list of pending changes exceeds %d MiB", connlimit.ErrBehind, maxChangeSetBytes>>20)
 	errHistory = errors.New("the log history of this node has changed")
 )
 

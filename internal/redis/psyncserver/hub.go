@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/feed"
@@ -59,9 +60,10 @@ func pinState(source Source) (s pinnedState, err error) {
 
 // Hub manages the Redis replicas of a node.
 type Hub struct {
-	Source Source // nil if the server has no log
-	Logger *slog.Logger
-	Syncs  atomic.Uint64 // number of full syncs started
+	Source     Source // nil if the server has no log
+	Logger     *slog.Logger
+	LogLimiter *connlimit.LogLimiter // for refusals, which a replica repeats every second
+	Syncs      atomic.Uint64         // number of full syncs started
 
 	mu    sync.Mutex
 	links []*link
@@ -82,6 +84,7 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	}
 	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, out: newCommandWriter(conn), loaded: make(chan struct{})}
 	if !h.addLink(l) {
+		connlimit.Client.Reject(h.LogLimiter, "Redis replica refused", conn, connlimit.ErrReplicas)
 		return resp.Errorf("ERR", "%d replicas follow this node already: follow one of them, or a standby", maxLinks)
 	}
 	defer h.removeLink(l)
@@ -94,6 +97,7 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.sentState.at.LSN, "follows", !w.RDBOnly)
 	_ = conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client
 	err = l.run(ctx)
+	connlimit.Client.CountRejection(err)
 	h.Logger.Info("Redis replica disconnected", "addr", w.Addr, "reason", errors.Join(err, l.sentState.Close()))
 	return nil
 }

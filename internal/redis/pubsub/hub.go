@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/base/shrinkmap"
 )
 
@@ -115,6 +116,7 @@ func (h *Hub) DropSubscribers() int {
 		h.mu.changes.add(c.Topic)
 	}
 	for l := range dropped {
+		connlimit.Client.CountRejection(connlimit.ErrBehind)
 		l.MessagesLost()
 	}
 	return len(dropped)

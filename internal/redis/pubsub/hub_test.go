@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"repld/internal/base/connlimit"
 )
 
 func text(s string) *Message { return &Message{Channel: []byte("c"), Payload: []byte(s)} }
@@ -132,8 +134,10 @@ func TestChanges(t *testing.T) {
 	standby.Unsubscribe(&ann, Channel, "c")
 	report(1, 1)
 	report(0, 1)
-	if n := standby.DropSubscribers(); n != 2 {
-		t.Errorf("dropped %d subscribers", n)
+	behind := connlimit.Rejection{Listener: connlimit.Client, Reason: "behind"}
+	before := connlimit.Rejections()[behind]
+	if n := standby.DropSubscribers(); n != 2 || connlimit.Rejections()[behind] != before+2 {
+		t.Errorf("dropped %d subscribers, and counted %d", n, connlimit.Rejections()[behind]-before)
 	}
 	report(2, 0)
 	if standby.Deliver([]*Message{text("late")}); fmt.Sprint(ann.heard, bob.heard) != "[lost] [lost]" {

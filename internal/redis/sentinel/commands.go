@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/resp"
 )
 
@@ -13,6 +14,7 @@ import (
 func (c *conn) execute(args [][]byte) {
 	name := strings.ToLower(string(args[0]))
 	if resp.LooksLikeHTTP(args[0]) {
+		c.reject("sentinel client disconnected: it sent an HTTP request", connlimit.ErrProtocol)
 		c.closing = true // close without a reply
 		return
 	}
@@ -258,6 +260,7 @@ func (c *conn) subscribe(kind string, names [][]byte) {
 		for _, n := range names {
 			set := c.subscriptionSet(kind)
 			if !set[string(n)] && (len(set) >= maxSubscriptions || c.subscriptionBytes()+len(n) > maxSubscriptionBytes) {
+				c.reject("sentinel subscription refused", connlimit.ErrSubscriptions)
 				w.Error("ERR too many subscriptions")
 				continue
 			}

@@ -1,10 +1,12 @@
 package sentinel
 
 import (
+	"fmt"
 	"net"
 	"sync"
 	"time"
 
+	"repld/internal/base/connlimit"
 	"repld/internal/redis/glob"
 	"repld/internal/redis/resp"
 )
@@ -30,13 +32,16 @@ type conn struct {
 		channels map[string]bool
 		patterns map[string]bool
 		out      []byte
+		sending  bool
 		ended    bool
 	}
+	sent sync.Cond     // with mu; signals the end of a write or of the connection
 	wake chan struct{} // capacity 1; signals new output or the end of the connection
 }
 
 func newConn(s *Server, nc net.Conn, id int64) *conn {
 	c := &conn{s: s, nc: nc, id: id, created: time.Now(), in: resp.NewReader(s.limits), wake: make(chan struct{}, 1)}
+	c.sent.L = &c.mu
 	c.mu.proto = 2
 	c.mu.channels, c.mu.patterns = map[string]bool{}, map[string]bool{}
 	c.authed = s.password() == ""
@@ -49,12 +54,16 @@ func (c *conn) readLoop() {
 		args, err := c.in.Next()
 		switch {
 		case err != nil:
+			c.reject("sentinel client disconnected: protocol error", fmt.Errorf("%w: %w", connlimit.ErrProtocol, err))
 			c.reply(func(w *resp.Writer) { w.Error("ERR " + err.Error()) })
 			return
 		case args != nil:
 			c.execute(args)
 			if c.closing {
 				return
+			}
+			if !c.authed {
+				c.awaitSent() // so that a connection without a login holds only one reply
 			}
 			continue
 		}
@@ -70,6 +79,9 @@ func (c *conn) readLoop() {
 		n, err := c.nc.Read(space)
 		if n > 0 {
 			c.in.Advance(n)
+		}
+		if connlimit.IsTimeout(err) {
+			c.reject("sentinel client disconnected: it did not complete its request", err)
 		}
 		if err != nil {
 			return
@@ -116,12 +128,22 @@ func (c *conn) queueLocked(b []byte) {
 		return
 	}
 	if len(c.mu.out)+len(b) > c.s.opts.MaxOutputBytes {
-		c.s.opts.Logger.Warn("sentinel client disconnected: it is not reading its replies", "client", c.id)
+		c.rejectUnread()
+		c.mu.ended = true
 		_ = c.nc.Close() // makes readLoop exit
 		return
 	}
 	c.mu.out = append(c.mu.out, b...)
 	c.wakeWriter()
+}
+
+// awaitSent waits until the socket has taken all output, or is closed.
+func (c *conn) awaitSent() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for (len(c.mu.out) > 0 || c.mu.sending) && !c.mu.ended {
+		c.sent.Wait()
+	}
 }
 
 func (c *conn) wakeWriter() {
@@ -136,28 +158,41 @@ func (c *conn) closeAfterFlush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.ended = true
+	c.sent.Signal()
 	c.wakeWriter()
 }
 
 func (c *conn) writeLoop() {
 	defer c.nc.Close()
+	defer c.closeAfterFlush() // ends awaitSent
 	for range c.wake {
 		c.mu.Lock()
 		out, ended := c.mu.out, c.mu.ended
-		c.mu.out = nil
+		c.mu.out, c.mu.sending = nil, true
 		c.mu.Unlock()
-		if len(out) > 0 {
-			if c.nc.SetWriteDeadline(time.Now().Add(c.s.opts.WriteTimeout)) != nil {
-				return
-			}
-			if _, err := c.nc.Write(out); err != nil {
-				return
-			}
+		err := c.write(out)
+		if connlimit.IsTimeout(err) {
+			c.rejectUnread()
 		}
-		if ended {
+		if err != nil || ended {
 			return
 		}
+		c.mu.Lock()
+		c.mu.sending = false
+		c.sent.Signal()
+		c.mu.Unlock()
 	}
+}
+
+func (c *conn) write(out []byte) error {
+	if len(out) == 0 {
+		return nil
+	}
+	if err := c.nc.SetWriteDeadline(time.Now().Add(c.s.opts.WriteTimeout)); err != nil {
+		return err
+	}
+	_, err := c.nc.Write(out)
+	return err
 }
 
 // subscriptionCount returns the number of subscriptions. The caller must hold c.mu.

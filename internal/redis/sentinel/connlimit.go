@@ -24,6 +24,15 @@ func (s *Server) initLimiter() {
 	s.limiter = connlimit.New(o)
 }
 
+// reject counts and logs that c has met a limit.
+func (c *conn) reject(msg string, why error) {
+	connlimit.Sentinel.Reject(c.s.opts.LogLimiter, msg, c.nc, why)
+}
+
+func (c *conn) rejectUnread() {
+	c.reject("sentinel client disconnected: it is not reading its replies", connlimit.ErrUnread)
+}
+
 // password returns the current password.
 func (s *Server) password() server.Secret { return *s.secret.Load() }
 

@@ -76,3 +76,9 @@ func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
 	}
 	return nil
 }
+
+// logLimit logs that the client has met a limit, once a minute for each host.
+func (id *identity) logLimit(msg string, detail slog.Attr) {
+	host := id.host()
+	id.srv.opts.LogLimiter.Log(host, msg, slog.String("from", host), slog.Any("client", id.client.ID), detail)
+}

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -227,6 +228,7 @@ func (s *Session) replyIfError(from int, err error) {
 	}
 	if s.out.Overflow() {
 		s.srv.stats.Overflows.Add(1)
+		s.identity.logLimit("reply refused: it exceeds client.output_limit", slog.Int("limit", s.out.Limit()))
 		err = s.call.OutputLimitError()
 	}
 	if err == nil || errors.Is(err, commands.ErrReplied) {

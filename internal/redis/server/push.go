@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -43,7 +44,7 @@ func (q *pushQueue) push(b []byte) {
 	switch {
 	case q.count.Load() == 0 && !q.requested.Load():
 	case q.unconfirmed && len(q.pending) > maxPendingPushBytes:
-		q.client.Close()
+		q.closeOverLimit()
 	case q.unconfirmed || !q.identity.confirmed():
 		if q.pending = append(q.pending, b...); !q.unconfirmed {
 			q.unconfirmed = true
@@ -145,7 +146,14 @@ func (q *pushQueue) release() {
 // pushOrClose pushes b, and closes a connection that has held its messages for too long.
 func (q *pushQueue) pushOrClose(b []byte) {
 	if q.push(b); q.pendingBytes() > maxPendingPushBytes {
-		q.client.Close()
+		q.closeOverLimit()
+	}
+}
+
+func (q *pushQueue) closeOverLimit() {
+	if q.client.Close() {
+		q.identity.srv.stats.WriteTimeouts.Add(1)
+		q.identity.logLimit("client disconnected: too many messages are held for it", slog.Int("limit", maxPendingPushBytes))
 	}
 }
 

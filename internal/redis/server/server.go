@@ -111,6 +111,7 @@ func New(o Options) (*Server, error) {
 	s.initFeed()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
+	s.replicas.LogLimiter = o.LogLimiter
 	s.ttlStats.Count = s.countExpiring
 	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Budget: o.Memory, Log: s.scriptLog, RedisVersion: o.RedisVersion}
 	s.shared.Version = resp.ParseVersion(o.RedisVersion)
