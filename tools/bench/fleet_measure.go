@@ -130,7 +130,7 @@ func (s *fleetSystem) measureWorkers(ctx context.Context, repld clientfleet.Repl
 	return err
 }
 
-// awaitBlocked waits until the active has the given number of blocked clients, and then for a write.
+// awaitBlocked waits until the active has that many blocked clients, and then for a write.
 func awaitBlocked(ctx context.Context, c *harness.Cluster, fleet *clientfleet.Fleet, workers int) error {
 	operator, err := c.Operator()
 	if err != nil {

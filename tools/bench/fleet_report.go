@@ -56,8 +56,7 @@ func (r *fleetResults) check(limitMiB int64) error {
 	return nil
 }
 
-// printFleet prints a Markdown table of medians, and a line of totals for each system. theirs may be
-// empty.
+// printFleet prints a Markdown table of medians, and the totals. theirs may be empty.
 func printFleet(w io.Writer, ours, theirs fleetResults) {
 	const row = "| %-52s | %8s | %10s | %5s |\n"
 	median := func(values []float64) string {

@@ -10,7 +10,7 @@ import (
 )
 
 // reviewedGo is the release of Go whose crypto/tls is known to refer to its input only through the
-// fields in [input]. Read tls.Conn.readRecordOrCCS before you change it.
+// fields in [input]. Review how it reads records before you change it.
 const reviewedGo = "go1.26"
 
 // inputChunk is more than twice as long as a record, so a bytes.Buffer never outgrows it.
@@ -18,7 +18,7 @@ type inputChunk [40 << 10]byte
 
 var inputChunks = sync.Pool{New: func() any { return new(inputChunk) }}
 
-// input manages the input buffers of a tls.Conn. crypto/tls never shrinks them, so a connection that
+// input frees the input buffers of a tls.Conn. crypto/tls never shrinks them, so a connection that
 // has received one full record would keep up to 40 KiB. It has no API for them either, so input
 // reaches its fields by reflection. With another release than reviewedGo, input does nothing.
 //

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -117,7 +118,19 @@ func (l *StreamedArray) End() error {
 	return err
 }
 
+// oversizedReply marks the result of [Call.OutputLimitError].
+type oversizedReply struct{ error }
+
+func (e oversizedReply) Unwrap() error { return e.error }
+
+// IsOutputLimitError reports whether err is from [Call.OutputLimitError].
+func IsOutputLimitError(err error) bool {
+	_, ok := errors.AsType[oversizedReply](err)
+	return ok
+}
+
 // OutputLimitError returns the error that replaces a reply that exceeds the output limit.
 func (c *Call) OutputLimitError() error {
-	return resp.Errorf("ERR", "the reply is longer than client.output_limit, %d bytes: ask for less at a time, with LIMIT, COUNT or fewer keys. Nothing was done", c.W.Limit())
+	return oversizedReply{resp.Errorf("ERR", "the reply is longer than client.output_limit, %d bytes: "+
+		"ask for less at a time, with LIMIT, COUNT or fewer keys. Nothing was done", c.W.Limit())}
 }

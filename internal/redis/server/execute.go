@@ -227,12 +227,14 @@ func (s *Session) replyIfError(from int, err error) {
 		return
 	}
 	if s.out.Overflow() {
-		s.srv.stats.Overflows.Add(1)
-		s.identity.logLimit("reply refused: it exceeds client.output_limit", slog.Int("limit", s.out.Limit()))
 		err = s.call.OutputLimitError()
 	}
 	if err == nil || errors.Is(err, commands.ErrReplied) {
 		return
+	}
+	if commands.IsOutputLimitError(err) {
+		s.srv.stats.Overflows.Add(1)
+		s.identity.logLimit("reply refused: it exceeds client.output_limit", slog.Int("limit", s.out.Limit()))
 	}
 	s.out.Truncate(from)
 	var coded *resp.Error

@@ -13,14 +13,14 @@ func TestLimitsAreCountedAndLoggedOnce(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for range 2 {
 		p := dial(t, path)
-		p.pipeline("SETRANGE k 60000 x", "RPUSH list"+strings.Repeat(" 1", 20), "COPY k k1")
+		p.pipeline("SETRANGE k 60000 x", "SETRANGE large 2000000 x")
 		p.do("MGET" + strings.Repeat(" k", 20))
-		p.do("SORT list GET k*")
+		p.do("GETRANGE large 0 -1")
 		p.send("*1\r\n$x\r\n")
 		p.reply()
 		p.expectClosed()
 	}
-	held := s.newSession()
+	held := newSession(s, 100, "", "", false)
 	held.pushes.request()
 	held.pushes.pushOrClose(make([]byte, maxPendingPushBytes+1))
 	held.pushes.pushOrClose([]byte("more"))

@@ -8,7 +8,7 @@ import (
 
 func TestLostAndDuplicatedWritesAreCounted(t *testing.T) {
 	var got Writes
-	got.compare(strings.Fields("1 2 4 5"), strings.Fields("1 3 4 4 4 5")) // the outcome of 3 was unknown
+	got.compare(strings.Fields("1 2 4 5"), strings.Fields("1 3 4 4 4 5")) // 3 had no reply
 	if want := (Writes{Acked: 4, Lost: 1, Duplicated: 2}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
