@@ -214,14 +214,17 @@ func (q *ruleEval) planNextSyncSet() {
 	if len(q.tenures) > 0 {
 		q.plan.Sync = q.tenures[0].Sync
 	}
-	n := 0
+	n, do := 0, "respond"
 	for _, m := range next.Members {
-		if q.answered(m) {
+		if q.wouldAcknowledge(m) {
 			n++
+		} else if q.answered(m) {
+			do = "keep running and have disk space"
 		}
 	}
 	if n < next.K {
-		q.blockers = append(q.blockers, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members respond; bring a standby back, or promote with a lower --sync", next, n))
+		q.blockers = append(q.blockers, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members "+
+			"%s; bring a standby back, or promote with a lower --sync", next, n, do))
 	}
 }
 
@@ -231,7 +234,7 @@ func (q *ruleEval) planNextSyncSet() {
 func (q *ruleEval) countCaughtUp(members []string) (n int) {
 	_, target := q.mostAdvanced()
 	for _, m := range members {
-		if q.isLogTrusted(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
+		if q.isLogTrusted(m) && q.wouldAcknowledge(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
 			n++
 		}
 	}
@@ -257,6 +260,8 @@ func (q *ruleEval) checkCandidate() {
 		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s did not answer", q.Candidate))
 	case a.Stateless != "":
 		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has no state: %s", q.Candidate, a.Stateless))
+	case q.Fenced == 0 && a.Condition().Exiting:
+		q.blockers = append(q.blockers, a.Condition().CheckLead(q.Candidate, ByOperator, false).String())
 	case q.Fenced != 0 && !q.answered(q.Candidate):
 		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has not granted itself epoch %d", q.Candidate, q.Fenced))
 	}
@@ -271,13 +276,18 @@ func (q *ruleEval) answered(node string) bool {
 	return q.Fenced == 0 || (a.Epoch == q.Fenced && a.Holder == q.Candidate)
 }
 
-// isLogTrusted reports whether node's log counts for R5 (R11). A log in doubt counts if every data
-// node responds, because no other node could then know more (R8) and the most advanced log is the
-// best available.
+// isLogTrusted reports whether node's log counts for R5 (R11).
 func (q *ruleEval) isLogTrusted(node string) bool {
-	a := q.answers[node]
-	voter := a.Voter || q.countNonVoters || (a.Doubt && q.allAnswered())
-	return q.answered(node) && voter && (!a.Blank || q.countBlank) && (q.countRolledBack || q.rollbackEvidence(node) == "")
+	c := q.answers[node].Condition()
+	c.Blank = c.Blank && !q.countBlank
+	c.Incomplete = c.Incomplete && !q.countNonVoters
+	return q.answered(node) && c.LogCounts(c.Doubt && q.allAnswered()) && (q.countRolledBack || q.rollbackEvidence(node) == "")
+}
+
+// wouldAcknowledge reports whether node responds, and would store the candidate's records. After
+// the fence, a refusal would leave the group without an active, so responding is enough.
+func (q *ruleEval) wouldAcknowledge(node string) bool {
+	return q.answered(node) && (q.Fenced != 0 || q.answers[node].Condition().CanAcknowledge(q.answers[q.Candidate].Condition()))
 }
 
 // rollbackEvidence describes a peer that has observed the same incarnation of node at a later

@@ -69,6 +69,7 @@ type Detector struct {
 type peerView struct {
 	lastSeen  Mono // last sign of life
 	everSeen  bool
+	startedAt Mono // first heartbeat of its present process
 	beat      Beat
 	lost      bool // a connection was reset since the last sign of life
 	lostAt    Mono // time of that reset
@@ -214,6 +215,9 @@ func (d *Detector) onHeartbeat(b Beat) {
 	if p == nil || b.OlderThan(p.beat) {
 		return
 	}
+	if b.Run != p.beat.Run {
+		p.startedAt = d.now
+	}
 	p.beat = b
 	d.markAlive(b.Node, p)
 }
@@ -287,9 +291,16 @@ func (d *Detector) runAutoFailover() {
 }
 
 func (d *Detector) eligibility() eligibility {
-	s := eligibilityOf(d.self.Beat)
-	s.automatic, s.witness = d.o.Automatic, d.isWitness()
-	return s
+	return eligibility{automatic: d.o.Automatic, paused: d.self.Paused.On}
+}
+
+// checkCandidate returns why the data node that reports b cannot be elected, or nil if it can.
+func (d *Detector) checkCandidate(node string, b Beat) *Refusal {
+	c := b.Condition()
+	if d.freshCluster() {
+		c = c.atBootstrap()
+	}
+	return c.CheckLead(node, ByElection, d.allDataNodes(func(Beat) bool { return true }))
 }
 
 func (d *Detector) isWitness() bool { return !slices.Contains(d.o.Nodes, d.o.Node) }
@@ -376,26 +387,35 @@ func (d *Detector) candidacyBlocker() string {
 	if !d.allPeersSeen() && d.now < d.startup {
 		return "this node has just started and is waiting for the other nodes"
 	}
-	own := d.eligibility()
-	if d.freshCluster() {
-		own = own.atBootstrap()
+	if refusal := d.checkCandidate(d.o.Node, d.self.Beat); refusal != nil {
+		return refusal.String()
 	}
-	switch own.checkCandidacy() {
-	case reasonBlank:
-		return "this node has no data"
-	case reasonHeld:
-		return "this node is held: an operator has paused applying"
-	case reasonUnfit:
-		return d.self.Unfit
-	case reasonIncomplete:
-		return "this node's log is not known to be complete"
-	default:
+	if hot := d.awaitedHotStandby(); hot != "" {
+		return "this node is lagged, and lets the hot standby " + hot + " go first"
 	}
 	if other := d.betterConnectedPeer(); other != "" {
 		return "this node has too few replication connections, while " + other + " has enough"
 	}
 	return d.manualModeBlocker(d.o.Node)
 }
+
+// awaitedHotStandby returns a hot candidate that has just started, if this node is lagged. That
+// node may not poll yet, and a witness would elect either one.
+func (d *Detector) awaitedHotStandby() string {
+	for _, n := range d.o.Nodes {
+		p := d.peers[n]
+		if !d.self.Lagged || p == nil || !p.everSeen || p.suspected || p.beat.Lagged || d.checkCandidate(n, p.beat) != nil {
+			continue
+		}
+		if p.startedAt != 0 && d.now < p.startedAt+d.o.Startup+hotStandbyLead*d.o.Suspect {
+			return n
+		}
+	}
+	return ""
+}
+
+// hotStandbyLead is the time that a hot standby has for its election, as a multiple of Suspect.
+const hotStandbyLead = 10
 
 // manualModeBlocker returns a reason if the membership settings let the last active keep serving
 // without a majority, so that no other node may be elected (R16). It returns "" if that active
@@ -425,16 +445,21 @@ func (d *Detector) allPeersSeen() bool {
 // freshCluster reports whether every data node is reachable and blank, so that the first epoch may
 // start.
 func (d *Detector) freshCluster() bool {
+	return d.self.Blank && d.allDataNodes(func(b Beat) bool { return b.Blank })
+}
+
+// allDataNodes reports whether all other data nodes respond, with heartbeats that match.
+func (d *Detector) allDataNodes(match func(Beat) bool) bool {
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
 		if p == nil {
 			continue
 		}
-		if quiet, _ := d.peerUnresponsive(p); quiet || !p.everSeen || !p.beat.Blank {
+		if quiet, _ := d.peerUnresponsive(p); quiet || !p.everSeen || !match(p.beat) {
 			return false
 		}
 	}
-	return d.self.Blank
+	return true
 }
 
 // electionDelay returns how long this node waits after losing the active before it polls. Better
@@ -446,11 +471,7 @@ func (d *Detector) electionDelay() Mono {
 		if p == nil || !p.everSeen || p.beat.Role != RoleStandby {
 			continue
 		}
-		other := eligibilityOf(p.beat)
-		if d.self.Blank { // all nodes are blank, or this one would not be a candidate
-			other = other.atBootstrap()
-		}
-		if quiet, _ := d.peerUnresponsive(p); quiet || other.checkCandidacy() != eligible {
+		if quiet, _ := d.peerUnresponsive(p); quiet || d.checkCandidate(n, p.beat) != nil {
 			continue
 		}
 		if d.isBetterCandidate(pollOf(p.beat), own) {
@@ -493,33 +514,34 @@ func (d *Detector) actAsActive() {
 const handOverPause Mono = 10e9
 
 // handOverTarget returns the node to switch over to, if any. That is the preferred node once it is
-// healthy and caught up, or the best healthy standby while the local application fails its health
-// check.
+// healthy and caught up, or the best standby that is in a better condition than this node.
 func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 	if !d.leased {
 		return "", "", 0
 	}
-	best := Poll{}
+	var best Poll
+	var preferred string
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.everSeen || p.dead || p.beat.Role != RoleStandby || eligibilityOf(p.beat).checkCandidacy() != eligible || p.beat.Lagged || p.beat.Sick != "" ||
+		if p == nil || !p.everSeen || p.dead || p.beat.Role != RoleStandby || p.beat.Condition().CheckLead(n, ByHandOver, false) != nil ||
 			p.beat.Epoch != d.self.Epoch || p.beat.Position.LSN+maxCandidateLag < d.self.Position.LSN {
 			continue
 		}
 		if quiet, _ := d.peerUnresponsive(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
 			continue
 		}
-		if d.o.TakeBack > 0 && !p.beat.Limited && d.self.Members.failsBackTo(p.beat, d.o.Preferred) {
-			return n, n + " is the preferred active", d.o.TakeBack
+		if d.o.TakeBack > 0 && !p.beat.Limited && p.beat.Sick == "" && d.self.Members.failsBackTo(p.beat, d.o.Preferred) {
+			preferred = n
 		}
-		if c := pollOf(p.beat); d.self.Sick != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {
-			best = c
+		why := d.self.Condition().reasonToHandOver(p.beat.Condition())
+		if c := pollOf(p.beat); why != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {
+			best, reason = c, why
 		}
 	}
-	if best.Candidate == "" {
-		return "", "", 0
+	if best.Candidate == "" && preferred != "" {
+		return preferred, preferred + " is the preferred active", d.o.TakeBack
 	}
-	return best.Candidate, "the application here does not answer: " + d.self.Sick, 0
+	return best.Candidate, reason, 0
 }
 
 // Suspects lists the nodes that count as silent or dead.

@@ -15,7 +15,7 @@ func (d *Detector) betterConnectedPeer() string {
 	}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
-		if p == nil || !p.everSeen || p.beat.Role == RoleCandidate || !p.beat.Voter || p.beat.Blank || p.beat.Held || p.beat.Epoch != d.self.Epoch {
+		if p == nil || !p.everSeen || p.beat.Role == RoleCandidate || d.checkCandidate(n, p.beat) != nil || p.beat.Epoch != d.self.Epoch {
 			continue
 		}
 		if quiet, _ := d.peerUnresponsive(p); !quiet && d.canCommit(p.beat, d.o.Node) && d.reachesMajority(p.beat, d.o.Node) {

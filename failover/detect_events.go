@@ -43,6 +43,11 @@ type Beat struct {
 	Delay Mono `json:"delay_ns,omitempty"`
 	// Prefers is the node that the sender would fail back to. Releases up to 0.3.0 omit it.
 	Prefers string `json:"prefers,omitempty"`
+
+	// Reported is set by [Beat.SetCondition]. Releases up to 0.4.0 omit it, and PlannedStop.
+	Reported *Condition `json:"condition,omitempty"`
+	// PlannedStop is set by an active that shuts down, and is not to be replaced by a lagged node.
+	PlannedStop bool `json:"planned_stop,omitempty"`
 }
 
 // OlderThan reports whether b was sent before o. Both must come from the same node. Heartbeats can

@@ -9,26 +9,10 @@ import (
 // heartbeats once the active is gone, and TakeOver applies them to a survey while it is alive. A
 // forecast therefore matches the real election (R18); only the messages differ.
 
-// eligibility holds the properties of a node that the election rules use.
+// eligibility holds what the election rules need to know about a voter.
 type eligibility struct {
 	automatic, paused bool
-	witness, lagged   bool
-	blank, held       bool
-	voter             bool // its log is known to be complete
-	unfit             bool // it cannot be promoted, whatever the logs contain
-}
-
-// eligibilityOf derives a data node's eligibility from its heartbeat, which does not include the
-// failover mode.
-func eligibilityOf(b Beat) eligibility {
-	return eligibility{paused: b.Paused.On, lagged: b.Lagged, blank: b.Blank, held: b.Held, voter: b.Voter, unfit: b.Unfit != ""}
-}
-
-// atBootstrap returns the eligibility in a cluster whose nodes are all blank, where no log can be
-// incomplete.
-func (s eligibility) atBootstrap() eligibility {
-	s.blank, s.voter = false, true
-	return s
+	hotCandidate      bool // it is not lagged, and could be elected itself
 }
 
 // ineligibleReason identifies the rule that prevents a node from being or supporting a candidate.
@@ -38,10 +22,6 @@ const (
 	eligible ineligibleReason = iota
 	reasonPaused
 	reasonManual
-	reasonBlank
-	reasonHeld
-	reasonUnfit
-	reasonIncomplete
 	reasonHotStandby
 )
 
@@ -56,25 +36,10 @@ func (s eligibility) checkAutomatic() ineligibleReason {
 	return eligible
 }
 
-// checkCandidacy returns the reason, if any, why a data node cannot be a candidate.
-func (s eligibility) checkCandidacy() ineligibleReason {
-	switch {
-	case s.blank:
-		return reasonBlank
-	case s.held:
-		return reasonHeld
-	case s.unfit:
-		return reasonUnfit
-	case !s.voter:
-		return reasonIncomplete
-	}
-	return eligible
-}
-
 // checkVoteSupport returns the reason, if any, why the node rejects a candidate even if there is no
 // active.
 func (s eligibility) checkVoteSupport(lagged bool) ineligibleReason {
-	if lagged && !s.lagged && !s.witness && s.checkCandidacy() == eligible {
+	if lagged && s.hotCandidate {
 		return cmp.Or(s.checkAutomatic(), reasonHotStandby)
 	}
 	return s.checkAutomatic()

@@ -104,7 +104,7 @@ func (p *StopInput) unreadyReason(node string, active Answer) string {
 	switch {
 	case !a.Reachable || !reported:
 		return node + " does not answer"
-	case s.Voteless != "":
+	case !s.condition(a).CanVote():
 		return node + " is " + s.Voteless
 	case node == p.Active:
 	case slices.Contains(p.Suspected, node):
@@ -148,10 +148,11 @@ func stopBlocker(p TakeoverInput, active Answer) (successor, why string) {
 		}
 	}
 	for _, n := range candidates {
-		if !p.Stands[n].Lagged {
+		refusal := q.checkLead(n, AtShutdown)
+		if refusal == nil {
 			return n, ""
 		}
-		reasons = append(reasons, n+" is a lagged standby, and would lose its delay; run replctl switchover to accept that")
+		reasons = append(reasons, refusal.String())
 	}
 	return "", cmp.Or(append(reasons, "there is no other data node")...)
 }

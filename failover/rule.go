@@ -27,6 +27,9 @@ func (q *ruleEval) decideBootstrap() {
 	for _, a := range q.Answers {
 		known, earlier = max(known, a.Epoch), cmp.Or(earlier, a.Earlier)
 	}
+	if q.Token.Holder == q.Candidate {
+		known = max(known, q.FirstEpoch)
+	}
 	switch {
 	case q.Bootstrap:
 		p.Bootstrap = true
@@ -64,6 +67,9 @@ func (q *ruleEval) decideWithData() {
 			why = "does not count: " + older
 		}
 		q.unmet = append(q.unmet, q.Candidate+" "+why)
+	}
+	if self.Condition().Wrong {
+		q.unmet = append(q.unmet, Condition{Wrong: true}.CheckLead(q.Candidate, ByOperator, false).String())
 	}
 	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
 		q.blockers = append(q.blockers, fmt.Sprintf("%s keeps committed records that the newer log of %s "+

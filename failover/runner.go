@@ -236,7 +236,7 @@ func (r *Runner) surveyAndDecide(ctx context.Context, o PromoteOptions) (Plan, S
 	}
 	return Decide(DecisionInput{Candidate: r.o.Node, Nodes: r.o.Among(), Answers: seen.Answers, Token: seen.Token,
 		Shared: r.o.Store.Shared(), Next: r.nextSyncSet(o), AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Above: o.Above,
-		Bootstrap: o.Bootstrap, Cut: o.Cut}), seen, nil
+		Bootstrap: o.Bootstrap, Cut: o.Cut, Shrink: o.Shrink}), seen, nil
 }
 
 // Demote makes an active node a standby, or aborts a promotion in progress. In-flight writes get an

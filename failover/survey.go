@@ -71,6 +71,8 @@ type Answer struct {
 	Solo bool `json:"solo,omitempty"`
 	// SharedUntil is the last epoch granted by a shared token store that the node does not use.
 	SharedUntil wal.Epoch `json:"shared_until,omitempty"`
+	// Reported is set by [Answer.SetCondition]. Releases up to 0.4.0 omit it.
+	Reported *Condition `json:"condition,omitempty"`
 }
 
 // ObservedPosition is a durable log position that a peer has reported.
@@ -100,6 +102,9 @@ type DecisionInput struct {
 	Above     wal.Epoch
 	Bootstrap bool // an operator has declared this a new cluster
 	Cut       *Cut // target of a point-in-time promotion, or nil
+	// FirstEpoch is the highest epoch with which the candidate's process has tried to start a new
+	// cluster. A write of the token may have succeeded although it timed out.
+	FirstEpoch wal.Epoch
 }
 
 // Cut is the target of a point-in-time promotion. An operator uses it to roll back acknowledged

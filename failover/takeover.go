@@ -184,7 +184,7 @@ func (q *takeoverEval) tokenBlocker() string {
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
 		switch s := q.Stands[n]; {
-		case here && s.Voteless == "":
+		case here && q.condition(n).CanVote():
 			left = append(left, n)
 		case here:
 			waiting = append(waiting, fmt.Sprintf("%s runs, but is %s", n, s.Voteless))
@@ -226,26 +226,24 @@ func (q *takeoverEval) tokenBlocker() string {
 
 // nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".
 func (q *takeoverEval) nodeBlocker(node string) string {
-	a, here := q.answers[node]
-	s := q.Stands[node]
-	switch {
-	case !here:
+	if _, here := q.answers[node]; !here {
 		return node + " does not answer; start it"
-	case a.Stateless != "":
-		return fmt.Sprintf("%s has no state: %s", node, a.Stateless)
-	case s.Unwritten != "":
-		return fmt.Sprintf("%s could not write the token: %s", node, s.Unwritten)
 	}
-	switch q.eligibility(node).checkCandidacy() {
-	case reasonUnfit:
-		return fmt.Sprintf("%s cannot be promoted: %s", node, s.Unfit)
-	case reasonBlank:
-		return node + " has no data: it becomes eligible once it has been seeded"
-	case reasonHeld:
-		return node + " is held: an operator has paused applying; replctl release"
-	default:
+	if why := q.Stands[node].Unwritten; why != "" {
+		return fmt.Sprintf("%s could not write the token: %s", node, why)
 	}
-	return "" // an operator may promote an incomplete log, which is fast-forwarded first
+	return q.checkLead(node, ByOperator).String()
+}
+
+// condition returns the condition of a reachable node.
+func (q *takeoverEval) condition(node string) Condition {
+	return q.Stands[node].condition(q.answers[node])
+}
+
+// checkLead applies [Condition.CheckLead] to a reachable data node.
+func (q *takeoverEval) checkLead(node string, on Occasion) *Refusal {
+	silent := slices.ContainsFunc(q.Nodes, func(n string) bool { return !q.answers[n].Reachable })
+	return q.condition(node).CheckLead(node, on, !silent)
 }
 
 // promotionBlocker returns the reason why promoting node would require consent to data loss, or "".
@@ -281,11 +279,8 @@ func (q *takeoverEval) decisionInput(node string, next wal.SyncSet) DecisionInpu
 // eligibility returns the eligibility of a reachable node. Maintenance mode is gossiped, so it
 // applies to all nodes if any node reports it.
 func (q *takeoverEval) eligibility(node string) eligibility {
-	a, s := q.answers[node], q.Stands[node]
-	return eligibility{
-		automatic: s.Automatic, paused: q.paused(), witness: slices.Contains(q.Witnesses, node), lagged: s.Lagged,
-		blank: a.Blank, held: a.Held, voter: a.Voter, unfit: s.Unfit != "" || a.Stateless != "",
-	}
+	hot := !slices.Contains(q.Witnesses, node) && !q.condition(node).Lagged
+	return eligibility{automatic: q.Stands[node].Automatic, paused: q.paused(), hotCandidate: hot && q.checkLead(node, ByElection) == nil}
 }
 
 // autoFailoverBlocker returns the reason why a promotable node would not take over automatically,
@@ -299,10 +294,10 @@ func (q *takeoverEval) autoFailoverBlocker(node string) string {
 		return fmt.Sprintf("%s would not take over: its failover.mode is manual; set it to automatic, as on the other nodes", node)
 	case q.Members.servesWithoutLease() && q.Members.Holder == q.Without:
 		return fmt.Sprintf("%s may serve without a majority, so no other node can be elected: it began epoch %d with failover.mode manual; set it to automatic there, then run replctl switchover", q.Without, q.Members.Epoch)
-	case own.checkCandidacy() != eligible:
-		return node + " is not eligible yet: its log is not known to be complete"
-	case s.Full:
-		return fmt.Sprintf("%s would reject writes: its disk is full; free disk space on that node", node)
+	case q.checkLead(node, ByElection) != nil:
+		return q.checkLead(node, ByElection).String()
+	case s.Full: // it would be elected, but only to serve reads
+		return Condition{Full: true}.CheckLead(node, ByHandOver, false).String()
 	}
 	if why := q.electionBlocker(node); why != "" {
 		return why

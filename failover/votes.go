@@ -120,7 +120,9 @@ func (d *Detector) onPromotionResult(err error) {
 // Judge returns this node's vote in another node's poll. The vote grants nothing.
 func (d *Detector) Judge(p Poll) Vote {
 	no := func(format string, args ...any) Vote { return Vote{Reason: fmt.Sprintf(format, args...)} }
-	against := d.eligibility().checkVoteSupport(p.Lagged)
+	own := d.eligibility()
+	own.hotCandidate = !d.isWitness() && !d.self.Lagged && d.checkCandidate(d.o.Node, d.self.Beat) == nil
+	against := own.checkVoteSupport(p.Lagged)
 	switch {
 	case against == reasonPaused:
 		return no("paused for maintenance: %s", d.self.Paused.Reason)

@@ -77,6 +77,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 	cmd.Flags().StringVar(&rate, "rate", "", "read rate limit for each node in bytes per second, like 50MiB (default: adapt to client load)")
 	cmd.Flags().IntVar(&req.Keys, "keys", 0, "number of differing `rows` to list, at most 10000 (a key has one row, plus one if it has a TTL)")
 	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "reseed the standbys that differ from this `node`, which must match the active")
+	cmd.Flags().BoolVar(&req.AgainstMajority, "against-majority", false, "with --repair-from: trust that node even if most others agree")
 	cmd.Flags().BoolVar(&req.RepairKeys, "repair-keys", false, "rebuild inconsistent keys from the elements that remain")
 	cmd.Flags().StringVar(&files.Cluster, "of", "", "with an archive: check only this `cluster`")
 	cmd.Flags().StringVar(&files.KeyFile, "key-file", "", "with an encrypted archive: its key `file`")

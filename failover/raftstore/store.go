@@ -389,3 +389,6 @@ func (s *Store) Status() Status {
 	}
 	return out
 }
+
+// Started returns the field of that name of [Store.Status], without waiting for Raft.
+func (s *Store) Started() bool { return s.raft.Load() != nil }

@@ -1,26 +1,20 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
-	"repld/internal/group/healthcheck"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
-	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/group/writes"
-	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
-	"repld/internal/operate/settings"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -31,9 +25,6 @@ type electionAdapter struct {
 	o              *Options
 	incarnation    string
 	log            *wal.Log
-	state          *store.State
-	hold           *applyHold
-	seq            *writes.Sequencer
 	commit         *writes.CommitTracker
 	peers          *peers.Client
 	receiver       *replicate.Receiver
@@ -54,15 +45,12 @@ type electionAdapter struct {
 	maintenance    *maintenance
 	lease          *election.Lease
 	leases         *leasePolicy
-	probe          *healthcheck.Probe
 	autoPromoter   *autoPromoter
-	blockers       *promotionBlockers
 	alarms         *alarms.Registry
 	events         *events.Log
 	logger         *slog.Logger
 
-	stopping    atomic.Bool // this node is shutting down
-	trafficSeen time.Time   // owned by the voter's goroutine
+	trafficSeen time.Time // owned by the voter's goroutine
 }
 
 var (
@@ -95,30 +83,19 @@ func (ea *electionAdapter) Self() failover.Self { return ea.heartbeatState() }
 // heartbeatState returns the state that this node reports in each heartbeat.
 func (ea *electionAdapter) heartbeatState() failover.Self {
 	st := ea.fence.State()
-	role := ea.runner.Role()
-	if ea.stopping.Load() {
-		role = failover.RoleStandby // a stopping node will not accept writes again
-	}
 	durable := ea.log.Durable()
-	return failover.Self{
+	self := failover.Self{
 		Beat: failover.Beat{
 			Node:     ea.o.Name,
 			Inc:      ea.incarnation,
-			Role:     role,
+			Role:     ea.survey.reportedRole(),
 			Epoch:    st.Epoch(),
 			Holder:   st.Holder(),
 			Sync:     st.Sync(),
 			Position: durable,
 			End:      max(durable.LSN, ea.commit.LSN()),
-			Voter:    st.Voter,
-			Blank:    durable == (wal.Position{}) && ea.log.Start() == (wal.Position{}),
-			Lagged:   ea.o.Mode == settings.ModeLagged,
-			Held:     ea.hold.Info() != nil,
-			Unfit:    cmp.Or(admin.ValueOrZero(ea.blockers.hookProblem.Load()), ea.state.MissingReason()),
 			Priority: ea.o.Failover.Priority,
 			Zone:     ea.o.Failover.Zone,
-			Sick:     ea.probe.Failure(),
-			Full:     ea.seq.DiskFull(),
 			Paused:   ea.maintenance.Get(),
 			Linked:   peers.ConnectedPeers(ea.peers.Mesh),
 			Members:  ea.members.Get(),
@@ -130,6 +107,9 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 		Seen: ea.autoPromoter.knownLag.ActiveEndLSN(),
 		Away: ea.quorum.excludedVoters(),
 	}
+	self.PlannedStop = ea.survey.self.plannedStop.Load()
+	self.SetCondition(ea.survey.condition(st))
+	return self
 }
 
 // OnHeartbeat implements [election.Node]. It persists a newer epoch before the heartbeat is

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -236,9 +235,6 @@ func (g *Group) PeerConnected() {
 // server.Options.OnReply.
 func (g *Group) ObserveReplyLatency(d time.Duration) { g.phases.ObserveReply(d) }
 
-// MarkStopping marks this node as shutting down. It will not accept writes again.
-func (g *Group) MarkStopping() { g.elections.stopping.Store(true) }
-
 // SetWriteRefusal sets the error that writes receive while this node is not the active.
 func (g *Group) SetWriteRefusal(why error) { g.Seq.SetRefusalError(why) }
 
@@ -279,41 +275,6 @@ func (g *Group) ReloadSizeLimit(l eviction.Limit) { g.evictor.Reload(l) }
 func (g *Group) RenewLease() {
 	if g.Self.Active() {
 		g.Voter.RenewLease(g.Lease)
-	}
-}
-
-// SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
-// automatic mode). A failure is only logged, because the other nodes then hold an election.
-func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
-	if g.o.Failover.Mode != settings.FailoverAutomatic || len(g.o.Peers) == 0 || !g.Self.Active() || g.Maintenance.Get().On {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	g.awaitReturningStandby()
-	r, err := g.Handover.Run(ctx, "", "node "+g.o.Name+" is stopping", nil)
-	if err != nil {
-		g.logger.Warn("switchover before shutdown failed", "error", err)
-		return
-	}
-	g.logger.Info("switched over before shutdown", "to", r.Node, "epoch", r.Epoch)
-}
-
-// awaitReturningStandby waits briefly until a reduced sync set has grown again. In a rolling
-// restart the standby has just come back, and outside the set it could neither take over nor be
-// elected.
-func (g *Group) awaitReturningStandby() {
-	const catchUpLimit, pollInterval = 3 * time.Second, 10 * time.Millisecond
-	nodes, _ := g.o.NodesByRole()
-	running := func(node string) bool { return node != g.o.Name && !g.Voter.Suspected(node) }
-	for began := time.Now(); g.Fence.State().Sync().K < g.o.Sync.K && g.Self.Active(); time.Sleep(pollInterval) {
-		limit := 2 * g.o.Heartbeat.Interval // for its first heartbeat
-		if slices.ContainsFunc(nodes, running) {
-			limit = catchUpLimit
-		}
-		if time.Since(began) >= min(limit, catchUpLimit) {
-			return
-		}
 	}
 }
 

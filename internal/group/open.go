@@ -104,6 +104,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		}
 	}
 	g.quorum = quorumChecker{o: o, raft: g.Raft, mesh: node.Mesh, suspected: func(peer string) bool { return g.Voter.Suspected(peer) }}
+	g.quorum.condition = g.monitor.conditionOf
 	owned, _ := o.Token.(failover.OwnedStore)
 	g.ownToken = node.Origin.WrapTokenStore(o.Cluster+"/"+o.Group, g.Token, owned)
 	g.Maintenance = &maintenance{node: o.Name, changed: g.maintenanceChanged, logger: g.logger}

@@ -108,6 +108,7 @@ func (g *builder) bindEpochLearner() {
 
 func (g *builder) bindSurveyor() {
 	*g.Survey = surveyor{
+		probe:         g.probe,
 		o:             g.o,
 		self:          g.Self,
 		policy:        g.policy,
@@ -271,9 +272,6 @@ func (g *builder) bindElectionAdapter() {
 		o:              g.o,
 		incarnation:    g.node.Identity.Incarnation,
 		log:            g.Log,
-		state:          g.State,
-		hold:           g.Hold,
-		seq:            g.Seq,
 		commit:         g.Commit,
 		peers:          g.Peers,
 		receiver:       g.Receiver,
@@ -293,9 +291,7 @@ func (g *builder) bindElectionAdapter() {
 		maintenance:    g.Maintenance,
 		lease:          g.Lease,
 		leases:         g.leases,
-		probe:          g.probe,
 		autoPromoter:   g.autoPromoter,
-		blockers:       g.blockers,
 		alarms:         g.Alarms,
 		events:         g.events,
 		logger:         g.logger,

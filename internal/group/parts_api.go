@@ -74,6 +74,7 @@ func (g *builder) bindReporter() {
 		Schedule:          g.Schedule,
 		Quiescence:        g.o.quiescence,
 		LeaseOptional:     g.leases.leaseOptional,
+		ShrinkDeferred:    g.Voter.ShrinkDeferred,
 		LeaseHealthy:      g.leases.healthy,
 		AddForecast:       g.Survey.addForecast,
 		Archiver:          g.Archiver,

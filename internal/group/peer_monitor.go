@@ -65,9 +65,14 @@ func (pm *peerMonitor) updateSeedingAlarms() {
 	}
 }
 
-// isFallbackStandby reports whether a standby is lagged or drained, or lacks part of this node's
-// service.
+// conditionOf returns the condition in a peer's last heartbeat.
+func (pm *peerMonitor) conditionOf(peer string) failover.Condition {
+	b, _ := pm.voter.LastHeartbeat(peer)
+	return b.Condition()
+}
+
+// isFallbackStandby reports whether a standby is drained, or lacks part of this node's service.
 func (pm *peerMonitor) isFallbackStandby(standby string) bool {
 	b, _ := pm.voter.LastHeartbeat(standby)
-	return b.Lagged || pm.members.Get().IsDrained(b) || len(b.Service.Lacks(pm.o.Service())) > 0
+	return pm.members.Get().IsDrained(b) || len(b.Service.Lacks(pm.o.Service())) > 0
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/group/peers"
 	"repld/replicate"
@@ -18,6 +19,7 @@ type quorumChecker struct {
 	raft      *raftstore.Store // nil with other token stores; no voter is then reported missing
 	mesh      *replicate.Mesh
 	suspected func(node string) bool
+	condition func(node string) failover.Condition
 }
 
 // excludedVoters returns the voters that an operator excluded in a quorum recovery and that have
@@ -41,12 +43,25 @@ func (m quorumLoss) String() string {
 }
 
 // lostMajority reports whether the Raft log has lost its majority, judging by connections and
-// heartbeats.
+// heartbeats. A voter that runs with a new disk counts as missing.
 func (q quorumChecker) lostMajority() (m quorumLoss, lost bool) {
 	if q.raft == nil {
 		return m, false
 	}
-	return q.countReachable(append([]string{q.o.Name}, q.o.PeerNames()...))
+	m, lost = q.countReachable(append([]string{q.o.Name}, q.o.PeerNames()...))
+	if lost || len(m.missing) == 0 || !q.raft.Started() {
+		return m, lost // if all voters run, they can create a new log together
+	}
+	voting := m.reachable[:0]
+	for _, v := range m.reachable {
+		if q.condition(v).CanVote() {
+			voting = append(voting, v)
+		} else {
+			m.missing = append(m.missing, v)
+		}
+	}
+	m.reachable = voting
+	return m, len(voting) <= m.voters/2
 }
 
 // countReachable divides the voters that are not excluded into reachable and missing ones, and

@@ -114,9 +114,13 @@ func newVotersProblem(c admin.ClusterStatus) string {
 	if len(voting) == 0 || len(waiting) == 0 || len(voting) > len(c.Nodes)/2 {
 		return ""
 	}
+	remedy := fmt.Sprintf("stop every node, move DATA/groups/%s/token/raft away on %s, and start them again",
+		cmp.Or(c.Group, Default), strings.Join(voting, ", "))
+	if len(voting)+len(waiting) < len(c.Nodes) { // a new log needs all voters
+		remedy = "stop " + strings.Join(waiting, ", ") + " and run replctl promote --sync 0 --allow-data-loss on a node with data"
+	}
 	return fmt.Sprintf("the token log has no majority, because these voters have lost their part of it: %s; start any other voter, or, "+
-		"if the disks are lost for good, stop every node, move DATA/groups/%s/token/raft away on %s, and start them again "+
-		"(docs/operating/automatic-failover.md)", strings.Join(waiting, ", "), cmp.Or(c.Group, Default), strings.Join(voting, ", "))
+		"if the disks are lost for good, %s (docs/operating/automatic-failover.md)", strings.Join(waiting, ", "), remedy)
 }
 
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be

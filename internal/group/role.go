@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"repld/failover"
 	"repld/replicate"
@@ -19,6 +20,10 @@ type nodeRole struct {
 	fence    *failover.Fence
 	runner   *failover.Runner
 	fail     func(error)
+
+	doubtSettled atomic.Bool // the log has been complete since the start
+	plannedStop  atomic.Bool // see failover.Beat.PlannedStop
+	exiting      atomic.Bool // see failover.Condition.Exiting
 }
 
 // Active reports whether this node accepts client writes.
@@ -65,6 +70,7 @@ func (r *nodeRole) RoleInEpoch(st failover.State) string {
 // commits and promotions (R11). Becoming one also clears the marker left by a damaged log tail.
 func (r *nodeRole) SetDataVoter(v bool) error {
 	if v {
+		r.doubtSettled.Store(true)
 		if err := r.log.SettleDoubt(); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"repld/internal/group/api"
 	"repld/internal/group/archiving"
 	"repld/internal/group/election"
+	"repld/internal/group/healthcheck"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
@@ -53,6 +54,7 @@ type surveyor struct {
 	maintenance   *maintenance
 	autoPromoter  *autoPromoter
 	blockers      *promotionBlockers
+	probe         *healthcheck.Probe
 	archiver      *archiving.Archiver
 	alarms        *alarms.Registry
 
@@ -62,20 +64,17 @@ type surveyor struct {
 // Answer returns this node's answer to a survey. After a grant it also serves as the answer
 // to a fence request, because older epochs can no longer change the log.
 func (sv *surveyor) Answer() failover.Answer {
-	a := sv.fence.State().Answer(sv.o.Name)
+	st := sv.fence.State()
+	a := st.Answer(sv.o.Name)
 	a.Incarnation = sv.incarnation
-	a.Doubt = sv.store.Recovery.Doubt && !a.Voter
-	a.Voter = a.Voter && !sv.refusedAsReplaced()
-	a.Role = sv.runner.Role()
+	a.Role = sv.reportedRole()
 	a.Position = sv.log.Durable()
 	a.SetAside = *sv.diverged.end.Load()
 	a.Committed = sv.commit.LSN()
 	a.Applied = sv.state.Applied().LSN
-	a.Held = sv.hold.Info() != nil
+	a.SetCondition(sv.condition(st))
 	a.LeaseOf, a.LeaseLeft = sv.voter.OutstandingLease(a.Epoch)
-	a.Stateless = sv.state.MissingReason()
 	a.Seen = sv.peerPositions.All()
-	a.Blank = sv.store.Blank()
 	a.Members = sv.members.Get().Told()
 	a.Disputes = sv.alarms.Get(alarmHistory) != ""
 	a.Solo, a.SharedUntil = sv.origin.IsSoleMember(), sv.origin.Record().SharedUntil
@@ -87,8 +86,9 @@ func (sv *surveyor) Answer() failover.Answer {
 
 // response returns this node's response to a survey.
 func (sv *surveyor) response() SurveyResponse {
-	s := sv.takeoverStatus()
-	return SurveyResponse{sv.Answer(), &s}
+	a, s := sv.Answer(), sv.takeoverStatus()
+	s.SetCondition(a.Condition())
+	return SurveyResponse{a, &s}
 }
 
 // takeoverStatus returns this node's failover settings and blockers, as reported in a survey.
@@ -96,12 +96,9 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 	s := failover.FailoverStatus{
 		Automatic: sv.o.Failover.Mode == settings.FailoverAutomatic,
 		Paused:    sv.maintenance.Get().On,
-		Lagged:    sv.o.Mode == settings.ModeLagged,
 		Next:      sv.policy.nextEpochSyncSet(),
 		Shrink:    sv.policy.mayStartWithSmallerSyncSet(),
-		Unfit:     admin.ValueOrZero(sv.blockers.hookProblem.Load()),
 		Unwritten: admin.ValueOrZero(sv.blockers.tokenProblem.Load()),
-		Full:      sv.seq.DiskFull(),
 		Voteless:  NonVotingReason(api.TokenStatus(sv.raft)),
 		Service:   sv.o.Service(),
 		Stopping:  sv.o.Stopping != nil && sv.o.Stopping(),
@@ -123,10 +120,13 @@ func (sv *surveyor) lacksActiveService() bool {
 // refusedAsReplaced reports whether a peer's last word was that another directory has this node's
 // name. This one may then lack what the other acknowledged, so its log does not count (R11).
 func (sv *surveyor) refusedAsReplaced() bool {
+	if sv.self.Active() || sv.self.IsFollowing() {
+		return false
+	}
 	return slices.ContainsFunc(sv.peers.Mesh.Peers(), func(p replicate.PeerStatus) bool {
 		r := p.Refusal
 		return !p.Connected && r.Remote && r.Code == replicate.RefuseIncarnation && !sv.members.Get().IsOut(p.Name) &&
-			r.At.After(p.Since) && !sv.self.IsFollowing() && !sv.self.Active() && time.Since(r.At) < refusalCounts
+			r.At.After(p.Since) && time.Since(r.At) < refusalCounts
 	})
 }
 

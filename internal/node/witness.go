@@ -201,6 +201,8 @@ func (w witnessElectionAdapter) Self() failover.Self {
 		Zone:    w.o.Failover.Zone,
 		Paused:  w.maintenance.Get(),
 		Members: w.members.Get(),
+
+		Reported: &failover.Condition{Blank: true, Voteless: w.raft != nil && !w.raft.Started()},
 	}}
 }
 

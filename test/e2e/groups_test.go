@@ -25,7 +25,6 @@ import (
 // the default group.
 // Faults: M3 (directory moved during writes)
 func TestGroups(t *testing.T) {
-	t.Parallel()
 	spec, ports := pairAndWitness(), map[string]string{}
 	spec.Nodes, spec.Sentinel, spec.Web = cluster.Hot("a", "b", "s"), true, true
 	archive := t.TempDir()

@@ -55,15 +55,16 @@ type Reporter struct {
 	Upgrader       Upgrader
 
 	// Failover.
-	Fence         *failover.Fence
-	Raft          *raftstore.Store // nil with another token store
-	Voter         *election.Voter
-	Probe         *healthcheck.Probe
-	Maintenance   Maintenance
-	Schedule      *switchover.Schedule
-	Quiescence    *quiesce.Signal // nil if the group never quiesces
-	LeaseOptional func() bool     // reports whether the active serves without a lease
-	LeaseHealthy  func() bool     // reports whether it has one, or lacks it only by quiescing
+	Fence          *failover.Fence
+	Raft           *raftstore.Store // nil with another token store
+	Voter          *election.Voter
+	Probe          *healthcheck.Probe
+	Maintenance    Maintenance
+	Schedule       *switchover.Schedule
+	Quiescence     *quiesce.Signal // nil if the group never quiesces
+	LeaseOptional  func() bool     // reports whether the active serves without a lease
+	LeaseHealthy   func() bool     // reports whether it has one, or lacks it only by quiescing
+	ShrinkDeferred func() bool     // reports whether the next command would reduce the sync set
 	// AddForecast adds to a status of all nodes whether one of them would take over (R18).
 	AddForecast func(context.Context, *admin.ClusterStatus)
 
@@ -188,7 +189,7 @@ func (rp *Reporter) servingProblem(s admin.NodeStatus) string {
 			"--allow-data-loss", rp.Settings.Node)
 	case !leased:
 		return "too few voters confirm its lease; start or reconnect the other nodes"
-	case inSync < s.Sync.K:
+	case inSync < s.Sync.K && !rp.ShrinkDeferred():
 		return fmt.Sprintf("writes need %d synchronous standbys, and %d are in sync; bring one back, or run replctl "+
 			"promote %s --sync %[2]d", s.Sync.K, inSync, rp.Settings.Node)
 	}

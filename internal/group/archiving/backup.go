@@ -21,6 +21,10 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		return admin.BackupResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
 			"node %s has no data to back up: wait until it is seeded, or name another node", a.o.Node)}
 	}
+	if a.o.Store.State.Wrong() && !req.AllowDataLoss {
+		return admin.BackupResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
+			"replctl verify found the copy on %s to be wrong: back up another node, or, if none is left, add --allow-data-loss", a.o.Node)}
+	}
 	ar, err := a.ensureOpen(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err

@@ -17,7 +17,8 @@ type Lease struct {
 	clock    func() failover.Mono
 	settings func() LeaseSettings // returns the current settings
 
-	span atomic.Pointer[leaseSpan] // copy of mu.lease.Span for lock-free reads
+	span    atomic.Pointer[leaseSpan] // copy of mu.lease.Span for lock-free reads
+	waiters atomic.Int32
 
 	mu struct {
 		sync.Mutex
@@ -120,8 +121,13 @@ func (l *Lease) AwaitFreshAcks(ctx context.Context, limit time.Duration, ok func
 	}, ok)
 }
 
+// Awaited reports whether a caller is waiting for the lease.
+func (l *Lease) Awaited() bool { return l.waiters.Load() > 0 }
+
 // await waits up to limit for done to return true. It stops early if ok returns false.
 func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() bool) bool {
+	l.waiters.Add(1)
+	defer l.waiters.Add(-1)
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
 	for {

@@ -39,17 +39,22 @@ type peerStates struct {
 type peerState struct {
 	// Held while a heartbeat is handled, which may wait for the disk.
 	sync.Mutex
-	beat atomic.Pointer[failover.Beat] // nil: none
+	beat     atomic.Pointer[failover.Beat] // nil: none
+	answered atomic.Int64                  // when the last heartbeat that it answered was sent
+}
+
+func (t *peerStates) of(peer string) *peerState {
+	p, known := t.peers.Load(peer)
+	if !known {
+		p, _ = t.peers.LoadOrStore(peer, new(peerState))
+	}
+	return p.(*peerState)
 }
 
 // update passes b to handle unless a newer heartbeat has already arrived. Calls for one peer are
 // serialized. It returns the newest heartbeat, on which the response to b must be based.
 func (t *peerStates) update(b failover.Beat, handle func(failover.Beat)) failover.Beat {
-	p, known := t.peers.Load(b.Node)
-	if !known {
-		p, _ = t.peers.LoadOrStore(b.Node, new(peerState))
-	}
-	w := p.(*peerState)
+	w := t.of(b.Node)
 	w.Lock()
 	defer w.Unlock()
 	if last := w.beat.Load(); last != nil && b.OlderThan(*last) {

@@ -86,13 +86,40 @@ func (v *Voter) LastAlive(peer string) time.Time {
 // just woken, and the processes of a majority responded within one lease duration. It must not be
 // used to serve clients (R14).
 func (v *Voter) LeaseLapseExpected() bool {
-	if v.o.Quiescence == nil {
-		return false
+	return (v.o.Quiescence != nil || v.shrinkDeferred.Load()) && v.majorityAnswered(v.lastAnswer)
+}
+
+// SetShrinkDeferred says whether the sync set keeps a dead member until a command needs the lease.
+// A lapse is then expected, as in a quiesced group.
+func (v *Voter) SetShrinkDeferred(deferred bool) { v.shrinkDeferred.Store(deferred) }
+
+// ShrinkDeferred returns the value of the last [Voter.SetShrinkDeferred].
+func (v *Voter) ShrinkDeferred() bool { return v.shrinkDeferred.Load() }
+
+// MajorityAlive reports whether most voters have answered within the period of a lease.
+func (v *Voter) MajorityAlive() bool { return v.majorityAnswered(v.lastOwnAnswer) }
+
+// lastAnswer returns the time of the last answer of a peer that can excuse a lapse of the lease.
+func (v *Voter) lastAnswer(peer string) failover.Mono {
+	if v.shrinkDeferred.Load() {
+		return v.lastOwnAnswer(peer)
 	}
+	return v.agent.LastAlive(peer)
+}
+
+// lastOwnAnswer returns when this group sent the last heartbeat that a living peer has answered.
+func (v *Voter) lastOwnAnswer(peer string) failover.Mono {
+	if v.ProvenDead(peer) {
+		return 0
+	}
+	return failover.Mono(v.peerStates.of(peer).answered.Load())
+}
+
+func (v *Voter) majorityAnswered(last func(peer string) failover.Mono) bool {
 	since := max(0, v.o.Clock()-failover.Mono(v.o.Lease)+LeaseMargin(v.o.Lease))
 	peers, heard := v.peers(), 0
 	for _, peer := range peers {
-		if v.agent.LastAlive(peer) > since {
+		if last(peer) > since {
 			heard++
 		}
 	}
@@ -105,7 +132,7 @@ func (v *Voter) UntilNextSilence() time.Duration {
 	since := v.o.Clock() - failover.Mono(v.o.Lease) + LeaseMargin(v.o.Lease)
 	var next failover.Mono
 	for _, peer := range v.peers() {
-		if left := v.agent.LastAlive(peer) - since; left > 0 && (next == 0 || left < next) {
+		if left := v.lastAnswer(peer) - since; left > 0 && (next == 0 || left < next) {
 			next = left
 		}
 	}

@@ -93,6 +93,8 @@ type Voter struct {
 	waitReason   atomic.Pointer[string] // why no failover has happened; may be ""
 	work         sync.WaitGroup
 
+	shrinkDeferred atomic.Bool // see SetShrinkDeferred
+
 	promise struct {
 		sync.Mutex
 		failover.Promise
@@ -393,6 +395,7 @@ func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.
 	if v.disconnectIfForeign(r.Beat) {
 		return
 	}
+	v.peerStates.of(peer).answered.Store(int64(sent))
 	v.Clocks.Observe(peer, r.Beat.At, sent)
 	v.peerStates.update(r.Beat, v.handleHeartbeat)
 	v.o.Members.enableVoteIfKnown(v.peers, v.EachLastHeartbeat)
@@ -417,10 +420,16 @@ func (v *Voter) EachLastHeartbeat(yield func(failover.Beat)) {
 // AwaitMaintenance waits until a peer reports that it has persisted m or a newer setting. It
 // returns false if ctx is done first.
 func (v *Voter) AwaitMaintenance(ctx context.Context, peer string, m failover.Maintenance) bool {
+	return v.AwaitHeartbeat(ctx, peer, func(b failover.Beat) bool { return b.Node != "" && !m.Newer(b.Paused) })
+}
+
+// AwaitHeartbeat waits until the last heartbeat of a peer, which is zero if there is none, matches.
+// It returns false if ctx is done first.
+func (v *Voter) AwaitHeartbeat(ctx context.Context, peer string, match func(failover.Beat) bool) bool {
 	t := time.NewTicker(TickInterval)
 	defer t.Stop()
 	for {
-		if b, ok := v.peerStates.last(peer); ok && !m.Newer(b.Paused) {
+		if b, _ := v.peerStates.last(peer); match(b) {
 			return true
 		}
 		select {

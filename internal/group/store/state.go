@@ -37,6 +37,7 @@ type State struct {
 
 	current atomic.Pointer[kv.Store] // stays set while the store is closed, for Applied
 	users   *striped.Refs            // refuses new ones while the store is closed or being closed
+	wrong   atomic.Bool              // see wrongFile
 
 	mu struct {
 		sync.Mutex
@@ -157,6 +158,9 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 		if err := durable.SyncDir(fs, fs.PathDir(s.options.Dir)); err != nil {
 			return err
 		}
+	}
+	if err := s.loadWrong(); err != nil {
+		return err
 	}
 	st, err := kv.Open(s.options)
 	if err != nil {

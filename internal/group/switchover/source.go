@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -38,7 +37,8 @@ type SourceOptions struct {
 
 	Active       func() bool
 	Suspected    func(node string) bool
-	SecondChoice func(node string) bool // such a node is chosen only if no other standby is ready
+	Condition    func(node string) failover.Condition // as in the node's last heartbeat
+	SecondChoice func(node string) bool               // such a node is chosen only if no other standby is ready
 	Logger       *slog.Logger
 }
 
@@ -63,6 +63,36 @@ func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Eve
 	r, err = h.handOver(ctx, r, reason, emit)
 	r.Millis = float64(time.Since(began).Microseconds()) / 1000
 	return r, err
+}
+
+// RunToAny is like Run, but tries each standby that can take over on an occasion, best first.
+func (h *Source) RunToAny(ctx context.Context, on failover.Occasion, reason string) (admin.PromoteResult, error) {
+	targets, failures := h.targets(on)
+	for _, to := range targets {
+		r, err := h.Run(ctx, to, reason, nil)
+		if err == nil {
+			return r, nil
+		}
+		failures = errors.Join(failures, err)
+		if ctx.Err() != nil || !h.o.Active() {
+			break
+		}
+	}
+	return admin.PromoteResult{}, failures
+}
+
+// DryRun is like Plan, but also judges a named target by its last heartbeat. In a real switchover
+// the target judges itself, by newer facts.
+func (h *Source) DryRun(to string) (admin.PromoteResult, error) {
+	r, err := h.Plan(to)
+	if err != nil || r.Already {
+		return r, err
+	}
+	if refusal := checkTarget(r.Node, h.o.Condition(r.Node), failover.ByOperator); refusal != nil {
+		r.Allowed, r.Reasons = false, []string{refusal.String()}
+		return r, &admin.Error{Code: admin.CodeRefused, Message: refusal.String()}
+	}
+	return r, nil
 }
 
 // chooseAndPrepare chooses the target and asks it to prepare. It changes nothing and does not pause
@@ -130,12 +160,11 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 		streams[s.Name] = s
 	}
 	if to == "" {
-		preferred := maps.Clone(streams)
-		maps.DeleteFunc(preferred, func(name string, _ replicate.StandbyStatus) bool { return h.o.SecondChoice(name) })
-		to = cmp.Or(bestStandby(preferred), bestStandby(streams))
-		if to == "" {
-			return refuse("no standby is connected and in sync; see replctl status")
+		targets, err := h.targets(failover.ByOperator)
+		if err != nil {
+			return refuse("%v", err)
 		}
+		to = targets[0]
 	}
 	s, ok := streams[to]
 	switch {
@@ -169,19 +198,20 @@ func (h *Source) targetSyncSet(node string) wal.SyncSet {
 	return wal.SyncSet{Members: members, K: h.o.K}
 }
 
-// bestStandby returns the eligible standby with the highest applied LSN, so that a hot standby is
-// preferred over a lagged one.
-func bestStandby(streams map[string]replicate.StandbyStatus) (best string) {
-	for name, s := range streams {
-		if s.State != replicate.StateStream || !s.Counts {
-			continue
-		}
-		b, ok := streams[best]
-		if !ok || s.Applied > b.Applied || s.Applied == b.Applied && name < best {
-			best = name
+// targets returns the standbys that can take over on an occasion, best first. It returns an error
+// if there is none.
+func (h *Source) targets(on failover.Occasion) ([]string, error) {
+	var all []standby
+	for _, s := range h.o.Sender.Standbys() {
+		if s.Purpose == replicate.Follow {
+			all = append(all, standby{s, h.o.Condition(s.Name), h.o.SecondChoice(s.Name)})
 		}
 	}
-	return best
+	targets, refusals := rankTargets(all, on)
+	if len(targets) == 0 {
+		return nil, errors.New(cmp.Or(strings.Join(refusals, "; "), "no standby is connected and in sync; see replctl status"))
+	}
+	return targets, nil
 }
 
 // prepareTimeout limits the preparation, excluding the pre_promote hook, which has its own timeout.

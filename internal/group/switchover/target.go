@@ -20,6 +20,9 @@ type TargetOptions struct {
 	Log    *wal.Log
 	Fence  *failover.Fence
 	Runner *failover.Runner
+	// MayShrink reports whether an epoch may start with a reduced sync set, as it must if the
+	// former active has a full disk and no other standby is left.
+	MayShrink func() bool
 	// PrePromote runs the pre_promote hook and returns an error if it rejects the promotion.
 	PrePromote func(ctx context.Context, opts failover.PromoteOptions, progress func(string)) error
 	// CheckTail returns an error if the log tail is damaged.
@@ -81,7 +84,7 @@ func (t *Target) prepare(ctx context.Context, r prepareRequest) (struct{}, error
 	if at := t.o.Fence.Epoch(); at != r.Epoch {
 		return struct{}{}, fmt.Errorf("node %s is in epoch %d, not %d", t.o.Node, at, r.Epoch)
 	}
-	opts := failover.PromoteOptions{Reason: r.Reason}
+	opts := failover.PromoteOptions{Reason: r.Reason, Shrink: t.o.MayShrink()}
 	if err := t.o.PrePromote(ctx, opts, func(text string) { t.o.Logger.Info("promotion", "progress", text) }); err != nil {
 		return struct{}{}, err
 	}
@@ -104,7 +107,7 @@ func (t *Target) takeOver(ctx context.Context, r peers.TakeOverRequest) (peers.T
 		return peers.TakeOverResponse{}, fmt.Errorf("log ends at %s, not at %s", at, r.Position)
 	}
 	report := func(text string) { t.o.Logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: r.Reason}
+	opts := failover.PromoteOptions{Reason: r.Reason, Shrink: t.o.MayShrink()}
 	if seen := t.prepared.take(t.o.Fence.Epoch()); seen != nil {
 		opts.Surveyed = seen
 		res, err := t.o.Runner.Promote(ctx, opts, report)

@@ -31,7 +31,8 @@ const AlarmToken = "token-taken"
 type Options struct {
 	Node        string
 	ShrinkAfter time.Duration // how long a commit waits before the set is reduced
-	// ShrinkOnDeath reduces the set without that wait if the missing members are proven dead.
+	// ShrinkOnDeath reduces the set without that wait if the missing members are proven dead, as
+	// soon as a command needs them.
 	ShrinkOnDeath bool
 	StepDown      time.Duration // how long an elected active continues without a lease
 	Timeout       time.Duration // limits each step of a change
@@ -50,6 +51,8 @@ type Options struct {
 	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected     func(node string) bool
 	ProvenDead    func(node string) bool
+	MajorityAlive func() bool
+	SetDeferred   func(bool)         // is told whether a reduction waits for a command
 	Configured    func() wal.SyncSet // returns the configured set
 
 	Alarms *alarms.Registry
@@ -64,8 +67,9 @@ type Manager struct {
 	died     chan struct{}   // capacity 1; see NodeDied
 
 	// Owned by the goroutine of Run.
-	stuckAt wal.LSN   // committed LSN at which the stall was first seen
-	since   time.Time // when it was first seen
+	stuckAt  wal.LSN   // committed LSN at which the stall was first seen
+	since    time.Time // when it was first seen
+	deferred bool      // the set would be reduced if a command needed that
 }
 
 // New returns a Manager. Call Run to start it.
@@ -86,12 +90,18 @@ func (s *Manager) Run(ctx context.Context) error {
 	t := s.o.Quiescence.Ticker(min(s.o.ShrinkAfter/10, time.Second), quiesce.Interval)
 	defer t.Stop()
 	for {
+		var recheck <-chan time.Time
+		if s.deferred {
+			recheck = time.After(demandInterval)
+		}
 		select {
 		case <-t.C:
+		case <-recheck:
 		case <-s.died:
 		case <-ctx.Done():
 			return nil
 		}
+		s.deferred = false
 		if !s.o.Active() {
 			s.since = time.Time{}
 			s.o.Alarms.Clear(AlarmDegraded)
@@ -99,6 +109,7 @@ func (s *Manager) Run(ctx context.Context) error {
 		} else if err := s.reconcile(ctx); err != nil {
 			s.o.Logger.Warn("failed to change the sync set", "error", err)
 		}
+		s.o.SetDeferred(s.deferred)
 	}
 }
 
@@ -115,13 +126,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return nil
 	}
 	full := s.o.Configured()
-	whole := current.K >= full.K && len(current.Members) >= len(full.Members)
+	whole := s.updateAlarm(current)
 	memberLeaving := slices.ContainsFunc(current.Members, s.o.Members.Get().Leaves)
-	if whole {
-		s.o.Alarms.Clear(AlarmDegraded)
-	} else {
-		s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); start or reconnect the missing standbys", current, full))
-	}
 	if !whole || memberLeaving {
 		s.o.Quiescence.Wake()
 		if s.caughtUp(ctx, full) {
@@ -143,6 +149,10 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	if !stalled && !(tooFew && s.othersAreDead(current, here)) {
 		return nil
 	}
+	if !stalled && s.canDefer() {
+		s.deferred = true
+		return nil
+	}
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
 	if sameSet(next, current) {
 		return nil
@@ -155,6 +165,27 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return nil // a member has returned, and may have restored the token's quorum
 	}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
+}
+
+// demandInterval is how often a deferred reduction looks for a waiting command.
+const demandInterval = 5 * time.Millisecond
+
+// canDefer reports whether nothing waits for the missing members. While they remain in the set,
+// each of them can take over without this node, which matters if the whole cluster is stopping.
+func (s *Manager) canDefer() bool {
+	return s.o.Log.End().LSN <= s.o.Commit.LSN() && !s.o.Lease.Awaited() && s.o.MajorityAlive()
+}
+
+// updateAlarm raises or clears AlarmDegraded, and reports whether set is as large as configured.
+func (s *Manager) updateAlarm(set wal.SyncSet) (whole bool) {
+	full := s.o.Configured()
+	if set.K >= full.K && len(set.Members) >= len(full.Members) {
+		s.o.Alarms.Clear(AlarmDegraded)
+		return true
+	}
+	s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); "+
+		"start or reconnect the missing standbys", set, full))
+	return false
 }
 
 // presentMembers returns the members of set that can still acknowledge.
@@ -269,6 +300,7 @@ func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded fun
 	if err := s.persistSet(ctx, to); err != nil {
 		return fmt.Errorf("record sync set %s: %w", to, err)
 	}
+	s.updateAlarm(to)
 	if err := announce(); err != nil {
 		return err
 	}

@@ -27,6 +27,9 @@ func (v *Verifier) validateRequest(req admin.VerifyRequest) error {
 	if req.RepairFrom != "" && !slices.Contains(v.nodes(), req.RepairFrom) {
 		return &admin.Error{Code: admin.CodeUsage, Message: fmt.Sprintf("repair from %q: no such node with data", req.RepairFrom)}
 	}
+	if req.AgainstMajority && req.RepairFrom == "" {
+		return admin.UsageErrorf("--against-majority needs --repair-from")
+	}
 	if req.RepairKeys && req.RepairFrom != "" {
 		return admin.UsageErrorf("--repair-keys cannot be combined with --repair-from: run --repair-from first")
 	}
@@ -60,6 +63,8 @@ func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) 
 		return refused("%s returned no digest", node)
 	case act == nil || act.Error != "":
 		return refused("the active returned no digest")
+	case slices.Contains(v.Wrong, node):
+		return refused("most nodes agree on another copy than that of %s; repair from one of them, or add --against-majority", node)
 	case from.Position != act.Position:
 		return refused("the log of %s differs from the active's; see docs/operating/repair.md", node)
 	case !sameState(*from, *act):

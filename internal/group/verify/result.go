@@ -38,6 +38,7 @@ func summarize(v admin.VerifyResult, by string, automatic bool, began time.Time)
 			out.Nodes = append(out.Nodes, d.Node)
 		}
 	}
+	out.Wrong = v.Wrong
 	findings := inconsistencies(v)
 	out.Inconsistent = len(findings)
 	switch {
@@ -88,6 +89,11 @@ func (v *Verifier) recordResult(found admin.Verification) {
 		return
 	}
 	v.verified.Store(&found)
+	if wrong, known := verdictOn(found, v.o.Node); known {
+		if err := v.o.Store.State.SetWrong(wrong); err != nil {
+			v.o.Logger.Error("failed to store the result of the verification", "wrong", wrong, "error", err)
+		}
+	}
 	level := slog.LevelInfo
 	switch {
 	case found.OK:
@@ -96,7 +102,7 @@ func (v *Verifier) recordResult(found admin.Verification) {
 	case found.HasMismatch():
 		level = slog.LevelError
 		if v.o.Group.Active() || slices.Contains(found.Mismatched, v.o.Node) {
-			v.o.Alarms.Raise(AlarmDiffers, found.Summary+": see replctl verify --keys")
+			v.o.Alarms.Raise(AlarmDiffers, found.Summary+"; "+describeVerdict(found.Wrong)+": see replctl verify --keys")
 		}
 	case found.Inconsistent > 0:
 		level = slog.LevelError
@@ -111,6 +117,9 @@ func (v *Verifier) recordResult(found admin.Verification) {
 // record and a rate-limited read of each state.
 func (v *Verifier) Run(ctx context.Context) error {
 	o := v.o
+	if o.Store.State.Wrong() {
+		o.Alarms.Raise(AlarmDiffers, describeVerdict([]string{o.Node})+": see replctl verify --keys")
+	}
 	if o.Every == 0 {
 		return nil
 	}

@@ -157,6 +157,14 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 	done()
 	keeping.Wait()
 	out := compareDigests(results, active)
+	trusted := ""
+	if req.AgainstMajority {
+		trusted = req.RepairFrom
+	}
+	out.Wrong = wrongCopies(results, trusted)
+	if len(mismatchedNodes(out)) > 0 {
+		out.Notes = append(out.Notes, describeVerdict(out.Wrong))
+	}
 	v.bisect(ctx, id, req.Keys, &out)
 	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
 	return out, nil

@@ -314,6 +314,8 @@ type VerifyRequest struct {
 	Keys int `json:"keys,omitempty"`
 	// Reseed the standbys that differ from this node.
 	RepairFrom string `json:"repair_from,omitempty"`
+	// Take the copy on RepairFrom for the right one, even if most nodes agree on another.
+	AgainstMajority bool `json:"against_majority,omitempty"`
 	// Repair inconsistent keys; the active must be asked.
 	RepairKeys bool `json:"repair_keys,omitempty"`
 }
@@ -325,6 +327,8 @@ type VerifyResult struct {
 	Nodes []NodeDigest `json:"nodes"`
 	Notes []string     `json:"notes,omitempty"`
 
+	// Nodes whose copies are known to be wrong.
+	Wrong []string `json:"wrong,omitempty"`
 	// The node that the others are compared with: the active, if it answered.
 	Reference   string            `json:"reference,omitempty"`
 	Differences []RangeDifference `json:"differences,omitempty"`

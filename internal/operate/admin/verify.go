@@ -43,7 +43,8 @@ type Verification struct {
 	Mark       wal.Position `json:"mark"`
 	Nodes      []string     `json:"nodes"` // nodes that returned a digest
 	Mismatched []string     `json:"odd,omitempty"`
-	Summary    string       `json:"said"` // one sentence
+	Wrong      []string     `json:"wrong,omitempty"` // as in VerifyResult
+	Summary    string       `json:"said"`            // one sentence
 
 	Inconsistent int `json:"inconsistent,omitempty"` // number of findings; see NodeDigest
 }

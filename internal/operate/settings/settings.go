@@ -124,6 +124,8 @@ type Failover struct {
 	MaxLossRecords int           `key:"max_loss_records" default:"0" doc:"number of records that a failover may lose if it cannot prove that all acknowledged writes are safe; 0: no limit by records"`
 	MaxLossBytes   Size          `key:"max_loss_bytes" default:"0" zero:"ok" doc:"like max_loss_records, in bytes of log; 0: no limit by bytes"`
 	MaxLossTime    time.Duration `key:"max_loss_time" default:"0s" zero:"ok" doc:"like max_loss_records, as the time since the standby was last caught up; 0s: no limit by time. If none of the three is set, no loss is allowed"`
+
+	LaggedOnShutdown bool `key:"lagged_on_shutdown" default:"false" doc:"let a lagged standby take over when this node is stopped"`
 }
 
 // AllowsLoss reports whether an automatic failover may lose data when rule R5 is not met, as with

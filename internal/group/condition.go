@@ -1,0 +1,42 @@
+package group
+
+import (
+	"repld/failover"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+)
+
+// condition describes this node, whose epoch file holds st. Heartbeats and survey answers both
+// report it, so it waits neither for the disk nor for a peer.
+func (sv *surveyor) condition(st failover.State) failover.Condition {
+	replaced := sv.refusedAsReplaced()
+	c := failover.Condition{
+		Blank:      sv.store.Blank(),
+		Incomplete: !st.Voter || replaced,
+		Doubt:      !st.Voter && !replaced && sv.store.Recovery.Doubt && !sv.self.doubtSettled.Load(),
+		Stateless:  sv.state.MissingReason(),
+		Wrong:      sv.state.Wrong(),
+		Held:       sv.hold.Info() != nil,
+		Lagged:     sv.o.Mode == settings.ModeLagged,
+		Full:       sv.seq.DiskFull(),
+		LowSpace:   sv.store.DiskLow(),
+		Exiting:    sv.self.exiting.Load(),
+		Voteless:   sv.raft != nil && !sv.raft.Started(),
+		Unfit:      admin.ValueOrZero(sv.blockers.hookProblem.Load()),
+		Sick:       sv.probe.Failure(),
+	}
+	if c.Lagged {
+		active, _ := sv.voter.LastHeartbeat(st.Holder())
+		c.KeepsDelay = active.PlannedStop
+	}
+	return c
+}
+
+// reportedRole returns the role that peers are told. A node that is exiting will not accept writes
+// again, so no candidate has to wait for it.
+func (sv *surveyor) reportedRole() failover.Role {
+	if sv.self.exiting.Load() {
+		return failover.RoleStandby
+	}
+	return sv.runner.Role()
+}

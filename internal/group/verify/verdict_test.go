@@ -1,0 +1,29 @@
+package verify
+
+import (
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+func TestOnlyMajorityOrOperatorDecidesWhatIsWrong(t *testing.T) {
+	// copies has a digest for each of the nodes a, b and so on, or "-" if it gave none.
+	for _, test := range []struct{ copies, trusted, wrong string }{
+		{"111", "", ""}, {"12", "", ""}, {"123", "", ""}, {"1122", "", ""}, {"12-", "", ""}, {"112--", "", ""},
+		{"121", "", "b"}, {"211", "", "a"}, {"1112-", "", "d"},
+		{"211", "a", "bc"}, {"12", "b", "a"}, {"-12", "a", ""},
+	} {
+		var all []admin.NodeDigest
+		for i, digest := range test.copies {
+			all = append(all, admin.NodeDigest{Node: string(rune('a' + i)), Digest: wal.Hash(digest)})
+			if digest == '-' {
+				all[i].Error = "no answer"
+			}
+		}
+		if got := strings.Join(wrongCopies(all, test.trusted), ""); got != test.wrong {
+			t.Errorf("%+v: %q", test, got)
+		}
+	}
+}

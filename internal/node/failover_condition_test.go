@@ -1,0 +1,231 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group/syncset"
+	"repld/internal/group/verify"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
+)
+
+// startShrinkingPair starts a, b and a witness with the policy that init writes. a is the active.
+func startShrinkingPair(t *testing.T, tune func(name string, o *Options)) (c *cluster, stopWitness func()) {
+	c = newWitnessCluster(t, 1, func(name string, o *Options) {
+		withAutoFailover(o)
+		o.Sync.Policy, o.Sync.ShrinkAfter, o.ShrinkOnDeath = settings.PolicyShrink, 5*time.Second, true
+		o.Failover.StepDown, o.Failover.Startup = 5*time.Second, time.Second
+		if tune != nil {
+			tune(name, o)
+		}
+	}, "a", "b")
+	for _, name := range []string{"a", "b"} {
+		disk := faultfs.NewDisk()
+		disk.SetCapacity(1 << 30)
+		c.disks[name] = disk
+	}
+	_, stopWitness = c.witness(vfs.NewMem())
+	c.start("a", "b")
+	c.makeActive("a")
+	return c, stopWitness
+}
+
+// makeActive waits for an election, moves the role to name, and writes the key "before".
+func (c *cluster) makeActive(name string) {
+	elected := c.waitElected(0)
+	c.waitSettled(elected)
+	c.waitSyncRestored(elected, 1)
+	_, err := c.nodes[elected].group.Handover.Run(c.t.Context(), name, "", nil)
+	requireNoError(c.t, err)
+	c.nodes[name].mustSet("before")
+	c.waitSettled(name)
+}
+
+// expectServing waits until name takes writes, and checks that it has the write of makeActive.
+func (c *cluster) expectServing(name string) {
+	c.t.Helper()
+	until(c.t, func() error { return c.nodes[name].set("after", "1") })
+	if c.nodes[name].get("before") == "" {
+		c.t.Errorf("%s has lost a write", name)
+	}
+}
+
+// R30
+func TestFullActiveHandsOverOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := startShrinkingPair(t, func(_ string, o *Options) { o.Disk.Reserve = 8 << 20 })
+		fill := func(name string) {
+			disk := c.disks[name].(*faultfs.Disk)
+			disk.SetCapacity(disk.Used() + 3<<19)
+		}
+		began := time.Now()
+		fill("a")
+		c.expectServing("b")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("writes resumed after %v", took)
+		}
+		epoch := c.nodes["b"].epoch()
+		fill("b")
+		time.Sleep(12 * time.Second)
+		if now := c.nodes["b"].epoch(); now != epoch {
+			t.Errorf("the epoch went from %d to %d although both disks are full", epoch, now)
+		}
+	})
+}
+
+// R30: the node that was stopped first has every write, and needs only the witness.
+func TestIdleShutdownKeepsSyncSet(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := startShrinkingPair(t, nil)
+		c.stop("a")
+		time.Sleep(time.Second)
+		if why := c.nodes["b"].nodeStatus().NotServing; why != "" {
+			t.Errorf("the idle active reports: %s", why)
+		}
+		c.stop("b")
+		c.start("a")
+		c.expectServing("a")
+	})
+}
+
+func TestReadEndsDeferredShrink(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := startShrinkingPair(t, nil)
+		a := c.nodes["a"]
+		c.stop("b")
+		time.Sleep(time.Second)
+		began := time.Now()
+		if _, err := a.view("before"); err != nil || time.Since(began) > 100*time.Millisecond {
+			t.Errorf("the read took %v: %v", time.Since(began), err)
+		}
+		c.start("b")
+		c.waitSyncRestored("a", 1)
+		bubble.Settle()
+		if alarm := a.alarm(syncset.AlarmDegraded); alarm != "" {
+			t.Errorf("beside a whole sync set: %s", alarm)
+		}
+	})
+}
+
+func TestShutdownKeepsLaggedBacklog(t *testing.T) {
+	for _, wayOut := range []string{"restart", "promote", "setting"} {
+		bubble.Run(t, wayOut, func(t *testing.T) {
+			c, _ := startShrinkingPair(t, func(name string, o *Options) {
+				o.Failover.LaggedOnShutdown = wayOut == "setting"
+				if name == "b" {
+					o.Mode, o.ApplyDelay = settings.ModeLagged, 4*time.Second
+				}
+			})
+			b := c.nodes["b"]
+			c.nodes["a"].mustSet("mistake")
+			applied := b.applied()
+			c.stop("a")
+			time.Sleep(2 * time.Second)
+			if kept := b.applied() == applied; kept == (wayOut == "setting") {
+				t.Fatalf("the backlog was kept: %t", kept)
+			}
+			active := "b"
+			switch wayOut {
+			case "restart":
+				active = "a"
+				c.start("a")
+			case "promote":
+				_, err := b.promote(admin.PromoteRequest{Sync: new(0)})
+				requireNoError(t, err)
+			}
+			c.expectServing(active)
+		})
+	}
+}
+
+func TestShutdownTriesNextTarget(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := newAutoCluster(t, nil)
+		c.start()
+		c.makeActive("a")
+		requireNoError(t, c.nodes["b"].group.Hold.Begin("test")) // no heartbeat has reported it yet
+		c.nodes["a"].group.SwitchoverOnShutdown(time.Second)
+		if !c.nodes["c"].active() {
+			t.Fatal(c)
+		}
+		// An active that could not switch over delays no election while it waits for its clients.
+		requireNoError(t, c.nodes["b"].group.Hold.Release())
+		epoch := c.nodes["c"].epoch()
+		c.nodes["c"].group.MarkStopping()
+		c.expectServing(c.waitElected(epoch, "c"))
+	})
+}
+
+// R30: the refusal names steps that work.
+func TestSurvivorBesideEmptyWitness(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, stopWitness := startShrinkingPair(t, nil)
+		stopWitness()
+		c.stop("b")
+		c.stop("a")
+		_, stopWitness = c.witness(vfs.NewMem())
+		c.start("a")
+		time.Sleep(2 * time.Second)
+		alone := admin.PromoteRequest{Sync: new(0), AllowDataLoss: true}
+		if _, err := c.nodes["a"].promote(alone); !refused(err) || !strings.Contains(err.Error(), "stop it") {
+			t.Fatal(err)
+		}
+		stopWitness()
+		time.Sleep(time.Second)
+		_, err := c.nodes["a"].promote(alone)
+		requireNoError(t, err)
+		c.expectServing("a")
+	})
+}
+
+func TestWrongCopyDoesNotLead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := newAutoCluster(t, nil)
+		c.start()
+		c.makeActive("a")
+		c.stop("b")
+		c.tamperRow("b", "\x01before", "\x00\x00planted")
+		c.start("b")
+		c.nodes["a"].mustSet("restarted")
+		c.waitSettled("a")
+		_, err := c.nodes["a"].group.Handover.Run(t.Context(), "b", "", nil)
+		requireNoError(t, err)
+
+		epoch := c.nodes["b"].epoch()
+		v, err := c.nodes["b"].verify(t, admin.VerifyRequest{RepairFrom: "b"})
+		if !refused(err) || !strings.Contains(err.Error(), "--against-majority") {
+			t.Fatalf("a repair against the majority: %+v, %v", v, err)
+		}
+		active := c.nodes[c.waitElected(epoch, "b")]
+
+		c.stop("b")
+		c.start("b")
+		active.mustSet("restarted")
+		c.waitSettled(active.o.Name)
+		b := c.nodes["b"]
+		_, promoteErr := b.promote(admin.PromoteRequest{})
+		_, switchErr := active.group.Handover.Run(t.Context(), "b", "", nil)
+		_, backupErr := b.group.Archiver.Backup(t.Context(), admin.BackupRequest{}, ignore)
+		for _, said := range []any{promoteErr, switchErr, backupErr, b.alarm(verify.AlarmDiffers)} {
+			if !strings.Contains(fmt.Sprint(said), "wrong") {
+				t.Errorf("after a restart: %v", said)
+			}
+		}
+
+		until(t, func() (err error) { // refused until the role has moved to b
+			v, err = b.verify(t, admin.VerifyRequest{RepairFrom: "b", AgainstMajority: true})
+			return err
+		})
+		if !v.OK || !slices.Equal(v.Repaired, []string{"a", "c"}) || c.nodes["a"].group.State.Wrong() || b.group.State.Wrong() {
+			t.Errorf("with consent: %+v", v)
+		}
+	})
+}
