@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -48,4 +49,22 @@ func testScheduledBackups(t *testing.T) {
 	requireNoError(t, err)
 	requireNoError(t, os.WriteFile(manifests[0], []byte("damaged"), 0o600))
 	b.waitForAlarmText("replctl backup check")
+}
+
+// An operator's backup may coincide with a scheduled one.
+func TestSimultaneousBackups(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := newArchivingCluster(t, func(string, *Options) {})
+		a := c.nodes["a"]
+		a.load(t, 2000)
+		var backups sync.WaitGroup
+		for range 4 {
+			backups.Go(func() {
+				if _, err := a.group.Archiver.Backup(t.Context(), admin.BackupRequest{}, ignore); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		backups.Wait()
+	})
 }

@@ -34,7 +34,9 @@ type ArchiveOptions struct {
 func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // NewArchiver returns an Archiver that does nothing until it is run.
-func NewArchiver(o Options) *Archiver { return &Archiver{o: o, gapFound: make(chan struct{}, 1)} }
+func NewArchiver(o Options) *Archiver {
+	return &Archiver{o: o, gapFound: make(chan struct{}, 1), verifying: make(chan struct{}, 1)}
+}
 
 // AlarmArchive is raised while the archive cannot be written or has a gap.
 const AlarmArchive = "archive"
@@ -50,7 +52,10 @@ type Archiver struct {
 	o        Options
 	owned    atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
 	gapFound chan struct{} // capacity 1
-	overdue  *overdueTimer // owned by Run
+	// verifying is held while a backup has its checkpoint open. Backups at the same position share
+	// one checkpoint, which Pebble locks.
+	verifying chan struct{}
+	overdue   *overdueTimer // owned by Run
 
 	mu struct {
 		sync.Mutex

@@ -59,7 +59,13 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	for _, f := range m.Files {
 		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
 	}
+	select {
+	case a.verifying <- struct{}{}:
+	case <-ctx.Done():
+		return admin.BackupResult{}, context.Cause(ctx)
+	}
 	rep, err := kv.VerifyIncremental(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
+	<-a.verifying
 	if errors.Is(err, kv.ErrInconsistent) {
 		// One inconsistent key must not prevent a backup of the others.
 		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
