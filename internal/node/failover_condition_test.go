@@ -220,10 +220,14 @@ func TestWrongCopyDoesNotLead(t *testing.T) {
 			}
 		}
 
-		until(t, func() (err error) { // refused until the role has moved to b
-			v, err = b.verify(t, admin.VerifyRequest{RepairFrom: "b", AgainstMajority: true})
-			return err
-		})
+		overrule := admin.VerifyRequest{RepairFrom: "b", AgainstMajority: true}
+		if _, err := b.verify(t, overrule); !refused(err) {
+			t.Fatalf("a repair of the active: %v", err)
+		}
+		c.expectServing("b")
+		c.waitSettled("b")
+		v, err = b.verify(t, overrule)
+		requireNoError(t, err)
 		if !v.OK || !slices.Equal(v.Repaired, []string{"a", "c"}) || c.nodes["a"].group.State.Wrong() || b.group.State.Wrong() {
 			t.Errorf("with consent: %+v", v)
 		}
