@@ -183,3 +183,27 @@ func eventually(t testing.TB, what string, ok func() bool) {
 		<-tick.C
 	}
 }
+
+// pipeline sends the lines at once and returns their replies.
+func (p *peer) pipeline(lines ...string) []string {
+	p.t.Helper()
+	var b strings.Builder
+	for _, l := range lines {
+		b.WriteString(encode(strings.Fields(l)...))
+	}
+	p.send(b.String())
+	var replies []string
+	for range lines {
+		replies = append(replies, p.reply())
+	}
+	return replies
+}
+
+func expect(t *testing.T, got []string, want ...string) {
+	t.Helper()
+	for i := range want {
+		if i >= len(got) || got[i] != want[i] {
+			t.Errorf("reply %d: got %s, want %s (all: %s)", i, got[min(i, len(got)-1)], want[i], strings.Join(got, " | "))
+		}
+	}
+}

@@ -11,30 +11,6 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// pipeline sends the lines at once and returns their replies.
-func (p *peer) pipeline(lines ...string) []string {
-	p.t.Helper()
-	var b strings.Builder
-	for _, l := range lines {
-		b.WriteString(encode(strings.Fields(l)...))
-	}
-	p.send(b.String())
-	var replies []string
-	for range lines {
-		replies = append(replies, p.reply())
-	}
-	return replies
-}
-
-func expect(t *testing.T, got []string, want ...string) {
-	t.Helper()
-	for i := range want {
-		if i >= len(got) || got[i] != want[i] {
-			t.Errorf("reply %d: got %s, want %s (all: %s)", i, got[min(i, len(got)-1)], want[i], strings.Join(got, " | "))
-		}
-	}
-}
-
 func TestPipelineReadsItsWrites(t *testing.T) {
 	_, path := startServer(t, Options{Backend: newFake(t)})
 	expect(t, dial(t, path).pipeline("SET a 1", "INCR a", "GET a", "ECHO x", "MULTI", "INCR a", "GET a", "EXEC", "DEL a", "GET a", "NOSUCH"),
