@@ -19,6 +19,9 @@ const (
 // commands that it did not answer, and the standby sends them as a new request.
 const AnswerFull = "TRYAGAIN the answer is full: send the remaining commands on this link"
 
+// NoMemory refuses a request that the active cannot hold. The standby does not send it again.
+const NoMemory = "OOM this request does not fit within limits.memory of the active. Nothing was done: split it, or raise limits.memory"
+
 // AnswerHeader is the header of the active's response to a request or query.
 type AnswerHeader struct {
 	Last    LastWritePos
@@ -81,7 +84,7 @@ func (l *Link) HasFullAnswer(commands int) bool {
 	for at := lengthsAt; at < refusalAt; at += 4 {
 		size += int(binary.BigEndian.Uint32(b[at:]))
 	}
-	return size <= min(len(b), maxFrame)
+	return size <= min(len(b), SmallMessage)
 }
 
 // ReceiveHeader reads the header of an answer. The replies follow it.

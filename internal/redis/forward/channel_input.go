@@ -31,6 +31,9 @@ type channelInput struct {
 	onLeave func()
 }
 
+// charge charges the unread bytes, except those for which the reader has memory.
+func (in *channelInput) charge() { in.memory.Set(max(in.unread-in.expected, 0)) }
+
 // push copies b behind the unread bytes.
 func (in *channelInput) push(b []byte) {
 	last := len(in.chunks) - 1
@@ -40,7 +43,7 @@ func (in *channelInput) push(b []byte) {
 	}
 	in.chunks[last] = append(in.chunks[last], b...)
 	in.unread += len(b)
-	in.memory.Set(in.unread)
+	in.charge()
 }
 
 // pop moves bytes from the first chunk to b, and returns their number.
@@ -53,7 +56,8 @@ func (in *channelInput) pop(b []byte) int {
 		in.read = 0
 	}
 	in.unread -= n
-	in.memory.Set(in.unread)
+	in.expected = max(in.expected-n, 0)
+	in.charge()
 	return n
 }
 
@@ -189,7 +193,6 @@ func (c *Channel) Read(b []byte) (int, error) {
 		return 0, os.ErrDeadlineExceeded
 	}
 	n := in.pop(b)
-	in.expected = max(in.expected-n, 0)
 	c.creditLocked()
 	in.changed.Broadcast()
 	return n, nil

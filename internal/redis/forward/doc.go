@@ -15,7 +15,8 @@
 //
 // LSN and epoch identify the client connection's last write, for WAIT. Commands without a reply
 // were not executed, and the refusal gives the reason. The active then closes the link, unless the
-// refusal is [AnswerFull], which never splits a transaction.
+// refusal is [AnswerFull], which never splits a transaction. The standby sends refused commands
+// again, except after [NoMemory].
 //
 // An answer is full at 1 MiB of replies. It exceeds that by its last reply, or by the replies of a
 // batch with writes. For a standby without a [Mux] the limit is 4 MiB, and no batch is divided.

@@ -78,29 +78,31 @@ func TestUnreadChannelHoldsOneWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := MuxOptions{Windows: true, Memory: membudget.New(membudget.Options{Total: 1 << 30})}
 		m, _ := muxTo(t, o, func(c *Channel) { _, _ = c.Write(make([]byte, 2*maxWindow)) })
-		expectCharged := func(want int64) {
+		c := mustOpen(t, m)
+		expectHeld := func(unread int, charged int64) {
 			t.Helper()
 			synctest.Wait()
-			if n := o.Memory.Usage().Used(); n != want {
-				t.Errorf("%d bytes are charged, want %d", n, want)
+			if n := o.Memory.Usage().Used(); c.unreadBytes() != unread || n != charged {
+				t.Errorf("%d bytes are unread and %d charged, want %d and %d", c.unreadBytes(), n, unread, charged)
 			}
 		}
-		c := mustOpen(t, m)
 		if n, err := io.Copy(io.Discard, mustOpen(t, m)); n != 2*maxWindow || err != nil {
 			t.Errorf("the other channel got %d bytes and %v", n, err)
 		}
-		expectCharged(initialWindow)
+		expectHeld(initialWindow, initialWindow)
 		const message = 1 << 20
 		c.expect(message)
-		expectCharged(initialWindow + message)
+		expectHeld(initialWindow+message, initialWindow)
 		if _, err := io.CopyN(io.Discard, c, message); err != nil {
 			t.Fatal(err)
 		}
-		expectCharged(initialWindow)
+		expectHeld(initialWindow, initialWindow)
 		c.expect(2 * maxWindow)
-		expectCharged(maxWindow)
+		expectHeld(maxWindow, 0)
+		c = mustOpen(t, m)
+		synctest.Wait()
 		_ = c.Close()
-		expectCharged(0)
+		expectHeld(initialWindow, 0)
 	})
 }
 

@@ -27,6 +27,8 @@ const (
 	maxFrame = 64 << 10
 	// initialWindow is the data that a channel may send before its first credit.
 	initialWindow = 64 << 10
+	// SmallMessage is the size up to which a message may arrive before its reader has agreed to it.
+	SmallMessage = initialWindow
 	// maxWindow is the most that credits may raise a window to.
 	maxWindow = 4 << 20
 )

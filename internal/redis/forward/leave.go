@@ -58,7 +58,7 @@ func (l *Link) CheckClient() {
 	if s.wait.Left == nil || s.sent || !s.wait.Left() {
 		return
 	}
-	canTell := l.channel != nil && l.channel.mux.windows
+	canTell := l.HasWindow()
 	if s.wait.KeepOpen != nil && s.wait.KeepOpen() && (canTell || s.wait.Harmless) {
 		if canTell && !s.left {
 			s.left = true

@@ -93,6 +93,9 @@ func New(ctx context.Context, conn net.Conn, v Version) (*Link, error) {
 	return l, nil
 }
 
+// HasWindow reports whether the link is on a channel with [Channel.HasWindow].
+func (l *Link) HasWindow() bool { return l.channel.HasWindow() }
+
 // NextRequestNumber returns an unused Request.Number.
 func (l *Link) NextRequestNumber() uint64 {
 	l.lastIssued++

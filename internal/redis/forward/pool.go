@@ -8,16 +8,19 @@ import (
 const (
 	// maxIdle is how many links are kept for reuse.
 	maxIdle = 1024
-	// maxOpening is how many links are opened at a time. Until the active has greeted, a link
-	// counts against the limit of streams between the nodes, which replication needs too.
+	// maxOpening is how many links are opened at a time, for blocking commands and for others. Until
+	// the active has greeted, a link counts against the limit of streams between the nodes, which
+	// replication needs too.
 	maxOpening = 32
 )
 
 // Pool reuses links to the active. The number of links in use is not limited, because clients that
 // block or watch keys could exhaust any limit. Each client connection holds at most one link.
 type Pool struct {
-	opts    PoolOptions
-	opening chan struct{} // one token for each link that is being opened
+	opts PoolOptions
+	// One token for each link that is being opened. Blocking commands have their own, so that after
+	// a failover no write waits behind thousands of idle workers.
+	opening, openingBlocked chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -40,11 +43,11 @@ type PoolOptions struct {
 
 // NewPool returns an empty pool.
 func NewPool(o PoolOptions) *Pool {
-	return &Pool{opts: o, opening: make(chan struct{}, maxOpening)}
+	return &Pool{opts: o, opening: make(chan struct{}, maxOpening), openingBlocked: make(chan struct{}, maxOpening)}
 }
 
-// Get returns an idle link or a new one. The caller closes it, or returns it with Put.
-func (p *Pool) Get(ctx context.Context) (*Link, error) {
+// get returns an idle link, or opens one with a token. The caller closes it, or returns it with Put.
+func (p *Pool) get(ctx context.Context, opening chan struct{}) (*Link, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -52,8 +55,8 @@ func (p *Pool) Get(ctx context.Context) (*Link, error) {
 		return l, nil
 	}
 	select {
-	case p.opening <- struct{}{}:
-		defer func() { <-p.opening }()
+	case opening <- struct{}{}:
+		defer func() { <-opening }()
 		return Open(ctx, p.opts.From)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

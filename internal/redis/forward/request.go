@@ -16,6 +16,8 @@ const (
 	MaxForwarded = 1 << 20
 
 	maxRightsBytes = 16 << 20
+	// maxRequestBytes is above any real request, and keeps sums of sizes from overflowing.
+	maxRequestBytes = 1 << 48
 )
 
 // Request describes the commands that follow it on a link.
@@ -104,6 +106,9 @@ func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) 
 	if version != v || r.Proto < 2 || r.Proto > 3 || r.Commands <= 0 || r.Commands > MaxForwarded {
 		return r, 0, fmt.Errorf("forwarded request: version %d, protocol %d, %d commands",
 			version, r.Proto, r.Commands)
+	}
+	if size > maxRequestBytes {
+		return r, 0, fmt.Errorf("forwarded request: %d bytes", size)
 	}
 	if v >= VersionEpochs {
 		r.Last.Epoch = wal.Epoch(d.uint(8))

@@ -3,6 +3,7 @@ package forward
 import (
 	"bufio"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -56,7 +57,10 @@ func (l *ServedLink) AwaitMessage() bool {
 // Receive reads the next message. If it is a query, it returns that. Otherwise it returns a request
 // and puts its commands into commands. It succeeds only once it has the whole request, so that a
 // network failure cannot split a transaction.
-func (l *ServedLink) Receive(commands *resp.Reader) (Request, *OutcomeQuery, error) {
+//
+// It calls admit with the size of the commands before it reads them. If that returns false, it
+// drops them and sends [NoMemory], and the link must be closed.
+func (l *ServedLink) Receive(commands *resp.Reader, admit func(size int) bool) (Request, *OutcomeQuery, error) {
 	kind, err := l.r.Peek(1)
 	if err != nil {
 		return Request{}, nil, err
@@ -72,7 +76,12 @@ func (l *ServedLink) Receive(commands *resp.Reader) (Request, *OutcomeQuery, err
 	if r.DB >= kv.Databases {
 		return r, nil, fmt.Errorf("forwarded request: database %d", r.DB)
 	}
+	admitted := admit(int(size))
 	l.channel.expect(int(size) - l.r.Buffered())
+	if !admitted {
+		_, err := l.r.Discard(int(size)) // the standby reads nothing until it has sent them
+		return r, nil, errors.Join(errors.New(NoMemory), err, l.Refuse(NoMemory))
+	}
 	for size > 0 {
 		space := commands.Space()
 		n, err := l.r.Read(space[:min(uint64(len(space)), size)])

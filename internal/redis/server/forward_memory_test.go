@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/forward"
 	"repld/test/support/bubble"
 )
@@ -81,5 +82,103 @@ func TestIdleLinkFreesBuffers(t *testing.T) {
 		if !slices.Equal(p.active.sessions(), links) {
 			t.Error("the link was replaced")
 		}
+	})
+}
+
+// smallBudget returns a budget with 4 MiB of working memory.
+func smallBudget() *membudget.Budget { return membudget.New(membudget.Options{Total: 16 * mib}) }
+
+// R29: a large message waits for memory at its receiver. It holds one window there, and delays no
+// other client.
+func TestForwardedMessageWaitsForMemory(t *testing.T) {
+	for _, message := range []string{"request", "answer"} {
+		bubble.Run(t, message, func(t *testing.T) {
+			budget := smallBudget()
+			o, request, want := pairOptions{standby: budget}, encode("GET", "large"), `"xxx`
+			if message == "request" {
+				o, request, want = pairOptions{active: budget}, encode("SET", "k", strings.Repeat(value100k, 3)), "+OK"
+			}
+			p := newSimulatedPairWith(t, o)
+			p.storeLargeValue()
+			bubble.Settle()
+			others := budget.Open(nil).NewCharge(membudget.Scripts)
+			others.Set(3*mib + mib/4)
+			c := p.connect(p.standby)
+			c.send(request)
+			passTime(20 * simulatedLatency)
+			expect(t, p.connect(p.standby).pipeline("INCR n"), ":1")
+			if u := budget.Usage(); u.Waiting != 1 || u.Input == 0 || u.Input+u.Output > forward.SmallMessage {
+				t.Errorf("during the wait: %+v", u)
+			}
+			others.Set(0)
+			c.expectPrefixes(want)
+			passTime(3 * linkReleaseDelay)
+			if u := budget.Usage(); u.Input+u.Output > 0 {
+				t.Errorf("afterwards: %+v", u)
+			}
+		})
+	}
+}
+
+// R29: of a pipeline, only the command that a node cannot hold is refused, and it works in parts.
+func TestOversizedForwardedMessageGetsOOM(t *testing.T) {
+	for _, noWindows := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			p := newSimulatedPairWith(t, pairOptions{noWindows: noWindows, active: smallBudget()})
+			c := p.connect(p.standby)
+			c.send("INCR n\r\n" + encode("RPUSH", "k", strings.Repeat("x", 2*mib)) + encode("RPUSH", "k", value100k))
+			c.expectPrefixes(":1", "-"+forward.NoMemory, ":1")
+			if n := p.active.opts.Memory.Usage().Refusals; n != 1 {
+				t.Errorf("the request was refused %d times", n)
+			}
+		})
+		bubble.Test(t, func(t *testing.T) {
+			p := newSimulatedPairWith(t, pairOptions{noWindows: noWindows, standby: smallBudget()})
+			p.storeLargeValue()
+			c := p.connect(p.standby)
+			c.send("EXISTS large\r\nMGET" + strings.Repeat(" large", 8) + "\r\nMGET large\r\n")
+			c.expectPrefixes(":1", "-OOM", `["xxx`)
+		})
+	}
+}
+
+// R29: pipelines whose answers together exceed the memory of both nodes are all served.
+func TestForwardedPipelinesShareMemory(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPairWith(t, pairOptions{active: smallBudget(), standby: smallBudget()})
+		p.connect(p.active).args("SET", "k", value100k)
+		const reads = 12
+		var clients []*peer
+		for range 8 {
+			c := p.connect(p.standby)
+			c.send(strings.Repeat("GET k\r\n", reads))
+			clients = append(clients, c)
+		}
+		for _, c := range clients {
+			c.expectPrefixes(slices.Repeat([]string{`"xxx`}, reads)...)
+		}
+		for _, s := range []*Server{p.active, p.standby} {
+			if u := s.opts.Memory.Usage(); u.Evictions+u.Refusals > 0 {
+				t.Errorf("%+v", u)
+			}
+		}
+	})
+}
+
+// R21: if a link fails in the middle of a long answer, its writes are not executed again.
+func TestAnswerLostBetweenWindows(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		p.storeLargeValue()
+		c := p.connect(p.standby)
+		c.do("GET n") // opens the link
+		increment := encode("EVAL", "return redis.call('INCR', 'n')", "0")
+		c.send(increment + "GET large\r\n" + increment + "GET large\r\n")
+		passTime(simulatedLatency / 2)
+		l := p.standby.sessions()[0].fwd.awaited.Load()
+		passTime(2 * simulatedLatency) // the first window has arrived
+		l.Abort()
+		c.expectPrefixes(":1", "-"+unknownRead, ":2", `"xxx`)
+		expect(t, c.pipeline("GET n"), `"2"`)
 	})
 }

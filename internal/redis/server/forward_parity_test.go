@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"testing"
 
-	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 	"repld/test/support/bubble"
 )
@@ -12,7 +11,7 @@ import (
 // R25: a half-close behind a transaction does not abort it, even if the active is of 0.4.0.
 func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, forward.MuxOptions{})
+		p := newSimulatedPairWith(t, pairOptions{noWindows: true})
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\nPING\r\nGET k\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
 		p.standby.sessions()[0].presence.Leave()
@@ -23,7 +22,7 @@ func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 // R12: the link that stays open for it does not keep the session of a client that is gone.
 func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, forward.MuxOptions{})
+		p := newSimulatedPairWith(t, pairOptions{noWindows: true})
 		p.connect(p.active).do("CLIENT PAUSE 600000 ALL")
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\n")
@@ -69,7 +68,7 @@ func TestNothingIsTakenForWatcherThatLeft(t *testing.T) {
 	for _, windows := range []bool{false, true} {
 		for line, before := range map[string]string{"BLPOP jobs 0": "PING", "RPUSH jobs b": "CLIENT PAUSE 1000 WRITE"} {
 			bubble.Test(t, func(t *testing.T) {
-				p := newSimulatedPairWith(t, forward.MuxOptions{Windows: windows})
+				p := newSimulatedPairWith(t, pairOptions{noWindows: !windows})
 				c, direct := p.connect(p.standby), p.connect(p.active)
 				c.do("WATCH k")
 				direct.do(before)

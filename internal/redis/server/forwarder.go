@@ -64,6 +64,7 @@ func (f *forwarder) run(ctx context.Context) {
 			f.wait, f.waitCtx = nil, nil
 		}()
 	}
+	f.links.SetBlocking(f.wait != nil)
 	for s.batch.unfinished() && !s.closing {
 		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
 		switch {
@@ -112,6 +113,9 @@ func (f *forwarder) requestEnd() int {
 	return max(s.batch.next+1, s.batch.find(end, func(e *batchEntry) bool {
 		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
 			return true
+		}
+		if e != first && e.size > neverRefused {
+			return true // if the active has no memory for it, the others must not fail too
 		}
 		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
 			return true // reads are still allowed
@@ -347,7 +351,7 @@ func (f *forwarder) failCommands(end int, write, read string) {
 		if e.cmd.Name == "exec" {
 			s.tx.discard()
 		}
-		if e.cmd.Has(commands.Sequence) && text == unknownRead {
+		if e.cmd.Has(commands.Sequence) && (text == unknownRead || text == forward.NoMemory) {
 			f.links.LoseWatch() // a pipelined EXEC must not run without its WATCH
 		}
 	}

@@ -20,7 +20,7 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 	defer context.AfterFunc(ctx, l.Abort)()
 	if f.inFlight.Swap(nil) == nil {
 		f.trackKeys(end)
-		err := l.Send(f.request(l, end), func(b []byte) []byte { return f.appendCommands(b, end) })
+		err := f.send(l, end)
 		f.sent = f.sent || !errors.Is(err, forward.ErrNotSent)
 		if err != nil {
 			return nil, err
@@ -64,13 +64,15 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	if head.Refusal == forward.AnswerFull {
 		f.maxCommands = 2 * len(head.Lengths)
 	}
+	admitted := f.admitAnswer(l, head.Size(), end)
+	defer s.memory.settleOutput()
 	lengths := head.Lengths
 	for s.batch.next < end {
 		n := f.wireCommandCount(&s.batch.entries[s.batch.next])
 		if n > len(lengths) {
 			break
 		}
-		reply, err := l.ReceiveReplies(lengths[:n], s.srv.opts.MaxOutputBytes)
+		reply, err := f.receiveReply(l, lengths[:n], admitted)
 		if err != nil {
 			return nil, err
 		}
@@ -90,6 +92,10 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	case head.Refusal == "" && s.batch.next < end:
 		return nil, errors.New("the active answered too few commands")
 	case head.Refusal == "", head.Refusal == forward.AnswerFull:
+		return nil, nil
+	case head.Refusal == forward.NoMemory:
+		f.links.CloseLink()
+		f.failCommands(end, head.Refusal, head.Refusal)
 		return nil, nil
 	}
 	code, text, _ := strings.Cut(head.Refusal, " ")

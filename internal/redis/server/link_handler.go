@@ -146,13 +146,14 @@ func (h *linkHandler) setReadDeadline(t time.Time) {
 	}
 }
 
-// releaseBuffersIfIdle frees the buffers that have grown, unless the next message comes soon.
+// releaseBuffersIfIdle frees the buffers that have grown, unless memory is plentiful and the next
+// message comes soon.
 func (h *linkHandler) releaseBuffersIfIdle() {
 	if !h.s.HasSpareBuffers() {
 		return
 	}
 	h.setReadDeadline(time.Now().Add(linkReleaseDelay))
-	if !h.link.AwaitMessage() {
+	if h.s.srv.opts.Memory.Pressed() || !h.link.AwaitMessage() {
 		h.s.ReleaseBuffers()
 		h.lengths = nil
 	}
@@ -176,7 +177,7 @@ func (h *linkHandler) serveMessage(ctx context.Context) error {
 		h.setReadDeadline(time.Time{})
 	}
 	h.releaseBuffersIfIdle()
-	r, query, err := h.link.Receive(h.s.input.buffer)
+	r, query, err := h.link.Receive(h.s.input.buffer, h.admitRequest)
 	if err != nil {
 		return err
 	}
@@ -307,8 +308,11 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 // answerIsFull reports whether the commands that have not started are left to another request.
 func (h *linkHandler) answerIsFull() bool {
 	limit := maxAnswerBytes
-	if h.channel == nil {
+	switch {
+	case h.channel == nil:
 		limit = maxOldAnswerBytes
+	case h.s.memory.wanted != nil:
+		limit = 0 // links must not hold replies while they wait for each other's memory
 	}
 	return h.s.out.Len() > limit && !h.s.tx.open
 }
@@ -374,6 +378,7 @@ func (h *linkHandler) answer() error {
 	err := h.link.Answer(forward.AnswerHeader{Last: s.lastWrite, Lengths: h.lengths, Refusal: h.refusal}, s.out.Bytes())
 	s.ClearOutput()
 	s.resetBatch() // the link may now be idle for long
+	s.memory.settleInput()
 	if err == nil && h.refusal != "" && h.refusal != forward.AnswerFull {
 		return io.EOF // close the link, so that the rest of the request is not executed
 	}

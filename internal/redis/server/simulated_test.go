@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/test/support/bubble"
@@ -33,18 +34,23 @@ const (
 )
 
 func newSimulatedPair(t *testing.T) *simulatedPair {
-	return newSimulatedPairWith(t, forward.MuxOptions{Windows: true})
+	return newSimulatedPairWith(t, pairOptions{})
 }
 
-func newSimulatedPairWith(t *testing.T, o forward.MuxOptions) *simulatedPair {
+type pairOptions struct {
+	noWindows       bool // as in peer protocol 5
+	active, standby *membudget.Budget
+}
+
+func newSimulatedPairWith(t *testing.T, o pairOptions) *simulatedPair {
 	p := &simulatedPair{t: t, state: newFake(t)}
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
-	p.mux = forward.NewMux(near, o)
-	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p})
-	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p})
+	p.mux = forward.NewMux(near, forward.MuxOptions{Windows: !o.noWindows, Memory: o.standby})
+	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p, Memory: o.active})
+	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Memory: o.standby})
 	go func() { // the clients notice any error
-		_ = forward.ServeMux(far, o, func(c *forward.Channel) {
+		_ = forward.ServeMux(far, forward.MuxOptions{Windows: !o.noWindows, Memory: o.active}, func(c *forward.Channel) {
 			_ = p.active.ServeForwarded(c, "b", forward.VersionOutcomes)
 		})
 	}()

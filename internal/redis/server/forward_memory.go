@@ -1,0 +1,79 @@
+package server
+
+import (
+	"errors"
+
+	"repld/internal/base/membudget"
+	"repld/internal/redis/forward"
+)
+
+// This file charges forwarded requests and answers to the sessions at both ends of a link (R29). A
+// message gets all of its memory before it is read, so half-received ones cannot wait for each
+// other. Meanwhile its sender waits for the link's window.
+
+// reserveMessage adds the memory for a message of size bytes to c, until the session next settles
+// that. It returns false if the message is to be refused.
+func (m *sessionMemory) reserveMessage(c *membudget.Charge, size int, mayWait bool) bool {
+	if size <= forward.SmallMessage {
+		return true
+	}
+	n := c.Bytes() + 2*size // it is copied once
+	var granted bool
+	if mayWait {
+		// A session that is being closed still finishes its message.
+		granted = !errors.Is(c.Await(m.s.info.CloseCtx, n), membudget.ErrExhausted)
+	} else {
+		granted = c.GrowIfFits(n)
+	}
+	if !granted && size > neverRefused {
+		return false
+	}
+	c.Set(n) // others need not wait for the network
+	return true
+}
+
+// admitRequest reports whether the active has the memory for a request of size bytes.
+func (h *linkHandler) admitRequest(size int) bool {
+	m := &h.s.memory
+	ok := m.reserveMessage(&m.input, size, h.channel.HasWindow())
+	if !ok {
+		_ = m.refusal(size) // for the count and the log; the standby gets forward.NoMemory
+	}
+	return ok
+}
+
+// admitAnswer reports whether the standby has the memory for size bytes of replies to the commands
+// up to end. The outcome of a write neither waits on an active that may fail, nor is dropped.
+func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
+	s := f.s
+	if size <= forward.SmallMessage {
+		return true
+	}
+	ok := f.anyEffects(end) || s.memory.reserveMessage(&s.memory.output, size, l.HasWindow())
+	if ok && size <= s.srv.opts.MaxOutputBytes {
+		s.out.Grow(size) // at once, and charged in any case
+	}
+	return ok
+}
+
+// receiveReply reads the replies that belong to one command, and returns the last. If the answer
+// was not admitted, it returns -OOM in place of a large one.
+func (f *forwarder) receiveReply(l *forward.Link, lengths []uint32, admitted bool) ([]byte, error) {
+	size := int(lengths[len(lengths)-1])
+	if admitted || size <= neverRefused {
+		return l.ReceiveReplies(lengths, f.s.srv.opts.MaxOutputBytes)
+	}
+	_, err := l.ReceiveReplies(lengths, 0)
+	return []byte("-" + f.s.memory.refusal(size).Error() + "\r\n"), err
+}
+
+// send sends the commands up to end, and charges their encoded copy while it exists.
+func (f *forwarder) send(l *forward.Link, end int) error {
+	m := &f.s.memory
+	defer m.settleInput()
+	return l.Send(f.request(l, end), func(b []byte) []byte {
+		b = f.appendCommands(b, end)
+		m.input.Set(m.inputBytes() + len(b))
+		return b
+	})
+}
