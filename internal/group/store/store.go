@@ -211,7 +211,11 @@ func (s *Store) Close() error {
 	s.snapshots.Unlock()
 	if s.State != nil {
 		if st, err := s.State.Acquire(); err == nil {
-			errs = append(errs, st.Flush())
+			// A flush into a directory that was removed never ends, and would prevent the close.
+			if _, err = s.State.options.FS.Stat(s.State.options.Dir); err == nil {
+				err = st.Flush()
+			}
+			errs = append(errs, err)
 			s.State.Release()
 		}
 		errs = append(errs, s.State.drainAndClose())
