@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path/filepath"
+	"path"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -79,7 +79,7 @@ func (f reshardStartFlags) request() (protocol.ControlRequest, error) {
 		return req, usageError("name a client address of the old cluster with --from HOST:PORT")
 	}
 	for _, dir := range []string{f.credentials, f.ownCredentials} {
-		if dir != "" && !filepath.IsAbs(dir) {
+		if dir != "" && !path.IsAbs(dir) { // a path on the nodes, whatever system this is
 			return req, usageError("%s is not an absolute path: each data node of this cluster reads the credentials there", dir)
 		}
 	}

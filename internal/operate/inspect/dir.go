@@ -92,7 +92,9 @@ func GroupDirs(dir, only string) ([]string, error) {
 		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist)
 	}
 	if len(out) > 1 {
-		out = slices.DeleteFunc(out, logless)
+		if out = slices.DeleteFunc(out, logless); len(out) == 0 {
+			return nil, fmt.Errorf("%s has no log or state in any group, as on a witness: name the directory of a data node", dir)
+		}
 	}
 	if len(out) > 0 {
 		return out, nil
