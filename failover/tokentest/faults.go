@@ -198,9 +198,6 @@ func testWatchOverFault(t *testing.T, w World) {
 // Faults: H7, W15 (callers of each kind of token store under cuts and crashes)
 func testChaos(t *testing.T, w World) {
 	rounds := 6
-	if testing.Short() {
-		rounds = 3
-	}
 	if os.Getenv("NIGHTLY") != "" {
 		rounds = 60
 	}

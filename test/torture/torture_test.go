@@ -237,5 +237,5 @@ func TestRestore(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "repld/cmd/replctl", "repld/tools/s3store").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
-	runShort(t, "restore", false)
+	runShort(t, "restore", true)
 }
