@@ -20,7 +20,6 @@ var errNoQueries = errors.New("the active runs an older version that does not su
 type Client struct {
 	pool      *Pool
 	link      *Link
-	blocking  bool      // see SetBlocking
 	watching  bool      // keys are watched on link
 	watchLost bool      // a link with watched keys was lost
 	unfenced  *Identity // a link whose lost request may still be executed
@@ -29,17 +28,10 @@ type Client struct {
 // NewClient returns a Client that takes its links from p.
 func (p *Pool) NewClient() Client { return Client{pool: p} }
 
-// SetBlocking records whether the command in progress may block on the active.
-func (c *Client) SetBlocking(yes bool) { c.blocking = yes }
-
 // Acquire returns the link that c holds, or else one from the pool.
 func (c *Client) Acquire(ctx context.Context) (l *Link, err error) {
 	if c.link == nil {
-		opening := c.pool.opening
-		if c.blocking {
-			opening = c.pool.openingBlocked
-		}
-		c.link, err = c.pool.get(ctx, opening)
+		c.link, err = c.pool.Get(ctx)
 	}
 	return c.link, err
 }

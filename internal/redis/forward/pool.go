@@ -8,19 +8,16 @@ import (
 const (
 	// maxIdle is how many links are kept for reuse.
 	maxIdle = 1024
-	// maxOpening is how many links are opened at a time, for blocking commands and for others. Until
-	// the active has greeted, a link counts against the limit of streams between the nodes, which
-	// replication needs too.
+	// maxOpening is how many links are opened at a time. Until the active has greeted, a link
+	// counts against the limit of streams between the nodes, which replication needs too.
 	maxOpening = 32
 )
 
 // Pool reuses links to the active. The number of links in use is not limited, because clients that
 // block or watch keys could exhaust any limit. Each client connection holds at most one link.
 type Pool struct {
-	opts PoolOptions
-	// One token for each link that is being opened. Blocking commands have their own, so that after
-	// a failover no write waits behind thousands of idle workers.
-	opening, openingBlocked chan struct{}
+	opts    PoolOptions
+	opening chan struct{} // one token for each link that is being opened
 
 	mu struct {
 		sync.Mutex
@@ -43,11 +40,11 @@ type PoolOptions struct {
 
 // NewPool returns an empty pool.
 func NewPool(o PoolOptions) *Pool {
-	return &Pool{opts: o, opening: make(chan struct{}, maxOpening), openingBlocked: make(chan struct{}, maxOpening)}
+	return &Pool{opts: o, opening: make(chan struct{}, maxOpening)}
 }
 
-// get returns an idle link, or opens one with a token. The caller closes it, or returns it with Put.
-func (p *Pool) get(ctx context.Context, opening chan struct{}) (*Link, error) {
+// Get returns an idle link or a new one. The caller closes it, or returns it with Put.
+func (p *Pool) Get(ctx context.Context) (*Link, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -55,12 +52,20 @@ func (p *Pool) get(ctx context.Context, opening chan struct{}) (*Link, error) {
 		return l, nil
 	}
 	select {
-	case opening <- struct{}{}:
-		defer func() { <-opening }()
-		return Open(ctx, p.opts.From)
+	case p.opening <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+	conn, version, err := p.opts.From.Open(ctx)
+	if _, shared := conn.(*Channel); shared {
+		<-p.opening // it is no stream, and a burst must not take a round trip for each few clients
+	} else {
+		defer func() { <-p.opening }()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return New(ctx, conn, version)
 }
 
 func (p *Pool) takeIdle() *Link {

@@ -8,35 +8,36 @@ import (
 	"testing/synctest"
 )
 
-// slowActive counts the attempts to open a link, and completes none.
-type slowActive struct {
+// silentActive counts the links that are opened, and greets none.
+type silentActive struct {
 	Forwarder
-	opening atomic.Int64
+	mux    *Mux // nil: each link is a stream
+	opened atomic.Int64
 }
 
-func (a *slowActive) Open(ctx context.Context) (net.Conn, Version, error) {
-	a.opening.Add(1)
-	<-ctx.Done()
-	return nil, 0, ctx.Err()
+func (a *silentActive) Open(context.Context) (net.Conn, Version, error) {
+	a.opened.Add(1)
+	if a.mux == nil {
+		near, _ := net.Pipe()
+		return near, VersionOutcomes, nil
+	}
+	c, err := a.mux.Open()
+	return c, VersionOutcomes, err
 }
 
-// After a failover, a writer does not wait until all blocked workers have their links.
-func TestWriterPassesWaitingWorkers(t *testing.T) {
+// R29: a burst of clients gets its channels in one round trip, but takes only a few streams.
+func TestOnlyStreamsWaitForOtherGreetings(t *testing.T) {
+	const clients = 3 * maxOpening
 	synctest.Test(t, func(t *testing.T) {
-		active := &slowActive{}
-		p := NewPool(PoolOptions{From: active})
-		acquire := func(blocking bool) {
-			c := p.NewClient()
-			c.SetBlocking(blocking)
-			go func() { _, _ = c.Acquire(t.Context()) }()
+		for want, active := range map[int64]*silentActive{maxOpening: {}, clients: {mux: newMux(nil, withWindows)}} {
+			p := NewPool(PoolOptions{From: active})
+			for range clients {
+				go func() { _, _ = p.Get(t.Context()) }()
+			}
 			synctest.Wait()
-		}
-		for range 2 * maxOpening {
-			acquire(true)
-		}
-		acquire(false)
-		if n := active.opening.Load(); n != maxOpening+1 {
-			t.Errorf("%d links are being opened, want %d", n, maxOpening+1)
+			if n := active.opened.Load(); n != want {
+				t.Errorf("%d links were opened, want %d", n, want)
+			}
 		}
 	})
 }

@@ -25,11 +25,11 @@ func (m *sessionMemory) reserveMessage(c *membudget.Charge, size int, mayWait bo
 	} else {
 		granted = c.GrowIfFits(n)
 	}
-	if !granted && size > neverRefused {
-		return false
+	if !granted && size <= neverRefused {
+		c.Set(n)
+		return true
 	}
-	c.Set(n) // others need not wait for the network
-	return true
+	return granted
 }
 
 // admitRequest reports whether the active has the memory for a request of size bytes.

@@ -64,7 +64,6 @@ func (f *forwarder) run(ctx context.Context) {
 			f.wait, f.waitCtx = nil, nil
 		}()
 	}
-	f.links.SetBlocking(f.wait != nil)
 	for s.batch.unfinished() && !s.closing {
 		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
 		switch {
