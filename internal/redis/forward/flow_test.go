@@ -36,7 +36,7 @@ func keepWriting(t *testing.T, m *Mux, channels, size int) {
 	}
 }
 
-// R29: on a saturated stream, every channel sends in every round, whatever the size of its messages.
+// R29: on a full stream, every channel sends in every round, whatever the size of its messages.
 func TestChannelsTakeTurns(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, o MuxOptions) {
 		m := newMux(nil, o)

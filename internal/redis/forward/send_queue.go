@@ -55,7 +55,7 @@ func (q *sendQueue) lineUpLocked(line *[]*Channel, c *Channel) {
 	}
 }
 
-// giveTurnsLocked takes one frame at a time from the channels in line, until limit bytes are queued.
+// giveTurnsLocked takes a frame from each channel in line in turn, until limit bytes are queued.
 func (q *sendQueue) giveTurnsLocked(line *[]*Channel, limit int) {
 	for len(*line) > 0 && len(q.frames) < limit {
 		c := (*line)[0]

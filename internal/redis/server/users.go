@@ -21,8 +21,8 @@ type UserGroup interface {
 	// AwaitLease waits until Leased is true, and returns false if ctx ends first.
 	AwaitLease(ctx context.Context) bool
 	// Change is [acl.Host.ChangeUsers] for the given client. author is its user if that is
-	// replicated, and otherwise nil. After an attempt that found no active, it calls awaitRetry, and
-	// gives up if that returns false.
+	// replicated, and otherwise nil. After an attempt that found no active, it calls awaitRetry,
+	// and gives up if that returns false.
 	Change(ctx context.Context, client string, author *acl.User, names, rules []string, awaitRetry func() bool) (changed int, err error)
 }
 
