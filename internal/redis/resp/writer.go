@@ -165,11 +165,18 @@ func (w *Writer) OK() {
 	}
 }
 
+// maxUngatedError is the length up to which an error does not ask the [Gate]. A command that has
+// failed, such as a killed script, must not run again because its error had to wait for memory.
+const maxUngatedError = 1 << 10
+
 // Error writes an error reply; s begins with its code. Line ends around it are dropped, those
 // inside become spaces.
 func (w *Writer) Error(s string) {
 	s = strings.Trim(s, "\r\n")
 	at := len(w.buf)
+	if len(s) <= maxUngatedError {
+		w.buf = largevalue.Grow(w.buf, len(s)+maxLineOverhead)
+	}
 	w.line('-', s)
 	if w.overflow {
 		return

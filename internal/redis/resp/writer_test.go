@@ -103,3 +103,15 @@ func TestWriterErrorIsOneLine(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestGateRefusesRepliesButNoErrors(t *testing.T) {
+	w := NewWriter(1 << 20)
+	w.SetGate(func(int) bool { return false })
+	w.BulkString("value")
+	refused := w.Overflow()
+	w.Truncate(0)
+	w.Error("ERR killed")
+	if !refused || w.Overflow() || string(w.Bytes()) != "-ERR killed\r\n" {
+		t.Errorf("refused: %t, then wrote %q", refused, w.Bytes())
+	}
+}

@@ -198,7 +198,7 @@ func (m *sessionMemory) reserveQueued(bytes int) error {
 // beginCommand is called before e is executed. Only commands on data can be refused, because only
 // their effects can be undone.
 func (m *sessionMemory) beginCommand(e *batchEntry) {
-	if e.cmd.Has(commands.Read|commands.Write) || e.cmd.Name == "exec" {
+	if e.cmd.Has(commands.Read|commands.Write) || (e.cmd.Name == "exec" && m.s.tx.open) {
 		m.command = e
 	}
 }

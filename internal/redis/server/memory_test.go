@@ -81,7 +81,7 @@ func TestOversizedCommandGetsOOM(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withBudget(t, func(t *testing.T, b *budgeted) {
 				p := b.connect(encode("SET", "big", value100k), c.requests, "EXISTS 0\r\n", msetOf(2000))
-				p.expectPrefixes(strings.Fields("+OK " + c.replies + " :0 +OK")...) // a smaller one fits
+				p.expectPrefixes(strings.Fields("+OK " + c.replies + " :0 +OK")...)
 				if text := p.do("INFO memory"); !strings.Contains(text, "mem_budget_refusals:1") {
 					t.Error(text)
 				}
