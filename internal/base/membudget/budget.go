@@ -64,7 +64,7 @@ func New(o Options) *Budget {
 
 // Reserve returns the bytes of total that are kept for the program, garbage, replication and the
 // kernel's buffers.
-func Reserve(total int64) int64 { return 48<<20 + total/8 }
+func Reserve(total int64) int64 { return 32<<20 + total/4 }
 
 // MinWorking returns the working memory that total has however large the caches are. They take
 // memory only as they fill, so an oversized cache must not stop all work.
@@ -132,10 +132,10 @@ func (b *Budget) markLocked(eighths int64) int64 {
 	return fixed + max(working-fixed, working/4)/8*eighths
 }
 
-// limitHeapLocked leaves three quarters of the reserve for memory that Go's runtime does not know.
+// limitHeapLocked leaves half of the reserve for memory that Go's runtime does not know.
 func (b *Budget) limitHeapLocked() {
 	if b.o.SetHeapLimit != nil {
-		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/4)
+		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/2)
 	}
 }
 

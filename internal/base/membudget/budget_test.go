@@ -28,11 +28,11 @@ func TestCachesReduceWorkingMemoryAndHeapLimit(t *testing.T) {
 	b := New(Options{Total: 512 * mib, SetHeapLimit: func(n int64) { heap = n }})
 	hold(b, BlockCaches, 50*mib)
 	reads := hold(b, ReadCaches, 100*mib)
-	if u := b.Usage(); u.Working != 250*mib || heap != 328*mib {
+	if u := b.Usage(); u.Working != 202*mib || heap != 332*mib {
 		t.Errorf("heap limit %d with %+v", heap, u)
 	}
 	reads.Set(1024 * mib)
-	if u := b.Usage(); u.Working != 128*mib || heap != 206*mib {
+	if u := b.Usage(); u.Working != 128*mib || heap != 258*mib {
 		t.Errorf("an oversized cache: heap limit %d with %+v", heap, u)
 	}
 }
@@ -82,8 +82,8 @@ func TestEveryWaitEnds(t *testing.T) {
 		"can never fit":           {Input, 1, 60, 0, ErrExhausted, false},
 		"another keeps the turn":  {Input, 40, 10, 2 * turnLength, nil, false},
 		"another is larger":       {Output, 50, 10, patience, nil, true},
-		"would be the largest":    {Output, 20, 40, patience, ErrExhausted, false},
-		"records are not evicted": {Records, 50, 10, patience, ErrExhausted, false},
+		"would be the largest":    {Output, 20, 40, maxWait, ErrExhausted, false},
+		"records are not evicted": {Records, 50, 10, maxWait, ErrExhausted, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newSmall()

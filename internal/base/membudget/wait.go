@@ -13,8 +13,9 @@ var ErrExhausted = errors.New("not enough memory")
 const (
 	// turnLength is how long the oldest waiter respects the turn of another account.
 	turnLength = time.Second
-	// patience is how long it waits before it is refused or others are evicted.
+	// patience is how long it waits before others are evicted, and maxWait before it is refused.
 	patience = 5 * turnLength
+	maxWait  = 3 * patience
 	// minEvicted is the least input and output for which an account is evicted.
 	minEvicted = 32 << 10
 )
@@ -132,11 +133,10 @@ func (b *Budget) helpOldest() {
 	case b.fitsLocked(w.more):
 		b.mu.turn = nil
 		b.wakeLocked()
-	case w.oldest < patience:
-	case w.oldest == patience && b.outranksLargestLocked(w):
-		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)))
-	default:
+	case w.oldest >= maxWait:
 		b.answerLocked(0, ErrExhausted)
+	case w.oldest%patience == 0 && b.outranksLargestLocked(w):
+		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)))
 	}
 }
 

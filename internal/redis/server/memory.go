@@ -41,7 +41,7 @@ type sessionMemory struct {
 const (
 	// Memory of a connection besides its grown buffers, and what TLS adds.
 	connectionBytes = 16 << 10
-	tlsBytes        = 16 << 10
+	tlsBytes        = 8 << 10
 
 	// smallRequest and smallWork are the sizes up to which a request, and the replies or records of
 	// a batch, do not ask for memory.
