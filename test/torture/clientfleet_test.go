@@ -48,6 +48,7 @@ func TestSerialBesideFleet(t *testing.T) {
 	testenv.Long(t)
 	topology := oneGroup
 	topology.fleetSize = 2000
+	topology.minRounds = len(topology.faults)
 	budget, seed := serialBudgetAndSeed(t)
 	runSerialInit(t, topology, serialBinaries(t), budget, seed)
 }

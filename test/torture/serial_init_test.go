@@ -31,6 +31,7 @@ type initTopology struct {
 	// addClients starts clients of a load. It is called when a round begins, and in a pause.
 	addClients func(*initRun, *groupLoad)
 	fleetSize  int // further clients, which stay for all rounds
+	minRounds  int // run even if the time is up
 }
 
 type initFault struct {
@@ -93,7 +94,7 @@ func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.
 		r.AddNode()
 	}
 	others := r.startFleet()
-	for ; r.row.Rounds == 0 || time.Now().Before(deadline); r.row.Rounds++ {
+	for ; r.row.Rounds < max(r.minRounds, 1) || time.Now().Before(deadline); r.row.Rounds++ {
 		if r.runRound(); t.Failed() {
 			return
 		}
