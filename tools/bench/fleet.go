@@ -18,13 +18,14 @@ import (
 type fleetOptions struct {
 	options   // only bin, dir, rounds and keep
 	size      int
+	bursts    int
 	memoryMiB int64
 	idle      time.Duration
 	selected  []string // of fleetParts
 	alone     bool
 }
 
-var fleetParts = []string{"burst", "events", "workers"}
+var fleetParts = []string{"burst", "workers", "events"}
 
 const (
 	minFleetSize = 50 // for each kind of client on each route
@@ -37,7 +38,8 @@ func parseFleet(args []string) (o fleetOptions, err error) {
 	flags.StringVar(&o.dir, "dir", "", "directory in which to create the one for all data (default: that for temporary files)")
 	flags.IntVar(&o.size, "clients", 5000, "number of clients; the part workers has three fifths of it")
 	flags.Int64Var(&o.memoryMiB, "memory", 0, "memory limit of each repld node in MiB (default: none)")
-	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds of the parts burst and workers")
+	flags.IntVar(&o.rounds, "rounds", 3, "number of rounds of the part workers")
+	flags.IntVar(&o.bursts, "bursts", 1, "number of rounds of the part burst")
 	flags.DurationVar(&o.idle, "idle", 10*time.Second, "how long connections are idle before their memory is measured")
 	flags.BoolVar(&o.alone, "alone", false, "leave out Valkey")
 	flags.BoolVar(&o.keep, "keep", false, "keep the data and the logs, as after a failure")
@@ -48,8 +50,8 @@ func parseFleet(args []string) (o fleetOptions, err error) {
 	switch {
 	case o.size < minFleetSize || o.size > maxFleetSize:
 		return o, fmt.Errorf("-clients must be between %d and %d, to stay below the servers' default limit", minFleetSize, maxFleetSize)
-	case o.rounds < 1 || o.memoryMiB < 0:
-		return o, errors.New("-rounds and -memory must be positive")
+	case o.rounds < 1 || o.bursts < 1 || o.memoryMiB < 0:
+		return o, errors.New("-rounds, -bursts and -memory must be positive")
 	case platform.OpenFiles() < 3*o.size:
 		return o, fmt.Errorf("the open file limit is too low for %d clients: run ulimit -n %d", o.size, 3*o.size)
 	}
@@ -116,18 +118,18 @@ func measureFleet(ctx context.Context, o fleetOptions, repld clientfleet.Repld, 
 		fmt.Fprintf(os.Stderr, "%s %s: %s\n", time.Now().Format(time.TimeOnly), part, s.name)
 		err = s.countFailovers(ctx, planned, measure)
 	}
-	for round := range o.rounds {
+	for round := range o.bursts {
 		for _, s := range all {
 			run("burst", s, 0, func(active int) error { return s.measureBurst(ctx, o, active, round) })
 		}
-	}
-	for _, s := range all {
-		run("events", s, len(clientfleet.Events()), func(active int) error { return s.measureEvents(ctx, o.size, active) })
 	}
 	for range o.rounds {
 		for _, workers := range []int{fewWorkers, o.size * 3 / 5} {
 			run("workers", all[0], 1, func(active int) error { return all[0].measureWorkers(ctx, repld, workers, active) })
 		}
+	}
+	for _, s := range all {
+		run("events", s, len(clientfleet.Events()), func(active int) error { return s.measureEvents(ctx, o.size, active) })
 	}
 	return err
 }

@@ -57,8 +57,14 @@ func (s *fleetSystem) measureBurst(ctx context.Context, o fleetOptions, active, 
 	case <-time.After(o.idle):
 	case <-ctx.Done():
 	}
-	s.record("used, idle TLS connection: memory, KiB", (residentKiB()-before)/float64(len(conns)))
-	return ctx.Err()
+	grown := residentKiB() - before
+	for _, c := range conns {
+		if _, err := c.Do("PING"); err != nil {
+			return fmt.Errorf("an idle connection was closed: %w", err)
+		}
+	}
+	s.record("used, idle TLS connection: memory, KiB", grown/float64(len(conns)))
+	return nil
 }
 
 // measureEvents lets clients of all kinds connect at once, and then meet each event.

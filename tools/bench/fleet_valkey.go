@@ -18,6 +18,11 @@ import (
 const (
 	valkeyProgram = "others/valkey-server@9.1/bin/valkey-server"
 	valkeyHost    = "127.0.0.1"
+
+	// Values of down-after-milliseconds. A burst delays a master by seconds, so Sentinel has its
+	// default, except from a kill until the failover.
+	patientMillis = 30000
+	killMillis    = 1000
 )
 
 // fleetValkey is a master, two replicas and three sentinels over TLS. With only one replica, WAIT 1
@@ -107,8 +112,8 @@ func (v *fleetValkey) startSentinel(i int) error {
 	name := fmt.Sprint("sentinel", i)
 	file := v.path(name + ".conf")
 	text := fmt.Appendf(nil, sentinelConfig, 0, valkeyHost, v.sentinelSocket(i), v.cluster.Dir, valkeyHost, v.firstPort)
-	// A coordinated failover of thousands of clients can take longer than sentinelConfig allows.
-	text = append(text, "sentinel failover-timeout m 10000\n"...)
+	// Thousands of clients need more time than sentinelConfig allows.
+	text = fmt.Appendf(text, "sentinel failover-timeout m 10000\nsentinel down-after-milliseconds m %d\n", patientMillis)
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
@@ -159,13 +164,54 @@ func (v *fleetValkey) Failovers(context.Context) (int, error) {
 	return strings.Count(v.sentinels[0].Output(), "+switch-master"), nil
 }
 
-func (v *fleetValkey) Kill(server int) error {
+func (v *fleetValkey) Kill(ctx context.Context, server int) error {
 	p := v.servers[server]
 	if !p.Kill() {
 		return p.alive()
 	}
 	v.halt(p)
-	return nil
+	if err := v.setDownAfter(ctx, killMillis); err != nil {
+		return err
+	}
+	if err := v.awaitPromotion(ctx, server); err != nil {
+		return err
+	}
+	return v.setDownAfter(ctx, patientMillis)
+}
+
+func (v *fleetValkey) setDownAfter(ctx context.Context, millis int) (err error) {
+	for i := range machineCount {
+		err = errors.Join(err, v.tellSentinel(ctx, i, fmt.Sprint("SENTINEL SET m down-after-milliseconds ", millis)))
+	}
+	return err
+}
+
+// tellSentinel repeats a command until it is accepted.
+func (v *fleetValkey) tellSentinel(ctx context.Context, i int, command string) error {
+	return v.until(ctx, func(context.Context) error {
+		c, err := dialResp(v.sentinelSocket(i))
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		if err := (respCounters{respConn: c, timeout: v.timeout}).send([]byte(command + "\r\n")); err != nil {
+			return err
+		}
+		return c.simple("+OK")
+	})
+}
+
+// awaitPromotion waits until another server than former is a master.
+func (v *fleetValkey) awaitPromotion(ctx context.Context, former int) error {
+	return v.until(ctx, func(context.Context) error {
+		for i := range machineCount {
+			info, _ := sendInline(v.redisSocket(i), "INFO replication") // former may be down
+			if i != former && strings.Contains(info, "role:master") {
+				return nil
+			}
+		}
+		return errors.New("no replica was promoted")
+	})
 }
 
 func (v *fleetValkey) Start(ctx context.Context, server int) error {
@@ -184,18 +230,16 @@ func (v *fleetValkey) Restart(ctx context.Context, server int) error {
 	if err != nil {
 		return err
 	}
+	if _, err := v.waitActive(ctx); err != nil { // Sentinel needs the former master to finish
+		return err
+	}
 	v.halt(v.servers[server])
 	return v.Start(ctx, server)
 }
 
-// Switchover repeats its request, which Sentinel refuses while it knows no fit replica, or while a
-// failover is in progress.
 func (v *fleetValkey) Switchover(ctx context.Context, active int) error {
-	return harness.UntilSlowly(ctx, v.timeout, func() error {
-		if now, err := v.active(ctx); err != nil || now != active {
-			return err
-		}
-		reply, err := sendInline(v.sentinelSocket(0), "SENTINEL FAILOVER m COORDINATED")
-		return errors.Join(fmt.Errorf("the master has not changed after the reply %q", reply), err)
-	})
+	if err := v.tellSentinel(ctx, 0, "SENTINEL FAILOVER m COORDINATED"); err != nil {
+		return err
+	}
+	return v.awaitPromotion(ctx, active)
 }

@@ -13,7 +13,7 @@ type Servers interface {
 	WaitHealthy(ctx context.Context) (active int, err error)
 	// Failovers returns a number that grows by one with each change of the active.
 	Failovers(ctx context.Context) (int, error)
-	Kill(server int) error
+	Kill(ctx context.Context, server int) error
 	Start(ctx context.Context, server int) error
 	// Restart stops a server as planned, which includes the switchover of an active, and starts it.
 	Restart(ctx context.Context, server int) error
@@ -29,7 +29,7 @@ type Event struct {
 
 // Kill returns the event that ends the active with SIGKILL.
 func Kill() Event {
-	return Event{Name: "kill", kills: true, Cause: func(_ context.Context, s Servers, active int) error { return s.Kill(active) }}
+	return Event{Name: "kill", kills: true, Cause: func(ctx context.Context, s Servers, active int) error { return s.Kill(ctx, active) }}
 }
 
 // Events returns a kill, a switchover and a rolling restart.

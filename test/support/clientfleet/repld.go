@@ -55,7 +55,7 @@ func (r Repld) Failovers(ctx context.Context) (int, error) {
 }
 
 // Kill implements [Servers].
-func (r Repld) Kill(server int) error { return r.Cluster.Nodes[server].Kill() }
+func (r Repld) Kill(_ context.Context, server int) error { return r.Cluster.Nodes[server].Kill() }
 
 // Start implements [Servers].
 func (r Repld) Start(ctx context.Context, server int) error {
