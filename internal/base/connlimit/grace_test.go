@@ -78,7 +78,7 @@ func TestWaitingForTheNodeIsNotStalling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(Options{Max: 1, WaitWhenFull: true})
 		c := conns("h", 2)
-		defer c[1].Close()
+		defer func() { _ = c[1].Close() }()
 		enter(t, g, c[0])
 		g.MarkBusy(c[0])
 		time.AfterFunc(time.Minute, func() { g.MarkIdle(c[0]) })
