@@ -38,7 +38,7 @@ type SourceOptions struct {
 	Active       func() bool
 	Suspected    func(node string) bool
 	Condition    func(node string) failover.Condition // as in the node's last heartbeat
-	SecondChoice func(node string) bool               // such a node is chosen only if no other standby is ready
+	SecondChoice func(node string) bool               // chosen only if no other is ready
 	Logger       *slog.Logger
 }
 
