@@ -56,6 +56,10 @@ func (c Condition) LogCounts(allRespond bool) bool {
 	return !c.Blank && (!c.Incomplete || (c.Doubt && allRespond))
 }
 
+// hasOwnLog reports whether the node still has its log, apart from a torn tail. If it has not, a
+// volume that is not mounted may hold what another node's torn tail has lost.
+func (c Condition) hasOwnLog() bool { return c.LogCounts(true) }
+
 // CanAcknowledge reports whether the node would store the records of an active, once it has caught
 // up. A node with a full disk follows only an active that is full too, and so only frees space.
 func (c Condition) CanAcknowledge(active Condition) bool {
@@ -63,7 +67,8 @@ func (c Condition) CanAcknowledge(active Condition) bool {
 }
 
 // CheckLead returns why node, whose condition is c, cannot become the active on an occasion, or nil
-// if it can. allRespond is as for [Condition.LogCounts]. [Decide] then judges the other logs.
+// if it can. allRespond says whether all data nodes respond and have their logs. [Decide] then
+// judges those logs.
 func (c Condition) CheckLead(node string, on Occasion, allRespond bool) *Refusal {
 	refuse := func(reason Reason, fact, remedy string) *Refusal {
 		return &Refusal{Reason: reason, Fact: node + " " + fact, Remedy: remedy}
@@ -84,7 +89,7 @@ func (c Condition) CheckLead(node string, on Occasion, allRespond bool) *Refusal
 			"run replctl verify --repair-from with a correct node, or, if none is left, replctl promote "+node+" --allow-data-loss")
 	case on == ByOperator: // an incomplete log is fast-forwarded first
 	case !c.LogCounts(allRespond):
-		return refuse(ReasonIncomplete, "is not eligible yet: its log is not known to be complete", "start the other data nodes")
+		return refuse(ReasonIncomplete, "is not eligible yet: its log is not known to be complete", "start the other data nodes with their data")
 	case c.KeepsDelay:
 		return refuse(ReasonLagged, "is a lagged standby, and keeps its delay because the active was stopped on purpose",
 			"start a hot node, or run replctl promote "+node+" --sync 0")

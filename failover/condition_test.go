@@ -110,3 +110,18 @@ func TestFirstStartAfterTokenTimeout(t *testing.T) {
 		}
 	}
 }
+
+// R8, R30: a torn tail is harmless only if no other log can be elsewhere.
+func TestTornTailIsElectedOnlyBesideAllLogs(t *testing.T) {
+	torn := Condition{Incomplete: true, Doubt: true}
+	for other, want := range map[Condition]bool{{}: true, torn: true, {Incomplete: true}: false, {Blank: true, Incomplete: true}: false} {
+		d := NewDetector(DetectorOptions{Node: "a", Nodes: []string{"a", "b"}, Suspect: 1e9})
+		if d.checkCandidate("a", Beat{Reported: &torn}) == nil {
+			t.Fatal("a is a candidate before b has responded")
+		}
+		d.Step(BeatHeard{Beat{Node: "b", Reported: &other}})
+		if refusal := d.checkCandidate("a", Beat{Reported: &torn}); (refusal == nil) != want {
+			t.Errorf("beside %+v: %q", other, refusal)
+		}
+	}
+}

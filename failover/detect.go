@@ -300,7 +300,7 @@ func (d *Detector) checkCandidate(node string, b Beat) *Refusal {
 	if d.freshCluster() {
 		c = c.atBootstrap()
 	}
-	return c.CheckLead(node, ByElection, d.allDataNodes(func(Beat) bool { return true }))
+	return c.CheckLead(node, ByElection, d.allDataNodes(func(b Beat) bool { return b.Condition().hasOwnLog() }))
 }
 
 func (d *Detector) isWitness() bool { return !slices.Contains(d.o.Nodes, d.o.Node) }

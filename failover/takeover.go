@@ -242,7 +242,7 @@ func (q *takeoverEval) condition(node string) Condition {
 
 // checkLead applies [Condition.CheckLead] to a reachable data node.
 func (q *takeoverEval) checkLead(node string, on Occasion) *Refusal {
-	silent := slices.ContainsFunc(q.Nodes, func(n string) bool { return !q.answers[n].Reachable })
+	silent := slices.ContainsFunc(q.Nodes, func(n string) bool { return !q.answers[n].Reachable || !q.condition(n).hasOwnLog() })
 	return q.condition(node).CheckLead(node, on, !silent)
 }
 

@@ -150,6 +150,12 @@ func nodeVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
 
 // digestVerdict compares a node with the reference and returns its VERDICT column.
 func digestVerdict(out admin.VerifyResult, n admin.NodeDigest) string {
+	if slices.Contains(out.Wrong, out.Reference) {
+		if slices.Contains(out.Wrong, n.Node) {
+			return "wrong"
+		}
+		return "ok"
+	}
 	for _, first := range out.Nodes {
 		switch {
 		case first.Error != "" || (out.Reference != "" && first.Node != out.Reference):

@@ -25,10 +25,7 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 		Unfit:      admin.ValueOrZero(sv.blockers.hookProblem.Load()),
 		Sick:       sv.probe.Failure(),
 	}
-	if c.Lagged {
-		active, _ := sv.voter.LastHeartbeat(st.Holder())
-		c.KeepsDelay = active.PlannedStop
-	}
+	c.KeepsDelay = c.Lagged && st.Epoch() > 0 && sv.self.stoppedEpoch.Load() == uint64(st.Epoch())
 	return c
 }
 

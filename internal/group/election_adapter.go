@@ -121,6 +121,9 @@ func (ea *electionAdapter) OnHeartbeat(b failover.Beat) {
 	ea.members.MergeHeartbeat(b)
 	ea.peerPositions.Observe(b)
 	ea.maintenance.adopt(b.Paused)
+	if b.PlannedStop && b.Holder == b.Node && b.Epoch == ea.fence.Epoch() {
+		ea.survey.self.stoppedEpoch.Store(uint64(b.Epoch))
+	}
 	if b.Role == failover.RoleActive && b.Epoch == ea.fence.Epoch() {
 		ea.autoPromoter.activeService.Store(b.Service)
 		ea.autoPromoter.knownLag.Observe(b.End, ea.log.Durable().LSN, ea.o.Clock())

@@ -364,6 +364,7 @@ func (g *builder) bindCommitPath() {
 
 func (g *builder) bindPeerMonitor() {
 	*g.monitor = peerMonitor{
+		verifier:       g.verifier,
 		o:              g.o,
 		self:           g.Self,
 		peers:          g.Peers,

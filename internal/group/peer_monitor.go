@@ -3,12 +3,14 @@ package group
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
+	"repld/internal/group/verify"
 	"repld/replicate"
 )
 
@@ -28,6 +30,7 @@ type peerMonitor struct {
 	majority       *majorityPause
 	alarms         *alarms.Registry
 	membership     *membership.Manager
+	verifier       *verify.Verifier
 	fail           func(error)
 }
 
@@ -68,7 +71,11 @@ func (pm *peerMonitor) updateSeedingAlarms() {
 // conditionOf returns the condition in a peer's last heartbeat.
 func (pm *peerMonitor) conditionOf(peer string) failover.Condition {
 	b, _ := pm.voter.LastHeartbeat(peer)
-	return b.Condition()
+	c := b.Condition()
+	if last := pm.verifier.LastResult(); b.Reported == nil && last != nil {
+		c.Wrong = slices.Contains(last.Wrong, peer) // an older release does not report it
+	}
+	return c
 }
 
 // isFallbackStandby reports whether a standby is drained, or lacks part of this node's service.

@@ -21,9 +21,10 @@ type nodeRole struct {
 	runner   *failover.Runner
 	fail     func(error)
 
-	doubtSettled atomic.Bool // the log has been complete since the start
-	plannedStop  atomic.Bool // see failover.Beat.PlannedStop
-	exiting      atomic.Bool // see failover.Condition.Exiting
+	doubtSettled atomic.Bool   // the log has been complete since the start
+	plannedStop  atomic.Bool   // see failover.Beat.PlannedStop
+	stoppedEpoch atomic.Uint64 // the last epoch whose active has announced a planned stop
+	exiting      atomic.Bool   // see failover.Condition.Exiting
 }
 
 // Active reports whether this node accepts client writes.

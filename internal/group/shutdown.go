@@ -20,7 +20,7 @@ func (g *Group) MarkStopping() {
 // SwitchoverOnShutdown moves the active role to a standby before this node stops (SIGTERM in
 // automatic mode). A failure is only logged, because the other nodes then hold an election.
 func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
-	if g.o.Failover.Mode != settings.FailoverAutomatic || len(g.o.Peers) == 0 || !g.Self.Active() || g.Maintenance.Get().On {
+	if g.o.Failover.Mode != settings.FailoverAutomatic || len(g.o.Peers) == 0 || !g.Self.Active() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -30,6 +30,9 @@ func (g *Group) SwitchoverOnShutdown(limit time.Duration) {
 		occasion = failover.AtShutdown
 		g.Self.plannedStop.Store(true)
 		defer g.awaitLaggedStandbys()
+	}
+	if g.Maintenance.Get().On {
+		return
 	}
 	g.awaitReturningStandby()
 	r, err := g.Handover.RunToAny(ctx, occasion, "node "+g.o.Name+" is stopping")

@@ -115,6 +115,19 @@ func TestReadEndsDeferredShrink(t *testing.T) {
 	})
 }
 
+// In maintenance, the witness may be the next to stop.
+func TestShrinkIsNotDeferredInMaintenance(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, stopWitness := startShrinkingPair(t, nil)
+		requireNoError(t, c.nodes["a"].group.Maintenance.SetByOperator(true, "test"))
+		time.Sleep(2 * time.Second)
+		c.stop("b")
+		time.Sleep(time.Second)
+		stopWitness()
+		c.expectServing("a")
+	})
+}
+
 func TestShutdownKeepsLaggedBacklog(t *testing.T) {
 	for _, wayOut := range []string{"restart", "promote", "setting"} {
 		bubble.Run(t, wayOut, func(t *testing.T) {

@@ -171,9 +171,10 @@ func (s *Manager) reconcile(ctx context.Context) error {
 const demandInterval = 5 * time.Millisecond
 
 // canDefer reports whether nothing waits for the missing members. While they remain in the set,
-// each of them can take over without this node, which matters if the whole cluster is stopping.
+// each of them can take over without this node, which matters if the whole cluster is stopping. An
+// active that may serve without a majority does not wait, because it needs one for the change.
 func (s *Manager) canDefer() bool {
-	return s.o.Log.End().LSN <= s.o.Commit.LSN() && !s.o.Lease.Awaited() && s.o.MajorityAlive()
+	return s.o.MajorityLease() && s.o.Log.End().LSN <= s.o.Commit.LSN() && !s.o.Lease.Awaited() && s.o.MajorityAlive()
 }
 
 // updateAlarm raises or clears AlarmDegraded, and reports whether set is as large as configured.

@@ -64,7 +64,7 @@ func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) 
 	case act == nil || act.Error != "":
 		return refused("the active returned no digest")
 	case slices.Contains(v.Wrong, node):
-		return refused("most nodes agree on another copy than that of %s; repair from one of them, or add --against-majority", node)
+		return refused("the copy on %s was found to be wrong; repair from another node, or add --against-majority", node)
 	case from.Position != act.Position:
 		return refused("the log of %s differs from the active's; see docs/operating/repair.md", node)
 	case !sameState(*from, *act):

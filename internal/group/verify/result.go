@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"repld/internal/group/peers"
@@ -67,12 +68,15 @@ func (v *Verifier) broadcastResult(ctx context.Context, found admin.Verification
 	v.recordResult(found)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), broadcastTimeout)
 	defer cancel()
+	var calls sync.WaitGroup
 	for _, peer := range v.o.Others() {
-		var none struct{}
-		if err := v.o.Peers.Call(ctx, peer, peerVerified, found, &none); err != nil {
-			v.o.Logger.Info("failed to send the verification result to a peer", "peer", peer, "error", err)
-		}
+		calls.Go(func() {
+			if err := v.o.Peers.Call(ctx, peer, peerVerified, found, new(struct{})); err != nil {
+				v.o.Logger.Info("failed to send the verification result to a peer", "peer", peer, "error", err)
+			}
+		})
 	}
+	calls.Wait()
 }
 
 // handleResult receives a result from broadcastResult.

@@ -9,22 +9,30 @@ import (
 )
 
 // wrongCopies returns the nodes whose copies are known to be wrong. The correct copy is that of
-// trusted, if an operator has named one, and otherwise the one that most data nodes have. Without
-// either, nothing says which copy is right, and none counts as wrong.
-func wrongCopies(all []admin.NodeDigest, trusted string) []string {
+// trusted, if an operator has named one, and otherwise the one that most data nodes have. A copy
+// that is marked as wrong does not become correct by seeding a majority. If no copy is known to be
+// correct, only the marked ones and their equals are wrong.
+func wrongCopies(all []admin.NodeDigest, trusted string) (wrong []string) {
 	compared := slices.DeleteFunc(slices.Clone(all), func(d admin.NodeDigest) bool { return d.Error != "" })
-	for _, right := range compared {
+	for _, one := range compared {
 		var others []string
+		marked := false
 		for _, d := range compared {
-			if d.Position != right.Position || !sameState(d, right) {
+			if d.Position != one.Position || !sameState(d, one) {
 				others = append(others, d.Node)
+			} else if d.MarkedWrong {
+				marked = true
 			}
 		}
-		if right.Node == trusted || (trusted == "" && len(compared)-len(others) > len(all)/2) {
+		majority := len(compared)-len(others) > len(all)/2
+		if one.Node == trusted || len(others) == 0 || (trusted == "" && majority && !marked) {
 			return others
 		}
+		if marked {
+			wrong = append(wrong, one.Node)
+		}
 	}
-	return nil
+	return wrong
 }
 
 // verdictOn returns what a verification says about the copy on node, if anything.
@@ -38,5 +46,5 @@ func describeVerdict(wrong []string) string {
 	if len(wrong) == 0 {
 		return "nothing says which copy is right, so each of them can still take over"
 	}
-	return fmt.Sprintf("the copy on %s is wrong, and neither takes over nor is backed up until it is repaired", strings.Join(wrong, ", "))
+	return fmt.Sprintf("the copy on %s is wrong; from version 0.5.0, such a copy neither takes over nor is backed up", strings.Join(wrong, ", "))
 }

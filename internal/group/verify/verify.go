@@ -77,9 +77,16 @@ func (v *Verifier) LastResult() *admin.Verification { return v.verified.Load() }
 
 // RegisterHandlers registers the peer calls of this package on mux.
 func (v *Verifier) RegisterHandlers(mux *http.ServeMux) {
-	mux.HandleFunc("POST "+peers.PathDigest, peers.JSONHandler(v.o.Digests.handleDigest))
+	mux.HandleFunc("POST "+peers.PathDigest, peers.JSONHandler(v.handleDigest))
 	mux.HandleFunc("POST "+peerRanges, peers.JSONHandler(v.handleRanges))
 	mux.HandleFunc("POST "+peerVerified, peers.JSONHandler(v.handleResult))
+}
+
+// handleDigest returns this node's digest at a mark.
+func (v *Verifier) handleDigest(ctx context.Context, r peers.DigestMarkRequest) (admin.NodeDigest, error) {
+	d, err := v.o.Digests.handleDigest(ctx, r)
+	d.MarkedWrong = v.o.Store.State.Wrong()
+	return d, err
 }
 
 // Verify checks that all data nodes have the same data. It appends a mark to the log, and each node
@@ -220,7 +227,7 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		var d admin.NodeDigest
 		var err error
 		if node == v.o.Node {
-			d, err = v.o.Digests.handleDigest(ctx, peers.DigestMarkRequest{ID: id})
+			d, err = v.handleDigest(ctx, peers.DigestMarkRequest{ID: id})
 		} else {
 			err = v.o.Peers.Call(ctx, node, peers.PathDigest, peers.DigestMarkRequest{ID: id}, &d)
 		}

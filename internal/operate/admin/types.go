@@ -348,6 +348,8 @@ type NodeDigest struct {
 	Bytes    uint64       `json:"bytes"`
 	Error    string       `json:"error,omitempty"`
 
+	// An earlier verification found this copy to be wrong.
+	MarkedWrong bool `json:"marked_wrong,omitempty"`
 	// Keys whose rows contradict each other, and rows of no key.
 	Inconsistent []string `json:"inconsistent,omitempty"`
 }
