@@ -322,6 +322,8 @@ func testOneQuiescedGroupPartitioned(t *testing.T) {
 
 	asked.waitLeaseExpired(t, "a")
 	asked.isolate("a", "b", "w")
+	// The group's own heartbeat may have been due at the instant of the partition.
+	time.Sleep(time.Duration(asked.nodes["a"].group.Lease.ExpiresAt() - asked.nodes["a"].o.Clock()))
 	if _, err := asked.nodes["a"].view("k"); err == nil {
 		t.Error("a read was answered by the word of other groups")
 	}

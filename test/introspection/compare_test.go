@@ -256,6 +256,7 @@ func TestClientBuffers(t *testing.T) {
 		clients, info := m.clients(), m.info()
 		atLeast(clients["uploading"], "qbuf", 10000)
 		atLeast(clients["blocked"], "argv-mem", 3000)
+		atLeast(clients["uploading"], "tot-mem", 10000)
 		atLeast(clients["slow"], "oll", 1)
 		atLeast(clients["slow"], "omem", 1e6)
 		atLeast(clients["slow"], "tot-mem", 1e6)

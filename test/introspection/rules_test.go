@@ -101,7 +101,8 @@ func with(base []rule, first ...rule) []rule { return append(first, base...) }
 
 var clientRules = []rule{
 	{"addr laddr", notEmpty},
-	{"id fd tot-mem rbs rbp", positive},
+	{"id fd", positive},
+	{"tot-mem rbs rbp", notNegative}, // an idle connection frees its buffers
 	{"age idle watch qbuf qbuf-free argv-mem", notNegative},
 	{"multi-mem", sameMagnitude},
 }
