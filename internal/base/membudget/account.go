@@ -4,9 +4,10 @@ import "sync/atomic"
 
 // Account is the memory of one consumer. It is safe for concurrent use.
 type Account struct {
-	b       *Budget
-	evict   func(held int64)
-	evicted atomic.Bool
+	b        *Budget
+	consumer Consumer
+	pushed   atomic.Int64
+	evicted  atomic.Bool
 
 	// Guarded by Budget.mu.
 	parts  [partCount]int64
@@ -14,14 +15,21 @@ type Account struct {
 	closed bool
 }
 
-// Open returns an empty account. If the account is evicted, evict is called once, on a goroutine of
-// its own, with the bytes of its input and output. It must make the consumer free them. With a nil
-// evict, the account is never evicted.
-func (b *Budget) Open(evict func(held int64)) *Account {
+// Consumer is the owner of an account that can be evicted. Other goroutines call its methods.
+type Consumer interface {
+	// Stalled reports whether the consumer has waited for its client in vain since the last call.
+	Stalled() bool
+	// Evict must make the consumer free its input and output, which are held bytes. It is called
+	// once, and may block.
+	Evict(held int64)
+}
+
+// Open returns an empty account. If c is nil, the account is never evicted.
+func (b *Budget) Open(c Consumer) *Account {
 	if b == nil {
 		return nil
 	}
-	return &Account{b: b, evict: evict}
+	return &Account{b: b, consumer: c}
 }
 
 // Budget returns the budget of the account.
@@ -34,6 +42,13 @@ func (a *Account) Budget() *Budget {
 
 // Evicted reports whether the account has been evicted.
 func (a *Account) Evicted() bool { return a != nil && a.evicted.Load() }
+
+// SetPushed records that n bytes of the output were queued without backpressure.
+func (a *Account) SetPushed(n int) {
+	if a != nil {
+		a.pushed.Store(int64(n))
+	}
+}
 
 // Close returns all charges of the account. Later changes of them have no effect.
 func (a *Account) Close() {
@@ -110,7 +125,7 @@ func (c *Charge) add(more int64) {
 		c.hasTurn = false
 		b.endTurnLocked(c.account)
 	}
-	b.evictLocked(b.markLocked(evictionMark))
+	b.evictLocked(b.markLocked(evictionMark), nil)
 	b.wakeLocked()
 }
 

@@ -4,7 +4,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // Part is a use of memory.
@@ -47,8 +46,10 @@ type Budget struct {
 		turn    *Account              // may grow under pressure; nil if none does
 		lent    int64                 // to small charges under pressure
 		idle    idleMemory
-		waiters []*waiter   // oldest first
-		timer   *time.Timer // runs while there are waiters
+		waiters []*waiter // oldest first
+		ticking bool      // a call of tick is due
+
+		candidates []candidate // reused by victimLocked
 
 		waits, refusals, evictions uint64
 	}
@@ -155,7 +156,7 @@ func (b *Budget) addLocked(a *Account, p Part, n int64) {
 	case p != Input && p != Output:
 	case a.evicted.Load():
 		b.mu.leaving += n
-	case a.evict != nil && a.buffers() >= minEvicted:
+	case a.consumer != nil && a.buffers() >= minEvicted:
 		b.mu.large[a] = struct{}{}
 	default:
 		delete(b.mu.large, a)
@@ -163,4 +164,5 @@ func (b *Budget) addLocked(a *Account, p Part, n int64) {
 	if pressed := b.mu.used > b.markLocked(pressureMark); pressed != b.pressed.Load() {
 		b.pressed.Store(pressed)
 	}
+	b.startTicksLocked()
 }

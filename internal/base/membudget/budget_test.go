@@ -14,10 +14,16 @@ const mib = 1 << 20
 // newSmall returns a budget with 64 MiB of working memory.
 func newSmall() *Budget { return New(Options{Total: 128 * mib}) }
 
+// stalledConsumer is called when it is evicted.
+type stalledConsumer func()
+
+func (stalledConsumer) Stalled() bool { return true }
+func (c stalledConsumer) Evict(int64) { c() }
+
 // hold returns a charge of n bytes whose account closes when it is evicted.
 func hold(b *Budget, p Part, n int) *Charge {
 	var a *Account
-	a = b.Open(func(int64) { a.Close() })
+	a = b.Open(stalledConsumer(func() { a.Close() }))
 	c := a.NewCharge(p)
 	c.Set(n)
 	return &c
@@ -113,15 +119,41 @@ func TestCanceledWaitHoldsNothing(t *testing.T) {
 	})
 }
 
-func TestOnlyTheLargestIsEvicted(t *testing.T) {
-	b := newSmall()
-	slowToClose := b.Open(func(int64) {}).NewCharge(Output)
-	slowToClose.Set(40 * mib)
-	hold(b, Output, 30*mib)
-	hold(b, Output, 30*mib)
-	if u := b.Usage(); !slowToClose.account.Evicted() || u.Evictions != 1 {
-		t.Errorf("%+v", u)
+func TestChooseVictim(t *testing.T) {
+	for name, c := range map[string]struct {
+		candidates []candidate
+		want       int64 // what the victim holds
+	}{
+		"nobody":                   {nil, 0},
+		"a reader":                 {[]candidate{{held: 90}}, 0},
+		"a short stall":            {[]candidate{{held: 90, stalled: maxStall - 1}}, 0},
+		"stalled beside a reader":  {[]candidate{{held: 90}, {held: 10, stalled: maxStall}}, 10},
+		"largest, not longest":     {[]candidate{{held: 20, stalled: maxStall}, {held: 10, stalled: time.Hour}}, 20},
+		"a backlog of messages":    {[]candidate{{held: 10, stalled: maxStall}, {held: 20, pushed: 10}}, 20},
+		"a message behind a reply": {[]candidate{{held: 90, pushed: 1}}, 0},
+	} {
+		if got, ok := chooseVictim(c.candidates); got.held != c.want || ok != (c.want > 0) {
+			t.Errorf("%s: %+v, %v", name, got, ok)
+		}
 	}
+}
+
+func TestOnlyTheLargestIsEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSmall()
+		slowToClose := b.Open(stalledConsumer(func() {})).NewCharge(Output)
+		slowToClose.Set(40 * mib)
+		hold(b, Output, 30*mib)
+		hold(b, Output, 30*mib)
+		<-time.After(maxStall - 1)
+		if u := b.Usage(); u.Evictions != 0 {
+			t.Errorf("during a short stall: %+v", u)
+		}
+		<-time.After(maxStall)
+		if u := b.Usage(); !slowToClose.account.Evicted() || u.Evictions != 1 {
+			t.Errorf("%+v", u)
+		}
+	})
 }
 
 func TestSmallChargesNeedNoTurn(t *testing.T) {

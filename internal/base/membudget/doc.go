@@ -14,8 +14,8 @@
 //     other. Small charges share a sixteenth of the working memory without a turn.
 //   - Nothing is granted above seven eighths. The rest is for small commands, which never ask.
 //   - If memory that could not be refused exceeds the whole, or the oldest waiter has waited for
-//     five seconds, the accounts with the most input and output are evicted. A waiter that would
-//     itself be the largest evicts nobody, and is refused after fifteen seconds.
+//     five seconds, the largest accounts that have stalled are evicted; see chooseVictim. A waiter
+//     that would itself be the largest evicts nobody, and is refused after fifteen seconds.
 //
 // A charge that stays within the same multiple of [Unit] touches no shared memory. A nil Budget, a
 // nil Account and a zero Charge are valid, and have no limit.

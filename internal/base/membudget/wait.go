@@ -16,8 +16,6 @@ const (
 	// patience is how long it waits before others are evicted, and maxWait before it is refused.
 	patience = 5 * turnLength
 	maxWait  = 3 * patience
-	// minEvicted is the least input and output for which an account is evicted.
-	minEvicted = 32 << 10
 )
 
 type waiter struct {
@@ -62,9 +60,7 @@ func (b *Budget) enqueue(w *waiter) {
 	default:
 		b.mu.waits++
 		b.mu.waiters = append(b.mu.waiters, w)
-		if b.mu.timer == nil {
-			b.mu.timer = time.AfterFunc(turnLength, b.helpOldest)
-		}
+		b.startTicksLocked()
 		b.endTurnLocked(a) // others may need it to finish, and to free what this one waits for
 		b.wakeLocked()
 	}
@@ -116,16 +112,34 @@ func (b *Budget) answerLocked(i int, err error) {
 	b.mu.waiters = slices.Delete(b.mu.waiters, i, i+1)
 }
 
-// helpOldest runs once in each turnLength while there are waiters, and makes sure that each wait
-// ends.
-func (b *Budget) helpOldest() {
+func (b *Budget) needsTicksLocked() bool {
+	return len(b.mu.waiters) > 0 || (b.pressed.Load() && len(b.mu.large) > 0)
+}
+
+func (b *Budget) startTicksLocked() {
+	if !b.mu.ticking && b.needsTicksLocked() {
+		b.mu.ticking = true
+		time.AfterFunc(turnLength, func() { b.tick(nil) })
+	}
+}
+
+// tick runs once in each turnLength while memory is short.
+func (b *Budget) tick(before stalls) {
+	s := b.measureStalls(before)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.mu.waiters) == 0 {
-		b.mu.timer = nil
-		return
+	b.evictLocked(b.markLocked(evictionMark), s)
+	if len(b.mu.waiters) > 0 {
+		b.helpOldestLocked(s)
 	}
-	b.mu.timer.Reset(turnLength)
+	b.mu.ticking = b.needsTicksLocked()
+	if b.mu.ticking {
+		time.AfterFunc(turnLength, func() { b.tick(s) })
+	}
+}
+
+// helpOldestLocked makes sure that each wait ends.
+func (b *Budget) helpOldestLocked(s stalls) {
 	w := b.mu.waiters[0]
 	w.oldest += turnLength
 	switch {
@@ -135,37 +149,15 @@ func (b *Budget) helpOldest() {
 		b.wakeLocked()
 	case w.oldest >= maxWait:
 		b.answerLocked(0, ErrExhausted)
-	case w.oldest%patience == 0 && b.outranksLargestLocked(w):
-		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)))
+	case w.oldest >= patience && b.outranksVictimLocked(w, s):
+		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)), s)
 	}
 }
 
-// outranksLargestLocked reports whether others are evicted for w: it wants little, or less than the
-// largest account has.
-func (b *Budget) outranksLargestLocked(w *waiter) bool {
-	largest := b.largestLocked()
+// outranksVictimLocked reports whether others are evicted for w: it wants little, or less than the
+// first victim has.
+func (b *Budget) outranksVictimLocked(w *waiter, s stalls) bool {
+	victim, ok := b.victimLocked(s)
 	wanted := w.charge.account.buffers() + w.more
-	return largest != nil && wanted < max(largest.buffers(), b.workingLocked()/16)
-}
-
-func (b *Budget) largestLocked() (largest *Account) {
-	for a := range b.mu.large {
-		if largest == nil || a.buffers() > largest.buffers() {
-			largest = a
-		}
-	}
-	return largest
-}
-
-// evictLocked evicts the largest accounts, until at most target bytes will be used when they have
-// closed.
-func (b *Budget) evictLocked(target int64) {
-	for b.mu.used-b.mu.leaving > target && len(b.mu.large) > 0 {
-		a := b.largestLocked()
-		delete(b.mu.large, a)
-		a.evicted.Store(true)
-		b.mu.leaving += a.buffers()
-		b.mu.evictions++
-		go a.evict(a.buffers())
-	}
+	return ok && wanted < max(victim.held, b.workingLocked()/16)
 }

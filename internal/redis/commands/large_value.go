@@ -49,7 +49,7 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 		}
 		return left == 0
 	}
-	return c.streamOrWrite(l)
+	return c.streamOrWrite(l, left+len(crlf))
 }
 
 // ReplyRange replies with the bytes [from, to) of s.

@@ -75,25 +75,24 @@ func (c *Call) replyKeyRangeStreamed(o kv.RangeOptions, limit int64, parts int, 
 		return c.OutputLimitError()
 	}
 	c.W.Array(int(n) * parts)
-	if c.InExec {
-		c.W.Grow(size)
-	}
 	it, err := c.View.Iter(o)
 	if err != nil {
 		return err
 	}
 	l := &StreamedArray{it: it, each: each, Remaining: n, Deadline: time.Now().Add(streamReplyTimeout)}
-	return c.streamOrWrite(l)
+	return c.streamOrWrite(l, size)
 }
 
 // streamOrWrite passes l to the session for streaming if possible, and otherwise writes it now.
-func (c *Call) streamOrWrite(l *StreamedArray) error {
+// size is the length of its items in bytes.
+func (c *Call) streamOrWrite(l *StreamedArray, size int) error {
 	if !c.InExec && c.Txn == nil && c.Host.StreamReply(l) {
 		return nil
 	}
-	for l.Remaining > 0 && l.WriteNext() {
+	c.W.Grow(size)
+	for l.Remaining > 0 && !c.W.Overflow() && l.WriteNext() {
 	}
-	if err := l.End(); err != nil || l.Remaining == 0 {
+	if err := l.End(); err != nil || l.Remaining == 0 || c.W.Overflow() {
 		return err
 	}
 	return fmt.Errorf("%w: the value is shorter than its length; run replctl verify", kv.ErrInconsistent)

@@ -119,6 +119,11 @@ func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
 // ReceiveReplies reads replies of the given lengths and returns the last one. A reply longer than
 // limit is replaced by an error reply.
 func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
+	return l.ReceiveRepliesInto(nil, lengths, limit)
+}
+
+// ReceiveRepliesInto is like [Link.ReceiveReplies], but uses the capacity of buf if that suffices.
+func (l *Link) ReceiveRepliesInto(buf []byte, lengths []uint32, limit int) (last []byte, err error) {
 	l.channel.expect(l.announced - l.r.Buffered())
 	l.announced = 0
 	for _, n := range lengths {
@@ -129,7 +134,10 @@ func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err err
 			last = fmt.Appendf(nil, "-ERR the reply has %d bytes, and client.output_limit of this node is %d\r\n", n, limit)
 			continue
 		}
-		last = make([]byte, n)
+		if int(n) > cap(buf) {
+			buf = make([]byte, n)
+		}
+		last = buf[:n]
 		if _, err := io.ReadFull(l.r, last); err != nil {
 			return nil, err
 		}

@@ -81,6 +81,9 @@ func (c *Client) SetWait(w Wait) {
 // SetOutputQueue records the queue of the replies that the client has not read.
 func (c *Client) SetOutputQueue(q *outbox.Queue) { c.usage.queue.Store(q) }
 
+// OutputQueue returns the value of [Client.SetOutputQueue], or nil.
+func (c *Client) OutputQueue() *outbox.Queue { return c.usage.queue.Load() }
+
 // SetSocket records the file descriptor of conn, if it has one. Call it before the session is
 // registered.
 func (c *Client) SetSocket(conn net.Conn) {

@@ -58,6 +58,10 @@ func (w *Writer) Cap() int { return cap(w.buf) }
 // Bytes returns the buffered bytes, which are valid until the next call.
 func (w *Writer) Bytes() []byte { return w.buf }
 
+// AvailableBuffer returns an empty slice with the unused capacity, as that of [bytes.Buffer] does.
+// It can be filled and passed to [Writer.Raw], if nothing else is written meanwhile.
+func (w *Writer) AvailableBuffer() []byte { return w.buf[len(w.buf):] }
+
 // Truncate drops all but the first n bytes.
 func (w *Writer) Truncate(n int) {
 	w.buf = w.buf[:n]

@@ -37,9 +37,8 @@ func (s *Session) releaseInput() {
 	s.memory.settleInput()
 }
 
-// releaseBeforeBlocking frees the buffers that earlier commands have grown, because e, which begins
-// a batch, may block for long.
-func (s *Session) releaseBeforeBlocking(e *batchEntry) {
+// releaseSpareOutput frees the grown buffers that hold no reply. A session does so before it waits.
+func (s *Session) releaseSpareOutput() {
 	if s.out.Len() == 0 {
 		s.out.Reset(idleBufferBytes)
 	}
@@ -47,6 +46,12 @@ func (s *Session) releaseBeforeBlocking(e *batchEntry) {
 		s.call.Scratch = nil
 	}
 	s.memory.settleOutput()
+}
+
+// releaseBeforeBlocking frees the buffers that earlier commands have grown, because e, which begins
+// a batch, may block for long.
+func (s *Session) releaseBeforeBlocking(e *batchEntry) {
+	s.releaseSpareOutput()
 	if !s.inputHasGrown() || len(s.batch.deferred) > 0 || e.size+s.input.buffer.Buffered() > idleBufferBytes {
 		return
 	}

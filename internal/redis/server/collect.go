@@ -106,9 +106,6 @@ func (s *Session) resetBatch() {
 	if len(s.batch.deferred) == 0 {
 		s.memory.wanted = nil // no restarted command is left
 	}
-	if cap(s.call.Scratch) > keepScratch {
-		s.call.Scratch = nil
-	}
 	if len(s.batch.entries) > 0 && s.input.buffer.Oversized() && len(s.batch.deferred) == 0 {
 		s.batch.hasLargeData = true
 	}

@@ -11,13 +11,13 @@ import (
 // message gets all of its memory before it is read, so half-received ones cannot wait for each
 // other. Meanwhile its sender waits for the link's window.
 
-// reserveMessage adds the memory for a message of size bytes to c, until the session next settles
-// that. It returns false if the message is to be refused.
-func (m *sessionMemory) reserveMessage(c *membudget.Charge, size int, mayWait bool) bool {
+// reserveMessage adds the memory for some copies of a message of size bytes to c, until the session
+// next settles that. It returns false if the message is to be refused.
+func (m *sessionMemory) reserveMessage(c *membudget.Charge, size, copies int, mayWait bool) bool {
 	if size <= forward.SmallMessage {
 		return true
 	}
-	n := c.Bytes() + 2*size // it is copied once
+	n := c.Bytes() + copies*size
 	var granted bool
 	if mayWait {
 		// A session that is being closed still finishes its message.
@@ -35,7 +35,7 @@ func (m *sessionMemory) reserveMessage(c *membudget.Charge, size int, mayWait bo
 // admitRequest reports whether the active has the memory for a request of size bytes.
 func (h *linkHandler) admitRequest(size int) bool {
 	m := &h.s.memory
-	ok := m.reserveMessage(&m.input, size, h.channel.HasWindow())
+	ok := m.reserveMessage(&m.input, size, 2, h.channel.HasWindow())
 	if !ok {
 		_ = m.refusal(size) // for the count and the log; the standby gets forward.NoMemory
 	}
@@ -43,25 +43,43 @@ func (h *linkHandler) admitRequest(size int) bool {
 }
 
 // admitAnswer reports whether the standby has the memory for size bytes of replies to the commands
-// up to end. The outcome of a write neither waits on an active that may fail, nor is dropped.
+// up to end. The outcome of a write is never dropped. Because the active may fail, it waits only if
+// it does not fit, and not for a turn.
 func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	s := f.s
 	if size <= forward.SmallMessage {
 		return true
 	}
-	ok := f.anyEffects(end) || s.memory.reserveMessage(&s.memory.output, size, l.HasWindow())
+	s.releaseSpareOutput()
+	copies := 1
+	if f.mergesReplies() {
+		copies = 2
+	}
+	output, effects := &s.memory.output, f.anyEffects(end)
+	ok := effects && output.GrowIfFits(output.Bytes()+copies*size)
+	if !ok {
+		ok = s.memory.reserveMessage(output, size, copies, l.HasWindow()) || effects
+	}
 	if ok && size <= s.srv.opts.MaxOutputBytes {
 		s.out.Grow(size) // at once, and charged in any case
 	}
 	return ok
 }
 
+// mergesReplies reports whether the next reply goes through [forwarder.completeTransaction]. Any
+// other is received directly at its place in the output.
+func (f *forwarder) mergesReplies() bool { return f.s.tx.local > 0 }
+
 // receiveReply reads the replies that belong to one command, and returns the last. If the answer
 // was not admitted, it returns -OOM in place of a large one.
 func (f *forwarder) receiveReply(l *forward.Link, lengths []uint32, admitted bool) ([]byte, error) {
 	size := int(lengths[len(lengths)-1])
 	if admitted || size <= neverRefused {
-		return l.ReceiveReplies(lengths, f.s.srv.opts.MaxOutputBytes)
+		var buf []byte
+		if !f.mergesReplies() {
+			buf = f.s.out.AvailableBuffer()
+		}
+		return l.ReceiveRepliesInto(buf, lengths, f.s.srv.opts.MaxOutputBytes)
 	}
 	_, err := l.ReceiveReplies(lengths, 0)
 	return []byte("-" + f.s.memory.refusal(size).Error() + "\r\n"), err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/base/membudget"
 	"repld/internal/redis/forward"
@@ -136,7 +137,7 @@ func TestOversizedForwardedMessageGetsOOM(t *testing.T) {
 			p := newSimulatedPairWith(t, pairOptions{noWindows: noWindows, standby: smallBudget()})
 			p.storeLargeValue()
 			c := p.connect(p.standby)
-			c.send("EXISTS large\r\nMGET" + strings.Repeat(" large", 8) + "\r\nMGET large\r\n")
+			c.send("EXISTS large\r\nMGET" + strings.Repeat(" large", 16) + "\r\nMGET large\r\n")
 			c.expectPrefixes(":1", "-OOM", `["xxx`)
 		})
 	}
@@ -180,5 +181,68 @@ func TestAnswerLostBetweenWindows(t *testing.T) {
 		l.Abort()
 		c.expectPrefixes(":1", "-"+unknownRead, ":2", `"xxx`)
 		expect(t, c.pipeline("GET n"), `"2"`)
+	})
+}
+
+// R29: workers get all the jobs that they pop, although these exceed the memory of a node.
+func TestForwardedPopsLoseNothing(t *testing.T) {
+	for _, short := range []string{"active", "standby"} {
+		bubble.Run(t, short, func(t *testing.T) {
+			budget := smallBudget()
+			o := pairOptions{standby: budget}
+			if short == "active" {
+				o = pairOptions{active: budget}
+			}
+			p := newSimulatedPairWith(t, o)
+			producer := p.connect(p.active)
+			var workers []*peer
+			for range 24 {
+				producer.args("RPUSH", "jobs", value100k+value100k)
+				workers = append(workers, p.connect(p.standby))
+			}
+			others := budget.Open(nil).NewCharge(membudget.Scripts)
+			others.Set(3*mib + mib/2)
+			for _, w := range workers {
+				w.send("LPOP jobs\r\n")
+			}
+			passTime(8 * time.Second)
+			if u := budget.Usage(); u.Waiting != len(workers) || u.Output > 0 {
+				t.Errorf("all must wait, and hold no output: %+v", u)
+			}
+			others.Set(0)
+			for _, w := range workers {
+				w.expectPrefixes(`"xxx`)
+			}
+		})
+	}
+}
+
+// R29: a reply that a direct client would get as a stream waits for all its memory on a link.
+func TestForwardedLargeStringWaitsForMemory(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		budget := smallBudget()
+		p := newSimulatedPairWith(t, pairOptions{active: budget})
+		c := p.connect(p.standby)
+		c.args("SET", "k", strings.Repeat(value100k, 11))
+		others := budget.Open(nil).NewCharge(membudget.Scripts)
+		others.Set(3 * mib)
+		c.send("GET k\r\n")
+		passTime(time.Second)
+		if u := budget.Usage(); u.Waiting != 1 || u.Output > 0 {
+			t.Errorf("%+v", u)
+		}
+		others.Set(0)
+		c.expectPrefixes(`"xxx`)
+	})
+}
+
+// R29: a standby holds an answer only once, so it relays one of more than half its memory.
+func TestAnswerIsNotCopied(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPairWith(t, pairOptions{standby: smallBudget()})
+		p.storeLargeValue()
+		c := p.connect(p.standby)
+		c.send("MGET" + strings.Repeat(" large", 10) + "\r\n")
+		c.expectPrefixes(`["xxx`)
 	})
 }

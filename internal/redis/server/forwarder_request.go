@@ -65,7 +65,12 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 		f.maxCommands = 2 * len(head.Lengths)
 	}
 	admitted := f.admitAnswer(l, head.Size(), end)
-	defer s.memory.settleOutput()
+	defer func() {
+		if err != nil {
+			s.releaseSpareOutput() // it has grown for replies that are lost
+		}
+		s.memory.settleOutput()
+	}()
 	lengths := head.Lengths
 	for s.batch.next < end {
 		n := f.wireCommandCount(&s.batch.entries[s.batch.next])

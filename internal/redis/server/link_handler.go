@@ -280,7 +280,7 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 		}
 		h.cutReadsIfFull()
 		if s.batchInProgress() {
-			continue // a read batch or a streamed reply has more chunks
+			continue // a read batch has more chunks
 		}
 		refusal := s.refused
 		if refusal != nil && refusal.Code == "BUSY" {
@@ -375,6 +375,7 @@ func (h *linkHandler) readsFailed() bool {
 
 func (h *linkHandler) answer() error {
 	s := h.s
+	s.memory.stall.setServing(false)
 	err := h.link.Answer(forward.AnswerHeader{Last: s.lastWrite, Lengths: h.lengths, Refusal: h.refusal}, s.out.Bytes())
 	s.ClearOutput()
 	s.resetBatch() // the link may now be idle for long

@@ -22,6 +22,7 @@ import (
 type sessionMemory struct {
 	s       *Session
 	account *membudget.Account
+	stall   stallDetector
 
 	input, output, records membudget.Charge
 	unapplied              int // bytes of the records of the batch and of the held batches
@@ -57,7 +58,8 @@ var errNoMemoryForClient = fmt.Errorf("%w for limits.memory: close some, or rais
 
 func (m *sessionMemory) init(s *Session) {
 	m.s = s
-	m.account = s.srv.opts.Memory.Open(m.evict)
+	m.account = s.srv.opts.Memory.Open(m)
+	m.stall = stallDetector{client: &s.info, account: m.account}
 	m.input = m.account.NewCharge(membudget.Input)
 	m.output = m.account.NewCharge(membudget.Output)
 	m.records = m.account.NewCharge(membudget.Records)
@@ -75,8 +77,16 @@ func (m *sessionMemory) chargeConnection(nc net.Conn) {
 	fixed.Set(n)
 }
 
-// evict closes the connection, which is the largest consumer. It runs on a goroutine of its own.
-func (m *sessionMemory) evict(held int64) {
+// Stalled implements [membudget.Consumer].
+func (m *sessionMemory) Stalled() bool {
+	if m.s.relayed {
+		return m.stall.check(linkGraceChecks)
+	}
+	return m.stall.check(0)
+}
+
+// Evict implements [membudget.Consumer]. It closes the connection.
+func (m *sessionMemory) Evict(held int64) {
 	srv, client := m.s.srv, &m.s.info
 	srv.mu.Lock()
 	cut := srv.mu.cuts[client.ID]
@@ -146,6 +156,7 @@ func (m *sessionMemory) admitInput() bool {
 func (m *sessionMemory) await() {
 	s, charge := m.s, m.wanted
 	m.wanted = nil
+	s.releaseSpareOutput()
 	switch err := charge.Await(s.info.CloseCtx, m.wantedBytes); {
 	case s.info.CloseCtx.Err() != nil:
 		s.closing = true
@@ -220,6 +231,9 @@ func (m *sessionMemory) endCommand(from int, err error) error {
 		m.s.out.Truncate(from)
 	} else {
 		m.unapplied += m.record
+	}
+	if cap(m.s.call.Scratch) > keepScratch {
+		m.s.call.Scratch = nil // no memory was granted for it
 	}
 	m.command, m.record = nil, 0
 	return err

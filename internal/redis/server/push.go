@@ -14,6 +14,7 @@ import (
 type pushQueue struct {
 	client   *info.Client
 	identity *identity
+	stall    *stallDetector
 	open     func() func(b []byte) // see [conn.Conn.Pusher]; nil on a forwarding link
 	send     func(b []byte)        // set when the first source is added
 	count    atomic.Int64          // sources, such as subscriptions and tracking
@@ -164,7 +165,11 @@ func (q *pushQueue) accepts() bool { return q.count.Load() > 0 }
 // removeSource when that source ends.
 func (q *pushQueue) addSource() {
 	if q.send == nil {
-		q.send = q.open()
+		send := q.open()
+		q.send = func(b []byte) {
+			q.stall.addPushed(len(b))
+			send(b)
+		}
 	}
 	q.holdAll()
 	q.count.Add(1)

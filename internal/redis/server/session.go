@@ -131,7 +131,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.call.RandState.Seed(rand.Uint64(), rand.Uint64())
 
 	s.identity = identity{srv: srv, client: &s.info, users: &srv.users.admitted, required: auth, markAuthenticated: func() {}}
-	s.pushes = pushQueue{client: &s.info, identity: &s.identity}
+	s.pushes = pushQueue{client: &s.info, identity: &s.identity, stall: &s.memory.stall}
 	s.subscriptions = subscriptions{srv: srv, client: &s.info, pushes: &s.pushes}
 	s.tracker = tracker{srv: srv, client: &s.info, pushes: &s.pushes, reads: &s.reads}
 	s.published = publications{srv: srv}
@@ -194,6 +194,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	}
 	s.pushes.acceptRequest()
 	s.action = s.nextAction()
+	s.memory.stall.setServing(len(s.batch.entries) > 0)
+	s.memory.stall.observe()
 	switch s.action {
 	case actClose:
 		return conn.Closing
@@ -413,6 +415,7 @@ func (s *Session) Close() {
 
 // OutputQueued implements [conn.Session].
 func (s *Session) OutputQueued() (until time.Time) {
+	s.memory.stall.observe()
 	if s.streamed != nil {
 		return s.streamed.Deadline // a push message would land inside the reply
 	}

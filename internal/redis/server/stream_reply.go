@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
 )
@@ -10,6 +12,9 @@ import (
 func (s *Session) beginStreamedReply(l *commands.StreamedArray) bool {
 	if s.mode != modeView {
 		return false // replies are being rewritten
+	}
+	if s.relayed {
+		return false // an answer is sent as a whole, so the command must ask for all its memory
 	}
 	s.streamed = l
 	s.pushes.holdAll()
@@ -25,6 +30,9 @@ func (s *Session) writeNextChunk() conn.State {
 		if !l.WriteNext() {
 			break
 		}
+	}
+	if time.Now().After(l.Deadline) {
+		s.memory.stall.addPushed(s.out.Len() - from)
 	}
 	if l.Remaining > 0 && s.out.Len()-from > commands.ChunkBytes {
 		return conn.Flush

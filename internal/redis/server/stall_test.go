@@ -1,0 +1,44 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/info"
+)
+
+// R29: the client that reads nothing is closed, and not the larger one that reads slowly.
+func TestOnlyStalledClientIsEvicted(t *testing.T) {
+	withBudget(t, func(t *testing.T, b *budgeted) {
+		b.connect(encode("SET", "big", value100k)).expectPrefixes("+OK")
+		reader := b.connect("MGET" + strings.Repeat(" big", 10) + "\r\n")
+		deaf := b.connect("GET big\r\n")
+		passTime(time.Second)
+		b.others.Set(4 * mib)
+		for _, want := range []uint64{0, 1, 1} {
+			passTime(4 * time.Second)
+			_, err := reader.r.Discard(commands.ChunkBytes)
+			if u := b.usage(); err != nil || u.Evictions != want {
+				t.Fatalf("want %d evictions: %v, %+v", want, err, u)
+			}
+		}
+		deaf.expectClosed()
+		if _, err := reader.r.Discard(10*len("$102400\r\n"+value100k+"\r\n") + len("*10\r\n") - 3*commands.ChunkBytes); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestWaitingForTheNodeIsNoStall(t *testing.T) {
+	d := stallDetector{client: new(info.Client)}
+	for _, serving := range []bool{true, false} {
+		d.setServing(serving)
+		for i := range 2 * linkGraceChecks {
+			if got := d.check(linkGraceChecks); got != (!serving && i > linkGraceChecks) {
+				t.Fatalf("serving %v, check %d: %v", serving, i, got)
+			}
+		}
+	}
+}
