@@ -119,7 +119,7 @@ func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
 // ReceiveReplies reads replies of the given lengths and returns the last one. A reply longer than
 // limit is replaced by an error reply.
 func (l *Link) ReceiveReplies(lengths []uint32, limit int) (last []byte, err error) {
-	return l.ReceiveRepliesInto(nil, lengths, limit)
+	return l.ReceiveRepliesInto([]byte{}, lengths, limit)
 }
 
 // ReceiveRepliesInto is like [Link.ReceiveReplies], but uses the capacity of buf if that suffices.
