@@ -71,6 +71,21 @@ func (a *Account) Close() {
 // buffers returns the bytes that an eviction would free.
 func (a *Account) buffers() int64 { return a.parts[Input] + a.parts[Output] }
 
+// IsMinor reports whether another account holds more than sixteen times as much input and output.
+func (a *Account) IsMinor() bool {
+	if a == nil {
+		return false
+	}
+	a.b.mu.Lock()
+	defer a.b.mu.Unlock()
+	for other := range a.b.mu.large {
+		if other.buffers() > 16*a.buffers() {
+			return true
+		}
+	}
+	return false
+}
+
 // Unit is the size in bytes to which charges are rounded down.
 const Unit = 8 << 10
 

@@ -84,13 +84,18 @@ func (b *Budget) Total() int64 {
 func (b *Budget) Pressed() bool { return b != nil && b.pressed.Load() }
 
 // Scarce reports whether more than three quarters of the working memory are used.
-func (b *Budget) Scarce() bool {
+func (b *Budget) Scarce() bool { return b.above(scarceMark) }
+
+// Exceeded reports whether more than the working memory is used, so that accounts are evicted.
+func (b *Budget) Exceeded() bool { return b.above(evictionMark) }
+
+func (b *Budget) above(mark int64) bool {
 	if !b.Pressed() {
 		return false
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.used > b.markLocked(scarceMark)
+	return b.mu.used > b.markLocked(mark)
 }
 
 // AdmitsConnection reports whether the connections themselves leave a quarter of the working

@@ -215,7 +215,15 @@ func (c *Conn) flush() bool {
 	case !c.session.Input().Authenticated():
 		return c.outQueue.WaitUntilSent()
 	}
+	if !c.partialSince.IsZero() {
+		defer c.extendPartialTimer(time.Now())
+	}
 	return c.outQueue.WaitForCapacity(until)
+}
+
+// extendPartialTimer gives an incomplete request back the time in which the server did not read.
+func (c *Conn) extendPartialTimer(stoppedAt time.Time) {
+	c.partialSince = c.partialSince.Add(time.Since(stoppedAt))
 }
 
 // maxOutputBeforeLogin is the length of unsent replies at which a connection without a login stops

@@ -59,6 +59,9 @@ const (
 	// The buffer limit doubles after this long without progress.
 	stallInterval   = 250 * time.Millisecond
 	NoCopyThreshold = 64 << 10 // replies of at least this length are not copied
+	// maxScarceWait is how long scarce memory stops a client that reads nothing. Waiting longer
+	// could be a deadlock, so its replies then either fit or make the budget evict a client.
+	maxScarceWait = 5 * time.Second
 )
 
 // New returns an empty queue that charges its memory to account, which may be nil.
@@ -275,8 +278,11 @@ func (u *Queue) hasCapacityLocked() bool {
 		return false
 	case u.mu.bytes <= minChunk || !budget.Pressed():
 		return true
+	case !u.mu.stalled || budget.Exceeded():
+		return false
 	}
-	return u.mu.stalled && !budget.Scarce() // the client may read only after it has sent everything
+	// The client may read only after it has sent everything.
+	return !budget.Scarce() || time.Since(u.mu.since) >= maxScarceWait || u.account.IsMinor()
 }
 
 // WaitUntilSent is like [Queue.Drain], but other goroutines may push meanwhile. It returns false if
