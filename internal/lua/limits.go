@@ -76,16 +76,19 @@ func (t *Thread) ChargeBytes(bytes int) {
 	if t.allowance -= int64(bytes); t.allowance < 0 {
 		panic(abort{ErrAllocation})
 	}
-	if bytes >= largeAllocation && t.onLargeAllocation != nil {
-		t.onLargeAllocation(bytes)
+	t.unreported += bytes
+	if t.unreported >= largeAllocation && t.onLargeAllocation != nil {
+		t.onLargeAllocation(t.unreported)
+		t.unreported = 0
 	}
 	t.ChargeSteps(bytes / bytesPerStep)
 }
 
 const largeAllocation = 1 << 20
 
-// OnLargeAllocation has f called before each allocation of at least 1 MiB. If f ends the context of
-// the run, the allocation does not happen.
+// OnLargeAllocation has f called with the bytes allocated since its last call, before the
+// allocation with which they reach 1 MiB. If f ends the context of the run, a large allocation does
+// not happen.
 func (t *Thread) OnLargeAllocation(f func(bytes int)) { t.onLargeAllocation = f }
 
 // ChargeStack accounts for the Go stack of the active Lua functions, and of a native function that

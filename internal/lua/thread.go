@@ -41,6 +41,7 @@ type interpreter struct {
 	ctx            context.Context
 	steps          int   // since the last poll
 	allowance      int64 // bytes that may still be allocated
+	unreported     int   // bytes allocated since the last call of onLargeAllocation
 	coroutines     map[*Thread]struct{}
 	coroutineDepth int // the sum of their reserved depths
 }
@@ -98,6 +99,7 @@ func (t *Thread) SetGlobals(globals *Table) { t.globals = globals }
 // restores them.
 func (t *Thread) Run(ctx context.Context, allowance int64, f func()) error {
 	t.ctx, t.allowance = ctx, allowance
+	t.unreported = 0
 	defer t.reset()
 	return catch(f)
 }

@@ -25,8 +25,7 @@ func (s *Scripts) SetTimeLimit(d time.Duration) {
 	s.Limit = d
 }
 
-// checkLimits cancels a run that has exceeded its time or memory limit. The interpreter does not
-// track memory, so all heap growth of the process is attributed to the script.
+// checkLimits cancels a run that has exceeded its time or memory limit.
 func (s *Scripts) checkLimits(r *scriptRun) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,6 +41,7 @@ func (s *Scripts) checkLimits(r *scriptRun) {
 
 // BeforeLargeAllocation implements [script.AllocationWatcher].
 func (r *scriptRun) BeforeLargeAllocation(bytes int) {
+	r.heap.allocated.Add(int64(bytes))
 	if s := r.scripts; s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -51,13 +51,11 @@ func (r *scriptRun) BeforeLargeAllocation(bytes int) {
 
 // checkMemoryLocked cancels r and returns false unless it may allocate more bytes.
 func (s *Scripts) checkMemoryLocked(r *scriptRun, more uint64) bool {
-	held := liveHeapBytes()
-	if r.baseHeap == 0 {
-		r.baseHeap = held
+	if r.charge.Account() == nil {
 		r.charge = s.Budget.Open(nil).NewCharge(membudget.Scripts)
 	}
-	r.baseHeap = min(r.baseHeap, held)
-	grown := held - r.baseHeap
+	u := s.Budget.Usage()
+	grown := uint64(r.heap.estimate(int64(liveHeapBytes()), u.Used()-u.Scripts))
 	if grown <= cmp.Or(s.Memory, defaultScriptMemory) {
 		// The heap has grown further since it was measured. Little growth may be that of others.
 		needed := grown/2*3 + more

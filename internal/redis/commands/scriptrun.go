@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
-	"repld/internal/kv"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
 )
@@ -30,8 +29,8 @@ type scriptRun struct {
 	// Other goroutines access the fields below while holding Scripts.mu.
 	function    string           // "" for a script
 	started     time.Time        // as if the discarded runs were part of this one
-	baseHeap    uint64           // smallest live heap seen during the run; 0 before the first check
-	charge      membudget.Charge // for the growth since then
+	heap        scriptHeap       // what the script holds
+	charge      membudget.Charge // for that memory
 	outOfMemory bool             // the run was canceled for exceeding the memory limit
 	cancel      context.CancelCauseFunc
 	timer       *time.Timer
@@ -56,9 +55,6 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		err = cmp.Or(t.Missed(), err)
 	}
 	if err != nil && !errors.Is(err, ErrReplied) {
-		if errors.Is(err, kv.ErrWouldBlock) || err == ErrOverrun {
-			r.cancel(err) // the script is restarted, even if it catches the error
-		}
 		var coded *resp.Error
 		if !errors.As(err, &coded) {
 			coded = resp.Errorf("ERR", "%v", err)
@@ -72,6 +68,10 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		w.Truncate(0)
 		w.Error(r.failure.Error())
 	}
+	if r.failure != nil {
+		r.cancel(r.failure) // the script fails or is restarted, even if it catches the error
+	}
+	r.heap.addCommand(args, w.Bytes())
 	return w.Bytes()
 }
 

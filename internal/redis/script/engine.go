@@ -29,6 +29,7 @@ type Host interface {
 }
 
 // AllocationWatcher is a [Host] that learns of large allocations in time to cancel the script.
+// Small allocations are reported together.
 type AllocationWatcher interface {
 	BeforeLargeAllocation(bytes int)
 }
