@@ -22,3 +22,20 @@ func TestStoresChargeTheirCaches(t *testing.T) {
 		t.Errorf("after closing one: %v, %+v", err, budget.Usage())
 	}
 }
+
+func TestLargeRecordUsesUntouchedCache(t *testing.T) {
+	for name, c := range map[string]struct {
+		caches, untouched int64
+		want              float64
+	}{
+		"empty":               {200, 200, 0.5},
+		"full":                {200, 0, 1},
+		"oversized and empty": {9000, 9000, 0.5},
+		"oversized and used":  {9000, 8000, 1},
+	} {
+		u := membudget.Usage{Total: 500, Reserve: 100, Caches: c.caches, Working: 200}
+		if got := chargedShare(u, c.untouched); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package kv
 import (
 	"fmt"
 
+	"repld/internal/base/membudget"
 	"repld/internal/kv/layout"
 )
 
@@ -18,24 +19,49 @@ func (t *Txn) ReserveRows(n int) error { return t.checkRoom(n, 0) }
 func (t *Txn) LiftRowLimit() { t.unlimited = true }
 
 // The peak memory of a record, from its evaluation until Pebble has it, as measured with large
-// MSET, HSET, RPUSH and ZUNIONSTORE commands.
+// MSET, HSET, RPUSH and ZUNIONSTORE commands. The request has its own charge, and the reserve of
+// the budget covers garbage.
 const (
-	memoryPerRow  = 512
-	memoryPerByte = 7
+	memoryPerRow  = 384
+	memoryPerByte = 5
 )
+
+// largeRecordMemory is the memory above which a record also uses that of the empty cache.
+const largeRecordMemory = 4 << 20
 
 // LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
 // error of reserve fails the record. nil, with which each record begins, means no limit.
-func (t *Txn) LimitMemory(reserve func(bytes int) error) { t.reserve = reserve }
+func (t *Txn) LimitMemory(reserve func(bytes int) error) {
+	t.reserve = reserve
+	t.chargedShare = 0
+}
 
 func (t *Txn) reserveMemory(rows, bytes int) error {
 	if t.reserve == nil || t.unlimited {
 		return nil
 	}
-	if err := t.reserve(memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(len(t.payload.Buf)+bytes)); err != nil {
+	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(len(t.payload.Buf)+bytes)
+	if n > largeRecordMemory {
+		if t.chargedShare == 0 {
+			t.chargedShare = chargedShare(t.q.s.o.Memory.Usage(), t.q.s.readCache.Untouched())
+		}
+		n = largeRecordMemory + int(float64(n-largeRecordMemory)*t.chargedShare)
+	}
+	if err := t.reserve(n); err != nil {
 		return t.fail(err)
 	}
 	return nil
+}
+
+// chargedShare returns the share of a large record that counts as working memory. The rest takes
+// the place of the untouched bytes of the cache. As each record is divided in the same proportion,
+// all of them together cannot take more than those.
+func chargedShare(u membudget.Usage, untouched int64) float64 {
+	overcommitted := u.Reserve + u.Caches + u.Working - u.Total
+	if u.Total == 0 || untouched <= overcommitted {
+		return 1
+	}
+	return float64(u.Working) / float64(u.Working+untouched-overcommitted)
 }
 
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its

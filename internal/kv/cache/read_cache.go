@@ -48,6 +48,8 @@ type readCacheShard struct {
 	ring  []byte
 	// Offset of the next entry, not wrapped; starts at len(ring), so that 0 is never valid.
 	head uint64
+	// Bytes of ring that were written before the last reset. They stay resident.
+	touched int
 }
 
 // readCacheBucket fills two adjacent cache lines. At 75% load, one key in a hundred finds its
@@ -118,8 +120,10 @@ func (c *ReadCache) Resize(limit int64) {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.Lock()
+		s.touched = s.resident()
 		n := int(limit/readCacheShards) - cap(s.index.buckets)*readCacheBucketBytes
 		s.ring = s.ring[:min(max(n, 4<<10), cap(s.ring))]
+		s.head = uint64(len(s.ring))
 		s.reset()
 		unused := s.ring[len(s.ring):cap(s.ring)]
 		s.Unlock()
@@ -128,8 +132,29 @@ func (c *ReadCache) Resize(limit int64) {
 	runtime.KeepAlive(c)
 }
 
+// Untouched returns the bytes of the cache that take no memory, because they were never used.
+func (c *ReadCache) Untouched() (bytes int64) {
+	if c == nil {
+		return 0
+	}
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.Lock()
+		bytes += int64(len(s.ring) - s.resident())
+		s.Unlock()
+	}
+	return bytes
+}
+
+// resident returns the bytes of the ring that were ever written. The shard must be locked.
+func (s *readCacheShard) resident() int {
+	written := int(s.head) - len(s.ring)
+	return min(max(s.touched, written), len(s.ring))
+}
+
 // reset empties the shard in constant time. The shard must be locked.
 func (s *readCacheShard) reset() {
+	s.touched = s.resident()
 	s.index.reset()
 	s.head = uint64(len(s.ring))
 }
