@@ -174,6 +174,9 @@ func (s *Session) execute(e *batchEntry) {
 	e.receipt = s.receipts && (e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && s.tx.writes)
 	var err error
 	ran := true
+	db := c.DB
+	published := len(s.published.messages)
+	irreversible := s.tx.irreversible && e.cmd.Name == "exec"
 	s.memory.beginCommand(e)
 	switch {
 	case e.cmd.Name == "exec":
@@ -209,7 +212,16 @@ func (s *Session) execute(e *batchEntry) {
 	if failed := s.out.Len() > from && s.out.Bytes()[from] == '-'; failed && ran && e.cmd.Name != "exec" {
 		e.scriptError = (err == nil || errors.Is(err, commands.ErrReplied)) && s.runsScript(e.cmd, e.args)
 	}
+	if !s.out.Overflow() && (err == nil || errors.Is(err, commands.ErrReplied)) {
+		return
+	}
+	// The reply is discarded, so the effects outside the state must be too.
+	c.DB = db
+	s.published.messages = s.published.messages[:published]
 	s.replyIfError(from, err)
+	if irreversible {
+		s.tx.qualifyRefusal(from)
+	}
 }
 
 // refusedAsStandby reports whether the batch was refused because this node is not the active, and

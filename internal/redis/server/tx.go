@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"strings"
 
 	"repld/internal/base/largevalue"
 	"repld/internal/redis/backend"
@@ -213,6 +214,17 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	return tx.run()
 }
 
+// qualifyRefusal corrects the error, at offset from of the output, of an irreversible transaction.
+func (tx *transaction) qualifyRefusal(from int) {
+	out := tx.s.out
+	before, after, found := strings.Cut(string(out.Bytes()[from:]), "Nothing was done")
+	if found {
+		const effects = "No key was changed and nothing was published, but commands such as CLIENT and CONFIG may have taken effect"
+		out.Truncate(from)
+		out.Error(strings.TrimPrefix(before, "-") + effects + strings.TrimSuffix(after, "\r\n"))
+	}
+}
+
 // run executes the queued commands. As in Redis, an error reply from one command does
 // not undo the others. A storage error undoes them all.
 func (tx *transaction) run() error {
@@ -248,6 +260,9 @@ func (tx *transaction) run() error {
 		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
 			return err
+		}
+		if c.W.Overflow() {
+			return c.OutputLimitError()
 		}
 		if c.W.Len() > from && c.W.Bytes()[from] == '-' {
 			q.cmd.Stats.Failed.Add(1)
