@@ -73,7 +73,7 @@ token:
   store: file
   # path: /mnt/shared/repld       # for file: an existing directory; default: in DATA
   shared: false                   # for file: true if path is on storage that all nodes share
-  # election: 600ms               # for raft: election timeout
+  # election: 600ms               # for raft: election timeout; 600ms grows with heartbeat.suspect
   etcd:                           # for etcd
     # endpoints: ["https://192.0.2.21:2379", "https://192.0.2.22:2379"]
     prefix: /repld                # the token is the key PREFIX/CLUSTER/default/token
@@ -207,6 +207,9 @@ heartbeat:
   # With several groups, the idle time after which a group slows its heartbeats and checks. 0:
   # never.
   doze: 5s
+  # true: nodes connect through proxies, so a refused connection does not prove that a node has
+  # failed. A failover after a crash then waits for heartbeat.suspect.
+  proxied: false
 
 # See docs/operating/automatic-failover.md.
 failover:

@@ -356,7 +356,7 @@ func (d *Detector) actAsStandby() {
 		return
 	}
 	if e.polling {
-		if d.now-e.polledAt >= 2*d.o.Interval {
+		if d.now-e.polledAt >= d.o.pollTimeout() {
 			d.schedulePollRetry(noMajority, 0)
 		}
 		return

@@ -134,7 +134,7 @@ type (
 	}
 	// LinkLost reports that Node reset or closed a connection.
 	LinkLost struct{ Node string }
-	// LinkRefused reports that Node's host refused a connection.
+	// LinkRefused reports that Node's host refused a connection, and that no other is open.
 	LinkRefused struct{ Node string }
 	// SelfChanged reports a change of the local node's state.
 	SelfChanged struct{ Self Self }

@@ -42,6 +42,10 @@ func (d *Detector) isBetterCandidate(x, y Poll) bool {
 	) < 0
 }
 
+// pollTimeout returns how long a candidate waits for votes: two round trips, each of which may take
+// a fifth of Suspect.
+func (o DetectorOptions) pollTimeout() Mono { return 2 * max(o.Interval, o.Suspect/5) }
+
 func (d *Detector) requestVotes() {
 	e := &d.election
 	e.round++

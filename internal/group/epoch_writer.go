@@ -15,7 +15,6 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/expiry"
 	"repld/internal/group/origin"
-	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/operate/events"
@@ -123,7 +122,7 @@ func (ew *epochWriter) start(ctx context.Context, start wal.EpochStart) (wal.LSN
 	ew.voter.SendHeartbeatsNow()
 	ew.sender.SetSync(start.Sync)
 	// The nodes that granted the epoch may follow now.
-	go ew.gossip.ExchangeEpochs(ctx, peers.SurveyTimeout, nil)
+	go ew.gossip.ExchangeEpochs(ctx, ew.o.Timeouts().Survey(), nil)
 	failpoint.Hit(failpoint.EpochStart)
 	lsn, err := w.AppendAll(append([]wal.Record{{Kind: wal.KindEpochStart, Payload: payload}}, carried...))
 	if err != nil {

@@ -60,17 +60,18 @@ func (g *gossip) epochState() peers.NodeState {
 
 // run exchanges epochs with the peers, so that a node that was away learns of a newer one (R15).
 func (g *gossip) run(ctx context.Context) error {
+	timeout := max(5*g.o.Heartbeat.Epochs, g.o.Timeouts().Survey())
 	t := g.o.quiescence.Ticker(g.o.Heartbeat.Epochs, quiesce.Interval)
 	defer t.Stop()
 	for n := 0; ; n++ {
 		select {
 		case <-t.C:
 			if n%stableGossipTicks == 0 || !g.peersAgreeOnEpoch() {
-				g.ExchangeEpochs(ctx, g.o.Heartbeat.Epochs*5, nil)
+				g.ExchangeEpochs(ctx, timeout, nil)
 			}
 			g.resumeFollowing()
 		case <-g.peerConnected:
-			g.ExchangeEpochs(ctx, g.o.Heartbeat.Epochs*5, nil)
+			g.ExchangeEpochs(ctx, timeout, nil)
 		case <-ctx.Done():
 			return nil
 		}
@@ -135,11 +136,8 @@ func (g *gossip) ExchangeEpochs(ctx context.Context, limit time.Duration, enough
 	return answered
 }
 
-// confirmTimeout limits how long a node waits for unresponsive peers after a process pause.
-const confirmTimeout = 500 * time.Millisecond
-
 // ConfirmStillActive reports whether this node is still the active. After a process pause, it first
-// checks with the peers. Peers that do not reply within confirmTimeout are skipped: with k ≥ 1 an
+// checks with the peers. Peers that do not reply in time are skipped: with k ≥ 1 an
 // isolated node gets no acks anyway, and with k = 0 there is no other node to ask. Once a majority
 // has replied, it does not wait for peers that are already suspected; see EnoughReplies.
 func (g *gossip) ConfirmStillActive() bool {
@@ -148,14 +146,14 @@ func (g *gossip) ConfirmStillActive() bool {
 	if !g.guard.Paused() {
 		return g.active()
 	}
-	deadline := time.Now().Add(confirmTimeout)
+	deadline := time.Now().Add(g.o.Timeouts().Survey())
 	for g.active() && time.Now().Before(deadline) {
 		if g.EnoughReplies(g.ExchangeEpochs(context.Background(), time.Until(deadline), g.EnoughReplies)) {
 			break
 		}
 		select {
 		case <-g.peerConnected: // a session came up: ask again
-		case <-time.After(confirmTimeout / 10):
+		case <-time.After(peers.SurveyTimeout / 10):
 		}
 	}
 	g.guard.Clear()

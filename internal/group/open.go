@@ -115,7 +115,8 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
 	g.Load = writes.NewLoadSignal(g.commitPath.operationCount)
 	g.digests.Busy = g.Load.Busy
-	g.Peers, g.witnesses = peers.New(node.Mesh, o.DataPeers), peers.New(node.Mesh, o.WitnessPeers)
+	g.Peers = peers.New(node.Mesh, o.DataPeers, o.Timeouts())
+	g.witnesses = peers.New(node.Mesh, o.WitnessPeers, o.Timeouts())
 	g.phases = writes.NewPhases()
 	g.Commit = writes.NewCommit(g.commitPath.onCommitAdvanced, func(e wal.Epoch, lsn wal.LSN) { o.Observer.Committed(e, g.Log, lsn) })
 	if err := g.openStore(node.Identity); err != nil {
@@ -370,6 +371,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		Host:   g.host,
 		Fence:  g.Fence,
 		Store:  g.ownToken,
+		Bounds: g.o.Timeouts().Steps(),
 		Next:   g.policy.nextEpochSyncSet,
 		Bell:   g.o.quiescence,
 		Logger: g.logger,

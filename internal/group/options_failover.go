@@ -9,6 +9,7 @@ import (
 	"repld/internal/base/quiesce"
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
+	"repld/internal/group/peers"
 	"repld/internal/operate/settings"
 	"repld/replicate"
 )
@@ -69,6 +70,9 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 	}
 }
 
+// Timeouts returns the limits of dials and elections.
+func (o *Options) Timeouts() peers.Timeouts { return peers.Timeouts{Suspect: o.Heartbeat.Suspect} }
+
 // EnableQuiescing lets the idle group quiesce and share the given heartbeat rotation with other
 // groups. It has no effect if the timing settings rule that out. failover.max_loss_time does,
 // because it is measured from the last heartbeat. So does a [peers.RoleTracker.MaxProfileAge] so
@@ -88,6 +92,8 @@ func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger 
 	return election.Options{
 		Mesh:         mesh,
 		Interval:     o.Heartbeat.Interval,
+		Timeout:      o.Timeouts().Heartbeat(o.Heartbeat.Interval),
+		Proxied:      o.Heartbeat.Proxied,
 		Lease:        o.Failover.Lease,
 		Clock:        o.Clock,
 		Members:      o.members,

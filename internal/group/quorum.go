@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"repld/failover"
 	"repld/failover/raftstore"
@@ -81,18 +80,14 @@ func (q quorumChecker) countReachable(voters []string) (m quorumLoss, lost bool)
 	return m, len(m.reachable) <= m.voters/2
 }
 
-// quorumProbeTimeout limits a read from a Raft log that seems to have lost its majority. The read
-// is worth trying because a suspicion may be wrong, and a voter that has just started will soon be
-// reachable.
-const quorumProbeTimeout = 2 * time.Second
-
 // confirmLoss returns the details if the token cannot be read because the quorum is lost. Otherwise
 // it returns nil.
 func (q quorumChecker) confirmLoss(ctx context.Context) *quorumLoss {
 	if _, lost := q.lostMajority(); !lost {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, quorumProbeTimeout)
+	// A suspicion may be wrong, and a voter that has just started will soon be reachable.
+	ctx, cancel := context.WithTimeout(ctx, q.o.Timeouts().Status())
 	defer cancel()
 	if _, err := q.raft.Load(ctx); err == nil {
 		return nil

@@ -42,7 +42,7 @@ func (mp *majorityPause) confirmLeaseLoss(ctx context.Context) *quorumLoss {
 		if !lost {
 			break
 		}
-		if time.Since(began) >= quorumProbeTimeout || ctx.Err() != nil {
+		if time.Since(began) >= mp.o.Timeouts().Status() || ctx.Err() != nil {
 			return &m
 		}
 	}

@@ -126,7 +126,7 @@ func newVotersProblem(c admin.ClusterStatus) string {
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be
 // supporting an active.
 func (pr *promoter) voterAlive(ctx context.Context, voter string) bool {
-	ctx, cancel := context.WithTimeout(ctx, peers.SurveyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pr.peers.Timeouts.Survey())
 	defer cancel()
 	var s peers.NodeState
 	return pr.peers.Call(ctx, voter, peers.PathState, pr.gossip.epochState(), &s) == nil || !pr.voter.Suspected(voter)

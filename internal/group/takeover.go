@@ -76,7 +76,7 @@ func GatherTakeoverInput(
 		p.Nodes = append(p.Nodes, own.Node)
 	}
 	slices.Sort(p.Nodes)
-	round, cancel := context.WithTimeout(ctx, peers.SurveyTimeout+100*time.Millisecond)
+	round, cancel := context.WithTimeout(ctx, o.Timeouts().Survey()+100*time.Millisecond)
 	defer cancel()
 	read := make(chan error, 1)
 	go func() {

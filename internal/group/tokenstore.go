@@ -29,10 +29,12 @@ func OpenRaft(
 		}
 	}
 	ro := raftstore.Options{
-		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Election: o.Raft.Election, Bell: o.quiescence,
-		Voting: func() []string { return o.membershipRecord().Voting(o.AllNodes().Names()) },
-		Knows:  func(string) bool { return true }, // the mesh has already admitted the peer
-		Prefer: func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
+		FS: o.FS, Dir: dir, Node: o.Name, Voters: append(o.PeerNames(), o.Name), Bell: o.quiescence,
+		Election: o.Timeouts().RaftElection(o.Raft.Election),
+		Timeout:  o.Timeouts().RaftCall(),
+		Voting:   func() []string { return o.membershipRecord().Voting(o.AllNodes().Names()) },
+		Knows:    func(string) bool { return true }, // the mesh has already admitted the peer
+		Prefer:   func(voter string) bool { return voter != o.Name && o.IsWitness(voter) },
 		Dial: func(ctx context.Context, voter, kind string) (net.Conn, error) {
 			return mesh.Open(ctx, voter, kind, o.Group)
 		},

@@ -55,6 +55,7 @@ func (n *Node) sendInvitation(peer replicate.PeerInfo, c net.Conn) {
 // the names and TLS settings of o. An invitation that check rejects is ignored.
 func Join(ctx context.Context, o Options, addrs []string, check func([]byte) error) ([]byte, error) {
 	m := replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Dial: o.Dial}
+	o.Timeouts().ConfigureMesh(&m)
 	if o.TLS != nil {
 		m.WrapServer, m.WrapClient, m.Authenticate = o.TLS.WrapServer, o.TLS.WrapClient, certs.Verify
 	}

@@ -143,6 +143,7 @@ func (m *member) meshOptions(onPeer func(name string, up bool)) replicate.MeshOp
 		OnPeer:      onPeer,
 		Logger:      m.logger,
 	}
+	o.Timeouts().ConfigureMesh(&mesh)
 	configureMeshTLS(&mesh, o.TLS, m.events)
 	o.bindMeshToGroup(&mesh)
 	m.members.AddHandshakeChecks(&mesh)

@@ -167,7 +167,7 @@ func (w *Witness) openComponents() (err error) {
 		w.events.Record(events.Epoch, "epoch promised", slog.Uint64("epoch", uint64(e)), slog.String("holder", holder))
 		w.roster.RoleChanged()
 	})
-	w.peers = peers.New(w.mesh, o.DataPeers)
+	w.peers = peers.New(w.mesh, o.DataPeers, o.Timeouts())
 	w.roster = peers.NewRoleTracker(w.advertisedProfile, w.peers, func(string) bool { return false }, o.Heartbeat.Epochs)
 	if err := w.newVoter(); err != nil {
 		return err

@@ -15,6 +15,7 @@
 - heartbeat.interval
 - heartbeat.listen
 - heartbeat.pause
+- heartbeat.proxied
 - heartbeat.suspect
 - insecure
 - log.format

@@ -36,7 +36,7 @@ func (cl Cluster) Status(ctx context.Context, own admin.NodeStatus, local bool) 
 	if !local {
 		others := cl.Nodes.OtherNodes()
 		rows := make([]admin.NodeStatus, len(others))
-		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cl.Peers.Timeouts.Status())
 		defer cancel()
 		var asked sync.WaitGroup
 		for i, p := range others {

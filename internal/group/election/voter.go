@@ -62,6 +62,8 @@ type Options struct {
 
 	Mesh         *replicate.Mesh
 	Interval     time.Duration
+	Timeout      time.Duration // see [heartbeat.Options]
+	Proxied      bool          // see [heartbeat.Options]
 	Lease        time.Duration
 	Detector     failover.DetectorOptions
 	Clock        func() failover.Mono
@@ -125,6 +127,9 @@ func New(o Options) (v *Voter, err error) {
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
 		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Quiescence: o.Quiescence, RoundRobin: o.RoundRobin,
+		Timeout:    o.Timeout,
+		Proxied:    o.Proxied,
+		HasSession: func(peer string) bool { return o.Mesh.Speaks(peer, 0) },
 		Beat:       v.nextHeartbeat,
 		OnRequest:  v.handleRequest,
 		OnResponse: v.handleResponse,

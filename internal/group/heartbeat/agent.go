@@ -17,8 +17,7 @@ import (
 	"repld/internal/base/workers"
 )
 
-// Options configure an Agent. All except Interval, Timeout, Logger, Quiescence and RoundRobin are
-// required.
+// Options configure an Agent. All functions except HasSession are required.
 type Options struct {
 	// The channel is closed when the paths change.
 	Peers func() ([]Path, <-chan struct{})
@@ -38,8 +37,12 @@ type Options struct {
 	OnResponse func(peer string, r Response, sent failover.Mono, poll bool)
 	// Called when the peer closes or resets a connection.
 	Lost func(peer string)
-	// Called when the peer's host refuses the connection.
+	// Called when the peer's host refuses a connection, and all others with the peer have ended.
 	Refused func(peer string)
+	// Reports whether a connection for other traffic is open with the peer; default: none is.
+	HasSession func(peer string) bool
+	// A proxy may end and refuse the connections of a running peer, so Refused is never called.
+	Proxied bool
 	Logger  *slog.Logger // default: discard
 	// The group's signal; nil: it never quiesces.
 	Quiescence *quiesce.Signal
@@ -54,6 +57,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Timeout == 0 {
 		o.Timeout = 10 * o.Interval
+	}
+	if o.HasSession == nil {
+		o.HasSession = func(string) bool { return false }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -74,6 +80,7 @@ type Agent struct {
 	links atomic.Pointer[map[string]peerLinks] // replaced by Run
 	// Links in a rotation, while the group is quiesced.
 	rotating []*link
+	inbound  connCounts // connections in Serve
 }
 
 // link is this node's outgoing connection to a peer on one path.
@@ -101,7 +108,7 @@ func NewAgent(o Options) (*Agent, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	a := &Agent{o: o}
+	a := &Agent{o: o, inbound: connCounts{open: map[string]int{}}}
 	a.links.Store(&map[string]peerLinks{})
 	a.reconcileLinks()
 	o.Quiescence.OnChange(a.setQuiesced)
@@ -144,6 +151,8 @@ func (a *Agent) RequestVotes(p failover.Poll, done func(peer string, v *failover
 
 // Serve responds to a peer's requests on an incoming connection until the connection ends.
 func (a *Agent) Serve(peer string, c net.Conn) {
+	a.inbound.add(peer, 1)
+	defer a.inbound.add(peer, -1)
 	setLowDelay(c)
 	var in, out membersDedup
 	var from requests
@@ -174,11 +183,12 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 }
 
 // run keeps the link connected. After a disconnect it redials immediately, because a refusal then
-// proves that the peer's process is dead. A dying process may close its connections shortly before
-// its listener, so the next attempts also follow quickly.
+// proves that the peer's process is dead. A dying process closes its sockets one after the other,
+// so the next attempts also follow quickly.
 func (l *link) run(ctx context.Context) {
 	o := l.agent.o
 	last, pause := "", o.Interval/2
+	var disconnected time.Time
 	for ctx.Err() == nil {
 		o.Quiescence.Wake() // a group must not quiesce while a link is down
 		began := time.Now()
@@ -190,6 +200,7 @@ func (l *link) run(ctx context.Context) {
 			if o.Quiescence.Wake(); ctx.Err() != nil {
 				return
 			}
+			disconnected = time.Now()
 			if closedByPeer(err) {
 				o.Lost(l.peer)
 			}
@@ -198,8 +209,10 @@ func (l *link) run(ctx context.Context) {
 				pause = o.Interval / 100
 				continue // dial at once
 			}
-		} else if l.agent.linksTo(l.peer).allRefused() {
+		} else if e := l.agent.evidenceOf(l.peer); e.provesDeath() {
 			o.Refused(l.peer)
+		} else if e.refused && !e.proxied && time.Since(disconnected) < o.Interval {
+			pause = o.Interval / 100 // the remaining connections may be about to end
 		}
 		if err != nil && err.Error() != last && ctx.Err() == nil {
 			last = err.Error()

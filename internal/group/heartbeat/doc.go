@@ -9,7 +9,8 @@
 //   - A heartbeat queues only behind other heartbeats. Its connection carries at most a few hundred
 //     bytes per interval, requests low delay (IP_TOS), and can use a separate address.
 //   - A connection that the peer closes or resets is reported immediately, and so is a refused
-//     dial. Together they prove that the process is dead.
+//     dial once all connections with the peer have ended. Together they prove that the process is
+//     dead.
 //   - Each network path to a peer has its own heartbeats. A refusal is reported only if all paths
 //     refuse, because a single firewall does not prove that the process is dead.
 //   - The links of quiesced groups take turns sending heartbeats (RoundRobin), each at least once

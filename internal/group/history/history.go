@@ -79,7 +79,7 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 // mergePeerEpochs merges the other nodes' epochs into known and returns the nodes that did not
 // respond.
 func (h *History) mergePeerEpochs(ctx context.Context, known map[wal.Epoch]admin.Epoch) (unreachable []string) {
-	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.o.Peers.Timeouts.Status())
 	defer cancel()
 	var all sync.WaitGroup
 	others := h.o.Others()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 
-	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/wal"
@@ -70,7 +69,7 @@ func (h *History) CheckReceipt(ctx context.Context, req admin.ReceiptRequest) (a
 	others := h.o.Peers.Data()
 	rows := make([]admin.ReceiptVerdict, len(others)+1)
 	rows[0] = own
-	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.o.Peers.Timeouts.Status())
 	defer cancel()
 	var all sync.WaitGroup
 	for i, peer := range others {

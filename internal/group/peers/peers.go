@@ -99,13 +99,14 @@ func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Mes
 
 // Client makes calls to other nodes.
 type Client struct {
-	Mesh *replicate.Mesh
-	Data func() []string // returns the data nodes, which Survey queries
-	http http.Client
+	Mesh     *replicate.Mesh
+	Data     func() []string // returns the data nodes, which Survey queries
+	Timeouts Timeouts
+	http     http.Client
 }
 
-func New(mesh *replicate.Mesh, data func() []string) *Client {
-	return &Client{Mesh: mesh, Data: data, http: http.Client{Transport: &http.Transport{
+func New(mesh *replicate.Mesh, data func() []string, timeouts Timeouts) *Client {
+	return &Client{Mesh: mesh, Data: data, Timeouts: timeouts, http: http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			name, _, err := net.SplitHostPort(addr)
 			if err != nil {
@@ -233,9 +234,6 @@ func ConnectedPeers(mesh *replicate.Mesh) []string {
 	return names
 }
 
-// SurveyTimeout is how long each round of a promotion waits for an unresponsive node.
-const SurveyTimeout = 500 * time.Millisecond
-
 // suspectGrace is how long a survey still waits for a suspected peer after the other peers have
 // given sufficient answers.
 const suspectGrace = 20 * time.Millisecond
@@ -250,7 +248,7 @@ type SurveyOptions struct {
 }
 
 // Survey calls ask for all data peers concurrently. A peer that does not respond within
-// SurveyTimeout is reported as unreachable. A suspected peer gets only suspectGrace once the other
+// [Timeouts.Survey] counts as unreachable. A suspected peer gets only suspectGrace once the other
 // answers suffice. With waitForSlow, Survey waits until ctx is done for a peer that is alive but
 // has a slow disk.
 func (p *Client) Survey(ctx context.Context, waitForSlow bool, opts SurveyOptions, ask func(ctx context.Context, peer string) (failover.Answer, error)) []failover.Answer {
@@ -288,8 +286,8 @@ func (p *Client) Survey(ctx context.Context, waitForSlow bool, opts SurveyOption
 				defer stop()
 			}
 			go func() {
-				if waitSurveyTimeout(ctx) && (!waitForSlow || !p.alive(ctx, name)) {
-					cancel(fmt.Errorf("no answer within %s", SurveyTimeout))
+				if p.waitSurveyTimeout(ctx) && (!waitForSlow || !p.alive(ctx, name)) {
+					cancel(fmt.Errorf("no answer within %s", p.Timeouts.Survey()))
 				}
 			}()
 			a, err := ask(ctx, name)
@@ -304,11 +302,11 @@ func (p *Client) Survey(ctx context.Context, waitForSlow bool, opts SurveyOption
 	return answers
 }
 
-// waitSurveyTimeout waits for SurveyTimeout, not counting process pauses. It returns false if ctx
+// waitSurveyTimeout waits for the timeout, not counting process pauses. It returns false if ctx
 // is done first. A paused process has not read its sockets, where responses may be waiting.
-func waitSurveyTimeout(ctx context.Context) bool {
+func (p *Client) waitSurveyTimeout(ctx context.Context) bool {
 	const steps = 5 // a pause of any length counts as one step
-	t := time.NewTicker(SurveyTimeout / steps)
+	t := time.NewTicker(p.Timeouts.Survey() / steps)
 	defer t.Stop()
 	for range steps {
 		select {
@@ -347,14 +345,11 @@ func cancelAfterGrace(ctx context.Context, others <-chan struct{}, cancel contex
 
 // alive reports whether a peer responds to a call that needs no disk access.
 func (p *Client) alive(ctx context.Context, peer string) bool {
-	ctx, cancel := context.WithTimeout(ctx, SurveyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.Timeouts.Survey())
 	defer cancel()
 	var a failover.Answer
 	return p.Call(ctx, peer, PathSurvey, nil, &a) == nil
 }
-
-// StatusTimeout is how long an operator's query waits for another node.
-const StatusTimeout = 2 * time.Second
 
 // Status asks a peer for its own row of the status table.
 func (p *Client) Status(ctx context.Context, peer string) admin.NodeStatus {

@@ -62,6 +62,7 @@ type RoleTracker struct {
 	names       func() ([]string, <-chan struct{}) // returns the peer names
 	redirectsTo func(peer string) bool
 	interval    time.Duration
+	timeouts    Timeouts
 	pollAll     bool
 	quiescence  *quiesce.Signal
 	lastAlive   func(peer string) time.Time // see EnableQuiescing
@@ -80,7 +81,7 @@ type RoleTracker struct {
 // NewRoleTracker returns a RoleTracker. redirectsTo reports whether this node would direct its
 // clients to a peer if that peer were the active.
 func NewRoleTracker(self func() Profile, p *Client, redirectsTo func(peer string) bool, interval time.Duration) *RoleTracker {
-	r := &RoleTracker{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval}
+	r := &RoleTracker{self: self, names: p.Mesh.Names, redirectsTo: redirectsTo, interval: interval, timeouts: p.Timeouts}
 	r.ask = func(ctx context.Context, peer string, in profileRequest, out *Profile) error {
 		return p.Call(ctx, peer, PathRoster, in, out)
 	}
@@ -184,7 +185,7 @@ func (r *RoleTracker) pollPeer(ctx context.Context, name string) {
 			continue
 		}
 		asked := time.Now()
-		call, cancel := context.WithTimeout(ctx, r.interval+SurveyTimeout)
+		call, cancel := context.WithTimeout(ctx, r.interval+r.timeouts.Survey())
 		var m Profile
 		err := r.ask(call, name, profileRequest{Seen: seen}, &m)
 		cancel()

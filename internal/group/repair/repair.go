@@ -287,7 +287,7 @@ func (r *Repairer) connect() error {
 			r.o.Logger.Warn("failed to connect to peers for log repair", "error", err)
 		}
 	})
-	r.peers = peers.New(mesh, func() []string { return r.o.Others })
+	r.peers = peers.New(mesh, func() []string { return r.o.Others }, peers.Timeouts{})
 	r.stop = func() {
 		r.peers.Close()
 		cancel()

@@ -18,7 +18,7 @@ var unusedRules = []struct {
 }{
 	{func(c *Config) bool { return c.Role == RoleWitness }, "a witness holds no data and serves no clients", dataNodeKeys},
 	{func(c *Config) bool { return len(c.Peers) == 0 }, "this node has no peers", []string{
-		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "client.forward",
+		"tls.", "sync.policy", "sync.members", "failover.", "heartbeat.listen", "heartbeat.suspect", "heartbeat.proxied", "client.forward",
 	}},
 	{func(c *Config) bool { return c.Failover.Mode != settings.FailoverAutomatic }, "failover.mode is manual, so only an operator promotes", []string{
 		"failover.step_down", "failover.startup", "failover.backoff", "failover.priority", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",

@@ -107,6 +107,7 @@ type Heartbeat struct {
 	Epochs   time.Duration `key:"epochs" default:"200ms" doc:"interval at which nodes exchange their epochs"`
 	Pause    time.Duration `key:"pause" default:"400ms" doc:"an active that stalls for longer than this checks with its peers before it acknowledges another write"`
 	Doze     time.Duration `key:"doze" default:"5s" zero:"ok" doc:"with several groups: idle time after which a group slows its heartbeats and periodic checks; 0: never"`
+	Proxied  bool          `key:"proxied" default:"false" doc:"nodes connect through proxies, so a refusal does not prove a failure"`
 }
 
 // Failover configures which node takes over, and when.

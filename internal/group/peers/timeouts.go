@@ -1,0 +1,67 @@
+package peers
+
+import (
+	"time"
+
+	"repld/failover"
+	"repld/replicate"
+)
+
+const (
+	// SurveyTimeout is the least value of [Timeouts.Survey].
+	SurveyTimeout = 500 * time.Millisecond
+	// StatusTimeout is the least value of [Timeouts.Status].
+	StatusTimeout = 2 * time.Second
+
+	defaultRaftElection = 600 * time.Millisecond
+	defaultRaftTimeout  = 10 * time.Second
+)
+
+// Timeouts derives the limits of dials and elections from heartbeat.suspect, so that one setting
+// adapts a cluster to a slow network (R30). They allow for round trips of up to a fifth of Suspect.
+// None falls below its default, which the zero value returns.
+type Timeouts struct{ Suspect time.Duration }
+
+func (t Timeouts) roundTrips(n time.Duration) time.Duration { return t.Suspect / 5 * n }
+
+// Survey returns how long each round of a promotion waits for an unresponsive node.
+func (t Timeouts) Survey() time.Duration { return max(SurveyTimeout, t.roundTrips(2)) }
+
+// Status returns how long an operator's query waits for another node, which may run a survey.
+func (t Timeouts) Status() time.Duration { return max(StatusTimeout, t.roundTrips(4)) }
+
+// Heartbeat returns the limit of a dial for heartbeats, with its handshakes, and of each response.
+func (t Timeouts) Heartbeat(interval time.Duration) time.Duration {
+	return max(10*interval, t.roundTrips(5))
+}
+
+// RaftElection returns the election timeout of the token store. A configured value other than the
+// default is kept. The margin over a round trip is small, because a new cluster waits this long.
+func (t Timeouts) RaftElection(configured time.Duration) time.Duration {
+	if configured != 0 && configured != defaultRaftElection {
+		return configured
+	}
+	return max(defaultRaftElection, t.Suspect/4)
+}
+
+// RaftCall returns the limit of an operation of the token store.
+func (t Timeouts) RaftCall() time.Duration { return max(defaultRaftTimeout, t.roundTrips(10)) }
+
+// Steps returns the limits of the steps of a promotion.
+func (t Timeouts) Steps() (s failover.StepTimeouts) {
+	s.EnsureDefaults()
+	for _, limit := range []*time.Duration{&s.Survey, &s.Token, &s.Fence, &s.FastForward, &s.EpochStart, &s.Drain} {
+		*limit = max(*limit, t.roundTrips(10))
+	}
+	s.HandOver = max(s.HandOver, t.roundTrips(30))
+	return s
+}
+
+// ConfigureMesh sets the limits of handshakes and sessions.
+func (t Timeouts) ConfigureMesh(o *replicate.MeshOptions) {
+	var usual replicate.MeshOptions
+	usual.EnsureDefaults()
+	o.HandshakeTimeout = max(usual.HandshakeTimeout, t.roundTrips(4))
+	o.IdleTimeout = max(usual.IdleTimeout, t.Suspect)
+	o.WriteTimeout = max(usual.WriteTimeout, t.Suspect)
+}

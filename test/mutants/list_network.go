@@ -1,0 +1,23 @@
+package mutants
+
+// networkMutants break the proof of death and the timeouts for slow networks.
+var networkMutants = []Mutant{
+	{Name: "proof-ignores-inbound-heartbeats", Rule: "R14", File: "internal/group/heartbeat/proof.go",
+		Find:    "a.inbound.count(peer)",
+		Replace: "0", Layers: layers(groupLayer("heartbeat").only("TestProof"))},
+	{Name: "proof-ignores-session", Rule: "R14", File: "internal/group/heartbeat/proof.go",
+		Find:    " && !e.session",
+		Replace: "", Layers: layers(groupLayer("heartbeat").only("TestProof"))},
+	{Name: "proof-behind-proxy", Rule: "R14", File: "internal/group/heartbeat/proof.go",
+		Find:    " && !e.proxied",
+		Replace: "", Layers: layers(groupLayer("heartbeat").only("TestProof"))},
+	{Name: "proof-awaits-closed-connection", Rule: "R30", File: "internal/group/heartbeat/agent.go",
+		Find:    "a.inbound.add(peer, -1)",
+		Replace: "a.inbound.add(peer, 0)", Layers: layers(groupLayer("heartbeat").only("TestProof"))},
+	{Name: "poll-timeout-ignores-suspect", Rule: "R30", File: "failover/votes.go",
+		Find:    "max(o.Interval, o.Suspect/5)",
+		Replace: "o.Interval", Layers: layers(failoverTests.only("TestPollTimeout"))},
+	{Name: "timeouts-ignore-suspect", Rule: "R30", File: "internal/group/peers/timeouts.go",
+		Find:    "t.Suspect / 5 * n",
+		Replace: "n", Layers: layers(groupLayer("peers").only("TestTimeouts"))},
+}
