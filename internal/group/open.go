@@ -111,7 +111,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	*g.policy = policy{o: o, members: g.Members, token: g.Token, maintenance: g.Maintenance}
 	g.blockers = &promotionBlockers{checkOwner: g.lineage.checkTokenStoreOwner, hooks: g.hooks, token: g.Token, quiescence: o.quiescence}
 	g.Guard = clocks.NewPauseGuard(o.Heartbeat.Pause)
-	g.clocks = clocks.NewSkewMonitor(func() int { return len(o.OtherNodes()) + 1 }, o.Clock, o.Skew)
+	g.clocks = clocks.NewSkewMonitor(o.PeerNames, o.Clock, o.Skew)
 	g.digests = verify.NewDigests(o.Name, int64(o.Limits.DigestRate), g.logger)
 	g.Load = writes.NewLoadSignal(g.commitPath.operationCount)
 	g.digests.Busy = g.Load.Busy
@@ -152,6 +152,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.verifier = verify.New(verify.Options{
 		Node:       o.Name,
 		Others:     o.DataPeers,
+		Now:        g.clocks.Now,
 		Every:      o.Verify.Every,
 		Rate:       int64(o.Verify.Rate),
 		DigestRate: int64(o.Limits.DigestRate),
@@ -175,6 +176,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		FS:          o.FS,
 		DivergedDir: g.Path(store.DivergedDir),
 		Log:         g.Log,
+		Now:         g.clocks.Now,
 		Applied:     g.State.Applied,
 		Tenures:     func() []failover.Tenure { return g.Fence.State().Tenures },
 		Events:      g.events,

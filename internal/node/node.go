@@ -138,7 +138,7 @@ func (n *Node) newServers() (err error) {
 	opts := n.o.Client
 	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard, guard: n.slotGuard()}
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
-	opts.ClockCorrection = n.group.Voter.Clocks.Correction
+	opts.AgreedTime = n.group.Voter.Clocks.At
 	opts.Logger = n.logger
 	opts.Memory = n.o.Memory
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter

@@ -397,9 +397,13 @@ func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplaySt
 			return ctx.Err()
 		}
 	}}
-	err := r.Archive.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
+	walk := r.Archive.WalkFrames
+	if !r.ToTime.IsZero() {
+		walk = r.walkToTime
+	}
+	err := walk(ctx, path, from, func(f *wal.Frame) error {
 		switch {
-		case r.ToLSN != 0 && f.First > r.ToLSN, !r.ToTime.IsZero() && f.Time.After(r.ToTime):
+		case r.ToLSN != 0 && f.First > r.ToLSN:
 			r.passedTarget = true
 			return archive.ErrStop
 		case r.ToLSN != 0 && f.Last() > r.ToLSN:

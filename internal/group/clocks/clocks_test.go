@@ -17,7 +17,8 @@ import (
 // R19: clock skew raises an alarm. The alarm names the wrong clock if a majority agrees, and is
 // cleared when the clock is corrected.
 // Faults: C1
-func TestClocksDiffer(t *testing.T) {
+func TestClocksDiffer(t *testing.T) { synctest.Test(t, testClocksDiffer) }
+func testClocksDiffer(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, c := range []struct {
 		name    string
@@ -39,14 +40,13 @@ func TestClocksDiffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		alarms, now, lease := alarms.New(journal), time.Now(), failover.Mono(time.Hour)
-		clocks := NewSkewMonitor(func() int { return c.nodes }, func() failover.Mono { return lease }, 0)
-		clocks.wall = func() time.Time { return now }
+		clocks := NewSkewMonitor(func() []string { return []string{"b", "c", "d", "e"}[:c.nodes-1] }, func() failover.Mono { return lease }, 0)
 		for peer, d := range c.ahead {
 			clocks.Observe(peer, now.Add(d).UnixNano(), lease)
 			// An older version.
 			clocks.Observe(peer, 0, lease)
-			// A slow response is ignored.
-			clocks.Observe(peer, now.Add(time.Hour).UnixNano(), lease-failover.Mono(time.Second))
+			// A slow response that fits the estimate does not change it.
+			clocks.Observe(peer, now.Add(d).UnixNano(), lease-failover.Mono(time.Minute))
 		}
 		clocks.UpdateAlarm(alarms, "a")
 		if text := alarms.Get(alarmClocks); !strings.HasPrefix(text, c.want) || (text == "") != (c.want == "") {
@@ -89,6 +89,13 @@ func TestFrameClock(t *testing.T) {
 			t.Errorf("the first frame of a log is of %s, at %s", now, time.Now())
 		}
 	})
+}
+
+// R19: frame times are compared as they are stored. A monotonic reading would hide a backward step.
+func TestFrameClockDropsMonotonicReading(t *testing.T) {
+	if got := NewFrameClock(time.Time{}, time.Now).Now(); strings.Contains(got.String(), "m=") {
+		t.Errorf("the frame time %v has a monotonic reading", got)
+	}
 }
 
 // R13, R19: results of idempotent writes are kept for their full lifetime, even if the new active's

@@ -111,7 +111,7 @@ type voteRequest struct {
 func New(o Options) (v *Voter, err error) {
 	named, _ := o.Mesh.Named()
 	if o.Clocks == nil {
-		o.Clocks = clocks.NewSkewMonitor(func() int { return len(v.peers()) + 1 }, o.Clock, 0)
+		o.Clocks = clocks.NewSkewMonitor(func() []string { return v.peers() }, o.Clock, 0)
 	}
 	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.UncorrectedNow), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))

@@ -29,6 +29,7 @@ type Options struct {
 	DivergedDir string // directory of quarantined log ranges
 	Log         *wal.Log
 	Applied     func() wal.Position
+	Now         func() time.Time         // the agreed time
 	Tenures     func() []failover.Tenure // from the epoch file
 	Events      *events.Log
 	Peers       *peers.Client

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/archive"
 	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -81,6 +82,10 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 // follow the position from. It sets the fields At, LSN and Time, and reports whether it found the
 // target. A time is found only if a frame was written after it.
 func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func(*wal.Frame) error) error) (m admin.RecoveryTarget, found bool, err error) {
+	if req.ToTime != nil {
+		return findTime(from, archive.TimeTarget{Time: *req.ToTime}, walk)
+	}
+	since := newSinceFilter(req.AfterTime)
 	var bad predicate.EffectFilter
 	if req.Before != "" {
 		if bad, err = predicate.Parse(req.Before); err != nil {
@@ -92,11 +97,9 @@ func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func
 		var dropped wal.LSN // the first record of f that is not kept
 		switch {
 		case req.Before != "":
-			if dropped, err = firstMatch(f, bad, req); err != nil {
+			if dropped, err = firstMatch(f, bad, req.After, since); err != nil {
 				return err
 			}
-		case req.ToTime != nil && f.Time.After(*req.ToTime):
-			dropped = f.First
 		case req.ToLSN != 0 && req.ToLSN < f.Last():
 			dropped = req.ToLSN + 1
 		}
@@ -115,13 +118,45 @@ func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func
 	return m, req.ToLSN != 0 && req.ToLSN == m.LSN, err
 }
 
+// findTime is [FindTargetAfter] for a time.
+func findTime(
+	from wal.Position, target archive.TimeTarget, walk func(func(*wal.Frame) error) error,
+) (m admin.RecoveryTarget, found bool, err error) {
+	m.At, m.LSN = from, from.LSN
+	err = walk(func(f *wal.Frame) error {
+		place := target.Place(f)
+		found = place != archive.ByTarget
+		if !found {
+			m.At, m.LSN, m.Time = f.End(), f.Last(), f.Time
+		}
+		if place == archive.AfterTarget {
+			return errFound
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		err = nil
+	}
+	return m, found, err
+}
+
+// newSinceFilter returns a function that is called with each frame in order, and reports whether it
+// may have been written at or after t. If t is nil, all frames pass.
+func newSinceFilter(t *time.Time) func(*wal.Frame) bool {
+	if t == nil {
+		return func(*wal.Frame) bool { return true }
+	}
+	before := archive.TimeTarget{Time: t.Add(-time.Nanosecond)}
+	return func(f *wal.Frame) bool { return before.Place(f) != archive.ByTarget }
+}
+
 // firstMatch returns the first record of f that matches the request's predicate, or 0.
-func firstMatch(f *wal.Frame, bad predicate.EffectFilter, req admin.PromoteRequest) (found wal.LSN, err error) {
-	if f.Last() <= req.After || (req.AfterTime != nil && f.Time.Before(*req.AfterTime)) {
+func firstMatch(f *wal.Frame, bad predicate.EffectFilter, after wal.LSN, since func(*wal.Frame) bool) (found wal.LSN, err error) {
+	if !since(f) || f.Last() <= after {
 		return 0, nil
 	}
 	err = f.Each(func(r wal.Record) error {
-		if found != 0 || r.LSN <= req.After {
+		if found != 0 || r.LSN <= after {
 			return nil
 		}
 		n, err := bad.Count(r)
@@ -136,8 +171,9 @@ func firstMatch(f *wal.Frame, bad predicate.EffectFilter, req admin.PromoteReque
 // lsnBeforeMatch returns the LSN just before the first record that matches the predicate.
 func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter, req admin.PromoteRequest) (wal.LSN, error) {
 	var found wal.LSN
+	since := newSinceFilter(req.AfterTime)
 	err := h.WalkFrames(ctx, h.o.Applied().LSN, func(f *wal.Frame) (err error) {
-		if found, err = firstMatch(f, bad, req); err == nil && found != 0 {
+		if found, err = firstMatch(f, bad, req.After, since); err == nil && found != 0 {
 			return errFound
 		}
 		return err
@@ -152,26 +188,20 @@ func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter
 		h.o.Applied().LSN, h.o.Node, req.Before)
 }
 
-// lsnAtTime returns the last LSN before the first frame written after t. All records of a frame
-// share one timestamp.
+// lsnAtTime returns the last LSN written by t. All records of a frame share one timestamp.
 func (h *History) lsnAtTime(ctx context.Context, t time.Time) (wal.LSN, error) {
-	at := h.o.Applied().LSN
-	err := h.WalkFrames(ctx, at, func(f *wal.Frame) error {
-		if f.Time.After(t) {
-			return errFound
-		}
-		at = f.Last()
-		return nil
-	})
-	if err != nil && !errors.Is(err, errFound) {
+	from := h.o.Applied()
+	applied, _ := h.o.Log.TimeOf(from.LSN) // zero if the log does not have it
+	walk := func(fn func(*wal.Frame) error) error { return h.WalkFrames(ctx, from.LSN, fn) }
+	m, found, err := findTime(from, archive.TimeTarget{Time: t, Reached: applied}, walk)
+	if err != nil {
 		return 0, err
 	}
-	if first, e := h.o.Log.TimeOf(h.o.Applied().LSN + 1); at == h.o.Applied().LSN && e == nil && first.After(t) {
-		if last, e := h.o.Log.TimeOf(at); at > 0 && e == nil && last.After(t) {
-			return 0, admin.UsageErrorf("%s has already applied records up to %s, which is after the target time %s", h.o.Node, last.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
-		}
+	if found && m.LSN == from.LSN && applied.After(t) {
+		return 0, admin.UsageErrorf("%s has already applied records up to %s, which is after the target time %s",
+			h.o.Node, applied.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
 	}
-	return at, nil
+	return m.LSN, nil
 }
 
 // Number of records shown before and after the recovery target.

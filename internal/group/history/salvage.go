@@ -68,7 +68,7 @@ type salvage struct {
 func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
 	req.Node, req.Keys = cmp.Or(req.Node, h.o.Node), cmp.Or(req.Keys, "*")
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
-	s := &salvage{History: h, req: req, now: time.Now(), result: admin.SalvageResult{Node: req.Node, Name: req.Name, Applied: req.Apply}}
+	s := &salvage{History: h, req: req, now: h.o.Now(), result: admin.SalvageResult{Node: req.Node, Name: req.Name, Applied: req.Apply}}
 	if req.Except != "" {
 		p, err := predicate.Parse(req.Except)
 		if err != nil {

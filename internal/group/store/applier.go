@@ -186,7 +186,7 @@ func (a *Applier) dueFrames(frames []*wal.Frame) ([]*wal.Frame, time.Duration, e
 			return frames, 0, err
 		}
 		if late {
-			if d := a.arrivals.latestWriteTime(f).Add(a.delay).Sub(a.arrivals.now()); d > 0 {
+			if d := a.delay - a.arrivals.age(f); d > 0 {
 				return frames, min(d, a.arrivals.interval), nil
 			}
 		}

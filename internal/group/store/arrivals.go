@@ -18,8 +18,9 @@ type arrivalTracker struct {
 
 // arrival records that the log had reached lsn by a certain time.
 type arrival struct {
-	lsn wal.LSN
-	at  time.Time
+	lsn     wal.LSN
+	at      time.Time // with a monotonic reading, so that a step of the clock does not age the mark
+	written time.Time // timestamp of the frame; zero if unknown
 }
 
 // newArrivalTracker returns a tracker with a resolution of 1% of the delay.
@@ -30,23 +31,26 @@ func newArrivalTracker(delay time.Duration, now func() time.Time) *arrivalTracke
 // sample marks the current end of the log and drops the marks of applied frames.
 func (a *arrivalTracker) sample(log *wal.Log, applied wal.LSN) {
 	a.marks = slices.DeleteFunc(a.marks, func(m arrival) bool { return m.lsn <= applied })
-	now, end := a.now(), log.End().LSN
-	if n := len(a.marks); end == applied || n > 0 && (a.marks[n-1].lsn >= end || now.Sub(a.marks[n-1].at).Abs() < a.interval) {
+	now, end := time.Now(), log.End().LSN
+	if n := len(a.marks); end == applied || n > 0 && (a.marks[n-1].lsn >= end || now.Sub(a.marks[n-1].at) < a.interval) {
 		return
 	}
-	if t, err := log.TimeOf(end); err == nil && t.Before(now) {
-		now = t
-	}
-	a.marks = append(a.marks, arrival{end, now})
+	written, _ := log.TimeOf(end) // the arrival alone is also a bound
+	a.marks = append(a.marks, arrival{lsn: end, at: now, written: written})
 }
 
-// latestWriteTime returns the latest time at which f can have been written.
-func (a *arrivalTracker) latestWriteTime(f *wal.Frame) time.Time {
-	at := f.Time
+// age returns the least time that has passed since f was written.
+func (a *arrivalTracker) age(f *wal.Frame) time.Duration {
+	now, host := a.now(), time.Now()
+	age := max(now.Sub(f.Time), 0)
 	for _, m := range a.marks {
-		if m.lsn >= f.Last() && m.at.Before(at) {
-			at = m.at
+		if m.lsn < f.Last() {
+			continue
+		}
+		age = max(age, host.Sub(m.at))
+		if !m.written.IsZero() {
+			age = max(age, now.Sub(m.written))
 		}
 	}
-	return at
+	return age
 }

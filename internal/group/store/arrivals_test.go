@@ -37,7 +37,8 @@ func TestApplyDelayWithFastClock(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a := newApplier(log, st, delay, time.Now)
+		var skew time.Duration // of the standby
+		a := newApplier(log, st, delay, func() time.Time { return time.Now().Add(skew) })
 		a.limit, a.afterApply, a.beforeApply = func() wal.LSN { return log.End().LSN }, func(wal.Position, []*wal.Frame) {}, func(wal.Position, []*wal.Frame) {}
 		defer a.closeReader()
 		applied := func(want wal.LSN) {
@@ -73,5 +74,13 @@ func TestApplyDelayWithFastClock(t *testing.T) {
 		write(0)
 		time.Sleep(delay)
 		applied(4)
+		// The correction of the standby's own clock does not shorten the delay.
+		skew = -time.Hour
+		write(0)
+		applied(4)
+		skew = 0
+		applied(4)
+		time.Sleep(delay)
+		applied(5)
 	})
 }

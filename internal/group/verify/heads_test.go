@@ -45,6 +45,7 @@ func newLogVerifier(t *testing.T, heads *sync.Map) *Verifier {
 		t.Fatal(err)
 	}
 	return New(Options{
+		Now:  time.Now,
 		Node: "a", Others: func() []string { return []string{"b"} }, Store: &store.Store{Log: log}, Group: activeGroup{}, Alarms: alarms.New(journal), Events: journal, Logger: logger,
 		Head: func(peer string) (wal.Position, bool) {
 			said, _ := heads.Load(peer)

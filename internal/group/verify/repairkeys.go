@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
@@ -73,7 +72,7 @@ func (v *Verifier) repairInconsistency(ctx context.Context, epoch wal.Epoch, i k
 		if seq.Epoch() != epoch {
 			return errors.New("the active has changed since the verification")
 		}
-		return seq.Record(time.Now(), func(t *kv.Txn) error {
+		return seq.Record(v.o.Now(), func(t *kv.Txn) error {
 			if i.ByteCount {
 				return t.RestartByteCount()
 			}

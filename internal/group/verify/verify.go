@@ -33,6 +33,7 @@ type Options struct {
 	DigestRate int64           // this node's maximum read rate for any digest; 0: unlimited
 	ApplyDelay time.Duration   // of this node
 	Store      *store.Store
+	Now        func() time.Time // the agreed time
 	Digests    *Digests
 	Peers      *peers.Client
 	Group      Group

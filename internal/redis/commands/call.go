@@ -61,6 +61,8 @@ type Shared struct {
 	// OwnsSlot reports whether this group serves a slot. It is nil unless cluster mode is on.
 	OwnsSlot func(slots.Slot) bool
 	Version  resp.Version // that the server reports
+	// AgreedTime converts the host's time to that of the cluster. It is nil outside a server.
+	AgreedTime func(time.Time) time.Time
 }
 
 // Host is the session that a command was sent to.

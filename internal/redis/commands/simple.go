@@ -21,6 +21,9 @@ func ReplyEmptyArray(c *Call) error {
 
 func CmdTime(c *Call) error {
 	now := time.Now()
+	if c.Shared.AgreedTime != nil {
+		now = c.Shared.AgreedTime(now) // clients compute expiry times from the reply
+	}
 	c.W.Array(2)
 	c.W.BulkInt(now.Unix())
 	c.W.BulkInt(int64(now.Nanosecond() / 1000))

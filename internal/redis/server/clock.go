@@ -17,7 +17,7 @@ type commandClock struct {
 	call *commands.Call // receives each reading
 
 	now  time.Time
-	wall time.Time // now on the corrected clock that decides expiry
+	wall time.Time // now as the agreed time, which decides expiry
 
 	// Since the server's start.
 	readAt time.Duration // now
@@ -29,7 +29,7 @@ func (c *commandClock) read() {
 	c.now = time.Now()
 	c.mark = c.now.Sub(c.srv.started)
 	c.readAt = c.mark
-	c.wall = c.now.Add(c.srv.opts.ClockCorrection())
+	c.wall = c.srv.opts.AgreedTime(c.now)
 	c.call.Now, c.call.NowMs = c.now, c.wall.UnixMilli()
 }
 

@@ -14,7 +14,8 @@ import (
 // times alike.
 func TestCorrectedClock(t *testing.T) {
 	var correct atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(correct.Load()) }})
+	agreed := func(host time.Time) time.Time { return host.Add(time.Duration(correct.Load())) }
+	_, path := startServer(t, Options{Backend: newFake(t), AgreedTime: agreed})
 	p := dial(t, path)
 	expect := func(line, want string) {
 		t.Helper()

@@ -56,7 +56,7 @@ func (s *Session) tcpPort() int {
 // or the state is about to be replaced.
 func (s *Server) countExpiring() (all [kv.Databases]kv.ExpiryStats, err error) {
 	node := s.opts.Backend.Status().Local
-	v, err := node.LocalView(time.Now())
+	v, err := node.LocalView(s.opts.AgreedTime(time.Now()))
 	if err != nil {
 		return all, err
 	}

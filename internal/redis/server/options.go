@@ -77,9 +77,9 @@ type Options struct {
 	// MaxTransactionBytes limits the size of the commands that MULTI queues, including their
 	// arguments, and of the keys that WATCH keeps. Default 64 MiB more than Limits.MaxBulk.
 	MaxTransactionBytes int
-	// ClockCorrection returns the offset to add to this host's wall clock for key expiry, because
-	// the other nodes may show that the clock is wrong. Default 0.
-	ClockCorrection func() time.Duration
+	// AgreedTime converts a reading of this host's clock to the time on which the nodes agree,
+	// which decides key expiry. Default: the reading itself.
+	AgreedTime func(time.Time) time.Time
 	// Forward connects to the active. While this node is a standby, sessions on unix sockets
 	// forward their commands through it. If it is nil, commands that need the active are refused.
 	Forward forward.Forwarder
@@ -137,8 +137,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Cluster != nil && o.Forward == nil {
 		o.Forward = o.Messages
 	}
-	if o.ClockCorrection == nil {
-		o.ClockCorrection = func() time.Duration { return 0 }
+	if o.AgreedTime == nil {
+		o.AgreedTime = func(host time.Time) time.Time { return host }
 	}
 	if o.SocketMode == 0 {
 		o.SocketMode = 0o660

@@ -21,7 +21,7 @@ func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (
 		if o.Last.Epoch = seq.Epoch(); o.Last.Epoch < q.Link.Epoch {
 			return backend.ReadOnlyError(q.Link.Epoch, "")
 		}
-		return seq.Record(time.Now(), func(t *kv.Txn) (err error) {
+		return seq.Record(s.opts.AgreedTime(time.Now()), func(t *kv.Txn) (err error) {
 			o.Replies, err = forward.SavedReplies(t, q, s.epochsContinuous(seq.Epoch(), q.Link.Epoch))
 			return err
 		})

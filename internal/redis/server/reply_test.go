@@ -152,7 +152,8 @@ QUIT                          => +OK`},
 
 func TestKeysExpire(t *testing.T) {
 	var ahead atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(ahead.Load()) }})
+	agreed := func(host time.Time) time.Time { return host.Add(time.Duration(ahead.Load())) }
+	_, path := startServer(t, Options{Backend: newFake(t), AgreedTime: agreed})
 	p := dial(t, path)
 	p.do("SET k v EX 600")
 	p.do("WATCH k")

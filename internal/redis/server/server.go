@@ -114,6 +114,7 @@ func New(o Options) (*Server, error) {
 	s.replicas.LogLimiter = o.LogLimiter
 	s.ttlStats.Count = s.countExpiring
 	s.shared.Scripts = &commands.Scripts{Limit: o.ScriptLimit, Budget: o.Memory, Log: s.scriptLog, RedisVersion: o.RedisVersion}
+	s.shared.AgreedTime = o.AgreedTime
 	s.shared.Version = resp.ParseVersion(o.RedisVersion)
 	s.shared.Table.UseTipsOf(s.shared.Version)
 	s.config = params.New(s.serverParams(), s.replicatedSetting)

@@ -12,7 +12,8 @@ import (
 // EXEC. The loss of a key that was live does.
 func TestWatchExpiredKey(t *testing.T) {
 	var ahead atomic.Int64
-	_, path := startServer(t, Options{Backend: newFake(t), ClockCorrection: func() time.Duration { return time.Duration(ahead.Load()) }})
+	agreed := func(host time.Time) time.Time { return host.Add(time.Duration(ahead.Load())) }
+	_, path := startServer(t, Options{Backend: newFake(t), AgreedTime: agreed})
 	p, other := dial(t, path), dial(t, path)
 	over := func() {
 		t.Helper()

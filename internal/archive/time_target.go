@@ -1,0 +1,62 @@
+package archive
+
+import (
+	"time"
+
+	"repld/wal"
+)
+
+// Placement is where a frame lies relative to a [TimeTarget].
+type Placement int
+
+const (
+	// ByTarget means that the frame and all before it were written by the target time.
+	ByTarget Placement = iota
+	// DatedAfterTarget means that the frame is after the target, unless a later one is ByTarget.
+	DatedAfterTarget
+	// AfterTarget means that all frames since the last ByTarget, and all later ones, are after it.
+	AfterTarget
+)
+
+// TimeTarget finds a time in a sequence of frames (R19).
+//
+// Up to version 0.4.0, frame times could decrease when the active's clock was stepped. Frames that
+// are dated after the target therefore count as written by it if the clock was ahead: the times
+// return to the target or before it, and leave room for the period that those frames span. If the
+// clock was set back instead, so that the target occurs twice, the first occurrence counts.
+//
+// The search reads no further past the target than the last frame before it is older than it.
+type TimeTarget struct {
+	Time time.Time
+	// Reached is the latest time of a frame that is ByTarget. It starts as the time of the frame
+	// before the first one, or zero if that is unknown.
+	Reached time.Time
+
+	ahead  time.Time     // of the first frame since the last ByTarget; zero if there is none
+	span   time.Duration // from ahead to the latest frame since
+	passed bool
+}
+
+// Place returns the placement of the next frame.
+func (t *TimeTarget) Place(f *wal.Frame) Placement {
+	switch {
+	case t.passed:
+	case f.Time.After(t.Time):
+		if t.ahead.IsZero() {
+			t.ahead = f.Time
+			t.passed = t.Reached.IsZero() && f.First > 1
+		}
+		t.span = max(t.span, f.Time.Sub(t.ahead))
+		if !t.passed && !t.Reached.Add(t.span).After(t.Time) {
+			return DatedAfterTarget
+		}
+	case t.ahead.IsZero(), !f.Time.Before(t.Reached.Add(t.span)):
+		t.ahead, t.span = time.Time{}, 0
+		if f.Time.After(t.Reached) {
+			t.Reached = f.Time
+		}
+		return ByTarget
+	}
+	t.passed = true
+	return AfterTarget
+}

@@ -1,0 +1,38 @@
+package archive
+
+import (
+	"testing"
+	"time"
+
+	"repld/wal"
+)
+
+// R19: a target time is also found in a log whose times decrease.
+func TestTimeTarget(t *testing.T) {
+	for name, c := range map[string]struct {
+		first wal.LSN
+		times []int64 // the target is 50
+		want  string  // by, dated after or after the target
+	}{
+		"increasing":                   {1, []int64{49, 50, 51, 52}, "bbda"},
+		"ahead, corrected before it":   {1, []int64{40, 141, 143, 45, 49, 51, 53}, "bddbbda"},
+		"ahead, corrected after it":    {1, []int64{40, 141, 143, 55}, "bddd"},
+		"ahead twice":                  {1, []int64{10, 111, 131, 35, 236, 40}, "bddbdb"},
+		"ahead from the start":         {1, []int64{141, 45}, "db"},
+		"unknown predecessor":          {7, []int64{141, 45}, "aa"},
+		"set back before it":           {1, []int64{40, 10, 11, 45, 60}, "bbbbd"},
+		"set back after it":            {1, []int64{48, 51, 20, 49}, "bdaa"},
+		"set back twice":               {1, []int64{48, 10, 51, 20}, "bbda"},
+		"no room for the later frames": {1, []int64{40, 51, 59, 45}, "bdda"},
+	} {
+		target := TimeTarget{Time: time.Unix(50, 0)}
+		var got []byte
+		for i, at := range c.times {
+			f := &wal.Frame{Header: wal.Header{First: c.first + wal.LSN(i), Time: time.Unix(at, 0)}}
+			got = append(got, "bda"[target.Place(f)])
+		}
+		if string(got) != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package clocks
+
+import "time"
+
+// frameClock produces frame timestamps. They never decrease, so that a time identifies one position
+// in the log. If the last frames are in the future because an earlier active's clock was ahead, the
+// timestamps advance at half speed until the wall clock catches up. It is not safe for concurrent
+// use.
+type frameClock struct {
+	clock    func() time.Time
+	last     time.Time // last timestamp returned
+	lastCall time.Time // when it was returned
+}
+
+func NewFrameClock(last time.Time, clock func() time.Time) *frameClock {
+	return &frameClock{clock: clock, last: last.Round(0), lastCall: time.Now()}
+}
+
+func (f *frameClock) Now() time.Time {
+	asked := time.Now()
+	least := f.last.Add(asked.Sub(f.lastCall) / 2)
+	f.lastCall = asked
+	// A frame stores the wall time. Before would compare monotonic readings, which hide a step.
+	f.last = f.clock().Round(0)
+	if f.last.Before(least) {
+		f.last = least
+	}
+	return f.last
+}
+
+// ResultExpiryClock is the clock that expires the results of idempotent writes. It starts at the
+// time of the last frame before this epoch and advances no faster than real time. A client that
+// retries soon after a failover therefore finds its result, however far this node's clock is ahead
+// of the previous active's (R13, R19). After a period without writes, results are kept that much
+// longer.
+type ResultExpiryClock struct {
+	From  time.Time // time of that frame; zero if unknown
+	Began time.Time // start of the epoch, with a monotonic reading
+}
+
+// At returns the clock's time when the wall time is now.
+func (r *ResultExpiryClock) At(now time.Time) time.Time {
+	if r == nil || r.From.IsZero() {
+		return now
+	}
+	if slow := r.From.Add(time.Since(r.Began)); slow.Before(now) {
+		return slow
+	}
+	return now
+}

@@ -1,0 +1,33 @@
+package history
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/wal"
+)
+
+// R19: --to-time and --since work on a log whose clock was first ahead, and later set back.
+func TestTargetsWithDecreasingTimes(t *testing.T) {
+	walk := func(fn func(*wal.Frame) error) error {
+		for i, at := range []int64{40, 141, 45, 51, 20, 49} {
+			if err := fn(&wal.Frame{Header: wal.Header{First: wal.LSN(i + 1), Count: 1, Time: time.Unix(at, 0)}}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	target := time.Unix(50, 0)
+	m, found, err := FindTargetAfter(wal.Position{}, admin.PromoteRequest{ToTime: &target}, walk)
+	if m.LSN != 3 || !found || err != nil {
+		t.Errorf("LSN %d, found: %t, error: %v", m.LSN, found, err)
+	}
+	since := newSinceFilter(&target)
+	_ = walk(func(f *wal.Frame) error {
+		if got := since(f); got != (f.First == 2 || f.First > 3) {
+			t.Errorf("LSN %d is searched: %t", f.First, got)
+		}
+		return nil
+	})
+}
