@@ -11,13 +11,31 @@ import (
 // message gets all of its memory before it is read, so half-received ones cannot wait for each
 // other. Meanwhile its sender waits for the link's window.
 
-// reserveMessage adds the memory for some copies of a message of size bytes to c, until the session
-// next settles that. It returns false if the message is to be refused.
-func (m *sessionMemory) reserveMessage(c *membudget.Charge, size, copies int, mayWait bool) bool {
-	if size <= forward.SmallMessage {
+// message is what decides how a request or answer gets its memory.
+type message struct {
+	size     int
+	effects  bool // it reports the outcome of commands that have taken effect
+	windowed bool // its sender can be made to wait without delaying other links
+}
+
+// admission says what may happen to a message that does not fit. If neither may, it takes its
+// memory beyond the budget.
+//
+// Memory is awaited or refused only before any effect. An answer may have the only copy of a popped
+// element, and its link ends soon after a switchover or stop. The active's budget limits how much
+// of such answers is in transit.
+func (m message) admission() (mayWait, mayRefuse bool) {
+	return !m.effects && m.windowed, !m.effects && m.size > neverRefused
+}
+
+// reserveMessage adds the memory for some copies of msg to c, until the session next settles that.
+// It returns false if the message is to be refused.
+func (m *sessionMemory) reserveMessage(c *membudget.Charge, msg message, copies int) bool {
+	if msg.size <= forward.SmallMessage {
 		return true
 	}
-	n := c.Bytes() + copies*size
+	n := c.Bytes() + copies*msg.size
+	mayWait, mayRefuse := msg.admission()
 	var granted bool
 	if mayWait {
 		// A session that is being closed still finishes its message.
@@ -25,7 +43,7 @@ func (m *sessionMemory) reserveMessage(c *membudget.Charge, size, copies int, ma
 	} else {
 		granted = c.GrowIfFits(n)
 	}
-	if !granted && size <= neverRefused {
+	if !granted && !mayRefuse {
 		c.Set(n)
 		return true
 	}
@@ -35,7 +53,7 @@ func (m *sessionMemory) reserveMessage(c *membudget.Charge, size, copies int, ma
 // admitRequest reports whether the active has the memory for a request of size bytes.
 func (h *linkHandler) admitRequest(size int) bool {
 	m := &h.s.memory
-	ok := m.reserveMessage(&m.input, size, 2, h.channel.HasWindow())
+	ok := m.reserveMessage(&m.input, message{size: size, windowed: h.channel.HasWindow()}, 2)
 	if !ok {
 		_ = m.refusal(size) // for the count and the log; the standby gets forward.NoMemory
 	}
@@ -43,8 +61,7 @@ func (h *linkHandler) admitRequest(size int) bool {
 }
 
 // admitAnswer reports whether the standby has the memory for size bytes of replies to the commands
-// up to end. The outcome of a write is never dropped. Because the active may fail, it waits only if
-// it does not fit, and not for a turn.
+// up to end.
 func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	s := f.s
 	if size <= forward.SmallMessage {
@@ -55,11 +72,7 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	if f.mergesReplies() {
 		copies = 2
 	}
-	output, effects := &s.memory.output, f.anyEffects(end)
-	ok := effects && output.GrowIfFits(output.Bytes()+copies*size)
-	if !ok {
-		ok = s.memory.reserveMessage(output, size, copies, l.HasWindow()) || effects
-	}
+	ok := s.memory.reserveMessage(&s.memory.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, copies)
 	if ok && size <= s.srv.opts.MaxOutputBytes {
 		s.out.Grow(size) // at once, and charged in any case
 	}

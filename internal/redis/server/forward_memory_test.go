@@ -205,11 +205,18 @@ func TestForwardedPopsLoseNothing(t *testing.T) {
 			for _, w := range workers {
 				w.send("LPOP jobs\r\n")
 			}
-			passTime(8 * time.Second)
-			if u := budget.Usage(); u.Waiting != len(workers) || u.Output > 0 {
-				t.Errorf("all must wait, and hold no output: %+v", u)
+			if short == "active" {
+				passTime(8 * time.Second)
+				if u := budget.Usage(); u.Waiting != len(workers) || u.Output > 0 {
+					t.Errorf("all must wait, and hold no output: %+v", u)
+				}
+				others.Set(0)
+			} else {
+				passTime(100 * time.Millisecond)
+				if u := budget.Usage(); u.Waiting > 0 {
+					t.Errorf("popped elements wait for memory: %+v", u)
+				}
 			}
-			others.Set(0)
 			for _, w := range workers {
 				w.expectPrefixes(`"xxx`)
 			}
@@ -245,4 +252,29 @@ func TestAnswerIsNotCopied(t *testing.T) {
 		c.send("MGET" + strings.Repeat(" large", 10) + "\r\n")
 		c.expectPrefixes(`["xxx`)
 	})
+}
+
+// The model lets a message that does not fit meet each event that can end a wait. One with effects
+// must always be delivered, and a large one without effects must never exceed the budget (R29).
+func TestAdmissionModel(t *testing.T) {
+	fate := func(m message, event string) string {
+		mayWait, mayRefuse := m.admission()
+		switch {
+		case mayWait && event == "memory is freed":
+			return "delivered"
+		case mayWait && event == "the link ends", mayRefuse:
+			return "dropped"
+		}
+		return "delivered beyond the budget"
+	}
+	for _, size := range []int{neverRefused, neverRefused + 1} {
+		for _, m := range []message{{size, false, false}, {size, false, true}, {size, true, false}, {size, true, true}} {
+			for _, event := range []string{"memory is freed", "the wait times out", "the link ends"} {
+				got := fate(m, event)
+				if (m.effects && got == "dropped") || (!m.effects && size > neverRefused && got == "delivered beyond the budget") {
+					t.Errorf("%+v is %s when %s", m, got, event)
+				}
+			}
+		}
+	}
 }
