@@ -51,11 +51,27 @@ type ruleEval struct {
 	DecisionInput
 	plan     Plan
 	answers  map[string]Answer
-	tenures  []Tenure // by descending epoch, excluding the one being granted
-	blockers []string // reasons that no consent overrides
-	unmet    []string // reasons that consent to data loss overrides
+	tenures  []Tenure  // by descending epoch, excluding the one being granted
+	blockers []Refusal // reasons that no consent overrides
+	unmet    []Refusal // reasons that consent to data loss overrides
 
 	otherStoreUntil wal.Epoch // up to this epoch, sync sets may have changed in another token store
+}
+
+// Remedies that several refusals share.
+const (
+	remedyStartMissing = "start or reconnect the missing nodes, then try again"
+	remedyOtherNode    = "promote another node"
+	remedyOtherAttempt = "see replctl status: another promotion is running or has succeeded"
+)
+
+// block records a refusal that no consent overrides.
+func (q *ruleEval) block(r *Refusal) { q.blockers = append(q.blockers, *r) }
+
+// requireConsent records a refusal that consent to data loss overrides.
+func (q *ruleEval) requireConsent(r *Refusal) {
+	r.Overridable = true
+	q.unmet = append(q.unmet, *r)
 }
 
 func (r rule) decide(s DecisionInput) Plan {
@@ -74,7 +90,8 @@ func (r rule) decide(s DecisionInput) Plan {
 	} else {
 		q.decideWithData()
 		if q.Unproven {
-			q.unmet = append(q.unmet, "writes were acknowledged without the nodes that respond")
+			const fact = "writes were acknowledged without the nodes that respond"
+			q.requireConsent(briefRefusal(ReasonMissingWrites, fact, remedyStartMissing))
 		}
 		q.decidePointInTime()
 	}
@@ -145,7 +162,8 @@ func (q *ruleEval) planEpoch() {
 	if q.Fenced == 0 {
 		for _, a := range q.Answers {
 			if q.Vacant && a.Reachable && a.Role == RoleActive && a.Epoch == seen && a.Node != q.Candidate {
-				q.blockers = append(q.blockers, fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch))
+				fact := fmt.Sprintf("%s is active in epoch %d and is responding again, so no failover is needed", a.Node, a.Epoch)
+				q.block(briefRefusal(ReasonActiveResponds, fact, "to move the role, run replctl switchover"))
 			}
 		}
 		seen = max(seen, q.Above)
@@ -161,11 +179,12 @@ func (q *ruleEval) planEpoch() {
 	}
 	q.plan.Epoch = q.Fenced
 	if seen > q.Fenced {
-		q.blockers = append(q.blockers, fmt.Sprintf("epoch %d, held by %s, is above epoch %d", seen, who, q.Fenced))
+		fact := fmt.Sprintf("epoch %d, held by %s, is above epoch %d", seen, who, q.Fenced)
+		q.block(briefRefusal(ReasonEpochTaken, fact, remedyOtherAttempt))
 	}
 	for _, t := range q.tenures {
 		if t.Epoch == q.Fenced {
-			q.blockers = append(q.blockers, fmt.Sprintf("epoch %d is held by %s", t.Epoch, t.Holder))
+			q.block(briefRefusal(ReasonEpochTaken, fmt.Sprintf("epoch %d is held by %s", t.Epoch, t.Holder), remedyOtherAttempt))
 		}
 	}
 }
@@ -223,8 +242,8 @@ func (q *ruleEval) planNextSyncSet() {
 		}
 	}
 	if n < next.K {
-		q.blockers = append(q.blockers, fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members "+
-			"%s; bring a standby back, or promote with a lower --sync", next, n, do))
+		fact := fmt.Sprintf("nothing could be committed: the sync set is %s, but only %d of its members %s", next, n, do)
+		q.block(newRefusal(ReasonTooFewStandbys, fact, "bring a standby back, or promote with a lower --sync"))
 	}
 }
 
@@ -257,13 +276,15 @@ func (q *ruleEval) checkCandidate() {
 	a, ok := q.answers[q.Candidate]
 	switch {
 	case !ok || !a.Reachable:
-		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s did not answer", q.Candidate))
+		q.block(briefRefusal(ReasonNoAnswer, fmt.Sprintf("the candidate %s did not answer", q.Candidate), "start it, or "+remedyOtherNode))
 	case a.Stateless != "":
-		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has no state: %s", q.Candidate, a.Stateless))
+		fact := fmt.Sprintf("the candidate %s has no state: %s", q.Candidate, a.Stateless)
+		q.block(briefRefusal(ReasonStateless, fact, remedyOtherNode))
 	case q.Fenced == 0 && a.Condition().Exiting:
-		q.blockers = append(q.blockers, a.Condition().CheckLead(q.Candidate, ByOperator, false).String())
+		q.block(a.Condition().CheckLead(q.Candidate, ByOperator, false))
 	case q.Fenced != 0 && !q.answered(q.Candidate):
-		q.blockers = append(q.blockers, fmt.Sprintf("the candidate %s has not granted itself epoch %d", q.Candidate, q.Fenced))
+		fact := fmt.Sprintf("the candidate %s has not granted itself epoch %d", q.Candidate, q.Fenced)
+		q.block(briefRefusal(ReasonEpochTaken, fact, remedyOtherAttempt))
 	}
 }
 
@@ -350,10 +371,12 @@ func (q *ruleEval) allBlank() bool {
 // setVerdict turns the reasons into the verdict.
 func (q *ruleEval) setVerdict() {
 	p := &q.plan
-	p.Reasons = append(q.blockers, q.unmet...)
+	p.Refusals = append(q.blockers, q.unmet...)
+	p.Reasons = RefusalTexts(p.Refusals)
 	p.Allowed = len(p.Reasons) == 0
 	if !p.Allowed && len(q.blockers) == 0 && q.AllowDataLoss {
 		p.Allowed, p.Consented = true, true
+		p.Refusals = nil
 		p.Loss = q.lossRange()
 		p.Reasons = append(p.Reasons, fmt.Sprintf("consented to data loss: %s", p.Loss))
 	}

@@ -27,6 +27,8 @@ type StopForecast struct {
 	// Why lists the reasons against the stop. It is empty if the group would keep its quorum and
 	// commit writes, provided that an active switches over first.
 	Why []string
+	// Refusals has an entry for each of Why.
+	Refusals []Refusal
 	// Successor is the hot standby to switch over to, if the node is the active.
 	Successor string
 	// NeedsSwitchover is set if the node is the active and would not switch over when it stops.
@@ -43,34 +45,41 @@ type StopForecast struct {
 // other's flag, or gets no answer from it and does not count on it.
 func MayStop(p StopInput) StopForecast {
 	active, why := p.confirmActive()
-	if why != "" {
-		return StopForecast{Why: []string{why}, Unready: why}
+	if why != nil {
+		return StopForecast{Why: []string{why.String()}, Refusals: []Refusal{*why}, Unready: why.String()}
 	}
 	o := StopForecast{Unready: p.unreadyReason(p.Without, active), NeedsSwitchover: p.Without == p.Active && !p.Meant()}
 	left := p.TakeoverInput
 	left.Answers = nil
-	var unready []string
+	var unready []Refusal
 	for _, n := range without(slices.Concat(p.Nodes, p.Witnesses), []string{p.Without}) {
 		if p.Stands[n].Stopping {
-			o.Why = append(o.Why, n+" is drained or stopping; restart it first, or run replctl drain --cancel there")
+			r := newRefusal(ReasonOtherStop, n+" is drained or stopping", "restart it first, or run replctl drain --cancel there")
+			o.Refusals = append(o.Refusals, *r)
 		}
 		if why := p.unreadyReason(n, active); why != "" {
-			unready = append(unready, why)
+			unready = append(unready, *briefRefusal(ReasonNotReady, why, remedyAwaitNodes))
 		} else {
 			left.Answers = append(left.Answers, p.answer(n))
 		}
 	}
 	if p.Members != nil && !p.Members.Settled() {
-		o.Why = append(o.Why, "the membership is changing; see replctl node list")
+		o.Refusals = append(o.Refusals, *newRefusal(ReasonMembershipChange, "the membership is changing", "see replctl node list"))
 	}
-	if o.Successor, why = stopBlocker(left, active); why != "" {
-		if len(unready) > 0 { // its fix would be to start nodes that may be running
-			why, _, _ = strings.Cut(why, "; ")
+	o.Successor, why = stopBlocker(left, active)
+	if why != nil {
+		if len(unready) > 0 { // its remedy would be to start nodes that may be running
+			fact, _, _ := strings.Cut(why.String(), "; ")
+			why = briefRefusal(why.Reason, fact, remedyAwaitNodes)
 		}
-		o.Why = append(append(o.Why, unready...), why)
+		o.Refusals = append(append(o.Refusals, unready...), *why)
 	}
+	o.Why = RefusalTexts(o.Refusals)
 	return o
 }
+
+// remedyAwaitNodes is the remedy if a stop is refused because other nodes are not ready.
+const remedyAwaitNodes = "start the nodes that are down, and run replctl wait on those that are not ready"
 
 // answer returns the survey answer of node, which is not Reachable if there is none.
 func (p *TakeoverInput) answer(node string) Answer {
@@ -81,16 +90,16 @@ func (p *TakeoverInput) answer(node string) Answer {
 }
 
 // confirmActive returns the survey answer of the active, or why its view cannot be used.
-func (p *StopInput) confirmActive() (active Answer, why string) {
+func (p *StopInput) confirmActive() (active Answer, why *Refusal) {
 	active = p.answer(p.Active)
 	superseded := p.Token.Epoch > p.Epoch || slices.ContainsFunc(p.Answers, func(a Answer) bool { return a.Epoch > p.Epoch })
 	switch {
 	case p.Active == "":
-		why = "no reachable node is active; see replctl status"
+		why = newRefusal(ReasonNoActive, "no reachable node is active", "see replctl status")
 	case !active.Reachable || active.Role != RoleActive || active.Epoch != p.Epoch || superseded:
-		why = "the active is changing"
+		why = briefRefusal(ReasonNoActive, "the active is changing", "try again")
 	case p.NotServing != "":
-		why = fmt.Sprintf("the active %s cannot serve: %s", p.Active, p.NotServing)
+		why = briefRefusal(ReasonNoActive, fmt.Sprintf("the active %s cannot serve: %s", p.Active, p.NotServing), "see replctl status")
 	}
 	return active, why
 }
@@ -124,24 +133,24 @@ func (p *StopInput) unreadyReason(node string, active Answer) string {
 	return ""
 }
 
-// stopBlocker returns why the nodes that have an answer in p could not serve by themselves, or "".
+// stopBlocker returns why the nodes that have an answer in p could not serve by themselves, or nil.
 // If the active is the one that stops, it also returns its successor.
-func stopBlocker(p TakeoverInput, active Answer) (successor, why string) {
+func stopBlocker(p TakeoverInput, active Answer) (successor string, why *Refusal) {
 	q := newTakeoverEval(p)
-	if why := q.tokenBlocker(); why != "" {
+	if why := q.tokenBlocker(); why != nil {
 		return "", why
 	}
 	if p.Without != active.Node {
 		return "", q.servingBlocker(active.Node, active.Sync)
 	}
 	o := TakeOver(p)
-	candidates, reasons := o.Heirs, o.Why
+	candidates, refusals := o.Heirs, o.Refusals
 	if !o.Meant || active.Sync.K == 0 {
 		// Only a switchover keeps every write, and it needs no quorum of logs.
-		candidates, reasons = nil, nil
+		candidates, refusals = nil, nil
 		for _, n := range without(p.Nodes, []string{p.Without}) {
-			if why := cmp.Or(q.nodeBlocker(n), q.servingBlocker(n, p.Stands[n].Next)); why != "" {
-				reasons = append(reasons, why)
+			if why := cmp.Or(q.nodeBlocker(n), q.servingBlocker(n, p.Stands[n].Next)); why != nil {
+				refusals = append(refusals, *why)
 			} else {
 				candidates = append(candidates, n)
 			}
@@ -150,23 +159,28 @@ func stopBlocker(p TakeoverInput, active Answer) (successor, why string) {
 	for _, n := range candidates {
 		refusal := q.checkLead(n, AtShutdown)
 		if refusal == nil {
-			return n, ""
+			return n, nil
 		}
-		reasons = append(reasons, refusal.String())
+		refusals = append(refusals, *refusal)
 	}
-	return "", cmp.Or(append(reasons, "there is no other data node")...)
+	if len(refusals) == 0 {
+		return "", briefRefusal(ReasonOnlyNode, "there is no other data node", "add a data node, or stop this one without a drain")
+	}
+	return "", &refusals[0]
 }
 
 // servingBlocker returns why node, as the active with the given sync set, would lose its lease or
-// could not commit writes. It returns "" if the node would serve.
-func (q *takeoverEval) servingBlocker(node string, sync wal.SyncSet) string {
+// could not commit writes. It returns nil if the node would serve.
+func (q *takeoverEval) servingBlocker(node string, sync wal.SyncSet) *Refusal {
 	present := func(n string) bool { return q.answers[n].Reachable }
 	if t := q.Members.tally(node, q.voters(), q.Away, present); q.Meant() && !t.won {
-		return fmt.Sprintf("%s would lose its lease: %d of %d voters left, %d required; add a voter", node, t.support, len(t.voters)+1, t.quorum())
+		fact := fmt.Sprintf("%s would lose its lease: %d of %d voters left, %d required", node, t.support, len(t.voters)+1, t.quorum())
+		return newRefusal(ReasonNoQuorum, fact, "add a voter")
 	}
 	left := slices.DeleteFunc(without(sync.Members, []string{node}), func(n string) bool { return !present(n) })
 	if len(left) < sync.K && !q.Stands[node].Shrink {
-		return fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and %d would be left; add a data node, or set sync.policy: shrink", node, sync.K, len(left))
+		fact := fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and %d would be left", node, sync.K, len(left))
+		return newRefusal(ReasonTooFewStandbys, fact, "add a data node, or set sync.policy: shrink")
 	}
-	return ""
+	return nil
 }

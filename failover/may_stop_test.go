@@ -93,6 +93,7 @@ func TestMayStop(t *testing.T) {
 			p.Without = node
 			x.change(&p)
 			o := MayStop(p)
+			checkRefusals(t, o.Refusals, o.Why)
 			why, may := strings.Join(o.Why, "; "), slices.Contains(strings.Fields(x.may), node)
 			if may != (why == "") || !may && !strings.Contains(why, x.why) || o.NeedsSwitchover || may && (o.Successor != "") != (node == "a") {
 				t.Errorf("%s, for %s: %+v", x.name, node, o)

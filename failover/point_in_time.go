@@ -9,22 +9,28 @@ func (q *ruleEval) decidePointInTime() {
 	self := q.answers[q.Candidate]
 	if q.Cut == nil {
 		if self.Held {
-			q.blockers = append(q.blockers, fmt.Sprintf("%s is held: an operator has paused applying; release it, or promote it to a point in time", q.Candidate))
+			fact := q.Candidate + " is held: an operator has paused applying"
+			q.block(newRefusal(ReasonHeld, fact, "release it, or promote it to a point in time"))
 		}
 		return
 	}
 	c, p := *q.Cut, &q.plan
 	if self.Position.Epoch < p.Target.Epoch {
 		// Consent overrides this: a held node may be unable to follow without losing its state.
-		q.unmet = append(q.unmet, fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %s follows the newer log; if it cannot, repeat the command with --allow-data-loss", q.Candidate, self.Position.Epoch,
-			p.Source, p.Target.Epoch, q.Candidate))
+		fact := fmt.Sprintf("the log of %s ends in epoch %d and the log of %s in epoch %d: their common prefix is not known until %[1]s "+
+			"follows the newer log", q.Candidate, self.Position.Epoch, p.Source, p.Target.Epoch)
+		r := newRefusal(ReasonUnproven, fact, "wait until "+q.Candidate+" follows the newer log")
+		r.text = fact + "; if it cannot, repeat the command with --allow-data-loss"
+		q.requireConsent(r)
 	}
 	switch {
 	case self.Position.LSN < c.LSN || c.LSN < c.At.LSN:
-		q.blockers = append(q.blockers, fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN))
+		fact := fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", q.Candidate, self.Position.LSN, c.LSN)
+		q.block(briefRefusal(ReasonTargetNotReached, fact, "choose an earlier target, or use a node that has those records"))
 	case self.Applied > c.At.LSN:
-		q.blockers = append(q.blockers, fmt.Sprintf("%s has already applied LSN %d, which is after the target LSN %d, and effects are never undone; use a node that is further behind, or restore a backup",
-			q.Candidate, self.Applied, c.LSN))
+		fact := fmt.Sprintf("%s has already applied LSN %d, which is after the target LSN %d, and effects are never undone",
+			q.Candidate, self.Applied, c.LSN)
+		q.block(newRefusal(ReasonTargetApplied, fact, "use a node that is further behind, or restore a backup"))
 	}
 	p.Cut = &c
 }

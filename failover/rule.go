@@ -37,12 +37,15 @@ func (q *ruleEval) decideBootstrap() {
 			p.Loss = Loss{From: 1, Unknown: true}
 		}
 	case len(silent) > 0:
-		q.blockers = append(q.blockers, fmt.Sprintf("every reachable node is blank, but %s might hold data; start the missing nodes, or use --bootstrap if this is a new cluster", formatNames(silent)))
+		fact := fmt.Sprintf("every reachable node is blank, but %s might hold data", formatNames(silent))
+		q.block(newRefusal(ReasonAllBlank, fact, "start the missing nodes, or use --bootstrap if this is a new cluster"))
 	case q.Token.Epoch > known:
-		q.blockers = append(q.blockers, fmt.Sprintf("every data node is blank, but the token records epoch %d of %s: check that the data directory is the right one, or use --bootstrap to start with no data", q.Token.Epoch, q.Token.Holder))
+		fact := fmt.Sprintf("every data node is blank, but the token records epoch %d of %s", q.Token.Epoch, q.Token.Holder)
+		remedy := "check that the data directory is the right one, or use --bootstrap to start with no data"
+		q.block(adviceRefusal(ReasonAllBlank, fact, remedy))
 	case earlier != "":
-		q.blockers = append(q.blockers, fmt.Sprintf("every data node is blank, but %s: mount the data "+
-			"volumes, or start a new, empty history with: replctl promote %s --bootstrap", earlier, q.Candidate))
+		remedy := "mount the data volumes, or start a new, empty history with: replctl promote " + q.Candidate + " --bootstrap"
+		q.block(adviceRefusal(ReasonAllBlank, "every data node is blank, but "+earlier, remedy))
 	default:
 		p.Bootstrap = true
 	}
@@ -60,24 +63,24 @@ func (q *ruleEval) decideWithData() {
 	p.Source, p.Target = q.mostAdvanced()
 	self := q.answers[q.Candidate]
 	if self.Blank {
-		q.blockers = append(q.blockers, fmt.Sprintf("%s is blank and must be seeded first", q.Candidate))
+		q.block(briefRefusal(ReasonBlank, q.Candidate+" is blank and must be seeded first", remedyOtherNode))
 	} else if !q.isLogTrusted(q.Candidate) && q.answered(q.Candidate) {
-		why := "is not a voter: its log is not known to be complete"
+		reason, why := ReasonIncomplete, "is not a voter: its log is not known to be complete"
 		if older := q.rollbackEvidence(q.Candidate); older != "" {
-			why = "does not count: " + older
+			reason, why = ReasonOlderCopy, "does not count: "+older
 		}
-		q.unmet = append(q.unmet, q.Candidate+" "+why)
+		q.requireConsent(briefRefusal(reason, q.Candidate+" "+why, remedyOtherNode))
 	}
 	if self.Condition().Wrong {
-		q.unmet = append(q.unmet, Condition{Wrong: true}.CheckLead(q.Candidate, ByOperator, false).String())
+		q.requireConsent(Condition{Wrong: true}.CheckLead(q.Candidate, ByOperator, false))
 	}
 	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
-		q.blockers = append(q.blockers, fmt.Sprintf("%s keeps committed records that the newer log of %s "+
-			"lacks: choose one side first; see docs/operating/histories.md", q.Candidate, p.Source))
+		fact := fmt.Sprintf("%s keeps committed records that the newer log of %s lacks", q.Candidate, p.Source)
+		q.block(adviceRefusal(ReasonTwoHistories, fact, "choose one side first; see docs/operating/histories.md"))
 	}
 	if self.Solo && !q.allAnswered() {
-		q.unmet = append(q.unmet, q.Candidate+" was restored or last ran as a single node, and a "+
-			"data node that does not answer may hold a newer history: start every data node")
+		fact := q.Candidate + " was restored or last ran as a single node, and a data node that does not answer may hold a newer history"
+		q.requireConsent(adviceRefusal(ReasonUnproven, fact, "start every data node"))
 	}
 	q.checkTenures()
 	q.checkHistory()
@@ -116,22 +119,31 @@ func (q *ruleEval) checkTenures() {
 		}
 		needed = append(needed, text)
 		if !met {
-			q.unmet = append(q.unmet, "needed for "+text)
+			q.unproven("needed for " + text)
 		}
 	}
 	q.plan.Needed = strings.Join(needed, "; and for ")
 	known := func(t Tenure) bool { return t.Epoch == best.Epoch }
 	if best.Epoch > 0 && !slices.ContainsFunc(q.tenures, known) {
-		q.unmet = append(q.unmet, fmt.Sprintf("no reachable node knows the holder and sync set of epoch %d", best.Epoch))
+		q.unproven(fmt.Sprintf("no reachable node knows the holder and sync set of epoch %d", best.Epoch))
 	}
 	for _, a := range q.Answers {
 		if q.isLogTrusted(a.Node) && a.Forgotten > 0 && a.Forgotten >= best.Epoch {
-			q.unmet = append(q.unmet, fmt.Sprintf("%s no longer has a record of the sync sets up to epoch %d", a.Node, a.Forgotten))
+			q.unproven(fmt.Sprintf("%s no longer has a record of the sync sets up to epoch %d", a.Node, a.Forgotten))
 		}
 	}
 	if f := q.Token.Forgotten; f > 0 && f >= best.Epoch {
-		q.unmet = append(q.unmet, fmt.Sprintf("the token no longer has a record of the sync sets up to epoch %d", f))
+		q.unproven(fmt.Sprintf("the token no longer has a record of the sync sets up to epoch %d", f))
 	}
+}
+
+// unproven records that the answers cannot rule out further acknowledged writes.
+func (q *ruleEval) unproven(fact string) {
+	remedy := remedyStartMissing
+	if q.allAnswered() {
+		remedy = "if a node runs without its data, or with an older copy, start it with its own data directory"
+	}
+	q.requireConsent(briefRefusal(ReasonUnproven, fact, remedy))
 }
 
 // interruptedSyncChange returns the holder's own record of t if that has an older sync set. Without
@@ -200,7 +212,9 @@ func (q *ruleEval) checkHistory() {
 			continue
 		}
 		if q.committedBeyondTarget(a) && !q.candidateSource {
-			q.unmet = append(q.unmet, fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d", a.Node, a.Committed, q.plan.Source, target.LSN))
+			fact := fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d",
+				a.Node, a.Committed, q.plan.Source, target.LSN)
+			q.requireConsent(briefRefusal(ReasonMissingWrites, fact, "start the missing nodes, and check each with replctl verify DIR"))
 		}
 		if a.Disputes && a.Node != q.plan.Source {
 			q.plan.Disputed = append(q.plan.Disputed, a.Node)
@@ -212,7 +226,9 @@ func (q *ruleEval) checkHistory() {
 		}
 		diverged := a.Position.Epoch == target.Epoch && a.Position.LSN == target.LSN && a.Position.Hash != target.Hash
 		if diverged && q.isLogTrusted(a.Node) {
-			q.unmet = append(q.unmet, fmt.Sprintf("%s and %s hold two histories of epoch %d that both end at LSN %d", a.Node, q.plan.Source, target.Epoch, target.LSN))
+			fact := fmt.Sprintf("%s and %s hold two histories of epoch %d that both end at LSN %d",
+				a.Node, q.plan.Source, target.Epoch, target.LSN)
+			q.requireConsent(briefRefusal(ReasonTwoHistories, fact, "reseed the node that was restored from a copy"))
 		}
 	}
 }

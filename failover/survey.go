@@ -161,6 +161,8 @@ type Plan struct {
 	Loss      Loss      `json:"loss"`
 	Cut       *Cut      `json:"cut,omitempty"` // point-in-time target, if any
 	Reasons   []string  `json:"reasons"`       // reasons for a refusal, or warnings
+	// Refusals has an entry for each of the Reasons of a plan that is not allowed.
+	Refusals []Refusal `json:"refusals,omitempty"`
 	// Disputed lists the nodes that keep committed records which an earlier promotion left out.
 	Disputed []string `json:"disputed,omitempty"`
 	// Unverified holds the last epoch and committed LSN of each other log that ends in an epoch

@@ -71,6 +71,8 @@ type TakeoverForecast struct {
 	Heirs []string // nodes that would take over automatically
 	Able  []string // nodes that an operator could promote without data loss
 	Why   []string // why Heirs is empty; each entry has the form "reason; fix"
+	// Refusals has an entry for each of Why.
+	Refusals []Refusal
 
 	// Mismatches describes each standby whose Service differs from the active's.
 	Mismatches []string
@@ -84,33 +86,35 @@ func (o *TakeoverForecast) Stuck() bool { return o != nil && o.Meant && len(o.He
 func TakeOver(p TakeoverInput) TakeoverForecast {
 	q := newTakeoverEval(p)
 	o := TakeoverForecast{Meant: p.Meant(), Mismatches: p.serviceMismatches()}
-	if why := q.tokenBlocker(); why != "" {
-		o.Why = []string{why}
+	if why := q.tokenBlocker(); why != nil {
+		o.Refusals = []Refusal{*why}
+		o.Why = RefusalTexts(o.Refusals)
 		return o
 	}
 	for _, n := range p.Nodes {
 		if n == p.Without {
 			continue
 		}
-		if why := q.promotionBlocker(n); why != "" {
-			o.Why = append(o.Why, why)
+		if why := q.promotionBlocker(n); why != nil {
+			o.Refusals = append(o.Refusals, *why)
 			continue
 		}
 		o.Able = append(o.Able, n)
-		if why := q.autoFailoverBlocker(n); why != "" {
-			o.Why = append(o.Why, why)
+		if why := q.autoFailoverBlocker(n); why != nil {
+			o.Refusals = append(o.Refusals, *why)
 		} else {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
 	for _, n := range p.Nodes { // add nodes that rely on configured consent to data loss
-		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.nodeBlocker(n) == "" && q.autoFailoverBlocker(n) == "" {
+		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.nodeBlocker(n) == nil && q.autoFailoverBlocker(n) == nil {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
 	if len(o.Heirs) > 0 {
-		o.Why = nil
+		o.Refusals = nil
 	}
+	o.Why = RefusalTexts(o.Refusals)
 	usable := slices.DeleteFunc(slices.Clone(o.Heirs), func(n string) bool { return p.describeServiceGap(n, p.Without) != "" })
 	o.Heirs = slices.Concat(usable, without(o.Heirs, usable))
 	return o
@@ -153,7 +157,7 @@ func (p *TakeoverInput) anyStatus(is func(FailoverStatus) bool) bool {
 // the active failed now, or "" if there is none.
 func Unable(p TakeoverInput, node string) string {
 	q := newTakeoverEval(p)
-	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node))
+	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node)).String()
 }
 
 func newTakeoverEval(p TakeoverInput) *takeoverEval {
@@ -178,8 +182,8 @@ func (q *takeoverEval) voters() []string {
 	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return slices.Contains(q.Away, n) || q.Members.Joins(n) })
 }
 
-// tokenBlocker returns the reason why no node could acquire the token, or "".
-func (q *takeoverEval) tokenBlocker() string {
+// tokenBlocker returns the reason why no node could acquire the token, or nil.
+func (q *takeoverEval) tokenBlocker() *Refusal {
 	var left, missing, waiting []string
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
@@ -196,15 +200,14 @@ func (q *takeoverEval) tokenBlocker() string {
 	switch {
 	case q.Voted && len(left) < need:
 	case q.Unread != "":
-		return "the token cannot be read: " + q.Unread
+		return briefRefusal(ReasonTokenStore, "the token cannot be read: "+q.Unread, "start or reconnect the token store")
 	default:
-		return ""
+		return nil
 	}
 	names := ""
 	if len(left) > 0 {
 		names = " (" + strings.Join(left, ", ") + ")"
 	}
-	fix := "add a voter with replctl node add"
 	for _, n := range q.Away {
 		if _, here := q.answers[n]; here {
 			waiting = append(waiting, n+" runs, but has not been readmitted")
@@ -212,27 +215,29 @@ func (q *takeoverEval) tokenBlocker() string {
 			missing = append(missing, n)
 		}
 	}
-	if len(missing) > 0 {
-		fix = "start " + strings.Join(missing, ", ")
-	} else if len(waiting) > 0 {
-		fix = strings.Join(waiting, "; ")
-	}
 	fact := "quorum would be lost"
 	if q.Without == "" {
 		fact = "there is no quorum"
 	}
-	return fmt.Sprintf("%s: %d of %d voters left%s, %d required; %s", fact, len(left), len(q.voters()), names, need, fix)
+	fact = fmt.Sprintf("%s: %d of %d voters left%s, %d required", fact, len(left), len(q.voters()), names, need)
+	switch {
+	case len(missing) > 0:
+		return newRefusal(ReasonNoQuorum, fact, "start "+strings.Join(missing, ", "))
+	case len(waiting) > 0:
+		return briefRefusal(ReasonNoQuorum, fact+"; "+strings.Join(waiting, "; "), "wait until those nodes vote; see replctl status")
+	}
+	return newRefusal(ReasonNoQuorum, fact, "add a voter with replctl node add")
 }
 
-// nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or "".
-func (q *takeoverEval) nodeBlocker(node string) string {
+// nodeBlocker returns the reason why node cannot be promoted regardless of the other nodes, or nil.
+func (q *takeoverEval) nodeBlocker(node string) *Refusal {
 	if _, here := q.answers[node]; !here {
-		return node + " does not answer; start it"
+		return newRefusal(ReasonNoAnswer, node+" does not answer", "start it")
 	}
 	if why := q.Stands[node].Unwritten; why != "" {
-		return fmt.Sprintf("%s could not write the token: %s", node, why)
+		return briefRefusal(ReasonTokenStore, fmt.Sprintf("%s could not write the token: %s", node, why), "let it write to the token store")
 	}
-	return q.checkLead(node, ByOperator).String()
+	return q.checkLead(node, ByOperator)
 }
 
 // condition returns the condition of a reachable node.
@@ -246,16 +251,25 @@ func (q *takeoverEval) checkLead(node string, on Occasion) *Refusal {
 	return q.condition(node).CheckLead(node, on, !silent)
 }
 
-// promotionBlocker returns the reason why promoting node would require consent to data loss, or "".
-// It ignores the k of the next epoch, because an operator can lower it.
-func (q *takeoverEval) promotionBlocker(node string) string {
-	if why := q.nodeBlocker(node); why != "" {
+// promotionBlocker returns the reason why promoting node would require consent to data loss, or
+// nil. It ignores the k of the next epoch, because an operator can lower it.
+func (q *takeoverEval) promotionBlocker(node string) *Refusal {
+	if why := q.nodeBlocker(node); why != nil {
 		return why
 	}
-	if p := Decide(q.decisionInput(node, wal.SyncSet{Members: q.Nodes})); !p.Allowed || p.Bootstrap {
-		return fmt.Sprintf("promoting %s could lose acknowledged writes: %s", node, p.explanation())
+	p := Decide(q.decisionInput(node, wal.SyncSet{Members: q.Nodes}))
+	if p.Allowed && !p.Bootstrap {
+		return nil
 	}
-	return ""
+	reason, remedy := ReasonAllBlank, "mount the data volumes"
+	if !p.Allowed {
+		reason, remedy = p.Refusals[0].Reason, p.Refusals[0].Remedy
+	}
+	if reason == ReasonUnproven && q.Without != "" {
+		// One of the missing nodes is only assumed to be down.
+		remedy = "start the other data nodes, wait until they are in the sync set, and keep sync.k above 0"
+	}
+	return briefRefusal(reason, fmt.Sprintf("promoting %s could lose acknowledged writes: %s", node, p.explanation()), remedy)
 }
 
 // decisionInput returns the input that the promotion rule (R5) would receive.
@@ -284,34 +298,38 @@ func (q *takeoverEval) eligibility(node string) eligibility {
 }
 
 // autoFailoverBlocker returns the reason why a promotable node would not take over automatically,
-// or could not commit afterwards. It returns "" if the node would serve.
-func (q *takeoverEval) autoFailoverBlocker(node string) string {
+// or could not commit afterwards. It returns nil if the node would serve.
+func (q *takeoverEval) autoFailoverBlocker(node string) *Refusal {
 	s, own := q.Stands[node], q.eligibility(node)
 	switch {
 	case own.checkAutomatic() == reasonPaused:
-		return fmt.Sprintf("%s would not take over: failover is paused; replctl resume", node)
+		return newRefusal(ReasonFailoverPaused, node+" would not take over: failover is paused", "replctl resume")
 	case own.checkAutomatic() != eligible:
-		return fmt.Sprintf("%s would not take over: its failover.mode is manual; set it to automatic, as on the other nodes", node)
+		fact := node + " would not take over: its failover.mode is manual"
+		return newRefusal(ReasonManualMode, fact, "set it to automatic, as on the other nodes")
 	case q.Members.servesWithoutLease() && q.Members.Holder == q.Without:
-		return fmt.Sprintf("%s may serve without a majority, so no other node can be elected: it began epoch %d with failover.mode manual; set it to automatic there, then run replctl switchover", q.Without, q.Members.Epoch)
+		fact := fmt.Sprintf("%s may serve without a majority, so no other node can be elected: it began epoch %d with failover.mode manual",
+			q.Without, q.Members.Epoch)
+		return newRefusal(ReasonManualMode, fact, "set it to automatic there, then run replctl switchover")
 	case q.checkLead(node, ByElection) != nil:
-		return q.checkLead(node, ByElection).String()
+		return q.checkLead(node, ByElection)
 	case s.Full: // it would be elected, but only to serve reads
-		return Condition{Full: true}.CheckLead(node, ByHandOver, false).String()
+		return Condition{Full: true}.CheckLead(node, ByHandOver, false)
 	}
-	if why := q.electionBlocker(node); why != "" {
+	if why := q.electionBlocker(node); why != nil {
 		return why
 	}
 	next := q.decisionInput(node, s.Next)
 	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
 	if !Decide(next).Allowed {
-		return fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and too few would be left; set sync.policy: shrink, or start the other nodes", node, s.Next.K)
+		fact := fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and too few would be left", node, s.Next.K)
+		return newRefusal(ReasonTooFewStandbys, fact, "set sync.policy: shrink, or start the other nodes")
 	}
-	return ""
+	return nil
 }
 
-// electionBlocker returns the reason why the other voters would not elect node, or "".
-func (q *takeoverEval) electionBlocker(node string) string {
+// electionBlocker returns the reason why the other voters would not elect node, or nil.
+func (q *takeoverEval) electionBlocker(node string) *Refusal {
 	objects := func(v string) ineligibleReason { return q.eligibility(v).checkVoteSupport(q.Stands[node].Lagged) }
 	voters := q.voters()
 	if s := q.Stands[node]; len(s.Nodes) > 0 { // the candidate counts the votes by its own view
@@ -321,10 +339,11 @@ func (q *takeoverEval) electionBlocker(node string) string {
 		return q.answers[v].Reachable && objects(v) == eligible && q.Stands[v].acceptsCandidate(node)
 	})
 	if t.won {
-		return ""
+		return nil
 	}
 	if t.support >= t.quorum() {
-		return fmt.Sprintf("%s would lack a majority of the voters from before the last membership change; start the other nodes", node)
+		fact := node + " would lack a majority of the voters from before the last membership change"
+		return newRefusal(ReasonNoQuorum, fact, "start the other nodes")
 	}
 	var against []string
 	fix := "start the other nodes"
@@ -340,7 +359,8 @@ func (q *takeoverEval) electionBlocker(node string) string {
 			against = append(against, v+" (a hot standby)")
 		}
 	}
-	return fmt.Sprintf("%s would be supported by %d of %d voters, %d required%s; %s", node, t.support, len(t.voters)+1, t.quorum(), formatOpponents(against), fix)
+	fact := fmt.Sprintf("%s would be supported by %d of %d voters, %d required", node, t.support, len(t.voters)+1, t.quorum())
+	return newRefusal(ReasonNoQuorum, fact+formatOpponents(against), fix)
 }
 
 func formatOpponents(against []string) string {

@@ -31,6 +31,7 @@ func TestTakeOverMatchesElection(t *testing.T) {
 		default:
 			t.Fatalf("seed %d: %q takes over, foretold was %+v\n%+v\nterms %+v", seed, next, o, p, p.Members)
 		}
+		checkRefusals(t, o.Refusals, o.Why)
 		for _, why := range []string{"paused", "mode is manual", "without a majority", "has no data", "is held", "cannot be promoted", "has no state", "could not write", "quorum would be lost", "could lose",
 			"a hot standby", "membership change", "could not commit"} {
 			reached[why] += strings.Count(strings.Join(o.Why, ";"), why)

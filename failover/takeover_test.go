@@ -82,6 +82,7 @@ func TestTakeOver(t *testing.T) {
 		p := pair()
 		x.change(&p)
 		o := TakeOver(p)
+		checkRefusals(t, o.Refusals, o.Why)
 		why := strings.Join(o.Why, "; ")
 		if strings.Join(o.Heirs, " ") != x.successors || strings.Join(o.Able, " ") != x.able || !o.Meant || !strings.Contains(why, x.why) || (why == "") != (x.successors != "") {
 			t.Errorf("%s: successors %v, able %v, meant %v, because %q", x.name, o.Heirs, o.Able, o.Meant, why)
