@@ -190,7 +190,7 @@ func (a *app) withWholeNode(ctx context.Context, fn func(context.Context, *admin
 // checkStop asks whether node, or the local node if that is "", may stop.
 func checkStop(ctx context.Context, c *admin.Client, node string) (admin.StopCheck, error) {
 	check, err := admin.MayStop.Call(ctx, c, admin.StopQuery{Node: node})
-	if exitCodeOf(err) == exitUsage && !strings.Contains(err.Error(), "member of no group") {
+	if exitCodeOf(err) == exitUsage && admin.ReasonOf(err) != admin.ReasonNoGroup {
 		err = usageError("the local node runs an older release without this check; stop it without a drain, one node at a time, " +
 			"once replctl may-stop NODE on an upgraded node allows it or, if none can tell, once replctl status succeeds here")
 	}

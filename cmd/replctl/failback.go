@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"repld/internal/operate/admin"
 )
@@ -39,9 +38,11 @@ func (a *app) undrainActive(ctx context.Context, c *admin.Client) {
 // prefer makes the new active the preferred node.
 func prefer(ctx context.Context, c *admin.Client, active string) error {
 	// Not wrapped: the switchover has happened.
-	if _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Prefer: active}, nil); exitCodeOf(err) == exitUsage && strings.Contains(err.Error(), admin.ChangeFailback.Path) {
+	_, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Prefer: active}, nil)
+	if admin.ReasonOf(err) == admin.ReasonUnknownPath {
 		return fmt.Errorf("%s is the active, but not the preferred node, because it runs an older release; upgrade it and repeat", active)
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("%s is the active, but not the preferred node: %v", active, err)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -109,8 +108,7 @@ type importOptions struct {
 
 // withMergeHint suggests --merge if the import was refused because the state is not empty.
 func withMergeHint(err error) error {
-	var fault *admin.Error
-	if errors.As(err, &fault) && fault.Code == admin.CodeRefused && strings.Contains(fault.Message, "not empty") {
+	if admin.ReasonOf(err) == admin.ReasonNotEmpty {
 		return fmt.Errorf("%w. Nothing was changed: to import anyway, use --merge", err)
 	}
 	return err

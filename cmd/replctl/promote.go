@@ -273,6 +273,9 @@ func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error)
 		return err
 	}
 	if a.format != formatTable {
+		if admin.ReasonOf(err) != "" {
+			out.Refusals = admin.RefusalsOf(out, err)
+		}
 		if e := a.emit(out, nil); e != nil {
 			return e
 		}
@@ -287,6 +290,9 @@ func (a *app) emitPromoteResult(verb string, out admin.PromoteResult, err error)
 		return exitSilently(exitRefused)
 	case out.PreviousSync != nil:
 		syncChangeText(a.out, out)
+		if out.Plan {
+			printSteps(a.out, out)
+		}
 	case out.Plan:
 		printPromotePlan(a.out, out)
 		if !out.Allowed {
@@ -371,14 +377,28 @@ func printPromotePlan(w io.Writer, out admin.PromoteResult) {
 	if out.WithoutActive != "" {
 		fmt.Fprintf(w, "  %s\n", out.WithoutActive)
 	}
-	if out.Already {
+	if out.Already && len(out.Steps) <= 1 {
 		fmt.Fprintln(w, "  it is the active already: nothing would change")
+	} else {
+		printSteps(w, out)
 	}
 	if !out.Allowed {
+		refusals := admin.RefusalsOf(out, nil)
 		fmt.Fprintln(w, "  it would be REFUSED:")
-		for _, r := range out.Reasons {
-			fmt.Fprintf(w, "    - %s\n", r)
+		for _, r := range refusals {
+			fmt.Fprintf(w, "    - %s\n", r.Fact)
 		}
+		printRemedies(w, refusals, admin.AllOverridable(refusals))
+	}
+}
+
+// printSteps prints the steps of a plan, and the consent that they require.
+func printSteps(w io.Writer, out admin.PromoteResult) {
+	for i, step := range out.Steps {
+		fmt.Fprintf(w, "  step %d: %s\n", i+1, step.Text)
+	}
+	if out.Allowed && slices.Contains(out.Consent, admin.ConsentDataLoss) {
+		fmt.Fprintln(w, "  requires --allow-data-loss")
 	}
 }
 
@@ -400,39 +420,34 @@ func printDataLoss(w io.Writer, out admin.PromoteResult) {
 	}
 }
 
-// suggestsSyncFlag reports whether a lower --sync would resolve a refusal reason.
-func suggestsSyncFlag(reason string) bool { return strings.Contains(reason, "--sync") }
-
 func printRefusal(w io.Writer, verb string, out admin.PromoteResult, err error) {
 	headline := verb + " refused"
 	if len(out.Changes) == 0 {
 		headline += ", nothing was changed"
 	}
-	if len(out.Reasons) == 0 {
-		fmt.Fprintf(w, "%s: %v\n", headline, err)
-	} else {
-		fmt.Fprintf(w, "%s:\n", headline)
-	}
-	for _, r := range out.Reasons {
-		fmt.Fprintf(w, "  - %s\n", r)
+	refusals := admin.RefusalsOf(out, err)
+	fmt.Fprintf(w, "%s:\n", headline)
+	for _, r := range refusals {
+		fmt.Fprintf(w, "  - %s\n", r.Fact)
 	}
 	printChanges(w, out)
 	if len(out.Have)+len(out.Missing) > 0 {
 		fmt.Fprintf(w, "responded: %s; missing: %s\n", joinNames(out.Have), joinNames(out.Missing))
 	}
-	if len(out.Reasons) == 1 && strings.Contains(out.Reasons[0], "docs/operating/") {
-		return // the reason names its own procedure
+	printRemedies(w, refusals, verb == "promote" && admin.AllOverridable(refusals))
+}
+
+// printRemedies prints what to do about refusals. consentHelps says that --allow-data-loss lifts
+// all of them.
+func printRemedies(w io.Writer, refusals []admin.Refusal, consentHelps bool) {
+	remedies := admin.Remedies(refusals)
+	if consentHelps {
+		remedies = append(remedies, "to see what would be lost, add --allow-data-loss --plan; to accept the loss, omit --plan")
 	}
-	fmt.Fprintln(w, "What to do:")
-	if len(out.Missing) > 0 {
-		fmt.Fprintln(w, "  - start or reconnect the missing nodes, then try again")
+	if len(remedies) > 0 {
+		fmt.Fprintln(w, "What to do:")
 	}
-	if slices.ContainsFunc(out.Reasons, suggestsSyncFlag) {
-		fmt.Fprintln(w, "  - or require fewer synchronous standbys: replctl promote NODE --sync N")
-	}
-	if verb == "promote" && !(len(out.Reasons) > 0 && suggestsSyncFlag(out.Reasons[0])) {
-		fmt.Fprintln(w, "  - see what would be lost: replctl promote NODE --allow-data-loss --plan; to accept the loss, repeat without --plan")
-	} else if verb != "promote" {
-		fmt.Fprintln(w, "  - see replctl status; if the active has failed, use replctl promote")
+	for _, remedy := range remedies {
+		fmt.Fprintf(w, "  - %s\n", remedy)
 	}
 }

@@ -18,3 +18,38 @@ func TestRefusalListsChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalSuggestsDataLossOnlyIfThatHelps(t *testing.T) {
+	unproven := admin.Refusal{Reason: "unproven", Fact: "a is needed", Remedy: "start a", Overridable: true}
+	held := admin.Refusal{Reason: "held", Fact: "b is held", Remedy: "release b"}
+	older := func(reasons ...string) admin.PromoteResult {
+		return admin.PromoteResult{Reasons: reasons, Missing: []string{"a"}}
+	}
+	for _, x := range []struct {
+		verb     string
+		out      admin.PromoteResult
+		remedies string
+		suggests bool
+	}{
+		{"promote", admin.PromoteResult{Refusals: []admin.Refusal{unproven, unproven}}, "What to do:\n  - start a\n  - to see", true},
+		{"promote", admin.PromoteResult{Refusals: []admin.Refusal{held, unproven}}, "What to do:\n  - release b\n  - start a\n", false},
+		{"switchover", admin.PromoteResult{Refusals: []admin.Refusal{unproven}}, "What to do:\n  - start a\n", false},
+		{"promote", older("needed for epoch 1"), "What to do:\n  - start or reconnect", true},
+		{"promote", older("promote with a lower --sync", "needed for epoch 1"), "a lower --sync", false},
+	} {
+		var out strings.Builder
+		printRefusal(&out, x.verb, x.out, errors.New("refused"))
+		if !strings.Contains(out.String(), x.remedies) || strings.Contains(out.String(), "--allow-data-loss") != x.suggests {
+			t.Errorf("%s with %+v:\n%s", x.verb, x.out, &out)
+		}
+	}
+}
+
+func TestPlanListsSteps(t *testing.T) {
+	var out strings.Builder
+	steps := []admin.PromoteStep{{Text: "run the hook"}, {Text: "start the epoch"}}
+	printPromotePlan(&out, admin.PromoteResult{Allowed: true, Steps: steps, Consent: []string{admin.ConsentDataLoss}})
+	if !strings.HasSuffix(out.String(), "  step 1: run the hook\n  step 2: start the epoch\n  requires --allow-data-loss\n") {
+		t.Errorf("the plan is:\n%s", &out)
+	}
+}

@@ -36,6 +36,9 @@
 //	Survey, acquire the token, StopFollowing, FencePeers, FastForward, StartEpoch,
 //	Replay, OpenClients
 //
+// An operator's promotion may take further steps before and after that. Package promoteplan decides
+// which.
+//
 // Package writes describes the write path. Client sessions reach it through [Backend].
 //
 // # Lock order

@@ -122,7 +122,7 @@ func (h *applyHold) Begin(reason string) error {
 	h.since.Store(&said)
 	if h.promoting() || h.active() {
 		h.since.Store(nil)
-		return refusal(fmt.Sprintf("node %s is being promoted and applies its whole log, so it cannot be held", h.node))
+		return admin.RefusedErrorf("node %s is being promoted and applies its whole log, so it cannot be held", h.node)
 	}
 	h.stopApplier(said)
 	stopErr := h.stopSnapshot()

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"repld/failover"
-	"repld/internal/operate/admin"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/hooks"
 	"repld/wal"
 )
@@ -40,7 +40,8 @@ func (p *prePromoteHook) ask(ctx context.Context, opts failover.PromoteOptions, 
 		err = errors.Join(err, context.Cause(ctx))
 	}
 	if err != nil {
-		err = &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("the pre_promote hook rejected this promotion: %v", err)}
+		fact := fmt.Sprintf("the pre_promote hook rejected this promotion: %v", err)
+		err = refusal.Error(refusal.New(refusal.ReasonHookRejected, fact, "resolve what the hook reports, then try again"))
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"repld/failover"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/replicate"
 	"repld/wal"
@@ -19,7 +20,9 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 	}
 	check.Role = c.Nodes[i].Role
 	if len(c.Nodes) == 1 {
-		check.Alone, check.Why = true, []string{node + " is the only node, so its clients would have no server"}
+		fact := node + " is the only node, so its clients would have no server"
+		check.Alone, check.Why = true, []string{fact}
+		check.Refusals = refusal.List(refusal.New(failover.ReasonOnlyNode, fact, "to accept that, stop it without a drain"))
 		if c.LacksActive() {
 			check.Unready = node + " is not active"
 		}
@@ -39,6 +42,7 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 	}
 	o := failover.MayStop(p)
 	check.Why, check.Unready, check.New = o.Why, o.Unready, c.Epoch == 0 && p.Token.Epoch == 0
+	check.Refusals = refusal.List(o.Refusals...)
 	check.Successor, check.NeedsSwitchover = o.Successor, o.NeedsSwitchover
 	return check, true
 }

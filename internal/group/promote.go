@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 
@@ -14,6 +13,8 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
+	"repld/internal/group/promoteplan"
+	"repld/internal/group/refusal"
 	"repld/internal/group/store"
 	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
@@ -61,37 +62,29 @@ type promoter struct {
 	logger         *slog.Logger
 }
 
-// promotion is one promotion by an operator. Every kind takes the same steps, and skips those that
-// do not apply:
+// promotion is one promotion by an operator. It collects facts (promote_facts.go), has
+// [promoteplan.Make] turn them into a plan, and executes the steps of that plan.
 //
-//  1. plan: resolve the recovery target, apply R5, and find what the archive adds
-//  2. run the pre_promote hook
-//  3. append the archived frames (R26)
-//  4. end log shipping, or go on without a lost majority: reinitialize the token store, or pause
-//     automatic failover
-//  5. run the role state machine
-//
-// A dry run ends after step 1, and so does a refusal. The only change before that is the hold of a
+// A dry run ends with the plan, and so does a refusal. The only change before that is the hold of a
 // point-in-time promotion. Each change is listed in the result, also after an error.
 type promotion struct {
 	*promoter
 	req  admin.PromoteRequest
-	opts failover.PromoteOptions
 	emit func(admin.Event)
 
 	shipping bool        // this node is a log-shipping standby
 	lost     *quorumLoss // set if the token store has no majority
 	noLease  *quorumLoss // set if only the lease has none
 
-	// Set by plan.
-	target   *admin.RecoveryTarget
-	archived *archiving.Continuation // nil if the archive is not needed
-	// distrusted is set if R5 does not count this node's log.
-	distrusted bool
-	// unknownEnd is the newest archived position that the nodes do not account for, or zero.
-	unknownEnd wal.Position
-	// timeNotReached is set if the target is a time, and no frame after it was seen.
-	timeNotReached bool
+	// Set by makePlan.
+	plan           promoteplan.Plan
+	target         *admin.RecoveryTarget
+	archived       *archiving.Continuation // of this node's log; nil if the archive was not listed
+	sourceArchived *archiving.Continuation // of the log that the survey has chosen, or nil
+
+	// Set by the steps.
+	result     admin.PromoteResult
+	archivedTo wal.LSN // the last record that was taken from the archive
 
 	notes, changes []string
 }
@@ -105,7 +98,6 @@ func (pr *promoter) Promote(ctx context.Context, req admin.PromoteRequest, emit 
 		req.Reason = "by hand"
 	}
 	p := &promotion{promoter: pr, req: req, emit: emit, shipping: pr.ship.Shipping()}
-	p.opts = failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
 	r, err := p.run(ctx)
 	r.Notes, r.Changes = slices.Compact(p.notes), append(p.changes, r.Changes...)
 	if p.target != nil {
@@ -126,163 +118,112 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 			return admin.PromoteResult{}, err
 		}
 	}
-	if p.lost == nil && p.self.Active() && p.req.Sync != nil && !p.abandonsVoters() {
-		return p.changeSyncSet(ctx)
-	}
 	r, err := p.planAndExecute(ctx)
-	var failed *admin.Error
-	if p.lost != nil || !errors.As(api.WithCode(err), &failed) || failed.Code != admin.CodeFailed {
+	if p.lost != nil || p.plan.OnlySync || admin.CodeOf(api.WithCode(err)) != admin.CodeFailed {
 		return r, err
 	}
 	if p.lost = p.quorum.confirmLoss(ctx); p.lost != nil { // lost after the first check
 		return p.planAndExecute(ctx)
 	}
 	if errors.Is(err, failover.ErrTimeout) {
-		if why := p.tokenLogProblem(ctx); why != "" {
-			return refuse(r, why)
+		if why := p.tokenLogProblem(ctx); why != nil {
+			err = refusal.Set(&r, *why)
 		}
 	}
 	return r, err
 }
 
-// changeSyncSet serves a request with --sync on the node that is already the active.
-func (p *promotion) changeSyncSet(ctx context.Context) (admin.PromoteResult, error) {
-	r := p.promoteResult(failover.Plan{})
-	r.Plan = p.req.Plan
-	r, err := p.planPause(r)
-	if err != nil && p.req.Plan {
-		return r, nil // the refusal is the result of the dry run
-	}
-	if err == nil {
-		err = p.pauseFailover()
-	}
-	if err != nil {
-		return r, err
-	}
-	return p.syncSet.SetRequiredAcks(ctx, *p.req.Sync, p.req)
-}
-
 func (p *promotion) planAndExecute(ctx context.Context) (admin.PromoteResult, error) {
-	if !p.req.Plan && !p.hasPreparation() {
-		return p.execute(ctx) // the state machine plans before it changes anything
-	}
-	r, err := p.plan(ctx)
-	r.Plan = true
-	if p.req.Plan && !r.Allowed && len(r.Reasons) > 0 {
-		return r, nil // the refusal is the result of the dry run
-	}
-	if p.req.Plan || err != nil {
-		return r, err
-	}
-	return p.execute(ctx)
-}
-
-// hasPreparation reports whether a step may change something before the state machine runs.
-func (p *promotion) hasPreparation() bool {
-	if p.lost != nil || p.noLease != nil || p.shipping || p.req.IsPointInTime() || p.abandonsVoters() {
-		return true
-	}
-	return !p.self.Active() && (p.hooks.HasPrePromote() || p.o.Archive.Enabled() && p.mayMissWrites())
-}
-
-// plan changes nothing. If the promotion is not allowed, the result has the reasons, and the error
-// is the refusal.
-func (p *promotion) plan(ctx context.Context) (r admin.PromoteResult, err error) {
-	p.archived, p.timeNotReached = nil, false
-	p.noteUnknownWrites(wal.Position{})
-	if err := p.findTarget(ctx); err != nil {
-		return r, err
-	}
-	var decided failover.Plan
+	err := p.makePlan(ctx)
 	switch {
-	case p.shipping:
-		r, err = p.planShipped()
-	case p.lost != nil:
-		decided, r, err = p.planQuorumRecovery(ctx)
-	default:
-		decided, r, err = p.planWithToken(ctx)
+	case err != nil:
+		return p.plan.Result, err
+	case p.req.Plan:
+		return p.plan.Result, nil // a refusal is the result of the dry run
+	case p.plan.Err != nil:
+		return p.plan.Result, p.plan.Err
 	}
-	if err != nil {
-		return r, err
+	p.result, p.archivedTo = p.promoteResult(failover.Plan{}), 0
+	if err := p.execute(ctx); err != nil {
+		return p.result, err
 	}
-	if p.abandonsVoters() && !p.req.AllowDataLoss {
-		return refuse(r, "the former voters of this node could elect another active; if they are stopped for good, "+
-			"repeat the command with --allow-data-loss")
-	}
-	if r, err = p.planPause(r); err != nil {
-		return r, err
-	}
-	if r, err = p.planArchive(ctx, decided, r); err != nil {
-		return r, err
-	}
-	if r, err = p.checkTimeReached(decided, r); err != nil {
-		return r, err
-	}
-	if p.target != nil && !p.req.Plan && !p.req.AcceptCut {
-		return r, refusal(fmt.Sprintf("%d records after LSN %d would be removed from the history; confirmation is required",
-			p.target.Quarantined, p.target.LSN))
-	}
-	return r, nil
+	p.result.Steps = p.plan.Result.Steps
+	return p.result, nil
 }
 
-// planWithToken applies R5 to a survey. If the active is still reachable, a dry run also shows
-// whether the promotion would be refused without it.
-func (p *promotion) planWithToken(ctx context.Context) (failover.Plan, admin.PromoteResult, error) {
-	decided, err := p.runner.Plan(ctx, p.opts)
-	if err != nil {
-		return decided, p.promoteResult(decided), err
-	}
-	if p.req.Plan && !p.self.Active() { // the active needs no promotion
-		if why := p.blockers.checkNow(ctx); why != "" {
-			decided.Allowed, decided.Reasons = false, append(decided.Reasons, why)
+// execute runs the steps of the plan, up to the first error. An interrupted call can be repeated.
+func (p *promotion) execute(ctx context.Context) error {
+	exclusive := false
+	for _, step := range p.plan.Result.Steps {
+		// An automatic promotion may still win while the hook runs, but not after that.
+		if !exclusive && step.Action != promoteplan.Hold && step.Action != promoteplan.RunHook {
+			exclusive = true
+			p.autoPromoter.manualPromotions.Add(1)
+			defer p.autoPromoter.manualPromotions.Add(-1)
+		}
+		if err := p.runStep(ctx, step.Action); err != nil {
+			return err
 		}
 	}
-	r := p.promoteResult(decided)
-	r.Already = p.self.Active()
-	if !r.Allowed {
-		return decided, r, &failover.RefusedError{Plan: decided, Phase: "survey"}
-	}
-	if holder := p.self.RemoteEpochHolder(); holder != "" && p.req.Plan && !p.opts.AllowDataLoss && p.target == nil {
-		if why := failover.Unable(p.survey.takeoverInput(ctx, holder), p.o.Name); why != "" {
-			r.WithoutActive = fmt.Sprintf("the promotion would be refused if %s did not answer: %s", holder, why)
-		}
-	}
-	return decided, r, nil
+	return nil
 }
 
-// execute runs the steps after the plan. An interrupted call can be repeated.
-func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err error) {
-	r, abandons := p.promoteResult(failover.Plan{}), p.abandonsVoters()
-	if !p.self.Active() || p.lost != nil {
-		if err := p.prePromote.ask(ctx, p.opts, p.report); err != nil {
-			return r, err
-		}
-		if p.hooks.HasPrePromote() {
-			p.changes = append(p.changes, "the pre_promote hook has run")
-		}
-	}
-	p.autoPromoter.manualPromotions.Add(1)
-	defer p.autoPromoter.manualPromotions.Add(-1)
-	archivedTo, err := p.takeArchivedFrames(ctx)
-	if err != nil {
-		return r, err
-	}
-	switch {
-	case p.shipping:
+func (p *promotion) runStep(ctx context.Context, action string) (err error) {
+	switch action {
+	case promoteplan.Hold: // holdForTarget has done it, so that the facts stay true
+	case promoteplan.RunHook:
+		err = p.runHook(ctx)
+	case promoteplan.TakeArchive:
+		p.archivedTo, err = p.takeArchivedFrames(ctx)
+	case promoteplan.EndShipping:
 		err = p.endShipping(ctx)
-	case p.lost != nil:
+	case promoteplan.ReinitializeToken:
 		err = p.reinitializeToken(ctx)
-	default:
+	case promoteplan.PauseFailover:
 		err = p.pauseFailover()
+	case promoteplan.SetSync:
+		p.result, err = p.setSync(ctx)
+	case promoteplan.StartEpoch:
+		p.result, err = p.startEpoch(ctx)
+	case promoteplan.DropFormerVoters:
+		err = p.dropFormerVoters()
+	case promoteplan.ReleaseHold:
+		err = p.finishRollback(&p.result)
+	default:
+		panic("a promotion has no step " + action)
 	}
-	if err != nil {
+	return err
+}
+
+func (p *promotion) runHook(ctx context.Context) error {
+	if err := p.prePromote.ask(ctx, p.plan.Options, p.report); err != nil {
+		return err
+	}
+	p.changes = append(p.changes, "the pre_promote hook has run")
+	return nil
+}
+
+// setSync changes k on the node that is already the active. In a dry run it changes nothing.
+func (p *promotion) setSync(ctx context.Context) (admin.PromoteResult, error) {
+	r, err := p.syncSet.SetRequiredAcks(ctx, *p.req.Sync, p.req)
+	if r.Allowed || len(r.Reasons) == 0 {
 		return r, err
 	}
+	why := failover.Refusal{Reason: refusal.ReasonSyncChange, Fact: r.Reasons[0], Remedy: "start the missing standbys", Overridable: true}
+	r.Refusals = refusal.List(why)
+	if err != nil {
+		err = refusal.Error(why)
+	}
+	return r, err
+}
+
+// startEpoch has the role state machine promote this node, and adds what the earlier steps know.
+func (p *promotion) startEpoch(ctx context.Context) (admin.PromoteResult, error) {
 	shippedTo := p.log.End().LSN
-	r, err = p.takeOver(ctx, p.opts, p.emit)
-	r.ArchivedTo = archivedTo
-	if err == nil && r.LostFrom != 0 && p.unknownEnd.LSN >= r.LostFrom {
-		r.LostTo = max(r.LostTo, p.unknownEnd.LSN)
+	r, err := p.takeOver(ctx, p.plan.Options, p.emit)
+	r.ArchivedTo = p.archivedTo
+	if err == nil && r.LostFrom != 0 && p.plan.UnknownEnd.LSN >= r.LostFrom {
+		r.LostTo = max(r.LostTo, p.plan.UnknownEnd.LSN)
 		r.LossSummary = failover.Loss{From: r.LostFrom, To: r.LostTo, Unknown: true}.String()
 	}
 	if p.target != nil {
@@ -294,32 +235,15 @@ func (p *promotion) execute(ctx context.Context) (r admin.PromoteResult, err err
 	if p.lost != nil {
 		r.ExcludedVoters = p.lost.missing
 	}
-	if err == nil && abandons {
-		if err = p.settingsWriter.dropFormerVoters(); err == nil {
-			p.changes = append(p.changes, p.o.Name+" no longer waits for its former voters")
-		}
-	}
-	if err == nil && p.target != nil {
-		err = p.finishRollback(&r)
-	}
 	return r, err
 }
 
-// abandonsVoters reports whether this node has no peers, and would serve only once voters of its
-// former cluster agree (R16). It can never reach them, so the operator must vouch for them.
-func (p *promotion) abandonsVoters() bool {
-	if len(p.o.Peers) > 0 || p.maintenance.Get().On {
-		return false
+func (p *promotion) dropFormerVoters() error {
+	if err := p.settingsWriter.dropFormerVoters(); err != nil {
+		return err
 	}
-	return len(p.members.Get().Begin(p.fence.Epoch()+1, p.o.Name, []string{p.o.Name}, false, 0).Former) > 0
+	p.changes = append(p.changes, p.o.Name+" no longer waits for its former voters")
+	return nil
 }
 
 func (p *promotion) report(line string) { p.emit(admin.Event{Message: line}) }
-
-func refusal(why string) error { return &admin.Error{Code: admin.CodeRefused, Message: why} }
-
-// refuse turns the plan r into a refusal.
-func refuse(r admin.PromoteResult, why string) (admin.PromoteResult, error) {
-	r.Allowed, r.Reasons = false, []string{why}
-	return r, refusal(why)
-}

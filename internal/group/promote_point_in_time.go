@@ -8,6 +8,8 @@ import (
 	"repld/failover"
 	"repld/internal/group/history"
 	"repld/internal/group/history/predicate"
+	"repld/internal/group/promoteplan"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -27,17 +29,13 @@ func (p *promotion) holdForTarget() error {
 	case n > 1:
 		return admin.UsageErrorf("specify exactly one recovery target: --to-lsn, --to-time or --before")
 	case p.self.Active():
-		return admin.UsageErrorf("node %s is the active and has already applied every acknowledged write; promote a "+
-			"lagged standby or restore a backup", p.o.Name)
+		fact := "node " + p.o.Name + " is the active and has already applied every acknowledged write"
+		return refusal.UsageError(failover.ReasonTargetApplied, fact, "promote a lagged standby or restore a backup")
 	}
 	if req.Before != "" {
 		if _, err := predicate.Parse(req.Before); err != nil {
 			return err
 		}
-	}
-	if p.opts.K == nil {
-		// The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
-		p.opts.K = new(int)
 	}
 	if req.Plan {
 		return nil
@@ -51,16 +49,14 @@ func (p *promotion) holdForTarget() error {
 	return nil
 }
 
-// findTarget resolves the recovery target, if there is one, in the log or else in the archived
-// frames that continue it. Those are taken in either case, so that salvage finds them (R9).
-func (p *promotion) findTarget(ctx context.Context) error {
-	if !p.req.IsPointInTime() {
-		return nil
-	}
+// findTarget resolves the recovery target in the log, or else in the archived frames that continue
+// it. Those are taken in either case, so that salvage finds them (R9).
+func (p *promotion) findTarget(ctx context.Context) (*promoteplan.Target, error) {
 	m, err := p.history.FindRecoveryTarget(ctx, p.req)
 	if err != nil && !m.MayFollow {
-		return err
+		return nil, err
 	}
+	timeNotReached := false
 	c := p.listArchive(ctx, p.log.End())
 	p.noteOmissions(c)
 	if m.MayFollow {
@@ -68,7 +64,7 @@ func (p *promotion) findTarget(ctx context.Context) error {
 		if readErr != nil {
 			p.noteArchiveProblem(later.LSN, readErr)
 		}
-		p.timeNotReached = p.req.ToTime != nil && !found
+		timeNotReached = p.req.ToTime != nil && !found
 		// What was read before an error still precedes a target time.
 		if (found || p.req.ToTime != nil) && later.LSN > c.From.LSN {
 			later.Why, later.Applied = m.Why, m.Applied
@@ -83,37 +79,14 @@ func (p *promotion) findTarget(ctx context.Context) error {
 		err = p.checkAppliedBy(m.LSN, *p.req.ToTime)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m.Held, m.Quarantined = p.self.IsOnHold(), max(m.Quarantined, uint64(c.End.LSN-min(m.LSN, c.End.LSN)))
-	p.target, p.opts.Cut, p.archived = &m.RecoveryTarget, &m.Cut, &c
+	p.target, p.archived = &m.RecoveryTarget, &c
 	if p.req.Plan {
 		p.noteUserRollback(ctx)
 	}
-	// A standby that lags behind the archive knows of the epoch all the same.
-	if newest := c.Newest(); newest.Epoch > max(c.End.Epoch, p.fence.Epoch()) && !p.shipping {
-		p.noteUnknownWrites(newest)
-	}
-	return nil
-}
-
-// checkTimeReached refuses the plan r if it may discard records from before the target time: none
-// after that time was seen, and another node or the archive is further ahead.
-func (p *promotion) checkTimeReached(decided failover.Plan, r admin.PromoteResult) (admin.PromoteResult, error) {
-	if !p.timeNotReached {
-		return r, nil
-	}
-	where, end := "a reachable node", decided.Loss.To
-	if end <= p.target.LSN {
-		newest := p.archived.Newest()
-		if !newest.Ahead(p.target.At) || newest == p.archived.From {
-			return r, nil
-		}
-		where, end = "the archive", newest.LSN
-	}
-	return refuse(r, fmt.Sprintf("the records that %s can read end at LSN %d, before the target time, but %s has records up to LSN %d, "+
-		"which may also be older; use a node that has them, restore a backup, or give them up with --to-lsn %[2]d",
-		p.o.Name, p.target.LSN, where, end))
+	return &promoteplan.Target{RecoveryTarget: m.RecoveryTarget, Cut: m.Cut, TimeNotReached: timeNotReached}, nil
 }
 
 // checkAppliedBy returns an error unless the last applied record is known to be written by t.
@@ -125,11 +98,12 @@ func (p *promotion) checkAppliedBy(applied wal.LSN, t time.Time) error {
 	written, err := p.log.TimeOf(applied)
 	switch {
 	case err != nil:
-		return admin.UsageErrorf("%s cannot tell whether its state at LSN %d is older than the target time (%v); "+
-			"use --to-lsn %[2]d if it is, or else %[4]s", p.o.Name, applied, err, remedy)
+		fact := fmt.Sprintf("%s cannot tell whether its state at LSN %d is older than the target time (%v)", p.o.Name, applied, err)
+		return refusal.UsageError(failover.ReasonTargetApplied, fact, fmt.Sprintf("use --to-lsn %d if it is, or else %s", applied, remedy))
 	case written.After(t):
-		return admin.UsageErrorf("%s has already applied records up to %s, which is after the target time; %s", p.o.Name,
-			written.UTC().Format(time.RFC3339Nano), remedy)
+		at := written.UTC().Format(time.RFC3339Nano)
+		fact := fmt.Sprintf("%s has already applied records up to %s, which is after the target time", p.o.Name, at)
+		return refusal.UsageError(failover.ReasonTargetApplied, fact, remedy)
 	}
 	return nil
 }
@@ -144,7 +118,7 @@ func (p *promotion) moveCutToTarget(ctx context.Context) error {
 		return fmt.Errorf("the log no longer has the recovery target %s: repeat the command", p.target.At)
 	}
 	m.Held = p.self.IsOnHold()
-	p.target, p.opts.Cut = &m.RecoveryTarget, &m.Cut
+	p.target, p.plan.Options.Cut = &m.RecoveryTarget, &m.Cut
 	return nil
 }
 

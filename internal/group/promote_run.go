@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
 
@@ -92,6 +93,7 @@ func (pr *promoter) promoteResult(p failover.Plan) admin.PromoteResult {
 	r := admin.PromoteResult{
 		Node: pr.o.Name, Allowed: p.Allowed, Epoch: p.Epoch, Previous: st.Epoch(), From: p.Target, Source: p.Source, Sync: p.Next,
 		LostFrom: p.Loss.From, LostTo: p.Loss.To, Have: p.Have, Missing: p.Missing, Reasons: p.Reasons,
+		Refusals: refusal.List(p.Refusals...),
 	}
 	if p.Loss != (failover.Loss{}) {
 		r.LossSummary = p.Loss.String()

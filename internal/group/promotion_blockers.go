@@ -11,6 +11,7 @@ import (
 	"repld/internal/base/aligntick"
 	"repld/internal/base/quiesce"
 	"repld/internal/group/peers"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
 )
@@ -72,14 +73,17 @@ func (o *promotionBlockers) checkToken(ctx context.Context) {
 }
 
 // checkNow runs all checks and returns why a promotion of this node would be refused regardless of
-// its log, or "" if it would not.
-func (o *promotionBlockers) checkNow(ctx context.Context) string {
+// its log, or nil if it would not.
+func (o *promotionBlockers) checkNow(ctx context.Context) *failover.Refusal {
 	o.checkHook()
 	o.checkToken(ctx)
 	if why := admin.ValueOrZero(o.tokenProblem.Load()); why != "" {
-		return "the token cannot be written: " + why
+		return new(refusal.New(failover.ReasonTokenStore, "the token cannot be written: "+why, "let this node write to the token store"))
 	}
-	return admin.ValueOrZero(o.hookProblem.Load())
+	if why := admin.ValueOrZero(o.hookProblem.Load()); why != "" {
+		return new(refusal.New(failover.ReasonUnfit, why, ""))
+	}
+	return nil
 }
 
 // run refreshes the cached results until ctx is done.

@@ -9,6 +9,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/peers"
+	"repld/internal/group/promoteplan"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
 
@@ -22,66 +24,43 @@ func (pr *promoter) recoveryToken(opts failover.PromoteOptions) failover.Record 
 	return failover.Anew(pr.o.Name, pr.policy.dataNodes(), pr.fence.Epoch(), "token begun anew: "+opts.Reason, time.Now())
 }
 
-// planQuorumRecovery plans a promotion that reinitializes the Raft log.
-func (p *promotion) planQuorumRecovery(ctx context.Context) (failover.Plan, admin.PromoteResult, error) {
-	next := p.policy.nextEpochSyncSet()
-	if p.opts.K != nil {
-		next.K = *p.opts.K
+// decideWithNewToken applies R5 to a survey as if the Raft log had been reinitialized, which only
+// happens with consent to data loss.
+func (p *promotion) decideWithNewToken(ctx context.Context) failover.Plan {
+	opts, next := p.plan.Options, p.policy.nextEpochSyncSet()
+	if opts.K != nil {
+		next.K = *opts.K
 	}
-	token := p.recoveryToken(p.opts)
+	token := p.recoveryToken(opts)
 	token.Rev = 1
-	decided := failover.Decide(failover.DecisionInput{
+	return failover.Decide(failover.DecisionInput{
 		Candidate: p.o.Name, Nodes: p.policy.dataNodes(), Answers: p.survey.askAll(ctx), Token: token, Shared: true, Next: next,
-		AllowDataLoss: true, Bootstrap: p.opts.Bootstrap, Cut: p.opts.Cut,
+		AllowDataLoss: true, Bootstrap: opts.Bootstrap, Cut: opts.Cut,
 	})
-	r := p.promoteResult(decided)
-	r.ExcludedVoters = p.lost.missing
-	var err error
-	switch {
-	case !p.req.AllowDataLoss:
-		r, err = p.refuseWithoutQuorum(r, p.lost)
-	case !r.Allowed:
-		err = refusal(strings.Join(r.Reasons, "; "))
-	case !p.req.Plan:
-		if err = p.checkVotersGone(ctx); err != nil {
-			r, err = refuse(r, err.Error())
-		}
-	}
-	return decided, r, err
 }
 
-// refuseWithoutQuorum refuses a promotion that lacks both a majority and the operator's consent.
-func (p *promotion) refuseWithoutQuorum(r admin.PromoteResult, lost *quorumLoss) (admin.PromoteResult, error) {
-	r.LossSummary = ""
-	remedy := "run replctl promote " + p.o.Name + " --sync 0 --allow-data-loss"
-	if p.target != nil {
-		remedy = "repeat the command with --allow-data-loss"
-	}
-	return refuse(r, fmt.Sprintf("%v; start or reconnect one of them, or, if they are permanently lost, %s", lost, remedy))
-}
-
-// checkVotersGone refuses to exclude a voter that shows any sign of life.
-func (p *promotion) checkVotersGone(ctx context.Context) error {
+// findLiveVoter returns a missing voter that shows any sign of life, or "".
+func (p *promotion) findLiveVoter(ctx context.Context) string {
 	for _, v := range p.lost.missing {
 		if p.voterAlive(ctx, v) {
-			return refusal(v + " is still reachable, so it cannot be excluded; try again in a moment, or stop it first")
+			return v
 		}
 	}
-	return nil
+	return ""
 }
 
 // reinitializeToken makes this node the only voter of a new Raft log. The token store is available
 // from then on, so a repeated command does not come here again.
 func (p *promotion) reinitializeToken(ctx context.Context) error {
 	if len(p.changes) > 0 { // the steps since the plan may have taken long
-		if err := p.checkVotersGone(ctx); err != nil {
-			return err
+		if v := p.findLiveVoter(ctx); v != "" {
+			return refusal.Error(promoteplan.VoterReachable(v))
 		}
 	}
 	p.report(p.lost.String())
 	p.report(fmt.Sprintf("reinitializing the token store with %s as the only voter; excluded until they reconnect: %s",
 		p.o.Name, strings.Join(p.lost.missing, ", ")))
-	if err := p.raft.BeginAnew(ctx, p.recoveryToken(p.opts)); err != nil {
+	if err := p.raft.BeginAnew(ctx, p.recoveryToken(p.plan.Options)); err != nil {
 		return fmt.Errorf("reinitialize the token store: %w", err)
 	}
 	p.changes = append(p.changes, "the token store was reinitialized")
@@ -91,16 +70,16 @@ func (p *promotion) reinitializeToken(ctx context.Context) error {
 }
 
 // tokenLogProblem returns the result of [newVotersProblem] for the present status of all nodes.
-func (pr *promoter) tokenLogProblem(ctx context.Context) string {
+func (pr *promoter) tokenLogProblem(ctx context.Context) *failover.Refusal {
 	if pr.raft == nil {
-		return ""
+		return nil
 	}
 	return newVotersProblem(pr.status.Cluster.Status(ctx, pr.status.NodeStatus(), false))
 }
 
 // newVotersProblem explains a Raft log that lacks a majority although enough voters run, because
-// they have new disks and only a majority can admit them. It returns "" in any other situation.
-func newVotersProblem(c admin.ClusterStatus) string {
+// they have new disks and only a majority can admit them. It returns nil in any other situation.
+func newVotersProblem(c admin.ClusterStatus) *failover.Refusal {
 	var voting, waiting []string
 	for _, n := range c.Nodes {
 		switch {
@@ -112,15 +91,16 @@ func newVotersProblem(c admin.ClusterStatus) string {
 		}
 	}
 	if len(voting) == 0 || len(waiting) == 0 || len(voting) > len(c.Nodes)/2 {
-		return ""
+		return nil
 	}
 	remedy := fmt.Sprintf("stop every node, move DATA/groups/%s/token/raft away on %s, and start them again",
 		cmp.Or(c.Group, Default), strings.Join(voting, ", "))
 	if len(voting)+len(waiting) < len(c.Nodes) { // a new log needs all voters
 		remedy = "stop " + strings.Join(waiting, ", ") + " and run replctl promote --sync 0 --allow-data-loss on a node with data"
 	}
-	return fmt.Sprintf("the token log has no majority, because these voters have lost their part of it: %s; start any other voter, or, "+
-		"if the disks are lost for good, %s (docs/operating/automatic-failover.md)", strings.Join(waiting, ", "), remedy)
+	fact := "the token log has no majority, because these voters have lost their part of it: " + strings.Join(waiting, ", ")
+	remedy = "start any other voter, or, if the disks are lost for good, " + remedy + " (docs/operating/automatic-failover.md)"
+	return new(refusal.New(failover.ReasonNoQuorum, fact, remedy))
 }
 
 // voterAlive reports whether a voter shows any sign of life. Such a voter is not lost and may be
@@ -132,23 +112,9 @@ func (pr *promoter) voterAlive(ctx context.Context, voter string) bool {
 	return pr.peers.Call(ctx, voter, peers.PathState, pr.gossip.epochState(), &s) == nil || !pr.voter.Suspected(voter)
 }
 
-// planPause refuses the allowed plan r if it needs a pause to which the operator has not consented.
-func (p *promotion) planPause(r admin.PromoteResult) (admin.PromoteResult, error) {
-	if p.noLease == nil {
-		return r, nil
-	}
-	if !p.req.AllowDataLoss && !p.req.Bootstrap {
-		return p.refuseWithoutQuorum(r, p.noLease)
-	}
-	p.notes = append(p.notes, fmt.Sprintf("automatic failover pauses until a majority of the voters is back; never "+
-		"run %s where they cannot reach %s",
-		strings.Join(p.noLease.missing, ", "), p.o.Name))
-	return r, nil
-}
-
-// pauseFailover lets this node serve without a majority, if the plan needs that.
+// pauseFailover lets this node serve without a majority.
 func (p *promotion) pauseFailover() error {
-	if p.noLease == nil || p.req.Plan || p.maintenance.Get().On {
+	if p.maintenance.Get().On {
 		return nil
 	}
 	if err := p.maintenance.SetByOperator(true, quorumPauseReason); err != nil {

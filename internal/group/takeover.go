@@ -11,6 +11,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/wal"
@@ -118,11 +119,13 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 		c.RaiseAlarm("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
 	}
 	o := failover.TakeOver(p)
-	if why := newVotersProblem(*c); why != "" && p.Unread != "" && len(o.Why) > 0 {
-		o.Why = []string{why} // the forecast would advise to start nodes that run
+	if why := newVotersProblem(*c); why != nil && p.Unread != "" && len(o.Why) > 0 {
+		// The forecast would advise to start nodes that run.
+		o.Why, o.Refusals = []string{why.String()}, []failover.Refusal{*why}
 	}
 	c.AtRisk.Promotable = append([]string{}, o.Able...)
 	c.TakeOver = &admin.TakeoverForecast{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
+	c.TakeOver.Refusals = refusal.List(o.Refusals...)
 	for _, n := range c.Nodes {
 		if p.Stands[n.Node].Stopping {
 			c.TakeOver.Stopping = append(c.TakeOver.Stopping, n.Node)

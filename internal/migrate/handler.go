@@ -47,7 +47,10 @@ func (h *Handler) importFile(ctx context.Context, req admin.ImportRequest, file 
 
 // markRefusal gives the errors that have changed nothing their admin code.
 func markRefusal(err error) error {
-	for _, refusal := range []error{ErrBusy, ErrNotEmpty, ErrNoImport, ErrResharding} {
+	if errors.Is(err, ErrNotEmpty) {
+		return &admin.Error{Code: admin.CodeRefused, Message: err.Error(), Reason: admin.ReasonNotEmpty}
+	}
+	for _, refusal := range []error{ErrBusy, ErrNoImport, ErrResharding} {
 		if errors.Is(err, refusal) {
 			return &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
 		}

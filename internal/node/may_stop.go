@@ -27,7 +27,8 @@ func (s stopGuard) check(ctx context.Context, q admin.StopQuery) (admin.StopChec
 	node := cmp.Or(q.Node, s.self)
 	c := admin.NewStopCheck(node, s.checkGroups(ctx, node))
 	if node != s.self && len(c.Groups) == 0 {
-		return admin.StopCheck{}, admin.UsageErrorf("node %q is a member of no group; see replctl node list", node)
+		message := fmt.Sprintf("node %q is a member of no group; see replctl node list", node)
+		return admin.StopCheck{}, &admin.Error{Code: admin.CodeUsage, Message: message, Reason: admin.ReasonNoGroup}
 	}
 	c.Drained = node == s.self && s.state.since.Load() != nil
 	return c, ctx.Err()

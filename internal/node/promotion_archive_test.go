@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -78,12 +79,18 @@ func TestLossyPromotionTakesArchive(t *testing.T) {
 				t.Errorf("the archive ends at %s; plan %+v", end, plan)
 			}
 			r, err := c.promote(admin.PromoteRequest{AllowDataLoss: true}) // no standby could ack
+			if admin.ReasonOf(err) != "too-few-standbys" || admin.AllOverridable(r.Refusals) {
+				t.Errorf("%#v; refusals %+v", err, r.Refusals)
+			}
 			if !refused(err) || len(r.Changes) > 0 || c.logEnd() != before {
 				t.Fatalf("%v; changes %q; the log went from %s to %s", err, r.Changes, before, c.logEnd())
 			}
 			r = c.mustPromote(admin.PromoteRequest{AllowDataLoss: true, Sync: new(0)})
 			if r.From != end || r.ArchivedTo != end.LSN || r.LostFrom != end.LSN+1 || r.Epoch <= end.Epoch {
 				t.Errorf("the archive ends at %s; result %+v", end, r)
+			}
+			if !slices.Equal(r.Steps, plan.Steps) || len(r.Steps) < 2 || !slices.Contains(plan.Consent, admin.ConsentDataLoss) {
+				t.Errorf("the plan has the steps %v and needs %v; the promotion took %v", plan.Steps, plan.Consent, r.Steps)
 			}
 			c.mustHave("third")
 		})

@@ -99,6 +99,7 @@ func TestPureCore(t *testing.T) {
 		"failover/machine.go": true, "failover/rule.go": true, "failover/decide.go": true,
 		"failover/detect.go": true, "failover/votes.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
+		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
 	eachFile(t, func(path, pkg string, imports []string) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
 
@@ -74,16 +75,18 @@ func (h *Handlers) switchover(ctx context.Context, req admin.SwitchoverRequest, 
 // WithCode converts an error of the role state machine to an [*admin.Error], whose code replctl
 // maps to an exit code.
 func WithCode(err error) error {
-	var already *admin.Error
-	switch {
-	case err == nil, errors.As(err, &already):
+	if err == nil || errors.As(err, new(*admin.Error)) {
 		return err
-	case errors.Is(err, failover.ErrRefused):
-		return &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
-	case errors.Is(err, failover.ErrNotActive):
-		return &admin.Error{Code: admin.CodeNoActive, Message: err.Error()}
 	}
-	return &admin.Error{Code: admin.CodeFailed, Message: err.Error()}
+	e := &admin.Error{Code: admin.CodeFailed, Message: err.Error()}
+	e.Reason, e.Remedy = refusal.Describe(err)
+	switch {
+	case errors.Is(err, failover.ErrRefused):
+		e.Code = admin.CodeRefused
+	case errors.Is(err, failover.ErrNotActive):
+		e.Code = admin.CodeNoActive
+	}
+	return e
 }
 
 // pauseConfirmTimeout is how long a pause waits for the other nodes to persist the setting.

@@ -10,9 +10,13 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/group/history/predicate"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
+
+// remedyFurtherBehind is the remedy if a node has applied records after the recovery target.
+const remedyFurtherBehind = "use a node that is further behind, or restore a backup"
 
 // resolvedTarget is the position in this node's log at which an operator wants the history to end.
 type resolvedTarget struct {
@@ -184,8 +188,9 @@ func (h *History) lsnBeforeMatch(ctx context.Context, bad predicate.EffectFilter
 	case err != nil:
 		return 0, err
 	}
-	return 0, admin.UsageErrorf("no record after LSN %d, the applied position of %s, matches %q; search with replctl log grep, and if the record is already applied here, use another node or restore a backup",
-		h.o.Applied().LSN, h.o.Node, req.Before)
+	fact := fmt.Sprintf("no record after LSN %d, the applied position of %s, matches %q", h.o.Applied().LSN, h.o.Node, req.Before)
+	return 0, refusal.UsageError(failover.ReasonTargetNotReached, fact,
+		"search with replctl log grep, and if the record is already applied here, use another node or restore a backup")
 }
 
 // lsnAtTime returns the last LSN written by t. All records of a frame share one timestamp.
@@ -198,8 +203,9 @@ func (h *History) lsnAtTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 		return 0, err
 	}
 	if found && m.LSN == from.LSN && applied.After(t) {
-		return 0, admin.UsageErrorf("%s has already applied records up to %s, which is after the target time %s",
+		fact := fmt.Sprintf("%s has already applied records up to %s, which is after the target time %s",
 			h.o.Node, applied.UTC().Format(time.RFC3339Nano), t.UTC().Format(time.RFC3339Nano))
+		return 0, refusal.UsageError(failover.ReasonTargetApplied, fact, remedyFurtherBehind)
 	}
 	return m.LSN, nil
 }
@@ -217,9 +223,12 @@ func (h *History) describeTarget(ctx context.Context, m *resolvedTarget, counted
 	lsn := m.LSN
 	switch {
 	case lsn < m.Applied.LSN:
-		return admin.UsageErrorf("LSN %d is before the applied position of %s (LSN %d), and applied records cannot be undone; use a node that is further behind, or restore a backup", lsn, h.o.Node, m.Applied.LSN)
+		fact := fmt.Sprintf("LSN %d is before the applied position of %s (LSN %d), and applied records cannot be undone",
+			lsn, h.o.Node, m.Applied.LSN)
+		return refusal.UsageError(failover.ReasonTargetApplied, fact, remedyFurtherBehind)
 	case lsn > end.LSN:
-		return admin.UsageErrorf("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
+		fact := fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", h.o.Node, end.LSN, lsn)
+		return refusal.UsageError(failover.ReasonTargetNotReached, fact, "choose an earlier target, or use a node that has those records")
 	}
 	at, err := h.o.Log.PositionAt(lsn)
 	if err != nil {

@@ -43,7 +43,7 @@ func (p *Client) Forward(ctx context.Context, peer, path string, body io.Reader,
 			continue
 		}
 		if e.Error != "" {
-			return lines.Bytes(), &admin.Error{Code: e.Code, Message: e.Error}
+			return lines.Bytes(), &admin.Error{Code: e.Code, Message: e.Error, Reason: e.Reason, Remedy: e.Remedy}
 		}
 		return lines.Bytes(), nil
 	}

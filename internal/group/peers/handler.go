@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"repld/failover"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
 
@@ -36,6 +37,7 @@ func JSONHandler[In, Out any](do func(context.Context, In) (Out, error)) http.Ha
 // WriteError writes an error response, with the code that replctl maps to an exit code.
 func WriteError(w http.ResponseWriter, status int, err error) {
 	e := Error{Code: admin.CodeFailed, Message: err.Error()}
+	e.Reason, e.Remedy = refusal.Describe(err)
 	var coded *admin.Error
 	switch {
 	case errors.As(err, &coded):

@@ -93,6 +93,8 @@ type Error struct {
 	Status  int    `json:"-"`
 	Code    string `json:"code"`
 	Message string `json:"error"`
+	Reason  string `json:"reason,omitempty"`
+	Remedy  string `json:"remedy,omitempty"`
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Message) }

@@ -17,13 +17,13 @@ type standby struct {
 
 // rankTargets returns the standbys that can take over on an occasion, best first, and the reasons
 // against the others that are in sync.
-func rankTargets(all []standby, on failover.Occasion) (targets, refusals []string) {
+func rankTargets(all []standby, on failover.Occasion) (targets []string, refusals []failover.Refusal) {
 	for _, s := range slices.SortedFunc(slices.Values(all), compareTargets) {
 		if s.State != replicate.StateStream || !s.Counts {
 			continue
 		}
-		if refusal := checkTarget(s.Name, s.condition, on); refusal != nil {
-			refusals = append(refusals, refusal.String())
+		if why := checkTarget(s.Name, s.condition, on); why != nil {
+			refusals = append(refusals, *why)
 		} else {
 			targets = append(targets, s.Name)
 		}

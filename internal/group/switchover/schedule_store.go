@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
 
@@ -82,7 +83,8 @@ func (s *scheduleStore) set(next admin.ScheduledSwitchover) (already bool, err e
 		if old.To == next.To && old.At.Equal(next.At) {
 			return true, nil
 		}
-		return false, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf("a switchover to %s is scheduled at %s already: cancel it with replctl switchover --cancel", old.TargetText(), old.At.UTC().Format(time.RFC3339))}
+		fact := fmt.Sprintf("a switchover to %s is scheduled at %s already", old.TargetText(), old.At.UTC().Format(time.RFC3339))
+		return false, refusal.Error(refusal.New(refusal.ReasonScheduled, fact, "cancel it with replctl switchover --cancel"))
 	}
 	text, err := json.Marshal(next)
 	if err == nil {
@@ -102,7 +104,7 @@ func (s *scheduleStore) cancel() (*admin.ScheduledSwitchover, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.begun {
-		return nil, &admin.Error{Code: admin.CodeRefused, Message: "the scheduled switchover has begun"}
+		return nil, refusal.Error(refusal.New(refusal.ReasonBusy, "the scheduled switchover has begun", "see replctl status"))
 	}
 	return s.clearLocked()
 }

@@ -1,7 +1,6 @@
 package switchover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
+	"repld/internal/group/refusal"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
@@ -67,7 +67,11 @@ func (h *Source) Run(ctx context.Context, to, reason string, emit func(admin.Eve
 
 // RunToAny is like Run, but tries each standby that can take over on an occasion, best first.
 func (h *Source) RunToAny(ctx context.Context, on failover.Occasion, reason string) (admin.PromoteResult, error) {
-	targets, failures := h.targets(on)
+	targets, refusals := h.targets(on)
+	if len(targets) == 0 {
+		return admin.PromoteResult{}, refusal.Error(refusals...)
+	}
+	var failures error
 	for _, to := range targets {
 		r, err := h.Run(ctx, to, reason, nil)
 		if err == nil {
@@ -88,11 +92,10 @@ func (h *Source) DryRun(to string) (admin.PromoteResult, error) {
 	if err != nil || r.Already {
 		return r, err
 	}
-	if refusal := checkTarget(r.Node, h.o.Condition(r.Node), failover.ByOperator); refusal != nil {
-		r.Allowed, r.Reasons = false, []string{refusal.String()}
-		return r, &admin.Error{Code: admin.CodeRefused, Message: refusal.String()}
+	if why := checkTarget(r.Node, h.o.Condition(r.Node), failover.ByOperator); why != nil {
+		err = refusal.Set(&r, *why)
 	}
-	return r, nil
+	return r, err
 }
 
 // chooseAndPrepare chooses the target and asks it to prepare. It changes nothing and does not pause
@@ -141,12 +144,14 @@ func (h *Source) formatReason(reason string) string {
 
 // Plan chooses the target and checks that it can take over now.
 func (h *Source) Plan(to string) (admin.PromoteResult, error) {
-	refuse := func(format string, args ...any) (admin.PromoteResult, error) {
-		e := &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
-		return admin.PromoteResult{Node: to, Plan: true, Reasons: []string{e.Message}}, e
+	refuse := func(all ...failover.Refusal) (admin.PromoteResult, error) {
+		r := admin.PromoteResult{Node: to, Plan: true}
+		err := refusal.Set(&r, all...)
+		return r, err
 	}
 	if !h.o.Active() {
-		return refuse("node %s is not active", h.o.Node)
+		const remedy = "see replctl status; if the active has failed, use replctl promote"
+		return refuse(refusal.New(failover.ReasonNoActive, "node "+h.o.Node+" is not active", remedy))
 	}
 	if to == h.o.Node { // a repeated request
 		e := h.o.Fence.Epoch()
@@ -160,18 +165,19 @@ func (h *Source) Plan(to string) (admin.PromoteResult, error) {
 		streams[s.Name] = s
 	}
 	if to == "" {
-		targets, err := h.targets(failover.ByOperator)
-		if err != nil {
-			return refuse("%v", err)
+		targets, refusals := h.targets(failover.ByOperator)
+		if len(targets) == 0 {
+			return refuse(refusals...)
 		}
 		to = targets[0]
 	}
 	s, ok := streams[to]
 	switch {
 	case !ok:
-		return refuse("node %s is not replicating from this node; see replctl status", to)
+		return refuse(refusal.New(failover.ReasonNoAnswer, "node "+to+" is not replicating from this node", "see replctl status"))
 	case s.State != replicate.StateStream || !s.Counts:
-		return refuse("node %s is not ready (state: %s, in sync: %t); wait until it has caught up", to, s.State, s.Counts)
+		fact := fmt.Sprintf("node %s is not ready (state: %s, in sync: %t)", to, s.State, s.Counts)
+		return refuse(refusal.New(failover.ReasonNotReady, fact, "wait until it has caught up"))
 	}
 	end := h.o.Store.Log.End()
 	r := admin.PromoteResult{
@@ -198,9 +204,9 @@ func (h *Source) targetSyncSet(node string) wal.SyncSet {
 	return wal.SyncSet{Members: members, K: h.o.K}
 }
 
-// targets returns the standbys that can take over on an occasion, best first. It returns an error
-// if there is none.
-func (h *Source) targets(on failover.Occasion) ([]string, error) {
+// targets returns the standbys that can take over on an occasion, best first. If there is none, it
+// returns at least one refusal.
+func (h *Source) targets(on failover.Occasion) ([]string, []failover.Refusal) {
 	var all []standby
 	for _, s := range h.o.Sender.Standbys() {
 		if s.Purpose == replicate.Follow {
@@ -208,10 +214,10 @@ func (h *Source) targets(on failover.Occasion) ([]string, error) {
 		}
 	}
 	targets, refusals := rankTargets(all, on)
-	if len(targets) == 0 {
-		return nil, errors.New(cmp.Or(strings.Join(refusals, "; "), "no standby is connected and in sync; see replctl status"))
+	if len(targets)+len(refusals) == 0 {
+		refusals = append(refusals, refusal.New(failover.ReasonNotReady, "no standby is connected and in sync", "see replctl status"))
 	}
-	return targets, nil
+	return targets, refusals
 }
 
 // prepareTimeout limits the preparation, excluding the pre_promote hook, which has its own timeout.
@@ -231,7 +237,7 @@ func (h *Source) prepareTarget(ctx context.Context, to, reason string) error {
 	}
 	failure := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
 	if fault != nil {
-		failure.Code = fault.Code
+		failure.Code, failure.Reason, failure.Remedy = fault.Code, fault.Reason, fault.Remedy
 	}
 	return failure
 }

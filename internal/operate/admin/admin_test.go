@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,6 +120,22 @@ func TestPromoteRefused(t *testing.T) {
 	}
 	if out.Node != "b" || len(out.Reasons) != 1 || len(lines) != 1 || lines[0] != "asking peers" {
 		t.Fatalf("result %+v, lines %q", out, lines)
+	}
+}
+
+func TestReasonAndRemedyReachTheClient(t *testing.T) {
+	sent := &admin.Error{Code: admin.CodeRefused, Message: "b is held; release it", Reason: "held", Remedy: "release it"}
+	c := client(t, &fakeHandler{promote: func(admin.PromoteRequest, func(admin.Event)) (admin.PromoteResult, error) {
+		return admin.PromoteResult{}, fmt.Errorf("group g: %w", sent)
+	}})
+	out, err := admin.Promote.Call(t.Context(), c, admin.PromoteRequest{}, nil)
+	want := []admin.Refusal{{Reason: "held", Fact: "group g: b is held", Remedy: "release it"}}
+	if got := admin.RefusalsOf(out, err); !slices.Equal(got, want) {
+		t.Errorf("refusals %+v, want %+v", got, want)
+	}
+	_, err = admin.ChangeFailback.Call(t.Context(), c, admin.FailbackRequest{}, nil)
+	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Reason != admin.ReasonUnknownPath {
+		t.Errorf("a path without a handler: %#v", err)
 	}
 }
 

@@ -10,6 +10,9 @@ import (
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"error"`
+	// Reason, if set, is a stable name of the cause; see [ReasonOf]. Remedy says what to do.
+	Reason string `json:"reason,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
 	// Unanswered is set by the client if the request may have run, but its answer was lost.
 	Unanswered bool `json:"-"`
 }

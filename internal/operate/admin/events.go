@@ -64,7 +64,7 @@ func eventError(e Event) error {
 	if code == "" {
 		code = CodeFailed
 	}
-	return &Error{Code: code, Message: e.Error}
+	return &Error{Code: code, Message: e.Error, Reason: e.Reason, Remedy: e.Remedy}
 }
 
 // eventWriter streams events to a client. After a write fails because the client disconnected, it
@@ -109,6 +109,7 @@ func (e *eventWriter) finish(field string, result any, failure error) {
 	if failure != nil {
 		fault := asError(failure)
 		ev.Code, ev.Error = fault.Code, fault.Message
+		ev.Reason, ev.Remedy = fault.Reason, fault.Remedy
 	}
 	text, err := json.Marshal(ev)
 	if err == nil && field != "" {

@@ -48,6 +48,9 @@ type GroupStopCheck struct {
 	Group string   `json:"group"`
 	Role  string   `json:"role,omitempty"` // of the node; empty if it is unknown
 	Why   []string `json:"why,omitempty"`  // reasons against a stop, even after a switchover
+	// Refusals has an entry for each of Why, unless the group could not be checked, or an older
+	// release has checked it.
+	Refusals []Refusal `json:"refusals,omitempty"`
 	// Successor is the standby to switch over to, if the node is the active.
 	Successor string `json:"successor,omitempty"`
 	// NeedsSwitchover is set if the node is the active and would not switch over when it stops.
@@ -65,7 +68,7 @@ func NewStopCheck(node string, groups []GroupStopCheck) StopCheck {
 	established := slices.ContainsFunc(groups, func(g GroupStopCheck) bool { return !g.New })
 	for i, g := range c.Groups {
 		if g.New && established {
-			c.Groups[i].Why, c.Groups[i].Unready = nil, ""
+			c.Groups[i].Why, c.Groups[i].Refusals, c.Groups[i].Unready = nil, nil, ""
 		}
 	}
 	c.MayStop, c.Ready = len(c.Objections()) == 0, len(c.UnreadyReasons()) == 0

@@ -133,10 +133,12 @@ func (s *Server) Audit(who Caller, verb, request string) (done func(error)) {
 }
 
 func (s *Server) errNotServed(path string) error {
+	e := &Error{Code: CodeUsage, Message: "no such path: " + path, Reason: ReasonUnknownPath}
 	if s.o.Witness != nil {
-		return UsageErrorf("node %s is a witness and does not serve %s: run the command on a data node", s.o.Node, path)
+		e.Remedy = "run the command on a data node"
+		e.Message = fmt.Sprintf("node %s is a witness and does not serve %s: %s", s.o.Node, path, e.Remedy)
 	}
-	return UsageErrorf("no such path: %s", path)
+	return e
 }
 
 // HandleReady makes s answer [Ready]. check returns why the node is not ready, or nil.
@@ -200,7 +202,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, limit int64, into any
 func asError(err error) *Error {
 	var fault *Error
 	if errors.As(err, &fault) {
-		return &Error{Code: fault.Code, Message: err.Error()}
+		return &Error{Code: fault.Code, Message: err.Error(), Reason: fault.Reason, Remedy: fault.Remedy}
 	}
 	return &Error{Code: CodeFailed, Message: err.Error()}
 }

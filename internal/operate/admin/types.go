@@ -71,6 +71,8 @@ type TakeoverForecast struct {
 	Enabled    bool     `json:"meant"`           // failover is automatic and not paused
 	Successors []string `json:"heirs,omitempty"` // nodes that would take over
 	Why        []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
+	// Refusals has an entry for each of Why, unless the node runs an older release.
+	Refusals []Refusal `json:"refusals,omitempty"`
 
 	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
 	Mismatches []string `json:"mismatches,omitempty"`
@@ -303,7 +305,25 @@ type PromoteResult struct {
 	Notes []string `json:"notes,omitempty"`
 	// Changes lists what the command did besides starting an epoch. They remain if it fails.
 	Changes []string `json:"changes,omitempty"`
+	// Refusals has an entry for each of the Reasons of a refusal; see [RefusalsOf].
+	Refusals []Refusal `json:"refusals,omitempty"`
+	// Steps are the steps of a promotion's plan, in order.
+	Steps []PromoteStep `json:"steps,omitempty"`
+	// Consent lists, in a plan, the Consent… values that the promotion requires, given or not.
+	Consent []string `json:"consent,omitempty"`
 }
+
+// PromoteStep is one step of a promotion.
+type PromoteStep struct {
+	Action string `json:"action"` // stable, unlike the text
+	Text   string `json:"text"`
+}
+
+// The kinds of consent to a promotion, named after the fields of [PromoteRequest] that give them.
+const (
+	ConsentDataLoss = "allow_data_loss"
+	ConsentCut      = "accept_cut"
+)
 
 // VerifyRequest asks for a consistency check of all nodes.
 type VerifyRequest struct {
@@ -375,6 +395,9 @@ type Event struct {
 	Done    bool    `json:"done,omitempty"`
 	Code    string  `json:"code,omitempty"` // one of the Code… values on failure
 	Error   string  `json:"error,omitempty"`
+	// Reason and Remedy are as in [Error].
+	Reason string `json:"reason,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.

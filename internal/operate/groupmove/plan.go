@@ -65,7 +65,8 @@ func (r Request) checkHold(p plan, status func() (admin.ClusterStatus, error)) e
 	}
 	st, err := status()
 	if err != nil {
-		return refused("%s does not say whether it is held: %v; repeat the command, or stop that node first", r.From, err)
+		message := fmt.Sprintf("%s does not say whether it is held: %v; repeat the command, or stop that node first", r.From, err)
+		return &admin.Error{Code: admin.CodeRefused, Message: message, Reason: admin.ReasonRepeat}
 	}
 	if slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool { return n.Node == r.From && n.Hold != nil }) {
 		return r.refuseHeld()

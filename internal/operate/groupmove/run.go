@@ -99,7 +99,8 @@ func Run(ctx context.Context, c *admin.Client, r Request, progress func(admin.Ev
 			return result, fmt.Errorf("the move is incomplete: %w", err)
 		}
 		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
-			return result, fmt.Errorf("the move is incomplete: %v; repeat the command to continue it", err)
+			message := fmt.Sprintf("the move is incomplete: %v; repeat the command to continue it", err)
+			return result, &admin.Error{Code: admin.CodeFailed, Message: message, Reason: admin.ReasonRepeat}
 		}
 	}
 	if !r.KeepData {

@@ -3,7 +3,6 @@ package rebalance
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -37,7 +36,7 @@ func Run(ctx context.Context, c *admin.Client, plan Plan, drain time.Duration, p
 			err = groupmove.Retry(ctx, stepPatience, progress, func() error { return runStep(ctx, c.ForGroup(s.Group), s) })
 		}
 		if err != nil { // not wrapped, because a refusal would mean that nothing has changed
-			if !strings.Contains(err.Error(), "repeat the command") {
+			if admin.ReasonOf(err) != admin.ReasonRepeat {
 				err = fmt.Errorf("%w; repeat the command to continue", err)
 			}
 			return out, fmt.Errorf("could not %s: %v", s, err)

@@ -1,0 +1,75 @@
+package refusal
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"repld/failover"
+	"repld/internal/operate/admin"
+)
+
+// The reasons for which a group refuses a promotion or switchover that package failover may allow.
+const (
+	ReasonHookRejected   failover.Reason = "hook-rejected"
+	ReasonFormerVoters   failover.Reason = "former-voters"
+	ReasonVoterReachable failover.Reason = "voter-reachable"
+	ReasonLogShipping    failover.Reason = "log-shipping"
+	ReasonArchiveAhead   failover.Reason = "archive-ahead"
+	ReasonUnconfirmed    failover.Reason = "unconfirmed"
+	ReasonSyncChange     failover.Reason = "sync-change"
+	ReasonScheduled      failover.Reason = "scheduled"
+	ReasonBusy           failover.Reason = "busy"
+)
+
+// New returns a refusal that no consent overrides.
+func New(reason failover.Reason, fact, remedy string) failover.Refusal {
+	return failover.Refusal{Reason: reason, Fact: fact, Remedy: remedy}
+}
+
+// List converts refusals to their admin API form.
+func List(all ...failover.Refusal) (list []admin.Refusal) {
+	for _, r := range all {
+		remedy := cmp.Or(r.Remedy, "remove that cause, then try again") // the fact says how
+		list = append(list, admin.Refusal{Reason: string(r.Reason), Fact: r.Fact, Remedy: remedy, Overridable: r.Overridable})
+	}
+	return list
+}
+
+// Error returns an error with [admin.CodeRefused] for one or more refusals. It has the reason of
+// the first, and the texts and remedies of all.
+func Error(all ...failover.Refusal) *admin.Error {
+	return &admin.Error{
+		Code:    admin.CodeRefused,
+		Message: strings.Join(failover.RefusalTexts(all), "; "),
+		Reason:  string(all[0].Reason),
+		Remedy:  strings.Join(admin.Remedies(List(all...)), "; "),
+	}
+}
+
+// UsageError is like [Error] for a request that is wrong for this node, and has [admin.CodeUsage].
+func UsageError(reason failover.Reason, fact, remedy string) error {
+	e := Error(New(reason, fact, remedy))
+	e.Code = admin.CodeUsage
+	return e
+}
+
+// Set makes r the result of a refused request, and returns its error.
+func Set(r *admin.PromoteResult, all ...failover.Refusal) error {
+	r.Allowed, r.Reasons, r.Refusals = false, failover.RefusalTexts(all), List(all...)
+	return Error(all...)
+}
+
+// Describe returns the reason and the remedy of err, which are empty if it has none.
+func Describe(err error) (reason, remedy string) {
+	if e, ok := errors.AsType[*admin.Error](err); ok {
+		return e.Reason, e.Remedy
+	}
+	if refused, ok := errors.AsType[*failover.RefusedError](err); ok && len(refused.Plan.Refusals) > 0 {
+		return Describe(Error(refused.Plan.Refusals...))
+	}
+	if errors.Is(err, failover.ErrBusy) {
+		return string(ReasonBusy), "wait for the other operation, then see replctl status"
+	}
+	return "", ""
+}
