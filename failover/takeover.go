@@ -245,6 +245,13 @@ func (q *takeoverEval) condition(node string) Condition {
 	return q.Stands[node].condition(q.answers[node])
 }
 
+// mayVote reports whether node answers from a data directory that may vote in elections and grant a
+// lease (R16).
+func (q *takeoverEval) mayVote(node string) bool {
+	a := q.answers[node]
+	return a.Reachable && (q.Members == nil || q.Members.Incarnations[node].MayVote(a.Incarnation))
+}
+
 // checkLead applies [Condition.CheckLead] to a reachable data node.
 func (q *takeoverEval) checkLead(node string, on Occasion) *Refusal {
 	silent := slices.ContainsFunc(q.Nodes, func(n string) bool { return !q.answers[n].Reachable || !q.condition(n).hasOwnLog() })
@@ -336,7 +343,7 @@ func (q *takeoverEval) electionBlocker(node string) *Refusal {
 		voters = slices.Concat(s.Nodes, s.Witnesses)
 	}
 	t := q.Members.tally(node, voters, q.Away, func(v string) bool {
-		return q.answers[v].Reachable && objects(v) == eligible && q.Stands[v].acceptsCandidate(node)
+		return q.mayVote(v) && objects(v) == eligible && q.Stands[v].acceptsCandidate(node)
 	})
 	if t.won {
 		return nil
@@ -350,6 +357,8 @@ func (q *takeoverEval) electionBlocker(node string) *Refusal {
 	for _, v := range t.voters {
 		switch b := objects(v); {
 		case !q.answers[v].Reachable:
+		case !q.mayVote(v):
+			against = append(against, v+" (its data directory is new)")
 		case !q.Stands[v].acceptsCandidate(node):
 			against = append(against, fmt.Sprintf("%s (its configuration does not list %s as a data node)", v, node))
 			fix = "give all nodes the same peers and nodes settings, and restart " + v

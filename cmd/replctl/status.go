@@ -154,6 +154,9 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	for _, text := range statusNotes(st) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
+	if len(st.Remedies) > 0 {
+		_, _ = fmt.Fprintf(w, "to resume writes:\n  - %s\n", strings.Join(st.Remedies, "\n  - or "))
+	}
 }
 
 // takeOverText prints which nodes would take over automatically and which an operator can promote.

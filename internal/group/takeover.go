@@ -136,10 +136,19 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",
 			strings.Join(o.Mismatches, "; ")))
 	}
+	if refusesWrites(*c, p) {
+		c.Remedies = failover.Remedies(p)
+	}
 	if c.Active != "" && o.Stuck() {
 		c.RaiseAlarm("no-take-over", noSuccessorMessage(c.Active, o))
 	}
 	return o
+}
+
+// refusesWrites reports whether the group has no active, or one that cannot serve or is full.
+func refusesWrites(c admin.ClusterStatus, p failover.TakeoverInput) bool {
+	cannotServe := slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Node == c.Active && n.NotServing != "" })
+	return c.LacksActive() || (cannotServe && len(c.Nodes) > 1) || p.Stands[c.Active].Full
 }
 
 // noSuccessorMessage returns the message that explains why no node would take over from active.

@@ -230,6 +230,9 @@ func (n *Node) Status(ctx context.Context, local bool) admin.ClusterStatus {
 	return n.group.ClusterStatus(ctx, local)
 }
 
+// Group returns the node's group, so that a simulation can read its token and set its clock.
+func (n *Node) Group() *group.Group { return n.group }
+
 // tasks lists every long-lived goroutine, in the order in which they start; they stop in reverse.
 func (n *Node) tasks() []group.Task {
 	role, services := n.group.Tasks()

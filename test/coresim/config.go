@@ -34,6 +34,7 @@ type Config struct {
 	Elections         bool   // automatic failover; requires Leases
 	Preferred         string // preferred active, "" for none
 	Confirmed         bool   // a majority confirms each read
+	Outage            bool   // progress is judged before all nodes are healed; see DrawOutage
 	Events            []Event
 	RestartWipedEarly bool // restart a wiped node without waiting for the others to agree
 	Mutant            Mutant

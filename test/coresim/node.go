@@ -49,6 +49,7 @@ type node struct {
 	failSync     bool              // the next sync of the log fails
 	backup       *disk             // an earlier copy of the disk
 	snapshot     *vmSnapshot       // an earlier copy of disk and memory
+	keptDown     bool              // a lasting fault prevents its start
 	removed      bool              // it has learned that it was removed
 	rejoinedWith *failover.Members // the membership when it was added back
 
@@ -117,7 +118,7 @@ func (d *disk) flush(s *Sim, applied wal.Position) {
 // start recovers the disk and begins as a standby as a node does.
 func (n *node) start() {
 	s, d := n.s, n.disk
-	if n.proc != nil || n.removed || s.check.Err() != nil {
+	if n.proc != nil || n.removed || n.keptDown || s.check.Err() != nil {
 		return
 	}
 	s.stats.Restarts++

@@ -43,6 +43,9 @@ func Run(c Config, lines int) Result {
 		s.at(e.At, nil, func() { s.inject(e) })
 	}
 	s.run(c.Length, nil)
+	if c.Outage && s.stopped == nil {
+		s.judgeProgress()
+	}
 	if s.stopped == nil {
 		s.heal()
 	}

@@ -79,6 +79,7 @@ type Stats struct {
 	Unsaved        int
 	Forked         int       // runs ended by a forked history (revert.go)
 	BrokenPromises int       // runs ended by an ack below a promised epoch (revert.go)
+	Resumed        int       // outages in which writes resumed without an operator
 	Epoch          wal.Epoch // highest
 	Healed         Time      // time from the last fault until healthy
 }
@@ -120,6 +121,7 @@ func (s *Stats) add(o Stats) {
 	s.Rejoined += o.Rejoined
 	s.Nudged += o.Nudged
 	s.Stuck += o.Stuck
+	s.Resumed += o.Resumed
 	s.Epoch = max(s.Epoch, o.Epoch)
 	s.Healed = max(s.Healed, o.Healed)
 }

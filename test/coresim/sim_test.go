@@ -37,8 +37,14 @@ const firstRemovalSeed = 8_000_000_000
 // firstRevertSeed starts the range of seeds with VM rollbacks.
 const firstRevertSeed = 9_000_000_000
 
+// firstOutageSeed starts the range of seeds that judge progress.
+const firstOutageSeed = 10_000_000_000
+
 // configForSeed returns a seed's configuration in a sweep. Every fourth one targets leases.
 func configForSeed(seed uint64) Config {
+	if seed >= firstOutageSeed {
+		return DrawOutage(seed)
+	}
 	if seed >= firstRevertSeed {
 		return DrawReverts(seed)
 	}
@@ -102,6 +108,19 @@ func TestSeeds(t *testing.T) {
 	if runs >= 300 && (all.Promotions < runs || all.Switchover == 0 || all.Seeded == 0 || all.Cut == 0 || all.SetChanges == 0 || all.Acked == 0 || all.Elections == 0 || all.SteppedDown == 0 || all.Read == 0 ||
 		all.ReorderedBeats == 0 || all.Frozen == 0 || all.Rejected == 0 || all.Reconfigured == 0) {
 		t.Errorf("the lives are idle: %+v", all)
+	}
+}
+
+// TestOutages checks R30 on a fixed number of seeds, or on REPLD_SEEDS.
+func TestOutages(t *testing.T) {
+	seeds := envNumber(t, "REPLD_SEEDS", 300)
+	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return firstOutageSeed + n, n < seeds })
+	for _, r := range failed {
+		t.Errorf("%v\n%s", r.Config, Shrink(r, 200, 60).Report())
+	}
+	t.Logf("%d seeds: %+v", runs, all)
+	if all.Resumed < runs/2 {
+		t.Errorf("writes resumed in only %d of %d outages", all.Resumed, runs)
 	}
 }
 

@@ -87,11 +87,18 @@ func (p *proc) majority() bool { return p.s.c.Elections && !p.n.manual && !p.n.d
 func (v *voter) self() failover.Self {
 	p := v.p
 	st, durable := p.fence.State(), p.log().Durable()
-	return failover.Self{Beat: failover.Beat{
-		Node: p.n.name, Inc: strconv.FormatUint(p.n.disk.incarnation, 10), Role: p.machine.Role(), Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, p.commit.lsn), Voter: st.Voter,
-		Blank: durable == (wal.Position{}) && p.log().Start() == (wal.Position{}), Lagged: p.s.c.Lagged == p.n.id, Paused: p.n.disk.paused,
-		Members: p.n.disk.members,
+	self := failover.Self{Beat: failover.Beat{
+		Node: p.n.name, Inc: strconv.FormatUint(p.n.disk.incarnation, 10), Role: p.machine.Role(),
+		Epoch: st.Epoch(), Holder: st.Holder(), Sync: st.Sync(), Position: durable, End: max(durable.LSN, p.commit.lsn),
+		Paused: p.n.disk.paused, Members: p.n.disk.members,
 	}}
+	self.SetCondition(failover.Condition{
+		Blank:      durable == (wal.Position{}) && p.log().Start() == (wal.Position{}),
+		Incomplete: !st.Voter,
+		Doubt:      !st.Voter && p.doubt,
+		Lagged:     p.s.c.Lagged == p.n.id,
+	})
+	return self
 }
 
 // nextHeartbeat returns this node's next heartbeat.

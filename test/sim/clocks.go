@@ -2,9 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
+	"repld/test/torture/history"
 	"repld/wal"
 )
 
@@ -37,4 +40,28 @@ func (l *simulation) checkSkewAlarm() {
 // hasAlarm reports whether one of the node's alarms contains text.
 func (p *process) hasAlarm(text string) bool {
 	return strings.Contains(fmt.Sprint(p.status().Alarms), text)
+}
+
+// drawClockSteps sets one node's clock forward and back, in half of the runs.
+func drawClockSteps(r *rand.Rand, c Config) (steps []Event) {
+	node := r.IntN(c.Nodes)
+	for range r.IntN(2) * 4 {
+		steps = append(steps, Event{At: time.Duration(r.Int64N(int64(c.Length))), Kind: ClockStep, Node: node, Arg: 2 * (r.IntN(3) - 1)})
+	}
+	return steps
+}
+
+// contendForLock tries to take a lock of one hour again and again. A step of a minority of the
+// clocks must not give it to a second client (R19).
+func (l *simulation) contendForLock() {
+	c := caller{l: l, rng: rand.New(rand.NewPCG(l.c.Seed, 500))}
+	defer c.close()
+	for taken := false; l.working(); l.sleep(500 * time.Millisecond) {
+		reply, out := c.do("SET", "lock", fmt.Sprint("lock#", time.Since(l.began)), "NX", "EX", "3600")
+		granted := out == history.OK && len(reply) > 0
+		if granted && taken && !l.facts.lossAllowed() {
+			l.facts.fail("R19", "%s has granted a lock that another client holds", l.hosts[c.target].name)
+		}
+		taken = taken || granted
+	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -37,6 +38,7 @@ type Config struct {
 	Lag        time.Duration   // that node's apply delay
 	Segment    int64           // bytes of a log segment
 	Retain     int64           // log budget, bytes
+	Reserve    int64           // disk.reserve, bytes
 	MemTable   int64           // memtable size in bytes
 	Memory     int64           // bytes of log kept in memory; older frames are read from disk
 	Codec      wal.Codec
@@ -55,15 +57,17 @@ type Config struct {
 	Pipelines bool // each node has a client that sends pipelines of scripts and transactions
 	Idle      Span // when clients send nothing
 
+	Outage *Outage // follows the fault phase, unless it is nil
+
 	turns map[string]*heartbeat.RoundRobin // by node, set by RunGroups
 }
 
 // String formats the configuration on one line.
 func (c Config) String() string {
 	return fmt.Sprintf("seed %d: %d nodes, k %d, shared token %v, raft %v, witness %v, scrub %v, automatic %v, drift %d/1000, skews %v, shrink %v, local reads %v, forward %v, wait %v, hook %v, max_loss %v, lagged %d by %v, segments of %d, retain %d, memtable %d, log in memory %d, codec %v, heartbeat %v, delay %v+%v, "+
-		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events",
+		"sync up to %v, %d writers every %v %d at once, values up to %d bytes, %v with %d events, outage %v",
 		c.Seed, c.Nodes, c.K, c.Shared, c.Raft, c.Witness, c.Scrub, c.Auto, c.Drift, c.Skews, c.Shrink, c.LocalReads, c.Forward, c.Wait, c.Hook, c.MaxLoss, c.Lagged, c.Lag, c.Segment, c.Retain, c.MemTable, c.Memory, c.Codec, c.Heartbeat, c.Delay, c.Jitter,
-		c.Slow, c.Writers, c.WriteInterval, c.Burst, c.Value, c.Length, len(c.Events))
+		c.Slow, c.Writers, c.WriteInterval, c.Burst, c.Value, c.Length, len(c.Events), c.Outage)
 }
 
 // Kind is what an Event does.
@@ -116,6 +120,8 @@ const (
 	Join        Kind = "join"   // an operator adds node, replacing peer if Arg is 1
 	Remove      Kind = "remove" // an operator removes node permanently
 	Pause       Kind = "pause"  // an operator pauses automatic failover for For
+	// Node's wall clock is Arg hours ahead from now on, until the node restarts.
+	ClockStep Kind = "clock-step"
 )
 
 // fault reports whether k is a fault rather than an operator command.
@@ -143,6 +149,8 @@ func (e Event) String() string {
 	return fmt.Sprintf("%8.3f s %s node %s peer %s for %v arg %d", e.At.Seconds(), e.Kind, name(e.Node), name(e.Peer), e.For, e.Arg)
 }
 
+func byTime(a, b Event) int { return cmp.Compare(a.At, b.At) }
+
 func name(i int) string { return string(rune('a' + i)) }
 
 // Draw makes the configuration of a seed: its own sizes, policies and mix of faults (swarm
@@ -157,6 +165,7 @@ func Draw(seed uint64) Config {
 	}
 	c.Memory = []int64{4 << 10, 64 << 10, 1 << 20}[r.IntN(3)]
 	c.Retain = c.Segment * int64(3+r.IntN(6))
+	c.Reserve = 256 << 10
 	c.Burst = []int{1, 4, 8, 16, 16, 32}[r.IntN(6)]
 	// About 50 writes/s, reads, refusals and outages included.
 	c.WriteInterval = time.Duration(c.Writers*c.Burst) * 10 * time.Millisecond
@@ -206,7 +215,7 @@ func Draw(seed uint64) Config {
 	if c.Nodes > 1 && odd.IntN(4) == 0 {
 		c.Events = append(c.Events, Event{At: time.Duration(odd.Int64N(int64(c.Length))), Kind: Clone, Node: odd.IntN(c.Nodes), For: time.Duration(3+odd.IntN(20)) * time.Second})
 	}
-	slices.SortStableFunc(c.Events, func(a, b Event) int { return int(a.At - b.At) })
+	slices.SortStableFunc(c.Events, byTime)
 	return c
 }
 

@@ -13,16 +13,16 @@ import (
 // Parameters of a healthy disk.
 const (
 	diskBytes      = 64 << 20
-	diskReserve    = 256 << 10
 	activeSegments = 3 // segments that a running process writes to, or has written just now
 )
 
-// fill leaves a host's disk with little or no free space (D5).
-func (h *host) fill(r *rand.Rand) (undo func()) {
+// fill leaves a host's disk with little free space, but at least the given bytes (D5). The reserve
+// file takes no space on this disk, so they also stand for what its removal frees.
+func (h *host) fill(r *rand.Rand, least int64) (undo func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.full++
-	h.capacity = h.disk.Used() + r.Int64N(diskReserve/4)
+	h.capacity = h.disk.Used() + least + r.Int64N(h.l.c.Reserve/4-least)
 	h.disk.SetCapacity(h.capacity)
 	if h.proc != nil {
 		h.proc.delayDiskFullErrors()
@@ -132,6 +132,24 @@ func (h *host) flipBit(r *rand.Rand, runs bool) bool {
 	return true
 }
 
+// tearLastWrite powers the host off, and damages the end of its last unsynced write to the log.
+// Recovery cannot tell that from the corruption of a durable record (R8).
+func (h *host) tearLastWrite() {
+	h.mu.Lock()
+	writes := slices.DeleteFunc(h.disk.Unsynced(h.disk.Clock().Now()), func(op faultfs.Op) bool {
+		return op.Kind != faultfs.OpWrite || !strings.HasSuffix(op.Path, ".seg")
+	})
+	running := h.proc != nil
+	h.mu.Unlock()
+	h.powerOff(faultfs.Everything())
+	if running && len(writes) > 0 {
+		last := writes[len(writes)-1]
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.disk.Flip(last.Path, 8*(last.Offset+int64(last.Length)-1))
+	}
+}
+
 // anyCorrupted reports whether a bit was flipped on any node's disk.
 func (l *simulation) anyCorrupted() bool {
 	for _, h := range l.hosts {
@@ -179,7 +197,7 @@ func (h *host) replaceCorruptDisk(err error) bool {
 	}
 	h.l.log.logf("%s does not start with a damaged disk: %v", h.name, err)
 	h.l.count(func(s *Stats) { s.Replaced++ })
-	h.wipe()
+	h.exchangeDisk(faultfs.NewDisk())
 	h.keepDown(true)
 	h.l.goroutines.Go(func() {
 		for !h.l.stopping() && !h.l.othersAgree(h) {

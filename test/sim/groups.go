@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -33,7 +32,7 @@ func DrawGroups(seed uint64) []Config {
 	}
 	last := []Kind{Kill, Crash, Isolate}[r.IntN(3)]
 	c.Events = append(c.Events, Event{At: 56 * time.Second, Kind: last, Node: r.IntN(c.Nodes), For: 5 * time.Second})
-	slices.SortStableFunc(c.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(c.Events, byTime)
 	second := c
 	c.Idle, second.Idle = Span{44 * time.Second, 57 * time.Second}, Span{30 * time.Second, 60 * time.Second}
 	second.Seed = ^seed // other clients, delays and torn writes

@@ -101,7 +101,7 @@ func (h *host) options(p *process) node.Options {
 	o.State.Memtable, o.State.Cache, o.State.OnFetch = settings.Size(c.MemTable), 256<<10, p.awaitRead
 	o.Limits.Stall, o.Limits.CommitTimeout = stallLimit, commitTimeout
 	o.Heartbeat.Interval, o.Heartbeat.Epochs, o.Heartbeat.Pause = c.Heartbeat, 4*c.Heartbeat, 4*c.Heartbeat
-	o.Disk.Reserve, o.WAL.RepairWait = diskReserve, 3*time.Second
+	o.Disk.Reserve, o.WAL.RepairWait = settings.Size(c.Reserve), 3*time.Second
 	if c.Scrub {
 		o.Scrub.Every = 5 * time.Second
 	}
@@ -117,7 +117,7 @@ func (h *host) options(p *process) node.Options {
 		o.Failover.MaxLossRecords = 1000
 	}
 	if c.Shrink {
-		o.Sync.Policy = settings.PolicyShrink
+		o.Sync.Policy, o.ShrinkOnDeath = settings.PolicyShrink, c.Outage != nil
 	}
 	if c.LocalReads {
 		o.Reads = settings.ReadsLocal
@@ -212,7 +212,12 @@ func (h *host) start() {
 	p.probe.restarted(h.incarnation, s.Epoch, s.Holder)
 	h.proc = p
 	h.mu.Unlock()
-	h.l.count(func(s *Stats) { s.Starts++ })
+	h.l.count(func(s *Stats) {
+		s.Starts++
+		if p.node.Group().Store.Recovery.Doubt {
+			s.Torn++
+		}
+	})
 	p.run()
 }
 
@@ -310,19 +315,11 @@ func (h *host) stop() error {
 	}
 	p.stopRequested = true
 	h.mu.Unlock()
+	h.l.stoppedCleanly.Store(true)
 	p.release()
 	p.cancel()
 	<-p.ended
 	return p.result
-}
-
-// wipe empties the disk.
-func (h *host) wipe() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.disk, h.corrupted = faultfs.NewDisk(), false
-	h.disk.SetCapacity(h.capacity)
-	h.incarnation++
 }
 
 // keepDown adds or removes one reason for the host to stay down.

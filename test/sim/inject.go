@@ -20,10 +20,7 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 			done()
 		})
 	}
-	cut := func(from, to string) func() {
-		l.net.cut(from, to, true)
-		return func() { l.net.cut(from, to, false) }
-	}
+	cut := l.cut
 	switch e.Kind {
 	case Crash:
 		l.killAndRestart(h, faultfs.Random(r.Uint64()), e.For, done)
@@ -77,7 +74,7 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 	case SlowSync:
 		lasting(l.slow(h))
 	case Freeze:
-		undo := []func(){l.isolate(h, true), l.slow(h), cut(clients, h.name+"/service"), cut(h.name+"/service", clients)}
+		undo := []func(){l.isolate(h, true), l.slow(h), l.cutClients(h.name)}
 		lasting(callAll(undo))
 	case FailSync:
 		l.failOnce(h, faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: "wal/*.seg", Times: 1, Fault: faultfs.DropPages(errInjected)}, e, done)
@@ -92,7 +89,7 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		}
 		l.after(4*e.For, done)
 	case FillDisk:
-		lasting(h.fill(r))
+		lasting(h.fill(r, 0))
 	case BitFlip:
 		l.injectBitFlip(h, e, r, done)
 	case Wipe:
@@ -145,12 +142,28 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 	case Remove:
 		l.remove(h)
 		done()
+	case ClockStep:
+		if p := h.running(); p != nil {
+			p.node.Group().Voter.Clocks.SetSkew(time.Duration(e.Arg) * time.Hour)
+		}
+		done()
 	case Demote:
 		if a := l.active(); a != nil {
 			l.post(a, admin.Demote.Path, admin.DemoteRequest{Reason: "for a test"})
 		}
 		done()
 	}
+}
+
+// cut blocks the traffic in one direction.
+func (l *simulation) cut(from, to string) (undo func()) {
+	l.net.cut(from, to, true)
+	return func() { l.net.cut(from, to, false) }
+}
+
+// cutClients blocks the traffic between a node and the clients.
+func (l *simulation) cutClients(node string) (undo func()) {
+	return callAll([]func(){l.cut(clients, node+"/service"), l.cut(node+"/service", clients)})
 }
 
 func callAll(undo []func()) func() {
@@ -256,7 +269,7 @@ func (l *simulation) wipeDisk(h *host, d time.Duration, done func()) {
 		done()
 		return
 	}
-	h.wipe()
+	h.exchangeDisk(faultfs.NewDisk())
 	l.goroutines.Go(func() {
 		l.sleep(d)
 		for !l.stopping() && !l.othersAgree(h) {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -49,7 +48,7 @@ func (c Config) withFaults(r *rand.Rand) Config {
 		e.Peer = (e.Node + 1 + r.IntN(c.Nodes-1)) % c.Nodes
 		c.Events = append(c.Events, e)
 	}
-	slices.SortStableFunc(c.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(c.Events, byTime)
 	return c
 }
 

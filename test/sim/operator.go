@@ -22,7 +22,7 @@ func (w *operator) run() {
 	for !w.l.stopping() {
 		w.l.sleep(time.Second)
 		w.l.sampleEpochs()
-		if w.l.active() != nil {
+		if w.l.active() != nil || (w.l.c.Outage != nil && !w.l.faultPhaseOver()) {
 			w.since = time.Now()
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -61,6 +62,12 @@ type Stats struct {
 	// Scripts that were answered although the read before them lost its reply.
 	Recovered int
 	Healed    time.Duration // longest time from the last fault to health
+
+	Torn          int           // starts with a log whose last write is in doubt
+	Resumed       int           // times that writes resumed in an outage
+	Remedied      int           // remedies executed
+	Forecasts     int           // forecasts compared with the event
+	LongestOutage time.Duration // longest time until writes resumed without a further remedy
 }
 
 // Result is the outcome of a run.
@@ -73,8 +80,12 @@ type Result struct {
 
 // Report describes a failure: the error, configuration, replay command, events and log.
 func (r Result) Report() string {
-	return fmt.Sprintf("%v\n%v\nreplay (a life is the same only as far as the scheduler lets it; REPLD_TIMES repeats it): REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v\nevents:\n%s\nlast lines:\n%s",
-		r.Err, r.Config, r.Config.Seed, formatEvents(r.Config.Events), r.Log)
+	replay := fmt.Sprintf("REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v", r.Config.Seed)
+	if r.Config.Outage != nil {
+		replay = "REPLD_OUTAGE=1 " + replay
+	}
+	return fmt.Sprintf("%v\n%v\nreplay (runs of a seed differ with the scheduler): %s\nevents:\n%s\nlast lines:\n%s",
+		r.Err, r.Config, replay, formatEvents(r.Config.Events), r.Log)
 }
 
 // simulation is one run of a cluster inside a synctest bubble.
@@ -94,6 +105,8 @@ type simulation struct {
 	workers       []*history.Worker
 	pipeliners    []*pipeliner
 	pinnedClients sync.WaitGroup // clients that stay with an active that was cut off
+
+	stoppedCleanly atomic.Bool // some data node has been stopped on purpose
 
 	mu            sync.Mutex
 	faultsStopped bool
@@ -121,7 +134,7 @@ func Run(c Config, verbose func(string)) Result {
 		l.witness = &witness{l: l, disk: faultfs.NewDisk(), rng: rand.New(rand.NewPCG(c.Seed, 0x317))}
 		l.goroutines.Go(l.witness.start)
 	}
-	if c.Nodes > 1 {
+	if c.Nodes > 1 && c.Outage == nil {
 		l.goroutines.Go(l.bootstrap)
 	}
 	var writers sync.WaitGroup
@@ -143,7 +156,13 @@ func Run(c Config, verbose func(string)) Result {
 	}
 	watcher := &operator{l: l, gracePeriod: patience}
 	l.goroutines.Go(watcher.run)
+	if c.Outage != nil {
+		writers.Go(l.contendForLock)
+	}
 	l.runFaultPhase()
+	if c.Outage != nil {
+		l.runOutage()
+	}
 	l.heal(&writers)
 	close(l.end)
 	writers.Wait()
@@ -154,7 +173,7 @@ func Run(c Config, verbose func(string)) Result {
 		}
 	}
 	if l.witness != nil {
-		l.witness.stop()
+		l.witness.shutDown()
 	}
 	l.goroutines.Wait()
 	time.Sleep(shutdownGrace) // background shutdowns must finish before Run returns
@@ -192,12 +211,17 @@ func (l *simulation) runFaultPhase() {
 	l.sleep(time.Until(l.began.Add(l.c.Length)))
 }
 
-// heal runs the second phase, without faults. The cluster must become healthy in time and accept a
-// write, and all replicas must match.
-func (l *simulation) heal(writers *sync.WaitGroup) {
+// awaitEndOfFaults waits until the faults of all events have ended.
+func (l *simulation) awaitEndOfFaults() {
 	for l.activeFaultKinds() > 0 && l.facts.err() == nil {
 		l.sleep(100 * time.Millisecond)
 	}
+}
+
+// heal runs the second phase, without faults. The cluster must become healthy in time and accept a
+// write, and all replicas must match.
+func (l *simulation) heal(writers *sync.WaitGroup) {
+	l.awaitEndOfFaults()
 	l.mu.Lock()
 	l.faultsStopped = true
 	l.mu.Unlock()
@@ -220,12 +244,7 @@ func (l *simulation) awaitRecovery() bool {
 	why := "not looked at"
 	for why != "" && time.Since(began) < healthyWithin+2*l.c.Lag && l.facts.err() == nil {
 		l.sleep(100 * time.Millisecond)
-		for _, h := range l.hosts {
-			h.start()
-		}
-		if l.witness != nil {
-			l.witness.start()
-		}
+		l.startAll()
 		if why = l.unhealthy(true); why == "" {
 			why = l.finalWrite()
 		}
@@ -247,16 +266,9 @@ func (l *simulation) finalWrite() string {
 	if a == nil {
 		return "no node is active"
 	}
-	c, err := l.dial(a.name)
-	if err != nil {
-		return err.Error()
-	}
-	defer c.Close()
-	value := fmt.Sprintf("final#%v", time.Since(l.began))
-	if _, err := c.do("SET", "final", value); err != nil {
+	if err := l.writeOnce(a.name, "final"); err != nil {
 		return fmt.Sprintf("the last write: %v", err)
 	}
-	l.facts.acked(a.name, value)
 	for range 100 + int(l.c.Lag/(100*time.Millisecond)) {
 		if l.unhealthy(true) == "" {
 			return ""
@@ -264,6 +276,21 @@ func (l *simulation) finalWrite() string {
 		l.sleep(100 * time.Millisecond)
 	}
 	return "after the last write: " + l.unhealthy(true)
+}
+
+// writeOnce sets key on node, over a new connection.
+func (l *simulation) writeOnce(node, key string) error {
+	c, err := l.dial(node)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	value := fmt.Sprintf("%s#%v", key, time.Since(l.began))
+	if _, err := c.do("SET", key, value); err != nil {
+		return err
+	}
+	l.facts.acked(node, value)
+	return nil
 }
 
 // compare checks that all replicas match the committed history (R1, R7), by reading every key and

@@ -44,9 +44,13 @@ func envNumber(t *testing.T, name string, def uint64) uint64 {
 	return n
 }
 
-// TestSeed runs REPLD_SEED, REPLD_TIMES times (default 1). REPLD_LOG=1 streams its log.
+// TestSeed runs REPLD_SEED, REPLD_TIMES times (default 1). REPLD_LOG=1 streams its log, and
+// REPLD_OUTAGE=1 selects the run of TestOutages.
 func TestSeed(t *testing.T) {
 	c := Draw(envNumber(t, "REPLD_SEED", 1))
+	if os.Getenv("REPLD_OUTAGE") != "" {
+		c = DrawOutage(c.Seed)
+	}
 	var verbose func(string)
 	if os.Getenv("REPLD_LOG") != "" {
 		verbose = func(line string) { fmt.Println(line) }
@@ -144,6 +148,11 @@ func (s *Stats) add(o Stats) {
 	s.Stuck += o.Stuck
 	s.Discarded += o.Discarded
 	s.Healed = max(s.Healed, o.Healed)
+	s.Torn += o.Torn
+	s.Resumed += o.Resumed
+	s.Remedied += o.Remedied
+	s.Forecasts += o.Forecasts
+	s.LongestOutage = max(s.LongestOutage, o.LongestOutage)
 }
 
 // cpuTime returns the CPU time used by this process.

@@ -22,12 +22,13 @@ const witnessName = "w"
 type witness struct {
 	l *simulation
 
-	mu        sync.Mutex
-	rng       *rand.Rand
-	disk      *faultfs.Disk
-	proc      *witnessProcess
-	starting  bool
-	downCount int // faults that keep it down
+	mu          sync.Mutex
+	rng         *rand.Rand
+	disk        *faultfs.Disk
+	proc        *witnessProcess
+	starting    bool
+	downCount   int    // faults that keep it down
+	incarnation uint64 // incremented when the disk is replaced
 }
 
 // witnessProcess is one run of a witness.
@@ -84,7 +85,7 @@ func (w *witness) start() {
 		return
 	}
 	s := p.status()
-	p.probe.restarted(0, s.Epoch, s.Holder)
+	p.probe.restarted(w.incarnation, s.Epoch, s.Holder)
 	w.proc = p
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
@@ -133,12 +134,10 @@ func (w *witness) kill(policy faultfs.Policy) {
 
 // down ends the process and starts the next one later.
 func (w *witness) down(policy faultfs.Policy, d time.Duration, done func()) {
-	w.keepDown(1)
-	w.kill(policy)
+	w.powerOff(policy)
 	w.l.after(d, func() {
-		w.keepDown(-1)
+		w.powerOn()
 		done()
-		w.start()
 	})
 }
 
@@ -151,16 +150,16 @@ func (w *witness) keepDown(by int) {
 // sampleEpoch reports the witness's current epoch to the checker (R3).
 func (w *witness) sampleEpoch() {
 	w.mu.Lock()
-	p := w.proc
+	p, incarnation := w.proc, w.incarnation
 	w.mu.Unlock()
 	if p != nil {
 		s := p.status()
-		p.probe.promised(0, s.Epoch, s.Holder)
+		p.probe.promised(incarnation, s.Epoch, s.Holder)
 	}
 }
 
-// stop ends the process cleanly.
-func (w *witness) stop() {
+// shutDown ends the process cleanly.
+func (w *witness) shutDown() {
 	w.keepDown(1)
 	w.mu.Lock()
 	p := w.proc

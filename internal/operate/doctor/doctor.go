@@ -326,6 +326,9 @@ func (e *diagnosis) checkTakeOver() {
 	t := e.st.TakeOver
 	switch {
 	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
+	case e.st.Active == "" && len(e.st.Remedies) > 0:
+		e.addFinding("", "no-active", strings.Join(e.st.Remedies, "; or "), "%s",
+			strings.Join(append([]string{"there is no active node, so writes are refused"}, t.Why...), "; "))
 	case e.st.Active == "" && len(e.st.AtRisk.Promotable) > 0:
 		e.addFinding("", "no-active", "replctl promote "+e.st.AtRisk.Promotable[0], "there is no active node, so writes are refused")
 	case e.st.Active == "":

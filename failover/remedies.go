@@ -1,0 +1,163 @@
+package failover
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"repld/wal"
+)
+
+// Remedies returns the ways in which an operator can make a group accept writes again (R30), the
+// safest first. p.Without is the active that accepts none, or "" if there is no active. The result
+// is nil if a node is about to take over by itself.
+//
+// A remedy that repairs some nodes can reveal a further obstacle, which the next call names.
+func Remedies(p TakeoverInput) []string {
+	active := p.Without
+	p.Without = ""
+	q, forecast := newTakeoverEval(p), TakeOver(p)
+	repairs, able := q.repairs(), q.bestNode(forecast.Able)
+	switch {
+	case active == "" && len(forecast.Heirs) > 0:
+		return nil
+	case q.isNew() && len(repairs) == 0 && !forecast.Meant && q.Unread == "":
+		return []string{"replctl promote " + q.Nodes[0]}
+	case q.isNew():
+		return repairs
+	case !q.hasMajority():
+		return append(repairs, q.lossyPromotion(true)...)
+	case q.Unread != "":
+		return append(repairs, "make the token store available")
+	case active != "" && !q.condition(active).Full:
+		return append(repairs, q.promoteCommand(active))
+	case able == "":
+		return slices.Concat(repairs, q.releases(), q.lossyPromotion(false))
+	case q.condition(able).Full:
+		return repairs
+	case active == "" && q.paused() && len(TakeOver(p.resumed()).Heirs) > 0:
+		return []string{"replctl resume", q.promoteCommand(able)}
+	}
+	return append(repairs, q.promoteCommand(able))
+}
+
+// repairs returns the steps that bring nodes back as they were.
+func (q *takeoverEval) repairs() (steps []string) {
+	add := func(format string, nodes []string) {
+		if len(nodes) > 0 {
+			steps = append(steps, fmt.Sprintf(format, strings.Join(nodes, ", ")))
+		}
+	}
+	add("start or reconnect %s", q.silentNodes())
+	add("mount the data volume of %s and restart repld there", q.emptyNodes())
+	add("free disk space on %s", slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool { return !q.condition(n).Full }))
+	return steps
+}
+
+// isNew reports whether no reachable node knows of any data in the group.
+func (q *takeoverEval) isNew() bool {
+	var known wal.Epoch
+	for _, a := range q.answers {
+		known = max(known, a.Epoch)
+		if a.Earlier != "" || (a.Role != RoleWitness && !a.Blank) {
+			return false
+		}
+	}
+	return q.Members.HistoryID() == "" && q.Token.Epoch <= known
+}
+
+// silentNodes returns the data nodes and witnesses that do not answer.
+func (q *takeoverEval) silentNodes() []string {
+	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool { return q.answers[n].Reachable })
+}
+
+// emptyNodes returns the nodes that answer, but lack their log or their vote.
+func (q *takeoverEval) emptyNodes() []string {
+	return slices.DeleteFunc(slices.Concat(q.Nodes, q.Witnesses), func(n string) bool {
+		c := q.condition(n)
+		lacksLog := c.Blank && slices.Contains(q.Nodes, n)
+		return q.isNew() || !q.answers[n].Reachable || (!lacksLog && c.CanVote() && q.mayVote(n))
+	})
+}
+
+// hasMajority reports whether enough voters are left to write the token and to grant a lease.
+func (q *takeoverEval) hasMajority() bool {
+	present := slices.DeleteFunc(q.voters(), func(n string) bool { return !q.mayVote(n) || !q.condition(n).CanVote() })
+	return len(present) > len(q.voters())/2 || (!q.Voted && !q.Meant())
+}
+
+// bestNode returns the one of nodes that an operator should promote, or "" if there is none.
+func (q *takeoverEval) bestNode(nodes []string) string {
+	flaws := func(n string) (weight int) {
+		for _, has := range []bool{q.condition(n).Full, q.condition(n).Lagged, q.condition(n).Wrong} {
+			weight *= 2
+			if has {
+				weight++
+			}
+		}
+		return weight
+	}
+	if len(nodes) == 0 {
+		return ""
+	}
+	return slices.MinFunc(nodes, func(a, b string) int {
+		return cmp.Or(cmp.Compare(flaws(a), flaws(b)), cmp.Compare(q.answers[b].Position.LSN, q.answers[a].Position.LSN))
+	})
+}
+
+// releases returns the commands that end the holds of data nodes.
+func (q *takeoverEval) releases() (commands []string) {
+	for _, n := range q.Nodes {
+		if q.condition(n).Held {
+			commands = append(commands, "replctl release "+n)
+		}
+	}
+	return commands
+}
+
+// promoteCommand returns the command that promotes node with as many synchronous standbys as would
+// acknowledge its writes.
+func (q *takeoverEval) promoteCommand(node string) string {
+	configured := q.Stands[node].Next
+	input := q.decisionInput(node, wal.SyncSet{Members: configured.Members, K: configured.K})
+	input.Shrink = true
+	if k := Decide(input).Next.K; k < configured.K {
+		return fmt.Sprintf("replctl promote %s --sync %d", node, k)
+	}
+	return "replctl promote " + node
+}
+
+// lossyPromotion returns the promotion that gives up what only other nodes have, if one is possible.
+// Without a majority, that node has to serve alone.
+func (q *takeoverEval) lossyPromotion(alone bool) []string {
+	const condition = "if their data is lost for good: "
+	usable := slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool {
+		c := q.condition(n)
+		return !q.answers[n].Reachable || c.Blank || c.Stateless != "" || c.Held
+	})
+	voteless := slices.ContainsFunc(q.voters(), func(n string) bool { return !q.condition(n).CanVote() })
+	switch node := q.bestNode(usable); {
+	case alone && voteless:
+		return []string{condition + "see docs/operating/automatic-failover.md, \"Recover from the loss of most voters' disks\""}
+	case node == "":
+		return nil
+	case alone:
+		return []string{condition + "replctl promote " + node + " --sync 0 --allow-data-loss"}
+	case len(q.silentNodes())+len(q.emptyNodes()) == 0:
+		return []string{q.promoteCommand(node) + " --allow-data-loss"}
+	default:
+		return []string{condition + q.promoteCommand(node) + " --allow-data-loss"}
+	}
+}
+
+// resumed returns p as it would be after automatic failover has been resumed.
+func (p TakeoverInput) resumed() TakeoverInput {
+	stands := map[string]FailoverStatus{}
+	for node, s := range p.Stands {
+		s.Paused = false
+		stands[node] = s
+	}
+	p.Stands = stands
+	return p
+}

@@ -1,0 +1,53 @@
+//go:build integration
+
+package sim
+
+import (
+	"os"
+	"runtime"
+	"testing"
+	"time"
+
+	"repld/test/support/bubble"
+)
+
+// TestOutages judges progress and forecasts (R18, R19, R30) on a fixed number of seeds, or on
+// REPLD_SEEDS seeds starting at REPLD_FROM. REPLD_FOR=20m runs seeds for that long instead. Every
+// tenth seed has two groups.
+func TestOutages(t *testing.T) {
+	seeds, from := envNumber(t, "REPLD_SEEDS", 30), envNumber(t, "REPLD_FROM", 1)
+	more := func(seed uint64) bool { return seed < from+seeds }
+	if text := os.Getenv("REPLD_FOR"); text != "" {
+		length, err := time.ParseDuration(text)
+		if err != nil {
+			t.Fatalf("REPLD_FOR: %v", err)
+		}
+		end := time.Now().Add(length)
+		more = func(uint64) bool { return time.Now().Before(end) }
+	}
+	all := Stats{Kinds: map[Kind]int{}}
+	for seed := from; more(seed); seed++ {
+		for _, r := range runOutage(t, seed) {
+			all.add(r.Stats)
+			if r.Err != nil {
+				t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", seed, r.Report())
+			}
+		}
+	}
+	t.Logf("%+v", all)
+	if all.Runs >= 30 && (all.Remedied == 0 || all.Forecasts == 0 || all.Torn == 0) {
+		t.Error("want remedies, forecasts and torn logs")
+	}
+}
+
+func runOutage(t *testing.T, seed uint64) (results []Result) {
+	c := DrawOutage(seed)
+	if seed%10 != 0 {
+		return []Result{runInBubble(t, c, nil)}
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	idle := c // quiescent when the outage begins
+	idle.Idle = Span{5 * time.Second, c.Length + 5*time.Second}
+	bubble.Named(t, c.String(), func(*testing.T) { results = RunGroups([]Config{c, idle}, nil) })
+	return results
+}
