@@ -125,3 +125,27 @@ func TestTornTailIsElectedOnlyBesideAllLogs(t *testing.T) {
 		}
 	}
 }
+
+// R30: the fast-forward would fail after the active has been fenced.
+func TestFullStandbyDoesNotFenceWorkingActive(t *testing.T) {
+	for _, c := range []struct {
+		standby, active Condition
+		role            Role
+		allowed         bool
+	}{
+		{Condition{Full: true}, Condition{}, RoleActive, false},
+		{Condition{}, Condition{}, RoleActive, true},
+		{Condition{Full: true}, Condition{Full: true}, RoleActive, true},
+		{Condition{Full: true}, Condition{}, RoleStandby, true},
+	} {
+		p := pair()
+		p.Without = ""
+		p.Answers[0].Role, p.Answers[0].Position.LSN = c.role, 99
+		p.Answers[0].SetCondition(c.active)
+		p.Answers[1].SetCondition(c.standby)
+		plan := Decide(newTakeoverEval(p).decisionInput("b", p.Stands["b"].Next))
+		if plan.Allowed != c.allowed || (!plan.Allowed && plan.Refusals[0].Reason != ReasonDiskFull) {
+			t.Errorf("%+v: %+v", c, plan)
+		}
+	}
+}

@@ -74,6 +74,7 @@ func (q *ruleEval) decideWithData() {
 	if self.Condition().Wrong {
 		q.requireConsent(Condition{Wrong: true}.CheckLead(q.Candidate, ByOperator, false))
 	}
+	q.checkDiskSpace()
 	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
 		fact := fmt.Sprintf("%s keeps committed records that the newer log of %s lacks", q.Candidate, p.Source)
 		q.block(adviceRefusal(ReasonTwoHistories, fact, "choose one side first; see docs/operating/histories.md"))
@@ -84,6 +85,17 @@ func (q *ruleEval) decideWithData() {
 	}
 	q.checkTenures()
 	q.checkHistory()
+}
+
+// checkDiskSpace refuses to fence a working active for a candidate that has no room for the records
+// that it lacks. The fast-forward would fail after the fence.
+func (q *ruleEval) checkDiskSpace() {
+	source := q.answers[q.plan.Source]
+	full := q.answers[q.Candidate].Condition().Full
+	if q.Fenced == 0 && q.Cut == nil && full && source.Role == RoleActive && !source.Condition().Full {
+		fact := fmt.Sprintf("the disk of %s is full, and it lacks records of the active %s", q.Candidate, source.Node)
+		q.block(newRefusal(ReasonDiskFull, fact, "free disk space on "+q.Candidate+", or promote another node"))
+	}
 }
 
 // mostAdvanced chooses the log to continue from, preferring the candidate's own in a tie. With

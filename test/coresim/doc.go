@@ -12,7 +12,8 @@
 // A run starts with a fault phase, in which operators also promote, switch over and demote nodes,
 // sometimes concurrently and sometimes allowing data loss. Then the faults stop, and the cluster
 // must become healthy within a time limit, with an operator's help. Package invariant checks the
-// whole run.
+// whole run. TestOutages first leaves a fault on one node, and requires writes to resume without an
+// operator if the others suffice (R30).
 //
 // # Production code under test
 //

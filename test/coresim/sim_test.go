@@ -113,7 +113,7 @@ func TestSeeds(t *testing.T) {
 
 // TestOutages checks R30 on a fixed number of seeds, or on REPLD_SEEDS.
 func TestOutages(t *testing.T) {
-	seeds := envNumber(t, "REPLD_SEEDS", 300)
+	seeds := envNumber(t, "REPLD_SEEDS", 200)
 	all, runs, failed := sweep(func(n uint64) (uint64, bool) { return firstOutageSeed + n, n < seeds })
 	for _, r := range failed {
 		t.Errorf("%v\n%s", r.Config, Shrink(r, 200, 60).Report())

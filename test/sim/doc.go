@@ -28,6 +28,14 @@
 // (collections.go). No acked element may be lost or duplicated, and every job must run. Rare cases
 // are counted (rare.go), and a sweep of a few hundred seeds fails if one never occurs.
 //
+// # Progress
+//
+// TestOutages checks R30. Its runs end with lasting faults on some nodes (outage.go), possibly
+// after a power failure or a clean stop of all. If the other nodes suffice, writes must resume
+// without an operator (progress.go). Otherwise the run follows a remedy that status names
+// (remedies.go). It then asks what a failure, a stop, a promotion or a switchover would do, and
+// compares that with the event (forecasts.go).
+//
 // # Differences from a real cluster
 //
 // A simulated process cannot be killed. Instead it is disconnected from the network, its clients
@@ -35,7 +43,7 @@
 // down unobserved.
 //
 // All nodes share one clock, which advances only when all goroutines are blocked. Lease clocks
-// drift, and wall clocks have fixed offsets. A frozen process keeps running internally; only its
+// drift, and wall clocks have offsets and steps. A frozen process keeps running internally; only its
 // network, clients and disk stall. Package coresim models real pauses and separate clocks. It also
 // covers VM rollbacks, which are impossible here because goroutines cannot be copied.
 //

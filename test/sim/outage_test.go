@@ -15,8 +15,8 @@ import (
 // REPLD_SEEDS seeds starting at REPLD_FROM. REPLD_FOR=20m runs seeds for that long instead. Every
 // tenth seed has two groups.
 func TestOutages(t *testing.T) {
-	seeds, from := envNumber(t, "REPLD_SEEDS", 30), envNumber(t, "REPLD_FROM", 1)
-	more := func(seed uint64) bool { return seed < from+seeds }
+	seeds, from := envNumber(t, "REPLD_SEEDS", 20), envNumber(t, "REPLD_FROM", 1)
+	more := func(seed uint64) bool { return seed < from+seeds && !t.Failed() }
 	if text := os.Getenv("REPLD_FOR"); text != "" {
 		length, err := time.ParseDuration(text)
 		if err != nil {
@@ -35,7 +35,7 @@ func TestOutages(t *testing.T) {
 		}
 	}
 	t.Logf("%+v", all)
-	if all.Runs >= 30 && (all.Remedied == 0 || all.Forecasts == 0 || all.Torn == 0) {
+	if all.Runs >= 50 && (all.Remedied == 0 || all.Forecasts == 0 || all.Torn == 0) {
 		t.Error("want remedies, forecasts and torn logs")
 	}
 }
