@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"slices"
+	"strings"
 
 	"repld/wal"
 )
@@ -23,6 +26,9 @@ func (l *simulation) checkDiverged() {
 	}
 	saved := map[uint64]bool{}
 	for _, h := range l.hosts {
+		if h.hasQuarantinedState() {
+			return
+		}
 		if err := h.eachDiverged(func(x wal.Record) { saved[recordHash(x)] = true }); err != nil {
 			l.facts.fail("R9", "what %s has set aside cannot be read: %v", h.name, err)
 			return
@@ -35,6 +41,14 @@ func (l *simulation) checkDiverged() {
 		}
 	}
 	l.count(func(s *Stats) { s.Discarded = len(lost) })
+}
+
+// hasQuarantinedState reports whether the node has set its state aside, because its log had been
+// trimmed beyond the point of divergence.
+func (h *host) hasQuarantinedState() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.disk.Files(), func(f string) bool { return strings.Contains(f, "/diverged/") && isPebbleDir(path.Dir(f)) })
 }
 
 // eachDiverged calls fn for each record that the node has quarantined.

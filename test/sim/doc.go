@@ -43,9 +43,9 @@
 // down unobserved.
 //
 // All nodes share one clock, which advances only when all goroutines are blocked. Lease clocks
-// drift, and wall clocks have offsets and steps. A frozen process keeps running internally; only its
-// network, clients and disk stall. Package coresim models real pauses and separate clocks. It also
-// covers VM rollbacks, which are impossible here because goroutines cannot be copied.
+// drift, and wall clocks have offsets and steps. A frozen process keeps running internally; only
+// its network, clients and disk stall. Package coresim models real pauses and separate clocks. It
+// also covers VM rollbacks, which are impossible here because goroutines cannot be copied.
 //
 // Runs are not deterministic, because the Go scheduler and select are random. A seed reproduces the
 // cluster and its faults, and REPLD_TIMES repeats the seed.
