@@ -128,8 +128,8 @@ func (q *takeoverEval) promoteCommand(node string) string {
 	return "replctl promote " + node
 }
 
-// lossyPromotion returns the promotion that gives up what only other nodes have, if one is possible.
-// Without a majority, that node has to serve alone.
+// lossyPromotion returns the promotion that gives up what only other nodes have, if one is
+// possible. Without a majority, that node has to serve alone.
 func (q *takeoverEval) lossyPromotion(alone bool) []string {
 	const condition = "if their data is lost for good: "
 	usable := slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool {

@@ -25,7 +25,7 @@ type Outage struct {
 const (
 	Shutdown    Kind = "shutdown"   // all nodes stop cleanly, in any order
 	TornWrite   Kind = "torn-write" // all nodes lose power during a write, which most of them tear
-	NoVolume    Kind = "no-volume"  // node starts with an empty directory, and later gets its own back
+	NoVolume    Kind = "no-volume"  // node has an empty directory for some time
 	CutOutbound Kind = "mute"       // node can receive but not send
 )
 

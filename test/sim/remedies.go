@@ -54,7 +54,8 @@ func (o *outage) namedRemedies() []string {
 		asked = sound
 	}
 	if len(asked) == 0 {
-		return []string{"start or reconnect " + strings.Join(o.c.voters(), ", ")} // no status is needed for that
+		// No status is needed to find this remedy.
+		return []string{"start or reconnect " + strings.Join(o.c.voters(), ", ")}
 	}
 	return asked[o.rng.IntN(len(asked))].node.Status(context.Background(), false).Remedies
 }

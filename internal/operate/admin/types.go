@@ -36,8 +36,8 @@ type ClusterStatus struct {
 	TakeOver    *TakeoverForecast `json:"take_over,omitempty"`
 	Alarms      []string          `json:"alarms,omitempty"`
 	NamedAlarms []Alarm           `json:"named_alarms,omitempty"` // Alarms with their names
-	// Remedies lists the ways to make the group accept writes again, the safest first. It is empty if
-	// it does accept them, if a node is about to take over, and in a local status.
+	// Remedies lists the ways to make the group accept writes again, the safest first. It is empty
+	// if it accepts them, if a node is about to take over, and in a local status.
 	Remedies []string `json:"remedies,omitempty"`
 	// Load is the load of the last minutes, oldest first. It is set only for [Scope.Load].
 	Load []LoadPoint `json:"load,omitempty"`
