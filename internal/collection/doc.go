@@ -71,7 +71,9 @@
 // Node 0 is the root, and only there is last set: the highest node number so far. An entry is
 // bound · count · ref. The bound is a prefix of a row name without the kind, and is empty in a
 // node's first entry. ref is the number of a child. At level 0 it is 1 if the range consists of
-// consecutive whole list positions, and otherwise 0. Counts are exact and positive.
+// consecutive whole list positions, and otherwise 0. Counts are exact. They are
+// positive, except that releases up to 0.4.0 could write an empty range, and then leave a node that
+// has only such ranges without a parent.
 //
 // A collection has no index if it has at most layout.MaxUncounted elements, or if it is a list
 // without gaps and fractions. For any other, a missing root stands for a single range. BuildIndex

@@ -130,7 +130,7 @@ func (x *countIndex) find(reached func(bound []byte, rank int) bool) (r rowRange
 			r.from, r.rank, step.previous = next.bound, r.rank+e.count, e.from
 		}
 		if x.path = append(x.path, step); n.level == 0 {
-			r.count, r.dense = e.count, e.ref == denseRange
+			r.count, r.dense = e.count, e.isDense()
 			break
 		}
 		n, err = x.child(n, e.ref)

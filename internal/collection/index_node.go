@@ -39,6 +39,10 @@ type indexEntry struct {
 // denseRange marks a range of list elements at consecutive whole positions.
 const denseRange = 1
 
+// isDense reports whether an entry of level 0 is a dense range. Releases up to 0.4.0 leave the mark
+// on a range that a trim has made short, where it means nothing.
+func (e *indexEntry) isDense() bool { return e.ref == denseRange && e.count >= maxRangeRows }
+
 func nodeRowName(number uint64) []byte {
 	return binary.AppendUvarint(append(make([]byte, 0, 8), layout.NameCounts), number)
 }

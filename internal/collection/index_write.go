@@ -37,6 +37,9 @@ func (x *countIndex) update(name []byte, delta int) error {
 func (x *countIndex) addToPath(delta int) {
 	for _, step := range x.path {
 		n, e := step.node, step.entry
+		if n.level == 0 {
+			e.ref = rangeEntry(nil, e.count+delta, e.isDense()).ref
+		}
 		if e.count += delta; e.count == 0 {
 			n.remove(e.from, e.to)
 			continue

@@ -3,6 +3,9 @@ package verify
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
 
 	"repld/internal/kv/layout"
 )
@@ -47,9 +50,9 @@ func (c *countChecker) expand(number uint64, bound []byte, lastNumber uint64) (l
 	if last := next(); number == 0 {
 		lastNumber = last
 	}
-	for len(b) > 0 && !c.wrong {
+	for first := true; len(b) > 0 && !c.wrong; first = false {
 		var own []byte
-		if own, b, _ = cutLengthPrefixed(b); sum > 0 {
+		if own, b, _ = cutLengthPrefixed(b); !first {
 			bound = own
 		}
 		count, ref := next(), next()
@@ -58,9 +61,35 @@ func (c *countChecker) expand(number uint64, bound []byte, lastNumber uint64) (l
 		} else if below, rows := c.expand(ref, bound, lastNumber); below != level-1 || rows != count {
 			c.wrong = true
 		}
-		sum, c.wrong = sum+count, c.wrong || count == 0
+		sum += count
 	}
 	return level, sum
+}
+
+// skipFinishedRanges drops the leading ranges that expect no more rows. Releases up to 0.4.0 could
+// write a range that has none at all.
+func (c *countChecker) skipFinishedRanges() {
+	for len(c.ranges) > 0 && c.ranges[0].left == 0 {
+		c.ranges = c.ranges[1:]
+	}
+}
+
+// hasOrphans reports whether a node that counts rows is unreachable from the root. One with only
+// empty ranges is harmless, and is deleted with the index.
+func (c *countChecker) hasOrphans() bool {
+	if c.nodes[0] != nil {
+		return true
+	}
+	byLevel := func(a, b uint64) int { return bytes.Compare(c.nodes[b], c.nodes[a]) }
+	for _, number := range slices.SortedFunc(maps.Keys(c.nodes), byLevel) { // parents first
+		if _, left := c.nodes[number]; !left {
+			continue
+		}
+		if _, rows := c.expand(number, nil, math.MaxUint64); rows > 0 || c.wrong {
+			return true
+		}
+	}
+	return false
 }
 
 // addRow counts an ordered row. key is its name without the kind.
@@ -71,6 +100,7 @@ func (c *countChecker) addRow(key []byte) {
 	if !c.started {
 		c.started = true
 		c.expand(0, nil, 0)
+		c.skipFinishedRanges()
 	}
 	if c.wrong = c.wrong || len(c.ranges) == 0; c.wrong {
 		return
@@ -82,9 +112,8 @@ func (c *countChecker) addRow(key []byte) {
 		position := binary.BigEndian.Uint64(key)
 		c.wrong, r.next = r.next != 0 && position != r.next, position+1
 	}
-	if r.left--; r.left == 0 {
-		c.ranges = c.ranges[1:]
-	}
+	r.left--
+	c.skipFinishedRanges()
 }
 
 // matches reports whether the index, if there is one, is right and allowed for the collection.
@@ -96,5 +125,5 @@ func (c *countChecker) matches(meta layout.Entry) bool {
 	n, b := layout.SplitElementCount(meta.Value)
 	dense := meta.Type == layout.TypeList && len(b) > 2*positionBytes && b[2*positionBytes] == 0 &&
 		binary.BigEndian.Uint64(b[positionBytes:])-binary.BigEndian.Uint64(b)+1 == n
-	return !c.wrong && len(c.nodes) == 0 && len(c.ranges) == 0 && n > layout.MaxUncounted && !dense
+	return !c.wrong && len(c.ranges) == 0 && n > layout.MaxUncounted && !dense && !c.hasOrphans()
 }
