@@ -34,7 +34,7 @@ func (t *Txn) StoreSetting(name, value string) error {
 	return t.setRaw(layout.SettingRow(name), append([]byte{0}, value...))
 }
 
-// DropSetting deletes a setting. That counts for DeletesOnly, so an import can end on a
+// DropSetting deletes a setting. That counts as [DeletesOnly], so an import can end on a
 // full disk.
 func (t *Txn) DropSetting(name string) error {
 	t.sweeps = true

@@ -64,14 +64,14 @@ func TestSweepFreesSpace(t *testing.T) {
 	u := l.upload(make([]byte, LargeStringBytes))
 	l.record(func(x *Txn) error {
 		_, err := x.SweepGarbage(u.id)
-		if !x.DeletesOnly() {
+		if effect, _ := x.SpaceEffect(); effect != DeletesOnly {
 			t.Error("a sweep does not count as freeing space")
 		}
 		return err
 	})
 	l.record(func(x *Txn) error {
 		err := x.UploadNextPart(NewUpload([]byte("k"), u.Value()))
-		if x.DeletesOnly() {
+		if effect, _ := x.SpaceEffect(); effect != FreesNothing {
 			t.Error("an upload counts as freeing space")
 		}
 		return err

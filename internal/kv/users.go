@@ -53,7 +53,7 @@ func (t *Txn) StoreUser(name, rules string) error {
 	return t.setRaw(layout.UserRow(name), append([]byte{0}, rules...))
 }
 
-// DeleteUser deletes a replicated user that exists. That counts for DeletesOnly, so a user can be
+// DeleteUser deletes a replicated user that exists. That counts as [DeletesOnly], so a user can be
 // removed on a full disk.
 func (t *Txn) DeleteUser(name string) error {
 	t.sweeps = true

@@ -30,7 +30,7 @@ func (m *memorySequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	if err := fn(t); err != nil || t.Effects() == nil {
 		return err
 	}
-	if m.diskFull && !t.DeletesOnly() {
+	if effect, _ := t.SpaceEffect(); m.diskFull && effect == kv.FreesNothing {
 		return errors.New("the disk is full")
 	}
 	m.lsn++

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
@@ -245,7 +246,7 @@ func testResumeOnFullDisk(t *testing.T) {
 	filler.Go(func() { // the node's own check resets it
 		for t.Context().Err() == nil {
 			seq.SetDiskFull(backend.Errorf("OOM", "the disk is full"))
-			seq.AllowDeletesWhenFull(true)
+			seq.SetDiskRoom(writes.DiskRoom{Bytes: 1 << 20})
 			time.Sleep(time.Millisecond)
 		}
 	})

@@ -32,7 +32,7 @@ var dataMutants = []Mutant{
 	{Name: "upload-continues-after-loss", Rule: "R24", Critical: true, File: "internal/kv/large_value.go",
 		Find:    "u.id != 0 && u.q != t.q",
 		Replace: "false", Layers: layers(stateTests.only("TestUploadInterrupted"))},
-	{Name: "sweep-refused-on-full-disk", Rule: "R12", Critical: false, File: "internal/kv/delete_only.go",
+	{Name: "sweep-refused-on-full-disk", Rule: "R12", Critical: false, File: "internal/kv/space_effect.go",
 		Find:    "t.sweeps || ",
 		Replace: "", Layers: layers(stateTests.only("TestSweepFreesSpace"))},
 	{Name: "abandoned-space-is-a-database", Rule: "R7", Critical: false, File: "internal/kv/layout/walk.go",

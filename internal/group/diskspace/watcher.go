@@ -34,7 +34,7 @@ type Options struct {
 	// HoldStream suspends or resumes replication on a standby.
 	HoldStream func(on bool)
 	// ActiveFull reports whether another node is the active and reports a full disk. That node then
-	// writes only deletions.
+	// writes only records that free space.
 	ActiveFull func() bool
 	Quiescence *quiesce.Signal
 	Alarms     *alarms.Registry
@@ -154,7 +154,7 @@ func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 	w.low = true
 	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.requiredFree(), "inodes_free", inodes)
 	w.reportLowSpace(free, inodes)
-	w.o.Seq.AllowDeletesWhenFull(true)
+	w.o.Seq.SetDiskRoom(w.roomAt(free))
 	w.o.HoldStream(true)
 	if err := w.o.FS.Remove(w.reservePath()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -168,19 +168,25 @@ func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 	if inodes < minFreeInodes {
 		what = fmt.Sprintf("%d inodes free, %d required", inodes, minFreeInodes)
 	}
-	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL and FLUSHALL are accepted; free up disk space, and writes resume automatically", what)
+	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL, LPOP and XTRIM are accepted; "+
+		"free up disk space, and writes resume automatically", what)
 	if w.o.Alarms.Get(Alarm) != text {
 		w.o.Alarms.Raise(Alarm, text)
 		w.o.Seq.SetDiskFull(backend.Errorf("OOM", "command not allowed: %s", text))
 	}
 }
 
+// roomAt returns the part of the free space that records may use if they free space.
+func (w *Watcher) roomAt(free int64) writes.DiskRoom {
+	return writes.DiskRoom{Bytes: free - w.minFree()/2, KeptForDeletions: w.minFree() / 2}
+}
+
 // reclaim allows deletions while there is space for them, and shrinks the state's files
 // accordingly. A standby keeps replicating only if the active's disk is full too.
 func (w *Watcher) reclaim(ctx context.Context, free int64) {
-	hasSpace := free >= w.minFree()/2
-	w.o.Seq.AllowDeletesWhenFull(hasSpace)
-	w.o.HoldStream(!hasSpace || !w.o.ActiveFull())
+	room := w.roomAt(free)
+	w.o.Seq.SetDiskRoom(room)
+	w.o.HoldStream(room.Bytes < 0 || !w.o.ActiveFull())
 	applied := w.o.Store.State.Applied().LSN
 	if applied == w.reclaimed {
 		return

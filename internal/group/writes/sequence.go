@@ -47,9 +47,9 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		t.Abort()
 		return err
 	}
-	if full := b.s.diskFull.Load(); full != nil && !(b.s.allowDeletes.Load() && t.DeletesOnly()) {
+	if err := b.s.disk.admit(t, len(effects)); err != nil {
 		t.Abort()
-		return full // nothing of this record is written
+		return err // nothing of this record is written
 	}
 	lsn, err := b.append(t.RecordKind(), effects)
 	if err != nil {

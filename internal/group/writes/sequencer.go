@@ -26,10 +26,8 @@ type Sequencer struct {
 	quiescence      *quiesce.Signal
 	watches         backend.WatchTable
 	nearlyFull      chan struct{} // capacity 1
-	// Error for each record; nil while there is disk space.
-	diskFull     atomic.Pointer[backend.Error]
-	allowDeletes atomic.Bool                // accept deletions while the disk is full
-	writer       atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
+	disk            diskState
+	writer          atomic.Pointer[wal.Writer] // not nil while the gate is open or paused
 
 	clientSubmissions atomic.Uint64
 	internalTime      atomic.Int64 // see Usage
@@ -289,16 +287,6 @@ func (s *Sequencer) SetCommitted(lsn wal.LSN) {
 
 // UnappliedBytes returns the size in bytes of the records that are in the log but not applied.
 func (s *Sequencer) UnappliedBytes() int64 { return s.replies.bytes.Load() }
-
-// SetDiskFull rejects records with why because the disk is nearly full. A nil error accepts them
-// again.
-func (s *Sequencer) SetDiskFull(why *backend.Error) { s.diskFull.Store(why) }
-
-// DiskFull reports whether records are rejected for lack of disk space.
-func (s *Sequencer) DiskFull() bool { return s.diskFull.Load() != nil }
-
-// AllowDeletesWhenFull sets whether records that only delete are accepted while the disk is full.
-func (s *Sequencer) AllowDeletesWhenFull(yes bool) { s.allowDeletes.Store(yes) }
 
 // Unwatch removes all watches of w.
 func (s *Sequencer) Unwatch(w *backend.Watcher) { s.watches.Remove(w) }
