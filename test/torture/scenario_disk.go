@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"repld/test/support/cluster/harness"
+	"repld/test/support/loopdisk"
 	"repld/test/support/proc"
 )
 
@@ -190,14 +191,14 @@ func runFull(_ context.Context, p *scenarioRun) error {
 	if err := runTool("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", tmpfsBytes), "tmpfs", small); err != nil {
 		return err
 	}
-	p.addCleanup(func() error { return (&disk{mount: small}).detach() })
-	d, err := newDisk(p.dir, "b", diskBytes)
+	p.addCleanup(func() error { return (&loopdisk.Disk{Mount: small}).Detach() })
+	d, err := loopdisk.New(p.dir, "b", diskBytes)
 	if err != nil {
 		return err
 	}
-	p.addCleanup(d.remove)
+	p.addCleanup(d.Remove)
 	err = p.startCluster(fleetSpec{nodes: []string{"a", "b", "c"}, k: 1, settings: shortStall,
-		data: map[string]string{"a": filepath.Join(small, "data"), "b": filepath.Join(d.mount, "data")}})
+		data: map[string]string{"a": filepath.Join(small, "data"), "b": filepath.Join(d.Mount, "data")}})
 	if err != nil {
 		return err
 	}
@@ -312,11 +313,11 @@ func (p *scenarioRun) awaitFullDiskStall(n *node) error {
 }
 
 // abortFileSystem makes the file system of the active read-only.
-func (p *scenarioRun) abortFileSystem(n *node, d *disk) error {
+func (p *scenarioRun) abortFileSystem(n *node, d *loopdisk.Disk) error {
 	if err := p.makeActive(n); err != nil {
 		return err
 	}
-	if err := d.abort(); err != nil {
+	if err := d.Abort(); err != nil {
 		return err
 	}
 	if err := p.awaitNoAcks(); err != nil {
@@ -336,10 +337,10 @@ func (p *scenarioRun) abortFileSystem(n *node, d *disk) error {
 	if n.Process().State().ExitCode() != 1 {
 		return fmt.Errorf("node %s ended with %v on a read-only disk (D18): %s", n.Name, n.Process().State(), proc.LastLine(n.Log))
 	}
-	if err := d.detach(); err != nil {
+	if err := d.Detach(); err != nil {
 		return err
 	}
-	if err := d.attach(); err != nil {
+	if err := d.Attach(); err != nil {
 		return err
 	}
 	if err := p.up(n); err != nil {

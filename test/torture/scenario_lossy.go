@@ -25,9 +25,9 @@ type lossyDisk struct {
 	rnd *rand.Rand
 }
 
-func (d lossyDisk) cut() error    { return d.fs.Cut(d.rnd) }
-func (d lossyDisk) detach() error { return nil }
-func (d lossyDisk) attach() error { return nil }
+func (d lossyDisk) Cut() error    { return d.fs.Cut(d.rnd) }
+func (d lossyDisk) Detach() error { return nil }
+func (d lossyDisk) Attach() error { return nil }
 
 // slowSync is how long each sync of a slow disk lasts.
 const slowSync = 200 * time.Millisecond

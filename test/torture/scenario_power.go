@@ -11,11 +11,12 @@ import (
 
 	"repld/internal/base/failpoint"
 	"repld/internal/operate/admin"
+	"repld/test/support/loopdisk"
 	"repld/test/support/proc"
 	"repld/wal"
 )
 
-func needsDisk(Options) string { return diskSkipReason() }
+func needsDisk(Options) string { return loopdisk.SkipReason() }
 
 func powerAloneScenario() scenario {
 	return scenario{
@@ -127,20 +128,20 @@ type powerCutter struct {
 }
 
 func (p *scenarioRun) newPowerCutter(name string) (*powerCutter, error) {
-	d, err := newDisk(p.dir, name, diskBytes)
+	d, err := loopdisk.New(p.dir, name, diskBytes)
 	if err != nil {
 		return nil, err
 	}
-	p.addCleanup(d.remove)
-	data := filepath.Join(d.mount, "data")
+	p.addCleanup(d.Remove)
+	data := filepath.Join(d.Mount, "data")
 	return &powerCutter{p: p, disk: d, data: data, onDisk: data}, nil
 }
 
 // device is a disk whose power can be cut while no thread uses it.
 type device interface {
-	cut() error
-	detach() error // after a cut, detach and attach before using the disk again
-	attach() error
+	Cut() error
+	Detach() error // after a Cut, Detach and Attach before using the disk again
+	Attach() error
 }
 
 // cutAndCheck cuts the power, sometimes again during recovery, and checks that the disk has
@@ -236,15 +237,15 @@ func (c *powerCutter) cutOnce() error {
 		}
 		c.grantedEpoch = nil
 	}
-	if err := c.disk.cut(); err != nil {
+	if err := c.disk.Cut(); err != nil {
 		return err
 	}
 	p.row.Cuts++
 	n.Process().Kill()
-	if err := c.disk.detach(); err != nil {
+	if err := c.disk.Detach(); err != nil {
 		return err
 	}
-	if err := c.disk.attach(); err != nil {
+	if err := c.disk.Attach(); err != nil {
 		return err
 	}
 	rep, err := wal.Verify(vfs.Default, filepath.Join(c.onDisk, "groups", "default", "wal"), wal.VerifyOptions{})

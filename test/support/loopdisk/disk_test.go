@@ -1,6 +1,6 @@
 //go:build e2e
 
-package torture
+package loopdisk
 
 import (
 	"bufio"
@@ -15,10 +15,11 @@ import (
 // A failed disk must be usable after attach, even if another mount namespace keeps the failed mount
 // alive for a while.
 func TestAttachWaitsForNamespace(t *testing.T) {
-	if why := diskSkipReason() + missingTool("unshare"); why != "" {
+	if why := SkipReason(); why != "" {
 		testenv.Missing(t, "loop-device", "%s", why)
 	}
-	for name, fail := range map[string]func(*disk) error{"cut": (*disk).cut, "abort": (*disk).abort} {
+	testenv.Program(t, "unshare")
+	for name, fail := range map[string]func(*Disk) error{"cut": (*Disk).Cut, "abort": (*Disk).Abort} {
 		t.Run(name, func(t *testing.T) {
 			must := func(err error) {
 				t.Helper()
@@ -26,9 +27,9 @@ func TestAttachWaitsForNamespace(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			d, err := newDisk(t.TempDir(), "held", 16<<20)
+			d, err := New(t.TempDir(), "held", 16<<20)
 			must(err)
-			defer func() { must(d.remove()) }()
+			defer func() { must(d.Remove()) }()
 			must(fail(d))
 			holder := exec.Command("unshare", "--mount", "sh", "-c", "echo made; exec sleep 0.5")
 			says, err := holder.StdoutPipe()
@@ -38,9 +39,9 @@ func TestAttachWaitsForNamespace(t *testing.T) {
 			_, err = bufio.NewReader(says).ReadString('\n')
 			must(err)
 
-			must(d.detach())
-			must(d.attach())
-			must(os.WriteFile(filepath.Join(d.mount, "file"), []byte("x"), 0o600))
+			must(d.Detach())
+			must(d.Attach())
+			must(os.WriteFile(filepath.Join(d.Mount, "file"), []byte("x"), 0o600))
 		})
 	}
 }
