@@ -62,6 +62,8 @@
 //	switchover  planned switchover under load
 //	standby     SIGKILL of a standby, which must cause no failover
 //	witness     SIGKILL of the witness, likewise
+//	full        a file fills the active's disk, which is a loop device (needs root); the time
+//	            counts from then, although writes continue until the node notices
 //
 // Each writer uses the local socket of one node; repld forwards such writes to the active. A writer
 // tries the next node after 100 ms without a reply, or after 1 s with repld, which reports the

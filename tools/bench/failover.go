@@ -112,8 +112,24 @@ type failoverSystem struct {
 	rounds    int
 	pause     time.Duration // between rounds
 	witness   bool          // the third machine holds no data
+	ownDisks  bool          // each data node is on a loop device
 	missing   bool          // it cannot run here, or with these flags
 	start     func(failoverOptions, *machines) (failoverTarget, error)
+}
+
+func (s failoverSystem) folder() string {
+	if s.ownDisks {
+		return s.id + "-disks"
+	}
+	return s.id
+}
+
+// withOwnDisks returns the system for the mode full. It is a separate deployment, because loop
+// devices would change the times of the other modes.
+func (s failoverSystem) withOwnDisks() failoverSystem {
+	// A node that has handed over does not do so again for 10 s, which is two rounds.
+	s.ownDisks, s.modes, s.pause = true, []string{"full"}, 5*time.Second
+	return s
 }
 
 var failoverSystemIDs = []string{"data", "witness", "redis", "etcd"}
@@ -123,18 +139,23 @@ func failoverSystems(o failoverOptions) []failoverSystem {
 	// Failures in quick succession would be a different scenario. Sentinel starts no new failover
 	// for twice its failover-timeout.
 	const pause, sentinelPause = 500 * time.Millisecond, 7 * time.Second
-	crashes := failureModes[:3]
-	return slices.DeleteFunc([]failoverSystem{{
+	crashes, faults := failureModes[:3], failureModes[:6]
+	data := failoverSystem{
 		id: "data", title: "repld, three data nodes, token " + o.token, ours: true,
-		modes: failureModes, rounds: o.rounds, pause: pause, start: startRepldTarget,
-	}, {
+		modes: faults, rounds: o.rounds, pause: pause, start: startRepldTarget,
+	}
+	witness := failoverSystem{
 		id: "witness", title: "repld, two data nodes and a witness", ours: true, missing: o.token != "raft",
-		modes: failureModes, rounds: o.rounds, pause: pause, start: startRepldTarget, witness: true,
-	}, {
+		modes: faults, rounds: o.rounds, pause: pause, start: startRepldTarget, witness: true,
+	}
+	requested := func(mode string) bool { return slices.Contains(o.modes, mode) }
+	return slices.DeleteFunc([]failoverSystem{data, data.withOwnDisks(), witness, witness.withOwnDisks(), {
 		id: "redis", title: "redis, three sentinels, WAIT 1", missing: o.program("redis-server") == "",
 		modes: crashes, rounds: o.otherRounds, pause: sentinelPause, start: startSentinelTarget,
 	}, {
 		id: "etcd", title: "etcd, three members", missing: o.program("etcd") == "",
 		modes: crashes, rounds: o.otherRounds, pause: pause, start: startEtcdTarget,
-	}}, func(s failoverSystem) bool { return s.missing || !slices.Contains(o.systems, s.id) })
+	}}, func(s failoverSystem) bool {
+		return s.missing || !slices.Contains(o.systems, s.id) || !slices.ContainsFunc(s.modes, requested)
+	})
 }

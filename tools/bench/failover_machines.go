@@ -2,12 +2,16 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"repld/internal/base/datadir"
 	"repld/test/support/cluster/harness"
+	"repld/test/support/loopdisk"
 	"repld/test/support/netns"
 	"repld/test/support/proc"
 )
@@ -19,6 +23,7 @@ const machineCount = 3
 type machines struct {
 	deployment
 	servers [machineCount]*process // the process that fails on each machine
+	disks   []*loopdisk.Disk       // of the data machines, after mountDisks
 }
 
 func newMachines(bin, dir string, nodes []harness.NodeSpec) (*machines, error) {
@@ -38,6 +43,23 @@ func (m *machines) dataMachines() (indexes []int) {
 		}
 	}
 	return indexes
+}
+
+// mountDisks gives each data machine a file system of its own, which can be filled.
+func (m *machines) mountDisks() error {
+	for _, i := range m.dataMachines() {
+		n := m.cluster.Nodes[i]
+		d, err := loopdisk.New(m.cluster.Dir, n.Name, 2<<30)
+		if err != nil {
+			return err
+		}
+		m.disks, n.Dir = append(m.disks, d), filepath.Join(d.Mount, "data")
+	}
+	return nil
+}
+
+func (m *machines) reservePath(machine int) string {
+	return filepath.Join(m.cluster.Nodes[machine].Dir, datadir.Reserve)
 }
 
 func (m *machines) path(name string) string { return filepath.Join(m.cluster.Dir, name) }
@@ -73,4 +95,9 @@ func (m *machines) close() {
 		p.Kill()
 	}
 	m.stop()
+	for _, d := range m.disks {
+		if err := d.Remove(); err != nil {
+			fmt.Fprintln(os.Stderr, "bench:", err)
+		}
+	}
 }

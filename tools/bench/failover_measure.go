@@ -7,11 +7,13 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"repld/test/support/loopdisk"
 )
 
-// failureModes lists the failures in the order in which they are measured. The last two spare the
-// active.
-var failureModes = []string{"kill9", "host", "pause", "switchover", "standby", "witness"}
+// failureModes lists the failures in the order in which they are measured. The modes standby
+// and witness spare the active.
+var failureModes = []string{"kill9", "host", "pause", "switchover", "standby", "witness", "full"}
 
 // failoverTarget is a system that runs on three machines, which are identified by their index.
 type failoverTarget interface {
@@ -40,13 +42,18 @@ type failoverRun struct {
 
 // roundResult is the effect of one failure.
 type roundResult struct {
-	gap          time.Duration // the longest between two acknowledged writes
+	gap          time.Duration // the longest between two acknowledged writes; see runRound
 	errors, lost int
 }
 
 // measureFailovers runs all rounds for a system. On error it also returns any results so far.
 func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) (*failoverReport, error) {
-	dir, err := o.folder(s.id)
+	r := newFailoverReport(s.title, s.ours)
+	if s.ownDisks && loopdisk.SkipReason() != "" {
+		r.note("full: not measured, that needs loop devices: " + loopdisk.SkipReason())
+		return r, nil
+	}
+	dir, err := o.folder(s.folder())
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +66,11 @@ func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) 
 		return nil, err
 	}
 	defer f.close()
+	if s.ownDisks {
+		if err := f.mountDisks(); err != nil {
+			return nil, err
+		}
+	}
 	if f.target, err = s.start(o, f.machines); err != nil {
 		return nil, err
 	}
@@ -67,7 +79,6 @@ func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) 
 	}
 	f.writers = startFailoverWriters(f.target.dial, f.dataMachines())
 	defer f.writers.end()
-	r := newFailoverReport(s.title, s.ours)
 	defer func() { _, r.Acked, _, _ = f.writers.stats() }()
 	for _, mode := range s.modes {
 		switch {
@@ -107,7 +118,8 @@ func (f *failoverRun) measureMode(
 	return nil
 }
 
-// runRound injects one failure, measures its effect, and undoes it.
+// runRound injects one failure, measures its effect, and undoes it. Writes go on until a node
+// notices its full disk, so that gap counts from the failure.
 func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult, err error) {
 	if err := f.until(ctx, f.target.healthy); err != nil {
 		return r, fmt.Errorf("before: %w", err)
@@ -119,6 +131,7 @@ func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult,
 	failed := f.victim(mode, active)
 	f.writers.begin()
 	time.Sleep(quietBefore)
+	injected := time.Now()
 	undo, err := f.inject(ctx, mode, failed)
 	if err != nil {
 		return r, err
@@ -128,6 +141,9 @@ func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult,
 	}
 	time.Sleep(measureAfter)
 	r.gap, _, r.errors, _ = f.writers.stats()
+	if mode == "full" {
+		r.gap = max(r.gap, f.writers.gapEnd().Sub(injected))
+	}
 	next, err := f.waitActive(ctx)
 	if err != nil {
 		return r, err
@@ -189,6 +205,8 @@ func (f *failoverRun) inject(ctx context.Context, mode string, machine int) (und
 		return func() error { return f.launch(server) }, err
 	case "pause":
 		return server.Resume, server.Freeze()
+	case "full":
+		return f.disks[machine].Free, f.disks[machine].FillUntilRemoved(ctx, f.reservePath(machine))
 	case "host": // the link stays up, so no process is notified
 		return func() error { return host.Plug(0) }, host.Unplug(0)
 	}

@@ -118,9 +118,9 @@ func (all failoverReports) print(w io.Writer) {
 	}
 	if ours {
 		fmt.Fprintf(w, "kill9_p50_ms=%s kill9_p99_ms=%s host_p99_ms=%s pause_p99_ms=%s "+
-			"switchover_p99_ms=%s standby_p50_ms=%s client_errors=%d lost=%d\n",
+			"switchover_p99_ms=%s standby_p50_ms=%s full_p99_ms=%s client_errors=%d lost=%d\n",
 			all.worst("kill9", 50), all.worst("kill9", 99), all.worst("host", 99), all.worst("pause", 99),
-			all.worst("switchover", 99), all.worst("standby", 50), errors, lost)
+			all.worst("switchover", 99), all.worst("standby", 50), all.worst("full", 99), errors, lost)
 	}
 }
 

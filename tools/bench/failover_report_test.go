@@ -42,7 +42,8 @@ func TestFailoverReportsMerge(t *testing.T) {
 	if a.String() != b.String() {
 		t.Fatalf("merged:\n%s\nonce:\n%s", &b, &a)
 	}
-	const want = "kill9_p50_ms=95 kill9_p99_ms=400 host_p99_ms=- pause_p99_ms=- switchover_p99_ms=20 standby_p50_ms=- client_errors=1 lost=1\n"
+	const want = "kill9_p50_ms=95 kill9_p99_ms=400 host_p99_ms=- pause_p99_ms=- switchover_p99_ms=20 standby_p50_ms=- " +
+		"full_p99_ms=- client_errors=1 lost=1\n"
 	if !strings.HasSuffix(b.String(), "\n"+want) {
 		t.Fatalf("printed\n%s\nwant the last line %s", &b, want)
 	}

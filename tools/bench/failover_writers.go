@@ -173,6 +173,13 @@ func (w *failoverWriters) stats() (gap time.Duration, acked, errors int, last ti
 	return w.mu.gap, w.mu.acked, w.mu.errors, w.mu.last
 }
 
+// gapEnd returns the end of the longest gap since begin.
+func (w *failoverWriters) gapEnd() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.gapAt.Add(w.mu.gap)
+}
+
 // describeGap returns the start and end of the longest gap since begin, in the time format of the
 // node logs.
 func (w *failoverWriters) describeGap() string {
