@@ -202,6 +202,9 @@ func (r *initRun) addClientsOfEachKind(l *groupLoad) {
 
 func (r *initRun) forwardingRoutes(user string) (routes []workload.Route) {
 	for _, n := range r.Nodes {
+		if n.Witness {
+			continue
+		}
 		socket := r.login(user+"@socket-"+n.Name, user)
 		socket.Socket = n.Socket
 		routes = append(routes, socket)

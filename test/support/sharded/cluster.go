@@ -17,17 +17,20 @@ import (
 // Limit is how long the cluster may take to recover, or to move a group.
 const Limit = harness.RecoveryLimit
 
-// Spec declares a cluster of the three data nodes a, b and c.
+// Spec declares a cluster.
 type Spec struct {
-	Shards  int           // as for replctl init; 0 turns cluster mode off
-	Suspect time.Duration // heartbeat.suspect; 0 = default
-	Repld   string        // path of the binary, beside replctl; "" = that of cluster.Binary
+	Nodes   []harness.NodeSpec // nil = the data nodes a, b and c
+	Shards  int                // as for replctl init; 0 turns cluster mode off
+	Suspect time.Duration      // heartbeat.suspect; 0 = default
+	Repld   string             // path of the binary, beside replctl; "" = that of cluster.Binary
 	// ForwardListener sets client.forward_listen; only without cluster mode.
 	ForwardListener bool
 	// NoClientCertificates removes client.tls_ca.
 	NoClientCertificates bool
 	Archive              bool
 	Network              harness.Network
+	// Settings returns further changes to a node's configuration; it may be nil.
+	Settings func(*harness.Node) harness.Settings
 }
 
 // Cluster is a running cluster. It ends with the test, and its files are kept if the test fails.
@@ -61,6 +64,9 @@ func start(t testing.TB, spec Spec, old *Cluster) *Cluster {
 		if spec.NoClientCertificates {
 			s["client.tls_ca"] = ""
 		}
+		if spec.Settings != nil {
+			maps.Copy(s, spec.Settings(n))
+		}
 		return s
 	}
 	init := harness.Init{Shards: spec.Shards, Archive: spec.Archive, ForwardListener: spec.ForwardListener, Settings: settings}
@@ -68,7 +74,7 @@ func start(t testing.TB, spec Spec, old *Cluster) *Cluster {
 		init.From = old.Cluster.Cluster
 	}
 	c := &Cluster{t: t, spec: spec, old: old}
-	c.Cluster = cluster.Initialized(t, harness.Spec{Repld: spec.Repld, Network: spec.Network, Init: init})
+	c.Cluster = cluster.Initialized(t, harness.Spec{Nodes: spec.Nodes, Repld: spec.Repld, Network: spec.Network, Init: init})
 	for _, n := range c.Cluster.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{n, t})
 	}
