@@ -418,6 +418,33 @@ func TestOpenFailsWithIO(t *testing.T) {
 	}
 }
 
+// fixedSpaceFS reports a constant amount of free space.
+type fixedSpaceFS struct {
+	vfs.FS
+	free uint64
+}
+
+func (fs fixedSpaceFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: fs.free}, nil
+}
+
+// A segment that just fits would leave no space for the deletions that free a full disk.
+func TestSegmentLeavesFreeSpace(t *testing.T) {
+	const full = 64 * minSegmentBytes
+	for free, want := range map[uint64]int64{2 * full: full, full + 1: full / 8, full / 8: full / 64, 0: full / 64} {
+		o := testOptions(fixedSpaceFS{vfs.NewMem(), free})
+		o.SegmentBytes = full
+		l, _ := testOpen(t, o)
+		const seq = 99
+		if err := errors.Join(l.prep.take(seq), l.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := o.FS.Stat(o.FS.PathJoin(o.Dir, segmentName(seq))); err != nil || info.Size() != want {
+			t.Errorf("with %d bytes free: %v, %v, want %d bytes", free, info, err, want)
+		}
+	}
+}
+
 // TestLittleSpace checks that the log falls back to smaller segments when a full-size one does not
 // fit, and can be reopened with them.
 // Faults: D5 (no space for a whole segment)

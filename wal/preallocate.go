@@ -62,10 +62,12 @@ func (p *preallocator) allocate() {
 	}
 	p.mu.busy = true
 	p.mu.Unlock()
-	err := preallocateFile(p.dir, seq, spare, p.size)
-	// A disk without space for a whole segment may be far from full. A smaller segment keeps the
-	// node running until it starts rejecting writes, and lets deletes continue.
-	for size := p.size / 8; errors.Is(err, syscall.ENOSPC) && size >= max(p.size/64, minSegmentBytes); size /= 8 {
+	size := p.size
+	if spare == 0 {
+		size = p.affordableSize()
+	}
+	err := preallocateFile(p.dir, seq, spare, size)
+	for size /= 8; errors.Is(err, syscall.ENOSPC) && size >= p.minSize(); size /= 8 {
 		err = preallocateFile(p.dir, seq, 0, size)
 	}
 	p.mu.Lock()
@@ -77,6 +79,20 @@ func (p *preallocator) allocate() {
 	}
 	p.cond.Broadcast()
 }
+
+// affordableSize returns the size of a new segment, which takes at most half of the free space if
+// it can. A smaller segment keeps the node running until it starts rejecting writes, and leaves
+// the space that deletions and their compactions need.
+func (p *preallocator) affordableSize() int64 {
+	size := p.size
+	usage, err := p.dir.fs.GetDiskUsage(p.dir.path)
+	for err == nil && uint64(size) > usage.AvailBytes/2 && size/8 >= p.minSize() {
+		size /= 8
+	}
+	return size
+}
+
+func (p *preallocator) minSize() int64 { return max(p.size/64, minSegmentBytes) }
 
 // request starts preallocating segment seq. It does not block.
 func (p *preallocator) request(seq uint64) {
