@@ -116,7 +116,7 @@ func (p *progressRun) repairMajority() {
 	}
 }
 
-// requireProgress waits until writes resume. While safety forbids that, it does what status advises.
+// requireProgress waits until writes resume. While safety forbids that, it follows status.
 func (p *progressRun) requireProgress() {
 	for {
 		began := time.Now()
@@ -309,8 +309,8 @@ func (p *progressRun) describe() (text string) {
 
 var replacedVolume = regexp.MustCompile(`data directory of node (\w+) .* empty the data directory`)
 
-// awaitFullStrength waits until every standby could take over. It empties a volume that has returned
-// too late, if status advises that.
+// awaitFullStrength waits until every standby could take over. It empties a volume that has
+// returned too late, if status advises that.
 func (p *progressRun) awaitFullStrength() {
 	standbys := len(p.filter(func(m *machine) bool { return !m.Witness })) - 1
 	err := harness.UntilSlowly(p.t.Context(), recoveryLimit, func() error {

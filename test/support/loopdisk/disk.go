@@ -115,7 +115,8 @@ func (d *Disk) FillUntilRemoved(ctx context.Context, reserve string) error {
 		if err := syscall.Statfs(d.Mount, &fs); err != nil {
 			return err
 		}
-		if _, err := os.Stat(reserve); errors.Is(err, os.ErrNotExist) { // after Statfs, so its space is never taken
+		// This follows Statfs, so that the space of the reserve is never taken.
+		if _, err := os.Stat(reserve); errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
 		return errors.Join(d.growFiller(int64(fs.Bavail)*int64(fs.Bsize)), fmt.Errorf("%s still exists", reserve))
