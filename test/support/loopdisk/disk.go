@@ -65,7 +65,8 @@ func (d *Disk) Attach() error {
 			return err
 		}
 		if time.Since(began) > remountTimeout {
-			return fmt.Errorf("cannot remount %s: another mount namespace, such as a container or ip netns exec, still uses it: %w", d.Mount, err)
+			return fmt.Errorf("cannot remount %s: another mount namespace, such as a container or ip netns exec, still uses it: %w",
+				d.Mount, err)
 		}
 		if err := d.Detach(); err != nil {
 			return err
