@@ -41,7 +41,8 @@ type machine struct {
 	disk *loopdisk.Disk
 
 	frozen, full, unmounted bool
-	returned                bool // its volume has returned in this round
+	returned                bool     // its volume has returned in this round
+	removed                 []string // by removeDir since then
 }
 
 func (m *machine) dataDir() string { return filepath.Join(m.disk.Mount, "data") }
@@ -230,11 +231,12 @@ func (p *progressRun) returnVolume(m *machine) bool {
 	return p.run(m)
 }
 
-func (p *progressRun) emptyVolume(m *machine) {
+// removeDir restarts a node without a part of its data directory, or without all of it for "".
+func (p *progressRun) removeDir(m *machine, dir string) {
 	p.stop(m)
-	p.t.Logf("  empty the volume of %s", m.Name)
-	cluster.Must(p.t, os.RemoveAll(m.dataDir()))
-	m.returned = false
+	p.t.Logf("  remove data/%s of %s", dir, m.Name)
+	cluster.Must(p.t, os.RemoveAll(filepath.Join(m.dataDir(), dir)))
+	m.removed = append(m.removed, dir)
 	p.run(m)
 }
 

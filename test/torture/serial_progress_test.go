@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -81,7 +82,7 @@ func (p *progressRun) topology(nodes []harness.NodeSpec) initTopology {
 func (p *progressRun) runFaults(r *initRun, first progressFault) {
 	p.initRun, p.powerCut = r, false
 	for i, m := range p.machines {
-		m.Node, m.returned = r.Nodes[i], false
+		m.Node, m.returned, m.removed = r.Nodes[i], false, nil
 	}
 	p.awaitFullStrength()
 	faults := []progressFault{first}
@@ -166,44 +167,27 @@ func (p *progressRun) whyUnsafe(status admin.ClusterStatus) string {
 	return ""
 }
 
-// remedies maps the advice of status to an action. If a pattern has a group, it names the node.
-var remedies = []struct {
-	advice *regexp.Regexp
-	apply  func(*progressRun, *machine) bool
-}{
-	{regexp.MustCompile(`(\w+) does not answer; start it`), (*progressRun).run},
-	{regexp.MustCompile(`; start (\w)\b`), (*progressRun).run},
-	{regexp.MustCompile(`start the other (?:data )?nodes`), (*progressRun).run},
-	{regexp.MustCompile(`(\w+) would reject writes: its disk is full; free disk space`), (*progressRun).freeDisk},
-	{regexp.MustCompile(`with their data|(?i:mount) `), (*progressRun).returnVolume},
+// remedies maps the beginning of a step that status advises to the action on each node it names.
+var remedies = map[string]func(*progressRun, *machine) bool{
+	"start or reconnect":       (*progressRun).run,
+	"mount the data volume of": (*progressRun).returnVolume,
+	"free disk space on":       (*progressRun).freeDisk,
 }
 
-// adviceIn returns the texts of a status that can name a remedy.
-func adviceIn(status admin.ClusterStatus) string {
-	lines := slices.Clone(status.Alarms)
-	for _, n := range status.Nodes {
-		lines = append(lines, n.Alarms...)
-	}
-	if status.TakeOver != nil {
-		lines = append(lines, status.TakeOver.Why...)
-	}
-	return strings.Join(lines, "\n")
-}
-
-// followAdvice executes the remedies that status names. At least one must change something.
+// followAdvice executes the safest remedy that status names, which must change something.
 func (p *progressRun) followAdvice(status admin.ClusterStatus) {
-	advice := adviceIn(status)
-	p.t.Logf("  status says: %q", advice)
+	p.t.Logf("  status advises %q", status.Remedies)
 	changed := false
-	for _, remedy := range remedies {
-		for _, match := range remedy.advice.FindAllStringSubmatch(advice, -1) {
-			for _, m := range p.filter(func(m *machine) bool { return len(match) == 1 || m.Name == match[1] }) {
-				changed = remedy.apply(p, m) || changed
+	for _, advice := range status.Remedies[:min(1, len(status.Remedies))] {
+		for _, step := range slices.Sorted(maps.Keys(remedies)) {
+			match := regexp.MustCompile(step + ` (\w(?:, \w)*)\b`).FindStringSubmatch(advice)
+			for _, m := range p.filter(func(m *machine) bool { return match != nil && strings.Contains(match[1], m.Name) }) {
+				changed = remedies[step](p, m) || changed
 			}
 		}
 	}
 	if !changed {
-		p.t.Fatalf("writes do not resume, and status names no remedy that is left (R30)\n%s", p.describe())
+		p.t.Fatalf("writes do not resume, and status names no remedy that keeps the data (R30)\n%s", p.describe())
 	}
 	p.remedies++
 }
@@ -307,10 +291,33 @@ func (p *progressRun) describe() (text string) {
 	return text
 }
 
-var replacedVolume = regexp.MustCompile(`data directory of node (\w+) .* empty the data directory`)
+// replacedDirs maps the alarms about a volume that has returned too late to the directory that they
+// advise to remove. The group is the node's name.
+var replacedDirs = map[*regexp.Regexp]string{
+	regexp.MustCompile(`data directory of node (\w+) .* empty the data directory`): "",
+	regexp.MustCompile(`(\w+): cannot vote, .* move the directory token/raft`):     "groups/default/token/raft",
+}
 
-// awaitFullStrength waits until every standby could take over. It empties a volume that has
-// returned too late, if status advises that.
+// removeReplacedDirs follows those alarms, once for each return of a volume.
+func (p *progressRun) removeReplacedDirs(status admin.ClusterStatus) {
+	alarms := slices.Clone(status.Alarms)
+	for _, n := range status.Nodes {
+		alarms = append(alarms, n.Alarms...)
+	}
+	for alarm, dir := range replacedDirs {
+		match := alarm.FindStringSubmatch(strings.Join(alarms, "\n"))
+		if match == nil {
+			continue
+		}
+		if m := p.machine(match[1]); m.returned && !slices.Contains(m.removed, dir) {
+			p.removeDir(m, dir)
+			p.remedies++
+			return
+		}
+	}
+}
+
+// awaitFullStrength waits until every standby could take over.
 func (p *progressRun) awaitFullStrength() {
 	standbys := len(p.filter(func(m *machine) bool { return !m.Witness })) - 1
 	err := harness.UntilSlowly(p.t.Context(), recoveryLimit, func() error {
@@ -318,10 +325,7 @@ func (p *progressRun) awaitFullStrength() {
 			cluster.Must(p.t, m.Process().Check())
 		}
 		status := p.status()
-		if match := replacedVolume.FindStringSubmatch(adviceIn(status)); match != nil && p.machine(match[1]).returned {
-			p.emptyVolume(p.machine(match[1]))
-			p.remedies++
-		}
+		p.removeReplacedDirs(status)
 		if status.Active == "" || status.TakeOver == nil || len(status.TakeOver.Successors) < standbys {
 			return errors.New("not every standby could take over")
 		}
