@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"fmt"
 	"time"
 
 	"repld/wal"
@@ -32,9 +33,10 @@ type TimeTarget struct {
 	// before the first one, or zero if that is unknown.
 	Reached time.Time
 
-	ahead  time.Time     // of the first frame since the last ByTarget; zero if there is none
-	span   time.Duration // from ahead to the latest frame since
-	passed bool
+	ahead    time.Time     // of the first frame since the last ByTarget; zero if there is none
+	aheadLSN wal.LSN       // of that frame
+	span     time.Duration // from ahead to the latest frame since
+	passed   bool
 }
 
 // Place returns the placement of the next frame.
@@ -43,14 +45,14 @@ func (t *TimeTarget) Place(f *wal.Frame) Placement {
 	case t.passed:
 	case f.Time.After(t.Time):
 		if t.ahead.IsZero() {
-			t.ahead = f.Time
+			t.ahead, t.aheadLSN = f.Time, f.First
 			t.passed = t.Reached.IsZero() && f.First > 1
 		}
 		t.span = max(t.span, f.Time.Sub(t.ahead))
 		if !t.passed && !t.Reached.Add(t.span).After(t.Time) {
 			return DatedAfterTarget
 		}
-	case t.ahead.IsZero(), !f.Time.Before(t.Reached.Add(t.span)):
+	case t.ahead.IsZero(), !f.Time.Before(t.Reached.Add(t.span - t.tolerance())):
 		t.ahead, t.span = time.Time{}, 0
 		if f.Time.After(t.Reached) {
 			t.Reached = f.Time
@@ -60,3 +62,28 @@ func (t *TimeTarget) Place(f *wal.Frame) Placement {
 	t.passed = true
 	return AfterTarget
 }
+
+// tolerance returns by how much a correction may exceed the step before it. The clock may also have
+// drifted.
+func (t *TimeTarget) tolerance() time.Duration {
+	if t.Reached.IsZero() {
+		return 0
+	}
+	return t.ahead.Sub(t.Reached) / 100
+}
+
+// futureSlack is how far the clock of a reader may be behind that of the log's writer.
+const futureSlack = time.Minute
+
+// Check returns an error if the first frame after the target is dated in the future. Its clock was
+// then wrong, so it and the frames after it may have been written before the target.
+func (t *TimeTarget) Check(now time.Time) error {
+	if !t.ahead.After(now.Add(futureSlack)) {
+		return nil
+	}
+	return fmt.Errorf("the target time cannot be found: the records from LSN %d on are dated %s or later, which is in the future, "+
+		"so a clock was wrong", t.aheadLSN, t.ahead.UTC().Format(time.RFC3339))
+}
+
+// RemedyWrongTimes is the remedy for the error of [TimeTarget.Check].
+const RemedyWrongTimes = "find the record with replctl log grep, and use --to-lsn"

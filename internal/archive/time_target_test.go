@@ -17,6 +17,7 @@ func TestTimeTarget(t *testing.T) {
 		"increasing":                   {1, []int64{49, 50, 51, 52}, "bbda"},
 		"ahead, corrected before it":   {1, []int64{40, 141, 143, 45, 49, 51, 53}, "bddbbda"},
 		"ahead, corrected after it":    {1, []int64{40, 141, 143, 55}, "bddd"},
+		"ahead, corrected too far":     {1, []int64{40, 7240, 7243, 42, 49, 51}, "bddbbd"},
 		"ahead twice":                  {1, []int64{10, 111, 131, 35, 236, 40}, "bddbdb"},
 		"ahead from the start":         {1, []int64{141, 45}, "db"},
 		"unknown predecessor":          {7, []int64{141, 45}, "aa"},
@@ -33,6 +34,19 @@ func TestTimeTarget(t *testing.T) {
 		}
 		if string(got) != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// R19: after a clock was ahead, frames that are dated after the target may be older than it.
+func TestTimeTargetBeforeFutureFrame(t *testing.T) {
+	for now, refused := range map[int64]bool{60: true, 7200: false, 9000: false} {
+		target := TimeTarget{Time: time.Unix(50, 0)}
+		for i, at := range []int64{40, 7240, 7241} {
+			target.Place(&wal.Frame{Header: wal.Header{First: wal.LSN(i + 1), Time: time.Unix(at, 0)}})
+		}
+		if err := target.Check(time.Unix(now, 0)); (err != nil) != refused {
+			t.Errorf("at %d: %v", now, err)
 		}
 	}
 }

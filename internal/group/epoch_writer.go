@@ -81,7 +81,7 @@ func (ew *epochWriter) start(ctx context.Context, start wal.EpochStart) (wal.LSN
 	}
 	ew.expirer.BeginEpoch(newest)
 	w, err := ew.log.NewWriter(wal.WriterOptions{
-		Now:        clocks.NewFrameClock(newest, ew.voter.Clocks.Now).Now,
+		Now:        clocks.NewFrameClock(newest, ew.voter.Clocks.Now, ew.warnOfFrameTimes).Now,
 		Epoch:      start.Epoch,
 		Codec:      ew.o.WAL.codec(),
 		Committed:  ew.commit.LSN,
@@ -291,4 +291,11 @@ func (s *servingEpoch) await(e wal.Epoch, limit time.Duration) {
 	case <-changed:
 	case <-late.C:
 	}
+}
+
+// warnOfFrameTimes reports that new frames are dated ahead of the agreed time.
+func (ew *epochWriter) warnOfFrameTimes(ahead time.Duration) {
+	const message = "times in the log are ahead after a clock was corrected; use --to-lsn instead of --to-time for this period"
+	until := ew.voter.Clocks.Now().Add(2 * ahead)
+	ew.logger.Warn(message, "ahead", ahead.Round(time.Second), "until", until.UTC().Format(time.RFC3339))
 }

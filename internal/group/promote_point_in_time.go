@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/group/history"
 	"repld/internal/group/history/predicate"
 	"repld/internal/group/promoteplan"
 	"repld/internal/group/refusal"
@@ -60,7 +59,7 @@ func (p *promotion) findTarget(ctx context.Context) (*promoteplan.Target, error)
 	c := p.listArchive(ctx, p.log.End())
 	p.noteOmissions(c)
 	if m.MayFollow {
-		later, found, readErr := history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
+		later, found, readErr := p.history.FindTargetAfter(c.From, p.req, func(fn func(*wal.Frame) error) error { return c.Walk(ctx, fn) })
 		if readErr != nil {
 			p.noteArchiveProblem(later.LSN, readErr)
 		}

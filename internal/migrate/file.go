@@ -88,7 +88,8 @@ func (i *Importer) LoadRDB(ctx context.Context, r io.Reader, req FileOptions) (d
 	if err := tm.beginImport(ctx, m); err != nil {
 		return done, err
 	}
-	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: i.o.Loader(), scope: scope, req: req, now: time.Now().UnixMilli(), file: f}
+	loader := i.o.Loader()
+	l := fileLoader{recordPipeline: tm.newPipeline(ctx, m), loader: loader, scope: scope, req: req, now: loader.Now().UnixMilli(), file: f}
 	err = f.EachOfDataset(l.addPart)
 	if err == nil {
 		err = l.flush()

@@ -365,7 +365,7 @@ func (f *commandApplier) addCommand(args [][]byte) error {
 	case "exec":
 		f.multi = false
 	default:
-		if args = rdbconv.Translate(args, time.Now()); args == nil {
+		if args = rdbconv.Translate(args, f.loader.Now()); args == nil {
 			return nil
 		}
 		if f.at.db >= kv.Databases {

@@ -28,6 +28,7 @@ type Handler struct {
 	Importer *Importer
 	Group    Group
 	Applied  func() wal.Position // returns the position of the state
+	Now      func() time.Time    // returns the agreed time (R19)
 }
 
 // Register makes s serve the calls.
@@ -61,7 +62,7 @@ func markRefusal(err error) error {
 // exportFile writes a snapshot of this node's state as an RDB file.
 func (h *Handler) exportFile(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
 	out := admin.ExportResult{Node: h.Node}
-	v, err := h.Group.View(time.Now())
+	v, err := h.Group.View(h.Now())
 	if err != nil {
 		return out, err
 	}

@@ -29,6 +29,9 @@ func testClockStepOfActive(t *testing.T) {
 				t.Errorf("skew %v: %s is not the present time: %s", skew, seconds, got)
 			}
 		}
+		if off := time.Until(c.nodes[name].importLoader().Now()); off.Abs() > time.Second {
+			t.Errorf("skew %v: an import expires keys by a time that is off by %v", skew, off)
+		}
 		if written, err := g.Log.TimeOf(g.Log.End().LSN); err != nil || time.Since(written).Abs() > time.Second {
 			t.Errorf("skew %v: the last frame is dated %v: %v", skew, written, err)
 		}

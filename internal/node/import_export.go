@@ -15,7 +15,10 @@ import (
 
 // serveImportExport adds import and export to the group's admin API.
 func (n *Node) serveImportExport() {
-	h := migrate.Handler{Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(n.group), Applied: n.group.State.Applied}
+	h := migrate.Handler{
+		Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(n.group),
+		Applied: n.group.State.Applied, Now: n.group.Voter.Clocks.Now,
+	}
 	h.Register(n.group.API())
 }
 

@@ -20,6 +20,6 @@ var timeMutants = []Mutant{
 		Find:    "t.Reached.IsZero() && f.First > 1",
 		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
 	{Name: "time-target-takes-second-occurrence", Rule: "R19", File: "internal/archive/time_target.go",
-		Find:    "!f.Time.Before(t.Reached.Add(t.span))",
+		Find:    "!f.Time.Before(t.Reached.Add(t.span - t.tolerance()))",
 		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
 }

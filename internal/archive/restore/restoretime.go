@@ -2,7 +2,9 @@ package restore
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"repld/internal/archive"
 	"repld/wal"
@@ -36,11 +38,18 @@ func (r *restorer) walkToTime(ctx context.Context, path []archive.ReplayStep, fr
 		})
 		if err != nil && r.passedTarget && ctx.Err() == nil {
 			r.Progress("ignoring the unreadable log after the target: "+err.Error(), 0)
-			return nil
+			err, again = nil, false
 		}
-		if err != nil || !again {
+		if err != nil {
 			return err
+		}
+		if !again {
+			break
 		}
 		path = path[slices.IndexFunc(path, func(s archive.ReplayStep) bool { return s.To > from.LSN }):]
 	}
+	if err := target.Check(time.Now()); err != nil {
+		return fmt.Errorf("%w; %s", err, archive.RemedyWrongTimes)
+	}
+	return nil
 }

@@ -72,7 +72,9 @@ func testClocksDiffer(t *testing.T) {
 func TestFrameClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		f := NewFrameClock(began.Add(time.Hour), time.Now) // the last frame is an hour ahead
+		var warnings []time.Duration
+		// The last frame is an hour ahead.
+		f := NewFrameClock(began.Add(time.Hour), time.Now, func(by time.Duration) { warnings = append(warnings, by) })
 		last := f.last
 		for range 150 {
 			time.Sleep(time.Minute)
@@ -85,7 +87,10 @@ func TestFrameClock(t *testing.T) {
 		if ahead := time.Until(last); ahead != 0 {
 			t.Errorf("still %s ahead after %s", ahead, time.Since(began))
 		}
-		if now := NewFrameClock(time.Time{}, time.Now).Now(); !now.Equal(time.Now()) {
+		if len(warnings) != 1 || warnings[0] < 59*time.Minute {
+			t.Errorf("warnings: %v", warnings)
+		}
+		if now := NewFrameClock(time.Time{}, time.Now, nil).Now(); !now.Equal(time.Now()) {
 			t.Errorf("the first frame of a log is of %s, at %s", now, time.Now())
 		}
 	})
@@ -93,7 +98,7 @@ func TestFrameClock(t *testing.T) {
 
 // R19: frame times are compared as they are stored. A monotonic reading would hide a backward step.
 func TestFrameClockDropsMonotonicReading(t *testing.T) {
-	if got := NewFrameClock(time.Time{}, time.Now).Now(); strings.Contains(got.String(), "m=") {
+	if got := NewFrameClock(time.Time{}, time.Now, nil).Now(); strings.Contains(got.String(), "m=") {
 		t.Errorf("the frame time %v has a monotonic reading", got)
 	}
 }

@@ -10,10 +10,14 @@ type frameClock struct {
 	clock    func() time.Time
 	last     time.Time // last timestamp returned
 	lastCall time.Time // when it was returned
+	onAhead  func(by time.Duration)
+	ahead    bool // onAhead has been called, and the wall clock has not caught up since
 }
 
-func NewFrameClock(last time.Time, clock func() time.Time) *frameClock {
-	return &frameClock{clock: clock, last: last.Round(0), lastCall: time.Now()}
+// NewFrameClock returns the clock of the frames that follow one dated last. It calls onAhead when
+// the timestamps begin to be noticeably ahead of clock.
+func NewFrameClock(last time.Time, clock func() time.Time, onAhead func(by time.Duration)) *frameClock {
+	return &frameClock{clock: clock, onAhead: onAhead, last: last.Round(0), lastCall: time.Now()}
 }
 
 func (f *frameClock) Now() time.Time {
@@ -22,6 +26,11 @@ func (f *frameClock) Now() time.Time {
 	f.lastCall = asked
 	// A frame stores the wall time. Before would compare monotonic readings, which hide a step.
 	f.last = f.clock().Round(0)
+	lead := least.Sub(f.last)
+	if lead > skewThreshold && !f.ahead {
+		f.onAhead(lead)
+	}
+	f.ahead = lead > skewThreshold || (f.ahead && lead > 0)
 	if f.last.Before(least) {
 		f.last = least
 	}

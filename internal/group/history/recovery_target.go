@@ -85,9 +85,11 @@ func (h *History) FindRecoveryTarget(ctx context.Context, req admin.PromoteReque
 // FindTargetAfter resolves the request's recovery target in the frames that walk yields, which
 // follow the position from. It sets the fields At, LSN and Time, and reports whether it found the
 // target. A time is found only if a frame was written after it.
-func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func(*wal.Frame) error) error) (m admin.RecoveryTarget, found bool, err error) {
+func (h *History) FindTargetAfter(
+	from wal.Position, req admin.PromoteRequest, walk func(func(*wal.Frame) error) error,
+) (m admin.RecoveryTarget, found bool, err error) {
 	if req.ToTime != nil {
-		return findTime(from, archive.TimeTarget{Time: *req.ToTime}, walk)
+		return h.findTime(from, archive.TimeTarget{Time: *req.ToTime}, walk)
 	}
 	since := newSinceFilter(req.AfterTime)
 	var bad predicate.EffectFilter
@@ -122,8 +124,8 @@ func FindTargetAfter(from wal.Position, req admin.PromoteRequest, walk func(func
 	return m, req.ToLSN != 0 && req.ToLSN == m.LSN, err
 }
 
-// findTime is [FindTargetAfter] for a time.
-func findTime(
+// findTime is [History.FindTargetAfter] for a time.
+func (h *History) findTime(
 	from wal.Position, target archive.TimeTarget, walk func(func(*wal.Frame) error) error,
 ) (m admin.RecoveryTarget, found bool, err error) {
 	m.At, m.LSN = from, from.LSN
@@ -138,10 +140,13 @@ func findTime(
 		}
 		return nil
 	})
-	if errors.Is(err, errFound) {
-		err = nil
+	if err != nil && !errors.Is(err, errFound) {
+		return m, false, err
 	}
-	return m, found, err
+	if err := target.Check(h.o.Now()); err != nil {
+		return m, false, refusal.UsageError(failover.ReasonTargetNotReached, err.Error(), archive.RemedyWrongTimes)
+	}
+	return m, found, nil
 }
 
 // newSinceFilter returns a function that is called with each frame in order, and reports whether it
@@ -198,7 +203,7 @@ func (h *History) lsnAtTime(ctx context.Context, t time.Time) (wal.LSN, error) {
 	from := h.o.Applied()
 	applied, _ := h.o.Log.TimeOf(from.LSN) // zero if the log does not have it
 	walk := func(fn func(*wal.Frame) error) error { return h.WalkFrames(ctx, from.LSN, fn) }
-	m, found, err := findTime(from, archive.TimeTarget{Time: t, Reached: applied}, walk)
+	m, found, err := h.findTime(from, archive.TimeTarget{Time: t, Reached: applied}, walk)
 	if err != nil {
 		return 0, err
 	}

@@ -19,9 +19,14 @@ func TestTargetsWithDecreasingTimes(t *testing.T) {
 		return nil
 	}
 	target := time.Unix(50, 0)
-	m, found, err := FindTargetAfter(wal.Position{}, admin.PromoteRequest{ToTime: &target}, walk)
+	h := &History{o: Options{Now: time.Now}}
+	m, found, err := h.FindTargetAfter(wal.Position{}, admin.PromoteRequest{ToTime: &target}, walk)
 	if m.LSN != 3 || !found || err != nil {
 		t.Errorf("LSN %d, found: %t, error: %v", m.LSN, found, err)
+	}
+	h.o.Now = func() time.Time { return time.Unix(-60, 0) }
+	if _, _, err := h.FindTargetAfter(wal.Position{}, admin.PromoteRequest{ToTime: &target}, walk); err == nil {
+		t.Error("a frame from the future ends the history")
 	}
 	since := newSinceFilter(&target)
 	_ = walk(func(f *wal.Frame) error {

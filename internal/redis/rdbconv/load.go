@@ -38,13 +38,21 @@ func (loaderHost) ScriptBudget() time.Duration                { return 0 }
 func (loaderHost) Wait(commands.BlockRequest) bool            { return false }
 
 // LoadTime is the time of the records that a Loader writes. It is so early that no key has expired.
-// Commands take relative TTLs, stream IDs and delivery times from the real clock.
+// Commands take relative TTLs, stream IDs and delivery times from [Loader.Now].
 var LoadTime = time.UnixMilli(1)
+
+// Now returns the time by which the server's keys expire (R19).
+func (l *Loader) Now() time.Time {
+	if agreed := l.call.Shared.AgreedTime; agreed != nil {
+		return agreed(time.Now())
+	}
+	return time.Now()
+}
 
 func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
 	t.LiftRowLimit()
 	c := &l.call
-	now := time.Now()
+	now := l.Now()
 	c.Txn, c.View, c.Now, c.NowMs = t, t, now, now.UnixMilli()
 	c.W.Reset(maxReplyBytes)
 	c.UseDB(db)
