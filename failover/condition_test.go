@@ -134,6 +134,7 @@ func TestFullStandbyDoesNotFenceWorkingActive(t *testing.T) {
 		allowed         bool
 	}{
 		{Condition{Full: true}, Condition{}, RoleActive, false},
+		{Condition{Full: true}, Condition{Exiting: true}, RoleStandby, false},
 		{Condition{}, Condition{}, RoleActive, true},
 		{Condition{Full: true}, Condition{Full: true}, RoleActive, true},
 		{Condition{Full: true}, Condition{}, RoleStandby, true},
@@ -144,7 +145,7 @@ func TestFullStandbyDoesNotFenceWorkingActive(t *testing.T) {
 		p.Answers[0].SetCondition(c.active)
 		p.Answers[1].SetCondition(c.standby)
 		plan := Decide(newTakeoverEval(p).decisionInput("b", p.Stands["b"].Next))
-		if plan.Allowed != c.allowed || (!plan.Allowed && plan.Refusals[0].Reason != ReasonDiskFull) {
+		if plan.Allowed != c.allowed || (!plan.Allowed && plan.Refusals[len(plan.Refusals)-1].Reason != ReasonDiskFull) {
 			t.Errorf("%+v: %+v", c, plan)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // safest first. p.Without is the active that accepts none, or "" if there is no active. The result
 // is nil if a node is about to take over by itself.
 //
-// A remedy that repairs some nodes can reveal a further obstacle, which the next call names.
+// A remedy that repairs some nodes can reveal a further obstacle, which the next call names. One
+// that contains a command ends with it.
 func Remedies(p TakeoverInput) []string {
 	active := p.Without
 	p.Without = ""
@@ -30,6 +31,9 @@ func Remedies(p TakeoverInput) []string {
 		return append(repairs, q.lossyPromotion(true)...)
 	case q.Unread != "":
 		return append(repairs, "make the token store available")
+	case active != "" && !q.condition(active).Full && !q.Shared:
+		// The standbys cannot learn of the change, so it needs consent.
+		return append(repairs, "to go on without them, if they will not be promoted: "+q.promoteCommand(active)+" --allow-data-loss")
 	case active != "" && !q.condition(active).Full:
 		return append(repairs, q.promoteCommand(active))
 	case able == "":
@@ -52,6 +56,11 @@ func (q *takeoverEval) repairs() (steps []string) {
 	add("start or reconnect %s", q.silentNodes())
 	add("mount the data volume of %s and restart repld there", q.emptyNodes())
 	add("free disk space on %s", slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool { return !q.condition(n).Full }))
+	for _, n := range q.Nodes {
+		if why := cmp.Or(q.condition(n).Unfit, q.Stands[n].Unwritten); why != "" {
+			steps = append(steps, fmt.Sprintf("correct this on %s: %s", n, why))
+		}
+	}
 	return steps
 }
 
@@ -90,7 +99,7 @@ func (q *takeoverEval) hasMajority() bool {
 // bestNode returns the one of nodes that an operator should promote, or "" if there is none.
 func (q *takeoverEval) bestNode(nodes []string) string {
 	flaws := func(n string) (weight int) {
-		for _, has := range []bool{q.condition(n).Full, q.condition(n).Lagged, q.condition(n).Wrong} {
+		for _, has := range []bool{q.condition(n).Wrong, q.condition(n).Full, q.condition(n).Lagged} {
 			weight *= 2
 			if has {
 				weight++
@@ -106,14 +115,17 @@ func (q *takeoverEval) bestNode(nodes []string) string {
 	})
 }
 
-// releases returns the commands that end the holds of data nodes.
-func (q *takeoverEval) releases() (commands []string) {
+// releases returns the ways to end the holds of data nodes. A hold usually keeps a mistake from
+// being applied, so the rollback comes first.
+func (q *takeoverEval) releases() (steps []string) {
 	for _, n := range q.Nodes {
 		if q.condition(n).Held {
-			commands = append(commands, "replctl release "+n)
+			steps = append(steps,
+				"finish the rollback on "+n+"; see docs/operating/time-travel.md",
+				"to let "+n+" apply all that it holds back, which ends the chance of a rollback: replctl release "+n)
 		}
 	}
-	return commands
+	return steps
 }
 
 // promoteCommand returns the command that promotes node with as many synchronous standbys as would
@@ -131,20 +143,23 @@ func (q *takeoverEval) promoteCommand(node string) string {
 // lossyPromotion returns the promotion that gives up what only other nodes have, if one is
 // possible. Without a majority, that node has to serve alone.
 func (q *takeoverEval) lossyPromotion(alone bool) []string {
-	const condition = "if their data is lost for good: "
 	usable := slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool {
 		c := q.condition(n)
-		return !q.answers[n].Reachable || c.Blank || c.Stateless != "" || c.Held
+		return !q.answers[n].Reachable || c.Blank || c.Stateless != "" || c.Held || c.Unfit != "" || q.Stands[n].Unwritten != ""
 	})
 	voteless := slices.ContainsFunc(q.voters(), func(n string) bool { return !q.condition(n).CanVote() })
-	switch node := q.bestNode(usable); {
+	node, condition := q.bestNode(usable), "if their data is lost for good: "
+	if q.condition(node).Wrong {
+		condition = "if no correct copy is left, to serve the wrong one of " + node + ": "
+	}
+	switch {
 	case alone && voteless:
 		return []string{condition + "see docs/operating/automatic-failover.md, \"Recover from the loss of most voters' disks\""}
 	case node == "":
 		return nil
 	case alone:
 		return []string{condition + "replctl promote " + node + " --sync 0 --allow-data-loss"}
-	case len(q.silentNodes())+len(q.emptyNodes()) == 0:
+	case len(q.repairs()) == 0 && !q.condition(node).Wrong:
 		return []string{q.promoteCommand(node) + " --allow-data-loss"}
 	default:
 		return []string{condition + q.promoteCommand(node) + " --allow-data-loss"}

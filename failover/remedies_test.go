@@ -31,6 +31,7 @@ func TestRemedies(t *testing.T) {
 	var (
 		active  change = func(p *TakeoverInput) { p.Without = "a" }
 		alone   change = func(p *TakeoverInput) { p.Token.Sync = wal.SyncSet{Version: 2} }
+		private change = func(p *TakeoverInput) { p.Shared, p.Voted, p.Witnesses = false, false, nil }
 		noToken change = func(p *TakeoverInput) { p.Token = Record{} }
 		unread  change = func(p *TakeoverInput) { p.Voted, p.Unread = false, "timeout" }
 		newW    change = func(p *TakeoverInput) {
@@ -59,7 +60,21 @@ func TestRemedies(t *testing.T) {
 			[]string{"start or reconnect a", mount + "w and restart repld there", lost + "replctl promote b --sync 0 --allow-data-loss"}},
 		{"a lagged standby keeps its delay", []change{down("a"), is("b", Condition{Lagged: true, KeepsDelay: true})},
 			[]string{"start or reconnect a", "replctl promote b --sync 0"}},
-		{"the survivor is held", []change{down("a"), is("b", Condition{Held: true})}, []string{"start or reconnect a", "replctl release b"}},
+		{"the survivor is held", []change{down("a"), is("b", Condition{Held: true})}, []string{
+			"start or reconnect a", "finish the rollback on b; see docs/operating/time-travel.md",
+			"to let b apply all that it holds back, which ends the chance of a rollback: replctl release b",
+		}},
+		{"the hook is broken", []change{down("a"), is("b", Condition{Unfit: "no hook"})},
+			[]string{"start or reconnect a", "correct this on b: no hook"}},
+		{"only a wrong copy is left", []change{down("a"), is("b", Condition{Wrong: true})}, []string{
+			"start or reconnect a", "if no correct copy is left, to serve the wrong one of b: replctl promote b --sync 0 --allow-data-loss",
+		}},
+		{"a lagged copy is better than a wrong one",
+			[]change{down("w"), is("a", Condition{Wrong: true}), is("b", Condition{Lagged: true, Incomplete: true})},
+			[]string{"start or reconnect w", lost + "replctl promote b --allow-data-loss"}},
+		{"a pair with a token on each node", []change{active, manual, private, down("b")}, []string{
+			"start or reconnect b", "to go on without them, if they will not be promoted: replctl promote a --sync 0 --allow-data-loss",
+		}},
 		{"the token store is down", []change{unread}, []string{"make the token store available"}},
 		{"no volumes", []change{unused("a"), unused("b"), unused("w")}, []string{mount + "a, b and restart repld there"}},
 		{"a new cluster", []change{noToken, unused("a"), unused("b"), unused("w")}, nil},

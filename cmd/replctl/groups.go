@@ -204,6 +204,9 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	for _, note := range slices.Compact(notes) {
 		fmt.Fprintf(w, "note: %s\n", note)
 	}
+	for _, g := range groups {
+		printResumeSteps(w, "to resume writes in "+g.Group, remediesFor(g.Group, g.Remedies))
+	}
 }
 
 // activeIsElsewhere reports whether a node other than node is the active, and prints that if so. It

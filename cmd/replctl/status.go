@@ -74,6 +74,7 @@ func (a *app) printStatus(ctx context.Context, c *admin.Client, local bool) (int
 	if err != nil {
 		return 0, err
 	}
+	st.Remedies = remediesFor(a.group, st.Remedies)
 	return statusExitCode(st), a.emit(st, func(w io.Writer) { statusTable(w, statusForText(st, local)) })
 }
 
@@ -154,9 +155,24 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	for _, text := range statusNotes(st) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
-	if len(st.Remedies) > 0 {
-		_, _ = fmt.Fprintf(w, "to resume writes:\n  - %s\n", strings.Join(st.Remedies, "\n  - or "))
+	printResumeSteps(w, "to resume writes", st.Remedies)
+}
+
+func printResumeSteps(w io.Writer, heading string, remedies []string) {
+	if len(remedies) > 0 {
+		_, _ = fmt.Fprintf(w, "%s:\n  - %s\n", heading, strings.Join(remedies, "\n  - or "))
 	}
+}
+
+// remediesFor adds the flag that selects group, unless that is "", to the commands in remedies.
+func remediesFor(group string, remedies []string) (named []string) {
+	for _, text := range remedies {
+		if group != "" && strings.Contains(text, "replctl ") {
+			text += " --group " + group
+		}
+		named = append(named, text)
+	}
+	return named
 }
 
 // takeOverText prints which nodes would take over automatically and which an operator can promote.

@@ -140,3 +140,14 @@ func TestAwaitedProblem(t *testing.T) {
 		}
 	}
 }
+
+// R30: a command that the overview names works as it is printed.
+func TestRemediesNameTheirGroup(t *testing.T) {
+	st := admin.ClusterStatus{Group: "g2", Remedies: []string{"start or reconnect a", "replctl promote b --sync 0"}}
+	var out strings.Builder
+	overviewTable(&out, []groupStatus{{ClusterStatus: st}}, false)
+	want := "to resume writes in g2:\n  - start or reconnect a\n  - or replctl promote b --sync 0 --group g2\n"
+	if !strings.HasSuffix(out.String(), want) {
+		t.Error(&out)
+	}
+}

@@ -103,6 +103,13 @@ func staleVoters(nodes []admin.NodeStatus) (names []string) {
 	return slices.Compact(names)
 }
 
+// promotionUnfinished reports whether no log has reached the newest epoch, while some data node is
+// silent. The holder of that epoch may then lack what the previous active acknowledged.
+func promotionUnfinished(c admin.ClusterStatus) bool {
+	reached := slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Durable.Epoch == c.Epoch })
+	return !reached && slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" && n.Role != admin.RoleWitness })
+}
+
 // dataAtRisk returns the data that would be lost if the active and its disk failed now. It applies
 // R5 to the known positions.
 func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
@@ -144,6 +151,8 @@ func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 		r.Statement = "unknown (there is no active, and no reachable standby is known to have every acknowledged write)"
 	case c.Active == "" && c.Sync.K == 0 && lastActive != "" && !slices.Contains(r.Lossless, lastActive):
 		r.Statement = "unknown (there is no active, and " + lastActive + " may have acknowledged writes alone)"
+	case c.Active == "" && promotionUnfinished(c):
+		r.Statement = fmt.Sprintf("unknown (there is no active, and the promotion to epoch %d did not finish)", c.Epoch)
 	case c.Active == "":
 		r.Statement = "none known (there is no active; all writes known to be acknowledged are on " + strings.Join(r.Lossless, ", ") + ")"
 	case voters == 0:

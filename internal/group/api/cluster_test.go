@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // A voter that two nodes report as stale has one alarm.
@@ -23,10 +24,23 @@ func TestStaleVoterAlarm(t *testing.T) {
 func TestDataAtRiskAfterShrink(t *testing.T) {
 	for lastActive, want := range map[string]string{"b": "unknown", "a": "none known"} {
 		c := admin.ClusterStatus{Nodes: []admin.NodeStatus{
-			{Node: "a", Role: admin.RoleStandby, Voter: true, Epoch: 1, Holder: lastActive}, {Node: "b", Error: "down"},
+			{Node: "a", Role: admin.RoleStandby, Voter: true, Epoch: 1, Holder: lastActive, Durable: wal.Position{Epoch: 1}},
+			{Node: "b", Error: "down"},
 		}}
 		if summarizeCluster(&c); !strings.HasPrefix(c.AtRisk.Statement, want) {
 			t.Errorf("after the active %s: %s", lastActive, c.AtRisk.Statement)
 		}
+	}
+}
+
+// b has taken the token, but never got the records that a acknowledged alone.
+func TestDataAtRiskAfterUnfinishedPromotion(t *testing.T) {
+	c := admin.ClusterStatus{Nodes: []admin.NodeStatus{
+		{Node: "a", Error: "no answer"},
+		{Node: "b", Role: admin.RoleStandby, Voter: true, Epoch: 2, Holder: "b", Committed: 5, Durable: wal.Position{Epoch: 1, LSN: 5}},
+	}}
+	summarizeCluster(&c)
+	if !strings.HasPrefix(c.AtRisk.Statement, "unknown") {
+		t.Error(c.AtRisk.Statement)
 	}
 }
