@@ -224,6 +224,7 @@ func (o *outage) inflict(node string, kind Kind) {
 		undo = append(undo, o.slow(o.host(node)), o.cutClients(node))
 	case Cut:
 		others = []string{others[o.rng.IntN(len(others))]}
+	default: // only the network is affected
 	}
 	for _, other := range others {
 		if slices.Contains([]Kind{Isolate, Freeze, Cut, CutInbound}, kind) {
