@@ -56,10 +56,11 @@ type Detector struct {
 		until     Mono
 	}
 	election        election
-	handOverReadyAt Mono   // when a better active became available; 0 if there is none
-	handingOver     bool   // a switchover started by this detector is in progress
-	nextHandOver    Mono   // earliest time of the next switchover
-	waitReason      string // last reported reason for not taking over
+	handOverReadyAt Mono     // when a better active became available; 0 if there is none
+	handingOverTo   string   // target of the switchover that this detector has in progress, or ""
+	failedTargets   []string // standbys to which a switchover has failed in this round
+	nextHandOver    Mono     // earliest time of the next failback, and of the next round
+	waitReason      string   // last reported reason for not taking over
 	waitReportedAt  Mono
 
 	out []DetectorAction
@@ -157,7 +158,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 	case TriedPromotion:
 		d.onPromotionResult(ob.Err)
 	case TriedHandOver:
-		d.handingOver, d.handOverReadyAt, d.nextHandOver = false, 0, d.now+handOverPause
+		d.onHandOverResult(ob.Err)
 	}
 	d.updateSuspects()
 	if d.eligibility().checkAutomatic() == eligible {
@@ -499,22 +500,37 @@ func (d *Detector) actAsActive() {
 	}
 	d.stepDownIfIsolated()
 	to, reason, after := d.handOverTarget()
+	toBetter, paused := to != "" && after == 0, d.now < d.nextHandOver
+	if !toBetter && !paused {
+		d.failedTargets = nil // the next round begins
+	}
 	switch {
 	case to == "":
 		d.handOverReadyAt = 0
 	case d.handOverReadyAt == 0:
 		d.handOverReadyAt = d.now
-	case !d.handingOver && d.now-d.handOverReadyAt >= after && d.now >= d.nextHandOver:
-		d.handingOver = true
+	case d.handingOverTo == "" && d.now-d.handOverReadyAt >= after && (toBetter || !paused):
+		d.handingOverTo = to
 		d.emit(HandOverTo{Node: to, Reason: reason})
 	}
 }
 
-// handOverPause is how long the active waits before it retries a failed switchover.
+// handOverPause is how long the active waits after it has tried each better standby in vain. A
+// failback waits that long after any switchover, so that it cannot flap.
 const handOverPause Mono = 10e9
 
+func (d *Detector) onHandOverResult(err error) {
+	if err == nil {
+		d.failedTargets = nil
+	} else {
+		d.failedTargets = append(d.failedTargets, d.handingOverTo)
+	}
+	d.handingOverTo, d.handOverReadyAt, d.nextHandOver = "", 0, d.now+handOverPause
+}
+
 // handOverTarget returns the node to switch over to, if any. That is the preferred node once it is
-// healthy and caught up, or the best standby that is in a better condition than this node.
+// healthy and caught up, or the best standby that is in a better condition than this node and has
+// not failed in this round. Only the former has a delay.
 func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 	if !d.leased {
 		return "", "", 0
@@ -532,6 +548,9 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 		}
 		if d.o.TakeBack > 0 && !p.beat.Limited && p.beat.Sick == "" && d.self.Members.failsBackTo(p.beat, d.o.Preferred) {
 			preferred = n
+		}
+		if slices.Contains(d.failedTargets, n) {
+			continue
 		}
 		why := d.self.Condition().reasonToHandOver(p.beat.Condition())
 		if c := pollOf(p.beat); why != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {

@@ -31,7 +31,7 @@ func (d *Detector) advanceQuiesced(ob Dozed) {
 // alive, are connected, follow the same active and have its entire log.
 func (d *Detector) Calm() bool {
 	e := d.election
-	if e.polling || e.promoting || d.handingOver || d.vacantSince != 0 || d.leaseLostAt != 0 || d.isolatedSince != 0 || d.handOverReadyAt != 0 || d.self.Role == RoleActive && !d.leased {
+	if e.polling || e.promoting || d.handingOverTo != "" || d.vacantSince != 0 || d.leaseLostAt != 0 || d.isolatedSince != 0 || d.handOverReadyAt != 0 || d.self.Role == RoleActive && !d.leased {
 		return false
 	}
 	active := &d.self.Beat
