@@ -10,25 +10,25 @@ import (
 
 // wrongCopies returns the nodes whose copies are known to be wrong. The correct copy is that of
 // trusted, if an operator has named one, and otherwise the one that most data nodes have. A copy
-// that is marked as wrong does not become correct by seeding a majority. If no copy is known to be
-// correct, only the marked ones and their equals are wrong.
+// that is marked as wrong does not count toward that majority. Nor does it count against its
+// equals, because the rows that were wrong may have been overwritten since. If no copy is known to
+// be correct, only the marked ones are wrong.
 func wrongCopies(all []admin.NodeDigest, trusted string) (wrong []string) {
 	compared := slices.DeleteFunc(slices.Clone(all), func(d admin.NodeDigest) bool { return d.Error != "" })
 	for _, one := range compared {
 		var others []string
-		marked := false
+		votes := 0
 		for _, d := range compared {
 			if d.Position != one.Position || !sameState(d, one) {
 				others = append(others, d.Node)
-			} else if d.MarkedWrong {
-				marked = true
+			} else if !d.MarkedWrong {
+				votes++
 			}
 		}
-		majority := len(compared)-len(others) > len(all)/2
-		if one.Node == trusted || len(others) == 0 || (trusted == "" && majority && !marked) {
+		if one.Node == trusted || len(others) == 0 || (trusted == "" && votes > len(all)/2) {
 			return others
 		}
-		if marked {
+		if one.MarkedWrong {
 			wrong = append(wrong, one.Node)
 		}
 	}
