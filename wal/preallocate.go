@@ -169,11 +169,14 @@ func (p *preallocator) spareCount() int {
 	return len(p.mu.spares)
 }
 
-// forgetSpares drops all recycled files from the list, so that none of them is reused.
-func (p *preallocator) forgetSpares() {
+// forgetSpares drops all recycled files from the list, so that none of them is reused. It returns
+// their numbers.
+func (p *preallocator) forgetSpares() []uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	spares := p.mu.spares
 	p.mu.spares = nil
+	return spares
 }
 
 // preallocateFile durably creates NNN.seg with all blocks written and a zero header. spare is the

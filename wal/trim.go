@@ -36,6 +36,22 @@ func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 	}
 }
 
+// RemoveSpares deletes the trimmed segments that are kept for reuse, to free their disk space.
+func (l *Log) RemoveSpares() error {
+	l.head.Lock()
+	defer l.head.Unlock()
+	spares := l.prep.forgetSpares()
+	for i, seq := range spares {
+		if err := l.dir.remove(spareName(seq)); err != nil {
+			for _, left := range spares[i+1:] {
+				l.prep.addSpare(left)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
 // Shed evicts an oversized frame from the tail cache if it has been synced. Call it once readers
 // have had time to read the frame from memory; later readers use the file.
 func (l *Log) Shed() {

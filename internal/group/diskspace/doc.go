@@ -7,8 +7,9 @@
 // Reads continue, and so do writes that free space ([kv.SpaceEffect]), which lets operators free up
 // a volume that holds nothing else. These use the released reserve: pops and trims down to the
 // minimum free space, and plain deletions down to half of it. Each check tells the sequencer how
-// many bytes that leaves, so the limits also hold between two checks. When there is enough space
-// again, the reserve is recreated and writes resume.
+// many bytes that leaves, so the limits also hold between two checks. The store meanwhile trims the
+// log that nothing needs. When there is enough space again, the reserve is recreated and writes
+// resume.
 //
 // The package also runs the compactions that free the space of deleted data, and slows writes down
 // while compactions are behind (R27).

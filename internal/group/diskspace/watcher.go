@@ -152,6 +152,7 @@ func (w *Watcher) freeInodes() uint64 {
 // blockWrites stops everything that needs more space and deletes the reserve file.
 func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 	w.low = true
+	w.o.Store.SetDiskFull(true)
 	w.o.Logger.Error("disk nearly full", "free", free, "wanted", w.requiredFree(), "inodes_free", inodes)
 	w.reportLowSpace(free, inodes)
 	w.o.Seq.SetDiskRoom(w.roomAt(free))
@@ -169,7 +170,7 @@ func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 		what = fmt.Sprintf("%d inodes free, %d required", inodes, minFreeInodes)
 	}
 	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL, LPOP and XTRIM are accepted; "+
-		"free up disk space, and writes resume automatically", what)
+		"free up disk space, and writes resume automatically; if deleting keys frees too little, remove other files or enlarge the volume", what)
 	if w.o.Alarms.Get(Alarm) != text {
 		w.o.Alarms.Raise(Alarm, text)
 		w.o.Seq.SetDiskFull(backend.Errorf("OOM", "command not allowed: %s", text))
@@ -208,6 +209,7 @@ func (w *Watcher) unblockWrites() error {
 	if err := w.createReserve(); err != nil {
 		return errors.Join(err, w.o.FS.Remove(w.reservePath()))
 	}
+	w.o.Store.SetDiskFull(false)
 	w.o.Seq.SetDiskFull(nil)
 	w.o.HoldStream(false)
 	if w.low {

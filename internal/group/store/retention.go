@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,9 @@ import (
 // after its snapshot are kept up to twice the budget, but no further, so that a standby cannot fill
 // the disk. A copy that is being seeded has a higher limit; see seedingLimit. Records that the
 // state may not have flushed are never removed.
+//
+// While the disk is full, all segments that no consumer needs are removed, whatever the budget.
+// Otherwise the records that delete data would keep the space that writes need to resume.
 type retention struct {
 	log        *wal.Log
 	state      *State
@@ -31,6 +35,7 @@ type retention struct {
 	freeBytes      func() (int64, bool) // of the disk, less what must stay free
 	largestState   int64                // bytes, since seeding began
 
+	diskFull   atomic.Bool
 	stateBytes atomic.Int64 // as of the last round
 	writeRate  atomic.Int64 // moving average of the bytes appended per second
 
@@ -80,12 +85,16 @@ func (r *retention) trim() error {
 	r.measureState()
 	r.log.Shed()
 	lsn, ok := r.retainFrom()
-	if r.log.Bytes() <= r.budget {
+	full := r.diskFull.Load()
+	if r.log.Bytes() <= r.budget && !full {
 		return nil
 	}
 	target := r.lastLSNOverBudget(r.budget)
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.lastLSNOverBudget(2*r.budget))
+	}
+	if full {
+		target = max(target, r.lastUnneededLSN(lsn, ok))
 	}
 	target = r.keepForSeeding(target)
 	r.truncateMu.Lock() // prevents a rewind below the flushed position
@@ -98,7 +107,23 @@ func (r *retention) trim() error {
 	if removed > 0 {
 		r.logger.Info("log trimmed", "segments", removed, "start", r.log.Start().LSN, "bytes", r.log.Bytes())
 	}
+	if full {
+		return errors.Join(err, r.log.RemoveSpares())
+	}
 	return err
+}
+
+// lastUnneededLSN returns the last LSN of the closed segments, or, if the log is needed from some
+// LSN, of those that end before it.
+func (r *retention) lastUnneededLSN(from wal.LSN, needed bool) (last wal.LSN) {
+	segments := r.log.Segments()
+	for _, s := range segments[:len(segments)-1] {
+		if needed && s.Last >= from {
+			break
+		}
+		last = s.Last
+	}
+	return last
 }
 
 // retainFrom returns the first LSN that standbys need now or needed at the previous trim. The

@@ -176,7 +176,7 @@ func (s *Store) ExtendHole(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.L
 // RunLogTrimmer trims the log periodically until ctx is done.
 func (s *Store) RunLogTrimmer(ctx context.Context) error { return s.retention.run(ctx) }
 
-// TrimOnce trims the log if it exceeds its budget.
+// TrimOnce trims the log if it exceeds its budget or the disk is full.
 func (s *Store) TrimOnce() error { return s.retention.trim() }
 
 // StateDiskBytes returns the disk usage of the state as of the last trim.
@@ -194,6 +194,10 @@ func (s *Store) freeBytes() (int64, bool) {
 // SetDiskLow sets whether disk space is low. While it is, neither checkpoints nor a second state
 // are created.
 func (s *Store) SetDiskLow(yes bool) { s.diskLow.Store(yes) }
+
+// SetDiskFull sets whether writes are refused for lack of space. While they are, the log is trimmed
+// below its budget.
+func (s *Store) SetDiskFull(yes bool) { s.retention.diskFull.Store(yes) }
 
 // DiskLow reports whether disk space is low.
 func (s *Store) DiskLow() bool { return s.diskLow.Load() }

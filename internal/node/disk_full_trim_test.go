@@ -1,0 +1,55 @@
+package node
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
+	"repld/wal"
+)
+
+// Faults: D5 (the log takes the space that writes need, although it is within its budget)
+func TestFullDiskTrimsLog(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		trimEvery := time.Hour // at first, only the test trims
+		c := newCluster(t, 0, func(_ string, o *Options) {
+			o.WAL.SegmentSize, o.WAL.Retain, o.Disk.Reserve = 128<<10, 1<<30, 256<<10
+			o.WAL.TrimEvery = trimEvery
+		}, "a")
+		disk := faultfs.NewDisk()
+		disk.SetCapacity(1 << 30)
+		c.disks["a"] = disk
+		c.start()
+		a := c.nodes["a"]
+		a.mustSet("started")
+		value := make([]byte, 32<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
+		for range 32 {
+			requireNoError(t, a.set("key", string(value)))
+		}
+		needed := a.applied().LSN - 16
+		a.group.Store.RetainLogFor(func() (wal.LSN, bool) { return needed, true })
+		a.group.Store.SetDiskFull(true)
+		requireNoError(t, a.group.Store.TrimOnce())
+		if start := a.group.Log.Start().LSN; start == 0 || start >= needed {
+			t.Errorf("the log starts after LSN %d, and is needed from %d", start, needed)
+		}
+		files, err := disk.List("data/groups/default/wal")
+		if err != nil || strings.Contains(strings.Join(files, " "), "spare") {
+			t.Errorf("the log keeps %v: %v", files, err)
+		}
+
+		c.stop("a")
+		trimEvery = time.Second
+		disk.SetCapacity(disk.Used() + 60<<10)
+		c.start()
+		a = c.nodes["a"]
+		a.mustSet("resumed")
+		if start := a.group.Log.Start().LSN; start < needed {
+			t.Errorf("writes have resumed with a log that starts after LSN %d", start)
+		}
+	})
+}
