@@ -67,7 +67,7 @@ func (ea *electionAdapter) CurrentEpoch() (wal.Epoch, string) {
 // OnSuspected implements [election.Node].
 func (ea *electionAdapter) OnSuspected(peer string, proof bool) {
 	if RaftFailureNotifier(ea.raft)(peer, proof); proof {
-		ea.syncSet.NodeDied()
+		ea.syncSet.NodeLost()
 	}
 }
 
@@ -121,6 +121,9 @@ func (ea *electionAdapter) OnHeartbeat(b failover.Beat) {
 	ea.members.MergeHeartbeat(b)
 	ea.peerPositions.Observe(b)
 	ea.maintenance.adopt(b.Paused)
+	if b.Full && ea.fence.State().Sync().Has(b.Node) {
+		ea.syncSet.NodeLost()
+	}
 	if b.PlannedStop && b.Holder == b.Node && b.Epoch == ea.fence.Epoch() {
 		ea.survey.self.stoppedEpoch.Store(uint64(b.Epoch))
 	}

@@ -78,6 +78,10 @@ func (g *builder) newSyncSet() *syncset.Manager {
 		Alarms:        g.Alarms,
 		Events:        g.events,
 		Logger:        g.logger,
+		DiskBlocked: func(node string) bool {
+			b, _ := g.Voter.LastHeartbeat(node)
+			return b.Full && !b.Condition().CanAcknowledge(failover.Condition{Full: g.Seq.DiskFull()})
+		},
 	})
 }
 

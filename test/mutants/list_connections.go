@@ -26,6 +26,6 @@ var connectionMutants = []Mutant{
 		Find:    "c.presence.Leave()",
 		Replace: "", Layers: layers(sessionTests.only("TestCloseNotifyEndsWait"))},
 	{Name: "silent-standby-counts-as-dead", Rule: "R6", File: "internal/group/syncset/manager.go",
-		Find:    "&& !s.o.ProvenDead(m)",
+		Find:    "&& !s.isLost(m)",
 		Replace: "&& !s.o.Suspected(m)", Layers: layers(nodeTests.only("TestStandbyDeath"))},
 }

@@ -2,7 +2,7 @@
 // R6: tighten the commit rule, record the new set, then loosen the rule.
 //
 // With the policy "shrink", the set is reduced when a commit has waited ShrinkAfter for acks, or
-// with ShrinkOnDeath once a command waits for members that are dead. A set that was reduced this
-// way or by an operator grows back when enough members have caught up. The status, the log and the
-// metrics report the reduced durability meanwhile.
+// with ShrinkOnDeath once a command waits for members that are dead or have a full disk. A set that
+// was reduced this way or by an operator grows back when enough members have caught up. The status,
+// the log and the metrics report the reduced durability meanwhile.
 package syncset

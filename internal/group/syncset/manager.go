@@ -31,8 +31,8 @@ const AlarmToken = "token-taken"
 type Options struct {
 	Node        string
 	ShrinkAfter time.Duration // how long a commit waits before the set is reduced
-	// ShrinkOnDeath reduces the set without that wait if the missing members are proven dead, as
-	// soon as a command needs them.
+	// ShrinkOnDeath reduces the set without that wait if the missing members are proven dead or
+	// blocked by their disks, as soon as a command needs them.
 	ShrinkOnDeath bool
 	StepDown      time.Duration // how long an elected active continues without a lease
 	Timeout       time.Duration // limits each step of a change
@@ -51,6 +51,7 @@ type Options struct {
 	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected     func(node string) bool
 	ProvenDead    func(node string) bool
+	DiskBlocked   func(node string) bool // reports whether a full disk keeps it from acknowledging
 	MajorityAlive func() bool
 	SetDeferred   func(bool)         // is told whether a reduction waits for a command
 	Configured    func() wal.SyncSet // returns the configured set
@@ -64,7 +65,7 @@ type Options struct {
 type Manager struct {
 	o        Options
 	changing chanmutex.Mutex // one change at a time
-	died     chan struct{}   // capacity 1; see NodeDied
+	lost     chan struct{}   // capacity 1; see NodeLost
 
 	// Owned by the goroutine of Run.
 	stuckAt  wal.LSN   // committed LSN at which the stall was first seen
@@ -74,13 +75,13 @@ type Manager struct {
 
 // New returns a Manager. Call Run to start it.
 func New(o Options) *Manager {
-	return &Manager{o: o, changing: chanmutex.New(), died: make(chan struct{}, 1)}
+	return &Manager{o: o, changing: chanmutex.New(), lost: make(chan struct{}, 1)}
 }
 
-// NodeDied tells the Manager that a node is proven dead. It does not block.
-func (s *Manager) NodeDied() {
+// NodeLost tells the Manager that a node is proven dead or has a full disk. It does not block.
+func (s *Manager) NodeLost() {
 	select {
-	case s.died <- struct{}{}:
+	case s.lost <- struct{}{}:
 	default:
 	}
 }
@@ -97,7 +98,7 @@ func (s *Manager) Run(ctx context.Context) error {
 		select {
 		case <-t.C:
 		case <-recheck:
-		case <-s.died:
+		case <-s.lost:
 		case <-ctx.Done():
 			return nil
 		}
@@ -146,7 +147,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return nil
 	}
 	stalled := s.commitsStalled(tooFew)
-	if !stalled && !(tooFew && s.othersAreDead(current, here)) {
+	if !stalled && !(tooFew && s.othersAreLost(current, here)) {
 		return nil
 	}
 	if !stalled && s.canDefer() {
@@ -161,7 +162,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		// Without the token, the change would remain half done.
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
-	if !slices.Equal(here, s.presentMembers(current)) || !stalled && !s.othersAreDead(current, here) {
+	if !slices.Equal(here, s.presentMembers(current)) || !stalled && !s.othersAreLost(current, here) {
 		return nil // a member has returned, and may have restored the token's quorum
 	}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
@@ -194,13 +195,16 @@ func (s *Manager) presentMembers(set wal.SyncSet) []string {
 	return slices.DeleteFunc(s.ackingMembers(set.Members, 0), s.o.Suspected)
 }
 
-// othersAreDead reports whether there is no point in waiting for the members of set that are not in
+// othersAreLost reports whether there is no point in waiting for the members of set that are not in
 // here.
-func (s *Manager) othersAreDead(set wal.SyncSet, here []string) bool {
+func (s *Manager) othersAreLost(set wal.SyncSet, here []string) bool {
 	return s.o.ShrinkOnDeath && !slices.ContainsFunc(set.Members, func(m string) bool {
-		return m != s.o.Node && !slices.Contains(here, m) && !s.o.ProvenDead(m)
+		return m != s.o.Node && !slices.Contains(here, m) && !s.isLost(m)
 	})
 }
+
+// isLost reports whether a node is known not to acknowledge records, and is not merely silent.
+func (s *Manager) isLost(node string) bool { return s.o.ProvenDead(node) || s.o.DiskBlocked(node) }
 
 // catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
 // wait when the set grows.
@@ -390,8 +394,7 @@ func (s *Manager) persistSet(ctx context.Context, to wal.SyncSet) error {
 func (s *Manager) ackingMembers(members []string, lsn wal.LSN) []string {
 	here := []string{}
 	for _, p := range s.o.Sender.Standbys() {
-		if p.Purpose == replicate.Follow && p.Counts && p.Durable >= lsn && slices.Contains(members, p.Name) &&
-			!s.o.ProvenDead(p.Name) {
+		if p.Purpose == replicate.Follow && p.Counts && p.Durable >= lsn && slices.Contains(members, p.Name) && !s.isLost(p.Name) {
 			here = append(here, p.Name)
 		}
 	}
