@@ -62,18 +62,14 @@ func (c *cluster) expectServing(name string) {
 func TestFullActiveHandsOverOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := startShrinkingPair(t, func(_ string, o *Options) { o.Disk.Reserve = 8 << 20 })
-		fill := func(name string) {
-			disk := c.disks[name].(*faultfs.Disk)
-			disk.SetCapacity(disk.Used() + 3<<19)
-		}
 		began := time.Now()
-		fill("a")
+		c.fillDisk("a")
 		c.expectServing("b")
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("writes resumed after %v", took)
 		}
 		epoch := c.nodes["b"].epoch()
-		fill("b")
+		c.fillDisk("b")
 		time.Sleep(12 * time.Second)
 		if now := c.nodes["b"].epoch(); now != epoch {
 			t.Errorf("the epoch went from %d to %d although both disks are full", epoch, now)
@@ -245,6 +241,30 @@ func TestWrongCopyDoesNotLead(t *testing.T) {
 		requireNoError(t, err)
 		if !v.OK || !slices.Equal(v.Repaired, []string{"a", "c"}) || c.nodes["a"].group.State.Wrong() || b.group.State.Wrong() {
 			t.Errorf("with consent: %+v", v)
+		}
+	})
+}
+
+func TestWrongMarkFollowsSnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil, "a", "b")
+		c.start()
+		c.promote("a")
+		a, b := c.nodes["a"], c.nodes["b"]
+		a.mustSet("before")
+		c.waitSettled("a")
+		for _, wrong := range []bool{false, true, false} { // each round leaves a cached snapshot
+			requireNoError(t, a.group.State.SetWrong(wrong))
+			b.reseed(t, admin.ReseedRequest{})
+			c.waitSettled("a")
+			c.stop("b")
+			c.start("b")
+			b = c.nodes["b"]
+			if got := b.group.State.Wrong(); got != wrong {
+				t.Errorf("the source is marked: %t, its copy: %t", wrong, got)
+			}
+			a.mustSet("reconnected")
+			c.waitSettled("a")
 		}
 	})
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"repld/internal/archive"
 	"repld/internal/base/secret"
+	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -48,6 +50,8 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	}
 	defer snap.Release()
 	m := snap.Manifest()
+	// An operator who backs up a wrong copy has accepted it.
+	m.Files = slices.DeleteFunc(slices.Clone(m.Files), store.IsWrongMark)
 	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
 	// Reading the checkpoint verifies it before the upload, and yields the digest that a restore
 	// must reproduce.

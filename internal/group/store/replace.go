@@ -80,7 +80,7 @@ func (s *Store) resetSnapshots() {
 		}
 	}
 	s.snapshots.m = snapshot.NewManager(snapshot.ManagerOptions{
-		FS: s.o.FS, Dir: s.Path("checkpoints"), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State},
+		FS: s.o.FS, Dir: s.Path("checkpoints"), Cluster: s.o.Cluster, Group: s.o.Group, Source: markingCheckpointer{checkpointer{s.State}},
 		LogStart: func() wal.LSN { return s.Log.Start().LSN }, Logger: s.o.Logger,
 	})
 }
@@ -119,12 +119,18 @@ func (s *Store) Snapshot(ctx context.Context) (*snapshot.Snapshot, error) {
 	return m.AcquireNew(ctx)
 }
 
-// AcquireID implements replicate.SnapshotSource.
+// AcquireID implements replicate.SnapshotSource. It does not reuse a snapshot from before the state
+// was marked as wrong, or before that mark was removed.
 func (s *Store) AcquireID(ctx context.Context, id string, from wal.LSN) (*snapshot.Snapshot, error) {
 	s.snapshots.Lock()
 	m := s.snapshots.m
 	s.snapshots.Unlock()
-	return m.AcquireID(ctx, id, from)
+	snap, err := m.AcquireID(ctx, id, from)
+	for err == nil && !s.State.hasSameVerdict(snap.Manifest()) {
+		snap.Release()
+		snap, err = m.AcquireNew(ctx)
+	}
+	return snap, err
 }
 
 // checkpointer is the snapshot.Source of a state that may be replaced.

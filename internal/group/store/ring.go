@@ -147,6 +147,9 @@ func (s *Store) RestoreCheckpoint(held *snapshot.PinnedCheckpoint) error {
 	if at, err := kv.ReadPosition(fs, part); err != nil || at != m.Position {
 		return errors.Join(fmt.Errorf("checkpoint holds %s, its manifest says %s (%v)", at, m.Position, err), fs.RemoveAll(part))
 	}
+	if err := s.State.copyWrongTo(part); err != nil { // the fault may be older than the checkpoint
+		return errors.Join(err, fs.RemoveAll(part))
+	}
 	before := s.State.Applied()
 	err := s.SwapState(part, func() error { return s.checkOnLocalLog(m.Position) })
 	if err != nil {

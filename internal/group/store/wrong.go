@@ -3,12 +3,16 @@ package store
 import (
 	"errors"
 	"os"
+	"slices"
 
 	"repld/internal/base/durable"
+	"repld/snapshot"
+	"repld/wal"
 )
 
 // wrongFile exists in the directory of a state that a verification has found to be wrong. It is
-// empty. Being inside that directory, it survives a restart and goes away with the state.
+// empty. Being inside that directory, it survives a restart and goes away with the state. As
+// one of the files of a snapshot, it is installed together with the copy that it describes.
 const wrongFile = "WRONG"
 
 // Wrong reports whether the state is known to differ from the correct copies.
@@ -41,3 +45,31 @@ func (s *State) loadWrong() error {
 }
 
 func (s *State) wrongPath() string { return s.options.FS.PathJoin(s.options.Dir, wrongFile) }
+
+// copyWrongTo marks the copy of this state in dir as wrong if this state is.
+func (s *State) copyWrongTo(dir string) error {
+	if !s.Wrong() {
+		return nil
+	}
+	return durable.ReplaceFile(s.options.FS, s.options.FS.PathJoin(dir, wrongFile), nil)
+}
+
+// IsWrongMark reports whether a file of a snapshot is the mark of a wrong copy, and holds no data.
+func IsWrongMark(f snapshot.File) bool { return f.Name == wrongFile }
+
+// hasSameVerdict reports whether a snapshot is marked as wrong exactly if this state is.
+func (s *State) hasSameVerdict(m snapshot.Manifest) bool {
+	return slices.ContainsFunc(m.Files, IsWrongMark) == s.Wrong()
+}
+
+// markingCheckpointer is a checkpointer whose checkpoints of a wrong state are marked as wrong.
+type markingCheckpointer struct{ checkpointer }
+
+// Checkpoint implements snapshot.Source.
+func (c markingCheckpointer) Checkpoint(dir string) (wal.Position, error) {
+	at, err := c.checkpointer.Checkpoint(dir)
+	if err != nil {
+		return at, err
+	}
+	return at, c.state.copyWrongTo(dir)
+}
