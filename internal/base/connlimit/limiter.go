@@ -38,6 +38,9 @@ type Options struct {
 	// this limiter's part of it. If Files is nil, only Max applies.
 	Files    *FDBudget
 	Reserved Reservation
+	// CheckMemory, if set, returns an error that wraps ErrFull while the process has no memory for
+	// another connection. A connection must return its memory before [Limiter.Release].
+	CheckMemory func() error
 	// OnEvict, if set, is called with each evicted connection and the reason, and with ErrFull for
 	// each rejected one. It must not block.
 	OnEvict func(c net.Conn, why error)
@@ -125,15 +128,16 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 	}
 	for {
 		g.mu.Lock()
-		if g.acquireSlot() {
+		full := g.acquireSlot()
+		if full == nil {
 			g.add(&conn{c: c, evict: evict})
 			g.mu.Unlock()
 			return nil
 		}
 		if g.mu.most == 0 && g.mu.on == 0 && !g.o.WaitWhenFull {
 			g.mu.Unlock()
-			g.report(c, ErrFull)
-			return ErrFull
+			g.report(c, full)
+			return full
 		}
 		victim, retry := g.chooseVictim()
 		if g.mu.changed == nil {
@@ -168,12 +172,22 @@ func (g *Limiter) wake() {
 	}
 }
 
-// acquireSlot reports whether one more connection fits. The first connections use the reserved
-// descriptors, and each further one takes a descriptor from the shared budget. The caller must hold
-// g.mu.
-func (g *Limiter) acquireSlot() bool {
-	n := len(g.mu.inside)
-	return n < g.mu.max && (g.o.Files == nil || g.o.Files.acquire(g.reserved))
+// acquireSlot takes a slot for one more connection, or returns why none is free. The first
+// connections use the reserved descriptors, and each further one takes a descriptor from the shared
+// budget. The caller must hold g.mu.
+func (g *Limiter) acquireSlot() error {
+	if len(g.mu.inside) >= g.mu.max {
+		return ErrFull
+	}
+	if g.o.CheckMemory != nil {
+		if err := g.o.CheckMemory(); err != nil {
+			return err
+		}
+	}
+	if g.o.Files != nil && !g.o.Files.acquire(g.reserved) {
+		return ErrFull
+	}
+	return nil
 }
 
 // add registers v as an unauthenticated connection. The caller must hold g.mu.

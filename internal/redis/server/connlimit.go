@@ -18,10 +18,21 @@ type connLimiters struct{ socket, tcp *connlimit.Limiter }
 const socketReservedPercent = 20
 
 func (s *Server) initLimiters() {
-	newLimiter := func(keep int) *connlimit.Limiter {
-		return connlimit.New(connlimit.Options{Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "client", Percent: keep}, OnEvict: s.onConnRejected})
+	tcp := connlimit.Options{
+		Max: s.opts.MaxClients, LoginTimeout: s.opts.LoginTimeout, OnEvict: s.onConnRejected,
+		Files: s.opts.Files, Reserved: connlimit.Reservation{Kind: "client"},
 	}
-	s.limiters = connLimiters{socket: newLimiter(socketReservedPercent), tcp: newLimiter(0)}
+	socket := tcp
+	socket.Reserved.Percent = socketReservedPercent
+	tcp.CheckMemory = s.checkMemoryForClient
+	s.limiters = connLimiters{socket: connlimit.New(socket), tcp: connlimit.New(tcp)}
+}
+
+func (s *Server) checkMemoryForClient() error {
+	if !s.opts.Memory.AdmitsConnection() {
+		return errNoMemoryForClient
+	}
+	return nil
 }
 
 func (s *Server) setMaxClients(n int64) {
@@ -40,6 +51,9 @@ func (d *connLimiters) forConn(c net.Conn) *connlimit.Limiter {
 // onConnRejected counts and logs a connection that was refused, or closed before it authenticated.
 func (s *Server) onConnRejected(c net.Conn, why error) {
 	s.stats.Rejected.Add(1)
+	if errors.Is(why, errNoMemoryForClient) {
+		s.opts.Memory.CountRefusal()
+	}
 	s.opts.LogLimiter.Log(connlimit.RemoteHost(c), "client connection rejected", slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 }
 
@@ -57,11 +71,6 @@ func (s *Server) refuseConn(conn net.Conn, why error) {
 // admitConn registers a connection with its limiter. If no login is required, the connection counts
 // as authenticated immediately.
 func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
-	if !session.info.Unix && !s.opts.Memory.AdmitsConnection() {
-		s.opts.Memory.CountRefusal()
-		s.onConnRejected(nc, errNoMemoryForClient)
-		return errNoMemoryForClient
-	}
 	limiter := s.limiters.forConn(nc)
 	err := limiter.Admit(s.ctx, nc, func() {
 		session.info.Close()

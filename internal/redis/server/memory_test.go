@@ -174,6 +174,33 @@ func TestConnectionsAreLimitedByMemory(t *testing.T) {
 	})
 }
 
+// R29: connections that never log in give their memory to one that does.
+func TestSilentConnectionsYieldTheirMemory(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		budget := membudget.New(membudget.Options{Total: 16 * mib})
+		others := budget.Open(nil).NewCharge(membudget.Connections)
+		others.Set(3*mib - 2*connectionBytes)
+		s := newUnlistenedServer(t, Options{Backend: newFake(t), Memory: budget, Password: "secret"})
+		connect := func() *peer {
+			near, far := net.Pipe()
+			go s.startSession(far, true, false)
+			bubble.Settle()
+			return peerOf(t, near)
+		}
+		silent := []*peer{connect(), connect()}
+		for _, oldest := range silent {
+			if got := connect().do("AUTH secret"); got != "+OK" {
+				t.Fatal(got)
+			}
+			oldest.expectClosed()
+		}
+		connect().expectPrefixes("-ERR max number of clients")
+		if n := budget.Usage().Refusals; n != 1 {
+			t.Errorf("%d refusals were counted, want 1", n)
+		}
+	})
+}
+
 func TestBlockedClientFreesBuffers(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		p := b.connect(encode("ECHO", value100k[:40<<10]), "BLPOP jobs 0\r\n")
