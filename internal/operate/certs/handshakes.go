@@ -24,9 +24,11 @@ const (
 // clients, but only a few compute at a time. Go runs goroutines in the order in which they become
 // ready, so a heartbeat would otherwise wait for the cryptography of a whole burst.
 type Handshakes struct {
-	limiter *connlimit.Limiter
-	max     int           // of the limiter, without regard to memory
-	turns   chan struct{} // an element for each handshake that computes
+	limiter *connlimit.Limiter // all connections
+	max     int                // of the limiter, without regard to memory
+	started *connlimit.Limiter // those that have sent something, and so need more memory
+	next    chan struct{}      // an element while one waits for started, so that the others queue
+	turns   chan struct{}      // an element for each handshake that computes
 }
 
 // NewHandshakes returns limits that leave half of files to established connections. files may be
@@ -34,20 +36,36 @@ type Handshakes struct {
 func NewHandshakes(files *connlimit.FDBudget) *Handshakes {
 	o := connlimit.Options{
 		Listener: connlimit.TLS, Max: maxHandshakes, Grace: handshakeGrace, WaitWhenFull: true,
-		Files: files, Reserved: connlimit.Reservation{Kind: "handshake", Percent: 1},
 	}
+	started := connlimit.New(o)
+	o.Files, o.Reserved = files, connlimit.Reservation{Kind: "handshake", Percent: 1}
 	if files != nil {
 		o.Max = min(o.Max, max(files.Total()/2, 1))
 	}
-	return &Handshakes{limiter: connlimit.New(o), max: o.Max, turns: make(chan struct{}, maxprocs.Workers())}
+	return &Handshakes{
+		limiter: connlimit.New(o), max: o.Max, started: started,
+		next: make(chan struct{}, 1), turns: make(chan struct{}, maxprocs.Workers()),
+	}
 }
 
-// memoryPerHandshake is the memory budget that allows one handshake, which takes a fraction of it.
-const memoryPerHandshake = 256 << 10
+// The memory budget that allows one connection before and after its first byte. Each takes a
+// fraction of it. The first limit is generous, so that a client can open all its connections before
+// it begins a handshake.
+const (
+	memoryPerConnection = 48 << 10
+	memoryPerHandshake  = 256 << 10
+)
 
 // FitToMemory lowers the number of simultaneous handshakes for a process with so many bytes.
 func (h *Handshakes) FitToMemory(total int64) {
-	h.limiter.SetMax(int(min(int64(h.max), total/memoryPerHandshake)))
+	h.limiter.SetMax(int(min(int64(h.max), total/memoryPerConnection)))
+	h.started.SetMax(int(min(int64(h.max), total/memoryPerHandshake)))
+}
+
+// mark calls a method of both limiters for c.
+func (h *Handshakes) mark(c net.Conn, method func(*connlimit.Limiter, net.Conn)) {
+	method(h.started, c)
+	method(h.limiter, c)
 }
 
 // handshakeConn is a socket during its handshake. It takes a turn when input has arrived, and ends
@@ -56,7 +74,8 @@ type handshakeConn struct {
 	net.Conn
 	all      *Handshakes
 	ctx      context.Context
-	deadline time.Time // postponed by each wait for a turn
+	evict    func()
+	deadline time.Time // postponed by each wait for the node
 	received int
 	endBusy  func() // set during a turn
 }
@@ -70,10 +89,16 @@ func (c *handshakeConn) Read(b []byte) (int, error) {
 	if err := c.SetDeadline(c.deadline); err != nil {
 		return 0, err
 	}
+	first := c.received == 0
 	n, err := c.Conn.Read(b[:min(len(b), maxHandshakeBytes-c.received)])
 	c.received += n
 	if err != nil {
 		return n, err
+	}
+	if first {
+		if err := c.start(); err != nil {
+			return 0, err
+		}
 	}
 	if err := c.takeTurn(); err != nil {
 		return 0, err
@@ -89,8 +114,23 @@ func (c *handshakeConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (c *handshakeConn) takeTurn() error {
+// start waits until there is memory for one more handshake.
+func (c *handshakeConn) start() error {
 	c.all.limiter.MarkBusy(c.Conn)
+	began := time.Now()
+	select {
+	case c.all.next <- struct{}{}:
+	case <-c.ctx.Done():
+		return context.Cause(c.ctx)
+	}
+	err := c.all.started.Admit(c.ctx, c.Conn, c.evict)
+	<-c.all.next
+	c.deadline = c.deadline.Add(time.Since(began))
+	return err
+}
+
+func (c *handshakeConn) takeTurn() error {
+	c.all.mark(c.Conn, (*connlimit.Limiter).MarkBusy)
 	began := time.Now()
 	contended := len(c.all.turns) == cap(c.all.turns)
 	select {
@@ -115,5 +155,5 @@ func (c *handshakeConn) endTurn() {
 	c.endBusy()
 	c.endBusy = nil
 	<-c.all.turns
-	c.all.limiter.MarkIdle(c.Conn)
+	c.all.mark(c.Conn, (*connlimit.Limiter).MarkIdle)
 }

@@ -102,6 +102,37 @@ func TestBurstOfHandshakes(t *testing.T) {
 	})
 }
 
+// R29: a connection needs the memory of a handshake only from its first byte, so a client may open
+// more of them than that memory allows, and use them later.
+func TestUnusedConnectionsKeepTheirPlace(t *testing.T) {
+	withGreeter(t, func(t *testing.T, g *greeter) {
+		g.o.Handshakes.FitToMemory(memoryPerHandshake)
+		opened := []net.Conn{g.dial(), g.dial(), g.dial(), g.dial()}
+		for i, c := range opened {
+			<-time.After(handshakeGrace + time.Second)
+			if _, err := tls.Client(c, g.client).Read(make([]byte, 1)); err != nil {
+				t.Errorf("connection %d: %v", i, err)
+			}
+		}
+	})
+}
+
+// R29: handshakes wait for their memory, and stalled ones give it up.
+func TestStalledHandshakesYieldTheirMemory(t *testing.T) {
+	withGreeter(t, func(t *testing.T, g *greeter) {
+		g.o.Handshakes.FitToMemory(memoryPerHandshake)
+		for range 20 {
+			_, err := g.dial().Write([]byte{22}) // the first byte of a handshake record
+			check(t, err)
+		}
+		began := time.Now()
+		g.burst(t, 1)()
+		if took := time.Since(began); took < handshakeGrace || took > 3*handshakeGrace {
+			t.Errorf("the client was served after %v, want about two grace periods", took)
+		}
+	})
+}
+
 // R29: a handshake computes only in its turn, and is not closed for waiting for it.
 func TestHandshakesWaitForTheirTurn(t *testing.T) {
 	withGreeter(t, func(t *testing.T, g *greeter) {

@@ -152,16 +152,17 @@ func (s *Server) acceptLoop() {
 			return
 		}
 		ctx, cancel := context.WithCancelCause(s.ctx)
+		evict := func() { cancel(connlimit.ErrFlood) }
 		// Waiting here keeps a flood of connections from becoming a flood of goroutines.
-		if err := s.o.Handshakes.limiter.Admit(ctx, c, func() { cancel(connlimit.ErrFlood) }); err != nil {
+		if err := s.o.Handshakes.limiter.Admit(ctx, c, evict); err != nil {
 			cancel(err)
 			_ = c.Close()
 			continue
 		}
 		s.wg.Go(func() {
 			defer cancel(nil)
-			defer s.o.Handshakes.limiter.Release(c)
-			if err := s.handshake(ctx, c); err != nil {
+			defer s.o.Handshakes.mark(c, (*connlimit.Limiter).Release)
+			if err := s.handshake(ctx, c, evict); err != nil {
 				s.reportFailure(ctx, c, err)
 				_ = c.Close()
 			}
@@ -171,8 +172,8 @@ func (s *Server) acceptLoop() {
 
 // handshake runs the handshake on c and passes the result to Accept. Until then c can be evicted,
 // so that a listener on which nobody accepts cannot keep the slots of the others.
-func (s *Server) handshake(ctx context.Context, c net.Conn) error {
-	limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, deadline: time.Now().Add(s.o.Timeout)}
+func (s *Server) handshake(ctx context.Context, c net.Conn, evict func()) error {
+	limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, evict: evict, deadline: time.Now().Add(s.o.Timeout)}
 	t, err := tlsio.AcceptThrough(ctx, c, limited, s.currentTLSConfig())
 	limited.endTurn()
 	if err != nil {
@@ -183,6 +184,7 @@ func (s *Server) handshake(ctx context.Context, c net.Conn) error {
 	}
 	select {
 	case s.ready <- t:
+		s.o.Handshakes.started.MarkAuthenticated(c)
 		s.o.Handshakes.limiter.MarkAuthenticated(c)
 		return nil
 	case <-ctx.Done():
