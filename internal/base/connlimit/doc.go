@@ -3,7 +3,8 @@
 // Each listener has a [Limiter]. A connection starts as unauthenticated and becomes authenticated
 // after a login or a TLS client certificate. When the limiter is full, a new connection waits. The
 // limiter evicts the oldest unauthenticated connection of the host that has the most, once that has
-// been idle for a grace period. It also evicts connections that do not authenticate in time.
+// been idle for a grace period. If descriptors or memory are missing, that may be a connection of
+// another limiter of the process. It also evicts connections that do not authenticate in time.
 //
 // [LogLimiter] logs a repeated message once per interval, with a count. [AuthThrottle] increasingly
 // delays the replies to wrong passwords.

@@ -7,12 +7,14 @@ import (
 )
 
 // FDBudget is the number of file descriptors that the limiters of a process may use for
-// connections.
+// connections. These limiters evict each other's stalled connections.
 type FDBudget struct {
-	all   int
-	mu    sync.Mutex
-	free  int // shared by all limiters; excludes their reserved descriptors
-	pools map[Reservation]*reservedPool
+	all     int
+	mu      sync.Mutex // also guards the limiters
+	free    int        // shared by all limiters; excludes their reserved descriptors
+	pools   map[Reservation]*reservedPool
+	users   map[*Limiter]struct{} // the limiters that have connections
+	changed chan struct{}         // closed to wake the calls of Admit; nil if none waits
 }
 
 // Reservation is the part of an FDBudget that only one kind of listener may use. All limiters of
@@ -27,7 +29,7 @@ type reservedPool struct{ size, used int }
 
 // NewFDBudget returns a budget of n descriptors.
 func NewFDBudget(n int) *FDBudget {
-	return &FDBudget{all: n, free: n, pools: map[Reservation]*reservedPool{}}
+	return &FDBudget{all: n, free: n, pools: map[Reservation]*reservedPool{}, users: map[*Limiter]struct{}{}}
 }
 
 // Bounds on the descriptors reserved for the log, the state and the peers.
@@ -55,10 +57,8 @@ func (f *FDBudget) reserve(r Reservation) *reservedPool {
 	return f.pools[r]
 }
 
-// acquire takes a descriptor from p or, if p is exhausted, a shared one.
+// acquire takes a descriptor from p or, if p is exhausted, a shared one. The caller must hold f.mu.
 func (f *FDBudget) acquire(p *reservedPool) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if p.used >= p.size {
 		if f.free <= 0 {
 			return false
@@ -69,10 +69,17 @@ func (f *FDBudget) acquire(p *reservedPool) bool {
 	return true
 }
 
+// release returns a descriptor. The caller must hold f.mu.
 func (f *FDBudget) release(p *reservedPool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if p.used--; p.used >= p.size {
 		f.free++
+	}
+}
+
+// wake makes the waiting calls of Admit check again. The caller must hold f.mu.
+func (f *FDBudget) wake() {
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -52,13 +53,13 @@ type Limiter struct {
 	reserved *reservedPool // in Options.Files
 
 	mu struct {
-		sync.Mutex
-		max     int
-		inside  map[net.Conn]*conn
-		grace   gracePeriod
-		changed chan struct{} // closed to wake the calls of Admit; nil if none waits
-		on      int           // number of evicted connections that have not left yet
-		hosts   map[string]*hostConns
+		*sync.Mutex // that of Options.Files
+
+		max    int
+		inside map[net.Conn]*conn
+		grace  gracePeriod
+		on     int // number of evicted connections that have not left yet
+		hosts  map[string]*hostConns
 		// Hosts by their number of idle connections, in the order in which they reached it.
 		levels map[int]*list.List
 		most   int // highest key in levels
@@ -98,11 +99,12 @@ func New(o Options) *Limiter {
 		o.OnEvict = func(net.Conn, error) {}
 	}
 	o.Grace = cmp.Or(o.Grace, time.Second)
-	g := &Limiter{o: o}
-	g.mu.grace.full = o.Grace
-	if o.Files != nil {
-		g.reserved = o.Files.reserve(o.Reserved)
+	if o.Files == nil {
+		o.Files, o.Reserved = NewFDBudget(math.MaxInt), Reservation{}
 	}
+	g := &Limiter{o: o, reserved: o.Files.reserve(o.Reserved)}
+	g.mu.Mutex = &o.Files.mu
+	g.mu.grace.full = o.Grace
 	g.mu.max = o.Max
 	g.mu.inside, g.mu.hosts, g.mu.levels = map[net.Conn]*conn{}, map[string]*hostConns{}, map[int]*list.List{}
 	return g
@@ -128,30 +130,31 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 	}
 	for {
 		g.mu.Lock()
-		full := g.acquireSlot()
+		canMakeRoom, full := g.acquireSlot()
 		if full == nil {
 			g.add(&conn{c: c, evict: evict})
 			g.mu.Unlock()
 			return nil
 		}
-		if g.mu.most == 0 && g.mu.on == 0 && !g.o.WaitWhenFull {
+		from := g.chooseLimiter(canMakeRoom)
+		if !from.canEvict() && !g.o.WaitWhenFull {
 			g.mu.Unlock()
 			g.report(c, full)
 			return full
 		}
-		victim, retry := g.chooseVictim()
-		if g.mu.changed == nil {
-			g.mu.changed = make(chan struct{})
+		victim, retry := from.chooseVictim()
+		if g.o.Files.changed == nil {
+			g.o.Files.changed = make(chan struct{})
 		}
-		changed := g.mu.changed
+		changed := g.o.Files.changed
 		g.mu.Unlock()
 		if victim != nil {
-			g.report(victim.c, ErrFlood)
+			from.report(victim.c, ErrFlood)
 			victim.evict()
 		}
 		select {
 		case <-changed:
-		case <-time.After(retry): // also notices a descriptor that another limiter has released
+		case <-time.After(retry):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -164,35 +167,47 @@ func (g *Limiter) report(c net.Conn, why error) {
 	g.o.OnEvict(c, why)
 }
 
-// wake makes the waiting calls of Admit check again. The caller must hold g.mu.
-func (g *Limiter) wake() {
-	if g.mu.changed != nil {
-		close(g.mu.changed)
-		g.mu.changed = nil
-	}
-}
-
-// acquireSlot takes a slot for one more connection, or returns why none is free. The first
-// connections use the reserved descriptors, and each further one takes a descriptor from the shared
-// budget. The caller must hold g.mu.
-func (g *Limiter) acquireSlot() error {
+// acquireSlot takes a slot for one more connection. If none is free, it returns why, and a function
+// that reports whether a connection of another limiter holds what is missing. The first connections
+// use the reserved descriptors, and each further one takes a descriptor from the shared budget. The
+// caller must hold g.mu.
+func (g *Limiter) acquireSlot() (canMakeRoom func(*Limiter) bool, full error) {
 	if len(g.mu.inside) >= g.mu.max {
-		return ErrFull
+		return func(*Limiter) bool { return false }, ErrFull
 	}
 	if g.o.CheckMemory != nil {
 		if err := g.o.CheckMemory(); err != nil {
-			return err
+			return func(other *Limiter) bool { return other.o.CheckMemory != nil }, err
 		}
 	}
-	if g.o.Files != nil && !g.o.Files.acquire(g.reserved) {
-		return ErrFull
+	if !g.o.Files.acquire(g.reserved) {
+		return func(other *Limiter) bool {
+			return other.reserved == g.reserved || other.reserved.used > other.reserved.size
+		}, ErrFull
 	}
-	return nil
+	return nil, nil
 }
+
+// chooseLimiter returns the limiter that must make room for g: one that is doing so already, or
+// else that of the host with the most idle connections. The caller must hold g.mu.
+func (g *Limiter) chooseLimiter(canMakeRoom func(*Limiter) bool) *Limiter {
+	best := g
+	for other := range g.o.Files.users {
+		if best.mu.on == 0 && canMakeRoom(other) && (other.mu.on > 0 || other.mu.most > best.mu.most) {
+			best = other
+		}
+	}
+	return best
+}
+
+// canEvict reports whether a connection of g is idle, or evicted and about to leave. The caller
+// must hold g.mu.
+func (g *Limiter) canEvict() bool { return g.mu.most > 0 || g.mu.on > 0 }
 
 // add registers v as an unauthenticated connection. The caller must hold g.mu.
 func (g *Limiter) add(v *conn) {
 	g.mu.inside[v.c] = v
+	g.o.Files.users[g] = struct{}{}
 	g.setState(v, idle)
 	if g.o.LoginTimeout > 0 {
 		v.loginTimer = time.AfterFunc(g.o.LoginTimeout, func() { g.evictIfUnauthenticated(v) })
@@ -213,10 +228,13 @@ func (g *Limiter) setState(v *conn, to connState) bool {
 	case authenticated:
 		v.stopLoginTimer()
 		g.mu.grace.endWait()
-		g.wake()
+		g.o.Files.wake()
 	case evicted:
 		g.mu.on++
 	case busy:
+		if g.mu.most == 0 {
+			g.o.Files.wake() // nothing is left to wait for
+		}
 	}
 	return true
 }
@@ -230,7 +248,7 @@ func (v *conn) stopLoginTimer() {
 // addIdle makes v the newest candidate for eviction. The caller must hold g.mu.
 func (g *Limiter) addIdle(v *conn) {
 	if g.mu.most == 0 {
-		g.wake()
+		g.o.Files.wake()
 	}
 	v.idleSince = time.Now()
 	name := RemoteHost(v.c)
@@ -337,10 +355,11 @@ func (g *Limiter) Release(c net.Conn) {
 	if v.state == evicted {
 		g.mu.on--
 	}
-	if g.o.Files != nil {
-		g.o.Files.release(g.reserved)
+	if len(g.mu.inside) == 0 {
+		delete(g.o.Files.users, g)
 	}
-	g.wake()
+	g.o.Files.release(g.reserved)
+	g.o.Files.wake()
 }
 
 // Len returns the number of admitted connections.

@@ -169,3 +169,38 @@ func TestFDBudget(t *testing.T) {
 		t.Errorf("%d of 20 got in, want the one that left", n)
 	}
 }
+
+// R29: silent connections of one listener yield descriptors and memory to another, but keep the
+// descriptors that are reserved for their own.
+func TestEvictionAcrossLimiters(t *testing.T) {
+	for missing, want := range map[string]int{"descriptors": 8, "memory": 10} {
+		synctest.Test(t, func(t *testing.T) {
+			var flooded, other *Limiter
+			o := Options{Max: 100, Files: NewFDBudget(10)}
+			if missing == "memory" {
+				o.Files = NewFDBudget(100)
+				o.CheckMemory = func() error {
+					if len(flooded.mu.inside)+len(other.mu.inside) >= 10 {
+						return ErrFull
+					}
+					return nil
+				}
+			}
+			other = New(o)
+			o.Reserved = Reservation{"flooded", 20}
+			flooded = New(o)
+			for _, c := range conns("silent", 10) {
+				enter(t, flooded, c)
+				t.Cleanup(func() { _ = c.Close() })
+			}
+			for _, c := range conns("valid", 20) {
+				if other.Admit(t.Context(), c, nil) == nil {
+					other.MarkAuthenticated(c)
+				}
+			}
+			if other.Len() != want || flooded.Len() != 10-want {
+				t.Errorf("without %s, %d valid and %d silent connections remain, want %d valid", missing, other.Len(), flooded.Len(), want)
+			}
+		})
+	}
+}

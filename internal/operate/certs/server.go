@@ -170,8 +170,8 @@ func (s *Server) acceptLoop() {
 	}
 }
 
-// handshake runs the handshake on c and passes the result to Accept. Until then c can be evicted,
-// so that a listener on which nobody accepts cannot keep the slots of the others.
+// handshake runs the handshake on c and passes the result to Accept. If that takes long, c can be
+// evicted, so that a listener on which nobody accepts cannot keep the slots of the others.
 func (s *Server) handshake(ctx context.Context, c net.Conn, evict func()) error {
 	limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, evict: evict, deadline: time.Now().Add(s.o.Timeout)}
 	t, err := tlsio.AcceptThrough(ctx, c, limited, s.currentTLSConfig())
@@ -182,13 +182,19 @@ func (s *Server) handshake(ctx context.Context, c net.Conn, evict func()) error 
 	if err := c.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	select {
-	case s.ready <- t:
-		s.o.Handshakes.started.MarkAuthenticated(c)
-		s.o.Handshakes.limiter.MarkAuthenticated(c)
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	// The caller of Accept may lack a descriptor. It must not wait for this connection to stall.
+	s.o.Handshakes.mark(c, (*connlimit.Limiter).MarkBusy)
+	for late := time.After(handshakeGrace); ; {
+		select {
+		case s.ready <- t:
+			s.o.Handshakes.started.MarkAuthenticated(c)
+			s.o.Handshakes.limiter.MarkAuthenticated(c)
+			return nil
+		case <-late:
+			s.o.Handshakes.mark(c, (*connlimit.Limiter).MarkIdle)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
