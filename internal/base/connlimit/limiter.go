@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -51,6 +52,7 @@ type Options struct {
 type Limiter struct {
 	o        Options
 	reserved *reservedPool // in Options.Files
+	waiting  atomic.Int32  // calls of Admit
 
 	mu struct {
 		*sync.Mutex // that of Options.Files
@@ -147,6 +149,7 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 			g.o.Files.changed = make(chan struct{})
 		}
 		changed := g.o.Files.changed
+		g.waiting.Add(1)
 		g.mu.Unlock()
 		if victim != nil {
 			from.report(victim.c, ErrFlood)
@@ -156,6 +159,9 @@ func (g *Limiter) Admit(ctx context.Context, c net.Conn, evict func()) error {
 		case <-changed:
 		case <-time.After(retry):
 		case <-ctx.Done():
+		}
+		g.waiting.Add(-1)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -361,6 +367,9 @@ func (g *Limiter) Release(c net.Conn) {
 	g.o.Files.release(g.reserved)
 	g.o.Files.wake()
 }
+
+// HasWaiters reports whether a new connection waits for a slot.
+func (g *Limiter) HasWaiters() bool { return g.waiting.Load() > 0 }
 
 // Len returns the number of admitted connections.
 func (g *Limiter) Len() int {

@@ -40,6 +40,12 @@ func (d *daemon) httpService(kind connlimit.Listener, l net.Listener, h http.Han
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          slog.NewLogLogger(d.logger.Handler(), slog.LevelDebug),
 	}
+	if kind == connlimit.Health {
+		s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(admin.WithCaller(ctx, c), connKey{}, c)
+		}
+		s.Handler = busyWhileHandling(limiter, h)
+	}
 	s.ConnState = func(c net.Conn, st http.ConnState) {
 		switch st {
 		case http.StateNew: // runs before the next Accept
@@ -73,4 +79,35 @@ func (d *daemon) httpService(kind connlimit.Listener, l net.Listener, h http.Han
 			_ = errors.Join(s.Close(), l.Close())
 		},
 	}
+}
+
+// connKey is the context key of the connection of a request.
+type connKey struct{}
+
+// busyWhileHandling keeps a connection from counting as stalled while h computes its response. If
+// others wait for a slot, it ends the connection afterwards, so that repeated requests cannot keep
+// one.
+func busyWhileHandling(limiter *connlimit.Limiter, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := r.Context().Value(connKey{}).(net.Conn)
+		limiter.MarkBusy(c)
+		defer limiter.MarkIdle(c)
+		if limiter.HasWaiters() {
+			w.Header().Set("Connection", "close")
+		}
+		h.ServeHTTP(idleWhileWriting{w, limiter, c}, r)
+	})
+}
+
+// idleWhileWriting lets a connection be evicted if its client does not read the response.
+type idleWhileWriting struct {
+	http.ResponseWriter
+	limiter *connlimit.Limiter
+	conn    net.Conn
+}
+
+func (w idleWhileWriting) Write(b []byte) (int, error) {
+	w.limiter.MarkIdle(w.conn)
+	defer w.limiter.MarkBusy(w.conn)
+	return w.ResponseWriter.Write(b)
 }

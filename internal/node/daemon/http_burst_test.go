@@ -14,38 +14,78 @@ import (
 	"repld/test/support/memnet"
 )
 
-// R29: on a full admin socket, a long request is not dropped for a newer one. Its connection gives
-// way once it is idle.
-func TestAdminRequestsWait(t *testing.T) {
+// withOneSlot serves h on a listener with one slot. get sends a request on a new connection, which
+// has no buffer.
+func withOneSlot(t *testing.T, kind connlimit.Listener, h http.HandlerFunc, test func(t *testing.T, get func(path string) net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &daemon{logger: slog.New(slog.DiscardHandler), process: &Process{}, node: &groupSupervisor{}}
 		l := memnet.Listen(memnet.Addr{})
-		slow := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) })
-		s := d.httpService(connlimit.Admin, l, slow, 1, 0)
+		s := d.httpService(kind, l, h, 1, 0)
 		defer s.stop()
 		go func() {
 			if err := s.serve(); err != nil {
 				t.Error(err)
 			}
 		}()
-		noDelay := func(int) time.Duration { return 0 }
-		var clients []net.Conn
-		for range 3 {
-			near, far := memnet.Pipe(memnet.Addr{}, memnet.Addr{}, noDelay, noDelay)
+		test(t, func(path string) net.Conn {
+			near, far := net.Pipe()
+			t.Cleanup(func() { _ = near.Close() })
 			l.Offer(far)
-			if _, err := io.WriteString(near, "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
-				t.Fatal(err)
+			go sendGet(near, path)
+			synctest.Wait()
+			return near
+		})
+	})
+}
+
+func sendGet(c net.Conn, path string) {
+	_, _ = io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n") // the reader sees a failure
+}
+
+// expectOK reads a response, and reports whether it ends the connection.
+func expectOK(t *testing.T, c net.Conn) (last bool) {
+	t.Helper()
+	r, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil || r.StatusCode != http.StatusOK {
+		t.Fatalf("%v, %v", r, err)
+	}
+	defer r.Body.Close()
+	return r.Close
+}
+
+// R29: on a full listener, a long request is not dropped for a newer one. Its connection gives way
+// once it is idle.
+func TestHTTPRequestsWait(t *testing.T) {
+	slow := func(http.ResponseWriter, *http.Request) { time.Sleep(10 * time.Second) }
+	for _, kind := range []connlimit.Listener{connlimit.Admin, connlimit.Health} {
+		withOneSlot(t, kind, slow, func(t *testing.T, get func(string) net.Conn) {
+			began := time.Now()
+			for _, c := range []net.Conn{get("/"), get("/"), get("/")} {
+				expectOK(t, c)
 			}
-			clients = append(clients, near)
-		}
-		began := time.Now()
-		for i, c := range clients {
-			if line, err := bufio.NewReader(c).ReadString('\n'); line != "HTTP/1.1 200 OK\r\n" {
-				t.Errorf("client %d: %q, %v", i, line, err)
+			if took := time.Since(began); took > time.Minute {
+				t.Errorf("the %v requests took %v: idle connections kept their slots", kind, took)
 			}
+		})
+	}
+}
+
+// R29: neither an unread response nor repeated requests keep a slot of the health port.
+func TestHealthClientsYieldTheirSlots(t *testing.T) {
+	h := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/large" {
+			_, _ = w.Write(make([]byte, 1<<20)) // fails on eviction
 		}
-		if took := time.Since(began); took > time.Minute {
-			t.Errorf("the requests took %v: idle connections kept their slots", took)
+	}
+	withOneSlot(t, connlimit.Health, h, func(t *testing.T, get func(string) net.Conn) {
+		get("/large")
+		repeating := get("/")
+		expectOK(t, repeating)
+		waiting := get("/")
+		sendGet(repeating, "/")
+		if !expectOK(t, repeating) {
+			t.Error("the connection stays open although another waits")
 		}
+		expectOK(t, waiting)
 	})
 }
