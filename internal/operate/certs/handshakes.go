@@ -15,6 +15,9 @@ const (
 	// maxHandshakes and maxHandshakeBytes, the input of one, bound the memory of all handshakes.
 	maxHandshakes     = 6000
 	maxHandshakeBytes = 32 << 10
+	// A session ticket contains the client's certificates. A client whose ticket is stale sends it
+	// up to twice, and then the certificates, all within maxHandshakeBytes.
+	maxTicketBytes = maxHandshakeBytes / 4
 	// handshakeGrace and maxHandshakes are generous, because a client that opens thousands of
 	// connections may attend to the first only after it has opened the last.
 	handshakeGrace = 5 * time.Second

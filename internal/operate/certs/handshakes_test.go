@@ -170,6 +170,24 @@ func TestHandshakeLimitsAreCounted(t *testing.T) {
 	})
 }
 
+func TestStaleTicketOfLargeChainIsHarmless(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		withGreeter(t, func(t *testing.T, g *greeter) {
+			g.client.MaxVersion = version
+			g.client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+			chain := &g.client.Certificates[0].Certificate
+			for range maxHandshakeBytes * 2 / 3 / len((*chain)[0]) {
+				*chain = append(*chain, (*chain)[0])
+			}
+			for range 2 {
+				_, err := g.connect()
+				check(t, err)
+				g.currentTLSConfig().SetSessionTicketKeys([][32]byte{{1}}) // as after a restart
+			}
+		})
+	}
+}
+
 func TestResumptionKeepsCertificateChecks(t *testing.T) {
 	for name, invalidate := range map[string]func(*testing.T, *greeter){
 		"expired certificate": func(*testing.T, *greeter) { time.Sleep(25 * time.Hour) },

@@ -101,6 +101,13 @@ func (s *Server) loadTLSConfig() (*tls.Config, error) {
 		cert.Certificate = append(cert.Certificate, c.Raw)
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
+	config.WrapSession = func(cs tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
+		ticket, err := config.EncryptTicket(cs, session)
+		if len(ticket) > maxTicketBytes {
+			return []byte{0}, nil // crypto/tls must send a ticket; this one resumes nothing
+		}
+		return ticket, err
+	}
 	if s.o.ClientCA != "" {
 		cas, err := ReadCerts(s.o.ClientCA)
 		if err != nil {
