@@ -38,6 +38,7 @@ type Conn struct {
 	outQueue          *outbox.Queue // output that the client has not read; nil until needed
 	idleDeadlineSetAt time.Time     // zero if no idle deadline is set
 	releasing         bool          // that deadline frees buffers instead of closing
+	released          bool          // it has just done so
 	partialSince      time.Time     // start of the incomplete request; zero if none
 	received          int           // bytes received since partialSince
 }
@@ -331,6 +332,7 @@ func (c *Conn) read() bool {
 		}
 		if c.releasing {
 			c.releaseBuffers()
+			c.released = true
 			return true
 		}
 		if c.partialSince.IsZero() && !c.outQueue.Empty() {
@@ -366,8 +368,9 @@ func (c *Conn) setReadDeadline() bool {
 	if c.session.AcceptsPush() {
 		idle = 0 // a client that waits for push messages need not send anything
 	}
-	wasReleasing := c.releasing
-	c.releasing = idle == 0 && c.hasSpareBuffers()
+	wasReleasing, released := c.releasing, c.released
+	c.released = false
+	c.releasing = (idle == 0 || (idle > releaseDelay && !released)) && c.hasSpareBuffers()
 	if c.releasing != wasReleasing && !c.clearWakeDeadline() {
 		return false
 	}
@@ -385,6 +388,9 @@ func (c *Conn) setReadDeadline() bool {
 			return c.conn.SetReadDeadline(time.Time{}) == nil
 		}
 		now := time.Now()
+		if released && !c.releasing {
+			now = now.Add(-releaseDelay) // the idle time began before the release
+		}
 		if !wasPartial && now.Sub(c.idleDeadlineSetAt) < idle/8 {
 			return true
 		}

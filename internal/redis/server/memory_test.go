@@ -201,6 +201,22 @@ func TestSilentConnectionsYieldTheirMemory(t *testing.T) {
 	})
 }
 
+// R29: an idle timeout does not keep a client from freeing its buffers, and is not postponed by that.
+func TestClientWithIdleTimeoutFreesBuffers(t *testing.T) {
+	withBudget(t, func(t *testing.T, b *budgeted) {
+		b.conns.SetIdleTimeout(10 * time.Second)
+		b.connect(encode("ECHO", value100k[:40<<10])).reply()
+		passTime(9 * time.Second)
+		if u := b.usage(); u.Input+u.Output > 0 || u.Connections == 0 {
+			t.Errorf("before the timeout: %+v", u)
+		}
+		passTime(2 * time.Second)
+		if n := b.Stats().IdleTimeouts; n != 1 {
+			t.Errorf("%d idle timeouts, want 1", n)
+		}
+	})
+}
+
 func TestBlockedClientFreesBuffers(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		p := b.connect(encode("ECHO", value100k[:40<<10]), "BLPOP jobs 0\r\n")
