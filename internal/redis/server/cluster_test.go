@@ -4,7 +4,9 @@ package server
 
 import (
 	"errors"
+	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +14,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/redis/backend"
+	"repld/test/support/bubble"
 	"repld/test/support/difftest"
 )
 
@@ -29,7 +32,7 @@ type fakeCluster struct {
 func newFakeCluster(groups int, nodes ...string) *fakeCluster {
 	c := &fakeCluster{broadcast: make(chan string, 100)}
 	for i, r := range slots.Split(groups) {
-		s := slots.Shard{Group: []string{"default", "other"}[i], Slots: slots.NewSet(r)}
+		s := slots.Shard{Group: []string{"default", "other", "third"}[i], Slots: slots.NewSet(r)}
 		for _, n := range nodes {
 			s.Replicas = append(s.Replicas,
 				slots.Node{Name: n, ID: slots.NodeID("c", s.Group, n), Host: n, Port: 7000 + i, Health: slots.Online})
@@ -123,6 +126,43 @@ func TestClusterServesOnlyOwnSlots(t *testing.T) {
 	expect(t, []string{subscriber.reply()}, `["message" "remote" "m"]`)
 	p.do("PUBLISH local m")
 	expect(t, []string{<-c.broadcast}, "local") // and no event, shard message or remote message
+}
+
+// changingCluster is a fakeCluster whose map can be replaced.
+type changingCluster struct {
+	*fakeCluster
+	current atomic.Pointer[slots.Map]
+}
+
+func (c *changingCluster) Map() *slots.Map { return c.current.Load() }
+
+// R29: a client that waits for one group does not queue behind those that wait for another.
+func TestWaitersOfEachGroupHaveTheirOwnQueue(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := &changingCluster{fakeCluster: newFakeCluster(3, "a")}
+		c.err.Store(&backend.ErrSlotsPending)
+		c.slotMap.Shards[1].Master = nil
+		before := &slots.Map{Shards: slices.Clone(c.slotMap.Shards)}
+		before.Shards[2].Master = nil
+		c.current.Store(before)
+		s := newUnlistenedServer(t, Options{Backend: newFake(t), Cluster: c, ForwardWait: time.Minute})
+		var last *peer
+		for _, key := range append(slices.Repeat([]string{"c"}, 50), "a") { // slots 7365 and 15495
+			near, far := net.Pipe()
+			go s.startSession(far, false, false)
+			last = peerOf(t, near)
+			if _, err := near.Write([]byte(encode("GET", key))); err != nil {
+				t.Fatal(err)
+			}
+			bubble.Settle()
+		}
+		began := time.Now()
+		c.current.Store(&c.slotMap)
+		last.expectPrefixes("-MOVED 15495")
+		if took := time.Since(began); took > 50*time.Millisecond {
+			t.Errorf("redirected after %v", took)
+		}
+	})
 }
 
 func TestClusterWaitsForOwnership(t *testing.T) {

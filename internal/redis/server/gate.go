@@ -103,7 +103,7 @@ func subscribes(cmd *commands.Command) bool {
 func (s *Session) answerAtGate() conn.State {
 	s.mode, s.refusal, s.miss = modeRefused, backend.ErrFrozen, nil
 	s.clock.read()
-	if g := s.router.route.gate; s.relayed && g.Held && s.router.missingDestination() != accepted {
+	if g := s.router.route.gate; s.relayed && g.Held && s.router.lacksDestination() {
 		// Only a refusal of the request makes the standby block its client's writes (R17).
 		s.refused, s.batch.next = backend.Errorf("TRYAGAIN", "%s", g.Message), len(s.batch.entries)
 	}

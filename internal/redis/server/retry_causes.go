@@ -17,6 +17,7 @@ type (
 	// causeNoRoute: the [router] holds the batch.
 	causeNoRoute struct {
 		code    rejectCode
+		group   string // that owns the command's slot, unless it is this one
 		mode    forwardMode
 		relayed bool
 		frozen  bool // only the sequencer can tell when that ends

@@ -82,9 +82,9 @@ func (rt *router) update() (held bool) {
 	} else if gate != nil {
 		r.standby = rt.s.fwd.enabled() && !srv.active.Active()
 	}
-	missing := accepted
+	missing, group := accepted, ""
 	if stalled || (gate != nil && gate.Held) {
-		missing = rt.missingDestination()
+		missing, group = rt.missingDestination()
 	}
 	switch {
 	case missing == accepted:
@@ -93,7 +93,7 @@ func (rt *router) update() (held bool) {
 		}
 	case rt.mayHold():
 		r.held = true
-		r.cause = causeNoRoute{missing, rt.s.fwd.mode, rt.s.relayed, gate == frozenGate}
+		r.cause = causeNoRoute{missing, group, rt.s.fwd.mode, rt.s.relayed, gate == frozenGate}
 	default:
 		r.active = cmp.Or(r.active, lastResort)
 	}
@@ -151,15 +151,35 @@ func (rt *router) findActive() (lastResort string) {
 }
 
 // missingDestination returns why the route has no destination for a command of the batch, or
-// accepted if it has one for each.
-func (rt *router) missingDestination() rejectCode {
+// accepted if it has one for each. group is the other group, if any, that owns that command's slot.
+func (rt *router) missingDestination() (code rejectCode, group string) {
 	b := &rt.s.batch
 	for i := b.next; i < len(b.entries); i++ {
 		if code := rt.s.rejectReason(&b.entries[i]).code; code.lacksDestination() {
-			return code
+			return code, rt.otherOwner(&b.entries[i])
 		}
 	}
-	return accepted
+	return accepted, ""
+}
+
+// lacksDestination reports whether the route has no destination for a command of the batch.
+func (rt *router) lacksDestination() bool {
+	code, _ := rt.missingDestination()
+	return code != accepted
+}
+
+// otherOwner returns the group that owns the slot of e, or "" if that is this group or none.
+func (rt *router) otherOwner(e *batchEntry) string {
+	cluster := rt.s.srv.opts.Cluster
+	if cluster == nil {
+		return ""
+	}
+	if keys := rt.keySlot(e); keys.HasKeys && !rt.route.owned.Contains(keys.Slot) {
+		if shard := cluster.Map().Owner(keys.Slot); shard != nil {
+			return shard.Group
+		}
+	}
+	return ""
 }
 
 // wait waits until the route of a held batch should be checked again.
