@@ -77,6 +77,7 @@ func TestGrowingConsumersAllFinish(t *testing.T) {
 	})
 }
 
+// R29: no consumer waits for memory forever.
 func TestEveryWaitEnds(t *testing.T) {
 	for name, c := range map[string]struct {
 		part         Part
@@ -119,6 +120,7 @@ func TestCanceledWaitHoldsNothing(t *testing.T) {
 	})
 }
 
+// R29: which consumer is closed when memory is short.
 func TestChooseVictim(t *testing.T) {
 	for name, c := range map[string]struct {
 		candidates []candidate

@@ -8,6 +8,7 @@ import (
 	"time"
 )
 
+// R29: an idle connection on an event loop returns its memory.
 func TestEventLoopFreesIdleBuffers(t *testing.T) {
 	f := newFixture(t)
 	f.send("LONG " + strings.Repeat("x", 40<<10) + "\r\n")

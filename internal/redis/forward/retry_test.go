@@ -38,6 +38,7 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
+// R29: waiting clients cost no more attempts than one.
 func TestOneWaiterTriesForAll(t *testing.T) {
 	for name, c := range map[string]struct {
 		then  func(*Waiter)

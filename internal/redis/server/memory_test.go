@@ -64,6 +64,7 @@ func msetOf(keys int) string {
 
 var value100k = strings.Repeat("x", 100<<10)
 
+// R29: a command that cannot fit is refused.
 func TestOversizedCommandGetsOOM(t *testing.T) {
 	mget := encode(strings.Fields("MGET" + strings.Repeat(" big", 50))...)
 	request := encode("SET", "0", strings.Repeat("x", 2*mib), "EX", "100")
@@ -90,6 +91,7 @@ func TestOversizedCommandGetsOOM(t *testing.T) {
 	}
 }
 
+// R29: a command that fits later waits, and is not refused.
 func TestLargeCommandWaitsForMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		requests string
@@ -123,6 +125,7 @@ func TestLargeCommandWaitsForMemory(t *testing.T) {
 	}
 }
 
+// R29: the replies to slow readers stay within the budget together.
 func TestSlowReadersShareTheBudget(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		b.connect(encode("SET", "big", value100k)).expectPrefixes("+OK")
@@ -149,6 +152,7 @@ func TestSlowReadersShareTheBudget(t *testing.T) {
 	})
 }
 
+// R29: a subscriber that reads nothing is closed before it exceeds the budget.
 func TestLargestConsumerIsClosed(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		deaf := b.connect("SUBSCRIBE news\r\n")
@@ -217,6 +221,7 @@ func TestClientWithIdleTimeoutFreesBuffers(t *testing.T) {
 	})
 }
 
+// R29: a blocked client returns its memory.
 func TestBlockedClientFreesBuffers(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		p := b.connect(encode("ECHO", value100k[:40<<10]), "BLPOP jobs 0\r\n")
