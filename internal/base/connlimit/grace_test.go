@@ -2,6 +2,7 @@ package connlimit
 
 import (
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -72,6 +73,20 @@ func TestFloodDelayIsBounded(t *testing.T) {
 			})
 		}
 	}
+}
+
+// R29: connections that are served, and then leave while idle, do not shorten the grace period.
+func TestServedConnectionsAreNoFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(Options{Max: 1, WaitWhenFull: true, OnEvict: func(_ net.Conn, why error) { t.Error(why) }})
+		for _, c := range conns("valid", 20) {
+			enter(t, g, c)
+			g.MarkAuthenticated(c)
+			g.MarkIdle(c)
+			time.AfterFunc(g.o.Grace*9/10, func() { _ = c.Close() })
+			t.Cleanup(func() { _ = c.Close() })
+		}
+	})
 }
 
 func TestWaitingForTheNodeIsNotStalling(t *testing.T) {

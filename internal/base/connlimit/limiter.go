@@ -77,6 +77,7 @@ type conn struct {
 	elem       *list.Element // in host.conns
 	idleSince  time.Time
 	state      connState
+	served     bool // it has been authenticated, even if it is idle again
 }
 
 type connState int
@@ -232,6 +233,7 @@ func (g *Limiter) setState(v *conn, to connState) bool {
 	case idle:
 		g.addIdle(v)
 	case authenticated:
+		v.served = true
 		v.stopLoginTimer()
 		g.mu.grace.endWait()
 		g.o.Files.wake()
@@ -353,7 +355,7 @@ func (g *Limiter) Release(c net.Conn) {
 	g.removeIdle(v)
 	v.stopLoginTimer()
 	delete(g.mu.inside, c)
-	if v.state == authenticated {
+	if v.served && v.state != evicted {
 		g.mu.grace.endWait()
 	} else {
 		g.mu.grace.endWaitInVain()

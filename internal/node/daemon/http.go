@@ -90,7 +90,7 @@ type connKey struct{}
 func busyWhileHandling(limiter *connlimit.Limiter, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(net.Conn)
-		limiter.MarkBusy(c)
+		limiter.MarkAuthenticated(c) // unlike MarkBusy, so that a burst does not count as a flood
 		defer limiter.MarkIdle(c)
 		if limiter.HasWaiters() {
 			w.Header().Set("Connection", "close")
