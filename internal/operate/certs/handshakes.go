@@ -30,6 +30,7 @@ type Handshakes struct {
 	limiter *connlimit.Limiter // all connections
 	max     int                // of the limiter, without regard to memory
 	started *connlimit.Limiter // those that have sent something, and so need more memory
+	hosts   hostQueues         // precede started
 	next    chan struct{}      // an element while one waits for started, so that the others queue
 	turns   chan struct{}      // an element for each handshake that computes
 }
@@ -47,7 +48,8 @@ func NewHandshakes(files *connlimit.FDBudget) *Handshakes {
 	}
 	return &Handshakes{
 		limiter: connlimit.New(o), max: o.Max, started: started,
-		next: make(chan struct{}, 1), turns: make(chan struct{}, maxprocs.Workers()),
+		hosts: hostQueues{slots: o.Max, hosts: map[string]*hostQueue{}},
+		next:  make(chan struct{}, 1), turns: make(chan struct{}, maxprocs.Workers()),
 	}
 }
 
@@ -62,7 +64,9 @@ const (
 // FitToMemory lowers the number of simultaneous handshakes for a process with so many bytes.
 func (h *Handshakes) FitToMemory(total int64) {
 	h.limiter.SetMax(int(min(int64(h.max), total/memoryPerConnection)))
-	h.started.SetMax(int(min(int64(h.max), total/memoryPerHandshake)))
+	started := int(min(int64(h.max), total/memoryPerHandshake))
+	h.started.SetMax(started)
+	h.hosts.setSlots(started)
 }
 
 // mark calls a method of both limiters for c.
@@ -75,12 +79,13 @@ func (h *Handshakes) mark(c net.Conn, method func(*connlimit.Limiter, net.Conn))
 // it before the next read or write, so a turn never waits for a client.
 type handshakeConn struct {
 	net.Conn
-	all      *Handshakes
-	ctx      context.Context
-	evict    func()
-	deadline time.Time // postponed by each wait for the node
-	received int
-	endBusy  func() // set during a turn
+	all       *Handshakes
+	ctx       context.Context
+	evict     func()
+	deadline  time.Time // postponed by each wait for the node
+	received  int
+	leaveHost func() // set by start
+	endBusy   func() // set during a turn
 }
 
 func (c *handshakeConn) Read(b []byte) (int, error) {
@@ -121,6 +126,7 @@ func (c *handshakeConn) Write(b []byte) (int, error) {
 func (c *handshakeConn) start() error {
 	c.all.limiter.MarkBusy(c.Conn)
 	began := time.Now()
+	c.leaveHost = c.all.hosts.enter(c.ctx, connlimit.RemoteHost(c.Conn))
 	select {
 	case c.all.next <- struct{}{}:
 	case <-c.ctx.Done():
@@ -130,6 +136,14 @@ func (c *handshakeConn) start() error {
 	<-c.all.next
 	c.deadline = c.deadline.Add(time.Since(began))
 	return err
+}
+
+// release frees the slots of c.
+func (c *handshakeConn) release() {
+	c.all.mark(c.Conn, (*connlimit.Limiter).Release)
+	if c.leaveHost != nil {
+		c.leaveHost()
+	}
 }
 
 func (c *handshakeConn) takeTurn() error {

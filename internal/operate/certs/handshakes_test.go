@@ -20,6 +20,7 @@ import (
 type greeter struct {
 	*Server
 	port   *memnet.Listener
+	host   string      // of the next client
 	client *tls.Config // its certificate is valid for a day
 }
 
@@ -59,10 +60,17 @@ func withGreeter(t *testing.T, test func(*testing.T, *greeter)) {
 	})
 }
 
+type fromHost struct {
+	net.Conn
+	host string
+}
+
+func (c fromHost) RemoteAddr() net.Addr { return &net.UnixAddr{Name: c.host} }
+
 func (g *greeter) dial() net.Conn {
 	delay := func(int) time.Duration { return 100 * time.Millisecond }
 	near, far := memnet.Pipe(memnet.Addr{}, memnet.Addr{}, delay, delay)
-	if !g.port.Offer(far) {
+	if !g.port.Offer(fromHost{far, g.host}) {
 		near.Break()
 	}
 	return near
@@ -117,20 +125,29 @@ func TestUnusedConnectionsKeepTheirPlace(t *testing.T) {
 	})
 }
 
-// R29: handshakes wait for their memory, and stalled ones give it up.
+// R29: handshakes wait for their memory, and stalled ones give it up: soon to another host, and
+// later to their own, which may only be busy.
 func TestStalledHandshakesYieldTheirMemory(t *testing.T) {
-	withGreeter(t, func(t *testing.T, g *greeter) {
-		g.o.Handshakes.FitToMemory(memoryPerHandshake)
-		for range 20 {
-			_, err := g.dial().Write([]byte{22}) // the first byte of a handshake record
-			check(t, err)
+	for host, least := range map[string]time.Duration{"other": handshakeGrace, "stalled": maxHostWait} {
+		for _, stalled := range []int{3, 50} { // fewer and more than there are descriptors
+			withGreeter(t, func(t *testing.T, g *greeter) {
+				g.o.Handshakes.FitToMemory(memoryPerHandshake)
+				g.host = "stalled"
+				for range stalled {
+					_, err := g.dial().Write([]byte{22}) // the first byte of a handshake record
+					check(t, err)
+				}
+				<-time.After(time.Second)
+				g.host = host
+				began := time.Now()
+				g.burst(t, 1)()
+				took := time.Since(began)
+				if took > least+3*handshakeGrace || (stalled == 3 && took < least-time.Second) {
+					t.Errorf("behind %d handshakes, a client of the %s host was served after %v", stalled, host, took)
+				}
+			})
 		}
-		began := time.Now()
-		g.burst(t, 1)()
-		if took := time.Since(began); took < handshakeGrace || took > 3*handshakeGrace {
-			t.Errorf("the client was served after %v, want about two grace periods", took)
-		}
-	})
+	}
 }
 
 // R29: a handshake computes only in its turn, and is not closed for waiting for it.

@@ -168,8 +168,9 @@ func (s *Server) acceptLoop() {
 		}
 		s.wg.Go(func() {
 			defer cancel(nil)
-			defer s.o.Handshakes.mark(c, (*connlimit.Limiter).Release)
-			if err := s.handshake(ctx, c, evict); err != nil {
+			limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, evict: evict, deadline: time.Now().Add(s.o.Timeout)}
+			defer limited.release()
+			if err := s.handshake(ctx, limited); err != nil {
 				s.reportFailure(ctx, c, err)
 				_ = c.Close()
 			}
@@ -177,10 +178,10 @@ func (s *Server) acceptLoop() {
 	}
 }
 
-// handshake runs the handshake on c and passes the result to Accept. If that takes long, c can be
+// handshake runs a handshake and passes the connection to Accept. If that takes long, it can be
 // evicted, so that a listener on which nobody accepts cannot keep the slots of the others.
-func (s *Server) handshake(ctx context.Context, c net.Conn, evict func()) error {
-	limited := &handshakeConn{Conn: c, all: s.o.Handshakes, ctx: ctx, evict: evict, deadline: time.Now().Add(s.o.Timeout)}
+func (s *Server) handshake(ctx context.Context, limited *handshakeConn) error {
+	c := limited.Conn
 	t, err := tlsio.AcceptThrough(ctx, c, limited, s.currentTLSConfig())
 	limited.endTurn()
 	if err != nil {
