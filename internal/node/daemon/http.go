@@ -6,9 +6,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
+	"sync"
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/maxprocs"
 	"repld/internal/operate/admin"
 )
 
@@ -87,7 +90,11 @@ type connKey struct{}
 // busyWhileHandling keeps a connection from counting as stalled while h computes its response. If
 // others wait for a slot, it ends the connection afterwards, so that repeated requests cannot keep
 // one.
+//
+// Only a few requests gather metrics at a time. Hundreds would delay every other goroutine, so that
+// a connection would seem stalled although its request has arrived.
 func busyWhileHandling(limiter *connlimit.Limiter, h http.Handler) http.Handler {
+	turns := make(chan struct{}, maxprocs.Workers())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(net.Conn)
 		limiter.MarkAuthenticated(c) // unlike MarkBusy, so that a burst does not count as a flood
@@ -95,7 +102,18 @@ func busyWhileHandling(limiter *connlimit.Limiter, h http.Handler) http.Handler 
 		if limiter.HasWaiters() {
 			w.Header().Set("Connection", "close")
 		}
-		h.ServeHTTP(idleWhileWriting{w, limiter, c}, r)
+		endTurn := func() {}
+		if strings.HasSuffix(r.URL.Path, "/metrics") {
+			select {
+			case turns <- struct{}{}:
+			case <-r.Context().Done():
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			endTurn = sync.OnceFunc(func() { <-turns })
+			defer endTurn()
+		}
+		h.ServeHTTP(idleWhileWriting{w, limiter, c, endTurn}, r)
 	})
 }
 
@@ -104,9 +122,11 @@ type idleWhileWriting struct {
 	http.ResponseWriter
 	limiter *connlimit.Limiter
 	conn    net.Conn
+	endTurn func() // a turn never waits for a client
 }
 
 func (w idleWhileWriting) Write(b []byte) (int, error) {
+	w.endTurn()
 	w.limiter.MarkIdle(w.conn)
 	defer w.limiter.MarkBusy(w.conn)
 	return w.ResponseWriter.Write(b)

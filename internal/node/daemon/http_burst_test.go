@@ -2,15 +2,19 @@ package daemon
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/maxprocs"
 	"repld/test/support/memnet"
 )
 
@@ -87,5 +91,30 @@ func TestHealthClientsYieldTheirSlots(t *testing.T) {
 			t.Error("the connection stays open although another waits")
 		}
 		expectOK(t, waiting)
+	})
+}
+
+// R29: a burst of requests for metrics takes turns, for which a health check does not wait.
+func TestMetricsRequestsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var running atomic.Int64
+		h := busyWhileHandling(connlimit.New(connlimit.Options{Max: 1}), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			running.Add(1)
+			<-t.Context().Done()
+		}))
+		c, _ := net.Pipe()
+		ctx := context.WithValue(t.Context(), connKey{}, c)
+		get := func(path string) {
+			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
+		}
+		turns := maxprocs.Workers()
+		for range turns + 5 {
+			go get("/metrics")
+		}
+		go get("/livez")
+		synctest.Wait()
+		if n := running.Load(); n != int64(turns+1) {
+			t.Errorf("%d handlers run, want %d", n, turns+1)
+		}
 	})
 }
