@@ -43,7 +43,7 @@ func withOneSlot(t *testing.T, kind connlimit.Listener, h http.HandlerFunc, test
 }
 
 func sendGet(c net.Conn, path string) {
-	_, _ = io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n") // the reader sees a failure
+	_, _ = io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n") // see the reply
 }
 
 // expectOK reads a response, and reports whether it ends the connection.

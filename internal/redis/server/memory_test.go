@@ -205,7 +205,7 @@ func TestSilentConnectionsYieldTheirMemory(t *testing.T) {
 	})
 }
 
-// R29: an idle timeout does not keep a client from freeing its buffers, and is not postponed by that.
+// R29: a client with an idle timeout frees its buffers too, which does not postpone the timeout.
 func TestClientWithIdleTimeoutFreesBuffers(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *budgeted) {
 		b.conns.SetIdleTimeout(10 * time.Second)
