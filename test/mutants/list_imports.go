@@ -46,7 +46,7 @@ var importMutants = []Mutant{
 		Find:    "len(rest) == 0",
 		Replace: "true", Layers: layers(Layer{Name: "rdb", Package: "./internal/redis/rdb", Run: "TestEachOfDataset"})},
 	{Name: "import-counts-ttl-from-1970", Rule: "R24", Critical: true, File: "internal/redis/rdbconv/load.go",
-		Find:    "now := time.Now()",
+		Find:    "now := l.Now()",
 		Replace: "now := LoadTime", Layers: layers(importFileTests.only("TestScriptUsesRealClock"))},
 	{Name: "import-expires-key-before-renewal", Rule: "R24", Critical: true, File: "internal/redis/commands/call.go",
 		Find:    "at <= c.Txn.Now().UnixMilli()",

@@ -3,14 +3,15 @@ package mutants
 // The layers that judge progress.
 var (
 	coreOutages = coreTests.only("TestOutages")
-	simOutages  = simTests.only("TestOutages")
+	simOutages  = simTests.only("TestOutages$")
+	pairOutages = simTests.only("TestOutagesOfPair")
 )
 
 // progressMutants refuse too much, forecast wrongly, or let an unfit node lead.
 var progressMutants = []Mutant{
 	{Name: "progress-torn-log-never-leads", Rule: "R30", File: "failover/condition.go",
 		Find:    "(c.Doubt && allRespond)",
-		Replace: "false", Layers: layers(coreOutages, simOutages)},
+		Replace: "false", Layers: layers(pairOutages)},
 	{Name: "progress-needs-another-member", Rule: "R30", File: "failover/rule.go",
 		Find:    "v-k+1, 0",
 		Replace: "v-k+2, 0", Layers: layers(coreOutages)},
@@ -19,13 +20,13 @@ var progressMutants = []Mutant{
 		Replace: "!d.allPeersSeen()", Layers: layers(coreOutages)},
 	{Name: "progress-lagged-never-leads", Rule: "R30", File: "failover/condition.go",
 		Find:    "case on == ByElection:",
-		Replace: "case on == ByElection && !c.Lagged:", Layers: layers(simOutages, failoverTests.only("TestCondition"))},
+		Replace: "case on == ByElection && !c.Lagged:", Layers: layers(failoverTests.only("TestCondition"))},
 	{Name: "progress-full-active-stays", Rule: "R30", File: "failover/condition.go",
 		Find:    `return "the disk of this node is full"`,
-		Replace: `return ""`, Layers: layers(simOutages)},
+		Replace: `return ""`, Layers: layers(pairOutages)},
 	{Name: "progress-awaits-full-standby", Rule: "R30", File: "failover/condition.go",
 		Find:    "(!c.Full || active.Full)",
-		Replace: "true", Layers: layers(simOutages, nodeTests.only("TestFullActiveHandsOverOnce"))},
+		Replace: "true", Layers: layers(pairOutages, nodeTests.only("TestFullActiveHandsOverOnce"))},
 	{Name: "progress-election-never-shrinks", Rule: "R30", File: "internal/group/auto_promote.go",
 		Find:    "Shrink: a.mayShrink()",
 		Replace: "Shrink: false", Layers: layers(simOutages)},

@@ -231,7 +231,10 @@ type result struct {
 
 // run runs tests from a binary. It returns an error only if ctx is done.
 func (b *Runner) run(ctx context.Context, l Layer, bin, mutant, only string, limit time.Duration) (result, error) {
-	args := []string{"-test.short", "-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
+	args := []string{"-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
+	if strings.HasPrefix(l.Package, "./test/") { // elsewhere, -short would skip the test that is named
+		args = append(args, "-test.short")
+	}
 	// In case the binary's own timeout fails.
 	runCtx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()

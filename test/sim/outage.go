@@ -163,7 +163,7 @@ func (o *outage) begin() {
 	var stopped sync.WaitGroup
 	for _, node := range voters {
 		switch {
-		case plan.Start == TornWrite && node != witnessName && o.rng.IntN(4) > 0:
+		case plan.Start == TornWrite && node != witnessName && (len(plan.Lasting) == 0 || o.rng.IntN(4) > 0):
 			o.host(node).tearLastWrite()
 		case plan.Start == TornWrite, plan.Start == Blackout:
 			o.machine(node).powerOff(o.powerLoss())

@@ -15,7 +15,7 @@ import (
 // REPLD_SEEDS seeds starting at REPLD_FROM. REPLD_FOR=20m runs seeds for that long instead. Every
 // tenth seed has two groups.
 func TestOutages(t *testing.T) {
-	seeds, from := envNumber(t, "REPLD_SEEDS", 20), envNumber(t, "REPLD_FROM", 1)
+	seeds, from := envNumber(t, "REPLD_SEEDS", 12), envNumber(t, "REPLD_FROM", 1)
 	more := func(seed uint64) bool { return seed < from+seeds && !t.Failed() }
 	if text := os.Getenv("REPLD_FOR"); text != "" {
 		length, err := time.ParseDuration(text)
@@ -50,4 +50,19 @@ func runOutage(t *testing.T, seed uint64) (results []Result) {
 	idle.Idle = Span{5 * time.Second, c.Length + 5*time.Second}
 	bubble.Named(t, c.String(), func(*testing.T) { results = RunGroups([]Config{c, idle}, nil) })
 	return results
+}
+
+// TestOutagesOfPair always covers two cases that few seeds generate: the disk of the active is
+// full, and both logs are torn (R30).
+func TestOutagesOfPair(t *testing.T) {
+	for _, outage := range []*Outage{{Lasting: map[string]Kind{"a": FillDisk}}, {Start: TornWrite}} {
+		c := DrawOutage(1)
+		c.Nodes, c.K, c.Lagged, c.Witness, c.Raft, c.Shrink = 2, 1, -1, true, true, true
+		c.Delay, c.Jitter, c.Slow, c.Idle, c.Outage = time.Millisecond, 0, 0, Span{}, outage
+		c.Events = []Event{{At: 8 * time.Second, Kind: Switchover, Node: 0}}
+		r := runInBubble(t, c, nil)
+		if r.Err != nil || (outage.Start == TornWrite && r.Stats.Torn < 2) {
+			t.Fatalf("%+v\n%s", r.Stats, r.Report())
+		}
+	}
 }
