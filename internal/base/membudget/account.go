@@ -65,7 +65,7 @@ func (a *Account) Close() {
 	b.mu.lent -= a.lent
 	a.lent = 0
 	b.endTurnLocked(a)
-	b.wakeLocked()
+	b.decideLocked(nil)
 }
 
 // buffers returns the bytes that an eviction would free.
@@ -140,8 +140,7 @@ func (c *Charge) add(more int64) {
 		c.hasTurn = false
 		b.endTurnLocked(c.account)
 	}
-	b.evictLocked(b.markLocked(evictionMark), nil)
-	b.wakeLocked()
+	b.decideLocked(nil)
 }
 
 func (c *Charge) addLocked(more int64) {
@@ -157,17 +156,18 @@ func (c *Charge) lendLocked(n int64) {
 	}
 }
 
-// TryGrow raises the charge to at least n bytes, unless [Charge.Await] would have to wait. Call
+// TryGrow raises the charge to at least n.Bytes, unless [Charge.Await] would have to wait. Call
 // [Charge.Set] when the work for which it has grown is done.
-func (c *Charge) TryGrow(n int) bool {
-	more := c.missing(n)
-	if more <= 0 {
+func (c *Charge) TryGrow(n Need) bool {
+	if c.missing(n.Bytes) <= 0 {
 		return true
 	}
 	b := c.account.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.grantLocked(c, more)
+	t, wish := b.totalsLocked(), c.claimLocked(n)
+	v := t.admit(&wish)
+	return v != wait && c.applyLocked(v, wish.more) == nil
 }
 
 // GrowIfFits is like [Charge.TryGrow] for work that cannot wait, and so needs no turn.
@@ -179,7 +179,7 @@ func (c *Charge) GrowIfFits(n int) bool {
 	b := c.account.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	fits := b.fitsLocked(more)
+	fits := b.mu.used+more <= b.markLocked(grantMark)
 	if fits {
 		c.addLocked(more)
 	}

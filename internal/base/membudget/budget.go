@@ -4,6 +4,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Part is a use of memory.
@@ -46,10 +47,13 @@ type Budget struct {
 		turn    *Account              // may grow under pressure; nil if none does
 		lent    int64                 // to small charges under pressure
 		idle    idleMemory
-		waiters []*waiter // oldest first
-		ticking bool      // a call of tick is due
+		waiters []*waiter     // oldest first
+		ticking bool          // a call of tick is due
+		still   time.Duration // see [snapshot]
 
-		candidates []candidate // reused by victimLocked
+		// Reused by decideLocked.
+		claims  []claim
+		holders []holder
 
 		waits, refusals, evictions uint64
 	}
@@ -124,18 +128,9 @@ func (b *Budget) workingLocked() int64 {
 	return max(b.o.Total-Reserve(b.o.Total)-b.cachesLocked(), MinWorking(b.o.Total))
 }
 
-// Marks, in eighths of the working memory that the connections leave.
-const (
-	pressureMark = 4
-	scarceMark   = 6
-	grantMark    = 7
-	evictionMark = 8
-)
-
-// markLocked returns the use of the working memory at which a mark is reached.
 func (b *Budget) markLocked(eighths int64) int64 {
-	working, fixed := b.workingLocked(), b.mu.parts[Connections]
-	return fixed + max(working-fixed, working/4)/8*eighths
+	t := totals{working: b.workingLocked(), connections: b.mu.parts[Connections]}
+	return t.mark(eighths)
 }
 
 // limitHeapLocked leaves half of the reserve for memory that Go's runtime does not know.

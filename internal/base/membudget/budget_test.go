@@ -49,7 +49,7 @@ func TestSmallChargesTakeNoLock(t *testing.T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c.Set(Unit + 100)
-	if !c.TryGrow(2*Unit-1) || b.Pressed() {
+	if !c.TryGrow(Need{Bytes: 2*Unit - 1}) || b.Pressed() {
 		t.Error("a small charge was not granted")
 	}
 }
@@ -63,7 +63,7 @@ func TestGrowingConsumersAllFinish(t *testing.T) {
 				c := hold(b, Input, 0)
 				defer c.Set(0)
 				for n := mib; n <= 20*mib; n += mib {
-					if err := c.Await(t.Context(), n); err != nil || b.Usage().Used() > 56*mib {
+					if err := c.Await(t.Context(), nil, Need{Bytes: n}); err != nil || b.Usage().Used() > 56*mib {
 						t.Errorf("%v with %+v", err, b.Usage())
 					}
 					<-time.After(time.Millisecond)
@@ -87,7 +87,7 @@ func TestEveryWaitEnds(t *testing.T) {
 		evicted      bool
 	}{
 		"can never fit":           {Input, 1, 60, 0, ErrExhausted, false},
-		"another keeps the turn":  {Input, 40, 10, 2 * turnLength, nil, false},
+		"another keeps the turn":  {Input, 40, 10, turnLength, nil, false},
 		"another is larger":       {Output, 50, 10, patience, nil, true},
 		"would be the largest":    {Output, 20, 40, maxWait, ErrExhausted, false},
 		"records are not evicted": {Records, 50, 10, maxWait, ErrExhausted, false},
@@ -95,9 +95,9 @@ func TestEveryWaitEnds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newSmall()
 			other := hold(b, c.part, 0)
-			other.TryGrow(c.held * mib)
+			other.TryGrow(Need{Bytes: c.held * mib})
 			began := time.Now()
-			err := hold(b, Input, 0).Await(t.Context(), c.wanted*mib)
+			err := hold(b, Input, 0).Await(t.Context(), nil, Need{Bytes: c.wanted * mib})
 			if !errors.Is(err, c.err) || time.Since(began) != c.after || other.account.Evicted() != c.evicted {
 				t.Errorf("%s: %v after %v with %+v", name, err, time.Since(began), b.Usage())
 			}
@@ -111,7 +111,7 @@ func TestCanceledWaitHoldsNothing(t *testing.T) {
 		other := hold(b, Input, 50*mib)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		err := hold(b, Input, 0).Await(ctx, 10*mib)
+		err := hold(b, Input, 0).Await(ctx, nil, Need{Bytes: 10 * mib})
 		other.account.Close()
 		other.Set(mib)
 		if u := b.Usage(); !errors.Is(err, context.Canceled) || u.Used() != 0 || u.Waiting != 0 {
@@ -123,19 +123,23 @@ func TestCanceledWaitHoldsNothing(t *testing.T) {
 // R29: which consumer is closed when memory is short.
 func TestChooseVictim(t *testing.T) {
 	for name, c := range map[string]struct {
-		candidates []candidate
-		want       int64 // what the victim holds
+		holders []holder
+		want    int64 // what the victim holds
 	}{
 		"nobody":                   {nil, 0},
-		"a reader":                 {[]candidate{{held: 90}}, 0},
-		"a short stall":            {[]candidate{{held: 90, stalled: maxStall - 1}}, 0},
-		"stalled beside a reader":  {[]candidate{{held: 90}, {held: 10, stalled: maxStall}}, 10},
-		"largest, not longest":     {[]candidate{{held: 20, stalled: maxStall}, {held: 10, stalled: time.Hour}}, 20},
-		"a backlog of messages":    {[]candidate{{held: 10, stalled: maxStall}, {held: 20, pushed: 10}}, 20},
-		"a message behind a reply": {[]candidate{{held: 90, pushed: 1}}, 0},
+		"a reader":                 {[]holder{{held: 90}}, 0},
+		"a short stall":            {[]holder{{held: 90, stalled: maxStall - 1}}, 0},
+		"stalled beside a reader":  {[]holder{{held: 90}, {held: 10, stalled: maxStall}}, 10},
+		"largest, not longest":     {[]holder{{held: 20, stalled: maxStall}, {held: 10, stalled: time.Hour}}, 20},
+		"a backlog of messages":    {[]holder{{held: 10, stalled: maxStall}, {held: 20, pushed: 10}}, 20},
+		"a message behind a reply": {[]holder{{held: 90, pushed: 1}}, 0},
 	} {
-		if got, ok := chooseVictim(c.candidates); got.held != c.want || ok != (c.want > 0) {
-			t.Errorf("%s: %+v, %v", name, got, ok)
+		var got int64
+		for _, v := range decide(snapshot{totals: totals{working: 800, used: 801}, holders: c.holders}).victims {
+			got += v.held
+		}
+		if got != c.want {
+			t.Errorf("%s: %d bytes are evicted", name, got)
 		}
 	}
 }
@@ -160,9 +164,9 @@ func TestOnlyTheLargestIsEvicted(t *testing.T) {
 
 func TestSmallChargesNeedNoTurn(t *testing.T) {
 	b := newSmall()
-	hold(b, Input, 0).TryGrow(40 * mib)
+	hold(b, Input, 0).TryGrow(Need{Bytes: 40 * mib})
 	var granted []*Charge
-	for c := hold(b, Input, 0); c.TryGrow(mib / 2); c = hold(b, Input, 0) {
+	for c := hold(b, Input, 0); c.TryGrow(Need{Bytes: mib / 2}); c = hold(b, Input, 0) {
 		granted = append(granted, c)
 	}
 	if len(granted) != 8 {

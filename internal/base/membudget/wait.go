@@ -3,91 +3,82 @@ package membudget
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
 
-// ErrExhausted means that the memory is not available, and that waiting will not provide it.
-var ErrExhausted = errors.New("not enough memory")
+// This file gives [decide] its snapshots, and carries out its decisions.
 
-const (
-	// turnLength is how long the oldest waiter respects the turn of another account.
-	turnLength = time.Second
-	// patience is how long it waits before others are evicted, and maxWait before it is refused.
-	patience = 5 * turnLength
-	maxWait  = 3 * patience
+var (
+	// ErrExhausted means that the memory is not available, and that waiting will not provide it.
+	ErrExhausted = errors.New("not enough memory")
+	// ErrOversized is the [ErrExhausted] of a need that would not fit even if all others were idle.
+	ErrOversized = fmt.Errorf("%w even when idle", ErrExhausted)
+	// ErrLeft means that the client has left during the wait.
+	ErrLeft = errors.New("the client has left")
 )
+
+// Need is the size to which a charge is to grow.
+type Need struct {
+	Bytes int
+	// Later estimates how much more the account will ask for before it can free these bytes. It is
+	// not charged, but requests are admitted only so far that they can get it one after the other.
+	Later int
+}
 
 type waiter struct {
 	charge *Charge
-	more   int64
-	oldest time.Duration // for how long no waiter has been ahead of it
-	result chan error    // capacity 1
+	need   Need
+	gone   <-chan struct{}
+	waited time.Duration
+	result chan error // capacity 1
 }
 
-// Await is like [Charge.TryGrow], but waits for the memory. Its error is [ErrExhausted] or that of
-// ctx.
-func (c *Charge) Await(ctx context.Context, n int) error {
-	more := c.missing(n)
-	if more <= 0 {
+// Await is like [Charge.TryGrow], but waits for the memory until gone is closed, which may be nil.
+// Its error is [ErrExhausted], [ErrLeft] or that of ctx.
+func (c *Charge) Await(ctx context.Context, gone <-chan struct{}, n Need) error {
+	if c.missing(n.Bytes) <= 0 {
 		return nil
 	}
 	b := c.account.b
-	w := &waiter{charge: c, more: more, result: make(chan error, 1)}
-	b.enqueue(w)
+	w := b.enqueue(c, gone, n)
+	why := ErrLeft
 	select {
 	case err := <-w.result:
 		return err
+	case <-gone:
 	case <-ctx.Done():
+		why = ctx.Err()
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if i := slices.Index(b.mu.waiters, w); i >= 0 {
-		b.answerLocked(i, ctx.Err())
+		w.result <- why
+		b.mu.waiters = slices.Delete(b.mu.waiters, i, i+1)
 	}
 	return <-w.result
 }
 
-func (b *Budget) enqueue(w *waiter) {
+func (b *Budget) enqueue(c *Charge, gone <-chan struct{}, n Need) *waiter {
+	w := &waiter{charge: c, need: n, gone: gone, result: make(chan error, 1)}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	a := w.charge.account
-	switch {
-	case b.grantLocked(w.charge, w.more):
-		w.result <- nil
-	case b.mu.parts[Connections]+a.buffers()+a.parts[Records]+w.more > b.markLocked(grantMark):
-		w.result <- ErrExhausted // even if all others were idle
-	default:
-		b.mu.waits++
-		b.mu.waiters = append(b.mu.waiters, w)
-		b.startTicksLocked()
-		b.endTurnLocked(a) // others may need it to finish, and to free what this one waits for
-		b.wakeLocked()
+	t, wish := b.totalsLocked(), c.claimLocked(n)
+	if v := t.judge(&wish); v != wait {
+		w.result <- c.applyLocked(v, wish.more)
+		return w
 	}
-}
-
-func (b *Budget) fitsLocked(more int64) bool { return b.mu.used+more <= b.markLocked(grantMark) }
-
-// loanLimitLocked returns how much small charges together may grow under pressure without the turn,
-// so that a pipeline does not wait for every large transfer ahead of it.
-func (b *Budget) loanLimitLocked() int64 { return b.workingLocked() / 16 }
-
-// grantLocked adds more to c if it fits and needs no turn that another account has.
-func (b *Budget) grantLocked(c *Charge, more int64) bool {
-	switch {
-	case c.account.closed || b.mu.used+more <= b.markLocked(pressureMark):
-	case !b.fitsLocked(more):
-		return false
-	case c.bytes+more <= b.loanLimitLocked()/8 && b.mu.lent < b.loanLimitLocked():
-		c.lendLocked(more)
-	case b.mu.turn == nil:
-		b.mu.turn = c.account
-		c.hasTurn = true
-	case b.mu.turn != c.account:
-		return false
+	if len(b.mu.waiters) == 0 {
+		b.mu.still = 0
 	}
-	c.addLocked(more)
-	return true
+	b.mu.waits++
+	b.mu.waiters = append(b.mu.waiters, w)
+	b.startTicksLocked()
+	b.endTurnLocked(c.account) // others may need it to finish, and to free what this one waits for
+	b.decideLocked(nil)
+	return w
 }
 
 func (b *Budget) endTurnLocked(a *Account) {
@@ -96,20 +87,93 @@ func (b *Budget) endTurnLocked(a *Account) {
 	}
 }
 
-// wakeLocked grants what can be granted, to the oldest waiters first.
-func (b *Budget) wakeLocked() {
-	for i := 0; i < len(b.mu.waiters) && (b.mu.turn == nil || !b.pressed.Load() || b.mu.lent < b.loanLimitLocked()); {
-		if w := b.mu.waiters[i]; b.grantLocked(w.charge, w.more) {
-			b.answerLocked(i, nil)
-		} else {
-			i++
-		}
+func (b *Budget) totalsLocked() totals {
+	return totals{
+		working: b.workingLocked(), connections: b.mu.parts[Connections], used: b.mu.used, input: b.mu.parts[Input],
+		leaving: b.mu.leaving, lent: b.mu.lent, turn: b.mu.turn,
 	}
 }
 
-func (b *Budget) answerLocked(i int, err error) {
-	b.mu.waiters[i].result <- err
-	b.mu.waiters = slices.Delete(b.mu.waiters, i, i+1)
+func (c *Charge) claimLocked(n Need) claim {
+	a := c.account
+	return claim{
+		account: a, has: c.bytes, more: c.missing(n.Bytes), later: int64(n.Later), request: c.part == Input,
+		held: a.buffers() + a.parts[Records], input: a.parts[Input],
+	}
+}
+
+// decideLocked is called after each change that may end a wait or call for an eviction. stalled is
+// nil except in a tick.
+func (b *Budget) decideLocked(stalled stalls) {
+	s := snapshot{totals: b.totalsLocked(), still: b.mu.still, waiters: b.mu.claims[:0], holders: b.mu.holders[:0]}
+	mayEvict := stalled != nil || !s.fits(-s.leaving, evictionMark)
+	if len(b.mu.waiters) == 0 && !mayEvict {
+		return
+	}
+	for _, w := range b.mu.waiters {
+		c := w.charge.claimLocked(w.need)
+		c.waited = w.waited
+		select {
+		case <-w.gone:
+			c.left = true
+		default:
+		}
+		s.waiters = append(s.waiters, c)
+	}
+	if mayEvict {
+		for a := range b.mu.large {
+			s.holders = append(s.holders, holder{account: a, held: a.buffers(), pushed: a.pushed.Load(), stalled: stalled[a]})
+		}
+	}
+	d := decide(s)
+	for _, v := range d.victims {
+		b.evictLocked(v.account)
+	}
+	for i, v := range d.verdicts {
+		if v == wait {
+			continue
+		}
+		if i == 0 || v == grantException {
+			b.mu.still = 0
+		}
+		w := b.mu.waiters[i]
+		w.result <- w.charge.applyLocked(v, s.waiters[i].more)
+		b.mu.waiters[i] = nil
+	}
+	b.mu.waiters = slices.DeleteFunc(b.mu.waiters, func(w *waiter) bool { return w == nil })
+	clear(s.waiters)
+	clear(s.holders)
+	b.mu.claims, b.mu.holders = s.waiters, s.holders
+}
+
+// applyLocked carries out any verdict but wait.
+func (c *Charge) applyLocked(v verdict, more int64) error {
+	switch v {
+	case dismiss:
+		return ErrLeft
+	case refuse:
+		return ErrExhausted
+	case refuseOversized:
+		return ErrOversized
+	case grantLoan:
+		c.lendLocked(more)
+	case grantTurn, grantException:
+		if !c.account.closed {
+			c.account.b.mu.turn = c.account
+			c.hasTurn = true
+		}
+	default:
+	}
+	c.addLocked(more)
+	return nil
+}
+
+func (b *Budget) evictLocked(a *Account) {
+	delete(b.mu.large, a)
+	a.evicted.Store(true)
+	b.mu.leaving += a.buffers()
+	b.mu.evictions++
+	go a.consumer.Evict(a.buffers())
 }
 
 func (b *Budget) needsTicksLocked() bool {
@@ -119,45 +183,44 @@ func (b *Budget) needsTicksLocked() bool {
 func (b *Budget) startTicksLocked() {
 	if !b.mu.ticking && b.needsTicksLocked() {
 		b.mu.ticking = true
-		time.AfterFunc(turnLength, func() { b.tick(nil) })
+		time.AfterFunc(tickInterval, func() { b.tick(nil) })
 	}
 }
 
-// tick runs once in each turnLength while memory is short.
+// tick runs once in each tickInterval while memory is short.
 func (b *Budget) tick(before stalls) {
 	s := b.measureStalls(before)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.evictLocked(b.markLocked(evictionMark), s)
-	if len(b.mu.waiters) > 0 {
-		b.helpOldestLocked(s)
+	b.mu.still += tickInterval
+	for _, w := range b.mu.waiters {
+		w.waited += tickInterval
+		if w.charge.part == Input {
+			delete(s, w.charge.account) // its client may read only after it has sent the request
+		}
 	}
+	b.decideLocked(s)
 	b.mu.ticking = b.needsTicksLocked()
 	if b.mu.ticking {
-		time.AfterFunc(turnLength, func() { b.tick(s) })
+		time.AfterFunc(tickInterval, func() { b.tick(s) })
 	}
 }
 
-// helpOldestLocked makes sure that each wait ends.
-func (b *Budget) helpOldestLocked(s stalls) {
-	w := b.mu.waiters[0]
-	w.oldest += turnLength
-	switch {
-	case w.oldest == turnLength: // it may have just become the oldest
-	case b.fitsLocked(w.more):
-		b.mu.turn = nil
-		b.wakeLocked()
-	case w.oldest >= maxWait:
-		b.answerLocked(0, ErrExhausted)
-	case w.oldest >= patience && b.outranksVictimLocked(w, s):
-		b.evictLocked(min(b.markLocked(grantMark)-w.more, b.markLocked(scarceMark)), s)
-	}
-}
+// stalls says for how long accounts have stalled. It is used only right after it was measured,
+// because a consumer may resume at any time.
+type stalls map[*Account]time.Duration
 
-// outranksVictimLocked reports whether others are evicted for w: it wants little, or less than the
-// first victim has.
-func (b *Budget) outranksVictimLocked(w *waiter, s stalls) bool {
-	victim, ok := b.victimLocked(s)
-	wanted := w.charge.account.buffers() + w.more
-	return ok && wanted < max(victim.held, b.workingLocked()/16)
+// measureStalls asks the large accounts whether they have stalled during the last tick. It does so
+// without the lock, which consumers take while they hold their own.
+func (b *Budget) measureStalls(before stalls) stalls {
+	b.mu.Lock()
+	large := slices.Collect(maps.Keys(b.mu.large))
+	b.mu.Unlock()
+	now := stalls{}
+	for _, a := range large {
+		if a.consumer.Stalled() {
+			now[a] = before[a] + tickInterval
+		}
+	}
+	return now
 }

@@ -51,13 +51,14 @@ func retryOnEINTR(call, fd, buf, size uintptr) (int, error) {
 	}
 }
 
-// Unacknowledged returns how many bytes of a TCP socket's output its peer has yet to receive.
-func Unacknowledged(fd uintptr) int {
+// QueuesOf returns what the kernel holds for a socket.
+func QueuesOf(fd uintptr) (q Queues) {
 	if _, err := unix.Getpeername(int(fd)); err != nil {
-		return 0 // it was reset
+		return q // it was reset
 	}
-	n, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // 0 after an error
-	return n
+	q.Unread, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) // 0 after an error
+	q.Unacknowledged, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+	return q
 }
 
 // Quiet reports whether both queues of a unix socket are empty. It checks first that the peer has

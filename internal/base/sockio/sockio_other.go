@@ -35,7 +35,7 @@ func (*Batch) Close()                   {}
 
 func Recv(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
 func Send(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
-func Unacknowledged(uintptr) int        { return 0 }
+func QueuesOf(uintptr) Queues           { return Queues{} }
 func Quiet(uintptr) bool                { return false }
 
 // PeerClosed reports whether the peer of a socket has stopped sending, even if unread input comes

@@ -1,10 +1,6 @@
 package conn
 
-import (
-	"time"
-
-	"repld/internal/base/sockio"
-)
+import "time"
 
 // The kernel resets a TCP connection that is closed with unread input, or that receives input
 // afterwards, and discards what it has not sent. A node that stops therefore closes a connection
@@ -20,12 +16,11 @@ const (
 func (s *Scheduler) BeginDrain() { s.draining.Store(true) }
 
 // unacknowledged returns the number of bytes that a closed connection could lose.
-func (c *Conn) unacknowledged() (n int) {
-	if socket := c.presence.socket; socket != nil && !c.client.Unix {
-		// Control fails only if the socket is closed.
-		_ = socket.Control(func(fd uintptr) { n = sockio.Unacknowledged(fd) })
+func (c *Conn) unacknowledged() int {
+	if c.client.Unix {
+		return 0
 	}
-	return n
+	return c.presence.Queues().Unacknowledged
 }
 
 // linger waits until the client has received all replies or stops receiving.

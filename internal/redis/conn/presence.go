@@ -97,6 +97,14 @@ func (p *Presence) Left() bool {
 	return p.left.Load()
 }
 
+// Queues returns what the kernel holds for the connection. Any goroutine may call it.
+func (p *Presence) Queues() (q sockio.Queues) {
+	if p.socket != nil {
+		_ = p.socket.Control(func(fd uintptr) { q = sockio.QueuesOf(fd) }) // fails only if closed
+	}
+	return q
+}
+
 // KnownToHaveLeft is like [Presence.Left], but does not ask the kernel.
 func (p *Presence) KnownToHaveLeft() bool { return p.left.Load() }
 

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -13,6 +14,7 @@ import (
 const (
 	kindAnswer   = 0
 	kindProgress = 1
+	kindRoom     = 2
 )
 
 // AnswerFull is the one refusal after which the link stays open. The active has discarded the
@@ -87,13 +89,22 @@ func (l *Link) HasFullAnswer(commands int) bool {
 	return size <= min(len(b), SmallMessage)
 }
 
-// ReceiveHeader reads the header of an answer. The replies follow it.
-func (l *Link) ReceiveHeader() (a AnswerHeader, err error) {
+// ReceiveHeader reads the header of an answer. The replies follow it. If the request has
+// [Request.Effects], makeRoom may be called first.
+func (l *Link) ReceiveHeader(makeRoom MakeRoom) (a AnswerHeader, err error) {
 	d := decoder{r: l.r}
 	if l.Version >= VersionOutcomes {
+		var roomErr error
 		kind := d.uint(1)
-		for ; kind == kindProgress; kind = d.uint(1) {
-			l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
+		for ; kind == kindProgress || (kind == kindRoom && l.grantsRoom && makeRoom != nil); kind = d.uint(1) {
+			if kind == kindProgress {
+				l.stamp = max(l.stamp, wal.LSN(d.uint(8)))
+			} else {
+				roomErr = l.answerRoom(&d, makeRoom)
+			}
+		}
+		if d.err != nil && errors.Is(roomErr, ErrNotSent) {
+			return a, roomErr // the active executes nothing without the room
 		}
 		if kind != kindAnswer {
 			return a, fmt.Errorf("answer has unknown kind %d", kind)

@@ -10,6 +10,7 @@
 //	           number³ u64 · stamp³ u64 · length³ u32 · ACL rules³ · commands as RESP arrays
 //	query³     0x80 · link id [16] · epoch u64 · number u64 · stamp u64 · first u32 · count u32
 //	progress³  0x01 · stamp u64                                  (any number, before an answer)
+//	room⁶      0x02 · least u64 · most u64                       (likewise; answered by a u64)
 //	answer     0x00³ · written LSN³ u64 · LSN u64 · replies u32 · epoch² u64 ·
 //	           reply lengths, u32 each · length u16 · refusal · replies
 //
@@ -21,12 +22,19 @@
 // An answer is full at 1 MiB of replies. It exceeds that by its last reply, or by the replies of a
 // batch with writes. For a standby without a [Mux] the limit is 4 MiB, and no batch is divided.
 //
+// A standby takes an answer with effects at once, because it may have the only copy of a popped
+// element. From peer protocol 6 on, it therefore adds 0x80 to the RESP version of such a request.
+// The active then undoes a command that takes the answer beyond [FreeRoom], and ends the answer
+// before it. If it is the first, the active asks for room, and executes it again once the standby
+// has sent how many bytes it has reserved. 0 means that it has none, and the command gets -OOM.
+//
 // If the client of a request leaves, the standby closes its sending side of the link. The active
-// then refuses a command that is blocked or paused, and answers as usual otherwise. If keys are
-// watched on the link, the standby sends a leave frame instead. That means the same, for this and
-// all later requests, but the link stays open for EXEC unless a command is refused. It then serves
-// no other client. Before peer protocol 6, such a link stays open only during a request without
-// effects, and the active is not told.
+// then refuses a command that is blocked, paused or waits for memory, and answers as usual
+// otherwise. If keys are watched on the link, or the request has effects or is still being sent,
+// the standby sends a leave frame instead. That means the same, for this and all later requests,
+// but the link stays open unless a command is refused. It then serves no other client. Before peer
+// protocol 6, a link with watched keys stays open only during a request without effects, and the
+// active is not told.
 //
 // Before a standby sends a blocking XREAD, it replaces each ID "$" with the result of the internal
 // command REPLD.LASTIDS key [key ...]. That returns the last ID of each stream, or 0-0 if the key
@@ -48,7 +56,7 @@
 //	2 data     the next bytes of the link
 //	3 end      the sender has closed its sending side of the link
 //	4 credit⁶  count u32: the receiver of this frame may send that much more data
-//	5 leave⁶   no bytes; from the standby, after a whole request: the link's client has left
+//	5 leave⁶   no bytes; from the standby: the link's client has left
 //	6 close⁶   no bytes; like end, and the sender will neither read nor credit any more
 //
 // Kinds marked ⁶ exist from peer protocol 6 on. Both ends take the version from the session that

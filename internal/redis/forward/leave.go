@@ -59,7 +59,7 @@ func (l *Link) CheckClient() {
 		return
 	}
 	canTell := l.HasWindow()
-	if s.wait.KeepOpen != nil && s.wait.KeepOpen() && (canTell || s.wait.Harmless) {
+	if l.grantsRoom || (s.wait.KeepOpen != nil && s.wait.KeepOpen() && (canTell || s.wait.Harmless)) {
 		if canTell && !s.left {
 			s.left = true
 			l.channel.sendControl(frameLeave, nil)

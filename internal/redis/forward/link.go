@@ -59,6 +59,7 @@ type Link struct {
 	r          *bufio.Reader
 	announced  int // bytes of replies behind the last header, until their reading begins
 	leaving    leaveSignal
+	grantsRoom bool    // for the last request, so the sending side must stay open
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request
 	stamp      wal.LSN // stamp of the last request; raised by progress messages
@@ -126,7 +127,7 @@ func (l *Link) CallIn(ctx context.Context, db int, args ...string) ([][]byte, er
 	if err := l.Send(Request{Proto: 2, Commands: 1, DB: db}, appendCommand); err != nil {
 		return nil, err
 	}
-	head, err := l.ReceiveHeader()
+	head, err := l.ReceiveHeader(nil)
 	if err != nil {
 		return nil, err
 	}

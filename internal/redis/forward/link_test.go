@@ -59,7 +59,7 @@ func TestWireFormat(t *testing.T) {
 	same(read, request, err)
 	same(conn.sent.Next(int(size)), []byte("*"), nil)
 
-	answer, err := l.ReceiveHeader()
+	answer, err := l.ReceiveHeader(nil)
 	same(answer, AnswerHeader{Last: LastWritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
 	same(answer.Append(encodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
 
@@ -87,7 +87,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a, err := l.ReceiveHeader(); err == nil && len(a.Lengths) > MaxForwarded {
+		if a, err := l.ReceiveHeader(nil); err == nil && len(a.Lengths) > MaxForwarded {
 			t.Errorf("answer of %d replies", len(a.Lengths))
 		}
 	})

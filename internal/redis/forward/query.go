@@ -47,7 +47,7 @@ func (l *Link) QueryOutcome(ctx context.Context, q OutcomeQuery, limit int) (Out
 	if _, err := l.Conn.Write(b); err != nil {
 		return Outcome{}, err
 	}
-	head, err := l.ReceiveHeader()
+	head, err := l.ReceiveHeader(nil)
 	switch {
 	case err != nil:
 		return Outcome{}, err

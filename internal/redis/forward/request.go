@@ -15,6 +15,9 @@ const (
 	// MaxForwarded is the largest number of commands in one request.
 	MaxForwarded = 1 << 20
 
+	// effectsFlag is [Request.Effects], in the byte of the RESP version.
+	effectsFlag = 0x80
+
 	maxRightsBytes = 16 << 20
 	// maxRequestBytes is above any real request, and keeps sums of sizes from overflowing.
 	maxRequestBytes = 1 << 48
@@ -26,6 +29,9 @@ type Request struct {
 	Last     LastWritePos // of the connection's last write
 	DB       int
 	Commands int
+	// Effects says that the standby must take the answer whatever its size, so the active asks for
+	// room first. It is sent only on a link with a window.
+	Effects bool
 
 	// Number is unique on the link. If it is not 0, the active saves the replies to writes.
 	Number uint64
@@ -72,6 +78,10 @@ func recycleRequest(buf *[]byte) {
 // encode returns the bytes of a request, which becomes the last one of the link.
 func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
 	buf := requestBuffers.Get().(*[]byte)
+	l.grantsRoom = r.Effects && l.HasWindow()
+	if l.grantsRoom {
+		r.Proto |= effectsFlag
+	}
 	b := append((*buf)[:0], byte(l.Version), byte(r.Proto))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
@@ -96,7 +106,8 @@ func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
 func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) {
 	d := decoder{r: from}
 	version := Version(d.uint(1))
-	r.Proto = int(d.uint(1))
+	proto := int(d.uint(1))
+	r.Proto, r.Effects = proto&^effectsFlag, proto&effectsFlag != 0
 	r.Last.LSN = wal.LSN(d.uint(8))
 	r.Commands = int(d.uint(4))
 	size = d.uint(8)

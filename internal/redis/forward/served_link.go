@@ -58,9 +58,9 @@ func (l *ServedLink) AwaitMessage() bool {
 // and puts its commands into commands. It succeeds only once it has the whole request, so that a
 // network failure cannot split a transaction.
 //
-// It calls admit with the size of the commands before it reads them. If that returns false, it
-// drops them and sends [NoMemory], and the link must be closed.
-func (l *ServedLink) Receive(commands *resp.Reader, admit func(size int) bool) (Request, *OutcomeQuery, error) {
+// It calls admit with the size of the commands before it reads them. If that returns a refusal, it
+// drops them and sends that, and the link must be closed.
+func (l *ServedLink) Receive(commands *resp.Reader, admit func(size int) (refusal string)) (Request, *OutcomeQuery, error) {
 	kind, err := l.r.Peek(1)
 	if err != nil {
 		return Request{}, nil, err
@@ -76,11 +76,11 @@ func (l *ServedLink) Receive(commands *resp.Reader, admit func(size int) bool) (
 	if r.DB >= kv.Databases {
 		return r, nil, fmt.Errorf("forwarded request: database %d", r.DB)
 	}
-	admitted := admit(int(size))
+	refusal := admit(int(size))
 	l.channel.expect(int(size) - l.r.Buffered())
-	if !admitted {
+	if refusal != "" {
 		_, err := l.r.Discard(int(size)) // the standby reads nothing until it has sent them
-		return r, nil, errors.Join(errors.New(NoMemory), err, l.Refuse(NoMemory))
+		return r, nil, errors.Join(errors.New(refusal), err, l.Refuse(refusal))
 	}
 	for size > 0 {
 		space := commands.Space()

@@ -2,9 +2,11 @@ package server
 
 import (
 	"errors"
+	"time"
 
 	"repld/internal/base/membudget"
 	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
 )
 
 // This file charges forwarded requests and answers to the sessions at both ends of a link (R29). A
@@ -22,42 +24,124 @@ type message struct {
 // memory beyond the budget.
 //
 // Memory is awaited or refused only before any effect. An answer may have the only copy of a popped
-// element, and its link ends soon after a switchover or stop. The active's budget limits how much
-// of such answers is in transit.
+// element, and its link ends soon after a switchover or stop. The standby therefore reserves its
+// memory before the effects; see [answerRoom].
 func (m message) admission() (mayWait, mayRefuse bool) {
 	return !m.effects && m.windowed, !m.effects && m.size > neverRefused
 }
 
-// reserveMessage adds the memory for some copies of msg to c, until the session next settles that.
-// It returns false if the message is to be refused.
-func (m *sessionMemory) reserveMessage(c *membudget.Charge, msg message, copies int) bool {
-	if msg.size <= forward.SmallMessage {
-		return true
-	}
-	n := c.Bytes() + copies*msg.size
+// reserveMessage raises c to n for msg, until the session next settles that. Its errors are those
+// of [sessionMemory.obtain].
+func (m *sessionMemory) reserveMessage(c *membudget.Charge, msg message, n membudget.Need, watch func()) (err error) {
 	mayWait, mayRefuse := msg.admission()
-	var granted bool
 	if mayWait {
-		// A session that is being closed still finishes its message.
-		granted = !errors.Is(c.Await(m.s.info.CloseCtx, n), membudget.ErrExhausted)
-	} else {
-		granted = c.GrowIfFits(n)
+		err = m.obtain(c, n, watch)
+	} else if !c.GrowIfFits(n.Bytes) {
+		err = membudget.ErrExhausted
 	}
-	if !granted && !mayRefuse {
-		c.Set(n)
-		return true
+	if errors.Is(err, membudget.ErrExhausted) && !mayRefuse {
+		c.Set(n.Bytes)
+		return nil
 	}
-	return granted
+	return err
 }
 
-// admitRequest reports whether the active has the memory for a request of size bytes.
-func (h *linkHandler) admitRequest(size int) bool {
-	m := &h.s.memory
-	ok := m.reserveMessage(&m.input, message{size: size, windowed: h.channel.HasWindow()}, 2)
-	if !ok {
-		_ = m.refusal(size) // for the count and the log; the standby gets forward.NoMemory
+// admitRequest returns why the active does not take a request of size bytes, or "".
+func (h *linkHandler) admitRequest(size int) (refusal string) {
+	if size <= forward.SmallMessage {
+		return ""
 	}
-	return ok
+	m := &h.s.memory
+	n := membudget.Need{Bytes: m.input.Bytes() + 2*size, Later: laterNeed(size)}
+	watch := func() {} // a leave frame reports the close
+	switch err := m.reserveMessage(&m.input, message{size: size, windowed: h.channel.HasWindow()}, n, watch); {
+	case err == nil:
+		return ""
+	case errors.Is(err, membudget.ErrExhausted):
+		_ = m.refusal(size) // for the count and the log
+		return forward.NoMemory
+	}
+	return errLinkClosed.Error()
+}
+
+// answerRoom is the memory that a standby has for the answer to a request with effects, as the
+// active knows it. A command whose reply exceeds it is restarted, as if the active lacked the
+// memory. The zero value has no limit.
+type answerRoom struct {
+	handler *linkHandler
+	bytes   int
+}
+
+var errNoRoom = resp.Errorf("OOM", "the reply does not fit within limits.memory of the standby. "+
+	"Nothing was done: split the command, or raise limits.memory")
+
+func (r *answerRoom) lacks(n int) bool { return r.handler != nil && n > r.bytes }
+
+// await returns once the standby has room for n bytes. Its errors are those of
+// [sessionMemory.obtain].
+func (r *answerRoom) await(n int) error {
+	if !r.lacks(n) {
+		return nil
+	}
+	h := r.handler
+	if h.s.presence.StopWatching() {
+		h.setReadDeadline(time.Time{})
+	}
+	room, err := h.link.AskRoom(n, max(n, 2*r.bytes)) // so that a growing reply rarely asks
+	r.bytes = max(room, forward.FreeRoom)
+	if err == nil && room < n {
+		return membudget.ErrExhausted
+	}
+	return err
+}
+
+// maxBlockedRoom is how long a standby keeps the room for a command that may block. Another client
+// may have taken the element meanwhile.
+const maxBlockedRoom = time.Second
+
+// reservedRoom is the standby's side of an [answerRoom].
+type reservedRoom struct {
+	charge *membudget.Charge // nil if there is none
+	expiry *time.Timer       // frees the charge; may be nil
+}
+
+// moveTo gives the room to c, or frees it if c is nil.
+func (r *reservedRoom) moveTo(c *membudget.Charge) {
+	if r.charge != nil && (r.expiry == nil || r.expiry.Stop()) {
+		if c != nil {
+			c.TakeOver(r.charge)
+		}
+		r.charge.Set(0)
+	}
+	*r = reservedRoom{}
+}
+
+// makeRoom is the [forward.MakeRoom] of the session.
+func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
+	s, m := f.s, &f.s.memory
+	f.room.moveTo(nil)
+	c := m.account.NewCharge(membudget.Output)
+	watch := func() {} // the link does so; see [forwarder.watchClient]
+	room = most
+	err := m.obtain(&c, membudget.Need{Bytes: room}, watch)
+	if errors.Is(err, membudget.ErrOversized) {
+		room = least
+		err = m.obtain(&c, membudget.Need{Bytes: room}, watch)
+	}
+	if err != nil {
+		c.Set(0)
+		wanted = errors.Is(err, membudget.ErrExhausted)
+		if wanted && least > neverRefused {
+			_ = m.refusal(least) // for the count and the log
+		}
+		return 0, wanted
+	}
+	c.Set(room) // ends the turn
+	f.room.charge = &c
+	if s.batch.mayBlockOnKey() {
+		f.room.expiry = time.AfterFunc(maxBlockedRoom, func() { c.Set(0) })
+	}
+	return room, true
 }
 
 // admitAnswer reports whether the standby has the memory for size bytes of replies to the commands
@@ -72,7 +156,12 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	if f.mergesReplies() {
 		copies = 2
 	}
-	ok := s.memory.reserveMessage(&s.memory.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, copies)
+	m := &s.memory
+	n := membudget.Need{Bytes: m.output.Bytes() + copies*size}
+	f.room.moveTo(&m.output)
+	err := m.reserveMessage(&m.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, n, s.presence.Watch)
+	// A session that is being closed still finishes its message.
+	ok := err == nil || s.info.CloseCtx.Err() != nil
 	if ok && size <= s.srv.opts.MaxOutputBytes {
 		s.out.Grow(size) // at once, and charged in any case
 	}
@@ -98,13 +187,24 @@ func (f *forwarder) receiveReply(l *forward.Link, lengths []uint32, admitted boo
 	return []byte("-" + f.s.memory.refusal(size).Error() + "\r\n"), err
 }
 
-// send sends the commands up to end, and charges their encoded copy while it exists.
+// send sends the commands up to end, and charges their encoded copy while it exists. A large
+// request may wait for the active's memory, so the active is told if the client leaves meanwhile.
 func (f *forwarder) send(l *forward.Link, end int) error {
-	m := &f.s.memory
+	s, m := f.s, &f.s.memory
 	defer m.settleInput()
-	return l.Send(f.request(l, end), func(b []byte) []byte {
+	err := l.Send(f.request(l, end), func(b []byte) []byte {
 		b = f.appendCommands(b, end)
 		m.input.Set(m.inputBytes() + len(b))
+		if len(b) > forward.SmallMessage && l.HasWindow() {
+			f.awaited.Store(l)
+			l.BeginWait(forward.Wait{Left: s.presence.Left, KeepOpen: func() bool { return true }, Grace: s.srv.opts.ForwardWait})
+			s.presence.Watch()
+			l.CheckClient()
+		}
 		return b
 	})
+	if f.awaited.Swap(nil) != nil {
+		l.EndWait()
+	}
+	return err
 }

@@ -32,7 +32,7 @@ func TestAnswerToReadsIsBounded(t *testing.T) {
 			if err := l.Send(forward.Request{Proto: 2, Commands: reads}, pipeline); err != nil {
 				t.Fatal(err)
 			}
-			head, err := l.ReceiveHeader()
+			head, err := l.ReceiveHeader(nil)
 			if err != nil || len(head.Lengths) != 4 || head.Refusal != forward.AnswerFull {
 				t.Fatalf("%d replies, refusal %q, error %v", len(head.Lengths), head.Refusal, err)
 			}
@@ -170,11 +170,11 @@ func TestForwardedPipelinesShareMemory(t *testing.T) {
 func TestAnswerLostBetweenWindows(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := newSimulatedPair(t)
-		p.storeLargeValue()
+		p.connect(p.active).args("MSET", "large", value100k[:70<<10], "small", "xxx") // one answer
 		c := p.connect(p.standby)
 		c.do("GET n") // opens the link
 		increment := encode("EVAL", "return redis.call('INCR', 'n')", "0")
-		c.send(increment + "GET large\r\n" + increment + "GET large\r\n")
+		c.send(increment + "GET large\r\n" + increment + "GET small\r\n")
 		passTime(simulatedLatency / 2)
 		l := p.standby.sessions()[0].fwd.awaited.Load()
 		passTime(2 * simulatedLatency) // the first window has arrived
@@ -205,18 +205,12 @@ func TestForwardedPopsLoseNothing(t *testing.T) {
 			for _, w := range workers {
 				w.send("LPOP jobs\r\n")
 			}
-			if short == "active" {
-				passTime(8 * time.Second)
-				if u := budget.Usage(); u.Waiting != len(workers) || u.Output > 0 {
-					t.Errorf("all must wait, and hold no output: %+v", u)
-				}
-				others.Set(0)
-			} else {
-				passTime(100 * time.Millisecond)
-				if u := budget.Usage(); u.Waiting > 0 {
-					t.Errorf("popped elements wait for memory: %+v", u)
-				}
+			passTime(8 * time.Second)
+			if u := budget.Usage(); u.Waiting != len(workers) || u.Output > 0 {
+				t.Errorf("all must wait, and hold no output: %+v", u)
 			}
+			expect(t, producer.pipeline("LLEN jobs"), fmt.Sprint(":", len(workers)))
+			others.Set(0)
 			for _, w := range workers {
 				w.expectPrefixes(`"xxx`)
 			}

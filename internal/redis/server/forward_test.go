@@ -399,7 +399,7 @@ func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
 			return l
 		}
 		refused := func(when string, l *forward.Link) {
-			if head, err := l.ReceiveHeader(); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
+			if head, err := l.ReceiveHeader(nil); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
 				t.Errorf("%s, version %d: %+v, %v", when, version, head, err)
 			}
 		}

@@ -35,6 +35,8 @@ type forwarder struct {
 	// with each one; 0 after other answers.
 	maxCommands int
 
+	room reservedRoom // for the answer in progress
+
 	sent bool // an active may have received the last request, or any for a blocking command
 	// The link on which trySend has sent the batch, until its answer is read.
 	inFlight atomic.Pointer[forward.Link]

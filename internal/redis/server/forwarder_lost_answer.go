@@ -23,16 +23,18 @@ func (f *forwarder) wantsSavedReply(e *batchEntry) bool {
 	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
 }
 
-// hasEffects reports whether e may write or publish.
+// hasEffects reports whether e may write, publish or change anything else on the active.
 func (f *forwarder) hasEffects(e *batchEntry) bool {
 	const effects = commands.Write | commands.NoRetry
 	if e.cmd.Name == "exec" {
-		return slices.ContainsFunc(f.s.tx.queued, func(q queuedCommand) bool { return q.cmd.Has(effects) })
+		return f.s.tx.writes || slices.ContainsFunc(f.s.tx.queued, func(q queuedCommand) bool {
+			return q.cmd.Has(effects) || (!restartable(q.cmd) && !concernsConnection(q.cmd))
+		})
 	}
 	return e.cmd.Has(effects)
 }
 
-// anyEffects reports whether a command from s.batch.next to end may write or publish.
+// anyEffects reports whether a command from s.batch.next to end has effects.
 func (f *forwarder) anyEffects(end int) bool { return f.s.batch.find(end, f.hasEffects) < end }
 
 // recoverAnswer is called when the commands from first to end were sent on l, and those from

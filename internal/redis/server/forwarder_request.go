@@ -52,7 +52,8 @@ func (f *forwarder) beginWait(l *forward.Link, end int, w forward.Wait) {
 func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err error) {
 	s := f.s
 	writes := !f.onlyReads(end)
-	head, err := l.ReceiveHeader()
+	defer f.room.moveTo(nil)
+	head, err := l.ReceiveHeader(f.makeRoom)
 	l.EndWait()
 	f.awaited.Store(nil)
 	if err != nil {
@@ -119,6 +120,7 @@ func (f *forwarder) watchClient() bool {
 func (f *forwarder) request(l *forward.Link, end int) forward.Request {
 	s := f.s
 	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
+	r.Effects = f.anyEffects(end)
 	for i := s.batch.next; i < end; i++ {
 		r.Commands += f.wireCommandCount(&s.batch.entries[i])
 	}

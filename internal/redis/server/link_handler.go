@@ -201,6 +201,10 @@ func (h *linkHandler) loadClientState(r forward.Request) {
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
 	s.router.holdExpired = false
+	s.memory.room = answerRoom{}
+	if r.Effects && h.channel.HasWindow() {
+		s.memory.room = answerRoom{handler: h, bytes: forward.FreeRoom}
+	}
 }
 
 // loadUser gives the session the permissions that came with a request. A replicated user must also

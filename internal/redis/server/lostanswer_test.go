@@ -229,7 +229,7 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if head, err := l.ReceiveHeader(); err != nil || head.Refusal != errLinkClosed.Error() {
+	if head, err := l.ReceiveHeader(nil); err != nil || head.Refusal != errLinkClosed.Error() {
 		t.Errorf("answer %+v, %v", head, err)
 	}
 	// A refused batch publishes nothing, because the standby sends it again.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"repld/internal/base/bytesize"
 	"repld/internal/base/connlimit"
 	"repld/internal/base/membudget"
+	"repld/internal/base/sockio"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
@@ -18,7 +20,8 @@ import (
 // Small commands are charged afterwards, and never wait. A large request, reply or record asks
 // first. If the memory is not granted, the session waits in [sessionMemory.await], and reads
 // nothing meanwhile. A command that has begun is restarted for that, as for a read from the disk.
-// If the wait fails, the command gets -OOM and has no effect.
+// If the wait fails, the command gets -OOM and has no effect. If the client leaves meanwhile, the
+// command is not executed (R25).
 type sessionMemory struct {
 	s       *Session
 	account *membudget.Account
@@ -33,8 +36,10 @@ type sessionMemory struct {
 	denied  error       // replaces its result
 
 	// What the session must wait for; wanted is nil if nothing.
-	wanted      *membudget.Charge
-	wantedBytes int
+	wanted *membudget.Charge
+	need   membudget.Need
+
+	room answerRoom
 
 	recordFn func(bytes int) error // reserveRecord, bound once
 }
@@ -80,9 +85,9 @@ func (m *sessionMemory) chargeConnection(nc net.Conn) {
 // Stalled implements [membudget.Consumer].
 func (m *sessionMemory) Stalled() bool {
 	if m.s.relayed {
-		return m.stall.check(linkGraceChecks)
+		return m.stall.check(linkGraceChecks, sockio.Queues{})
 	}
-	return m.stall.check(0)
+	return m.stall.check(0, m.s.presence.Queues())
 }
 
 // Evict implements [membudget.Consumer]. It closes the connection.
@@ -137,33 +142,47 @@ func (m *sessionMemory) settleRecords() {
 // request counts with the length that it declares only after the client has sent a part of it.
 func (m *sessionMemory) admitInput() bool {
 	s, in := m.s, m.s.input.buffer
-	if in.Buffered() <= smallRequest || !in.Authenticated() || !in.CanSkipRequest() {
+	if in.Buffered() < smallRequest || !in.Authenticated() || !in.CanSkipRequest() {
 		if s.srv.opts.Memory.Pressed() && s.inputHasGrown() {
 			s.releaseInput()
 		}
 		m.settleInput()
 		return true
 	}
-	n := max(m.inputBytes(), in.MemoryForRequest()+s.tx.bytes)
+	n := membudget.Need{Bytes: max(m.inputBytes(), in.MemoryForRequest()+s.tx.bytes)}
+	if !s.tx.open {
+		n.Later = laterNeed(in.MemoryForRequest() / 2)
+	}
 	if m.input.TryGrow(n) {
 		return true
 	}
-	m.wanted, m.wantedBytes = &m.input, n
+	m.wanted, m.need = &m.input, n
 	return false
 }
+
+// laterNeed returns the [membudget.Need.Later] of a request, which may be a write. Its record then
+// takes five times its size, and one of the two copies of the request is freed.
+func laterNeed(size int) int { return 4 * size }
 
 // await waits for the memory that was not granted.
 func (m *sessionMemory) await() {
 	s, charge := m.s, m.wanted
 	m.wanted = nil
 	s.releaseSpareOutput()
-	switch err := charge.Await(s.info.CloseCtx, m.wantedBytes); {
-	case s.info.CloseCtx.Err() != nil:
+	var err error
+	if charge == &m.output {
+		err = m.room.await(m.need.Bytes)
+	}
+	if err == nil {
+		err = m.obtain(charge, m.need, s.presence.Watch)
+	}
+	switch {
+	case err == nil:
+	case !errors.Is(err, membudget.ErrExhausted):
 		s.closing = true
 		if s.relayed {
 			s.refused, s.batch.next = errLinkClosed, len(s.batch.entries)
 		}
-	case err == nil:
 	case !s.batch.unfinished():
 		m.refuseRequest()
 	default:
@@ -171,11 +190,29 @@ func (m *sessionMemory) await() {
 	}
 }
 
+// obtain raises c to n. If that takes a wait, it first calls watch, which must make sure that a
+// close is noticed, and it fails if the client has left by the end. Any error but
+// [membudget.ErrExhausted] means that the command must not be executed.
+func (m *sessionMemory) obtain(c *membudget.Charge, n membudget.Need, watch func()) error {
+	s := m.s
+	if c.TryGrow(n) {
+		return s.info.CloseCtx.Err()
+	}
+	watch()
+	m.stall.waiting.Store(true)
+	defer m.stall.waiting.Store(false)
+	err := c.Await(s.info.CloseCtx, s.presence.Gone(), n)
+	if !errors.Is(err, membudget.ErrOversized) && s.presence.Left() {
+		return membudget.ErrLeft
+	}
+	return err
+}
+
 // refuseRequest answers the incomplete request, whose remaining bytes are then skipped.
 func (m *sessionMemory) refuseRequest() {
 	s := m.s
 	from := s.out.BeginReply()
-	s.out.Error(m.refusal(m.wantedBytes).Error())
+	s.out.Error(m.refusal(m.need.Bytes).Error())
 	s.countError(from)
 	s.srv.stats.Errors.Add(1)
 	if s.replyOff || s.skipOne {
@@ -258,10 +295,13 @@ func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
 	case m.command == nil || m.s.out.Limit() != m.s.srv.opts.MaxOutputBytes: // another node asks
 		c.Set(n)
 	case m.canRestart():
-		if !c.TryGrow(ahead) {
-			m.wanted, m.wantedBytes = c, ahead
+		need := membudget.Need{Bytes: ahead}
+		if (c == &m.output && m.room.lacks(n)) || !c.TryGrow(need) {
+			m.wanted, m.need = c, need
 			m.denied = commands.ErrOverrun
 		}
+	case c == &m.output && m.command.waitedInVain && m.room.lacks(n) && n > neverRefused:
+		m.denied = errNoRoom
 	case c.GrowIfFits(ahead):
 	case n <= neverRefused:
 		c.Set(n)

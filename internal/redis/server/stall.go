@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"repld/internal/base/membudget"
+	"repld/internal/base/sockio"
 	"repld/internal/redis/info"
 )
 
@@ -18,13 +19,15 @@ type stallDetector struct {
 	client  *info.Client
 	account *membudget.Account
 	serving atomic.Bool // the session has commands to answer
+	waiting atomic.Bool // it waits for memory, and reads nothing meanwhile
 
 	mu struct {
 		sync.Mutex
-		unread int  // output in the queue, when it was last observed
-		pushed int  // the part of it, at most, that was queued without backpressure
-		read   bool // since the last check, the client has read, or has got its first chance to
-		idle   int  // checks since the session was last serving
+		unread         int  // output in the queue, when it was last observed
+		pushed         int  // the part of it, at most, that was queued without backpressure
+		unacknowledged int  // output in the socket, at the last check
+		read           bool // since the last check, the client has read, or first been able to
+		idle           int  // checks since the session was last serving
 	}
 }
 
@@ -63,15 +66,19 @@ func (d *stallDetector) addPushed(n int) {
 
 // check reports whether the client has stalled since the last check. One without unread replies
 // first gets grace more checks.
-func (d *stallDetector) check(grace int) bool {
+func (d *stallDetector) check(grace int, socket sockio.Queues) bool {
 	d.observe()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.idle++
+	// A write returns only once a third of the socket's buffer is free, which can be megabytes.
+	read := d.mu.read || socket.Unacknowledged < d.mu.unacknowledged
+	d.mu.read, d.mu.unacknowledged = false, socket.Unacknowledged
 	switch {
-	case d.mu.read:
-		d.mu.read = false
+	case read:
 		return false
+	case d.waiting.Load() && socket.Unread > 0:
+		return false // the client may read only after it has sent everything
 	case d.mu.unread > 0:
 		return true
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/sockio"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/info"
 )
@@ -36,9 +37,30 @@ func TestWaitingForTheNodeIsNoStall(t *testing.T) {
 	for _, serving := range []bool{true, false} {
 		d.setServing(serving)
 		for i := range 2 * linkGraceChecks {
-			if got := d.check(linkGraceChecks); got != (!serving && i > linkGraceChecks) {
+			if got := d.check(linkGraceChecks, sockio.Queues{}); got != (!serving && i > linkGraceChecks) {
 				t.Fatalf("serving %v, check %d: %v", serving, i, got)
 			}
+		}
+	}
+}
+
+// R29: the socket shows that a client reads, or that it cannot because the node does not.
+func TestStallIsJudgedBySocket(t *testing.T) {
+	d := stallDetector{client: new(info.Client)}
+	d.mu.unread = mib
+	for i, c := range []struct {
+		socket           sockio.Queues
+		waiting, stalled bool
+	}{
+		{sockio.Queues{Unacknowledged: 900}, false, true},
+		{sockio.Queues{Unacknowledged: 800}, false, false},
+		{sockio.Queues{Unacknowledged: 800}, true, true},
+		{sockio.Queues{Unacknowledged: 800, Unread: 1}, false, true},
+		{sockio.Queues{Unacknowledged: 800, Unread: 1}, true, false},
+	} {
+		d.waiting.Store(c.waiting)
+		if got := d.check(0, c.socket); got != c.stalled {
+			t.Errorf("check %d: %v", i, got)
 		}
 	}
 }
