@@ -127,7 +127,7 @@ func TestTornTailIsElectedOnlyBesideAllLogs(t *testing.T) {
 }
 
 // R30: the fast-forward would fail after the active has been fenced.
-func TestFullStandbyDoesNotFenceWorkingActive(t *testing.T) {
+func TestFullStandbyDoesNotFastForward(t *testing.T) {
 	for _, c := range []struct {
 		standby, active Condition
 		role            Role
@@ -137,7 +137,7 @@ func TestFullStandbyDoesNotFenceWorkingActive(t *testing.T) {
 		{Condition{Full: true}, Condition{Exiting: true}, RoleStandby, false},
 		{Condition{}, Condition{}, RoleActive, true},
 		{Condition{Full: true}, Condition{Full: true}, RoleActive, true},
-		{Condition{Full: true}, Condition{}, RoleStandby, true},
+		{Condition{Full: true}, Condition{Lagged: true}, RoleStandby, false},
 	} {
 		p := pair()
 		p.Without = ""

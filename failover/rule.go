@@ -87,13 +87,13 @@ func (q *ruleEval) decideWithData() {
 	q.checkHistory()
 }
 
-// checkDiskSpace refuses a candidate that has no room for the records of a working or stopping
-// active. The fast-forward would fail after the fence.
+// checkDiskSpace refuses a candidate that has no room for the records of a node with free space.
+// The fast-forward would fail after the fence, and repeated attempts would push the last tenure
+// with writes out of the history.
 func (q *ruleEval) checkDiskSpace() {
 	source := q.answers[q.plan.Source]
 	full := q.answers[q.Candidate].Condition().Full
-	working := (source.Role == RoleActive || source.Condition().Exiting) && !source.Condition().Full
-	if q.Fenced == 0 && q.Cut == nil && full && working {
+	if q.Fenced == 0 && q.Cut == nil && full && source.Reachable && !source.Condition().Full {
 		fact := fmt.Sprintf("the disk of %s is full, and it lacks records of %s", q.Candidate, source.Node)
 		q.block(newRefusal(ReasonDiskFull, fact, "free disk space on "+q.Candidate+", or promote another node"))
 	}

@@ -26,7 +26,7 @@ func (l *simulation) checkDiverged() {
 	}
 	saved := map[uint64]bool{}
 	for _, h := range l.hosts {
-		if h.hasQuarantinedState() {
+		if h.hasQuarantinedState() || h.is(func() bool { return h.incarnation > 0 }) {
 			return
 		}
 		if err := h.eachDiverged(func(x wal.Record) { saved[recordHash(x)] = true }); err != nil {

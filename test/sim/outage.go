@@ -217,7 +217,7 @@ func (o *outage) inflict(node string, kind Kind) {
 	case NoVolume:
 		o.lostState[node] = true
 		own := m.exchangeDisk(faultfs.NewDisk())
-		undo = append(undo, m.shutDown, func() { m.exchangeDisk(own) }, m.powerOn)
+		undo = append(undo, func() { o.returnVolume(node, own) })
 	case FillDisk:
 		undo = append(undo, o.host(node).fill(o.rng, o.c.Reserve/5))
 	case Freeze:
@@ -238,6 +238,22 @@ func (o *outage) inflict(node string, kind Kind) {
 		undo = append(undo, earlier.repair)
 	}
 	o.faults[node] = lastingFault{kind: kind, repair: callAll(undo)}
+}
+
+// returnVolume restarts node with its own disk. If its empty directory has been seeded meanwhile,
+// that would be the loss of a disk, which R1 covers only if the others have all writes.
+func (o *outage) returnVolume(node string, own *faultfs.Disk) {
+	if h := o.host(node); h != nil {
+		p := h.running()
+		stillEmpty := p != nil && p.status().Blank
+		if !stillEmpty && (o.active() == h || o.unhealthy(false) != "") {
+			return
+		}
+	}
+	m := o.machine(node)
+	m.shutDown()
+	m.exchangeDisk(own)
+	m.powerOn()
 }
 
 // repair ends the lasting faults of node.

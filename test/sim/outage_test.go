@@ -52,6 +52,18 @@ func runOutage(t *testing.T, seed uint64) (results []Result) {
 	return results
 }
 
+// TestPinnedOutages repeats seeds that once failed.
+func TestPinnedOutages(t *testing.T) {
+	for _, seed := range []uint64{
+		77,   // the forecast counted the vote of a new data directory
+		1018, // a full standby used up the history of tenures
+	} {
+		if r := runInBubble(t, DrawOutage(seed), nil); r.Err != nil {
+			t.Error(r.Report())
+		}
+	}
+}
+
 // TestOutagesOfPair always covers two cases that few seeds generate: the disk of the active is
 // full, and both logs are torn (R30).
 func TestOutagesOfPair(t *testing.T) {
