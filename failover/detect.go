@@ -504,19 +504,23 @@ func (d *Detector) actAsActive() {
 	if !toBetter && !paused {
 		d.failedTargets = nil // the next round begins
 	}
+	// An application may fail on whichever node is the active, so its role would come back at once.
+	own := d.self.Condition()
+	urgent := toBetter && (own.Full || own.Wrong || len(d.failedTargets) > 0)
 	switch {
 	case to == "":
 		d.handOverReadyAt = 0
 	case d.handOverReadyAt == 0:
 		d.handOverReadyAt = d.now
-	case d.handingOverTo == "" && d.now-d.handOverReadyAt >= after && (toBetter || !paused):
+	case d.handingOverTo == "" && d.now-d.handOverReadyAt >= after && (urgent || !paused):
 		d.handingOverTo = to
 		d.emit(HandOverTo{Node: to, Reason: reason})
 	}
 }
 
-// handOverPause is how long the active waits after it has tried each better standby in vain. A
-// failback waits that long after any switchover, so that it cannot flap.
+// handOverPause is how long the active waits after it has failed to hand over to any better
+// standby. A failback, and a hand-over for a health check, wait that long after any switchover, so
+// that they cannot flap.
 const handOverPause Mono = 10e9
 
 func (d *Detector) onHandOverResult(err error) {

@@ -327,6 +327,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		return err
 	}
 	g.Store.RetainLogFor(g.Sender.Needs)
+	g.Store.TrimEarlyIf(g.Group.knowsLogNeeds)
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.Sender.SeedNeeds, Fail: g.Sender.FailSeeds})
 	g.Receiver, err = replicate.NewReceiver(replicate.ReceiverOptions{
 		Group:            g.o.Group,

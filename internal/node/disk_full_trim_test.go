@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -51,5 +52,34 @@ func TestFullDiskTrimsLog(t *testing.T) {
 		if start := a.group.Log.Start().LSN; start < needed {
 			t.Errorf("writes have resumed with a log that starts after LSN %d", start)
 		}
+	})
+}
+
+// A standby that is away may be a lagged one, whose rollback a snapshot would end.
+func TestFullDiskKeepsLogForAbsentStandby(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, func(_ string, o *Options) { o.WAL.SegmentSize, o.WAL.Retain = 128<<10, 1<<30 }, "a", "b")
+		c.start()
+		a := c.nodes["a"]
+		c.promote("a")
+		c.waitSettled("a")
+		c.stop("b")
+		value := make([]byte, 32<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
+		for range 32 {
+			requireNoError(t, a.set("key", string(value)))
+		}
+		a.group.Store.SetDiskFull(true)
+		requireNoError(t, a.group.Store.TrimOnce())
+		if start := a.group.Log.Start().LSN; start != 0 {
+			t.Errorf("the log starts after LSN %d", start)
+		}
+		c.start("b")
+		until(t, func() error {
+			if err := a.group.Store.TrimOnce(); err != nil || a.group.Log.Start().LSN == 0 {
+				return fmt.Errorf("the log is not trimmed beside its standby: %v", err)
+			}
+			return nil
+		})
 	})
 }

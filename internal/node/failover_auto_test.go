@@ -324,7 +324,9 @@ func testPromotionOutlastsTheOldLease(t *testing.T) {
 	c.waitSettled("a")
 	a := c.nodes["a"]
 	a.mustSet("x")
-	f.isolate("a", "b", "c")
+	// c renews the lease during the survey. Otherwise the timeouts of the promotion outlast it.
+	f.isolate("a", "b")
+	time.AfterFunc(1500*time.Millisecond, func() { f.isolate("a", "c") })
 	c.promote("b")
 	if a.group.Lease.Live() {
 		t.Fatal("b serves while a may still answer reads")

@@ -90,6 +90,10 @@ func (s *Store) resetSnapshots() {
 // runs.
 func (s *Store) RetainLogFor(needs func() (wal.LSN, bool)) { s.needs = append(s.needs, needs) }
 
+// TrimEarlyIf lets a full disk trim the log below its budget while needsKnown reports that every
+// node and archive that may need records is among the consumers. Call it before the store runs.
+func (s *Store) TrimEarlyIf(needsKnown func() bool) { s.retention.needsKnown = needsKnown }
+
 // FirstNeededLSN returns the first LSN that any consumer, such as a standby or the archiver, needs
 // now or will need after installing its snapshot.
 func (s *Store) FirstNeededLSN() (lsn wal.LSN, ok bool) {

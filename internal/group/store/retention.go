@@ -20,7 +20,8 @@ import (
 // state may not have flushed are never removed.
 //
 // While the disk is full, all segments that no consumer needs are removed, whatever the budget.
-// Otherwise the records that delete data would keep the space that writes need to resume.
+// Otherwise the records that delete data would keep the space that writes need to resume. That
+// requires knowing what all consumers need; see [Store.TrimEarlyIf].
 type retention struct {
 	log        *wal.Log
 	state      *State
@@ -35,6 +36,7 @@ type retention struct {
 	freeBytes      func() (int64, bool) // of the disk, less what must stay free
 	largestState   int64                // bytes, since seeding began
 
+	needsKnown func() bool // may be nil
 	diskFull   atomic.Bool
 	stateBytes atomic.Int64 // as of the last round
 	writeRate  atomic.Int64 // moving average of the bytes appended per second
@@ -93,7 +95,7 @@ func (r *retention) trim() error {
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.lastLSNOverBudget(2*r.budget))
 	}
-	if full {
+	if full && r.needsKnown != nil && r.needsKnown() {
 		target = max(target, r.lastUnneededLSN(lsn, ok))
 	}
 	target = r.keepForSeeding(target)

@@ -1,0 +1,22 @@
+package group
+
+import (
+	"slices"
+
+	"repld/replicate"
+)
+
+// knowsLogNeeds reports whether this node knows which records all standbys and the archive still
+// need. Only the active can, and only while every standby streams from it. An absent lagged standby
+// would otherwise return to a snapshot, and lose the chance of a rollback.
+func (g *Group) knowsLogNeeds() bool {
+	if _, known := g.Archiver.FirstNeededLSN(); g.o.Archive.Enabled() && !known {
+		return false
+	}
+	streams := g.Sender.Standbys()
+	return !slices.ContainsFunc(g.o.DataPeers(), func(peer string) bool {
+		return !slices.ContainsFunc(streams, func(s replicate.StandbyStatus) bool {
+			return s.Name == peer && s.Purpose == replicate.Follow && s.State == replicate.StateStream
+		})
+	})
+}
