@@ -232,7 +232,8 @@ type result struct {
 // run runs tests from a binary. It returns an error only if ctx is done.
 func (b *Runner) run(ctx context.Context, l Layer, bin, mutant, only string, limit time.Duration) (result, error) {
 	args := []string{"-test.failfast", "-test.timeout", limit.String(), "-test.run", only}
-	if strings.HasPrefix(l.Package, "./test/") { // elsewhere, -short would skip the test that is named
+	// In other packages, -short would skip the long tests that layers name.
+	if strings.HasPrefix(l.Package, "./test/") {
 		args = append(args, "-test.short")
 	}
 	// In case the binary's own timeout fails.

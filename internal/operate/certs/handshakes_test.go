@@ -142,7 +142,11 @@ func TestStalledHandshakesYieldTheirMemory(t *testing.T) {
 				began := time.Now()
 				g.burst(t, 1)()
 				took := time.Since(began)
-				if took > least+3*handshakeGrace || (stalled == 3 && took < least-time.Second) {
+				most := least + 3*handshakeGrace
+				if host == "stalled" && stalled > 3 {
+					most += maxHostWait // waiting handshakes hold the descriptors too
+				}
+				if took > most || (stalled == 3 && took < least-time.Second) {
 					t.Errorf("behind %d handshakes, a client of the %s host was served after %v", stalled, host, took)
 				}
 			})
