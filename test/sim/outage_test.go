@@ -75,7 +75,8 @@ func TestOutagesOfPair(t *testing.T) {
 		c.Segment, c.Retain = 256<<10, 1<<20
 		r := runInBubble(t, c, nil)
 		missed := func() bool { return outage.Start == TornWrite && r.Stats.Torn < 2 }
-		for tries := 1; r.Err == nil && missed() && tries < 10; tries++ { // runs differ with the scheduler
+		// Runs of one configuration differ with the scheduler.
+		for tries := 1; r.Err == nil && missed() && tries < 10; tries++ {
 			t.Logf("only %d logs were torn", r.Stats.Torn)
 			r = runInBubble(t, c, nil)
 		}
