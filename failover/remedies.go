@@ -11,7 +11,7 @@ import (
 
 // Remedies returns the ways in which an operator can make a group accept writes again (R30), the
 // safest first. p.Without is the active that accepts none, or "" if there is no active. The result
-// is nil if a node is about to take over by itself.
+// is nil if a node is about to take over automatically.
 //
 // A remedy that repairs some nodes can reveal a further obstacle, which the next call names. One
 // that contains a command ends with it.

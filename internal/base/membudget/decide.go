@@ -12,7 +12,7 @@ import (
 const (
 	// tickInterval is the step in which waits and stalls are measured.
 	tickInterval = time.Second
-	// turnLength is how long the line may stand still for the sake of a turn or of later needs.
+	// turnLength is how long the queue may stall for the sake of a turn or of later needs.
 	turnLength = 2 * tickInterval
 	// patience is how long a claim waits before holders are evicted, and maxWait before it ends.
 	patience = 5 * tickInterval
@@ -186,7 +186,7 @@ func (t *totals) add(c *claim, v verdict) {
 	}
 }
 
-// unblock answers one more waiter if the waiters block each other, or if the line stands still. It
+// unblock answers one more waiter if the waiters block each other, or if the queue stalls. It
 // may grant the last eighth in place of what other waiters hold. If even that cannot help any of
 // them, it refuses the one that holds the most.
 func (s *snapshot) unblock(verdicts []verdict) {
