@@ -15,7 +15,7 @@ $(KUBERNETES):
 
 # The chart and the static binaries of release 0.3.0, from which test-kubernetes upgrades.
 $(RELEASED)/bin/repld:
-	mkdir -p $(RELEASED) && git archive 6c6602c3 | tar -x -C $(RELEASED)
+	tools/unpack-release.sh 6c6602c3 $(RELEASED)
 	CGO_ENABLED=0 $(MAKE) -C $(RELEASED) build VERSION=0.3.0
 
 .PHONY: image manifest release test-kubernetes test-pacemaker

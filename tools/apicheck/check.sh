@@ -9,8 +9,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 for commit; do
-  mkdir "$work/$commit"
-  git archive "$commit" | tar -x -C "$work/$commit"
+  "$(dirname "$0")/../unpack-release.sh" "$commit" "$work/$commit"
   packages=$(go list -C "$work/$commit" ./{client,wal,replicate,snapshot,failover}/...)
   for package in $packages; do
     (cd "$work/$commit" && "$apidiff" -w "$work/api" "$package")

@@ -32,7 +32,7 @@ func Released(t testing.TB, commit string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
+	const script = `"$(git rev-parse --show-toplevel)/tools/unpack-release.sh" "$1" "$2"
 		go build -C "$2" -ldflags '-w -X main.version=released' -o "$3.$$" ./cmd/repld
 		mv "$3.$$" "$3"`
 	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path)
