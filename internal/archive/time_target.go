@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"repld/internal/base/latetime"
 	"repld/wal"
 )
 
@@ -36,6 +37,7 @@ type TimeTarget struct {
 	ahead    time.Time     // of the first frame since the last ByTarget; zero if there is none
 	aheadLSN wal.LSN       // of that frame
 	span     time.Duration // from ahead to the latest frame since
+	late     bool          // one of those frames is marked as dated too late
 	passed   bool
 }
 
@@ -48,12 +50,14 @@ func (t *TimeTarget) Place(f *wal.Frame) Placement {
 			t.ahead, t.aheadLSN = f.Time, f.First
 			t.passed = t.Reached.IsZero() && f.First > 1
 		}
+		t.late = t.late || latetime.IsMarked(f.Time)
 		t.span = max(t.span, f.Time.Sub(t.ahead))
 		if !t.passed && !t.Reached.Add(t.span).After(t.Time) {
 			return DatedAfterTarget
 		}
 	case t.ahead.IsZero(), !f.Time.Before(t.Reached.Add(t.span - t.tolerance())):
 		t.ahead, t.span = time.Time{}, 0
+		t.late = false
 		if f.Time.After(t.Reached) {
 			t.Reached = f.Time
 		}
@@ -75,9 +79,14 @@ func (t *TimeTarget) tolerance() time.Duration {
 // futureSlack is how far the clock of a reader may be behind that of the log's writer.
 const futureSlack = time.Minute
 
-// Check returns an error if the first frame after the target is dated in the future. Its clock was
-// then wrong, so it and the frames after it may have been written before the target.
+// Check returns an error if the frames after the target are dated in the future, or are marked as
+// dated too late. A clock was then wrong, so they may have been written before the target.
 func (t *TimeTarget) Check(now time.Time) error {
+	if t.late {
+		return fmt.Errorf("the target time cannot be found: a clock was set back, so the records "+
+			"from LSN %d on may be older than their date, %s",
+			t.aheadLSN, t.ahead.UTC().Format(time.RFC3339))
+	}
 	if !t.ahead.After(now.Add(futureSlack)) {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/latetime"
 	"repld/wal"
 )
 
@@ -47,6 +48,23 @@ func TestTimeTargetBeforeFutureFrame(t *testing.T) {
 		}
 		if err := target.Check(time.Unix(now, 0)); (err != nil) != refused {
 			t.Errorf("at %d: %v", now, err)
+		}
+	}
+}
+
+// R19: a clock was two hours ahead from 41 to 43. Long after that, no target drops a record that
+// was written before it.
+func TestTimeTargetAmongLateFrames(t *testing.T) {
+	at := func(s int64) time.Time { return time.Unix(s, 0) }
+	late := func(s int64) time.Time { return latetime.Mark(at(s)) }
+	dates := []time.Time{at(34), at(36), at(40), at(7241), late(7243), late(9000), at(15000), at(16000)}
+	for to, refused := range map[int64]bool{35: false, 50: true, 8000: true, 15500: false} {
+		target := TimeTarget{Time: at(to)}
+		for i, date := range dates {
+			target.Place(&wal.Frame{Header: wal.Header{First: wal.LSN(i + 1), Time: date}})
+		}
+		if err := target.Check(at(99000)); (err != nil) != refused {
+			t.Errorf("target %d: %v", to, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/latetime"
 	"repld/internal/group/alarms"
 	"repld/internal/operate/events"
 )
@@ -81,6 +82,9 @@ func TestFrameClock(t *testing.T) {
 			now := f.Now()
 			if now.Before(last) {
 				t.Fatalf("%s after %s", now, last)
+			}
+			if latetime.IsMarked(now) != now.After(time.Now()) {
+				t.Errorf("a frame is dated %s at %s", now, time.Now())
 			}
 			last = now
 		}

@@ -1,15 +1,20 @@
 package clocks
 
-import "time"
+import (
+	"time"
+
+	"repld/internal/base/latetime"
+)
 
 // frameClock produces frame timestamps. They never decrease, so that a time identifies one position
 // in the log. If the last frames are in the future because an earlier active's clock was ahead, the
-// timestamps advance at half speed until the wall clock catches up. It is not safe for concurrent
-// use.
+// timestamps advance at half speed until the wall clock catches up, and have the mark of package
+// latetime. It is not safe for concurrent use.
 type frameClock struct {
 	clock    func() time.Time
-	last     time.Time // last timestamp returned
+	last     time.Time // last timestamp, before it was marked
 	lastCall time.Time // when it was returned
+	marked   time.Time // last timestamp with the mark
 	onAhead  func(by time.Duration)
 	ahead    bool // onAhead has been called, and the wall clock has not caught up since
 }
@@ -34,7 +39,13 @@ func (f *frameClock) Now() time.Time {
 	if f.last.Before(least) {
 		f.last = least
 	}
-	return f.last
+	if f.ahead {
+		f.marked = latetime.Mark(f.last)
+	}
+	if f.last.After(f.marked) {
+		return latetime.Unmark(f.last)
+	}
+	return f.marked
 }
 
 // ResultExpiryClock is the clock that expires the results of idempotent writes. It starts at the
