@@ -170,6 +170,13 @@ func backupCheckText(g inspect.BackupCheck) string {
 	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesize.Format(g.Bytes), g.Chunks)
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
+		for _, r := range g.Earlier {
+			s += fmt.Sprintf("so can LSN %d to LSN %d, where the readable log ends\n",
+				r.From.LSN, r.To.LSN)
+		}
+	}
+	if g.Cold > 0 {
+		s += fmt.Sprintf("objects in cold storage, which were not checked: %d\n", g.Cold)
 	}
 	if !g.Expires.IsZero() {
 		s += fmt.Sprintf("a lifecycle rule of the store starts deleting objects that a backup needs at %s; a new backup refreshes the objects that it reuses\n", g.Expires.Format(time.RFC3339))

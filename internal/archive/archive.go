@@ -13,6 +13,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"sync"
 
 	"filippo.io/age"
 
@@ -45,7 +46,8 @@ type Archive struct {
 	ageHeaderSize   int64  // bytes that encryption puts before content
 	mac             []byte // HMAC key for content addresses; nil if not encrypted
 	limiter         *ratelimit.Limiter
-	encodedMetadata []byte // content of about.json
+	encodedMetadata []byte   // content of about.json
+	refusedRenewals sync.Map // name of an object to the time of the last refusal
 }
 
 // Open opens an archive. It may return ErrNotFound, ErrVersion, ErrKey or an error of the store.

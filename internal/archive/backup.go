@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -132,7 +131,7 @@ func (a *Archive) putManifest(ctx context.Context, b Backup) error {
 	if err != nil {
 		return err
 	}
-	return a.put(ctx, b.manifestName(), bytes.NewReader(text), int64(len(text)))
+	return a.putOnce(ctx, b.manifestName(), text)
 }
 
 // uploadAll ensures that every file's object exists and is not known to be damaged, sets
@@ -142,6 +141,7 @@ func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, pro
 	if err != nil {
 		return 0, err
 	}
+	u := &uploader{Archive: a, fs: src.FS, damaged: notes.Damaged}
 	var sent atomic.Int64
 	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
@@ -150,7 +150,7 @@ func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, pro
 		f := &b.Files[i]
 		g.Go(func() error {
 			path := src.FS.PathJoin(src.Dir, f.Name)
-			n, err := a.upload(gctx, src.FS, path, f, notes.Damaged)
+			n, err := u.upload(gctx, path, f)
 			if err != nil {
 				return fmt.Errorf("back up %s: %w", path, err)
 			}
@@ -179,67 +179,13 @@ func (a *Archive) BackedUpFilter(ctx context.Context) (func(File) bool, error) {
 func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
 	known := map[File]string{}
 	all, err := a.Backups(ctx)
-	if err != nil || len(all) == 0 {
+	if (err != nil && !SkipsBackups(err)) || len(all) == 0 {
 		return known, nil // a damaged backup must not prevent a new one
 	}
 	for _, f := range all[len(all)-1].Files {
 		known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] = f.Object
 	}
 	return known, nil
-}
-
-// upload ensures that a file's object exists and returns the number of bytes uploaded.
-func (a *Archive) upload(ctx context.Context, fs vfs.FS, path string, f *File, damaged map[string]bool) (int64, error) {
-	if f.Object == "" || damaged[f.Object] { // a bad local file must not replace a repaired object
-		h := a.hasher()
-		if n, err := copyLocalFile(ctx, fs, path, h); err != nil || n != f.Size {
-			return 0, errors.Join(err, sizeError(n, f.Size))
-		}
-		if f.Object = cmp.Or(f.Object, hexSum(h)); f.Object != hexSum(h) {
-			return 0, fmt.Errorf("%w: the file has changed on this node's disk; run replctl verify", ErrDamaged)
-		}
-	}
-	if !damaged[f.Object] {
-		if there, err := a.refreshObject(ctx, objectName(f.Object), a.storedSize(f.Size)); there || err != nil {
-			return 0, err
-		}
-	}
-	r, err := fs.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer r.Close()
-	h := a.hasher()
-	if err := a.put(ctx, objectName(f.Object), io.TeeReader(r, h), f.Size); err != nil {
-		return 0, err
-	}
-	if got := hexSum(h); got != f.Object { // the disk returned different bytes
-		return 0, errors.Join(fmt.Errorf("%w: the file's hash changed from %s to %s between two reads", ErrDamaged, f.Object, got), a.store.Delete(ctx, a.objectKey(objectName(f.Object))))
-	}
-	if damaged[f.Object] {
-		// If the note stays, as under Object Lock, the next backup only uploads the object again.
-		_ = a.store.Delete(ctx, a.objectKey(damagedNote(f.Object)))
-	}
-	return f.Size, nil
-}
-
-// refreshObject reports whether an object exists with the given size. It renews the timestamp of an
-// old one, so that a lifecycle rule does not delete it before the backup that now uses it.
-func (a *Archive) refreshObject(ctx context.Context, name string, size int64) (bool, error) {
-	i, err := a.store.Stat(ctx, a.objectKey(name))
-	if err == nil && i.Size != size {
-		return false, nil
-	}
-	if err == nil && i.needsRenewal(time.Now()) {
-		if err := a.store.Renew(ctx, a.objectKey(name)); err != nil {
-			// Upload it again: renewal is unsupported, or the object is gone.
-			return false, ctx.Err()
-		}
-	}
-	if errors.Is(err, ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 func sizeError(got, want int64) error {
@@ -288,8 +234,14 @@ func (a *Archive) Backups(ctx context.Context) ([]Backup, error) {
 	return all, err
 }
 
-// damagedManifest is a manifest whose content is wrong.
-type damagedManifest struct {
+// SkipsBackups reports whether an error of [Archive.Backups] is about single manifests, and would
+// recur. The archive can be continued without those.
+func SkipsBackups(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion) || errors.Is(err, ErrCold)
+}
+
+// unreadableManifest is a manifest that is damaged or in cold storage.
+type unreadableManifest struct {
 	name string
 	id   string  // by its name
 	lsn  wal.LSN // by its name
@@ -325,8 +277,8 @@ func (a *Archive) listManifests(ctx context.Context) (names []string, written ma
 	return names, written, err
 }
 
-// readManifests is like Backups, but returns the damaged manifests apart from other errors.
-func (a *Archive) readManifests(ctx context.Context) ([]Backup, []damagedManifest, error) {
+// readManifests is like Backups, but returns damaged and cold manifests apart from other errors.
+func (a *Archive) readManifests(ctx context.Context) ([]Backup, []unreadableManifest, error) {
 	names, _, err := a.listManifests(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -334,13 +286,13 @@ func (a *Archive) readManifests(ctx context.Context) ([]Backup, []damagedManifes
 	return a.readNamedManifests(ctx, names)
 }
 
-func (a *Archive) readNamedManifests(ctx context.Context, names []string) (all []Backup, damaged []damagedManifest, bad error) {
+func (a *Archive) readNamedManifests(ctx context.Context, names []string) (all []Backup, damaged []unreadableManifest, bad error) {
 	for _, name := range names {
 		switch b, err := a.readManifest(ctx, name); {
 		case err == nil:
 			all = append(all, b)
-		case errors.Is(err, ErrDamaged):
-			m := damagedManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
+		case errors.Is(err, ErrDamaged), errors.Is(err, ErrCold):
+			m := unreadableManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
 			_, _ = fmt.Sscanf(name, "backups/%d-%12s", &m.lsn, &m.id) // it matches backupPattern
 			damaged = append(damaged, m)
 		case errors.Is(err, ErrNotFound): // it has just expired

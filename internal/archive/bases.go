@@ -39,8 +39,8 @@ type Base struct {
 	Backup
 	Chunks  []Chunk  // the whole archived log
 	History string   // id of the archive's history; "" if unknown
-	Damaged []Backup // newer backups that were tried and are damaged or incomplete
-	// Unreadable is the highest LSN of a backup whose manifest is damaged, or 0.
+	Damaged []Backup // newer backups that were tried and are damaged, incomplete or cold
+	// Unreadable is the highest LSN of a backup whose manifest is damaged or cold, or 0.
 	Unreadable wal.LSN
 }
 
@@ -48,8 +48,8 @@ type Base struct {
 func (b Backup) IsEmpty() bool { return b.ID == EmptyBackupID }
 
 // TryBackups calls use with one backup after another, newest first, until it succeeds. It goes on
-// if use fails because of that backup: with [ErrDamaged], [ErrNotFound], [ErrGap] or [ErrUnusable].
-// If none is left, it returns [ErrNoBase] with all those errors.
+// if use fails because of that backup: with [ErrDamaged], [ErrNotFound], [ErrCold], [ErrGap] or
+// [ErrUnusable]. If none is left, it returns [ErrNoBase] with all those errors.
 //
 // While use runs, expiry keeps the backup and the log after it (R26).
 func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) error) error {
@@ -78,7 +78,7 @@ func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) 
 		if err == nil || ctx.Err() != nil || !isLasting(err) {
 			return err
 		}
-		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNotFound) {
+		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrCold) {
 			base.Damaged = append(base.Damaged, base.Backup)
 		}
 		err = fmt.Errorf("%s: %w", base.Describe(), err)
@@ -90,7 +90,8 @@ func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) 
 
 // isLasting reports whether err would recur with the same backup.
 func isLasting(err error) bool {
-	return slices.ContainsFunc([]error{ErrDamaged, ErrNotFound, ErrGap, ErrVersion, ErrUnusable}, func(kind error) bool {
+	lasting := []error{ErrDamaged, ErrNotFound, ErrCold, ErrGap, ErrVersion, ErrUnusable}
+	return slices.ContainsFunc(lasting, func(kind error) bool {
 		return errors.Is(err, kind)
 	})
 }
@@ -139,8 +140,8 @@ const (
 // whileReading calls read with a note that keeps expiry from removing b. A store that refuses the
 // note, as it does for read-only credentials, is read anyway.
 func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), read func() error) error {
-	name := leasedNote("reading", b.ID)
-	if err := a.putEmpty(ctx, name); err != nil {
+	names := []string{leasedNote("reading", b.ID)}
+	if err := a.putEmpty(ctx, names[0]); err != nil {
 		warn(fmt.Errorf("%s is not protected from expiry while it is read: %w", b.Describe(), err))
 		return read()
 	}
@@ -150,6 +151,8 @@ func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), 
 		for tick := time.Tick(readerRenewal); ; {
 			select {
 			case <-tick:
+				name := leasedNote("reading", b.ID) // a locked store would not overwrite the last
+				names = append(names, name)
 				_ = a.putEmpty(renewing, name) // the lease outlasts several attempts
 			case <-renewing.Done():
 				return
@@ -159,7 +162,7 @@ func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), 
 	defer func() {
 		stop()
 		renewer.Wait()
-		a.dropLeases(ctx, name)
+		a.dropLeases(ctx, names...)
 	}()
 	if !b.IsEmpty() {
 		// An expiry that has finished has deleted the manifest, so look for that second.

@@ -226,7 +226,7 @@ func (s hookedStore) Delete(ctx context.Context, key string) error {
 // happens, and even if the expiry dies at the next.
 func TestProtectDuringExpiryThatDies(t *testing.T) {
 	outcomes := map[bool]bool{}
-	for protectAt := range 3 {
+	for protectAt := range 5 {
 		for diesAfter := range 4 {
 			store, a, all := threeBackups(t)
 			changes, protected := 0, false
@@ -264,7 +264,7 @@ type interruptedStore struct {
 }
 
 func (s interruptedStore) Put(ctx context.Context, key string, r io.Reader, size int64) error {
-	if strings.Contains(key, "expiring-") {
+	if strings.Contains(key, "expiring-") && !strings.Contains(key, EmptyBackupID) {
 		defer s.interrupt()
 	}
 	return s.Store.Put(ctx, key, r, size)

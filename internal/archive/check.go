@@ -24,6 +24,10 @@ type CheckReport struct {
 	// be restored.
 	From wal.Position `json:"from"`
 	To   wal.Position `json:"to"` // latest recovery point
+	// Earlier lists, newest first, other ranges from which the readable log does not reach From.
+	Earlier []Range `json:"earlier,omitempty"`
+	// Cold counts the objects in cold storage. The ranges do not depend on them.
+	Cold int `json:"cold,omitempty"`
 	// Expires is when a lifecycle rule will first delete an object that a backup needs.
 	Expires  time.Time `json:"expires,omitzero"`
 	Problems []string  `json:"problems,omitempty"`
@@ -45,7 +49,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			r.Problems = append(r.Problems, err.Error())
 		}
 	}
-	all, err := a.Backups(ctx)
+	all, unread, err := a.readManifests(ctx)
 	if err != nil {
 		problem(err)
 	}
@@ -78,21 +82,37 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	report := newProgressReporter(len(objects)+len(chunks), total, &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxParallelTransfers)
-	check := func(size int64, fn func() error) {
+	unreadable := map[string]error{}
+	fail := func(name string, err error) {
+		cold := errors.Is(err, ErrCold)
+		if !cold {
+			problem(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		unreadable[name] = err
+		if cold {
+			r.Cold++
+		}
+	}
+	for _, m := range unread {
+		fail(m.name, m.err)
+	}
+	check := func(name string, size int64, fn func() error) {
 		g.Go(func() error {
 			if err := fn(); err != nil {
 				if gctx.Err() != nil {
 					return gctx.Err()
 				}
-				problem(err)
+				fail(name, err)
 			}
 			report(size)
 			return nil
 		})
 	}
 	for _, f := range objects {
-		check(f.Size, func() error {
-			i, err := a.store.Stat(gctx, a.objectKey(objectName(f.Object)))
+		check(f.Object, f.Size, func() error {
+			i, err := a.statReadable(gctx, objectName(f.Object))
 			if want := a.storedSize(f.Size); err == nil && i.Size != want {
 				err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, f.Object, i.Size, want)
 			}
@@ -111,7 +131,12 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, c := range chunks {
 		if deep {
-			check(c.Size, func() error { return a.auditChunk(gctx, c) })
+			check(c.name(), c.Size, func() error { return a.auditChunk(gctx, c) })
+		} else if c.cold {
+			check(c.name(), c.Size, func() error {
+				_, err := a.statReadable(gctx, c.name())
+				return err
+			})
 		}
 	}
 	if err := g.Wait(); err != nil {
@@ -123,7 +148,13 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	// A restore would not use these.
 	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) })
-	a.checkRange(ctx, &r, all, chunks, problem)
+	ranges := rangeCheck{Archive: a, chunks: chunks, unreadable: unreadable, problem: problem}
+	ranges.run(ctx, &r, all)
+	for _, m := range unread {
+		if errors.Is(m.err, ErrCold) && m.lsn > r.To.LSN {
+			problem(fmt.Errorf("%w; %s", m.err, takeBackup))
+		}
+	}
 	slices.Sort(r.Problems)
 	if len(r.Problems) > 0 {
 		return r, fmt.Errorf("%w: %s", ErrDamaged, r.Problems[0])
@@ -140,51 +171,11 @@ func (a *Archive) auditChunk(ctx context.Context, c Chunk) error {
 	return err
 }
 
-// endOfCompleteLog returns the end of the log if that needs no backup, or else the empty position.
-func endOfCompleteLog(chunks []Chunk) wal.Position {
-	if path, err := ReplayPath(chunks, wal.Position{}, 0); err == nil && len(path) > 0 {
-		return path[len(path)-1].End
+// statReadable is like [Store.Stat], but returns [ErrCold] if a read would.
+func (a *Archive) statReadable(ctx context.Context, name string) (ObjectInfo, error) {
+	i, err := a.store.Stat(ctx, a.objectKey(name))
+	if err == nil && i.Cold && !i.Retrieved {
+		err = fmt.Errorf("%s: %w", name, ErrCold)
 	}
-	return wal.Position{}
-}
-
-// checkRange sets the range of r that can be restored.
-func (a *Archive) checkRange(ctx context.Context, r *CheckReport, all []Backup, chunks []Chunk, problem func(error)) {
-	if len(all) == 0 {
-		if r.To = endOfCompleteLog(chunks); r.To == (wal.Position{}) {
-			problem(errors.New("there is no backup, so nothing can be restored: run replctl backup create"))
-		}
-		return
-	}
-	broken := false
-	for _, b := range slices.Backward(all) {
-		path, err := a.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0)
-		newest := r.To == wal.Position{}
-		if errors.Is(err, ErrHistory) {
-			continue // not damage, provided that another backup leads to the end
-		}
-		if newest {
-			r.From, r.To = b.Position, b.Position
-		}
-		switch {
-		case err != nil && newest:
-			if after, _ := traceReplayPath(chunks, b.Position, 0); errors.Is(err, ErrGap) && len(after) > 0 {
-				_ = a.NoteGap(ctx, after[0].First-1) // the report has the problem in any case
-			}
-			problem(fmt.Errorf("the archived log does not continue from the newest backup, %s at %s: %w", b.ID, b.Position, err))
-		case err != nil:
-			problem(fmt.Errorf("backup %s at %s: %w", b.ID, b.Position, err))
-		case len(path) > 0 && path[len(path)-1].End.Ahead(r.To):
-			r.To = path[len(path)-1].End
-		}
-		if broken = broken || err != nil; !broken {
-			r.From = b.Position
-		}
-	}
-	if r.To == (wal.Position{}) {
-		r.To = endOfCompleteLog(chunks)
-	}
-	if r.To == (wal.Position{}) {
-		problem(fmt.Errorf("%w: every backup holds records that a promotion discarded: run replctl backup create", ErrHistory))
-	}
+	return i, err
 }

@@ -26,6 +26,8 @@
 //     unreferenced objects, which expiry removes. A retry reuses them and uploads the rest.
 //   - The store may delete objects by age with a lifecycle rule. Each backup refreshes the
 //     timestamps of the objects that it reuses, and rewrites about.json.
+//   - The store may refuse to overwrite and to delete objects, and may move them to cold storage.
+//     A backup reuses no cold object.
 //   - Everything is verified when it is read: objects by their SHA-256 (keyed if encrypted), and
 //     frames by their own hashes and the hash chain. The chain also detects chunks that are
 //     missing, duplicated or from another history.

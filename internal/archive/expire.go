@@ -11,6 +11,9 @@ import (
 	"repld/wal"
 )
 
+// ErrRetained means that a store has refused to delete expired data.
+var ErrRetained = errors.New("the store refuses to delete expired data")
+
 // RetentionPolicy is the retention policy of Expire.
 type RetentionPolicy struct {
 	Keep int           // number of newest backups of the current history to keep, at least 1
@@ -46,6 +49,9 @@ type ExpireResult struct {
 // Expire removes old backups, then the objects that no remaining backup needs, and the log before
 // the oldest one. It keeps the backups that are protected or being read. A damaged manifest counts
 // as a backup that cannot be restored, and is removed once it is older than all others.
+//
+// A backup that the store refuses to delete stays complete. Expire removes the rest, and then
+// returns [ErrRetained].
 func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, error) {
 	if p.Keep < 1 {
 		return ExpireResult{}, errors.New("expire: at least one backup must be kept")
@@ -60,6 +66,9 @@ func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, 
 			return e.out, err
 		}
 	}
+	if e.refused != nil {
+		return e.out, fmt.Errorf("%w: %w", ErrRetained, e.refused)
+	}
 	return e.out, nil
 }
 
@@ -69,10 +78,11 @@ type expiry struct {
 	policy        RetentionPolicy
 	notes         Notes
 	kept, expired []Backup
-	damaged       []damagedManifest
+	damaged       []unreadableManifest
 	// The intact backups satisfy the policy, so a damaged one before them may go.
 	enough  bool
-	keepLog bool // a restore may begin before the kept backups, with a damaged one or with none
+	keepLog bool  // a restore may begin before the kept backups, with a damaged one or with none
+	refused error // the first refusal to delete data that is beyond the policy
 	out     ExpireResult
 }
 
@@ -93,6 +103,9 @@ func (e *expiry) plan(ctx context.Context) error {
 		return err
 	}
 	for _, m := range damaged {
+		if errors.Is(m.err, ErrCold) { // it is intact, and its objects are not known
+			return fmt.Errorf("%w; retrieve or delete that manifest", m.err)
+		}
 		if e.notes.Protected[m.id] { // its objects are not known
 			return fmt.Errorf("%w; it is protected: run replctl backup protect %s --remove", m.err, m.id)
 		}
@@ -108,13 +121,50 @@ func (e *expiry) remove(ctx context.Context, name string) error {
 	return e.store.Delete(ctx, e.objectKey(name))
 }
 
-// removeManifests removes the expired backups. It announces that in notes, and then lists those of
+// removeIfAllowed deletes an object that does no harm if it stays.
+func (e *expiry) removeIfAllowed(ctx context.Context, name string) error {
+	if err := e.remove(ctx, name); !IsRefused(err) {
+		return err
+	}
+	return nil
+}
+
+// removeData deletes an object, unless the store refuses. That is expected of one that was written
+// within the policy's period, for which a bucket may be locked.
+func (e *expiry) removeData(ctx context.Context, name string, written time.Time) (bool, error) {
+	err := e.remove(ctx, name)
+	if !IsRefused(err) {
+		return err == nil, err
+	}
+	if e.refused == nil && (e.policy.Age == 0 || time.Since(written) > e.policy.Age) {
+		e.refused = err
+	}
+	return false, nil
+}
+
+// keepsNotes reports whether the store refuses to delete a new note.
+func (e *expiry) keepsNotes(ctx context.Context) bool {
+	probe := leasedNote("expiring", EmptyBackupID) // readers of the empty state ignore it
+	_ = e.putEmpty(ctx, probe)                     // a write that fails may still take effect
+	err := e.remove(ctx, probe)
+	if ctx.Err() != nil {
+		e.dropLeases(ctx, probe)
+	}
+	return IsRefused(err)
+}
+
+// removeBackups removes the expired backups. It announces that in notes, and then lists those of
 // the readers, who do the reverse. At least one side therefore sees the other and gives way.
-func (e *expiry) removeManifests(ctx context.Context) (err error) {
+//
+// An announcement that cannot be deleted would keep readers from a backup that stays. In such a
+// store, expiry looks for readers again afterwards, and puts their manifests back.
+func (e *expiry) removeBackups(ctx context.Context) (err error) {
+	deletes := len(e.expired) > 0 && !e.policy.Plan
+	unannounced := deletes && e.keepsNotes(ctx)
 	var announced []string
 	defer func() { e.dropLeases(ctx, announced...) }()
 	for _, b := range e.expired {
-		if !e.policy.Plan {
+		if deletes && !unannounced {
 			name := leasedNote("expiring", b.ID)
 			announced = append(announced, name) // an interrupted write may still take effect
 			// A full store may refuse the note. Expiry goes on, because that makes room.
@@ -125,14 +175,38 @@ func (e *expiry) removeManifests(ctx context.Context) (err error) {
 		return err
 	}
 	for _, b := range e.expired {
-		if e.notes.keeps(b.ID) {
-			e.kept = append(e.kept, b)
-			continue
+		removed := false
+		if !e.notes.keeps(b.ID) {
+			removed, err = e.removeData(ctx, b.manifestName(), b.Created)
 		}
-		if err := e.remove(ctx, b.manifestName()); err != nil {
+		if removed && unannounced {
+			removed, err = e.confirmRemoval(ctx, b)
+		}
+		switch {
+		case err != nil:
 			return err
+		case removed:
+			e.out.Backups = append(e.out.Backups, b.ID)
+		default:
+			e.kept = append(e.kept, b)
 		}
-		e.out.Backups = append(e.out.Backups, b.ID)
+	}
+	return nil
+}
+
+// confirmRemoval puts a manifest back unless its backup is known to be unused.
+func (e *expiry) confirmRemoval(ctx context.Context, b Backup) (removed bool, err error) {
+	notes, err := e.Notes(ctx)
+	if err == nil && !notes.keeps(b.ID) {
+		return true, nil
+	}
+	return false, errors.Join(err, e.putManifest(ctx, b))
+}
+
+// removeManifests removes the expired backups, and the damaged manifests and notes before the rest.
+func (e *expiry) removeManifests(ctx context.Context) (err error) {
+	if err := e.removeBackups(ctx); err != nil {
+		return err
 	}
 	e.out.Kept = len(e.kept)
 	obsolete := e.notes.abandoned
@@ -150,7 +224,7 @@ func (e *expiry) removeManifests(ctx context.Context) (err error) {
 		}
 	}
 	for _, name := range obsolete {
-		err = errors.Join(err, e.remove(ctx, name))
+		err = errors.Join(err, e.removeIfAllowed(ctx, name))
 	}
 	return err
 }
@@ -173,12 +247,15 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 		if used[object] || now.Sub(i.Modified) < e.policy.Grace {
 			return nil
 		}
-		gone[object] = !e.policy.Plan
-		e.out.Objects, e.out.Bytes = e.out.Objects+1, e.out.Bytes+i.Size
-		if err := e.remove(ctx, name); err != nil || !e.notes.Damaged[object] {
+		if removed, err := e.removeData(ctx, name, i.Modified); !removed {
 			return err
 		}
-		return e.remove(ctx, damagedNote(object))
+		gone[object] = !e.policy.Plan
+		e.out.Objects, e.out.Bytes = e.out.Objects+1, e.out.Bytes+i.Size
+		if !e.notes.Damaged[object] {
+			return nil
+		}
+		return e.removeIfAllowed(ctx, damagedNote(object))
 	})
 	if err == nil {
 		err = e.checkConcurrentBackups(ctx, gone)
@@ -200,8 +277,12 @@ func (e *expiry) removeLog(ctx context.Context) error {
 		if err != nil || !c.precedes(e.kept) {
 			return err
 		}
-		e.out.Chunks, e.out.Bytes = e.out.Chunks+1, e.out.Bytes+i.Size
-		return e.remove(ctx, name)
+		removed, err := e.removeData(ctx, name, i.Modified)
+		if removed {
+			e.out.Chunks++
+			e.out.Bytes += i.Size
+		}
+		return err
 	})
 }
 

@@ -88,12 +88,12 @@ func (a *Archive) BeginGeneration(ctx context.Context, id string) (*Archive, err
 	about.Format = formatSuperseded
 	text, err := encodeChecksummed(about)
 	if err == nil {
-		err = a.store.Put(ctx, a.objectKey(metadataName), bytes.NewReader(text), int64(len(text)))
+		err = a.putPlain(ctx, metadataName, text)
 	}
-	if err != nil {
+	if err != nil && !IsRefused(err) { // only releases before 0.4.0 need the mark
 		return nil, err
 	}
-	if err := a.store.Put(ctx, next.objectKey(label), strings.NewReader(""), 0); err != nil {
+	if err := next.ensureEmpty(ctx, label); err != nil {
 		return nil, err
 	}
 	return Open(ctx, next.o)

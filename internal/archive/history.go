@@ -58,7 +58,7 @@ func (a *Archive) Owners(ctx context.Context) ([]string, error) {
 		return ids, err
 	}
 	backups, err := a.Backups(ctx)
-	if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
+	if err != nil && !SkipsBackups(err) {
 		return nil, err
 	}
 	return a.historyIDs(ctx, backups)
@@ -85,7 +85,9 @@ func (a *Archive) ClaimForHistory(ctx context.Context, id string) error {
 	if _, err := a.MatchHistoryID(ctx, id); err != nil {
 		return err
 	}
-	if there, err := a.refreshObject(ctx, name, 0); there || err != nil {
+	if i, err := a.store.Stat(ctx, a.objectKey(name)); err == nil {
+		return a.renewPlain(ctx, name, i, nil)
+	} else if !errors.Is(err, ErrNotFound) {
 		return err
 	}
 	if err := a.putEmpty(ctx, name); err != nil {

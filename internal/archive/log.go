@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +18,7 @@ type Chunk struct {
 	Prev  wal.Hash     // chain hash at the end of the preceding frame
 	End   wal.Position // end of its last frame
 	Size  int64        // as stored
+	cold  bool         // see [ObjectInfo]
 }
 
 // predecessor returns the LSN and hash that the chunk continues from. The chunk's name does not
@@ -49,12 +49,12 @@ const ChunkBytes = 4 << 20
 func (a *Archive) PutFrames(ctx context.Context, frames []*wal.Frame) (Chunk, error) {
 	first, last := frames[0], frames[len(frames)-1]
 	c := Chunk{First: first.First, Prev: first.Prev, End: last.End()}
-	readers := make([]io.Reader, 0, len(frames))
+	parts := make([][]byte, 0, len(frames))
 	for _, f := range frames {
-		readers = append(readers, bytes.NewReader(f.Bytes))
+		parts = append(parts, f.Bytes)
 		c.Size += f.Size()
 	}
-	return c, a.put(ctx, c.name(), io.MultiReader(readers...), c.Size)
+	return c, a.putOnce(ctx, c.name(), parts...)
 }
 
 func compareChunks(x, y Chunk) int {

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,26 +23,45 @@ type metadata struct {
 }
 
 // openMetadata reads about.json and checks it against the options. If a lifecycle rule has deleted
-// it, the other objects show that the archive exists.
+// it or moved it to cold storage, the other objects show that the archive exists.
 func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 	o := a.o
 	var err error
 	if a.encodedMetadata, err = encodeChecksummed(metadata{Format: Format, Cluster: o.Cluster, Group: o.Group, Key: fingerprint, Created: time.Now().UTC()}); err != nil {
 		return err
 	}
-	r, err := a.store.Get(ctx, a.objectKey(metadataName))
-	if errors.Is(err, ErrNotFound) {
-		there, leftErr := a.hasObjects(ctx)
-		switch {
-		case leftErr != nil:
-			return leftErr
-		case o.Create:
-			return a.writeMetadata(ctx)
-		case there:
-			return nil
-		}
-		return fmt.Errorf("there is no archive of cluster %s, group %s at %s: %w", o.Cluster, o.Group, secret.RedactURL(o.URL), err)
+	err = a.readMetadata(ctx, fingerprint)
+	cold := errors.Is(err, ErrCold)
+	if !cold && !errors.Is(err, ErrNotFound) {
+		return err
 	}
+	there, leftErr := a.hasObjects(ctx)
+	switch {
+	case leftErr != nil:
+		return leftErr
+	case o.Create && !cold:
+		return a.createMetadata(ctx, fingerprint)
+	case there || cold:
+		return nil
+	}
+	return fmt.Errorf("there is no archive of cluster %s, group %s at %s: %w",
+		o.Cluster, o.Group, secret.RedactURL(o.URL), err)
+}
+
+// createMetadata writes about.json. In a locked store, the first of two writers wins.
+func (a *Archive) createMetadata(ctx context.Context, fingerprint string) error {
+	err := a.writeMetadata(ctx)
+	if IsRefused(err) {
+		if readErr := a.readMetadata(ctx, fingerprint); !errors.Is(readErr, ErrNotFound) {
+			return readErr
+		}
+	}
+	return err
+}
+
+func (a *Archive) readMetadata(ctx context.Context, fingerprint string) error {
+	o := a.o
+	r, err := a.store.Get(ctx, a.objectKey(metadataName))
 	if err != nil {
 		return err
 	}
@@ -59,6 +77,8 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 		return fmt.Errorf("about.json of the archive: %w: it belongs to cluster %q, group %q", ErrDamaged, have.Cluster, have.Group)
 	case have.Key != "" && fingerprint == "":
 		return fmt.Errorf("%w: the archive is encrypted with key %s, and no key file is given", ErrKey, have.Key)
+	case have.Key == "" && fingerprint != "":
+		return fmt.Errorf("%w: the archive is not encrypted, but a key file is given", ErrKey)
 	case have.Key != fingerprint:
 		return fmt.Errorf("%w: the archive uses key %q, but the key file holds %q", ErrKey, have.Key, fingerprint)
 	}
@@ -67,30 +87,32 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 }
 
 func (a *Archive) writeMetadata(ctx context.Context) error {
-	return a.store.Put(ctx, a.objectKey(metadataName), bytes.NewReader(a.encodedMetadata), int64(len(a.encodedMetadata)))
+	return a.putPlain(ctx, metadataName, a.encodedMetadata)
 }
 
 // refreshMetadata rewrites about.json if it is missing, or old enough for a lifecycle rule to
 // delete it soon.
 func (a *Archive) refreshMetadata(ctx context.Context) error {
 	i, err := a.store.Stat(ctx, a.objectKey(metadataName))
-	if err == nil && !i.needsRenewal(time.Now()) {
-		return nil
+	if err == nil {
+		return a.renewPlain(ctx, metadataName, i, a.encodedMetadata)
 	}
-	if errors.Is(err, ErrNotFound) {
-		// a missing bucket fails, but an unmounted directory looks empty.
-		_, bucket := a.store.(*s3Store)
-		there, leftErr := a.hasObjects(ctx)
-		if leftErr != nil {
-			return leftErr
-		}
-		if !there && !bucket {
-			return fmt.Errorf("the archive has disappeared; check that its disk is mounted: %w", err)
-		}
-	} else if err != nil {
+	if !errors.Is(err, ErrNotFound) {
 		return err
 	}
-	return a.writeMetadata(ctx)
+	// A missing bucket fails, but an unmounted directory looks empty.
+	_, bucket := a.store.(*s3Store)
+	there, leftErr := a.hasObjects(ctx)
+	if leftErr != nil {
+		return leftErr
+	}
+	if !there && !bucket {
+		return fmt.Errorf("the archive has disappeared; check that its disk is mounted: %w", err)
+	}
+	if err := a.writeMetadata(ctx); !IsRefused(err) { // a concurrent upload may have written it
+		return err
+	}
+	return nil
 }
 
 // ageMagic is the prefix of all data encrypted with age.
@@ -99,21 +121,26 @@ const ageMagic = "age-encryption.org/"
 // hasObjects reports whether the archive has objects other than about.json. It returns ErrKey if
 // they do not match the configured key.
 func (a *Archive) hasObjects(ctx context.Context) (bool, error) {
+	sample := "" // in cold storage only if all are
 	for _, folder := range []string{"backups", "log", "objects"} {
-		name := ""
-		err := a.list(ctx, folder, func(n string, _ ObjectInfo) error {
-			name = n
+		err := a.list(ctx, folder, func(name string, i ObjectInfo) error {
+			sample = name
+			if i.Cold {
+				return nil
+			}
 			return errStop
 		})
-		if name == "" && err == nil {
-			continue
+		if errors.Is(err, errStop) {
+			break
 		}
-		if name == "" {
+		if err != nil {
 			return false, err
 		}
-		return true, a.checkKeyAgainst(ctx, name)
 	}
-	return false, nil
+	if sample == "" {
+		return false, nil
+	}
+	return true, a.checkKeyAgainst(ctx, sample)
 }
 
 // checkKeyAgainst checks that the configured key matches the named object.

@@ -132,7 +132,7 @@ func (a *Archive) putEmpty(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	return a.store.Put(ctx, a.objectKey(name), strings.NewReader(""), 0)
+	return a.ensureEmpty(ctx, name)
 }
 
 // NoteGap records that the log is missing or damaged somewhere up to lsn.

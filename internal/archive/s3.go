@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,10 +82,16 @@ func (s *s3Store) wrapError(ctx context.Context, key string, err error) error {
 		err = fmt.Errorf("%w: no progress for %s", ErrStalled, s.transport.timeout)
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		err = ErrNotFound
+	case r.Code == "InvalidObjectState":
+		err = ErrCold
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
 		if why := s.creds.notFoundErr(); why != nil {
 			err = fmt.Errorf("%w %w", err, why)
 		}
+		err = refusedError{err}
+	case r.StatusCode == http.StatusConflict, r.StatusCode == http.StatusPreconditionFailed,
+		r.StatusCode == http.StatusMethodNotAllowed, r.Code == "InvalidRequest":
+		err = refusedError{err} // stores have no common answer for a locked object
 	}
 	return fmt.Errorf("s3://%s/%s%s: %w", s.bucket, s.prefix, key, err)
 }
@@ -112,37 +119,6 @@ func (s *s3Store) Renew(ctx context.Context, key string) error {
 	return s.wrapError(ctx, key, err)
 }
 
-// Get implements Store.
-func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
-	ctx, end := beginCall(ctx)
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
-	if err != nil {
-		defer end()
-		return nil, s.wrapError(ctx, key, err)
-	}
-	return &s3Object{body: body, end: end, wrap: func(err error) error { return s.wrapError(ctx, key, err) }}, nil
-}
-
-// s3Object is an object that is being downloaded.
-type s3Object struct {
-	body io.ReadCloser
-	end  func() // ends the call
-	wrap func(error) error
-}
-
-func (o *s3Object) Read(p []byte) (int, error) {
-	n, err := o.body.Read(p)
-	if err != io.EOF {
-		err = o.wrap(err)
-	}
-	return n, err
-}
-
-func (o *s3Object) Close() error {
-	defer o.end()
-	return o.body.Close()
-}
-
 // Stat implements Store.
 func (s *s3Store) Stat(ctx context.Context, key string) (ObjectInfo, error) {
 	ctx, end := beginCall(ctx)
@@ -151,11 +127,40 @@ func (s *s3Store) Stat(ctx context.Context, key string) (ObjectInfo, error) {
 	if err != nil {
 		return ObjectInfo{}, s.wrapError(ctx, key, err)
 	}
-	return ObjectInfo{Key: key, Size: o.Size, Modified: o.LastModified, Expires: o.Expiration}, nil
+	return describeObject(key, o), nil
 }
 
-// List implements Store.
+// describeObject converts the result of a listing or of a HEAD request.
+func describeObject(key string, o minio.ObjectInfo) ObjectInfo {
+	class := cmp.Or(o.StorageClass, o.Headers.Get("X-Amz-Storage-Class"))
+	archiveTier := o.Headers.Get("X-Amz-Archive-Status") // of Intelligent-Tiering
+	return ObjectInfo{
+		Key:       key,
+		Size:      o.Size,
+		Modified:  o.LastModified,
+		Expires:   o.Expiration,
+		Cold:      class == "GLACIER" || class == "DEEP_ARCHIVE" || archiveTier != "",
+		Retrieved: o.Restore != nil && !o.Restore.OngoingRestore,
+	}
+}
+
+// List implements Store. If a response is cut, it continues after the last key.
 func (s *s3Store) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	for resumes := 0; ; resumes++ {
+		var stopped error
+		err := s.list(ctx, prefix, after, func(i ObjectInfo) error {
+			after = i.Key
+			resumes = 0
+			stopped = fn(i)
+			return stopped
+		})
+		if stopped != nil || !isCut(err) || resumes == maxResumes {
+			return err
+		}
+	}
+}
+
+func (s *s3Store) list(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
 	ctx, end := beginCall(ctx)
 	defer end()
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
@@ -170,7 +175,7 @@ func (s *s3Store) List(ctx context.Context, prefix, after string, fn func(Object
 		if key <= after {
 			continue // not every server supports StartAfter
 		}
-		if err := fn(ObjectInfo{Key: key, Size: o.Size, Modified: o.LastModified}); err != nil {
+		if err := fn(describeObject(key, o)); err != nil {
 			return err
 		}
 	}

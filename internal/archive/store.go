@@ -30,6 +30,8 @@ var (
 	// ErrKey means that the key is missing or wrong, or that a key was given for an unencrypted
 	// archive.
 	ErrKey = errors.New("wrong archive key")
+	// ErrCold means that an object must be retrieved from cold storage before it can be read.
+	ErrCold = errors.New("the object is in cold storage, and must be retrieved before a restore")
 	// ErrGap means that a required part of the log is not archived.
 	ErrGap = errors.New("gap in the archived log")
 	// ErrHistory means that a position is not in the history being followed. It wraps ErrGap,
@@ -43,6 +45,9 @@ type ObjectInfo struct {
 	Size     int64     // bytes as stored
 	Modified time.Time // by the store's clock
 	Expires  time.Time // when a lifecycle rule deletes it; zero if unknown
+	// Cold is set in a storage class such as Glacier. The object can then be read only while it is
+	// Retrieved, which [Store.List] does not report.
+	Cold, Retrieved bool
 }
 
 // A new backup renews the timestamp of a reused object that is older than these limits. Under a
@@ -61,11 +66,11 @@ func (i ObjectInfo) needsRenewal(now time.Time) bool {
 }
 
 // Store is an object store. Keys are relative paths of [A-Za-z0-9._/-]. Implementations are safe
-// for concurrent use.
+// for concurrent use. A store may refuse to overwrite, renew or delete: see [IsRefused].
 type Store interface {
 	// Put writes an object atomically and durably. size is the length of r.
 	Put(ctx context.Context, key string, r io.Reader, size int64) error
-	// Get opens an object, or returns ErrNotFound.
+	// Get opens an object, or returns ErrNotFound or ErrCold.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
 	// Stat describes an object, or returns ErrNotFound.
 	Stat(ctx context.Context, key string) (ObjectInfo, error)

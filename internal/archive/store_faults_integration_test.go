@@ -67,7 +67,6 @@ func applyLifecycleRule(t *testing.T, s Store, days int) (gone []string) {
 // without about.json.
 // Faults: D27 (a store that removes each object after some days)
 func TestStoreWithExpiryRule(t *testing.T) {
-	const day = 24 * time.Hour
 	for _, kind := range []string{"folder", "bucket"} {
 		t.Run(kind, func(t *testing.T) {
 			ctx, c := t.Context(), &clock{}

@@ -118,6 +118,7 @@ func (a *Archive) listChunks(ctx context.Context, prefix, after string, more fun
 		if err != nil {
 			return err
 		}
+		c.cold = i.Cold
 		if !more(c) {
 			return errStop
 		}
@@ -129,4 +130,15 @@ func (a *Archive) listChunks(ctx context.Context, prefix, after string, more fun
 		err = nil
 	}
 	return all, err
+}
+
+// Reaches reports whether the log or a backup has come as far as at. It lists only the end of the
+// log.
+func (a *Archive) Reaches(ctx context.Context, at wal.Position) (bool, error) {
+	chunks, err := new(Tail).List(ctx, a, at, nil)
+	if err != nil || slices.ContainsFunc(chunks, func(c Chunk) bool { return !at.Ahead(c.End) }) {
+		return err == nil, err
+	}
+	backups, err := a.NewestBackups(ctx)
+	return slices.ContainsFunc(backups, func(b Backup) bool { return !at.Ahead(b.Position) }), err
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/url"
@@ -11,7 +12,7 @@ import (
 )
 
 // CheckWritable checks that a node can write to the store by creating and deleting a small object.
-// It does not create a missing directory.
+// A locked store keeps that object. It does not create a missing directory.
 func CheckWritable(ctx context.Context, text, node string) error {
 	s, err := OpenStore(text)
 	if err != nil {
@@ -22,11 +23,12 @@ func CheckWritable(ctx context.Context, text, node string) error {
 			return fmt.Errorf("archive: %w", err)
 		}
 	}
-	key, body := "try/"+node, time.Now().UTC().Format(time.RFC3339)
+	key := "try/" + node + "-" + rand.Text()
+	body := time.Now().UTC().Format(time.RFC3339)
 	if err := s.Put(ctx, key, strings.NewReader(body), int64(len(body))); err != nil {
 		return err
 	}
-	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) {
+	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) && !IsRefused(err) {
 		return fmt.Errorf("%s was written but cannot be removed, so expiring backups would fail: %w", key, err)
 	}
 	return nil

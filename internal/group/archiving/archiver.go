@@ -344,7 +344,10 @@ func (a *Archiver) pollBackups(ctx context.Context) {
 	}
 	a.recordBackups(all...)
 	a.closeGap(a.newestBackup(all))
-	if notes, notesErr := ar.Notes(ctx); err == nil && notesErr == nil {
+	if err != nil && !archive.SkipsBackups(err) {
+		return
+	}
+	if notes, err := ar.Notes(ctx); err == nil {
 		if gap := a.openGap(notes, all); gap > a.Status().Gap { // found by replctl backup check
 			a.SetGap(gap)
 			a.recordResult(nil)

@@ -24,7 +24,7 @@ func (l *listing) positions() []wal.Position { return archivedPositions(l.chunks
 // listAndCheckOwner lists the archive, and refuses it if it belongs to another history (R23).
 func (a *Archiver) listAndCheckOwner(ctx context.Context, ar *archive.Archive) (l listing, err error) {
 	l.backups, err = ar.Backups(ctx)
-	if err != nil && !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrVersion) {
+	if err != nil && !archive.SkipsBackups(err) {
 		return l, fmt.Errorf("list the backups: %w", err)
 	}
 	id := a.o.HistoryID()

@@ -3,6 +3,7 @@ package archiving
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -51,6 +52,13 @@ func (a *Archiver) RunSchedule(ctx context.Context) error {
 		default:
 			wait, err = a.maintainBackups(ctx, s.Gap != 0)
 		}
+		if errors.Is(err, archive.ErrRetained) {
+			// An early retry would read the newest backup back again, and be refused again.
+			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("backups are taken, but %v; "+
+				"make archive.retain longer than the store's lock, allow deletion, "+
+				"or remove archive.retain", err))
+			continue
+		}
 		if err != nil && ctx.Err() == nil {
 			wait = backupRetryInterval
 			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("%v; run replctl backup check", err))
@@ -82,6 +90,9 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool) (time.Duration
 	}
 	if o.Retain > 0 && o.BackupEvery > 0 {
 		expired, err := ar.Expire(ctx, policy)
+		if errors.Is(err, archive.ErrRetained) {
+			return time.Until(due), err
+		}
 		if err != nil {
 			return 0, fmt.Errorf("backups beyond archive.retain were not deleted: %w", err)
 		}

@@ -108,7 +108,11 @@ func (s *Seeder) seedWithRetry(ctx context.Context, active string) (err error) {
 		if err = s.seed(ctx, active); err == nil || ctx.Err() != nil || attempt == seedAttempts {
 			return err
 		}
-		for _, lasting := range []error{errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap, archive.ErrForeign, archive.ErrKey, archive.ErrVersion, wal.ErrFailed, archive.ErrNoBase, snapshot.ErrNoSpace} {
+		for _, lasting := range []error{
+			errSeedLater, errSeedSkipped, archive.ErrNotFound, archive.ErrDamaged, archive.ErrGap,
+			archive.ErrForeign, archive.ErrKey, archive.ErrVersion, archive.ErrCold, wal.ErrFailed,
+			archive.ErrNoBase, snapshot.ErrNoSpace,
+		} {
 			if errors.Is(err, lasting) {
 				return err
 			}
