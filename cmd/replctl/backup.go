@@ -263,24 +263,6 @@ func (a *app) backupExpireCmd() *cobra.Command {
 	return cmd
 }
 
-func (a *app) backupKeygenCmd() *cobra.Command {
-	return &cobra.Command{
-		Use: "keygen FILE", Short: "Generate an encryption key for archive.key_file",
-		Long:    "Write a new key (an age identity) to FILE, which must not exist. Keep a copy outside of this machine: without it an encrypted archive cannot be read.",
-		Example: "  replctl backup keygen /etc/repld.key",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			public, err := archive.NewKey(args[0])
-			if err != nil {
-				return err
-			}
-			return a.emit(map[string]string{"file": args[0], "public": public}, func(w io.Writer) {
-				fmt.Fprintf(w, "%s holds a new key, %s: keep a copy elsewhere\n", args[0], public)
-			})
-		},
-	}
-}
-
 // withDamageCode attaches exitDifference to an error that reports a damaged archive.
 func withDamageCode(err error) error {
 	if errors.Is(err, archive.ErrDamaged) {

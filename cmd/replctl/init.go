@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
 	var users []string
 	var add, from string
+	var encrypt bool
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
@@ -66,6 +68,9 @@ password, users and archive, and joins the running cluster with replctl node add
 			for _, u := range users {
 				c.Users = append(c.Users, setup.ParseUser(u))
 			}
+			if encrypt {
+				c.ArchiveKey = setup.ArchiveKeyFile
+			}
 			if from != "" {
 				return initReplacement(a.out, &c, from, cmd.Flags())
 			} else if c.Instance != "" {
@@ -85,6 +90,8 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
 	f.StringSliceVar(&c.ExtraNames, "also", nil, "additional host `names` of the active to include in the certificates")
 	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
+	f.BoolVar(&encrypt, "encrypt-archive", false,
+		"encrypt the archive with a key that is written to the folder of each data node")
 	f.IntVar(&c.Port, "port", setup.DefaultPort, "port for traffic between nodes")
 	f.IntVar(&c.ClientPort, "client-port", setup.DefaultClientPort, "port for clients (TLS)")
 	f.IntVar(&c.ForwardPort, "forward-port", 0, "`port` for clients (TLS) on which every data node takes writes, for load balancers and clients without Sentinel support (default: none)")
@@ -99,6 +106,7 @@ password, users and archive, and joins the running cluster with replctl node add
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
+	cmd.MarkFlagsMutuallyExclusive("add", "encrypt-archive")
 	return cmd
 }
 
@@ -135,6 +143,9 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
   replctl %[6]s   # on a data node of the cluster
   replctl doctor
 `, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), units, join, paths.Config)
+	if !n.Witness {
+		printArchiveKey(a.out, added.Cluster)
+	}
 	return err
 }
 
@@ -172,5 +183,18 @@ Give each service its folder from %s (%s and `+setup.ConnectionFile+`).
 The operator's password is in /etc/repld/%s.
 Keep %s in a safe place, away from the nodes.
 `, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile, authorities)
+	printArchiveKey(a.out, c)
 	return err
+}
+
+// printArchiveKey says what to do with the key of an encrypted archive.
+func printArchiveKey(w io.Writer, c *setup.Cluster) {
+	switch c.ArchiveKey {
+	case "":
+	case setup.ArchiveKeyFile:
+		fmt.Fprintf(w, "Keep a copy of a data node's %s at another site: every restore needs it.\n",
+			c.ArchiveKey)
+	default:
+		fmt.Fprintf(w, "Copy the key of the archive, %s, to each new data node.\n", c.ArchiveKey)
+	}
 }

@@ -56,6 +56,7 @@ Then, on a data node:
 
 If settings, password or users were changed on the nodes of %[5]s since init, change them here too.
 `, paths.Config, units, setup.ConfigFile, strings.Join(c.From.ClientAddrs(), ","), old)
+	printArchiveKey(w, c)
 	if c.From.HasArchive() && c.Archive == "" {
 		fmt.Fprintf(w, "WARNING: %s has an archive, but %s takes no backups. Set archive.url, or repeat with --archive.\n",
 			old, c.Name)

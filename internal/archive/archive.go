@@ -106,9 +106,19 @@ func CheckKeyFile(file string) error {
 	return err
 }
 
+// GenerateKey returns the content of a new key file, and its public key.
+func GenerateKey() (content []byte, public string, err error) {
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		return nil, "", err
+	}
+	public = id.Recipient().String()
+	return fmt.Appendf(nil, "# key of repld backups; public key: %s\n%s\n", public, id), public, nil
+}
+
 // NewKey writes a key file that does not exist yet, readable by its owner only.
 func NewKey(file string) (public string, err error) {
-	id, err := age.GenerateX25519Identity()
+	content, public, err := GenerateKey()
 	if err != nil {
 		return "", err
 	}
@@ -116,8 +126,8 @@ func NewKey(file string) (public string, err error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = fmt.Fprintf(f, "# key of repld backups; public key: %s\n%s\n", id.Recipient(), id)
-	return id.Recipient().String(), errors.Join(err, f.Sync(), f.Close())
+	_, err = f.Write(content)
+	return public, errors.Join(err, f.Sync(), f.Close())
 }
 
 // storedSize returns the size in the store of an object with n bytes of content.

@@ -143,6 +143,7 @@ type Group struct {
 
 	// Copies and history.
 	Archiver *archiving.Archiver
+	Comparer *archiving.Comparer
 	History  *history.History
 	Drills   *drill.Runner
 

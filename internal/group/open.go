@@ -295,6 +295,7 @@ func (g *builder) openArchiving() {
 		History:    func() origin.History { return g.node.Origin.History(g.Log) },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
+	g.Comparer = archiving.NewComparer(o)
 	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.seeder.NeedsLogAfter})
 	if g.o.Ship.Enabled() {

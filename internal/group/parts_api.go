@@ -78,6 +78,7 @@ func (g *builder) bindReporter() {
 		LeaseHealthy:      g.leases.healthy,
 		AddForecast:       g.Survey.addForecast,
 		Archiver:          g.Archiver,
+		Comparer:          g.Comparer,
 		Seeder:            g.seeder,
 		Shipper:           g.ship,
 		Verifier:          g.verifier,

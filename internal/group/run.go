@@ -39,6 +39,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "disk space", Run: disk.Run},
 		{Name: "archiver", Run: g.Archiver.Run},
 		{Name: "scheduled backups", Run: g.Archiver.RunSchedule},
+		{Name: "archive comparison", Run: g.Comparer.Run},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},

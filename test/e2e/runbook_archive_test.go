@@ -53,6 +53,30 @@ var archiveRunbooks = []runbook{
 		a.awaitArchive()
 		a.finish()
 	}},
+	{"encrypt-archive", in("backup-and-restore.md", "Encrypt the archive"), func(s *site) {
+		a, b := s.start("ab", quickArchive)
+		page := s.section("Encrypt the archive")
+		a.awaitArchive()
+		const key = "/etc/repld/archive.key"
+		a.do(page.says("replctl backup keygen " + key))
+		a.must("cp " + key + " /backup/repld/in-transit")
+		b.must("cp /backup/repld/in-transit " + key)
+		b.do(page.says("chown repld: " + key))
+		a.configure(page.yaml)
+		b.configure(page.yaml)
+		b.do(page.says("systemctl restart repld"))
+		a.do("replctl wait --nodes")
+		a.do(page.says("replctl switchover b"))
+		a.do("systemctl restart repld")
+		b.awaitArchive()
+		b.do(page.says("replctl backup create"))
+		a.do(page.says("replctl backup check"))
+		a.do("replctl backup check --from file:///backup/repld --of shop")
+		// The node can also read a key in a directory of root.
+		a.do("replctl backup keygen /tmp/other.key")
+		a.until("chown -v repld /tmp/other.key", "retained")
+		b.finish()
+	}},
 	{"snapshot-of-disk", in("backup-and-restore.md", "Copies of a node"), func(s *site) {
 		a, _ := s.start("a", quickArchive)
 		a.do("systemctl stop repld")

@@ -122,7 +122,13 @@ func unreachableAddrs(ctx context.Context, mesh *replicate.Mesh, peer string) (a
 // checkups serves [admin.Checkups].
 func (rp *Reporter) checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
+		compared := make(chan []admin.Finding, 1)
+		go func() { compared <- rp.Comparer.Diagnose(ctx) }()
 		c := rp.Cluster.Diagnose(ctx, rp.Voter.Clocks)
+		unwritable := func(f admin.Finding) bool { return f.Subject == "archive" }
+		if found := <-compared; !slices.ContainsFunc(c.Findings, unwritable) {
+			c.Findings = append(c.Findings, found...)
+		}
 		c.Findings = append(c.Findings, rp.diagnoseSizeLimit()...)
 		if s := rp.Store.Log.Stats(); s.Syncs > 0 {
 			c.Syncs, c.SyncMillis = s.Syncs, s.SyncTime.Seconds()*1000/float64(s.Syncs)

@@ -70,6 +70,7 @@ type Reporter struct {
 
 	// Copies and checks.
 	Archiver *archiving.Archiver
+	Comparer *archiving.Comparer
 	Seeder   *archiving.Seeder
 	Shipper  *archiving.Shipper // nil without log shipping
 	Verifier *verify.Verifier

@@ -86,6 +86,9 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	if err == nil {
 		ar, err = a.leaveReplacedHistory(ctx, ar)
 	}
+	if errors.Is(err, archive.ErrKey) {
+		err = fmt.Errorf("%w; %s", err, fixKey)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open archive: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 	"repld/wal"
 )
 
-// Options hold the dependencies of Archiver, Seeder and Shipper.
+// Options hold the dependencies of Archiver, Comparer, Seeder and Shipper.
 type Options struct {
 	Archive  ArchiveOptions
 	Node     string

@@ -285,7 +285,12 @@ func (e *diagnosis) checkDisk(c admin.Checkup) {
 }
 
 // alarmSubjects maps an alarm to the subject of the finding that already covers it.
-var alarmSubjects = map[string]string{"certificate": "certificate", "archive": "archive", "clocks-differ": "clock"}
+var alarmSubjects = map[string]string{
+	"certificate":     "certificate",
+	"archive":         "archive",
+	"archive-differs": "archive",
+	"clocks-differ":   "clock",
+}
 
 func (e *diagnosis) reportAlarms() {
 	missing := slices.ContainsFunc(e.st.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" })

@@ -59,5 +59,8 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	if err := model.addReshardCredentials(access); err != nil {
 		return added, err
 	}
+	if err := model.addArchiveKey(access); err != nil {
+		return added, err
+	}
 	return added, c.writeNode(n, access)
 }

@@ -98,7 +98,8 @@ client:
   acl_file: users.acl
   replicated_users: true # see replctl user
 {{- if .Archive}}
-archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}}{{end}}{{with .Retain}}, retain: {{.}}{{end}}}
+archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}}{{end}}{{with .Retain}}, retain: {{.}}{{end}}
+{{- with .ArchiveKey}}, key_file: {{printf "%q" .}}{{end}}}
 {{- end}}
 {{- end}}
 {{- if not .Alone}}

@@ -37,6 +37,7 @@ type nodeFolder struct {
 	Archive  struct {
 		URL, Retain string
 		BackupEvery string `yaml:"backup_every"`
+		KeyFile     string `yaml:"key_file"`
 	}
 	Slots     string
 	SlotSpace string `yaml:"slot_space"`
@@ -141,6 +142,7 @@ func (f nodeFolder) node() Node {
 func (f nodeFolder) settings() *Cluster {
 	c := &Cluster{Name: f.Cluster, Dir: filepath.Dir(f.dir), Archive: f.Archive.URL}
 	c.BackupEvery, c.Retain = f.Archive.BackupEvery, f.Archive.Retain
+	c.ArchiveKey = f.Archive.KeyFile
 	c.NoClientCerts = f.Client.TLSCA == ""
 	for _, p := range f.Peers {
 		n := Node{Name: p.Name, Witness: p.Role == "witness"}

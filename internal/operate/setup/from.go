@@ -86,6 +86,9 @@ func (c *Cluster) inheritSettings() {
 	}
 	old := c.From.model.settings()
 	c.NoClientCerts = old.NoClientCerts
+	if c.Archive != "" {
+		c.ArchiveKey = cmp.Or(c.ArchiveKey, old.ArchiveKey)
+	}
 	if c.Instance != "" {
 		c.adminPort = old.AdminPort() + instancePortOffset
 	}

@@ -2,7 +2,8 @@
 // each initial user.
 //
 //	ca/, client-ca/   the node and client CAs and all they have issued; store these securely
-//	NODE/             configuration and certificate; on data nodes also password and users
+//	NODE/             configuration and certificate; on data nodes also password, users and
+//	                  the key of an encrypted archive
 //	NODE/reshard/     if the cluster replaces another: the credentials for the reshard
 //	users/NAME/       the certificate, password and settings that a service connects with
 package setup
@@ -49,6 +50,8 @@ type Cluster struct {
 
 	// Values of archive.backup_every and archive.retain; "" omits the setting.
 	BackupEvery, Retain string
+	// ArchiveKey is the value of archive.key_file. If it is [ArchiveKeyFile], that file is written.
+	ArchiveKey string
 
 	Shards int // groups that divide the hash slots; 0 turns cluster mode off
 	Copies int // data nodes of each of several shards; default 3, if there are that many
@@ -139,6 +142,8 @@ func (c *Cluster) Check() error {
 		}
 	}
 	switch {
+	case c.ArchiveKey != "" && c.Archive == "":
+		return errors.New("there is no archive to encrypt: add --archive URL")
 	case data == 0:
 		return errors.New("no node holds data: name at least one without :witness")
 	case len(c.Nodes) == 2:
@@ -166,6 +171,9 @@ func (c *Cluster) WriteFiles() error {
 	}
 	access, err := c.writeAccess()
 	if err != nil {
+		return err
+	}
+	if err := c.addArchiveKey(access); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {
