@@ -103,6 +103,9 @@ func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) 
 	// Not every server accepts chunked signing for parts. Send them unchunked and sign their MD5
 	// instead.
 	o := minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: size > partBytes}
+	if size == 0 {
+		o.DisableContentSha256 = true // chunked signing would omit Content-Length
+	}
 	if size > partBytes && s3utils.IsGoogleEndpoint(*s.client.EndpointURL()) {
 		o.SendContentMd5 = false // no multipart there, so the whole object would be buffered
 	}
