@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/archive"
 	"repld/internal/operate/setup"
 )
 
@@ -69,7 +70,11 @@ password, users and archive, and joins the running cluster with replctl node add
 				c.Users = append(c.Users, setup.ParseUser(u))
 			}
 			if encrypt {
-				c.ArchiveKey = setup.ArchiveKeyFile
+				key, _, err := archive.GenerateKey()
+				if err != nil {
+					return err
+				}
+				c.ArchiveKey, c.NewArchiveKey = setup.ArchiveKeyFile, key
 			}
 			if from != "" {
 				return initReplacement(a.out, &c, from, cmd.Flags())

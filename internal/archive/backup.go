@@ -286,7 +286,9 @@ func (a *Archive) readManifests(ctx context.Context) ([]Backup, []unreadableMani
 	return a.readNamedManifests(ctx, names)
 }
 
-func (a *Archive) readNamedManifests(ctx context.Context, names []string) (all []Backup, damaged []unreadableManifest, bad error) {
+func (a *Archive) readNamedManifests(
+	ctx context.Context, names []string,
+) (all []Backup, damaged []unreadableManifest, bad error) {
 	for _, name := range names {
 		switch b, err := a.readManifest(ctx, name); {
 		case err == nil:

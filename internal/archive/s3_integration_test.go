@@ -58,8 +58,10 @@ func TestCutDownloadResumes(t *testing.T) {
 		fails        bool
 	}{
 		"every response": {limit: func(int) int { return 1000 }, requests: 10},
-		"no ranges":      {limit: func(n int) int { return n << 12 }, ignoresRange: true, requests: 3},
-		"no progress":    {limit: func(int) int { return 0 }, requests: 4, fails: true},
+		"no ranges": {
+			limit: func(n int) int { return n << 12 }, ignoresRange: true, requests: 3,
+		},
+		"no progress": {limit: func(int) int { return 0 }, requests: 4, fails: true},
 		"rewritten": {
 			limit: func(int) int { return 1000 }, rewritten: true, requests: 2, fails: true,
 		},
@@ -68,7 +70,7 @@ func TestCutDownloadResumes(t *testing.T) {
 			var requests atomic.Int32
 			var a *Archive
 			content := strings.Repeat("one", 3000)
-			a = openBucket(t, &clock{}, func(w http.ResponseWriter, r *http.Request, h http.Handler) {
+			serve := func(w http.ResponseWriter, r *http.Request, h http.Handler) {
 				_, object, ok := strings.Cut(r.URL.Path, "/objects/")
 				if r.Method != http.MethodGet || !ok {
 					h.ServeHTTP(w, r)
@@ -77,11 +79,13 @@ func TestCutDownloadResumes(t *testing.T) {
 				if tc.ignoresRange {
 					r.Header.Del("Range")
 				}
-				if tc.rewritten && a.putOnce(t.Context(), "objects/"+object, []byte(content)) != nil {
+				name := "objects/" + object
+				if tc.rewritten && a.putOnce(t.Context(), name, []byte(content)) != nil {
 					t.Error("the object was not written again")
 				}
 				serveCut(w, r, h, tc.limit(int(requests.Add(1))))
-			})
+			}
+			a = openBucket(t, &clock{}, serve)
 			err := readBack(t, a, mustBackUp(t, a, source(t, 4, content)))
 			n := int(requests.Load())
 			if (err != nil) != tc.fails || errors.Is(err, ErrDamaged) || n != tc.requests {

@@ -14,7 +14,7 @@ import (
 )
 
 // AlarmDiffers is raised while this node could not continue the archive that another one writes.
-const AlarmDiffers = "archive-differs"
+const AlarmDiffers = "different-archive"
 
 const (
 	// compareInterval is the time between comparisons while the archives agree.

@@ -286,10 +286,10 @@ func (e *diagnosis) checkDisk(c admin.Checkup) {
 
 // alarmSubjects maps an alarm to the subject of the finding that already covers it.
 var alarmSubjects = map[string]string{
-	"certificate":     "certificate",
-	"archive":         "archive",
-	"archive-differs": "archive",
-	"clocks-differ":   "clock",
+	"certificate":       "certificate",
+	"archive":           "archive",
+	"different-archive": "archive",
+	"clocks-differ":     "clock",
 }
 
 func (e *diagnosis) reportAlarms() {

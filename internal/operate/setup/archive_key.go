@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"repld/internal/archive"
 )
 
 // ArchiveKeyFile is the name of the archive's key in the folder of a data node.
@@ -13,15 +11,15 @@ const ArchiveKeyFile = "archive.key"
 
 // addArchiveKey adds the key of an encrypted archive to access. A cluster that replaces another
 // keeps its key, so that one key reads the archives of both.
-func (c *Cluster) addArchiveKey(access files) (err error) {
+func (c *Cluster) addArchiveKey(access files) error {
 	switch {
 	case c.ArchiveKey != ArchiveKeyFile:
 		return nil
 	case c.From != nil && c.From.model.Archive.KeyFile == ArchiveKeyFile:
 		return c.From.model.addArchiveKey(access)
 	}
-	access[ArchiveKeyFile], _, err = archive.GenerateKey()
-	return err
+	access[ArchiveKeyFile] = c.NewArchiveKey
+	return nil
 }
 
 // addArchiveKey adds the node's [ArchiveKeyFile] to access, if it uses one.

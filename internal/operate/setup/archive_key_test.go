@@ -12,6 +12,9 @@ import (
 // All data nodes get one key, also an added node and those of a replacing cluster.
 func TestEncryptedArchive(t *testing.T) {
 	c := cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness")
+	key, _, err := archive.GenerateKey()
+	noError(t, err)
+	c.NewArchiveKey = key
 	c.ArchiveKey = ArchiveKeyFile
 	if c.WriteFiles() == nil {
 		t.Fatal("a key without an archive was accepted")

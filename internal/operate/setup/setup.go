@@ -50,8 +50,10 @@ type Cluster struct {
 
 	// Values of archive.backup_every and archive.retain; "" omits the setting.
 	BackupEvery, Retain string
-	// ArchiveKey is the value of archive.key_file. If it is [ArchiveKeyFile], that file is written.
-	ArchiveKey string
+	// ArchiveKey is the value of archive.key_file. If it is [ArchiveKeyFile], that file is written
+	// with the key of From, or else with NewArchiveKey.
+	ArchiveKey    string
+	NewArchiveKey []byte
 
 	Shards int // groups that divide the hash slots; 0 turns cluster mode off
 	Copies int // data nodes of each of several shards; default 3, if there are that many
