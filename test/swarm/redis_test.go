@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by
 // a restart or by a change of the active.
 func TestAgainstRedis(t *testing.T) {
 	c := newComparison(t)
-	eachSeed(t, 60, func(seed uint64) {
+	eachSeed(t, testenv.Size[uint64](15, 60), func(seed uint64) {
 		w := newWorkload(rand.New(rand.NewPCG(seed, 0)), 0, databaseTemplates)
 		steps := append([]step{w.begin()}, w.steps(400)...)
 		p := plan{pipeline: pick(w.Rand, 7, 25, 60)}

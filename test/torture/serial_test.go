@@ -7,11 +7,12 @@ import (
 	"cmp"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
+
+	"repld/test/support/cluster"
 )
 
 const serialPace = 5 * time.Millisecond
@@ -73,11 +74,5 @@ func serialBinaries(t *testing.T) string {
 	if dir := os.Getenv("REPLD_SERIAL_BIN"); dir != "" {
 		return dir
 	}
-	dir := filepath.Dir(repld(t))
-	build := exec.Command("go", "build", "-ldflags=-w", "-tags", "pebblegozstd",
-		"-o", dir+"/", "repld/cmd/replctl")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return dir
+	return filepath.Dir(cluster.Binary(t, "repld"))
 }

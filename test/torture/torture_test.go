@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"testing"
@@ -22,38 +21,23 @@ import (
 	"repld/test/support/testenv"
 )
 
-var built struct {
-	sync.Once
-	dir string
-	err error
-}
-
 func TestMain(m *testing.M) {
 	testenv.DefaultParallel(6)
 	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log a lot
 	code := m.Run()
 	cluster.Cleanup()
-	if built.dir != "" {
-		_ = os.RemoveAll(built.dir)
-	}
 	os.Exit(code)
 }
 
-// repld builds the daemon with failpoints, once.
-func repld(t *testing.T) string {
+var failpointsBuilt sync.Once
+
+// build compiles a program that the packages do not contain.
+func build(t *testing.T, tags, pkg, to string) {
 	t.Helper()
-	built.Do(func() {
-		if built.dir, built.err = os.MkdirTemp("", "torturebin"); built.err != nil {
-			return
-		}
-		if out, err := exec.Command("go", "build", "-ldflags=-w", "-tags", "pebblegozstd,failpoints", "-o", built.dir+"/", "repld/cmd/repld").CombinedOutput(); err != nil {
-			built.err = fmt.Errorf("go build: %w\n%s", err, out)
-		}
-	})
-	if built.err != nil {
-		t.Fatal(built.err)
+	cmd := exec.Command("go", "build", "-ldflags=-w", "-tags", "pebblegozstd,"+tags, "-o", to, pkg)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
 	}
-	return filepath.Join(built.dir, "repld")
 }
 
 // keptOnFailure returns a temporary directory that is kept if the test fails, because the report
@@ -78,9 +62,15 @@ func runShort(t *testing.T, name string, inShort bool) {
 	if testing.Short() && !inShort {
 		testenv.OptIn(t, "NIGHTLY", "run this scenario in spite of -short")
 	}
-	o := Options{Repld: repld(t), Dir: keptOnFailure(t), Budget: time.Second, Pace: 4 * time.Millisecond, Scenarios: []string{name}}
+	o := Options{
+		Repld: cluster.Binary(t, "repld"), Dir: keptOnFailure(t), Scenarios: []string{name},
+		Budget: time.Second, Pace: 4 * time.Millisecond,
+	}
 	if testing.Short() {
 		o.Budget = 200 * time.Millisecond
+	} else { // the tag makes Go compile nearly everything again
+		o.Failpoints = cluster.Binary(t, "repld-failpoints")
+		failpointsBuilt.Do(func() { build(t, "failpoints", "repld/cmd/repld", o.Failpoints) })
 	}
 	if os.Getenv("NIGHTLY") == "1" {
 		o.Budget, o.Pace = time.Minute, 0
@@ -233,9 +223,6 @@ func TestOptions(t *testing.T) {
 // nodes.
 // Faults: P1, P2 (SIGKILL of real processes); D23 (all nodes wiped)
 func TestRestore(t *testing.T) {
-	dir := filepath.Dir(repld(t))
-	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "repld/cmd/replctl", "repld/tools/s3store").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	build(t, "", "repld/tools/s3store", cluster.Binary(t, "s3store"))
 	runShort(t, "restore", true)
 }

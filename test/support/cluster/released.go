@@ -16,8 +16,8 @@ var Releases = []string{"c9e2632", "c37610b", "6c6602c3", "730195fe"}
 var buildingRelease sync.Mutex
 
 // Released returns the path of repld as built from a released commit. Each commit is built once for
-// the test processes that share a directory of binaries. That takes about a minute, so a test that
-// needs any release but the last is a long test.
+// the test processes that share a directory of binaries. That takes about a minute even without
+// optimization, so a test that needs any release but the last is a long test.
 func Released(t testing.TB, commit string) string {
 	t.Helper()
 	if commit != Releases[len(Releases)-1] {
@@ -33,7 +33,8 @@ func Released(t testing.TB, commit string) string {
 		return path
 	}
 	const script = `"$(git rev-parse --show-toplevel)/tools/unpack-release.sh" "$1" "$2"
-		go build -C "$2" -ldflags '-w -X main.version=released' -o "$3.$$" ./cmd/repld
+		go build -C "$2" -gcflags 'repld/...=-N -l -dwarf=false' \
+			-ldflags '-w -X main.version=released' -o "$3.$$" ./cmd/repld
 		mv "$3.$$" "$3"`
 	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path)
 	if out, err := build.CombinedOutput(); err != nil {
