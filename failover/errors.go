@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"repld/internal/base/envelope"
 	"repld/wal"
 )
 
@@ -18,7 +19,7 @@ var (
 	// CorruptError.
 	ErrCorrupt = errors.New("corrupt")
 	// ErrVersion means that a file has an unsupported format version.
-	ErrVersion = errors.New("unknown format version")
+	ErrVersion = envelope.ErrVersion
 	// ErrMissing means that the epoch file is absent although, according to the caller, the node
 	// has run before.
 	ErrMissing = errors.New("epoch file missing")

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 	"repld/internal/base/strictjson"
 )
 
@@ -71,7 +72,7 @@ func TestIntentInFile(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	// Older releases decode the first envelope strictly.
-	_, doc, _ := decodeEnvelope(membersMagic, slot)
+	_, doc, _ := envelope.Decode(membersMagic, slot)
 	var fields map[string]json.RawMessage
 	if err := strictjson.Decode(doc, &fields); err != nil || fields["intent"] != nil {
 		t.Fatalf("the first envelope is %s: %v", doc, err)
@@ -79,7 +80,7 @@ func TestIntentInFile(t *testing.T) {
 	// A damaged intent comes from the other slot, or else is left out.
 	disk, file := vfs.NewMem(), slices.Concat(slot, slot)
 	for i, want := range []*Members{m, m.withoutIntent()} {
-		file[i*membersSlotSize+2*envelopeHeaderSize+len(doc)] ^= 1
+		file[i*membersSlotSize+2*envelope.HeaderSize+len(doc)] ^= 1
 		if err := durable.WriteFile(disk, MembersFile, slices.Clone(file)); err != nil {
 			t.Fatal(err)
 		}

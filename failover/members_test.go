@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/envelope"
 	"repld/test/support/seed"
 	"repld/wal"
 )
@@ -233,7 +234,7 @@ func TestMembersFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, at := range []int64{envelopeHeaderSize + 5, -1} {
+	for _, at := range []int64{envelope.HeaderSize + 5, -1} {
 		if at >= 0 {
 			damage(at)
 		}
@@ -241,7 +242,7 @@ func TestMembersFile(t *testing.T) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 	}
-	damage(membersSlotSize + envelopeHeaderSize + 5)
+	damage(membersSlotSize + envelope.HeaderSize + 5)
 	if _, err := ReadMembers(fs, ""); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("both copies are damaged: %v", err)
 	}
@@ -253,7 +254,7 @@ func FuzzDecodeMembers(f *testing.F) {
 		f.Fatal(err)
 	}
 	seed.Add(f, b[:1000])
-	seed.Add(f, encodeEnvelope(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
+	seed.Add(f, envelope.Encode(membersMagic, 1, []byte(`{"epoch":1,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMembers(b)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 	"repld/internal/base/strictjson"
 )
 
@@ -65,34 +66,34 @@ func WriteMembers(files vfs.FS, dir string, m *Members) error {
 
 func encodeMembers(m *Members) ([]byte, error) {
 	doc, _ := json.Marshal(m.withoutIntent()) // strings and numbers cannot fail
-	b := encodeEnvelope(membersMagic, uint64(m.Epoch), doc)
+	b := envelope.Encode(membersMagic, uint64(m.Epoch), doc)
 	if len(b) > membersSlotSize {
 		return nil, fmt.Errorf("members: %w: record of %d bytes", ErrInvalid, len(doc))
 	}
 	// An intent must not stop the node, which can get it from its peers again.
-	if doc, _ = json.Marshal(m.Intent); m.Intent.newer(Intent{}) && len(b)+envelopeHeaderSize+len(doc) <= membersSlotSize {
-		b = append(b, encodeEnvelope(intentMagic, uint64(m.Intent.Epoch), doc)...)
+	if doc, _ = json.Marshal(m.Intent); m.Intent.newer(Intent{}) && len(b)+envelope.HeaderSize+len(doc) <= membersSlotSize {
+		b = append(b, envelope.Encode(intentMagic, uint64(m.Intent.Epoch), doc)...)
 	}
 	return append(b, make([]byte, membersSlotSize-len(b))...), nil
 }
 
 func decodeMembers(b []byte) (*Members, error) {
-	_, doc, err := decodeEnvelope(membersMagic, b)
+	_, doc, err := envelope.Decode(membersMagic, b)
 	if err != nil {
 		return nil, err
 	}
 	var m Members
 	if err := strictjson.Decode(doc, &m); err != nil {
-		return nil, fmt.Errorf("%w: %w", errBadEnvelope, err)
+		return nil, fmt.Errorf("%w: %w", envelope.ErrDamaged, err)
 	}
-	m.Intent = decodeIntent(b[envelopeHeaderSize+len(doc):])
+	m.Intent = decodeIntent(b[envelope.HeaderSize+len(doc):])
 	return &m, nil
 }
 
 // decodeIntent decodes the rest of a slot. It returns no intent if that is empty or damaged, and
 // ignores unknown fields, as a heartbeat does.
 func decodeIntent(b []byte) (i Intent) {
-	if _, doc, err := decodeEnvelope(intentMagic, b); err != nil || json.Unmarshal(doc, &i) != nil {
+	if _, doc, err := envelope.Decode(intentMagic, b); err != nil || json.Unmarshal(doc, &i) != nil {
 		return Intent{}
 	}
 	return i

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 )
 
 // Owner names the group and the history that a token store belongs to (R23). It is stored beside
@@ -44,7 +45,7 @@ func (s *FileStore) Owner(ctx context.Context) (Owner, error) {
 		if err != nil {
 			return Record{}, err
 		}
-		_, doc, err := decodeEnvelope(ownerMagic, b)
+		_, doc, err := envelope.Decode(ownerMagic, b)
 		if err != nil {
 			return Record{}, fmt.Errorf("%w; remove the file if the folder belongs to this cluster",
 				&CorruptError{File: path, Reason: err.Error()})
@@ -65,7 +66,7 @@ func (s *FileStore) SetOwner(ctx context.Context, owner Owner) error {
 	}
 	_, err = s.withIOLock(ctx, func() (Record, error) {
 		tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
-		err := durable.WriteFile(s.o.FS, tmp, encodeEnvelope(ownerMagic, 0, doc))
+		err := durable.WriteFile(s.o.FS, tmp, envelope.Encode(ownerMagic, 0, doc))
 		if err == nil {
 			err = s.o.FS.Rename(tmp, s.o.FS.PathJoin(s.o.Dir, ownerFile))
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"repld/internal/base/envelope"
 	"repld/internal/base/strictjson"
 )
 
@@ -20,26 +21,26 @@ func encodeState(s State) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
-	if len(doc) > slotBytes-envelopeHeaderSize {
-		return nil, fmt.Errorf("state: %w: %d bytes, a slot holds %d", ErrInvalid, len(doc), slotBytes-envelopeHeaderSize)
+	if len(doc) > slotBytes-envelope.HeaderSize {
+		return nil, fmt.Errorf("state: %w: %d bytes, a slot holds %d", ErrInvalid, len(doc), slotBytes-envelope.HeaderSize)
 	}
-	return encodeEnvelope(slotMagic, s.Generation, doc), nil
+	return envelope.Encode(slotMagic, s.Generation, doc), nil
 }
 
 func decodeState(b []byte) (State, error) {
-	gen, doc, err := decodeEnvelope(slotMagic, b)
+	gen, doc, err := envelope.Decode(slotMagic, b)
 	if err != nil {
 		return State{}, err
 	}
 	var s State
 	if err := strictjson.Decode(doc, &s); err != nil {
-		return State{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
+		return State{}, fmt.Errorf("%w: %w", envelope.ErrDamaged, err)
 	}
 	if s.Generation != gen || gen == 0 {
-		return State{}, fmt.Errorf("%w: generation %d in the document, %d in the header", errBadEnvelope, s.Generation, gen)
+		return State{}, fmt.Errorf("%w: generation %d in the document, %d in the header", envelope.ErrDamaged, s.Generation, gen)
 	}
 	if err := s.validate(); err != nil {
-		return State{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
+		return State{}, fmt.Errorf("%w: %w", envelope.ErrDamaged, err)
 	}
 	return s, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 	"repld/test/support/crashmem"
 	"repld/test/support/faultfs"
 	"repld/test/support/seed"
@@ -116,7 +117,7 @@ func TestSlotsVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := encodeEnvelope(envelopeMagic{'R', 'P', 'E', '2'}, 2, []byte(`{"new":true}`))
+	newer := envelope.Encode(envelope.Magic{'R', 'P', 'E', '2'}, 2, []byte(`{"new":true}`))
 	copy(b[slotBytes:], newer)
 	if _, _, err := OpenSlots(StateFileOptions{FS: fs, Dir: "g"}); !errors.Is(err, ErrVersion) {
 		t.Fatalf("got %v", err)
@@ -220,7 +221,7 @@ func FuzzDecodeState(f *testing.F) {
 		}
 		seed.Add(f, b)
 	}
-	seed.Add(f, encodeEnvelope(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
+	seed.Add(f, envelope.Encode(slotMagic, 1, []byte(`{"generation":1,"voter":false,"future":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := decodeState(b)
 		if err != nil {
@@ -238,7 +239,7 @@ func FuzzDecodeState(f *testing.F) {
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	seed.Add(f, encodeEnvelope(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
+	seed.Add(f, envelope.Encode(tokenMagic, 1, []byte(`{"epoch":1,"holder":"a","sync":{"version":1,"members":["b"],"k":1},"reason":"","time":"0001-01-01T00:00:00Z","rev":1}`)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rec, err := decodeRecord(b)
 		if err == nil && (rec.Rev == 0 || rec.Epoch == 0 || rec.Holder == "") {

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 	"repld/internal/base/platform"
 	"repld/internal/base/strictjson"
 )
@@ -24,11 +25,11 @@ import (
 // directory sync, or a failed write to the node's own disk, fails the store permanently (R10).
 func (s *FileStore) createRevision(rec Record) (bool, error) {
 	doc, err := json.Marshal(rec)
-	if err != nil || len(doc) > maxTokenSize-envelopeHeaderSize {
+	if err != nil || len(doc) > maxTokenSize-envelope.HeaderSize {
 		return false, fmt.Errorf("token: %w: record of %d bytes: %w", ErrInvalid, len(doc), err)
 	}
 	tmp := s.o.FS.PathJoin(s.o.Dir, tempPrefix+rand.Text())
-	err = durable.WriteFile(s.o.FS, tmp, encodeEnvelope(tokenMagic, rec.Rev, doc))
+	err = durable.WriteFile(s.o.FS, tmp, envelope.Encode(tokenMagic, rec.Rev, doc))
 	if err != nil && s.o.Shared {
 		// No node can have seen the file, and the next attempt writes a new one.
 		_ = s.o.FS.Remove(tmp) // it may not exist
@@ -120,7 +121,7 @@ func (s *FileStore) read(rev uint64) (Record, error) {
 	}
 	rec, err := decodeRecord(b)
 	if err == nil && rec.Rev != rev {
-		err = fmt.Errorf("%w: it holds revision %d", errBadEnvelope, rec.Rev)
+		err = fmt.Errorf("%w: it holds revision %d", envelope.ErrDamaged, rec.Rev)
 	}
 	switch {
 	case errors.Is(err, ErrVersion):
@@ -133,19 +134,19 @@ func (s *FileStore) read(rev uint64) (Record, error) {
 
 // decodeRecord decodes the stored form of one revision.
 func decodeRecord(b []byte) (Record, error) {
-	rev, doc, err := decodeEnvelope(tokenMagic, b)
+	rev, doc, err := envelope.Decode(tokenMagic, b)
 	if err != nil {
 		return Record{}, err
 	}
-	if extra := len(b) - envelopeHeaderSize - len(doc); extra != 0 {
-		return Record{}, fmt.Errorf("%w: %d bytes after the record", errBadEnvelope, extra)
+	if extra := len(b) - envelope.HeaderSize - len(doc); extra != 0 {
+		return Record{}, fmt.Errorf("%w: %d bytes after the record", envelope.ErrDamaged, extra)
 	}
 	var rec Record
 	if err := strictjson.Decode(doc, &rec); err != nil {
-		return Record{}, fmt.Errorf("%w: %w", errBadEnvelope, err)
+		return Record{}, fmt.Errorf("%w: %w", envelope.ErrDamaged, err)
 	}
 	if rec.Rev != rev || rev == 0 || rec.Epoch == 0 || rec.Holder == "" {
-		return Record{}, fmt.Errorf("%w: revision %d (%d in the header), epoch %d held by %q", errBadEnvelope, rec.Rev, rev, rec.Epoch, rec.Holder)
+		return Record{}, fmt.Errorf("%w: revision %d (%d in the header), epoch %d held by %q", envelope.ErrDamaged, rec.Rev, rev, rec.Epoch, rec.Holder)
 	}
 	return rec, nil
 }

@@ -72,26 +72,38 @@ func (l *Log) saveDiverged(from Position, o SaveOptions) (Diverged, error) {
 	return d, nil
 }
 
-func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (_ Diverged, err error) {
+func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (Diverged, error) {
 	fs, to := l.o.FS, l.End()
 	if err := durable.MakeDir(fs, o.Dir); err != nil {
 		return Diverged{}, err
 	}
-	path := fs.PathJoin(o.Dir, fmt.Sprintf("%d-%d-%v", from.LSN+1, to.LSN, to.Hash))
 	all, _ := ListDiverged(fs, o.Dir) // unreadable copies do not count
 	// An earlier copy may be longer if the log has been trimmed since.
 	for _, d := range all {
 		if d.To == to && d.From.LSN <= from.LSN {
 			// The earlier attempt may not have synced.
-			return d, durable.SyncDir(fs, fs.PathDir(path))
+			return d, durable.SyncDir(fs, o.Dir)
 		}
 	}
+	id := l.o.Identity
+	d := Diverged{Cluster: id.Cluster, Group: id.Group, From: from, To: to, Reason: o.Reason}
+	return WriteDiverged(fs, o.Dir, d, func(write func(*Frame) error) error {
+		if err := l.checkFreeSpace(from, o); err != nil {
+			return err
+		}
+		return l.eachFrame(from, to, write)
+	})
+}
+
+// WriteDiverged saves a suffix in dir, atomically and durably, and returns its description. Cluster,
+// Group, From, To and Reason of d must be set. frames calls write with each frame of the suffix.
+func WriteDiverged(
+	fs vfs.FS, dir string, d Diverged, frames func(write func(*Frame) error) error,
+) (_ Diverged, err error) {
+	path := fs.PathJoin(dir, fmt.Sprintf("%d-%d-%v", d.From.LSN+1, d.To.LSN, d.To.Hash))
 	tmp := path + tmpSuffix
 	if err := errors.Join(fs.RemoveAll(tmp), fs.RemoveAll(path)); err != nil {
 		return Diverged{}, fmt.Errorf("remove incomplete copy: %w", err)
-	}
-	if err := l.checkFreeSpace(from, o); err != nil {
-		return Diverged{}, err
 	}
 	if err := durable.MakeDir(fs, tmp); err != nil {
 		return Diverged{}, err
@@ -101,8 +113,10 @@ func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (_ Diverged, err 
 			_ = fs.RemoveAll(tmp) // free the space; the next attempt removes any leftovers
 		}
 	}()
-	d := Diverged{Path: path, Format: 1, Cluster: l.o.Identity.Cluster, Group: l.o.Identity.Group, From: from, To: to, Reason: o.Reason, Time: time.Now().UTC()}
-	if err := l.copyFrames(fs.PathJoin(tmp, divergedFrames), &d); err != nil {
+	d.Path = path
+	d.Format = 1
+	d.Time = time.Now().UTC()
+	if err := writeFrames(fs, fs.PathJoin(tmp, divergedFrames), &d, frames); err != nil {
 		return Diverged{}, err
 	}
 	about, err := json.MarshalIndent(d, "", "  ")
@@ -118,7 +132,7 @@ func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (_ Diverged, err 
 	if err := fs.Rename(tmp, path); err != nil {
 		return Diverged{}, fmt.Errorf("rename %s: %w", tmp, err)
 	}
-	return d, durable.SyncDir(fs, o.Dir)
+	return d, durable.SyncDir(fs, dir)
 }
 
 // checkFreeSpace checks that the disk has enough free space for a copy of the frames after from.
@@ -142,25 +156,36 @@ func (l *Log) checkFreeSpace(from Position, o SaveOptions) error {
 	return nil
 }
 
-// copyFrames writes the frames of a suffix into a file, syncs it, and counts them.
-func (l *Log) copyFrames(path string, d *Diverged) error {
-	r, err := l.NewReader(d.From.LSN)
+// eachFrame calls fn with the frames between two positions.
+func (l *Log) eachFrame(from, to Position, fn func(*Frame) error) error {
+	r, err := l.NewReader(from.LSN)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	out, err := l.o.FS.Create(path, vfs.WriteCategoryUnspecified)
+	for r.Position() != to {
+		f, err := r.TryNext()
+		if err != nil {
+			return err
+		}
+		if err := fn(f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeFrames writes the frames of a suffix into a file, syncs it, and counts them.
+func writeFrames(fs vfs.FS, path string, d *Diverged, frames func(func(*Frame) error) error) error {
+	out, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
-	for r.Position() != d.To && err == nil {
-		var f *Frame
-		if f, err = r.TryNext(); err != nil {
-			break
-		}
+	err = frames(func(f *Frame) error {
 		d.Frames, d.Records, d.Bytes = d.Frames+1, d.Records+uint64(f.Count), d.Bytes+f.Size()
-		_, err = out.Write(slices.Clone(f.Bytes)) // a vfs.File may modify what it is given
-	}
+		_, err := out.Write(slices.Clone(f.Bytes)) // a vfs.File may modify what it is given
+		return err
+	})
 	if err == nil {
 		err = out.Sync()
 	}

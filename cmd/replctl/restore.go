@@ -48,11 +48,13 @@ local node receives the copy and adds the group's other members, or those in --m
 serves once it has a standby. Every node that learns of the restore moves its former copy to
 DATA/replaced. The group continues in a new generation of its archive.
 
-With --in-place, a group that may still have data needs --force. The group then LOSES ALL WRITES
-after the recovery target, including those that it acknowledges while the restore runs.
+The node first seals the group on every machine, and completes the copy from the best log. If the
+group has records after the recovery target, it needs --force, and then LOSES ALL WRITES after the
+target, including those that it acknowledges while the copy is built. --plan counts them.
 
-Former members that reach no other node are not fenced. Stop them permanently: if enough of them
-return together with their data, they can accept writes for the same slots.
+A machine that cannot be sealed must be given up with --give-up. Without that flag, --force gives up
+those that are unreachable at the start. Stop them permanently: until they reach another node or the
+archive, enough of them together can accept writes for the same slots.
 
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
@@ -93,8 +95,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			defer platform.Umask(platform.Umask(0o077))
 			if o.InPlace {
 				return a.restoreShard(cmd.Context(), *f, o, shard, latest)
-			} else if shard.members != nil || shard.alone {
-				return usageError("--members and --alone need --in-place")
+			} else if shard.members != nil || shard.giveUp != nil || shard.alone || shard.plan {
+				return usageError("--members, --give-up, --plan and --alone need --in-place")
 			}
 			return a.restoreNode(cmd.Context(), *f, o, latest)
 		},
@@ -114,6 +116,10 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
 	p.StringSliceVar(&shard.members, "members", nil, "with --in-place, the group's `nodes`, such as a,b,w:witness (default: its current members)")
 	p.BoolVar(&shard.alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
+	p.StringSliceVar(&shard.giveUp, "give-up", nil,
+		"with --in-place, proceed without sealing these `nodes`, and lose the writes that only they have")
+	p.BoolVar(&shard.plan, "plan", false,
+		"with --in-place, build the copy and show what --force would give up, but change nothing")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd

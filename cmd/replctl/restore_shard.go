@@ -12,7 +12,10 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
+	"repld/internal/base/plural"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/internal/operate/escape"
 	"repld/internal/operate/inplace"
 	"repld/internal/operate/shardrestore"
 )
@@ -20,7 +23,9 @@ import (
 // shardRestoreFlags are the flags that only --in-place has.
 type shardRestoreFlags struct {
 	members []string
+	giveUp  []string
 	alone   bool
+	plan    bool
 }
 
 // restoreShard restores one group of a sharded cluster into that cluster, and prints the result.
@@ -30,7 +35,13 @@ func (a *app) restoreShard(ctx context.Context, f archiveFlags, target restore.O
 	}
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
-	o := inplace.Options{Copy: target, Latest: latest, FromOwnArchive: f == archiveFlags{}, Members: flags.members, Alone: flags.alone}
+	if flags.plan && target.Dir != "" {
+		return usageError("--plan asks the running nodes; omit DIR")
+	}
+	o := inplace.Options{
+		Copy: target, Latest: latest, FromOwnArchive: f == archiveFlags{},
+		Members: flags.members, GiveUp: flags.giveUp, Alone: flags.alone, PlanOnly: flags.plan,
+	}
 	if target.Dir == "" {
 		if o.Node, err = a.client(); err != nil {
 			return err
@@ -74,15 +85,13 @@ func (a *app) configureShardRestore(o *inplace.Options) error {
 	}
 	o.Copy.Cluster, o.Copy.Node, o.Copy.Group = c.Cluster, c.Node, c.Group
 	o.Group = inplace.Group{
-		SlotSpace:       c.SlotSpace,
-		FirstMembers:    c.FirstMembers(),
-		DataDir:         c.Data,
-		RestoringDir:    c.RestoringDir(),
-		MembersDir:      c.MembersPath(c.RestoringDir()),
-		ReplacedDir:     c.ReplacedDir(),
-		DiskReserve:     int64(process.Disk.Reserve),
-		ArchiveInterval: c.Archive.Interval,
-		ChooseMembers:   shardSettings{process: process, settings: c, running: o.Node != nil}.chooseMembers,
+		SlotSpace:     c.SlotSpace,
+		FirstMembers:  c.FirstMembers(),
+		DataDir:       c.Data,
+		RestoringDir:  c.RestoringDir(),
+		ReplacedDir:   c.ReplacedDir(),
+		DiskReserve:   int64(process.Disk.Reserve),
+		ChooseMembers: shardSettings{process: process, settings: c, running: o.Node != nil}.chooseMembers,
 	}
 	if c.Archive.URL != "" {
 		o.Group.OpenArchive = func(ctx context.Context) (*archive.Archive, error) { return a.openArchive(ctx, new(archiveFlags)) }
@@ -146,7 +155,22 @@ func (s shardSettings) checkConfiguredMembers(selection shardrestore.Selection) 
 }
 
 func shardRestoreText(w io.Writer, out inplace.Result, o inplace.Options) {
-	restoreText(w, out.Result, o.Latest)
+	if o.PlanOnly {
+		fmt.Fprintf(w, "would restore %s to LSN %d, or further if a node has more before the target\n",
+			out.Group, out.Position.LSN)
+		givenUpText(w, *out.Branch, "would give up")
+		fmt.Fprintln(w, "  nothing was changed; the count covers what the open copies have applied")
+		return
+	}
+	restoreText(w, out.Result, false)
+	if b := out.Branch; b != nil {
+		givenUpText(w, *b, "gave up")
+		if b.NotSaved != "" {
+			fmt.Fprintf(w, "  those records are only in the former copies: %s\n", escape.Line(b.NotSaved))
+		} else if b.Records > 0 {
+			fmt.Fprintf(w, "  to recover some, run replctl salvage list --group %s here\n", out.Group)
+		}
+	}
 	switch missing := strings.Join(out.Missing, ", "); {
 	case out.Members == nil:
 		fmt.Fprintf(w, "  start the group's nodes, then run replctl promote %s with the same --group\n", out.Node)
@@ -158,5 +182,20 @@ func shardRestoreText(w io.Writer, out inplace.Result, o inplace.Options) {
 		fmt.Fprintf(w, "  the group has the members %s\n", strings.Join(out.Members, ", "))
 	}
 	fmt.Fprintf(w, "  nodes that learn of the restore move their former copies to %s\n", o.Group.ReplacedDir)
-	fmt.Fprintln(w, "  former members that reach no other node are not fenced: stop them permanently")
+	if out.Branch == nil || len(out.Branch.GivenUp) > 0 {
+		fmt.Fprintln(w, "  stop the nodes that are given up: they are fenced only once they reach "+
+			"another node or the archive")
+	}
+}
+
+func givenUpText(w io.Writer, b admin.Branch, verb string) {
+	if b.Records > 0 {
+		fmt.Fprintf(w, "  %s %s after LSN %d\n", verb, plural.Count(b.Records, "record"), b.Fork)
+	}
+	if len(b.Discarded) > 0 {
+		fmt.Fprintf(w, "  %s the whole history on %s\n", verb, strings.Join(b.Discarded, ", "))
+	}
+	if len(b.GivenUp) > 0 {
+		fmt.Fprintf(w, "  %s any writes that are only on %s\n", verb, strings.Join(b.GivenUp, ", "))
+	}
 }

@@ -125,6 +125,22 @@ func ReadPosition(fs vfs.FS, dir string) (wal.Position, error) {
 	return sys.pos, errors.Join(err, closeDB())
 }
 
+// HasKeysOrSetting reports whether the closed state in dir has any key, or the given setting.
+func HasKeysOrSetting(fs vfs.FS, dir, setting string) (found bool, err error) {
+	db, closeDB, err := openReadOnly(fs, dir)
+	if err != nil {
+		return false, err
+	}
+	sys, err := readSystemState(db)
+	if err == nil {
+		_, found, err = fixedRows{db}.Setting(setting)
+	}
+	for _, keys := range sys.keys {
+		found = found || keys != 0
+	}
+	return found, errors.Join(err, closeDB())
+}
+
 // openReadOnly opens a directory that is not in use; the function it returns closes it.
 func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 	lockFile := fsys.PathJoin(dir, "LOCK")

@@ -30,8 +30,8 @@ type ShardingOptions struct {
 	// DeleteCopy implements [admin.DeleteCopy]. It must keep a group directory for which check
 	// fails.
 	DeleteCopy func(group string, check func(dir string) error) error
-	// InstallRestored implements [admin.InstallRestored].
-	InstallRestored func(ctx context.Context, group string, req admin.InstallRequest) error
+	// InstallRestored implements [admin.InstallRestored] for a group.
+	InstallRestored func(context.Context, string, admin.InstallRequest) (admin.Branch, error)
 }
 
 func newDirectory(o sharding.Options) *sharding.Directory {
@@ -90,10 +90,13 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 		api.ServeHTTP(w, r)
 	})
 	for _, a := range g.o.Sharding.Groups {
-		install := func(ctx context.Context, req admin.InstallRequest) error {
+		install := func(
+			ctx context.Context, req admin.InstallRequest, _ func(admin.Event),
+		) (admin.Branch, error) {
 			return g.o.Sharding.InstallRestored(ctx, a.Group, req)
 		}
-		mux.Handle(admin.GroupPrefix+a.Group+admin.InstallRestored.Path, admin.InstallRestored.Handler(logged, install))
+		mux.Handle(admin.GroupPrefix+a.Group+admin.InstallRestored.Path,
+			admin.InstallRestored.ResultHandler(logged, install))
 	}
 	mux.HandleFunc(admin.NodePrefix+"{node}/", func(w http.ResponseWriter, r *http.Request) {
 		name, next := r.PathValue("node"), local

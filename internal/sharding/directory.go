@@ -47,6 +47,7 @@ type Options struct {
 	MachinesFile   string          // keeps which machines have left over a restart; optional
 	FreeBytes      func() int64    // returns the free disk space, 0 if unknown; optional
 	ReplacedFile   string          // keeps the histories that restores have replaced; optional
+	Restores       http.Handler    // serves the calls below PathRestore; optional
 	TLS            *certs.Identity // nil for plain text
 	Dial           DialFunc
 	Logger         *slog.Logger
@@ -80,10 +81,9 @@ type Directory struct {
 		reporters  map[string]bool     // by group; see ReportOutages
 		machines   map[string]standing // by node
 		replaced   replacedHistories
-		restored   map[string]string // by group: the history of a restored copy that is ready here
-		waiting    map[string]bool   // groups for which this node awaits an invitation
-		stored     map[string]string // by group; see SetStoredCopy
-		listening  time.Time         // since when other nodes can poll this one
+		sealed     map[string]bool // by group; see SetSealed
+		waiting    map[string]bool // groups for which this node awaits an invitation
+		listening  time.Time       // since when other nodes can poll this one
 		transports map[Endpoint]*http.Transport
 		changed    chan struct{}
 	}
@@ -100,8 +100,7 @@ func NewDirectory(o Options) *Directory {
 	d.mu.Lock() // against the timers of the outages
 	defer d.mu.Unlock()
 	d.mu.machines = d.readMachines()
-	d.mu.replaced, d.mu.restored, d.mu.waiting = d.readReplaced(), map[string]string{}, map[string]bool{}
-	d.mu.stored = map[string]string{}
+	d.mu.replaced, d.mu.sealed, d.mu.waiting = d.readReplaced(), map[string]bool{}, map[string]bool{}
 	cached := d.readCache()
 	d.mu.confirmed = memberCache{}
 	maps.Copy(d.mu.confirmed, cached)
@@ -216,8 +215,8 @@ func (d *Directory) groupPlacementLocked(group string) admin.GroupPlacement {
 		g.LastMembers = lists[0]
 	}
 	g.Histories = d.historiesLocked(group, func(r report) bool { return r.State != admin.SlotsUnclaimed })
-	g.Unapplied = slices.ContainsFunc(slices.Collect(maps.Values(d.copiesLocked(group))), func(c groupCopy) bool {
-		return c.state == copyUnapplied
+	g.Unapplied = slices.ContainsFunc(d.reportsLocked(group), func(r report) bool {
+		return r.Unapplied && !d.mu.replaced.has(group, r.History)
 	})
 	for _, name := range slices.Sorted(maps.Keys(d.mu.callers)) {
 		if g.State == admin.SlotsUnclaimed && slices.Contains(d.mu.callers[name].serving, group) {
@@ -312,23 +311,25 @@ func (d *Directory) await(ctx context.Context, group string, done func(report) b
 }
 
 // AwaitMembership waits until the active of a group lists this node, and returns its address. It
-// returns [ErrReplaced] if a restored copy is ready on this node.
+// returns [ErrSealed] if a restore seals the group.
 func (d *Directory) AwaitMembership(ctx context.Context, group string) (addr string, err error) {
 	d.setWaiting(group, true)
 	defer d.setWaiting(group, false)
-	r, err := d.await(ctx, group, func(r report) bool { return d.restoredCopyIsReady(group) || r.invites(d.o.Self.Node) })
-	if err == nil && d.restoredCopyIsReady(group) {
-		return "", ErrReplaced
+	r, err := d.await(ctx, group, func(r report) bool { return d.isSealed(group) || r.invites(d.o.Self.Node) })
+	if err == nil && (d.isSealed(group) || !r.invites(d.o.Self.Node)) {
+		return "", ErrSealed
 	}
 	return r.from.Addr, err
 }
 
 // AwaitRemoval returns election.ErrRemoved or [ErrReplaced] once this node's copy of a group is
-// obsolete, or nil when ctx ends. The group cannot tell a node that was down while all its peers
-// moved away.
+// obsolete, [ErrSealed] if a restore needs it closed, or nil when ctx ends. The group cannot tell a
+// node that was down while all its peers moved away.
 func (d *Directory) AwaitRemoval(ctx context.Context, o *group.Options, members *election.Members) (why error) {
 	_, _ = d.await(ctx, o.Group, func(r report) bool { // fails only when ctx ends
 		switch own := members.Get(); {
+		case d.isSealed(o.Group):
+			why = ErrSealed
 		case d.losesToOtherRestore(o.Group, own, o.AllNodes()):
 			// This lets the winner begin a generation of the archive. It holds even if the disk
 			// fails.

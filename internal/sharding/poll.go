@@ -51,9 +51,6 @@ type caller struct {
 	// Such a caller is not trusted, so the list can only prevent a claim.
 	serving []string
 	waiting []string // groups of which it has no copy, and for which it awaits an invitation
-	// copies and holders are by group; see paramCopy and paramHolders.
-	copies  map[string]groupCopy
-	holders map[string][]string
 }
 
 // serveReports responds once the local reports differ from the version that the caller has seen.
@@ -64,7 +61,6 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now(), waiting: r.URL.Query()["waiting"]}
 	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
 	from.lagged = r.URL.Query()["lagged"]
-	from.copies, from.holders = d.decodeCopies(r.URL.Query())
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]
 	}
@@ -148,7 +144,6 @@ func (d *Directory) pollQuery(seen uint64) url.Values {
 	}
 	query["lagged"] = d.o.Lagged
 	query["waiting"] = slices.Collect(maps.Keys(d.mu.waiting))
-	d.encodeCopiesLocked(query)
 	return query
 }
 

@@ -18,14 +18,16 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// ErrReplaced means that a restore has replaced this node's copy of a group. It matches
-// election.ErrRemoved too.
-var ErrReplaced error = replacedError{}
+// These errors close a group on this node. They match election.ErrRemoved too.
+var (
+	ErrReplaced error = closedError("a restore has replaced this copy of the group")
+	ErrSealed   error = closedError("a restore has sealed the group")
+)
 
-type replacedError struct{}
+type closedError string
 
-func (replacedError) Error() string { return "a restore has replaced this copy of the group" }
-func (replacedError) Unwrap() error { return election.ErrRemoved }
+func (e closedError) Error() string { return string(e) }
+func (closedError) Unwrap() error   { return election.ErrRemoved }
 
 // replacedHistories lists, by group, the sorted ids of the histories that restores have replaced.
 // It only grows, and a restored history has a new id, so restores need no order. A value is not
@@ -114,6 +116,13 @@ func (d *Directory) IsReplaced(group, history string) bool {
 	return d.mu.replaced.has(group, history)
 }
 
+// Replaced returns the histories of a group that restores have replaced.
+func (d *Directory) Replaced(group string) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.replaced[group]
+}
+
 // reportsLocked returns the current reports of a group, also those of replaced histories.
 func (d *Directory) reportsLocked(group string) (all []report) {
 	if r, ok := d.mu.local[group]; ok {
@@ -185,24 +194,6 @@ func (d *Directory) replacedActive(group string) string {
 	return ""
 }
 
-// SetRestoredCopy gives the history of a restored copy that is ready on this node, or "" once there
-// is none. Meanwhile, [Directory.AwaitMembership] returns [ErrReplaced], and so does
-// [Directory.AwaitRemoval] for any other copy.
-func (d *Directory) SetRestoredCopy(group, history string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.restored[group] != history {
-		d.mu.restored[group] = history
-		d.rebuildLocked()
-	}
-}
-
-func (d *Directory) restoredCopyIsReady(group string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.mu.restored[group] != ""
-}
-
 // AwaitHistory waits until a group has an active in the given history.
 func (d *Directory) AwaitHistory(ctx context.Context, group, history string) error {
 	r, err := d.await(ctx, group, func(r report) bool { return r.Open && r.History == history || r.serves() })
@@ -224,12 +215,18 @@ func (d *Directory) replacesCopy(best report, own *failover.Members) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	group, id := best.Group, own.Cluster.ID
-	if ready := d.mu.restored[group]; ready != "" && ready != id || d.mu.replaced.has(group, id) {
+	if d.mu.replaced.has(group, id) {
 		return true
 	}
 	m, listed := best.FindMember(d.o.Self.Node)
 	blank := own.Epoch == 0 && (id == "" || id == best.History)
 	return len(d.mu.replaced[group]) > 0 && blank && best.Open && best.hasRecord() && (!listed || m.Stage == admin.StageLeft)
+}
+
+// ReplacesBlankCopy reports whether a restored history runs, and has not invited this node.
+func (d *Directory) ReplacesBlankCopy(group string) bool {
+	best, _ := d.lookup(group)
+	return d.replacesCopy(best, new(failover.Members))
 }
 
 // losesToOtherRestore reports whether this node's restored copy, which has never served, must give

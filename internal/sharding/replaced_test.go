@@ -87,9 +87,21 @@ func TestReplacesCopy(t *testing.T) {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
-	d.SetRestoredCopy("g1", "NEWER")
-	if !d.replacesCopy(*adding, copyOf("NEW", 2)) || d.replacesCopy(*adding, copyOf("NEWER", 0)) {
-		t.Error("a restored copy must close every copy but itself")
+}
+
+// R23: the placement shows a log that is not applied, also if another node has the best report.
+func TestUnappliedLogIsData(t *testing.T) {
+	empty, unapplied := historyReport("EMPTY", 1, "b"), historyReport("OLD", 2, "c")
+	empty.State, unapplied.State = admin.SlotsUnclaimed, admin.SlotsUnclaimed
+	unapplied.Open, unapplied.Unapplied = false, true
+	d := NewDirectory(twoGroupOptions("a"))
+	receiveReport(d, empty)
+	receiveReport(d, unapplied)
+	if g := d.Placement().Groups[0]; !g.Unapplied || g.Active != "b" {
+		t.Errorf("the placement is %+v", g)
+	}
+	if err := d.MarkReplaced("g1", "OLD"); err != nil || d.Placement().Groups[0].Unapplied {
+		t.Errorf("the log of a replaced history counts (%v)", err)
 	}
 }
 

@@ -45,6 +45,9 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	mux.Handle("POST "+admin.GroupPrefix+"{group}"+admin.PathContains, api)
 	mux.Handle(admin.GroupPrefix, d.dataNodesOnly(api))
 	mux.Handle("POST "+pathPublish+"{group}", d.dataNodesOnly(http.HandlerFunc(d.serveMessages)))
+	if d.o.Restores != nil {
+		mux.Handle("POST "+PathRestore+"{group}/", d.o.Restores)
+	}
 	return peers.Serve(ctx, &http.Server{
 		Handler: mux, ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(d.o.Logger.Handler(), slog.LevelDebug),

@@ -37,13 +37,18 @@ var layers = map[string][]string{
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
-	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard"},
+	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restoring"},
+	"internal/restoring": {
+		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
+		"internal/group", "internal/sharding", "internal/migrate",
+	},
 	"internal/operate/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group",
 	},
 	"internal/operate/inplace": {
 		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive", "internal/migrate",
+		"internal/reshard/protocol",
 	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
@@ -100,6 +105,7 @@ func TestPureCore(t *testing.T) {
 		"failover/detect.go": true, "failover/votes.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
+		"internal/operate/shardrestore/decide.go": true, "internal/operate/shardrestore/ledger.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
 	eachFile(t, func(path, pkg string, imports []string) {

@@ -128,6 +128,7 @@ type restorer struct {
 	store        *kv.Store
 	partialFrame *wal.Frame // frame that extends beyond the target LSN
 	backupTime   time.Time  // recovery time of the base backup
+	backupEpoch  wal.Epoch  // the highest of any backup
 	passedTarget bool       // the archive continues after the target
 }
 
@@ -137,6 +138,9 @@ func (r *restorer) run(ctx context.Context) error {
 	base := archive.BaseOptions{
 		ID: r.Backup, AllowEmpty: true,
 		Filter: func(all []archive.Backup) []archive.Backup {
+			for _, b := range all {
+				r.backupEpoch = max(r.backupEpoch, b.Position.Epoch)
+			}
 			earliest = slices.Clone(all[:min(1, len(all))])
 			return slices.DeleteFunc(all, r.isAfterTarget)
 		},
@@ -176,21 +180,18 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 	if err != nil {
 		return err
 	}
-	r.store, err = kv.Open(kv.Options{Dir: filepath.Join(r.dir, "state"), CacheBytes: restoreCache, MemTableBytes: restoreMemTable, MemTables: restoreMemTables, StallLimit: RestoreStall, OnFatal: func(err error) { panic(err) }, Logger: r.Logger})
-	if err != nil {
+	if err := r.openState(); err != nil {
 		return err
 	}
 	err = r.replay(ctx, path)
 	if err == nil {
-		err = r.initLogAndEpoch(ctx, id)
+		err = r.initLog(id)
 	}
 	if err == nil {
-		err = r.listUsers()
+		err = r.describeState(ctx)
 	}
-	if err == nil && r.HasPartialImport != nil {
-		state := r.store.View(time.Time{})
-		r.result.PartialImport, err = r.HasPartialImport(state)
-		err = errors.Join(err, state.Close())
+	if err == nil {
+		err = r.beginHistory(ctx)
 	}
 	if err = errors.Join(err, r.store.Close()); err != nil {
 		return err
@@ -202,6 +203,15 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 		}
 	}
 	return r.install(id)
+}
+
+func (r *restorer) openState() (err error) {
+	r.store, err = kv.Open(kv.Options{
+		Dir: filepath.Join(r.dir, "state"), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
+		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
+		OnFatal: func(err error) { panic(err) },
+	})
+	return err
 }
 
 // listUsers names the restored users, before the copy replaces anything.
@@ -397,11 +407,7 @@ func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplaySt
 			return ctx.Err()
 		}
 	}}
-	walk := r.Archive.WalkFrames
-	if !r.ToTime.IsZero() {
-		walk = r.walkToTime
-	}
-	err := walk(ctx, path, from, func(f *wal.Frame) error {
+	err := r.upToTime(ctx, r.archivedLog(ctx, path))(from, func(f *wal.Frame) error {
 		switch {
 		case r.ToLSN != 0 && f.First > r.ToLSN:
 			r.passedTarget = true
@@ -418,10 +424,9 @@ func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplaySt
 	return batches.Flush()
 }
 
-// initLogAndEpoch starts a new log at the state's position, appends the needed records of a partial
-// frame, and writes the epoch file. The new cluster's epochs continue above the restored one, and
-// this node is a voter.
-func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) error {
+// initLog starts a new log at the state's position, appends the needed records of a partial frame,
+// and makes the state durable.
+func (r *restorer) initLog(id datadir.Identity) error {
 	at := r.store.Applied()
 	if r.partialFrame != nil {
 		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
@@ -437,9 +442,11 @@ func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) err
 	if err = errors.Join(err, log.Close()); err != nil {
 		return err
 	}
-	if err := r.store.Flush(); err != nil {
-		return err
-	}
+	return r.store.Flush()
+}
+
+// describeState adds the facts about the restored state to the result.
+func (r *restorer) describeState(ctx context.Context) error {
 	r.Progress("computing the digest of the restored state", 0)
 	sn, err := r.store.Snapshot()
 	if err != nil {
@@ -450,25 +457,26 @@ func (r *restorer) initLogAndEpoch(ctx context.Context, id datadir.Identity) err
 		return err
 	}
 	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
-	if err := r.beginHistory(); err != nil {
+	if err := r.listUsers(); err != nil || r.HasPartialImport == nil {
 		return err
 	}
-	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: vfs.Default, Dir: r.dir, Name: "epoch", Create: true})
+	state := r.store.View(time.Time{})
+	r.result.PartialImport, err = r.HasPartialImport(state)
+	return errors.Join(err, state.Close())
+}
+
+// beginHistory writes the epoch file and the membership record of the new history. Its epochs are
+// above all that the archive has, also after the target (R31).
+func (r *restorer) beginHistory(ctx context.Context) error {
+	archived, err := r.Archive.HighestEpoch(ctx)
 	if err != nil {
 		return err
 	}
-	fence := failover.NewFence(slots)
-	if at.Epoch > 0 {
-		err = fence.Grant(at.Epoch, r.Node, wal.SyncSet{Version: 1})
+	restored := r.store.Applied().Epoch
+	highest := max(archived, restored, r.backupEpoch)
+	if err := GrantEpochs(r.dir, r.Node, restored, highest+epochGap); err != nil {
+		return err
 	}
-	if err == nil {
-		err = fence.SetVoter(true)
-	}
-	return errors.Join(err, fence.Close())
-}
-
-// beginHistory writes the membership record of the new history.
-func (r *restorer) beginHistory() error {
 	id, err := failover.NewHistory(vfs.Default, r.dir)
 	if err != nil || r.Roster == nil {
 		return err

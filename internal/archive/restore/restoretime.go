@@ -10,14 +10,34 @@ import (
 	"repld/wal"
 )
 
-// walkToTime is like [archive.Archive.WalkFrames], for the frames written by ToTime. Frames that
-// turn out to have been dated too late are read twice, because they may not fit in memory.
-func (r *restorer) walkToTime(ctx context.Context, path []archive.ReplayStep, from wal.Position, fn func(*wal.Frame) error) error {
+// archivedLog returns the frames of path.
+func (r *restorer) archivedLog(ctx context.Context, path []archive.ReplayStep) Frames {
+	return func(from wal.Position, fn func(*wal.Frame) error) error {
+		first := slices.IndexFunc(path, func(s archive.ReplayStep) bool { return s.To > from.LSN })
+		return r.Archive.WalkFrames(ctx, path[max(first, 0):], from, fn)
+	}
+}
+
+// upToTime returns the frames of log that were written by ToTime, if that is set.
+func (r *restorer) upToTime(ctx context.Context, log Frames) Frames {
+	if r.ToTime.IsZero() {
+		return log
+	}
+	return func(from wal.Position, fn func(*wal.Frame) error) error {
+		return r.walkToTime(ctx, log, from, fn)
+	}
+}
+
+// walkToTime reads frames twice that turn out to have been dated too late, because they may not fit
+// in memory.
+func (r *restorer) walkToTime(
+	ctx context.Context, log Frames, from wal.Position, fn func(*wal.Frame) error,
+) error {
 	target := archive.TimeTarget{Time: r.ToTime, Reached: r.backupTime}
 	var kept wal.LSN // the last record that is known to be written by the target
 	for {
 		again := false
-		err := r.Archive.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
+		err := log(from, func(f *wal.Frame) error {
 			if f.Last() > kept {
 				place := target.Place(f)
 				r.passedTarget = place != archive.ByTarget
@@ -46,7 +66,6 @@ func (r *restorer) walkToTime(ctx context.Context, path []archive.ReplayStep, fr
 		if !again {
 			break
 		}
-		path = path[slices.IndexFunc(path, func(s archive.ReplayStep) bool { return s.To > from.LSN }):]
 	}
 	if err := target.Check(time.Now()); err != nil {
 		return fmt.Errorf("%w; %s", err, archive.RemedyWrongTimes)

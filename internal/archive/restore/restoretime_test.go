@@ -63,7 +63,7 @@ func TestRestoreToTimeWithDecreasingTimes(t *testing.T) {
 	path = append(path, archive.ReplayStep{To: end.LSN + 1}) // a missing chunk
 	r := restorer{Options: Options{Archive: ar, ToTime: time.Unix(50, 0), Progress: func(string, float64) {}}}
 	var got []int64
-	err = r.walkToTime(t.Context(), path, wal.Position{}, func(f *wal.Frame) error {
+	err = r.walkToTime(t.Context(), r.archivedLog(t.Context(), path), wal.Position{}, func(f *wal.Frame) error {
 		got = append(got, f.Time.Unix())
 		return nil
 	})

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/redis/sentinel"
 	"repld/internal/redis/server"
+	"repld/internal/restoring"
 )
 
 // groupSupervisor runs a daemon for each group of a node.
@@ -24,7 +26,8 @@ type groupSupervisor struct {
 	parent     *daemon
 	logLimiter *connlimit.LogLimiter
 	ready      chan struct{}
-	retry      map[string]chan struct{} // by group, capacity 1: reopen it now if it has failed
+	retry      map[string]chan struct{}    // by group, capacity 1: reopen it now if it has failed
+	shards     map[string]*restoring.Shard // by group
 }
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
@@ -39,6 +42,7 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	}
 	if sharding != nil {
 		sharding.InstallRestored = g.installRestored
+		sharding.Restores = http.HandlerFunc(g.serveRestore)
 	}
 	g.retry = map[string]chan struct{}{}
 	for _, name := range c.GroupNames() {
@@ -58,6 +62,9 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 			Logger:     d.logger,
 		},
 	})
+	if err == nil {
+		g.addShards()
+	}
 	return g, errors.Join(err, durable.MakeDir(vfs.Default, c.Data))
 }
 

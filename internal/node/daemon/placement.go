@@ -80,30 +80,22 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 	replaced := false // the group's first members no longer apply
 	for err == nil && ctx.Err() == nil {
 		d := newDaemon(c)
-		var installed bool
-		switch installed, err = d.installRestored(); {
-		case installed, err != nil:
-			replaced = false
-		case c.HasToJoin(), replaced:
-			absent(node.ErrNotMember)
-			d.reportStoredCopy()
-			err = d.joinWhenMember(ctx)
-			replaced = false
-		default:
-			err = d.runUnlessReplaced(ctx)
-			switch replaced = errors.Is(err, sharding.ErrReplaced); {
-			case mayStillWrite(err):
-			case replaced:
-				err = d.setReplacedAside()
-			case errors.Is(err, sharding.ErrStillRunning):
-				d.logger.Error("group is not running", "error", err)
-				absent(err)
-				d.siblings.Directory().AwaitRefusedCopy(ctx, c.Group, c.Data)
-				err = nil
-			case errors.Is(err, node.ErrRemoved):
-				d.logger.Info("the group has left this node", "data", c.RemovedDir())
-				err = setCopyAside(c)
-			}
+		waited := false
+		d.shard().SetArchive(archiveOf(c))
+		err = d.shard().Enter(ctx, func(why error) {
+			waited = true
+			absent(why)
+		})
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case !waited: // otherwise the directory, and with it the configuration, may have changed
+			replaced, err = d.runOrJoin(ctx, replaced, absent)
+		}
+		if !mayStillWrite(err) {
+			d.shard().Leave()
 		}
 		if err == nil && ctx.Err() == nil {
 			c, err = d.load()
@@ -112,26 +104,52 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 	return err
 }
 
+// runOrJoin takes one step of followPlacement. replaced is set from when a restore has replaced
+// this node's copy until it has a new one.
+func (d *daemon) runOrJoin(ctx context.Context, replaced bool, absent func(error)) (bool, error) {
+	c := d.config
+	if installed, err := d.installRestored(); installed || err != nil {
+		return false, err
+	}
+	if c.HasToJoin() || replaced {
+		absent(node.ErrNotMember)
+		joined, err := d.joinWhenMember(ctx)
+		return replaced && !joined, err
+	}
+	err := d.runUnlessReplaced(ctx)
+	switch {
+	case mayStillWrite(err):
+	case errors.Is(err, sharding.ErrSealed):
+		return false, nil
+	case errors.Is(err, sharding.ErrReplaced):
+		return true, d.setReplacedAside()
+	case errors.Is(err, node.ErrRemoved):
+		d.logger.Info("the group has left this node", "data", c.RemovedDir())
+		return false, setCopyAside(c)
+	}
+	return false, err
+}
+
 // invitationTimeout is how long one active is asked for an invitation.
 const invitationTimeout = 3 * time.Second
 
-// joinWhenMember waits until the group lists this node, and stores its invitation. It returns nil
-// when ctx ends, or when a restored copy is ready.
-func (d *daemon) joinWhenMember(ctx context.Context) error {
+// joinWhenMember waits until the group lists this node, and stores its invitation. It gives up
+// when ctx ends, or when a restore seals the group.
+func (d *daemon) joinWhenMember(ctx context.Context) (joined bool, err error) {
 	for {
 		active, err := d.siblings.Directory().AwaitMembership(ctx, d.config.Group)
 		if err != nil {
-			return nil
+			return false, nil
 		}
 		o, err := d.joinOptions()
 		if err != nil {
-			return err
+			return false, err
 		}
 		attempt, cancel := context.WithTimeout(ctx, invitationTimeout)
 		text, err := node.Join(attempt, o, []string{active}, d.config.CheckInvitation)
 		cancel()
 		if err == nil {
-			return createGroupDir(d.config, text)
+			return true, createGroupDir(d.config, text)
 		}
 	}
 }

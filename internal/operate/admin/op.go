@@ -109,10 +109,15 @@ func (op Op[Req, Res]) serve(s *Server, run Func[Req, Res]) {
 // Handler serves an operation that belongs to no [Server], and that is never forwarded. It uses
 // only the Audit and the Logger of o.
 func (op Op[Req, Res]) Handler(o Options, do func(context.Context, Req) error) http.Handler {
-	o.ensureDefaults()
-	return op.streamHandler(&o, func(ctx context.Context, req Req, _ func(Event)) (none Res, err error) {
+	return op.ResultHandler(o, func(ctx context.Context, req Req, _ func(Event)) (none Res, err error) {
 		return none, do(ctx, req)
 	})
+}
+
+// ResultHandler is like [Op.Handler], for an operation with a result.
+func (op Op[Req, Res]) ResultHandler(o Options, do Func[Req, Res]) http.Handler {
+	o.ensureDefaults()
+	return op.streamHandler(&o, do)
 }
 
 // Run runs the operation as if s had received it. emit may be nil.

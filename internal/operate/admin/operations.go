@@ -177,7 +177,9 @@ var (
 	RemoveMachine = Op[RemoveMachineRequest, None]{Path: "/v1/machines/remove", Detached: true}
 	// InstallRestored makes the node replace a group with the copy that replctl restore has
 	// prepared in its data directory. It returns once that copy is active.
-	InstallRestored = Op[InstallRequest, None]{Path: "/v1/restored/install", Detached: true}
+	InstallRestored = Op[InstallRequest, Branch]{
+		Path: "/v1/restored/install", Field: "branch", Detached: true,
+	}
 )
 
 // The calls of a rolling restart. They cover all groups of a node, and only its admin socket serves

@@ -34,11 +34,6 @@ const (
 	SlotsRestoring SlotState = "restoring"
 )
 
-// InstallRequest is the request of [InstallRestored].
-type InstallRequest struct {
-	Plan bool `json:"plan,omitempty"` // only check that the cluster allows a restore
-}
-
 // Placement is what one node knows about the groups that own slots, and where they run.
 type Placement struct {
 	Cluster    string           `json:"cluster"`

@@ -1,7 +1,9 @@
 package inplace
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -22,6 +23,7 @@ import (
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
+	"repld/internal/reshard/protocol"
 )
 
 // buildCopy restores the group's data, and leaves it where the node finds it.
@@ -37,25 +39,30 @@ func (r *Restore) buildCopy(ctx context.Context, source archive.Options) (copied
 	if err := restore.Prepare(ctx, &o, source); err != nil {
 		return copied, err
 	}
-	if err := r.addArchivedHistories(ctx, o.Archive); err != nil {
+	if err := r.newRequest(ctx, o.Archive); err != nil {
 		return copied, err
 	}
-	needed, err := r.awaitArchive(ctx, o)
-	if err != nil {
-		return copied, err
+	if r.o.Node != nil {
+		if _, err := r.preview(ctx); err != nil {
+			return copied, err
+		}
 	}
 	r.record.Add = slices.DeleteFunc(slices.Clone(r.membership.Members), func(m shardrestore.Member) bool { return m.Name == o.Node })
-	o.Files = map[string][]byte{shardrestore.RecordFile: r.record.Encode()}
+	o.Files = map[string][]byte{}
 	maps.Copy(o.Files, r.membership.Files)
-	o.BeforeInstall = func(copied restore.Result) error { return r.checkEnd(copied, needed) }
+	o.BeforeInstall = func(copied restore.Result) error {
+		if o.Epoch != 0 || (!o.ToTime.IsZero() && copied.Ends.IsZero()) {
+			r.record.Request.ToLSN = copied.Position.LSN
+		}
+		r.record.RecoveryPoint = copied.RecoveryPoint
+		o.Files[shardrestore.RecordFile] = r.record.Encode()
+		return nil
+	}
 	if copied, err = restore.Run(ctx, o); r.o.Node == nil {
 		return copied, err
 	}
 	if err != nil {
 		return copied, errors.Join(err, removeUnlessLocked(o.Dir))
-	}
-	if needed != 0 && r.current.Open {
-		copied.Ends = time.Time{} // nothing is missing
 	}
 	copied.Dir = r.o.Group.DataDir
 	return copied, filepath.WalkDir(o.Dir, func(path string, _ fs.DirEntry, err error) error {
@@ -71,17 +78,35 @@ func (r *Restore) inspectCopy(state *kv.ReadView) (partial bool, err error) {
 	if found {
 		err = shardrestore.CheckSlots(record, r.o.Group.SlotSpace, r.group)
 	}
+	if err == nil && !r.o.Latest {
+		err = checkAfterCutOver(state)
+	}
 	if err == nil {
 		partial, err = migrate.HasPartialImport(state)
 	}
 	switch {
 	case err != nil:
 		return false, err
-	case r.o.Node != nil && (partial || !found):
+	case !found, r.o.Node != nil && partial:
 		return false, admin.RefusedErrorf("the recovery target is inside an import, or before the group served, " +
 			"so nothing was changed; choose another target")
 	}
 	return partial, nil
+}
+
+// checkAfterCutOver refuses a state from the time when a reshard was copying to the group. The
+// restored group would resume that copy, and so neither undo a mistake nor keep the later writes.
+func checkAfterCutOver(state *kv.ReadView) error {
+	if copying, err := kv.HasPartialCopy(state); !copying || err != nil {
+		return err
+	}
+	var plan protocol.Plan
+	if text, found, _ := state.Setting(protocol.TargetSetting + "/plan"); found {
+		_ = json.Unmarshal([]byte(text), &plan) // it only supplies a name for the message
+	}
+	return admin.RefusedErrorf("the recovery target is before the cut-over of a reshard, when the "+
+		"group did not yet serve, so nothing was changed; that time is in the archive of the old "+
+		"cluster: run replctl restore DIR --from URL --of %s --as NAME", cmp.Or(plan.From.Name, "OLD"))
 }
 
 func removeUnlessLocked(dir string) error {

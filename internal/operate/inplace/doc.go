@@ -1,12 +1,12 @@
 // Package inplace restores one group of a sharded cluster into that cluster. It is the procedure of
 // replctl restore --in-place; package shardrestore has what it shares with the node.
 //
-//	plan ─▶ wait for the archive ─▶ build the copy ─▶ install it ─▶ wait for members and a backup
+//	plan ─▶ preview ─▶ build the copy ─▶ install it ─▶ wait for members and a backup
 //
 // [Plan] changes nothing. If the node runs, [Restore.Run] builds the copy beside the group's
-// directory, and the group is unchanged until the node has admitted the copy. From then on, the
-// node completes the restore by itself, so the caller may be interrupted at any point. If the node
-// is stopped, the copy goes to the group's directory, and the node checks it when it starts.
+// directory, and the group is unchanged until the node gets the copy. From then on, the node
+// completes or aborts the restore by itself, so the caller may be interrupted at any point. If the
+// node is stopped, the copy goes to the group's directory, and the node continues when it starts.
 //
 // An error that calls for an exit code of its own matches an [*admin.Error]:
 //

@@ -2,35 +2,42 @@ package inplace
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"repld/failover"
 	"repld/internal/operate/admin"
 )
 
 // memberPatience is how long a restore waits while no member is being added.
 const memberPatience = 15 * time.Second
 
-// install has the node replace the group with the copy, and returns the copy's history id.
-func (r *Restore) install(ctx context.Context) (history string, err error) {
-	m, err := failover.ReadMembers(vfs.Default, r.o.Group.MembersDir)
-	if err != nil {
-		return "", err
-	}
-	_, err = admin.InstallRestored.Call(ctx, r.o.Node.ForGroup(r.group), admin.InstallRequest{}, nil)
+// install has the node replace the group with the copy, and adds what it has done to out.
+func (r *Restore) install(ctx context.Context, out *Result) error {
+	r.o.Copy.Progress("sealing the group, which now refuses clients", 0)
+	b, err := admin.InstallRestored.Call(ctx, r.o.Node.ForGroup(r.group), admin.InstallRequest{}, nil)
 	switch code := admin.CodeOf(err); {
 	case err == nil:
-		return m.Cluster.ID, nil
 	case code == admin.CodeRefused, code == admin.CodeUsage:
-		return "", errors.Join(err, removeUnlessLocked(r.o.Group.RestoringDir))
+		return errors.Join(err, removeUnlessLocked(r.o.Group.RestoringDir))
+	default:
+		return fmt.Errorf("%w; the node completes or aborts the restore on its own: "+
+			"see replctl slots status", err)
 	}
-	return "", fmt.Errorf("%w; if the node has admitted the copy, it continues on its own: see replctl slots status", err)
+	if b.Completed != nil {
+		err = json.Unmarshal(b.Completed, &out.Result)
+		out.Replayed = uint64(out.Position.LSN - out.From.LSN)
+		b.Completed = nil
+	}
+	if b.Whole {
+		out.Ends = time.Time{}
+	}
+	out.Groups[0] = out.Result
+	out.Branch = &b
+	return err
 }
 
 // awaitCompletion waits until the other members are added and the new history has a backup. The

@@ -2,6 +2,7 @@ package inplace
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"repld/failover"
@@ -22,6 +23,10 @@ type Options struct {
 	FromOwnArchive bool
 	// Members is the operator's choice, as NAME or NAME:witness, or nil for the current members.
 	Members []string
+	// GiveUp names the machines whose data the operator gives up.
+	GiveUp []string
+	// PlanOnly stops once it is known what the restore would give up.
+	PlanOnly bool
 	// Alone lets the group serve before it has a standby.
 	Alone bool
 	// Node is a client of the local node, or nil if that node is stopped.
@@ -36,11 +41,9 @@ type Group struct {
 
 	DataDir      string
 	RestoringDir string // where the copy is built while the node runs
-	MembersDir   string // holds the membership record of the copy in RestoringDir
 	ReplacedDir  string // keeps the copies that restores have replaced
 	DiskReserve  int64  // bytes
 
-	ArchiveInterval time.Duration
 	// OpenArchive opens the archive that the group writes. It is nil if there is none.
 	OpenArchive func(context.Context) (*archive.Archive, error)
 	// ChooseMembers adds the configured addresses to a selection, and returns its outcome.
@@ -61,6 +64,8 @@ type Result struct {
 	Serving bool     `json:"serving"`           // the restored group serves clients
 	Members []string `json:"members,omitempty"` // that the group has, or will get
 	Missing []string `json:"missing,omitempty"` // those of Members that have not been added yet
+	// Branch is what the running node has decided, or with PlanOnly, what it would decide now.
+	Branch *admin.Branch `json:"branch,omitempty"`
 }
 
 // Restore is a restore that [Plan] has accepted. It runs once, on one goroutine.
@@ -69,11 +74,9 @@ type Restore struct {
 	group      string
 	membership Membership
 	record     shardrestore.Record
-	// current is the group as the running node saw it before the restore.
-	current admin.GroupPlacement
 }
 
-// errPartialImport is returned only for a stopped node. A running one is given no such copy.
+// errPartialImport is returned for a stopped node, or if a running one has completed the copy.
 var errPartialImport = &admin.Error{
 	Code: admin.CodeDegraded,
 	Message: "the recovery target is inside an import, so the restored " +
@@ -100,11 +103,25 @@ func (r *Restore) Run(ctx context.Context, source archive.Options) (*Result, err
 		}
 		return out, nil
 	}
-	history, err := r.install(ctx)
-	if err != nil {
+	if r.o.PlanOnly {
+		if !r.record.Request.ToTime.IsZero() {
+			r.record.Request.ToLSN = copied.Position.LSN // the earliest that it can be
+		}
+		branch, err := r.preview(ctx)
+		if err := errors.Join(err, removeUnlessLocked(r.o.Group.RestoringDir)); err != nil {
+			return nil, err
+		}
+		out.Branch = &branch
+		return out, nil
+	}
+	if err := r.install(ctx, out); err != nil {
 		return nil, err
 	}
-	return out, r.awaitCompletion(ctx, history, out)
+	err = r.awaitCompletion(ctx, out.Branch.History, out)
+	if err == nil && out.PartialImport {
+		return out, errPartialImport
+	}
+	return out, err
 }
 
 const pollInterval = 250 * time.Millisecond

@@ -2,7 +2,6 @@ package shardrestore
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -89,36 +88,13 @@ func (s Selection) addr(name string) string {
 	return cmp.Or(member.Addr, node.Addr, s.Addrs[name])
 }
 
-// CheckConsent refuses to restore a group of a running cluster if that could lose writes without
-// the operator's consent (R23). toOwnEnd is set if the target is the end of the group's own
-// archive. It avoids an unnecessary copy; the node decides once the copy is complete.
-func CheckConsent(s Selection, members []Member, r Record, toOwnEnd bool) error {
-	online := func(name string) bool {
-		n, _ := s.Placement.FindNode(name)
-		return n.Online
+// CheckStandby refuses members of which none could become the first standby now.
+func (s Selection) CheckStandby(members []Member) error {
+	for _, m := range members {
+		if n, _ := s.Placement.FindNode(m.Name); n.Online && !m.Witness && m.Name != s.Node {
+			return nil
+		}
 	}
-	const force = "; to replace the group and lose its writes after the recovery target, use --force"
-	g, _ := s.Placement.FindGroup(s.Group)
-	silent := slices.DeleteFunc(s.current(), func(name string) bool { return strings.HasSuffix(name, witnessSuffix) || online(name) })
-	switch {
-	case toOwnEnd && g.Open && g.State == admin.SlotsServing:
-		return RefuseLatest(s.Group)
-	case !r.Forced && g.State != admin.SlotsUnclaimed && g.State != admin.SlotsUnknown:
-		return refused("group %s still has data"+force, s.Group)
-	case !r.Forced && len(silent) > 0:
-		return refused("%s may still have data of %s, but cannot be reached"+force, strings.Join(silent, " and "), s.Group)
-	case !r.Alone && !slices.ContainsFunc(members, func(m Member) bool { return m.Name != s.Node && !m.Witness && online(m.Name) }):
-		return refused("no other data node of %s is running, so it would not serve; start one, choose others with --members, "+
-			"or accept writes with a single copy with --alone", s.Group)
-	}
-	return nil
-}
-
-// RefuseLatest returns the error for a restore of a serving group to the end of its own archive.
-func RefuseLatest(group string) error {
-	return refused("group %s serves, so its archive lacks its latest writes; give the recovery target with --to-time or --to-lsn", group)
-}
-
-func refused(format string, args ...any) error {
-	return &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(format, args...)}
+	return admin.RefusedErrorf("no other data node of %s is running, so it would not serve; start "+
+		"one, choose others with --members, or accept writes with a single copy with --alone", s.Group)
 }

@@ -1,5 +1,3 @@
-// Package shardrestore holds what replctl and repld share when a shard is restored into its own
-// cluster: the record in the restored directory, and the choice of the members.
 package shardrestore
 
 import (
@@ -7,34 +5,38 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/wal"
+	"repld/internal/operate/admin"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
 const RecordFile = "restore.json"
 
-const maxRecordBytes = 64 << 10
+const maxRecordBytes = 1 << 20
 
-// Record says what a restored copy replaces, and which nodes it has yet to add.
+// Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch.
 type Record struct {
-	Replaces []string `json:"replaces"` // history ids
-	// Forced is the operator's consent to replace those histories even if they still serve.
-	Forced bool `json:"forced,omitempty"`
-	// ArchiveEnd is where the group's own archive ended when the copy was built from it, or zero.
-	ArchiveEnd wal.Position `json:"archive_end,omitzero"`
-	// Refused is set once the node has seen the former group running. The copy is then never
-	// opened.
-	Refused bool     `json:"refused,omitempty"`
-	Add     []Member `json:"add,omitempty"`
+	Request *admin.RestoreRequest `json:"request,omitempty"`
+	// RecoveryPoint is the time of the copy's last record when it was built.
+	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	// Add lists the nodes that the group has yet to add.
+	Add []Member `json:"add,omitempty"`
 	// Alone lets the node serve before it has a standby.
 	Alone bool `json:"alone,omitempty"`
-	// Admitted is set once the node has checked the copy against the group. It is not checked
-	// again, so that the restored group can restart while other nodes are down.
-	Admitted bool `json:"admitted,omitempty"`
+
+	// Refused is set once a copy that was built on a stopped node may never be opened. Refusal says
+	// why.
+	Refused bool   `json:"refused,omitempty"`
+	Refusal string `json:"refusal,omitempty"`
+
+	// The commit sets these three. Replaces has history ids.
+	Admitted bool          `json:"admitted,omitempty"`
+	Replaces []string      `json:"replaces"`
+	Branch   *admin.Branch `json:"branch,omitempty"`
 }
 
 // Member is a node of a restored group.

@@ -3,21 +3,50 @@ package shardrestore
 import (
 	"fmt"
 	"os"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 )
 
-func TestStoredRecord(t *testing.T) {
-	stored, err := os.ReadFile("testdata/" + RecordFile)
+func TestRecordOfLastRelease(t *testing.T) {
+	const want = "[GOLDEN234567] [{b 192.0.2.12:7600 false} {w 192.0.2.15:7600 true}] true true"
+	r, err := ReadRecord(vfs.Default, "testdata")
+	if got := fmt.Sprint(r.Replaces, r.Add, r.Alone, r.Admitted); err != nil || got != want {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+// R31: a damaged ledger is never taken for one without seals.
+func TestStoredLedger(t *testing.T) {
+	const path = "testdata/" + LedgerPrefix + "g1"
+	want := Ledger{Finished: []string{"FIRST"}, Replaced: []string{old}}.Begin(Seal{
+		Attempt: "SECOND", History: "NEW", Coordinator: "a", Addr: "192.0.2.11:7600",
+	})
+	if got, err := ReadLedger(vfs.Default, path); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	stored, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := ReadRecord(vfs.Default, "testdata"); err != nil || string(r.Encode()) != string(stored) {
-		t.Errorf("the stored form has changed: %s, %v", r.Encode(), err)
+	files := vfs.NewMem()
+	for i := range stored {
+		flipped := slices.Clone(stored)
+		flipped[i] ^= 1
+		for _, damaged := range [][]byte{flipped, slices.Clone(stored[:i])} {
+			if err := durable.WriteFile(files, "ledger", damaged); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := ReadLedger(files, "ledger"); err == nil {
+				t.Fatalf("damage at byte %d is not noticed", i)
+			}
+		}
 	}
 }
 
@@ -62,34 +91,16 @@ func TestMembers(t *testing.T) {
 	}
 }
 
-// R23: a restore replaces data only with consent.
-func TestConsent(t *testing.T) {
-	for _, tc := range []struct {
-		state    admin.SlotState
-		down     []int
-		record   Record
-		toOwnEnd bool
-		want     string
-	}{
-		{admin.SlotsUnclaimed, nil, Record{}, true, "<nil>"},
-		{admin.SlotsServing, nil, Record{}, false, "still has data"},
-		{admin.SlotsConflict, nil, Record{}, true, "still has data"},
-		{admin.SlotsServing, nil, Record{Forced: true}, false, "<nil>"},
-		{admin.SlotsServing, nil, Record{Forced: true}, true, "lacks its latest writes"},
-		{admin.SlotsUnknown, []int{2}, Record{}, true, "d may still have data"},
-		{admin.SlotsUnknown, []int{2}, Record{Forced: true}, true, "<nil>"},
-		{admin.SlotsUnknown, []int{1, 2}, Record{Forced: true}, true, "--alone"},
-		{admin.SlotsUnknown, []int{1, 2}, Record{Forced: true, Alone: true}, true, "<nil>"},
-	} {
-		s := movedGroup()
-		s.Placement.Groups[0].State, s.Placement.Groups[0].Open = tc.state, tc.state != admin.SlotsUnknown
-		for _, i := range tc.down {
-			s.Placement.Nodes[i].Online = false
-		}
-		members, _ := s.Members()
-		if got := fmt.Sprint(CheckConsent(s, members, tc.record, tc.toOwnEnd)); !strings.Contains(got, tc.want) {
-			t.Errorf("%+v: got %s", tc, got)
-		}
+func TestRestoreNeedsStandby(t *testing.T) {
+	s := movedGroup()
+	members, _ := s.Members()
+	s.Placement.Nodes[2].Online = false
+	if err := s.CheckStandby(members); err != nil {
+		t.Error(err)
+	}
+	s.Placement.Nodes[1].Online = false
+	if err := s.CheckStandby(members); !strings.Contains(fmt.Sprint(err), "--alone") {
+		t.Errorf("got %v", err)
 	}
 }
 

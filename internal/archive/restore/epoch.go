@@ -1,0 +1,34 @@
+package restore
+
+import (
+	"errors"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/wal"
+)
+
+// epochGap separates the epochs of a restored copy from those of its archive. The former cluster
+// may have had later ones, which clients hold as fencing tokens and in ids of the change feed.
+const epochGap = 1000
+
+// GrantEpochs makes node the holder of each of the epochs, in order, in the epoch file of a restored
+// copy, and a voter. It skips those that are not new. dir is the directory of the group.
+func GrantEpochs(dir, node string, epochs ...wal.Epoch) error {
+	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: "epoch", Create: true}
+	slots, _, err := failover.OpenSlots(o)
+	if err != nil {
+		return err
+	}
+	fence := failover.NewFence(slots)
+	for _, e := range epochs {
+		if err == nil && e > fence.Epoch() {
+			err = fence.Grant(e, node, wal.SyncSet{Version: 1})
+		}
+	}
+	if err == nil {
+		err = fence.SetVoter(true)
+	}
+	return errors.Join(err, fence.Close())
+}
