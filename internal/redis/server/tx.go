@@ -211,7 +211,10 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	default:
 		e.local = true
 	}
-	return tx.run()
+	from := s.out.Len()
+	err = tx.run()
+	s.memory.checkRoom(from, err)
+	return err
 }
 
 // qualifyRefusal corrects the error, at offset from of the output, of an irreversible transaction.
