@@ -46,10 +46,25 @@ func NewPoller() (*Poller, error) {
 
 // Add watches a connection until it is closed. Data that has already arrived is reported too.
 func (p *Poller) Add(conn syscall.RawConn, id int64) error {
+	return p.control(unix.EPOLL_CTL_ADD, conn, id, inputEvents)
+}
+
+const inputEvents = unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET
+
+// WatchPeerReads sets whether a unix socket that was added is also reported when its peer has read
+// from it. Turning that on reports a writable socket once, so that no read is missed.
+func (p *Poller) WatchPeerReads(conn syscall.RawConn, id int64, on bool) error {
+	events := uint32(inputEvents)
+	if on {
+		events |= unix.EPOLLOUT
+	}
+	return p.control(unix.EPOLL_CTL_MOD, conn, id, events)
+}
+
+func (p *Poller) control(op int, conn syscall.RawConn, id int64, events uint32) error {
 	var err error
-	e := conn.Control(func(fd uintptr) {
-		err = unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, int(fd), &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(id), Pad: int32(id >> 32)})
-	})
+	event := unix.EpollEvent{Events: events, Fd: int32(id), Pad: int32(id >> 32)}
+	e := conn.Control(func(fd uintptr) { err = unix.EpollCtl(p.fd, op, int(fd), &event) })
 	return errors.Join(e, err)
 }
 

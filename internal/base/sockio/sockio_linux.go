@@ -64,12 +64,13 @@ func QueuesOf(fd uintptr) (q Queues) {
 // Quiet reports whether both queues of a unix socket are empty. It checks first that the peer has
 // read everything sent to it, and then that no input is pending.
 func Quiet(fd uintptr) bool {
-	for _, queue := range []uint{unix.SIOCOUTQ, unix.SIOCINQ} {
-		if n, err := unix.IoctlGetInt(int(fd), queue); err != nil || n > 0 {
-			return false
-		}
+	// Linux counts the memory of unread buffers, which is hundreds of bytes for each. It keeps one
+	// byte of the last while it reports the read to a [Poller].
+	if n, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ); err != nil || n > 1 {
+		return false
 	}
-	return true
+	n, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ)
+	return err == nil && n == 0
 }
 
 // PeerClosed reports whether the peer of a socket has stopped sending, even if unread input comes

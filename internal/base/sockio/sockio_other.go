@@ -27,6 +27,8 @@ func (*Poller) Add(syscall.RawConn, int64) error { return errors.ErrUnsupported 
 func (*Poller) Wait(func(int64, bool)) error     { return errors.ErrUnsupported }
 func (*Poller) Close() error                     { return nil }
 
+func (*Poller) WatchPeerReads(syscall.RawConn, int64, bool) error { return errors.ErrUnsupported }
+
 func NewBatch() *Batch                  { panic(errors.ErrUnsupported) }
 func (*Batch) Recv(uintptr, []byte)     {}
 func (*Batch) Send(uintptr, []byte)     {}

@@ -72,7 +72,7 @@ func TestColdQueueKeepsPushRequest(t *testing.T) {
 // The timer of scheduleUnblock fires while the connection is queued.
 func TestColdQueueKeepsUnblockCheck(t *testing.T) {
 	f, release := queued(t, "a\r\n")
-	f.locked(func() { f.session.writesBlocked, f.unblockDelay = true, minUnblockDelay })
+	f.locked(func() { f.session.writesBlocked, f.unblockDue = true, true })
 	f.onPosted(nil)
 	release()
 	f.expect("a")

@@ -33,10 +33,11 @@ type loopState struct {
 
 	mu           sync.Mutex // held while the loop advances the connection
 	phase        connPhase
-	ready        bool          // there may be something to read
-	hangup       bool          // EOF follows the readable data
-	unblockDelay time.Duration // see scheduleUnblock; 0 if no check is scheduled
-	forceClosed  bool          // closed, or to be closed by its ioBatch; see ForceClose
+	ready        bool // there may be something to read
+	hangup       bool // EOF follows the readable data
+	unblockDue   bool // see scheduleUnblock
+	watchesReads bool // see watchPeerReads
+	forceClosed  bool // closed, or to be closed by its ioBatch; see ForceClose
 
 	// The read or write in progress. The functions are created once, so that I/O does not allocate.
 	buf           []byte
@@ -95,9 +96,8 @@ func (c *Conn) onReadable(hangup bool, in *ioBatch) {
 func (c *Conn) onPosted(out *ioBatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.phase != phaseIdle {
-		c.unblockDelay = 0 // this may be the scheduled check; prepareRead schedules another
-	}
+	unblockDue := c.unblockDue
+	c.unblockDue = false // if the connection is busy, prepareRead schedules another check
 	switch c.phase {
 	case phaseWaiting:
 		select {
@@ -114,7 +114,9 @@ func (c *Conn) onPosted(out *ioBatch) {
 			c.runUntilWait(false, out)
 			return
 		}
-		c.unblockWrites()
+		if unblockDue {
+			c.unblockWrites()
+		}
 	default:
 	}
 }
@@ -325,7 +327,7 @@ func (c *Conn) prepareRead() bool {
 		c.phase = phaseIdle
 		c.buf = nil // the session may have dropped that buffer
 		if c.session.WritesBlocked() {
-			c.scheduleUnblock(minUnblockDelay)
+			c.scheduleUnblock()
 		}
 	}
 	return c.ready

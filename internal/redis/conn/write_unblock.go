@@ -12,32 +12,37 @@ import (
 // if all replies have been read and no input is pending after that, any later command comes from a
 // client that has seen the refusal. This cannot be determined over TCP.
 
-const (
-	minUnblockDelay = time.Millisecond
-	maxUnblockDelay = 256 * time.Millisecond
-)
+// unblockDelay is the time from an event to the check. A client that reads while it still sends
+// its pipeline can send more meanwhile.
+const unblockDelay = time.Millisecond
 
-// scheduleUnblock schedules a check of whether the idle client has read its refusal. The caller
+// scheduleUnblock schedules one check of whether the idle client has read its refusal. The caller
 // must hold c.mu.
-func (c *Conn) scheduleUnblock(wait time.Duration) {
-	if c.client.Unix && c.unblockDelay == 0 {
-		c.unblockDelay = wait
-		time.AfterFunc(wait, func() { c.loop.post(c) })
+func (c *Conn) scheduleUnblock() {
+	if c.client.Unix && !c.unblockDue {
+		c.unblockDue = true
+		time.AfterFunc(unblockDelay, func() { c.loop.post(c) })
 	}
 }
 
 // unblockWrites allows writes again if the client has read the retryable error that blocked them.
-// The caller must hold c.mu, and the connection must be idle.
+// Otherwise the poller reports the client's next read or write, which schedules another check. The
+// caller must hold c.mu, and the connection must be idle.
 func (c *Conn) unblockWrites() {
-	waited := c.unblockDelay
-	if c.unblockDelay = 0; waited == 0 || !c.session.WritesBlocked() {
-		return
+	quiet := false
+	if c.raw.Control(func(fd uintptr) { quiet = sockio.Quiet(fd) }) != nil {
+		return // closed
 	}
-	sawRefusal := false
-	err := c.raw.Control(func(fd uintptr) { sawRefusal = sockio.Quiet(fd) && c.session.Input().Buffered() == 0 })
-	if err != nil || !sawRefusal {
-		c.scheduleUnblock(min(2*waited, maxUnblockDelay))
-		return
+	sawRefusal := quiet && c.session.Input().Buffered() == 0
+	if sawRefusal {
+		c.session.UnblockWrites()
 	}
-	c.session.UnblockWrites()
+	c.watchPeerReads(!sawRefusal)
+}
+
+// watchPeerReads sets whether the client's reads cause events. If that fails, writes stay blocked.
+func (c *Conn) watchPeerReads(on bool) {
+	if on != c.watchesReads && c.loop.poll.WatchPeerReads(c.raw, c.client.ID, on) == nil {
+		c.watchesReads = on
+	}
 }

@@ -57,28 +57,42 @@ func (h *heldBatches) pending() bool { return len(h.queue) > 0 || h.ahead }
 
 // HoldBatch implements [conn.Session].
 func (s *Session) HoldBatch() bool {
-	h := &s.held
+	switch s.nextAction() {
+	case actHold:
+		s.held.holdSubmission()
+		s.held.tookInput = true
+		return true
+	case actNeedInput:
+		return true // the last input had no complete command
+	default:
+		return false
+	}
+}
+
+// mayReadAhead reports whether the session may take input before its results have arrived.
+func (h *heldBatches) mayReadAhead() bool {
+	s := h.s
+	return !s.info.CloseRequested.Load() && !s.HasPushRequest() && !s.srv.opts.Memory.Pressed()
+}
+
+// canHold reports whether the submission in flight can join the queue.
+func (h *heldBatches) canHold() bool {
+	s := h.s
 	switch {
 	case s.batch.mayBlockOnKey(): // the sequencer may own the session
 		return false
 	case s.closing || len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil:
 		return false
-	case s.info.CloseRequested.Load() || s.HasPushRequest() || s.srv.opts.Memory.Pressed():
-		return false
-	case len(h.queue) > 0 && !h.ahead:
-		return true // the last input had no complete command
-	case len(h.queue) == maxHeldBatches || h.bytes+s.out.Len() > maxHeldBytes || !h.onlyRepliesDependOnResult():
+	case len(h.queue) == maxHeldBatches || h.bytes+s.out.Len() > maxHeldBytes:
 		return false
 	}
-	h.holdSubmission()
-	h.tookInput = true
-	return true
+	return h.mayReadAhead() && h.onlyRepliesDependOnResult()
 }
 
 // onlyRepliesDependOnResult reports whether the submission in flight can be held.
 func (h *heldBatches) onlyRepliesDependOnResult() bool {
 	s, sub := h.s, &h.s.submission
-	if s.fwd.inFlight.Load() != nil || s.uploads.inFlight || len(s.uploads.list) > 0 {
+	if s.uploads.inFlight || len(s.uploads.list) > 0 {
 		return false
 	}
 	if !sub.evaluated || sub.result.arrived.Load() || sub.panicked != nil || len(s.published.messages) > 0 ||
@@ -107,13 +121,14 @@ func (h *heldBatches) holdSubmission() {
 	} else {
 		sub.result = newResult(sub)
 	}
+	sub.inFlight = false
 	s.out.Reset(keepOutput)
 	s.finishBatch()
 }
 
 // SubmitAhead implements [conn.Session].
 func (s *Session) SubmitAhead(ctx context.Context) {
-	if s.nextAction() == actSubmit && !s.batch.mayBlockOnKey() {
+	if s.nextAction() == actSubmit {
 		s.held.ahead = true
 		s.submission.start(ctx)
 	}

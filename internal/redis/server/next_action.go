@@ -15,6 +15,8 @@ const (
 	actSendFromLoop // forward the batch without leaving the event loop
 	actAnswerAtGate // refuse or redirect what needs the group's data
 	actFetch        // read from the disk what a command has missed
+	actHold         // hold the batch in flight, and take more input; see [heldBatches]
+	actAwaitResult  // of the batches in flight
 
 	// These may wait. Step returns conn.Blocking, and RunBlocking does them.
 	actLeaveLoop    // nothing but a move to a dedicated goroutine
@@ -33,6 +35,10 @@ const (
 // Every reason for which a batch waits or is executed elsewhere belongs here, in order of priority.
 func (s *Session) nextAction() action {
 	switch {
+	case s.submission.inFlight && s.held.canHold():
+		return actHold
+	case s.submission.inFlight: // the sequencer may own the session
+		return actAwaitResult
 	case s.streamed != nil && s.inLoop:
 		return actLeaveLoop // the rest may be on the disk
 	case s.streamed != nil:
@@ -51,6 +57,8 @@ func (s *Session) nextAction() action {
 		return actAwaitLease
 	case len(s.batch.entries) == 0 && s.input.err != nil:
 		return actProtocolError
+	case len(s.batch.entries) == 0 && s.held.pending() && !s.held.mayReadAhead():
+		return actAwaitResult
 	case len(s.batch.entries) == 0 && s.memory.admitInput():
 		return actNeedInput
 	case s.memory.wanted != nil:
@@ -76,6 +84,8 @@ func (s *Session) nextAction() action {
 		return actFetch
 	case !s.batch.needsSequencer:
 		return actRead
+	case s.held.pending() && s.batch.mayBlockOnKey():
+		return actAwaitResult
 	case s.uploads.pending():
 		return actUpload
 	}

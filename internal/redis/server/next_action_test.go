@@ -19,6 +19,10 @@ func TestNextAction(t *testing.T) {
 		"guessed": func(s *Session, _ *simulatedPair) { s.identity.delayedReply.wait = time.Second },
 		"sealed":  func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{Held: true}) },
 		"moved":   func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{}) },
+		"killed":  func(s *Session, _ *simulatedPair) { s.info.CloseRequested.Store(true) },
+		"held":    func(s *Session, _ *simulatedPair) { s.held.queue = make([]heldBatch, 1) },
+		"begun":   func(s *Session, _ *simulatedPair) { s.submission.inFlight = true },
+		"done":    func(s *Session, _ *simulatedPair) { s.submission.evaluated = true },
 		"paused": func(s *Session, p *simulatedPair) {
 			p.connect(s.srv).do("CLIENT PAUSE 600000 WRITE")
 		},
@@ -45,6 +49,13 @@ func TestNextAction(t *testing.T) {
 		{"INCR n", "standby", actForward},
 		{"INCR n", "standby sealed", actForward},
 		{"INCR n", "standby loop", actSendFromLoop},
+		{"INCR n", "begun", actAwaitResult},
+		{"INCR n", "begun done", actHold},
+		{"INCR n", "begun done killed", actAwaitResult},
+		{"INCR n", "held", actSubmit},
+		{"", "held", actNeedInput},
+		{"", "held killed", actAwaitResult},
+		{"BLPOP q 0", "held", actAwaitResult},
 		{"PING", "standby", actRead},
 		{"BLPOP q 0", "loop", actSubmit},
 		{"BLPOP q 0", "replies", actDeliver},
@@ -64,5 +75,18 @@ func TestNextAction(t *testing.T) {
 		s.Close()
 		p.gate.Store(nil)
 		srv.paused.End()
+	}
+}
+
+// R29: a request that must wait for memory is not read behind held batches either.
+func TestHeldBatchesReadNothingWithoutMemory(t *testing.T) {
+	srv := newUnlistenedServer(t, Options{Backend: newFake(t), Memory: smallBudget()})
+	s := newSession(srv, 0, "here", "there", false)
+	defer s.Close()
+	s.held.queue = make([]heldBatch, 1)
+	s.Input().Feed([]byte(encode("SET", "k", strings.Repeat("x", 4*mib))[:2*smallRequest]))
+	s.SubmitAhead(t.Context())
+	if s.HoldBatch() {
+		t.Error("the session takes more input")
 	}
 }

@@ -205,6 +205,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		return s.needInput()
 	case actStream:
 		return s.writeNextChunk()
+	case actHold, actAwaitResult:
+		return conn.Waiting
 	case actDeliver:
 		return conn.Deliver
 	case actRead:
@@ -342,6 +344,7 @@ func (s *Session) AbandonSubmission() {
 		s.fwd.abandonRequest(l)
 		return
 	}
+	s.submission.inFlight = false
 	defer s.held.takeOutput()
 	if s.held.pending() && !s.held.abandon() {
 		s.closing = true

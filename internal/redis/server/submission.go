@@ -30,6 +30,7 @@ type submission struct {
 
 	base          int  // output length before the batch
 	db            int  // database selected before the batch
+	inFlight      bool // it has begun, and is not settled, held or abandoned
 	evaluated     bool // evaluate has run
 	epoch         wal.Epoch
 	recordedBytes int              // total size of the records
@@ -99,6 +100,7 @@ func (sub *submission) submitBatch(ctx context.Context) conn.State {
 func (sub *submission) start(ctx context.Context) {
 	s := sub.s
 	s.mode = modeSubmit
+	sub.inFlight = true
 	sub.result.arrived.Store(false)
 	s.reads.misses.recordWrite()
 	sub.base, sub.db = s.out.Len(), s.call.DB
@@ -275,6 +277,7 @@ func (sub *submission) signal() {
 // settle processes the result. confirmed says that this node is known to be still the active.
 func (sub *submission) settle(confirmed bool) {
 	s := sub.s
+	sub.inFlight = false
 	if s.uploads.inFlight {
 		s.uploads.finishChunk(sub.result.err)
 		return
