@@ -16,6 +16,7 @@ type (
 		Attempt uint64
 		Rev     uint64
 		Record  Record
+		First   bool // the group is new: store the epoch first; see [Answer.FirstEpoch]
 	}
 	// FencePeers stops following the active and asks every peer to grant the epoch.
 	FencePeers struct {

@@ -58,12 +58,10 @@ func (m *Machine) onSurveyDone(ev SurveyDone) {
 		m.failPromotion(&RefusedError{Plan: p.plan, Phase: string(stageSurvey)})
 		return
 	}
-	if p.plan.Bootstrap && p.plan.Loss == (Loss{}) {
-		m.firstEpoch = p.plan.Epoch
-	}
 	m.setPendingStage(stageToken)
 	m.reportProgress("epoch %d: taking the token", p.plan.Epoch)
 	m.emit(AcquireToken{Attempt: m.attempt, Rev: ev.Token.Rev,
+		First: p.plan.Bootstrap && p.plan.Loss == (Loss{}),
 		Record: Record{Epoch: p.plan.Epoch, Holder: m.o.Node, Sync: p.plan.Next, Reason: p.options.Reason,
 			History: p.plan.History, Forgotten: p.plan.Forgotten}})
 }
@@ -72,7 +70,7 @@ func (m *Machine) decisionInput(answers []Answer, fenced wal.Epoch, next wal.Syn
 	o := m.promotion.options
 	return DecisionInput{Candidate: m.o.Node, Nodes: m.promotion.nodes, Answers: answers, Token: m.promotion.token, Shared: m.o.Shared,
 		Next: next, Vacant: o.Vacant, Shrink: o.Shrink, Fenced: fenced, AllowDataLoss: o.AllowDataLoss, Unproven: o.Unproven, Above: o.Above,
-		Bootstrap: o.Bootstrap, Cut: o.Cut, FirstEpoch: m.firstEpoch}
+		Bootstrap: o.Bootstrap, Cut: o.Cut}
 }
 
 func (m *Machine) onTokenWon(ev TokenWon) {

@@ -186,6 +186,11 @@ func (j *jobs) survey(ctx context.Context, a Survey) SurveyDone {
 // epochs (R3).
 func (j *jobs) acquireToken(ctx context.Context, a AcquireToken) Event {
 	o := j.r.o
+	if a.First && o.SaveFirstEpoch != nil {
+		if err := o.SaveFirstEpoch(a.Record.Epoch); err != nil {
+			return TokenLost{Attempt: a.Attempt, Err: err}
+		}
+	}
 	a.Record.Time = o.Now()
 	_, err := o.Store.CompareAndSet(ctx, a.Rev, a.Record)
 	if err == nil {

@@ -49,7 +49,6 @@ type Machine struct {
 	stepDown   stepDownPlan // valid while fenced
 
 	lastFollow FollowActive // most recently emitted
-	firstEpoch wal.Epoch    // see DecisionInput.FirstEpoch
 
 	out []Action
 }

@@ -66,7 +66,7 @@ func (q *takeoverEval) repairs() (steps []string) {
 
 // isNew reports whether no reachable node knows of any data in the group.
 func (q *takeoverEval) isNew() bool {
-	var known wal.Epoch
+	known := q.answers[q.Token.Holder].FirstEpoch
 	for _, a := range q.answers {
 		known = max(known, a.Epoch)
 		if a.Earlier != "" || (a.Role != RoleWitness && !a.Blank) {
@@ -74,6 +74,11 @@ func (q *takeoverEval) isNew() bool {
 		}
 	}
 	return q.Members.HistoryID() == "" && q.Token.Epoch <= known
+}
+
+// allBlank reports whether every data node answers and has no data.
+func (q *takeoverEval) allBlank() bool {
+	return !slices.ContainsFunc(q.Nodes, func(n string) bool { return !q.condition(n).Blank })
 }
 
 // silentNodes returns the data nodes and witnesses that do not answer.
@@ -155,6 +160,9 @@ func (q *takeoverEval) lossyPromotion(alone bool) []string {
 	switch {
 	case alone && voteless:
 		return []string{condition + "see docs/operating/automatic-failover.md, \"Recover from the loss of most voters' disks\""}
+	case !alone && q.allBlank():
+		condition = "if their data is lost for good and has no backup, to start empty: "
+		return []string{condition + "replctl promote " + q.Nodes[0] + " --bootstrap"}
 	case node == "":
 		return nil
 	case alone:

@@ -27,9 +27,7 @@ func (q *ruleEval) decideBootstrap() {
 	for _, a := range q.Answers {
 		known, earlier = max(known, a.Epoch), cmp.Or(earlier, a.Earlier)
 	}
-	if q.Token.Holder == q.Candidate {
-		known = max(known, q.FirstEpoch)
-	}
+	known = max(known, q.answers[q.Token.Holder].FirstEpoch)
 	switch {
 	case q.Bootstrap:
 		p.Bootstrap = true

@@ -28,6 +28,9 @@ type RunnerOptions struct {
 	Bell   *ActivitySignal  // the group's activity signal; nil never quiesces
 	Now    func() time.Time // timestamps the token for display; default time.Now
 	Logger *slog.Logger     // default discards
+	// SaveFirstEpoch durably stores what the Host reports as [Answer.FirstEpoch]. Without it, a
+	// first promotion that is interrupted may have to be repeated with Bootstrap.
+	SaveFirstEpoch func(wal.Epoch) error
 }
 
 // EnsureDefaults sets unset fields to their defaults.

@@ -65,6 +65,10 @@ type Answer struct {
 	Members *Members `json:"members,omitempty"`
 	// Earlier is a blank node's evidence that the group has had data, "" if it has none (R11).
 	Earlier string `json:"earlier,omitempty"`
+	// FirstEpoch is the last epoch with which this data directory has tried to start a new group.
+	// The token may have been written without the node learning of it. That token is then no
+	// evidence of data on a missing volume.
+	FirstEpoch wal.Epoch `json:"first_epoch,omitempty"`
 	// Disputes says that the node keeps committed records which the last holder lacks (R23).
 	Disputes bool `json:"disputes,omitempty"`
 	// Solo says that the node was restored, or last served as a single node.
@@ -102,9 +106,6 @@ type DecisionInput struct {
 	Above     wal.Epoch
 	Bootstrap bool // an operator has declared this a new cluster
 	Cut       *Cut // target of a point-in-time promotion, or nil
-	// FirstEpoch is the highest epoch with which the candidate's process has tried to start a new
-	// cluster. A write of the token may have succeeded although it timed out.
-	FirstEpoch wal.Epoch
 }
 
 // Cut is the target of a point-in-time promotion. An operator uses it to roll back acknowledged

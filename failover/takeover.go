@@ -160,6 +160,18 @@ func Unable(p TakeoverInput, node string) string {
 	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node)).String()
 }
 
+// PlanSwitchover returns the decision that node would reach as the target of a switchover (R18).
+// p.Without must be empty, because the active takes part.
+func PlanSwitchover(p TakeoverInput, node string) Plan {
+	q := newTakeoverEval(p)
+	if why := cmp.Or(q.tokenBlocker(), q.nodeBlocker(node)); why != nil {
+		return Plan{Refusals: []Refusal{*why}, Reasons: []string{why.String()}}
+	}
+	input := q.decisionInput(node, q.Stands[node].Next)
+	input.Shrink = q.Stands[node].Shrink
+	return Decide(input)
+}
+
 func newTakeoverEval(p TakeoverInput) *takeoverEval {
 	q := &takeoverEval{TakeoverInput: p, answers: map[string]Answer{}}
 	for _, a := range p.Answers {

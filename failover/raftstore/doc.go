@@ -32,6 +32,9 @@
 //	a log does not contain it         ─▶ ask its leader to replace the old id ─▶ participate
 //	one is down and none has started  ─▶ wait
 //
+// A voter whose id has been replaced, because its node ran without the disk for a while, discards
+// its journal once the leader has confirmed that. It then joins under a new id.
+//
 // The leader keeps the Raft configuration in line with the nodes' voter lists. It removes a voter
 // once a majority of the others no longer lists it, and readmits one that is listed again.
 //

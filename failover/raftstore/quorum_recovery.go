@@ -1,10 +1,12 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,8 +46,9 @@ func (b recoveryBranch) String() string { return "[" + strings.Join(b, " ") + "]
 
 // branchSwitch is a request to replace the current log with another one.
 type branchSwitch struct {
-	to   state
-	done chan error
+	to     state
+	rejoin bool // the branch stays, and only the id changes
+	done   chan error
 }
 
 // BeginAnew recovers from a permanent loss of quorum by starting a new log with this node as its
@@ -125,11 +128,11 @@ func (s *Store) switchBranch(t branchSwitch) error {
 			return err
 		}
 	}
-	if own := s.branch(); !recoveryBranch(t.to.Branch).descendsFrom(own) {
-		return nil // duplicate request
-	}
-	if err := s.journal.commit(journalChange{State: &t.to}); err != nil {
-		return err
+	// After a duplicate request, Raft restarts with the same journal.
+	if t.rejoin || recoveryBranch(t.to.Branch).descendsFrom(s.branch()) {
+		if err := s.journal.commit(journalChange{State: &t.to}); err != nil {
+			return err
+		}
 	}
 	s.token.reset()
 	s.admitted.Clear()
@@ -167,6 +170,7 @@ func (s *Store) announceBranch(ctx context.Context) {
 	t := s.o.Bell.Ticker(announceInterval, quiesce.Interval)
 	defer t.Stop()
 	lastError := map[string]string{}
+	var replacedSince map[string]time.Time
 	for {
 		select {
 		case <-t.C:
@@ -176,6 +180,8 @@ func (s *Store) announceBranch(ctx context.Context) {
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		var stale []string
+		earlier := replacedSince
+		replacedSince = map[string]time.Time{}
 		for _, v := range append(s.Away(), s.silentVoters()...) {
 			if !s.o.Connected(v) {
 				continue
@@ -186,6 +192,12 @@ func (s *Store) announceBranch(ctx context.Context) {
 				err := s.announceTo(ctx, v)
 				mu.Lock()
 				defer mu.Unlock()
+				if errors.Is(err, errReplaced) {
+					replacedSince[v] = cmp.Or(earlier[v], time.Now())
+					if time.Since(replacedSince[v]) < s.o.Timeout/2 {
+						return // it may yet rejoin by itself
+					}
+				}
 				if err != nil {
 					stale = append(stale, v)
 				}
@@ -201,8 +213,8 @@ func (s *Store) announceBranch(ctx context.Context) {
 	}
 }
 
-// announceTo notifies one voter of the current branch. It returns an error only if that voter needs
-// an operator.
+// announceTo notifies one voter of the current branch. It returns an error only if that voter cannot
+// vote with its journal.
 func (s *Store) announceTo(ctx context.Context, voter string) error {
 	a, err := s.callVoter(ctx, voter, rpcRequest{Op: opBranch, Branch: s.branch()})
 	if err != nil {
@@ -217,8 +229,8 @@ func (s *Store) announceTo(ctx context.Context, voter string) error {
 		return nil
 	}
 	// A replaced voter is not readmitted: it has forgotten votes, or has an unrelated log (R11).
-	if a.Started && slices.ContainsFunc(own.Voters, func(v string) bool { return voterName(v) == voter && v != address(voter, a.ID) }) {
-		return fmt.Errorf("its journal %s has been replaced, and seems to come from an old copy of its disk", a.ID)
+	if a.Started && own.replaces(address(voter, a.ID)) {
+		return fmt.Errorf("journal %s: %w", a.ID, errReplaced)
 	}
 	return nil
 }

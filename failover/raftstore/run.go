@@ -53,6 +53,7 @@ func (s *Store) runVoter(ctx context.Context) error {
 	var duties sync.WaitGroup
 	duties.Go(func() { s.announceBranch(ctx) })
 	duties.Go(func() { s.reconcileVoters(ctx) })
+	duties.Go(func() { s.rejoinIfReplaced(ctx) })
 	s.keepLeadershipOffActive(ctx)
 	duties.Wait()
 	s.resignLeadership()
@@ -265,7 +266,7 @@ func decideJoin(self, own string, voters []string, answers map[string]rpcRespons
 
 // queryVoters queries all other voters concurrently.
 func (s *Store) queryVoters(ctx context.Context) map[string]rpcResponse {
-	ctx, cancel := context.WithTimeout(ctx, 2*joinRetryInterval)
+	ctx, cancel := context.WithTimeout(ctx, max(2*joinRetryInterval, s.o.Election))
 	defer cancel()
 	var mu sync.Mutex
 	out := map[string]rpcResponse{}

@@ -42,6 +42,7 @@ type Store struct {
 	waitReason    atomic.Pointer[string]    // why this voter has not joined yet
 	leaderChanged atomic.Pointer[chan struct{}]
 	stale         atomic.Pointer[[]string] // see Status.Stale; nil until the first announcement
+	replaced      atomic.Bool              // it has no leader, and a voter knows it by another id
 
 	branchSwitches chan branchSwitch // requests to Run
 	admitted       sync.Map          // names of voters that are or are about to be admitted
@@ -357,7 +358,7 @@ func (s *Store) Close() error {
 // Status is what this voter knows of the token log.
 type Status struct {
 	Started bool     `json:"started"`          // the voter has joined the log
-	Waits   string   `json:"waits,omitempty"`  // why it has not
+	Waits   string   `json:"waits,omitempty"`  // why it does not vote
 	Leader  string   `json:"leader,omitempty"` // name, "" when none is known
 	Voters  []string `json:"voters,omitempty"` // names in the Raft configuration
 	Away    []string `json:"away,omitempty"`   // excluded by a quorum recovery and not back yet
@@ -384,6 +385,9 @@ func (s *Store) Status() Status {
 		}
 	}
 	slices.Sort(out.Voters)
+	if s.replaced.Load() {
+		out.Waits = errReplaced.Error()
+	}
 	if stale := s.stale.Load(); stale != nil {
 		out.Stale = slices.Clone(*stale)
 	}

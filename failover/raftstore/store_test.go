@@ -153,11 +153,13 @@ func TestWipedVoter(t *testing.T) {
 // not be offered to it. It votes again only under a new id (R11).
 func TestVoterWithPreviousID(t *testing.T) {
 	t.Parallel()
-	t.Run("after a new disk", func(t *testing.T) { testVoterWithPreviousID(t, false) })
-	t.Run("after a quorum recovery", func(t *testing.T) { testVoterWithPreviousID(t, true) })
+	for _, kind := range []string{"new disk", "quorum recovery", "another log"} {
+		t.Run(kind, func(t *testing.T) { testVoterWithPreviousID(t, kind) })
+	}
 }
 
-func testVoterWithPreviousID(t *testing.T, recovered bool) {
+func testVoterWithPreviousID(t *testing.T, kind string) {
+	foreign := kind == "another log"
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "a", "b", "c")
 		var advised atomic.Bool
@@ -183,7 +185,14 @@ func testVoterWithPreviousID(t *testing.T, recovered bool) {
 		oldID, oldDisk := c.get("a").address(), c.disks["a"]
 		c.stop("a")
 		c.disks["a"] = newDisk(t)
-		if recovered {
+		if foreign {
+			other := newCluster(t, c.names...)
+			other.start(c.names...)
+			other.waitAllLoad(other.set("a", "y"))
+			oldID, oldDisk = other.get("a").address(), other.disks["a"]
+			other.stop("a")
+		}
+		if kind == "quorum recovery" {
 			c.kill("c")
 			if err := c.get("b").BeginAnew(t.Context(), tokentest.Next(last.Epoch+1000, "x")); err != nil {
 				t.Fatal(err)
@@ -200,16 +209,19 @@ func testVoterWithPreviousID(t *testing.T, recovered bool) {
 		c.set(leader, leader) // the leader now looks for a successor
 		time.Sleep(10 * time.Second)
 		c.set(leader, "x")
-		if advised.Load() == recovered {
+		if advised.Load() != foreign {
 			t.Errorf("the operator is told to act: %v", advised.Load())
 		}
 		stale := func() []string { return append(c.get("b").Status().Stale, c.get("c").Status().Stale...) }
-		if slices.Equal(stale(), []string{"a"}) == recovered {
+		if slices.Equal(stale(), []string{"a"}) != foreign {
 			t.Errorf("stale voters: %v", stale())
 		}
-		if !recovered {
-			if slices.Contains(c.get(leader).helloResponse().Voters, oldID) {
-				t.Errorf("%s votes again", oldID)
+		if slices.Contains(c.get(leader).helloResponse().Voters, oldID) {
+			t.Errorf("%s votes again", oldID)
+		}
+		if foreign {
+			if a := c.get("a"); a.Votes() || a.address() != oldID {
+				t.Errorf("%s has become %s: %+v", oldID, a.address(), a.Status())
 			}
 			c.stop("a")
 			c.disks["a"] = newDisk(t)

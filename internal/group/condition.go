@@ -21,7 +21,7 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 		Full:       sv.seq.DiskFull(),
 		LowSpace:   sv.store.DiskLow(),
 		Exiting:    sv.self.exiting.Load(),
-		Voteless:   sv.raft != nil && !sv.raft.Started(),
+		Voteless:   sv.raft != nil && !sv.raft.Votes(),
 		Unfit:      admin.ValueOrZero(sv.blockers.hookProblem.Load()),
 		Sick:       sv.probe.Failure(),
 	}

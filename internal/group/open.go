@@ -379,6 +379,8 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		Next:   g.policy.nextEpochSyncSet,
 		Bell:   g.o.quiescence,
 		Logger: g.logger,
+
+		SaveFirstEpoch: g.node.Origin.SaveFirstEpoch,
 	})
 	if err != nil {
 		return err

@@ -25,9 +25,6 @@ const (
 	historyProtocolVersion = 4
 )
 
-// alarmHistory is raised while this node keeps committed records that its source lacks.
-const alarmHistory = "history-conflict"
-
 // alarmTokenOwner is raised on the active while the token store does not show its owner.
 const alarmTokenOwner = "token-unowned"
 
@@ -85,7 +82,7 @@ func (l *lineage) beforeApply(from wal.Position, frames []*wal.Frame) {
 // because a node that has not seen it could still generate another; see
 // settingsWriter.finalizeClusterID.
 func (l *lineage) beginHistory(ctx context.Context, epoch wal.Epoch) (final bool, err error) {
-	l.alarms.Clear(alarmHistory) // this log now defines the history
+	l.alarms.Clear(origin.AlarmConflict) // this log now defines the history
 	m, guard := l.members.Get(), l.origin
 	blank, alone := l.store.Blank(), len(l.o.OtherNodes()) == 0
 	if blank || m.Cluster.ID == "" {
@@ -177,7 +174,7 @@ func (l *lineage) disputedBy(p failover.Plan) []string {
 func (l *lineage) checkDiscardRecords(ctx context.Context, source string, common wal.LSN) error {
 	committed := min(l.commit.LSN(), l.log.End().LSN)
 	if committed <= common || l.peers.Mesh.Spoke(source) < historyProtocolVersion {
-		l.alarms.Clear(alarmHistory)
+		l.alarms.Clear(origin.AlarmConflict)
 		// An older version cannot show that data loss was allowed. The records are quarantined
 		// (R9).
 		return nil
@@ -189,10 +186,10 @@ func (l *lineage) checkDiscardRecords(ctx context.Context, source string, common
 		return fmt.Errorf("ask %s for its history: %w", source, err)
 	}
 	if err := origin.CheckDiscard(l.origin.History(l.log), next, committed, common); err != nil {
-		l.alarms.Raise(alarmHistory, err.Error())
+		l.alarms.Raise(origin.AlarmConflict, err.Error())
 		return err
 	}
-	l.alarms.Clear(alarmHistory)
+	l.alarms.Clear(origin.AlarmConflict)
 	return l.origin.RecordLossConsent(next.Consented...)
 }
 

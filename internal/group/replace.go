@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/archiving"
 	"repld/internal/group/store"
+	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/replicate"
@@ -105,6 +106,7 @@ func (sr *stateReplacer) replaceFromSnapshot(m snapshot.Manifest, known wal.LSN)
 // onSnapshotInstalled is called after a snapshot has replaced the state.
 func (sr *stateReplacer) onSnapshotInstalled(m snapshot.Manifest) {
 	sr.alarms.Clear(store.AlarmState)
+	verify.AlarmIfWrong(sr.alarms, sr.state, sr.o.Name)
 	from := archiving.SeedArchive
 	if r := sr.receiver.Status(); r.Running {
 		from = r.Source

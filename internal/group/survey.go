@@ -76,8 +76,9 @@ func (sv *surveyor) Answer() failover.Answer {
 	a.LeaseOf, a.LeaseLeft = sv.voter.OutstandingLease(a.Epoch)
 	a.Seen = sv.peerPositions.All()
 	a.Members = sv.members.Get().Told()
-	a.Disputes = sv.alarms.Get(alarmHistory) != ""
+	a.Disputes = sv.alarms.Get(origin.AlarmConflict) != ""
 	a.Solo, a.SharedUntil = sv.origin.IsSoleMember(), sv.origin.Record().SharedUntil
+	a.FirstEpoch = sv.origin.Record().FirstEpoch
 	if id := sv.members.Get().HistoryID(); a.Blank && id != "" {
 		a.Earlier = "the group has had data (history " + id + ")"
 	}

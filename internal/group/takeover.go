@@ -41,7 +41,7 @@ func failoverProblems(o *failover.TakeoverForecast) string {
 // NonVotingReason returns why a node cannot vote on the token, or "" if it can or the token store
 // is not Raft.
 func NonVotingReason(t *admin.TokenVoter) string {
-	if t == nil || t.Started {
+	if t == nil || (t.Started && t.WaitingFor == "") {
 		return ""
 	}
 	return "not voting yet: " + t.WaitingFor

@@ -111,6 +111,7 @@ func (g *builder) openSwitchover() (err error) {
 		Suspected:    g.Voter.Suspected,
 		Condition:    g.monitor.conditionOf,
 		SecondChoice: g.monitor.isFallbackStandby,
+		Survey:       g.Survey.takeoverInput,
 		Logger:       g.logger,
 	})
 	g.Schedule, err = g.Handover.OpenSchedule(switchover.ScheduleOptions{

@@ -83,3 +83,39 @@ func TestFullDiskKeepsLogForAbsentStandby(t *testing.T) {
 		})
 	})
 }
+
+// R26: a node that does not archive cannot know which records the archive lacks.
+func TestFullDiskKeepsLogThatAnotherNodeArchives(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		url := "file://" + t.TempDir()
+		c := runningPair(t, func(_ string, o *Options) {
+			o.WAL.SegmentSize = 128 << 10
+			o.WAL.Retain = 1 << 30
+			o.Archive.URL = url
+			o.Archive.Role = "standby"
+			o.Archive.Interval = time.Second
+		})
+		a := c.nodes["a"]
+		value := make([]byte, 32<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
+		for range 32 {
+			requireNoError(t, a.set("key", string(value)))
+		}
+		c.waitSettled("a")
+		until(t, func() error {
+			if lsn, archives := a.group.Archiver.FirstNeededLSN(); archives {
+				return fmt.Errorf("the active still archives from LSN %d", lsn)
+			}
+			return nil
+		})
+		for name, n := range c.nodes {
+			n.group.Store.SetDiskFull(true)
+			for range 2 { // a trim also keeps what the previous one needed
+				requireNoError(t, n.group.Store.TrimOnce())
+			}
+			if start := n.group.Log.Start().LSN; start != 0 {
+				t.Errorf("the log of %s starts after LSN %d", name, start)
+			}
+		}
+	})
+}

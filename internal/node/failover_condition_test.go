@@ -257,6 +257,9 @@ func TestWrongMarkFollowsSnapshot(t *testing.T) {
 			requireNoError(t, a.group.State.SetWrong(wrong))
 			b.reseed(t, admin.ReseedRequest{})
 			c.waitSettled("a")
+			if wrong && b.alarm(verify.AlarmDiffers) == "" {
+				t.Error("the copy of a wrong state raises no alarm")
+			}
 			c.stop("b")
 			c.start("b")
 			b = c.nodes["b"]
@@ -266,5 +269,33 @@ func TestWrongMarkFollowsSnapshot(t *testing.T) {
 			a.mustSet("reconnected")
 			c.waitSettled("a")
 		}
+	})
+}
+
+// R18: the target starts its epoch with the configured k, although an operator has lowered it.
+func TestSwitchoverPlanAppliesPromotionRule(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, func(_ string, o *Options) { onRaft(o) }, "a", "b", "c")
+		c.start()
+		c.promote("a")
+		c.waitSettled("a")
+		a := c.nodes["a"]
+		switchover := func(plan bool) error {
+			req := admin.SwitchoverRequest{To: "b", Plan: plan}
+			_, err := admin.Switchover.Run(t.Context(), a.api(), req, ignore)
+			return err
+		}
+		c.stop("c")
+		a.mustPromote(admin.PromoteRequest{Sync: new(1)})
+		for _, plan := range []bool{true, false} {
+			err := switchover(plan)
+			if err == nil || !strings.Contains(err.Error(), "bring a standby back") {
+				t.Fatalf("plan %t: %v", plan, err)
+			}
+		}
+		c.start("c")
+		c.waitSettled("a")
+		until(t, func() error { return switchover(true) })
+		requireNoError(t, switchover(false))
 	})
 }

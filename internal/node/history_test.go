@@ -284,6 +284,14 @@ func TestHistoryKeepsCommittedRecords(t *testing.T) {
 		if plan := c.nodes["b"].mustPromote(admin.PromoteRequest{Plan: true}); plan.LossSummary == "" {
 			t.Errorf("the plan reports no loss: %+v", plan)
 		}
+		_, err := admin.Reseed.Run(t.Context(), c.nodes["a"].api(), admin.ReseedRequest{}, ignore)
+		if admin.CodeOf(err) != admin.CodeRefused || !strings.Contains(err.Error(), "mv DIR") {
+			t.Fatalf("reseed: %v", err)
+		}
+		c.stop("a")
+		c.disks["a"] = vfs.NewMem()
+		c.start("a")
+		c.waitSettled("b")
 	})
 }
 

@@ -202,7 +202,7 @@ func (w witnessElectionAdapter) Self() failover.Self {
 		Paused:  w.maintenance.Get(),
 		Members: w.members.Get(),
 
-		Reported: &failover.Condition{Blank: true, Voteless: w.raft != nil && !w.raft.Started()},
+		Reported: &failover.Condition{Blank: true, Voteless: w.raft != nil && !w.raft.Votes()},
 	}}
 }
 

@@ -15,12 +15,12 @@ import (
 const formerDataNode = "former-data-node"
 
 // setAsideSingleNode makes the directory fresh again if it was started as a single node by mistake,
-// and no client has written to it. It refuses the directory of any other data node. The identity
-// is removed last, so a start that is interrupted in between completes the move.
+// and no client has written to it. It refuses the directory of any other node with data. The
+// identity is removed last, so a start that is interrupted in between completes the move.
 func (w *Witness) setAsideSingleNode() error {
 	fs, dir := w.o.FS, w.o.Dir
 	aside := fs.PathJoin(dir, formerDataNode)
-	if durable.Exists(fs, fs.PathJoin(w.groupDir(), "wal")) {
+	if durable.Exists(fs, fs.PathJoin(w.groupDir(), "wal")) && !w.isBlankMember() {
 		if _, err := w.readIdentity(); err != nil {
 			return err
 		}
@@ -44,6 +44,18 @@ func (w *Witness) setAsideSingleNode() error {
 		}
 	}
 	return durable.SyncDir(fs, dir)
+}
+
+// isBlankMember reports whether the directory knows other nodes, and its log has never had a
+// record. That is what a witness leaves if it is started as a data node by mistake. Its epoch file
+// and its votes are still valid, so the directory stays as it is.
+func (w *Witness) isBlankMember() bool {
+	members, err := failover.ReadMembers(w.o.FS, w.groupDir())
+	if err != nil || len(members.Others(w.o.Name)) == 0 {
+		return false
+	}
+	log, err := wal.ReadEpochs(w.o.FS, w.o.FS.PathJoin(w.groupDir(), "wal"), func(*wal.Frame) {})
+	return err == nil && log.End.LSN == 0
 }
 
 // wasUnusedSingleNode reports whether the directory knows no other node, and has its whole log,

@@ -43,3 +43,26 @@ func testWitnessAfterSingleNode(t *testing.T, keys []string) {
 		t.Errorf("the next start has incarnation %s and holder %q", again.id.Incarnation, again.fence.Holder())
 	}
 }
+
+// R20: a witness that is started once as a single data node serves nothing, and keeps its vote.
+func TestWitnessAfterStartWithoutPeers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newWitnessCluster(t, 1, func(_ string, o *Options) { withAutoFailover(o) }, "a", "b")
+		disk := vfs.NewMem()
+		w, stop := c.witness(disk)
+		c.start("a", "b")
+		c.makeActive("a")
+		stop()
+
+		alone := newCluster(t, 0, func(_ string, o *Options) { o.FS, o.Peers = disk, nil }, "w")
+		alone.start("w")
+		alone.nodes["w"].waitForAlarmText("put peers back")
+		alone.stop("w")
+
+		again, _ := c.witness(disk)
+		if again.id.Incarnation != w.id.Incarnation {
+			t.Error("the witness has lost its identity")
+		}
+		until(t, again.checkReady)
+	})
+}

@@ -23,6 +23,7 @@ func (p *proc) surveyAnswer() failover.Answer {
 	a.Role = p.machine.Role()
 	a.Position = p.log().Durable()
 	a.SetAside = p.n.disk.divergedEnd
+	a.FirstEpoch = p.n.disk.firstEpoch
 	a.Committed = p.commit.lsn
 	a.Applied = p.applied.LSN
 	if p.voter != nil {
@@ -87,6 +88,9 @@ func (p *proc) survey(a failover.Survey, done func(failover.Event)) {
 
 // acquire models jobs.acquireToken: it takes the token and then persists this node's own promise.
 func (p *proc) acquire(a failover.AcquireToken, done func(failover.Event)) {
+	if a.First {
+		p.n.disk.firstEpoch = a.Record.Epoch
+	}
 	p.accessToken("take token", a.Rev, &a.Record, func(_ failover.Record, err error) {
 		if err == nil {
 			err = p.fence.Grant(a.Record.Epoch, p.n.name, a.Record.Sync)

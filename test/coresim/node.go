@@ -19,6 +19,7 @@ type disk struct {
 	doubt       bool         // a tail was cut that may have been durable (R8)
 	saved       int          // number of quarantined frames (R9)
 	divergedEnd wal.Position // highest end position of those frames
+	firstEpoch  wal.Epoch    // see failover.Answer.FirstEpoch
 }
 
 func newDisk() *disk {

@@ -57,6 +57,9 @@ func TestPinnedOutages(t *testing.T) {
 	for _, seed := range []uint64{
 		77,   // the forecast counted the vote of a new data directory
 		1018, // a full standby used up the history of tenures
+		1145, // the plan of a switchover ignored the target's sync set
+		1256, // a restart during the first election
+		1262, // a volume returned after its voter had been replaced
 	} {
 		if r := runInBubble(t, DrawOutage(seed), nil); r.Err != nil {
 			t.Error(r.Report())

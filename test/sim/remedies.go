@@ -65,7 +65,7 @@ func (o *outage) follow(remedy string) error {
 		return o.repairNamed(strings.Split(m[2], ", "), faultsEndedBy[m[1]])
 	}
 	m := promotePhrase.FindStringSubmatch(remedy)
-	if m == nil {
+	if m == nil || strings.HasSuffix(remedy, "--bootstrap") { // no volume is lost for good
 		return errNotPossible
 	}
 	req := admin.PromoteRequest{Reason: "named by status"}

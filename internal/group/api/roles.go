@@ -56,7 +56,7 @@ func (h *Handlers) demote(ctx context.Context, req admin.DemoteRequest, _ func(a
 // switchover serves [admin.Switchover].
 func (h *Handlers) switchover(ctx context.Context, req admin.SwitchoverRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
 	if req.Plan {
-		return h.Handover.DryRun(req.To)
+		return h.Handover.DryRun(ctx, req.To)
 	}
 	if !req.At.IsZero() {
 		return h.Schedule.Set(req)

@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/group/origin"
 	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -41,11 +42,14 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	}
 	defer s.reseedMu.Unlock()
 	active := s.o.Host.RemoteEpochHolder()
+	conflict := s.o.Alarms.Get(origin.AlarmConflict)
 	switch {
 	case s.o.Host.Active() || s.o.Host.Role() != failover.RoleStandby:
 		return refused("node %s is %s, and only a standby can be reseeded; run replctl switchover first", s.o.Node, s.o.Host.Role())
 	case s.o.Host.IsOnHold():
 		return refused("node %s is held, and reseeding would discard the held state; run replctl release first", s.o.Node)
+	case conflict != "":
+		return refused("replctl reseed does not discard committed records, and %s", conflict)
 	case s.o.Store.Blank():
 		return refused("node %s has no data and will be seeded automatically", s.o.Node)
 	case req.Archive && !s.o.Archive.Enabled():

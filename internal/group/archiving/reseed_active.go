@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
@@ -144,6 +145,9 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		}
 		if s.o.Host.IsOnHold() {
 			return errHeld
+		}
+		if conflict := s.o.Alarms.Get(origin.AlarmConflict); conflict != "" {
+			return errors.New(conflict)
 		}
 		if _, err := s.checkActive(ctx, active); err == nil {
 			answered = time.Now()

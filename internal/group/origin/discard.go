@@ -19,6 +19,10 @@ type History struct {
 	Consented []wal.Epoch        `json:"consented"` // see Record
 }
 
+// AlarmConflict is raised while a node keeps committed records that its source lacks. Its text is
+// the error of [CheckDiscard].
+const AlarmConflict = "history-conflict"
+
 // CheckDiscard returns an error if replacing own by next would drop a committed record without
 // consent (R23). common is the last LSN found in both logs, or 0 if none was found.
 func CheckDiscard(own, next History, committed, common wal.LSN) error {

@@ -93,6 +93,11 @@ func (g *Guard) Update(change func(*Record)) error {
 	return nil
 }
 
+// SaveFirstEpoch implements [failover.RunnerOptions.SaveFirstEpoch].
+func (g *Guard) SaveFirstEpoch(epoch wal.Epoch) error {
+	return g.Update(func(r *Record) { r.FirstEpoch = max(r.FirstEpoch, epoch) })
+}
+
 // IsSoleMember reports whether this node's history has no other member: it is a single node's, or
 // restored.
 func (g *Guard) IsSoleMember() bool {

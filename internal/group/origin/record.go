@@ -26,6 +26,8 @@ type Record struct {
 	Detached wal.Epoch `json:"detached,omitempty"`
 	// Consented lists the newest epochs that began with consent to data loss, in rising order.
 	Consented []wal.Epoch `json:"consented,omitempty"`
+	// FirstEpoch is the last epoch with which this node has tried to start a new group.
+	FirstEpoch wal.Epoch `json:"first_epoch,omitempty"`
 }
 
 const (

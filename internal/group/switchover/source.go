@@ -39,6 +39,7 @@ type SourceOptions struct {
 	Suspected    func(node string) bool
 	Condition    func(node string) failover.Condition // as in the node's last heartbeat
 	SecondChoice func(node string) bool               // chosen only if no other is ready
+	Survey       func(ctx context.Context, without string) failover.TakeoverInput
 	Logger       *slog.Logger
 }
 
@@ -85,17 +86,20 @@ func (h *Source) RunToAny(ctx context.Context, on failover.Occasion, reason stri
 	return admin.PromoteResult{}, failures
 }
 
-// DryRun is like Plan, but also judges a named target by its last heartbeat. In a real switchover
-// the target judges itself, by newer facts.
-func (h *Source) DryRun(to string) (admin.PromoteResult, error) {
+// DryRun is like Plan, but also surveys the nodes and applies the promotion rule, as the target
+// does in a real switchover.
+func (h *Source) DryRun(ctx context.Context, to string) (admin.PromoteResult, error) {
 	r, err := h.Plan(to)
 	if err != nil || r.Already {
 		return r, err
 	}
-	if why := checkTarget(r.Node, h.o.Condition(r.Node), failover.ByOperator); why != nil {
-		err = refusal.Set(&r, *why)
+	plan := failover.PlanSwitchover(h.o.Survey(ctx, ""), r.Node)
+	if !plan.Allowed {
+		err = refusal.Set(&r, plan.Refusals...)
+		return r, err
 	}
-	return r, err
+	r.Sync.K = plan.Next.K
+	return r, nil
 }
 
 // chooseAndPrepare chooses the target and asks it to prepare. It changes nothing and does not pause

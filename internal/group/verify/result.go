@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
+	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -117,13 +119,19 @@ func (v *Verifier) recordResult(found admin.Verification) {
 		slog.Any("odd", found.Mismatched), slog.String("result", found.Summary))
 }
 
+// AlarmIfWrong raises [AlarmDiffers] if the state that node has just opened or received is marked
+// as wrong.
+func AlarmIfWrong(registry *alarms.Registry, state *store.State, node string) {
+	if state.Wrong() {
+		registry.Raise(AlarmDiffers, describeVerdict([]string{node})+": see replctl verify --keys")
+	}
+}
+
 // Run verifies all data nodes periodically while this node is the active. Each run costs one log
 // record and a rate-limited read of each state.
 func (v *Verifier) Run(ctx context.Context) error {
 	o := v.o
-	if o.Store.State.Wrong() {
-		o.Alarms.Raise(AlarmDiffers, describeVerdict([]string{o.Node})+": see replctl verify --keys")
-	}
+	AlarmIfWrong(o.Alarms, o.Store.State, o.Node)
 	if o.Every == 0 {
 		return nil
 	}
