@@ -119,7 +119,17 @@ func (p *probe) Committed(epoch wal.Epoch, log *wal.Log, lsn wal.LSN) {
 		}
 		return
 	}
-	if end := p.check.End().LSN; int(end) < len(p.writes) {
+	end := p.check.End().LSN
+	for _, f := range frames {
+		if int(f.First) > len(p.writes) {
+			break
+		}
+		// The first frames of the new epoch take the place of discarded records too.
+		if known := p.writes[f.First-1].epoch; known != 0 && known != f.Epoch {
+			end = min(end, f.First-1)
+		}
+	}
+	if int(end) < len(p.writes) {
 		// A promotion with data loss shortened the history.
 		p.discarded = append(p.discarded, p.writes[end:]...)
 		p.writes = p.writes[:end]

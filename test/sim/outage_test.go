@@ -60,6 +60,7 @@ func TestPinnedOutages(t *testing.T) {
 		1145, // the plan of a switchover ignored the target's sync set
 		1256, // a restart during the first election
 		1262, // a volume returned after its voter had been replaced
+		2354, // the judge kept the first record that a promotion had discarded with consent
 	} {
 		if r := runInBubble(t, DrawOutage(seed), nil); r.Err != nil {
 			t.Error(r.Report())
