@@ -93,10 +93,16 @@ func TestConditionAsOlderReleasesSeeIt(t *testing.T) {
 // R11, R30: only its own failed attempt lets a blank candidate disregard the token.
 func TestFirstStartAfterTokenTimeout(t *testing.T) {
 	m := NewMachine(MachineOptions{Node: "a", Nodes: []string{"a", "b"}, Shared: true})
+	var stored wal.Epoch // by the host of a
 	takesToken := func(holder string, epoch wal.Epoch) bool {
 		blank := []Answer{{Node: "a", Reachable: true, Blank: true}, {Node: "b", Reachable: true, Blank: true}}
+		blank[0].FirstEpoch = stored
 		survey := &SurveyDone{Answers: blank, Token: Record{Rev: 1, Epoch: epoch, Holder: holder}}
-		m.Step(PromoteRequested{Options: PromoteOptions{Surveyed: survey}})
+		for _, action := range m.Step(PromoteRequested{Options: PromoteOptions{Surveyed: survey}}) {
+			if a, ok := action.(AcquireToken); ok && a.First {
+				stored = a.Record.Epoch
+			}
+		}
 		defer m.Step(TokenLost{Attempt: m.attempt, Err: ErrTimeout})
 		return m.wait.stage == stageToken
 	}

@@ -95,7 +95,7 @@ func (l *Log) saveDivergedFrames(from Position, o SaveOptions) (Diverged, error)
 	})
 }
 
-// WriteDiverged saves a suffix in dir, atomically and durably, and returns its description. Cluster,
+// WriteDiverged saves a suffix in dir, atomically and durably, and describes it. Cluster,
 // Group, From, To and Reason of d must be set. frames calls write with each frame of the suffix.
 func WriteDiverged(
 	fs vfs.FS, dir string, d Diverged, frames func(write func(*Frame) error) error,

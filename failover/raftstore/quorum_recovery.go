@@ -213,8 +213,8 @@ func (s *Store) announceBranch(ctx context.Context) {
 	}
 }
 
-// announceTo notifies one voter of the current branch. It returns an error only if that voter cannot
-// vote with its journal.
+// announceTo notifies one voter of the current branch. It returns an error only if that voter
+// cannot vote with its journal.
 func (s *Store) announceTo(ctx context.Context, voter string) error {
 	a, err := s.callVoter(ctx, voter, rpcRequest{Op: opBranch, Branch: s.branch()})
 	if err != nil {

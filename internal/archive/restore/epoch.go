@@ -13,7 +13,7 @@ import (
 // may have had later ones, which clients hold as fencing tokens and in ids of the change feed.
 const epochGap = 1000
 
-// GrantEpochs makes node the holder of each of the epochs, in order, in the epoch file of a restored
+// GrantEpochs makes node the holder of each epoch, in order, in the epoch file of a restored
 // copy, and a voter. It skips those that are not new. dir is the directory of the group.
 func GrantEpochs(dir, node string, epochs ...wal.Epoch) error {
 	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: "epoch", Create: true}

@@ -26,8 +26,8 @@ type Need struct {
 	// Later estimates how much more the account will ask for before it can free these bytes. It is
 	// not charged, but requests are admitted only so far that they can get it one after the other.
 	Later int
-	// Answer says that another node holds memory until these bytes are granted. The requests of this
-	// node may be waiting for that memory, so the last eighth is granted in their place.
+	// Answer says that another node holds memory until these bytes are granted. The requests of
+	// this node may be waiting for that memory, so the last eighth is granted in their place.
 	Answer bool
 }
 
