@@ -26,9 +26,6 @@ type Need struct {
 	// Later estimates how much more the account will ask for before it can free these bytes. It is
 	// not charged, but requests are admitted only so far that they can get it one after the other.
 	Later int
-	// Answer says that another node holds memory until these bytes are granted. The requests of
-	// this node may be waiting for that memory, so the last eighth is granted in their place.
-	Answer bool
 }
 
 type waiter struct {
@@ -101,7 +98,7 @@ func (c *Charge) claimLocked(n Need) claim {
 	a := c.account
 	return claim{
 		account: a, has: c.bytes, more: c.missing(n.Bytes), later: int64(n.Later), request: c.part == Input,
-		held: a.buffers() + a.parts[Records], input: a.parts[Input], answer: n.Answer,
+		held: a.buffers() + a.parts[Records], input: a.parts[Input],
 	}
 }
 

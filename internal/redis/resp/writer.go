@@ -113,13 +113,6 @@ func (w *Writer) Reset(keep int) {
 	w.buf, w.begin = w.buf[:0], 0
 }
 
-// Shrink frees the unused capacity if that exceeds both keep and the length.
-func (w *Writer) Shrink(keep int) {
-	if cap(w.buf)-len(w.buf) > max(keep, len(w.buf)) {
-		w.buf = largevalue.Append(nil, w.buf)
-	}
-}
-
 // Take returns the buffered bytes and transfers their ownership to the caller.
 func (w *Writer) Take() []byte {
 	b := w.buf
@@ -179,11 +172,6 @@ func (w *Writer) OK() {
 // maxUngatedError is the length up to which an error does not ask the [Gate]. A command that has
 // failed, such as a killed script, must not run again because its error had to wait for memory.
 const maxUngatedError = 1 << 10
-
-// IsUngatedError reports whether reply is an error that is too short to wait for memory.
-func IsUngatedError(reply []byte) bool {
-	return len(reply) > 0 && reply[0] == '-' && len(reply) <= maxUngatedError+len("-\r\n")
-}
 
 // Error writes an error reply; s begins with its code. Line ends around it are dropped, those
 // inside become spaces.

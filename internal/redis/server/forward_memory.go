@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -13,15 +12,6 @@ import (
 // This file charges forwarded requests and answers to the sessions at both ends of a link (R29). A
 // message gets all of its memory before it is read, so half-received ones cannot wait for each
 // other. Meanwhile its sender waits for the link's window.
-//
-// Two nodes must not wait for each other, so every command takes its memory in the same order:
-//
-//  1. on the standby, for the request
-//  2. on the active, for the request, the record and the reply
-//  3. on the standby, for the answer
-//
-// It never waits for one of these while it holds a later one. The first and the last come from the
-// same budget, which keeps a part for the last; see [membudget.Need.Answer].
 
 // message is what decides how a request or answer gets its memory.
 type message struct {
@@ -80,72 +70,26 @@ func (h *linkHandler) admitRequest(size int) (refusal string) {
 type answerRoom struct {
 	handler *linkHandler
 	bytes   int
-
-	// What the command that has lacked room needs; zero if there is none.
-	answer          int // on the standby
-	output, records int // on the active
 }
 
 var errNoRoom = resp.Errorf("OOM", "the reply does not fit within limits.memory of the standby. "+
 	"Nothing was done: split the command, or raise limits.memory")
 
-// checkRoom denies the command in progress if the standby has no room for the answer so far. It is
-// called when the reply, which begins at from, is complete, and the command can still be undone.
-// err is the result of its handler.
-func (m *sessionMemory) checkRoom(from int, err error) {
-	r, out := &m.room, m.s.out
-	if r.handler == nil || out.Len() <= r.bytes {
-		return
-	}
-	switch {
-	case m.denied != nil || out.Overflow():
-	case err != nil && !errors.Is(err, commands.ErrReplied):
-	case m.command == nil || resp.IsUngatedError(out.Bytes()[from:]):
-	case m.canRestart():
-		r.answer = out.Len()
-		r.records = m.records.Bytes()
-		m.wanted, m.need = &m.output, membudget.Need{Bytes: m.output.Bytes()}
-		m.denied = commands.ErrOverrun
-	case m.command.waitedInVain && out.Len() > neverRefused:
-		m.denied = errNoRoom
-	}
-}
+func (r *answerRoom) lacks(n int) bool { return r.handler != nil && n > r.bytes }
 
-// obtainWithRoom is like [sessionMemory.obtain] for a command that has lacked room. It takes all
-// the memory that the command is known to need, first on the active and then on the standby.
-func (m *sessionMemory) obtainWithRoom(c *membudget.Charge, n int) error {
-	r := &m.room
-	if c == &m.records {
-		r.records = n
-	} else {
-		r.output = n
-	}
-	if r.bytes > forward.FreeRoom {
-		if err := r.ask(0, 0); err != nil {
-			return err
-		}
-	}
-	both := membudget.Need{Bytes: r.output + r.records} // so that it holds neither while it waits
-	if err := m.obtain(&m.output, both, m.s.presence.Watch); err != nil {
-		return err
-	}
-	m.records.Set(r.records)
-	m.output.Set(r.output) // ends the turn, which must not wait for the standby
-
-	slack := max(r.answer/8, forward.FreeRoom) // the data may change before the next execution
-	return r.ask(r.answer, r.answer+slack)
-}
-
-// ask replaces the room with one of least to most bytes. Its errors are those of
+// await returns once the standby has room for n bytes. Its errors are those of
 // [sessionMemory.obtain].
-func (r *answerRoom) ask(least, most int) error {
+func (r *answerRoom) await(n int) error {
+	if !r.lacks(n) {
+		return nil
+	}
 	h := r.handler
 	if h.s.presence.StopWatching() {
 		h.setReadDeadline(time.Time{})
 	}
-	room, err := h.link.AskRoom(least, most)
+	room, err := h.link.AskRoom(n, max(n, 2*r.bytes)) // so that a growing reply rarely asks
 	r.bytes = max(room, forward.FreeRoom)
-	if err == nil && room < least {
+	if err == nil && room < n {
 		return membudget.ErrExhausted
 	}
 	return err
@@ -179,10 +123,10 @@ func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
 	c := m.account.NewCharge(membudget.Output)
 	watch := func() {} // the link does so; see [forwarder.watchClient]
 	room = most
-	err := m.obtain(&c, membudget.Need{Bytes: room, Answer: true}, watch)
+	err := m.obtain(&c, membudget.Need{Bytes: room}, watch)
 	if errors.Is(err, membudget.ErrOversized) {
 		room = least
-		err = m.obtain(&c, membudget.Need{Bytes: room, Answer: true}, watch)
+		err = m.obtain(&c, membudget.Need{Bytes: room}, watch)
 	}
 	if err != nil {
 		c.Set(0)
@@ -213,7 +157,7 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 		copies = 2
 	}
 	m := &s.memory
-	n := membudget.Need{Bytes: m.output.Bytes() + copies*size, Answer: true}
+	n := membudget.Need{Bytes: m.output.Bytes() + copies*size}
 	f.room.moveTo(&m.output)
 	err := m.reserveMessage(&m.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, n, s.presence.Watch)
 	// A session that is being closed still finishes its message.

@@ -168,12 +168,12 @@ func laterNeed(size int) int { return 4 * size }
 func (m *sessionMemory) await() {
 	s, charge := m.s, m.wanted
 	m.wanted = nil
-	s.out.Shrink(keepOutput) // it may have grown for the reply that was discarded
 	s.releaseSpareOutput()
 	var err error
-	if m.room.answer > 0 {
-		err = m.obtainWithRoom(charge, m.need.Bytes)
-	} else {
+	if charge == &m.output {
+		err = m.room.await(m.need.Bytes)
+	}
+	if err == nil {
 		err = m.obtain(charge, m.need, s.presence.Watch)
 	}
 	switch {
@@ -296,10 +296,12 @@ func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
 		c.Set(n)
 	case m.canRestart():
 		need := membudget.Need{Bytes: ahead}
-		if !c.TryGrow(need) {
+		if (c == &m.output && m.room.lacks(n)) || !c.TryGrow(need) {
 			m.wanted, m.need = c, need
 			m.denied = commands.ErrOverrun
 		}
+	case c == &m.output && m.command.waitedInVain && m.room.lacks(n) && n > neverRefused:
+		m.denied = errNoRoom
 	case c.GrowIfFits(ahead):
 	case n <= neverRefused:
 		c.Set(n)

@@ -211,10 +211,7 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	default:
 		e.local = true
 	}
-	from := s.out.Len()
-	err = tx.run()
-	s.memory.checkRoom(from, err)
-	return err
+	return tx.run()
 }
 
 // qualifyRefusal corrects the error, at offset from of the output, of an irreversible transaction.
