@@ -106,7 +106,8 @@ func checkAfterCutOver(state *kv.ReadView) error {
 	}
 	return admin.RefusedErrorf("the recovery target is before the cut-over of a reshard, when the "+
 		"group did not yet serve, so nothing was changed; that time is in the archive of the old "+
-		"cluster: run replctl restore DIR --from URL --of %s --as NAME", cmp.Or(plan.From.Name, "OLD"))
+		"cluster: run replctl restore DIR --config FILE --as NAME with a configuration file of %s, "+
+		"which names its groups", cmp.Or(plan.From.Name, "that cluster"))
 }
 
 func removeUnlessLocked(dir string) error {
