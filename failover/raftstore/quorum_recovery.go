@@ -195,7 +195,7 @@ func (s *Store) announceBranch(ctx context.Context) {
 				if errors.Is(err, errReplaced) {
 					replacedSince[v] = cmp.Or(earlier[v], time.Now())
 					if time.Since(replacedSince[v]) < s.o.Timeout/2 {
-						return // it may yet rejoin by itself
+						return // it may still rejoin automatically
 					}
 				}
 				if err != nil {

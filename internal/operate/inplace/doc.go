@@ -5,7 +5,7 @@
 //
 // [Plan] changes nothing. If the node runs, [Restore.Run] builds the copy beside the group's
 // directory, and the group is unchanged until the node gets the copy. From then on, the node
-// completes or aborts the restore by itself, so the caller may be interrupted at any point. If the
+// completes or aborts the restore without the caller, which may be interrupted at any point. If the
 // node is stopped, the copy goes to the group's directory, and the node continues when it starts.
 //
 // An error that calls for an exit code of its own matches an [*admin.Error]:
