@@ -13,11 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/operate/certs"
 )
-
-// certExpiryWarning is how long before expiry certs list warns about a certificate.
-const certExpiryWarning = 30 * 24 * time.Hour
 
 func (a *app) certsCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -153,7 +151,7 @@ for another 30 days, 3 if one expires sooner or has expired, and 1 if a file can
 				}
 				for _, c := range all {
 					row := a.newCertRow(path, c)
-					if row.Left < certExpiryWarning {
+					if row.Left < certfiles.ExpiryWarning {
 						code = exitDegraded
 					}
 					rows = append(rows, row)
@@ -207,7 +205,7 @@ func (a *app) emitCerts(rows []certRow) error {
 			switch {
 			case r.Left <= 0:
 				left = "EXPIRED"
-			case r.Left < certExpiryWarning:
+			case r.Left < certfiles.ExpiryWarning:
 				left += ", renew"
 			}
 			cells = append(cells, []string{r.File, r.Kind, strings.Join(r.Names, " "), r.Key, r.NotAfter.Format(time.RFC3339), left})

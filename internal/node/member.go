@@ -104,7 +104,8 @@ func (m *member) openJournal() (err error) {
 		return err
 	}
 	m.logLimiter, m.alarms = newLogLimiter(m.logger, m.events), alarms.New(m.events)
-	m.certificate.id, m.certificate.events, m.certificate.alarms = m.o.TLS, m.events, m.alarms
+	m.certificate.loaders = m.o.allCertificates()
+	m.certificate.events, m.certificate.alarms = m.events, m.alarms
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/group"
 	"repld/internal/operate/certs"
@@ -23,6 +24,9 @@ type Options struct {
 	LogLost func() uint64
 	// TLS secures the connections between nodes. If it is nil, they use plain text.
 	TLS *certs.Identity
+	// Certificates are those of the other listeners and clients. The node reloads them, and raises
+	// their alarm.
+	Certificates []*certfiles.Loader
 	// Listen opens the peer listener. It is required if there are peers.
 	Listen func() (net.Listener, error)
 	Dial   func(ctx context.Context, addr string) (net.Conn, error) // default TCP

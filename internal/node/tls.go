@@ -2,11 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/group"
 	"repld/internal/group/alarms"
 	"repld/internal/operate/certs"
@@ -19,10 +23,9 @@ const (
 	certificateCheckInterval = 10 * time.Second // how often expiry is checked
 )
 
-// certificateMonitor watches the certificate that a node presents to its peers. id is nil without
-// TLS.
+// certificateMonitor watches the certificates of all listeners and clients of a node.
 type certificateMonitor struct {
-	id             *certs.Identity
+	loaders        []*certfiles.Loader
 	events         *events.Log
 	alarms         *alarms.Registry
 	reportedExpiry atomic.Int64 // expiry last written to the event journal, in Unix nanoseconds
@@ -38,9 +41,9 @@ func configureMeshTLS(o *replicate.MeshOptions, id *certs.Identity, journal *eve
 	}
 }
 
-// tasks returns the task that watches the certificate, or none without TLS.
+// tasks returns the task that watches the certificates, or none without TLS.
 func (c *certificateMonitor) tasks() []group.Task {
-	if c.id == nil {
+	if len(c.loaders) == 0 {
 		return nil
 	}
 	return []group.Task{{Name: "certificates", Run: c.run}}
@@ -48,16 +51,6 @@ func (c *certificateMonitor) tasks() []group.Task {
 
 // run reloads changed certificate files and raises an alarm as they near expiry.
 func (c *certificateMonitor) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = c.id.Run(ctx) // always returns nil
-	}()
-	defer func() {
-		cancel()
-		<-done
-	}()
 	t := time.NewTicker(certificateCheckInterval)
 	defer t.Stop()
 	for {
@@ -71,22 +64,30 @@ func (c *certificateMonitor) run(ctx context.Context) error {
 }
 
 func (c *certificateMonitor) check(now time.Time) {
-	if end := c.id.NotAfter(); c.reportedExpiry.Swap(end.UnixNano()) != end.UnixNano() {
+	var problems []string
+	for _, l := range c.loaders {
+		problems = append(problems, l.Problems(now)...)
+	}
+	if end := earliestExpiry(c.loaders); c.reportedExpiry.Swap(end.UnixNano()) != end.UnixNano() {
 		c.events.Record(events.Security, "certificate loaded", slog.Time("not_after", end))
 	}
-	if text := c.id.Problem(now); text != "" {
-		c.alarms.Raise(alarmCertificate, text)
+	if len(problems) == 0 {
+		c.alarms.Clear(alarmCertificate)
 		return
 	}
-	c.alarms.Clear(alarmCertificate)
+	slices.Sort(problems) // listeners may share a file
+	c.alarms.Raise(alarmCertificate, strings.Join(slices.Compact(problems), "; "))
 }
 
-// reload reloads the certificate files. If they are invalid, the old ones stay in use.
-func (c *certificateMonitor) reload() error {
-	if c.id == nil {
+// ReloadCertificates reloads all certificates. If some are invalid, their old ones stay in use.
+func (m *member) ReloadCertificates() (err error) {
+	c := &m.certificate
+	if len(c.loaders) == 0 {
 		return nil
 	}
-	err := c.id.Reload()
+	for _, l := range c.loaders {
+		err = errors.Join(err, l.Reload())
+	}
 	if err != nil {
 		err = fmt.Errorf("reload certificates: %w", err)
 		c.events.Record(events.Security, "certificates not reloaded", slog.Any("error", err))
@@ -95,13 +96,21 @@ func (c *certificateMonitor) reload() error {
 	return err
 }
 
-// ReloadCertificates reloads the peer certificates. If they are invalid, the old ones stay in use.
-func (m *member) ReloadCertificates() error { return m.certificate.reload() }
-
-// certificateExpiry returns when the node's certificate expires, or the zero time if it has none.
-func (o *Options) certificateExpiry() time.Time {
+func (o *Options) allCertificates() []*certfiles.Loader {
 	if o.TLS == nil {
-		return time.Time{}
+		return o.Certificates
 	}
-	return o.TLS.NotAfter()
+	return append([]*certfiles.Loader{o.TLS.Loader}, o.Certificates...)
+}
+
+// certificateExpiry returns when the first certificate expires, or the zero time if there is none.
+func (o *Options) certificateExpiry() time.Time { return earliestExpiry(o.allCertificates()) }
+
+func earliestExpiry(loaders []*certfiles.Loader) (first time.Time) {
+	for _, l := range loaders {
+		if end := l.NotAfter(); first.IsZero() || end.Before(first) {
+			first = end
+		}
+	}
+	return first
 }

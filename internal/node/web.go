@@ -33,7 +33,7 @@ func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	m.collectAlarmKinds(out)
 	if end := m.o.certificateExpiry(); !end.IsZero() {
-		gauge("certificate_expiry_timestamp_seconds", "when the peer certificate or its CA expires", float64(end.Unix()))
+		gauge("certificate_expiry_timestamp_seconds", "when the first certificate or CA in use expires", float64(end.Unix()))
 	}
 	count("events_lost_total", "events that the journal could not write", float64(m.events.LostCount()))
 	if lost := m.o.LogLost; lost != nil {

@@ -34,9 +34,6 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	if d.o.CacheFile != "" {
 		tasks.Go(func() { d.updateCache(ctx) })
 	}
-	if d.o.TLS != nil {
-		tasks.Go(func() { _ = d.o.TLS.Run(ctx) }) // always returns nil
-	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+pathReports, d.serveReports)
 	mux.Handle("GET "+admin.GroupPrefix+"{group}"+admin.Status.Path, api)

@@ -11,7 +11,6 @@ import (
 	"repld/internal/base/connlimit"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/server"
@@ -94,16 +93,4 @@ func loadACL(c *config.Config) (*acl.List, error) {
 		return nil, fmt.Errorf("%s: %w", c.Client.ACLFile, err)
 	}
 	return a, nil
-}
-
-// withTLS wraps l in TLS if its configuration section has a certificate.
-func withTLS(section string, l net.Listener, o certs.ServerOptions) (net.Listener, error) {
-	if o.Cert == "" {
-		return l, nil
-	}
-	s, err := certs.NewServer(l, o)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s tls: %w", section, err), l.Close())
-	}
-	return s, nil
 }

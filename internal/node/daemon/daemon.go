@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
@@ -38,6 +39,8 @@ type daemon struct {
 	member groupMember    // same as node; nil if node hosts several groups
 	data   *node.Node     // same as member; nil for a witness
 	token  failover.Store // nil if the node opens its own store
+
+	clientTLS, sentinelTLS *certfiles.Loader // nil without TLS
 
 	effectiveConfig atomic.Pointer[config.Config]    // config with reloaded settings applied
 	offeredService  atomic.Pointer[failover.Service] // derived from effectiveConfig
@@ -67,6 +70,9 @@ type groupMember interface {
 // open opens the node that is configured.
 func (d *daemon) open() (err error) {
 	d.setEffectiveConfig(d.config)
+	if err := d.openListenerCertificates(); err != nil {
+		return err
+	}
 	if len(d.config.Groups) > 0 {
 		d.node, err = newGroupSupervisor(d)
 		return err
@@ -76,6 +82,7 @@ func (d *daemon) open() (err error) {
 		return err
 	}
 	o.LogLost, o.PendingRestart, d.token = d.process.o.LogLost, &d.pendingRestart, o.Token
+	o.Certificates = append(o.Certificates, inUse(d.clientTLS, d.sentinelTLS)...)
 	o.Version, o.Service = d.process.o.Version, d.offeredService.Load
 	o.DiagnoseHost = func(ctx context.Context) admin.Checkup { return collectDiagnostics(ctx, d.effectiveConfig.Load()) }
 	if o.CloseToken != nil {

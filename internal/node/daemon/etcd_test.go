@@ -3,14 +3,17 @@ package daemon
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/operate/certs"
-	"repld/internal/operate/config"
 )
 
 // The etcd client certificate may be renewed while the node runs. Each handshake uses the current
@@ -26,11 +29,12 @@ func TestEtcdCertificateIsReadAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair := config.Etcd{Cert: filepath.Join(r.Dir, "a.crt"), Key: filepath.Join(r.Dir, "a.key")}
-	secured, err := etcdTLS(&pair)
+	pair := certs.Files{Cert: filepath.Join(r.Dir, "a.crt"), Key: filepath.Join(r.Dir, "a.key")}
+	loader, err := certfiles.Open(certfiles.Options{Files: pair})
 	if err != nil {
 		t.Fatal(err)
 	}
+	secured := etcdTLS(loader, nil)
 	secured.InsecureSkipVerify = true // the server's certificate is not under test
 	own, err := tls.LoadX509KeyPair(pair.Cert, pair.Key)
 	if err != nil {
@@ -74,5 +78,33 @@ func TestGRPCLog(t *testing.T) {
 	l.Errorf("too many %s", "pings")
 	if text := b.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, `level=WARN msg=grpc text="too many pings"`) {
 		t.Errorf("%s", text)
+	}
+}
+
+func TestEtcdIsVerifiedWithCurrentCA(t *testing.T) {
+	t.Parallel()
+	r := certs.Request{Dir: t.TempDir(), Cluster: "shop", Node: "etcd", Hosts: []string{"192.0.2.1"}}
+	next := certs.Request{Dir: t.TempDir(), Cluster: "next"}
+	_, firstErr := certs.InitCA(r)
+	_, nextErr := certs.InitCA(next)
+	leaf, leafErr := certs.Issue(r)
+	ca := filepath.Join(r.Dir, certs.CACert)
+	loader, err := certfiles.Open(certfiles.Options{Files: certs.Files{CA: ca}})
+	if err := errors.Join(firstErr, nextErr, leafErr, err); err != nil {
+		t.Fatal(err)
+	}
+	accepts := func(c *tls.Config, name string) bool {
+		s := tls.ConnectionState{ServerName: name, PeerCertificates: []*x509.Certificate{leaf}}
+		return c.VerifyConnection(s) == nil
+	}
+	own := etcdTLS(loader, []string{"https://192.0.2.1:2379"})
+	if !accepts(own, "") || !accepts(own, "etcd") {
+		t.Error("the right certificate is refused")
+	}
+	if accepts(own, "other") || accepts(etcdTLS(loader, []string{"https://192.0.2.2:2379"}), "") {
+		t.Error("the certificate of another host is accepted")
+	}
+	if err := os.Rename(filepath.Join(next.Dir, certs.CACert), ca); err != nil || accepts(own, "etcd") {
+		t.Errorf("the replaced CA is still trusted: %v", err)
 	}
 }

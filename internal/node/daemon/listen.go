@@ -7,7 +7,6 @@ import (
 	"repld/internal/base/connlimit"
 	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/certs"
 )
 
 // service is a listener and the functions that run and stop it.
@@ -72,16 +71,7 @@ func (d *daemon) listenShared() (out []service, err error) {
 		if err != nil {
 			return out, fmt.Errorf("listen for sentinel clients: %w", err)
 		}
-		if l, err = withTLS("sentinel", l, certs.ServerOptions{
-			Cert:       s.TLSCert,
-			Key:        s.TLSKey,
-			ClientCA:   s.TLSCA,
-			Logger:     d.logger,
-			Handshakes: d.process.handshakes,
-			LogLimiter: d.node.LogLimiter(),
-		}); err != nil {
-			return out, err
-		}
+		l = d.withTLS(l, d.sentinelTLS)
 		out = append(out, service{
 			name:  "sentinel",
 			serve: func() error { return d.node.ServeSentinel(l) },

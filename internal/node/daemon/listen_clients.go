@@ -5,7 +5,6 @@ import (
 	"net"
 
 	"repld/internal/base/unixsocket"
-	"repld/internal/operate/certs"
 )
 
 // clientListener is a listener for clients, and the function that serves it.
@@ -67,7 +66,5 @@ func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, err
 			return nil, err
 		}
 	}
-	return withTLS("client", l, certs.ServerOptions{
-		Cert: c.TLSCert, Key: c.TLSKey, ClientCA: c.TLSCA, Logger: d.logger, Handshakes: d.process.handshakes, LogLimiter: d.node.LogLimiter(),
-	})
+	return d.withTLS(l, d.clientTLS), nil
 }

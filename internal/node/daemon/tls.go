@@ -4,9 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/operate/certs"
 	"repld/internal/operate/config"
 )
@@ -22,34 +26,99 @@ func loadTLSIdentity(c *config.Config, logger *slog.Logger) (*certs.Identity, er
 	return id, nil
 }
 
+// openCertificates returns nil if the section of the configuration names no files.
+func openCertificates(section string, o certfiles.Options) (*certfiles.Loader, error) {
+	if o.Files == (certs.Files{}) {
+		return nil, nil
+	}
+	l, err := certfiles.Open(o)
+	if err != nil {
+		return nil, fmt.Errorf("%s tls: %w", section, err)
+	}
+	return l, nil
+}
+
+func openClientCertificates(c *config.Config, logger *slog.Logger) (*certfiles.Loader, error) {
+	if c.Role == config.RoleWitness || c.Client.TLSCert == "" {
+		return nil, nil
+	}
+	files := certs.Files{CA: c.Client.TLSCA, Cert: c.Client.TLSCert, Key: c.Client.TLSKey}
+	return openCertificates("client", certfiles.Options{Files: files, Logger: logger})
+}
+
+func openSentinelCertificates(c *config.Config, logger *slog.Logger) (*certfiles.Loader, error) {
+	if c.Sentinel.TLSCert == "" {
+		return nil, nil
+	}
+	files := certs.Files{CA: c.Sentinel.TLSCA, Cert: c.Sentinel.TLSCert, Key: c.Sentinel.TLSKey}
+	return openCertificates("sentinel", certfiles.Options{Files: files, Logger: logger})
+}
+
+func openEtcdCertificates(c *config.Config, logger *slog.Logger) (*certfiles.Loader, error) {
+	if c.Token.Store != config.StoreEtcd {
+		return nil, nil
+	}
+	files := certs.Files{CA: c.Token.Etcd.CA, Cert: c.Token.Etcd.Cert, Key: c.Token.Etcd.Key}
+	return openCertificates("etcd", certfiles.Options{Files: files, Lenient: true, Logger: logger})
+}
+
+// inUse returns the loaders that are not nil.
+func inUse(all ...*certfiles.Loader) []*certfiles.Loader {
+	return slices.DeleteFunc(all, func(l *certfiles.Loader) bool { return l == nil })
+}
+
+// openListenerCertificates reads the certificates of the ports through which clients reach d.
+func (d *daemon) openListenerCertificates() (err error) {
+	c := d.config
+	if d.siblings != nil {
+		d.sentinelTLS = d.siblings.parent.sentinelTLS
+	} else if c.Sentinel.Listen != "" {
+		d.sentinelTLS, err = openSentinelCertificates(c, d.logger)
+	}
+	if err == nil && len(c.Groups) == 0 && (c.Client.TCP != "" || c.Client.ForwardListen != "") {
+		d.clientTLS, err = openClientCertificates(c, d.logger)
+	}
+	return err
+}
+
+// withTLS wraps l in TLS, unless certificates is nil.
+func (d *daemon) withTLS(l net.Listener, certificates *certfiles.Loader) net.Listener {
+	if certificates == nil {
+		return l
+	}
+	return certs.NewServer(l, certs.ServerOptions{
+		Certificates: certificates,
+		Logger:       d.logger,
+		Handshakes:   d.process.handshakes,
+		LogLimiter:   d.node.LogLimiter(),
+	})
+}
+
 // checkConfiguredFiles validates the files, users and groups that the configuration names, as a
 // start would.
 func checkConfiguredFiles(c *config.Config) (warning string, err error) {
 	_, err = loadACL(c)
 	errs := []error{err}
-	cl, s := c.Client, c.Sentinel
+	cl := c.Client
 	if c.Role == config.RoleWitness {
 		cl = config.Client{} // a witness serves no clients
 	}
 	for _, x := range []struct {
 		section       string
 		users, groups []string
-		tls           certs.ServerOptions
 	}{
-		{"client", cl.Users, cl.Groups, certs.ServerOptions{Cert: cl.TLSCert, Key: cl.TLSKey, ClientCA: cl.TLSCA}},
-		{"admin", c.Admin.Users, c.Admin.Groups, certs.ServerOptions{}},
-		{"sentinel", nil, nil, certs.ServerOptions{Cert: s.TLSCert, Key: s.TLSKey, ClientCA: s.TLSCA}},
+		{"client", cl.Users, cl.Groups},
+		{"admin", c.Admin.Users, c.Admin.Groups},
 	} {
 		if _, err := resolveAllowlist(x.users, x.groups); err != nil {
 			errs = append(errs, fmt.Errorf("%s socket: %w", x.section, err))
 		}
-		if x.tls.Cert == "" {
-			continue
-		}
-		if err := x.tls.Check(); err != nil {
-			errs = append(errs, fmt.Errorf("%s tls: %w", x.section, err))
-		}
 	}
+	clients, clientErr := openClientCertificates(c, nil)
+	sentinel, sentinelErr := openSentinelCertificates(c, nil)
+	etcd, etcdErr := openEtcdCertificates(c, nil)
+	errs = append(errs, clientErr, sentinelErr, etcdErr)
+	loaders := inUse(clients, sentinel, etcd)
 	if c.Token.Path != "" { // never created by a node, since it may be unmounted storage
 		if _, err := os.ReadDir(c.Token.Path); err != nil {
 			errs = append(errs, fmt.Errorf("token store: %w", err))
@@ -58,9 +127,14 @@ func checkConfiguredFiles(c *config.Config) (warning string, err error) {
 	if c.TLS.Enabled() {
 		id, err := loadTLSIdentity(c, slog.New(slog.DiscardHandler))
 		if err == nil {
-			warning = id.Problem(time.Now())
+			loaders = append(loaders, id.Loader)
 		}
 		errs = append(errs, err)
 	}
-	return warning, errors.Join(errs...)
+	var problems []string
+	for _, l := range loaders {
+		problems = append(problems, l.Problems(time.Now())...)
+	}
+	slices.Sort(problems)
+	return strings.Join(slices.Compact(problems), "; "), errors.Join(errs...)
 }

@@ -152,7 +152,7 @@ type NodeStatus struct {
 	Alarms     []string `json:"alarms,omitempty"`
 	AlarmNames []string `json:"alarm_names,omitempty"` // the name of each entry in Alarms
 
-	// Expiry of the node's certificate; zero without TLS between nodes.
+	// The earliest expiry of the node's certificates; zero without TLS.
 	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"`
 	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
 	// older versions.

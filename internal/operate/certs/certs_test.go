@@ -161,25 +161,23 @@ func TestReload(t *testing.T) {
 	}
 	id := load(t, dir, "a")
 	now := time.Now()
-	if p := id.Problem(now); !strings.Contains(p, "expires") {
+	if p := strings.Join(id.Problems(now), ""); !strings.Contains(p, "expires") {
 		t.Errorf("an hour before the end: %q", p)
 	}
-	if p := id.Problem(now.Add(2 * time.Hour)); !strings.Contains(p, "expired") {
+	if p := strings.Join(id.Problems(now.Add(2*time.Hour)), ""); !strings.Contains(p, "expired") {
 		t.Errorf("an hour after the end: %q", p)
 	}
 	if _, err := Renew(Request{Dir: dir, Node: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	id.reloadIfChanged()
-	if p := id.Problem(now); p != "" || id.NotAfter().Before(now.Add(NodeLifetime-time.Hour)) {
+	if p := strings.Join(id.Problems(now), ""); p != "" || id.NotAfter().Before(now.Add(NodeLifetime-time.Hour)) {
 		t.Errorf("after the renewal: %q, ends %v", p, id.NotAfter())
 	}
 	end := id.NotAfter()
 	if err := os.WriteFile(filepath.Join(dir, "a.crt"), []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	id.reloadIfChanged()
-	if p := id.Problem(now); !strings.Contains(p, "remain in use") || !id.NotAfter().Equal(end) {
+	if p := strings.Join(id.Problems(now), ""); !strings.Contains(p, "remain in use") || !id.NotAfter().Equal(end) {
 		t.Errorf("after damage: %q, ends %v", p, id.NotAfter())
 	}
 }

@@ -71,10 +71,10 @@ func (i *Identity) handshake(ctx context.Context, c *tls.Conn) (net.Conn, error)
 // config returns the TLS configuration common to both ends. The standard verification is replaced,
 // not skipped: Go checks the dialed host name, whereas repld checks the node name.
 func (i *Identity) config() *tls.Config {
-	m := i.current()
+	m := i.Current()
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		Certificates:           []tls.Certificate{m.cert},
+		Certificates:           m.Own,
 		ClientAuth:             tls.RequireAnyClientCert,
 		InsecureSkipVerify:     true,
 		SessionTicketsDisabled: true,
@@ -82,7 +82,7 @@ func (i *Identity) config() *tls.Config {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("the peer presented no certificate")
 			}
-			if err := verifyChain(m.roots, s.PeerCertificates, time.Now()); err != nil {
+			if err := verifyChain(m.Roots, s.PeerCertificates, time.Now()); err != nil {
 				return wrapVerifyError(err, s.PeerCertificates[0])
 			}
 			return nil

@@ -6,20 +6,15 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/durable"
-	"repld/internal/base/secret"
-	"repld/internal/base/textfile"
 )
-
-// maxFileBytes is the size limit of a certificate or key file.
-const maxFileBytes = 1 << 20
 
 const (
 	pemCert = "CERTIFICATE"
@@ -91,83 +86,5 @@ func replaceFile(path string, content []byte) error {
 	return durable.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
-func readFile(path string) ([]byte, fs.FileInfo, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, nil, fmt.Errorf("%s is not a regular file (type %v)", path, info.Mode().Type())
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err == nil && len(b) > maxFileBytes {
-		err = fmt.Errorf("%s has more than %d bytes", path, maxFileBytes)
-	}
-	return textfile.ToUTF8(b), info, err
-}
-
 // ReadCerts reads all certificates of a PEM file; there is at least one.
-func ReadCerts(path string) ([]*x509.Certificate, error) {
-	rest, _, err := readFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read certificates: %w", err)
-	}
-	var all []*x509.Certificate
-	for {
-		var block *pem.Block
-		block, rest = pem.Decode(rest)
-		if block == nil {
-			break
-		}
-		if block.Type != pemCert {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		all = append(all, c)
-	}
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate", path)
-	}
-	return all, nil
-}
-
-// readKey reads a private key from a private file.
-func readKey(path string) (crypto.Signer, error) {
-	b, info, err := readFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read key: %w", err)
-	}
-	if err := secret.CheckFilePrivate(path, info); err != nil {
-		return nil, fmt.Errorf("key %w", err)
-	}
-	for {
-		var block *pem.Block
-		if block, b = pem.Decode(b); block == nil {
-			return nil, fmt.Errorf("%s holds no private key", path)
-		}
-		var key any
-		switch block.Type {
-		case pemKey:
-			key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
-		case "EC PRIVATE KEY":
-			key, err = x509.ParseECPrivateKey(block.Bytes)
-		default:
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		if s, ok := key.(crypto.Signer); ok {
-			return s, nil
-		}
-		return nil, fmt.Errorf("%s: key of type %T cannot sign", path, key)
-	}
-}
+func ReadCerts(path string) ([]*x509.Certificate, error) { return certfiles.ReadCerts(path) }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/test/support/memnet"
 )
@@ -46,10 +47,11 @@ func withGreeter(t *testing.T, test func(*testing.T, *greeter)) {
 			client: &tls.Config{ServerName: "a", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}},
 		}
 		g.client.RootCAs.AddCert(ca[0])
-		g.Server, err = NewServer(g.port, ServerOptions{
-			Cert: node.Cert, Key: node.Key, ClientCA: node.CA, Handshakes: NewHandshakes(connlimit.NewFDBudget(8)),
-		})
+		own, err := certfiles.Open(certfiles.Options{Files: node})
 		check(t, err)
+		g.Server = NewServer(g.port, ServerOptions{
+			Certificates: own, Handshakes: NewHandshakes(connlimit.NewFDBudget(8)),
+		})
 		defer g.Close()
 		go func() {
 			for c, err := g.Accept(); err == nil; c, err = g.Accept() {

@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"repld/internal/base/certfiles"
 )
 
 // Key algorithms.
@@ -156,7 +158,7 @@ func Renew(r Request) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := readKey(filepath.Join(r.Dir, r.Node+".key"))
+	key, err := certfiles.ReadKey(filepath.Join(r.Dir, r.Node+".key"))
 	if err != nil {
 		return nil, err
 	}
@@ -217,10 +219,10 @@ func readCA(dir string) (bundle []*x509.Certificate, key crypto.Signer, err erro
 	if bundle, err = ReadCerts(filepath.Join(dir, CACert)); err != nil {
 		return nil, nil, err
 	}
-	if key, err = readKey(filepath.Join(dir, CAKey)); err != nil {
+	if key, err = certfiles.ReadKey(filepath.Join(dir, CAKey)); err != nil {
 		return nil, nil, err
 	}
-	if checkKeyPair(key, bundle[0]) != nil {
+	if certfiles.CheckKeyPair(key, bundle[0]) != nil {
 		return nil, nil, fmt.Errorf("%s does not belong to %s", CAKey, CACert)
 	}
 	return bundle, key, nil

@@ -110,11 +110,7 @@ func TestRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	expired := load(t, good, "a")
-	old, err := loadIdentityFiles(Options{Files: files(good, "old"), Cluster: "shop", Node: "old"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	expired.mu.now.cert, expired.mu.now.leaf = old.cert, old.leaf
+	expired.Loader = load(t, good, "old").Loader
 
 	// Disable the dialer's checks, so that the acceptor must reject the connection.
 	blind := func(id *Identity, change func(*tls.Config)) func(*replicate.MeshOptions) {
@@ -123,7 +119,7 @@ func TestRefused(t *testing.T) {
 			o.WrapClient = func(ctx context.Context, c net.Conn, _ string) (net.Conn, error) {
 				cfg := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
 				if id != nil {
-					cfg.Certificates = []tls.Certificate{id.current().cert}
+					cfg.Certificates = id.Current().Own
 				}
 				if change != nil {
 					change(cfg)

@@ -3,7 +3,6 @@ package certs
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,26 +10,20 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/base/tlsio"
 )
 
 // ServerOptions configure a listener for clients. The zero value of a field means its default.
 type ServerOptions struct {
-	Cert, Key string // PEM files, required
-	// CA of the required client certificates; if empty, none is required.
-	ClientCA string
-	Timeout  time.Duration // how long a handshake may wait for its client in total. Default 30 s
-	Logger   *slog.Logger  // default: discards
+	// Certificates is required. If it has a CA, clients need a certificate from it.
+	Certificates *certfiles.Loader
+	Timeout      time.Duration // how long a handshake may wait for its client in total. Default 30 s
+	Logger       *slog.Logger  // default: discards
 	// Limits shared by all listeners of the process. Default: the listener has its own.
 	Handshakes *Handshakes
 	LogLimiter *connlimit.LogLimiter // logs floods and failed handshakes. Default: writes to Logger
-}
-
-// Check reads the files as NewServer does.
-func (o ServerOptions) Check() error {
-	_, err := (&Server{o: o}).loadTLSConfig()
-	return err
 }
 
 // Server is a listener that completes the TLS handshake (1.2 or newer) before Accept returns a
@@ -52,12 +45,12 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		config *tls.Config
-		tried  fileVersions
+		from   *certfiles.Bundle // what config was made from
 	}
 }
 
-// NewServer reads the files and starts accepting on l. Closing the Server closes l.
-func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
+// NewServer starts accepting on l. Closing the Server closes l.
+func NewServer(l net.Listener, o ServerOptions) *Server {
 	if o.Timeout == 0 {
 		o.Timeout = 30 * time.Second
 	}
@@ -71,36 +64,13 @@ func NewServer(l net.Listener, o ServerOptions) (*Server, error) {
 		o.LogLimiter = connlimit.NewLogLimiter(o.Logger, nil)
 	}
 	s := &Server{Listener: l, o: o, ready: make(chan net.Conn), ended: make(chan struct{})}
-	s.mu.tried = statFiles(s.files())
-	config, err := s.loadTLSConfig()
-	if err != nil {
-		return nil, err
-	}
-	s.mu.config = config
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.wg.Go(s.acceptLoop)
-	return s, nil
+	return s
 }
 
-func (s *Server) files() Files { return Files{CA: s.o.ClientCA, Cert: s.o.Cert, Key: s.o.Key} }
-
-func (s *Server) loadTLSConfig() (*tls.Config, error) {
-	chain, err := ReadCerts(s.o.Cert)
-	if err != nil {
-		return nil, err
-	}
-	key, err := readKey(s.o.Key)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkKeyPair(key, chain[0]); err != nil {
-		return nil, fmt.Errorf("key %s and certificate %s: %w", s.o.Key, s.o.Cert, err)
-	}
-	cert := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
-	for _, c := range chain {
-		cert.Certificate = append(cert.Certificate, c.Raw)
-	}
-	config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
+func serverConfig(b *certfiles.Bundle) *tls.Config {
+	config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: b.Own, ClientCAs: b.Roots}
 	config.WrapSession = func(cs tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		ticket, err := config.EncryptTicket(cs, session)
 		if len(ticket) > maxTicketBytes {
@@ -108,33 +78,18 @@ func (s *Server) loadTLSConfig() (*tls.Config, error) {
 		}
 		return ticket, err
 	}
-	if s.o.ClientCA != "" {
-		cas, err := ReadCerts(s.o.ClientCA)
-		if err != nil {
-			return nil, err
-		}
-		config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, x509.NewCertPool()
-		for _, c := range cas {
-			config.ClientCAs.AddCert(c)
-		}
+	if b.Roots != nil {
+		config.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	return config, nil
+	return config
 }
 
-// currentTLSConfig returns the TLS configuration, reloading the files if they have changed. If they
-// are invalid, it keeps the previous configuration.
+// currentTLSConfig returns the configuration for the last valid files.
 func (s *Server) currentTLSConfig() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := statFiles(s.files()); now != s.mu.tried {
-		s.mu.tried = now
-		config, err := s.loadTLSConfig()
-		if err != nil {
-			s.o.Logger.Error("certificates for clients not reloaded; the previous ones remain in use", "error", err)
-		} else {
-			s.mu.config = config
-			s.o.Logger.Info("certificates for clients reloaded")
-		}
+	if b := s.o.Certificates.Current(); b != s.mu.from {
+		s.mu.from, s.mu.config = b, serverConfig(b)
 	}
 	return s.mu.config
 }

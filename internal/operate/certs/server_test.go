@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 )
 
@@ -24,10 +25,7 @@ func echo(t *testing.T, o ServerOptions) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := NewServer(l, o)
-	if err != nil {
-		t.Fatal(errors.Join(err, l.Close()))
-	}
+	s := NewServer(l, o)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -83,7 +81,7 @@ func TestServer(t *testing.T) {
 	}
 	pool.AddCert(ca[0])
 	good := func() *tls.Config { return &tls.Config{RootCAs: pool, ServerName: "a"} }
-	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), Handshakes: NewHandshakes(connlimit.NewFDBudget(8)), Timeout: time.Second})
+	addr := echo(t, ServerOptions{Certificates: withoutCA(t, dir), Handshakes: NewHandshakes(connlimit.NewFDBudget(8)), Timeout: time.Second})
 	var unauthenticated []net.Conn
 	for range 4 {
 		c, err := net.Dial("tcp", addr)
@@ -117,7 +115,7 @@ func TestServer(t *testing.T) {
 		t.Error(err)
 	}
 
-	asks := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), ClientCA: filepath.Join(dir, CACert)})
+	asks := echo(t, ServerOptions{Certificates: load(t, dir, "a").Loader})
 	if err := echoRoundTrip(asks, good()); err == nil {
 		t.Error("a client without a certificate gets in")
 	}
@@ -132,7 +130,8 @@ func TestServer(t *testing.T) {
 			t.Errorf("certificate of %s: %v", from, err)
 		}
 	}
-	if _, err := NewServer(nil, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "cli.key")}); err == nil || !strings.Contains(err.Error(), "does not match") {
+	mixed := Files{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "cli.key")}
+	if _, err := certfiles.Open(certfiles.Options{Files: mixed}); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Errorf("key of another certificate: %v", err)
 	}
 }
@@ -142,7 +141,7 @@ func TestEachHandshakeFailureIsLogged(t *testing.T) {
 	dir, causes := newTestCA(t, "shop", P256, "a"), make(chan string, 8)
 	limiter := connlimit.NewLogLimiter(slog.New(slog.DiscardHandler), func(_ string, attrs ...slog.Attr) { causes <- attrs[1].String() })
 	t.Cleanup(limiter.Close)
-	addr := echo(t, ServerOptions{Cert: filepath.Join(dir, "a.crt"), Key: filepath.Join(dir, "a.key"), LogLimiter: limiter})
+	addr := echo(t, ServerOptions{Certificates: withoutCA(t, dir), LogLimiter: limiter})
 	for _, x := range []struct{ send, cause string }{{"", "EOF"}, {"PING\r\n", "does not look like a TLS handshake"}} {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -152,4 +151,14 @@ func TestEachHandshakeFailureIsLogged(t *testing.T) {
 		_ = c.Close()
 		waitUntil(t, "the log has "+x.cause, func() bool { return len(causes) > 0 && strings.Contains(<-causes, x.cause) })
 	}
+}
+
+// withoutCA returns the certificate of node a, for a listener that requires none of its clients.
+func withoutCA(t *testing.T, dir string) *certfiles.Loader {
+	t.Helper()
+	own := files(dir, "a")
+	own.CA = ""
+	l, err := certfiles.Open(certfiles.Options{Files: own})
+	check(t, err)
+	return l
 }

@@ -39,9 +39,9 @@ var kinds = []AlarmKind{
 		"The archive refuses writes or deletions, or is too slow.",
 		"Run `replctl backup check`, correct what it reports, and run `replctl backup create`. " +
 			"If deletions are refused, raise or remove archive.retain."},
-	{"certificate", Warning, "A certificate has expired or expires soon.",
-		"The certificate of the node, or its CA, has not been renewed.",
-		"Run `replctl certs renew`, and copy the certificate to the node."},
+	{"certificate", Warning, "A certificate has expired, expires soon or cannot be loaded.",
+		"A certificate or CA has not been renewed, or its new files are invalid.",
+		"`replctl status` names the file. Correct it, or replace it with `replctl certs renew`."},
 	{"clocks-differ", Warning, "The clocks of the nodes differ.",
 		"A machine does not synchronize its clock.",
 		"Run `timedatectl set-ntp true` on each machine."},

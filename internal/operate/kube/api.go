@@ -3,8 +3,6 @@ package kube
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"repld/internal/base/certfiles"
 )
 
 // The API groups.
@@ -37,16 +37,17 @@ type object = map[string]any
 // JSON merge patch. body and result may be nil.
 func (p Pod) call(ctx context.Context, method, api, resource string, body object, result any) error {
 	account := map[string]string{}
-	for _, name := range []string{"token", "namespace", "ca.crt"} { // the token is rotated
+	for _, name := range []string{"token", "namespace"} { // the token is rotated
 		b, err := os.ReadFile(filepath.Join(p.Account, name))
 		if err != nil {
 			return fmt.Errorf("read the service account of this pod: %w", err)
 		}
 		account[name] = strings.TrimSpace(string(b))
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM([]byte(account["ca.crt"])) {
-		return fmt.Errorf("%s holds no certificate", filepath.Join(p.Account, "ca.crt"))
+	files := certfiles.Files{CA: filepath.Join(p.Account, "ca.crt")}
+	trusted, err := certfiles.Read(certfiles.Options{Files: files, Lenient: true})
+	if err != nil {
+		return fmt.Errorf("read the service account of this pod: %w", err)
 	}
 	var text []byte
 	if body != nil {
@@ -63,7 +64,7 @@ func (p Pod) call(ctx context.Context, method, api, resource string, body object
 	if req.Header.Set("Content-Type", "application/json"); method == http.MethodPatch {
 		req.Header.Set("Content-Type", "application/merge-patch+json")
 	}
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: trusted.ClientConfig(), DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package psyncclient
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/secret"
 )
 
@@ -94,16 +94,12 @@ func (s Source) startTLS(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	if s.CA != "" {
-		pem, err := os.ReadFile(s.CA)
-		if err != nil {
-			return nil, err
-		}
-		if o.RootCAs = x509.NewCertPool(); !o.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s holds no certificate", s.CA)
-		}
+	trusted, err := certfiles.Read(certfiles.Options{Files: certfiles.Files{CA: s.CA}, Lenient: true})
+	if err != nil {
+		return nil, err
 	}
+	o := trusted.ClientConfig()
+	o.ServerName = host
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c := tls.Client(raw, o)

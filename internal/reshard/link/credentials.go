@@ -3,7 +3,6 @@ package link
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/base/secret"
 )
 
@@ -36,7 +36,7 @@ func readCredentials(dir string) (c credentials, err error) {
 	}
 	files, err := readFiles(dir)
 	if err == nil {
-		c.tls, err = tlsConfig(files)
+		c.tls, err = tlsConfig(dir)
 	}
 	if err != nil {
 		return credentials{}, fmt.Errorf("credentials in %s: %w", dir, err)
@@ -46,19 +46,19 @@ func readCredentials(dir string) (c credentials, err error) {
 	return c, nil
 }
 
-// readFiles returns the contents of the files that exist, by name.
+// readFiles returns the contents of the login's files that exist, by name.
 func readFiles(dir string) (map[string][]byte, error) {
 	if _, err := os.ReadDir(dir); err != nil {
 		return nil, err // a mistyped path must not turn TLS off
 	}
 	files := map[string][]byte{}
-	for _, name := range [...]string{caFile, certFile, keyFile, userFile, passwordFile} {
+	for _, name := range [...]string{userFile, passwordFile} {
 		path := filepath.Join(dir, name)
 		info, err := os.Stat(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err == nil && (name == keyFile || name == passwordFile) {
+		if err == nil && name == passwordFile {
 			err = secret.CheckFilePrivate(path, info)
 		}
 		if err == nil {
@@ -71,10 +71,16 @@ func readFiles(dir string) (map[string][]byte, error) {
 	return files, nil
 }
 
-func tlsConfig(files map[string][]byte) (*tls.Config, error) {
-	ca, hasCA := files[caFile]
-	cert, hasCert := files[certFile]
-	key, hasKey := files[keyFile]
+func tlsConfig(dir string) (*tls.Config, error) {
+	existing := func(name string) string {
+		path := filepath.Join(dir, name)
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return ""
+		}
+		return path
+	}
+	files := certfiles.Files{CA: existing(caFile), Cert: existing(certFile), Key: existing(keyFile)}
+	hasCA, hasCert, hasKey := files.CA != "", files.Cert != "", files.Key != ""
 	switch {
 	case hasCert != hasKey:
 		return nil, fmt.Errorf("want both or neither of %s and %s", certFile, keyFile)
@@ -83,16 +89,9 @@ func tlsConfig(files map[string][]byte) (*tls.Config, error) {
 	case !hasCA:
 		return nil, nil
 	}
-	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-	if !config.RootCAs.AppendCertsFromPEM(ca) {
-		return nil, fmt.Errorf("%s holds no certificate", caFile)
+	b, err := certfiles.Read(certfiles.Options{Files: files})
+	if err != nil {
+		return nil, err
 	}
-	if hasCert {
-		pair, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", certFile, err)
-		}
-		config.Certificates = []tls.Certificate{pair}
-	}
-	return config, nil
+	return b.ClientConfig(), nil
 }
