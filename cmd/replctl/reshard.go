@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -52,61 +51,33 @@ func (r reshardCommands) run(fn func(context.Context, *reshardClient) error) fun
 func (r reshardCommands) request(req *protocol.ControlRequest, outcome func(protocol.Status) string) func(*cobra.Command, []string) error {
 	return r.run(func(ctx context.Context, c *reshardClient) error {
 		s, err := c.control(ctx, *req)
-		if err != nil && s.Phase == "" {
-			return err
-		}
-		return cmp.Or(r.app.emit(s, func(w io.Writer) {
-			if err == nil {
-				fmt.Fprintln(w, outcome(s))
-			}
-		}), err)
+		return r.emitOutcome(s, err, outcome)
 	})
+}
+
+func (r reshardCommands) emitOutcome(s protocol.Status, err error, text func(protocol.Status) string) error {
+	if err != nil && s.Phase == "" {
+		return err
+	}
+	return cmp.Or(r.app.emit(s, func(w io.Writer) {
+		if err == nil {
+			fmt.Fprintln(w, text(s))
+		}
+	}), err)
 }
 
 func (r reshardCommands) checkCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "check", Short: "Compare the contents of both clusters, slot by slot",
 		Long: `Compare a digest of each slot's keys, values and expiry times, at the same position of the log. It
-reads all data on both sides, and pauses no client. cut-over begins with the same check.`,
+reads all data on both sides, and pauses no client. It continues after Ctrl-C, and status shows its
+result. A cut-over within the next hour uses that result, and so needs only a moment.`,
 		Example: "  replctl reshard check",
 		Args:    cobra.NoArgs,
 		RunE: r.request(&protocol.ControlRequest{Do: protocol.DoCheck}, func(s protocol.Status) string {
 			return fmt.Sprintf("all slots are equal in %s and %s", s.Plan.From.Name, s.Plan.To.Name)
 		}),
 	}
-}
-
-func (r reshardCommands) cutOverCmd() *cobra.Command {
-	req := protocol.ControlRequest{Do: protocol.DoCutOver}
-	cmd := &cobra.Command{
-		Use: "cut-over", Short: "Seal the old cluster, open the new one, and redirect the clients",
-		Long: `Check the copy, then seal the old cluster, which holds its clients. Once the new cluster has every
-write, it opens, and the old one redirects cluster clients to it. Other clients get an error that
-names the new cluster. Writers need not stop.
-
-If the new cluster is not complete within --max-pause, the old one serves again, the copy continues,
-and the exit code is 1. After a cut-over, abort is no longer possible.`,
-		Example: "  replctl reshard cut-over\n  replctl reshard cut-over --max-pause 500ms -o json",
-		Args:    cobra.NoArgs,
-		PreRunE: func(*cobra.Command, []string) error {
-			if req.Timeout <= 0 {
-				return usageError("--max-pause %v is not positive", req.Timeout)
-			}
-			return nil
-		},
-		RunE: r.request(&req, cutOverText),
-	}
-	cmd.Flags().DurationVar(&req.Timeout, "max-pause", 2*time.Second,
-		"give the attempt up if the old cluster has been sealed for so long")
-	return cmd
-}
-
-func cutOverText(s protocol.Status) string {
-	text := "cut-over complete"
-	if s.PauseSeconds > 0 {
-		text += fmt.Sprintf(" after a pause of %v", seconds(s.PauseSeconds).Round(time.Millisecond))
-	}
-	return text + ": " + phaseText(s)
 }
 
 func (r reshardCommands) abortCmd() *cobra.Command {

@@ -27,6 +27,7 @@ func writeReshardPlan(w io.Writer, s protocol.Status) {
 	fmt.Fprintf(w, "\ntime: roughly %v for the copy, %s; longer if the data compresses well\n",
 		max(seconds(s.ExpectedSeconds).Round(time.Second), time.Second), rateText(s.Plan.Rate))
 	writeLines(w, "note: ", planNotes(s))
+	writeDifferences(w, s.Differences)
 	writeLines(w, "REFUSED ", s.Refusals)
 }
 
@@ -45,16 +46,33 @@ func planNotes(s protocol.Status) (notes []string) {
 		notes = append(notes, fmt.Sprintf("the size limit counts bytes before compression, "+
 			"which replctl usage shows on %s; a cut-over is refused if they do not fit", from.Name))
 	}
-	return append(notes, userNotes(s)...)
+	return notes
 }
 
-func userNotes(s protocol.Status) []string {
-	missing := plan.MissingUsers(&s)
-	if len(missing) == 0 {
-		return nil
+func writeDifferences(w io.Writer, all []protocol.Difference) {
+	for _, d := range all {
+		prefix := "difference: "
+		if d.RisksData {
+			prefix = "RISK OF DATA LOSS: "
+		}
+		fmt.Fprintln(w, prefix+escape.Line(d.Text))
 	}
-	return []string{fmt.Sprintf("these users of %s cannot log in to %s until you add them to its ACL file: %s",
-		s.Plan.From.Name, s.Plan.To.Name, strings.Join(missing, ", "))}
+}
+
+func reshardCheckText(c protocol.Check) string {
+	age := seconds(c.Seconds).Round(time.Second)
+	switch c.State {
+	case protocol.CheckRunning:
+		return fmt.Sprintf("running for %v", age)
+	case protocol.CheckPassed:
+		return fmt.Sprintf("passed %v ago", age)
+	case protocol.CheckFailed:
+		return fmt.Sprintf("FAILED %v ago: %s", age, escape.Line(c.Failure))
+	case protocol.CheckOutdated:
+		return "the last one no longer holds; run replctl reshard check"
+	default:
+		return "none yet; replctl reshard check runs it ahead of the cut-over"
+	}
 }
 
 // redirects reports whether the old cluster can send its clients to the new one.
@@ -77,7 +95,7 @@ func reshardNotes(s protocol.Status) (notes []string) {
 			notes = append(notes, fmt.Sprintf("the change feed continues in %s after %s", g.Name, g.FeedAfter))
 		}
 	}
-	return append(notes, userNotes(s)...)
+	return notes
 }
 
 // writeReshard writes the coordinator's status.
@@ -86,6 +104,10 @@ func writeReshard(w io.Writer, s protocol.Status) {
 	if s.Phase != protocol.Done && s.Phase != protocol.Aborted {
 		writeSources(w, s)
 		writeTargets(w, s)
+	}
+	writeDifferences(w, s.Differences)
+	if s.Check != nil {
+		fmt.Fprintf(w, "check: %s\n", reshardCheckText(*s.Check))
 	}
 	fmt.Fprintf(w, "%s: %s\n", s.Phase, phaseText(s))
 	writeLines(w, "PROBLEM ", reshardProblems(s))
@@ -172,6 +194,9 @@ func phaseText(s protocol.Status) string {
 	from, to := s.Plan.From.Name, s.Plan.To.Name
 	switch s.Phase {
 	case protocol.Copying:
+		if s.CutOverRuns {
+			return fmt.Sprintf("%s serves, and a running cut-over will seal it once %s is ready", from, to)
+		}
 		if s.CaughtUp {
 			return fmt.Sprintf("%s serves, and %s has caught up. To move the clients, run replctl reshard cut-over", from, to)
 		}

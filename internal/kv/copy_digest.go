@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/internal/base/ratelimit"
 	"repld/internal/base/slots"
 	"repld/internal/kv/copypage"
 	"repld/internal/kv/layout"
@@ -14,16 +15,19 @@ import (
 )
 
 // SlotDigests returns the digests of the selected slots that have keys, in order. It reads at
-// most rate bytes per second, unless that is 0.
+// the rate of limiter, which may change meanwhile, or be nil.
 //
 // The hash of a key is the xxhash64 of the operations that copy it whole; see package copypage. It
 // therefore covers the encoding of the value, but no ID, keyspace, expiry index or byte count.
-func (sn *Snapshot) SlotDigests(ctx context.Context, rate int64, f CopyFilter) ([]SlotDigest, error) {
+func (sn *Snapshot) SlotDigests(ctx context.Context, limiter *ratelimit.Limiter, f CopyFilter) ([]SlotDigest, error) {
 	source, err := sn.newCopySource(f)
 	if err != nil {
 		return nil, fmt.Errorf("digests of slots: %w", err)
 	}
-	d := slotDigester{source: source, pace: newDigester(ctx, rate, nil), hash: xxhash.New(), digests: make([]SlotDigest, slots.Count)}
+	d := slotDigester{source: source, pace: newDigester(ctx, 0, nil), hash: xxhash.New(), digests: make([]SlotDigest, slots.Count)}
+	if limiter != nil {
+		d.pace.limiter = limiter
+	}
 	for _, keyspace := range source.keyspaces {
 		if err := source.rows.walkRange(keyspaceRange(keyspace), d.addKey); err != nil {
 			return nil, fmt.Errorf("digests of slots at %s: %w", sn.pos, err)

@@ -227,7 +227,7 @@ func (g *testGroup) digests(f kv.CopyFilter) (digests []kv.SlotDigest) {
 	g.t.Helper()
 	g.withSnapshot(func(sn *kv.Snapshot) {
 		var err error
-		digests, err = sn.SlotDigests(g.t.Context(), 0, f)
+		digests, err = sn.SlotDigests(g.t.Context(), nil, f)
 		g.must(err)
 	})
 	return digests

@@ -212,9 +212,11 @@ func (d *digester) throttle() error {
 		return err
 	}
 	var wait time.Duration
+	step := d.bytes - d.charged
+	d.charged = d.bytes // also without a rate, because one may be set later
 	switch {
 	case d.limiter.Limited():
-		wait, d.charged = d.limiter.Take(int(d.bytes-d.charged)), d.bytes
+		wait = d.limiter.Take(int(step))
 	case d.busy != nil && d.busy():
 		wait = throttleDelay(time.Since(d.stepStart))
 	}

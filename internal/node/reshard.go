@@ -10,6 +10,7 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/store"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/pubsub"
 	"repld/internal/reshard"
 	"repld/internal/reshard/link"
 	"repld/internal/reshard/protocol"
@@ -35,6 +36,12 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive,
 		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
 		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes, Logins: n.logins,
+		Service: n.describeService,
+		Users:   func() map[string]string { return n.server.UserFingerprints() },
+		Publish: func(channel, payload []byte) { n.server.PublishFromGroup(channel, payload) },
+		Published: func(ctx context.Context, at pubsub.Cursor) ([]*pubsub.Message, pubsub.Cursor) {
+			return n.server.AwaitPublished(ctx, at)
+		},
 		IsReplicated: func(name string) bool { return n.server.IsReplicatedSetting(name) },
 		Connect:      func(c protocol.Cluster) (protocol.Caller, error) { return link.New(c, dial) },
 		GateChanged:  n.gateChanged, Alarm: alarmSetter(g, alarmReshard), Step: step,

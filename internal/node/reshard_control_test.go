@@ -28,13 +28,16 @@ func testReshardRestartAndCheck(t *testing.T) {
 		c.expect("SET "+key+" 1", "+OK")
 		p.mustControl(protocol.ControlRequest{Do: protocol.DoCheck})
 	}
-	target.awaitReshardAlarm("has started again 3 times")
+	target.awaitReshardAlarm("")
+	earlier := p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}).Check.ID
 
 	requireNoError(t, target.active().write(func(t *kv.Txn) error {
 		t.AllowWhileFrozen()
 		return t.Set([]byte("c"), []byte("2"), 0)
 	}))
 	_, err := p.control(protocol.ControlRequest{Do: protocol.DoCutOver})
+	requireRefusal(t, err, "the keys differ in 1 slot")
+	_, err = p.control(protocol.ControlRequest{Do: protocol.DoCutOver, Checked: earlier})
 	requireRefusal(t, err, "the keys differ in 1 slot")
 	c.expect("SET c 3", "+OK")
 	p.cutOver()

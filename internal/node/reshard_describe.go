@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
@@ -86,4 +87,23 @@ func (n *Node) reshardObstacles() (found []string) {
 // logins implements reshard.Options.Logins.
 func (n *Node) logins() protocol.Logins {
 	return protocol.Logins{Replicated: n.o.Client.ReplicatedUsers, File: slices.Sorted(maps.Keys(n.server.FileUsers()))}
+}
+
+// describeService implements reshard.Options.Service.
+func (n *Node) describeService() *protocol.Service {
+	own := n.group.NodeStatus()
+	detection := admin.ValueOrZero(own.Failover)
+	limits := n.server.LocalParams()
+	limits["limits.write_rows"] = fmt.Sprint(n.o.Limits.WriteRows)
+	limits["limits.commit_timeout"] = n.o.Limits.CommitTimeout.String()
+	limits["client.output_limit"] = bytesize.Format(int64(n.o.Client.MaxOutputBytes))
+	limits["proto-max-bulk-len"] = bytesize.Format(int64(n.o.Client.Limits.MaxBulk))
+	return &protocol.Service{
+		SyncStandbys: own.Sync.K,
+		Automatic:    detection.Mode == "automatic" && detection.Paused == nil,
+		Archives:     n.o.Archive.URL != "",
+		Down:         detection.Suspects,
+		Alarms:       own.AlarmNames,
+		Limits:       limits,
+	}
 }

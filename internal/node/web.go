@@ -90,7 +90,7 @@ type monitored struct {
 // monitoringHandler returns the read-only handler of the monitoring port, which serves the status
 // page, metrics and health checks. A health check returns 200 or 503. /livez passes while the
 // process runs, /readyz while the member can do its job, and /active and /standby according to the
-// role.
+// role, unless a reshard has closed the group.
 func (m *member) monitoringHandler(of monitored) http.Handler {
 	reg := prometheus.NewRegistry()
 	of.registerMetrics(reg)
@@ -123,8 +123,8 @@ func (n *Node) MonitoringHandler() http.Handler {
 	return n.monitoringHandler(monitored{
 		HostedGroup: n,
 		page:        statusPage(n.group.API(), n.events, n.o.Hosts),
-		active:      n.group.Active,
-		standby:     n.group.IsFollowing,
+		active:      func() bool { return n.group.Active() && n.reshard.Gate() == nil },
+		standby:     func() bool { return n.group.IsFollowing() && n.reshard.Gate() == nil },
 	})
 }
 

@@ -32,7 +32,7 @@ func (a *alarmState) update(tm *term) {
 	var texts []string
 	if tm != nil {
 		m := tm.marks.Load()
-		texts = append(tm.problems.list(), a.ofSource(m.source), ofTarget(m.target), tm.stalledPair(m))
+		texts = append(tm.problems.list(), a.ofSource(m.source), tm.restartedCopy(m), tm.stalledPair(m))
 		if gate := tm.Gate(); gate != nil && !m.unfinished(tm.o.Cluster) {
 			texts = append(texts, gate.Message) // the marks or the file are unreadable
 		}
@@ -66,11 +66,17 @@ func reopenedText(newCluster string) string {
 		"see docs/operating/reshard.md", newCluster)
 }
 
-func ofTarget(m protocol.TargetMark) string {
-	if m.Phase != protocol.Copying || m.Generation < alarmAfterRestarts {
+// restartedCopy describes a copy that has started again several times, until it has caught up.
+func (tm *term) restartedCopy(m *marks) string {
+	if m.target.Phase != protocol.Copying || m.target.Generation < alarmAfterRestarts {
 		return ""
 	}
-	return fmt.Sprintf("the copy has started again %d times; the last reason: %s", m.Generation, m.Restarted)
+	behind := func(source protocol.Group) bool { return tm.pairs.get(source.Name).exactAt.IsZero() }
+	if !slices.ContainsFunc(m.sourcesOf(tm.o.Group), behind) {
+		return ""
+	}
+	return fmt.Sprintf("the copy has started again %d times; the last reason: %s",
+		m.target.Generation, m.target.Restarted)
 }
 
 // stalledPair describes a pair whose copy has stopped. After a retire, no coordinator reports a

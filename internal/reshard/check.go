@@ -41,12 +41,13 @@ func (f *follower) differingSlots(ctx context.Context, sn snapshot, pull protoco
 	var own, theirs []kv.SlotDigest
 	// The source gives up a snapshot that nobody asks for, so ask while computing.
 	err := inParallel(ctx, func(ctx context.Context) (err error) {
-		if own, err = sn.SlotDigests(ctx, 0, f.filter(&pull)); err != nil && ctx.Err() == nil {
+		if own, err = sn.SlotDigests(ctx, nil, f.filter(&pull)); err != nil && ctx.Err() == nil {
 			return refusef("compute the digests: %v", err)
 		}
 		return err
 	}, func(ctx context.Context) error {
 		for {
+			pull.CheckRate = f.checkRate()
 			reply, err := f.call(ctx, protocol.KindDigest, pull)
 			if theirs = reply.Digests; protocol.CodeOf(err) != protocol.CodePending {
 				return err

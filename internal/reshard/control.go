@@ -45,6 +45,11 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progre
 	if err := tm.refuseOnOldCluster(req.Do); err != nil {
 		return protocol.Status{}, err
 	}
+	if ctx.Err() != nil { // this process may have been frozen while the caller went elsewhere
+		return protocol.Status{}, context.Cause(ctx)
+	}
+	caller := ctx
+	ctx = tm.ctx
 	var pause time.Duration
 	var err error
 	switch req.Do {
@@ -56,12 +61,12 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progre
 			return protocol.Status{ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, CaughtUp: true}, nil
 		}
 	case protocol.DoCheck:
-		err = tm.check(ctx, progress)
+		err = tm.check(caller, progress)
 	case protocol.DoCutOver:
 		if req.Timeout < 0 {
 			return protocol.Status{}, admin.UsageErrorf("--max-pause must not be negative")
 		}
-		pause, err = tm.cutOver(ctx, req.Timeout, progress)
+		pause, err = tm.cutOver(caller, req, progress)
 	case protocol.DoAbort:
 		err = tm.abort(ctx, req.Force)
 	case protocol.DoRetire:
@@ -70,7 +75,10 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progre
 		return protocol.Status{}, admin.UsageErrorf("unknown action %q: want plan, start, status, check, cut-over, "+
 			"abort or retire", req.Do)
 	}
+	// Before the phase, so that a cut-over that has just ended shows in one of the two.
+	cutOverRuns := tm.cutOvers.Load() > 0
 	status := tm.status(ctx, tm.coordinatorStage(tm.marks.Load()))
+	status.CutOverRuns = cutOverRuns
 	status.PauseSeconds = pause.Seconds()
 	return status, err
 }
@@ -104,6 +112,8 @@ func (tm *term) status(ctx context.Context, m protocol.CoordinatorMark) protocol
 	defer cancel()
 	ps := tm.peersOf(m.Plan)
 	defer ps.close()
+	job := tm.lastCheck.Load()
+	checking := job != nil && job.running()
 	states := make([]protocol.GroupState, len(ps.all()))
 	var calls sync.WaitGroup
 	for i, p := range ps.all() {
@@ -118,10 +128,22 @@ func (tm *term) status(ctx context.Context, m protocol.CoordinatorMark) protocol
 	}
 	calls.Wait()
 	sources, targets := states[:len(ps.sources):len(ps.sources)], states[len(ps.sources):]
-	return protocol.Status{
+	s := protocol.Status{
 		ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, Sources: sources, Targets: targets,
 		CaughtUp: hasOpened(m) || isUndecided(m) && !slices.ContainsFunc(targets, isBehind) && allAnswered(sources),
 	}
+	if m.Phase == protocol.Copying {
+		s.Check = describeCheck(job, checking, m.ID, targets)
+	}
+	if m.Phase == "" || isUndecided(m) {
+		s.Differences = plan.Differences(&s)
+	}
+	for _, g := range states {
+		if g.Service != nil {
+			g.Service.Users = nil // fingerprints of passwords
+		}
+	}
+	return s
 }
 
 func allAnswered(groups []protocol.GroupState) bool {

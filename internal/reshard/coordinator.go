@@ -33,7 +33,14 @@ func (tm *term) runCoordinator(ctx context.Context, m protocol.CoordinatorMark) 
 	ps := tm.peersOf(m.Plan)
 	defer ps.close()
 	switch m.Phase {
-	case protocol.Copying, protocol.Open:
+	case protocol.Open:
+		var relays sync.WaitGroup
+		defer relays.Wait()
+		for _, source := range ps.sources {
+			relays.Go(func() { ps.keepRelaying(ctx, m.ID, source) })
+		}
+		ps.keepTelling(ctx, m)
+	case protocol.Copying:
 		ps.keepTelling(ctx, m)
 	case protocol.Aborted:
 		ps.keepTellingUntilReleased(ctx, m)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"repld/internal/operate/admin"
 	"repld/internal/redis/feed"
 	"repld/internal/reshard/protocol"
 )
@@ -16,7 +15,7 @@ import (
 const defaultMaxPause = 2 * time.Second
 
 // exclusively calls fn with the committed mark, while no other check or cut-over runs.
-func (tm *term) exclusively(ctx context.Context, fn func(protocol.CoordinatorMark) error) error {
+func (tm *term) exclusively(ctx context.Context, fn func(*peers, protocol.CoordinatorMark) error) error {
 	if err := tm.operating.LockContext(ctx); err != nil {
 		return err
 	}
@@ -28,76 +27,90 @@ func (tm *term) exclusively(ctx context.Context, fn func(protocol.CoordinatorMar
 	if err != nil {
 		return err
 	}
-	return fn(m)
+	ps := tm.peersOf(m.Plan)
+	defer ps.close()
+	return fn(ps, m)
 }
 
 // closeOrphanedAttempt closes an attempt that a former active or a failed record has left.
 func (tm *term) closeOrphanedAttempt(ctx context.Context) error {
-	return tm.exclusively(ctx, func(protocol.CoordinatorMark) error { return nil })
+	return tm.exclusively(ctx, func(*peers, protocol.CoordinatorMark) error { return nil })
 }
 
-// check compares the contents of all pairs.
+// check compares the contents of all pairs, and tests the other conditions of a cut-over.
 func (tm *term) check(ctx context.Context, progress progressFunc) error {
-	return tm.exclusively(ctx, func(m protocol.CoordinatorMark) error {
-		ps := tm.peersOf(m.Plan)
-		defer ps.close()
-		_, err := ps.prepare(ctx, m.ID, progress)
+	m, err := tm.currentReshard()
+	if err != nil {
 		return err
+	}
+	if err := tm.awaitCheck(ctx, m, progress); err != nil {
+		return err
+	}
+	return tm.exclusively(ctx, func(ps *peers, m protocol.CoordinatorMark) error {
+		return ps.awaitReady(ctx, m)
 	})
 }
 
 // cutOver makes one attempt, unless the new cluster has opened. It returns how long that took from
-// the seal until all groups had the outcome.
-func (tm *term) cutOver(ctx context.Context, maxPause time.Duration, progress progressFunc) (pause time.Duration, err error) {
-	err = tm.exclusively(ctx, func(m protocol.CoordinatorMark) (err error) {
-		ps := tm.peersOf(m.Plan)
-		defer ps.close()
+// the seal until all groups had the outcome. The end of ctx stops it only before the attempt.
+func (tm *term) cutOver(ctx context.Context, req protocol.ControlRequest, progress progressFunc,
+) (pause time.Duration, err error) {
+	tm.cutOvers.Add(1)
+	defer tm.cutOvers.Add(-1)
+	m, err := tm.currentReshard()
+	if err != nil {
+		return 0, err
+	}
+	checked := req.Checked == protocol.CheckID{Reshard: m.ID, Round: m.Round} &&
+		allChecked(tm.status(ctx, m).Targets, m.Round)
+	if !checked && !hasOpened(m) {
+		err := tm.awaitCheck(ctx, m, progress)
+		// Another cut-over may have come first.
+		if err != nil && !hasOpened(tm.coordinatorStage(tm.marks.Load())) {
+			return 0, err
+		}
+	}
+	err = tm.exclusively(ctx, func(ps *peers, m protocol.CoordinatorMark) (err error) {
 		switch {
 		case m.Phase == protocol.Done:
 			return nil
 		case m.Phase == protocol.Open:
 			return ps.announce(ctx, m, nil)
 		}
-		if m, err = ps.prepare(ctx, m.ID, progress); err != nil {
+		if err := ps.awaitReady(ctx, m); err != nil {
 			return err
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
 		if m, err = tm.updateCoordinator("cutting", m.ID, beginAttempt); err != nil {
 			return err
 		}
 		defer func(began time.Time) { pause = time.Since(began) }(time.Now())
-		return ps.attempt(ctx, m, cmp.Or(maxPause, defaultMaxPause))
+		return ps.attempt(tm.ctx, m, cmp.Or(req.Timeout, defaultMaxPause))
 	})
 	return pause, err
 }
 
-// prepare runs a new round of the check, and waits until the copy has caught up. That also opens
-// the connections to all groups. It returns the mark with the round.
-func (ps *peers) prepare(ctx context.Context, id string, progress progressFunc) (protocol.CoordinatorMark, error) {
-	m, err := ps.updateCoordinator("round", id, func(m protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
-		if m.Phase != protocol.Copying {
-			return m, errPhase(m)
-		}
-		m.Round++
-		return m, nil
-	})
-	if err != nil {
-		return m, err
-	}
-	progress(admin.Event{Message: "comparing the contents of both clusters, which reads all data and pauses no client"})
-	check := ps.sending(protocol.Request{Kind: protocol.KindCheck, ID: id, Round: m.Round})
-	if _, err := ps.insistOnAll(ctx, ps.targets, check); err != nil {
-		return m, refusef("the check has failed: %v", err)
+// awaitReady waits until the copy has caught up, and tests the conditions of an attempt. That also
+// opens the connections to all groups.
+func (ps *peers) awaitReady(ctx context.Context, m protocol.CoordinatorMark) error {
+	if m.Phase != protocol.Copying {
+		return errPhase(m)
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	sources, targets, err := ps.awaitPages(ctx, protocol.Request{Kind: protocol.KindState, ID: id})
+	sources, targets, err := ps.awaitPages(ctx, protocol.Request{Kind: protocol.KindState, ID: m.ID})
 	if err == nil {
 		err = cmp.Or(ps.requireCopiedDatabases(sources), ps.requireEqualShared(sources, targets), ps.requireRoom(sources, targets))
 	}
-	if err != nil {
-		return m, refusef("the new cluster is not ready: %v", err)
+	if err == nil && !allChecked(targets, m.Round) {
+		err = errors.New("its check no longer holds: repeat the command")
 	}
-	return m, nil
+	if err != nil {
+		return refusef("the new cluster is not ready: %v", err)
+	}
+	return nil
 }
 
 // awaitPages sends toSources to the sources, and an await for the same attempt to the targets.

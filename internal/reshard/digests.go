@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"repld/internal/base/ratelimit"
 	"repld/internal/kv"
 	"repld/internal/reshard/protocol"
 	"repld/wal"
@@ -12,9 +13,10 @@ import (
 
 // digestJob computes the digests of one snapshot for one target.
 type digestJob struct {
-	at     wal.Position
-	cancel context.CancelFunc
-	expiry *time.Timer // calls cancel
+	at      wal.Position
+	cancel  context.CancelFunc
+	expiry  *time.Timer // calls cancel
+	limiter *ratelimit.Limiter
 
 	done    chan struct{} // closed once the following are set
 	digests []kv.SlotDigest
@@ -30,10 +32,11 @@ func (j *digestJob) stop() {
 func (tm *term) startDigests(sn snapshot, pull *protocol.Pull) {
 	ctx, cancel := context.WithCancel(tm.ctx)
 	job := &digestJob{at: sn.Position(), cancel: cancel, expiry: time.AfterFunc(readerTimeout, cancel), done: make(chan struct{})}
+	job.limiter = ratelimit.New(pull.CheckRate, pull.CheckRate)
 	started := tm.spawn(func() {
 		defer close(job.done)
 		defer sn.close()
-		job.digests, job.err = sn.SlotDigests(ctx, pull.CheckRate, tm.filter(pull))
+		job.digests, job.err = sn.SlotDigests(ctx, job.limiter, tm.filter(pull))
 	})
 	if !started {
 		job.stop()
@@ -55,6 +58,7 @@ func (tm *term) serveDigests(ctx context.Context, req protocol.Request) (protoco
 		return protocol.Reply{}, errNoDigests
 	}
 	job.expiry.Reset(readerTimeout)
+	job.limiter.Set(req.Pull.CheckRate, req.Pull.CheckRate)
 	switch {
 	case !await(ctx, job.done):
 		return protocol.Reply{}, errStopped(ctx, "its digests")

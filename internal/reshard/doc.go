@@ -5,7 +5,7 @@
 // Each role keeps a mark in its replicated state, so a successor continues where an active stopped.
 //
 //	replctl ─▶ coordinator ─▶ targets: begin, check, await, open, resume, fence, end
-//	                       ─▶ sources: attach, attached, seal, moved, resume, end, retire
+//	                       ─▶ sources: attach, attached, seal, moved, resume, end, relay, retire
 //	           each target ─▶ its sources: pull, digest
 //
 // Every message is idempotent, names its reshard by an ID, and states only what its sender has

@@ -88,10 +88,17 @@ func (f *follower) nextPull(p protocol.Progress, wanted demand) protocol.Pull {
 		Check: !comparing && wanted.round > max(p.Checked, status.concluded),
 	}
 	pull.Hurry = pull.Check || wanted.ticket > status.served
-	if targets := int64(len(plan.To.Overlapping(plan.From.Group(f.source.Name)))); pull.Check && targets > 0 {
-		pull.CheckRate = (plan.Rate + targets - 1) / targets
+	if pull.Check {
+		pull.CheckRate = f.checkRate()
 	}
 	return pull
+}
+
+// checkRate returns this target's share of the source's present rate.
+func (f *follower) checkRate() int64 {
+	plan := &f.marks.Load().plan
+	targets := max(int64(len(plan.To.Overlapping(plan.From.Group(f.source.Name)))), 1)
+	return (plan.Rate + targets - 1) / targets
 }
 
 func (f *follower) call(ctx context.Context, kind protocol.Kind, pull protocol.Pull) (protocol.Reply, error) {

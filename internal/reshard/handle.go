@@ -99,8 +99,14 @@ func (tm *term) dispatch(ctx context.Context, req protocol.Request) (protocol.Re
 		return tm.servePage(ctx, req)
 	case req.Kind == protocol.KindDigest:
 		return tm.serveDigests(ctx, req)
+	case req.Kind == protocol.KindRelay:
+		return protocol.Reply{}, tm.acceptRelay(req)
 	case req.Kind == protocol.KindState, req.Kind == protocol.KindDescribe:
 		state, err = tm.stateWithObstacles(req)
+		if err == nil && req.Kind == protocol.KindState {
+			state.Service = tm.o.Service()
+			state.Service.Users = tm.o.Users()
+		}
 	case req.Target:
 		state, err = tm.tellTarget(ctx, req)
 	default:

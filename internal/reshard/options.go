@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/pubsub"
 	"repld/internal/reshard/protocol"
 	"repld/wal"
 )
@@ -44,6 +45,11 @@ type Options struct {
 	Obstacles func() []string
 	FreeBytes func() int64
 	Logins    func() protocol.Logins
+	Service   func() *protocol.Service // without Users
+	Users     func() map[string]string // see protocol.Service.Users
+	// Published is pubsub.Hub.WaitMessagesAfter, and Publish delivers to this group's subscribers.
+	Published func(context.Context, pubsub.Cursor) ([]*pubsub.Message, pubsub.Cursor)
+	Publish   func(channel, payload []byte)
 	// IsReplicated reports whether a setting is a replicated CONFIG parameter.
 	IsReplicated func(name string) bool
 

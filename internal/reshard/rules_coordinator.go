@@ -52,6 +52,14 @@ func errPhase(m protocol.CoordinatorMark) error {
 
 const unsureText = "the first group may have lost the decision to cut over, and asks all groups for it"
 
+func beginRound(m protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
+	if m.Phase != protocol.Copying {
+		return m, errPhase(m)
+	}
+	m.Round++
+	return m, nil
+}
+
 func beginAttempt(m protocol.CoordinatorMark) (protocol.CoordinatorMark, error) {
 	if m.Phase != protocol.Copying {
 		return m, errPhase(m)

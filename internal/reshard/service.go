@@ -132,6 +132,11 @@ func (s *Service) publishLocked(m *marks) {
 	if closed := s.file.Load().gate(m.source); closed != nil {
 		gate = closed
 	}
+	if tm := s.term.Load(); tm != nil && gate != nil && gate.Map != nil {
+		relaying := *gate
+		relaying.Relay = tm.relayed.name
+		gate = &relaying
+	}
 	s.setGateLocked(gate)
 }
 

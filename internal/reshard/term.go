@@ -3,6 +3,7 @@ package reshard
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"repld/internal/base/chanmutex"
 	"repld/internal/reshard/protocol"
@@ -25,6 +26,10 @@ type term struct {
 	readers  readers  // of this source
 	pairs    pairs    // of this target
 	problems problems // of this coordinator
+
+	lastCheck atomic.Pointer[checkJob]
+	cutOvers  atomic.Int32  // that are running
+	relayed   relayedStream // into this source; guarded by Service.mu
 
 	jobs struct {
 		sync.Mutex // orders Go and Wait

@@ -25,6 +25,7 @@ func (s *Service) watch(ctx context.Context) {
 			read = s.followState(read)
 		} else {
 			read = wal.Position{}
+			tm.expireRelay()
 		}
 		published := s.published.next()
 		alarm.update(tm)

@@ -40,6 +40,7 @@ func TestReshardCommands(t *testing.T) {
 
 	expectReshard(t, fresh, "start --rate 10MiB -o json", 0, `"caught_up": true`)
 	expectReshard(t, fresh, "check", 0, "all slots are equal")
+	expectReshard(t, fresh, "status", 0, "check: passed")
 	for range 2 {
 		expectReshard(t, fresh, "cut-over --max-pause 1m", 0, "cut-over complete")
 	}

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"context"
 
 	"repld/internal/base/slots"
@@ -13,7 +14,13 @@ type Gate struct {
 	Message string     // of the error, without its code
 	Map     *slots.Map // where cluster clients are sent; nil if they get the error
 	FeedEnd string     // for a feed reader that has all changes; "" while this node lacks some
+	// Relay names the stream in which the new cluster's published messages arrive, or is "".
+	Relay string
 }
+
+// IsRelayed reports whether [Gate.Relay] covers a channel or pattern. Keyspace notifications
+// concern only the shard that sends them.
+func IsRelayed(channel []byte) bool { return !bytes.HasPrefix(channel, []byte("__key")) }
 
 // ErrFrozen refuses a submission that met a [Gate]. Nothing of it was evaluated.
 var ErrFrozen = Errorf("TRYAGAIN", "this group is closed for a reshard. Nothing was written")

@@ -1,6 +1,11 @@
 package server
 
-import "math"
+import (
+	"context"
+	"math"
+
+	"repld/internal/redis/pubsub"
+)
 
 // cmdReshard implements REPLD.RESHARD request, which carries the messages of package reshard. It
 // runs on the node that receives it, whatever its role and its gate.
@@ -22,3 +27,15 @@ func cmdReshard(c *call) error {
 	c.W.Bulk(data)
 	return nil
 }
+
+// reshardLink is the link of no session. The relays to all old groups share it, so one that falls
+// behind has only the backlog's ordinary size.
+var reshardLink pubsub.Link
+
+// AwaitPublished is [pubsub.Hub.WaitMessagesAfter] for a reshard. Call it on the active.
+func (s *Server) AwaitPublished(ctx context.Context, at pubsub.Cursor) ([]*pubsub.Message, pubsub.Cursor) {
+	return s.messages.WaitMessagesAfter(ctx, reshardLink, s.tenure(), at)
+}
+
+// LocalParams is [params.Table.Local].
+func (s *Server) LocalParams() map[string]string { return s.config.Local() }

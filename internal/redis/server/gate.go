@@ -85,6 +85,8 @@ func (rt *router) gateConcerns(e *batchEntry) bool {
 		return r.gate.Held
 	case r.gate.Held && r.standby && s.fwd.needsActive(e.cmd):
 		return false // the gate of the active decides, because that of a standby may be hours old
+	case r.gate.Relay != "" && (e.cmd.Name == "subscribe" || e.cmd.Name == "psubscribe"):
+		return slices.ContainsFunc(e.args[1:], func(name []byte) bool { return !backend.IsRelayed(name) })
 	case e.cmd.Name == "exec":
 		return s.tx.watching || slices.ContainsFunc(s.tx.queued, func(q queuedCommand) bool {
 			return rt.gateConcerns(&batchEntry{cmd: q.cmd, args: q.args})

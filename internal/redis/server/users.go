@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"slices"
 	"sync"
@@ -141,4 +142,18 @@ func (s *Server) CountLogins(names []string) map[string]map[string]int {
 		counts[l.User.Name][hex.EncodeToString(l.Password[:])]++
 	}
 	return counts
+}
+
+// UserFingerprints returns a hash of the passwords and permissions of default and of each user of
+// the ACL file. It has only 16 bits, too few to confirm a guessed password.
+func (s *Server) UserFingerprints() map[string]string {
+	users := s.FileUsers()
+	if _, ok := users["default"]; !ok {
+		users["default"] = string(*s.secret.Load())
+	}
+	for name, definition := range users {
+		sum := sha256.Sum256([]byte(name + " " + definition))
+		users[name] = hex.EncodeToString(sum[:2])
+	}
+	return users
 }

@@ -112,16 +112,3 @@ func loginRefusals(s *protocol.Status) []string {
 	return []string{fmt.Sprintf("%s admits replicated users: set client.replicated_users on all data nodes of %s",
 		s.Plan.From.Name, s.Plan.To.Name)}
 }
-
-// MissingUsers returns the users in an ACL file of the old cluster that a new group's file lacks.
-func MissingUsers(s *protocol.Status) (names []string) {
-	for _, source := range s.Sources {
-		for _, name := range source.Logins.File {
-			lacks := func(g protocol.GroupState) bool { return Answered(g) && !slices.Contains(g.Logins.File, name) }
-			if slices.ContainsFunc(s.Targets, lacks) && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
-}

@@ -74,15 +74,41 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestMissingUsers(t *testing.T) {
-	s := twoToFour()
-	s.Sources[0].Logins.File, s.Sources[1].Logins.File = []string{"app", "report"}, []string{"report"}
-	for i := range s.Targets {
-		s.Targets[i].Logins.File = []string{"app", "new"}
-	}
-	s.Targets[0] = protocol.GroupState{Problem: "timeout"}
-	if got := MissingUsers(s); !slices.Equal(got, []string{"report"}) {
-		t.Error(got)
+func TestDifferences(t *testing.T) {
+	type group = protocol.GroupState
+	for _, tc := range []struct {
+		change func(*group)
+		want   string
+		risk   bool
+	}{
+		{func(g *group) { g.Logins.File = nil }, "app is in the ACL file of old", false},
+		{func(g *group) { g.Logins.File = []string{"app", "x"} }, "x is in the ACL file of new", false},
+		{func(g *group) { g.Service.Users["app"] = "2" }, "app has other passwords", false},
+		{func(g *group) { g.Service.Limits["timeout"] = "5" }, "timeout is 0 in old, and 5", false},
+		{func(g *group) { g.SizeLimit = gib }, "not set in old, and 1.0 GiB", false},
+		{func(g *group) { g.Service.Archives = false }, "new has none", false},
+		{func(g *group) { g.Service.Down = []string{"w"} }, "node w of new is down", false},
+		{func(g *group) { g.Service = nil }, "not compared", false},
+		{func(g *group) { *g = group{Problem: "timeout"} }, "does not answer", false},
+		{func(g *group) { g.Evicts = true }, "new evicts", true},
+		{func(g *group) { g.Service.SyncStandbys = 0 }, "with 0 synchronous", true},
+		{func(g *group) { g.Service.Alarms = []string{"copies-differ"} }, "copies-differ", true},
+	} {
+		s := twoToFour()
+		for _, side := range [][]group{s.Sources, s.Targets} {
+			for i := range side {
+				side[i].Logins.File = []string{"app"}
+				side[i].Service = &protocol.Service{
+					SyncStandbys: 1, Archives: true,
+					Users: map[string]string{"app": "1"}, Limits: map[string]string{"timeout": "0"},
+				}
+			}
+		}
+		tc.change(&s.Targets[3])
+		got := Differences(s)
+		if len(got) != 1 || !strings.Contains(got[0].Text, tc.want) || got[0].RisksData != tc.risk {
+			t.Errorf("got %+v, want %q", got, tc.want)
+		}
 	}
 }
 

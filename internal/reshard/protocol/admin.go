@@ -32,6 +32,8 @@ type ControlRequest struct {
 
 	Timeout time.Duration `json:"timeout,omitempty"`
 	Force   bool          `json:"force,omitempty"`
+	// Checked lets a cut-over use that check, if it is the last one and still holds.
+	Checked CheckID `json:"checked,omitzero"`
 }
 
 // Status is the result of [Control].
@@ -47,6 +49,46 @@ type Status struct {
 	CaughtUp        bool    `json:"caught_up"`
 	ExpectedSeconds float64 `json:"expected_seconds,omitempty"`
 	PauseSeconds    float64 `json:"pause_seconds,omitempty"` // of the last attempt
+
+	// Check is nil outside the phase Copying, and in release 0.4.0.
+	Check *Check `json:"check,omitempty"`
+	// CutOverRuns is set while an operator's cut-over runs, also before its seal.
+	CutOverRuns bool `json:"cut_over_runs,omitempty"`
+	// Differences is set until the cut-over.
+	Differences []Difference `json:"differences,omitempty"`
+}
+
+// CheckID identifies one comparison of the contents.
+type CheckID struct {
+	Reshard string `json:"reshard"`
+	Round   Round  `json:"round"`
+}
+
+// Check describes the last comparison of the contents that the present coordinator has begun.
+type Check struct {
+	ID      CheckID    `json:"id,omitzero"` // set once it has passed
+	State   CheckState `json:"state"`
+	Seconds float64    `json:"seconds,omitempty"` // since its start while it runs, then since its end
+	Failure string     `json:"failure,omitempty"`
+}
+
+// CheckState is the state of a [Check].
+type CheckState string
+
+// The states.
+const (
+	CheckNone     CheckState = "none"
+	CheckRunning  CheckState = "running"
+	CheckPassed   CheckState = "passed"
+	CheckFailed   CheckState = "failed"
+	CheckOutdated CheckState = "outdated" // it has passed, but not all targets confirm that now
+)
+
+// Difference is a way in which the new cluster would serve clients differently.
+type Difference struct {
+	Text string `json:"text"`
+	// RisksData is set if the new cluster could lose data that the old one would keep.
+	RisksData bool `json:"risks_data,omitempty"`
 }
 
 // LocalRequest concerns one group, without the coordinator.
@@ -56,9 +98,10 @@ type LocalRequest struct {
 	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
 }
 
-// Control goes to the first group of the new cluster.
+// Control goes to the first group of the new cluster. It continues without its caller, except for a
+// cut-over that has not begun to seal.
 var Control = admin.Op[ControlRequest, Status]{
-	Path: "/v1/reshard", Field: "reshard", RunsOn: admin.ActiveNode, MinProtocol: 5, Detached: true,
+	Path: "/v1/reshard", Field: "reshard", RunsOn: admin.ActiveNode, MinProtocol: 5,
 	ReadOnly: func(r ControlRequest) bool { return r.Do == DoPlan || r.Do == DoStatus },
 }
 

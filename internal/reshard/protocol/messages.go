@@ -29,6 +29,7 @@ const (
 	KindFence    Kind = "fence"
 	KindResume   Kind = "resume"
 	KindEnd      Kind = "end"
+	KindRelay    Kind = "relay" // release 0.4.0 refuses it
 	KindRetire   Kind = "retire"
 )
 
@@ -46,6 +47,21 @@ type Request struct {
 	Plan    *Plan    `json:"plan,omitempty"` // begin
 	To      *Cluster `json:"to,omitempty"`   // attach, attached, moved, retire
 	Pull    *Pull    `json:"pull,omitempty"` // pull, digest
+	Relay   *Relay   `json:"relay,omitempty"`
+}
+
+// Relay passes messages that were published in the new cluster to the subscribers of a source.
+type Relay struct {
+	Stream   string    `json:"stream"` // changes whenever messages may have been lost
+	Batch    uint64    `json:"batch"`  // counts from 0 in each stream
+	Users    string    `json:"users"`  // a digest of all users of the new cluster
+	Messages []Message `json:"messages,omitempty"`
+}
+
+// Message is a published message.
+type Message struct {
+	Channel []byte `json:"channel"`
+	Payload []byte `json:"payload"`
 }
 
 // Pull asks for a page, or for the digests at the position Cursor.Seen.
@@ -66,7 +82,7 @@ type Pull struct {
 type Reply struct {
 	Error   *Error          `json:"error,omitempty"`
 	Nodes   []Node          `json:"nodes,omitempty"`
-	State   *GroupState     `json:"state,omitempty"` // for all kinds but pull and digest
+	State   *GroupState     `json:"state,omitempty"` // for all kinds but pull, digest and relay
 	Cluster *Cluster        `json:"cluster,omitempty"`
 	Page    *Page           `json:"page,omitempty"`
 	Digests []kv.SlotDigest `json:"digests,omitempty"`

@@ -20,6 +20,7 @@ type GroupState struct {
 	SizeUsed  int64         `json:"size_used,omitempty"` // to which the limit applies
 	Evicts    bool          `json:"evicts,omitempty"`
 	Logins    Logins        `json:"logins"`
+	Service   *Service      `json:"service,omitempty"` // only for KindState; nil in release 0.4.0
 	Source    *SourceMark   `json:"source,omitempty"`
 	Target    *TargetMark   `json:"target,omitempty"`
 	Pairs     []PairState   `json:"pairs,omitempty"`
@@ -29,6 +30,19 @@ type GroupState struct {
 type Logins struct {
 	Replicated bool     `json:"replicated,omitempty"` // client.replicated_users
 	File       []string `json:"file,omitempty"`       // the names in client.acl_file
+}
+
+// Service describes how the active of a group serves clients. No reshard copies that.
+type Service struct {
+	SyncStandbys int      `json:"sync_standbys"` // that acknowledge each write now
+	Automatic    bool     `json:"automatic"`     // failover is automatic, and not paused
+	Archives     bool     `json:"archives"`
+	Down         []string `json:"down,omitempty"`   // nodes
+	Alarms       []string `json:"alarms,omitempty"` // by name
+	// Limits holds settings and parameters of CONFIG SET, by name.
+	Limits map[string]string `json:"limits,omitempty"`
+	// Users has a fingerprint of default and of each user of the ACL file. [Status] omits it.
+	Users map[string]string `json:"users,omitempty"`
 }
 
 // PairState is a target's view of one source.

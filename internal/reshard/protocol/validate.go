@@ -24,6 +24,11 @@ func (r *Request) Validate() error {
 		return r.To.validate()
 	case KindMoved, KindRetire:
 		return errors.Join(r.Attempt.validate(), r.To.validate())
+	case KindRelay:
+		if r.Relay == nil || r.Relay.Stream == "" {
+			return errors.New("the request names no stream")
+		}
+		return nil
 	case KindBegin:
 		return r.Plan.Validate()
 	case KindPull, KindDigest:

@@ -1,0 +1,125 @@
+package reshard
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/pubsub"
+	"repld/internal/reshard/protocol"
+)
+
+// In Redis Cluster, a node without slots still delivers all published messages. Some libraries rely
+// on that: they ignore any error of a renewed SUBSCRIBE, and never ask for the new addresses. Until
+// the old cluster is retired, the coordinator therefore relays the messages to each source.
+//
+// A source admits subscribers only while a stream arrives. Its gate names that stream, so they are
+// disconnected whenever it ends or changes (R25).
+
+const (
+	relayHeartbeat = time.Second
+	relayTimeout   = 5 * time.Second
+	relayGather    = 10 * time.Millisecond // lets messages accumulate between two batches
+)
+
+// keepRelaying starts one stream after another, until ctx ends.
+func (ps *peers) keepRelaying(ctx context.Context, id string, source peer) {
+	if ps.plan.From.ClusterMode && ps.plan.To.ClusterMode {
+		retry(ctx, func() error { return ps.relay(ctx, id, source) })
+	}
+}
+
+// relay sends one stream, and returns why it has ended.
+func (ps *peers) relay(ctx context.Context, id string, source peer) (err error) {
+	batch := protocol.Relay{Stream: rand.Text()}
+	_, at := ps.o.Published(ctx, pubsub.Cursor{})
+	for ; sleep(ctx, relayGather, nil); batch.Batch++ {
+		if batch.Users, err = ps.usersDigest(); err != nil {
+			return err
+		}
+		req := protocol.Request{Kind: protocol.KindRelay, ID: id, Relay: &batch}
+		if _, err := ps.old.call(ctx, source.name, req); err != nil {
+			return err
+		}
+		waiting, cancel := context.WithTimeout(ctx, relayHeartbeat)
+		published, next := ps.o.Published(waiting, at)
+		cancel()
+		if at.Skips(len(published), next) {
+			return errors.New("the backlog has dropped messages")
+		}
+		at = next
+		batch.Messages = nil
+		for _, m := range published {
+			if m.Kind == pubsub.Channel && backend.IsRelayed(m.Channel) {
+				batch.Messages = append(batch.Messages, protocol.Message{Channel: m.Channel, Payload: m.Payload})
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// usersDigest covers everyone who can log in to this node.
+func (s *Service) usersDigest() (digest string, err error) {
+	local := s.o.Users()
+	err = s.withState(func(st *kv.Store) error {
+		replicated, err := st.Users()
+		digest = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", local, replicated)))
+		return err
+	})
+	return digest, err
+}
+
+// relayedStream is the stream that a source receives. It is zero if there is none.
+type relayedStream struct {
+	name  string
+	next  uint64 // batch
+	heard time.Time
+}
+
+// acceptRelay delivers a batch to the subscribers of a source.
+func (tm *term) acceptRelay(req protocol.Request) error {
+	users, err := tm.usersDigest()
+	if err != nil {
+		return err
+	}
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	batch, m := req.Relay, tm.marks.Load()
+	known := batch.Stream == tm.relayed.name
+	switch {
+	case m.source.ID != req.ID || m.source.Phase != protocol.Moved:
+		return refusef("the group does not redirect its clients for this reshard")
+	case batch.Users != users: // a user who was revoked there must get no messages here
+		return refusef("the clusters have different users")
+	case known && batch.Batch < tm.relayed.next:
+		return nil
+	case batch.Batch > 0 && (!known || batch.Batch > tm.relayed.next):
+		return refusef("the stream has ended")
+	}
+	tm.relayed = relayedStream{name: batch.Stream, next: batch.Batch + 1, heard: time.Now()}
+	if !known {
+		tm.publishLocked(m)
+	}
+	for _, message := range batch.Messages {
+		tm.o.Publish(message.Channel, message.Payload)
+	}
+	return nil
+}
+
+// expireRelay ends a stream whose coordinator is silent.
+func (tm *term) expireRelay() {
+	if gate := tm.Gate(); gate == nil || gate.Relay == "" {
+		return
+	}
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	if time.Since(tm.relayed.heard) >= relayTimeout {
+		tm.relayed = relayedStream{}
+		tm.publishLocked(tm.marks.Load())
+	}
+}
