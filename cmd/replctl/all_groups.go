@@ -124,19 +124,15 @@ func (g *allGroups) runFor(a *app, group string) int {
 
 // inSections prints each group's result under a heading, or under its name in JSON and YAML.
 func (g *allGroups) inSections() (code int) {
-	results := map[string]any{}
-	for _, group := range g.groups {
+	return slices.Max(g.printSections(g.groups, func() int {
 		errs := g.terminal
-		if g.format == formatTable {
-			fmt.Fprintf(g.out, "group %s:\n", group)
-		} else {
-			errs = &prefixWriter{to: errs, prefix: group + ": ", lock: new(sync.Mutex)}
+		if g.format != formatTable {
+			errs = &prefixWriter{to: errs, prefix: g.group + ": ", lock: new(sync.Mutex)}
 		}
 		a := g.appFor(g.rawOut, errs)
-		a.byGroup = results
-		code = max(code, g.runFor(a, group))
-	}
-	return cmp.Or(code, g.reportError(g.emit(results, func(io.Writer) {})))
+		a.byGroup = g.byGroup
+		return g.runFor(a, g.group)
+	}))
 }
 
 // inLines marks each line with its group. In JSON and YAML, that is the field group.

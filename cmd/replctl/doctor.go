@@ -86,6 +86,10 @@ func diagnoseCluster(ctx context.Context, c *admin.Client) (diagnosis, error) {
 	}
 	slices.SortFunc(all, func(a, b admin.Checkup) int { return strings.Compare(a.Node, b.Node) })
 	d := diagnosis{Cluster: st.Cluster, ReportedBy: st.ReportedBy, Active: st.Active, Findings: doctor.Diagnose(st, all), Nodes: all}
+	if st.Active != "" {
+		list, _ := admin.ListUsers.Call(ctx, c, admin.None{}, nil) // a witness cannot ask
+		d.Findings = append(d.Findings, doctor.HiddenUsers(list.Users, all)...)
+	}
 	if st.TakeOver != nil {
 		d.Successors = st.TakeOver.Successors
 	}
@@ -132,6 +136,7 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	for i, f := range d.Findings {
 		findingText(w, i+1, f, "")
 	}
+	deniedText(w, d.Nodes)
 	var end []string
 	if len(d.Findings) == 0 {
 		end = append(end, "no problems found")
@@ -180,4 +185,16 @@ func measurementTables(w io.Writer, all []admin.Checkup) {
 		writeTable(w, []string{"LINK", ">ROUND TRIP", ">PACKET LOSS", ">CLOCK SKEW"}, links)
 		fmt.Fprintln(w)
 	}
+}
+
+// deniedText prints the denials by ACL rules. They are no findings, because they may be intended.
+func deniedText(w io.Writer, all []admin.Checkup) {
+	var lines []string
+	for _, c := range all {
+		for _, text := range c.Denied {
+			lines = append(lines, fmt.Sprintf("in the last hour, %s; see ACL LOG on %s", text, c.Node))
+		}
+	}
+	slices.Sort(lines)
+	writeLines(w, "note: ", slices.Compact(lines))
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
@@ -16,14 +15,18 @@ import (
 
 // diagnoseGroups checks all groups of a node at once. A group that fails does not stop the others.
 func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []string) error {
-	all, errs := make([]diagnosis, len(groups)), make([]error, len(groups))
-	var asked sync.WaitGroup
-	for i, name := range groups {
-		asked.Go(func() { all[i], errs[i] = diagnoseCluster(ctx, c.ForGroup(name)) })
-	}
-	asked.Wait()
+	all, errs := admin.Visit(c.ForGroups(groups), func(g admin.Group) (diagnosis, error) {
+		return diagnoseCluster(ctx, g.Client)
+	})
 	placement, _ := c.Placement(ctx) // empty unless the cluster is sharded
 	advice := rebalance.Advise(placement)
+	var shards []string
+	for _, g := range placement.Groups {
+		if g.Open {
+			shards = append(shards, g.Group)
+		}
+	}
+	users, _ := listUsers(ctx, c.ForGroups(shards)) // it compares those that answer
 	code, byGroup := exitOK, map[string]diagnosis{}
 	for i, name := range groups {
 		if g, _ := placement.FindGroup(name); errs[i] != nil && g.Down() {
@@ -32,6 +35,13 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 		} else if errs[i] != nil {
 			code = cmp.Or(code, a.reportError(fmt.Errorf("group %s: %w", name, errs[i])))
 			continue
+		}
+		if users.Differing != nil && slices.Contains(shards, name) {
+			all[i].Findings = append(all[i].Findings, admin.Finding{
+				Subject: "users",
+				Message: "the shards differ in the users " + strings.Join(users.Differing, ", "),
+				Fix:     "see replctl user list, and repeat the last change of those users",
+			})
 		}
 		if f, ok := advice[name]; ok {
 			all[i].Findings = append(all[i].Findings, f)
@@ -69,6 +79,7 @@ func groupDiagnosesText(w io.Writer, groups []string, byGroup map[string]diagnos
 		}
 		findingText(w, i+1, f.Finding, suffix)
 	}
+	deniedText(w, checkups)
 	if len(findings) == 0 && len(byGroup) == len(groups) {
 		fmt.Fprintln(w, "no problems found")
 	}

@@ -2,17 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/drain"
 	"repld/internal/operate/escape"
 )
 
@@ -30,7 +27,7 @@ exclude that.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withWholeNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				check, err := checkStop(ctx, c, strings.Join(args, ""))
+				check, err := drain.Check(ctx, c, strings.Join(args, ""))
 				if err != nil {
 					return err
 				}
@@ -71,112 +68,21 @@ Some nodes can never stop without an interruption, such as a single node. Stop t
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withWholeNode(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
+				node := drain.Node{Client: c, Progress: a.showProgress, Warn: a.warn}
+				do, outcome := node.Drain, "is drained and may stop"
 				if cancel {
-					return a.cancelDrain(ctx, c)
+					do, outcome = node.Cancel, "is not drained"
 				}
-				return a.drainNode(ctx, c)
+				check, err := do(ctx)
+				if err != nil {
+					return err
+				}
+				return a.emit(check, func(w io.Writer) { fmt.Fprintln(w, check.Node, outcome) })
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "end the drain without a restart")
 	return cmd
-}
-
-// drainNode drains the local node. If that fails, it releases what it has reserved.
-func (a *app) drainNode(ctx context.Context, c *admin.Client) error {
-	var check admin.StopCheck
-	id, requested := fmt.Sprintf("%016x", rand.Uint64()), false
-	err := a.retryWhileBlocked(ctx, exitRefused, func() (blockers []string, err error) {
-		// Ask first: a request is audited, and blocks other nodes while it is checked.
-		if check, err = checkStop(ctx, c, ""); err != nil || !check.MayDrain() {
-			if slices.ContainsFunc(check.Groups, func(g admin.GroupStopCheck) bool { return g.Alone }) {
-				err = admin.RefusedErrorf("%s; to accept that, stop it without a drain", strings.Join(check.Objections(), "; "))
-			}
-			return check.Objections(), err
-		}
-		requested = true
-		if check, err = admin.Drain.Call(ctx, c, admin.DrainRequest{ID: id}, nil); err != nil || !check.MayDrain() {
-			return check.Objections(), err
-		}
-		return a.giveUpActives(ctx, c, check)
-	})
-	if err == nil {
-		return a.emit(check, func(w io.Writer) { fmt.Fprintf(w, "%s is drained and may stop\n", check.Node) })
-	}
-	if requested {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
-		defer cancel()
-		if _, failed := releaseDrain(ctx, c, id); failed != nil {
-			fmt.Fprintf(a.err, "WARNING: the node may still be drained: %v; run replctl drain --cancel\n", failed)
-		}
-	}
-	return err
-}
-
-// releaseTimeout limits the release of a drain that has failed.
-const releaseTimeout = 5 * time.Second
-
-// giveUpActives suspends the failback to a node and switches over wherever it is the active. It
-// returns a blocker for each such group, because the check must be repeated with the new active.
-func (a *app) giveUpActives(ctx context.Context, c *admin.Client, check admin.StopCheck) (blockers []string, err error) {
-	err = forEachDataGroup(ctx, c, check, func(g admin.GroupStopCheck, c *admin.Client) error {
-		if a.suspendFailback(ctx, c, check.Node); g.Successor == "" {
-			return nil
-		}
-		out, err := admin.Switchover.Call(ctx, c, admin.SwitchoverRequest{To: g.Successor, Reason: "node " + check.Node + " is drained"}, nil)
-		if err != nil {
-			blockers = append(blockers, fmt.Sprintf("group %s: %v", g.Group, err))
-		} else {
-			blockers = append(blockers, fmt.Sprintf("group %s has switched over to %s", g.Group, out.Node))
-		}
-		return nil
-	})
-	return blockers, err
-}
-
-func (a *app) cancelDrain(ctx context.Context, c *admin.Client) error {
-	check, err := releaseDrain(ctx, c, "")
-	if err != nil {
-		return err
-	}
-	return a.emit(check, func(w io.Writer) { fmt.Fprintf(w, "%s is not drained\n", check.Node) })
-}
-
-// releaseDrain ends the drain with the given id, or all if that is "". Once none is left, it
-// resumes the failback to the local node.
-func releaseDrain(ctx context.Context, c *admin.Client, id string) (admin.StopCheck, error) {
-	check, err := admin.Drain.Call(ctx, c, admin.DrainRequest{ID: id, Cancel: true}, nil)
-	if err != nil || check.Drained {
-		return check, err
-	}
-	return check, forEachDataGroup(ctx, c, check, func(g admin.GroupStopCheck, c *admin.Client) error {
-		if g.Alone {
-			return nil
-		}
-		_, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Undrain: check.Node}, nil)
-		if exitCodeOf(err) == exitUsage {
-			return nil // an active of an older release suspends no failback
-		}
-		return err
-	})
-}
-
-// forEachDataGroup calls fn for each running group of check whose data the node holds.
-func forEachDataGroup(ctx context.Context, c *admin.Client, check admin.StopCheck, fn func(admin.GroupStopCheck, *admin.Client) error) error {
-	names, err := c.Groups(ctx)
-	if err != nil {
-		return err
-	}
-	for _, g := range check.Groups {
-		to := c
-		if names != nil {
-			to = c.ForGroup(g.Group)
-		}
-		if g.Role != admin.RoleWitness && g.Role != "" && !g.New {
-			err = errors.Join(err, fn(g, to))
-		}
-	}
-	return err
 }
 
 // withWholeNode is like withNode, for a command that always covers all groups.
@@ -187,42 +93,4 @@ func (a *app) withWholeNode(ctx context.Context, fn func(context.Context, *admin
 	return a.withNode(ctx, fn)
 }
 
-// checkStop asks whether node, or the local node if that is "", may stop.
-func checkStop(ctx context.Context, c *admin.Client, node string) (admin.StopCheck, error) {
-	check, err := admin.MayStop.Call(ctx, c, admin.StopQuery{Node: node})
-	if exitCodeOf(err) == exitUsage && admin.ReasonOf(err) != admin.ReasonNoGroup {
-		err = usageError("the local node runs an older release without this check; stop it without a drain, one node at a time, " +
-			"once replctl may-stop NODE on an upgraded node allows it or, if none can tell, once replctl status succeeds here")
-	}
-	return check, err
-}
-
-// retryInterval is the mean pause of retryWhileBlocked. It varies, so that two drains that have
-// refused each other do not meet again.
-const retryInterval = 500 * time.Millisecond
-
-// retryWhileBlocked repeats try until it fails or returns no blockers, and shows them when they
-// change. If ctx ends first, the error has the last blockers and the given exit code.
-func (a *app) retryWhileBlocked(ctx context.Context, code int, try func() (blockers []string, err error)) error {
-	last := "the check did not finish"
-	for {
-		blockers, err := try()
-		if err == nil && len(blockers) == 0 {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return &exitCodeError{code: code, err: fmt.Errorf("stopped waiting: %s", last)}
-		}
-		if err != nil {
-			return err
-		}
-		if text := strings.Join(blockers, "; "); text != last {
-			last = text
-			a.showProgress(admin.Event{Message: "waiting: " + text})
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval/2 + rand.N(retryInterval)):
-		}
-	}
-}
+func (a *app) warn(text string) { fmt.Fprintln(a.err, "WARNING:", text) }

@@ -8,18 +8,6 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// suspendFailback suspends the failback to a node that is about to give up its role. The switchover
-// matters more, so a failure is only a warning.
-func (a *app) suspendFailback(ctx context.Context, c *admin.Client, node string) {
-	switch _, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{Drain: node}, nil); exitCodeOf(err) {
-	case exitOK, exitNoActive:
-	case exitUsage:
-		fmt.Fprintf(a.err, "WARNING: the active runs an older release; if %s is its preferred node, stop it before failover.take_back has passed\n", node)
-	default:
-		fmt.Fprintf(a.err, "WARNING: the failback to %s is not suspended: %v\n", node, err)
-	}
-}
-
 // undrainActive ends the drain that was to last from a scheduled switchover on.
 func (a *app) undrainActive(ctx context.Context, c *admin.Client) {
 	f, err := admin.ChangeFailback.Call(ctx, c, admin.FailbackRequest{}, nil)

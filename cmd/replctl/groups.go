@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
@@ -42,6 +41,40 @@ func (a *app) groupsToVisit(ctx context.Context, c *admin.Client) ([]string, err
 		return nil, err
 	}
 	return names, nil
+}
+
+// selectedGroups returns the group in --group, which c addresses, or else all groups.
+func (a *app) selectedGroups(ctx context.Context, c *admin.Client) ([]admin.Group, error) {
+	if a.group != "" {
+		return []admin.Group{{Name: a.group, Client: c}}, nil
+	}
+	return c.AllGroups(ctx)
+}
+
+// withGroups is like withNode, for the selected groups.
+func (a *app) withGroups(ctx context.Context, fn func(context.Context, []admin.Group) error) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
+		groups, err := a.selectedGroups(ctx, c)
+		if err != nil {
+			return err
+		}
+		return fn(ctx, groups)
+	})
+}
+
+// printSections calls run with a.group set to each group in turn, and returns the exit codes. What
+// run emits appears under a heading, or under the group's name in JSON and YAML.
+func (a *app) printSections(groups []string, run func() (code int)) (codes []int) {
+	results := map[string]any{}
+	a.byGroup = results
+	for _, a.group = range groups {
+		if a.format == formatTable {
+			fmt.Fprintf(a.out, "group %s:\n", a.group)
+		}
+		codes = append(codes, run())
+	}
+	a.byGroup = nil
+	return append(codes, a.reportError(a.emit(results, func(io.Writer) {})))
 }
 
 // shardNames returns the groups that share the slots, in the order of their slots. It returns nil
@@ -100,17 +133,8 @@ func (a *app) forEachGroupOf(ctx context.Context, member string, fn func(ctx con
 				return cmp.Or(err, usageError("%s is a member of no group; use replctl group move, or --group NAME", member))
 			}
 		}
-		code := exitOK
-		a.byGroup = map[string]any{}
-		for _, a.group = range names {
-			if a.format == formatTable {
-				fmt.Fprintf(a.out, "group %s:\n", a.group)
-			}
-			code = cmp.Or(code, a.reportError(fn(ctx, c.ForGroup(a.group))))
-		}
-		results := a.byGroup
-		a.byGroup = nil
-		return cmp.Or(a.emit(results, func(io.Writer) {}), exitSilently(code))
+		run := func() int { return a.reportError(fn(ctx, c.ForGroup(a.group))) }
+		return exitSilently(cmp.Or(a.printSections(names, run)...))
 	})
 }
 
@@ -133,18 +157,14 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 		Groups []groupStatus `json:"groups"`
 	}
 	out.Groups = make([]groupStatus, len(names))
-	var asked sync.WaitGroup
-	for i, name := range names {
-		asked.Go(func() {
-			st, err := c.ForGroup(name).Status(ctx, local)
-			st.Group = name
-			out.Groups[i].ClusterStatus = st
-			if err != nil {
-				out.Groups[i].Error = err.Error()
-			}
-		})
+	statuses, errs := admin.StatusOfGroups(ctx, c.ForGroups(names), local)
+	for i, st := range statuses {
+		st.Group = names[i]
+		out.Groups[i].ClusterStatus = st
+		if errs[i] != nil {
+			out.Groups[i].Error = errs[i].Error()
+		}
 	}
-	asked.Wait()
 	for i, g := range out.Groups {
 		if g.Error != "" {
 			code = max(code, exitDegraded)

@@ -15,6 +15,7 @@ import (
 
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/drain"
 )
 
 func (a *app) promoteCmd() *cobra.Command {
@@ -138,7 +139,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 			}
 			return ask(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				if off != "" && !req.Plan && !req.Cancel {
-					a.suspendFailback(ctx, c, off)
+					drain.SuspendFailback(ctx, c, off, a.warn)
 				}
 				if done, err := a.activeIsElsewhere(ctx, c, off); done || err != nil {
 					return err

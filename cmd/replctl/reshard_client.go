@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -23,14 +22,9 @@ const (
 
 // reshardClient reaches the groups that a reshard covers in the local node's cluster.
 type reshardClient struct {
-	groups   []reshardGroup // in the order of their slots, so the coordinator's is the first
-	selected bool           // --group has selected one of several shards
+	groups   []admin.Group // in the order of their slots, so the coordinator's is the first
+	selected bool          // --group has selected one of several shards
 	progress func(admin.Event)
-}
-
-type reshardGroup struct {
-	name   string
-	client *admin.Client
 }
 
 func newReshardClient(ctx context.Context, a *app, node *admin.Client) (*reshardClient, error) {
@@ -40,12 +34,10 @@ func newReshardClient(ctx context.Context, a *app, node *admin.Client) (*reshard
 	}
 	c := &reshardClient{progress: a.showProgress, selected: shards != nil && a.group != ""}
 	if shards == nil || c.selected {
-		c.groups = []reshardGroup{{cmp.Or(a.group, config.DefaultGroup), node}}
+		c.groups = []admin.Group{{Name: cmp.Or(a.group, config.DefaultGroup), Client: node}}
 		return c, a.requireGroup(ctx, node)
 	}
-	for _, name := range shards {
-		c.groups = append(c.groups, reshardGroup{name, node.ForGroup(name)})
-	}
+	c.groups = node.ForGroups(shards)
 	return c, nil
 }
 
@@ -60,7 +52,7 @@ func (c *reshardClient) controlWithin(ctx context.Context, patience time.Duratio
 		return s, usageError("a reshard covers all groups that have slots: omit --group")
 	}
 	repeatWhile(ctx, patience, c.progress, func() error {
-		s, err = protocol.Control.Call(ctx, c.groups[0].client, req, c.progress)
+		s, err = protocol.Control.Call(ctx, c.groups[0].Client, req, c.progress)
 		if s.Phase != "" && admin.CodeOf(err) == admin.CodeFailed {
 			return nil // the coordinator's own verdict; another attempt would pause clients again
 		}
@@ -73,25 +65,20 @@ func (c *reshardClient) controlWithin(ctx context.Context, patience time.Duratio
 // problem, and the error has all such problems.
 func (c *reshardClient) local(ctx context.Context, patience time.Duration, req protocol.LocalRequest,
 ) ([]protocol.GroupState, error) {
-	states, errs := make([]protocol.GroupState, len(c.groups)), make([]error, len(c.groups))
-	var calls sync.WaitGroup
-	for i, g := range c.groups {
-		calls.Go(func() {
-			var err error
-			repeatWhile(ctx, patience, func(admin.Event) {}, func() error {
-				states[i], err = protocol.Local.Call(ctx, g.client, req, nil)
-				return err
-			})
-			if err == nil {
-				return
-			}
-			states[i], errs[i] = protocol.GroupState{Group: g.name, Problem: err.Error()}, err
-			if admin.CodeOf(err) != admin.CodeRefused { // a refusal names the group
-				errs[i] = fmt.Errorf("group %s: %w", g.name, err)
-			}
+	states, errs := admin.Visit(c.groups, func(g admin.Group) (state protocol.GroupState, err error) {
+		repeatWhile(ctx, patience, func(admin.Event) {}, func() error {
+			state, err = protocol.Local.Call(ctx, g.Client, req, nil)
+			return err
 		})
-	}
-	calls.Wait()
+		if err == nil {
+			return state, nil
+		}
+		state = protocol.GroupState{Group: g.Name, Problem: err.Error()}
+		if admin.CodeOf(err) != admin.CodeRefused { // a refusal names the group
+			err = fmt.Errorf("group %s: %w", g.Name, err)
+		}
+		return state, err
+	})
 	return states, errors.Join(errs...)
 }
 

@@ -35,7 +35,7 @@ type app struct {
 	format    string
 	timeout   time.Duration
 	now       func() time.Time
-	byGroup   map[string]any // JSON or YAML results that forEachGroup collects
+	byGroup   map[string]any // JSON or YAML results that printSections collects
 	// oneOfAll is set if the command runs for each group in turn, because it has no --group.
 	oneOfAll bool
 	parsed   bool // the command line was parsed successfully
@@ -116,7 +116,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 		}
 		root.AddCommand(commands...)
 	}
-	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.userCmd(), a.nodeCmd(), a.groupCmd(), a.rebalanceCmd(), newReshardCmd(a), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd())
+	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.userCmd(), a.nodeCmd(), a.groupCmd(), a.rebalanceCmd(), newReshardCmd(a), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd(), a.resourceCmd())
 	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
 	task("Restart a node", a.mayStopCmd(), a.drainCmd(), a.waitCmd())

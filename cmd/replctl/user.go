@@ -5,21 +5,20 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 	"repld/internal/operate/setup"
 	"repld/internal/redis/acl"
 )
 
 const userHelp = `Manage replicated users: the logins that a group stores and applies on all of its nodes. They need
-client.replicated_users. Users of client.acl_file take precedence, and are changed only in that file.
+client.replicated_users. Users of client.acl_file take precedence; rotate moves one out of that file.
 
 Each command covers all groups, unless --group selects one. When it returns, no node uses the former
 definition of a user. If it fails for some groups, repeat it: every command is safe to repeat.`
@@ -37,17 +36,24 @@ func (a *app) userCmd() *cobra.Command {
 }
 
 func (a *app) userAddCmd() *cobra.Command {
-	var file, rules string
-	var readOnly bool
+	var file, rules, dir string
+	var readOnly, folderOnly bool
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a user",
 		Long: `Add a user with the password in --password-file. If that file does not exist, it is created with a
 random password. Without --rules, the user gets the permissions of a user of replctl init: all keys and
-channels, but no administration. An existing user with another definition is refused.`,
+channels, but no administration. An existing user with another definition is refused.
+
+With --dir, first write DIR/users/NAME as replctl init does: a password, certificates and
+connection.env. If no node is reachable from that machine, add --folder-only, and then pass the
+folder's password in --password-file on a node.`,
 		Example: "  replctl user add billing --password-file billing.password\n" +
 			"  replctl user add cart --password-file cart.password --rules '~cart:* +@read +@write +@connection -@dangerous'",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if (dir != "" && file != "") || (folderOnly && dir == "") {
+				return usageError("--dir replaces --password-file, and --folder-only needs it")
+			}
 			role := setup.RoleWrite
 			if readOnly {
 				role = setup.RoleRead
@@ -56,7 +62,18 @@ channels, but no administration. An existing user with another definition is ref
 			if err != nil {
 				return err
 			}
-			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+			if dir != "" {
+				folder, err := setup.AddUser(dir, setup.User{Name: args[0], Role: role})
+				if err != nil {
+					return err
+				}
+				file = filepath.Join(folder, setup.PasswordFile)
+				fmt.Fprintf(a.err, "give the application the folder %s\n", folder)
+			}
+			if folderOnly {
+				return nil
+			}
+			return a.withGroups(cmd.Context(), func(ctx context.Context, groups []admin.Group) error {
 				hash, err := a.passwordHash(file, createIfMissing)
 				if err != nil {
 					return err
@@ -69,6 +86,8 @@ channels, but no administration. An existing user with another definition is ref
 	registerPasswordFile(cmd, &file)
 	cmd.Flags().StringVar(&rules, "rules", "", "the user's permissions, as ACL `rules`")
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "allow only reading all keys and subscribing")
+	cmd.Flags().StringVar(&dir, "dir", "", "`folder` of replctl init in which to write the user's files")
+	cmd.Flags().BoolVar(&folderOnly, "folder-only", false, "with --dir, contact no node")
 	cmd.MarkFlagsMutuallyExclusive("rules", "read-only")
 	return cmd
 }
@@ -150,32 +169,8 @@ Remove the lines in the directory of replctl init too, because a node that is ad
 	}
 }
 
-// userGroup is a group that replctl user covers.
-type userGroup struct {
-	name   string
-	client *admin.Client
-}
-
-// withUserGroups calls fn with all groups, or with the one in --group.
-func (a *app) withUserGroups(ctx context.Context, fn func(context.Context, []userGroup) error) error {
-	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
-		names, err := a.groupsToVisit(ctx, c)
-		if err != nil {
-			return err
-		}
-		if names == nil {
-			return fn(ctx, []userGroup{{cmp.Or(a.group, config.DefaultGroup), c}})
-		}
-		var groups []userGroup
-		for _, name := range names {
-			groups = append(groups, userGroup{name, c.ForGroup(name)})
-		}
-		return fn(ctx, groups)
-	})
-}
-
 func (a *app) changeUsersEverywhere(ctx context.Context, done string, changes ...admin.UserChange) error {
-	return a.withUserGroups(ctx, func(ctx context.Context, groups []userGroup) error {
+	return a.withGroups(ctx, func(ctx context.Context, groups []admin.Group) error {
 		return a.changeUsers(ctx, groups, done, changes...)
 	})
 }
@@ -190,14 +185,17 @@ type groupChange struct {
 
 // changeUsers makes the changes in each group, also after one has failed, and prints the outcomes.
 // done is the verb for a user who has changed.
-func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, changes ...admin.UserChange) error {
+func (a *app) changeUsers(ctx context.Context, groups []admin.Group, done string, changes ...admin.UserChange) error {
+	if err := checkCommandRules(ctx, groups, changes); err != nil {
+		return err
+	}
 	outcomes, failed, code := make([]groupChange, len(groups)), 0, exitOK
-	results, errs := callGroups(ctx, groups, admin.ChangeUsers, admin.ChangeUsersRequest{Changes: changes})
+	results, errs := admin.ChangeUsers.CallGroups(ctx, groups, admin.ChangeUsersRequest{Changes: changes})
 	adopts := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile })
 	deletes := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete })
 	degraded := false
 	for i, r := range results {
-		o := groupChange{Group: groups[i].name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
+		o := groupChange{Group: groups[i].Name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
 		degraded = degraded || !adopts && o.Warnings != nil || deletes && len(r.Silent) > 0
 		for _, node := range r.Silent {
 			o.Warnings = append(o.Warnings, fmt.Sprintf("node %s did not answer, so its client.acl_file was not checked: "+
@@ -210,6 +208,9 @@ func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, 
 	}
 	if len(groups) == 1 && failed == 1 {
 		return errs[0]
+	}
+	if failed == 0 {
+		a.warnOfUnknownUsers(changes, results)
 	}
 	err := a.emit(map[string]any{"groups": outcomes}, func(w io.Writer) { groupChangesText(w, outcomes, done) })
 	switch {
@@ -226,15 +227,33 @@ func (a *app) changeUsers(ctx context.Context, groups []userGroup, done string, 
 	return nil
 }
 
-// callGroups sends a request to all groups at once, so that one that is down delays no other.
-func callGroups[Req, Res any](ctx context.Context, groups []userGroup, op admin.Op[Req, Res], req Req) ([]Res, []error) {
-	results, errs := make([]Res, len(groups)), make([]error, len(groups))
-	var calls sync.WaitGroup
-	for i, g := range groups {
-		calls.Go(func() { results[i], errs[i] = op.Call(ctx, g.client, req, nil) })
+// checkCommandRules has the first group that can do so check the rules that name commands.
+func checkCommandRules(ctx context.Context, groups []admin.Group, changes []admin.UserChange) error {
+	if !slices.ContainsFunc(changes, func(c admin.UserChange) bool { return len(c.Rules) > 0 }) {
+		return nil
 	}
-	calls.Wait()
-	return results, errs
+	req := admin.ChangeUsersRequest{Changes: changes}
+	for _, g := range groups {
+		_, err := admin.CheckUserRules.Call(ctx, g.Client, req, nil)
+		if err == nil {
+			break
+		}
+		if admin.CodeOf(err) == admin.CodeRefused {
+			return usageError("%v", err)
+		}
+	}
+	return nil
+}
+
+// warnOfUnknownUsers names the users to delete that no group had. That is no error, so that the
+// command can be repeated.
+func (a *app) warnOfUnknownUsers(changes []admin.UserChange, results []admin.ChangeUsersResult) {
+	for _, c := range changes {
+		had := func(r admin.ChangeUsersResult) bool { return slices.Contains(r.Changed, c.Name) }
+		if c.Delete && !slices.ContainsFunc(results, had) {
+			a.warn("there is no replicated user " + c.Name + "; see replctl user list")
+		}
+	}
 }
 
 // nodeWarnings names the nodes on which a change has no effect.

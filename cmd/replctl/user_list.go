@@ -50,7 +50,7 @@ group and import them.`,
 		Example: "  replctl user list",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+			return a.withGroups(cmd.Context(), func(ctx context.Context, groups []admin.Group) error {
 				l, failure := listUsers(ctx, groups)
 				if len(l.Errors) == len(groups) {
 					return failure
@@ -68,11 +68,11 @@ group and import them.`,
 }
 
 // listUsers compares the users of the groups. It returns the failure of any group as well.
-func listUsers(ctx context.Context, groups []userGroup) (l userListing, failure error) {
+func listUsers(ctx context.Context, groups []admin.Group) (l userListing, failure error) {
 	l.Users, l.Errors = []listedUser{}, map[string]string{}
-	lists, errs := callGroups(ctx, groups, admin.ListUsers, admin.None{})
+	lists, errs := admin.ListUsers.CallGroups(ctx, groups, admin.None{})
 	for i, list := range lists {
-		group := groups[i].name
+		group := groups[i].Name
 		if errs[i] != nil {
 			l.Errors[group], failure = errs[i].Error(), errors.Join(failure, fmt.Errorf("group %s: %w", group, errs[i]))
 		}
@@ -167,7 +167,7 @@ select one with --group.`,
 		Example: "  replctl user export users.saved",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+			return a.withGroups(cmd.Context(), func(ctx context.Context, groups []admin.Group) error {
 				l, err := listUsers(ctx, groups)
 				if err != nil {
 					return err
@@ -203,7 +203,7 @@ user default is ignored. In each group, either all users change or none.`,
 			if err != nil {
 				return err
 			}
-			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+			return a.withGroups(cmd.Context(), func(ctx context.Context, groups []admin.Group) error {
 				if prune {
 					if changes, err = withOthersDeleted(ctx, groups, changes); err != nil {
 						return err
@@ -230,6 +230,8 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 		case len(words) == 0 || words[0][0] == '#':
 		case words[0] != "user" || len(words) < 2:
 			return nil, usageError("%s: line %d: expected: user NAME RULE...", path, i+1)
+		case slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Name == words[1] }):
+			return nil, usageError("%s: line %d: user %s is defined twice", path, i+1, words[1])
 		case words[1] != "default":
 			if err := acl.CheckRules(words[2:]); err != nil {
 				return nil, usageError("%s: line %d: %v", path, i+1, err)
@@ -248,7 +250,7 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 }
 
 // withOthersDeleted adds the deletion of each user that a group has and changes lacks.
-func withOthersDeleted(ctx context.Context, groups []userGroup, changes []admin.UserChange) ([]admin.UserChange, error) {
+func withOthersDeleted(ctx context.Context, groups []admin.Group, changes []admin.UserChange) ([]admin.UserChange, error) {
 	l, err := listUsers(ctx, groups)
 	for _, u := range l.Users {
 		if !slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Name == u.Name }) {

@@ -9,16 +9,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/durable"
-	"repld/internal/base/plural"
 	"repld/internal/base/textfile"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/userchange"
 )
 
 const rotateHelp = `Replace the password of a user in three steps, during which no client is refused:
@@ -31,7 +30,10 @@ const rotateHelp = `Replace the password of a user in three steps, during which 
 Use a new FILE for each rotation. Step 3 is refused while a connection is logged in with another
 password, while a data node does not answer, and if FILE does not have the password that was added last.
 --force overrides all three, and closes such connections; use it after a leak. The command cannot know of
-a client that is not connected at that moment.`
+a client that is not connected at that moment.
+
+For a user of client.acl_file, such as those of replctl init, step 1 first makes it a replicated user:
+each node removes the line from its file, and reloads. All data nodes must be up for that.`
 
 func (a *app) userRotateCmd() *cobra.Command {
 	var file string
@@ -45,11 +47,26 @@ func (a *app) userRotateCmd() *cobra.Command {
 			if force && !finish {
 				return usageError("--force needs --finish")
 			}
-			return a.withUserGroups(cmd.Context(), func(ctx context.Context, groups []userGroup) error {
+			return a.withGroups(cmd.Context(), func(ctx context.Context, groups []admin.Group) error {
+				missing := createIfMissing
 				if finish {
-					return a.finishRotation(ctx, groups, args[0], file, force)
+					missing = mustExist
 				}
-				return a.beginRotation(ctx, groups, args[0], file)
+				hash, err := a.passwordHash(file, missing)
+				if err != nil {
+					return err
+				}
+				r := userchange.Rotation{
+					Groups: groups, Partial: a.group != "", User: args[0], Hash: hash, Force: force,
+				}
+				if !finish {
+					return a.beginRotation(ctx, r, file)
+				}
+				change, err := r.Finish(ctx)
+				if err != nil {
+					return err
+				}
+				return a.changeUsers(ctx, groups, "removed the other passwords of", change)
 			})
 		},
 	}
@@ -59,113 +76,20 @@ func (a *app) userRotateCmd() *cobra.Command {
 	return cmd
 }
 
-func (a *app) beginRotation(ctx context.Context, groups []userGroup, name, file string) error {
-	hash, err := a.passwordHash(file, createIfMissing)
-	if err != nil {
-		return err
-	}
-	lists, errs := callGroups(ctx, groups, admin.ListUsers, admin.None{})
-	if isOnlyPassword(lists, errs, name, hash) {
-		return admin.RefusedErrorf("nothing was rotated: %s has the current password of %s; name a new file in --password-file", file, name)
-	}
-	err = a.changeUsers(ctx, groups, "added the password to", admin.UserChange{Name: name, Rules: []string{"#" + hash}, MustExist: true})
+func (a *app) beginRotation(ctx context.Context, r userchange.Rotation, file string) error {
+	change, err := r.Begin(ctx, func() {
+		a.warn(r.User + " is now a replicated user. Also remove its line from users.acl in the " +
+			"folder of replctl init and in your configuration management, " +
+			"or a new or restored node accepts the old password")
+	})
 	if err == nil {
-		fmt.Fprintf(a.err, "reconnect the clients of %s with the password in %s, then repeat this command with --finish\n", name, file)
+		err = a.changeUsers(ctx, r.Groups, "added the password to", change)
+	}
+	if err == nil {
+		fmt.Fprintf(a.err, "reconnect the clients of %s with the password in %s, "+
+			"then repeat this command with --finish\n", r.User, file)
 	}
 	return err
-}
-
-// passwordsOf returns the password hashes of a user, in the order of their addition.
-func passwordsOf(list admin.UsersResult, name string) (hashes []string) {
-	for _, u := range list.Users {
-		for rule := range strings.FieldsSeq(u.Rules) {
-			if hash, ok := strings.CutPrefix(rule, "#"); ok && u.Name == name {
-				hashes = append(hashes, hash)
-			}
-		}
-	}
-	return hashes
-}
-
-// isOnlyPassword reports whether a group has answered, and the user has just this password in each
-// one that has.
-func isOnlyPassword(lists []admin.UsersResult, errs []error, name, hash string) bool {
-	for i, list := range lists {
-		if errs[i] == nil && !slices.Equal(passwordsOf(list, name), []string{hash}) {
-			return false
-		}
-	}
-	return slices.Contains(errs, nil)
-}
-
-func (a *app) finishRotation(ctx context.Context, groups []userGroup, name, file string, force bool) error {
-	hash, err := a.passwordHash(file, mustExist)
-	if err != nil {
-		return err
-	}
-	if err := checkHasPassword(ctx, groups, name, hash, force); err != nil {
-		return err
-	}
-	if !force {
-		if err := checkOnlyPasswordInUse(ctx, groups, name, hash); err != nil {
-			return err
-		}
-	}
-	// The first rule fails if another rotation has removed the password since the check.
-	change := admin.UserChange{Name: name, Rules: []string{"!" + hash, "resetpass", "#" + hash}, MustExist: true}
-	return a.changeUsers(ctx, groups, "removed the other passwords of", change)
-}
-
-// checkHasPassword refuses unless the user has the password in every group. Without force, it must
-// be the one that was added last.
-func checkHasPassword(ctx context.Context, groups []userGroup, name, hash string, force bool) error {
-	lists, errs := callGroups(ctx, groups, admin.ListUsers, admin.None{})
-	for i, list := range lists {
-		if errs[i] != nil {
-			return fmt.Errorf("no password was removed: group %s: %w", groups[i].name, errs[i])
-		}
-		switch hashes := passwordsOf(list, name); {
-		case !slices.Contains(hashes, hash):
-			return admin.RefusedErrorf("no password was removed: group %s has no user %s with this password; run the command without --finish first",
-				groups[i].name, name)
-		case !force && hashes[len(hashes)-1] != hash:
-			return admin.RefusedErrorf("no password was removed: in group %s, %s got another password after this one; "+
-				"name the file of the new password, or keep this one with --force", groups[i].name, name)
-		}
-	}
-	return nil
-}
-
-// checkOnlyPasswordInUse refuses if a connection of the user has logged in with another password,
-// or if a node that may have such a connection does not answer.
-func checkOnlyPasswordInUse(ctx context.Context, groups []userGroup, name, hash string) error {
-	unchanged := admin.ChangeUsersRequest{Changes: []admin.UserChange{{Name: name, MustExist: true}}}
-	results, errs := callGroups(ctx, groups, admin.ChangeUsers, unchanged)
-	others, nodes, silent := 0, []string(nil), []string(nil)
-	for i, r := range results {
-		if errs[i] != nil {
-			return fmt.Errorf("no password was removed: group %s: %w", groups[i].name, errs[i])
-		}
-		silent = append(silent, r.Silent...)
-		for _, n := range r.Nodes {
-			for used, count := range n.Logins[name] {
-				if used != hash {
-					others, nodes = others+count, append(nodes, n.Node)
-				}
-			}
-		}
-	}
-	if others == 0 && len(silent) > 0 {
-		slices.Sort(silent)
-		return admin.RefusedErrorf("no password was removed: %s did not answer, and may have clients with another password; "+
-			"repeat the command when all data nodes are up, or use --force", strings.Join(slices.Compact(silent), ", "))
-	}
-	if others == 0 {
-		return nil
-	}
-	slices.Sort(nodes)
-	return admin.RefusedErrorf("no password was removed: %s has %s with another password, on %s; reconnect those clients "+
-		"with the new one, or close them with --force", name, plural.Count(uint64(others), "connection"), strings.Join(slices.Compact(nodes), ", "))
 }
 
 func registerPasswordFile(cmd *cobra.Command, path *string) {
@@ -199,6 +123,9 @@ func (a *app) passwordHash(path string, missing missingFile) (string, error) {
 	password := strings.TrimRight(string(textfile.ToUTF8(text)), "\r\n")
 	if password == "" || strings.ContainsAny(password, "\r\n") {
 		return "", usageError("%s must contain one line with the password", path)
+	}
+	if password != strings.TrimSpace(password) {
+		a.warn("the password in " + path + " begins or ends with a space, which clients must send too")
 	}
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(password))), nil
 }

@@ -23,6 +23,7 @@ func TestReadUserFile(t *testing.T) {
 	for text, want := range map[string]string{
 		exportHeader + "\n":                           "",
 		"user x on sanitize-payload >p ~* &* +@all\n": "",
+		"user x off\nuser x on >sekrit\n":             "line 2: user x is defined twice",
 		"# a comment\n":                               "defines no users",
 		"\nuser x on sekrit ~*\n":                     "line 2: rule 2: unknown rule",
 	} {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/drain"
 )
 
 const waitHelp = `Wait until the local node answers, and each of its groups has an active and can rely on the node: it
@@ -44,8 +46,8 @@ func (a *app) waitCmd() *cobra.Command {
 
 func (a *app) awaitLocalNode(ctx context.Context, c *admin.Client) error {
 	var check admin.StopCheck
-	err := a.retryWhileBlocked(ctx, exitDegraded, func() (blockers []string, err error) {
-		if check, err = checkStop(ctx, c, ""); err != nil {
+	err := drain.Await(ctx, admin.CodeDegraded, a.showProgress, func() (blockers []string, err error) {
+		if check, err = drain.Check(ctx, c, ""); err != nil {
 			return asBlocker(err)
 		}
 		return check.UnreadyReasons(), nil
@@ -74,7 +76,9 @@ func (a *app) awaitNodes(ctx context.Context, names []string) error {
 	defer c.Close()
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
-	return a.retryWhileBlocked(ctx, exitDegraded, func() ([]string, error) { return asBlocker(a.checkAwaited(ctx, c, names)) })
+	return drain.Await(ctx, admin.CodeDegraded, a.showProgress, func() ([]string, error) {
+		return asBlocker(a.checkAwaited(ctx, c, names))
+	})
 }
 
 func (a *app) checkAwaited(ctx context.Context, node *admin.Client, names []string) error {
@@ -82,24 +86,14 @@ func (a *app) checkAwaited(ctx context.Context, node *admin.Client, names []stri
 	if err != nil {
 		return err
 	}
-	groups, err := a.groupsToVisit(ctx, c)
+	groups, err := a.selectedGroups(ctx, c)
 	if err != nil {
 		return err
 	}
-	clients := []*admin.Client{c}
-	if groups != nil {
-		clients = nil
-		for _, name := range groups {
-			clients = append(clients, c.ForGroup(name))
-		}
-	}
 	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == allNodes })
-	for _, c := range clients {
-		st, err := c.Status(ctx, false)
-		if err == nil {
-			err = awaitedProblem(st, names)
-		}
-		if err != nil {
+	statuses, errs := admin.StatusOfGroups(ctx, groups, false)
+	for i, st := range statuses {
+		if err := cmp.Or(errs[i], awaitedProblem(st, names)); err != nil {
 			return err
 		}
 		for _, n := range st.Nodes {

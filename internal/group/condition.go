@@ -37,3 +37,15 @@ func (sv *surveyor) reportedRole() failover.Role {
 	}
 	return sv.runner.Role()
 }
+
+// eligibility judges this node's condition for its status.
+func (sv *surveyor) eligibility(st failover.State) *admin.Eligibility {
+	c := sv.condition(st)
+	reason := func(on failover.Occasion) string {
+		return string(admin.ValueOrZero(c.CheckLead(sv.o.Name, on, false)).Reason)
+	}
+	return &admin.Eligibility{
+		ByOperator: reason(failover.ByOperator),
+		ByHandOver: reason(failover.ByHandOver),
+	}
+}

@@ -76,6 +76,7 @@ func (g *builder) bindReporter() {
 		LeaseOptional:     g.leases.leaseOptional,
 		ShrinkDeferred:    g.Voter.ShrinkDeferred,
 		LeaseHealthy:      g.leases.healthy,
+		Eligibility:       g.Survey.eligibility,
 		AddForecast:       g.Survey.addForecast,
 		Archiver:          g.Archiver,
 		Comparer:          g.Comparer,

@@ -54,6 +54,8 @@ type Options struct {
 	MovedFile string
 	// AllGroups are the configured groups of the process. A reshard names those that it leaves out.
 	AllGroups []string
+	// ACLFile is the file that Client.ACL was read from. It may be nil.
+	ACLFile ACLFile
 	// ReshardCredentials is the directory with which a reshard logs in to both clusters, unless the
 	// operator names another.
 	ReshardCredentials string

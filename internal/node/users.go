@@ -48,6 +48,8 @@ func (n *Node) openUsers(forwardWait time.Duration) {
 	n.users = userGroup{Holder: holder, authority: authority, api: g.API(), wait: forwardWait}
 	admin.ListUsers.Handle(g.API(), authority.List)
 	admin.ChangeUsers.Handle(g.API(), authority.Change)
+	admin.FileUser.Handle(g.API(), n.fileUser)
+	admin.CheckUserRules.Handle(g.API(), n.checkUserRules)
 }
 
 func countConnected(standbys []backend.StandbyStatus) (n int) {

@@ -156,6 +156,7 @@ func TestUsersOfShards(t *testing.T) {
 	password, saved := filepath.Join(dir, "password"), filepath.Join(dir, "saved")
 	repeatReplctl(t, a, "user", "add", "billing", "--password-file", password, "--group", "g1")
 	replctlFails(t, a, "DIFFERENT between groups: billing", "user", "list")
+	replctlFails(t, a, "the shards differ in the users billing", "doctor")
 	if out := repeatReplctl(t, a, "user", "add", "billing", "--password-file", password); !strings.Contains(out, "g1: nothing needed to change") {
 		t.Errorf("the repeated command says: %s", out)
 	}
@@ -174,6 +175,10 @@ func TestUsersOfShards(t *testing.T) {
 		shard.Addr = filepath.Join(filepath.Dir(a.Socket), g.Name+".sock")
 		cluster.Must(t, c.Connect(shard).Ping(t.Context()).Err())
 	}
+	rotate := []string{"user", "rotate", "app", "--password-file", filepath.Join(dir, "new")}
+	replctlFails(t, a, "omit --group", append(rotate, "--group", "g1")...)
+	repeatReplctl(t, a, rotate...)
+	repeatReplctl(t, a, append(rotate, "--finish")...)
 }
 
 // A standby works with an active of 6c6602c3, which has no users. Users are refused until the

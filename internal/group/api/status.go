@@ -65,6 +65,7 @@ type Reporter struct {
 	LeaseOptional  func() bool     // reports whether the active serves without a lease
 	LeaseHealthy   func() bool     // reports whether it has one, or lacks it only by quiescing
 	ShrinkDeferred func() bool     // reports whether the next command would reduce the sync set
+	Eligibility    func(failover.State) *admin.Eligibility
 	// AddForecast adds to a status of all nodes whether one of them would take over (R18).
 	AddForecast func(context.Context, *admin.ClusterStatus)
 
@@ -125,6 +126,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		Alarms:            rp.Alarms.List(),
 		AlarmNames:        rp.Alarms.Names(),
 		CertificateExpiry: rp.CertificateExpiry(),
+		Eligibility:       rp.Eligibility(st),
 		Token:             TokenStatus(rp.Raft),
 		Failover:          rp.failoverStatus(),
 	}

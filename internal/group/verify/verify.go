@@ -139,6 +139,12 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 	var all sync.WaitGroup
 	for i, node := range v.nodes() {
 		all.Go(func() {
+			if delay, held := v.replayOf(ctx, node); delay > 0 && !held && node != active {
+				mu.Lock()
+				emit(admin.Event{Message: fmt.Sprintf("%s is a lagged standby, and reaches the marker "+
+					"in %v; --wait limits the wait", node, delay)})
+				mu.Unlock()
+			}
 			d := v.nodeDigest(ctx, node, id, req.WaitSeconds)
 			mu.Lock()
 			defer mu.Unlock()

@@ -84,7 +84,8 @@ func (d *daemon) open() (err error) {
 	o.LogLost, o.PendingRestart, d.token = d.process.o.LogLost, &d.pendingRestart, o.Token
 	o.Certificates = append(o.Certificates, inUse(d.clientTLS, d.sentinelTLS)...)
 	o.Version, o.Service = d.process.o.Version, d.offeredService.Load
-	o.DiagnoseHost = func(ctx context.Context) admin.Checkup { return collectDiagnostics(ctx, d.effectiveConfig.Load()) }
+	o.DiagnoseHost = d.diagnose
+	o.ACLFile = aclFile{d}
 	if o.CloseToken != nil {
 		o.CloseToken = sync.OnceValue(o.CloseToken)
 		defer func() {

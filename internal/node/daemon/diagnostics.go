@@ -41,3 +41,11 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 	found.Settings = c.ClusterWideSettings()
 	return found
 }
+
+func (d *daemon) diagnose(ctx context.Context) admin.Checkup {
+	found := collectDiagnostics(ctx, d.effectiveConfig.Load())
+	if d.data != nil {
+		d.data.DiagnoseUsers(&found)
+	}
+	return found
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"runtime"
+	"sync"
 	"sync/atomic"
 
 	"repld/internal/base/connlimit"
@@ -38,6 +39,7 @@ type Process struct {
 	files      *connlimit.FDBudget
 	memory     *membudget.Budget
 	handshakes *certs.Handshakes
+	editingACL sync.Mutex // groups may share an ACL file
 	// reloadRequest is closed and replaced by [Process.Reload].
 	reloadRequest atomic.Pointer[chan struct{}]
 }

@@ -85,6 +85,18 @@ var (
 		NoActive:   "cannot change users: there is no active node; see replctl status",
 		MaxRequest: 2 * MaxUsersBytes,
 	})
+	// FileUser reads a user of a node's ACL file, or removes it there in favor of an equal
+	// replicated user.
+	FileUser = declare(Op[FileUserRequest, FileUserResult]{
+		Path: "/v1/users/file", Field: "user", Detached: true, RunsOn: NamedNode, MinProtocol: 6,
+		ReadOnly: func(r FileUserRequest) bool { return !r.Remove },
+	})
+	// CheckUserRules refuses rules that name no command. They may be misplaced passwords, which
+	// [ChangeUsers] would write to the audit log.
+	CheckUserRules = declare(Op[ChangeUsersRequest, None]{
+		Path: "/v1/users/check", MaxRequest: 2 * MaxUsersBytes,
+		ReadOnly: func(ChangeUsersRequest) bool { return true },
+	})
 )
 
 // Checks. A difference or a missed objective is a result with OK false, not an error.

@@ -143,6 +143,8 @@ type NodeStatus struct {
 	// Number of quarantined suffixes in diverged/.
 	Diverged int         `json:"diverged,omitempty"`
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
+	// Eligibility is nil on a witness, and before release 0.5.0.
+	Eligibility *Eligibility `json:"eligibility,omitempty"`
 	// NotServing is set on an active that cannot answer reads or acknowledge writes, and says why.
 	NotServing string `json:"not_serving,omitempty"`
 	// Closed is set on an active that a reshard has closed to clients, and is the error they get.
@@ -186,6 +188,13 @@ type NodeStatus struct {
 	Commits Timing `json:"commits,omitzero"`
 	// Load is nil on a witness, and before release 0.4.0.
 	Load *NodeLoad `json:"load,omitempty"`
+}
+
+// Eligibility says what the node's own condition has against its promotion, as the reasons of
+// refusals. A promotion also depends on the other nodes.
+type Eligibility struct {
+	ByOperator string `json:"by_operator,omitempty"`  // even an operator's promotion is refused
+	ByHandOver string `json:"by_hand_over,omitempty"` // no active would choose it as its successor
 }
 
 // Timing is the number and total duration of operations since the node started.

@@ -68,6 +68,28 @@ type NodeUsers struct {
 	Logins map[string]map[string]int `json:"logins,omitempty"`
 }
 
+// FileUserRequest concerns a user of the ACL file of Node. Without Remove, it is a dry run.
+type FileUserRequest struct {
+	Node   string `json:"node,omitempty"`
+	Name   string `json:"name"`
+	Remove bool   `json:"remove,omitempty"`
+}
+
+// FileUserResult is the result of a [FileUserRequest].
+type FileUserResult struct {
+	Rules string `json:"rules,omitempty"` // as in [User]; empty if the file had no such user
+}
+
+// Rules returns the rules of a replicated user, or "" if there is none.
+func (r UsersResult) Rules(name string) string {
+	for _, u := range r.Users {
+		if u.Name == name {
+			return u.Rules
+		}
+	}
+	return ""
+}
+
 // redacted implements [secretHolder].
 func (r ChangeUsersRequest) redacted() any {
 	r.Changes, r.Author = slices.Clone(r.Changes), nil // the audit entry names the caller

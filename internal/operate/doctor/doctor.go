@@ -178,8 +178,11 @@ func (e *diagnosis) checkSettings() {
 		case isPeer:
 			e.addFinding("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, describeValues(values))
 		case strings.HasPrefix(common, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
-			e.addFinding("", "settings", fmt.Sprintf("copy the file from %s to %s, then: systemctl reload repld", values[common][0], joinNames(outliers)),
-				"%s: the file on %s differs from %s: logins or archive access may fail after a failover", key, joinNames(outliers), joinNames(values[common]))
+			// Neither a majority nor a file's time tells which one has the latest revocation.
+			const fix = "compare the files, make the intended change on all nodes, then: systemctl reload repld"
+			e.addFinding("", "settings", fix,
+				"%s: the file on %s differs from %s%s: logins or archive access may fail after a failover",
+				key, joinNames(outliers), joinNames(values[common]), e.differingUsers(key))
 		case tie:
 			e.addFinding("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, describeValues(values))
 		default:

@@ -50,7 +50,8 @@ func TestDiagnose(t *testing.T) {
 			"", "settings", "the entry of a in peers differs: 192.0.2.1:7600 on a and c, not set on b", "use the same list"},
 		"users": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[b].Settings["client.acl_file"] = "fingerprint bbbb"
-		}, "", "settings", "client.acl_file: the file on b differs from a and c", "copy the file from a to b"},
+			all[0].Users, all[b].Users = map[string]string{"x": "1"}, map[string]string{}
+		}, "", "settings", "client.acl_file: the file on b differs from a and c (user x is not on b)", "compare the files"},
 		"clock": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[0].Paths[0].ClockAhead, all[2].Paths[1].ClockAhead = -7, -7
 			all[b].Paths[0].ClockAhead, all[b].Paths[1].ClockAhead = 7, 7

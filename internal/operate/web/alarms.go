@@ -44,7 +44,8 @@ func (p Problem) Where() (parts []string) {
 // subjectNouns lists the kinds of alarms whose name ends in something other than a node.
 var subjectNouns = map[string]string{"background": "job", "shard-down": "shard"}
 
-// Problems lists each kind of alarm once, the critical ones first.
+// Problems lists each kind of alarm once. Nodes that do not answer come first, because they are
+// the usual cause of the others, and then the critical alarms.
 type Problems []Problem
 
 // addStatus adds the alarms of a group, whose name is empty outside the overview.
@@ -81,7 +82,7 @@ func (all *Problems) add(name, node, group string, known []string) {
 	}
 	p.Nodes, p.Groups = withName(p.Nodes, node), withName(p.Groups, group)
 	slices.SortFunc(*all, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(b.Level().rank(), a.Level().rank()), cmp.Compare(a.Prefix, b.Prefix))
+		return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Prefix, b.Prefix))
 	})
 }
 
@@ -90,7 +91,21 @@ func (all Problems) level() HealthLevel {
 	if len(all) == 0 {
 		return OK
 	}
-	return all[0].Level()
+	if slices.ContainsFunc(all, func(p Problem) bool { return p.Level() == Bad }) {
+		return Bad
+	}
+	return Warn
+}
+
+// position orders [Problems].
+func (p Problem) position() int {
+	switch {
+	case p.Name() == "no-answer":
+		return 0
+	case p.Level() == Bad:
+		return 1
+	}
+	return 2
 }
 
 func (all Problems) needAttention() string {

@@ -242,3 +242,13 @@ func TestUnknownCounts(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestCauseIsListedFirst(t *testing.T) {
+	var all Problems
+	for _, name := range []string{"degraded", "no-take-over", "no-answer b"} {
+		all.add(name, "", "", nil)
+	}
+	if all[0].Name() != "no-answer" || all[1].Name() != "no-take-over" || all.level() != Bad {
+		t.Errorf("%+v", all)
+	}
+}

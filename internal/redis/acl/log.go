@@ -68,6 +68,21 @@ func (l *Log) Denied(reason Reason) uint64 {
 	return l.denied[reason]
 }
 
+// DeniedSince describes the listed denials of permissions after a time, without keys or channels.
+func (l *Log) DeniedSince(since time.Time) (texts []string) {
+	for _, e := range l.last(DefaultLogLen) {
+		switch {
+		case e.updated.Before(since):
+		case e.Reason == ReasonCommand:
+			texts = append(texts, "user "+e.User+" was denied the command "+e.Object)
+		case e.Reason == ReasonKey, e.Reason == ReasonChannel:
+			texts = append(texts, "user "+e.User+" was denied a "+string(e.Reason))
+		}
+	}
+	slices.Sort(texts)
+	return slices.Compact(texts)
+}
+
 // ResetDenied sets the numbers that Denied returns to zero.
 func (l *Log) ResetDenied() {
 	l.mu.Lock()

@@ -216,3 +216,27 @@ func Merge(file, replicated *List) *List {
 	}
 	return all
 }
+
+// CheckCommandRules is like [CheckRules], for the names of commands and categories.
+func CheckCommandRules(t *commands.Table, rules []string) error {
+	u := &User{Commands: map[string]bool{}}
+	for i, rule := range rules {
+		if errors.Is(u.applyModifier(t, rule), errUnknownCommand) {
+			return fmt.Errorf("rule %d: %w", i+1, errUnknownCommand)
+		}
+	}
+	return nil
+}
+
+// WithoutUser returns an ACL file with a comment in place of the line of a user that has become a
+// replicated one.
+func WithoutUser(text, name string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == "user" && words[1] == name {
+			line = "# " + name + " is a replicated user now; see replctl user list\n"
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}

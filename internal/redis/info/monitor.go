@@ -2,6 +2,7 @@ package info
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,7 +42,20 @@ func (c *Client) MonitorLine(args [][]byte, db int) []byte {
 
 // isSecretArg reports whether an argument is, or may be, a password.
 func isSecretArg(args [][]byte, i int) bool {
-	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello")) || followsSetUser(args[:i])
+	return i > 0 && (commands.EqualFold(args[0], "auth") || commands.EqualFold(args[0], "hello")) ||
+		followsSetUser(args[:i]) || followsSecretParam(args[:i])
+}
+
+// secretParams are the parameters of Redis and Valkey that hold a password. repld refuses them.
+var secretParams = []string{
+	"requirepass", "masterauth", "primaryauth", "tls-key-file-pass", "tls-client-key-file-pass",
+}
+
+// followsSecretParam reports whether the argument after args is a password for CONFIG SET.
+func followsSecretParam(args [][]byte) bool {
+	isLast := func(name string) bool { return commands.EqualFold(args[len(args)-1], name) }
+	isConfig := func(arg []byte) bool { return commands.EqualFold(arg, "config") }
+	return len(args) > 2 && slices.ContainsFunc(secretParams, isLast) && slices.ContainsFunc(args, isConfig)
 }
 
 // followsSetUser reports whether an argument after args belongs to ACL SETUSER, which commands such

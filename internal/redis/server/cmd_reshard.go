@@ -30,7 +30,7 @@ func cmdReshard(c *call) error {
 
 // reshardLink is the link of no session. The relays to all old groups share it, so one that falls
 // behind has only the backlog's ordinary size.
-var reshardLink pubsub.Link
+const reshardLink pubsub.Link = -1
 
 // AwaitPublished is [pubsub.Hub.WaitMessagesAfter] for a reshard. Call it on the active.
 func (s *Server) AwaitPublished(ctx context.Context, at pubsub.Cursor) ([]*pubsub.Message, pubsub.Cursor) {

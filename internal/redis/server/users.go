@@ -157,3 +157,11 @@ func (s *Server) UserFingerprints() map[string]string {
 	}
 	return users
 }
+
+// CheckCommandRules is [acl.CheckCommandRules] with the commands of this server.
+func (s *Server) CheckCommandRules(rules []string) error {
+	return acl.CheckCommandRules(s.shared.Table, rules)
+}
+
+// DeniedSince is [acl.Log.DeniedSince].
+func (s *Server) DeniedSince(t time.Time) []string { return s.aclLog.DeniedSince(t) }

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+// ACLFile changes the file with a node's users.
+type ACLFile interface {
+	// CheckRemoval returns the error that RemoveUser would, and changes nothing.
+	CheckRemoval(name, rules string) error
+	// RemoveUser durably removes a user, unless the file gives it other rules, and begins a reload.
+	RemoveUser(name, rules string) error
+}
+
+const (
+	reloadTimeout = 10 * time.Second
+	reloadPoll    = 10 * time.Millisecond
+)
+
+// fileUser serves [admin.FileUser].
+func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(admin.Event),
+) (r admin.FileUserResult, err error) {
+	r.Rules = n.server.FileUsers()[req.Name]
+	switch {
+	case !n.o.Client.ReplicatedUsers:
+		return r, admin.RefusedErrorf("replicated users are off: set client.replicated_users")
+	case r.Rules == "":
+		return r, nil
+	case n.o.ACLFile == nil:
+		return r, admin.RefusedErrorf("the users of this node are in no file")
+	case !req.Remove:
+		return r, n.o.ACLFile.CheckRemoval(req.Name, r.Rules)
+	}
+	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
+	defer cancel()
+	replicated, err := admin.ListUsers.Run(ctx, n.group.API(), admin.None{}, nil)
+	if err != nil {
+		return r, err
+	}
+	if replicated.Rules(req.Name) != r.Rules {
+		return r, admin.RefusedErrorf("no replicated user equals %s of client.acl_file", req.Name)
+	}
+	if err := n.o.ACLFile.RemoveUser(req.Name, r.Rules); err != nil {
+		return r, err
+	}
+	for tick := time.Tick(reloadPoll); n.server.FileUsers()[req.Name] != ""; <-tick {
+		if ctx.Err() != nil {
+			return r, errors.New("client.acl_file was changed, but not reloaded; see the node's log")
+		}
+	}
+	return r, nil
+}
+
+// checkUserRules serves [admin.CheckUserRules].
+func (n *Node) checkUserRules(_ context.Context, req admin.ChangeUsersRequest, _ func(admin.Event),
+) (none admin.None, err error) {
+	for _, c := range req.Changes {
+		if err := n.server.CheckCommandRules(c.Rules); err != nil {
+			return none, admin.RefusedErrorf("user %s: %v", c.Name, err)
+		}
+	}
+	return none, nil
+}
+
+// DiagnoseUsers adds the users of the ACL file, and the denials of the last hour, to c.
+func (n *Node) DiagnoseUsers(c *admin.Checkup) {
+	c.Users = n.server.UserFingerprints()
+	if n.server.FileUsers()["default"] == "" {
+		delete(c.Users, "default")
+	}
+	c.Denied = n.server.DeniedSince(time.Now().Add(-time.Hour))
+}

@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"repld/internal/operate/admin"
+)
+
+// differingUsers returns a suffix that says how the files of a setting differ, if that is known.
+func (e *diagnosis) differingUsers(key string) string {
+	if key != "client.acl_file" {
+		return ""
+	}
+	users := map[string]string{}
+	for _, c := range e.all {
+		maps.Copy(users, c.Users)
+	}
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		nodes := map[string][]string{} // by fingerprint
+		for _, c := range e.all {
+			if c.Users != nil {
+				nodes[c.Users[name]] = append(nodes[c.Users[name]], c.Node)
+			}
+		}
+		if lacking := nodes[""]; len(lacking) > 0 {
+			parts = append(parts, fmt.Sprintf("user %s is not on %s", name, joinNames(lacking)))
+		} else if len(nodes) > 1 {
+			parts = append(parts, fmt.Sprintf("user %s has other passwords or permissions", name))
+		}
+	}
+	if parts == nil {
+		return ""
+	}
+	return " (" + strings.Join(parts, "; ") + ")"
+}
+
+// HiddenUsers reports the replicated users in whose place a node uses its ACL file. An old file
+// brings back a former password in this way.
+func HiddenUsers(replicated []admin.User, all []admin.Checkup) (found []admin.Finding) {
+	for _, c := range all {
+		for _, u := range replicated {
+			if c.Users[u.Name] != "" {
+				found = append(found, admin.Finding{
+					Node: c.Node, Subject: "users",
+					Message: "client.acl_file hides the replicated user " + u.Name,
+					Fix: "unless that line is meant to restrict the user, remove it, " +
+						"then: systemctl reload repld",
+				})
+			}
+		}
+	}
+	return found
+}

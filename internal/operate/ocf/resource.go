@@ -1,0 +1,144 @@
+package ocf
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/drain"
+	"repld/internal/operate/settings"
+)
+
+// Role is the role of a whole node.
+type Role string
+
+// The roles.
+const (
+	Promoted   Role = "promoted"   // the active of all groups
+	Unpromoted Role = "unpromoted" // of none
+	Mixed      Role = "mixed"      // of some
+)
+
+// Promotion scores. Standbys of one kind are equal, because a promotion fetches missing records.
+const (
+	scoreActive     = 100
+	scoreStandby    = 10
+	scoreLastResort = 1
+	scoreNever      = -1000000 // Pacemaker's -INFINITY
+)
+
+// State is what Pacemaker needs to know about a node.
+type State struct {
+	Role  Role   `json:"role"`
+	Score int    `json:"score"`         // that of its worst group
+	Why   string `json:"why,omitempty"` // it is below that of a healthy standby
+}
+
+// stateOf combines the status that a node has in each of its groups.
+func stateOf(groups []admin.NodeStatus) State {
+	s := State{Role: Mixed, Score: scoreActive}
+	active := 0
+	for _, n := range groups {
+		if n.Role == admin.RoleActive {
+			active++
+		} else if score, why := scoreOf(n); score < s.Score {
+			s.Score, s.Why = score, why
+		}
+	}
+	switch active {
+	case 0:
+		s.Role = Unpromoted
+	case len(groups):
+		s.Role = Promoted
+	}
+	return s
+}
+
+func scoreOf(n admin.NodeStatus) (score int, why string) {
+	switch e := n.Eligibility; {
+	case n.Role == admin.RoleWitness:
+		return scoreNever, "it is a witness"
+	case n.Mode == string(settings.ModeLagged):
+		return scoreNever, "it is a lagged standby, and would lose its delay"
+	case n.ShipSource != "":
+		return scoreNever, "it is a log-shipping standby"
+	case e == nil:
+		return scoreLastResort, "it runs an older release"
+	case n.Blank && n.Epoch == 0: // a new cluster has only such nodes
+		return scoreLastResort, "it has no data"
+	case e.ByOperator != "":
+		return scoreNever, e.ByOperator
+	case e.ByHandOver != "":
+		return scoreLastResort, e.ByHandOver
+	}
+	return scoreStandby, ""
+}
+
+// Inspect returns the state of the local node. It fails if one of its groups does not run.
+func Inspect(ctx context.Context, groups []admin.Group) (State, error) {
+	own, errs := admin.Visit(groups, func(g admin.Group) (admin.NodeStatus, error) {
+		return localStatus(ctx, g)
+	})
+	if err := admin.JoinGroupErrors(groups, errs); err != nil {
+		return State{}, err
+	}
+	for _, n := range own {
+		if n.Node != own[0].Node { // the request was passed on to a member of that shard
+			return State{}, errors.New("the node is not a member of all groups")
+		}
+	}
+	return stateOf(own), nil
+}
+
+func localStatus(ctx context.Context, g admin.Group) (admin.NodeStatus, error) {
+	st, err := g.Client.Status(ctx, true)
+	if err != nil || len(st.Nodes) != 1 {
+		return admin.NodeStatus{}, cmp.Or(err, errors.New("the status is not that of one node"))
+	}
+	return st.Nodes[0], nil
+}
+
+const reason = "pacemaker"
+
+// Promote makes the local node the active of all groups. Pacemaker may ask before the nodes have
+// connected, so a refused plan is repeated until ctx ends.
+func Promote(ctx context.Context, groups []admin.Group) error {
+	s, err := Inspect(ctx, groups)
+	if err != nil || s.Role == Promoted {
+		return err
+	}
+	if s.Score == scoreNever {
+		return admin.RefusedErrorf("Pacemaker may not promote this node: %s", s.Why)
+	}
+	err = drain.Await(ctx, admin.CodeRefused, func(admin.Event) {}, func() ([]string, error) {
+		plans, errs := admin.Promote.CallGroups(ctx, groups, admin.PromoteRequest{Plan: true})
+		for i, plan := range plans {
+			if !plan.Allowed && len(plan.Reasons) > 0 {
+				errs[i] = errors.New(strings.Join(plan.Reasons, "; "))
+			}
+		}
+		if err := admin.JoinGroupErrors(groups, errs); err != nil {
+			return strings.Split(err.Error(), "\n"), nil
+		}
+		return nil, nil
+	})
+	if err != nil {
+		return err
+	}
+	_, errs := admin.Promote.CallGroups(ctx, groups, admin.PromoteRequest{Reason: reason})
+	return admin.JoinGroupErrors(groups, errs)
+}
+
+// Demote makes the local node step down wherever it is the active, or is about to be.
+func Demote(ctx context.Context, groups []admin.Group) error {
+	_, errs := admin.Visit(groups, func(g admin.Group) (none admin.None, err error) {
+		n, err := localStatus(ctx, g)
+		if err != nil || (n.Role != admin.RoleActive && n.Role != admin.RoleCandidate) {
+			return none, err
+		}
+		return admin.Demote.Call(ctx, g.Client, admin.DemoteRequest{Reason: reason}, nil)
+	})
+	return admin.JoinGroupErrors(groups, errs)
+}

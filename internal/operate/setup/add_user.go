@@ -1,0 +1,41 @@
+package setup
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// AddUser writes the folder of a user beside those that [Cluster.WriteFiles] has put into dir, and
+// returns its path. It keeps a folder that exists, and adds the user to no ACL file.
+func AddUser(dir string, u User) (folder string, err error) {
+	if err := checkUsers([]User{u}); err != nil {
+		return "", err
+	}
+	written, err := ReadOldCluster(dir)
+	if err != nil {
+		return "", fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+	}
+	folder = filepath.Join(dir, UsersDir, u.Name)
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return folder, err
+	}
+	c := written.model.settings()
+	c.Rand = rand.Reader
+	for _, f := range written.nodes { // peers lacks a single node, and those that were added
+		if !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Name == f.Node }) {
+			n := f.node()
+			n.Host = f.host()
+			c.Nodes = append(c.Nodes, n)
+		}
+	}
+	password, err := c.generatePassword()
+	if err != nil {
+		return "", err
+	}
+	return folder, c.writeUserFolder(u, password)
+}

@@ -1,0 +1,97 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/client"
+	"repld/internal/redis/acl"
+	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
+)
+
+func TestRotateUserOfInit(t *testing.T) {
+	t.Parallel()
+	c := cluster.Initialized(t, harness.Spec{})
+	a, _ := c.WaitActive(0, waitLong)
+	b := c.Others(a.Name)[0]
+	file, password := c.InitPath(b.Name, "users.acl"), filepath.Join(t.TempDir(), "new")
+	original := read(t, file)
+	install := func(text string) {
+		cluster.Must(t, os.WriteFile(file, []byte(text), 0o600))
+		b.Stop()
+		b.Start()
+		c.WaitMeshed()
+	}
+	rotate := []string{"user", "rotate", "app", "--password-file", password}
+
+	install(acl.WithoutUser(original, "report")) // a revocation that has reached only one node
+	replctlFails(t, a, "the ACL files differ", "user", "rotate", "report", "--password-file", password)
+	replctlFails(t, a, "user report is not on "+b.Name, "doctor")
+	cluster.Must(t, os.Chmod(file, 0o400))
+	replctlFails(t, a, "replctl user adopt app", rotate...)
+	cluster.Must(t, os.Chmod(file, 0o600))
+
+	old := startUserLoad(t, c, c.User("app"))
+	old.awaitWrites(t, c)
+	repeatReplctl(t, b, rotate...)
+	load := startUserLoad(t, c, replicatedUser(t, "app", password))
+	old.awaitWrites(t, c)
+	old.stop()
+	repeatReplctl(t, b, append(rotate, "--finish")...)
+	load.awaitWrites(t, c)
+	load.stop()
+	for _, n := range c.Nodes() {
+		err := c.Connect(n.OverSocket(c.User("app"))).Ping(t.Context()).Err()
+		if !redis.IsAuthError(err) || strings.Contains(read(t, c.InitPath(n.Name, "users.acl")), "user app") {
+			t.Errorf("node %s keeps the old password: %v", n.Name, err)
+		}
+	}
+
+	install(original)
+	for _, args := range [][]string{{"doctor"}, rotate, append(rotate, "--finish")} {
+		replctlFails(t, a, "hides the replicated user app", args...)
+	}
+}
+
+func TestAddUserWithFolder(t *testing.T) {
+	t.Parallel()
+	c := cluster.Initialized(t, harness.Spec{Nodes: harness.Hot("a")})
+	a := c.Node("a")
+	runInInitFolder(t, c, "replctl user add billing --dir . --folder-only")
+	billing, app := c.User("billing"), c.User("app")
+	repeatReplctl(t, a, "user", "add", "billing", "--dir", c.InitPath())
+	settings := func(u harness.User) string {
+		text := read(t, c.InitPath("users", u.Name, "connection.env"))
+		return strings.NewReplacer(u.Password, "", u.Name, "").Replace(text)
+	}
+	if settings(billing) != settings(app) {
+		t.Errorf("connection.env has\n%s\nand that of init\n%s", settings(billing), settings(app))
+	}
+	if err := c.Connect(a.OverTLS(billing)).FlushAll(t.Context()).Err(); !redis.IsPermissionError(err) {
+		t.Fatal(err)
+	}
+	runInInitFolder(t, c, `export REPLD_CONFIG=a/repld.yml
+		replctl doctor | grep 'billing was denied the command flushall'
+		replctl user remove biling 2>&1 | grep 'no replicated user biling'
+		echo 'secret ' >spaced
+		replctl user add x --password-file spaced 2>&1 | grep 'ends with a space'`)
+	replctlFails(t, a, "rule 1: unknown command", "user", "set", "billing", "--rules", "+hunter2")
+	if strings.Contains(repeatReplctl(t, a, "events"), "hunter2") {
+		t.Error("a misplaced password is in the audit log")
+	}
+
+	o, err := client.FromConfig(a.Config())
+	cluster.Must(t, err)
+	o.Addrs, o.TLS.Certificates = []string{a.TCP}, billing.TLS.Certificates
+	own, err := client.New(o)
+	cluster.Must(t, err)
+	defer own.Close()
+	cluster.Must(t, own.Set(t.Context(), "k", []byte("v")))
+}
