@@ -3,7 +3,7 @@
 IMAGE      ?= localhost/repld:$(RELEASE)
 HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
-RELEASED   := bin/tools/repld@0.3.0
+RELEASED   := bin/tools/repld@0.3.0 bin/tools/repld@0.4.0
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
@@ -13,17 +13,20 @@ $(KUBERNETES):
 	micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge coredns=1.8.4 \
 	  $(foreach part,server node client,kubernetes-$(part)=$(tool_version))
 
-# The chart and the static binaries of release 0.3.0, from which test-kubernetes upgrades.
-$(RELEASED)/bin/repld:
-	tools/unpack-release.sh 6c6602c3 $(RELEASED)
-	CGO_ENABLED=0 $(MAKE) -C $(RELEASED) build VERSION=0.3.0
+# The charts and the static binaries of the releases from which test-kubernetes upgrades.
+commit@0.3.0 := 6c6602c3
+commit@0.4.0 := 730195fe
+$(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
+	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
+	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*
 
 .PHONY: image manifest release test-kubernetes test-pacemaker
 
 image: packages ## the container image, built by Podman from the packages' binaries (IMAGE=name:tag)
 	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
 
-manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart
+manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart, and the chart's alert rules
+	cp deploy/alert-rules.yml deploy/helm/repld/
 	echo '# Generated from deploy/helm/repld by `make manifest`. See docs/operating/kubernetes.md.' >bin/kubernetes.yaml
 	$(HELM) template repld deploy/helm/repld >>bin/kubernetes.yaml
 	mv bin/kubernetes.yaml deploy/
@@ -43,8 +46,8 @@ release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums 
 test-e2e test-kubernetes: $(HELM)
 test-e2e test-kubernetes: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
 
-test-kubernetes: packages $(KUBERNETES) $(RELEASED)/bin/repld ## the manifest and the chart on Kubernetes with three kubelets (needs root)
-	TEST_KUBERNETES=1 RELEASED=$(CURDIR)/$(RELEASED) $(DEPLOYTEST) TestKubernetes
+test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest and the chart on Kubernetes with three kubelets (needs root)
+	TEST_KUBERNETES=1 RELEASED='$(abspath $(RELEASED))' $(DEPLOYTEST) TestKubernetes
 
-test-pacemaker: packages ## the resource agent under Pacemaker on three simulated hosts (needs root)
+test-pacemaker: packages ## the resource agent under Pacemaker on simulated hosts, with fencing (needs root)
 	TEST_PACEMAKER=1 $(DEPLOYTEST) TestPacemaker

@@ -25,6 +25,7 @@ contents:
   - {src: bin/root/usr/share/bash-completion/completions/*, dst: /usr/share/bash-completion/completions/}
   - {src: bin/root/usr/share/zsh/site-functions/*, dst: /usr/share/zsh/site-functions/}
   - {src: bin/root/usr/share/fish/vendor_completions.d/*, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: deploy/package/needrestart.conf, dst: /etc/needrestart/conf.d/repld.conf, type: config|noreplace}
   - {src: LICENSE, dst: /usr/share/doc/repld/copyright}
   - {src: repld.yml, dst: /usr/share/doc/repld/repld.yml}
   - {src: docs/*.md, dst: /usr/share/doc/repld/}

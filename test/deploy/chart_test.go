@@ -25,6 +25,28 @@ func TestManifestIsGenerated(t *testing.T) {
 	}
 }
 
+// A copy of the chart's folder works as a dependency, and names no object after the release.
+func TestChartAsDependency(t *testing.T) {
+	need(t, "helm")
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir+"/charts/repld", os.DirFS(chart)))
+	if read(t, dir+"/charts/repld/alert-rules.yml") != read(t, "../../deploy/alert-rules.yml") {
+		t.Error("the chart has other alert rules: run make manifest")
+	}
+	must(t, os.WriteFile(dir+"/Chart.yaml", []byte(`{apiVersion: v2, name: app, version: 1.0.0,
+  dependencies: [{name: repld, version: "*", condition: repld.enabled}]}`), 0o600))
+	must(t, os.WriteFile(dir+"/values.yaml", []byte(`repld: {enabled: true, fullnameOverride: db,
+  witness: {enabled: true}, forwardService: true, monitoring: {rules: true, podMonitor: true},
+  config: {client: {socket_mode: 0600}}}`), 0o600))
+	out := run(t, "helm", "template", "parent", dir)
+	if strings.Contains(out, "parent") {
+		t.Errorf("the name of the release is in use:\n%s", out)
+	}
+	if mode := loadPodConfig(t, out, "db-0").Client.SocketMode; mode != 0o600 {
+		t.Errorf("client.socket_mode is %o", mode)
+	}
+}
+
 func TestChartValues(t *testing.T) {
 	need(t, "helm")
 	out := run(t, "helm", "template", "db", chart, "--values", "testdata/values.yaml",
@@ -39,6 +61,7 @@ func TestChartValues(t *testing.T) {
 		"alert: RepldNobodyActive\n":      1,
 		"kind: PodMonitor":                1,
 		"kind: Role\nmetadata":            1, // the updater's
+		"secretName: old-login":           1,
 		"role-arn":                        1,
 		"key_file: /secret/archive-k":     1,
 		"name: db-forward":                1,

@@ -23,9 +23,13 @@ func TestKubernetes(t *testing.T) {
 		t.Setenv("HOME", t.TempDir())
 		t.Setenv("KUBECONFIG", "/run/kubeconfig")
 		onFailure(t, "tail -n 8 /var/log/*.log")
-		released := os.Getenv("RELEASED") // the tree of release 0.3.0, with static binaries
-		run(t, "../../deploy/image/build.sh", released+"/bin", "localhost/repld:0.3.0")
-		run(t, "testdata/kubernetes.sh", image, "localhost/repld:0.3.0")
+		released := strings.Fields(os.Getenv("RELEASED")) // trees named repld@VERSION, with binaries
+		images := []string{image}
+		for _, tree := range released {
+			images = append(images, "localhost/repld:"+versionOf(tree))
+			run(t, "../../deploy/image/build.sh", tree+"/bin", images[len(images)-1])
+		}
+		run(t, "testdata/kubernetes.sh", images...)
 		shell(t, ".", "helm template other "+chart+" --values testdata/values.yaml |"+
 			"kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f -")
 
@@ -45,7 +49,15 @@ func TestKubernetes(t *testing.T) {
 			testPods(t, "db", dir, w)
 			testNewGroup(t, dir, w)
 		})
-		t.Run("upgrade from 0.3.0", func(t *testing.T) { testUpgradeAndResize(t, released) })
+		for i, tree := range released {
+			t.Run("upgrade from "+versionOf(tree), func(t *testing.T) {
+				dir, w := testUpgrade(t, tree)
+				if i == len(released)-1 {
+					testResize(t, dir, w)
+				}
+			})
+		}
+		t.Run("no updater", func(t *testing.T) { testUpgradeWithoutUpdater(t, released[0]) })
 		t.Run("shards", testShards)
 	})
 }

@@ -103,23 +103,43 @@ func activeOfGroup(t *testing.T, group string) string {
 	return activeNode(t, "kubectl", "exec", "db-0", "--", "replctl", "--group", group)
 }
 
-// testUpgradeAndResize upgrades a cluster from the chart and image of release 0.3.0, and then adds
-// and removes a node.
-func testUpgradeAndResize(t *testing.T, released string) {
+func versionOf(tree string) string { return tree[strings.LastIndex(tree, "@")+1:] }
+
+// testUpgradeWithoutUpdater follows the advice that an upgrade of the chart of 0.3.0 gives. It
+// needs no running pod.
+func testUpgradeWithoutUpdater(t *testing.T, released string) {
+	dir := newDeployment(t, released+"/deploy")
+	shell(t, dir, "helm install db deploy/helm/repld --set storage.size=1024Mi") // stored as 1Gi
+	upgrade := []string{"upgrade", "db", chart, "--reuse-values", "--set", "updater.enabled=false"}
+	_, err := try("helm", upgrade...)
+	_, advice, ok := strings.Cut(fmt.Sprint(err), "first run: ")
+	if !ok {
+		t.Fatalf("no advice: %v", err)
+	}
+	shell(t, dir, advice)
+	run(t, "helm", upgrade...)
+}
+
+// testUpgrade upgrades a cluster from the chart and image of a release.
+func testUpgrade(t *testing.T, released string) (string, *writer) {
 	dir := newDeployment(t, released+"/deploy")
 	install := strings.TrimSpace(documented(t, "kubernetes.md", "Deploy with Helm"))
 	shell(t, dir, strings.Replace(install, "--set ", "--set antiAffinity.required=false,", 1))
 	w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
-	w.verify(t, "the start of 0.3.0")
+	w.verify(t, "the start of "+versionOf(released))
 
 	run(t, "rm", "-r", dir+"/deploy")
 	run(t, "cp", "-r", "../../deploy", dir)
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
 	w.verify(t, "the upgrade")
-	if images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}"); strings.Contains(images, ":0.3.0") {
+	if images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}"); strings.Contains(images, ":"+versionOf(released)) {
 		t.Errorf("the pods run %s", images)
 	}
+	return dir, w
+}
 
+// testResize adds and removes a node, and grows the volumes.
+func testResize(t *testing.T, dir string, w *writer) {
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Add a node")) })
 	eventually(t, "kubectl", "exec", "db-2", "--", "replctl", "switchover", "db-2")
 	w.verify(t, "a switchover to the new node")
@@ -131,6 +151,18 @@ func testUpgradeAndResize(t *testing.T, released string) {
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Remove a node")) })
 	w.verify(t, "removing a node")
 	activeOfGroup(t, "default") // waits until there is no alarm
+
+	_, err = try("helm", "upgrade", "db", chart, "--reuse-values", "--set", "storage.size=40Gi")
+	if err == nil || !strings.Contains(err.Error(), "Grow the volumes") {
+		t.Errorf("another size: %v", err)
+	}
+	before := nodeProcesses()
+	shell(t, dir, documented(t, "kubernetes.md", "Grow the volumes"))
+	w.verify(t, "growing the volumes")
+	sizes := run(t, "kubectl", "get", "pvc", "-l", "app=db", "-o", "jsonpath={..spec.resources.requests.storage}")
+	if now := nodeProcesses(); sizes != "40Gi 40Gi" || !maps.Equal(now, before) {
+		t.Errorf("the claims have %s; the processes were %v, and are %v", sizes, before, now)
+	}
 	run(t, "helm", "upgrade", "db", chart, "--reuse-values", "--set", "updater.enabled=false")
 }
 

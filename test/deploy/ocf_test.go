@@ -10,19 +10,25 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/freeport"
+	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
 
 // Exit codes of an OCF agent.
 const (
 	ocfSuccess         = 0
+	ocfFailed          = 1
+	ocfBadArguments    = 2
 	ocfNotRunning      = 7
 	ocfRunningPromoted = 8
+	ocfFailedPromoted  = 9
 )
 
 // agent is Pacemaker's view of a node.
@@ -31,6 +37,7 @@ type agent struct {
 	dir        string
 	name       string
 	promotable bool
+	timeout    time.Duration
 }
 
 func newAgent(t *testing.T, name, config string, promotable bool) *agent {
@@ -38,7 +45,7 @@ func newAgent(t *testing.T, name, config string, promotable bool) *agent {
 	if _, err := os.Stat("/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs"); err != nil {
 		testenv.Missing(t, "resource-agents", "%v", err)
 	}
-	a := &agent{t: t, dir: t.TempDir(), name: name, promotable: promotable}
+	a := &agent{t: t, dir: t.TempDir(), name: name, promotable: promotable, timeout: time.Minute}
 	if err := os.WriteFile(a.file("repld.yml"), []byte(strings.ReplaceAll(config, "DIR", a.dir)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +68,7 @@ func (a *agent) environment() []string {
 		a.t.Fatal(err)
 	}
 	return append(os.Environ(), "OCF_ROOT=/usr/lib/ocf", "OCF_RESOURCE_INSTANCE="+a.name, "OCF_RESOURCE_TYPE=repld", "HA_RSCTMP="+a.dir, "HA_LOGFILE="+a.file("agent"),
-		"OCF_RESKEY_CRM_meta_promotable="+fmt.Sprint(a.promotable), "OCF_RESKEY_CRM_meta_timeout=60000",
+		"OCF_RESKEY_CRM_meta_promotable="+fmt.Sprint(a.promotable), "OCF_RESKEY_CRM_meta_timeout="+fmt.Sprint(a.timeout.Milliseconds()),
 		"OCF_RESKEY_config="+a.file("repld.yml"), "OCF_RESKEY_user="+me.Username, "OCF_RESKEY_log="+a.file("log"), "OCF_RESKEY_path="+binaries(a.t))
 }
 
@@ -162,4 +169,51 @@ func TestAgentConformance(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
+}
+
+// The agent runs a witness and a lagged standby, promotes neither, and covers all groups.
+func TestAgentCoversWholeNode(t *testing.T) {
+	t.Parallel()
+	common := fmt.Sprintf(`cluster: shop
+data: DIR/data
+admin: {socket: DIR/admin}
+insecure: true
+token: {store: raft}
+groups: [{name: x}, {name: y}]
+peers: [{name: a, addr: %q}, {name: b, addr: %q, mode: lagged}, {name: w, addr: %q, role: witness}]
+`, freeAddr(t), freeAddr(t), freeAddr(t))
+	a := newAgent(t, "a", common+"node: a", true)
+	b := newAgent(t, "b", common+"node: b\nmode: lagged\napply_delay: 1h", true)
+	w := newAgent(t, "w", common+"node: w\nrole: witness", true)
+	a.expect("start", ocfSuccess)
+	for _, other := range []*agent{w, b} {
+		other.expect("start", ocfSuccess)
+		other.expect("promote", ocfFailed)
+		other.expect("monitor", ocfSuccess)
+	}
+	a.expect("promote", ocfSuccess)
+	a.expect("monitor", ocfRunningPromoted)
+	run(t, binaries(t)+"/replctl", "--config", a.file("repld.yml"), "demote", "--group", "y")
+	a.expect("monitor", ocfFailedPromoted)
+	a.expect("demote", ocfSuccess)
+	a.expect("monitor", ocfSuccess)
+
+	automatic := newAgent(t, "a", common+"node: a\nfailover: {mode: automatic}", true)
+	automatic.expect("validate-all", ocfBadArguments)
+}
+
+// The agent finds a node that it has not started, and ends each action although that is frozen.
+func TestAgentStopsForeignNode(t *testing.T) {
+	t.Parallel()
+	a := newAgent(t, "shop", "cluster: shop\nnode: a\ndata: DIR/data\n", false)
+	config := "--config=" + a.file("repld.yml")
+	node := proctest.Start(t, exec.Command(binaries(t)+"/repld", config))
+	eventually(t, binaries(t)+"/replctl", config, "wait")
+	a.expect("monitor", ocfSuccess)
+	must(t, syscall.Kill(node.PID(), syscall.SIGSTOP))
+	a.timeout = 2 * time.Second
+	a.expect("monitor", ocfFailed)
+	a.expect("start", ocfFailed)
+	a.expect("stop", ocfSuccess)
+	a.expect("monitor", ocfNotRunning)
 }

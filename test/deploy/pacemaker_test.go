@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,11 +24,19 @@ import (
 
 const virtualIP = "10.77.0.50"
 
-// TestPacemakerReplicated lets Pacemaker choose the active of a cluster made by replctl init.
+// TestPacemakerReplicated lets Pacemaker choose the active of a cluster made by replctl init. It has
+// two groups, the lagged standby a, two hot nodes and a witness.
 func TestPacemakerReplicated(t *testing.T) {
 	withPacemaker(t, func(p *pacemaker) {
-		shell(t, p.dir, "replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 --also "+virtualIP+`
-			sed -i 's/mode: automatic/mode: manual/; s/ tcp: .*/ tcp: ":6379"/' shop/?/repld.yml`)
+		shell(t, p.dir, "replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 d=10.77.0.4:witness --also "+virtualIP+`
+			sed -i 's/mode: automatic/mode: manual/; s/ tcp: .*/ tcp: ":6379"/' shop/?/repld.yml
+			sed -i 's/{name: a,/& mode: lagged,/' shop/?/repld.yml
+			printf 'mode: lagged\napply_delay: 1h\n' >>shop/a/repld.yml
+			echo 'token: {store: raft}' | tee -a shop/?/repld.yml
+			echo 'groups: [{name: default}, {name: orders, client: {tcp: ":6380"}}]' | tee -a shop/[abc]/repld.yml
+			echo 'groups: [{name: default}, {name: orders}]' >>shop/d/repld.yml`)
+		p.ports = append(p.ports, "6380")
+		p.neverServe = []string{"a", "d"}
 		p.test(documented(t, "platforms.md", "A replicated cluster"))
 	})
 }
@@ -36,7 +46,7 @@ func TestPacemakerSharedStorage(t *testing.T) {
 	withPacemaker(t, func(p *pacemaker) {
 		shell(t, p.dir, "replctl init shop a="+virtualIP+`
 			sed -i 's,^data: .*,data: /srv/repld/data,' shop/a/repld.yml
-			ln -s a shop/b; ln -s a shop/c`)
+			ln -s a shop/b; ln -s a shop/c; ln -s a shop/d`)
 		device := run(t, "losetup", "--find", "--show", newDisk(t))
 		// A device that is detached while open disappears at the last close, even after a crash.
 		open, err := os.Open(device)
@@ -49,12 +59,16 @@ func TestPacemakerSharedStorage(t *testing.T) {
 	})
 }
 
-// pacemaker is a cluster of three hosts that run Corosync and Pacemaker.
+// pacemaker is a cluster of four hosts that run Corosync and Pacemaker.
 type pacemaker struct {
 	t       *testing.T
 	dir     string // contains shop/HOST, the host's /etc/repld
 	net     *netns.Net
 	running map[string]host
+
+	fencing    string   // the directory of testdata/fence_test
+	ports      []string // one for each group
+	neverServe []string // hosts
 }
 
 type host struct {
@@ -68,7 +82,10 @@ func withPacemaker(t *testing.T, body func(*pacemaker)) {
 	isolated(t, "loop devices", loopProbe, func(t *testing.T) {
 		onFailure(t, `tail -n 15 /var/log/?.log /var/log/?/repld.log
 			grep -hE 'error|warning|Result of' /var/log/?/pacemaker/pacemaker.log | sort | tail -n 60`)
-		body(&pacemaker{t, t.TempDir(), cluster.Machines(t, "a", "b", "c", "client"), map[string]host{}})
+		body(&pacemaker{
+			t: t, dir: t.TempDir(), fencing: t.TempDir(), ports: []string{"6379"},
+			net: cluster.Machines(t, "a", "b", "c", "d", "client"), running: map[string]host{},
+		})
 	})
 }
 
@@ -100,15 +117,15 @@ func (p *pacemaker) serving() string {
 			found = append(found, name)
 		}
 	}
-	if len(found) != 1 {
+	if len(found) != 1 || slices.Contains(p.neverServe, found[0]) {
 		p.t.Fatalf("hosts with the virtual IP: %v", found)
 	}
 	return found[0]
 }
 
-func (p *pacemaker) client() redis.UniversalClient {
+func (p *pacemaker) client(port string) redis.UniversalClient {
 	o := appOptions(p.t, p.dir)
-	o.Addrs, o.TLSConfig.ServerName = []string{virtualIP + ":6379"}, virtualIP
+	o.Addrs, o.TLSConfig.ServerName = []string{virtualIP + ":" + port}, virtualIP
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, o.DialTimeout)
 		defer cancel()
@@ -124,23 +141,30 @@ func (p *pacemaker) client() redis.UniversalClient {
 // test creates the resources with the manual's commands, and causes each kind of failover.
 func (p *pacemaker) test(commands string) {
 	t := p.t
-	const allOnline = "crm_mon -1 | grep 'Online: . a b c '"
-	for _, name := range []string{"a", "b", "c"} {
+	const allOnline = "crm_mon -1 | grep 'Online: . a b c d '"
+	for _, name := range []string{"a", "b", "c", "d"} {
 		p.boot(name)
 	}
 	eventually(t, "nsenter", p.on("a", allOnline)...)
-	// The hosts share one kernel and cannot be fenced. The test fails a host only by ending it.
-	run(t, "nsenter", p.on("a", "crm_attribute --name stonith-enabled --update false\n"+
-		strings.ReplaceAll(commands, "192.0.2.50", virtualIP))...)
-	w := startWriter(t, p.client(), 20*time.Millisecond)
-	w.verify(t, "the start")
+	fence := "pcs stonith create fence fence_test pcmk_host_list=a,b,c,d dir=" + p.fencing + "\n"
+	run(t, "nsenter", p.on("a", fence+strings.ReplaceAll(commands, "192.0.2.50", virtualIP))...)
+	var writers []*writer
+	for _, port := range p.ports {
+		writers = append(writers, startWriter(t, p.client(port), 20*time.Millisecond))
+	}
+	verify := func(after string) {
+		for _, w := range writers {
+			w.verify(t, after)
+		}
+	}
+	verify("the start")
 
 	old := p.serving()
 	run(t, "nsenter", p.on(old, "crm_standby --update on")...)
 	if p.serving() == old {
 		t.Fatalf("%s still serves in Pacemaker's standby mode", old)
 	}
-	w.verify(t, "a planned move")
+	verify("a planned move")
 	run(t, "nsenter", p.on(old, "crm_standby --update off")...)
 	if status := run(t, "nsenter", p.on(p.serving(), "crm_mon -1")...); strings.Contains(status, "Failed") {
 		t.Errorf("an action failed without a fault:\n%s", status)
@@ -150,13 +174,39 @@ func (p *pacemaker) test(commands string) {
 	}
 
 	run(t, "nsenter", p.on(p.serving(), "kill -KILL $(cat /run/resource-agents/repld-*.pid)")...)
-	w.verify(t, "killing the process")
+	verify("killing the process")
 
-	old = p.serving()
-	p.running[old].powerOff()
-	w.verify(t, "the loss of the host")
-	p.boot(old)
-	eventually(t, "nsenter", p.on(old, allOnline)...)
+	for _, fault := range []string{"loss", "freeze"} {
+		eventually(t, "nsenter", p.on(p.serving(), "replctl status")...)
+		old = p.serving()
+		if fault == "loss" {
+			p.running[old].powerOff()
+		} else {
+			p.freeze(old)
+		}
+		p.awaitFencing(old)
+		verify("the " + fault + " of the host")
+		p.boot(old)
+		eventually(t, "nsenter", p.on(old, allOnline)...)
+	}
 	eventually(t, "nsenter", p.on(p.serving(), "replctl status")...)
-	w.verify(t, "the return of the host")
+	verify("the return of the host")
+}
+
+// freeze stops all processes of a host. It keeps its addresses and mounts.
+func (p *pacemaker) freeze(name string) {
+	first := run(p.t, "pgrep", "--parent", fmt.Sprint(p.running[name].pid))
+	for pid := range strings.FieldsSeq(run(p.t, "pgrep", "--ns", first, "--nslist", "pid")) {
+		_, _ = try("kill", "-STOP", pid) // it may have ended
+	}
+}
+
+// awaitFencing waits until the fence agent asks for the end of a host, and confirms it.
+func (p *pacemaker) awaitFencing(name string) {
+	request := filepath.Join(p.fencing, name)
+	eventually(p.t, "test", "-e", request)
+	if h, ok := p.running[name]; ok {
+		h.powerOff()
+	}
+	must(p.t, os.Remove(request))
 }

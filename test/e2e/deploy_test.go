@@ -36,6 +36,16 @@ func TestUnit(t *testing.T) {
 	if !strings.HasPrefix(has["ExecStartPre"], "-") {
 		t.Errorf("ExecStartPre=%s: after an upgrade a node would not start with what it started with before", has["ExecStartPre"])
 	}
+	for key, want := range map[string]string{
+		"RuntimeDirectoryPreserve": "yes",
+		"EnvironmentFile":          "-/etc/repld/",
+		"After":                    "remote-fs.target time-sync.target",
+		"ExecReload":               "/bin/sh ", // a minimal system has no /bin/kill
+	} {
+		if !strings.Contains(has[key], want) {
+			t.Errorf("%s=%s lacks %q", key, has[key], want)
+		}
+	}
 	if has["ExecStart"] == "" || has["User"] == "" {
 		t.Errorf("that is no unit: %v", has)
 	}

@@ -48,6 +48,11 @@ func TestPackage(t *testing.T) {
 			t.Errorf("%s is empty", path)
 		}
 	}
+	const exempts = `do $ARGV[0]; ($re) = keys %{$nrconf{override_rc}}; print 0 + grep /$re/, @ARGV`
+	conf := in("etc/needrestart/conf.d/repld.conf")
+	if got := run(t, "perl", "-e", exempts, conf, "repld.service", "repld@b.service", "ssh.service"); got != "2" {
+		t.Errorf("needrestart leaves %s of the 2 nodes alone", got)
+	}
 	instance, paths := read(t, in("usr/lib/systemd/system/repld@.service")), (&setup.Cluster{Instance: "%i"}).Paths()
 	for _, want := range []string{"--config " + paths.Config + "/", "StateDirectory=" + filepath.Base(paths.Data), "RuntimeDirectory=" + filepath.Base(paths.Run)} {
 		if !strings.Contains(instance, want) {

@@ -1,8 +1,10 @@
 # See docs/operating/kubernetes.md. All objects are named after the release.
 
+fullnameOverride: ""   # used in place of the release's name; keep it after the installation
 cluster: shop          # the name given to replctl init
 replicas: 3            # data nodes: at least 3, or 2 with a witness
 secret: ""             # existing Secret with the keys and the password; default: the release's name
+reshardSecret: ""      # Secret with the login for replctl reshard, mounted at /reshard
 acl: false             # true: load users from the Secret's users.acl
 clientCertificates: false # true: clients need a certificate signed by the Secret's client-ca.crt
 domain: ""             # suffix of the pods' DNS names; NAMESPACE.svc for clients in other namespaces
@@ -14,7 +16,7 @@ image:
   pullSecrets: []      # like [{name: registry}]
 
 storage:
-  size: 20Gi
+  size: 20Gi           # to raise it, see "Grow the volumes" in the manual
   className: ""        # default: the default StorageClass
 
 resources:

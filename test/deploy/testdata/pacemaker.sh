@@ -1,6 +1,6 @@
 #!/bin/bash
 # Usage: pacemaker.sh NAME BIN CONFIG
-# Boots host NAME (a, b or c) as the first process of new namespaces, with the binaries in BIN and
+# Boots host NAME (a to d) as the first process of new namespaces, with the binaries in BIN and
 # the directory CONFIG as /etc/repld. Run it below isolate.sh. The logs are in /var/log.
 set -euo pipefail
 name=$1 bin=$2 config=$3
@@ -9,7 +9,7 @@ hostname "$name"
 mount -t sysfs -o ro sysfs /sys
 for dir in /run /srv /usr/local/bin; do mount -t tmpfs -o mode=755 tmpfs "$dir"; done
 mount -t tmpfs tmpfs /dev/shm
-for dir in /etc /usr/lib/ocf; do
+for dir in /etc /usr/lib/ocf /usr/sbin; do
 	mkdir -p "/run$dir"/{upper,work}
 	mount -t overlay -o "lowerdir=$dir,upperdir=/run$dir/upper,workdir=/run$dir/work" overlay "$dir"
 done
@@ -22,6 +22,7 @@ done
 id repld || useradd --system repld
 install "$bin/repld" "$bin/replctl" /usr/local/bin
 install -D "$(dirname "$0")/../../../deploy/ocf/repld" /usr/lib/ocf/resource.d/repld/repld
+install "$(dirname "$0")/fence_test" /usr/sbin
 install -d -o repld -m 700 /etc/repld /var/lib/repld
 install -o repld -m 600 "$config"/* /etc/repld
 install -d -o hacluster -g haclient /var/lib/pacemaker/{,cib,cores,pengine} /var/log/pacemaker
@@ -47,7 +48,7 @@ logging {
 	to_syslog: no
 }
 nodelist {
-$(printf 'node {\nname: %s\nnodeid: %d\nring0_addr: 10.77.0.%d\n}\n' a 1 1 b 2 2 c 3 3)
+$(printf 'node {\nname: %s\nnodeid: %d\nring0_addr: 10.77.0.%d\n}\n' a 1 1 b 2 2 c 3 3 d 4 4)
 }
 END
 corosync -f &

@@ -18,3 +18,4 @@ activeService: false
 forwardService: true
 archive: {url: "s3://backups/shop", encrypted: true}
 serviceAccount: {annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/repld"}}
+reshardSecret: old-login

@@ -6,7 +6,19 @@
 {{- include "repld.keepOnly" (dict "section" $config "prefix" "" "keys" $keys) }}
 {{- $config = mergeOverwrite (include "repld.defaults" . | fromYaml) $config }}
 {{- end }}
+{{- include "repld.octalModes" $config }}
 {{- toYaml $config }}
+{{- end }}
+
+{{/* Writes each socket_mode in octal again: Helm has read 0600 as the number 384. */}}
+{{- define "repld.octalModes" -}}
+{{- range $key, $value := . }}
+{{- if or (kindIs "map" $value) (kindIs "slice" $value) }}
+{{- include "repld.octalModes" $value }}
+{{- else if and (hasSuffix "socket_mode" (toString $key)) (kindIs "float64" $value) (lt (int $value) 512) }}
+{{- $_ := set $ $key (printf "%04o" (int $value)) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* Deletes the settings from .section whose key, after .prefix, is not in .keys. */}}
@@ -104,18 +116,18 @@ slots: 0-16383
 {{- if and (eq $nodes 2) (not .Values.witness.enabled) }}
 {{- fail "a shard needs three voters: set sharding.firstNodes=3 or witness.enabled=true" }}
 {{- end }}
-slot_space: {{ $sharding.slotSpace | default (list .Release.Namespace .Release.Name | toJson | sha256sum | trunc 32) | quote }}
+slot_space: {{ $sharding.slotSpace | default (list .Release.Namespace (include "repld.name" $) | toJson | sha256sum | trunc 32) | quote }}
 groups:
 {{- range $i := until $shards }}
 {{- $members := list }}
 {{- range until 3 }}
-{{- $members = append $members (printf "%s-%d" $.Release.Name (mod (add (mul $i (div $nodes $shards | max 1)) .) $nodes)) }}
+{{- $members = append $members (printf "%s-%d" (include "repld.name" $) (mod (add (mul $i (div $nodes $shards | max 1)) .) $nodes)) }}
 {{- end }}
   - name: g{{ add1 $i }}
     slots: "{{ div (mul $i 16384) $shards }}-{{ sub (div (mul (add1 $i) 16384) $shards) 1 }}"
     nodes: {{ slice $members 0 $copies | toJson }}
     {{- if eq $copies 2 }}
-    witnesses: [{{ ternary (printf "%s-witness-0" $.Release.Name) (last $members) $.Values.witness.enabled }}]
+    witnesses: [{{ ternary (printf "%s-witness-0" (include "repld.name" $)) (last $members) $.Values.witness.enabled }}]
     {{- end }}
     client: {tcp: ":{{ add 6379 $i }}"}
     failover: {preferred: {{ first $members }}, take_back: 5m}

@@ -1,3 +1,8 @@
+{{/* The name of all objects and nodes, or their prefix. */}}
+{{- define "repld.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{/* The StatefulSets by role: the data nodes and, if enabled, the witness. */}}
 {{- define "repld.sets" -}}
 {{- if and (lt (int .Values.replicas) 3) (not .Values.witness.enabled) }}
@@ -5,15 +10,15 @@
 {{- end }}
 {{- $suffix := printf ".%s" .Values.domain | trimSuffix "." }}
 data:
-  name: {{ .Release.Name }}
-  domain: {{ .Release.Name }}{{ $suffix }}
+  name: {{ include "repld.name" $ }}
+  domain: {{ include "repld.name" $ }}{{ $suffix }}
   replicas: {{ .Values.replicas }}
   storage: {{ toJson .Values.storage }}
   resources: {{ toJson .Values.resources }}
 {{- if .Values.witness.enabled }}
 witness:
-  name: {{ .Release.Name }}-witness
-  domain: {{ .Release.Name }}-witness{{ $suffix }}
+  name: {{ include "repld.name" $ }}-witness
+  domain: {{ include "repld.name" $ }}-witness{{ $suffix }}
   replicas: 1
   storage: {{ toJson .Values.witness.storage }}
   resources: {{ toJson .Values.witness.resources }}
@@ -22,7 +27,7 @@ witness:
 
 {{/* A label selector for the pods of both StatefulSets. */}}
 {{- define "repld.allPods" -}}
-{matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: {{ .Release.Name }}}}
+{matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: {{ include "repld.name" $ }}}}
 {{- end }}
 
 {{/*
@@ -82,7 +87,7 @@ imagePullSecrets: {{ toJson . }}
 
 {{/* The ServiceAccount of the data nodes. */}}
 {{- define "repld.serviceAccount" -}}
-{{ (include "repld.added" . | fromYaml).serviceAccount.name | default .Release.Name }}
+{{ (include "repld.added" . | fromYaml).serviceAccount.name | default (include "repld.name" $) }}
 {{- end }}
 
 {{/* "true" if there is a Service for the active, which needs the group default. */}}
@@ -96,7 +101,7 @@ Refuses to remove the pod of a node that may still be a voter. Kubernetes would 
 whatever the other pods do.
 */}}
 {{- define "repld.checkRemovals" -}}
-{{- $wanted := dict .Release.Name .Values.replicas (printf "%s-witness" .Release.Name) (ternary 1 0 .Values.witness.enabled) }}
+{{- $wanted := dict (include "repld.name" $) .Values.replicas (printf "%s-witness" (include "repld.name" $)) (ternary 1 0 .Values.witness.enabled) }}
 {{- $confirmed := (include "repld.added" . | fromYaml).removedNodes }}
 {{- range $name, $replicas := $wanted }}
 {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "spec" "replicas" 0 }}
@@ -104,6 +109,32 @@ whatever the other pods do.
 {{- $node := printf "%s-%d" $name . }}
 {{- if not (has $node $confirmed) }}
 {{- fail (printf "this would delete %s, which may be a voter: run replctl node remove %s, then add it to removedNodes" $node $node) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The bytes of a quantity, which Kubernetes may write differently than the values do. */}}
+{{- define "repld.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 }}
+{{- $units = merge $units (dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50) }}
+{{- $unit := regexFind "[A-Za-z]*$" . }}
+{{- mulf (trimSuffix $unit .) (get $units $unit) | int64 }}
+{{- end }}
+
+{{/* Refuses the changes of a StatefulSet that Kubernetes would refuse halfway through an upgrade. */}}
+{{- define "repld.checkChanges" -}}
+{{- range $set := include "repld.sets" . | fromYaml }}
+{{- with (lookup "apps/v1" "StatefulSet" $.Release.Namespace $set.name).spec }}
+{{- $size := (first .volumeClaimTemplates).spec.resources.requests.storage }}
+{{- if ne (include "repld.bytes" $size) (include "repld.bytes" $set.storage.size) }}
+{{- fail (printf "the StatefulSet %s cannot change its storage.size of %s: see \"Grow the volumes\" in docs/operating/kubernetes.md" $set.name $size) }}
+{{- end }}
+{{- /* Kubernetes has added this field to the chart of 0.3.0, so Helm does not remove it. */}}
+{{- $defaulted := eq (dig "updateStrategy" "rollingUpdate" "partition" 1 . | int) 0 }}
+{{- if and $defaulted (not (include "repld.added" $ | fromYaml).updater.enabled) }}
+{{- $patch := `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}` }}
+{{- fail (printf "to upgrade without the updater, first run: kubectl --namespace %s patch statefulset %s -p '%s'" $.Release.Namespace $set.name $patch) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- if include "repld.hasActiveService" . }}
-{{- $name := .Release.Name }}
+{{- $name := include "repld.name" $ }}
 apiVersion: v1
 kind: Service
 metadata: {name: {{ $name }}-active}

@@ -1,7 +1,7 @@
 {{- if .Values.disruptionBudget }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: {{ .Release.Name }}}
+metadata: {name: {{ include "repld.name" $ }}}
 spec:
   maxUnavailable: 1
   selector: {{ include "repld.allPods" . }}

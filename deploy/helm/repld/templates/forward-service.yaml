@@ -5,9 +5,9 @@
 {{- end }}
 apiVersion: v1
 kind: Service
-metadata: {name: {{ .Release.Name }}-forward}
+metadata: {name: {{ include "repld.name" $ }}-forward}
 spec:
-  selector: {app: {{ .Release.Name }}}
+  selector: {app: {{ include "repld.name" $ }}}
   ports:
     {{- $ports | nindent 4 }}
 {{- end }}

@@ -3,7 +3,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "repld.name" $ }}
   labels: {{ toJson .Values.monitoring.labels }}
 spec:
   jobLabel: app.kubernetes.io/name # the alerts expect job="repld"
@@ -15,7 +15,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "repld.name" $ }}
   labels: {{ toJson .Values.monitoring.labels }}
 spec:
   {{- .Files.Get "alert-rules.yml" | nindent 2 }}

@@ -3,7 +3,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "repld.name" $ }}
   {{- with $account.annotations }}
   annotations: {{ toJson . }}
   {{- end }}

@@ -1,6 +1,7 @@
 {{- $values := .Values }}
 {{- $added := include "repld.added" . | fromYaml }}
 {{- include "repld.checkRemovals" . }}
+{{- include "repld.checkChanges" . }}
 {{- range $role, $set := include "repld.sets" . | fromYaml }}
 {{- $data := eq $role "data" }}
 {{- $labelsItself := and $data (include "repld.hasActiveService" $) }}
@@ -16,7 +17,7 @@ spec:
   podManagementPolicy: Parallel # the first pod cannot become ready alone
   # Kubernetes would replace a pod even while another voter is down, so it replaces none.
   {{- if and $data $added.updater.enabled }}
-  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # {{ $.Release.Name }}-updater does
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # {{ include "repld.name" $ }}-updater does
   {{- else }}
   updateStrategy: {type: OnDelete}
   {{- end }}
@@ -26,7 +27,7 @@ spec:
       labels:
         app: {{ $set.name }}
         app.kubernetes.io/name: repld
-        app.kubernetes.io/instance: {{ $.Release.Name }}
+        app.kubernetes.io/instance: {{ include "repld.name" $ }}
       annotations:
         kubectl.kubernetes.io/default-container: repld
         checksum/config: {{ include "repld.config" (dict "root" $ "role" $role) | sha256sum }}
@@ -98,6 +99,9 @@ spec:
             - {name: run, mountPath: /run/repld}
             - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/repld}
+            {{- if and $data $values.reshardSecret }}
+            - {name: reshard, mountPath: /reshard}
+            {{- end }}
             # Single files, so that the container cannot read the keys of other nodes.
             - {name: secret, subPathExpr: $(REPLD_NODE).key, mountPath: /secret/node.key}
             - {name: secret, subPathExpr: $(REPLD_NODE).crt, mountPath: /secret/node.crt}
@@ -121,9 +125,13 @@ spec:
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}
         - {name: config, configMap: {name: {{ $set.name }}}}
+        {{- if and $data $values.reshardSecret }}
+        - name: reshard # optional, so that the Secret can be deleted after the reshard
+          secret: {secretName: {{ $values.reshardSecret }}, defaultMode: 0440, optional: true}
+        {{- end }}
         - name: secret
           secret:
-            secretName: {{ $values.secret | default $.Release.Name }}
+            secretName: {{ $values.secret | default (include "repld.name" $) }}
             defaultMode: 0440
             items:
               {{- range until (int $set.replicas) }}

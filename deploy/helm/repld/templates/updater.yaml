@@ -1,6 +1,6 @@
 {{- $updater := (include "repld.added" . | fromYaml).updater }}
 {{- if $updater.enabled }}
-{{- $name := printf "%s-updater" .Release.Name }}
+{{- $name := printf "%s-updater" (include "repld.name" $) }}
 {{- $sets := list }}
 {{- $pods := list }}
 {{- range $set := include "repld.sets" . | fromYaml }}
@@ -39,7 +39,7 @@ spec:
       labels:
         app: {{ $name }}
         app.kubernetes.io/name: repld-updater # not a node, and outside the disruption budget
-        app.kubernetes.io/instance: {{ .Release.Name }}
+        app.kubernetes.io/instance: {{ include "repld.name" $ }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "repld.pod" . | nindent 6 }}
