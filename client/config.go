@@ -40,8 +40,13 @@ type nodeConfig struct {
 // The password is read from client.password_file if this process has permission. An application
 // with its own user should set User and Password afterwards. If the nodes use TLS, the TLS and
 // SentinelTLS options trust the system's CAs; set their RootCAs to use another CA.
+//
+// Only the node's user can read the file that replctl init writes. Use [FromFolder] instead.
 func FromConfig(path string) (Options, error) {
 	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrPermission) {
+		return Options{}, fmt.Errorf("client: %w; use FromFolder with the folder of a user", err)
+	}
 	if err != nil {
 		return Options{}, fmt.Errorf("client: %w", err)
 	}

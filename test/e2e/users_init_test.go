@@ -87,11 +87,13 @@ func TestAddUserWithFolder(t *testing.T) {
 		t.Error("a misplaced password is in the audit log")
 	}
 
-	o, err := client.FromConfig(a.Config())
+	_, err := client.FromConfig(a.Config())
 	cluster.Must(t, err)
-	o.Addrs, o.TLS.Certificates = []string{a.TCP}, billing.TLS.Certificates
+	o, err := client.FromFolder(c.InitPath("users", "billing"))
+	cluster.Must(t, err)
 	own, err := client.New(o)
 	cluster.Must(t, err)
 	defer own.Close()
-	cluster.Must(t, own.Set(t.Context(), "k", []byte("v")))
+	_, err = own.Write(t.Context(), "SET", "k", "v")
+	cluster.Must(t, err)
 }

@@ -1,12 +1,12 @@
 package ocf
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 
-	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
@@ -36,7 +36,7 @@ func FindProcess(c *config.Config) (int, error) {
 		}
 		process := filepath.Join("/proc", e.Name())
 		name, _ := os.ReadFile(filepath.Join(process, "comm")) // the process may have ended
-		uses := func(g *config.Config) bool { return holdsLock(process, g.Data) }
+		uses := func(g *config.Config) bool { return hasFileOpen(process, g.Data) }
 		if string(name) == "repld\n" && slices.ContainsFunc(c.GroupConfigs(), uses) {
 			return pid, nil
 		}
@@ -44,16 +44,14 @@ func FindProcess(c *config.Config) (int, error) {
 	return 0, nil
 }
 
-// holdsLock reports whether a process holds the lock file of a data directory. It compares no
-// paths, because a container may have another directory of the same name.
-func holdsLock(process, dir string) bool {
-	lock, err := os.Stat(filepath.Join(dir, datadir.Lock))
-	if err != nil {
-		return false
-	}
-	open, _ := filepath.Glob(filepath.Join(process, "fd", "*")) // the pattern is valid
-	return slices.ContainsFunc(open, func(fd string) bool {
-		info, err := os.Stat(fd)
-		return err == nil && os.SameFile(info, lock)
+// hasFileOpen reports whether a process has a file of dir open, as a node has its lock. It compares
+// no paths, because a container may have another directory of the same name.
+func hasFileOpen(process, dir string) bool {
+	all, _ := filepath.Glob(filepath.Join(process, "fd", "*")) // the pattern is valid
+	return slices.ContainsFunc(all, func(fd string) bool {
+		target, linkErr := os.Readlink(fd)
+		open, openErr := os.Stat(fd)
+		own, ownErr := os.Stat(filepath.Join(dir, filepath.Base(target)))
+		return errors.Join(linkErr, openErr, ownErr) == nil && os.SameFile(open, own)
 	})
 }
