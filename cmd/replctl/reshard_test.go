@@ -65,7 +65,7 @@ func TestReleaseChecksAllGroupsFirst(t *testing.T) {
 	if _, err := c.release(t.Context(), false); exitCodeOf(err) != exitRefused {
 		t.Errorf("release: %v", err)
 	}
-	if _, err := protocol.Local.Call(t.Context(), c.groups[0].client, protocol.LocalRequest{}, nil); err != nil {
+	if _, err := protocol.Local.Call(t.Context(), c.groups[0].Client, protocol.LocalRequest{}, nil); err != nil {
 		t.Errorf("group z has received more than the dry run: %v", err)
 	}
 }

@@ -22,6 +22,7 @@ type greeter struct {
 	*Server
 	port   *memnet.Listener
 	host   string      // of the next client
+	ca     string      // the file of the CA of the clients
 	client *tls.Config // its certificate is valid for a day
 }
 
@@ -44,6 +45,7 @@ func withGreeter(t *testing.T, test func(*testing.T, *greeter)) {
 		check(t, err)
 		g := &greeter{
 			port:   memnet.Listen(memnet.Addr{}),
+			ca:     node.CA,
 			client: &tls.Config{ServerName: "a", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}},
 		}
 		g.client.RootCAs.AddCert(ca[0])
@@ -215,7 +217,7 @@ func TestResumptionKeepsCertificateChecks(t *testing.T) {
 	for name, invalidate := range map[string]func(*testing.T, *greeter){
 		"expired certificate": func(*testing.T, *greeter) { time.Sleep(25 * time.Hour) },
 		"replaced CA": func(t *testing.T, g *greeter) {
-			check(t, os.Rename(files(newTestCA(t, "another", Ed25519), "").CA, g.o.ClientCA))
+			check(t, os.Rename(files(newTestCA(t, "another", Ed25519), "").CA, g.ca))
 		},
 	} {
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -241,7 +242,7 @@ func TestCARotation(t *testing.T) {
 	both := newTestCA(t, "shop", Ed25519) // only the directory is used
 	var bundle []byte
 	for _, d := range []string{first, second} {
-		b, _, err := readFile(filepath.Join(d, CACert))
+		b, err := os.ReadFile(filepath.Join(d, CACert))
 		if err != nil {
 			t.Fatal(err)
 		}
