@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 	"repld/internal/operate/ocf"
 )
 
@@ -38,9 +39,13 @@ func (a *app) resourceCmd() *cobra.Command {
 				return err
 			}
 			if args[0] == "validate" {
-				return ocf.Validate(c)
+				return requireManualFailover(c)
 			}
-			pid, err := ocf.FindProcess(c)
+			var dirs []string
+			for _, g := range c.GroupConfigs() {
+				dirs = append(dirs, g.Data)
+			}
+			pid, err := ocf.FindProcess(dirs)
 			if err != nil {
 				return err
 			}
@@ -55,4 +60,15 @@ func (a *app) printResourceState(ctx context.Context, groups []admin.Group) erro
 		return err
 	}
 	return a.emit(s, func(w io.Writer) { fmt.Fprintln(w, s.Role, s.Score, s.Why) })
+}
+
+// requireManualFailover refuses a configuration in which nodes choose the active.
+func requireManualFailover(c *config.Config) error {
+	for _, g := range c.GroupConfigs() {
+		if g.Failover.Mode == "automatic" {
+			return admin.RefusedErrorf("group %s elects its own active, which would compete with "+
+				"Pacemaker: set failover.mode to manual on all nodes", g.Group)
+		}
+	}
+	return nil
 }

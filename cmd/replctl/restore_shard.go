@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
 	"repld/internal/base/plural"
@@ -15,6 +17,7 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 	"repld/internal/operate/inplace"
+	"repld/internal/operate/shardrestore"
 )
 
 // shardRestoreFlags are the flags that only --in-place has.
@@ -88,10 +91,65 @@ func (a *app) configureShardRestore(o *inplace.Options) error {
 		RestoringDir:  c.RestoringDir(),
 		ReplacedDir:   c.ReplacedDir(),
 		DiskReserve:   int64(process.Disk.Reserve),
-		ChooseMembers: inplace.NodeSettings{Process: process, Group: c, Running: o.Node != nil}.ChooseMembers,
+		ChooseMembers: shardSettings{process: process, settings: c, running: o.Node != nil}.chooseMembers,
 	}
 	if c.Archive.URL != "" {
 		o.Group.OpenArchive = func(ctx context.Context) (*archive.Archive, error) { return a.openArchive(ctx, new(archiveFlags)) }
+	}
+	return nil
+}
+
+// shardSettings derives the membership of a restored group from the configuration.
+type shardSettings struct {
+	process, settings *config.Config // of the node, and of the group
+	running           bool           // the node runs
+}
+
+// chooseMembers makes the local node the only member, with the others to be added.
+func (s shardSettings) chooseMembers(selection shardrestore.Selection) (out inplace.Membership, err error) {
+	c := s.settings
+	if !c.HasToJoin() && c.Token.Store != config.StoreRaft {
+		return out, s.checkConfiguredMembers(selection)
+	}
+	selection.Addrs = map[string]string{c.Node: s.process.PeerAddr()}
+	for _, p := range slices.Concat(s.process.Peers, c.Peers) {
+		selection.Addrs[p.Name] = p.Addr
+	}
+	if out.Members, err = selection.Members(); err != nil {
+		return out, err
+	}
+	var peers []config.Peer
+	for _, m := range out.Members {
+		p := config.Peer{Name: m.Name, Addr: m.Addr}
+		if i := slices.IndexFunc(s.process.Peers, func(x config.Peer) bool { return x.Name == m.Name && x.Addr == m.Addr }); i >= 0 {
+			p.More, p.Heartbeat = s.process.Peers[i].More, s.process.Peers[i].Heartbeat
+		}
+		if m.Witness {
+			p.Role = config.RoleWitness
+		}
+		peers = append(peers, p)
+		out.Roster = append(out.Roster, failover.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Heartbeat: p.Heartbeat, Witness: m.Witness})
+	}
+	restored, err := s.process.RestoredSettings(c, peers)
+	if err != nil {
+		return out, usageError("%v", err)
+	}
+	if restored.Token.Store != config.StoreRaft {
+		return out, s.checkConfiguredMembers(selection)
+	}
+	invitation, err := restored.Invitation(c.Node, peers)
+	out.Files = map[string][]byte{filepath.Base(c.InvitationPath()): invitation}
+	return out, err
+}
+
+// checkConfiguredMembers checks a restore of a group whose token is not in its own Raft log. Such a
+// token belongs to the former history, or does not allow adding members.
+func (s shardSettings) checkConfiguredMembers(selection shardrestore.Selection) error {
+	switch c := s.settings; {
+	case s.running || selection.Named != nil:
+		return usageError("without token.store raft, %s is restored to its configured members while they are stopped; see docs/operating/cluster-mode.md", c.Group)
+	case len(c.Join) > 0 || c.Role == config.RoleWitness:
+		return usageError("%s would wait to join %s: list it in peers and in the group's nodes, and move %s and %s away", c.Node, c.Group, c.Data, c.RemovedDir())
 	}
 	return nil
 }

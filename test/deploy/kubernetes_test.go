@@ -23,7 +23,7 @@ func TestKubernetes(t *testing.T) {
 		t.Setenv("HOME", t.TempDir())
 		t.Setenv("KUBECONFIG", "/run/kubeconfig")
 		onFailure(t, "tail -n 8 /var/log/*.log")
-		released := strings.Fields(os.Getenv("RELEASED")) // trees named repld@VERSION, with binaries
+		released := strings.Fields(os.Getenv("RELEASED")) // built trees named repld@VERSION
 		images := []string{image}
 		for _, tree := range released {
 			images = append(images, "localhost/repld:"+versionOf(tree))

@@ -24,8 +24,8 @@ import (
 
 const virtualIP = "10.77.0.50"
 
-// TestPacemakerReplicated lets Pacemaker choose the active of a cluster made by replctl init. It has
-// two groups, the lagged standby a, two hot nodes and a witness.
+// TestPacemakerReplicated lets Pacemaker choose the active of a cluster made by replctl init.
+// It has two groups, the lagged standby a, two hot nodes and a witness.
 func TestPacemakerReplicated(t *testing.T) {
 	withPacemaker(t, func(p *pacemaker) {
 		shell(t, p.dir, "replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 d=10.77.0.4:witness --also "+virtualIP+`

@@ -19,7 +19,7 @@ import (
 type ServerOptions struct {
 	// Certificates is required. If it has a CA, clients need a certificate from it.
 	Certificates *certfiles.Loader
-	Timeout      time.Duration // how long a handshake may wait for its client in total. Default 30 s
+	Timeout      time.Duration // total wait of a handshake for its client. Default 30 s
 	Logger       *slog.Logger  // default: discards
 	// Limits shared by all listeners of the process. Default: the listener has its own.
 	Handshakes *Handshakes

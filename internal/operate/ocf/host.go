@@ -6,25 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-
-	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
 )
 
-// Validate refuses a configuration with which Pacemaker cannot choose the active.
-func Validate(c *config.Config) error {
-	for _, g := range c.GroupConfigs() {
-		if g.Failover.Mode == "automatic" {
-			return admin.RefusedErrorf("group %s elects its own active, which would compete with "+
-				"Pacemaker: set failover.mode to manual on all nodes", g.Group)
-		}
-	}
-	return nil
-}
-
-// FindProcess returns the ID of the repld that has locked a data directory of c, or 0.
+// FindProcess returns the ID of the repld that has locked one of the data directories, or 0.
 // Unlike a request, this also finds a node that is frozen or recovers. It needs Linux.
-func FindProcess(c *config.Config) (int, error) {
+func FindProcess(dirs []string) (int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return 0, err
@@ -36,8 +22,8 @@ func FindProcess(c *config.Config) (int, error) {
 		}
 		process := filepath.Join("/proc", e.Name())
 		name, _ := os.ReadFile(filepath.Join(process, "comm")) // the process may have ended
-		uses := func(g *config.Config) bool { return hasFileOpen(process, g.Data) }
-		if string(name) == "repld\n" && slices.ContainsFunc(c.GroupConfigs(), uses) {
+		uses := func(dir string) bool { return hasFileOpen(process, dir) }
+		if string(name) == "repld\n" && slices.ContainsFunc(dirs, uses) {
 			return pid, nil
 		}
 	}

@@ -68,7 +68,7 @@ type CheckID struct {
 type Check struct {
 	ID      CheckID    `json:"id,omitzero"` // set once it has passed
 	State   CheckState `json:"state"`
-	Seconds float64    `json:"seconds,omitempty"` // since its start while it runs, then since its end
+	Seconds float64    `json:"seconds,omitempty"` // since its end, or else its start
 	Failure string     `json:"failure,omitempty"`
 }
 
