@@ -103,7 +103,7 @@ func localStatus(ctx context.Context, g admin.Group) (admin.NodeStatus, error) {
 const reason = "pacemaker"
 
 // Promote makes the local node the active of all groups. Pacemaker may ask before the nodes have
-// connected, so a refused plan is repeated until ctx ends.
+// connected, and restarts a node that fails, so this keeps trying until ctx ends.
 func Promote(ctx context.Context, groups []admin.Group) error {
 	s, err := Inspect(ctx, groups)
 	if err != nil || s.Role == Promoted {
@@ -112,23 +112,27 @@ func Promote(ctx context.Context, groups []admin.Group) error {
 	if s.Score == scoreNever {
 		return admin.RefusedErrorf("Pacemaker may not promote this node: %s", s.Why)
 	}
-	err = drain.Await(ctx, admin.CodeRefused, func(admin.Event) {}, func() ([]string, error) {
-		plans, errs := admin.Promote.CallGroups(ctx, groups, admin.PromoteRequest{Plan: true})
-		for i, plan := range plans {
-			if !plan.Allowed && len(plan.Reasons) > 0 {
-				errs[i] = errors.New(strings.Join(plan.Reasons, "; "))
-			}
+	return drain.Await(ctx, admin.CodeRefused, func(admin.Event) {}, func() ([]string, error) {
+		// No group is promoted while another would be refused.
+		if why := tryPromotion(ctx, groups, admin.PromoteRequest{Plan: true}); why != nil {
+			return why, nil
 		}
-		if err := admin.JoinGroupErrors(groups, errs); err != nil {
-			return strings.Split(err.Error(), "\n"), nil
-		}
-		return nil, nil
+		return tryPromotion(ctx, groups, admin.PromoteRequest{Reason: reason}), nil
 	})
-	if err != nil {
-		return err
+}
+
+// tryPromotion sends req to all groups, and returns why it has failed in any.
+func tryPromotion(ctx context.Context, groups []admin.Group, req admin.PromoteRequest) (why []string) {
+	results, errs := admin.Promote.CallGroups(ctx, groups, req)
+	for i, r := range results {
+		prefix := "group " + groups[i].Name + ": "
+		if !r.Allowed && len(r.Reasons) > 0 {
+			why = append(why, prefix+strings.Join(r.Reasons, "; "))
+		} else if errs[i] != nil {
+			why = append(why, prefix+errs[i].Error())
+		}
 	}
-	_, errs := admin.Promote.CallGroups(ctx, groups, admin.PromoteRequest{Reason: reason})
-	return admin.JoinGroupErrors(groups, errs)
+	return why
 }
 
 // Demote makes the local node step down wherever it is the active, or is about to be.
