@@ -21,3 +21,16 @@ func TestEventLoopFreesIdleBuffers(t *testing.T) {
 	f.send("NEXT\r\n")
 	f.expect("NEXT")
 }
+
+// R29: a connection keeps no reference to a reply that it has written.
+func TestWriteKeepsNoReply(t *testing.T) {
+	f := newFixture(t)
+	f.awaitPhase("the connection is idle", phaseIdle)
+	f.locked(func() {
+		f.session.reply("REPLY")
+		if !f.flush() || f.buf != nil {
+			t.Errorf("the write has failed, or %d bytes are kept", cap(f.buf))
+		}
+	})
+	f.expect("REPLY")
+}

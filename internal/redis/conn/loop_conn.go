@@ -290,7 +290,9 @@ func (c *Conn) writeSocket() error {
 		if c.buf, err = c.unsentBytes(); err != nil {
 			return err
 		}
-		if err := c.raw.Write(c.output); err != nil {
+		err = c.raw.Write(c.output)
+		c.buf = nil // it would keep a large reply alive after the queue has sent the rest
+		if err != nil {
 			return err
 		}
 		if c.err != nil {
