@@ -51,6 +51,16 @@ type Call struct {
 	stream collection.Stream
 }
 
+// ReleaseCollections drops the collections that earlier commands have opened. Each keeps its
+// request alive through the key, and has buffers as large as the largest element written.
+func (c *Call) ReleaseCollections() {
+	c.Hash = collection.Hash{}
+	c.Set = collection.Set{}
+	c.List = collection.List{}
+	c.zset = collection.ZSet{}
+	c.stream = collection.Stream{}
+}
+
 // Shared holds the state that all commands of a server share.
 type Shared struct {
 	Table        *Table

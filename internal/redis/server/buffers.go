@@ -32,9 +32,17 @@ func (s *Session) inputHasGrown() bool {
 
 // releaseInput frees the memory of the commands that were answered. No batch may be in progress.
 func (s *Session) releaseInput() {
-	s.batch.entries, s.call.Args, s.submission.current = nil, nil, nil // they point into the input
+	s.batch.entries = nil
+	s.forgetArguments()
 	s.input.buffer.Shrink()
 	s.memory.settleInput()
+}
+
+// forgetArguments drops what points into the input besides the batch.
+func (s *Session) forgetArguments() {
+	s.call.Args = nil
+	s.call.ReleaseCollections()
+	s.submission.current = nil
 }
 
 // releaseSpareOutput frees the grown buffers that hold no reply. A session does so before it waits.

@@ -110,7 +110,7 @@ func (s *Session) resetBatch() {
 		s.batch.hasLargeData = true
 	}
 	if s.batch.reset() { // free large arguments now rather than at the next command
-		s.call.Args, s.submission.current = nil, nil
+		s.forgetArguments()
 		s.input.buffer.Release()
 		s.memory.settleInput()
 		s.memory.settleOutput()
