@@ -114,6 +114,20 @@ func (c *Charge) TakeOver(from *Charge) {
 	from.bytes = 0
 }
 
+// Give moves n bytes, rounded down to a [Unit], to a charge of the same account and any part. c
+// keeps its turn.
+func (c *Charge) Give(to *Charge, n int) {
+	moved := min(int64(n)&^(Unit-1), c.bytes)
+	if moved == 0 {
+		return
+	}
+	b := c.account.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c.addLocked(-moved)
+	to.addLocked(moved)
+}
+
 // missing returns what the charge lacks to have n bytes.
 func (c *Charge) missing(n int) int64 {
 	if c.account == nil {

@@ -51,6 +51,8 @@ type Budget struct {
 		ticking bool          // a call of tick is due
 		still   time.Duration // see [snapshot]
 
+		forwarding int // see [Budget.AddForwarding]
+
 		// Reused by decideLocked.
 		claims  []claim
 		holders []holder
@@ -111,6 +113,20 @@ func (b *Budget) AdmitsConnection() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.parts[Connections] < b.workingLocked()/4*3
+}
+
+// AddForwarding changes the number of large requests that wait for another node by delta. See
+// [Need.Forwarded].
+func (b *Budget) AddForwarding(delta int) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.forwarding += delta
+	if b.mu.forwarding == 0 {
+		b.decideLocked(nil)
+	}
 }
 
 // CountRefusal counts a command or connection that was refused for lack of memory.

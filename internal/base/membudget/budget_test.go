@@ -195,3 +195,23 @@ func TestMemoryIsFreedAfterClientsBecomeIdle(t *testing.T) {
 		}
 	})
 }
+
+// R29: forwarded requests leave half of the memory for answers, but one can always proceed.
+func TestForwardedRequestsLeaveRoomForAnswers(t *testing.T) {
+	b := newSmall()
+	half := int(b.Usage().Working / 2)
+	first := b.Open(nil).NewCharge(Input)
+	first.Set(half)
+	b.AddForwarding(1)
+	second := b.Open(nil).NewCharge(Input)
+	w := b.enqueue(&second, nil, Need{Bytes: mib, Forwarded: true})
+	answer := b.Open(nil).NewCharge(Output)
+	if !answer.TryGrow(Need{Bytes: half, Answer: true}) {
+		t.Errorf("no room for the answer: %+v", b.Usage())
+	}
+	answer.Set(0)
+	b.AddForwarding(-1)
+	if len(w.result) == 0 || <-w.result != nil {
+		t.Errorf("the request was not granted: %+v", b.Usage())
+	}
+}

@@ -38,6 +38,7 @@ type totals struct {
 	leaving              int64    // input and output of evicted accounts
 	lent                 int64    // to small charges under pressure
 	turn                 *Account // may grow under pressure; nil if none does
+	forwarding           bool     // a large request waits for another node
 }
 
 // claim is the wish of a charge to grow.
@@ -45,6 +46,8 @@ type claim struct {
 	account   *Account
 	has, more int64 // of the charge
 	later     int64 // see [Need.Later]
+	answer    bool  // see [Need.Answer]
+	forwarded bool  // see [Need.Forwarded]
 	request   bool  // the charge is input, so the node does not read from the client meanwhile
 	held      int64 // input, output and records of the account
 	input     int64 // the part of that which it cannot free while it waits
@@ -121,6 +124,12 @@ func (t *totals) mark(eighths int64) int64 {
 
 func (t *totals) fits(more, eighths int64) bool { return t.used+more <= t.mark(eighths) }
 
+// fitsInPlaceOf reports whether c fits if the last eighth makes up for input that cannot be freed
+// before c is granted. input includes that of c, for which nothing makes up.
+func (t *totals) fitsInPlaceOf(c *claim, input int64) bool {
+	return t.fits(c.more, evictionMark) && t.fits(c.more-(input-c.input), grantMark)
+}
+
 // judge applies the rules that concern one waiter alone.
 func (t *totals) judge(c *claim) verdict {
 	if c.left {
@@ -146,10 +155,15 @@ func (t *totals) admit(c *claim) verdict {
 	loans := t.working / 16
 	switch {
 	case !t.fits(c.more, grantMark):
+		if c.answer && t.turn == nil && t.fitsInPlaceOf(c, t.input) {
+			return grantTurn
+		}
 		return wait
 	case t.turn == c.account:
 		return grant
 	case !t.canComplete(c):
+		return wait
+	case c.forwarded && t.forwarding && t.connections+t.input+c.more > t.mark(pressureMark):
 		return wait
 	case t.fits(c.more, pressureMark):
 		return grant
@@ -217,9 +231,7 @@ func (s *snapshot) unblock(verdicts []verdict) {
 	if s.still < turnLength && (!deadlocked || s.turn != nil) {
 		return
 	}
-	fits := func(c *claim) bool {
-		return s.fits(c.more, evictionMark) && s.fits(c.more-(alone.input-c.input), grantMark)
-	}
+	fits := func(c *claim) bool { return s.fitsInPlaceOf(c, alone.input) }
 	i := find(func(c *claim) bool { return c.freesRequest() && fits(c) })
 	if i < 0 {
 		i = find(fits)

@@ -192,3 +192,69 @@ func TestDeadlockEndsAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// forwardedCommand takes its memory on two nodes in the order of package server.
+type forwardedCommand struct {
+	standby, active *Account
+	steps           []func() *waiter
+	waiter          *waiter // of the last step
+}
+
+func newForwardedCommand(standby, active *Budget, request, reply int) *forwardedCommand {
+	c := &forwardedCommand{standby: standby.Open(nil), active: active.Open(nil)}
+	take := func(a *Account, p Part, n Need) {
+		charge := a.NewCharge(p)
+		c.steps = append(c.steps, func() *waiter { return a.b.enqueue(&charge, nil, n) })
+	}
+	if request > 0 {
+		take(c.standby, Input, Need{Bytes: 2 * request, Later: 4 * request})
+		take(c.active, Input, Need{Bytes: 2 * request, Later: 4 * request})
+	}
+	take(c.active, Output, Need{Bytes: 4*request + reply})
+	if reply > 0 {
+		take(c.standby, Output, Need{Bytes: reply, Answer: true})
+	}
+	return c
+}
+
+func (c *forwardedCommand) waits() bool { return c.waiter != nil && len(c.waiter.result) == 0 }
+
+// advance takes the next step, and reports whether the command is answered.
+func (c *forwardedCommand) advance(t *testing.T) bool {
+	if w := c.waiter; w != nil {
+		if err := <-w.result; err != nil {
+			t.Fatal(err)
+		}
+		w.charge.Set(w.need.Bytes)
+	}
+	if len(c.steps) == 0 {
+		c.active.Close()
+		c.standby.Close()
+		return true
+	}
+	c.waiter, c.steps = c.steps[0](), c.steps[1:]
+	return false
+}
+
+// R29: two nodes never wait for each other, in whichever order reads and writes proceed.
+func TestForwardedCommandsAllComplete(t *testing.T) {
+	runModel(t, func(m *model) {
+		standby, active := m.b, newSmall()
+		var open []*forwardedCommand
+		for range 40 {
+			reply := (4 + m.random.IntN(4)) * mib
+			read := newForwardedCommand(standby, active, 0, reply)
+			write := newForwardedCommand(standby, active, mib, m.random.IntN(2)*reply)
+			open = append(open, read, write)
+		}
+		for len(open) > 0 {
+			ready := slices.DeleteFunc(slices.Clone(open), (*forwardedCommand).waits)
+			if u := standby.Usage(); len(ready) == 0 || u.Used() > u.Working {
+				m.t.Fatalf("%d can proceed: standby %+v, active %+v", len(ready), u, active.Usage())
+			}
+			if c := ready[m.random.IntN(len(ready))]; c.advance(m.t) {
+				open = slices.DeleteFunc(open, func(o *forwardedCommand) bool { return o == c })
+			}
+		}
+	})
+}

@@ -26,6 +26,12 @@ type Need struct {
 	// Later estimates how much more the account will ask for before it can free these bytes. It is
 	// not charged, but requests are admitted only so far that they can get it one after the other.
 	Later int
+	// Answer says that another node holds memory until these bytes are granted. The requests of
+	// this node may be waiting for that memory, so the last eighth is granted in their place.
+	Answer bool
+	// Forwarded says that the bytes are a request for another node. While others are under way, it
+	// waits if input would take more than half of the memory. The rest is left for answers.
+	Forwarded bool
 }
 
 type waiter struct {
@@ -90,7 +96,7 @@ func (b *Budget) endTurnLocked(a *Account) {
 func (b *Budget) totalsLocked() totals {
 	return totals{
 		working: b.workingLocked(), connections: b.mu.parts[Connections], used: b.mu.used, input: b.mu.parts[Input],
-		leaving: b.mu.leaving, lent: b.mu.lent, turn: b.mu.turn,
+		leaving: b.mu.leaving, lent: b.mu.lent, turn: b.mu.turn, forwarding: b.mu.forwarding > 0,
 	}
 }
 
@@ -99,6 +105,7 @@ func (c *Charge) claimLocked(n Need) claim {
 	return claim{
 		account: a, has: c.bytes, more: c.missing(n.Bytes), later: int64(n.Later), request: c.part == Input,
 		held: a.buffers() + a.parts[Records], input: a.parts[Input],
+		answer: n.Answer, forwarded: n.Forwarded,
 	}
 }
 

@@ -27,6 +27,7 @@
 // The active then undoes a command that takes the answer beyond [FreeRoom], and ends the answer
 // before it. If it is the first, the active asks for room, and executes it again once the standby
 // has sent how many bytes it has reserved. 0 means that it has none, and the command gets -OOM.
+// Each room replaces the last. The active asks for 0 bytes before it waits for its own memory.
 //
 // If the client of a request leaves, the standby closes its sending side of the link. The active
 // then refuses a command that is blocked, paused or waits for memory, and answers as usual

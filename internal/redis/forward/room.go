@@ -2,9 +2,9 @@ package forward
 
 import "encoding/binary"
 
-// FreeRoom is the memory up to which the active builds the answer to a request with
-// [Request.Effects] without asking for room. It lets the buffer grow to twice a small message.
-const FreeRoom = 3 * SmallMessage
+// FreeRoom is the length up to which the active builds the answer to a request with
+// [Request.Effects] without asking for room.
+const FreeRoom = 2 * SmallMessage
 
 // MakeRoom reserves the standby's memory for an answer of at least least bytes, and if possible of
 // most. It returns how much that is, or 0 if it is refused. If wanted is false, the active gives up

@@ -86,14 +86,22 @@ func (w *Writer) Grow(n int) {
 		w.buf = largevalue.Grow(w.buf, n)
 		return
 	}
+	if size := w.GrowCost(n); w.Reserve(size) {
+		// The old buffer is not pooled, because the caller may be copying from it.
+		w.buf = largevalue.Append(chunkpool.Get(size), w.buf)
+	}
+}
+
+// GrowCost returns the bytes that [Writer.Grow] allocates for n if the Writer has a gate.
+func (w *Writer) GrowCost(n int) int {
+	if len(w.buf)+n <= cap(w.buf) {
+		return 0
+	}
 	size := max(len(w.buf)+n, len(w.buf)/2*3)
 	if size > chunkpool.MaxSize {
 		size += largeSlack
 	}
-	if w.Reserve(chunkpool.Size(size)) {
-		// The old buffer is not pooled, because the caller may be copying from it.
-		w.buf = largevalue.Append(chunkpool.Get(size), w.buf)
-	}
+	return chunkpool.Size(size)
 }
 
 // largeSlack keeps a few small replies behind a large one from copying it.
@@ -111,6 +119,13 @@ func (w *Writer) Reset(keep int) {
 		w.buf = nil
 	}
 	w.buf, w.begin = w.buf[:0], 0
+}
+
+// Shrink frees the unused capacity if that exceeds both keep and the length.
+func (w *Writer) Shrink(keep int) {
+	if cap(w.buf)-len(w.buf) > max(keep, len(w.buf)) {
+		w.buf = largevalue.Append(nil, w.buf)
+	}
 }
 
 // Take returns the buffered bytes and transfers their ownership to the caller.
@@ -172,6 +187,11 @@ func (w *Writer) OK() {
 // maxUngatedError is the length up to which an error does not ask the [Gate]. A command that has
 // failed, such as a killed script, must not run again because its error had to wait for memory.
 const maxUngatedError = 1 << 10
+
+// IsUngatedError reports whether reply is an error that is too short to wait for memory.
+func IsUngatedError(reply []byte) bool {
+	return len(reply) > 0 && reply[0] == '-' && len(reply) <= maxUngatedError+len("-\r\n")
+}
 
 // Error writes an error reply; s begins with its code. Line ends around it are dropped, those
 // inside become spaces.

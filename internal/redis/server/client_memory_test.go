@@ -36,19 +36,38 @@ func TestRepliesDoNotPileUpBeforeLogin(t *testing.T) {
 
 // Nothing refers to the buffer of a large request once it is answered.
 func TestLargeRequestIsFreed(t *testing.T) {
-	s := newSession(newUnlistenedServer(t, Options{Backend: newFake(t)}), 1, "here", "there", false)
-	s.Input().Feed([]byte(encode("PING") + encode("SET", "k", strings.Repeat("x", 200<<10), "XX")))
-	if s.Step(t.Context()) == conn.Waiting {
-		<-s.ResultReady()
-		s.SettleBatch()
+	srv := newUnlistenedServer(t, Options{Backend: newFake(t)})
+	for _, command := range []string{
+		"SET k", "HSET h f", "RPUSH l", "XADD x * f", "HGET h", "SISMEMBER s", "ZSCORE z",
+	} {
+		request := encode(append(strings.Fields(command), value100k+value100k)...)
+		s := newSession(srv, 1, "here", "there", false)
+		execute := func(input string) {
+			s.Input().Feed([]byte(input))
+			if s.Step(t.Context()) == conn.Waiting {
+				<-s.ResultReady()
+				s.SettleBatch()
+			}
+		}
+		execute(encode("PING") + request)
+		buffer := weak.Make(&s.batch.entries[1].args[1][0])
+		s.Step(t.Context())
+		runtime.GC()
+		if buffer.Value() != nil {
+			t.Errorf("%s: the request is still in memory", command)
+		}
+
+		execute(encode("MULTI") + request)
+		queued := weak.Make(&s.tx.queued[0].args[1][0])
+		s.Step(t.Context())
+		execute(encode("EXEC"))
+		s.Step(t.Context())
+		runtime.GC()
+		if queued.Value() != nil {
+			t.Errorf("%s: the transaction is still in memory", command)
+		}
+		s.Close()
 	}
-	buffer := weak.Make(&s.batch.entries[1].args[2][0])
-	s.Step(t.Context())
-	runtime.GC()
-	if buffer.Value() != nil {
-		t.Error("the request is still in memory")
-	}
-	s.Close()
 }
 
 func TestIdleConnectionsFreeBuffers(t *testing.T) {

@@ -274,6 +274,7 @@ func (s *Session) executeRead(e *batchEntry) (err error) {
 		c.MultiRow = false
 		err := e.cmd.Do(c)
 		if !several && !c.MultiRow || s.reads.view.ReadsAreConsistent() || mustRestart(err) {
+			s.memory.checkRoom(from, err)
 			return err
 		}
 		s.out.Truncate(from)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -12,6 +13,15 @@ import (
 // This file charges forwarded requests and answers to the sessions at both ends of a link (R29). A
 // message gets all of its memory before it is read, so half-received ones cannot wait for each
 // other. Meanwhile its sender waits for the link's window.
+//
+// Two nodes must not wait for each other, so every command takes its memory in the same order:
+//
+//  1. on the standby, for the request
+//  2. on the active, for the request, the record and the reply
+//  3. on the standby, for the answer
+//
+// It never waits for one of these while it holds a later one. The first and the last come from the
+// same budget, which keeps half for the last; see [membudget.Need].
 
 // message is what decides how a request or answer gets its memory.
 type message struct {
@@ -70,26 +80,60 @@ func (h *linkHandler) admitRequest(size int) (refusal string) {
 type answerRoom struct {
 	handler *linkHandler
 	bytes   int
+	answer  int // the length that has exceeded bytes; 0 if none has
 }
 
 var errNoRoom = resp.Errorf("OOM", "the reply does not fit within limits.memory of the standby. "+
 	"Nothing was done: split the command, or raise limits.memory")
 
-func (r *answerRoom) lacks(n int) bool { return r.handler != nil && n > r.bytes }
-
-// await returns once the standby has room for n bytes. Its errors are those of
-// [sessionMemory.obtain].
-func (r *answerRoom) await(n int) error {
-	if !r.lacks(n) {
-		return nil
+// checkRoom denies the command in progress if the standby has no room for the answer so far. It is
+// called when the reply, which begins at from, is complete, and the command can still be undone.
+// err is the result of its handler.
+func (m *sessionMemory) checkRoom(from int, err error) {
+	r, out := &m.room, m.s.out
+	if r.handler == nil || out.Len() <= r.bytes {
+		return
 	}
+	switch {
+	case m.denied != nil || out.Overflow():
+	case err != nil && !errors.Is(err, commands.ErrReplied):
+	case m.command == nil || resp.IsUngatedError(out.Bytes()[from:]):
+	case m.canRestart():
+		r.answer = out.Len()
+		m.restartFor(&m.output, m.output.Bytes())
+	case m.command.waitedInVain && out.Len() > neverRefused:
+		m.denied = errNoRoom
+	}
+}
+
+// obtainWithRoom is like [sessionMemory.obtainForRestart] for a command that has lacked room. It
+// takes the active's memory, and then the standby's.
+func (m *sessionMemory) obtainWithRoom(c *membudget.Charge) error {
+	r := &m.room
+	if r.bytes > forward.FreeRoom {
+		if err := r.ask(0, 0); err != nil {
+			return err
+		}
+	}
+	if err := m.obtainForRestart(c); err != nil {
+		return err
+	}
+	c.Set(c.Bytes()) // ends the turn, which must not wait for the standby
+
+	slack := max(r.answer/8, forward.FreeRoom) // the data may change before the next execution
+	return r.ask(r.answer, r.answer+slack)
+}
+
+// ask replaces the room with one of least to most bytes. Its errors are those of
+// [sessionMemory.obtain].
+func (r *answerRoom) ask(least, most int) error {
 	h := r.handler
 	if h.s.presence.StopWatching() {
 		h.setReadDeadline(time.Time{})
 	}
-	room, err := h.link.AskRoom(n, max(n, 2*r.bytes)) // so that a growing reply rarely asks
+	room, err := h.link.AskRoom(least, most)
 	r.bytes = max(room, forward.FreeRoom)
-	if err == nil && room < n {
+	if err == nil && room < least {
 		return membudget.ErrExhausted
 	}
 	return err
@@ -120,13 +164,14 @@ func (r *reservedRoom) moveTo(c *membudget.Charge) {
 func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
 	s, m := f.s, &f.s.memory
 	f.room.moveTo(nil)
+	s.releaseSpareOutput()
 	c := m.account.NewCharge(membudget.Output)
 	watch := func() {} // the link does so; see [forwarder.watchClient]
 	room = most
-	err := m.obtain(&c, membudget.Need{Bytes: room}, watch)
+	err := m.obtain(&c, f.answerNeed(room), watch)
 	if errors.Is(err, membudget.ErrOversized) {
 		room = least
-		err = m.obtain(&c, membudget.Need{Bytes: room}, watch)
+		err = m.obtain(&c, f.answerNeed(room), watch)
 	}
 	if err != nil {
 		c.Set(0)
@@ -136,12 +181,21 @@ func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
 		}
 		return 0, wanted
 	}
-	c.Set(room) // ends the turn
+	c.Set(c.Bytes()) // ends the turn
 	f.room.charge = &c
 	if s.batch.mayBlockOnKey() {
 		f.room.expiry = time.AfterFunc(maxBlockedRoom, func() { c.Set(0) })
 	}
 	return room, true
+}
+
+// answerNeed returns the memory that an answer of size bytes adds to the session's output.
+func (f *forwarder) answerNeed(size int) membudget.Need {
+	n := membudget.Need{Bytes: f.s.out.GrowCost(size), Answer: true}
+	if f.mergesReplies() {
+		n.Bytes += size
+	}
+	return n
 }
 
 // admitAnswer reports whether the standby has the memory for size bytes of replies to the commands
@@ -152,12 +206,9 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 		return true
 	}
 	s.releaseSpareOutput()
-	copies := 1
-	if f.mergesReplies() {
-		copies = 2
-	}
 	m := &s.memory
-	n := membudget.Need{Bytes: m.output.Bytes() + copies*size}
+	n := f.answerNeed(size)
+	n.Bytes += m.output.Bytes()
 	f.room.moveTo(&m.output)
 	err := m.reserveMessage(&m.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, n, s.presence.Watch)
 	// A session that is being closed still finishes its message.
@@ -194,7 +245,7 @@ func (f *forwarder) send(l *forward.Link, end int) error {
 	defer m.settleInput()
 	err := l.Send(f.request(l, end), func(b []byte) []byte {
 		b = f.appendCommands(b, end)
-		m.input.Set(m.inputBytes() + len(b))
+		m.input.Set(m.inputBytes() - m.encodedCopy(s.tx.bytes) + len(b))
 		if len(b) > forward.SmallMessage && l.HasWindow() {
 			f.awaited.Store(l)
 			l.BeginWait(forward.Wait{Left: s.presence.Left, KeepOpen: func() bool { return true }, Grace: s.srv.opts.ForwardWait})

@@ -153,6 +153,10 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	s := f.s
 	limited, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
+	if f.wait == nil && s.memory.inputBytes() > smallRequest {
+		s.srv.opts.Memory.AddForwarding(1)
+		defer s.srv.opts.Memory.AddForwarding(-1)
+	}
 	began := time.Now()
 	var last *resp.Error
 	for f.inFlight.Load() != nil || s.batch.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {

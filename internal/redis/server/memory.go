@@ -38,6 +38,7 @@ type sessionMemory struct {
 	// What the session must wait for; wanted is nil if nothing.
 	wanted *membudget.Charge
 	need   membudget.Need
+	beside int // what a restarted command had of its [sessionMemory.otherCharge]
 
 	room answerRoom
 
@@ -110,7 +111,17 @@ func (s *Session) OutputCharge() *membudget.Charge { return &s.memory.output }
 
 func (m *sessionMemory) inputBytes() int {
 	s := m.s
-	return s.input.buffer.Memory() + s.tx.bytes + cap(s.batch.entries)*int(unsafe.Sizeof(batchEntry{}))
+	entries := cap(s.batch.entries) * int(unsafe.Sizeof(batchEntry{}))
+	return s.input.buffer.Memory() + entries + s.tx.bytes + m.encodedCopy(s.tx.bytes)
+}
+
+// encodedCopy returns the memory that EXEC will take to forward so many bytes of queued commands.
+// It cannot wait for that, so the copy is charged with the commands.
+func (m *sessionMemory) encodedCopy(queued int) int {
+	if queued > 0 && m.s.fwd.onStandby() {
+		return queued
+	}
+	return 0
 }
 
 // settleInput charges the input that the session holds, and returns what else was granted.
@@ -149,10 +160,13 @@ func (m *sessionMemory) admitInput() bool {
 		m.settleInput()
 		return true
 	}
-	n := membudget.Need{Bytes: max(m.inputBytes(), in.MemoryForRequest()+s.tx.bytes)}
-	if !s.tx.open {
-		n.Later = laterNeed(in.MemoryForRequest() / 2)
+	n := membudget.Need{Bytes: in.MemoryForRequest(), Forwarded: s.fwd.onStandby()}
+	if size := n.Bytes / 2; s.tx.open {
+		n.Bytes += s.tx.bytes + m.encodedCopy(s.tx.bytes+size)
+	} else {
+		n.Later = laterNeed(size)
 	}
+	n.Bytes = max(n.Bytes, m.inputBytes())
 	if m.input.TryGrow(n) {
 		return true
 	}
@@ -168,13 +182,16 @@ func laterNeed(size int) int { return 4 * size }
 func (m *sessionMemory) await() {
 	s, charge := m.s, m.wanted
 	m.wanted = nil
+	s.out.Shrink(keepOutput) // it may have grown for the reply that was discarded
 	s.releaseSpareOutput()
 	var err error
-	if charge == &m.output {
-		err = m.room.await(m.need.Bytes)
-	}
-	if err == nil {
+	switch {
+	case charge == &m.input:
 		err = m.obtain(charge, m.need, s.presence.Watch)
+	case m.room.answer > 0:
+		err = m.obtainWithRoom(charge)
+	default:
+		err = m.obtainForRestart(charge)
 	}
 	switch {
 	case err == nil:
@@ -236,8 +253,8 @@ func (m *sessionMemory) refusal(bytes int) error {
 
 // reserveQueued asks for the memory of one more command in a transaction.
 func (m *sessionMemory) reserveQueued(bytes int) error {
-	n := m.inputBytes() + bytes
-	if n <= neverRefused || m.input.GrowIfFits(n) {
+	n := m.inputBytes() + bytes + m.encodedCopy(bytes)
+	if m.s.tx.bytes+bytes <= neverRefused || m.input.GrowIfFits(n) {
 		return nil
 	}
 	return m.refusal(n)
@@ -272,6 +289,9 @@ func (m *sessionMemory) endCommand(from int, err error) error {
 	if cap(m.s.call.Scratch) > keepScratch {
 		m.s.call.Scratch = nil // no memory was granted for it
 	}
+	if m.record > keepScratch {
+		m.s.call.ReleaseCollections()
+	}
 	m.command, m.record = nil, 0
 	return err
 }
@@ -295,13 +315,9 @@ func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
 	case m.command == nil || m.s.out.Limit() != m.s.srv.opts.MaxOutputBytes: // another node asks
 		c.Set(n)
 	case m.canRestart():
-		need := membudget.Need{Bytes: ahead}
-		if (c == &m.output && m.room.lacks(n)) || !c.TryGrow(need) {
-			m.wanted, m.need = c, need
-			m.denied = commands.ErrOverrun
+		if !c.TryGrow(membudget.Need{Bytes: ahead}) {
+			m.restartFor(c, ahead)
 		}
-	case c == &m.output && m.command.waitedInVain && m.room.lacks(n) && n > neverRefused:
-		m.denied = errNoRoom
 	case c.GrowIfFits(ahead):
 	case n <= neverRefused:
 		c.Set(n)
@@ -309,6 +325,40 @@ func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
 		m.denied = m.refusal(n)
 	}
 	return m.denied
+}
+
+// restartFor discards the command in progress, which runs again once c has n bytes.
+func (m *sessionMemory) restartFor(c *membudget.Charge, n int) {
+	m.wanted, m.need = c, membudget.Need{Bytes: n}
+	switch {
+	case c == &m.output:
+		m.beside = max(m.records.Bytes()-m.unapplied, 0)
+	case m.command.restarts > 0: // the output is no longer that of earlier commands
+		m.beside = m.output.Bytes()
+	default:
+		m.beside = 0
+	}
+	m.denied = commands.ErrOverrun
+}
+
+// otherCharge returns the charge of the records for that of the output, and the reverse.
+func (m *sessionMemory) otherCharge(c *membudget.Charge) *membudget.Charge {
+	if c == &m.output {
+		return &m.records
+	}
+	return &m.output
+}
+
+// obtainForRestart waits for the reply and the record of a restarted command at once. Otherwise it
+// would use up its restarts while either of them fits, but not both.
+func (m *sessionMemory) obtainForRestart(c *membudget.Charge) error {
+	other := m.otherCharge(c)
+	extra := max(m.beside-other.Bytes(), 0)
+	err := m.obtain(c, membudget.Need{Bytes: m.need.Bytes + extra}, m.s.presence.Watch)
+	if err == nil {
+		c.Give(other, extra)
+	}
+	return err
 }
 
 // canRestart reports whether the command in progress can be discarded to wait for memory.

@@ -150,7 +150,7 @@ func TestWriteWithoutRoomGetsOOM(t *testing.T) {
 func TestBlockedPopReturnsItsRoom(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		budget := smallBudget()
-		p := newSimulatedPairWith(t, pairOptions{standby: budget})
+		p := newSimulatedPairWith(t, pairOptions{active: smallBudget(), standby: budget})
 		producer, worker := p.connect(p.active), p.connect(p.standby)
 		job := strings.Repeat("x", 2*forward.FreeRoom)
 		producer.args("RPUSH", "jobs", job)
@@ -162,6 +162,9 @@ func TestBlockedPopReturnsItsRoom(t *testing.T) {
 		passTime(2 * maxBlockedRoom)
 		if u := budget.Usage(); u.Output > 0 || u.Waits != 1 {
 			t.Errorf("%+v", u)
+		}
+		if u := p.active.opts.Memory.Usage(); u.Output > 0 {
+			t.Errorf("on the active: %+v", u)
 		}
 		producer.args("RPUSH", "jobs", job)
 		worker.expectPrefixes(`["jobs"`)

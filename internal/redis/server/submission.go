@@ -234,6 +234,9 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	} else {
 		err = sub.executeForwardedOnce(e)
 	}
+	if t.Missed() == nil {
+		s.memory.checkRoom(from, err)
+	}
 	if s.memory.denied != nil {
 		return s.memory.denied
 	}

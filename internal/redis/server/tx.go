@@ -88,6 +88,9 @@ func (tx *transaction) selectedDB() (db int, ok bool) {
 // discard ends the transaction and forgets the watched keys.
 func (tx *transaction) discard() {
 	tx.unwatch()
+	if tx.bytes > keepScratch {
+		tx.s.batch.hasLargeData = true
+	}
 	*tx = transaction{s: tx.s}
 }
 
@@ -211,7 +214,10 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	default:
 		e.local = true
 	}
-	return tx.run()
+	from := s.out.Len()
+	err = tx.run()
+	s.memory.checkRoom(from, err)
+	return err
 }
 
 // qualifyRefusal corrects the error, at offset from of the output, of an irreversible transaction.
