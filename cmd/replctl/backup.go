@@ -150,9 +150,13 @@ func (a *app) backupListCmd() *cobra.Command {
 			all, bad := ar.Backups(cmd.Context())
 			notes, err := ar.Notes(cmd.Context())
 			bad = cmp.Or(bad, err)
+			objects, err := ar.DamagedObjects(cmd.Context(), notes)
+			bad = cmp.Or(bad, err)
 			var listed []listedBackup
 			for _, b := range all {
-				damaged := slices.ContainsFunc(b.Files, func(f archive.File) bool { return notes.Damaged[f.Object] })
+				damaged := slices.ContainsFunc(b.Files, func(f archive.File) bool {
+					return objects[f.Object]
+				})
 				listed = append(listed, listedBackup{b, notes.Protected[b.ID], damaged})
 			}
 			err = a.emit(listed, func(w io.Writer) {

@@ -230,5 +230,6 @@ var (
 func isArchiveObject(name string) bool {
 	_, err := parseChunk(name, 0)
 	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) ||
-		labelPattern.MatchString(name) || notePattern.MatchString(name)
+		labelPattern.MatchString(name) || notePattern.MatchString(name) ||
+		copyPattern.MatchString(name)
 }

@@ -204,8 +204,6 @@ func copyLocalFile(ctx context.Context, fs vfs.FS, path string, into io.Writer) 
 	return n, errors.Join(err, r.Close())
 }
 
-func objectName(object string) string { return "objects/" + object[:2] + "/" + object }
-
 // newProgressReporter returns a function that reports one finished file. It is safe for concurrent
 // use and serializes the calls to progress.
 func newProgressReporter(files int, total int64, sent *atomic.Int64, progress func(Progress)) func(bytes int64) {
@@ -363,19 +361,23 @@ func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {
 	if err != nil {
 		return err
 	}
-	err = a.checkObject(ctx, f, out)
+	err = a.CopyFileTo(ctx, f, out)
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
 // CopyFileTo writes the content of a backup file to w and verifies its hash. The data is valid only
 // if Read returns nil.
 func (a *Archive) CopyFileTo(ctx context.Context, f File, w io.Writer) error {
-	return a.checkObject(ctx, f, w)
+	id, _, err := a.locate(ctx, f.Object)
+	if err != nil {
+		return err
+	}
+	return a.checkObject(ctx, f, id, w)
 }
 
 // checkObject copies a file's object to w and verifies its hash and size.
-func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
-	r, err := a.get(ctx, objectName(f.Object))
+func (a *Archive) checkObject(ctx context.Context, f File, id string, w io.Writer) error {
+	r, err := a.get(ctx, objectName(id))
 	if err != nil {
 		return err
 	}
@@ -383,23 +385,28 @@ func (a *Archive) checkObject(ctx context.Context, f File, w io.Writer) error {
 	h := a.hasher()
 	n, err := io.Copy(io.MultiWriter(h, w), r) // hash first: a vfs.File may modify the buffer
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.Object, err)
+		return fmt.Errorf("%s: %w", id, err)
 	}
 	if got := hexSum(h); got != f.Object || n != f.Size {
-		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes", ErrDamaged, f.Object, n, got, f.Size)
+		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes",
+			ErrDamaged, id, n, got, f.Size)
 	}
 	return nil
 }
 
 // auditObject verifies a file's object, and notes damage so that no backup reuses it (R26).
 func (a *Archive) auditObject(ctx context.Context, f File) error {
-	err := a.checkObject(ctx, f, io.Discard)
+	id, _, err := a.locate(ctx, f.Object)
+	if err != nil {
+		return err
+	}
+	err = a.checkObject(ctx, f, id, io.Discard)
 	if !errors.Is(err, ErrDamaged) {
 		return err
 	}
-	if noteErr := a.putEmpty(ctx, damagedNote(f.Object)); noteErr != nil {
+	if noteErr := a.putEmpty(ctx, damagedNote(id)); noteErr != nil {
 		return fmt.Errorf("%w; a new backup would reuse it, so delete %s first (the damage could not be recorded: %v)",
-			err, a.objectKey(objectName(f.Object)), noteErr)
+			err, a.objectKey(objectName(id)), noteErr)
 	}
 	return fmt.Errorf("%w; run replctl backup create, which does not reuse it", err)
 }

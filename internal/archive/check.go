@@ -112,7 +112,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, f := range objects {
 		check(f.Object, f.Size, func() error {
-			i, err := a.statReadable(gctx, objectName(f.Object))
+			i, err := a.statObject(gctx, f.Object)
 			if want := a.storedSize(f.Size); err == nil && i.Size != want {
 				err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, f.Object, i.Size, want)
 			}

@@ -5,11 +5,13 @@
 //	  about.json                     format version and whether objects are encrypted
 //	  history/ID                     empty; names the history that the archive belongs to
 //	  objects/ab/abcdef…             state files, content-addressed and uploaded only once
+//	  copies/abcdef….N               the same content again, if the store refuses to replace an
+//	                                 object; N has 8 digits, and the highest counts
 //	  backups/LSN-ID.json            backup manifest (position, digest, files); written
 //	                                 last, so a backup is either complete or absent
 //	  log/FIRST-LAST-EPOCH-PREV-END  frames, exactly as on disk and on the wire; PREV and
 //	                                 END are chain hashes
-//	  notes/damaged-OBJECT           the object's content is wrong; a backup uploads it again
+//	  notes/damaged-OBJECT           an object or a copy is wrong; a backup uploads it again
 //	  notes/gap-LSN                  the log is missing or damaged somewhere up to LSN
 //	  notes/branch-EPOCH-LSN         EPOCH continues after LSN, before the end of the log
 //	  notes/protected-ID             expiry keeps that backup and the log after it

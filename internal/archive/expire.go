@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -242,21 +243,21 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 			used[f.Object] = true
 		}
 	}
-	err := e.list(ctx, "objects", func(name string, i ObjectInfo) error {
-		object := name[len("objects/00/"):]
+	removeUnused := func(name string, i ObjectInfo) error {
+		object := contentOf(path.Base(name))
 		if used[object] || now.Sub(i.Modified) < e.policy.Grace {
 			return nil
 		}
-		if removed, err := e.removeData(ctx, name, i.Modified); !removed {
-			return err
-		}
 		gone[object] = !e.policy.Plan
-		e.out.Objects, e.out.Bytes = e.out.Objects+1, e.out.Bytes+i.Size
-		if !e.notes.Damaged[object] {
-			return nil
-		}
-		return e.removeIfAllowed(ctx, damagedNote(object))
-	})
+		return e.removeObject(ctx, i)
+	}
+	err := e.list(ctx, "objects", removeUnused)
+	if err == nil {
+		err = e.list(ctx, copiesFolder, removeUnused)
+	}
+	if err == nil {
+		err = e.removeReplacedCopies(ctx, used)
+	}
 	if err == nil {
 		err = e.checkConcurrentBackups(ctx, gone)
 	}
@@ -266,6 +267,36 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// removeObject removes an object or a copy, and the note that it is damaged.
+func (e *expiry) removeObject(ctx context.Context, i ObjectInfo) error {
+	id := path.Base(i.Key)
+	if removed, err := e.removeData(ctx, objectName(id), i.Modified); !removed {
+		return err
+	}
+	e.out.Objects++
+	e.out.Bytes += i.Size
+	if !e.notes.Damaged[id] {
+		return nil
+	}
+	return e.removeIfAllowed(ctx, damagedNote(id))
+}
+
+// removeReplacedCopies removes each copy of a used object whose successor is older than the grace
+// period. The object itself stays, because earlier releases read only that.
+func (e *expiry) removeReplacedCopies(ctx context.Context, used map[string]bool) error {
+	var last ObjectInfo
+	return e.list(ctx, copiesFolder, func(name string, i ObjectInfo) error {
+		previous := last
+		last = i
+		id := path.Base(name)
+		replaces := used[contentOf(id)] && contentOf(id) == contentOf(path.Base(previous.Key))
+		if !replaces || e.notes.Damaged[id] || time.Since(i.Modified) < e.policy.Grace {
+			return nil
+		}
+		return e.removeObject(ctx, previous)
+	})
 }
 
 func (e *expiry) removeLog(ctx context.Context) error {
@@ -295,7 +326,7 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 			if !gone[f.Object] {
 				continue
 			}
-			if _, err := a.store.Stat(ctx, a.objectKey(objectName(f.Object))); err != nil {
+			if _, err := a.statObject(ctx, f.Object); err != nil {
 				return fmt.Errorf("backup %s ran during the expiry and now lacks an object, so run replctl backup create again: %w", b.ID, err)
 			}
 		}

@@ -19,7 +19,8 @@ import (
 const notesFolder = "notes"
 
 var notePattern = regexp.MustCompile(`^notes/(` +
-	`damaged-[0-9a-f]{64}|gap-\d{20}|branch-\d{10}-\d{20}|protected-[0-9a-f]{12}|(reading|expiring)-[0-9a-f]{12}-[A-Z2-7]+)$`)
+	`damaged-[0-9a-f]{64}(\.\d{8})?|gap-\d{20}|branch-\d{10}-\d{20}|` +
+	`protected-[0-9a-f]{12}|(reading|expiring)-[0-9a-f]{12}-[A-Z2-7]+)$`)
 
 func damagedNote(object string) string { return "notes/damaged-" + object }
 func protectedNote(id string) string   { return "notes/protected-" + id }
@@ -30,7 +31,7 @@ func leasedNote(kind, id string) string { return fmt.Sprintf("notes/%s-%s-%s", k
 
 // Notes is the content of an archive's notes.
 type Notes struct {
-	Damaged   map[string]bool // objects that no backup may reuse
+	Damaged   map[string]bool // ids of the objects and copies that no backup may reuse
 	Gaps      []wal.LSN       // the log is missing or damaged somewhere up to each of these
 	Branches  []Branch
 	Protected map[string]bool // ids of the backups that an operator keeps

@@ -169,6 +169,7 @@ func TestLockedBucket(t *testing.T) {
 			h.ServeHTTP(w, r)
 		})
 		must(t, a.ClaimForHistory(t.Context(), "OWN"))
+		mustBackUp(t, a, source(t, 4, "same"))
 		c.set(0)
 		b := mustBackUp(t, a, source(t, 4, "same", "same", "same", ""))
 		for range 2 {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,8 @@ type uploader struct {
 	*Archive
 	fs      vfs.FS
 	damaged map[string]bool // see [Notes]
+	// locked is set by the first refusal, so that not every file is sent twice.
+	locked atomic.Bool
 }
 
 // upload ensures that a file has an object that a restore can read, and sets f.Object. It returns
@@ -32,13 +35,42 @@ func (u *uploader) upload(ctx context.Context, path string, f *File) (int64, err
 		}
 		f.Object = hexSum(h)
 	}
-	id := f.Object
+	id, next, err := u.locate(ctx, f.Object)
+	if err != nil {
+		return 0, err
+	}
 	if !u.damaged[id] {
 		if reused, err := u.reuse(ctx, id, f.Size); reused || err != nil {
 			return 0, err
 		}
 	}
-	return f.Size, u.putObject(ctx, path, *f, id)
+	return f.Size, u.replace(ctx, path, *f, id, next)
+}
+
+// replace uploads a file as id, which earlier releases may need, or else as the copy next.
+func (u *uploader) replace(ctx context.Context, path string, f File, id string, next int) error {
+	if !u.locked.Load() {
+		if err := u.putObject(ctx, path, f, id); !IsRefused(err) {
+			return err
+		}
+		u.locked.Store(true)
+	}
+	_, err := u.store.Stat(ctx, u.objectKey(objectName(id)))
+	switch {
+	case errors.Is(err, ErrNotFound) && !u.damaged[id]:
+		return u.putObject(ctx, path, f, id)
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return err
+	}
+	return u.putObject(ctx, path, f, copyID(f.Object, u.unnoted(f.Object, next)))
+}
+
+// unnoted skips the numbers of copies whose note of damage has outlived them.
+func (u *uploader) unnoted(object string, number int) int {
+	for u.damaged[copyID(object, number)] {
+		number++
+	}
+	return number
 }
 
 // reuse reports whether a new backup can rely on a stored object. It renews an old one, so that a
@@ -68,8 +100,7 @@ func (u *uploader) putObject(ctx context.Context, path string, f File, id string
 	err = u.put(ctx, objectName(id), content, f.Size)
 	switch {
 	case err == nil && u.damaged[id]:
-		// If the note stays, the next backup only uploads the object again.
-		_ = u.store.Delete(ctx, u.objectKey(damagedNote(id)))
+		return u.store.Delete(ctx, u.objectKey(damagedNote(id)))
 	case IsRefused(err) && !u.damaged[id]:
 		// Another backup, or another file with this content, may have come first.
 		if reused, statErr := u.reuse(ctx, id, f.Size); reused || statErr != nil {
