@@ -261,7 +261,7 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 
 .PHONY: references
 references: ## regenerate the pages in docs/reference that come from the code
-	go test ./cmd/replctl ./internal/operate/config ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
+	go test ./cmd/replctl ./internal/base/datadir ./internal/operate/config ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
 
 faults-report: ## run every test that asserts a row of the fault catalogue; writes test/RESULTS.md
 	go run ./tools/faultsreport

@@ -28,7 +28,9 @@ func TestTransferNeedsSpace(t *testing.T) {
 	step := func(free uint64, want error, do func() error) {
 		t.Helper()
 		disk.free = free
-		if err := do(); !errors.Is(err, want) || durable.Exists(disk, "g/incoming") != (want == nil) {
+		err := do()
+		kept, unknown := durable.Exists(disk, "g/incoming")
+		if !errors.Is(err, want) || unknown != nil || kept != (want == nil) {
 			t.Fatalf("with %d bytes free: got %v, want %v, and the files only then", free, err, want)
 		}
 	}

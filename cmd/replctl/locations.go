@@ -59,7 +59,7 @@ func selectGroup(all []admin.Locations, group string) (admin.Locations, error) {
 			return l, nil
 		}
 		needed.groups = append(needed.groups, l.Group)
-		if _, err := os.Stat(filepath.Join(l.Data, datadir.Groups, l.Group, "wal")); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(l.Data, datadir.Groups, l.Group, datadir.Log)); errors.Is(err, fs.ErrNotExist) {
 			needed.elsewhere = append(needed.elsewhere, l.Group)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/datadir"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/config"
@@ -154,7 +155,7 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 		fmt.Fprintln(a.out, "EPOCH  LSN  TIME  KIND  EFFECT")
 	}
 	for _, g := range groups {
-		rep, err := wal.Verify(vfs.Default, filepath.Join(g, "wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
+		rep, err := wal.Verify(vfs.Default, filepath.Join(g, datadir.Log), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
 		if len(rep.Problems) > 0 {
 			return &exitCodeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
 		}

@@ -85,7 +85,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 			err = errors.Join(err, g.Close())
 		}
 	}()
-	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir, g.Path("diverged"), g.Path("wal"), g.Path("token")} {
+	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir, g.Path(datadir.Diverged), g.Path(datadir.Log), g.Path(datadir.Token)} {
 		// Sync existing directories too: an earlier process may have crashed between creating one
 		// and syncing its parent.
 		if err := durable.MakeDir(o.FS, d); err != nil {
@@ -138,7 +138,9 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	if err := g.openHold(); err != nil {
 		return nil, err
 	}
-	g.openArchiving()
+	if err := g.openArchiving(); err != nil {
+		return nil, err
+	}
 	g.Drills = g.newDrillRunner()
 	g.Scrub = repair.NewScrubber(repair.ScrubOptions{
 		Every:   o.Scrub.Every,
@@ -273,7 +275,7 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 }
 
 // openArchiving creates the components that use an archive.
-func (g *builder) openArchiving() {
+func (g *builder) openArchiving() (err error) {
 	o := archiving.Options{
 		Archive:    g.o.Archive,
 		Node:       g.o.Name,
@@ -299,8 +301,9 @@ func (g *builder) openArchiving() {
 	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.seeder.NeedsLogAfter})
 	if g.o.Ship.Enabled() {
-		g.ship = archiving.NewShipper(o, g.o.Ship)
+		g.ship, err = archiving.OpenShipper(o, g.o.Ship)
 	}
+	return err
 }
 
 // wireComponents creates the components that call each other.
@@ -341,11 +344,11 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		Rebuild:          g.seeder.ReseedReason,
 		OnCommitted:      func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
 		OnDiverged:       g.divergedTracker.onDiverged,
-		DivergedDir:      g.Path("diverged"),
+		DivergedDir:      g.Path(datadir.Diverged),
 		DiskReserve:      int64(g.o.Disk.Reserve),
 		FS:               g.o.FS,
-		IncomingDir:      g.Path("incoming"),
-		StagedDir:        g.Path("state.new"),
+		IncomingDir:      g.Path(datadir.Incoming),
+		StagedDir:        g.Path(datadir.NewState),
 		Install:          g.Replacer.installReceived,
 		ReplaceState:     g.Replacer.replaceFromSnapshot,
 		StateDir:         g.Path(store.SeedStagingDir),
@@ -433,7 +436,7 @@ func (g *builder) openTokenStore(mesh *replicate.Mesh) error {
 	case o.Token != nil:
 		g.Token, g.closeTok = o.Token, o.CloseToken
 	case o.Raft != nil && len(o.Peers) > 0:
-		store, err := OpenRaft(o, g.Path("token"), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool {
+		store, err := OpenRaft(o, g.Path(datadir.Token), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool {
 			return g.Voter.Suspected(peer)
 		})
 		if err != nil {
@@ -441,7 +444,7 @@ func (g *builder) openTokenStore(mesh *replicate.Mesh) error {
 		}
 		g.Token, g.Raft, g.closeTok = store, store, store.Close
 	default:
-		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: o.FS, Dir: g.Path("token")})
+		store, err := failover.OpenFileStore(failover.FileStoreOptions{FS: o.FS, Dir: g.Path(datadir.Token)})
 		if err != nil {
 			return fmt.Errorf("open token store: %w", err)
 		}

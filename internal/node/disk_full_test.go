@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/diskspace"
@@ -69,17 +71,24 @@ func testStartOnFullDisk(t *testing.T) {
 		return nil
 	})
 	c.stop("a")
-	if durable.Exists(disk, held) {
+	if fileExists(t, disk, held) {
 		t.Error("a reserve is held that is not configured any more")
 	}
 	reserve = 8 << 20
 	disk.SetCapacity(disk.Used() + reserve + reserve/4 + 256<<10)
 	c.start()
 	until(t, func() error {
-		if !durable.Exists(disk, held) {
+		if !fileExists(t, disk, held) {
 			return errors.New("no reserve")
 		}
 		return nil
 	})
 	c.nodes["a"].mustSet("key")
+}
+
+func fileExists(t *testing.T, disk vfs.FS, path string) bool {
+	t.Helper()
+	found, err := durable.Exists(disk, path)
+	requireNoError(t, err)
+	return found
 }

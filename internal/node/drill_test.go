@@ -13,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/durable"
 	"repld/internal/group/drill"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -111,7 +110,7 @@ func TestDrill(t *testing.T) {
 			t.Errorf("table %s was changed", n)
 		}
 	}
-	if durable.Exists(c.disks["c"], "data/drill") {
+	if fileExists(t, c.disks["c"], "data/drill") {
 		t.Error("the fork is still there")
 	}
 	a.mustSet("goes on")
@@ -179,7 +178,7 @@ func TestDrillCommand(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "exit status 7") || r.OK || !strings.Contains(r.Probe, "socket") {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if durable.Exists(c.disks["b"], "data/drill") {
+	if fileExists(t, c.disks["b"], "data/drill") {
 		t.Error("the fork of a drill that failed is still there")
 	}
 }
@@ -212,7 +211,7 @@ func TestDrillKilled(t *testing.T) {
 	}
 	for stage, fs := range clones {
 		t.Run(stage, func(t *testing.T) {
-			if !durable.Exists(fs, "data/drill/groups/default/state") {
+			if !fileExists(t, fs, "data/drill/groups/default/state") {
 				t.Fatal("there is no fork: the test shows nothing")
 			}
 			o := c.options("c")
@@ -226,7 +225,7 @@ func TestDrillKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer n.Close()
-			if durable.Exists(fs, "data/drill") {
+			if fileExists(t, fs, "data/drill") {
 				t.Error("the fork is still there")
 			}
 			if n.logEnd() != end || n.applied() != applied || n.fenceEpoch() != lag.fenceEpoch() {

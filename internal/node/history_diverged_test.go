@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
@@ -100,7 +99,7 @@ func TestDiscardedRecordsAreQuarantined(t *testing.T) {
 			}
 			state := a.o.FS.PathJoin(saved[0].Path, "state")
 			if !trims.old {
-				if durable.Exists(a.o.FS, state) {
+				if fileExists(t, a.o.FS, state) {
 					t.Error("the state was kept, although the log had all that was given up")
 				}
 				return

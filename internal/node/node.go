@@ -67,7 +67,9 @@ func Open(o Options) (_ *Node, err error) {
 	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, datadir.Reserve)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("remove the disk reserve file: %w", err)
 	}
-	if durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)) {
+	if found, err := durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)); err != nil {
+		return nil, err
+	} else if found {
 		return nil, fmt.Errorf("%s: %w: run replctl restore for it, or empty the directory", o.Dir, restore.ErrUnfinished)
 	}
 	fresh, err := n.readIdentity()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 
+	"repld/internal/base/datadir"
 	"repld/internal/group"
 	"repld/internal/group/store"
 	"repld/internal/redis/backend"
@@ -30,7 +31,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 	}
 	n.reshard = reshard.New(reshard.Options{
 		Cluster: n.o.Cluster, Group: n.o.Group, Sandbox: n.o.Sandbox, Logger: logger,
-		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path("moved")), Credentials: n.o.ReshardCredentials,
+		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path(datadir.Moved)), Credentials: n.o.ReshardCredentials,
 		Log: g.Log, Acquire: g.AcquireState, Committed: g.Commit.Changed,
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
 		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive,

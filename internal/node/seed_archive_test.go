@@ -17,7 +17,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/testenv"
@@ -98,7 +97,7 @@ func testSeedFromArchive(t *testing.T) {
 	if s.From != "archive" || s.Snapshot == "" || s.Archived <= s.Position.LSN || s.Note != "" {
 		t.Fatalf("seed %+v", s)
 	}
-	if durable.Exists(c.disks["c"], "data/groups/default/"+"seed.archive") {
+	if fileExists(t, c.disks["c"], "data/groups/default/"+"seed.archive") {
 		t.Error("the note of the seeding is still there")
 	}
 	// c is no longer blank, so after a restart it uses only the active.
@@ -429,7 +428,7 @@ func testReseedRefusedOrFromActive(t *testing.T) {
 		// It goes on applying.
 		t.Errorf("a refused reseed changed the state: applied %s, was %s, lacks %q", now, before, lacks)
 	}
-	if durable.Exists(c.disks["b"], "data/groups/default/"+"incoming.backup") {
+	if fileExists(t, c.disks["b"], "data/groups/default/"+"incoming.backup") {
 		t.Error("a refused reseed leaves files")
 	}
 	var usage *admin.Error

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/test/support/bubble"
@@ -171,7 +170,7 @@ func testSnapshotMustFit(t *testing.T) {
 	added := a.startAdd(admin.AddNodeRequest{Node: "d"})
 	requireSeedingFailure(t, mustReceive(t, added, "the end of node add"), "not enough disk space")
 	a.waitSeedingAlarm("not enough disk space")
-	if durable.Exists(disk, "data/groups/default/incoming") {
+	if fileExists(t, disk, "data/groups/default/incoming") {
 		t.Error("a part of the snapshot occupies the disk")
 	}
 	disk.SetCapacity(disk.Used() + plan.Copy.NeededBytes)

@@ -200,7 +200,7 @@ func testRewindCrash(t *testing.T) {
 			t.Errorf("power cut before %s: %v", at.before, err)
 			continue
 		}
-		if durable.Exists(at.left, n.file("state.back")) {
+		if fileExists(t, at.left, n.file("state.back")) {
 			t.Errorf("power cut before %s: %s is left", at.before, "state.back")
 		}
 		if err := n.Close(); err != nil {

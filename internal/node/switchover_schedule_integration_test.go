@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
@@ -31,7 +30,7 @@ func testScheduleWaits(t *testing.T) {
 	if why := a.outcome(0); !strings.Contains(why, "b is active in epoch") {
 		t.Fatal(why)
 	}
-	if !durable.Exists(vfs.Default, asked) {
+	if !fileExists(t, vfs.Default, asked) {
 		t.Fatal("the hook was not asked")
 	}
 	c.waitSettled("b")

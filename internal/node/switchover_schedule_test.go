@@ -61,7 +61,7 @@ func testScheduledSwitchover(t *testing.T) {
 		t.Fatal(why)
 	}
 	c.waitSettled("c")
-	if s := a.group.Schedule.Get(); s != nil || durable.Exists(a.o.FS, a.file(switchover.ScheduleFile)) {
+	if s := a.group.Schedule.Get(); s != nil || fileExists(t, a.o.FS, a.file(switchover.ScheduleFile)) {
 		t.Fatalf("it is still planned: %+v", s)
 	}
 	rec, err := c.nodes["c"].group.Token.Load(t.Context())
@@ -143,7 +143,7 @@ func testScheduleBecomesVoid(t *testing.T) {
 	if why := b.outcome(0); !strings.Contains(why, "late") {
 		t.Fatal(why)
 	}
-	if durable.Exists(b.o.FS, b.file(switchover.ScheduleFile)) {
+	if fileExists(t, b.o.FS, b.file(switchover.ScheduleFile)) {
 		t.Fatal("a plan that is off is still on disk")
 	}
 }

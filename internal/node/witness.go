@@ -157,7 +157,7 @@ func (w *Witness) openComponents() (err error) {
 		return err
 	}
 	if o.Raft != nil && o.Token == nil {
-		parent := o.FS.PathJoin(w.groupDir(), "token")
+		parent := o.FS.PathJoin(w.groupDir(), datadir.Token)
 		gone := func(peer string) bool { return w.voter.Suspected(peer) }
 		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, gone); err != nil {
 			return err

@@ -11,20 +11,22 @@ import (
 	"repld/wal"
 )
 
-// formerDataNode is where a witness keeps the files that it found in its directory.
-const formerDataNode = "former-data-node"
-
 // setAsideSingleNode makes the directory fresh again if it was started as a single node by mistake,
 // and no client has written to it. It refuses the directory of any other node with data. The
 // identity is removed last, so a start that is interrupted in between completes the move.
 func (w *Witness) setAsideSingleNode() error {
 	fs, dir := w.o.FS, w.o.Dir
-	aside := fs.PathJoin(dir, formerDataNode)
-	if durable.Exists(fs, fs.PathJoin(w.groupDir(), "wal")) && !w.isBlankMember() {
+	aside := fs.PathJoin(dir, datadir.FormerDataNode)
+	hasLog, logErr := durable.Exists(fs, fs.PathJoin(w.groupDir(), datadir.Log))
+	moved, asideErr := durable.Exists(fs, aside)
+	if err := errors.Join(logErr, asideErr); err != nil {
+		return err
+	}
+	if hasLog && !w.isBlankMember() {
 		if _, err := w.readIdentity(); err != nil {
 			return err
 		}
-		if durable.Exists(fs, aside) || !w.wasUnusedSingleNode() {
+		if moved || !w.wasUnusedSingleNode() {
 			return fmt.Errorf("data directory %s holds the log of a data node: give the witness an empty one", dir)
 		}
 		w.logger.Warn("the directory was used by a single node without data; moving its files away", "to", aside)
@@ -34,9 +36,10 @@ func (w *Witness) setAsideSingleNode() error {
 		if err := errors.Join(durable.SyncDir(fs, fs.PathJoin(dir, datadir.Groups)), durable.SyncDir(fs, dir)); err != nil {
 			return err
 		}
+		moved = true
 	}
-	if !durable.Exists(fs, aside) || durable.Exists(fs, w.groupDir()) {
-		return nil
+	if found, err := durable.Exists(fs, w.groupDir()); !moved || found || err != nil {
+		return err
 	}
 	for _, name := range []string{datadir.Reserve, datadir.IdentityFile} {
 		if err := fs.Remove(fs.PathJoin(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -54,7 +57,7 @@ func (w *Witness) isBlankMember() bool {
 	if err != nil || len(members.Others(w.o.Name)) == 0 {
 		return false
 	}
-	log, err := wal.ReadEpochs(w.o.FS, w.o.FS.PathJoin(w.groupDir(), "wal"), func(*wal.Frame) {})
+	log, err := wal.ReadEpochs(w.o.FS, w.o.FS.PathJoin(w.groupDir(), datadir.Log), func(*wal.Frame) {})
 	return err == nil && log.End.LSN == 0
 }
 
@@ -66,7 +69,7 @@ func (w *Witness) wasUnusedSingleNode() bool {
 		return false
 	}
 	var harmless wal.LSN
-	log, err := wal.ReadEpochs(w.o.FS, w.o.FS.PathJoin(w.groupDir(), "wal"), func(f *wal.Frame) {
+	log, err := wal.ReadEpochs(w.o.FS, w.o.FS.PathJoin(w.groupDir(), datadir.Log), func(f *wal.Frame) {
 		_ = f.Each(func(r wal.Record) error { // records that cannot be read are not counted
 			if !r.Kind.Effects() {
 				harmless++

@@ -61,7 +61,7 @@ func (s *Service) answer(ctx context.Context, req protocol.Request) (reply proto
 	if err == nil {
 		reply, err = tm.dispatch(ctx, req)
 	}
-	if isStoredInFile(req.Kind) && protocol.CodeOf(err) != protocol.CodeRefused {
+	if req.Kind.IsStored() && protocol.CodeOf(err) != protocol.CodeRefused {
 		// After the record, which is what the held clients wait for.
 		if failed := s.storeMovedFile(req); err == nil {
 			err = failed

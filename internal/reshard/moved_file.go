@@ -1,15 +1,12 @@
 package reshard
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
-	"repld/internal/base/strictjson"
 	"repld/internal/redis/backend"
 	"repld/internal/reshard/protocol"
 )
@@ -22,25 +19,9 @@ type movedFile struct {
 }
 
 func readMovedFile(files vfs.FS, path string) *movedFile {
-	text, err := durable.ReadFile(files, path, maxRequestBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return &movedFile{}
-	}
-	var message protocol.Request
-	if err == nil {
-		err = errors.Join(strictjson.Decode(text, &message), message.Validate())
-	}
-	if err == nil && !isStoredInFile(message.Kind) {
-		err = fmt.Errorf("unexpected message %s", message.Kind)
-	}
-	if err != nil {
-		return &movedFile{damage: fmt.Errorf("read %s: %w. If this cluster has not moved, "+
-			"remove the file and restart the node", path, err)}
-	}
-	return &movedFile{message: &message}
+	message, err := protocol.ReadStored(files, path)
+	return &movedFile{message: message, damage: err}
 }
-
-func isStoredInFile(k protocol.Kind) bool { return k == protocol.KindAttached || closesForGood(k) }
 
 // isReplacedBy reports whether req says more than the file. A delayed message must not open a node.
 func (f *movedFile) isReplacedBy(req protocol.Request) bool {

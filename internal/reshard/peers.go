@@ -51,7 +51,7 @@ func (l *lazyCaller) call(ctx context.Context, group string, req protocol.Reques
 	switch {
 	case err != nil:
 		return protocol.Reply{}, err
-	case isStoredInFile(req.Kind):
+	case req.Kind.IsStored():
 		return caller.CallAll(ctx, group, req)
 	}
 	return caller.Call(ctx, group, req)

@@ -140,7 +140,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 	if err != nil {
 		return b, err
 	}
-	log, err := wal.Verify(vfs.Default, filepath.Join(a.groupDir(a.dir), "wal"), wal.VerifyOptions{})
+	log, err := wal.Verify(vfs.Default, filepath.Join(a.groupDir(a.dir), datadir.Log), wal.VerifyOptions{})
 	if err != nil {
 		return b, err
 	}
@@ -161,8 +161,8 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 
 // readCopy returns the facts that the copy has stored.
 func (a *attempt) readCopy() (f shardrestore.Facts, err error) {
-	unfinished, markerErr := exists(filepath.Join(a.dir, datadir.Restoring))
-	installing, restoredErr := exists(a.o.RestoredDir)
+	unfinished, markerErr := durable.Exists(vfs.Default, filepath.Join(a.dir, datadir.Restoring))
+	installing, restoredErr := durable.Exists(vfs.Default, a.o.RestoredDir)
 	a.record, err = shardrestore.ReadRecord(vfs.Default, a.dir)
 	history := a.HistoryOf(a.dir)
 	switch err = errors.Join(err, markerErr, restoredErr); {

@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/kv"
 	"repld/internal/operate/shardrestore"
 	"repld/wal"
@@ -82,7 +84,8 @@ func (s *Shard) readCopies(a *shardrestore.Answer, source []string) error {
 func (s *Shard) asideDirs() (dirs []string, err error) {
 	data := s.o.DataDir
 	for parent, prefix := range map[string]string{
-		s.o.ReplacedDir: "", filepath.Dir(data): filepath.Base(data) + ".before-", data: "before-",
+		s.o.ReplacedDir: "", filepath.Dir(data): filepath.Base(data) + "." + datadir.AsidePrefix,
+		data: datadir.AsidePrefix,
 	} {
 		entries, err := os.ReadDir(parent)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -119,8 +122,8 @@ func readEpoch(dir string) wal.Epoch {
 // readClosedCopy returns the last record of a closed group. A group accepts no key before it has a
 // slot record, so it has data unless neither its state nor its log can contain one.
 func readClosedCopy(dir string) (end wal.Position, hasData bool, err error) {
-	state, log := filepath.Join(dir, "state"), filepath.Join(dir, "wal")
-	hasLog, err := exists(log)
+	state, log := filepath.Join(dir, datadir.State), filepath.Join(dir, datadir.Log)
+	hasLog, err := durable.Exists(vfs.Default, log)
 	var report wal.Report
 	if hasLog {
 		report, err = wal.Verify(vfs.Default, log, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
@@ -151,7 +154,7 @@ func mayHaveSlotRecord(f *wal.Frame) (found bool) {
 }
 
 func readClosedState(dir string) (applied wal.Position, hasData bool, err error) {
-	if found, err := exists(dir); !found {
+	if found, err := durable.Exists(vfs.Default, dir); !found {
 		return applied, false, err
 	}
 	if hasData, err = kv.HasKeysOrSetting(vfs.Default, dir, shardrestore.SlotsSetting); err != nil {
@@ -159,12 +162,4 @@ func readClosedState(dir string) (applied wal.Position, hasData bool, err error)
 	}
 	applied, err = kv.ReadPosition(vfs.Default, dir)
 	return applied, hasData, err
-}
-
-func exists(path string) (bool, error) {
-	_, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
+	"repld/internal/base/datadir"
 	"repld/internal/group/store"
 	"repld/internal/operate/shardrestore"
 	"repld/wal"
@@ -36,7 +37,7 @@ func (s *Shard) readSealedLog(req framesRequest, fn func(*wal.Frame) error) erro
 	if !slices.Contains(l.Seals, req.Seal) || !slices.Contains(append(aside, ""), req.Aside) {
 		return errors.New("the caller has not sealed that copy")
 	}
-	dir := filepath.Join(s.groupDir(cmp.Or(req.Aside, s.o.DataDir)), "wal")
+	dir := filepath.Join(s.groupDir(cmp.Or(req.Aside, s.o.DataDir)), datadir.Log)
 	_, err = wal.Verify(vfs.Default, dir, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
 		if f.Last() <= req.After {
 			return nil

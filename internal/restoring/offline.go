@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
 )
@@ -33,7 +34,7 @@ func (r *offlineRestore) advance(ctx context.Context, s *Shard) (why, err error)
 	dir := s.o.DataDir
 	for _, path := range []string{s.o.RestoredDir, filepath.Join(dir, datadir.Restoring)} {
 		// The caller installs the first, and refuses the second.
-		if found, err := exists(path); found || err != nil {
+		if found, err := durable.Exists(vfs.Default, path); found || err != nil {
 			return nil, err
 		}
 	}

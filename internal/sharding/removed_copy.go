@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/store"
 	"repld/internal/kv"
@@ -55,7 +56,9 @@ func CheckCopy(files vfs.FS, dir string, delay time.Duration, contains func(admi
 	if len(diverged) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return refused("it has diverged records")
 	}
-	if durable.Exists(files, files.PathJoin(dir, store.HoldFile)) {
+	if held, err := durable.Exists(files, files.PathJoin(dir, store.HoldFile)); err != nil {
+		return refused("it cannot be read: %v", err)
+	} else if held {
 		return refused("it is held, so its state is older than that of the group")
 	}
 	c, err := readCopy(files, dir)
@@ -85,10 +88,16 @@ type closedCopy struct {
 }
 
 func readCopy(files vfs.FS, dir string) (c closedCopy, err error) {
-	if path := files.PathJoin(dir, "wal"); durable.Exists(files, path) {
+	path := files.PathJoin(dir, datadir.Log)
+	found, err := durable.Exists(files, path)
+	if found {
 		c.log, err = wal.ReadEpochs(files, path, func(f *wal.Frame) { c.lastWrite = f.Time })
 	}
-	if path := files.PathJoin(dir, "state"); err == nil && durable.Exists(files, path) {
+	if err != nil {
+		return c, err
+	}
+	path = files.PathJoin(dir, datadir.State)
+	if found, err = durable.Exists(files, path); found {
 		c.applied, err = kv.ReadPosition(files, path)
 	}
 	return c, err

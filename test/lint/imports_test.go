@@ -44,7 +44,7 @@ var layers = map[string][]string{
 	},
 	"internal/operate/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
-		"internal/operate", "internal/archive", "internal/group",
+		"internal/operate", "internal/archive", "internal/group", "internal/reshard/protocol",
 	},
 	"internal/operate/inplace": {
 		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive", "internal/migrate",

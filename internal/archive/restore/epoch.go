@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/datadir"
 	"repld/wal"
 )
 
@@ -16,7 +17,7 @@ const epochGap = 1000
 // GrantEpochs makes node the holder of each epoch, in order, in the epoch file of a restored
 // copy, and a voter. It skips those that are not new. dir is the directory of the group.
 func GrantEpochs(dir, node string, epochs ...wal.Epoch) error {
-	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: "epoch", Create: true}
+	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: datadir.Epoch, Create: true}
 	slots, _, err := failover.OpenSlots(o)
 	if err != nil {
 		return err

@@ -207,7 +207,7 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 
 func (r *restorer) openState() (err error) {
 	r.store, err = kv.Open(kv.Options{
-		Dir: filepath.Join(r.dir, "state"), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
+		Dir: filepath.Join(r.dir, datadir.State), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
 		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
 		OnFatal: func(err error) { panic(err) },
 	})
@@ -236,7 +236,7 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 		return nil, err
 	}
 	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
-	state := filepath.Join(r.dir, "state")
+	state := filepath.Join(r.dir, datadir.State)
 	// An earlier attempt may have left files.
 	if err := os.RemoveAll(state); err != nil || b.IsEmpty() {
 		r.result.Backup = ""
@@ -431,7 +431,7 @@ func (r *restorer) initLog(id datadir.Identity) error {
 	if r.partialFrame != nil {
 		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
 	}
-	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, "wal"), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
+	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, datadir.Log), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
 	if err != nil {
 		return err
 	}

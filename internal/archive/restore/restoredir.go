@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,13 +25,9 @@ import (
 //
 // An empty directory gets the marker before step 1, so that no node serves an empty state there.
 
-const (
-	// moveTargetFile is a file in datadir.Restoring that names the directory to which the existing
-	// data is being moved.
-	moveTargetFile = "moving"
-	// asidePrefix is the prefix of that directory's name if it must be inside the data directory.
-	asidePrefix = "before-"
-)
+// moveTargetFile is a file in datadir.Restoring that names the directory to which the existing data
+// is being moved.
+const moveTargetFile = "moving"
 
 // ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory was interrupted, or left out its group")
@@ -46,7 +41,7 @@ func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
 		return nil, err
 	}
-	lock, err = fs.Lock(r.path("LOCK"))
+	lock, err = fs.Lock(r.path(datadir.LockFile))
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s is in use by another process: %w", r.Dir, err)
 	}
@@ -90,13 +85,9 @@ func (r *restorer) entriesToReplace() (names []string, err error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		switch name := e.Name(); {
-		case strings.HasPrefix(name, datadir.GroupDirPrefix), e.Type() == os.ModeSocket:
-			// Belongs to other groups.
-		case name == datadir.Restoring, name == datadir.Staging, strings.HasPrefix(name, asidePrefix):
-		case name == "LOCK", name == "lost+found":
-		default:
-			names = append(names, name)
+		known, _ := datadir.Lookup(e.Name(), datadir.OfNode, datadir.OfShards)
+		if known.Restore != datadir.Kept && e.Type() != os.ModeSocket {
+			names = append(names, e.Name())
 		}
 	}
 	return names, nil
@@ -145,7 +136,9 @@ func MarkOutdated(o Options) error {
 // file, because earlier releases delete everything beside a marker that lacks it.
 func (r *restorer) writeMoveTarget(aside string) error {
 	fs, marker := vfs.Default, r.path(datadir.Restoring)
-	if durable.Exists(fs, marker) {
+	if found, err := durable.Exists(fs, marker); err != nil {
+		return err
+	} else if found {
 		return durable.ReplaceFile(fs, filepath.Join(marker, moveTargetFile), []byte(aside))
 	}
 	staged := r.path(datadir.Staging, datadir.Restoring)
@@ -181,7 +174,7 @@ func (r *restorer) makeAsideDir() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	stamp := asidePrefix + r.began.UTC().Format("20060102T150405.000")
+	stamp := datadir.AsidePrefix + r.began.UTC().Format("20060102T150405.000")
 	beside, within := dir+"."+stamp, filepath.Join(dir, stamp)
 	if os.Mkdir(beside, 0o700) == nil {
 		probe := filepath.Join(dir, stamp+".probe")
@@ -218,7 +211,7 @@ func (r *restorer) moveAside(names []string, targetFile string) error {
 
 // withNodeMarker is a file in the directory of a group that was restored only because its node was.
 // Until a node has opened that directory, another restore may replace it without Force.
-const withNodeMarker = "restored-with-node"
+const withNodeMarker = datadir.RestoredWithNode
 
 // ErrRestoredSeparately means that the directory of a group holds the result of a restore of that
 // group, which the restore of its node must not replace.
@@ -264,8 +257,9 @@ func CheckDir(o Options) error {
 
 // refuseExisting refuses existing data, unless Force is set or an interrupted restore is repeated.
 func (r *restorer) refuseExisting(existing []string) error {
-	if len(existing) == 0 || durable.Exists(vfs.Default, r.path(datadir.Restoring)) {
-		return nil
+	interrupted, err := durable.Exists(vfs.Default, r.path(datadir.Restoring))
+	if len(existing) == 0 || interrupted || err != nil {
+		return err
 	}
 	withNode := slices.Contains(existing, withNodeMarker)
 	switch unused := r.isUnusedRestore(existing); {

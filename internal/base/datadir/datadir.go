@@ -17,11 +17,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-const lockFile = "LOCK"
-
 // Lock acquires the exclusive lock on a data directory.
 func Lock(disk vfs.FS, dir string) (io.Closer, error) {
-	lock, err := disk.Lock(disk.PathJoin(dir, lockFile))
+	lock, err := disk.Lock(disk.PathJoin(dir, LockFile))
 	var path *fs.PathError
 	switch {
 	case err == nil:
@@ -70,7 +68,7 @@ func WatchForRemoval(ctx context.Context, disk vfs.FS, dir string) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if _, err := disk.Stat(disk.PathJoin(dir, lockFile)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := disk.Stat(disk.PathJoin(dir, LockFile)); errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s was removed while this node was running, so its writes would be lost when the process exits; restore the directory from a backup, or start the node with an empty one to seed it from the other nodes", dir)
 		}
 	}

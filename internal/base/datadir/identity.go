@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -40,9 +41,6 @@ const (
 // file is unreadable.
 var ErrIdentity = errors.New("identity")
 
-// IdentityFile is the name of the file that holds the [Identity].
-const IdentityFile = "identity"
-
 func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, IdentityFile) }
 
 // OpenIdentity reads the identity of a data directory. For a fresh directory it generates one,
@@ -51,7 +49,7 @@ func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, Identi
 func OpenIdentity(fs vfs.FS, dir, cluster, node string, now time.Time) (id Identity, fresh bool, err error) {
 	path := identityPath(fs, dir)
 	f, err := fs.Open(path)
-	if err != nil && durable.Exists(fs, path) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return Identity{}, false, fmt.Errorf("open %s: %w", path, err)
 	}
 	if err != nil {

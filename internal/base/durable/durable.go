@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -44,10 +45,14 @@ func ReplaceFile(fs vfs.FS, path string, b []byte) error {
 	return SyncDir(fs, fs.PathDir(path))
 }
 
-// Exists reports whether path exists.
-func Exists(fs vfs.FS, path string) bool {
+// Exists reports whether path exists. An error means that this is unknown, and must not be taken
+// for absence.
+func Exists(fs vfs.FS, path string) (bool, error) {
 	_, err := fs.Stat(path)
-	return err == nil
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // ReadFile reads a file of at most limit bytes.

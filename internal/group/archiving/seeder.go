@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -58,7 +59,7 @@ const (
 	SeedArchive = "archive" // ArchiveOptions.Seed, SeedStatus.From
 	// seedMarker is a file that exists while the state has been seeded from the archive but the
 	// archived log has not been fetched yet.
-	seedMarker = "seed.archive"
+	seedMarker = datadir.SeededFromArchive
 
 	// seedAttempts limits the attempts after transient errors, such as network failures. Complete
 	// files are not downloaded again.
@@ -99,7 +100,14 @@ func (s *Seeder) shouldSeed() bool {
 	s.mu.Lock()
 	over := s.mu.over
 	s.mu.Unlock()
-	return !over && s.o.Archive.Seed == SeedArchive && s.o.Archive.Enabled() && (s.o.Store.Blank() || durable.Exists(s.o.FS, s.o.Store.Path(seedMarker)))
+	if over || s.o.Archive.Seed != SeedArchive || !s.o.Archive.Enabled() {
+		return false
+	}
+	begun, err := durable.Exists(s.o.FS, s.o.Store.Path(seedMarker))
+	if err != nil { // the active can supply whatever the archive would
+		s.o.Logger.Warn("cannot tell whether seeding from the archive was interrupted", "error", err)
+	}
+	return begun || s.o.Store.Blank()
 }
 
 // seedWithRetry seeds the node and retries after transient errors.
@@ -308,10 +316,10 @@ func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archi
 	if err := s.checkEpochUnchanged(ctx, epoch); err != nil {
 		return err
 	}
-	if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
+	if err := r.Complete(s.o.Store.Path(datadir.NewState)); err != nil {
 		return err
 	}
-	return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
+	return s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0)
 }
 
 // checkEpochUnchanged returns an error if seeding was canceled or the epoch has changed.

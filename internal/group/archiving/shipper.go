@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/secret"
 	"repld/internal/operate/admin"
@@ -28,7 +30,7 @@ func (o ShipOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // shipEndedMarker is a file that records that an operator has promoted this node, which has had its
 // own history since.
-const shipEndedMarker = "ship.ended"
+const shipEndedMarker = datadir.ShipEnded
 
 // AlarmShip is raised while the archive cannot be followed.
 const AlarmShip = "log-shipping"
@@ -42,8 +44,9 @@ const AlarmShip = "log-shipping"
 // a restored node, it becomes the active of a cluster with its own name, and the operator must
 // accept that writes after the end of the archive may be lost.
 type Shipper struct {
-	o    Options
-	from ShipOptions
+	o     Options
+	from  ShipOptions
+	ended atomic.Bool // the node has been promoted
 
 	polling chan struct{}    // holds a token during a poll, which owns the next fields
 	source  *archive.Archive // nil until it is opened
@@ -61,14 +64,17 @@ type Shipper struct {
 	}
 }
 
-// NewShipper returns a Shipper that does nothing until it is run.
-func NewShipper(o Options, from ShipOptions) *Shipper {
-	return &Shipper{o: o, from: from, polling: make(chan struct{}, 1)}
+// OpenShipper returns a Shipper that does nothing until it is run.
+func OpenShipper(o Options, from ShipOptions) (*Shipper, error) {
+	s := &Shipper{o: o, from: from, polling: make(chan struct{}, 1)}
+	ended, err := durable.Exists(o.FS, o.Store.Path(shipEndedMarker))
+	s.ended.Store(ended)
+	return s, err
 }
 
 // Shipping reports whether this node is a log-shipping standby that has not been promoted.
 func (s *Shipper) Shipping() bool {
-	return s != nil && !durable.Exists(s.o.FS, s.o.Store.Path(shipEndedMarker))
+	return s != nil && !s.ended.Load()
 }
 
 // Source returns the name of the source cluster and the URL of its archive.
@@ -276,10 +282,10 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive, overdue *ov
 		if err := s.recordSource(b.History); err != nil {
 			return err
 		}
-		if err := r.Complete(s.o.Store.Path("state.new")); err != nil {
+		if err := r.Complete(s.o.Store.Path(datadir.NewState)); err != nil {
 			return err
 		}
-		return s.o.Host.Install(m, s.o.Store.Path("state.new"), 0)
+		return s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0)
 	})
 }
 
@@ -326,5 +332,10 @@ func (s *Shipper) StopForPromotion(ctx context.Context, epoch wal.Epoch) (err er
 	if err := s.o.Fence.SetVoter(true); err != nil {
 		return err
 	}
-	return durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEndedMarker), []byte("promoted at "+time.Now().UTC().Format(time.RFC3339)+"\n"))
+	note := "promoted at " + time.Now().UTC().Format(time.RFC3339) + "\n"
+	if err := durable.ReplaceFile(s.o.FS, s.o.Store.Path(shipEndedMarker), []byte(note)); err != nil {
+		return err
+	}
+	s.ended.Store(true)
+	return nil
 }

@@ -10,13 +10,14 @@ import (
 	"strings"
 
 	"repld/internal/archive"
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 )
 
 const (
 	// shipHistory is a file with one line: the id of the history that this copy was made from. The
 	// line is empty, or the file missing, while the id is not known.
-	shipHistory      = "ship.history"
+	shipHistory      = datadir.ShipHistory
 	shipHistoryBytes = 128
 )
 

@@ -10,7 +10,6 @@ import (
 
 	"repld/internal/group/alarms"
 	"repld/internal/operate/events"
-	"repld/internal/operate/settings"
 )
 
 // A promotion that is canceled before log shipping has stopped raises an alarm that explains what
@@ -20,7 +19,8 @@ func TestInterruptedEndRaisesAlarm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewShipper(Options{Alarms: alarms.New(journal)}, ShipOptions{Ship: settings.Ship{Of: "shop"}})
+	s := &Shipper{o: Options{Alarms: alarms.New(journal)}}
+	s.from.Of = "shop"
 	s.mu.cancel, s.mu.done = func() {}, make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -122,7 +122,11 @@ func (w *Watcher) check(ctx context.Context, first bool) error {
 			return nil // measure again on the next tick
 		}
 	}
-	held, inodes := durable.Exists(w.o.FS, w.reservePath()), w.freeInodes()
+	held, err := durable.Exists(w.o.FS, w.reservePath())
+	if err != nil {
+		return err
+	}
+	inodes := w.freeInodes()
 	enough := inodes >= minFreeInodes
 	switch {
 	case held && (free < w.minFree() || !enough):
@@ -223,8 +227,8 @@ func (w *Watcher) unblockWrites() error {
 // createReserve creates the reserve file. It only preallocates the blocks if that is enough to
 // reserve them, and otherwise writes them.
 func (w *Watcher) createReserve() error {
-	if durable.Exists(w.o.FS, w.reservePath()) {
-		return nil
+	if found, err := durable.Exists(w.o.FS, w.reservePath()); found || err != nil {
+		return err
 	}
 	f, err := w.o.FS.Create(w.reservePath(), vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -111,8 +111,8 @@ type drill struct {
 // for nothing else.
 func RemoveSandbox(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, datadir.Drill)
-	if !durable.Exists(fs, path) {
-		return nil
+	if found, err := durable.Exists(fs, path); !found {
+		return err
 	}
 	if err := fs.RemoveAll(path); err != nil {
 		return fmt.Errorf("remove leftover drill files in %s: %w", path, err)
@@ -203,17 +203,17 @@ func (d *drill) createSandbox(ctx context.Context) (at, end wal.Position, err er
 		return at, end, fmt.Errorf("not enough disk space for a copy of the log: %d bytes free", usage.AvailBytes)
 	}
 	home := d.fs.PathJoin(d.dir, "groups", d.o.Group)
-	if err := durable.MakeDir(d.fs, d.fs.PathJoin(home, "state")); err != nil {
+	if err := durable.MakeDir(d.fs, d.fs.PathJoin(home, datadir.State)); err != nil {
 		return at, end, err
 	}
-	if at, err = d.forkState(ctx, d.fs.PathJoin(home, "state")); err != nil {
+	if at, err = d.forkState(ctx, d.fs.PathJoin(home, datadir.State)); err != nil {
 		return at, end, err
 	}
 	id, err := datadir.NewIdentity(d.forkClusterName(), "drill", time.Now())
 	if err != nil {
 		return at, end, err
 	}
-	if end, err = d.forkLog(ctx, d.fs.PathJoin(home, "wal"), id, at); err != nil {
+	if end, err = d.forkLog(ctx, d.fs.PathJoin(home, datadir.Log), id, at); err != nil {
 		return at, end, err
 	}
 	if err := datadir.WriteIdentity(d.fs, d.dir, id); err != nil {

@@ -3,11 +3,10 @@ package drill
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"repld/internal/base/durable"
 )
 
 // linkedFS prevents writes to existing tables, which may be hard links to tables of the live state.
@@ -34,8 +33,8 @@ func (f linkedFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 // Create implements vfs.FS. It unlinks an existing table first, so that the live table is not
 // truncated.
 func (f linkedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if strings.HasSuffix(name, ".sst") && durable.Exists(f.FS, name) {
-		if err := f.FS.Remove(name); err != nil {
+	if strings.HasSuffix(name, ".sst") {
+		if err := f.FS.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}

@@ -2,11 +2,6 @@ package election
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"hash/crc32"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"sync"
@@ -16,7 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/aligntick"
-	"repld/internal/base/durable"
+	"repld/internal/group/seenfile"
 )
 
 // PeerPositions stores the highest log position that each peer has reported in a heartbeat. A peer
@@ -38,28 +33,15 @@ type PeerPositions struct {
 	logger *slog.Logger
 }
 
-const (
-	seenFile         = "seen"
-	seenSaveInterval = 5 * time.Second
-	maxSeenBytes     = 64 << 10
-)
-
-// peerPositionsRecord is the file format: the encoded positions and their checksum.
-type peerPositionsRecord struct {
-	Sum   uint32          `json:"crc32c"`
-	Peers json.RawMessage `json:"peers"`
-}
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+const seenSaveInterval = 5 * time.Second
 
 // Open loads the persisted positions. An unreadable file is an error, because it may hold the only
 // evidence that keeps an older copy of a peer from being promoted (R20).
 func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) error {
 	s.fs, s.dir, s.logger = files, dir, logger
-	by, err := readPeerPositions(files, s.path())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("load peer positions: %w; check that no other node runs on an older copy "+
-			"of its data directory, then remove %s", err, s.path())
+	by, err := seenfile.Read(files, dir)
+	if err != nil {
+		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,27 +49,6 @@ func (s *PeerPositions) Open(files vfs.FS, dir string, logger *slog.Logger) erro
 		s.mu.by = map[string]failover.ObservedPosition{}
 	}
 	return nil
-}
-
-func (s *PeerPositions) path() string { return s.fs.PathJoin(s.dir, seenFile) }
-
-func readPeerPositions(files vfs.FS, path string) (map[string]failover.ObservedPosition, error) {
-	b, err := durable.ReadFile(files, path, maxSeenBytes)
-	if err != nil {
-		return nil, err
-	}
-	var r peerPositionsRecord
-	if err := json.Unmarshal(b, &r); err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	if sum := crc32.Checksum(r.Peers, castagnoli); sum != r.Sum {
-		return nil, fmt.Errorf("read %s: checksum is %08x, expected %08x", path, sum, r.Sum)
-	}
-	var by map[string]failover.ObservedPosition
-	if err := json.Unmarshal(r.Peers, &by); err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	return by, nil
 }
 
 // Observe records the position in a peer's heartbeat. Within one incarnation the highest position
@@ -136,23 +97,10 @@ func (s *PeerPositions) save() {
 	if !changed {
 		return
 	}
-	if err := writePeerPositions(s.fs, s.dir, by); err != nil {
+	if err := seenfile.Write(s.fs, s.dir, by); err != nil {
 		s.logger.Warn("failed to save peer positions", "error", err)
 		s.mu.Lock()
 		s.mu.changed = true
 		s.mu.Unlock()
 	}
-}
-
-// writePeerPositions replaces the file atomically and durably.
-func writePeerPositions(files vfs.FS, dir string, by map[string]failover.ObservedPosition) error {
-	peers, err := json.Marshal(by)
-	if err != nil {
-		return err
-	}
-	b, err := json.Marshal(peerPositionsRecord{Sum: crc32.Checksum(peers, castagnoli), Peers: peers})
-	if err != nil {
-		return err
-	}
-	return durable.ReplaceFile(files, files.PathJoin(dir, seenFile), b)
 }

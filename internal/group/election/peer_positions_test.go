@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/group/seenfile"
 	"repld/test/support/faultfs"
 	"repld/wal"
 )
@@ -67,7 +69,7 @@ func TestPeerPositions(t *testing.T) {
 func TestPeerPositionsDamaged(t *testing.T) {
 	write := func(b []byte) (failover.ObservedPosition, error) {
 		files := vfs.NewMem()
-		f, err := files.Create(seenFile, vfs.WriteCategoryUnspecified)
+		f, err := files.Create(datadir.Seen, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,10 +85,10 @@ func TestPeerPositionsDamaged(t *testing.T) {
 	}
 	files := vfs.NewMem()
 	want := map[string]failover.ObservedPosition{"b": {Incarnation: "1", Position: wal.Position{Epoch: 2, LSN: 20, Hash: 7}}}
-	if err := writePeerPositions(files, ".", want); err != nil {
+	if err := seenfile.Write(files, ".", want); err != nil {
 		t.Fatal(err)
 	}
-	f, err := files.Open(seenFile)
+	f, err := files.Open(datadir.Seen)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 )
 
@@ -45,7 +46,7 @@ func (h *Maintenance) Open(files vfs.FS, dir string) error {
 	return nil
 }
 
-func (h *Maintenance) path() string { return h.fs.PathJoin(h.dir, "maintenance") }
+func (h *Maintenance) path() string { return h.fs.PathJoin(h.dir, datadir.Maintenance) }
 
 func (h *Maintenance) Get() failover.Maintenance { return *h.value.Load() }
 

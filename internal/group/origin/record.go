@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/wal"
 )
@@ -31,7 +32,7 @@ type Record struct {
 }
 
 const (
-	recordFile     = "origin"
+	recordFile     = datadir.Origin
 	maxConsents    = 128
 	maxRecordBytes = 8 << 10
 )

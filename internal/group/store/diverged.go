@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/wal"
 )
@@ -39,9 +40,9 @@ func (s *Store) resetLog(at wal.Position, known wal.LSN) error {
 
 // saveDivergedState moves the state into the directory of the quarantined log range.
 func (s *Store) saveDivergedState(d wal.Diverged) error {
-	fs, from, to := s.o.FS, s.Path("state"), s.o.FS.PathJoin(d.Path, divergedStateDir)
-	if !durable.Exists(fs, from) {
-		return nil // already moved, or damaged
+	fs, from, to := s.o.FS, s.Path(datadir.State), s.o.FS.PathJoin(d.Path, divergedStateDir)
+	if found, err := durable.Exists(fs, from); !found {
+		return err // already moved, or damaged
 	}
 	if err := fs.RemoveAll(to); err != nil {
 		return err

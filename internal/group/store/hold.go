@@ -3,11 +3,12 @@ package store
 import (
 	"errors"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 )
 
 // HoldFile exists in the directory of a group while an operator holds its state.
-const HoldFile = "hold"
+const HoldFile = datadir.Hold
 
 // ErrHeld means that the state was not replaced because an operator has put the node on hold.
 var ErrHeld = errors.New("the node is held, so its state is not replaced; end the hold with replctl release")

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/aiofs"
+	"repld/internal/base/datadir"
 	"repld/internal/base/failpoint"
 	"repld/snapshot"
 	"repld/wal"
@@ -26,9 +27,9 @@ func logFS(fs vfs.FS) vfs.FS {
 // (LogOpener), and a damaged state is rebuilt (rebuild.go).
 func (s *Store) open() error {
 	o := &s.o
-	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path("state"), s.stateFailed, o.Marks.OnMark, o.Logger
+	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path(datadir.State), s.stateFailed, o.Marks.OnMark, o.Logger
 	s.State = newState(o.State, o.DrainTimeout)
-	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path("wal"), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
+	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path(datadir.Log), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
 	if err := s.finishRewind(); err != nil {
 		return err
 	}
@@ -37,7 +38,7 @@ func (s *Store) open() error {
 		if s.Log, s.Recovery, err = o.Opener.OpenForSnapshot(o.Log, at); err != nil {
 			return err
 		}
-		m, err := snapshot.ReadManifest(o.FS, s.Path("state.new"))
+		m, err := snapshot.ReadManifest(o.FS, s.Path(datadir.NewState))
 		if err != nil {
 			o.Logger.Warn("quarantining the whole log, because it is unknown which part is in the new history", "error", err)
 		}
@@ -67,7 +68,7 @@ func (s *Store) checkStateMatchesLog(at wal.Position) error {
 	}
 	reason := s.State.MissingReason()
 	if reason == "" {
-		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path("state"))
+		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path(datadir.State))
 	}
 	return s.rebuildState(errors.New(reason))
 }

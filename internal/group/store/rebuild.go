@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/kv"
 	"repld/wal"
@@ -23,7 +25,7 @@ import (
 
 const (
 	damagedSuffix = ".damaged"
-	suspectMarker = "state.suspect"
+	suspectMarker = datadir.SuspectState
 	AlarmState    = "state-damaged"
 )
 
@@ -33,17 +35,21 @@ func (s *Store) openState(prepare func(wal.Position) error) error {
 	if err := s.verifySuspectState(); err != nil {
 		return err
 	}
-	err := s.State.open(s.Path("state.new"), prepare)
+	err := s.State.open(s.Path(datadir.NewState), prepare)
 	if !isStateDamaged(err) {
 		return err
 	}
-	if durable.Exists(s.o.FS, s.Path("state.new")) {
+	installing, statErr := durable.Exists(s.o.FS, s.Path(datadir.NewState))
+	if statErr != nil {
+		return errors.Join(err, statErr)
+	}
+	if installing {
 		// The snapshot is damaged, but the old state may be valid.
-		if err := quarantineDir(s.o.FS, s.Path("state.new")); err != nil {
+		if err := quarantineDir(s.o.FS, s.Path(datadir.NewState)); err != nil {
 			return err
 		}
 		s.o.Logger.Error("the snapshot being installed is damaged and was quarantined", "error", err)
-		if err = s.State.open(s.Path("state.new"), prepare); !isStateDamaged(err) {
+		if err = s.State.open(s.Path(datadir.NewState), prepare); !isStateDamaged(err) {
 			return err
 		}
 	}
@@ -62,8 +68,10 @@ func (s *Store) dropState(why error) error {
 	if s.Ring != nil {
 		s.Ring.Clear() // the checkpoints may share the damage
 	}
-	if durable.Exists(s.o.FS, s.Path("state")) {
-		if err := quarantineDir(s.o.FS, s.Path("state")); err != nil {
+	if found, err := durable.Exists(s.o.FS, s.Path(datadir.State)); err != nil {
+		return errors.Join(why, err)
+	} else if found {
+		if err := quarantineDir(s.o.FS, s.Path(datadir.State)); err != nil {
 			return errors.Join(why, err)
 		}
 	}
@@ -80,7 +88,8 @@ func (s *Store) rebuildState(why error) error {
 	start := s.Log.Start().LSN
 	if s.o.Alone && start > 0 {
 		err := fmt.Errorf("%w; it cannot be rebuilt, because the log starts after LSN %d and there is no peer: restore the data directory from a backup", why, start)
-		if damaged := s.Path("state" + damagedSuffix); durable.Exists(s.o.FS, damaged) {
+		damaged := s.Path(datadir.State + damagedSuffix)
+		if found, unknown := durable.Exists(s.o.FS, damaged); found || unknown != nil {
 			err = fmt.Errorf("%w, and keep %s until then: it holds the damaged state, which may be the only remaining copy", err, damaged)
 		}
 		return err
@@ -96,7 +105,7 @@ func (s *Store) rebuildState(why error) error {
 	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state was damaged and is being rebuilt (%v); check the disk", why))
 	if start == 0 {
 		s.o.Logger.Warn("rebuilding the state from the log", "end", s.Log.End())
-		return s.State.open(s.Path("state.new"), func(wal.Position) error { return nil })
+		return s.State.open(s.Path(datadir.NewState), func(wal.Position) error { return nil })
 	}
 	s.o.Logger.Warn("the state will be rebuilt from a peer's snapshot, because the log has been trimmed", "start", start)
 	return nil
@@ -104,11 +113,14 @@ func (s *Store) rebuildState(why error) error {
 
 // removeDamagedStates deletes quarantined damaged states. It is called once there is a valid state.
 func (s *Store) removeDamagedStates() {
-	for _, name := range []string{"state", "state.new"} {
-		if path := s.Path(name + damagedSuffix); durable.Exists(s.o.FS, path) {
-			if err := s.o.FS.RemoveAll(path); err != nil {
-				s.o.Logger.Warn("failed to remove the damaged state", "path", path, "error", err)
-			}
+	for _, name := range []string{datadir.State, datadir.NewState} {
+		path := s.Path(name + damagedSuffix)
+		found, err := durable.Exists(s.o.FS, path)
+		if found {
+			err = s.o.FS.RemoveAll(path)
+		}
+		if err != nil {
+			s.o.Logger.Warn("failed to remove the damaged state", "path", path, "error", err)
 		}
 	}
 }
@@ -146,12 +158,14 @@ func (s *Store) ReportDamage(err error) {
 // damaged and can be rebuilt.
 func (s *Store) verifySuspectState() error {
 	fs, marker := s.o.FS, s.Path(suspectMarker)
-	if !durable.Exists(fs, marker) {
-		return nil
+	if found, err := durable.Exists(fs, marker); !found {
+		return err
 	}
 	s.o.Logger.Warn("verifying the state because it may be damaged", "note", marker)
-	if durable.Exists(fs, s.Path("state")) {
-		_, err := kv.VerifyDir(context.Background(), fs, s.Path("state"), nil)
+	if found, err := durable.Exists(fs, s.Path(datadir.State)); err != nil {
+		return err
+	} else if found {
+		_, err := kv.VerifyDir(context.Background(), fs, s.Path(datadir.State), nil)
 		switch {
 		case err == nil, errors.Is(err, kv.ErrInconsistent):
 			// A rebuilt state would have the same rows.
@@ -161,7 +175,7 @@ func (s *Store) verifySuspectState() error {
 			s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
 			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v) and cannot be rebuilt from the log or a peer; restore the data directory from a backup, and check the disk", err))
 		default:
-			if err := quarantineDir(fs, s.Path("state")); err != nil {
+			if err := quarantineDir(fs, s.Path(datadir.State)); err != nil {
 				return err
 			}
 			s.o.Logger.Error("state is damaged", "error", err)
@@ -177,7 +191,7 @@ func (s *Store) verifySuspectState() error {
 // logIsComplete reports whether the log, which is not open yet, starts at LSN 1.
 func (s *Store) logIsComplete() (whole bool) {
 	// Log damage is detected later, when the log is opened.
-	_, _ = wal.Verify(s.o.FS, s.Path("wal"), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+	_, _ = wal.Verify(s.o.FS, s.Path(datadir.Log), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
 		whole = f.First == 1
 		return io.EOF // only the first frame is needed
 	}})
@@ -200,12 +214,16 @@ func quarantineDir(fs vfs.FS, path string) error {
 // CheckWithoutState returns an error if a start would leave the group directory dir, which has no
 // state and whose log begins after start, with none. It changes nothing.
 func CheckWithoutState(fs vfs.FS, dir string, start wal.LSN) error {
-	has := func(name string) bool { return durable.Exists(fs, fs.PathJoin(dir, name)) }
-	if start == 0 || has("state.new") || has(replacementDir) {
+	names, err := fs.List(dir)
+	if err != nil {
+		return err
+	}
+	has := func(name string) bool { return slices.Contains(names, name) }
+	if start == 0 || has(datadir.NewState) || has(replacementDir) {
 		return nil
 	}
 	lost := "there is none"
-	if has("state" + damagedSuffix) {
+	if has(datadir.State + damagedSuffix) {
 		lost = "it was damaged and moved to state" + damagedSuffix
 	}
 	return fmt.Errorf("%s, and the log cannot rebuild it, because it starts after LSN %d: the node needs a peer's snapshot or a backup", lost, start)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
@@ -18,13 +19,13 @@ import (
 // Subdirectories of the group: the checkpoint ring, the state that is about to replace the current
 // one (see SwapState), and the directories in which that state is built.
 const (
-	ringName          = "ring"
-	replacementDir    = "state.back"
+	ringName          = datadir.Ring
+	replacementDir    = datadir.Replacement
 	rewindStagingDir  = replacementDir + ".ring"    // from a checkpoint
 	ArchiveStagingDir = replacementDir + ".archive" // from the archive
 	SeedStagingDir    = replacementDir + ".seed"    // from the active
 	// IncomingBackup holds backup files while they are downloaded.
-	IncomingBackup = "incoming.backup"
+	IncomingBackup = datadir.IncomingBackup
 )
 
 // checkpointRate is the default read rate, in bytes per second, for the digests and hashes of
@@ -37,7 +38,7 @@ func (s *Store) openCheckpointRing() (err error) {
 	rate := cmp.Or(s.o.DigestRate, checkpointRate)
 	c := s.o.Checkpoints
 	s.Ring, err = snapshot.OpenRing(snapshot.RingOptions{
-		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path("state"), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State}, Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
+		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path(datadir.State), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State}, Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
 		Digest: func(ctx context.Context, dir string) (wal.Hash, int64, error) {
 			d, keys, err := kv.DigestDir(ctx, s.o.FS, dir, rate)
 			return d.Hash, keys, err
@@ -210,7 +211,12 @@ func (s *Store) finishRewind() error {
 	if err := errors.Join(fs.RemoveAll(s.Path(rewindStagingDir)), fs.RemoveAll(s.Path(ArchiveStagingDir)), fs.RemoveAll(s.Path(SeedStagingDir)), fs.RemoveAll(s.Path(IncomingBackup))); err != nil {
 		return err
 	}
-	if !durable.Exists(fs, back) || durable.Exists(fs, s.Path("state.new")) {
+	if found, err := durable.Exists(fs, back); !found {
+		return err
+	}
+	if pending, err := durable.Exists(fs, s.Path(datadir.NewState)); err != nil {
+		return err
+	} else if pending {
 		return fs.RemoveAll(back) // a pending snapshot is newer
 	}
 	if _, err := kv.ReadPosition(fs, back); isStateDamaged(err) {
@@ -219,10 +225,10 @@ func (s *Store) finishRewind() error {
 	} else if err != nil {
 		return err
 	}
-	if err := fs.RemoveAll(s.Path("state")); err != nil {
+	if err := fs.RemoveAll(s.Path(datadir.State)); err != nil {
 		return fmt.Errorf("remove old state: %w", err)
 	}
-	if err := fs.Rename(back, s.Path("state")); err != nil {
+	if err := fs.Rename(back, s.Path(datadir.State)); err != nil {
 		return fmt.Errorf("replace the state with a checkpoint: %w", err)
 	}
 	return durable.SyncDir(fs, s.o.Dir)

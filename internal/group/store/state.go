@@ -141,7 +141,9 @@ func (s *State) drainAndClose() error {
 // is called with the position of the new state before the old one is removed.
 func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 	fs := s.options.FS
-	if durable.Exists(fs, incoming) {
+	if found, err := durable.Exists(fs, incoming); err != nil {
+		return err
+	} else if found {
 		at, err := kv.ReadPosition(fs, incoming)
 		if err != nil {
 			return fmt.Errorf("read position of snapshot %s: %w", incoming, err)

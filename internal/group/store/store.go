@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/chanmutex"
+	"repld/internal/base/datadir"
 	"repld/internal/group/alarms"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
@@ -101,7 +102,7 @@ type Store struct {
 }
 
 // DivergedDir is the directory for quarantined data; see diverged.go.
-const DivergedDir = "diverged"
+const DivergedDir = datadir.Diverged
 
 // Open opens the state and the log and makes them consistent. It applies nothing.
 func Open(o Options) (_ *Store, err error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
@@ -18,7 +19,7 @@ import (
 
 const (
 	// ScheduleFile is the file in the group directory that stores a scheduled switchover.
-	ScheduleFile = "switchover"
+	ScheduleFile = datadir.Switchover
 	// MaxSchedule is how far ahead a switchover can be scheduled. Operators would forget one that
 	// is further away.
 	MaxSchedule = 7 * 24 * time.Hour

@@ -30,8 +30,9 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 	o = &node.ShardingOptions{
 		Options: sharding.Options{
 			Cluster: c.Cluster, Space: c.SlotSpace, Self: sharding.Endpoint{Node: c.Node, Addr: c.PeerAddr()},
-			Witness: c.Role == config.RoleWitness, CacheFile: filepath.Join(c.Data, "directory.json"), Logger: logger,
-			MachinesFile: filepath.Join(c.Data, "machines.json"),
+			Witness: c.Role == config.RoleWitness, Logger: logger,
+			CacheFile:    filepath.Join(c.Data, datadir.DirectoryCache),
+			MachinesFile: filepath.Join(c.Data, datadir.Machines),
 			FreeBytes: func() int64 {
 				u, err := vfs.Default.GetDiskUsage(c.Data)
 				if err != nil {
@@ -39,7 +40,7 @@ func shardingOptions(c *config.Config, logger *slog.Logger) (o *node.ShardingOpt
 				}
 				return max(int64(u.AvailBytes), 1)
 			},
-			ReplacedFile: filepath.Join(c.Data, "replaced.json"),
+			ReplacedFile: filepath.Join(c.Data, datadir.ReplacedHistories),
 		},
 		Listen: func() (net.Listener, error) { return net.Listen("tcp", c.Listen) },
 		Hosts:  hostNames(c),
@@ -157,10 +158,12 @@ func (d *daemon) joinWhenMember(ctx context.Context) (joined bool, err error) {
 // createGroupDir creates a group's directory and its invitation atomically, because a directory
 // without one would be opened with the group's first members.
 func createGroupDir(c *config.Config, invitation []byte) error {
-	if durable.Exists(vfs.Default, c.Data) {
+	if found, err := durable.Exists(vfs.Default, c.Data); err != nil {
+		return err
+	} else if found {
 		return durable.ReplaceFile(vfs.Default, c.InvitationPath(), invitation)
 	}
-	staging := filepath.Join(filepath.Dir(c.Data), "joining-"+c.Group)
+	staging := filepath.Join(filepath.Dir(c.Data), datadir.JoiningPrefix+c.Group)
 	if err := durable.MakeDir(vfs.Default, staging); err != nil {
 		return err
 	}
@@ -198,16 +201,20 @@ func renameDurably(from, to string) error {
 // deleteLatestCopy deletes what setCopyAside moved last, if check proves that the group has its
 // records (R9).
 func deleteLatestCopy(c *config.Config, check func(groupDir string) error) error {
-	if durable.Exists(vfs.Default, c.Data) {
+	if found, err := durable.Exists(vfs.Default, c.Data); err != nil {
+		return err
+	} else if found {
 		return fmt.Errorf("node %s has not closed group %s yet", c.Node, c.Group)
 	}
 	// A partly deleted copy could not be checked again, so it gets another name first.
 	dir, doomed := filepath.Join(c.RemovedDir(), latestCopy), filepath.Join(c.RemovedDir(), "deleting")
-	if err := os.RemoveAll(doomed); err != nil || !durable.Exists(vfs.Default, dir) {
+	if err := os.RemoveAll(doomed); err != nil {
 		return err
 	}
 	checked, err := os.Stat(dir)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	err = check(filepath.Join(dir, datadir.Groups, c.Group))

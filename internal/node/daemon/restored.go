@@ -70,8 +70,8 @@ func (d *daemon) shard() *restoring.Shard { return d.siblings.shards[d.config.Gr
 // one. It is repeated after a crash.
 func (d *daemon) installRestored() (installed bool, err error) {
 	c := d.config
-	if !durable.Exists(vfs.Default, c.RestoredDir()) {
-		return false, nil
+	if found, err := durable.Exists(vfs.Default, c.RestoredDir()); !found {
+		return false, err
 	}
 	if err := d.setReplacedAside(); err != nil {
 		return false, err
@@ -83,7 +83,9 @@ func (d *daemon) installRestored() (installed bool, err error) {
 // runUnlessReplaced runs a sharded group, or returns sharding.ErrReplaced.
 func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 	c := d.config
-	if durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)) {
+	if found, err := durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)); err != nil {
+		return err
+	} else if found {
 		return d.run(ctx) // refuses a restore that is incomplete, which must replace nothing
 	}
 	watching, stop := context.WithCancel(ctx)
@@ -104,8 +106,8 @@ func (d *daemon) runUnlessReplaced(ctx context.Context) error {
 // may have writes that no other copy has (R9).
 func (d *daemon) setReplacedAside() error {
 	c := d.config
-	if !durable.Exists(vfs.Default, c.Data) {
-		return nil
+	if found, err := durable.Exists(vfs.Default, c.Data); !found {
+		return err
 	}
 	for _, dir := range []string{filepath.Dir(c.ReplacedDir()), c.ReplacedDir()} {
 		if err := durable.MakeDir(vfs.Default, dir); err != nil {

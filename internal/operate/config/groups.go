@@ -230,7 +230,7 @@ func (c *Config) checkGroups(at source, p *problems) {
 		return
 	}
 	dir := filepath.Join(c.Data, "groups", DefaultGroup)
-	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil && c.Role == RoleWitness {
+	if _, err := os.Stat(filepath.Join(dir, datadir.Log)); err == nil && c.Role == RoleWitness {
 		p.add("groups", at, "%s holds the log of a data node: give the witness an empty data directory", c.Data)
 	} else if _, err := os.Stat(dir); err == nil {
 		p.add("groups", at, "%s holds the group default, which would not be served: add {name: default} to the list", c.Data)

@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/settings"
 )
 
@@ -26,7 +27,7 @@ var invitationKeys = []string{
 }
 
 // InvitationPath returns the path at which the node stores its Invitation.
-func (c *Config) InvitationPath() string { return filepath.Join(c.Data, "joined.yml") }
+func (c *Config) InvitationPath() string { return filepath.Join(c.Data, datadir.Invitation) }
 
 // HasToJoin reports whether this node has to ask for its Invitation before it can start.
 func (c *Config) HasToJoin() bool { return len(c.Join) > 0 && len(c.Peers) == 0 && c.groupsYAML == nil }
@@ -93,10 +94,12 @@ func (c *Config) applyStoredInvitation(o LoadOptions, p *problems) {
 	// Ignore unknown keys from a newer version.
 	in, err := readFile(c.InvitationPath(), fields(c), &problems{})
 	switch {
-	case errors.Is(err, fs.ErrNotExist), err != nil && (o.WithoutSecrets || len(c.Join) == 0):
+	case errors.Is(err, fs.ErrNotExist), err != nil && o.WithoutSecrets:
+		return
+	case err != nil && len(c.Join) == 0 && !c.exists(c.InvitationPath(), p):
 		return
 	case err != nil:
-		c.reportError(p, "join", "%v", err)
+		c.reportError(p, "join", "%v; to fetch the file again, remove it and set join", err)
 		return
 	}
 	joined, ok := c.withInvitation(in)

@@ -2,10 +2,16 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/base/slots"
 )
 
@@ -20,7 +26,7 @@ func (c *Config) Sharded() bool { return c.Slots != "" && c.SlotSpace != "" }
 
 // RemovedDir returns the directory that receives the data of a sharded group when it leaves this
 // node. Even when empty, it records that the group's nodes and witnesses no longer apply.
-func (c *Config) RemovedDir() string { return filepath.Join(filepath.Dir(c.Data), "removed", c.Group) }
+func (c *Config) RemovedDir() string { return c.besideData(filepath.Join(datadir.Removed, c.Group)) }
 
 // PeerAddr returns the address at which the other nodes reach this one.
 func (c *Config) PeerAddr() string { return cmp.Or(c.Self().Addr, c.Announce, c.Listen) }
@@ -35,7 +41,7 @@ func (c *Config) placeGroup(e groupEntry, process *Config, p *problems) {
 	first := slices.Concat(e.Nodes, e.Witnesses)
 	c.GroupSize, c.firstNodes, c.firstWitnesses = len(first), e.Nodes, e.Witnesses
 	c.Peers = slices.DeleteFunc(c.Peers, func(x Peer) bool { return !slices.Contains(first, x.Name) })
-	moved := exists(c.InvitationPath()) || exists(c.RemovedDir()) && !exists(c.Data)
+	moved := c.exists(c.InvitationPath(), p) || (c.exists(c.RemovedDir(), p) && !c.exists(c.Data, p))
 	if hasPeer(c.Peers, c.Node) && !moved {
 		return
 	}
@@ -50,9 +56,14 @@ func (c *Config) placeGroup(e groupEntry, process *Config, p *problems) {
 	}
 }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+// exists reports whether a path in the data directory exists. A user who cannot enter that
+// directory may still check the configuration, and could not start the node.
+func (c *Config) exists(path string, p *problems) bool {
+	found, err := durable.Exists(vfs.Default, path)
+	if err != nil && !errors.Is(err, os.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
+		c.reportError(p, "data", "%v", err)
+	}
+	return found
 }
 
 func (c *Config) checkMemberLists(e groupEntry, process *Config, p *problems) {

@@ -111,8 +111,8 @@ func checkAfterCutOver(state *kv.ReadView) error {
 }
 
 func removeUnlessLocked(dir string) error {
-	if !durable.Exists(vfs.Default, dir) {
-		return nil
+	if found, err := durable.Exists(vfs.Default, dir); !found {
+		return err
 	}
 	lock, err := datadir.Lock(vfs.Default, dir)
 	if err != nil {

@@ -16,13 +16,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/failover/raftstore"
 	"repld/internal/archive/restore"
 	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/base/plural"
-	"repld/internal/group/maintenancefile"
-	"repld/internal/group/origin"
 	"repld/internal/group/store"
 	"repld/internal/kv"
 	"repld/snapshot"
@@ -31,6 +29,9 @@ import (
 
 // verifyDir verifies every group below dir, which may also be the directory of one group.
 func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
+	if _, err := os.ReadDir(dir); err != nil {
+		return Report{}, fmt.Errorf("%s is not a repld data directory: %w", dir, err)
+	}
 	reports := unfinishedRestores(dir, o.Group)
 	groups, err := GroupDirs(dir, o.Group)
 	if err != nil && len(reports) == 0 {
@@ -39,7 +40,12 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 	for _, path := range groups {
 		g := verifyGroup(ctx, path, !o.NoReplay)
 		if path != dir {
-			verifyIdentity(&g, filepath.Join(path, "..", ".."))
+			home := filepath.Join(path, "..", "..")
+			verifyIdentity(&g, home)
+			verifyEntries(&g, home, datadir.OfNode)
+			if filepath.Base(home) == datadir.GroupDirPrefix+g.Group {
+				verifyEntries(&g, filepath.Dir(home), datadir.OfShards)
+			}
 		}
 		reports = append(reports, g)
 	}
@@ -57,9 +63,10 @@ func unfinishedRestores(dir, only string) (all []GroupReport) {
 		if !additional {
 			name = datadir.DefaultGroup
 		}
-		if _, err := os.Stat(marker); err == nil && (only == "" || only == name) {
+		found, err := durable.Exists(vfs.Default, marker)
+		if (found || err != nil) && (only == "" || only == name) {
 			g := GroupReport{Group: name}
-			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), restore.ErrUnfinished))
+			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), cmp.Or(err, restore.ErrUnfinished)))
 			all = append(all, g)
 		}
 	}
@@ -69,7 +76,7 @@ func unfinishedRestores(dir, only string) (all []GroupReport) {
 // GroupDirs returns the group directories in a data directory, or just the one named only. If dir
 // itself contains a log, it is the only group.
 func GroupDirs(dir, only string) ([]string, error) {
-	if _, err := os.Stat(filepath.Join(dir, "wal")); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.Log)); err == nil {
 		return []string{dir}, nil
 	}
 	var out []string
@@ -87,8 +94,8 @@ func GroupDirs(dir, only string) ([]string, error) {
 		}
 	}
 	logless := func(g string) bool { // true if the node is a witness of the group
-		_, log := os.Stat(filepath.Join(g, "wal"))
-		_, state := os.Stat(filepath.Join(g, "state"))
+		_, log := os.Stat(filepath.Join(g, datadir.Log))
+		_, state := os.Stat(filepath.Join(g, datadir.State))
 		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist)
 	}
 	if len(out) > 1 {
@@ -108,10 +115,10 @@ func GroupDirs(dir, only string) ([]string, error) {
 func verifyGroup(ctx context.Context, dir string, replay bool) GroupReport {
 	g := GroupReport{Group: filepath.Base(dir)}
 	verifyEpochFile(&g, dir)
+	verifyEntries(&g, dir, datadir.OfGroup)
 	state, haveState := verifyState(ctx, &g, dir)
 	verifyLog(ctx, &g, dir, state, haveState, replay)
 	verifyMissingState(&g, dir)
-	verifyStartFiles(&g, dir)
 	verifyIncomingState(&g, dir)
 	verifyDiverged(&g, dir)
 	verifyCheckpoints(ctx, &g, dir)
@@ -134,7 +141,7 @@ func verifyIdentity(g *GroupReport, dir string) {
 // verifyEpochFile checks an in-memory copy of the epoch file, because opening the file would repair
 // it.
 func verifyEpochFile(g *GroupReport, dir string) {
-	text, err := os.ReadFile(filepath.Join(dir, "epoch"))
+	text, err := os.ReadFile(filepath.Join(dir, datadir.Epoch))
 	if err != nil {
 		g.fault("epoch", err)
 		return
@@ -164,7 +171,7 @@ func verifyEpochFile(g *GroupReport, dir string) {
 }
 
 func verifyState(ctx context.Context, g *GroupReport, dir string) (kv.Digest, bool) {
-	path := filepath.Join(dir, "state")
+	path := filepath.Join(dir, datadir.State)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return kv.Digest{}, false // see verifyMissingState
 	}
@@ -188,7 +195,7 @@ func verifyState(ctx context.Context, g *GroupReport, dir string) (kv.Digest, bo
 // verifyMissingState checks that a start could replace a state that is missing. The log must have
 // been verified.
 func verifyMissingState(g *GroupReport, dir string) {
-	if _, err := os.Stat(filepath.Join(dir, "state")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, datadir.State)); !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	if err := store.CheckWithoutState(vfs.Default, dir, g.Start.LSN); err != nil {
@@ -198,32 +205,8 @@ func verifyMissingState(g *GroupReport, dir string) {
 	g.addCheck("state", VerdictSkipped, "there is none yet; the next start builds it")
 }
 
-// verifyStartFiles reads the small files whose damage prevents a start, with the node's own code.
-func verifyStartFiles(g *GroupReport, dir string) {
-	if _, err := failover.ReadMembers(vfs.Default, dir); err != nil {
-		g.fault("members", err)
-	}
-	if err := origin.CheckRecord(vfs.Default, dir); err != nil {
-		g.fault("origin", err)
-	}
-	if err := new(maintenancefile.Maintenance).Open(vfs.Default, dir); err != nil {
-		g.fault("maintenance", err)
-	}
-	token := filepath.Join(dir, "token")
-	var err error
-	if _, statErr := os.Stat(filepath.Join(token, "raft")); statErr == nil {
-		err = raftstore.Check(vfs.Default, filepath.Join(token, "raft"))
-	} else if _, statErr := os.Stat(token); statErr == nil {
-		// Opening a store as shared changes nothing.
-		_, err = failover.OpenFileStore(failover.FileStoreOptions{Dir: token, Shared: true})
-	}
-	if err != nil {
-		g.fault("token", err)
-	}
-}
-
 func verifyIncomingState(g *GroupReport, dir string) {
-	path := filepath.Join(dir, "state.new")
+	path := filepath.Join(dir, datadir.NewState)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -241,7 +224,7 @@ func verifyIncomingState(g *GroupReport, dir string) {
 
 // verifyDiverged reads every quarantined frame.
 func verifyDiverged(g *GroupReport, dir string) {
-	all, err := wal.ListDiverged(vfs.Default, filepath.Join(dir, "diverged"))
+	all, err := wal.ListDiverged(vfs.Default, filepath.Join(dir, datadir.Diverged))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(all) == 0) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -22,7 +23,7 @@ func ListDiverged(dir, group string) ([]admin.DivergedSuffix, error) {
 	}
 	out := []admin.DivergedSuffix{}
 	for _, g := range groups {
-		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, "diverged"))
+		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, datadir.Diverged))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -80,7 +81,7 @@ func KeptByCut(d admin.DivergedSuffix) (last wal.LSN, err error) {
 			return errDone
 		})
 	}
-	_, err = wal.Verify(vfs.Default, filepath.Join(d.Path, "..", "..", "wal"), wal.VerifyOptions{OnFrame: onFrame})
+	_, err = wal.Verify(vfs.Default, filepath.Join(d.Path, "..", "..", datadir.Log), wal.VerifyOptions{OnFrame: onFrame})
 	if errors.Is(err, errDone) {
 		err = nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/plural"
 	"repld/internal/kv"
 	"repld/wal"
@@ -25,7 +26,7 @@ func verifyLog(ctx context.Context, g *GroupReport, dir string, state kv.Digest,
 		w.openScratchStore(g)
 		defer w.close()
 	}
-	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, "wal"), wal.VerifyOptions{OnFrame: w.visitFrame})
+	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, datadir.Log), wal.VerifyOptions{OnFrame: w.visitFrame})
 	g.Start, g.Log = rep.Start, rep.End
 	switch {
 	case len(rep.Problems) > 0:
@@ -85,7 +86,7 @@ func (w *logWalk) openScratchStore(g *GroupReport) {
 	if err == nil {
 		w.dir = dir
 		w.store, err = kv.Open(kv.Options{
-			Dir:           filepath.Join(dir, "state"),
+			Dir:           filepath.Join(dir, datadir.State),
 			CacheBytes:    8 << 20,
 			MemTableBytes: 8 << 20,
 			StallLimit:    2 * time.Minute,

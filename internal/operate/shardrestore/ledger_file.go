@@ -8,13 +8,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/envelope"
 )
 
 // LedgerPrefix and the name of a group form the name of its [Ledger] in the data directory of the
 // node. The file is an envelope with JSON.
-const LedgerPrefix = "seals-"
+const LedgerPrefix = datadir.SealsPrefix
 
 const maxLedgerBytes = 1 << 20
 

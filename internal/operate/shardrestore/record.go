@@ -9,12 +9,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
-const RecordFile = "restore.json"
+const RecordFile = datadir.RestoreRecord
 
 const maxRecordBytes = 1 << 20
 

@@ -1,0 +1,175 @@
+package datadir
+
+import (
+	"path"
+	"slices"
+)
+
+// Entry is a file or directory that a node may have.
+type Entry struct {
+	Level    Level
+	Pattern  string // its name, as for [path.Match]
+	Encoding Encoding
+	Damage   Response
+	Restore  Fate
+	Purpose  string
+}
+
+// Level is the directory that contains an entry.
+type Level int
+
+// The levels.
+const (
+	OfNode   Level = iota // DATA, and DATA/group-NAME for an additional group
+	OfGroup               // groups/NAME below that
+	OfShards              // DATA, in a sharded cluster
+)
+
+// Encoding is the form of an entry's content.
+type Encoding string
+
+// The encodings.
+const (
+	Directory   Encoding = "directory"
+	Marker      Encoding = "not read"
+	Text        Encoding = "text"
+	JSON        Encoding = "JSON"
+	YAML        Encoding = "YAML"
+	Checksummed Encoding = "checksummed"
+	TwoCopies   Encoding = "checksummed, twice"
+)
+
+// Response is what a start does about a damaged entry.
+type Response string
+
+// The responses.
+const (
+	Refused  Response = "refused"  // the group does not serve, and the error names the remedy
+	Repaired Response = "repaired" // from the log or a peer; if that fails, as for Refused
+	Ignored  Response = "ignored"  // the group serves
+	Nested   Response = "by entry" // it depends on which of its entries is damaged
+)
+
+// Fate is what a restore of the group does with an entry.
+type Fate string
+
+// The fates.
+const (
+	Kept       Fate = "kept"
+	MovedAside Fate = "moved aside"
+	Rebuilt    Fate = "rebuilt" // moved aside, and the restored copy has its own
+)
+
+// Entries lists all that a data directory may contain, except for sockets. A file whose name ends
+// in ".new" is an unfinished replacement, and is ignored.
+var Entries = []Entry{
+	{OfNode, LockFile, Marker, Ignored, Kept,
+		"Allows one process for each directory"},
+	{OfNode, IdentityFile, TwoCopies, Refused, Rebuilt,
+		"Cluster, node and incarnation"},
+	{OfNode, Reserve, Marker, Ignored, MovedAside,
+		"Space for a clean shutdown on a full disk"},
+	{OfNode, Invitation, YAML, Refused, MovedAside,
+		"The settings that the node received when it joined"},
+	{OfNode, RestoreRecord, JSON, Refused, Rebuilt,
+		"The request and outcome of a restore under the cluster's own name"},
+	{OfNode, RestoredWithNode, Marker, Ignored, MovedAside,
+		"The group was restored along with its node"},
+	{OfNode, Events, Directory, Ignored, MovedAside,
+		"The event journal, with operator actions in separate files"},
+	{OfNode, Drill, Directory, Ignored, MovedAside,
+		"The fork of a running drill"},
+	{OfNode, FormerDataNode, Directory, Ignored, MovedAside,
+		"On a witness: the files of an earlier start as a single node without data"},
+	{OfNode, Staging, Directory, Ignored, Kept,
+		"The copy that a restore is building"},
+	{OfNode, Restoring, Directory, Refused, Kept,
+		"An unfinished restore; the group does not start while it exists"},
+	{OfNode, AsidePrefix + "*", Directory, Ignored, Kept,
+		"On a volume: the data that `restore --force` has replaced"},
+	{OfNode, "lost+found", Directory, Ignored, Kept,
+		"Belongs to the file system"},
+	{OfNode, GroupDirPrefix + "*", Directory, Nested, Kept,
+		"The data directory of an additional group"},
+	{OfNode, Groups, Directory, Nested, Rebuilt,
+		"Has the directory of the group"},
+
+	{OfGroup, Epoch, TwoCopies, Refused, Rebuilt,
+		"Epochs, and the nodes that they were granted to (R3)"},
+	{OfGroup, Members, TwoCopies, Refused, Rebuilt,
+		"The membership record and the history id (R16)"},
+	{OfGroup, Origin, TwoCopies, Refused, MovedAside,
+		"Which epochs had a shared token store or consent to data loss, or began a group (R23)"},
+	{OfGroup, Seen, Checksummed, Refused, MovedAside,
+		"The last known log position of each peer"},
+	{OfGroup, Token, Directory, Refused, MovedAside,
+		"The files of the token store; `raft` has the token log"},
+	{OfGroup, Log, Directory, Repaired, Rebuilt,
+		"Segments, and the files `clean`, `intent`, `doubt` and `epochs`"},
+	{OfGroup, State, Directory, Repaired, Rebuilt,
+		"The Pebble database; it has a file `WRONG` once `verify` has found it wrong"},
+	{OfGroup, NewState, Directory, Repaired, MovedAside,
+		"A complete snapshot that waits for its installation"},
+	{OfGroup, Replacement + "*", Directory, Ignored, MovedAside,
+		"A state that is about to replace `state`; it has a suffix while it is built"},
+	{OfGroup, "*.damaged", Directory, Ignored, MovedAside,
+		"A damaged state, kept until there is a valid one"},
+	{OfGroup, SuspectState, Marker, Ignored, MovedAside,
+		"Makes the next start verify every block of the state"},
+	{OfGroup, Checkpoints, Directory, Ignored, MovedAside,
+		"Checkpoints from which standbys are being seeded"},
+	{OfGroup, Ring, Directory, Ignored, MovedAside,
+		"Recent local checkpoints"},
+	{OfGroup, Incoming, Directory, Ignored, MovedAside,
+		"A snapshot that is being received"},
+	{OfGroup, IncomingBackup, Directory, Ignored, MovedAside,
+		"A backup that is being downloaded"},
+	{OfGroup, Diverged, Directory, Ignored, MovedAside,
+		"Records that were removed from the log (R9)"},
+	{OfGroup, SeededFromArchive, Marker, Ignored, MovedAside,
+		"The state is from the archive, whose log is yet to be fetched"},
+	{OfGroup, ShipHistory, Text, Ignored, MovedAside,
+		"The history that a log-shipping standby copies; it follows no other"},
+	{OfGroup, ShipEnded, Marker, Ignored, MovedAside,
+		"A log-shipping standby has been promoted"},
+	{OfGroup, Moved, JSON, Refused, MovedAside,
+		"The state in a reshard, if the group is not a shard"},
+	{OfGroup, Maintenance, JSON, Refused, MovedAside,
+		"A pause of automatic failover"},
+	{OfGroup, Hold, JSON, Ignored, MovedAside,
+		"The state is held, also if the file is damaged"},
+	{OfGroup, Switchover, JSON, Ignored, MovedAside,
+		"A scheduled switchover; damage cancels it"},
+
+	{OfShards, SealsPrefix + "*", Checksummed, Refused, Kept,
+		"The seals of restores on a shard, and the outcomes of this node's restores"},
+	{OfShards, MovedPrefix + "*", JSON, Refused, Kept,
+		"The state of a shard in a reshard"},
+	{OfShards, DirectoryCache, JSON, Ignored, Kept,
+		"The cached members of all shards"},
+	{OfShards, Machines, JSON, Ignored, Kept,
+		"Machines that have left all groups or were removed; other nodes report them too"},
+	{OfShards, ReplacedHistories, JSON, Ignored, Kept,
+		"Histories that a restore has replaced; other nodes report them too"},
+	{OfShards, Replaced, Directory, Ignored, Kept,
+		"The copies of those histories"},
+	{OfShards, Removed, Directory, Ignored, Kept,
+		"The copies of shards that have left this node"},
+	{OfShards, RestoringPrefix + "*", Directory, Ignored, Kept,
+		"A shard that is being restored in place"},
+	{OfShards, RestoredPrefix + "*", Directory, Nested, Kept,
+		"That shard, once its restore is committed"},
+	{OfShards, JoiningPrefix + "*", Directory, Ignored, Kept,
+		"The directory of a shard that moves here, while it is being created"},
+}
+
+// Lookup returns the first entry of the given levels that matches a name.
+func Lookup(name string, levels ...Level) (e Entry, found bool) {
+	for _, e := range Entries {
+		matches, _ := path.Match(e.Pattern, name) // the patterns are valid
+		if matches && slices.Contains(levels, e.Level) {
+			return e, true
+		}
+	}
+	return Entry{}, false
+}
