@@ -357,22 +357,30 @@ func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progres
 }
 
 func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {
-	out, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	err = a.CopyFileTo(ctx, f, out)
-	return errors.Join(err, out.Sync(), out.Close())
+	return a.tryCopies(ctx, f.Object, func(id string) error {
+		out, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		err = a.checkObject(ctx, f, id, out)
+		return errors.Join(err, out.Sync(), out.Close())
+	})
 }
 
 // CopyFileTo writes the content of a backup file to w and verifies its hash. The data is valid only
-// if Read returns nil.
+// if it returns nil. It reads a numbered copy twice, because w cannot take another attempt.
 func (a *Archive) CopyFileTo(ctx context.Context, f File, w io.Writer) error {
-	id, _, err := a.locate(ctx, f.Object)
+	var chosen string
+	err := a.tryCopies(ctx, f.Object, func(id string) error {
+		if chosen = id; id == f.Object { // the last one
+			return nil
+		}
+		return a.checkObject(ctx, f, id, io.Discard)
+	})
 	if err != nil {
 		return err
 	}
-	return a.checkObject(ctx, f, id, w)
+	return a.checkObject(ctx, f, chosen, w)
 }
 
 // checkObject copies a file's object to w and verifies its hash and size.
@@ -396,11 +404,11 @@ func (a *Archive) checkObject(ctx context.Context, f File, id string, w io.Write
 
 // auditObject verifies a file's object, and notes damage so that no backup reuses it (R26).
 func (a *Archive) auditObject(ctx context.Context, f File) error {
-	id, _, err := a.locate(ctx, f.Object)
-	if err != nil {
-		return err
-	}
-	err = a.checkObject(ctx, f, id, io.Discard)
+	return a.tryCopies(ctx, f.Object, func(id string) error { return a.auditCopy(ctx, f, id) })
+}
+
+func (a *Archive) auditCopy(ctx context.Context, f File, id string) error {
+	err := a.checkObject(ctx, f, id, io.Discard)
 	if !errors.Is(err, ErrDamaged) {
 		return err
 	}

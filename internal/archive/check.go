@@ -112,10 +112,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, f := range objects {
 		check(f.Object, f.Size, func() error {
-			i, err := a.statObject(gctx, f.Object)
-			if want := a.storedSize(f.Size); err == nil && i.Size != want {
-				err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, f.Object, i.Size, want)
-			}
+			i, err := a.statObject(gctx, f)
 			if err == nil && !i.Expires.IsZero() {
 				mu.Lock()
 				if r.Expires.IsZero() || i.Expires.Before(r.Expires) {

@@ -1,10 +1,12 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -32,49 +34,71 @@ func contentOf(id string) string {
 	return object
 }
 
-// locate returns the id to use for a [File.Object], and the number of its next copy. It prefers the
-// last copy, unless an earlier release has written the object again since.
-func (a *Archive) locate(ctx context.Context, object string) (id string, next int, err error) {
-	var last ObjectInfo
+// locate returns the ids that may have the content of a [File.Object]: its copies, the last one
+// first, and then the object itself. It also returns the number of the next copy.
+func (a *Archive) locate(ctx context.Context, object string) (ids []string, next int, err error) {
+	ids = []string{object}
 	number := 0
 	prefix := objectName(object + ".")
-	err = a.listAfter(ctx, prefix, "", func(name string, i ObjectInfo) (err error) {
-		last = i
+	err = a.listAfter(ctx, prefix, "", func(name string, _ ObjectInfo) (err error) {
 		number, err = strconv.Atoi(name[len(prefix):])
+		ids = append(ids, copyID(object, number))
 		return err
 	})
-	next = number + 1
-	if err != nil || number == 0 {
-		return object, next, err
+	slices.Reverse(ids)
+	return ids, number + 1, err
+}
+
+// tryCopies calls use for each id of an object, until one is not damaged, cold or missing. If all
+// are, it returns the first error.
+func (a *Archive) tryCopies(ctx context.Context, object string, use func(id string) error) error {
+	ids, _, first := a.locate(ctx, object)
+	if first != nil {
+		return first
 	}
-	original, err := a.store.Stat(ctx, a.objectKey(objectName(object)))
-	if errors.Is(err, ErrNotFound) || (err == nil && !original.Modified.After(last.Modified)) {
-		return copyID(object, number), next, nil
+	for _, id := range ids {
+		err := use(id)
+		if !isUnusable(err) {
+			return err
+		}
+		first = cmp.Or(first, err)
 	}
-	return object, next, err
+	return first
+}
+
+func isUnusable(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrCold) || errors.Is(err, ErrNotFound)
 }
 
 func copyID(object string, number int) string { return fmt.Sprintf("%s.%08d", object, number) }
 
-// statObject is [Archive.statReadable] for a [File.Object].
-func (a *Archive) statObject(ctx context.Context, object string) (ObjectInfo, error) {
-	id, _, err := a.locate(ctx, object)
-	if err != nil {
-		return ObjectInfo{}, err
-	}
-	return a.statReadable(ctx, objectName(id))
+// statObject describes a readable copy of a file's object that has the right size.
+func (a *Archive) statObject(ctx context.Context, f File) (i ObjectInfo, err error) {
+	err = a.tryCopies(ctx, f.Object, func(id string) (err error) {
+		i, err = a.statReadable(ctx, objectName(id))
+		if want := a.storedSize(f.Size); err == nil && i.Size != want {
+			err = fmt.Errorf("%w: object %s has %d bytes, want %d", ErrDamaged, id, i.Size, want)
+		}
+		return err
+	})
+	return i, err
 }
 
-// DamagedObjects returns each [File.Object] that is noted as damaged and has not been replaced.
+// DamagedObjects returns each [File.Object] that is noted as damaged and has no other copy.
 func (a *Archive) DamagedObjects(ctx context.Context, notes Notes) (map[string]bool, error) {
 	damaged := map[string]bool{}
 	for noted := range notes.Damaged {
-		id, _, err := a.locate(ctx, contentOf(noted))
-		if err != nil {
+		err := a.tryCopies(ctx, contentOf(noted), func(id string) error {
+			if notes.Damaged[id] {
+				return ErrDamaged
+			}
+			_, err := a.statReadable(ctx, objectName(id))
+			return err
+		})
+		if isUnusable(err) {
+			damaged[contentOf(noted)] = true
+		} else if err != nil {
 			return damaged, err
-		}
-		if id == noted {
-			damaged[contentOf(id)] = true
 		}
 	}
 	return damaged, nil

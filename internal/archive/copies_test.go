@@ -47,6 +47,9 @@ func TestDamagedObjectIsCopied(t *testing.T) {
 			object := all[2].Files[0].Object
 			for _, id := range []string{object, copyID(object, 1)} {
 				s.flip(a, objectName(id))
+				if s.noDelete && id != object { // the first repair has also replaced the object
+					s.flip(a, objectName(object))
+				}
 				if _, err := a.Check(t.Context(), true, nil); !errors.Is(err, ErrDamaged) {
 					t.Fatal(err)
 				}
@@ -86,7 +89,7 @@ func TestCopiesExpire(t *testing.T) {
 }
 
 // Release 0.4.0 knows no copies, so its backups rely on the object that it has written.
-func TestRewrittenObjectIsPreferred(t *testing.T) {
+func TestRewrittenObjectIsRead(t *testing.T) {
 	s := &ruledStore{lockedFor: 10 * day, coldAfter: day, coldOnly: "/copies/"}
 	withRules(t, s, func(t *testing.T, a *Archive, all []Backup) {
 		<-time.After(8 * day)
@@ -95,4 +98,28 @@ func TestRewrittenObjectIsPreferred(t *testing.T) {
 		must(t, s.Renew(t.Context(), a.objectKey(objectName(b.Files[0].Object))))
 		must(t, readBack(t, a, b))
 	})
+}
+
+// R26: one intact copy suffices, whichever it is, and expiry keeps it.
+func TestAnyIntactCopyIsRead(t *testing.T) {
+	for intact := range 3 {
+		s := &ruledStore{lockedFor: 10 * day}
+		withRules(t, s, func(t *testing.T, a *Archive, all []Backup) {
+			var b Backup
+			for range 2 {
+				<-time.After(8 * day)
+				b = backUpAgain(t, a, all)
+			}
+			<-time.After(11 * day)
+			object := b.Files[0].Object
+			for i, id := range []string{object, copyID(object, 1), copyID(object, 2)} {
+				if i != intact {
+					s.flip(a, objectName(id))
+				}
+			}
+			_, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1})
+			must(t, errors.Join(err, readBack(t, a, b)))
+			must(t, a.FetchBackup(t.Context(), b, t.TempDir(), nil))
+		})
+	}
 }

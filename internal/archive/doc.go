@@ -6,7 +6,7 @@
 //	  history/ID                     empty; names the history that the archive belongs to
 //	  objects/ab/abcdef…             state files, content-addressed and uploaded only once
 //	  copies/abcdef….N               the same content again, if the store refuses to replace an
-//	                                 object; N has 8 digits, and the highest counts
+//	                                 object; N has 8 digits, and readers try the highest first
 //	  backups/LSN-ID.json            backup manifest (position, digest, files); written
 //	                                 last, so a backup is either complete or absent
 //	  log/FIRST-LAST-EPOCH-PREV-END  frames, exactly as on disk and on the wire; PREV and

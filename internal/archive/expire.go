@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"time"
@@ -256,7 +257,7 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 		err = e.list(ctx, copiesFolder, removeUnused)
 	}
 	if err == nil {
-		err = e.removeReplacedCopies(ctx, used)
+		err = e.removeReplacedCopies(ctx)
 	}
 	if err == nil {
 		err = e.checkConcurrentBackups(ctx, gone)
@@ -283,17 +284,29 @@ func (e *expiry) removeObject(ctx context.Context, i ObjectInfo) error {
 	return e.removeIfAllowed(ctx, damagedNote(id))
 }
 
-// removeReplacedCopies removes each copy of a used object whose successor is older than the grace
-// period. The object itself stays, because earlier releases read only that.
-func (e *expiry) removeReplacedCopies(ctx context.Context, used map[string]bool) error {
+// removeReplacedCopies removes each copy of a kept object whose successor is intact, and older than
+// the grace period. The object itself stays, because earlier releases read only that.
+func (e *expiry) removeReplacedCopies(ctx context.Context) error {
+	files := map[string]File{}
+	for _, b := range e.kept {
+		for _, f := range b.Files {
+			files[f.Object] = f
+		}
+	}
 	var last ObjectInfo
 	return e.list(ctx, copiesFolder, func(name string, i ObjectInfo) error {
 		previous := last
 		last = i
 		id := path.Base(name)
-		replaces := used[contentOf(id)] && contentOf(id) == contentOf(path.Base(previous.Key))
-		if !replaces || e.notes.Damaged[id] || time.Since(i.Modified) < e.policy.Grace {
+		f, kept := files[contentOf(id)]
+		replaces := kept && f.Object == contentOf(path.Base(previous.Key))
+		if !replaces || time.Since(i.Modified) < e.policy.Grace {
 			return nil
+		}
+		if err := e.checkObject(ctx, f, id, io.Discard); isUnusable(err) {
+			return nil
+		} else if err != nil {
+			return err
 		}
 		return e.removeObject(ctx, previous)
 	})
@@ -326,7 +339,7 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 			if !gone[f.Object] {
 				continue
 			}
-			if _, err := a.statObject(ctx, f.Object); err != nil {
+			if _, err := a.statObject(ctx, f); err != nil {
 				return fmt.Errorf("backup %s ran during the expiry and now lacks an object, so run replctl backup create again: %w", b.ID, err)
 			}
 		}

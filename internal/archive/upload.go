@@ -35,10 +35,11 @@ func (u *uploader) upload(ctx context.Context, path string, f *File) (int64, err
 		}
 		f.Object = hexSum(h)
 	}
-	id, next, err := u.locate(ctx, f.Object)
+	ids, next, err := u.locate(ctx, f.Object)
 	if err != nil {
 		return 0, err
 	}
+	id := ids[0]
 	if !u.damaged[id] {
 		if reused, err := u.reuse(ctx, id, f.Size); reused || err != nil {
 			return 0, err
