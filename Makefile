@@ -125,6 +125,10 @@ demo-scale: ## spread four shards from three nodes to four while 16 clients writ
 demo-reshard: build ## turn one shard into four while 16 clients write, and kill an active of each cluster
 	$(call run_demo,TestReshardDemo)
 
+.PHONY: demo-disaster
+demo-disaster: build ## destroy all machines and restore them for an unchanged application, with one shard and with three
+	$(call run_demo,TestDisasterDemo)
+
 .PHONY: demo-move
 demo-move: ## migrate 1 M keys from Redis and back while 16 clients write (needs redis-server)
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/moving.test ./test/migration
@@ -152,7 +156,7 @@ test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race 
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
 	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -times bin/times-e2e.tsv -alone repld/test/torture ./test/e2e ./... -- \
 	  -p 3 -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
-	$(MAKE) -j1 demo demo-reshard redis-suite $(if $(SHORT),,torture)
+	$(MAKE) -j1 demo redis-suite $(if $(SHORT),,demo-reshard demo-disaster torture)
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
 	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- -race -short -timeout 20m

@@ -34,7 +34,7 @@ func (f *archiveFlags) register(cmd *cobra.Command) {
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
-	p.UintVar(&f.generation, "generation", 0, "if a shard has been restored in place, the `number` of its history in the archive, from 1 (default: the newest)")
+	p.UintVar(&f.generation, "generation", 0, "if a group has been restored under its own name, the `number` of its history in the archive, from 1 (default: the newest)")
 }
 
 func (f *archiveFlags) options() archive.Options {

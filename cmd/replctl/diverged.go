@@ -100,7 +100,7 @@ func (a *app) findDiverged(ctx context.Context, args []string) ([]admin.Diverged
 
 func divergedTable(w io.Writer, all []admin.DivergedSuffix) {
 	if len(all) == 0 {
-		fmt.Fprintln(w, "no quarantined records")
+		fmt.Fprintln(w, "no quarantined records on this node; other nodes keep their own")
 		return
 	}
 	rows := make([][]string, 0, len(all))

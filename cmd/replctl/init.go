@@ -40,6 +40,9 @@ password and authorities, so clients need no new credentials, and by default its
 To run it on the same machines, add --instance: it then uses /etc/repld-NAME, /var/lib/repld-NAME,
 /run/repld-NAME and the unit repld@NAME, and by default the old ports plus 100.
 
+With --from and the old cluster's own name, the folders are for replctl restore --whole-cluster on
+other machines. They also keep its ports, slots and archive.
+
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
 		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness

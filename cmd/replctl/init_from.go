@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -17,17 +18,14 @@ func initReplacement(w io.Writer, c *setup.Cluster, dir string, flags *pflag.Fla
 	if err != nil {
 		return usageError("set --from to the folder that replctl init wrote for the old cluster: %v", err)
 	}
-	inherit := func(flag string, value *int, inherited int) {
-		if !flags.Changed(flag) {
-			*value = inherited
-		}
+	if c.From = old; c.Relocates() {
+		return initRelocation(w, c, flags)
 	}
 	defaults := old.Defaults(c.Instance)
-	inherit("shards", &c.Shards, defaults.Shards)
-	inherit("port", &c.Port, defaults.Port)
-	inherit("client-port", &c.ClientPort, defaults.ClientPort)
-	inherit("sentinel-port", &c.SentinelPort, defaults.SentinelPort)
-	c.From = old
+	inherit(flags, "shards", &c.Shards, defaults.Shards)
+	inherit(flags, "port", &c.Port, defaults.Port)
+	inherit(flags, "client-port", &c.ClientPort, defaults.ClientPort)
+	inherit(flags, "sentinel-port", &c.SentinelPort, defaults.SentinelPort)
 	if err := c.WriteFiles(); err != nil {
 		return err
 	}
@@ -65,5 +63,46 @@ If settings, password or users were changed on the nodes of %[5]s since init, ch
 		fmt.Fprintf(w, "WARNING: %s lacks these options of %s: %s. Clients that rely on them need the new nodes' addresses.\n",
 			c.Name, old, strings.Join(flags, ", "))
 	}
+	return err
+}
+
+// inherit sets the value of a flag that was not given.
+func inherit[T any](flags *pflag.FlagSet, name string, value *T, inherited T) {
+	if !flags.Changed(name) {
+		*value = inherited
+	}
+}
+
+// initRelocation writes the folders with which the old cluster is restored on other machines.
+func initRelocation(w io.Writer, c *setup.Cluster, flags *pflag.FlagSet) error {
+	old := c.From.Settings()
+	inherit(flags, "shards", &c.Shards, old.Shards)
+	inherit(flags, "copies", &c.Copies, old.Copies)
+	inherit(flags, "port", &c.Port, old.Port)
+	inherit(flags, "client-port", &c.ClientPort, old.ClientPort)
+	inherit(flags, "forward-port", &c.ForwardPort, old.ForwardPort)
+	inherit(flags, "sentinel-port", &c.SentinelPort, old.SentinelPort)
+	inherit(flags, "address", &c.Address, old.Address)
+	inherit(flags, "also", &c.ExtraNames, old.ExtraNames)
+	inherit(flags, "archive", &c.Archive, old.Archive)
+	if old.Archive != "" {
+		c.BackupEvery, c.Retain = old.BackupEvery, old.Retain
+	}
+	if err := c.WriteFiles(); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "%s has the folders that restore %s on other machines. For each node:\n\n",
+		c.Dir, c.Name)
+	for _, n := range c.Nodes {
+		fmt.Fprintf(w, "  %s\n", copyFolderCommand(c, n))
+	}
+	_, err := fmt.Fprintf(w, `
+  chown -R repld: %s
+  replctl restore %s --whole-cluster --latest   # on that node, before any node starts
+
+Only the settings that init writes were copied, so add your own again.
+Clients keep their credentials, and find the new addresses in %s.
+`, c.Paths().Config, c.Paths().Data, filepath.Join(c.Dir, setup.UsersDir))
+	printArchiveKey(w, c)
 	return err
 }

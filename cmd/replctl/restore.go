@@ -19,6 +19,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/clusterrestore"
 	"repld/internal/operate/escape"
 	"repld/wal"
 )
@@ -29,15 +30,19 @@ func (a *app) restoreCmd() *cobra.Command {
 	var lsn, epoch uint64
 	var at string
 	var shard shardRestoreFlags
-	latest := false
+	var latest, whole bool
 	cmd := &cobra.Command{
 		Use:   "restore [DIR]",
 		Short: "Restore a data directory from an archive to a point in time",
-		Long: `Restore the newest usable backup before the recovery target into DIR, and replay the archived log up to
-the target. A log that is complete needs no backup. DIR must be empty or a new volume. The result is a new single-node cluster. It needs a
-different cluster name (--as), so that old and new nodes cannot join each other by mistake. Start it
-with that name in its configuration; its epochs are higher than those of the old cluster. You can
-then add empty nodes as usual.
+		Long: `Restore the newest usable backup before the recovery target into DIR, and replay the archived log up
+to the target. A log that is complete needs no backup. DIR must be empty or a new volume.
+
+With --whole-cluster, the cluster returns under its own name, and clients keep their settings. Stop
+all nodes, install the folders that replctl init wrote, run the same command on every machine, and
+start the nodes. Former nodes that share the archive then stop, so DO NOT USE IT FOR A REHEARSAL.
+
+With --as, the result is the only node of a new cluster, which cannot join the old one by mistake.
+Start it with that name in its configuration. You can then add empty nodes as usual.
 
 All groups are restored, each additional one to DIR/group-NAME. With --group, DIR is the directory of
 that group. --to-lsn, --epoch and --backup concern one group. The output names any group that is left
@@ -60,7 +65,8 @@ You can interrupt and repeat the command. A node does not start in a partly rest
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
-		Example: `  replctl restore /var/lib/repld --from file:///backup/repld --of shop --as shop-2 --node a --latest
+		Example: `  replctl restore /var/lib/repld --whole-cluster --latest
+  replctl restore /tmp/look --from file:///backup/repld --of shop --as shop-look --node a --latest
   replctl restore /tmp/look --config repld.yml --as shop-look --to-time 2026-11-24T14:01:00Z
   replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033
   replctl restore --in-place --group g1 --to-time 10m --force`,
@@ -93,6 +99,14 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
+			if whole {
+				if later, _ := parseTime(at, a.now().Add(time.Hour)); !later.Equal(o.ToTime) {
+					return usageError("all machines need the same target; use --to-time %s",
+						o.ToTime.UTC().Format(time.RFC3339))
+				}
+				return a.restoreCluster(cmd.Context(), *f,
+					clusterrestore.Options{Copy: o, GiveUp: shard.giveUp})
+			}
 			if o.InPlace {
 				return a.restoreShard(cmd.Context(), *f, o, shard, latest)
 			} else if shard.members != nil || shard.giveUp != nil || shard.alone || shard.plan {
@@ -117,9 +131,14 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.StringSliceVar(&shard.members, "members", nil, "with --in-place, the group's `nodes`, such as a,b,w:witness (default: its current members)")
 	p.BoolVar(&shard.alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
 	p.StringSliceVar(&shard.giveUp, "give-up", nil,
-		"with --in-place, proceed without sealing these `nodes`, and lose the writes that only they have")
+		"with --in-place or --whole-cluster, lose the writes that only these `nodes` have")
 	p.BoolVar(&shard.plan, "plan", false,
 		"with --in-place, build the copy and show what --force would give up, but change nothing")
+	p.BoolVar(&whole, "whole-cluster", false,
+		"restore this machine's part of a stopped cluster, under the cluster's own name")
+	for _, other := range []string{"in-place", "as", "node", "members", "alone", "plan"} {
+		cmd.MarkFlagsMutuallyExclusive("whole-cluster", other)
+	}
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
@@ -139,7 +158,8 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	}
 	o.Of, o.Node = plan.SourceCluster(), cmp.Or(o.Node, node)
 	if o.Cluster == "" || o.Cluster == o.Of || o.Node == "" {
-		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME", o.Of)
+		return usageError("specify --as NAME (a cluster name other than %q) and --node NAME, "+
+			"or --whole-cluster to keep the name", o.Of)
 	}
 	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.CopyHasPartialImport(v) }
 	out, err := plan.Run(ctx, o)
@@ -148,14 +168,21 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 			for _, r := range out.Groups {
 				restoreText(w, r, latest)
 				fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
+				if r.SlotSpace != "" {
+					fmt.Fprintf(w, "  in cluster mode, also set slot_space: %q\n", r.SlotSpace)
+				}
 			}
 			omittedText(w, out.Omitted, plan.Misplaced)
 		}), err)
 	}
-	if err == nil && slices.ContainsFunc(out.Groups, func(r restore.Result) bool { return r.PartialImport }) {
+	return cmp.Or(withRestoreCode(err), checkPartialImport(out.Groups))
+}
+
+func checkPartialImport(restored []restore.Result) error {
+	if slices.ContainsFunc(restored, func(r restore.Result) bool { return r.PartialImport }) {
 		return &exitCodeError{code: exitDegraded, err: errPartialImport}
 	}
-	return withRestoreCode(err)
+	return nil
 }
 
 // withRestoreCode gives the error of a restore its exit code.
@@ -186,6 +213,10 @@ func restoreText(w io.Writer, r restore.Result, latest bool) {
 	}
 	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
+	if r.Generation > 1 {
+		fmt.Fprintf(w, "  the target is in generation %d of the archive, which began with a restore; "+
+			"see --generation\n", r.Generation)
+	}
 	if r.Users != nil {
 		fmt.Fprintf(w, "  replicated users, as they were then: %s\n", escape.Line(strings.Join(r.Users, ", ")))
 		fmt.Fprintln(w, "  repeat any later removal or change of password; see replctl user")

@@ -8,10 +8,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 )
@@ -26,34 +28,52 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 		}
 		if !hasOnlyDefaultGroup(configured) {
 			for _, l := range configured {
-				g := archiveFlags{
-					url:        f.url,
-					cluster:    cmp.Or(f.cluster, l.Cluster),
-					group:      l.Group,
-					keyFile:    f.keyFile,
-					generation: f.generation,
-				}
-				if g.url == "" {
-					g.url, g.keyFile = l.ArchiveURL, cmp.Or(g.keyFile, l.ArchiveKeyFile)
-				}
-				all, node = append(all, restoreTargetIn(dir, g)), l.Node
+				all = append(all, restoreTargetIn(dir, f.forGroup(l)))
 			}
-			return all, node, nil
+			first := f.forGroup(configured[0])
+			if first.cluster != configured[0].Cluster || f.url != "" {
+				all, err = addArchivedGroups(ctx, all, first, dir)
+			}
+			return all, configured[0].Node, err
 		}
 	}
 	if node, err = a.fillArchiveFlags(ctx, &f); err != nil {
 		return nil, "", err
 	}
+	if all, err = addArchivedGroups(ctx, nil, f, dir); all == nil {
+		all = append(all, restoreTargetIn(dir, f)) // opening the archive says what is missing
+	}
+	return all, node, err
+}
+
+// addArchivedGroups adds the groups that only the archive knows. Those of another cluster need not
+// be the configured ones.
+func addArchivedGroups(
+	ctx context.Context, all []restore.Target, f archiveFlags, dir string,
+) ([]restore.Target, error) {
+	if f.url == "" {
+		return all, nil
+	}
 	found, err := archive.Find(ctx, f.url, f.cluster)
 	if errors.Is(err, archive.ErrNotFound) {
-		// Opening the archive says what is missing.
-		return []restore.Target{restoreTargetIn(dir, f)}, node, nil
+		return all, nil
 	}
 	for _, l := range found {
 		f.group = l.Group
-		all = append(all, restoreTargetIn(dir, f))
+		if !slices.ContainsFunc(all, func(t restore.Target) bool { return t.Archive.Group == l.Group }) {
+			all = append(all, restoreTargetIn(dir, f))
+		}
 	}
-	return all, node, err
+	return all, err
+}
+
+// forGroup returns the flags with the values of a configured group in place of the unset ones.
+func (f archiveFlags) forGroup(l admin.Locations) archiveFlags {
+	f.cluster, f.group = cmp.Or(f.cluster, l.Cluster), l.Group
+	if f.url == "" {
+		f.url, f.keyFile = l.ArchiveURL, cmp.Or(f.keyFile, l.ArchiveKeyFile)
+	}
+	return f
 }
 
 func restoreTargetIn(nodeDir string, f archiveFlags) restore.Target {

@@ -77,32 +77,43 @@ func (a *app) configureShardRestore(o *inplace.Options) error {
 	}
 	switch abs, _ := filepath.Abs(o.Copy.Dir); {
 	case !c.Sharded():
-		return usageError("--in-place is for one group of a sharded cluster; use --as NAME")
+		return usageError("--in-place is for one group of a sharded cluster; use --as NAME or --whole-cluster")
 	case process.Role == config.RoleWitness:
 		return usageError("node %s is a witness; run the command on a data node", c.Node)
 	case o.Node == nil && abs != c.Data:
 		return usageError("with --in-place, omit DIR, or give %s", c.Data)
 	}
 	o.Copy.Cluster, o.Copy.Node, o.Copy.Group = c.Cluster, c.Node, c.Group
-	o.Group = inplace.Group{
-		SlotSpace:     c.SlotSpace,
-		FirstMembers:  c.FirstMembers(),
-		DataDir:       c.Data,
-		RestoringDir:  c.RestoringDir(),
-		ReplacedDir:   c.ReplacedDir(),
-		DiskReserve:   int64(process.Disk.Reserve),
-		ChooseMembers: shardSettings{process: process, settings: c, running: o.Node != nil}.chooseMembers,
-	}
-	if c.Archive.URL != "" {
-		o.Group.OpenArchive = func(ctx context.Context) (*archive.Archive, error) { return a.openArchive(ctx, new(archiveFlags)) }
-	}
-	return nil
+	l, err := selectGroup(process.Locations(), c.Group)
+	own := archiveFlags{}.forGroup(l)
+	o.Group = shardSettings{process, c, o.Node != nil}.group(own.options())
+	return err
 }
 
 // shardSettings derives the membership of a restored group from the configuration.
 type shardSettings struct {
 	process, settings *config.Config // of the node, and of the group
 	running           bool           // the node runs
+}
+
+// group describes the group, which writes the archive own.
+func (s shardSettings) group(own archive.Options) inplace.Group {
+	c := s.settings
+	g := inplace.Group{
+		SlotSpace:     c.SlotSpace,
+		FirstMembers:  c.FirstMembers(),
+		DataDir:       c.Data,
+		RestoringDir:  c.RestoringDir(),
+		ReplacedDir:   c.ReplacedDir(),
+		DiskReserve:   int64(s.process.Disk.Reserve),
+		ChooseMembers: s.chooseMembers,
+	}
+	if own.URL != "" {
+		g.OpenArchive = func(ctx context.Context) (*archive.Archive, error) {
+			return archive.Open(ctx, own)
+		}
+	}
+	return g
 }
 
 // chooseMembers makes the local node the only member, with the others to be added.

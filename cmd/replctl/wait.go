@@ -116,6 +116,8 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 			return fmt.Errorf("%s does not answer", n.Node)
 		case n.NotServing != "":
 			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
+		case slices.Contains(n.AlarmNames, admin.AlarmRestoredMembers):
+			return fmt.Errorf("%s is still adding the members of the restored group %s", n.Node, st.Group)
 		case st.Active == "" || n.Node == st.Active || n.Role == admin.RoleWitness:
 		case n.Link != "stream" || !n.Voter:
 			return fmt.Errorf("%s does not follow the active yet", n.Node)

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// A shard that is restored into its own cluster begins a new history under the same names. Each
+// A group that is restored into its own cluster begins a new history under the same names. Each
 // history has a generation of the archive, so that none is mixed with another (R23) and no
 // configuration has to change.
 
@@ -19,6 +19,10 @@ const generationsFolder = "generations/"
 // formatSuperseded replaces [Format] in about.json of a generation that has a successor. Releases
 // that know no generations then refuse the archive, instead of restoring the replaced history.
 const formatSuperseded = 101
+
+// formatSupersededDefault does the same for the group default, in which release 0.4.0 looks for no
+// generations.
+const formatSupersededDefault = 102
 
 // generationFolder returns the folder of a generation, relative to that of the group.
 func generationFolder(n int) string {
@@ -49,9 +53,6 @@ func (a *Archive) Superseded(ctx context.Context) (bool, error) {
 // newestGeneration needs one listing for each generation.
 func (a *Archive) newestGeneration(ctx context.Context) (int, error) {
 	newest, base := 1, path.Join(a.o.Cluster, a.o.Group)+"/"
-	if a.o.Group == "default" { // never a shard
-		return newest, nil
-	}
 	for after := ""; ; {
 		err := a.store.List(ctx, base+generationsFolder, after, func(i ObjectInfo) error {
 			n, name := splitGeneration(strings.TrimPrefix(i.Key, base))
@@ -86,11 +87,14 @@ func (a *Archive) BeginGeneration(ctx context.Context, id string) (*Archive, err
 		return nil, err
 	}
 	about.Format = formatSuperseded
+	if a.o.Group == "default" {
+		about.Format = formatSupersededDefault
+	}
 	text, err := encodeChecksummed(about)
 	if err == nil {
 		err = a.putPlain(ctx, metadataName, text)
 	}
-	if err != nil && !IsRefused(err) { // only releases before 0.4.0 need the mark
+	if err != nil && !IsRefused(err) { // only earlier releases need the mark
 		return nil, err
 	}
 	if err := next.ensureEmpty(ctx, label); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"repld/internal/base/secret"
@@ -71,7 +72,7 @@ func (a *Archive) readMetadata(ctx context.Context, fingerprint string) error {
 		return fmt.Errorf("about.json of the archive: %w", err)
 	}
 	switch {
-	case have.Format != Format && have.Format != formatSuperseded:
+	case !slices.Contains([]int{Format, formatSuperseded, formatSupersededDefault}, have.Format):
 		return fmt.Errorf("%w: found %d, this version supports %d", ErrVersion, have.Format, Format)
 	case have.Cluster != o.Cluster || have.Group != o.Group:
 		return fmt.Errorf("about.json of the archive: %w: it belongs to cluster %q, group %q", ErrDamaged, have.Cluster, have.Group)

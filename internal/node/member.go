@@ -125,8 +125,9 @@ func (m *member) openMembership() (err error) {
 		return err
 	}
 	m.o.SetMembers(m.members)
-	m.origin = m.o.NewGuard()
-	return nil
+	replaced, err := m.readReplaced()
+	m.origin = m.o.NewGuard(replaced)
+	return err
 }
 
 // meshOptions returns the options for a mesh of this member. Only one mesh runs at a time. onPeer

@@ -32,6 +32,8 @@ func (n *Node) openSlots() error {
 		n.o.Client.Cluster = n.slots
 	} else if n.rejectsSlotRecord() {
 		return sharding.CheckNoSlots(n.group)
+	} else if n.o.Group != group.Default && !n.o.Sandbox {
+		n.group.Seq.CheckRecord = new(sharding.KeyGuard).Check
 	}
 	return nil
 }

@@ -31,15 +31,32 @@ func (s *Shard) openArchive(ctx context.Context) (*archive.Archive, error) {
 	return archive.Open(ctx, *o)
 }
 
-// WatchArchive marks this node's history as replaced if the archive has a later one, until ctx ends
-// (R31). It returns after the first look, and continues in the background.
-func (s *Shard) WatchArchive(ctx context.Context) {
+// WatchArchive calls replaced whenever the archive has a later history than the data directory dir,
+// until ctx ends (R31). It returns after the first look, and continues in the background. It
+// ignores errors, which the archiver reports.
+func WatchArchive(ctx context.Context, o archive.Options, dir string, replaced func(id string)) {
+	if o.URL == "" {
+		return
+	}
+	look := func() {
+		history := historyOf(dir, o.Group)
+		if history == "" {
+			return
+		}
+		ar, err := archive.Open(ctx, o)
+		if err != nil {
+			return
+		}
+		if later, _ := ar.Replaces(ctx, history); later && ctx.Err() == nil {
+			replaced(history)
+		}
+	}
 	looked := make(chan struct{})
 	go func() {
-		s.checkArchive(ctx)
+		look()
 		close(looked)
 		for sleep(ctx, archiveInterval) == nil {
-			s.checkArchive(ctx)
+			look()
 		}
 	}()
 	select {
@@ -48,19 +65,11 @@ func (s *Shard) WatchArchive(ctx context.Context) {
 	}
 }
 
-// checkArchive ignores errors, which the archiver reports.
-func (s *Shard) checkArchive(ctx context.Context) {
-	history := s.HistoryOf(s.o.DataDir)
-	if history == "" {
-		return
-	}
-	ar, err := s.openArchive(ctx)
-	if err != nil {
-		return
-	}
-	if replaced, _ := ar.Replaces(ctx, history); replaced {
+// WatchArchive runs [WatchArchive] for the shard.
+func (s *Shard) WatchArchive(ctx context.Context) {
+	WatchArchive(ctx, *s.archive.Load(), s.o.DataDir, func(history string) {
 		s.markReplaced(history)
-	}
+	})
 }
 
 // readArchive describes the group's own archive. It also returns its log if the copy may lack a

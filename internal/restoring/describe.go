@@ -101,8 +101,10 @@ func (s *Shard) asideDirs() (dirs []string, err error) {
 }
 
 // HistoryOf returns the history id of the copy in dir, or "" if it has none that can be read.
-func (s *Shard) HistoryOf(dir string) string {
-	m, err := failover.ReadMembers(vfs.Default, s.groupDir(dir))
+func (s *Shard) HistoryOf(dir string) string { return historyOf(dir, s.o.Group) }
+
+func historyOf(dir, group string) string {
+	m, err := failover.ReadMembers(vfs.Default, filepath.Join(dir, datadir.Groups, group))
 	if err != nil {
 		return ""
 	}

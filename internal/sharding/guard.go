@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"repld/internal/group"
+	"repld/internal/kv"
+	"repld/internal/redis/backend"
 )
 
 // Guard refuses the clients of a member that has no slots configured but has received a slot
@@ -37,4 +39,31 @@ func (g *Guard) Check() error {
 		g.cleared.Store(epoch)
 	}
 	return nil
+}
+
+// KeyGuard limits the writes of a single node that has the data of a shard but no slots, such as a
+// promoted log-shipping standby. A key of another slot would be invisible once the data is in a
+// sharded cluster again. The zero value is ready for use under the sequencer's lock.
+type KeyGuard struct {
+	read   bool   // the record does not change without configured slots
+	stored *claim // nil if the data is not that of a shard
+}
+
+// Check refuses a record that stores such a key.
+func (g *KeyGuard) Check(t *kv.Txn) error {
+	if !g.read {
+		text, found, err := t.Setting(recordSetting)
+		if found {
+			g.stored, _, err = decodeRecord(text)
+		}
+		if err != nil {
+			return err
+		}
+		g.read = true
+	}
+	if g.stored == nil || !t.StoresOutside(&g.stored.slots) {
+		return nil
+	}
+	return backend.Errorf("ERR", "this copy of shard %s stores only keys of slots %s in database 0; "+
+		"write the key to the group that has its slot", g.stored.group, &g.stored.slots)
 }

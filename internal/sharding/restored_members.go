@@ -11,9 +11,6 @@ import (
 	"repld/internal/operate/shardrestore"
 )
 
-// alarmRestored is raised while a restored group lacks members.
-const alarmRestored = "restored-members"
-
 // restoredInterval is how often a restored node checks whether it can add a member.
 const restoredInterval = 250 * time.Millisecond
 
@@ -21,7 +18,7 @@ const restoredInterval = 250 * time.Millisecond
 // group is complete or ctx ends. It does nothing unless this node received the restored copy.
 func (o *Owner) AddRestoredMembers(ctx context.Context) error {
 	record, err := shardrestore.ReadRecord(o.options.FS, o.options.Dir)
-	defer o.alarms.Clear(alarmRestored)
+	defer o.alarms.Clear(admin.AlarmRestoredMembers)
 	for err == nil && len(record.Add) > 0 && ctx.Err() == nil {
 		own := o.describeGroup().GroupPlacement
 		best, _ := o.directory.lookup(own.Group)
@@ -31,7 +28,7 @@ func (o *Owner) AddRestoredMembers(ctx context.Context) error {
 			err = shardrestore.WriteRecord(o.options.FS, o.options.Dir, record)
 			continue
 		}
-		o.alarms.Raise(alarmRestored, fmt.Sprintf("the restored group %s has %d of %d members: %s",
+		o.alarms.Raise(admin.AlarmRestoredMembers, fmt.Sprintf("the restored group %s has %d of %d members: %s",
 			own.Group, countMembers(own), own.Size, o.addNextMember(ctx, record.Add, own)))
 		select {
 		case <-time.After(restoredInterval):

@@ -10,4 +10,6 @@
 // the point just before it.
 //
 // `make demo-reshard` turns one shard into four under load, and kills an active of each cluster.
+//
+// `make demo-disaster` destroys all machines of a cluster, and restores it from its archive.
 package demo

@@ -116,7 +116,8 @@ func damageEntry(t *testing.T, dir string, e datadir.Entry) (path string) {
 // false if the node exits, or refuses the command because of a file.
 func serves(t *testing.T, data string, command ...any) (ok bool) {
 	config := data + ".yml"
-	text := "{cluster: shop, node: a, data: data, disk: {reserve: 1MiB}, wal: {segment_size: 1MiB}}"
+	text := "{cluster: shop, node: a, data: data, disk: {reserve: 1MiB}, wal: {segment_size: 1MiB}, " +
+		"client: {forward_wait: 100ms}}"
 	cluster.Must(t, os.WriteFile(config, []byte(text), 0o600))
 	node := proctest.Start(t, exec.Command(cluster.Binary(t, "repld"), "--config", config))
 	cluster.Until(t, time.Minute, func() error {

@@ -53,6 +53,8 @@ func TestRestoreAfterLostCoordinator(t *testing.T) {
 	cluster.Must(t, os.RemoveAll(s.file("a", "data/group-g1")))
 	s.start("a")
 	s.await("a", 4, "slots status", "")
+	s.await("a", 5, "restore --in-place --group g1 --latest --plan --config "+s.file("a", "repld.yml"),
+		"--give-up a") // until a has heard of the others
 	s.restoreG1("a", 5, "--latest --force", "--give-up a")
 	s.restoreG1("a", 0, "--latest --give-up a", "1 keys")
 	s.checkKeys("b")

@@ -25,14 +25,13 @@ var archiveRunbooks = []runbook{
 		b.do("replctl backup create")
 		b.finish()
 	}},
-	{"restore", in("backup-and-restore.md", "Restore"), func(s *site) {
+	{"restore-as", in("backup-and-restore.md", "Under another name"), func(s *site) {
 		a, b := s.start("ab", quickArchive)
-		page := s.section("Restore")
+		page := s.section("Under another name")
 		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)
 		before := time.Now().UTC().Format(time.RFC3339Nano)
 		a.redis("SET later 1", "OK")
 		a.awaitArchive()
-		latest := page.next()
 		for _, h := range []*host{a, b} {
 			h.do(page.next("2026-11-24T14:01:00Z", before, "120033", lsn))
 			h.do("repld --cluster shop-look --node " + h.Name + " --data /tmp/look &")
@@ -40,7 +39,7 @@ var archiveRunbooks = []runbook{
 			h.until("redis-cli -s /tmp/look/client.sock SET looked 1", "^OK$")
 		}
 		kill(a, b)
-		a.do(latest)
+		a.do(page.next())
 		a.do(page.says("chown -R repld: DIR", "DIR", "/var/lib/repld-2"))
 		page.says("replctl init")
 		s.cluster = "shop-2"

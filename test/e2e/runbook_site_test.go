@@ -51,6 +51,7 @@ const (
 
 var hostAddresses = map[string]string{
 	"a": "192.0.2.11", "b": "192.0.2.12", "c": "192.0.2.14", "d": "192.0.2.13", "w": "192.0.2.15", "e": "192.0.2.16", "z": "192.0.2.20",
+	"p": "192.0.2.21", "q": "192.0.2.22", "r": "192.0.2.23",
 }
 
 // makeImage returns a root file system with the programs that the runbooks use.
@@ -151,7 +152,7 @@ func (s *site) startInitialized(names string) (a, b *host) {
 
 // install copies the folder of a node from machine a, where replctl init has written it.
 func (h *host) install(node string) {
-	run(h.t, "sh", "-c", fmt.Sprintf("cp %s/* %s", h.site.host("a").hostPath(h.site.cluster+"/"+node), h.hostPath("etc/repld")))
+	run(h.t, "sh", "-c", fmt.Sprintf("cp -r %s/* %s", h.site.host("a").hostPath(h.site.cluster+"/"+node), h.hostPath("etc/repld")))
 	// Many nodes share the test's machine, whose load must not cause a failover.
 	h.configure("heartbeat: {suspect: 4s}")
 	if node != "w" {

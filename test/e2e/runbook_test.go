@@ -27,9 +27,11 @@ func in(page string, titles ...string) (names []string) {
 
 var runbookPages = []string{
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
+	"cluster-mode.md", "reshard.md",
 }
 
-var runbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
+var runbooks = slices.Concat(restoreRunbooks, shardRunbooks, reshardRunbooks,
+	promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
@@ -37,6 +39,8 @@ var untypedSections = map[string]string{
 	"backup-and-restore.md#Monitor archiving":  "describes fields of the status",
 	"members.md#Add, replace and remove nodes": "introduces the page",
 	"members.md#Change peers by editing files": "edits files; TestPeersChangedNodeByNode in internal/node does that",
+	"reshard.md#Change the number of shards":   "introduces the page",
+	"reshard.md#When to reshard":               "compares the procedures of other sections",
 	"repair.md#Repair a node":                  "lists the procedures of the other sections",
 }
 

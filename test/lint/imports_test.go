@@ -32,7 +32,7 @@ var layers = map[string][]string{
 	"internal/lua":        {},
 	"internal/redis":      {"internal/lua", "internal/base", "wal", "internal/kv", "internal/collection"},
 	"internal/operate":    {"internal/base", "wal"},
-	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
+	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate/shardrestore"},
 	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
@@ -50,9 +50,14 @@ var layers = map[string][]string{
 		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive", "internal/migrate",
 		"internal/reshard/protocol",
 	},
+	"internal/operate/clusterrestore": {
+		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
+		"internal/migrate", "internal/operate/inplace",
+	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect", "internal/operate/inplace", "test/torture"},
+		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect", "internal/operate/inplace",
+		"internal/operate/clusterrestore", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

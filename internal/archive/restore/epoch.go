@@ -10,10 +10,6 @@ import (
 	"repld/wal"
 )
 
-// epochGap separates the epochs of a restored copy from those of its archive. The former cluster
-// may have had later ones, which clients hold as fencing tokens and in ids of the change feed.
-const epochGap = 1000
-
 // GrantEpochs makes node the holder of each epoch, in order, in the epoch file of a restored
 // copy, and a voter. It skips those that are not new. dir is the directory of the group.
 func GrantEpochs(dir, node string, epochs ...wal.Epoch) error {

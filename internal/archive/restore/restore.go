@@ -21,6 +21,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/kv"
+	"repld/internal/operate/shardrestore"
 	"repld/wal"
 )
 
@@ -46,8 +47,10 @@ type Options struct {
 	// BeforeInstall, if set, is called when the copy is complete, before it replaces anything.
 	BeforeInstall func(Result) error
 
-	// InPlace allows Cluster to equal Of, for one group of a sharded cluster.
+	// InPlace allows Cluster to equal Of. The caller keeps the two histories apart.
 	InPlace bool
+	// UsedEpoch is the highest epoch that the group is known to have had outside the archive.
+	UsedEpoch wal.Epoch
 	// WithNode is set for an additional group that is restored because its whole node is.
 	WithNode bool
 
@@ -89,6 +92,8 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Generation is that of the archive, if the group has been restored into its cluster before.
 	Generation int `json:"generation,omitempty"`
+	// SlotSpace is the slot_space that the configuration needs, if the group is a shard.
+	SlotSpace string `json:"slot_space,omitempty"`
 }
 
 // Run creates a data directory from the newest usable backup at or before the recovery target and
@@ -457,11 +462,17 @@ func (r *restorer) describeState(ctx context.Context) error {
 		return err
 	}
 	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
-	if err := r.listUsers(); err != nil || r.HasPartialImport == nil {
+	if err := r.listUsers(); err != nil {
 		return err
 	}
 	state := r.store.View(time.Time{})
-	r.result.PartialImport, err = r.HasPartialImport(state)
+	record, found, err := state.Setting(shardrestore.SlotsSetting)
+	if found {
+		r.result.SlotSpace, _, err = shardrestore.SlotOwner(record)
+	}
+	if err == nil && r.HasPartialImport != nil {
+		r.result.PartialImport, err = r.HasPartialImport(state)
+	}
 	return errors.Join(err, state.Close())
 }
 
@@ -473,8 +484,8 @@ func (r *restorer) beginHistory(ctx context.Context) error {
 		return err
 	}
 	restored := r.store.Applied().Epoch
-	highest := max(archived, restored, r.backupEpoch)
-	if err := GrantEpochs(r.dir, r.Node, restored, highest+epochGap); err != nil {
+	highest := max(archived, restored, r.backupEpoch, r.UsedEpoch)
+	if err := GrantEpochs(r.dir, r.Node, restored, highest+shardrestore.EpochGap); err != nil {
 		return err
 	}
 	id, err := failover.NewHistory(vfs.Default, r.dir)
@@ -534,13 +545,19 @@ func (r *restorer) install(id datadir.Identity) error {
 			return err
 		}
 	}
+	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
+		return err
+	}
+	return r.release()
+}
+
+// release writes the further files, and then lets a node start in the directory.
+func (r *restorer) release() error {
+	fs := vfs.Default
 	for name, content := range r.Files {
 		if err := durable.ReplaceFile(fs, r.path(name), content); err != nil {
 			return err
 		}
-	}
-	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
-		return err
 	}
 	if err := durable.SyncDir(fs, r.Dir); err != nil {
 		return err

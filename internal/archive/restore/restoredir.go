@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/platform"
 )
 
 // A restore deletes nothing outside its own two folders, and touches existing data only when the
@@ -280,4 +281,26 @@ func (r *restorer) isUnusedRestore(existing []string) bool {
 	})
 	id, err := datadir.ReadIdentity(vfs.Default, r.Dir)
 	return len(others) == 1 && err == nil && id.Cluster == r.Cluster && id.Node == r.Node
+}
+
+// Vacate is like [Run] for a member that will be seeded by the restored node: it leaves only
+// o.Files in the directory. It returns where it has moved the existing data, or "".
+func Vacate(o Options) (aside string, err error) {
+	r := restorer{Options: o, began: time.Now()}
+	lock, err := r.lockAndPrepareDir()
+	if err != nil {
+		return "", err
+	}
+	if err = r.vacateDataDir(); err == nil {
+		err = r.release()
+	}
+	return r.result.Aside, errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
+}
+
+// InheritOwner gives what root has restored into dir to the owner of its parent, or of dir.
+func InheritOwner(dir string) error {
+	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
+		platform.InheritOwner(path)
+		return err
+	})
 }

@@ -35,7 +35,7 @@ func TestLockReportsCause(t *testing.T) {
 	if _, err := Lock(vfs.Default, dir); err == nil || !strings.Contains(err.Error(), "in use by another process") {
 		t.Errorf("a second lock: %v", err)
 	}
-	must(t, os.Chmod(filepath.Join(dir, lockFile), 0o600))
+	must(t, os.Chmod(filepath.Join(dir, LockFile), 0o600))
 	bin, err := os.ReadFile("/proc/self/exe")
 	must(t, err)
 	self := filepath.Join(dir, "test")

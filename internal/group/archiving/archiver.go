@@ -21,6 +21,8 @@ type ArchiveOptions struct {
 	Store archive.Store // instead of URL, for tests
 	// Replaced reports whether a restore has replaced a history of this group. It may be nil.
 	Replaced func(history string) bool
+	// Restored is set if the node has taken part in the restore of its whole cluster.
+	Restored bool
 
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive.

@@ -58,9 +58,14 @@ func (a *Archiver) leaveReplacedHistory(ctx context.Context, ar *archive.Archive
 		return ar, nil
 	}
 	owners, err := ar.Owners(ctx)
+	unlabeled := false // as the first release has left it
+	if err == nil && len(owners) == 0 && a.o.Archive.Restored && ar.Generation() == 1 {
+		unlabeled, err = hasData(ctx, ar)
+	}
 	// Two restores at once may both have labeled the generation.
 	owners = slices.DeleteFunc(owners, func(id string) bool { return id == own })
-	if err != nil || len(owners) == 0 || slices.ContainsFunc(owners, func(id string) bool { return !replaced(id) }) {
+	current := slices.ContainsFunc(owners, func(id string) bool { return !replaced(id) })
+	if err != nil || current || (len(owners) == 0 && !unlabeled) {
 		return ar, err
 	}
 	a.o.Logger.Info("the restored group begins a new generation of its archive", "generation", ar.Generation()+1)

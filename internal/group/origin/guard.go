@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -22,6 +23,7 @@ type Options struct {
 	SharedToken bool // the node uses a shared token store
 	Members     Members
 	DataPeers   func() []string
+	Replaced    []string // ids of the histories that a restore has replaced, if any
 }
 
 // LocalState is what a Guard needs of the node's recovered state.
@@ -160,6 +162,9 @@ func (g *Guard) admitPeer(node, clusterID, history string) error {
 			return fmt.Errorf("history of node %s: %w", node, err)
 		}
 	}
+	if slices.Contains(g.o.Replaced, peer.ID.ID) {
+		return fmt.Errorf("a restore has replaced the data of node %s. %s", peer, reseedAdvice)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.claims[node] = peer
@@ -200,6 +205,8 @@ func (g *Guard) onlyHistoryLocked(solo HistoryClaim) error {
 func (g *Guard) IsForeignHeartbeat(b failover.Beat) bool {
 	if id := b.Members.HistoryID(); id == "" || id == g.o.Members.Get().HistoryID() {
 		return false
+	} else if slices.Contains(g.o.Replaced, id) {
+		return true
 	}
 	empty := b.Blank || b.Role == failover.RoleWitness
 	return differentIDs(g.localClaim(), HistoryClaim{ID: b.Members.Cluster, Empty: empty})

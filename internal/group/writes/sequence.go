@@ -35,6 +35,9 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	if err == nil {
 		err = b.checkSizeLimit(t)
 	}
+	if err == nil && b.s.CheckRecord != nil {
+		err = b.s.CheckRecord(t)
+	}
 	var effects []byte
 	if err == nil {
 		effects = t.Effects()

@@ -21,6 +21,9 @@ import (
 // The lock order is mu, then the lock of the reply queue or the log writer. The applier never
 // blocks on mu.
 type Sequencer struct {
+	// CheckRecord, if set before the first write, can refuse an evaluated record.
+	CheckRecord func(*kv.Txn) error
+
 	replies         replyQueue
 	capacityTimeout time.Duration // how long a submission waits for capacity
 	quiescence      *quiesce.Signal

@@ -77,6 +77,9 @@ func (d *daemon) open() (err error) {
 		d.node, err = newGroupSupervisor(d)
 		return err
 	}
+	if err := d.checkUnlistedGroups(); err != nil {
+		return err
+	}
 	o, err := nodeOptions(d.config, d.logger)
 	if err != nil {
 		return err
@@ -144,11 +147,14 @@ func (d *daemon) run(ctx context.Context) error {
 			return err
 		}
 	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	if err := d.stopWhenReplaced(ctx, fail); err != nil {
+		return err
+	}
 	if err := d.start(ctx); err != nil {
 		return err
 	}
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
 	services, err := d.listen()
 	if err != nil {
 		return errors.Join(err, d.node.Close())

@@ -3,10 +3,12 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,6 +16,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/restoring"
@@ -120,4 +123,40 @@ func (d *daemon) setReplacedAside() error {
 	aside := filepath.Join(c.ReplacedDir(), time.Now().UTC().Format("20060102T150405.000Z"))
 	d.logger.Warn("a restore has replaced this node's copy of the group", "data", aside)
 	return renameDurably(c.Data, aside)
+}
+
+// stopWhenReplaced calls stop once the archive shows that the whole cluster has been restored
+// without this node. It returns that cause if it is already known.
+func (d *daemon) stopWhenReplaced(ctx context.Context, stop context.CancelCauseFunc) error {
+	c := d.config
+	if c.Sharded() || len(c.Groups) > 0 {
+		return nil
+	}
+	restoring.WatchArchive(ctx, archiveOf(c), c.Data, func(history string) {
+		stop(node.MarkReplaced(vfs.Default, c.Data, history))
+	})
+	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
+		return cause
+	}
+	return nil
+}
+
+// checkUnlistedGroups keeps a node without groups from starting empty beside the data of groups,
+// such as the shards of a restored cluster.
+func (d *daemon) checkUnlistedGroups() error {
+	dir := d.config.Data
+	// The pattern is valid.
+	found, _ := fs.Glob(os.DirFS(dir), datadir.GroupDirPrefix+"*/"+datadir.IdentityFile)
+	if d.siblings != nil || len(found) == 0 {
+		return nil
+	}
+	used, err := durable.Exists(vfs.Default, filepath.Join(dir, datadir.IdentityFile))
+	if used || err != nil {
+		return err
+	}
+	for i, path := range found {
+		found[i] = "{name: " + strings.TrimPrefix(filepath.Dir(path), datadir.GroupDirPrefix) + "}"
+	}
+	return fmt.Errorf("%s has only the data of other groups, so the node would start empty; "+
+		"add groups: [%s] to its configuration file", dir, strings.Join(found, ", "))
 }

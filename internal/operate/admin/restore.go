@@ -62,3 +62,6 @@ type Branch struct {
 	// the result of a restore.
 	Completed json.RawMessage `json:"completed,omitempty"`
 }
+
+// AlarmRestoredMembers is raised while a restored shard lacks members.
+const AlarmRestoredMembers = "restored-members"

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/base/datadir"
+	"repld/internal/operate/settings"
 )
 
 // RestoringDir returns the directory in which replctl builds a restored copy of a sharded group.
@@ -53,4 +54,21 @@ func (c *Config) RestoredSettings(g *Config, members []Peer) (*Config, error) {
 			"restore %s on another data node, and then move it", c.Node, g.Group)
 	}
 	return &restored, nil
+}
+
+// RestoringNode returns the node that restores the group g of this process when the whole cluster
+// is restored: its first configured data node, preferably a hot one. It returns "" on a node that
+// has joined later.
+func (c *Config) RestoringNode(g *Config) string {
+	switch {
+	case g.Sharded():
+		return g.firstNodes[0]
+	case len(c.Join) > 0:
+		return ""
+	case len(g.Peers) == 0:
+		return c.Node
+	}
+	data := g.DataNodes()
+	hot := slices.IndexFunc(data, func(p Peer) bool { return p.Mode != settings.ModeLagged })
+	return data[max(hot, 0)].Name
 }

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,7 +16,6 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/base/platform"
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
@@ -56,6 +53,9 @@ func (r *Restore) buildCopy(ctx context.Context, source archive.Options) (copied
 		}
 		r.record.RecoveryPoint = copied.RecoveryPoint
 		o.Files[shardrestore.RecordFile] = r.record.Encode()
+		if before := r.o.Copy.BeforeInstall; before != nil {
+			return before(copied)
+		}
 		return nil
 	}
 	if copied, err = restore.Run(ctx, o); r.o.Node == nil {
@@ -65,10 +65,7 @@ func (r *Restore) buildCopy(ctx context.Context, source archive.Options) (copied
 		return copied, errors.Join(err, removeUnlessLocked(o.Dir))
 	}
 	copied.Dir = r.o.Group.DataDir
-	return copied, filepath.WalkDir(o.Dir, func(path string, _ fs.DirEntry, err error) error {
-		platform.InheritOwner(path)
-		return err
-	})
+	return copied, restore.InheritOwner(o.Dir)
 }
 
 // inspectCopy refuses a copy that could not serve in the place of the group (R23), and reports
@@ -79,7 +76,7 @@ func (r *Restore) inspectCopy(state *kv.ReadView) (partial bool, err error) {
 		err = shardrestore.CheckSlots(record, r.o.Group.SlotSpace, r.group)
 	}
 	if err == nil && !r.o.Latest {
-		err = checkAfterCutOver(state)
+		err = CheckAfterCutOver(state)
 	}
 	if err == nil {
 		partial, err = migrate.HasPartialImport(state)
@@ -94,9 +91,9 @@ func (r *Restore) inspectCopy(state *kv.ReadView) (partial bool, err error) {
 	return partial, nil
 }
 
-// checkAfterCutOver refuses a state from the time when a reshard was copying to the group. The
+// CheckAfterCutOver refuses a state from the time when a reshard was copying to the group. The
 // restored group would resume that copy, and so neither undo a mistake nor keep the later writes.
-func checkAfterCutOver(state *kv.ReadView) error {
+func CheckAfterCutOver(state *kv.ReadView) error {
 	if copying, err := kv.HasPartialCopy(state); !copying || err != nil {
 		return err
 	}
@@ -106,8 +103,8 @@ func checkAfterCutOver(state *kv.ReadView) error {
 	}
 	return admin.RefusedErrorf("the recovery target is before the cut-over of a reshard, when the "+
 		"group did not yet serve, so nothing was changed; that time is in the archive of the old "+
-		"cluster: run replctl restore DIR --config FILE --as NAME with a configuration file of %s, "+
-		"which names its groups", cmp.Or(plan.From.Name, "that cluster"))
+		"cluster: run replctl restore DIR --from URL --of %s --as NAME",
+		cmp.Or(plan.From.Name, "CLUSTER"))
 }
 
 func removeUnlessLocked(dir string) error {

@@ -19,7 +19,8 @@ import (
 // connects to both clusters of a reshard.
 const ReshardDir = "reshard"
 
-// OldCluster is a cluster that a new one replaces by a reshard, as its folders describe it.
+// OldCluster is a cluster that a new one replaces by a reshard or a restore, as its folders
+// describe it.
 type OldCluster struct {
 	dir   string
 	nodes []nodeFolder
@@ -99,6 +100,8 @@ func (c *Cluster) checkFrom() error {
 	switch {
 	case c.From == nil:
 		return nil
+	case c.Relocates():
+		return c.checkRelocation()
 	case c.Name == c.From.Name():
 		return fmt.Errorf("the old cluster is named %s: give the new one another name", c.Name)
 	}
@@ -188,6 +191,10 @@ func (c *Cluster) inheritAccess() (files, error) {
 	}
 	if err := c.inheritUsers(); err != nil {
 		return nil, err
+	}
+	if c.Relocates() {
+		access[FormerNodesFile] = c.formerNodes()
+		return access, c.From.model.addReshardCredentials(access)
 	}
 	return access, c.addReshardCredentials(access)
 }

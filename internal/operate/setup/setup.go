@@ -171,6 +171,9 @@ func (c *Cluster) WriteFiles() error {
 	if err := c.placeShards(); err != nil {
 		return err
 	}
+	if c.Relocates() {
+		c.keepSlots()
+	}
 	access, err := c.writeAccess()
 	if err != nil {
 		return err

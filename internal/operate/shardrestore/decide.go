@@ -24,7 +24,7 @@ const (
 )
 
 // EpochGap is the least distance between the epochs of a restored history and the known ones.
-// Machines that were given up may go on electing each other.
+// Machines that were given up may have had later ones, which clients hold as fencing tokens.
 const EpochGap = 1000
 
 // Decide is the only rule that lets a restored copy replace its group (R23, R31). Before the seal,

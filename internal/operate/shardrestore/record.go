@@ -19,7 +19,8 @@ const RecordFile = datadir.RestoreRecord
 
 const maxRecordBytes = 1 << 20
 
-// Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch.
+// Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch. In a group
+// that is not a shard, each data node has one, with only Admitted, Replaces and WholeCluster.
 type Record struct {
 	Request *admin.RestoreRequest `json:"request,omitempty"`
 	// RecoveryPoint is the time of the copy's last record when it was built.
@@ -38,6 +39,9 @@ type Record struct {
 	Admitted bool          `json:"admitted,omitempty"`
 	Replaces []string      `json:"replaces"`
 	Branch   *admin.Branch `json:"branch,omitempty"`
+
+	// WholeCluster tells a blank node that its group is not new.
+	WholeCluster bool `json:"whole_cluster,omitempty"`
 }
 
 // Member is a node of a restored group.
@@ -77,15 +81,22 @@ func WriteRecord(files vfs.FS, dir string, r Record) error {
 // SlotsSetting is the name of the replicated setting that holds a group's slot record.
 const SlotsSetting = "slots"
 
-// CheckSlots returns an error unless the slot record of a restored copy is that of the group.
-func CheckSlots(record, space, group string) error {
+// SlotOwner returns the slot space and the group that a slot record names.
+func SlotOwner(record string) (space, group string, err error) {
 	var owner struct{ Space, Group string }
 	if err := json.Unmarshal([]byte(record), &owner); err != nil {
-		return fmt.Errorf("slot record of the restored copy: %w", err)
+		return "", "", fmt.Errorf("slot record of the restored copy: %w", err)
 	}
-	if owner.Space != space || owner.Group != group {
-		return fmt.Errorf("the archive holds group %s of slot space %q, not %s of %q; restore this group's own archive",
-			owner.Group, owner.Space, group, space)
+	return owner.Space, owner.Group, nil
+}
+
+// CheckSlots returns an error unless the slot record of a restored copy is that of the group.
+func CheckSlots(record, space, group string) error {
+	storedSpace, storedGroup, err := SlotOwner(record)
+	if err != nil || (storedSpace == space && storedGroup == group) {
+		return err
 	}
-	return nil
+	return fmt.Errorf("the archive holds group %s of slot space %q, not %s of %q; "+
+		"restore this group's own archive, or, if replctl init has written the configuration anew, "+
+		"set slot_space: %[2]q on every node", storedGroup, storedSpace, group, space)
 }

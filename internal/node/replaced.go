@@ -1,0 +1,46 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/operate/shardrestore"
+)
+
+// readReplaced returns the histories that a restore of the whole cluster has replaced, and refuses
+// a directory that has one of them (R31). A shard learns of them from its directory instead.
+func (m *member) readReplaced() ([]string, error) {
+	if m.o.directory() != nil {
+		return nil, nil
+	}
+	record, err := shardrestore.ReadRecord(m.o.FS, m.o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	isReplaced := func(history string) bool { return slices.Contains(record.Replaces, history) }
+	if isReplaced(m.members.Get().HistoryID()) {
+		return nil, replacedError(m.o.FS, m.o.Dir)
+	}
+	if record.WholeCluster {
+		m.o.Archive.Restored, m.o.Archive.Replaced = true, isReplaced
+	}
+	return record.Replaces, nil
+}
+
+// MarkReplaced keeps the data directory of a group that is not a shard from serving its history
+// again. It returns the error with which the node has to stop.
+func MarkReplaced(files vfs.FS, dir, history string) error {
+	record := shardrestore.Record{Admitted: true, Replaces: []string{history}}
+	return errors.Join(replacedError(files, dir), shardrestore.WriteRecord(files, dir, record))
+}
+
+func replacedError(files vfs.FS, dir string) error {
+	return fmt.Errorf("a restore of the cluster has replaced the data in %s, which replctl log dump "+
+		"can still read. To join the restored cluster, move that directory aside. To serve this "+
+		"data instead, stop the restored cluster, set another archive.url, and remove %s",
+		dir, files.PathJoin(dir, datadir.RestoreRecord))
+}

@@ -1,0 +1,188 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/shardrestore"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
+)
+
+const (
+	shardPage         = "cluster-mode.md"
+	archiveFlag       = " --archive file:///backup/repld"
+	shardsWithWitness = "replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness" +
+		" --shards 3" + archiveFlag
+)
+
+var shardRunbooks = []runbook{
+	{"machines", in(shardPage, "Create a cluster", "Add a machine", "Rebalance", "Remove a machine"),
+		changeMachines},
+	{"restore-shard", in(shardPage, "A shard that is down", "Restore a shard"), restoreShard},
+	{"sealed-shard", in(shardPage, "A group that stays sealed"), unsealShard},
+	{"stopped-shard", in(shardPage, "With stopped nodes"), restoreStoppedShard},
+	{"empty-shard", in(shardPage, "Without a backup"), emptyShard},
+}
+
+func changeMachines(s *site) {
+	testenv.Long(s.t)
+	create, add := s.section("Create a cluster"), s.section("Add a machine")
+	a := s.startShards(create.next("192.0.2.13", hostAddresses["c"]), "abc")
+	a.doRest(create)
+	a.do(add.next("192.0.2.14", hostAddresses["d"]))
+	s.startSpare()
+	a.doRest(add)
+	a.doRest(s.section("Rebalance"))
+	b, remove := s.host("b"), s.section("Remove a machine")
+	move := remove.next()
+	for _, group := range []string{"g2", "g3", "g4"} {
+		b.do(strings.Replace(move, "g1", group, 1))
+	}
+	b.doRest(remove)
+	kill(a)
+	b.do(s.section("Rebalance").says("replctl rebalance"))
+	b.readKeys()
+}
+
+func restoreShard(s *site) {
+	testenv.Long(s.t)
+	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Restore a shard")
+	s.loseShard()
+	s.launch("abw")
+	a.until(s.section("A shard that is down").says("replctl slots status")+" -o json", "down_since")
+	a.do(page.next())
+	a.readKeys()
+
+	before := time.Now().UTC().Format(time.RFC3339Nano)
+	a.asApplication("DEL b", "1")
+	a.find(a.do(page.next("10m", before)), "would give up")
+	a.do(page.next("10m", before))
+	a.readKeys()
+
+	a.do("replctl init shop --add d=" + hostAddresses["d"])
+	s.startSpare()
+	s.loseShard()
+	s.launch("aw")
+	a.until("replctl slots status -o json", "down_since")
+	a.do(page.next())
+	a.asApplication("GET b", "kept")
+}
+
+func unsealShard(s *site) {
+	testenv.Long(s.t)
+	a, page := s.startShards(shardsWithWitness, "abw"), s.section("A group that stays sealed")
+	kill(s.each("abw")...)
+	seal := shardrestore.Seal{
+		Attempt: "LOST", History: "LOST", Coordinator: "d", Addr: hostAddresses["d"] + ":7600",
+	}
+	for _, h := range s.each("abw") {
+		path := h.hostPath(h.data + "/seals-g1")
+		cluster.Must(s.t, shardrestore.WriteLedger(vfs.Default, path, shardrestore.Ledger{}.Seal(seal)))
+	}
+	s.launch("abw")
+	a.until(page.says("replctl status"), "a restore on d has sealed it")
+	a.until("replctl slots status -o json", "down_since")
+	a.do(page.says("replctl restore --in-place --group g1 --latest --give-up NODE", "NODE", "d"))
+	a.readKeys()
+}
+
+func restoreStoppedShard(s *site) {
+	testenv.Long(s.t)
+	a, page := s.startShards(shardsWithWitness, "abw"), s.section("With stopped nodes")
+	s.loseShard()
+	a.do(page.says(
+		"replctl restore DATA/group-g1 --config FILE --group g1 --in-place --from OLD_URL --latest",
+		"DATA", a.data, "FILE", configPath, "OLD_URL", "file:///backup/repld"))
+	s.launch("abw")
+	a.untilOK(page.says("replctl promote NODE --group g1", "NODE", "a"))
+	a.readKeys()
+}
+
+func emptyShard(s *site) {
+	testenv.Long(s.t)
+	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Without a backup")
+	s.loseShard()
+	s.launch("abw")
+	a.untilOK("echo shop | " + page.says("replctl promote NODE --group g1 --bootstrap", "NODE", "a"))
+	a.untilOK("echo g1 | " + page.says("replctl slots init g1 --allow-data-loss"))
+	a.asApplication("SETNX b kept", "1")
+	a.readKeys()
+}
+
+// keyOfEachShard has a key for each of up to four shards. The first is in g1.
+var keyOfEachShard = []string{"b", "c", "d", "a"}
+
+// startShards types a command of replctl init, starts the nodes, and writes [keyOfEachShard].
+func (s *site) startShards(initLine, names string) (a *host) {
+	a = s.host("a")
+	a.do(initLine)
+	for _, h := range s.each(names) {
+		h.install(h.Name)
+	}
+	s.launch(names)
+	a.do("replctl wait --nodes --timeout 2m")
+	for _, key := range keyOfEachShard {
+		a.asApplication("SET "+key+" kept", "OK")
+	}
+	return a
+}
+
+// startSpare starts node d, which is in no group.
+func (s *site) startSpare() {
+	s.host("d").install("d")
+	s.launch("d")
+	s.host("a").until("replctl slots status -o json", `"node": *"d"`)
+}
+
+// loseShard takes a backup, stops the members of g1, and deletes their copies.
+func (s *site) loseShard() {
+	s.host("a").do("replctl backup create")
+	kill(s.each("abw")...)
+	for _, h := range s.each("abw") {
+		cluster.Must(s.t, os.RemoveAll(h.hostPath(h.data+"/group-g1")))
+	}
+}
+
+// each returns the machine of each letter.
+func (s *site) each(names string) (hosts []*host) {
+	for name := range strings.SplitSeq(names, "") {
+		hosts = append(hosts, s.host(name))
+	}
+	return hosts
+}
+
+func (s *site) launch(names string) {
+	for _, h := range s.each(names) {
+		h.launch()
+	}
+}
+
+// untilOK repeats a command until it succeeds.
+func (h *host) untilOK(line string) {
+	h.t.Helper()
+	h.until(line+" && echo succeeded", "succeeded$")
+}
+
+// asApplication sends a command to this machine until it gets the reply. It connects over TLS from
+// machine a, with the folder that the first replctl init has written for the application.
+func (h *host) asApplication(command, want string) {
+	h.t.Helper()
+	h.site.host("a").until("cd shop/users/app && REDISCLI_AUTH=$(cat password) redis-cli -c --tls "+
+		"--cacert ca.crt --cert app.crt --key app.key --user app -h "+hostAddresses[h.Name]+" "+command,
+		"(?m)^"+want+"$")
+}
+
+// readKeys ends a runbook of a sharded cluster.
+func (h *host) readKeys() {
+	h.t.Helper()
+	for _, key := range keyOfEachShard {
+		h.asApplication("GET "+key, "kept")
+		h.asApplication("SET {"+key+"}later 1", "OK")
+	}
+}
