@@ -53,7 +53,17 @@ func (q *takeoverEval) repairs() (steps []string) {
 			steps = append(steps, fmt.Sprintf(format, strings.Join(nodes, ", ")))
 		}
 	}
-	add("start or reconnect %s", q.silentNodes())
+	var outdated, silent []string
+	for _, n := range q.silentNodes() {
+		if slices.Contains(q.Outdated, n) {
+			outdated = append(outdated, n)
+		} else {
+			silent = append(silent, n)
+		}
+	}
+	add("start or reconnect %s", silent)
+	add("start or reconnect %s with the newest data directory, or else an empty one, "+
+		"because the one in use has been replaced", outdated)
 	add("mount the data volume of %s and restart repld there", q.emptyNodes())
 	add("free disk space on %s", slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool { return !q.condition(n).Full }))
 	for _, n := range q.Nodes {

@@ -52,6 +52,13 @@ func TestRemedies(t *testing.T) {
 		{"manual mode", []change{manual}, []string{"replctl promote a"}},
 		{"paused", []change{paused}, []string{"replctl resume", "replctl promote a"}},
 		{"no standby is left", []change{block, down("a")}, []string{"start or reconnect a", "replctl promote b --sync 0"}},
+		{"a replaced volume has returned",
+			[]change{block, down("a"), func(p *TakeoverInput) { p.Outdated = []string{"a"} }},
+			[]string{
+				"start or reconnect a with the newest data directory, or else an empty one, " +
+					"because the one in use has been replaced",
+				"replctl promote b --sync 0",
+			}},
 		{"no quorum", []change{down("a"), down("w")},
 			[]string{"start or reconnect a, w", lost + "replctl promote b --sync 0 --allow-data-loss"}},
 		{"the lost node wrote alone", []change{alone, down("a")},

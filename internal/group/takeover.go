@@ -61,6 +61,7 @@ func GatherTakeoverInput(
 		Voted:   o.Raft != nil && o.Token == nil,
 		Stands:  map[string]failover.FailoverStatus{own.Node: *own.Stand},
 	}
+	p.Outdated = m.Outdated()
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}

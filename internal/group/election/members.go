@@ -22,6 +22,8 @@ import (
 // Members stores this node's membership record: the voters, and the settings under which the active
 // serves (failover.Members, R16). Both data nodes and witnesses have one.
 type Members struct {
+	outdatedAt sync.Map // by node, the time.Time at which its replaced directory was last refused
+
 	fs          vfs.FS
 	dir         string // group directory
 	node        string
@@ -169,9 +171,21 @@ func (m *Members) admitPeer(node, incarnation string) error {
 		return &replicate.HandshakeError{Code: code, Message: fmt.Sprintf("node %s was removed from the cluster", node)}
 	}
 	if l := m.Get().Incarnations[node]; slices.Contains(l.Replaced, incarnation) {
+		m.outdatedAt.Store(node, time.Now())
 		return fmt.Errorf("the data directory of node %s (incarnation %s) was replaced by incarnation %s and is no longer valid; empty the data directory to reseed the node", node, incarnation, l.Present)
 	}
+	m.outdatedAt.Delete(node)
 	return nil
+}
+
+// Outdated returns the nodes that have recently been refused because of a replaced data directory.
+func (m *Members) Outdated() (nodes []string) {
+	for node, at := range m.outdatedAt.Range {
+		if time.Since(at.(time.Time)) <= refusalTTL {
+			nodes = append(nodes, node.(string))
+		}
+	}
+	return nodes
 }
 
 // clusterID implements replicate.MeshOptions.ClusterID. It returns "" until every node has the ID,
