@@ -28,11 +28,7 @@ func (s *Service) watch(ctx context.Context) {
 			tm.expireRelay()
 		}
 		published := s.published.next()
-		if damage := s.file.Load().damage; damage != nil { // it lasts until a restart or a cut-over
-			s.o.Alarm(damage.Error())
-		} else {
-			alarm.update(tm)
-		}
+		alarm.update(tm)
 		if s.Unfinished() || s.Gate() != nil {
 			sleep(ctx, watchUnfinished, nil)
 			continue

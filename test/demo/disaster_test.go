@@ -39,7 +39,7 @@ type disaster struct {
 
 func survive(t *testing.T, shards int) {
 	d := &disaster{timeline: timeline{time.Now()}, t: t}
-	title("A cluster with %s, and an application that uses TLS", plural.Count(shards, "shard"))
+	title("A cluster with %s, and an application that uses TLS", plural.Count(uint64(shards), "shard"))
 	d.cluster = sharded.Start(t, sharded.Spec{
 		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")), Shards: shards, Archive: true,
 		Suspect: cluster.LenientSuspect,

@@ -19,6 +19,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/test/support/cluster"
 	"repld/test/support/proc/proctest"
+	"repld/test/support/testenv"
 )
 
 // R20: a start and replctl verify respond to the damage of each entry as its table says.
@@ -54,8 +55,9 @@ func TestDamagedEntries(t *testing.T) {
 // R20, R31: the same for a sharded cluster. Removing the file is the remedy.
 func TestDamagedEntriesOfShards(t *testing.T) {
 	t.Parallel()
+	testenv.Long(t)
 	s := startWithUnarchivedWrite(t)
-	s.kill("a", "b", "c")
+	s.kill("a", "b", "c", "d")
 	data := s.file("a", "data")
 	requireListed(t, data, datadir.OfNode, datadir.OfShards)
 	requireListed(t, filepath.Join(data, "group-g1/groups/g1"), datadir.OfGroup)
@@ -63,23 +65,23 @@ func TestDamagedEntriesOfShards(t *testing.T) {
 		if e.Level != datadir.OfShards || e.Damage == datadir.Nested {
 			continue
 		}
-		if path := damageEntry(t, data, e); e.Damage == datadir.Refused {
-			s.await("a", 6, "verify "+data, path)
-			s.start("a")
-			cluster.Until(t, time.Minute, func() error {
-				out, err := s.try("a", 0, "status g1")
-				if text := fmt.Sprint(out, err); !strings.Contains(text, path) {
-					return errors.New(text)
-				}
-				return nil
-			})
-			s.kill("a")
-			cluster.Must(t, os.Remove(path))
+		paths := []string{damageEntry(t, data, e), damageEntry(t, s.file("b", "data"), e)}
+		if e.Damage != datadir.Refused {
+			continue
 		}
+		s.await("a", 6, "verify "+data, paths[0])
+		s.startAll()
+		cluster.Until(t, time.Minute, func() error {
+			_, err := s.try("a", 0, "status g1")
+			if !strings.Contains(fmt.Sprint(err), filepath.Base(paths[0])) {
+				return fmt.Errorf("status does not report %s: %v", paths[0], err)
+			}
+			return nil
+		})
+		s.kill("a", "b", "c", "d")
+		cluster.Must(t, errors.Join(os.Remove(paths[0]), os.Remove(paths[1])))
 	}
-	for _, node := range []string{"a", "b", "c"} {
-		s.start(node)
-	}
+	s.startAll()
 	s.await("a", 0, "slots status", "")
 	s.checkKeys("b")
 }
