@@ -147,7 +147,7 @@ test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go 
 	GOGC=400 go test -short -vet=off -timeout 30m $(TESTFLAGS) ./internal/node $$($(LIST_TESTED))
 
 test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
-	$(TESTRUN) -tier integration -long -times bin/times-integration.tsv -alone repld/internal/node ./... -- -timeout $(if $(NIGHTLY),4h,20m)
+	$(TESTRUN) -tier integration $(if $(SHORT),,-long) -times bin/times-integration.tsv -alone repld/internal/node ./... -- -timeout $(if $(NIGHTLY),4h,20m)
 	$(TESTRUN),integration -C tools/bench ./...
 	$(if $(SHORT),,$(MAKE) race RACE='$(RACE_CORE)')
 	$(MAKE) fuzz-seeded
