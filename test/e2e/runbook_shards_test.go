@@ -77,6 +77,7 @@ func restoreShard(s *site) {
 func unsealShard(s *site) {
 	testenv.Long(s.t)
 	a, page := s.startShards(shardsWithWitness, "abw"), s.section("A group that stays sealed")
+	a.do("replctl backup create")
 	kill(s.each("abw")...)
 	seal := shardrestore.Seal{
 		Attempt: "LOST", History: "LOST", Coordinator: "d", Addr: hostAddresses["d"] + ":7600",

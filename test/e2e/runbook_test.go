@@ -30,8 +30,11 @@ var runbookPages = []string{
 	"cluster-mode.md", "reshard.md",
 }
 
-var runbooks = slices.Concat(restoreRunbooks, shardRunbooks, reshardRunbooks,
-	promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
+var (
+	plainRunbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
+	// largeRunbooks mostly run several groups, or two clusters.
+	largeRunbooks = slices.Concat(restoreRunbooks, shardRunbooks, reshardRunbooks)
+)
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
@@ -49,9 +52,14 @@ var untypedSections = map[string]string{
 // Rule: R26.
 func TestRunbooks(t *testing.T) {
 	image := makeImage(t)
+	followAll(t, image, 5, plainRunbooks)
+	followAll(t, image, 2, largeRunbooks)
+}
+
+func followAll(t *testing.T, image string, atOnce int, all []runbook) {
 	var running errgroup.Group
-	running.SetLimit(5)
-	for _, r := range runbooks {
+	running.SetLimit(atOnce)
+	for _, r := range all {
 		running.Go(func() error {
 			t.Run(r.name, func(t *testing.T) { r.follow(t, image) })
 			return nil
@@ -80,7 +88,7 @@ func TestRunbooksAreCovered(t *testing.T) {
 	for name := range untypedSections {
 		listed[name] = true
 	}
-	for _, r := range runbooks {
+	for _, r := range slices.Concat(plainRunbooks, largeRunbooks) {
 		for _, name := range r.sections {
 			listed[name] = true
 		}
