@@ -63,7 +63,7 @@ type TakeoverInput struct {
 	Away      []string // voters declared lost that have not returned
 	Shared    bool     // all nodes see the same token
 	Voted     bool     // the token is kept by the nodes and witnesses, by majority
-	// Outdated lists the nodes that were recently refused because their data directory was replaced.
+	// Outdated lists the nodes that were recently refused for a replaced data directory.
 	Outdated []string
 }
 

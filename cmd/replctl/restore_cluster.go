@@ -54,14 +54,16 @@ func (a *app) configureClusterRestore(f archiveFlags, o *clusterrestore.Options)
 		return usageError("node %s uses %s; give that directory", process.Node, process.Data)
 	}
 	o.Copy.Cluster, o.Copy.Node = process.Cluster, process.Node
-	if o.Machines, err = setup.ReadFormerNodes(filepath.Dir(a.config)); err != nil {
+	if o.Former, err = setup.ReadFormerNodes(filepath.Dir(a.config)); err != nil {
 		return err
 	}
+	o.Joined = len(process.Join) > 0
+	o.Members = map[string]string{}
 	for _, p := range process.Peers {
-		o.Machines[p.Name] = p.Addr
+		o.Members[p.Name] = p.Addr
 	}
 	for _, addr := range process.Join {
-		o.Machines[addr] = addr
+		o.Members[addr] = addr
 	}
 	for i, l := range process.Locations() {
 		if a.group != "" && a.group != l.Group {
@@ -127,6 +129,11 @@ func clusterRestoreText(w io.Writer, out clusterrestore.Result) {
 	if len(out.ArchivedUsers) > 0 {
 		fmt.Fprintf(w, "logins taken from the archive, and disabled in the ACL file: %s\n",
 			escape.Line(strings.Join(out.ArchivedUsers, ", ")))
+	}
+	if len(out.DisabledUsers) > 0 {
+		fmt.Fprintf(w, "WARNING: an earlier restore has disabled logins that this copy lacks: %s\n"+
+			"  to bring them back, uncomment their lines in the ACL file of every data node\n",
+			escape.Line(strings.Join(out.DisabledUsers, ", ")))
 	}
 	if len(out.FileUsers) > 0 {
 		fmt.Fprintf(w, "logins taken from the folder: the operator's password, %s\n"+

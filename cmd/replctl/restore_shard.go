@@ -101,6 +101,7 @@ func (s shardSettings) group(own archive.Options) inplace.Group {
 	c := s.settings
 	g := inplace.Group{
 		SlotSpace:     c.SlotSpace,
+		Slots:         c.SlotSet(),
 		FirstMembers:  c.FirstMembers(),
 		DataDir:       c.Data,
 		RestoringDir:  c.RestoringDir(),

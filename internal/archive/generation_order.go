@@ -39,3 +39,22 @@ func (a *Archive) HighestEpoch(ctx context.Context) (highest wal.Epoch, err erro
 	}
 	return highest, err
 }
+
+// Latest is like [Archive.End], but also considers the readable backups, which can be ahead of the
+// log.
+func (a *Archive) Latest(ctx context.Context) (wal.Position, error) {
+	end, err := a.End(ctx)
+	if err != nil {
+		return end, err
+	}
+	backups, err := a.Backups(ctx)
+	if err != nil && !SkipsBackups(err) {
+		return end, err
+	}
+	for _, b := range backups {
+		if b.Position.Ahead(end) {
+			end = b.Position
+		}
+	}
+	return end, nil
+}

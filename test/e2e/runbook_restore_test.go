@@ -15,6 +15,7 @@ const restorePage = "backup-and-restore.md"
 
 var restoreRunbooks = []runbook{
 	{"whole-cluster", in(restorePage, "Restore"), restoreBesideSurvivor},
+	{"late-survivors", in(restorePage, "Restore"), restoreBeforeSurvivorsArchive},
 	{"other-machines", in(restorePage, "Restore", "On other machines"), restoreOnOtherMachines},
 	{"without-folder", in(restorePage, "Restore", "Without the folder"), restoreWithoutFolder},
 	{"return-from-site", in(restorePage, "Restore", "Return to the original cluster"), returnFromSite},
@@ -54,9 +55,32 @@ func restoreBesideSurvivor(s *site) {
 		b.configure("archive: {url: '" + url + "'}")
 		b.find(b.expect("repld --config a.yml", 1), "a restore of the cluster has replaced the data")
 	}
+	b.find(b.expect("replctl verify /var/lib/repld", 6), "replaced this data")
 	b.configure("archive: {url: 'file:///backup/repld'}")
 	b.must("mv /var/lib/repld /var/lib/survivor")
 	b.startService()
+	a.finish()
+}
+
+// R31: a copy does not serve without the writes that were archived after it was built.
+func restoreBeforeSurvivorsArchive(s *site) {
+	testenv.Long(s.t)
+	a, b := s.start("abw")
+	a.do("replctl backup create")
+	kill(s.each("abw")...)
+	restore := s.section("Restore").next() + " --force"
+	a.do(restore)
+	s.launch("bw")
+	b.until(clientCLI+"SET late 1", "^OK$")
+	for _, h := range s.each("bw") {
+		h.do("systemctl stop repld")
+	}
+	a.find(a.expect("repld --config a.yml", 1), "the archive has grown")
+	for _, h := range s.each("abw") {
+		h.do(restore)
+	}
+	s.startRestored("abw")
+	a.redis("GET late", "1")
 	a.finish()
 }
 
@@ -67,12 +91,14 @@ func restoreOnOtherMachines(s *site) {
 	a.do("replctl backup create")
 	kill(s.each("abw")...)
 	cluster.Must(s.t, s.host("b").Command("ip", "link", "set", "eth0", "down").Run())
+	restore := s.section("Restore").next()
+	a.find(a.expect(restore+" --force --give-up b", 5), "no answer from b.* init --from")
 	a.doRest(s.section("On other machines"))
 	s.cluster = "shop-new"
 	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
 		s.host(machine).install(node)
 	}
-	p, restore := s.host("p"), s.section("Restore").next()
+	p := s.host("p")
 	flag := p.find(p.expect(restore, 5), "--give-up 192.0.2.12$")
 	for _, h := range s.each("pqr") {
 		h.do(restore + " " + flag)

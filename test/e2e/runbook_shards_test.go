@@ -97,9 +97,16 @@ func restoreStoppedShard(s *site) {
 	testenv.Long(s.t)
 	a, page := s.startShards(shardsWithWitness, "abw"), s.section("With stopped nodes")
 	s.loseShard()
-	a.do(page.says(
+	restore := page.says(
 		"replctl restore DATA/group-g1 --config FILE --group g1 --in-place --from OLD_URL --latest",
-		"DATA", a.data, "FILE", configPath, "OLD_URL", "file:///backup/repld"))
+		"DATA", a.data, "FILE", configPath, "OLD_URL", "file:///backup/repld")
+	a.do(restore)
+	// Release 0.4.0 recorded no request.
+	a.must(`echo '{"replaces":[]}' > /var/lib/repld/group-g1/restore.json`)
+	s.launch("a")
+	a.until("replctl status", "repeat replctl restore with this release")
+	kill(a)
+	a.do(restore + " --force")
 	s.launch("abw")
 	a.untilOK(page.says("replctl promote NODE --group g1", "NODE", "a"))
 	a.readKeys()

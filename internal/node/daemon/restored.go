@@ -126,11 +126,14 @@ func (d *daemon) setReplacedAside() error {
 }
 
 // stopWhenReplaced calls stop once the archive shows that the whole cluster has been restored
-// without this node. It returns that cause if it is already known.
+// without this node. It returns an error if the archive already shows that the data is outdated.
 func (d *daemon) stopWhenReplaced(ctx context.Context, stop context.CancelCauseFunc) error {
 	c := d.config
 	if c.Sharded() || len(c.Groups) > 0 {
 		return nil
+	}
+	if err := restoring.CheckCurrent(ctx, archiveOf(c), c.Data); err != nil {
+		return err
 	}
 	restoring.WatchArchive(ctx, archiveOf(c), c.Data, func(history string) {
 		stop(node.MarkReplaced(vfs.Default, c.Data, history))

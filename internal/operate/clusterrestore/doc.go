@@ -5,8 +5,8 @@
 // The configuration alone decides which machine restores a group, so the machines need not
 // communicate. On each of them, [Run] takes these steps:
 //
-//  1. Check that no node runs, and that the operator has given up any machine that does not answer
-//     and any local write that the archive lacks. A refusal changes nothing.
+//  1. Check that no node runs, and that the operator has given up any former machine that does not
+//     answer, and any local write that the archive lacks. A refusal changes nothing.
 //  2. Build the first copy. Then mark all groups, so that none starts on its former data beside a
 //     restored one (R26).
 //  3. Disable the lines of the ACL file that would hide an archived user.

@@ -14,6 +14,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/plural"
@@ -34,57 +35,70 @@ func (r *runner) planHistory(ctx context.Context, s *step) error {
 				"repair it, or set another archive.url on every data node", err)
 		}
 	}
-	if s.Sharded {
+	if s.Sharded && !r.Joined {
 		return nil
 	}
 	ends := map[string]wal.Position{}
-	for _, ar := range archives {
-		if err := addEnds(ctx, ar, ends); err != nil {
+	for _, ar := range slices.Backward(archives) { // the source comes last, and prevails
+		var err error
+		if s.source, s.sourceEnd, err = describe(ctx, ar); err != nil {
 			return err
 		}
+		for _, id := range s.source {
+			ends[id] = s.sourceEnd
+		}
+		s.copy.UsedEpoch = max(s.copy.UsedEpoch, s.sourceEnd.Epoch)
 	}
 	local, unreadable := readLocalCopy(s.Group, ends)
+	if s.Sharded {
+		return checkJoinedCopy(s.Dir, local, unreadable)
+	}
 	if err := r.checkConsent(local, unreadable); err != nil {
 		return err
 	}
 	if local.unarchived > 0 {
 		r.out.GivenUp[s.Name] = local.unarchived
 	}
-	s.copy.UsedEpoch = local.epoch
-	for _, end := range ends {
-		s.copy.UsedEpoch = max(s.copy.UsedEpoch, end.Epoch)
-	}
+	s.copy.UsedEpoch = max(s.copy.UsedEpoch, local.epoch)
 	ends[local.history] = wal.Position{}
 	delete(ends, "")
-	record := shardrestore.Record{
+	s.record = shardrestore.Record{
 		Admitted: true, WholeCluster: true, Replaces: slices.Sorted(maps.Keys(ends)),
 	}
-	s.copy.Files = map[string][]byte{datadir.RestoreRecord: record.Encode()}
+	s.copy.Files = map[string][]byte{datadir.RestoreRecord: s.record.Encode()}
 	return nil
 }
 
-// addEnds adds the last position of an archive under the ids of its histories, or under "".
-func addEnds(ctx context.Context, ar *archive.Archive, ends map[string]wal.Position) error {
+// recordEnd has the node check at its start that the archive has not grown, if the copy was meant
+// to have all of it. Survivors may run between the commands on two machines.
+func (s step) recordEnd(copied restore.Result) {
+	c := s.copy
+	reachedTarget := c.ToLSN != 0 || c.Epoch != 0 || (!c.ToTime.IsZero() && copied.Ends.IsZero())
+	if !s.Sharded && !reachedTarget {
+		s.record.Source, s.record.SourceEnd = s.source, s.sourceEnd
+		c.Files[datadir.RestoreRecord] = s.record.Encode()
+	}
+}
+
+// checkJoinedCopy refuses writes of a shard that its restored node could not recover, because it
+// copies records only from the machines in its configuration.
+func checkJoinedCopy(dir string, local localCopy, unreadable error) error {
+	if local.unarchived == 0 && unreadable == nil {
+		return nil
+	}
+	return admin.RefusedErrorf("this node may have writes that the archive lacks, and has joined "+
+		"after replctl init; to keep them, write folders for all machines with replctl init --from, "+
+		"and restore with those; to lose them, move %s out of the data directory", dir)
+}
+
+// describe returns the ids of an archive's histories, or only "", and its last position.
+func describe(ctx context.Context, ar *archive.Archive) ([]string, wal.Position, error) {
 	owners, ownersErr := ar.Owners(ctx)
-	end, endErr := ar.End(ctx)
-	backups, err := ar.Backups(ctx)
-	if archive.SkipsBackups(err) { // the restore warns of those
-		err = nil
-	}
-	for _, b := range backups {
-		if b.Position.Ahead(end) {
-			end = b.Position
-		}
-	}
 	if len(owners) == 0 {
 		owners = []string{""}
 	}
-	for _, id := range owners {
-		if _, known := ends[id]; !known {
-			ends[id] = end
-		}
-	}
-	return cmp.Or(ownersErr, endErr, err)
+	end, err := ar.Latest(ctx)
+	return owners, end, cmp.Or(ownersErr, err)
 }
 
 // localCopy describes this machine's data of a group.

@@ -10,6 +10,8 @@ import (
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/inplace"
+	"repld/internal/operate/shardrestore"
+	"repld/wal"
 )
 
 // Options describe the part of one machine.
@@ -18,8 +20,11 @@ type Options struct {
 	// which is required.
 	Copy   restore.Options
 	Groups []Group
-	// Machines has the peer address of each machine on which a node could run, by name.
-	Machines map[string]string
+	// Members has the peer address of each configured machine by name, and Former that of each
+	// machine on which the cluster has run before.
+	Members, Former map[string]string
+	// Joined is set if the configurations of the other machines do not list this one.
+	Joined bool
 	// GiveUp names the machines whose data the operator gives up.
 	GiveUp []string
 }
@@ -50,6 +55,8 @@ type Result struct {
 	// FileUsers come from the ACL file. ArchivedUsers have replaced their lines in that file.
 	FileUsers     []string `json:"file_users,omitempty"`
 	ArchivedUsers []string `json:"archived_users,omitempty"`
+	// DisabledUsers had been archived at an earlier restore, but are not in this one.
+	DisabledUsers []string `json:"disabled_users,omitempty"`
 }
 
 // OtherGroup is a group that another machine restores.
@@ -63,7 +70,7 @@ type OtherGroup struct {
 func Run(ctx context.Context, o Options) (Result, error) {
 	r := &runner{Options: o, usersRead: map[string]bool{}}
 	r.out = Result{Groups: []restore.Result{}, GivenUp: map[string]uint64{}}
-	if err := checkStopped(ctx, o.Machines, o.GiveUp); err != nil {
+	if err := o.checkStopped(ctx); err != nil {
 		return r.out, err
 	}
 	var own, others []step
@@ -98,11 +105,15 @@ type runner struct {
 // step is a group whose checks have passed.
 type step struct {
 	Group
-	copy restore.Options
+	copy   restore.Options
+	record shardrestore.Record // unless it is a shard
+	// The histories and the last position of the source archive, before the copy is built.
+	source    []string
+	sourceEnd wal.Position
 }
 
 func (r *runner) plan(ctx context.Context, g Group) (step, error) {
-	s := step{g, r.Copy}
+	s := step{Group: g, copy: r.Copy}
 	s.copy.Dir, s.copy.Group, s.copy.Of = g.Dir, g.Name, g.Source.Cluster
 	s.copy.InPlace = true
 	s.copy.HasPartialImport = r.inspectCopy
@@ -142,6 +153,7 @@ func (r *runner) restoreGroup(ctx context.Context, s step) error {
 		if err := r.preferArchivedUsers(s.Group, copied.Users); err != nil {
 			return err
 		}
+		s.recordEnd(copied)
 		return r.markPending()
 	}
 	if s.Sharded {

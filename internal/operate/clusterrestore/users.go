@@ -21,6 +21,8 @@ import (
 // A user of the ACL file hides a replicated user of the same name. The file may be as old as the
 // cluster, so it would bring back passwords and permissions that have since been revoked.
 
+const disabledPrefix = "# replaced by the archived user: "
+
 // errUsersRead ends a restore that only reads the users.
 var errUsersRead = errors.New("the users have been read")
 
@@ -50,10 +52,18 @@ func (r *runner) preferArchivedUsers(g Group, archived []string) error {
 		return err
 	}
 	r.usersRead[g.ACLFile] = true
+	for _, line := range lines {
+		// It is only reported, because the user may have been removed on purpose.
+		former, disabled := strings.CutPrefix(line, disabledPrefix)
+		name := userOf(former)
+		if disabled && !slices.Contains(slices.Concat(archived, r.out.DisabledUsers), name) {
+			r.out.DisabledUsers = append(r.out.DisabledUsers, name)
+		}
+	}
 	var hidden []string
 	for _, name := range archived {
 		if i, found := users[name]; found {
-			lines[i] = "# replaced by the archived user: " + lines[i]
+			lines[i] = disabledPrefix + lines[i]
 			hidden = append(hidden, name)
 		}
 	}
@@ -91,9 +101,17 @@ func readACLFile(path string) (lines []string, users map[string]int, err error) 
 	lines = strings.Split(string(textfile.ToUTF8(text)), "\n")
 	users = map[string]int{}
 	for i, line := range lines {
-		if words := strings.Fields(line); len(words) > 1 && strings.EqualFold(words[0], "user") {
-			users[words[1]] = i
+		if name := userOf(line); name != "" {
+			users[name] = i
 		}
 	}
 	return lines, users, err
+}
+
+// userOf returns the user that a line defines, or "".
+func userOf(line string) string {
+	if words := strings.Fields(line); len(words) > 1 && strings.EqualFold(words[0], "user") {
+		return words[1]
+	}
+	return ""
 }

@@ -73,7 +73,8 @@ func (r *Restore) buildCopy(ctx context.Context, source archive.Options) (copied
 func (r *Restore) inspectCopy(state *kv.ReadView) (partial bool, err error) {
 	record, found, err := state.Setting(shardrestore.SlotsSetting)
 	if found {
-		err = shardrestore.CheckSlots(record, r.o.Group.SlotSpace, r.group)
+		err = cmp.Or(shardrestore.CheckSlots(record, r.o.Group.SlotSpace, r.group),
+			shardrestore.CheckRanges(record, r.o.Group.Slots))
 	}
 	if err == nil && !r.o.Latest {
 		err = CheckAfterCutOver(state)

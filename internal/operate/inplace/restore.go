@@ -8,6 +8,7 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
 )
@@ -37,6 +38,7 @@ type Options struct {
 // Group is what the local node's configuration says about the group.
 type Group struct {
 	SlotSpace    string
+	Slots        *slots.Set
 	FirstMembers []string // as NAME or NAME:witness
 
 	DataDir      string

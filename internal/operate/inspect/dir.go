@@ -43,6 +43,7 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 			home := filepath.Join(path, "..", "..")
 			verifyIdentity(&g, home)
 			verifyEntries(&g, home, datadir.OfNode)
+			verifyHistory(&g, home, path)
 			if filepath.Base(home) == datadir.GroupDirPrefix+g.Group {
 				verifyEntries(&g, filepath.Dir(home), datadir.OfShards)
 			}
@@ -96,9 +97,11 @@ func GroupDirs(dir, only string) ([]string, error) {
 	logless := func(g string) bool { // true if the node is a witness of the group
 		_, log := os.Stat(filepath.Join(g, datadir.Log))
 		_, state := os.Stat(filepath.Join(g, datadir.State))
-		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist)
+		_, diverged := os.Stat(filepath.Join(g, datadir.Diverged)) // every data node creates it
+		return errors.Is(log, fs.ErrNotExist) && errors.Is(state, fs.ErrNotExist) &&
+			errors.Is(diverged, fs.ErrNotExist)
 	}
-	if len(out) > 1 {
+	if len(out) > 0 {
 		if out = slices.DeleteFunc(out, logless); len(out) == 0 {
 			return nil, fmt.Errorf("%s has no log or state in any group, as on a witness: name the directory of a data node", dir)
 		}
@@ -127,7 +130,7 @@ func verifyGroup(ctx context.Context, dir string, replay bool) GroupReport {
 
 func verifyIdentity(g *GroupReport, dir string) {
 	who, err := datadir.CheckIdentity(vfs.Default, dir)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && !hasRun(dir) {
 		g.addCheck("identity", VerdictSkipped, "no identity file: no node has run here")
 		return
 	}
@@ -136,6 +139,12 @@ func verifyIdentity(g *GroupReport, dir string) {
 		return
 	}
 	g.addCheck("identity", VerdictOK, "%s", who)
+}
+
+// hasRun reports whether a node may have opened a data directory.
+func hasRun(dir string) bool {
+	found, err := durable.Exists(vfs.Default, filepath.Join(dir, datadir.Events))
+	return found || err != nil
 }
 
 // verifyEpochFile checks an in-memory copy of the epoch file, because opening the file would repair

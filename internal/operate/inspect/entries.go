@@ -1,9 +1,11 @@
 package inspect
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,16 +22,17 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// verifyEntries reads the entries of dir whose damage keeps the group from serving.
+// verifyEntries reads the entries of dir whose damage keeps the group from serving, and checks
+// that the others are accessible.
 func verifyEntries(g *GroupReport, dir string, level datadir.Level) {
 	for _, e := range datadir.Entries {
-		if e.Level != level || e.Damage != datadir.Refused {
+		if e.Level != level {
 			continue
 		}
 		name := strings.Replace(e.Pattern, "*", g.Group, 1)
 		path := filepath.Join(dir, name)
 		found, err := durable.Exists(vfs.Default, path)
-		if found {
+		if found && e.Damage == datadir.Refused {
 			err = readEntry(e, path)
 		}
 		if err != nil {
@@ -91,4 +94,13 @@ func readInvitation(path string) error {
 		return fmt.Errorf("%s is damaged; to fetch it again, remove it and set join", path)
 	}
 	return nil
+}
+
+// verifyHistory reports a copy that a restore has replaced. verifyEntries reports damage.
+func verifyHistory(g *GroupReport, home, dir string) {
+	record, _ := shardrestore.ReadRecord(vfs.Default, home)
+	members, err := failover.ReadMembers(vfs.Default, dir)
+	if err == nil && slices.Contains(record.Replaces, members.HistoryID()) {
+		g.fault("restore", errors.New("a restore of the cluster has replaced this data"))
+	}
 }

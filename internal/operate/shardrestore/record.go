@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
@@ -20,7 +23,8 @@ const RecordFile = datadir.RestoreRecord
 const maxRecordBytes = 1 << 20
 
 // Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch. In a group
-// that is not a shard, each data node has one, with only Admitted, Replaces and WholeCluster.
+// that is not a shard, each data node has one, with only Admitted, Replaces and the last
+// three fields.
 type Record struct {
 	Request *admin.RestoreRequest `json:"request,omitempty"`
 	// RecoveryPoint is the time of the copy's last record when it was built.
@@ -42,6 +46,10 @@ type Record struct {
 
 	// WholeCluster tells a blank node that its group is not new.
 	WholeCluster bool `json:"whole_cluster,omitempty"`
+	// Source has the ids of the restored archive, and SourceEnd its last position. They are set if
+	// the copy was meant to have all of its writes.
+	Source    []string     `json:"source,omitempty"`
+	SourceEnd wal.Position `json:"source_end,omitzero"`
 }
 
 // Member is a node of a restored group.
@@ -99,4 +107,17 @@ func CheckSlots(record, space, group string) error {
 	return fmt.Errorf("the archive holds group %s of slot space %q, not %s of %q; "+
 		"restore this group's own archive, or, if replctl init has written the configuration anew, "+
 		"set slot_space: %[2]q on every node", storedGroup, storedSpace, group, space)
+}
+
+// CheckRanges returns an error unless a slot record has the configured slots.
+func CheckRanges(record string, configured *slots.Set) error {
+	var stored struct{ Ranges []slots.Range }
+	if err := json.Unmarshal([]byte(record), &stored); err != nil {
+		return fmt.Errorf("slot record of the restored copy: %w", err)
+	}
+	if !slices.Equal(stored.Ranges, configured.Ranges()) {
+		return fmt.Errorf("the archive holds the slots %v, but the configuration has %s; "+
+			"configure as many shards as the cluster had", stored.Ranges, configured)
+	}
+	return nil
 }

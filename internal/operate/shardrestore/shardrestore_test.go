@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 )
 
@@ -108,5 +109,14 @@ func TestCheckSlots(t *testing.T) {
 	const record = `{"version":1,"space":"s","group":"g1"}`
 	if CheckSlots(record, "s", "g1") != nil || CheckSlots(record, "other", "g1") == nil || CheckSlots(record, "s", "g2") == nil {
 		t.Error("only the group's own record may pass")
+	}
+}
+
+func TestCheckRanges(t *testing.T) {
+	const record = `{"ranges":[{"first":0,"last":5460,"state":"owned"}]}`
+	for _, shards := range []int{2, 3} {
+		if err := CheckRanges(record, slots.NewSet(slots.Split(shards)[0])); (err == nil) != (shards == 3) {
+			t.Errorf("with %d shards: %v", shards, err)
+		}
 	}
 }
