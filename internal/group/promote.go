@@ -91,6 +91,7 @@ type promotion struct {
 
 // Promote implements [api.Promoter].
 func (pr *promoter) Promote(ctx context.Context, req admin.PromoteRequest, emit func(admin.Event)) (admin.PromoteResult, error) {
+	req.Shrink = req.Shrink && pr.policy.mayStartWithSmallerSyncSet()
 	if k := req.Sync; k != nil && (*k < 0 || *k > len(pr.o.syncMembers())) {
 		return admin.PromoteResult{}, admin.UsageErrorf("sync %d: the sync set has %d members", *k, len(pr.o.syncMembers()))
 	}

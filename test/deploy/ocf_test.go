@@ -217,3 +217,36 @@ func TestAgentStopsForeignNode(t *testing.T) {
 	a.expect("stop", ocfSuccess)
 	a.expect("monitor", ocfNotRunning)
 }
+
+// With a witness, the survivor of a pair is promoted if the sync policy lets it serve alone.
+func TestAgentPromotesSurvivor(t *testing.T) {
+	t.Parallel()
+	for policy, want := range map[string]int{"shrink": ocfSuccess, "block": ocfFailed} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			common := fmt.Sprintf(`cluster: shop
+data: DIR/data
+insecure: true
+token: {store: raft}
+peers: [{name: a, addr: %q}, {name: b, addr: %q}, {name: w, addr: %q, role: witness}]
+`, freeAddr(t), freeAddr(t), freeAddr(t))
+			data := common + "client: {socket: DIR/client}\nsync: {policy: " + policy + "}\n"
+			a, b := newAgent(t, "a", data+"node: a", true), newAgent(t, "b", data+"node: b", true)
+			for _, n := range []*agent{a, b, newAgent(t, "w", common+"node: w\nrole: witness", true)} {
+				n.expect("start", ocfSuccess)
+			}
+			a.expect("promote", ocfSuccess)
+			eventually(t, binaries(t)+"/replctl", "--config", b.file("repld.yml"), "wait")
+			run(t, "kill", "-KILL", strings.TrimSpace(read(t, a.file("repld-a.pid"))))
+			if want == ocfFailed {
+				b.timeout = 4 * time.Second
+			}
+			b.expect("promote", want)
+			client := redis.NewClient(&redis.Options{Network: "unix", Addr: b.file("client")})
+			defer client.Close()
+			if err := client.Set(t.Context(), "k", "v", 0).Err(); (err == nil) != (want == ocfSuccess) {
+				t.Errorf("a write to the survivor: %v", err)
+			}
+		})
+	}
+}

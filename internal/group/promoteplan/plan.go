@@ -72,6 +72,7 @@ func Make(f Facts) Plan {
 func (p *planner) setOptions() {
 	req := p.Request
 	p.Options = failover.PromoteOptions{Reason: req.Reason, AllowDataLoss: req.AllowDataLoss, Bootstrap: req.Bootstrap, K: req.Sync}
+	p.Options.Shrink = req.Shrink
 	if p.Target == nil {
 		return
 	}

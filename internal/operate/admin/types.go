@@ -251,6 +251,8 @@ type PromoteRequest struct {
 	Bootstrap bool   `json:"bootstrap,omitempty"`
 	Sync      *int   `json:"sync,omitempty"` // k of the new epoch, default: as configured
 	Reason    string `json:"reason,omitempty"`
+	// Shrink starts with fewer synchronous standbys where an automatic failover would.
+	Shrink bool `json:"shrink,omitempty"`
 
 	// For a point-in-time promotion, one of ToLSN, ToTime and Before sets where the history ends.
 	ToLSN  wal.LSN    `json:"to_lsn,omitempty"`  // after this record

@@ -123,7 +123,15 @@ func Promote(ctx context.Context, groups []admin.Group) error {
 
 // tryPromotion sends req to all groups, and returns why it has failed in any.
 func tryPromotion(ctx context.Context, groups []admin.Group, req admin.PromoteRequest) (why []string) {
-	results, errs := admin.Promote.CallGroups(ctx, groups, req)
+	results, errs := admin.Visit(groups, func(g admin.Group) (admin.PromoteResult, error) {
+		shrinking := req
+		shrinking.Shrink = true // or the survivor of a pair could not serve
+		r, err := admin.Promote.Call(ctx, g.Client, shrinking, nil)
+		if admin.CodeOf(err) == admin.CodeUsage { // from a release before 0.5.0
+			return admin.Promote.Call(ctx, g.Client, req, nil)
+		}
+		return r, err
+	})
 	for i, r := range results {
 		prefix := "group " + groups[i].Name + ": "
 		if !r.Allowed && len(r.Reasons) > 0 {
