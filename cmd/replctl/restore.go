@@ -105,7 +105,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 						o.ToTime.UTC().Format(time.RFC3339))
 				}
 				return a.restoreCluster(cmd.Context(), *f,
-					clusterrestore.Options{Copy: o, GiveUp: shard.giveUp})
+					clusterrestore.Options{Copy: o, GiveUp: shard.giveUp, PlanOnly: shard.plan})
 			}
 			if o.InPlace {
 				return a.restoreShard(cmd.Context(), *f, o, shard, latest)
@@ -133,10 +133,10 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.StringSliceVar(&shard.giveUp, "give-up", nil,
 		"with --in-place or --whole-cluster, lose the writes that only these `nodes` have")
 	p.BoolVar(&shard.plan, "plan", false,
-		"with --in-place, build the copy and show what --force would give up, but change nothing")
+		"with --in-place or --whole-cluster, show what would be refused or given up, but change nothing")
 	p.BoolVar(&whole, "whole-cluster", false,
 		"restore this machine's part of a stopped cluster, under the cluster's own name")
-	for _, other := range []string{"in-place", "as", "node", "members", "alone", "plan"} {
+	for _, other := range []string{"in-place", "as", "node", "members", "alone"} {
 		cmd.MarkFlagsMutuallyExclusive("whole-cluster", other)
 	}
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")

@@ -34,6 +34,12 @@ func (a *app) restoreCluster(ctx context.Context, f archiveFlags, o clusterresto
 	if err != nil {
 		return withRestoreCode(err)
 	}
+	if o.PlanOnly {
+		return a.emit(out, func(w io.Writer) {
+			unarchivedText(w, out, "would give up")
+			fmt.Fprintln(w, "the checks of this machine have passed; nothing was changed")
+		})
+	}
 	if err := a.emit(out, func(w io.Writer) { clusterRestoreText(w, out) }); err != nil {
 		return err
 	}
@@ -122,10 +128,7 @@ func clusterRestoreText(w io.Writer, out clusterrestore.Result) {
 			fmt.Fprintf(w, "  the previous contents were moved to %s\n", g.Aside)
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(out.GivenUp)) {
-		fmt.Fprintf(w, "gave up %s of group %s that the archive lacks; see replctl log dump\n",
-			plural.Count(out.GivenUp[group], "record"), group)
-	}
+	unarchivedText(w, out, "gave up")
 	if len(out.ArchivedUsers) > 0 {
 		fmt.Fprintf(w, "logins taken from the archive, and disabled in the ACL file: %s\n",
 			escape.Line(strings.Join(out.ArchivedUsers, ", ")))
@@ -142,4 +145,11 @@ func clusterRestoreText(w io.Writer, out clusterrestore.Result) {
 	}
 	fmt.Fprintln(w, "once this command has run on every machine, start all nodes, "+
 		"and run replctl wait --nodes and replctl backup create")
+}
+
+func unarchivedText(w io.Writer, out clusterrestore.Result, verb string) {
+	for _, group := range slices.Sorted(maps.Keys(out.GivenUp)) {
+		fmt.Fprintf(w, "%s %s of group %s that the archive lacks; see replctl log dump\n",
+			verb, plural.Count(out.GivenUp[group], "record"), group)
+	}
 }

@@ -156,7 +156,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 			b.NotSaved = err.Error()
 		}
 	}
-	return b, a.commit(b)
+	return b, a.commit(b, f.End.Epoch)
 }
 
 // readCopy returns the facts that the copy has stored.
@@ -218,8 +218,8 @@ func (a *attempt) complete(ctx context.Context, f *shardrestore.Facts) (json.Raw
 	return json.Marshal(c)
 }
 
-func (a *attempt) commit(b admin.Branch) error {
-	if err := restore.GrantEpochs(a.groupDir(a.dir), a.self.Node, b.Epoch); err != nil {
+func (a *attempt) commit(b admin.Branch, last wal.Epoch) error {
+	if err := restore.GrantEpochs(a.groupDir(a.dir), a.self.Node, last, b.Epoch); err != nil {
 		return err
 	}
 	a.record.Admitted = true

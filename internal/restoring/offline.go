@@ -95,5 +95,6 @@ func isFinal(err error) bool {
 
 func refusedCopyError(record shardrestore.Record, dir string) error {
 	return fmt.Errorf("the restored copy is not opened: %s. Restore again, or move %s away to let "+
-		"the group keep its data", cmp.Or(record.Refusal, "the group was still running"), dir)
+		"the group keep its data; wherever --force has moved that data aside, put it back",
+		cmp.Or(record.Refusal, "the group was still running"), dir)
 }

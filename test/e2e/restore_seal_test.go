@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +60,29 @@ func TestRestoreAfterLostCoordinator(t *testing.T) {
 	s.restoreG1("a", 5, "--latest --force", "--give-up a")
 	s.restoreG1("a", 0, "--latest --give-up a", "1 keys")
 	s.checkKeys("b")
+}
+
+// R31: a copy serves after it was completed with the records of an epoch that the archive lacks.
+func TestRestoreCompletesUnarchivedEpoch(t *testing.T) {
+	t.Parallel()
+	s := startWithUnarchivedWrite(t)
+	archive := strings.TrimPrefix(s.loadConfig("a").Archive.URL, "file://") + "/shop/g1"
+	earlier := filepath.Join(t.TempDir(), "g1")
+	s.kill("a", "b", "c", "d")
+	run(t, "cp", "--archive", archive, earlier)
+	s.startAll()
+	cluster.Until(t, time.Minute, func() error {
+		return s.client().Set(t.Context(), "{b}later", "{b}later", 0).Err()
+	})
+	s.kill("a", "b", "c", "d")
+	cluster.Must(t, errors.Join(os.RemoveAll(archive), os.Rename(earlier, archive)))
+	for _, node := range []string{"a", "b", "c", "d"} {
+		s.ctl(node, 0, "restore --whole-cluster --latest --force --group g1", s.file(node, "data"),
+			"--config", s.file(node, "repld.yml"))
+	}
+	s.startAll()
+	s.await("a", 0, "slots status", "")
+	s.checkKeys("b", "{b}later")
 }
 
 // R31: a coordinator that has crashed before the commit aborts, and the group continues.

@@ -36,6 +36,7 @@ func restoreBesideSurvivor(s *site) {
 	restore := page.next()
 	a.find(a.expect(restore, 5), "repld runs on w")
 	w.do(page.says("systemctl stop repld"))
+	a.find(a.do(restore+" --plan"), "nothing was changed")
 	a.find(a.do(restore), "from the folder: .*exporter, report")
 	a.expect(restore, 5)
 	a.do(restore + " --force")

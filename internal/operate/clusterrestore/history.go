@@ -8,7 +8,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -17,14 +16,12 @@ import (
 	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/base/plural"
-	"repld/internal/operate/admin"
 	"repld/internal/operate/shardrestore"
 	"repld/wal"
 )
 
 // planHistory finds the histories and epochs that the copy replaces, and requires consent to the
-// loss of local writes. A shard does both when its node starts, and keeps those writes.
+// loss of local writes.
 func (r *runner) planHistory(ctx context.Context, s *step) error {
 	archives := []*archive.Archive{s.copy.Archive}
 	if s.Own.URL != "" && s.Own != s.Source {
@@ -34,9 +31,6 @@ func (r *runner) planHistory(ctx context.Context, s *step) error {
 			return fmt.Errorf("open the archive that the restored group would write: %w; "+
 				"repair it, or set another archive.url on every data node", err)
 		}
-	}
-	if s.Sharded && !r.Joined {
-		return nil
 	}
 	ends := map[string]wal.Position{}
 	for _, ar := range slices.Backward(archives) { // the source comes last, and prevails
@@ -49,17 +43,22 @@ func (r *runner) planHistory(ctx context.Context, s *step) error {
 		}
 		s.copy.UsedEpoch = max(s.copy.UsedEpoch, s.sourceEnd.Epoch)
 	}
-	local, unreadable := readLocalCopy(s.Group, ends)
-	if s.Sharded {
-		return checkJoinedCopy(s.Dir, local, unreadable)
-	}
-	if err := r.checkConsent(local, unreadable); err != nil {
+	local, err := readLocalCopy(s.Group, ends)
+	lost, err := decide(facts{
+		node: r.Copy.Node, dir: s.Dir, giveUp: r.GiveUp, sharded: s.Sharded, joined: r.Joined,
+		unarchived: local.unarchived, unreadable: err,
+		continuesSource: slices.Contains(s.source, local.history) && !local.trimmed,
+	})
+	if err != nil {
 		return err
 	}
-	if local.unarchived > 0 {
-		r.out.GivenUp[s.Name] = local.unarchived
+	if lost > 0 {
+		r.out.GivenUp[s.Name] = lost
 	}
 	s.copy.UsedEpoch = max(s.copy.UsedEpoch, local.epoch)
+	if s.Sharded { // its node finds the histories when it starts
+		return nil
+	}
 	ends[local.history] = wal.Position{}
 	delete(ends, "")
 	s.record = shardrestore.Record{
@@ -80,17 +79,6 @@ func (s step) recordEnd(copied restore.Result) {
 	}
 }
 
-// checkJoinedCopy refuses writes of a shard that its restored node could not recover, because it
-// copies records only from the machines in its configuration.
-func checkJoinedCopy(dir string, local localCopy, unreadable error) error {
-	if local.unarchived == 0 && unreadable == nil {
-		return nil
-	}
-	return admin.RefusedErrorf("this node may have writes that the archive lacks, and has joined "+
-		"after replctl init; to keep them, write folders for all machines with replctl init --from, "+
-		"and restore with those; to lose them, move %s out of the data directory", dir)
-}
-
 // describe returns the ids of an archive's histories, or only "", and its last position.
 func describe(ctx context.Context, ar *archive.Archive) ([]string, wal.Position, error) {
 	owners, ownersErr := ar.Owners(ctx)
@@ -106,12 +94,15 @@ type localCopy struct {
 	history    string
 	epoch      wal.Epoch
 	unarchived uint64 // records that may be writes
+	trimmed    bool   // some of those are no longer in the log
 }
 
 func readLocalCopy(g Group, ends map[string]wal.Position) (c localCopy, err error) {
 	dir := filepath.Join(g.Dir, datadir.Groups, g.Name)
-	if found, err := durable.Exists(vfs.Default, dir); !found {
-		return c, err
+	hasLog, logErr := durable.Exists(vfs.Default, filepath.Join(dir, datadir.Log))
+	hasState, stateErr := durable.Exists(vfs.Default, filepath.Join(dir, datadir.State))
+	if !hasLog && !hasState { // an empty machine, or a witness of the group
+		return c, errors.Join(logErr, stateErr)
 	}
 	members, err := failover.ReadMembers(vfs.Default, dir)
 	if err != nil {
@@ -132,25 +123,9 @@ func readLocalCopy(g Group, ends map[string]wal.Position) (c localCopy, err erro
 	}
 	dir = filepath.Join(dir, datadir.Log)
 	log, err := wal.Verify(vfs.Default, dir, wal.VerifyOptions{OnFrame: count})
-	if log.Start.LSN > end.LSN { // those are only in the state
+	if c.trimmed = log.Start.LSN > end.LSN; c.trimmed {
 		c.unarchived += uint64(log.Start.LSN - end.LSN)
 	}
 	c.epoch = max(members.Epoch, log.End.Epoch)
 	return c, err
-}
-
-func (r *runner) checkConsent(local localCopy, unreadable error) error {
-	node := r.Copy.Node
-	flags := "--force --give-up " + strings.Join(append(slices.Clip(r.GiveUp), node), ",")
-	switch {
-	case slices.Contains(r.GiveUp, node):
-	case unreadable != nil:
-		return admin.RefusedErrorf("the data on %s may have writes that the archive lacks, but cannot "+
-			"be read: %v; to lose them, use %s", node, unreadable, flags)
-	case local.unarchived > 0:
-		return admin.RefusedErrorf("%s has %s that the archive lacks; to keep them, promote this "+
-			"node instead (docs/operating/emergency.md); to lose them, use %s",
-			node, plural.Count(local.unarchived, "record"), flags)
-	}
-	return nil
 }

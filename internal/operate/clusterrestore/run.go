@@ -27,6 +27,8 @@ type Options struct {
 	Joined bool
 	// GiveUp names the machines whose data the operator gives up.
 	GiveUp []string
+	// PlanOnly stops after the checks.
+	PlanOnly bool
 }
 
 // Group is what the configuration says about a group.
@@ -84,6 +86,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		default:
 			others = append(others, s)
 		}
+	}
+	if o.PlanOnly {
+		return r.out, nil
 	}
 	for r.pending = append(own, others...); len(r.pending) > 0; {
 		s := r.pending[0]

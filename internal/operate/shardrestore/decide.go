@@ -149,7 +149,7 @@ func (d *decision) checkComplete() error {
 	fact := fmt.Sprintf("%s has records up to LSN %d, but the copy cannot be continued after LSN %d",
 		holder, best.End.LSN, d.End.LSN)
 	return d.refuse(ReasonIncomplete, fact, "to keep them, use replctl promote instead; to give "+
-		"them up, use --force and --to-lsn with the last LSN that replctl backup check shows")
+		"them up, use --force and --to-lsn with that LSN, or with an earlier one that the archive has")
 }
 
 // checkLaterRecords counts the records after the target. Those in a copy that could serve again
@@ -159,11 +159,12 @@ func (d *decision) checkLaterRecords() error {
 	continues := d.sourceServes()
 	for _, m := range d.Machines {
 		for _, c := range m.Copies {
-			current := c.HasData && c.Aside == "" && !slices.Contains(d.Replaced, c.History)
+			current := c.HasData && !slices.Contains(d.Replaced, c.History)
 			if !current || !d.isSource(c.History) || d.ToLSN == 0 {
 				continue
 			}
-			continues = continues || (d.isSealed() && c.End.Ahead(d.End))
+			later := c.End.LSN > d.ToLSN || (d.isSealed() && c.End.Ahead(d.End))
+			continues = continues || (later && c.Aside == "")
 			if c.End.LSN > d.ToLSN+wal.LSN(d.branch.Records) {
 				d.branch.Holder = m.Node
 				d.branch.Records = uint64(c.End.LSN - d.ToLSN)
@@ -172,7 +173,7 @@ func (d *decision) checkLaterRecords() error {
 	}
 	switch {
 	case d.Force:
-	case d.branch.Records > 0:
+	case continues && d.branch.Records > 0:
 		return d.refuse(ReasonHasData, fmt.Sprintf("%s has %s after LSN %d", d.branch.Holder,
 			plural.Count(d.branch.Records, "record"), d.ToLSN), force)
 	case continues:
