@@ -41,11 +41,11 @@ func TestDamagedEntries(t *testing.T) {
 		run(t, "cp", "--archive", intact, data)
 		damageEntry(t, filepath.Join(data, dirs[e.Level]), e)
 		out, err := exec.Command(cluster.Binary(t, "replctl"), "verify", data).CombinedOutput()
-		if err == nil && e.Damage != datadir.Ignored {
+		if err == nil && (e.Damage == datadir.Refused || e.Damage == datadir.Repaired) {
 			t.Errorf("verify does not report %s:\n%s", e.Pattern, out)
 		}
 		// Only a peer could repair the log.
-		want := e.Damage != datadir.Refused && e.Pattern != datadir.Log
+		want := e.Damage == datadir.Ignored || (e.Damage == datadir.Repaired && e.Pattern != datadir.Log)
 		if got := serves(t, data, "GET", "kept"); got != want {
 			t.Errorf("with a damaged %s, the node serves: %t", e.Pattern, got)
 		}
@@ -115,7 +115,7 @@ func damageEntry(t *testing.T, dir string, e datadir.Entry) (path string) {
 }
 
 // serves starts a single node, and reports whether it replies to a command with OK. It returns
-// false if the node exits, or refuses the command because of a file.
+// false if the node exits, is held, or refuses the command because of a file.
 func serves(t *testing.T, data string, command ...any) (ok bool) {
 	config := data + ".yml"
 	text := "{cluster: shop, node: a, data: data, disk: {reserve: 1MiB}, wal: {segment_size: 1MiB}, " +
@@ -131,6 +131,12 @@ func serves(t *testing.T, data string, command ...any) (ok bool) {
 		ok = reply == "OK"
 		if !node.Alive() || strings.Contains(fmt.Sprint(err), "remove the file") {
 			return nil
+		}
+		if redis.HasErrorPrefix(err, "MASTERDOWN") {
+			status, _ := exec.Command(cluster.Binary(t, "replctl"), "status", "--config", config).Output()
+			if bytes.Contains(status, []byte("a is held")) {
+				return nil
+			}
 		}
 		return err
 	})

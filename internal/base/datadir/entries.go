@@ -47,6 +47,7 @@ const (
 	Refused  Response = "refused"  // the group does not serve, and the error names the remedy
 	Repaired Response = "repaired" // from the log or a peer; if that fails, as for Refused
 	Ignored  Response = "ignored"  // the group serves
+	InForce  Response = "in force" // it has its effect, whatever it contains
 	Nested   Response = "by entry" // it depends on which of its entries is damaged
 )
 
@@ -136,8 +137,8 @@ var Entries = []Entry{
 		"The state in a reshard, if the group is not a shard"},
 	{OfGroup, Maintenance, JSON, Refused, MovedAside,
 		"A pause of automatic failover"},
-	{OfGroup, Hold, JSON, Ignored, MovedAside,
-		"The state is held, also if the file is damaged"},
+	{OfGroup, Hold, JSON, InForce, MovedAside,
+		"The state is held until `replctl release`"},
 	{OfGroup, Switchover, JSON, Ignored, MovedAside,
 		"A scheduled switchover; damage cancels it"},
 

@@ -16,6 +16,7 @@ Sockets are in the data directory too, unless they are configured elsewhere.
 | refused | The group does not serve, and the error names the remedy. |
 | repaired | The node [repairs it](../operating/repair.md) from its log or a peer, or else does not serve. |
 | ignored | The group serves. |
+| in force | It has its effect, whatever it contains. |
 
 [Offline verification](../operating/verify.md) reports the first two kinds. An entry that is stored
 twice survives damage to one copy. An entry that cannot be read never counts as absent.

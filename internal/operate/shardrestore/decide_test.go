@@ -80,7 +80,7 @@ func TestDecide(t *testing.T) {
 		"ahead to-lsn":           ReasonHasData,
 		"rolled-back to-lsn":     ReasonHasData,
 		"ahead to-lsn force":     "epoch 1003 replaces [OLD] gives up 5 []",
-		"ahead aside to-lsn":     lossless,
+		"ahead aside to-lsn":     "epoch 1003 replaces [OLD] gives up 5 []",
 		"generation named force": ReasonOtherHistory,
 
 		"other named force":          ReasonOtherHistory,
