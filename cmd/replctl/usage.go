@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
 )
 
@@ -112,10 +113,20 @@ func describeSizeLimit(s admin.SizeLimitStatus) string {
 		return fmt.Sprintf("%s, enforced once the data is counted (%s so far)", bytesize.Format(s.Limit), bytesize.Format(s.Used))
 	}
 	text := fmt.Sprintf("%s of %s used", formatShare(s.Used, s.Limit), bytesize.Format(s.Limit))
-	if len(s.EvictKeys)+len(s.EvictDatabases) == 0 {
-		return text + "; no key is evicted"
+	limit := kv.SizeLimit{
+		Bytes: s.Limit, Keys: s.EvictKeys, Databases: s.EvictDatabases,
+		Policy: kv.EvictionPolicy(s.EvictPolicy),
 	}
-	text += "; evicts keys with a TTL"
+	switch {
+	case !limit.Evicts():
+		return text + "; no key is evicted"
+	case limit.Policy == kv.AllKeysLRU:
+		text += "; evicts the least recently used keys"
+	case limit.Policy == kv.VolatileLRU:
+		text += "; evicts the least recently used keys with a TTL"
+	default:
+		text += "; evicts keys with a TTL"
+	}
 	if len(s.EvictKeys) > 0 {
 		text += fmt.Sprintf(" that match %q", s.EvictKeys)
 	}

@@ -178,7 +178,10 @@ func (o *Options) Complete() {
 
 // SizeLimit returns the bound on the size of the data that limits.size and evict describe.
 func SizeLimit(l settings.Limits, e settings.Evict) eviction.Limit {
-	return eviction.Limit{Bytes: int64(l.Size), Keys: e.Keys, Databases: e.Databases}
+	return eviction.Limit{
+		Bytes: int64(l.Size), Keys: e.Keys, Databases: e.Databases,
+		Policy: kv.EvictionPolicy(e.Policy),
+	}
 }
 
 // headroom returns the disk space that bulk transfers must leave free.

@@ -14,7 +14,8 @@ func (g *builder) newEvictor() *eviction.Evictor {
 	return eviction.New(eviction.Options{
 		Limit: SizeLimit(g.o.Limits, g.o.Evict), PeerLimits: g.peerSizeLimits, Seq: g.Seq, State: g.State, Now: g.clocks.Now,
 		Active: g.Self.Active, Suspended: g.importer.ExpirySuspended, Evicted: g.notifier.keyEvicted,
-		Quiescence: g.o.quiescence, Alarms: g.Alarms, Logger: g.logger,
+		RecencyBytes: int64(g.o.State.Cache) / 8,
+		Quiescence:   g.o.quiescence, Alarms: g.Alarms, Logger: g.logger,
 	})
 }
 

@@ -23,6 +23,8 @@ type evaluatorSize struct {
 
 	evictable KeyFilter // see WatchEvictable
 	soonest   int64
+
+	nothingToEvict bool // see SetNothingToEvict
 }
 
 // byteCounter computes what one record does to the size of the data, and adds the new counts to
@@ -234,6 +236,7 @@ func (b *byteCounter) commit() {
 		t.q.size.SizeStatus = b.after
 		t.q.size.uncounted += uint64(max(0, b.uncounted))
 		t.size.trackEvictable()
+		t.touchChanged()
 		t.size.commitRemoved()
 	}
 }

@@ -49,6 +49,12 @@ type EvictionScan struct {
 	Bytes     int64 // total size of the candidates
 	Keys      int   // number of candidates
 	Rows      int   // number of keys examined, including protected ones; at least 2
+	// Take, if set, chooses among the meta rows of evictable keys. It must not retain row.
+	Take func(row []byte) bool
+}
+
+func (o *EvictionScan) accepts(mapping *layout.DBMapping, row []byte) bool {
+	return o.Evictable.selectsRow(mapping, row) && (o.Take == nil || o.Take(row))
 }
 
 // EvictionCandidates returns the keys that expire soonest, and the cursor for the next scan. It
@@ -80,7 +86,7 @@ func (s *Store) EvictionCandidates(o EvictionScan) (found []EvictionCandidate, n
 			return found, ExpiryCursor(it.Name()), nil
 		}
 		at, name := layout.SplitExpiryRow(it.key)
-		if row := layout.MetaRowForExpiry(classes[i], name); o.Evictable.selectsRow(mapping, row) {
+		if row := layout.MetaRowForExpiry(classes[i], name); o.accepts(mapping, row) {
 			size, err := s.keyBytes(row, o)
 			if err != nil {
 				return nil, o.From, err

@@ -180,10 +180,12 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 
 // Lookup implements View.
 func (t *Txn) Lookup(key []byte) (Entry, bool, error) {
-	e, present, err := t.readEntry(t.metaRow(key))
+	row := t.metaRow(key)
+	e, present, err := t.readEntry(row)
 	if err != nil || !present || e.Expired(t.nowMs) {
 		return Entry{}, false, err
 	}
+	t.q.s.recency.Load().Touch(row)
 	if e.FieldExpireAt != 0 { // a field can be renewed without a write of the meta row
 		t.recordTTLRenewal(key, &e)
 	}

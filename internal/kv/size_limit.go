@@ -15,17 +15,23 @@ type SizeLimit struct {
 	Bytes     int64    `json:"size"`
 	Keys      []string `json:"keys,omitempty"` // glob patterns
 	Databases []int    `json:"databases,omitempty"`
+
+	Policy EvictionPolicy `json:"policy,omitempty"`
 }
 
 // IsSet reports whether there is a limit.
 func (l SizeLimit) IsSet() bool { return l.Bytes > 0 }
 
 // Evicts reports whether the limit selects any keys for eviction.
-func (l SizeLimit) Evicts() bool { return l.IsSet() && len(l.Keys)+len(l.Databases) > 0 }
+func (l SizeLimit) Evicts() bool {
+	listed := l.Policy == "" && len(l.Keys)+len(l.Databases) > 0
+	return l.IsSet() && (listed || l.Policy.evicts())
+}
 
 // Equal reports whether two limits have the same effect.
 func (l SizeLimit) Equal(o SizeLimit) bool {
-	return l.Bytes == o.Bytes && (!l.IsSet() || slices.Equal(l.Keys, o.Keys) && slices.Equal(l.Databases, o.Databases))
+	sameKeys := slices.Equal(l.Keys, o.Keys) && slices.Equal(l.Databases, o.Databases)
+	return l.Bytes == o.Bytes && (!l.IsSet() || (sameKeys && l.Policy == o.Policy))
 }
 
 // SizeStatus is the stored limit and the size of the data. Without a limit, nothing is counted.
@@ -41,7 +47,7 @@ type SizeStatus struct {
 // Used returns the size to which the limit applies.
 func (s *SizeStatus) Used() int64 { return s.Bytes - s.Removed }
 
-// Full reports whether writes that add data are refused.
+// Full reports whether the data has reached the limit.
 func (s *SizeStatus) Full() bool { return s.Limit.IsSet() && s.Used() >= s.Limit.Bytes }
 
 // NearlyFull reports whether the data has reached 95 % of the limit, where eviction starts.
@@ -84,6 +90,9 @@ func readSizeStatus(get getRowFunc) (s SizeStatus, err error) {
 	if err := strictjson.Decode(layout.ScriptSource(b), &s.Limit); err != nil {
 		return s, fmt.Errorf("size limit: %w: %w", ErrVersion, err)
 	}
+	if s.Limit.Policy, err = readPolicy(get, s.Limit); err != nil {
+		return s, err
+	}
 	if b, ok, err = get(layout.SettingRow(layout.ByteCountSetting)); err != nil || !ok {
 		return SizeStatus{}, err // the limit was removed between the two reads
 	}
@@ -109,12 +118,15 @@ func (t *Txn) SetSizeLimit(l SizeLimit) error {
 	}
 	t.AllowWhileFrozen()
 	t.size.replacesLimit = true
+	if err := t.storePolicy(l); err != nil {
+		return err
+	}
 	if !l.IsSet() {
 		t.size.after, t.size.counted = SizeStatus{}, true
 		_ = t.DropSetting(layout.SizeLimitSetting) // errors are sticky
 		return t.DropSetting(layout.ByteCountSetting)
 	}
-	text, err := json.Marshal(l)
+	text, err := json.Marshal(l.withoutPolicy())
 	if err != nil {
 		return t.fail(err)
 	}
@@ -144,5 +156,5 @@ func (t *Txn) AdmitAtSizeLimit(yes bool) { t.size.admitted = yes }
 // ExceedsSizeLimit reports whether the record must be refused, because it adds data although the
 // limit has been reached. Call it after CountBytes.
 func (t *Txn) ExceedsSizeLimit() bool {
-	return t.size.adds && !t.size.admitted && !t.cleared && t.q.size.Full()
+	return t.size.adds && !t.size.admitted && !t.cleared && t.q.size.refusesGrowth()
 }

@@ -64,7 +64,8 @@ type Store struct {
 	commits   atomic.Uint64
 	changes   *changeTable
 	readCache *cache.ReadCache
-	views     sync.Pool // of *ReadView
+	recency   atomic.Pointer[cache.Recency] // see TrackRecency
+	views     sync.Pool                     // of *ReadView
 
 	blocks          *blockCache
 	keyFilter       keyFilter

@@ -93,3 +93,16 @@ var (
 	_ View = (*Txn)(nil)
 	_ View = (*ReadView)(nil)
 )
+
+// PrefixEnd returns the smallest key that is greater than every key with the prefix, or nil if
+// there is none.
+func PrefixEnd(prefix []byte) []byte {
+	next := append([]byte(nil), prefix...)
+	for i := len(next) - 1; i >= 0; i-- {
+		if next[i] < 0xff {
+			next[i]++
+			return next[:i+1]
+		}
+	}
+	return nil
+}

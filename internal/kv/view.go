@@ -130,6 +130,9 @@ func (v *ReadView) lookupLive(key []byte, part lookupPart) (Entry, bool, error) 
 		case !ok || v.renewals.expired(key, &e, v.nowMs):
 			return Entry{}, false, err
 		default:
+			if part == withValue {
+				v.s.recency.Load().Touch(v.key)
+			}
 			return e, true, nil
 		}
 	}

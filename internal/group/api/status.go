@@ -308,7 +308,8 @@ func (rp *Reporter) sizeLimitStatus() *admin.SizeLimitStatus {
 	}
 	return &admin.SizeLimitStatus{
 		Limit: size.Limit.Bytes, Used: size.Bytes, Counting: !size.Complete(),
-		EvictKeys: size.Limit.Keys, EvictDatabases: size.Limit.Databases, Evicted: rp.Evictor.EvictedKeyCount(),
+		EvictPolicy: string(size.Limit.Policy),
+		EvictKeys:   size.Limit.Keys, EvictDatabases: size.Limit.Databases, Evicted: rp.Evictor.EvictedKeyCount(),
 	}
 }
 

@@ -41,6 +41,8 @@ const (
 // Options hold the dependencies of an Evictor.
 type Options struct {
 	Limit Limit // from this node's configuration
+	// RecencyBytes bounds the memory in which an LRU policy tracks the use of keys.
+	RecencyBytes int64
 	// PeerLimits returns the configured limit of every other data node, or an error.
 	PeerLimits func(context.Context) (map[string]Limit, error)
 	Seq        *writes.Sequencer
@@ -60,12 +62,14 @@ type Evictor struct {
 	configured atomic.Pointer[Limit]
 	reloaded   atomic.Pointer[Limit] // the result of a reload on the active, until it is stored
 	evicted    atomic.Uint64
+	sweeper    atomic.Pointer[sweeper] // nil unless this node is active under an LRU policy
 
 	nextPoll time.Time // when the peers may be asked again; belongs to RunLimitUpdates
 
 	// The following fields belong to the jobs.
 	uncounted background.Growth
 	evicting  bool            // eviction has started and has not reached its target
+	exhausted bool            // no key has been evicted since a search found none
 	cursor    kv.ExpiryCursor // no evictable key precedes it
 }
 
@@ -88,7 +92,7 @@ func (e *Evictor) Jobs() []background.Job {
 }
 
 // step evicts up to one record of keys.
-func (e *Evictor) step(ctx context.Context, _ int) (p background.Progress, err error) {
+func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, err error) {
 	size, open := e.o.Seq.SizeStatus()
 	starts := size.NearlyFull() && !e.evicting
 	e.evicting = size.NearlyFull() || e.evicting && size.Excess() > 0
@@ -96,22 +100,32 @@ func (e *Evictor) step(ctx context.Context, _ int) (p background.Progress, err e
 	case !open:
 		return p, nil
 	case !e.evicting || !size.Limit.Evicts():
+	case size.Limit.Policy != "" && size.Limit.Policy != e.Configured().Policy:
+	// An active of release 0.4.0 cannot remove a stored policy, so it may be unwanted.
+	case size.Limit.Policy.IsLRU():
+		p.More, p.Pause, err = e.sweepAndEvict(ctx, size, scale)
 	case starts: // find out how far writes have moved the cursor back
-		if err = e.evict(ctx, size.Limit, nil, e.cursor); err != nil {
+		if err = e.evict(ctx, size.Limit, nil, e.cursor, nil); err != nil {
 			break
 		}
 		fallthrough
 	default:
 		p.More, err = e.scanAndEvict(ctx, size)
 	}
+	e.exhausted = size.NearlyFull() && (e.exhausted || (err == nil && !p.More))
+	if size.Limit.Policy != "" {
+		e.o.Seq.Inspect(func(q *kv.Evaluator) { q.SetNothingToEvict(e.exhausted) })
+	}
 	if p.More = p.More && err == nil; errors.Is(err, errPostponed) {
 		err = nil
 	}
 	if e.evicting && !p.More {
-		p.Pause = retryDelay
+		p.Pause = max(p.Pause, retryDelay)
 	}
-	// Eviction does not yield, but no write waits for it.
-	p.Pressure = min(1, float64(size.Excess())/float64(max(size.Limit.Bytes/10, 1)))
+	p.Pressure = float64(size.Excess()) / float64(max(size.Limit.Bytes/10, 1))
+	if size.Limit.Policy == "" || e.exhausted {
+		p.Pressure = min(1, p.Pressure) // writes beyond the limit are refused instead of delayed
+	}
 	switch {
 	case !size.NearlyFull():
 		e.o.Alarms.Clear(AlarmFull)
@@ -140,14 +154,13 @@ func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bo
 	var found []kv.EvictionCandidate
 	next := max(e.cursor, kv.ExpiryCursorAt(e.o.Now().UnixMilli())) // earlier keys have expired
 	if !next.AtEnd() {
-		scan := kv.EvictionScan{From: next, Evictable: filter(size.Limit), Count: size.ByteCount, Bytes: size.Excess(), Keys: keysPerRecord, Rows: rowsPerScan}
 		err = e.withState(func(st *kv.Store) (err error) {
-			found, next, err = st.EvictionCandidates(scan)
+			found, next, err = st.EvictionCandidates(newScan(size, next))
 			return err
 		})
 	}
 	if err == nil {
-		err = e.evict(ctx, size.Limit, found, next)
+		err = e.evict(ctx, size.Limit, found, next, nil)
 	}
 	more = len(found) > 0 || !e.cursor.AtEnd()
 	if !more && !size.NearlyFull() {
@@ -156,9 +169,20 @@ func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bo
 	return more, err
 }
 
+func newScan(size kv.SizeStatus, from kv.ExpiryCursor) kv.EvictionScan {
+	return kv.EvictionScan{
+		From: from, Evictable: filter(size.Limit), Count: size.ByteCount,
+		Bytes: size.Excess(), Keys: keysPerRecord, Rows: rowsPerScan,
+	}
+}
+
 // evict deletes as many of the candidates as are still needed, in one record. It moves the cursor
-// to next, or to the first evictable key before it.
-func (e *Evictor) evict(ctx context.Context, limit Limit, found []kv.EvictionCandidate, next kv.ExpiryCursor) error {
+// to next, or to the first evictable key before it. stillOld, if set, spares the keys that were
+// used since the scan.
+func (e *Evictor) evict(
+	ctx context.Context, limit Limit, found []kv.EvictionCandidate, next kv.ExpiryCursor,
+	stillOld func(row []byte) bool,
+) error {
 	evictable, deleted := filter(limit), uint64(0)
 	err := e.o.Seq.Evict(ctx, e.o.Now(), func(q *kv.Evaluator, t *kv.Txn) error {
 		size := q.SizeStatus()
@@ -175,6 +199,9 @@ func (e *Evictor) evict(ctx context.Context, limit Limit, found []kv.EvictionCan
 				next = min(next, c.Cursor)
 				break
 			}
+			if stillOld != nil && !stillOld(c.Row) {
+				continue
+			}
 			switch gone, err := t.Evict(c, evictable); {
 			case err != nil:
 				return err
@@ -188,6 +215,7 @@ func (e *Evictor) evict(ctx context.Context, limit Limit, found []kv.EvictionCan
 	if err == nil {
 		e.cursor = next
 		e.evicted.Add(deleted)
+		e.exhausted = e.exhausted && deleted == 0
 	}
 	return err
 }
@@ -200,7 +228,7 @@ func filter(l Limit) kv.KeyFilter {
 	}
 	return func(db int, key []byte) bool {
 		matches := func(pattern []byte) bool { return glob.Match(pattern, key, false) }
-		return l.Evicts() && (len(l.Databases) == 0 || slices.Contains(l.Databases, db)) &&
+		return l.Evicts() && l.SelectsDatabase(db) &&
 			(len(patterns) == 0 || slices.ContainsFunc(patterns, matches))
 	}
 }

@@ -49,8 +49,12 @@ func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
 			return nil
 		}
 		if size, open := e.o.Seq.SizeStatus(); open && e.o.Active() {
+			e.trackRecency(size.Limit)
 			e.applyConfigured(ctx, size.Limit)
 			continue
+		}
+		if !e.o.Active() {
+			e.trackRecency(Limit{})
 		}
 		e.nextPoll = time.Time{}
 		e.reloaded.Store(nil)
@@ -82,7 +86,11 @@ func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) {
 		e.o.Alarms.Raise(AlarmPending, fmt.Sprintf("this node's settings limits.size and evict are not in force: %v", err))
 		return
 	}
-	e.o.Logger.Info("size limit changed", "bytes", want.Bytes, "evict_keys", want.Keys, "evict_databases", want.Databases)
+	if want.IsSet() {
+		e.trackRecency(*want)
+	}
+	e.o.Logger.Info("size limit changed", "bytes", want.Bytes, "evict_policy", want.Policy,
+		"evict_keys", want.Keys, "evict_databases", want.Databases)
 	e.reloaded.CompareAndSwap(want, nil)
 	e.o.Alarms.Clear(AlarmPending)
 }

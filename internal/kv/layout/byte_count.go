@@ -21,6 +21,11 @@ import (
 const (
 	SizeLimitSetting = "eviction"
 	ByteCountSetting = "usage"
+	// EvictionPolicySetting repeats the limit together with its policy, if it has one. Release
+	// 0.4.0 would reject that field in SizeLimitSetting. It ignores this row, and evicts at most
+	// the listed keys that have a TTL. It may also change the limit, so the row counts only while
+	// its other fields match.
+	EvictionPolicySetting = "evict-policy"
 	// NameBytes is the row that holds the size of a collection.
 	NameBytes = 0x02
 )

@@ -88,6 +88,7 @@ type SizeLimitStatus struct {
 	Used  int64 `json:"used_bytes"`
 	// Counting means that Used is incomplete, and that the limit is not enforced yet.
 	Counting       bool     `json:"counting,omitempty"`
+	EvictPolicy    string   `json:"evict_policy,omitempty"`
 	EvictKeys      []string `json:"evict_keys,omitempty"`
 	EvictDatabases []int    `json:"evict_databases,omitempty"`
 	Evicted        uint64   `json:"evicted_keys"` // by this node since it started

@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 
 	"repld/internal/operate/settings"
 )
@@ -21,7 +22,16 @@ func (c *Config) checkEviction(p *problems) {
 			c.reportError(p, "evict.databases", "%d is not between 0 and %d", db, databases-1)
 		}
 	}
-	if slices.Contains(c.Evict.Keys, "*") && len(c.Evict.Databases) == 0 {
+	policies := []string{"allkeys-lru", "volatile-lru", "volatile-ttl", "noeviction"}
+	policy := c.Evict.Policy
+	if policy != "" && !slices.Contains(policies, policy) {
+		c.reportError(p, "evict.policy", "%q is not one of: %s",
+			policy, strings.Join(policies, ", "))
+	}
+	if policy == "noeviction" && len(c.Evict.Keys)+len(c.Evict.Databases) > 0 {
+		c.reportError(p, "evict.policy", "noeviction contradicts evict.keys and evict.databases")
+	}
+	if policy == "" && slices.Contains(c.Evict.Keys, "*") && len(c.Evict.Databases) == 0 {
 		c.reportWarning(p, "evict.keys", `"*" also selects locks, which expire soonest and are evicted first: name the keys of the cache, such as "cache:*"`)
 	}
 }

@@ -92,11 +92,12 @@ type Limits struct {
 // an unresponsive standby succeed.
 func (l Limits) DefaultShrinkAfter() time.Duration { return l.CommitTimeout / 2 }
 
-// Evict selects the keys that may be deleted to stay below limits.size. A key must have a TTL, and
-// match every list that is set.
+// Evict selects the keys that may be deleted to stay below limits.size. A key must match every list
+// that is set.
 type Evict struct {
-	Keys      []string `key:"keys" doc:"glob patterns of the keys that may be evicted near limits.size, if they have a TTL"`
-	Databases []int    `key:"databases" doc:"databases whose keys may be evicted near limits.size, if they have a TTL; with evict.keys, a key must match both"`
+	Policy    string   `key:"policy" doc:"allkeys-lru, volatile-lru, volatile-ttl or noeviction, as in Redis (default: keys with a TTL, only if evict.keys or evict.databases is set)"`
+	Keys      []string `key:"keys" doc:"glob patterns of the keys that may be evicted near limits.size"`
+	Databases []int    `key:"databases" doc:"databases whose keys may be evicted near limits.size; with evict.keys, a key must match both"`
 }
 
 // Heartbeat configures failure detection, including detection of the node's own stalls.

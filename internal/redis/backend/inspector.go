@@ -57,3 +57,11 @@ func (t Totals) Since(base Totals) Totals {
 		t.ReplicationInput - base.ReplicationInput, t.ReplicationOutput - base.ReplicationOutput,
 	}
 }
+
+// MaxMemory returns [kv.SizeLimit.MaxMemory] of the group's limit.
+func (s *Status) MaxMemory(database int) (int64, kv.EvictionPolicy) {
+	if s.Size == nil {
+		return 0, kv.NoEviction
+	}
+	return s.Size().Limit.MaxMemory(database)
+}

@@ -21,10 +21,20 @@ func cmdDel(c *Call) error {
 }
 
 // cmdExists implements EXISTS and TOUCH. A key named twice counts twice.
-func cmdExists(c *Call) error {
+func cmdExists(c *Call) error { return c.countKeys(kv.View.Exists) }
+
+// cmdTouch looks the keys up, which counts as a use for an LRU policy.
+func cmdTouch(c *Call) error {
+	return c.countKeys(func(v kv.View, key []byte) (bool, error) {
+		_, ok, err := v.Lookup(key)
+		return ok, err
+	})
+}
+
+func (c *Call) countKeys(exists func(kv.View, []byte) (bool, error)) error {
 	n := int64(0)
 	for _, key := range c.Args[1:] {
-		ok, err := c.View.Exists(key)
+		ok, err := exists(c.View, key)
 		if err != nil {
 			return err
 		}

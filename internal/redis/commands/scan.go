@@ -40,7 +40,7 @@ func cmdKeys(c *Call) error {
 	pattern := c.Args[1]
 	o := kv.RangeOptions{KeysOnly: true}
 	if prefix := glob.LiteralPrefix(pattern); len(prefix) > 0 {
-		o.Lower, o.Upper = prefix, prefixEnd(prefix)
+		o.Lower, o.Upper = prefix, kv.PrefixEnd(prefix)
 	}
 	return c.replyKeyRange(o, -1, 1, func(it kv.Iterator) bool {
 		if !glob.Match(pattern, it.Key(), false) {
@@ -49,19 +49,6 @@ func cmdKeys(c *Call) error {
 		c.W.Bulk(it.Key())
 		return true
 	})
-}
-
-// prefixEnd returns the smallest key that is greater than every key with the prefix, or nil if
-// there is none.
-func prefixEnd(prefix []byte) []byte {
-	next := bytes.Clone(prefix)
-	for i := len(next) - 1; i >= 0; i-- {
-		if next[i] < 0xff {
-			next[i]++
-			return next[:i+1]
-		}
-	}
-	return nil
 }
 
 // cmdRandomKey seeks to a random point between the first and last keys and then steps a few keys
@@ -188,7 +175,7 @@ func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 	if err != nil {
 		return err
 	}
-	o := kv.RangeOptions{KeysOnly: true, Lower: from, Upper: prefixEnd(prefix)}
+	o := kv.RangeOptions{KeysOnly: true, Lower: from, Upper: kv.PrefixEnd(prefix)}
 	if o.Upper != nil && bytes.Compare(o.Lower, o.Upper) >= 0 {
 		c.W.Array(2)
 		c.W.BulkString("0")

@@ -16,7 +16,7 @@ func KeyCommands() []*Command {
 		{Name: "unlink", Arity: -2, Flags: Write | Fast, Keys: KeysAll, Specs: "RM delete", Tips: multi, Since: "4.0.0", Doc: "Deletes keys (the same as DEL here).", Do: cmdDel},
 		{Name: "exists", Arity: -2, Flags: Read | Fast | Pin, Keys: KeysAll, Specs: "RO", Tips: multi, Since: "1.0.0", Doc: "Counts the keys that exist.", Do: cmdExists},
 		{Name: "type", Arity: 2, Flags: Read | Fast, Keys: Key1, Specs: "RO", Since: "1.0.0", Doc: "Returns the type of the value at a key.", Do: cmdType},
-		{Name: "touch", Arity: -2, Flags: Read | Fast | Pin, Keys: KeysAll, Specs: "RO", Tips: multi, Since: "3.2.1", Doc: "Counts the keys that exist.", Do: cmdExists},
+		{Name: "touch", Arity: -2, Flags: Read | Fast | Pin, Keys: KeysAll, Specs: "RO", Tips: multi, Since: "3.2.1", Doc: "Counts the keys that exist.", Do: cmdTouch},
 		{Name: "rename", Arity: 3, Flags: Write, Keys: KeyPair, Specs: "RW access delete|OW update", Since: "1.0.0", Doc: "Renames a key, replacing the target.", Do: cmdRename},
 		{Name: "renamenx", Arity: 3, Flags: Write | Fast, Keys: KeyPair, Specs: "RW access delete|OW insert", Since: "1.0.0", Doc: "Renames a key if the target does not exist.", Do: cmdRenameNX},
 		{Name: "copy", Arity: -3, Flags: Write | DenyOOM, Keys: KeyPair, Specs: "RO access|OW update", Since: "6.2.0", Doc: "Copies a key.", Do: cmdCopy},

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// writeSizeLimit writes the size limit, if there is one. It does not appear as maxmemory_policy:
-// queue libraries require noeviction there, which remains true of their keys.
+// writeSizeLimit writes the size limit, if there is one.
 func (t *replyBuilder) writeSizeLimit() {
 	if t.st.Size == nil {
 		return
@@ -25,6 +24,7 @@ func (t *replyBuilder) writeSizeLimit() {
 	t.linef("size_limit_bytes:%d", size.Limit.Bytes)
 	t.linef("size_used_bytes:%d", size.Bytes)
 	t.linef("size_counting:%d", oneIf(!size.Complete()))
+	t.linef("evict_policy:%s", size.Limit.Policy)
 	t.linef("evict_keys:%s", strings.Join(patterns, " "))
 	t.linef("evict_databases:%s", strings.Join(databases, " "))
 }

@@ -1,6 +1,7 @@
 package params
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -180,7 +181,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 		if p.kind == paramInt {
 			v, ok = resp.ParseInt([]byte(text))
 		} else {
-			v, ok = parseBytes(text)
+			v, ok = ParseBytes(text)
 		}
 		switch {
 		case !ok && p.kind != paramInt:
@@ -211,9 +212,9 @@ const noLimits = "normal 0 0 0 slave 0 0 0 pubsub 0 0 0"
 
 var zeroLimitsPattern = regexp.MustCompile(`(?i)^( *(normal|slave|replica|pubsub)( +0[kmgb]*){3})+ *$`)
 
-// parseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of
+// ParseBytes reads a number with Redis' units: k, m and g are powers of 1000, kb, mb and gb of
 // 1024.
-func parseBytes(text string) (int64, bool) {
+func ParseBytes(text string) (int64, bool) {
 	lower := strings.ToLower(text)
 	number := strings.TrimRight(lower, "bkmg")
 	unit, known := map[string]int64{"": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1000_000, "mb": 1 << 20, "g": 1000_000_000, "gb": 1 << 30}[lower[len(number):]]
@@ -224,8 +225,12 @@ func parseBytes(text string) (int64, bool) {
 	return v * unit, true
 }
 
+// Current holds the values of parameters that the table does not store, and that CONFIG SET cannot
+// change.
+type Current map[string]string
+
 // Get implements CONFIG GET.
-func (cfg *Table) Get(c *commands.Call) error {
+func (cfg *Table) Get(c *commands.Call, current Current) error {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	var names []string
@@ -240,7 +245,7 @@ func (cfg *Table) Get(c *commands.Call) error {
 	sort.Strings(names)
 	c.W.Map(len(names))
 	for _, name := range names {
-		value := cfg.mu.values[name]
+		value := cmp.Or(current[name], cfg.mu.values[name])
 		if cfg.params[name].replicated {
 			if common, ok := cfg.groupValue(name); ok {
 				value = common
@@ -261,8 +266,10 @@ type paramChange struct {
 
 // Set implements CONFIG SET. It sets all parameters or none. It calls share to store a replicated
 // parameter through the active.
-func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) error {
-	changes, err := cfg.parseChanges(c)
+func (cfg *Table) Set(
+	c *commands.Call, current Current, share func(name, value string) error,
+) error {
+	changes, err := cfg.parseChanges(c, current)
 	if err != nil {
 		return err
 	}
@@ -287,7 +294,8 @@ func (cfg *Table) Set(c *commands.Call, share func(name, value string) error) er
 	return nil
 }
 
-func (cfg *Table) parseChanges(c *commands.Call) (changes []paramChange, err error) {
+func (cfg *Table) parseChanges(c *commands.Call, current Current) ([]paramChange, error) {
+	var changes []paramChange
 	if len(c.Args)%2 != 0 {
 		return nil, c.Fail(commands.SyntaxError)
 	}
@@ -307,6 +315,7 @@ func (cfg *Table) parseChanges(c *commands.Call) (changes []paramChange, err err
 			return failed(given, "duplicate parameter")
 		}
 		seen[name] = true
+		p.value = cmp.Or(current[name], p.value)
 		value, n, problem := p.parseSet(string(c.Args[i+1]))
 		if problem != "" {
 			return failed(given, problem)

@@ -46,8 +46,32 @@ func (s *Server) Configure(values map[string]int64) error { return s.config.SetI
 // SetScriptLimit changes Options.ScriptLimit at run time.
 func (s *Server) SetScriptLimit(d time.Duration) { s.shared.Scripts.SetTimeLimit(d) }
 
-func cmdConfigGet(c *call) error { return c.s.srv.config.Get(&c.Call) }
-func cmdConfigSet(c *call) error { return c.s.srv.config.Set(&c.Call, c.replicateSetting) }
+func cmdConfigGet(c *call) error {
+	current, err := c.sizeLimitParams()
+	if err != nil {
+		return err
+	}
+	return c.s.srv.config.Get(&c.Call, current)
+}
+
+func cmdConfigSet(c *call) error {
+	current, err := c.sizeLimitParams()
+	if err != nil {
+		return err
+	}
+	return c.s.srv.config.Set(&c.Call, current, c.replicateSetting)
+}
+
+func (c *call) sizeLimitParams() (params.Current, error) {
+	if err := c.s.requireStatus(); err != nil {
+		return nil, err
+	}
+	limit, policy := c.groupStatus().MaxMemory(c.DB)
+	return params.Current{
+		"maxmemory":        strconv.FormatInt(limit, 10),
+		"maxmemory-policy": string(policy),
+	}, nil
+}
 
 func cmdConfigResetStat(c *call) error {
 	s := c.s.srv
