@@ -90,6 +90,12 @@ client:
   socket_mode: 0660
   # Default: none. A non-loopback address needs password_file or acl_file, and tls_cert or insecure.
   # tcp: 127.0.0.1:6379
+  # IP addresses at which tcp and forward_listen, given as :port, listen. One with a leading - may be
+  # absent. Default: all.
+  # bind: [192.0.2.11, "-::1"]
+  # Without a password or users, an address that other hosts can reach is an error (strict), serves
+  # only loopback clients (on), or serves everyone (off).
+  protected_mode: strict
   # In cluster mode, or on a single node: the address for clients if tcp is mapped to another one.
   # :port keeps the host. Default: client in this node's entry of peers, or tcp.
   # announce: 203.0.113.11:30379
@@ -189,9 +195,12 @@ limits:
   write_rows: 1000000             # most keys and elements that one write may change
   size: 0                         # size of the data at which writes that add get -OOM; 0: no limit
 
-# Keys that may be evicted to stay below limits.size. A key must have a TTL and match every list that
-# is set. By default, no key is evicted.
+# Keys that may be evicted to stay below limits.size. A key must match every list that is set. By
+# default, no key is evicted.
 evict:
+  # allkeys-lru, volatile-lru, volatile-ttl or noeviction, as in Redis. Default: keys with a TTL,
+  # and only if a list is set.
+  # policy: allkeys-lru
   # keys: ["cache:*"]             # glob patterns
   databases: []                   # database numbers, such as [1]
 

@@ -40,14 +40,11 @@ data is kept for the next run. For production, use replctl init.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&o.Dir, "data", "repld-dev", "`directory` for the data and logs of all nodes")
+	cmd.Flags().StringVar(&o.Dir, "data", devcluster.DefaultDir,
+		"`directory` for the data and logs of all nodes")
 	cmd.Flags().IntVar(&o.Port, "port", 7379,
 		fmt.Sprintf("`port` for clients; the nodes use the next %d", devcluster.ExtraPorts))
-	help := cmd.HelpFunc()
-	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
-		help(cmd, args)
-	})
+	hideInheritedFlags(cmd)
 	return cmd
 }
 

@@ -7,5 +7,5 @@ import (
 )
 
 func main() {
-	os.Exit(execute(os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(execute(commandLine(os.Args), os.Stdout, os.Stderr))
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"runtime"
 	"slices"
@@ -27,8 +28,9 @@ const (
 
 // app holds the state that the subcommands share.
 type app struct {
-	out, err io.Writer
-	file     string
+	out, err  io.Writer
+	file      string
+	onRunning func(*slog.Logger) // called once the node is ready; may be nil
 }
 
 // runError is an error of a running node, as opposed to one of the command line.
@@ -68,13 +70,26 @@ in that order of precedence.
 Exit codes: 0 stopped on request, 1 the node failed (see its log), 2 invalid command line or
 configuration.`,
 		Example: `  repld dev                                         # three nodes on this machine
+  repld redis-server --port 6379                    # one node in place of a Redis
   repld --config /etc/repld/repld.yml
   repld --cluster dev --node a --data ./data        # a single node
   repld check-config --config /etc/repld/repld.yml`,
 		Version: buildVersion(),
-		Args:    cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := cobra.NoArgs(cmd, args); err != nil {
+				return withRedisHint(err)
+			}
+			return nil
+		},
+		SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
 	}
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if cmd == root {
+			return withRedisHint(err)
+		}
+		return err
+	})
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	root.PersistentFlags().StringVar(&a.file, "config", os.Getenv("REPLD_CONFIG"), "YAML `file` with the settings (REPLD_CONFIG)")
@@ -111,6 +126,7 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 			return err
 		}},
 		a.devCmd(),
+		a.redisServerCmd(),
 		a.witnessCmd(),
 		manpage.Command(root),
 	)

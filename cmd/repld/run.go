@@ -67,6 +67,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		FixedProcessors: os.Getenv("GOMAXPROCS") != "",
 		SetHeapLimit:    setHeapLimit,
 		Stop:            stop,
+		OnRunning:       a.onRunning,
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

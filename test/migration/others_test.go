@@ -31,6 +31,8 @@ func TestOtherServers(t *testing.T) {
 			if version < "7" {
 				return
 			}
+			t.Run("parameters", TestEveryParameterHasAnOutcome)
+			t.Run("in its place", TestStartInPlaceOfRedis)
 			t.Run("files", TestFiles)
 			t.Run("follow", TestFollow)
 			t.Run("replica", TestReplica)

@@ -76,6 +76,8 @@ var Entries = []Entry{
 		"The request and outcome of a restore under the cluster's own name"},
 	{OfNode, RestoredWithNode, Marker, Ignored, MovedAside,
 		"The group was restored along with its node"},
+	{OfNode, RedisFiles, Checksummed, Ignored, MovedAside,
+		"The imported files of Redis; while they exist, `repld redis-server` requires it"},
 	{OfNode, Events, Directory, Ignored, MovedAside,
 		"The event journal, with operator actions in separate files"},
 	{OfNode, Drill, Directory, Ignored, MovedAside,

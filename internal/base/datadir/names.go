@@ -11,6 +11,7 @@ const (
 	Invitation       = "joined.yml"
 	RestoreRecord    = "restore.json"
 	RestoredWithNode = "restored-with-node"
+	RedisFiles       = "redis-files"
 	Events           = "events"
 	Drill            = "drill"
 	FormerDataNode   = "former-data-node"

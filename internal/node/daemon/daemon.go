@@ -35,6 +35,8 @@ type daemon struct {
 	siblings  *groupSupervisor // set if this daemon runs one of several groups
 	onRunning func()           // called once the node is ready; may be nil
 
+	admitClients chan struct{} // if not nil, clients wait until it is closed
+
 	node   nodeServer
 	member groupMember    // same as node; nil if node hosts several groups
 	data   *node.Node     // same as member; nil for a witness
@@ -221,22 +223,7 @@ func (d *daemon) awaitSingleNodeActive(ctx context.Context) {
 	if d.data == nil || len(d.config.Peers) > 0 || d.config.Ship.URL != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, singleNodeStartTimeout)
-	defer cancel()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		for _, n := range d.member.Status(ctx, true).Nodes {
-			if n.Role == admin.RoleActive {
-				return
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-poll.C:
-		}
-	}
+	_ = awaitActive(ctx, d.member, singleNodeStartTimeout)
 }
 
 // notifyServiceManager reports readiness to the service manager, and then the role periodically.

@@ -38,14 +38,30 @@ func (d *daemon) listen() (out []service, err error) {
 		return out, err
 	}
 	for _, l := range listeners {
-		out = append(out, service{
-			name:  "clients at " + l.Addr().String(),
-			serve: func() error { return l.serve(l.Listener) },
-			// The node has closed it already unless it failed early.
-			stop: func() { _ = l.Close() },
-		})
+		out = append(out, d.clientService(l))
 	}
 	return out, nil
+}
+
+func (d *daemon) clientService(l clientListener) service {
+	stopped := make(chan struct{})
+	return service{
+		name: "clients at " + l.Addr().String(),
+		serve: func() error {
+			if d.admitClients != nil {
+				select {
+				case <-d.admitClients:
+				case <-stopped:
+					return nil
+				}
+			}
+			return l.serve(l.Listener)
+		},
+		stop: func() {
+			close(stopped)
+			_ = l.Close() // the node has closed it already, unless it failed early
+		},
+	}
 }
 
 // listenShared opens the sockets that all groups of the process share.

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"repld/internal/base/unixsocket"
+	"repld/internal/operate/config"
 )
 
 // clientListener is a listener for clients, and the function that serves it.
@@ -33,7 +34,7 @@ func (d *daemon) clientListeners() (out []clientListener, err error) {
 	// Without a password, the socket file's permissions control access. ACL users may still log in
 	// there, which only reduces their rights.
 	out = append(out, clientListener{l, func(l net.Listener) error { return d.data.ServeClients(l, c.Password != "") }})
-	login := c.Password != "" || c.ACLFile != ""
+	login := c.RequiresLogin()
 	for _, tcp := range []struct {
 		addr  string
 		serve func(net.Listener) error
@@ -44,23 +45,29 @@ func (d *daemon) clientListeners() (out []clientListener, err error) {
 		if tcp.addr == "" {
 			continue
 		}
-		if l, err = d.listenForTCPClients(tcp.addr, login); err != nil {
-			return out, err
+		bound, err := listenAt(tcp.addr, c.Bind)
+		if err != nil {
+			return out, fmt.Errorf("listen for clients: %w", err)
 		}
-		out = append(out, clientListener{l, tcp.serve})
+		for _, l := range bound {
+			if l, err = d.secureTCPClients(l, login); err != nil {
+				closeListeners(bound)
+				return out, err
+			}
+			out = append(out, clientListener{l, tcp.serve})
+		}
 	}
 	return out, nil
 }
 
-// listenForTCPClients opens a listener with the clients' TLS settings. login tells whether they
-// must authenticate.
-func (d *daemon) listenForTCPClients(addr string, login bool) (net.Listener, error) {
+// secureTCPClients applies the clients' access rules and TLS settings to l. login tells whether
+// they must authenticate.
+func (d *daemon) secureTCPClients(l net.Listener, login bool) (_ net.Listener, err error) {
 	c := &d.config.Client
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return nil, fmt.Errorf("listen for clients: %w", err)
+	if !login && c.ProtectedMode == config.ProtectedOn {
+		l = &loopbackListener{Listener: l, log: d.node.LogLimiter()}
 	}
-	if !login && c.TLSCA == "" { // only local clients can connect, so client.users applies
+	if !login && c.TLSCA == "" { // nothing else identifies a client, so client.users applies
 		const refusal = "-NOPERM this user may not connect to this port\r\n"
 		if l, err = d.restrictToUsers(l, "client tcp", refusal, c.Users, c.Groups); err != nil {
 			return nil, err

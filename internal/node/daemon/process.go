@@ -30,6 +30,9 @@ type Options struct {
 	SetHeapLimit func(bytes int64)
 	// Stop ends the context of [Process.Run]. A client's SHUTDOWN calls it.
 	Stop func()
+	// OnRunning is called once the node of [Process.Run] is ready. If it is set, clients wait
+	// until then, so that a health check with PING does not pass before a single node takes writes.
+	OnRunning func(*slog.Logger)
 }
 
 // Process holds what all nodes of a process share: the log, the budgets of memory and file
@@ -60,8 +63,19 @@ func NewProcess(o Options, c *config.Config) *Process {
 // load reads the configuration again.
 func (p *Process) Run(ctx context.Context, c *config.Config, load func() (*config.Config, error)) error {
 	logConfigWarnings(p.o.Logger, c)
-	return (&daemon{process: p, config: c, load: load, logger: p.o.Logger, notify: p.notifier()}).run(ctx)
+	d := &daemon{process: p, config: c, load: load, logger: p.o.Logger, notify: p.notifier()}
+	if p.o.OnRunning != nil {
+		d.admitClients = make(chan struct{})
+		d.onRunning = func() {
+			p.o.OnRunning(p.o.Logger)
+			close(d.admitClients)
+		}
+	}
+	return d.run(ctx)
 }
+
+// Logger returns [Options.Logger].
+func (p *Process) Logger() *slog.Logger { return p.o.Logger }
 
 // Reload makes every node read its configuration again, and retries those that are down. It does
 // not wait for them.

@@ -84,6 +84,7 @@ func (c *Config) check(p *problems) {
 	c.checkMode(p)
 	c.checkSockets(p)
 	c.checkClient(p)
+	c.checkBind(p)
 	c.checkSlots(p)
 	if c.HasToJoin() {
 		return // the remaining checks depend on the invitation
@@ -348,8 +349,9 @@ func (c *Config) checkClient(p *problems) {
 	if c.Client.OutputLimit < c.Client.MaxBulk {
 		c.reportError(p, "client.output_limit", "%v is less than client.max_bulk %v: a client that reads such a value would be disconnected", c.Client.OutputLimit, c.Client.MaxBulk)
 	}
+	needsLogin := !c.Client.RequiresLogin() && c.Client.ProtectedMode == ProtectedStrict
 	for _, l := range c.Client.tcpListeners() {
-		if c.Client.PasswordFile == "" && c.Client.ACLFile == "" && !isLoopback(l.addr) {
+		if needsLogin && !isLoopback(l.addr) {
 			c.reportError(p, l.key, "%s can be reached from other hosts: set client.password_file or client.acl_file, or listen on 127.0.0.1", l.addr)
 		}
 	}

@@ -168,6 +168,8 @@ type Client struct {
 	Socket          string         `key:"socket" kind:"path" doc:"unix socket for clients (default: DATA/client.sock)"`
 	SocketMode      fs.FileMode    `key:"socket_mode" default:"0660" doc:"permissions of the socket, octal"`
 	TCP             string         `key:"tcp" doc:"host:port for clients over TCP (default: none)"`
+	Bind            []string       `key:"bind" doc:"IP addresses at which tcp and forward_listen, given as :port, listen; one with a leading - may be absent (default: all)"`
+	ProtectedMode   string         `key:"protected_mode" default:"strict" oneof:"strict on off" doc:"without a password or users, a TCP address that other hosts can reach is an error (strict), serves only loopback clients (on), or serves everyone (off)"`
 	Announce        string         `key:"announce" doc:"host:port, or :port, to which cluster clients are sent, if tcp is mapped to another address (default: client in peers, or tcp)"`
 	TLSCert         string         `key:"tls_cert" kind:"path" doc:"server certificate for TCP clients; TLS 1.2 or newer"`
 	TLSKey          string         `key:"tls_key" kind:"path" doc:"private key of tls_cert, mode 0600"`

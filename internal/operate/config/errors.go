@@ -65,7 +65,7 @@ func (p *problems) err() error {
 
 // source is where the value of a setting came from.
 type source struct {
-	kind string // flag, env, file, default
+	kind string // flag, env, file, translated, default
 	name string // of the flag, the variable or the file
 	line int    // in the file
 }
@@ -80,7 +80,7 @@ func (s source) String() string {
 		return fmt.Sprintf("%s:%d", s.name, s.line)
 	case "flag":
 		return "--" + s.name
-	case "env":
+	case "env", "translated":
 		return s.name
 	}
 	return ""

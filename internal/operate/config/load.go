@@ -29,6 +29,10 @@ type LoadOptions struct {
 	// Strict turns startup warnings into errors: settings that have no effect or would fail when
 	// needed.
 	Strict bool
+
+	Translated []Translated
+	// Password, if set, takes the place of the contents of client.password_file.
+	Password Secret
 }
 
 // AddFlags adds a flag for each setting to set, named after its key: --sync-k for sync.k.
@@ -71,8 +75,9 @@ func Load(o LoadOptions) (*Config, error) {
 		return nil, err
 	}
 	for _, f := range all {
-		c.setField(f, effectiveInput(merged, f), in, p)
+		c.setField(f, withTranslated(effectiveInput(merged, f), f.Key, o.Translated), in, p)
 	}
+	c.Client.Password = o.Password
 	c.fitToMemory()
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)
@@ -98,7 +103,7 @@ func (c *Config) completeAndCheck(o LoadOptions, p *problems) {
 	c.deriveDefaults()
 	c.check(p)
 	if !o.WithoutSecrets {
-		c.readSecrets(p)
+		c.readSecrets(p, o.Password)
 		c.checkPrograms(p)
 		c.checkKeyFileModes(p)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,9 +32,17 @@ func (c *Config) Redacted() *Config {
 
 // EffectiveYAML returns the effective settings as YAML that Load accepts, each with a comment that
 // names its source. Passwords are stored in separate files and are never included.
-func (c *Config) EffectiveYAML() ([]byte, error) {
+func (c *Config) EffectiveYAML() ([]byte, error) { return c.yamlOf(fields(c)) }
+
+// ExplicitYAML is like [Config.EffectiveYAML], but omits the settings that nothing has set.
+func (c *Config) ExplicitYAML() ([]byte, error) {
+	isDefault := func(f field) bool { return c.sources[f.Key].kind == "default" }
+	return c.yamlOf(slices.DeleteFunc(fields(c), isDefault))
+}
+
+func (c *Config) yamlOf(all []field) ([]byte, error) {
 	root, idle := &yaml.Node{Kind: yaml.MappingNode}, c.unusedSettings()
-	for _, f := range fields(c) {
+	for _, f := range all {
 		n := f.yamlNode()
 		if c.fromInvitation(f.Key) || (c.groupsYAML != nil || len(c.Join) > 0) && c.sources[f.Key].kind == "default" {
 			// An explicit value would override the one derived from the cluster or for a group.
@@ -50,7 +59,7 @@ func (c *Config) EffectiveYAML() ([]byte, error) {
 			name = f.Key
 		}
 		comment := c.sources[f.Key].String()
-		if comment == "" {
+		if c.sources[f.Key].kind == "default" {
 			comment = "default"
 		}
 		if n.Kind == yaml.ScalarNode {

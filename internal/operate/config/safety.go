@@ -18,7 +18,7 @@ func (c *Config) reportUnsafe(p *problems, key, format string, args ...any) {
 // checkSafety reports combinations of settings that grant more access than they appear to.
 func (c *Config) checkSafety(p *problems) {
 	cl, s := &c.Client, &c.Sentinel
-	if l := cl.tcpListeners(); l != nil && cl.PasswordFile == "" && cl.ACLFile == "" && cl.TLSCA == "" {
+	if l := cl.tcpListeners(); l != nil && !cl.RequiresLogin() && cl.TLSCA == "" {
 		for key, list := range map[string][]string{"client.users": cl.Users, "client.groups": cl.Groups} {
 			if len(list) > 0 {
 				c.reportWarning(p, key, "restricts only the unix socket, and %s %s requires no login: also set client.password_file or client.acl_file", l[0].key, l[0].addr)

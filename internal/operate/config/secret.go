@@ -28,8 +28,9 @@ func (Secret) LogValue() slog.Value { return slog.StringValue("***") }
 // MarshalText hides the secret.
 func (Secret) MarshalText() ([]byte, error) { return []byte("***"), nil }
 
-// readSecrets reads the files that only the node's own user may read.
-func (c *Config) readSecrets(p *problems) {
+// readSecrets reads the files that only the node's own user may read. given is
+// [LoadOptions.Password].
+func (c *Config) readSecrets(p *problems, given Secret) {
 	password := func(key, path string) string {
 		if path == "" {
 			return ""
@@ -43,7 +44,10 @@ func (c *Config) readSecrets(p *problems) {
 		}
 		return text
 	}
-	c.Client.Password = Secret(password("client.password_file", c.Client.PasswordFile))
+	c.Client.Password = given
+	if given == "" {
+		c.Client.Password = Secret(password("client.password_file", c.Client.PasswordFile))
+	}
 	c.Sentinel.Password = Secret(password("sentinel.password_file", c.Sentinel.PasswordFile))
 	if c.Token.Store == StoreEtcd {
 		c.Token.Etcd.Password = password("token.etcd.password_file", c.Token.Etcd.PasswordFile)

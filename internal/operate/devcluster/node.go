@@ -130,6 +130,7 @@ func (c *cluster) runProcess(ctx context.Context, n *node) error {
 		"--cluster", clusterName, "--node", n.name, "--data", n.dir,
 		"--peers", c.list(func(p *node) string { return p.name + "=" + p.peerAddr }), "--insecure",
 		"--failover-mode", "automatic", "--client-forward", "on", "--client-tcp", n.clientAddr,
+		"--client-replicated-users",
 		"--client-forward-listen", forward.String(), "--sentinel-listen", n.sentinelAddr, "--admin-http", n.httpAddr)
 	// The environment may name the configuration, sockets or archive of a real cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {

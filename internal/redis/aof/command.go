@@ -18,6 +18,15 @@ var (
 		"if Redis crashed while writing it, run redis-check-aof --fix")
 )
 
+// TruncatedError is [ErrTruncated] with the size of the file's complete commands and transactions.
+type TruncatedError struct{ Complete int64 }
+
+// Error implements error.
+func (*TruncatedError) Error() string { return ErrTruncated.Error() }
+
+// Unwrap returns [ErrTruncated].
+func (*TruncatedError) Unwrap() error { return ErrTruncated }
+
 const maxArgBytes = 512 << 20
 
 var crlf = []byte("\r\n")
@@ -26,13 +35,13 @@ var crlf = []byte("\r\n")
 // After an error, the caller must discard the commands, which may be a part of a transaction.
 func Each(r io.Reader, offset int64, fn func(args [][]byte) error) error {
 	in, inMulti := bufio.NewReaderSize(r, 64<<10), false
-	for {
+	for complete := offset; ; {
 		args, size, err := ReadCommand(in)
 		switch {
 		case err == io.EOF && !inMulti:
 			return nil
 		case err == io.EOF || err == io.ErrUnexpectedEOF:
-			err = ErrTruncated
+			err = &TruncatedError{complete}
 		case err != nil:
 		case bytes.EqualFold(args[0], []byte("multi")):
 			inMulti = true
@@ -45,6 +54,9 @@ func Each(r io.Reader, offset int64, fn func(args [][]byte) error) error {
 			return fmt.Errorf("byte %d: %w", offset, err)
 		}
 		offset += size
+		if !inMulti {
+			complete = offset
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
 )
 
@@ -19,6 +20,9 @@ type Options struct {
 	Stdin   io.Reader // read if the name is "-"
 	TempDir string    // parent of the temporary files; default os.TempDir
 	Now     time.Time // decides which keys have expired
+	// OnTruncated, if set, accepts an uncompressed AOF whose last file ends inside a command or a
+	// transaction, like Redis' aof-load-truncated. It gets the number of bytes that are left out.
+	OnTruncated func(bytes int64)
 	// Progress wraps the reader of each pass over a file. size is 0 if it is unknown. Required.
 	Progress func(r io.Reader, size int64, verb string) io.Reader
 }
@@ -31,6 +35,8 @@ type Dataset struct {
 	files []file     // the current form of the data
 	open  []*os.File // closed by Close
 	temp  string     // created on first use
+
+	replaying *os.File // the file that rewrite has read last
 }
 
 // file is an open file, with the size that it had then. A running Redis may still append to it.
@@ -71,6 +77,13 @@ func (d *Dataset) check(ctx context.Context, name string) error {
 func (d *Dataset) checkAOF(ctx context.Context) error {
 	d.Summary.Format = formatAOF
 	replayed, err := d.rewrite(ctx)
+	if cut, ok := errors.AsType[*aof.TruncatedError](err); ok && d.o.OnTruncated != nil {
+		if last := &d.files[len(d.files)-1]; last.File == d.replaying && cut.Complete < last.size {
+			d.o.OnTruncated(last.size - cut.Complete)
+			last.size = cut.Complete
+			replayed, err = d.rewrite(ctx) // from the start, to drop a part of a transaction
+		}
+	}
 	if err == nil {
 		err = d.scan()
 	}
@@ -178,6 +191,7 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 		}
 		defer func() { err = errors.Join(err, s.close(), os.RemoveAll(dir)) }()
 		for _, f := range d.files {
+			d.replaying = f.File
 			r := replayer{checker: c, state: s, now: d.o.Now, snapshotOnly: !isAOF}
 			if err := d.read(f, "replayed", r.replay); err != nil {
 				return fmt.Errorf("replay %s: %w", filepath.Base(f.Name()), err)

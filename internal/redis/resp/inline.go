@@ -36,6 +36,17 @@ func (r *Reader) parseInline() (args [][]byte, more bool) {
 	return r.args[first:len(r.args):len(r.args)], false
 }
 
+// SplitWords splits a line as Redis does for inline commands and in its configuration file. It
+// returns false if the quotes are unbalanced.
+func SplitWords(line string) (words []string, ok bool) {
+	var r Reader
+	ok = r.splitInlineArgs([]byte(line))
+	for _, arg := range r.args {
+		words = append(words, string(arg))
+	}
+	return words, ok
+}
+
 // splitInlineArgs appends the words of a line to r.args. Quoted words are unescaped in place, which
 // never makes them longer. It returns false if the quotes are unbalanced.
 func (r *Reader) splitInlineArgs(line []byte) bool {

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// This file implements the directives daemonize, logfile and pidfile.
+
+const (
+	// detachedEnv marks the process that startDetached starts.
+	detachedEnv   = "_REPLD_DETACHED"
+	starterFD     = 3
+	startedReport = "started"
+)
+
+// mayDetach is false under systemd and in a container, which would take the exit for a stop.
+func mayDetach() bool {
+	return os.Getenv(detachedEnv) == "" && os.Getenv("NOTIFY_SOCKET") == "" && os.Getpid() != 1
+}
+
+// startDetached runs this program in the background, and waits until its node serves or fails.
+func startDetached(args []string) error {
+	program, err := os.Executable()
+	if err != nil {
+		return runError{err}
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return runError{err}
+	}
+	defer r.Close()
+	cmd := exec.Command(program, args...)
+	cmd.Args[0] = "repld" // args has the command
+	cmd.Env = append(os.Environ(), detachedEnv+"=1")
+	cmd.ExtraFiles = []*os.File{w}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := errors.Join(cmd.Start(), w.Close()); err != nil {
+		return runError{err}
+	}
+	report, _ := io.ReadAll(r)
+	if string(report) == startedReport {
+		return nil
+	}
+	_ = cmd.Wait()
+	const silent = "the node has exited: start it with --daemonize no to see why"
+	return runError{errors.New(cmp.Or(string(report), silent))}
+}
+
+// starter is the pipe to the process that waits in startDetached, if there is one.
+type starter struct{ pipe *os.File }
+
+func starterPipe() starter {
+	if os.Getenv(detachedEnv) == "" {
+		return starter{}
+	}
+	_ = os.Unsetenv(detachedEnv) // hooks inherit neither
+	syscall.CloseOnExec(starterFD)
+	return starter{os.NewFile(starterFD, "starter")}
+}
+
+// report sends the outcome of the start. Only the first call has an effect.
+func (s starter) report(text string) {
+	if s.pipe != nil {
+		_, _ = s.pipe.WriteString(text)
+		_ = s.pipe.Close()
+	}
+}
+
+// logFile is the path of a log. Like Redis, it opens the file for each write, so that logrotate
+// needs no signal.
+type logFile string
+
+// Write implements io.Writer.
+func (path logFile) Write(b []byte) (int, error) {
+	f, err := os.OpenFile(string(path), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	n, err := f.Write(b)
+	return n, errors.Join(err, f.Close())
+}
+
+// pidFile is the path of a file with a process id, or "" for none.
+type pidFile string
+
+func (path pidFile) write() error {
+	if path == "" {
+		return nil
+	}
+	return os.WriteFile(string(path), fmt.Appendln(nil, os.Getpid()), 0o600)
+}
+
+// read returns 0 if the file has no id.
+func (path pidFile) read() int {
+	text, _ := os.ReadFile(string(path))
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	return max(pid, 0)
+}
+
+// remove leaves the file of another process alone.
+func (path pidFile) remove() {
+	if path.read() == os.Getpid() {
+		_ = os.Remove(string(path))
+	}
+}
+
+// otherProcess returns the id in the file if another process has it, or else 0.
+func (path pidFile) otherProcess() int {
+	pid := path.read()
+	if pid == 0 || pid == os.Getpid() || errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+		return 0
+	}
+	return pid
+}

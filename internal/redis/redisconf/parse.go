@@ -1,0 +1,153 @@
+package redisconf
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"repld/internal/base/textfile"
+	"repld/internal/redis/resp"
+)
+
+const (
+	commandLine     = "command line"
+	maxIncludeDepth = 16
+)
+
+// directive is one line of a file, or one option with its arguments.
+type directive struct {
+	name  string // in lower case
+	args  []string
+	place string // FILE:LINE or commandLine
+}
+
+func (d directive) value() string { return strings.Join(d.args, " ") }
+
+// String leaves out the arguments, and what follows the name in a mistaken name=value.
+func (d directive) String() string {
+	name, _, _ := strings.Cut(d.name, "=")
+	return fmt.Sprintf("%s: %.60s", d.place, name)
+}
+
+// parser collects directives. It executes include and dir at once, as Redis does.
+type parser struct {
+	dir        string // absolute
+	directives []directive
+	depth      int
+}
+
+// parseArgs reads [FILE] [--NAME ARG...]... The options follow the file, so they override it.
+func (p *parser) parseArgs(args []string) error {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		if err := p.parseFile(inDir(p.dir, args[0])); err != nil {
+			return err
+		}
+		args = args[1:]
+	}
+	for len(args) > 0 {
+		option, isOption := strings.CutPrefix(args[0], "--")
+		words, ok := resp.SplitWords(option) // "--port 6379" may be one argument
+		if !isOption || !ok || len(words) == 0 {
+			return errors.New("want the name of a configuration file, then options like --port 6379")
+		}
+		for args = args[1:]; len(args) > 0; args = args[1:] {
+			// A password may begin with two dashes.
+			isPassword := len(words) == 1 && strings.EqualFold(words[0], "requirepass")
+			if strings.HasPrefix(args[0], "--") && !isPassword {
+				break
+			}
+			words = append(words, args[0])
+		}
+		if err := p.add(words, commandLine); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *parser) parseFile(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("read configuration: %w", err)
+	}
+	lineEnds := strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	for i, line := range strings.Split(lineEnds.Replace(string(textfile.ToUTF8(text))), "\n") {
+		line = strings.Trim(line, " \t\v\f")
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		place := fmt.Sprintf("%s:%d", path, i+1)
+		words, ok := resp.SplitWords(line)
+		if !ok {
+			return fmt.Errorf("%s: the quotes are unbalanced", place)
+		}
+		if err := p.add(words, place); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *parser) add(words []string, place string) (err error) {
+	d := directive{name: strings.ToLower(words[0]), args: words[1:], place: place}
+	switch {
+	case d.name != "include" && d.name != "dir":
+		p.directives = append(p.directives, d)
+	case len(d.args) != 1 || d.args[0] == "":
+		err = errOneValue
+	case d.name == "dir":
+		p.dir = inDir(p.dir, d.args[0])
+	default:
+		err = p.include(d.args[0])
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", d, err)
+	}
+	return nil
+}
+
+func (p *parser) include(pattern string) (err error) {
+	if p.depth == maxIncludeDepth {
+		return errors.New("the files include each other")
+	}
+	p.depth++
+	defer func() { p.depth-- }()
+	paths := []string{inDir(p.dir, pattern)}
+	if strings.ContainsAny(pattern, "*?[") {
+		if paths, err = expand(paths[0]); err != nil {
+			return err
+		}
+	}
+	for _, path := range paths {
+		if err := p.parseFile(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expand returns the files that match a pattern, without hidden ones, like glob(3). A directory
+// that cannot be read is an error, because it may hold the password.
+func expand(pattern string) (paths []string, err error) {
+	if _, err := os.ReadDir(filepath.Dir(pattern)); errors.Is(err, os.ErrPermission) {
+		return nil, err
+	}
+	isHidden := func(path string) bool { return strings.HasPrefix(filepath.Base(path), ".") }
+	matches, err := filepath.Glob(pattern)
+	for _, path := range matches {
+		if !isHidden(path) || isHidden(pattern) {
+			paths = append(paths, path)
+		}
+	}
+	return paths, err
+}
+
+// inDir resolves a path. The empty one stays empty.
+func inDir(dir, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}

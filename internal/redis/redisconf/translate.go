@@ -1,0 +1,250 @@
+package redisconf
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"repld/internal/kv"
+	"repld/internal/redis/redisdir"
+)
+
+// Setting is the value of a setting of repld, in the form of its flag.
+type Setting struct {
+	Text   string
+	Origin string // the directive that it comes from; "" for a default of Redis
+}
+
+// Config is the translation of a command line. Its paths are absolute.
+type Config struct {
+	Settings map[string]Setting // by key
+	Password string             // "" for none
+	Files    redisdir.Dir
+	// LoadTruncated allows the import of an AOF whose last write is incomplete.
+	LoadTruncated    bool
+	Daemonize        bool
+	PIDFile, LogFile string   // "" for none
+	Ignored          []string // the sorted names of the directives that have no effect
+}
+
+// Translate reads the arguments of redis-server and the files that they name. workDir is absolute.
+// The error lists all refused directives.
+func Translate(args []string, workDir string) (*Config, error) {
+	p := parser{dir: workDir}
+	if err := p.parseArgs(args); err != nil {
+		return nil, err
+	}
+	t := translator{dir: p.dir, pending: map[string]directive{}}
+	t.Settings = map[string]Setting{}
+	var users []directive
+	for _, d := range p.directives {
+		if d.name == "user" {
+			users = append(users, d)
+		} else {
+			t.pending[d.name] = d // the last one counts
+		}
+	}
+	t.files()
+	t.process()
+	t.network()
+	t.access(users)
+	t.clients()
+	t.eviction()
+	for _, name := range slices.Sorted(maps.Keys(t.pending)) {
+		t.ignoreOrRefuse(t.pending[name])
+	}
+	return &t.Config, errors.Join(t.errs...)
+}
+
+// translator builds a Config. Each of its steps takes the directives that it applies.
+type translator struct {
+	Config
+	dir     string
+	pending map[string]directive
+	errs    []error
+}
+
+var errOneValue = errors.New("needs exactly one value")
+
+func (t *translator) refuse(origin, why string) {
+	t.errs = append(t.errs, fmt.Errorf("%s: %s", origin, why))
+}
+
+// take returns the converted value of a directive with one argument. If that is absent or refused,
+// it returns the default.
+func (t *translator) take(name, byDefault string, convert converter) Setting {
+	d, ok := t.pending[name]
+	if !ok {
+		return Setting{Text: byDefault}
+	}
+	delete(t.pending, name)
+	text, err := "", errOneValue
+	if len(d.args) == 1 {
+		text, err = convert(d.args[0])
+	}
+	if err != nil {
+		t.refuse(d.String(), err.Error())
+		return Setting{Text: byDefault}
+	}
+	return Setting{Text: text, Origin: d.String()}
+}
+
+// set stores a setting, unless it is empty.
+func (t *translator) set(key string, s Setting) {
+	if s.Text != "" {
+		t.Settings[key] = s
+	}
+}
+
+func (t *translator) path(text string) (string, error) { return inDir(t.dir, text), nil }
+
+func (t *translator) isYes(name, byDefault string) bool {
+	return t.take(name, byDefault, oneOf("yes", "no")).Text == "yes"
+}
+
+func (t *translator) files() {
+	t.Files = redisdir.Dir{
+		Path:       t.dir,
+		DumpName:   t.take("dbfilename", "dump.rdb", fileName).Text,
+		AOFName:    t.take("appendfilename", "appendonly.aof", fileName).Text,
+		AOFDirName: t.take("appenddirname", "appendonlydir", fileName).Text,
+		AppendOnly: t.isYes("appendonly", "no"),
+	}
+	t.LoadTruncated = t.isYes("aof-load-truncated", "yes")
+	t.set("data", Setting{Text: t.Files.Data()})
+	t.set("cluster", Setting{Text: ClusterName})
+	t.set("node", Setting{Text: NodeName})
+}
+
+// The default names of a node that is started as redis-server.
+const (
+	ClusterName = "redis"
+	NodeName    = "a"
+)
+
+func (t *translator) process() {
+	t.Daemonize = t.isYes("daemonize", "no")
+	t.take("supervised", "", oneOf("no", "auto", "systemd")) // systemd is notified if it asks
+	t.PIDFile = t.take("pidfile", "", t.path).Text
+	t.LogFile = t.take("logfile", "", t.path).Text
+	t.set("log.level", t.take("loglevel", "",
+		oneOf("debug", "verbose=info", "notice=info", "warning=warn", "nothing=error")))
+	t.set("log.format", t.take("log-format", "", oneOf("legacy=text", "logfmt=text", "json")))
+}
+
+func (t *translator) network() {
+	socket := t.take("unixsocket", "", t.path)
+	mode := t.take("unixsocketperm", ownerOnly, socketMode)
+	if socket.Text != "" {
+		t.set("client.socket", socket)
+		t.set("client.socket_mode", mode)
+	}
+	if d, ok := t.pending["bind"]; ok {
+		d.args = []string{d.value()}
+		t.pending[d.name] = d
+	}
+	bind := t.take("bind", "", addresses)
+	port := t.tls(t.take("port", "6379", number(0, maxPort)))
+	switch {
+	case port.Text != "0":
+		t.set("client.tcp", Setting{Text: ":" + port.Text, Origin: port.Origin})
+		t.set("client.bind", bind)
+	case socket.Text == "":
+		t.refuse(port.Origin, "no client could connect: also set unixsocket or tls-port")
+	}
+}
+
+// tls returns the port for clients, given the one without TLS.
+func (t *translator) tls(plain Setting) Setting {
+	port := t.take("tls-port", "0", number(0, maxPort))
+	cert := t.take("tls-cert-file", "", t.path)
+	key := t.take("tls-key-file", "", t.path)
+	ca := t.take("tls-ca-cert-file", "", t.path)
+	verifies := t.isYes("tls-auth-clients", "yes")
+	switch {
+	case port.Text == "0" && plain.Text == "0":
+		return plain
+	case port.Text == "0":
+		t.set("client.insecure", Setting{Text: "true"})
+		return plain
+	case plain.Text != "0":
+		t.refuse(port.Origin, "a node serves either TLS or plain TCP: set port 0, or tls-port 0")
+	case cert.Text == "" || key.Text == "":
+		t.refuse(port.Origin, "also set tls-cert-file and tls-key-file")
+	case verifies && ca.Text == "":
+		t.refuse(port.Origin, "also set tls-ca-cert-file, or tls-auth-clients no")
+	case verifies:
+		t.set("client.tls_ca", ca)
+	}
+	t.set("client.tls_cert", cert)
+	t.set("client.tls_key", key)
+	return port
+}
+
+func (t *translator) access(users []directive) {
+	t.Password = t.take("requirepass", "", anyText).Text
+	t.set("client.acl_file", t.take("aclfile", "", t.path))
+	t.set("client.protected_mode", t.take("protected-mode", "on", oneOf("yes=on", "no=off")))
+	t.set("client.allow_shutdown", Setting{Text: "true"})
+	t.set("client.debug_sleep",
+		t.take("enable-debug-command", "false", oneOf("no=false", "local=false", "yes=true")))
+	for _, d := range users {
+		if !isImpliedUser(d.args, t.Password) {
+			t.refuse(d.String(), "move the user lines to a file with mode 0600, and set aclfile")
+		}
+	}
+}
+
+// isImpliedUser reports whether a user line only repeats requirepass, as CONFIG REWRITE writes it.
+func isImpliedUser(args []string, password string) bool {
+	login := "nopass"
+	if password != "" {
+		login = fmt.Sprintf("#%x", sha256.Sum256([]byte(password)))
+	}
+	rules := slices.DeleteFunc(slices.Clone(args), func(rule string) bool {
+		return rule == "sanitize-payload" || rule == "alldbs"
+	})
+	return slices.Equal(rules, []string{"default", "on", login, "~*", "&*", "+@all"})
+}
+
+func (t *translator) clients() {
+	t.set("client.max_clients", t.take("maxclients", "", number(1, maxInt)))
+	t.set("client.idle_timeout", t.take("timeout", "", seconds))
+	t.set("client.max_bulk", t.take("proto-max-bulk-len", "", size))
+	t.set("client.events", t.take("notify-keyspace-events", "", anyText))
+	t.take("databases", "", number(1, kv.Databases))
+}
+
+func (t *translator) eviction() {
+	limit := t.take("maxmemory", "0", size)
+	if limit.Text == "0" { // no policy has an effect then
+		t.take("maxmemory-policy", "", anyText)
+		return
+	}
+	t.set("limits.size", limit)
+	t.set("evict.policy", t.take("maxmemory-policy", "noeviction",
+		oneOf("allkeys-lru", "volatile-lru", "volatile-ttl", "noeviction")))
+}
+
+func (t *translator) ignoreOrRefuse(d directive) {
+	for _, u := range unsupported {
+		if !matchesName(u.names, d.name) {
+			continue
+		}
+		if !slices.Contains(u.accepted, strings.ToLower(d.value())) {
+			t.refuse(d.String(), "is not supported: "+u.alternative)
+		}
+		return
+	}
+	switch {
+	case strings.Contains(d.name, "="):
+		t.refuse(d.String(), "put a space between the name and the value, instead of =")
+	case matchesName(internals, d.name):
+		t.Ignored = append(t.Ignored, d.name)
+	default:
+		t.refuse(d.String(), unknownDirective)
+	}
+}

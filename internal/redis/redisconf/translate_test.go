@@ -1,0 +1,111 @@
+package redisconf
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"repld/internal/redis/resp"
+)
+
+func translate(line, dir string) (*Config, error) {
+	args, _ := resp.SplitWords(line)
+	return Translate(args, dir)
+}
+
+func TestDirectivesAreApplied(t *testing.T) {
+	const tls = "--port 0 --tls-port 7 --tls-cert-file c --tls-key-file k --tls-ca-cert-file ca"
+	for _, x := range []struct{ args, key, want string }{
+		{"", "client.tcp", ":6379"},
+		{"", "client.protected_mode", "on"},
+		{"--protected-mode NO", "client.protected_mode", "off"},
+		{`--port 1 --save "--PORT 2"`, "client.tcp", ":2"},
+		{"--port 0 --unixsocket s", "client.tcp", ""},
+		{"--unixsocket s --dir a --dir b", "client.socket", "/w/a/b/s"},
+		{"--unixsocket s", "client.socket_mode", "0700"},
+		{"--dir /data", "data", "/data/repld"},
+		{"--bind * -::*", "client.bind", "0.0.0.0,-::"},
+		{`--bind "127.0.0.1 ::1"`, "client.bind", "127.0.0.1,::1"},
+		{"--maxmemory 1m", "limits.size", "1000000"},
+		{"--maxmemory 1MB", "evict.policy", "noeviction"},
+		{"--maxmemory-policy allkeys-lfu", "evict.policy", ""},
+		{"--timeout 5", "client.idle_timeout", "5s"},
+		{"--loglevel warning --bio_cpulist 1", "log.level", "warn"},
+		{tls, "client.tcp", ":7"},
+		{tls, "client.tls_ca", "/w/ca"},
+		{tls, "client.insecure", ""},
+		{tls + " --tls-auth-clients no", "client.tls_ca", ""},
+	} {
+		c, err := translate(x.args, "/w")
+		if err != nil {
+			t.Errorf("%s: %v", x.args, err)
+		} else if got := c.Settings[x.key].Text; got != x.want {
+			t.Errorf("%s: %s is %q, want %q", x.args, x.key, got, x.want)
+		}
+	}
+}
+
+func TestRefusalsNameAnAlternativeAndNoSecret(t *testing.T) {
+	for args, want := range map[string]string{
+		"--requirepass":                          "exactly one value",
+		"--requirepass a secret":                 "exactly one value",
+		"--requirepass=secret":                   "instead of =",
+		"--requirepas secret":                    "unknown directive",
+		"-a secret":                              "options like --port",
+		"--masterauth secret":                    "certificates",
+		"--tls-key-file-pass secret":             "without a passphrase",
+		"--rename-command FLUSHALL secret":       "aclfile",
+		"--user default on >secret ~* &* +@all":  "aclfile",
+		"--user default on nopass ~* &* +@read":  "aclfile",
+		"--replicaof host 1":                     "replctl init",
+		"--cluster-enabled yes":                  "--shards",
+		"--databases 17":                         "from 1 to 16",
+		"--tls-port 7":                           "set port 0",
+		"--tls-protocols TLSv1.3":                "remove it",
+		"--port 0":                               "unixsocket",
+		`--bind ""`:                              "port 0",
+		"--dbfilename ../x":                      "with dir",
+		"--maxmemory 1g --maxmemory-policy lifo": "allkeys-lru",
+		"--include absent":                       "no such file",
+	} {
+		_, err := translate(args, "/w")
+		text := fmt.Sprint(err)
+		if !strings.Contains(text, want) || strings.Contains(text, "secret") {
+			t.Errorf("%s: %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestFilesAsPeopleSaveThem(t *testing.T) {
+	const password = `--a "b" #c`
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"redis.conf": "\xef\xbb\xbf# it's \xe9\r\n \r\n\tPort 1 \r\ninclude *.inc\r\nhz 10",
+		"a.inc":      "port 2\nrequirepass '" + password + "'\n",
+		"b.inc": fmt.Sprintf("user default on sanitize-payload #%x ~* &* +@all\n",
+			sha256.Sum256([]byte(password))),
+		".hidden.inc": "nonsense",
+		"loop.conf":   "include loop.conf",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, args := range []string{"redis.conf", "redis.conf --requirepass '" + password + "'"} {
+		c, err := translate(args, dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		port := Setting{Text: ":2", Origin: dir + "/a.inc:1: port"}
+		if c.Password != password || c.Settings["client.tcp"] != port ||
+			fmt.Sprint(c.Ignored) != "[hz]" {
+			t.Errorf("%s: %+v", args, c)
+		}
+	}
+	if _, err := translate("loop.conf", dir); !strings.Contains(fmt.Sprint(err), "each other") {
+		t.Errorf("a file that includes itself: %v", err)
+	}
+}

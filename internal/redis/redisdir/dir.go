@@ -1,0 +1,117 @@
+package redisdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Dir is the working directory of a Redis, with the directives that name its files.
+type Dir struct {
+	Path                          string // absolute
+	DumpName, AOFName, AOFDirName string
+	AppendOnly                    bool
+}
+
+func (d Dir) join(name string) string { return filepath.Join(d.Path, name) }
+
+// Data returns the node's data directory.
+func (d Dir) Data() string { return d.join("repld") }
+
+func (d Dir) staging() string { return d.Data() + ".importing" }
+func (d Dir) marker() string  { return d.Data() + ".imported" }
+
+// Pending returns the file to import before the node starts, or "" if there is none. After an
+// error, the node must not start. It changes nothing.
+func (d Dir) Pending() (source string, err error) {
+	files, err := d.list()
+	if err != nil || len(files) == 0 {
+		return "", err
+	}
+	entries, err := os.ReadDir(d.Data())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if len(entries) > 0 {
+		return "", d.checkImported(files)
+	}
+	switch _, err := os.Lstat(d.marker()); {
+	case err == nil:
+		return "", fmt.Errorf("%s is missing or empty, although the data of Redis was imported "+
+			"into it: put it back. To import again, without the writes since then, remove %s. "+
+			"To start empty, %s", d.Data(), d.marker(), d.MoveAway())
+	case !errors.Is(err, fs.ErrNotExist):
+		return "", err
+	}
+	return d.source(files)
+}
+
+// MoveAway returns the advice that makes the node disregard the files of Redis.
+func (d Dir) MoveAway() string {
+	present := slices.DeleteFunc([]string{d.DumpName, d.AOFName, d.AOFDirName}, d.isAbsent)
+	return fmt.Sprintf("move %s out of %s", strings.Join(present, " and "), d.Path)
+}
+
+// source returns the file that Redis would load.
+func (d Dir) source(files []file) (string, error) {
+	has := func(name string) bool {
+		return slices.ContainsFunc(files, func(f file) bool { return f.Name == name })
+	}
+	manifest := filepath.Join(d.AOFDirName, d.AOFName+".manifest")
+	var problem string
+	switch {
+	case !d.AppendOnly && has(d.DumpName):
+		return d.join(d.DumpName), nil
+	case !d.AppendOnly:
+		problem = "only an AOF, but appendonly is no. To import it, start with --appendonly yes"
+	case has(manifest):
+		return d.join(manifest), nil
+	case has(d.AOFName):
+		return d.join(d.AOFName), nil
+	case len(files) == 1 && has(d.DumpName):
+		problem = "only a snapshot, but appendonly is yes. To import it, start with --appendonly no"
+	default:
+		problem = fmt.Sprintf("an AOF without %s. Put that back, or correct appendfilename",
+			manifest)
+	}
+	return "", fmt.Errorf("%s has %s. To start empty, %s", d.Path, problem, d.MoveAway())
+}
+
+// list returns the files of Redis, without their hashes.
+func (d Dir) list() (files []file, err error) {
+	if _, err := os.Stat(d.Path); err != nil {
+		return nil, fmt.Errorf("dir: %w; create or mount it", err)
+	}
+	names := []string{d.DumpName, d.AOFName}
+	parts, err := os.ReadDir(d.join(d.AOFDirName))
+	if err != nil && !d.isAbsent(d.AOFDirName) {
+		return nil, err
+	}
+	for _, part := range parts {
+		if !part.IsDir() {
+			names = append(names, filepath.Join(d.AOFDirName, part.Name()))
+		}
+	}
+	for _, name := range slices.DeleteFunc(names, d.isAbsent) {
+		info, err := os.Stat(d.join(name))
+		if err != nil {
+			return nil, err
+		}
+		if !info.Mode().IsRegular() {
+			return nil, fmt.Errorf("%s is not a regular file: move it away", d.join(name))
+		}
+		files = append(files,
+			file{Name: name, Size: info.Size(), Modified: info.ModTime().UnixNano()})
+	}
+	return files, nil
+}
+
+// isAbsent is false for a dangling link, whose volume may not be mounted.
+func (d Dir) isAbsent(name string) bool {
+	_, err := os.Lstat(d.join(name))
+	return errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,135 @@
+package redisdir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/envelope"
+)
+
+const manifest = "aofs/log.manifest"
+
+type fixture struct {
+	Dir
+	t *testing.T
+}
+
+func newFixture(t *testing.T, files ...string) fixture {
+	f := fixture{Dir{Path: t.TempDir(), DumpName: "dump", AOFName: "log", AOFDirName: "aofs"}, t}
+	for _, name := range files {
+		f.write(name, "old")
+	}
+	return f
+}
+
+func (f fixture) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// write also gives the file a time that differs from the earlier ones.
+func (f fixture) write(name, text string) {
+	f.must(os.MkdirAll(filepath.Dir(f.join(name)), 0o700))
+	f.must(os.WriteFile(f.join(name), []byte(text), 0o600))
+	f.must(os.Chtimes(f.join(name), time.Time{}, time.Now()))
+}
+
+// start requires an outcome that contains want: "starts", "loads NAME", or an error.
+func (f fixture) start(want string) {
+	f.t.Helper()
+	got := "starts"
+	err := f.Prepare(func(source, data, _ string) error {
+		got = "loads " + strings.TrimPrefix(source, f.Path+"/")
+		return os.Mkdir(data, 0o700)
+	})
+	if err != nil {
+		got = err.Error()
+	}
+	if !strings.Contains(got, want) {
+		f.t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+func TestImportsWhatRedisWouldLoad(t *testing.T) {
+	for _, x := range []struct {
+		appendOnly  bool
+		files, want string
+	}{
+		{false, "", "starts"},
+		{false, "dump " + manifest, "loads dump"},
+		{true, "dump log " + manifest, "loads " + manifest},
+		{true, "dump log", "loads log"},
+		{false, manifest, "--appendonly yes"},
+		{true, "dump", "--appendonly no"},
+		{true, "dump aofs/part", "an AOF without"},
+		{false, "dump repld/identity", "nothing shows that"},
+	} {
+		f := newFixture(t, strings.Fields(x.files)...)
+		f.AppendOnly = x.appendOnly
+		f.start(x.want)
+		if strings.HasPrefix(x.want, "--appendonly") {
+			f.AppendOnly = !f.AppendOnly
+			f.start("loads")
+			f.AppendOnly = !f.AppendOnly
+			f.start("starts")
+		}
+	}
+}
+
+func TestChangeAfterImportIsRefused(t *testing.T) {
+	f := newFixture(t, "dump")
+	f.start("loads")
+	f.write("dump", "old")
+	f.start("starts")
+	f.write(manifest, "new")
+	f.start("has changed since")
+	f.must(os.RemoveAll(f.join("aofs")))
+	f.write("dump", "new")
+	f.start("has changed since")
+	f.write("repld/"+datadir.RedisFiles, "damaged")
+	f.start("move dump out of")
+	f.must(os.Remove(f.join("dump")))
+	f.start("starts")
+}
+
+func TestLostDataIsNotReplacedByOldFiles(t *testing.T) {
+	f := newFixture(t, "dump")
+	f.start("loads")
+	// The process was killed right after the rename.
+	f.must(errors.Join(os.Remove(f.marker()), os.MkdirAll(f.work(), 0o700)))
+	f.start("starts")
+	f.must(errors.Join(os.RemoveAll(f.Data()), os.Mkdir(f.Data(), 0o700)))
+	f.start("remove " + f.marker())
+	f.must(os.Remove(f.marker()))
+	f.start("loads")
+}
+
+func TestUnfinishedImportIsRepeated(t *testing.T) {
+	f := newFixture(t, "dump")
+	err := f.Prepare(func(_, data, _ string) error {
+		f.start("in use by another process")
+		f.write(manifest, "a Redis still runs")
+		return os.Mkdir(data, 0o700)
+	})
+	if !strings.Contains(fmt.Sprint(err), "stop Redis first") {
+		t.Fatal(err)
+	}
+	f.start("loads")
+}
+
+func TestRecordOfFirstVersionIsRead(t *testing.T) {
+	const doc = `{"files":[{"name":"dump","size":3,"modified":1,` +
+		`"sha256":"cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4"}]}`
+	f := newFixture(t, "dump")
+	stored := envelope.Encode(envelope.Magic([]byte("RRF1")), 0, []byte(doc))
+	f.write("repld/redis-files", string(stored))
+	f.start("starts")
+}
