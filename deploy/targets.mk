@@ -51,3 +51,17 @@ test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest 
 
 test-pacemaker: packages ## the resource agent under Pacemaker on simulated hosts, with fencing (needs root)
 	TEST_PACEMAKER=1 $(DEPLOYTEST) TestPacemaker
+
+.PHONY: redis-image test-redis-image
+
+redis-image: packages ## the image that takes the place of a Redis image (ENGINE=podman or docker)
+	deploy/redis-image/build.sh bin/root/usr/bin localhost/repld-redis
+
+# A base for that image that needs no registry.
+bin/tools/debian.tar:
+	rm -rf $@.d
+	debootstrap --variant=minbase --include=redis-tools bookworm $@.d
+	tar -C $@.d --exclude='*.deb' -cf $@.new . && mv $@.new $@ && rm -rf $@.d
+
+test-redis-image: packages bin/tools/debian.tar ## that image on a volume of Redis (needs root and debootstrap)
+	DEBIAN_BASE=$(CURDIR)/bin/tools/debian.tar $(DEPLOYTEST) TestRedisImage

@@ -46,11 +46,12 @@ func isolated(t *testing.T, feature, probe string, body func(*testing.T)) {
 	t.Log(report)
 }
 
+const containerProbe = "testdata/podman.sh; podman run --rm --pull=never localhost/pause --version"
+
 // withImage is isolated with Podman and the image that `make image` builds.
 func withImage(t *testing.T, body func(t *testing.T, image string)) {
 	need(t, "podman", "runc", "iptables")
-	const probe = "testdata/podman.sh; podman run --rm --pull=never localhost/pause --version"
-	isolated(t, "containers", probe, func(t *testing.T) {
+	isolated(t, "containers", containerProbe, func(t *testing.T) {
 		image := "localhost/repld:" + release(t)
 		run(t, "testdata/podman.sh")
 		run(t, "../../deploy/image/build.sh", binaries(t), image)

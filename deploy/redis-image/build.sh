@@ -1,0 +1,13 @@
+#!/bin/sh
+# Usage: build.sh BIN TAG [OPTION...]
+# Builds the image from the static binaries in BIN. The options go to ENGINE, podman or docker.
+set -eu
+bin=$1 tag=$2 here=$(dirname "$0")
+shift 2
+engine=${ENGINE:-$(command -v podman || echo docker)}
+context=$(mktemp -d)
+trap 'rm -rf "$context"' EXIT
+install -t "$context" "$bin/repld" "$bin/replctl" "$here/docker-entrypoint.sh"
+version=$("$bin/repld" --version | cut -d ' ' -f 3)
+"$engine" build --tag "$tag" --build-arg VERSION="$version" --file "$here/Containerfile" \
+	"$@" "$context"
