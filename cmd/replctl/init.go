@@ -50,6 +50,7 @@ password, users and archive, and joins the running cluster with replctl node add
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
   replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 4
   replctl init shop2 a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --from shop --shards 8 --instance shop2
+  replctl init redis a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --redis-server
   replctl init shop --add c=192.0.2.14`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
@@ -87,6 +88,9 @@ password, users and archive, and joins the running cluster with replctl node add
 			if err := c.WriteFiles(); err != nil {
 				return err
 			}
+			if c.RedisServer {
+				return printRedisServerSteps(a.out, &c)
+			}
 			return a.printNextSteps(&c)
 		},
 	}
@@ -115,6 +119,7 @@ password, users and archive, and joins the running cluster with replctl node add
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	cmd.MarkFlagsMutuallyExclusive("add", "encrypt-archive")
+	addRedisServerFlag(cmd, &c)
 	return cmd
 }
 
@@ -192,6 +197,7 @@ The operator's password is in /etc/repld/%s.
 Keep %s in a safe place, away from the nodes.
 `, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile, authorities)
 	printArchiveKey(a.out, c)
+	printPorts(a.out, c)
 	return err
 }
 

@@ -31,6 +31,10 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	written := false
 	for _, f := range all {
 		switch other := f.node(); {
+		case f.Data == "" && len(f.Peers) > 0 && f.Sentinel.Listen == "":
+			return AddNodeResult{}, fmt.Errorf("%s was written with --redis-server: copy a folder, "+
+				"change its name and address, replace peers with join, and run replctl certs issue",
+				dir)
 		case other.Name == n.Name && (other.Host != n.Host || other.Witness != n.Witness):
 			return AddNodeResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
 		case other.Name == n.Name:

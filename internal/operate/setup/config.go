@@ -11,7 +11,11 @@ import (
 // NodeConfig returns the configuration file of a node. Its paths are relative to the node's folder.
 func (c *Cluster) NodeConfig(n Node) ([]byte, error) {
 	var b bytes.Buffer
-	err := configTemplate.Execute(&b, struct {
+	text := configTemplate
+	if c.RedisServer {
+		text = redisServerTemplate
+	}
+	err := text.Execute(&b, struct {
 		*Cluster
 		Node
 		Alone     bool

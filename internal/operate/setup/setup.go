@@ -63,6 +63,10 @@ type Cluster struct {
 	// Instance names a second repld on each machine, which has [Paths] of its own; "" for none.
 	Instance string
 
+	// RedisServer means that the data nodes start as redis-server, whose arguments give them their
+	// client port and password. The first node exists already.
+	RedisServer bool
+
 	adminPort int // 0 for the default
 	slotSpace string
 	groups    []shard // nil unless there are several shards
@@ -148,6 +152,8 @@ func (c *Cluster) Check() error {
 		return errors.New("there is no archive to encrypt: add --archive URL")
 	case data == 0:
 		return errors.New("no node holds data: name at least one without :witness")
+	case c.RedisServer && (len(c.Nodes) == 1 || c.Nodes[0].Witness):
+		return errors.New("--redis-server needs the existing node first, then the new ones")
 	case len(c.Nodes) == 2:
 		return errors.New("two nodes cannot keep a majority when one fails: add a small third machine that votes and holds no data, as w=HOST:witness")
 	case data == 1 && len(c.Nodes) > 1:
@@ -197,6 +203,9 @@ func (c *Cluster) writeAccess() (files, error) {
 	}
 	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
 		return nil, err
+	}
+	if c.RedisServer {
+		return files{}, nil
 	}
 	return c.writeUsers()
 }

@@ -1,12 +1,14 @@
 # Sidekiq, unmodified and with its defaults. As a program this file adds jobs, numbers that it reads
-# from standard input; sidekiq works on them. The last argument is the path of a socket, or HOST:PORT
-# for TLS. The credentials, if there are any, are in the environment.
+# from standard input; sidekiq works on them. The last argument is the path of a socket, or HOST:PORT.
+# The credentials, if there are any, are in the environment. REDIS_CA turns on TLS.
 require "openssl"
 require "sidekiq"
 $stdout.sync = true
 
 redis = {url: "unix://" + ARGV.last, username: ENV["REDIS_USERNAME"], password: ENV["REDIS_PASSWORD"]}.compact
-unless ARGV.last.start_with?("/")
+tcp = !ARGV.last.start_with?("/")
+redis[:url] = "redis://" + ARGV.last if tcp
+if tcp && ENV["REDIS_CA"]
   redis[:url] = "rediss://" + ARGV.last
   redis[:ssl_params] = {
     ca_file: ENV["REDIS_CA"],

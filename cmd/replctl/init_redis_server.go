@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"repld/internal/operate/setup"
+	"repld/internal/redis/redisconf"
+)
+
+// addRedisServerFlag must follow the other flags of init, most of which it excludes.
+func addRedisServerFlag(cmd *cobra.Command, c *setup.Cluster) {
+	const name = "redis-server"
+	cmd.Flags().BoolVar(&c.RedisServer, name, false,
+		"add nodes to one that runs as repld redis-server, and keep its data, port and password")
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != name && f.Name != "dir" && f.Name != "port" {
+			cmd.MarkFlagsMutuallyExclusive(name, f.Name)
+		}
+	})
+}
+
+// printRedisServerSteps prints the steps from a node that runs as redis-server to a cluster.
+func printRedisServerSteps(w io.Writer, c *setup.Cluster) error {
+	first := c.Nodes[0].Name
+	_, err := fmt.Fprintf(w, `%[1]s has a folder for each node. Copy each to %[2]s on its machine, and give it to the user
+that runs the node (999 in the image). Open TCP port %[3]d between the nodes. Then start:
+
+  repld --config %[2]s/%[4]s                        # a witness
+  REPLD_CONFIG=%[2]s/%[4]s repld redis-server ...   # a standby, in an empty directory
+
+Give a standby the arguments and the password of %[5]s. Last, restart %[5]s with that variable too, and
+run replctl wait --nodes there.
+
+Each node has a status page at http://127.0.0.1:%[6]d/.
+Keep %[7]s in a safe place, away from the nodes.
+`, c.Dir, c.Paths().Config, c.Port, setup.ConfigFile, first, c.AdminPort(),
+		filepath.Join(c.Dir, setup.CADir))
+	if c.Name != redisconf.ClusterName || first != redisconf.NodeName {
+		fmt.Fprintf(w, "WARNING: the existing node cannot be renamed. By default it is node %s of "+
+			"cluster %s; replctl status shows its names.\n",
+			redisconf.NodeName, redisconf.ClusterName)
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+//go:build e2e
+
+package clients
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"repld/test/support/cluster"
+	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
+	"repld/test/support/testenv"
+)
+
+// Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets a
+// standby and a witness as the manual describes, and fails over. Jobs wait across each step.
+func TestQueueFromRedisToCluster(t *testing.T) {
+	const password = "sesame"
+	t.Setenv("REDIS_PASSWORD", password)
+	sidekiq := queueLibrary{
+		[]string{"ruby", "rb/jobs.rb"},
+		[]string{testenv.Program(t, "sidekiq"), "-r", "./rb/jobs.rb"},
+	}
+	dir := t.TempDir()
+	hosts := map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "w": "127.0.0.3"}
+	_, port, _ := net.SplitHostPort(cluster.FreeAddr(t))
+	_, peerPort, _ := net.SplitHostPort(cluster.FreeAddr(t))
+	command := func(node, program, args string) *exec.Cmd {
+		cmd := exec.Command(program, strings.Fields(args)...)
+		cmd.Dir = filepath.Join(dir, node)
+		cluster.Must(t, os.MkdirAll(cmd.Dir, 0o700))
+		return cmd
+	}
+	replctl := func(node, args string) {
+		t.Helper()
+		out, err := command(node, cluster.Binary(t, "replctl"), args).CombinedOutput()
+		if err != nil {
+			t.Fatalf("replctl %s: %v\n%s", args, err, out)
+		}
+	}
+	options := func(node string) string {
+		return fmt.Sprintf(" --bind %s --port %s --requirepass %s", hosts[node], port, password)
+	}
+	repld := cluster.Binary(t, "repld")
+	startMember := func(node, args string) *proc.Process {
+		cmd := command(node, repld, args)
+		cmd.Env = append(os.Environ(), "REPLD_CONFIG=../redis/"+node+"/repld.yml",
+			"REPLD_LISTEN="+hosts[node]+":"+peerPort, "REPLD_ADMIN_HTTP=") // they share a machine
+		return proctest.Start(t, cmd)
+	}
+	awaitWaitingJobs := func(node string, n int64) {
+		t.Helper()
+		c := redis.NewClient(&redis.Options{Addr: hosts[node] + ":" + port, Password: password})
+		defer c.Close()
+		cluster.MustConverge(t, limit, func() error {
+			if got, err := c.LLen(t.Context(), "queue:default").Result(); err != nil || got != n {
+				return fmt.Errorf("%s has %d jobs, want %d: %v", node, got, n, err)
+			}
+			return nil
+		})
+	}
+
+	a := proctest.Start(t, command("a", testenv.Program(t, "redis-server"), options("a")))
+	awaitWaitingJobs("a", 0)
+	addr := hosts["a"] + ":" + port
+	apps := startProducers(t, map[string]queueLibrary{"Sidekiq": sidekiq}, dir, addr)
+	awaitWaitingJobs("a", maxPendingJobs)
+	work := func(after string) {
+		awaitWaitingJobs("a", maxPendingJobs)
+		stop := apps.startWorkers(addr)
+		apps.goOn(after)
+		apps.drain(t)
+		stop()
+		apps.addJobs()
+		awaitWaitingJobs("a", maxPendingJobs)
+	}
+
+	cluster.Must(t, a.Stop(syscall.SIGTERM, limit))
+	a = proctest.Start(t, command("a", repld, "redis-server"+options("a")))
+	work("the import")
+
+	replctl("", "init redis a=127.0.0.1 b=127.0.0.2 w=127.0.0.3:witness "+
+		"--redis-server --port "+peerPort)
+	startMember("w", "--data .")
+	startMember("b", "redis-server"+options("b"))
+	cluster.Must(t, a.Stop(syscall.SIGTERM, limit))
+	a = startMember("a", "redis-server"+options("a"))
+	awaitWaitingJobs("a", maxPendingJobs)
+	replctl("a", "wait --nodes --timeout 1m")
+
+	a.Kill()
+	awaitWaitingJobs("b", maxPendingJobs)
+	startMember("a", "redis-server"+options("a"))
+	work("a failover")
+}
