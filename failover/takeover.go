@@ -234,6 +234,10 @@ func (q *takeoverEval) tokenBlocker() *Refusal {
 		fact = "there is no quorum"
 	}
 	fact = fmt.Sprintf("%s: %d of %d voters left%s, %d required", fact, len(left), len(q.voters()), names, need)
+	if len(waiting) > 0 && len(left) == 0 && len(missing) > 0 && q.Without == "" {
+		// The first nodes of a new cluster cannot vote until the others run.
+		fact = "there is no quorum yet: " + strings.Join(waiting, "; ")
+	}
 	switch {
 	case len(missing) > 0:
 		return newRefusal(ReasonNoQuorum, fact, "start "+strings.Join(missing, ", "))

@@ -59,7 +59,7 @@ func TestTakeOver(t *testing.T) {
 			gone(p, "w")
 			set(p, "a", func(s *FailoverStatus) { s.Voteless = "waiting" })
 			p.Without = ""
-		}, "", "", "there is no quorum: 0 of 3 voters left, 2 required; start b, w"},
+		}, "", "", "there is no quorum yet: a runs, but is waiting; start b, w"},
 		{"the witness is down, the token elsewhere", func(p *TakeoverInput) { gone(p, "w"); p.Voted = false }, "", "b", "supported by 1 of 3 voters"},
 		{"the standby is down", func(p *TakeoverInput) { gone(p, "b") }, "", "", "1 of 3 voters left"},
 		{"the standby is down, the token elsewhere", func(p *TakeoverInput) { gone(p, "b"); p.Voted = false }, "", "", "b does not answer; start it"},

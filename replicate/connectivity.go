@@ -61,7 +61,7 @@ func (m *Mesh) ReachAt(ctx context.Context, peer string, addrs []string, each ti
 // available.
 type TCPStats struct {
 	RTT          time.Duration
-	Sent, Resent uint32 // TCP segments sent, and retransmitted because they were lost or late
+	Sent, Resent uint32 // TCP segments sent, and retransmitted because they were lost
 }
 
 // Wire returns the TCP statistics of the session with peer, or zero if there is no session.

@@ -48,7 +48,9 @@ func wireOf(c net.Conn) (w TCPStats) {
 			}
 			_ = raw.Control(func(fd uintptr) {
 				if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-					w = TCPStats{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: i.Total_retrans}
+					// The peer reports the segments that it got twice, which were only late.
+					lost := i.Total_retrans - min(i.Dsack_dups, i.Total_retrans)
+					w = TCPStats{RTT: time.Duration(i.Rtt) * time.Microsecond, Sent: i.Segs_out, Resent: lost}
 				}
 			})
 			return w

@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
@@ -124,8 +125,8 @@ turn, unless --group selects one.`,
 					return err
 				}
 				return a.emit(out, func(w io.Writer) {
-					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %d keys, digest %s\n", out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
-						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds, out.Keys, out.Digest)
+					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %s, digest %s\n", out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
+						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds, plural.Count(out.Keys, "key"), out.Digest)
 				})
 			})
 		},
@@ -249,7 +250,10 @@ func (a *app) backupExpireCmd() *cobra.Command {
 				if p.Plan {
 					verb = "would be removed"
 				}
-				fmt.Fprintf(w, "%d backups kept; %s: %d backups, %d objects, %d log chunks, %s\n", out.Kept, verb, len(out.Backups), out.Objects, out.Chunks, bytesize.Format(out.Bytes))
+				fmt.Fprintf(w, "%s kept; %s: %s, %s, %s, %s\n",
+					plural.Count(out.Kept, "backup"), verb,
+					plural.Count(len(out.Backups), "backup"), plural.Count(out.Objects, "object"),
+					plural.Count(out.Chunks, "log chunk"), bytesize.Format(out.Bytes))
 				for _, name := range out.Damaged {
 					fmt.Fprintf(w, "WARNING: the manifest %s is damaged; it expires once it is older than every backup that is kept\n", name)
 				}

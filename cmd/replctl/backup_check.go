@@ -11,6 +11,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
@@ -167,7 +168,9 @@ func (a *app) statusIfRunning(ctx context.Context) (st admin.ClusterStatus) {
 }
 
 func backupCheckText(g inspect.BackupCheck) string {
-	s := fmt.Sprintf("%d backups with %d objects, %s; %d log chunks\n", g.Backups, g.Objects, bytesize.Format(g.Bytes), g.Chunks)
+	s := fmt.Sprintf("%s with %s, %s; %s\n",
+		plural.Count(g.Backups, "backup"), plural.Count(g.Objects, "object"),
+		bytesize.Format(g.Bytes), plural.Count(g.Chunks, "log chunk"))
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
 		for _, r := range g.Earlier {

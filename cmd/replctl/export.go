@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 )
 
@@ -87,7 +88,8 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		return err
 	}
 	return a.emit(out, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: %d keys, %s, the state of %s at LSN %d\n", name, out.Keys, bytesize.Format(out.Bytes), out.Node, out.LSN)
+		fmt.Fprintf(w, "%s: %s, %s, the state of %s at LSN %d\n",
+			name, plural.Count(out.Keys, "key"), bytesize.Format(out.Bytes), out.Node, out.LSN)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/importfile"
 )
@@ -80,7 +81,7 @@ func (a *app) uploadDataset(ctx context.Context, data *importfile.Dataset, o imp
 	out.Expired += omitted.Expired
 	out.LeftOut += omitted.LeftOut
 	return a.emit(importReport{data.Summary, &out}, func(w io.Writer) {
-		fmt.Fprintf(w, "%d keys imported in %.1f s\n", out.Keys, out.Seconds)
+		fmt.Fprintf(w, "%s imported in %.1f s\n", plural.Count(out.Keys, "key"), out.Seconds)
 		detail := func(n int64, text string) {
 			if n > 0 {
 				fmt.Fprintf(w, "  %d %s\n", n, text)
@@ -95,7 +96,8 @@ func (a *app) uploadDataset(ctx context.Context, data *importfile.Dataset, o imp
 }
 
 func printImportSummary(w io.Writer, c importfile.Summary) {
-	fmt.Fprintf(w, "%s: %s, %s, %d keys", c.File, c.Format, bytesize.Format(c.Bytes), c.Keys)
+	fmt.Fprintf(w, "%s: %s, %s, %s",
+		c.File, c.Format, bytesize.Format(c.Bytes), plural.Count(c.Keys, "key"))
 	if c.Expiring > 0 {
 		fmt.Fprintf(w, ", %d of them with a TTL (%d already expired)", c.Expiring, c.Expired)
 	}
@@ -108,7 +110,7 @@ func printImportSummary(w io.Writer, c importfile.Summary) {
 	fmt.Fprintln(w)
 	for db := range 1 << 10 {
 		if n := c.Databases[db]; n > 0 {
-			fmt.Fprintf(w, "  database %d: %d keys\n", db, n)
+			fmt.Fprintf(w, "  database %d: %s\n", db, plural.Count(n, "key"))
 		}
 	}
 	for _, t := range []string{"string", "list", "set", "zset", "hash", "stream"} {

@@ -78,11 +78,19 @@ func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "replctl",
 		Short: "Operate a repld cluster",
-		Long: `replctl inspects and controls a repld cluster through the admin socket of any of its nodes. The help
-calls that node the local node.
+		Long: `replctl inspects and controls a repld cluster. The commands of daily use are:
 
+  replctl status       show the active, the standbys and any alarms
+  replctl doctor       find problems in the setup, each with its fix
+  replctl events       show what has happened
+  replctl switchover   make a standby the active, without losing a write
+  replctl drain        prepare this node for a restart
+  replctl backup       take, list and check backups
+
+It connects to the admin socket of any node, which the help calls the local node.
 The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's configuration
-(--config, REPLD_CONFIG, or ` + defaultConfig + `).
+(--config, REPLD_CONFIG, or ` + defaultConfig + `). Without these, it finds a repld dev or
+repld redis-server that runs in the current directory.
 
 ` + exitHelp,
 		Version: buildVersion(),
@@ -94,9 +102,7 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 		SilenceUsage: true, SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.parsed = true
-			if _, err := os.Stat(defaultConfig); err == nil && a.config == "" && a.socket == "" {
-				a.config = defaultConfig
-			}
+			a.findNode()
 			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobalFlags())
 		},
 	}
@@ -123,6 +129,11 @@ The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's conf
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
 	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
+	for _, cmd := range root.Commands() {
+		if name := cmd.Name(); name == "switchover" || name == "promote" {
+			cmd.SuggestFor = []string{"failover"}
+		}
+	}
 	root.AddCommand(a.versionCmd(), manpage.Command(root))
 	a.registerNodeCompletion(root)
 	return root
@@ -165,7 +176,8 @@ func (a *app) client() (*admin.Client, error) {
 		path = c.Admin.Socket
 	}
 	if path == "" {
-		return nil, usageError("no node specified: use --config FILE or --socket PATH, or set REPLD_ADMIN_SOCKET")
+		_, err := os.Stat(defaultConfig)
+		return nil, noNodeError(err)
 	}
 	return admin.NewClient(path), nil
 }

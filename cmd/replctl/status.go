@@ -129,6 +129,11 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	}
 	writeTable(w, []string{"NODE", "ROLE", "MODE", ">EPOCH", ">DURABLE", ">COMMITTED", ">APPLIED", "LAG", "LINK", "SYNC"}, rows)
 	fmt.Fprintln(w)
+	for _, n := range st.Nodes {
+		if n.Error != "" {
+			fmt.Fprintf(w, "no status from %s: %s\n", n.Node, escape.Line(n.Error))
+		}
+	}
 	switch {
 	case len(st.Sync.Members) > 0 || st.Sync.K > 0:
 		fmt.Fprintf(w, "synchronous standbys: %s (version %d)\n", st.Sync, st.Sync.Version)
@@ -191,7 +196,7 @@ func takeOverText(w io.Writer, st admin.ClusterStatus) {
 
 func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 	if n.Error != "" {
-		return []string{n.Node, "?", dashIfEmpty(n.Mode), "?", "?", "?", "?", n.Error, "-", syncColumn(st, n)}
+		return []string{n.Node, "?", dashIfEmpty(n.Mode), "?", "?", "?", "?", "?", "-", syncColumn(st, n)}
 	}
 	mode := dashIfEmpty(n.Mode)
 	if n.ApplyDelay > 0 {
@@ -208,6 +213,9 @@ func statusRow(st admin.ClusterStatus, n admin.NodeStatus) []string {
 		role += " (empty)"
 	}
 	num := func(v uint64) string { return fmt.Sprint(v) }
+	if n.Role == admin.RoleWitness { // it has no log
+		return []string{n.Node, role, mode, num(uint64(n.Epoch)), "-", "-", "-", "-", link, "-"}
+	}
 	return []string{n.Node, role, mode, num(uint64(n.Epoch)), num(uint64(n.Durable.LSN)), num(uint64(n.Committed)), num(uint64(n.Applied.LSN)),
 		lag, link, syncColumn(st, n)}
 }

@@ -281,9 +281,12 @@ func groupChangesText(w io.Writer, outcomes []groupChange, done string) {
 		} else if len(o.Changed) > 0 {
 			text = done + " " + strings.Join(o.Changed, ", ")
 		}
-		fmt.Fprintln(w, escape.Line(prefix+text))
-		for _, warning := range o.Warnings {
-			fmt.Fprintln(w, escape.Line(prefix+warning))
+		lines := append([]string{text}, o.Warnings...)
+		if o.Error == "" && len(o.Changed) == 0 && len(o.Warnings) > 0 {
+			lines = append(lines[1:], "the replicated users are unchanged")
+		}
+		for _, line := range lines {
+			fmt.Fprintln(w, escape.Line(prefix+line))
 		}
 	}
 }

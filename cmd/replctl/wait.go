@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"slices"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -33,10 +35,13 @@ func (a *app) waitCmd() *cobra.Command {
 		Example: "  replctl wait --timeout 10m\n  replctl wait --nodes=a,b",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := a.withTimeout(cmd.Context())
+			defer cancel()
+			a.awaitNodeFound(ctx)
 			if len(names) > 0 {
-				return a.awaitNodes(cmd.Context(), names)
+				return a.awaitNodes(ctx, names)
 			}
-			return a.withWholeNode(cmd.Context(), a.awaitLocalNode)
+			return a.withWholeNode(ctx, a.awaitLocalNode)
 		},
 	}
 	cmd.Flags().StringSliceVar(&names, "nodes", nil, "wait for all nodes, or with --nodes=a,b for those `named`")
@@ -64,6 +69,11 @@ func asBlocker(err error) (blockers []string, _ error) {
 	if err == nil || exitCodeOf(err) == exitUsage || errors.Is(err, fs.ErrPermission) {
 		return nil, err
 	}
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+			return []string{fmt.Sprintf("the node at %s has not started yet", dial.Addr)}, nil
+		}
+	}
 	return []string{err.Error()}, nil
 }
 
@@ -74,8 +84,6 @@ func (a *app) awaitNodes(ctx context.Context, names []string) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := a.withTimeout(ctx)
-	defer cancel()
 	return drain.Await(ctx, admin.CodeDegraded, a.showProgress, func() ([]string, error) {
 		return asBlocker(a.checkAwaited(ctx, c, names))
 	})
@@ -113,7 +121,7 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		switch {
 		case !slices.Contains(names, n.Node) && !slices.Contains(names, allNodes):
 		case n.Error != "":
-			return fmt.Errorf("%s does not answer", n.Node)
+			return fmt.Errorf("%s does not answer yet", n.Node)
 		case n.NotServing != "":
 			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
 		case slices.Contains(n.AlarmNames, admin.AlarmRestoredMembers):
@@ -126,7 +134,7 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		}
 	}
 	if st.LacksActive() && (len(st.Nodes) == 1 || admin.ValueOrZero(st.TakeOver).Enabled) {
-		return errors.New("there is no active node")
+		return errors.New("there is no active node yet")
 	}
 	return nil
 }

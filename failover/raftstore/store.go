@@ -20,6 +20,19 @@ import (
 // request may have taken effect anyway.
 var errRetry = errors.New("not the leader of the token log")
 
+// notJoinedError is the usual state of a new node. Its text omits the retries and the timeout that
+// it wraps, which would look like faults.
+type notJoinedError struct {
+	reason  string
+	wrapped error
+}
+
+func (e notJoinedError) Error() string {
+	return "this node has not joined the token log yet: " + e.reason
+}
+
+func (e notJoinedError) Unwrap() error { return e.wrapped }
+
 // Store is one voter of the token log. It implements failover.Store for the whole group.
 type Store struct {
 	o       Options
@@ -157,7 +170,11 @@ func (s *Store) runOnLeader(ctx context.Context, q rpcRequest) (failover.Record,
 		case <-again.C:
 		case <-ctx.Done():
 			again.Stop()
-			return failover.Record{}, fmt.Errorf("%w: %w", context.Cause(ctx), why)
+			err := fmt.Errorf("%w: %w", context.Cause(ctx), why)
+			if waits, ok := errors.AsType[notJoinedError](why); ok {
+				err = notJoinedError{waits.reason, err}
+			}
+			return failover.Record{}, err
 		case <-s.ctx.Done():
 			again.Stop()
 			return failover.Record{}, fmt.Errorf("token store: %w", failover.ErrClosed)
@@ -200,7 +217,7 @@ func (s *Store) tryUntilLeaderChange(ctx context.Context, changed <-chan struct{
 func (s *Store) tryOnLeader(ctx context.Context, q rpcRequest) (failover.Record, error) {
 	r := s.raft.Load()
 	if r == nil {
-		return failover.Record{}, fmt.Errorf("this node has not joined the token log yet: %s: %w", *s.waitReason.Load(), errRetry)
+		return failover.Record{}, notJoinedError{*s.waitReason.Load(), errRetry}
 	}
 	_, id := r.LeaderWithID()
 	switch leader := voterName(string(id)); leader {

@@ -24,6 +24,7 @@ repld dev || echo "exit $?"
 repld dev --port 8000 || echo "exit $?"
 repld dev --sync-k 2 || echo "exit $?"
 redis-cli -p 7379 GET cart:1
+redis-cli -e -p 7379 ACL SETUSER app on '>password' +get
 curl -sf --noproxy '*' $(grep -o 'http://.*' second.txt)view.json | grep -oE '"disk":"[0-9]+% of'
 poll redis-cli -e -p 7386 SENTINEL MASTER dev
 kill -9 $(cat repld-dev/active.pid)
@@ -36,6 +37,9 @@ cat second.txt
 	requireInOrder(t, out, "redis-cli -p 7379", "OK", "would take over automatically", "apples", "Stopped",
 		"--port exit 1", "other repld dev", "exit 1", "--sync-k does not apply", "exit 2",
 		"apples", "is the active in epoch", "Stopped")
+	if all := strings.Join(out, ""); strings.Contains(all, "cannot reach") {
+		t.Errorf("the quick start prints an error:\n%s", all)
+	}
 }
 
 // awaitNodes defines settled, which succeeds if all running nodes see each other and follow the

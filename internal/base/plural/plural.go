@@ -4,7 +4,7 @@ package plural
 import "fmt"
 
 // Count formats n with a noun that takes an s in the plural, such as "2 records".
-func Count(n uint64, one string) string {
+func Count[N ~int | ~int64 | ~uint64](n N, one string) string {
 	if n == 1 {
 		return "1 " + one
 	}

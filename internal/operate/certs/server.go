@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -41,6 +42,8 @@ type Server struct {
 	err   error // why accepting ended; set before ended is closed
 	ended chan struct{}
 	wg    sync.WaitGroup
+
+	refusals connlimit.Refusals
 
 	mu struct {
 		sync.Mutex
@@ -127,7 +130,7 @@ func (s *Server) acceptLoop() {
 			defer limited.release()
 			if err := s.handshake(ctx, limited); err != nil {
 				s.reportFailure(ctx, c, err)
-				_ = c.Close()
+				s.refuse(ctx, c, err)
 			}
 		})
 	}
@@ -158,6 +161,20 @@ func (s *Server) handshake(ctx context.Context, limited *handshakeConn) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+}
+
+// refuse closes a connection whose handshake has failed. A client without TLS gets an error of the
+// Redis protocol, and any other gets time to read the TLS alert.
+func (s *Server) refuse(ctx context.Context, c net.Conn, err error) {
+	header, isPlain := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded):
+		_ = c.Close()
+	case isPlain && header.Conn != nil:
+		s.refusals.Close(c, "-ERR this port requires TLS: use rediss:// or redis-cli --tls\r\n")
+	default:
+		s.refusals.Close(c, "")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -161,4 +162,18 @@ func withoutCA(t *testing.T, dir string) *certfiles.Loader {
 	l, err := certfiles.Open(certfiles.Options{Files: own})
 	check(t, err)
 	return l
+}
+
+func TestClientWithoutTLSIsToldWhy(t *testing.T) {
+	dir := newTestCA(t, "shop", P256, "a")
+	o := ServerOptions{Certificates: withoutCA(t, dir)}
+	c, err := net.Dial("tcp", echo(t, o))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, _ = c.Write([]byte(strings.Repeat("PING\r\n", 1000)))
+	if got, err := io.ReadAll(c); err != nil || !strings.Contains(string(got), "requires TLS") {
+		t.Errorf("%q, %v", got, err)
+	}
 }

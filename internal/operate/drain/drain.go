@@ -76,7 +76,8 @@ func (n Node) giveUpActives(ctx context.Context, check admin.StopCheck) (blocker
 		if out, err := admin.Switchover.Call(ctx, g.Client, req, nil); err != nil {
 			blockers = append(blockers, fmt.Sprintf("group %s: %v", g.Name, err))
 		} else {
-			blockers = append(blockers, fmt.Sprintf("group %s has switched over to %s", g.Name, out.Node))
+			blockers = append(blockers,
+				fmt.Sprintf("%s, the new active of group %s, must allow the stop", out.Node, g.Name))
 		}
 	}
 	return blockers, err
