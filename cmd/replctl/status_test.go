@@ -125,6 +125,12 @@ func TestAwaitedProblem(t *testing.T) {
 		{"c does not answer", "all", func(*admin.ClusterStatus) {}},
 		{"b is not in sync", "b", func(st *admin.ClusterStatus) { st.Nodes[0].Standbys = nil }},
 		{"b does not follow", "b", func(st *admin.ClusterStatus) { st.Nodes[1].Link = "snapshot" }},
+		{"joined the sync set", "all", func(st *admin.ClusterStatus) {
+			st.Nodes = st.Nodes[:2]
+			st.Nodes[0].Degraded = "degraded"
+			st.Sync = wal.SyncSet{}
+			st.TakeOver = &admin.TakeoverForecast{Enabled: true}
+		}},
 		// With manual failover:
 		{"", "b", func(st *admin.ClusterStatus) { st.Active, st.Nodes[1].Link = "", "" }},
 		{"no active", "b", func(st *admin.ClusterStatus) { st.Active, st.TakeOver = "", &admin.TakeoverForecast{Enabled: true} }},

@@ -133,7 +133,15 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 			return fmt.Errorf("%s is not in sync yet", n.Node)
 		}
 	}
-	if st.LacksActive() && (len(st.Nodes) == 1 || admin.ValueOrZero(st.TakeOver).Enabled) {
+	forecast := admin.ValueOrZero(st.TakeOver)
+	shrunk := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool {
+		return n.Node == st.Active && n.Degraded != ""
+	})
+	unprotected := shrunk && forecast.Enabled && len(forecast.Successors) == 0
+	if unprotected && slices.Contains(names, allNodes) {
+		return errors.New("no standby has joined the sync set yet")
+	}
+	if st.LacksActive() && (len(st.Nodes) == 1 || forecast.Enabled) {
 		return errors.New("there is no active node yet")
 	}
 	return nil

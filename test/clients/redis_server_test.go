@@ -95,6 +95,9 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	a = startMember("a", "redis-server"+options("a"))
 	awaitWaitingJobs("a", maxPendingJobs)
 	replctl("a", "wait --nodes --timeout 1m")
+	cluster.Until(t, limit, func() error { // it fails unless b would take over
+		return command("a", cluster.Binary(t, "replctl"), "status").Run()
+	})
 
 	a.Kill()
 	awaitWaitingJobs("b", maxPendingJobs)
