@@ -130,7 +130,8 @@ func (d *disaster) countMissing(orders int) (missing int) {
 func (d *disaster) awaitArchive() {
 	for _, g := range d.cluster.Groups {
 		cluster.Until(d.t, waitLimit, func() error {
-			s, err := g.Active().ForGroup(g.Name).Status(d.t.Context())
+			group := d.cluster.Contact(g.Group).Group // empty if it is the only one
+			s, err := g.Active().ForGroup(group).Status(d.t.Context())
 			if err == nil && s.Archive.Archived != s.Durable {
 				err = fmt.Errorf("group %s has archived %s of %s", g.Name, s.Archive.Archived, s.Durable)
 			}
