@@ -53,17 +53,12 @@ func (q *takeoverEval) repairs() (steps []string) {
 			steps = append(steps, fmt.Sprintf(format, strings.Join(nodes, ", ")))
 		}
 	}
-	var outdated, silent []string
-	for _, n := range q.silentNodes() {
-		if slices.Contains(q.Outdated, n) {
-			outdated = append(outdated, n)
-		} else {
-			silent = append(silent, n)
-		}
+	add("start or reconnect %s", slices.DeleteFunc(q.silentNodes(), q.isOutdated))
+	directory := "the newest data directory"
+	if q.hasMajority() { // otherwise an empty node could not get its vote back
+		directory += ", or else an empty one"
 	}
-	add("start or reconnect %s", silent)
-	add("start or reconnect %s with the newest data directory, or else an empty one, "+
-		"because the one in use has been replaced", outdated)
+	add("start or reconnect %s with "+directory+", because the one in use has been replaced", q.Outdated)
 	add("mount the data volume of %s and restart repld there", q.emptyNodes())
 	add("free disk space on %s", slices.DeleteFunc(slices.Clone(q.Nodes), func(n string) bool { return !q.condition(n).Full }))
 	for _, n := range q.Nodes {
@@ -73,6 +68,8 @@ func (q *takeoverEval) repairs() (steps []string) {
 	}
 	return steps
 }
+
+func (q *takeoverEval) isOutdated(node string) bool { return slices.Contains(q.Outdated, node) }
 
 // isNew reports whether no reachable node knows of any data in the group.
 func (q *takeoverEval) isNew() bool {
@@ -162,6 +159,7 @@ func (q *takeoverEval) lossyPromotion(alone bool) []string {
 		c := q.condition(n)
 		return !q.answers[n].Reachable || c.Blank || c.Stateless != "" || c.Held || c.Unfit != "" || q.Stands[n].Unwritten != ""
 	})
+	usable = slices.DeleteFunc(usable, q.isOutdated)
 	voteless := slices.ContainsFunc(q.voters(), func(n string) bool { return !q.condition(n).CanVote() })
 	node, condition := q.bestNode(usable), "if their data is lost for good: "
 	if q.condition(node).Wrong {

@@ -59,6 +59,12 @@ func TestRemedies(t *testing.T) {
 					"because the one in use has been replaced",
 				"replctl promote b --sync 0",
 			}},
+		{"asked on that volume",
+			[]change{down("a"), down("w"), func(p *TakeoverInput) { p.Outdated = []string{"b"} }},
+			[]string{
+				"start or reconnect a, w",
+				"start or reconnect b with the newest data directory, because the one in use has been replaced",
+			}},
 		{"no quorum", []change{down("a"), down("w")},
 			[]string{"start or reconnect a, w", lost + "replctl promote b --sync 0 --allow-data-loss"}},
 		{"the lost node wrote alone", []change{alone, down("a")},

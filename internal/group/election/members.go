@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,6 +161,10 @@ func (m *Members) MergeAnswers(answers []failover.Answer) {
 	}
 }
 
+// replacedBy identifies the refusal of a replaced directory. Its code, which released nodes send
+// too, also has other causes.
+const replacedBy = "was replaced by incarnation"
+
 // admitPeer implements replicate.MeshOptions.Admit. It returns an error if the peer's incarnation
 // must be refused.
 func (m *Members) admitPeer(node, incarnation string) error {
@@ -172,7 +177,8 @@ func (m *Members) admitPeer(node, incarnation string) error {
 	}
 	if l := m.Get().Incarnations[node]; slices.Contains(l.Replaced, incarnation) {
 		m.outdatedAt.Store(node, time.Now())
-		return fmt.Errorf("the data directory of node %s (incarnation %s) was replaced by incarnation %s and is no longer valid; empty the data directory to reseed the node", node, incarnation, l.Present)
+		return fmt.Errorf("the data directory of node %s (incarnation %s) "+replacedBy+" %s and is no longer "+
+			"valid; empty the data directory to reseed the node", node, incarnation, l.Present)
 	}
 	m.outdatedAt.Delete(node)
 	return nil
@@ -185,6 +191,7 @@ func (m *Members) Outdated() (nodes []string) {
 			nodes = append(nodes, node.(string))
 		}
 	}
+	slices.Sort(nodes)
 	return nodes
 }
 
@@ -294,6 +301,9 @@ func (m *Members) WatchIdentities(ctx context.Context, mesh *replicate.Mesh, ala
 				alarms.Raise(name, fmt.Sprintf("node %s refuses this node: %s", p.Name, r.Message))
 			default:
 				alarms.Raise(name, fmt.Sprintf("a node was refused: %s", r.Message))
+			}
+			if r.Remote && strings.Contains(r.Message, replacedBy) {
+				m.outdatedAt.Store(m.node, r.At)
 			}
 			if r.Remote && r.Code == replicate.RefuseTwin {
 				onClone()
