@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
+	"repld/internal/operate/shardrestore"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -29,11 +30,11 @@ const (
 const alarmTokenOwner = "token-unowned"
 
 // NewGuard returns the history guard of a data node or witness. Call SetMembers first.
-func (o *Options) NewGuard(replaced []string) *origin.Guard {
+func (o *Options) NewGuard(restore shardrestore.Record) *origin.Guard {
 	return origin.NewGuard(origin.Options{
 		FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Node: o.Name,
 		SharedToken: o.TokenShared() && (o.Token != nil || len(o.Peers) > 0),
-		Members:     o.members, DataPeers: o.DataPeers, Replaced: replaced,
+		Members:     o.members, DataPeers: o.DataPeers, Restore: restore,
 	})
 }
 

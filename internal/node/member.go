@@ -125,8 +125,8 @@ func (m *member) openMembership() (err error) {
 		return err
 	}
 	m.o.SetMembers(m.members)
-	replaced, err := m.readReplaced()
-	m.origin = m.o.NewGuard(replaced)
+	restore, err := m.readRestore()
+	m.origin = m.o.NewGuard(restore)
 	return err
 }
 

@@ -11,24 +11,24 @@ import (
 	"repld/internal/operate/shardrestore"
 )
 
-// readReplaced returns the histories that a restore of the whole cluster has replaced, and refuses
-// a directory that has one of them (R31). A shard learns of them from its directory instead.
-func (m *member) readReplaced() ([]string, error) {
+// readRestore returns the record of a restore of the whole cluster, and refuses a directory whose
+// history that has replaced (R31). A shard learns of restores from its directory instead.
+func (m *member) readRestore() (record shardrestore.Record, err error) {
 	if m.o.directory() != nil {
-		return nil, nil
+		return record, nil
 	}
-	record, err := shardrestore.ReadRecord(m.o.FS, m.o.Dir)
+	record, err = shardrestore.ReadRecord(m.o.FS, m.o.Dir)
 	if err != nil {
-		return nil, err
+		return record, err
 	}
 	isReplaced := func(history string) bool { return slices.Contains(record.Replaces, history) }
 	if isReplaced(m.members.Get().HistoryID()) {
-		return nil, replacedError(m.o.FS, m.o.Dir)
+		return record, replacedError(m.o.FS, m.o.Dir)
 	}
-	if record.WholeCluster {
+	if !record.Basis.IsZero() {
 		m.o.Archive.Restored, m.o.Archive.Replaced = true, isReplaced
 	}
-	return record.Replaces, nil
+	return record, nil
 }
 
 // MarkReplaced keeps the data directory of a group that is not a shard from serving its history

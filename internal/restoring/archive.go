@@ -83,16 +83,13 @@ func (s *Shard) readArchive(
 	}
 	var chunks []archive.Chunk
 	if err == nil && (req.ToLSN == 0 || !req.OwnArchive) { // else the copy is above its epochs
-		chunks, err = ar.Chunks(ctx)
+		if facts.End, err = ar.Latest(ctx); err == nil {
+			chunks, err = ar.Chunks(ctx)
+		}
 	}
 	if err != nil {
 		facts.Unreadable = err.Error()
 		return facts, nil
-	}
-	for _, c := range chunks {
-		if c.End.Ahead(facts.End) {
-			facts.End = c.End
-		}
 	}
 	if !req.OwnArchive {
 		return facts, nil

@@ -71,12 +71,16 @@ func restoreBeforeSurvivorsArchive(s *site) {
 	kill(s.each("abw")...)
 	restore := s.section("Restore").next() + " --force"
 	a.do(restore)
-	s.launch("bw")
+	s.launch("abw")
 	b.until(clientCLI+"SET late 1", "^OK$")
 	for _, h := range s.each("bw") {
 		h.do("systemctl stop repld")
 	}
-	a.find(a.expect("repld --config a.yml", 1), "the archive has grown")
+	s.replaceDisks("bw")
+	s.launch("bw")
+	a.until("replctl status", "node b has not taken part in the restore")
+	kill(s.each("abw")...)
+	a.find(a.expect("repld --config a.yml", 1), "but the restored one ended at LSN")
 	for _, h := range s.each("abw") {
 		h.do(restore)
 	}

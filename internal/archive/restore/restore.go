@@ -172,7 +172,8 @@ func (r *restorer) run(ctx context.Context) error {
 		if n := r.Archive.Generation(); n > 1 {
 			// The group had data, so a restore of its node must not go on without it.
 			kind = archive.ErrNotFound
-			err = fmt.Errorf("%w; for a point before the group's last restore, use --group %s --generation %d", err, r.Group, n-1)
+			err = fmt.Errorf("%w; for a point before the group's last restore, use --group %s --generation %d"+
+				", which gives up all writes since that restore", err, r.Group, n-1)
 		}
 		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"repld/failover"
+	"repld/internal/operate/shardrestore"
 	"repld/wal"
 )
 
@@ -23,6 +24,8 @@ type HistoryClaim struct {
 	SoloEpoch   wal.Epoch `json:"solo_epoch,omitempty"`
 	Detached    wal.Epoch `json:"detached,omitempty"` // see Record
 	SharedToken bool      `json:"shared_token,omitempty"`
+	// Basis is set if the node has taken part in a restore of the whole cluster.
+	Basis *shardrestore.Basis `json:"basis,omitempty"`
 }
 
 // String names the node and its history.

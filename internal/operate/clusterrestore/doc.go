@@ -13,7 +13,12 @@
 //  4. Install the copies of this machine's groups, and move its data of all others aside.
 //
 // It can be interrupted and repeated at any point. A shard then continues with the protocol of
-// package shardrestore when its node starts. In any other group, each data node has a record of the
-// replaced histories. It refuses peers that have one of them, and begins a new generation of the
-// archive. A former node that sees this generation stops (R31).
+// package shardrestore when its node starts.
+//
+// In any other group, each data node has a record of the replaced histories, and of the archive as
+// it saw it. The restored node compares those in its handshakes, and needs all data nodes for its
+// first promotion. Every write that a machine has moved aside is therefore restored, after the
+// target, or given up by name, even if the machines saw different archives. The nodes refuse peers
+// of a replaced history, and begin a new generation of the archive. A former node that sees this
+// generation stops (R31).
 package clusterrestore

@@ -1,7 +1,6 @@
 package clusterrestore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,21 +32,26 @@ func (r *runner) planHistory(ctx context.Context, s *step) error {
 		}
 	}
 	ends := map[string]wal.Position{}
+	var basis shardrestore.Basis
 	for _, ar := range slices.Backward(archives) { // the source comes last, and prevails
 		var err error
-		if s.source, s.sourceEnd, err = describe(ctx, ar); err != nil {
+		if basis, err = restore.BasisOf(ctx, ar); err != nil {
 			return err
 		}
-		for _, id := range s.source {
-			ends[id] = s.sourceEnd
+		end, err := restorableEnd(ctx, ar, basis.End)
+		if err != nil {
+			return err
 		}
-		s.copy.UsedEpoch = max(s.copy.UsedEpoch, s.sourceEnd.Epoch)
+		for _, id := range basis.Histories {
+			ends[id] = end
+		}
+		s.copy.UsedEpoch = max(s.copy.UsedEpoch, basis.End.Epoch)
 	}
 	local, err := readLocalCopy(s.Group, ends)
 	lost, err := decide(facts{
 		node: r.Copy.Node, dir: s.Dir, giveUp: r.GiveUp, sharded: s.Sharded, joined: r.Joined,
 		unarchived: local.unarchived, unreadable: err,
-		continuesSource: slices.Contains(s.source, local.history) && !local.trimmed,
+		continuesSource: slices.Contains(basis.Histories, local.history) && !local.trimmed,
 	})
 	if err != nil {
 		return err
@@ -61,32 +65,27 @@ func (r *runner) planHistory(ctx context.Context, s *step) error {
 	}
 	ends[local.history] = wal.Position{}
 	delete(ends, "")
-	s.record = shardrestore.Record{
-		Admitted: true, WholeCluster: true, Replaces: slices.Sorted(maps.Keys(ends)),
+	record := shardrestore.Record{
+		Admitted: true, Basis: basis, Replaces: slices.Sorted(maps.Keys(ends)),
 	}
-	s.copy.Files = map[string][]byte{datadir.RestoreRecord: s.record.Encode()}
+	s.copy.Files = map[string][]byte{datadir.RestoreRecord: record.Encode()}
 	return nil
 }
 
-// recordEnd has the node check at its start that the archive has not grown, if the copy was meant
-// to have all of it. Survivors may run between the commands on two machines.
-func (s step) recordEnd(copied restore.Result) {
-	c := s.copy
-	reachedTarget := c.ToLSN != 0 || c.Epoch != 0 || (!c.ToTime.IsZero() && copied.Ends.IsZero())
-	if !s.Sharded && !reachedTarget {
-		s.record.Source, s.record.SourceEnd = s.source, s.sourceEnd
-		c.Files[datadir.RestoreRecord] = s.record.Encode()
+// restorableEnd returns end, or zero for a later generation that has no backup. Its log does not
+// begin with the first record, so none of it can be restored.
+func restorableEnd(ctx context.Context, ar *archive.Archive, end wal.Position) (wal.Position, error) {
+	if ar.Generation() == 1 {
+		return end, nil
 	}
-}
-
-// describe returns the ids of an archive's histories, or only "", and its last position.
-func describe(ctx context.Context, ar *archive.Archive) ([]string, wal.Position, error) {
-	owners, ownersErr := ar.Owners(ctx)
-	if len(owners) == 0 {
-		owners = []string{""}
+	backups, err := ar.Backups(ctx)
+	if len(backups) > 0 {
+		return end, nil
 	}
-	end, err := ar.Latest(ctx)
-	return owners, end, cmp.Or(ownersErr, err)
+	if archive.SkipsBackups(err) {
+		err = nil
+	}
+	return wal.Position{}, err
 }
 
 // localCopy describes this machine's data of a group.

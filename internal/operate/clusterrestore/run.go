@@ -10,8 +10,6 @@ import (
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/inplace"
-	"repld/internal/operate/shardrestore"
-	"repld/wal"
 )
 
 // Options describe the part of one machine.
@@ -110,11 +108,7 @@ type runner struct {
 // step is a group whose checks have passed.
 type step struct {
 	Group
-	copy   restore.Options
-	record shardrestore.Record // unless it is a shard
-	// The histories and the last position of the source archive, before the copy is built.
-	source    []string
-	sourceEnd wal.Position
+	copy restore.Options
 }
 
 func (r *runner) plan(ctx context.Context, g Group) (step, error) {
@@ -158,7 +152,6 @@ func (r *runner) restoreGroup(ctx context.Context, s step) error {
 		if err := r.preferArchivedUsers(s.Group, copied.Users); err != nil {
 			return err
 		}
-		s.recordEnd(copied)
 		return r.markPending()
 	}
 	if s.Sharded {

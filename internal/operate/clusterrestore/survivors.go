@@ -29,7 +29,7 @@ func (o Options) checkStopped(ctx context.Context) error {
 		return context.Cause(ctx)
 	case len(running) > 0:
 		return admin.RefusedErrorf("nothing was restored, because repld runs on %s; run "+
-			"systemctl stop repld there. If the cluster is already restored, start this node with "+
+			"systemctl stop repld there. If the restored cluster already serves, start this node with "+
 			"an empty data directory and the ACL file of another one", strings.Join(running, ", "))
 	case len(absent) > 0:
 		return admin.RefusedErrorf("nothing was restored, because there is no answer from %s, and "+

@@ -14,7 +14,6 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
-	"repld/wal"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
@@ -23,8 +22,7 @@ const RecordFile = datadir.RestoreRecord
 const maxRecordBytes = 1 << 20
 
 // Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch. In a group
-// that is not a shard, each data node has one, with only Admitted, Replaces and the last
-// three fields.
+// that is not a shard, each data node has one, with only Admitted, Replaces and Basis.
 type Record struct {
 	Request *admin.RestoreRequest `json:"request,omitempty"`
 	// RecoveryPoint is the time of the copy's last record when it was built.
@@ -44,12 +42,7 @@ type Record struct {
 	Replaces []string      `json:"replaces"`
 	Branch   *admin.Branch `json:"branch,omitempty"`
 
-	// WholeCluster tells a blank node that its group is not new.
-	WholeCluster bool `json:"whole_cluster,omitempty"`
-	// Source has the ids of the restored archive, and SourceEnd its last position. They are set if
-	// the copy was meant to have all of its writes.
-	Source    []string     `json:"source,omitempty"`
-	SourceEnd wal.Position `json:"source_end,omitzero"`
+	Basis Basis `json:"basis,omitzero"`
 }
 
 // Member is a node of a restored group.
