@@ -176,7 +176,9 @@ func TestByteCountFormat(t *testing.T) {
 	}
 	expect("\x07ousage", "")
 	expect("\x02\x00\x01\x01\x02", "")
-	f.update(func(x *Txn) error { return x.SetSizeLimit(SizeLimit{Bytes: 100, Keys: []string{"c:*"}, Databases: []int{1}}) })
+	f.update(func(x *Txn) error {
+		return x.SetSizeLimit(SizeLimit{Bytes: 100, Keys: []string{"c:*"}, Databases: []int{1}})
+	})
 	f.update(func(x *Txn) error { return x.CountNextRows(1) })
 	expect("\x07oeviction", "\x00"+`{"size":100,"keys":["c:*"],"databases":[1]}`)
 	expect("\x07ousage", "\x00\x09\x01key\x00")

@@ -17,13 +17,13 @@ type facts struct {
 
 	unarchived uint64 // records that may be writes, and that no archive has
 	unreadable error
-	// continuesSource is set if the copy has the restored history, and its log has all records after
-	// the end of the archive.
+	// continuesSource is set if the copy has the restored history, and its log has all records
+	// after the end of the archive.
 	continuesSource bool
 }
 
 // decide is the only rule that lets a restore move a copy aside (R31). Each of its writes is in an
-// archive, will be recovered from its log, or is given up by name. It returns how many are given up.
+// archive, will be recovered from its log, or is given up by name. It counts the last kind.
 func decide(f facts) (lost uint64, err error) {
 	flags := "--force --give-up " + strings.Join(append(slices.Clip(f.giveUp), f.node), ",")
 	switch {
