@@ -26,7 +26,11 @@ func (m *member) readRestore() (record shardrestore.Record, err error) {
 		return record, replacedError(m.o.FS, m.o.Dir)
 	}
 	if !record.Basis.IsZero() {
-		m.o.Archive.Restored, m.o.Archive.Replaced = true, isReplaced
+		m.o.Archive.Restored = true
+		// A new generation stops the former nodes, so a copy that has never served begins none.
+		m.o.Archive.Replaced = func(history string) bool {
+			return m.members.Get().Epoch > 0 && isReplaced(history)
+		}
 	}
 	return record, nil
 }

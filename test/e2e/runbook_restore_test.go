@@ -72,6 +72,7 @@ func restoreBeforeSurvivorsArchive(s *site) {
 	restore := s.section("Restore").next() + " --force"
 	a.do(restore)
 	s.launch("abw")
+	a.until("replctl backup create", "the archive holds another history")
 	b.until(clientCLI+"SET late 1", "^OK$")
 	for _, h := range s.each("bw") {
 		h.do("systemctl stop repld")
