@@ -95,7 +95,7 @@ func reshardNotes(s protocol.Status) (notes []string) {
 			notes = append(notes, fmt.Sprintf("the change feed continues in %s after %s", g.Name, g.FeedAfter))
 		}
 	}
-	return notes
+	return append(notes, s.RelayFailures...)
 }
 
 // writeReshard writes the coordinator's status.

@@ -45,7 +45,13 @@ func testInterruptedCutOver(t *testing.T) {
 	}
 	began := time.Now()
 	p.mustControl(protocol.ControlRequest{Do: protocol.DoStart, Rate: new(int64(0))})
-	s = p.mustControl(protocol.ControlRequest{Do: protocol.DoCheck})
+	until(t, func() error { // DoCheck would begin another round if this one has just ended
+		s = p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus})
+		if s.Check.State != protocol.CheckPassed {
+			return fmt.Errorf("the check is %+v", s.Check)
+		}
+		return nil
+	})
 	if s.Attempt != 0 || s.Check.ID.Round != 1 || time.Since(began) > 30*time.Second {
 		t.Fatalf("attempt %d and check %+v after %v", s.Attempt, s.Check, time.Since(began))
 	}
@@ -146,6 +152,9 @@ func testSubscriberOfOldCluster(t *testing.T) {
 	p.new[0].active().SetPasswords("revoked", "")
 	publisher.expect("PUBLISH news secret", ":0")
 	c.expectNext(closed)
+	if s := p.mustControl(protocol.ControlRequest{Do: protocol.DoStatus}); s.RelayFailures == nil {
+		t.Error("the status does not show that the relay has stopped")
+	}
 	p.new[0].active().SetPasswords("", "")
 
 	c = subscribe()

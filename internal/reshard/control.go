@@ -61,6 +61,10 @@ func (tm *term) control(ctx context.Context, req protocol.ControlRequest, progre
 			return protocol.Status{ID: m.ID, Phase: m.Phase, Attempt: m.Attempt, Plan: m.Plan, CaughtUp: true}, nil
 		}
 	case protocol.DoCheck:
+		if req.ForCutOver {
+			tm.cutOvers.Add(1)
+			defer tm.cutOvers.Add(-1)
+		}
 		err = tm.check(caller, progress)
 	case protocol.DoCutOver:
 		if req.Timeout < 0 {
@@ -137,6 +141,11 @@ func (tm *term) status(ctx context.Context, m protocol.CoordinatorMark) protocol
 	}
 	if m.Phase == "" || isUndecided(m) {
 		s.Differences = plan.Differences(&s)
+	}
+	for _, source := range ps.sources {
+		if failure := tm.relayFailures.get(source); failure != "" {
+			s.RelayFailures = append(s.RelayFailures, failure)
+		}
 	}
 	for _, g := range states {
 		if g.Service != nil {

@@ -104,8 +104,7 @@ func (tm *term) dispatch(ctx context.Context, req protocol.Request) (protocol.Re
 	case req.Kind == protocol.KindState, req.Kind == protocol.KindDescribe:
 		state, err = tm.stateWithObstacles(req)
 		if err == nil && req.Kind == protocol.KindState {
-			state.Service = tm.o.Service()
-			state.Service.Users = tm.o.Users()
+			state.Service, err = tm.describeService()
 		}
 	case req.Target:
 		state, err = tm.tellTarget(ctx, req)

@@ -3,12 +3,10 @@ package reshard
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
 
-	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/pubsub"
 	"repld/internal/reshard/protocol"
@@ -29,9 +27,17 @@ const (
 
 // keepRelaying starts one stream after another, until ctx ends.
 func (ps *peers) keepRelaying(ctx context.Context, id string, source peer) {
-	if ps.plan.From.ClusterMode && ps.plan.To.ClusterMode {
-		retry(ctx, func() error { return ps.relay(ctx, id, source) })
+	if !ps.plan.From.ClusterMode || !ps.plan.To.ClusterMode {
+		return
 	}
+	defer ps.relayFailures.set(source, "")
+	retry(ctx, func() error {
+		err := ps.relay(ctx, id, source)
+		if ctx.Err() == nil && protocol.CodeOf(err) != protocol.CodePending {
+			ps.noteRelay(source, err)
+		}
+		return err
+	})
 }
 
 // relay sends one stream, and returns why it has ended.
@@ -39,13 +45,14 @@ func (ps *peers) relay(ctx context.Context, id string, source peer) (err error) 
 	batch := protocol.Relay{Stream: rand.Text()}
 	_, at := ps.o.Published(ctx, pubsub.Cursor{})
 	for ; sleep(ctx, relayGather, nil); batch.Batch++ {
-		if batch.Users, err = ps.usersDigest(); err != nil {
+		if batch.Users, err = ps.userDigests(); err != nil {
 			return err
 		}
 		req := protocol.Request{Kind: protocol.KindRelay, ID: id, Relay: &batch}
 		if _, err := ps.old.call(ctx, source.name, req); err != nil {
 			return err
 		}
+		ps.noteRelay(source, nil)
 		waiting, cancel := context.WithTimeout(ctx, relayHeartbeat)
 		published, next := ps.o.Published(waiting, at)
 		cancel()
@@ -63,15 +70,22 @@ func (ps *peers) relay(ctx context.Context, id string, source peer) (err error) 
 	return ctx.Err()
 }
 
-// usersDigest covers everyone who can log in to this node.
-func (s *Service) usersDigest() (digest string, err error) {
-	local := s.o.Users()
-	err = s.withState(func(st *kv.Store) error {
-		replicated, err := st.Users()
-		digest = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", local, replicated)))
-		return err
-	})
-	return digest, err
+// noteRelay records and logs a change in the state of a relay. It raises no alarm, because the old
+// cluster may have been stopped for good.
+func (ps *peers) noteRelay(source peer, err error) {
+	failed := ps.relayFailures.get(source) != ""
+	if err == nil {
+		if failed {
+			ps.relayFailures.set(source, "")
+			ps.o.Logger.Info("relay of published messages resumed", "source", source.name)
+		}
+		return
+	}
+	if !failed {
+		ps.o.Logger.Warn("relay of published messages stopped", "source", source.name, "error", err)
+	}
+	ps.relayFailures.set(source, fmt.Sprintf("subscribers of %s get no messages (%v): "+
+		"restart them with the new addresses", ps.describe(source), err))
 }
 
 // relayedStream is the stream that a source receives. It is zero if there is none.
@@ -83,7 +97,7 @@ type relayedStream struct {
 
 // acceptRelay delivers a batch to the subscribers of a source.
 func (tm *term) acceptRelay(req protocol.Request) error {
-	users, err := tm.usersDigest()
+	users, err := tm.userDigests()
 	if err != nil {
 		return err
 	}
@@ -92,10 +106,12 @@ func (tm *term) acceptRelay(req protocol.Request) error {
 	batch, m := req.Relay, tm.marks.Load()
 	known := batch.Stream == tm.relayed.name
 	switch {
+	case m.source.ID == req.ID && m.source.Phase == protocol.Sealed:
+		return protocol.Errorf(protocol.CodePending, "the group has yet to learn of the cut-over")
 	case m.source.ID != req.ID || m.source.Phase != protocol.Moved:
 		return refusef("the group does not redirect its clients for this reshard")
-	case batch.Users != users: // a user who was revoked there must get no messages here
-		return refusef("the clusters have different users")
+	case !containsAll(batch.Users, users): // a user who was revoked there must get no messages here
+		return refusef("a user of the old cluster is missing or different in the new one")
 	case known && batch.Batch < tm.relayed.next:
 		return nil
 	case batch.Batch > 0 && (!known || batch.Batch > tm.relayed.next):

@@ -27,6 +27,8 @@ type term struct {
 	pairs    pairs    // of this target
 	problems problems // of this coordinator
 
+	relayFailures problems // of this coordinator, by source
+
 	lastCheck atomic.Pointer[checkJob]
 	cutOvers  atomic.Int32  // that are running
 	relayed   relayedStream // into this source; guarded by Service.mu

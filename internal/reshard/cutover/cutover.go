@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/reshard/plan"
 	"repld/internal/reshard/protocol"
 )
 
@@ -55,7 +56,7 @@ func Run(ctx context.Context, o Options) (protocol.Status, error) {
 func (o Options) prepare(ctx context.Context) (protocol.Status, error) {
 	var seen []protocol.Difference
 	compare := func(do protocol.Action) (protocol.Status, error) {
-		s, err := o.Control(ctx, protocol.ControlRequest{Do: do})
+		s, err := o.askAllGroups(ctx, do)
 		found := slices.DeleteFunc(slices.Clone(s.Differences), func(d protocol.Difference) bool {
 			return slices.Contains(seen, d)
 		})
@@ -66,6 +67,11 @@ func (o Options) prepare(ctx context.Context) (protocol.Status, error) {
 		return s, o.Accept(found)
 	}
 	s, err := compare(protocol.DoStatus)
+	if err == nil && s.Check == nil && s.Phase == protocol.Copying {
+		err = o.Accept([]protocol.Difference{{
+			Text: "the new cluster runs release 0.4.0, which compares no health, logins or limits",
+		}})
+	}
 	if err != nil || s.Check == nil {
 		return s, err
 	}
@@ -77,6 +83,28 @@ func (o Options) prepare(ctx context.Context) (protocol.Status, error) {
 		return s, errStopped
 	}
 	return s, err
+}
+
+const (
+	silenceTimeout = 20 * time.Second // covers a failover
+	silencePoll    = 200 * time.Millisecond
+)
+
+// askAllGroups sends a request, and then waits a while for a status in which no group is silent.
+func (o Options) askAllGroups(ctx context.Context, do protocol.Action) (protocol.Status, error) {
+	s, err := o.Control(ctx, protocol.ControlRequest{Do: do, ForCutOver: do == protocol.DoCheck})
+	began := time.Now()
+	tick := time.Tick(silencePoll)
+	for err == nil && lacksComparison(s) && time.Since(began) < silenceTimeout {
+		<-tick
+		s, err = o.Control(ctx, protocol.ControlRequest{Do: protocol.DoStatus})
+	}
+	return s, err
+}
+
+func lacksComparison(s protocol.Status) bool {
+	silent := func(g protocol.GroupState) bool { return !plan.Answered(g) }
+	return s.Differences != nil && slices.ContainsFunc(slices.Concat(s.Sources, s.Targets), silent)
 }
 
 const (

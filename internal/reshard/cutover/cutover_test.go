@@ -40,6 +40,9 @@ func TestSteps(t *testing.T) {
 			var steps []string
 			control := func(ctx context.Context, req protocol.ControlRequest) (protocol.Status, error) {
 				steps = slices.Compact(append(steps, string(req.Do)))
+				if req.ForCutOver != (req.Do == protocol.DoCheck) {
+					t.Errorf("%s: request %+v", name, req)
+				}
 				if req.Do == tc.interrupt {
 					interrupt()
 				}
@@ -49,6 +52,26 @@ func TestSteps(t *testing.T) {
 			_, err := Run(ctx, Options{MaxCheckAge: time.Minute, Control: control, Accept: RefuseRisks})
 			if strings.Join(steps, " ") != tc.steps || !strings.Contains(fmt.Sprint(err), cmp.Or(tc.failure, "<nil>")) {
 				t.Errorf("%s: %v, %v", name, steps, err)
+			}
+		})
+	}
+}
+
+func TestSilentGroupIsAwaited(t *testing.T) {
+	for silence, refused := range map[time.Duration]bool{time.Second: false, time.Hour: true} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			o := Options{Accept: RefuseRisks}
+			o.Control = func(context.Context, protocol.ControlRequest) (protocol.Status, error) {
+				var s protocol.Status
+				if time.Since(began) < silence {
+					s.Sources = []protocol.GroupState{{Problem: "timeout"}}
+					s.Differences = []protocol.Difference{{RisksData: true}}
+				}
+				return s, nil
+			}
+			if _, err := Run(t.Context(), o); (err != nil) != refused {
+				t.Errorf("silent for %v: %v", silence, err)
 			}
 		})
 	}

@@ -14,6 +14,8 @@ import (
 // Differences compares the health, logins and limits of each target with those of its sources.
 func Differences(s *protocol.Status) []protocol.Difference {
 	c := comparison{from: s.Plan.From.Name, to: s.Plan.To.Name}
+	c.silence(s.Sources, c.from)
+	c.silence(s.Targets, c.to)
 	for _, target := range s.Targets {
 		c.health(target)
 		for _, source := range s.Sources {
@@ -51,10 +53,16 @@ func (c *comparison) riskf(format string, args ...any) {
 // damageAlarms are the alarms that cast doubt on a copy of the data.
 var damageAlarms = []string{"copies-differ", "keys-inconsistent", "state-damaged"}
 
-func (c *comparison) health(target protocol.GroupState) {
-	if !Answered(target) {
-		c.notef("group %s of %s does not answer, so it is not compared", target.Group, c.to)
+// silence counts a group that does not answer as a risk, because it may conceal one.
+func (c *comparison) silence(groups []protocol.GroupState, cluster string) {
+	for _, g := range groups {
+		if !Answered(g) {
+			c.riskf("group %s of %s does not answer, so it is not compared", g.Group, cluster)
+		}
 	}
+}
+
+func (c *comparison) health(target protocol.GroupState) {
 	if target.Service == nil {
 		return
 	}
@@ -71,15 +79,23 @@ func (c *comparison) health(target protocol.GroupState) {
 }
 
 func (c *comparison) logins(source, target protocol.GroupState) {
-	onlyIn := func(has, lacks protocol.Logins, cluster, other string) {
-		for _, name := range has.File {
-			if !slices.Contains(lacks.File, name) {
-				c.notef("user %s is in the ACL file of %s, but not in that of %s", name, cluster, other)
-			}
+	const onlyIn = "user %s is in the ACL file of %s, but not in that of %s"
+	for _, name := range source.Logins.File {
+		if !slices.Contains(target.Logins.File, name) {
+			c.notef(onlyIn, name, c.from, c.to)
 		}
 	}
-	onlyIn(source.Logins, target.Logins, c.from, c.to)
-	onlyIn(target.Logins, source.Logins, c.to, c.from)
+	for _, name := range target.Logins.File {
+		switch {
+		case slices.Contains(source.Logins.File, name):
+		case source.Service != nil && slices.Contains(source.Service.ReplicatedUsers, name):
+			c.notef("the ACL file of %[1]s hides the replicated user %[2]s, so only the password "+
+				"in that file will work: remove its line on each node of %[1]s, and reload",
+				c.to, name)
+		default:
+			c.notef(onlyIn, name, c.to, c.from)
+		}
+	}
 	if source.Logins.Replicated != target.Logins.Replicated {
 		c.notef("client.replicated_users is %t in %s, and %t in %s",
 			source.Logins.Replicated, c.from, target.Logins.Replicated, c.to)

@@ -89,7 +89,8 @@ func TestDifferences(t *testing.T) {
 		{func(g *group) { g.Service.Archives = false }, "new has none", false},
 		{func(g *group) { g.Service.Down = []string{"w"} }, "node w of new is down", false},
 		{func(g *group) { g.Service = nil }, "not compared", false},
-		{func(g *group) { *g = group{Problem: "timeout"} }, "does not answer", false},
+		{func(g *group) { *g = group{Problem: "timeout"} }, "does not answer", true},
+		{func(g *group) { g.Logins.File = []string{"app", "moved"} }, "of new hides", false},
 		{func(g *group) { g.Evicts = true }, "new evicts", true},
 		{func(g *group) { g.Service.SyncStandbys = 0 }, "with 0 synchronous", true},
 		{func(g *group) { g.Service.Alarms = []string{"copies-differ"} }, "copies-differ", true},
@@ -99,7 +100,7 @@ func TestDifferences(t *testing.T) {
 			for i := range side {
 				side[i].Logins.File = []string{"app"}
 				side[i].Service = &protocol.Service{
-					SyncStandbys: 1, Archives: true,
+					SyncStandbys: 1, Archives: true, ReplicatedUsers: []string{"moved"},
 					Users: map[string]string{"app": "1"}, Limits: map[string]string{"timeout": "0"},
 				}
 			}
@@ -157,5 +158,13 @@ func TestDiscover(t *testing.T) {
 		if _, err := Discover(t.Context(), req, s.Plan.To, oldCluster{}.connect); admin.CodeOf(err) != admin.CodeUsage {
 			t.Errorf("--from %q: %v", from, err)
 		}
+	}
+}
+
+func TestSilentSourceIsARisk(t *testing.T) {
+	s := twoToFour()
+	s.Sources[0] = protocol.GroupState{Problem: "timeout"}
+	if got := Differences(s); len(got) == 0 || !got[0].RisksData {
+		t.Errorf("got %+v", got)
 	}
 }

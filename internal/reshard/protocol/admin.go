@@ -34,6 +34,8 @@ type ControlRequest struct {
 	Force   bool          `json:"force,omitempty"`
 	// Checked lets a cut-over use that check, if it is the last one and still holds.
 	Checked CheckID `json:"checked,omitzero"`
+	// ForCutOver marks a check after which the caller will cut over.
+	ForCutOver bool `json:"for_cut_over,omitempty"`
 }
 
 // Status is the result of [Control].
@@ -56,6 +58,8 @@ type Status struct {
 	CutOverRuns bool `json:"cut_over_runs,omitempty"`
 	// Differences is set until the cut-over.
 	Differences []Difference `json:"differences,omitempty"`
+	// RelayFailures says which old groups get no published messages, and why.
+	RelayFailures []string `json:"relay_failures,omitempty"`
 }
 
 // CheckID identifies one comparison of the contents.

@@ -54,7 +54,7 @@ type Request struct {
 type Relay struct {
 	Stream   string    `json:"stream"` // changes whenever messages may have been lost
 	Batch    uint64    `json:"batch"`  // counts from 0 in each stream
-	Users    string    `json:"users"`  // a digest of all users of the new cluster
+	Users    []string  `json:"users"`  // a digest of each user of the new cluster, sorted
 	Messages []Message `json:"messages,omitempty"`
 }
 

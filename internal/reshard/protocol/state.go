@@ -43,6 +43,8 @@ type Service struct {
 	Limits map[string]string `json:"limits,omitempty"`
 	// Users has a fingerprint of default and of each user of the ACL file. [Status] omits it.
 	Users map[string]string `json:"users,omitempty"`
+	// ReplicatedUsers names the users that the group stores.
+	ReplicatedUsers []string `json:"replicated_users,omitempty"`
 }
 
 // PairState is a target's view of one source.
