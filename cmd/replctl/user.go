@@ -63,7 +63,15 @@ folder's password in --password-file on a node.`,
 				return err
 			}
 			if dir != "" {
-				folder, err := setup.AddUser(dir, setup.User{Name: args[0], Role: role})
+				user := setup.User{Name: args[0], Role: role}
+				folder, existed, err := setup.AddUser(dir, user)
+				if err == nil && existed {
+					if folderOnly {
+						a.warn(folder + " is kept; if its password was revoked, delete it")
+					} else {
+						err = a.refuseStaleFolder(cmd.Context(), user.Name, folder)
+					}
+				}
 				if err != nil {
 					return err
 				}
@@ -90,6 +98,23 @@ folder's password in --password-file on a node.`,
 	cmd.Flags().BoolVar(&folderOnly, "folder-only", false, "with --dir, contact no node")
 	cmd.MarkFlagsMutuallyExclusive("rules", "read-only")
 	return cmd
+}
+
+// refuseStaleFolder refuses the folder of a user whom no group has.
+func (a *app) refuseStaleFolder(ctx context.Context, name, folder string) error {
+	return a.withGroups(ctx, func(ctx context.Context, groups []admin.Group) error {
+		l, err := listUsers(ctx, groups)
+		isUser := func(u listedUser) bool { return u.Name == name }
+		if slices.ContainsFunc(l.Users, isUser) || slices.Contains(l.InFile, name) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return admin.RefusedErrorf("%s exists, but the user does not, so its password may have "+
+			"been revoked: delete the folder to get a new one, or replace --dir with "+
+			"--password-file %s to keep it", folder, filepath.Join(folder, setup.PasswordFile))
+	})
 }
 
 // permissionRules splits --rules. It refuses passwords, which must not be on a command line, and so

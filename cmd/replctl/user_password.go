@@ -80,7 +80,8 @@ func (a *app) beginRotation(ctx context.Context, r userchange.Rotation, file str
 	change, err := r.Begin(ctx, func() {
 		a.warn(r.User + " is now a replicated user. Also remove its line from users.acl in the " +
 			"folder of replctl init and in your configuration management, " +
-			"or a new or restored node accepts the old password")
+			"or a new or restored node accepts the old password. In that folder, users/" +
+			r.User + "/password and connection.env still have the old password: update both")
 	})
 	if err == nil {
 		err = a.changeUsers(ctx, r.Groups, "added the password to", change)

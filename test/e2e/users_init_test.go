@@ -37,6 +37,11 @@ func TestRotateUserOfInit(t *testing.T) {
 	cluster.Must(t, os.Chmod(file, 0o400))
 	replctlFails(t, a, "replctl user adopt app", rotate...)
 	cluster.Must(t, os.Chmod(file, 0o600))
+	current := c.InitPath("users", "app", "password")
+	replctlFails(t, a, "current password", "user", "rotate", "app", "--password-file", current)
+	if !strings.Contains(read(t, file), "user app") {
+		t.Error("a refused rotation has changed the ACL file")
+	}
 
 	old := startUserLoad(t, c, c.User("app"))
 	old.awaitWrites(t, c)
@@ -66,6 +71,9 @@ func TestAddUserWithFolder(t *testing.T) {
 	a := c.Node("a")
 	runInInitFolder(t, c, "replctl user add billing --dir . --folder-only")
 	billing, app := c.User("billing"), c.User("app")
+	replctlFails(t, a, "may have been revoked", "user", "add", "billing", "--dir", c.InitPath())
+	kept := c.InitPath("users", "billing", "password")
+	repeatReplctl(t, a, "user", "add", "billing", "--password-file", kept)
 	repeatReplctl(t, a, "user", "add", "billing", "--dir", c.InitPath())
 	settings := func(u harness.User) string {
 		text := read(t, c.InitPath("users", u.Name, "connection.env"))

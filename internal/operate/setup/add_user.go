@@ -12,17 +12,17 @@ import (
 
 // AddUser writes the folder of a user beside those that [Cluster.WriteFiles] has put into dir, and
 // returns its path. It keeps a folder that exists, and adds the user to no ACL file.
-func AddUser(dir string, u User) (folder string, err error) {
+func AddUser(dir string, u User) (folder string, existed bool, err error) {
 	if err := checkUsers([]User{u}); err != nil {
-		return "", err
+		return "", false, err
 	}
 	written, err := ReadOldCluster(dir)
 	if err != nil {
-		return "", fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+		return "", false, fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
 	}
 	folder = filepath.Join(dir, UsersDir, u.Name)
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
-		return folder, err
+		return folder, true, err
 	}
 	c := written.model.settings()
 	c.Rand = rand.Reader
@@ -35,7 +35,7 @@ func AddUser(dir string, u User) (folder string, err error) {
 	}
 	password, err := c.generatePassword()
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	return folder, c.writeUserFolder(u, password)
+	return folder, false, c.writeUserFolder(u, password)
 }

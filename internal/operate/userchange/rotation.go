@@ -34,15 +34,19 @@ func (r Rotation) Begin(ctx context.Context, moved func()) (none admin.UserChang
 		moved()
 	}
 	if r.isOnlyPassword(ctx) {
-		return none, admin.RefusedErrorf("nothing was rotated: the file has the current password of %s; "+
-			"name a new file in --password-file", r.User)
+		return none, fmt.Errorf("nothing was rotated: %w", r.errCurrentPassword())
 	}
 	return admin.UserChange{Name: r.User, Rules: []string{"#" + r.Hash}, MustExist: true}, nil
 }
 
-// passwords returns the hashes of the user, in the order of their addition.
-func (r Rotation) passwords(list admin.UsersResult) (hashes []string) {
-	for rule := range strings.FieldsSeq(list.Rules(r.User)) {
+func (r Rotation) errCurrentPassword() error {
+	return admin.RefusedErrorf("the file has the current password of %s; "+
+		"name a new file in --password-file", r.User)
+}
+
+// passwords returns the hashes in a user's rules, in the order of their addition.
+func passwords(rules string) (hashes []string) {
+	for rule := range strings.FieldsSeq(rules) {
 		if hash, ok := strings.CutPrefix(rule, "#"); ok {
 			hashes = append(hashes, hash)
 		}
@@ -55,7 +59,7 @@ func (r Rotation) passwords(list admin.UsersResult) (hashes []string) {
 func (r Rotation) isOnlyPassword(ctx context.Context) bool {
 	lists, errs := admin.ListUsers.CallGroups(ctx, r.Groups, admin.None{})
 	for i, list := range lists {
-		if errs[i] == nil && !slices.Equal(r.passwords(list), []string{r.Hash}) {
+		if errs[i] == nil && !slices.Equal(passwords(list.Rules(r.User)), []string{r.Hash}) {
 			return false
 		}
 	}
@@ -84,7 +88,7 @@ func (r Rotation) checkHasPassword(ctx context.Context) error {
 		return err
 	}
 	for i, list := range lists {
-		switch hashes := r.passwords(list); {
+		switch hashes := passwords(list.Rules(r.User)); {
 		case !slices.Contains(hashes, r.Hash):
 			return admin.RefusedErrorf("group %s has no user %s with this password; "+
 				"run the command without --finish first", r.Groups[i].Name, r.User)
