@@ -117,3 +117,14 @@ func TestFailedLoadIsRepeated(t *testing.T) {
 		}
 	})
 }
+
+func TestTruncatedBundleIsRefused(t *testing.T) {
+	root := issue(t, "root", 900, nil)
+	o := write(t, t.TempDir(), []*issued{root}, []*issued{root, root})
+	info, err := os.Stat(o.CA)
+	must(t, err)
+	must(t, os.Truncate(o.CA, info.Size()-100))
+	if _, err := Read(o); err == nil {
+		t.Error("half of the bundle was loaded")
+	}
+}

@@ -1,6 +1,7 @@
 package certfiles
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/x509"
 	"encoding/pem"
@@ -53,6 +54,8 @@ func readCerts(path string, mode strictness) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read certificates: %w", err)
 	}
+	// pem.Decode silently skips a block that is cut off.
+	undecoded := bytes.Count(append([]byte("\n"), rest...), []byte("\n-----BEGIN"))
 	var all []*x509.Certificate
 	for {
 		var block *pem.Block
@@ -60,6 +63,7 @@ func readCerts(path string, mode strictness) ([]*x509.Certificate, error) {
 		if block == nil {
 			break
 		}
+		undecoded--
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
@@ -74,6 +78,9 @@ func readCerts(path string, mode strictness) ([]*x509.Certificate, error) {
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%s holds no certificate", path)
+	}
+	if undecoded > 0 && mode == strict {
+		return nil, fmt.Errorf("%s has a truncated or damaged PEM block: copy the file again", path)
 	}
 	return all, nil
 }
