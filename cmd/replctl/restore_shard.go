@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"repld/failover"
@@ -86,28 +85,33 @@ func (a *app) configureShardRestore(o *inplace.Options) error {
 	o.Copy.Cluster, o.Copy.Node, o.Copy.Group = c.Cluster, c.Node, c.Group
 	l, err := selectGroup(process.Locations(), c.Group)
 	own := archiveFlags{}.forGroup(l)
-	o.Group = shardSettings{process, c, o.Node != nil}.group(own.options())
+	o.Group = shardSettings{process, c}.group(own.options())
 	return err
 }
 
-// shardSettings derives the membership of a restored group from the configuration.
+// shardSettings translates the configuration for package inplace.
 type shardSettings struct {
 	process, settings *config.Config // of the node, and of the group
-	running           bool           // the node runs
 }
 
 // group describes the group, which writes the archive own.
 func (s shardSettings) group(own archive.Options) inplace.Group {
 	c := s.settings
 	g := inplace.Group{
-		SlotSpace:     c.SlotSpace,
-		Slots:         c.SlotSet(),
-		FirstMembers:  c.FirstMembers(),
-		DataDir:       c.Data,
-		RestoringDir:  c.RestoringDir(),
-		ReplacedDir:   c.ReplacedDir(),
-		DiskReserve:   int64(s.process.Disk.Reserve),
-		ChooseMembers: s.chooseMembers,
+		SlotSpace:    c.SlotSpace,
+		Slots:        c.SlotSet(),
+		FirstMembers: c.FirstMembers(),
+		DataDir:      c.Data,
+		RestoringDir: c.RestoringDir(),
+		ReplacedDir:  c.ReplacedDir(),
+		DiskReserve:  int64(s.process.Disk.Reserve),
+		Members: inplace.MemberSettings{
+			Fixed:      !c.HasToJoin() && c.Token.Store != config.StoreRaft,
+			WouldJoin:  len(c.Join) > 0 || c.Role == config.RoleWitness,
+			RemovedDir: c.RemovedDir(),
+			Addrs:      s.process.PeerAddrs(c),
+			Invite:     s.invite,
+		},
 	}
 	if own.URL != "" {
 		g.OpenArchive = func(ctx context.Context) (*archive.Archive, error) {
@@ -117,53 +121,30 @@ func (s shardSettings) group(own archive.Options) inplace.Group {
 	return g
 }
 
-// chooseMembers makes the local node the only member, with the others to be added.
-func (s shardSettings) chooseMembers(selection shardrestore.Selection) (out inplace.Membership, err error) {
+// invite implements [inplace.MemberSettings.Invite].
+func (s shardSettings) invite(members []shardrestore.Member) (out inplace.Membership, err error) {
 	c := s.settings
-	if !c.HasToJoin() && c.Token.Store != config.StoreRaft {
-		return out, s.checkConfiguredMembers(selection)
-	}
-	selection.Addrs = map[string]string{c.Node: s.process.PeerAddr()}
-	for _, p := range slices.Concat(s.process.Peers, c.Peers) {
-		selection.Addrs[p.Name] = p.Addr
-	}
-	if out.Members, err = selection.Members(); err != nil {
-		return out, err
-	}
 	var peers []config.Peer
-	for _, m := range out.Members {
-		p := config.Peer{Name: m.Name, Addr: m.Addr}
-		if i := slices.IndexFunc(s.process.Peers, func(x config.Peer) bool { return x.Name == m.Name && x.Addr == m.Addr }); i >= 0 {
-			p.More, p.Heartbeat = s.process.Peers[i].More, s.process.Peers[i].Heartbeat
-		}
+	for _, m := range members {
+		p := s.process.PeerAt(m.Name, m.Addr)
 		if m.Witness {
 			p.Role = config.RoleWitness
 		}
 		peers = append(peers, p)
-		out.Roster = append(out.Roster, failover.Peer{Name: p.Name, Addr: p.Addr, More: p.More, Heartbeat: p.Heartbeat, Witness: m.Witness})
+		out.Roster = append(out.Roster, failover.Peer{
+			Name: p.Name, Addr: p.Addr, More: p.More, Heartbeat: p.Heartbeat, Witness: m.Witness,
+		})
 	}
 	restored, err := s.process.RestoredSettings(c, peers)
 	if err != nil {
 		return out, usageError("%v", err)
 	}
 	if restored.Token.Store != config.StoreRaft {
-		return out, s.checkConfiguredMembers(selection)
+		return out, nil
 	}
 	invitation, err := restored.Invitation(c.Node, peers)
 	out.Files = map[string][]byte{filepath.Base(c.InvitationPath()): invitation}
 	return out, err
-}
-
-// checkConfiguredMembers checks a restore of a group whose token is not in its own Raft log. Such a
-// token belongs to the former history, or does not allow adding members.
-func (s shardSettings) checkConfiguredMembers(selection shardrestore.Selection) error {
-	switch c := s.settings; {
-	case s.running || selection.Named != nil:
-		return usageError("without token.store raft, %s is restored to its configured members while they are stopped; see docs/operating/cluster-mode.md", c.Group)
-	case len(c.Join) > 0 || c.Role == config.RoleWitness:
-		return usageError("%s would wait to join %s: list it in peers and in the group's nodes, and move %s and %s away", c.Node, c.Group, c.Data, c.RemovedDir())
-	}
-	return nil
 }
 
 func shardRestoreText(w io.Writer, out inplace.Result, o inplace.Options) {

@@ -56,6 +56,25 @@ func (c *Config) RestoredSettings(g *Config, members []Peer) (*Config, error) {
 	return &restored, nil
 }
 
+// PeerAddrs returns the addresses that this process and its group g have configured, by node.
+func (c *Config) PeerAddrs(g *Config) map[string]string {
+	addrs := map[string]string{g.Node: c.PeerAddr()}
+	for _, p := range slices.Concat(c.Peers, g.Peers) {
+		addrs[p.Name] = p.Addr
+	}
+	return addrs
+}
+
+// PeerAt returns a peer with the further addresses that are configured beside addr.
+func (c *Config) PeerAt(name, addr string) Peer {
+	for _, p := range c.Peers {
+		if p.Name == name && p.Addr == addr {
+			return Peer{Name: name, Addr: addr, More: p.More, Heartbeat: p.Heartbeat}
+		}
+	}
+	return Peer{Name: name, Addr: addr}
+}
+
 // RestoringNode returns the node that restores the group g of this process when the whole cluster
 // is restored: its first configured data node, preferably a hot one. It returns "" on a node that
 // has joined later.

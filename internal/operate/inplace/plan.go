@@ -17,7 +17,7 @@ func Plan(ctx context.Context, o Options) (_ *Restore, err error) {
 			return nil, err
 		}
 	}
-	if r.membership, err = o.Group.ChooseMembers(selection); err != nil {
+	if r.membership, err = o.chooseMembers(selection); err != nil {
 		return nil, err
 	}
 	if o.Node != nil && !o.Alone {

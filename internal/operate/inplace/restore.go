@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/archive/restore"
 	"repld/internal/base/slots"
@@ -48,16 +47,7 @@ type Group struct {
 
 	// OpenArchive opens the archive that the group writes. It is nil if there is none.
 	OpenArchive func(context.Context) (*archive.Archive, error)
-	// ChooseMembers adds the configured addresses to a selection, and returns its outcome.
-	ChooseMembers func(shardrestore.Selection) (Membership, error)
-}
-
-// Membership lets the local node start as the only member of the group, and add the others.
-type Membership struct {
-	// Members is nil if the group cannot add members, and starts with the configured ones.
-	Members []shardrestore.Member
-	Roster  failover.Roster
-	Files   map[string][]byte // further files of the group's directory, by name
+	Members     MemberSettings
 }
 
 // Result describes a restored group.
