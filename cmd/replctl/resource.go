@@ -21,9 +21,10 @@ func (a *app) resourceCmd() *cobra.Command {
   promote   make it the active, without data loss
   demote    make it step down
   pid       print the ID of the process that runs it, or 0
+  socket    print the path of its admin socket
   validate  refuse a configuration with automatic failover`,
 		Example:   "  replctl resource state",
-		ValidArgs: []string{"state", "promote", "demote", "pid", "validate"},
+		ValidArgs: []string{"state", "promote", "demote", "pid", "socket", "validate"},
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch args[0] {
@@ -41,11 +42,16 @@ func (a *app) resourceCmd() *cobra.Command {
 			if args[0] == "validate" {
 				return requireManualFailover(c)
 			}
+			socket := c.Admin.Socket
+			if args[0] == "socket" {
+				text := func(w io.Writer) { fmt.Fprintln(w, socket) }
+				return a.emit(map[string]string{"socket": socket}, text)
+			}
 			var dirs []string
 			for _, g := range c.GroupConfigs() {
 				dirs = append(dirs, g.Data)
 			}
-			pid, err := ocf.FindProcess(dirs)
+			pid, err := ocf.FindProcess(cmd.Context(), dirs, socket)
 			if err != nil {
 				return err
 			}

@@ -250,3 +250,15 @@ peers: [{name: a, addr: %q}, {name: b, addr: %q}, {name: w, addr: %q, role: witn
 		})
 	}
 }
+
+func TestAgentFindsNodeAfterEdit(t *testing.T) {
+	t.Parallel()
+	a := newAgent(t, "a", "cluster: shop\nnode: a\nadmin: {socket: DIR/admin}\ndata: DIR/d", false)
+	a.expect("start", ocfSuccess)
+	must(t, os.Remove(a.file("repld-a.pid")))
+	original := read(t, a.file("repld.yml"))
+	for _, suffix := range []string{"-elsewhere", "\nlmits: 1", ""} {
+		must(t, os.WriteFile(a.file("repld.yml"), []byte(original+suffix), 0o600))
+		a.expect("monitor", ocfSuccess)
+	}
+}

@@ -1,16 +1,21 @@
 package ocf
 
 import (
+	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+
+	"repld/internal/base/platform"
 )
 
-// FindProcess returns the ID of the repld that has locked one of the data directories, or 0.
-// Unlike a request, this also finds a node that is frozen or recovers. It needs Linux.
-func FindProcess(dirs []string) (int, error) {
+// FindProcess returns the ID of the repld that has locked one of the data directories, or else
+// listens on the admin socket, or 0. Unlike a request, this also finds a node that is frozen or
+// recovers. It needs Linux.
+func FindProcess(ctx context.Context, dirs []string, socket string) (int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return 0, err
@@ -21,13 +26,31 @@ func FindProcess(dirs []string) (int, error) {
 			continue
 		}
 		process := filepath.Join("/proc", e.Name())
-		name, _ := os.ReadFile(filepath.Join(process, "comm")) // the process may have ended
 		uses := func(dir string) bool { return hasFileOpen(process, dir) }
-		if string(name) == "repld\n" && slices.ContainsFunc(dirs, uses) {
+		if isRepld(pid) && slices.ContainsFunc(dirs, uses) {
 			return pid, nil
 		}
 	}
-	return 0, nil
+	return listenerOf(ctx, socket), nil
+}
+
+// listenerOf returns the ID of the repld that listens on a socket, or 0.
+func listenerOf(ctx context.Context, socket string) int {
+	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return 0
+	}
+	defer c.Close()
+	peer, err := platform.PeerCredentials(c)
+	if err != nil || !isRepld(peer.PID) {
+		return 0
+	}
+	return peer.PID
+}
+
+func isRepld(pid int) bool {
+	name, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "comm"))
+	return err == nil && string(name) == "repld\n"
 }
 
 // hasFileOpen reports whether a process has a file of dir open, as a node has its lock. It compares

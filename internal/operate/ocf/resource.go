@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"time"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/drain"
@@ -33,28 +35,36 @@ const (
 type State struct {
 	Role  Role   `json:"role"`
 	Score int    `json:"score"`         // that of its worst group
-	Why   string `json:"why,omitempty"` // it is below that of a healthy standby
+	Why   string `json:"why,omitempty"` // explains a low score, or a group that waits
 }
 
 // stateOf combines the status that a node has in each of its groups.
 func stateOf(groups []admin.NodeStatus) State {
 	s := State{Role: Mixed, Score: scoreActive}
-	active := 0
+	active, unstarted := 0, 0
 	for _, n := range groups {
 		if n.Role == admin.RoleActive {
 			active++
 		} else if score, why := scoreOf(n); score < s.Score {
 			s.Score, s.Why = score, why
 		}
+		if !hasStarted(n) {
+			unstarted++
+		}
 	}
-	switch active {
-	case 0:
+	switch {
+	case active == 0:
 		s.Role = Unpromoted
-	case len(groups):
+	case active == len(groups):
 		s.Role = Promoted
+	case active+unstarted == len(groups):
+		return State{Promoted, scoreActive, "a new group waits for replctl resource promote"}
 	}
 	return s
 }
+
+// hasStarted reports whether the node knows that its group has ever had an active.
+func hasStarted(n admin.NodeStatus) bool { return !n.Blank || n.Epoch > 0 }
 
 func scoreOf(n admin.NodeStatus) (score int, why string) {
 	switch e := n.Eligibility; {
@@ -64,9 +74,11 @@ func scoreOf(n admin.NodeStatus) (score int, why string) {
 		return scoreNever, "it is a lagged standby, and would lose its delay"
 	case n.ShipSource != "":
 		return scoreNever, "it is a log-shipping standby"
+	case n.Hold != nil: // an older release reports no eligibility
+		return scoreNever, "it is held; see replctl release"
 	case e == nil:
 		return scoreLastResort, "it runs an older release"
-	case n.Blank && n.Epoch == 0: // a new cluster has only such nodes
+	case !hasStarted(n): // a new cluster has only such nodes
 		return scoreLastResort, "it has no data"
 	case e.ByOperator != "":
 		return scoreNever, e.ByOperator
@@ -78,18 +90,26 @@ func scoreOf(n admin.NodeStatus) (score int, why string) {
 
 // Inspect returns the state of the local node. It fails if one of its groups does not run.
 func Inspect(ctx context.Context, groups []admin.Group) (State, error) {
+	own, err := localStatuses(ctx, groups)
+	if err != nil {
+		return State{}, err
+	}
+	return stateOf(own), nil
+}
+
+func localStatuses(ctx context.Context, groups []admin.Group) ([]admin.NodeStatus, error) {
 	own, errs := admin.Visit(groups, func(g admin.Group) (admin.NodeStatus, error) {
 		return localStatus(ctx, g)
 	})
 	if err := admin.JoinGroupErrors(groups, errs); err != nil {
-		return State{}, err
+		return nil, err
 	}
 	for _, n := range own {
 		if n.Node != own[0].Node { // the request was passed on to a member of that shard
-			return State{}, errors.New("the node is not a member of all groups")
+			return nil, errors.New("the node is not a member of all groups")
 		}
 	}
-	return stateOf(own), nil
+	return own, nil
 }
 
 func localStatus(ctx context.Context, g admin.Group) (admin.NodeStatus, error) {
@@ -100,25 +120,51 @@ func localStatus(ctx context.Context, g admin.Group) (admin.NodeStatus, error) {
 	return st.Nodes[0], nil
 }
 
-const reason = "pacemaker"
+const (
+	reason          = "pacemaker"
+	newGroupTimeout = 5 * time.Second
+)
 
 // Promote makes the local node the active of all groups. Pacemaker may ask before the nodes have
 // connected, and restarts a node that fails, so this keeps trying until ctx ends.
+//
+// A group that was added to a running cluster gets only one attempt. Its first promotion needs all
+// nodes, and must not keep the other groups from serving.
 func Promote(ctx context.Context, groups []admin.Group) error {
-	s, err := Inspect(ctx, groups)
-	if err != nil || s.Role == Promoted {
+	own, err := localStatuses(ctx, groups)
+	if err != nil {
 		return err
 	}
+	s := stateOf(own)
 	if s.Score == scoreNever {
 		return admin.RefusedErrorf("Pacemaker may not promote this node: %s", s.Why)
 	}
-	return drain.Await(ctx, admin.CodeRefused, func(admin.Event) {}, func() ([]string, error) {
-		// No group is promoted while another would be refused.
-		if why := tryPromotion(ctx, groups, admin.PromoteRequest{Plan: true}); why != nil {
-			return why, nil
+	var required, added []admin.Group
+	for i, g := range groups {
+		if !hasStarted(own[i]) && slices.ContainsFunc(own, hasStarted) {
+			added = append(added, g)
+		} else {
+			required = append(required, g)
 		}
-		return tryPromotion(ctx, groups, admin.PromoteRequest{Reason: reason}), nil
-	})
+	}
+	if s.Role != Promoted {
+		try := func() ([]string, error) { return promoteTogether(ctx, required), nil }
+		if err := drain.Await(ctx, admin.CodeRefused, func(admin.Event) {}, try); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, newGroupTimeout)
+	defer cancel()
+	promoteTogether(ctx, added) // State.Why reports a group that still waits
+	return nil
+}
+
+// promoteTogether promotes no group while another would be refused.
+func promoteTogether(ctx context.Context, groups []admin.Group) (why []string) {
+	if why := tryPromotion(ctx, groups, admin.PromoteRequest{Plan: true}); why != nil {
+		return why
+	}
+	return tryPromotion(ctx, groups, admin.PromoteRequest{Reason: reason})
 }
 
 // tryPromotion sends req to all groups, and returns why it has failed in any.

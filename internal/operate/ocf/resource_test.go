@@ -23,6 +23,8 @@ func TestWorstGroupSetsTheState(t *testing.T) {
 		"new":     {fit, node{Blank: true, Eligibility: blank}, Unpromoted, scoreLastResort},
 		"emptied": {fit, node{Blank: true, Epoch: 3, Eligibility: blank}, Unpromoted, scoreNever},
 		"older":   {fit, node{}, Unpromoted, scoreLastResort},
+		"added":   {active, node{Blank: true, Eligibility: blank}, Promoted, scoreActive},
+		"held":    {fit, node{Hold: new(admin.ReplayHold)}, Unpromoted, scoreNever},
 		"full": {
 			fit, node{Eligibility: &admin.Eligibility{ByHandOver: "disk-full"}}, Unpromoted, scoreLastResort,
 		},
