@@ -167,3 +167,6 @@ func (s *Store) HasKeys(database int) (bool, error) {
 	mapping, err := s.currentMapping()
 	return err == nil && s.keys[mapping[database]].Load() > 0, err
 }
+
+// MarkUsed counts as a use of key for an LRU policy, which Exists does not.
+func (t *Txn) MarkUsed(key []byte) { t.q.s.recency.Load().Touch(t.metaRow(key)) }

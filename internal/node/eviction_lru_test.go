@@ -44,12 +44,15 @@ func testLRU(t *testing.T, evict settings.Evict, ttl, reported, queue string) {
 	client.require("+OK", "CONFIG SET maxmemory-policy %s", reported)
 	client.require(":1", "RPUSH queue job")
 	value := strings.Repeat("v", 4000)
-	for _, key := range []string{"read", "touched", "scripted"} {
+	for _, key := range []string{"read", "touched", "scripted", "nx", "setnx", "msetnx"} {
 		client.require("+OK", "SET c:%s %s %s", key, value, ttl)
 	}
 	use := func() {
 		client.require(value, "GET c:read")
 		client.require(":1", "TOUCH c:touched")
+		client.require("$-1", "SET c:nx x NX")
+		client.require(":0", "SETNX c:setnx x")
+		client.require(":0", "MSETNX c:msetnx x")
 		client.require(value, `EVAL "return redis.call('GET', KEYS[1])" 1 c:scripted`)
 	}
 	overflow := func(first int) {

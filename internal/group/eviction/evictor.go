@@ -61,6 +61,7 @@ type Evictor struct {
 	o          Options
 	configured atomic.Pointer[Limit]
 	reloaded   atomic.Pointer[Limit] // the result of a reload on the active, until it is stored
+	compared   atomic.Bool           // this active has tried to store the configured limit
 	evicted    atomic.Uint64
 	sweeper    atomic.Pointer[sweeper] // nil unless this node is active under an LRU policy
 
@@ -93,7 +94,11 @@ func (e *Evictor) Jobs() []background.Job {
 
 // step evicts up to one record of keys.
 func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, err error) {
+	compared := e.compared.Load()
 	size, open := e.o.Seq.SizeStatus()
+	if open && !compared && size.NearlyFull() && !size.Limit.Equal(e.Configured()) {
+		return background.Progress{Pause: retryDelay}, nil // a restart may have raised the limit
+	}
 	starts := size.NearlyFull() && !e.evicting
 	e.evicting = size.NearlyFull() || e.evicting && size.Excess() > 0
 	switch {

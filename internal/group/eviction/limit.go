@@ -25,9 +25,10 @@ const (
 func (e *Evictor) Configured() Limit { return *e.configured.Load() }
 
 // Reload sets the configured limit. On the active, a change applies without the other nodes, so
-// that an operator can raise the limit while one of them is down.
+// that an operator can raise the limit while one of them is down. So does a higher limit with which
+// the node was started.
 func (e *Evictor) Reload(l Limit) {
-	if e.Configured().Equal(l) {
+	if e.Configured().Equal(l) && !e.raisesStored(l) {
 		return
 	}
 	if e.o.Active() {
@@ -35,6 +36,14 @@ func (e *Evictor) Reload(l Limit) {
 		e.o.Quiescence.Wake()
 	}
 	e.configured.Store(&l)
+}
+
+// raisesStored reports whether l differs from the limit in force only by being higher.
+func (e *Evictor) raisesStored(l Limit) bool {
+	size, open := e.o.Seq.SizeStatus()
+	higher := open && size.Limit.IsSet() && l.Bytes > size.Limit.Bytes
+	l.Bytes = size.Limit.Bytes
+	return higher && l.Equal(size.Limit)
 }
 
 // RunLimitUpdates stores the configured limit when that is due, until ctx ends. It is not a
@@ -51,11 +60,13 @@ func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
 		if size, open := e.o.Seq.SizeStatus(); open && e.o.Active() {
 			e.trackRecency(size.Limit)
 			e.applyConfigured(ctx, size.Limit)
+			e.compared.Store(true)
 			continue
 		}
 		if !e.o.Active() {
 			e.trackRecency(Limit{})
 		}
+		e.compared.Store(false)
 		e.nextPoll = time.Time{}
 		e.reloaded.Store(nil)
 		e.o.Alarms.Clear(AlarmFull)

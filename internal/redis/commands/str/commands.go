@@ -89,7 +89,7 @@ func cmdGetDel(c *commands.Call) error {
 }
 
 func cmdSetNX(c *commands.Call) error {
-	ok, err := c.View.Exists(c.Args[1])
+	ok, err := useIfExists(c, c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func cmdMSetNX(c *commands.Call) error {
 		return c.FailArity()
 	}
 	for i := 1; i < len(c.Args); i += 2 {
-		ok, err := c.View.Exists(c.Args[i])
+		ok, err := useIfExists(c, c.Args[i])
 		if err != nil {
 			return err
 		}

@@ -102,10 +102,20 @@ func (o *setOptions) allow(c *commands.Call, key []byte) (bool, error) {
 	case o.condition.name != "":
 		return o.condition.holds(c, key)
 	case o.nx || o.xx:
-		exists, err := c.View.Exists(key)
+		exists, err := useIfExists(c, key)
 		return exists == o.xx, err
 	}
 	return true, nil
+}
+
+// useIfExists reports whether key exists. As in Redis, that is a use, so that an LRU policy keeps a
+// lock for which clients compete.
+func useIfExists(c *commands.Call, key []byte) (bool, error) {
+	exists, err := c.View.Exists(key)
+	if exists {
+		c.Txn.MarkUsed(key)
+	}
+	return exists, err
 }
 
 // put stores a string with the given expiry, or with its present one if KEEPTTL was given.
