@@ -70,7 +70,8 @@ func drillTable(w io.Writer, r admin.DrillResult) {
 		{"fork", fmt.Sprintf("%.3f s", r.ForkSeconds), ""},
 		{"open", fmt.Sprintf("%.3f s", r.OpenSeconds), ""},
 		{"replay", rate, ""},
-		{"state", fmt.Sprintf("%d keys, LSN %d, log to LSN %d, epoch %d of the fork", r.Keys, r.Position.LSN, r.End.LSN, r.Epoch), ""},
+		{"state", fmt.Sprintf("%s, LSN %d, log to LSN %d, epoch %d of the fork",
+			plural.Count(r.Keys, "key"), r.Position.LSN, r.End.LSN, r.Epoch), ""},
 		{"probe", r.Probe, ""},
 	})
 	for _, m := range r.Missed {

@@ -1,15 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"repld/internal/base/platform"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/devcluster"
 )
 
@@ -19,30 +22,55 @@ const redisServerSocket = "repld/admin.sock"
 // findNode selects the installed node or else one that runs in the working directory, unless the
 // global flags name a node.
 func (a *app) findNode() {
-	if a.hasNode() {
-		return
-	}
-	if _, err := os.Stat(defaultConfig); err == nil {
+	if _, err := os.Stat(defaultConfig); err == nil && !a.hasNode() {
 		a.config = defaultConfig
-		return
 	}
-	sockets, _ := filepath.Glob(filepath.Join(devcluster.DefaultDir, "*", "admin.sock"))
-	for _, path := range append(sockets, redisServerSocket) {
-		if isOwnLiveSocket(path) {
-			a.socket = path
-			return
+	switch {
+	case !a.hasNode():
+		a.findLocalSocket()
+	case a.socket == "" && isOwn(filepath.Dir(redisServerSocket)):
+		// The settings of repld redis-server do not say where its directory is.
+		if c, _ := a.loadConfig(); c != nil && c.Data == "" {
+			a.socket = cmp.Or(c.Admin.Socket, redisServerSocket)
+			a.config = ""
 		}
 	}
+}
+
+// findLocalSocket prefers the active of repld dev, which serves every command.
+func (a *app) findLocalSocket() {
+	sockets, _ := filepath.Glob(filepath.Join(devcluster.DefaultDir, "*", "admin.sock"))
+	sockets = slices.DeleteFunc(sockets, func(path string) bool { return !isOwnLiveSocket(path) })
+	switch {
+	case len(sockets) > 0:
+		a.socket = sockets[max(0, slices.IndexFunc(sockets, isSocketOfActive))]
+	case isOwnLiveSocket(redisServerSocket):
+		a.socket = redisServerSocket
+	}
+}
+
+func isSocketOfActive(path string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	c := admin.NewClient(path)
+	defer c.Close()
+	s, err := c.Status(ctx, true)
+	return err == nil && len(s.Nodes) == 1 && s.Nodes[0].Role == admin.RoleActive
+}
+
+func isOwn(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return false
+	}
+	file, ok := platform.FileOf(info)
+	return ok && file.UID == os.Geteuid()
 }
 
 // isOwnLiveSocket is false for the socket of another user, who may have put it into a shared
 // directory to collect passwords.
 func isOwnLiveSocket(path string) bool {
-	info, err := os.Stat(path)
-	if err != nil {
-		return false
-	}
-	if file, ok := platform.FileOf(info); !ok || file.UID != os.Geteuid() {
+	if !isOwn(path) {
 		return false
 	}
 	c, err := net.DialTimeout("unix", path, time.Second)

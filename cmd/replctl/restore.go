@@ -212,7 +212,7 @@ func restoreText(w io.Writer, r restore.Result, latest bool) {
 		base = fmt.Sprintf("backup %s at LSN %d", r.Backup, r.From.LSN)
 	}
 	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
-	fmt.Fprintf(w, "  %d keys, digest %s\n", r.Keys, r.Digest.Hash)
+	fmt.Fprintf(w, "  %s, digest %s\n", plural.Count(r.Keys, "key"), r.Digest.Hash)
 	if r.Generation > 1 {
 		fmt.Fprintf(w, "  the target is in generation %d of the archive, which began with a restore; "+
 			"see --generation\n", r.Generation)

@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -54,8 +55,11 @@ func verifyArchive(ctx context.Context, g *GroupReport, url string, o Options, p
 		g.addCheck("archive", VerdictDamaged, "%s", text)
 	}
 	if len(rep.Problems) == 0 {
-		g.addCheck("archive", VerdictOK, "%d backups with %d objects, %s; %d log chunks; any point from LSN %d to "+
-			"LSN %d can be restored", rep.Backups, rep.Objects, bytesize.Format(rep.Bytes), rep.Chunks, rep.From.LSN, rep.To.LSN)
+		g.addCheck("archive", VerdictOK,
+			"%s with %s, %s; %s; any point from LSN %d to LSN %d can be restored",
+			plural.Count(rep.Backups, "backup"), plural.Count(rep.Objects, "object"),
+			bytesize.Format(rep.Bytes), plural.Count(rep.Chunks, "log chunk"),
+			rep.From.LSN, rep.To.LSN)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
 	"repld/internal/kv"
 	"repld/snapshot"
 )
@@ -51,9 +52,10 @@ func verifyStateCopy(ctx context.Context, g *GroupReport, dir string) {
 
 func formatStateReport(rep kv.VerifyReport, manifest bool) string {
 	d := rep.Digest
-	text := fmt.Sprintf("applied up to %s, %d keys (%d expire), %d files of %s, %d rows of %s, digest %s", d.Position,
-		rep.Keys, rep.Expiring,
-		rep.Tables, bytesize.Format(rep.TableBytes), d.Rows, bytesize.Format(d.Bytes), d.Hash)
+	text := fmt.Sprintf("applied up to %s, %s (%d expire), %s of %s, %s of %s, digest %s",
+		d.Position, plural.Count(rep.Keys, "key"), rep.Expiring,
+		plural.Count(rep.Tables, "file"), bytesize.Format(rep.TableBytes),
+		plural.Count(d.Rows, "row"), bytesize.Format(d.Bytes), d.Hash)
 	if len(rep.Ignored) > 0 && !manifest {
 		text += "; ignored, not part of the state: " + strings.Join(rep.Ignored, ", ")
 	}
