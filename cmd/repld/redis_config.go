@@ -29,6 +29,9 @@ func (a *app) loadRedisConfig(args []string) (*redisconf.Config, *config.Config,
 		return nil, nil, err
 	}
 	c, err := a.loadTranslated(r)
+	if err != nil && strings.Contains(err.Error(), r.Files.Data()) {
+		err = fmt.Errorf("%w\nTo keep the data in another directory, add --dir DIR", err)
+	}
 	return r, c, err
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/bytesize"
+	"repld/internal/kv"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/redis/importfile"
@@ -18,6 +20,16 @@ import (
 func importOnce(
 	ctx context.Context, r *redisconf.Config, c *config.Config, log *slog.Logger,
 ) error {
+	// A running Redis may write its files only when it stops. A data directory that is created
+	// before then would prevent their import.
+	switch used, err := r.Files.HasData(); {
+	case err != nil:
+		return err
+	case !used:
+		if err := daemon.CheckClientAddresses(c); err != nil {
+			return fmt.Errorf("%w; stop Redis first, or choose another address", err)
+		}
+	}
 	return r.Files.Prepare(func(source, dir, temp string) error {
 		if err := checkMayImport(r, c); err != nil {
 			return err
@@ -34,16 +46,28 @@ func importOnce(
 				"on a snapshot",
 				strings.Join(rejected[0].Examples, " "), rejected[0].Why, r.Files.MoveAway())
 		}
-		var keys int64
+		var done daemon.Imported
 		_, err = data.Send(ctx, func(file io.Reader) (err error) {
-			keys, err = daemon.CreateFromRDB(ctx, c, dir, file)
+			done, err = daemon.CreateFromRDB(ctx, c, dir, file)
 			return err
 		})
 		if err == nil {
-			log.Info("imported the data of Redis, whose files stay as they are", "keys", keys)
+			log.Info("imported the data of Redis, whose files stay as they are", "keys", done.Keys)
+			warnAboutSize(log, done.Bytes, int64(c.Limits.Size))
 		}
 		return err
 	})
+}
+
+// warnAboutSize warns if the imported data is large enough for the size limit to act.
+func warnAboutSize(log *slog.Logger, bytes, limit int64) {
+	size := kv.SizeStatus{Limit: kv.SizeLimit{Bytes: limit}}
+	size.Bytes = bytes
+	if size.NearlyFull() {
+		log.Warn("the imported data fills maxmemory, so keys will be evicted or writes refused: "+
+			"raise maxmemory, because data can be larger on disk than in Redis",
+			"size", bytesize.Format(bytes), "maxmemory", bytesize.Format(limit))
+	}
 }
 
 // checkMayImport returns an error if the files of Redis may not be the newest data.
@@ -57,16 +81,13 @@ func checkMayImport(r *redisconf.Config, c *config.Config) error {
 		return fmt.Errorf("process %d still runs: stop Redis first or, if that is another "+
 			"program, remove %s", pid, r.PIDFile)
 	}
-	if err := daemon.CheckClientPort(c); err != nil {
-		return fmt.Errorf("%w; stop Redis first", err)
-	}
 	return nil
 }
 
 func importOptions(
 	ctx context.Context, r *redisconf.Config, temp string, log *slog.Logger,
 ) importfile.Options {
-	o := importfile.Options{TempDir: temp, Now: time.Now()}
+	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: r.Files.AppendOnly}
 	o.Progress = func(file io.Reader, size int64, verb string) io.Reader {
 		return &importProgress{ctx: ctx, file: file, log: log.With("of", size, "pass", verb)}
 	}

@@ -107,6 +107,7 @@ func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config,
 	}
 	pid := pidFile(r.PIDFile)
 	defer pid.remove()
+	a.staleFiles = r.Files.LastWritten
 	a.onRunning = func(log *slog.Logger) {
 		if err := pid.write(); err != nil { // as in Redis, this does not prevent the start
 			log.Warn("pidfile not written", "error", err)

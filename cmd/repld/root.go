@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -28,9 +29,10 @@ const (
 
 // app holds the state that the subcommands share.
 type app struct {
-	out, err  io.Writer
-	file      string
-	onRunning func(*slog.Logger) // called once the node is ready; may be nil
+	out, err   io.Writer
+	file       string
+	onRunning  func(*slog.Logger) // called once the node is ready; may be nil
+	staleFiles func() (time.Time, bool)
 }
 
 // runError is an error of a running node, as opposed to one of the command line.

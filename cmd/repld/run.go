@@ -68,6 +68,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		SetHeapLimit:    setHeapLimit,
 		Stop:            stop,
 		OnRunning:       a.onRunning,
+		StaleFiles:      a.staleFiles,
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -104,6 +104,7 @@ func (d *daemon) open() (err error) {
 	if d.siblings != nil {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
+	o.Client.StaleFiles = d.process.o.StaleFiles
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.process.o.Stop // SHUTDOWN from a client is a clean stop too
 	}

@@ -1,10 +1,14 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"net"
+	"slices"
 	"time"
 
 	"repld/internal/group"
@@ -13,22 +17,36 @@ import (
 	"repld/internal/operate/config"
 )
 
-// CheckClientPort returns an error if the node of c could not listen for TCP clients.
-func CheckClientPort(c *config.Config) error {
-	if c.Client.TCP == "" {
+// CheckClientAddresses returns an error if the port or the socket for the clients of c is taken.
+func CheckClientAddresses(c *config.Config) error {
+	if conn, err := net.DialTimeout("unix", c.Client.Socket, time.Second); err == nil {
+		_ = conn.Close()
+		return fmt.Errorf("another process answers at %s", c.Client.Socket)
+	}
+	addr := cmp.Or(c.Client.TCP, c.Client.ForwardListen)
+	if addr == "" {
 		return nil
 	}
-	all, err := listenAt(c.Client.TCP, c.Client.Bind)
+	all, err := listenAt(addr, c.Client.Bind)
 	closeListeners(all)
 	return err
 }
 
+// Imported describes the data that [CreateFromRDB] has stored.
+type Imported struct {
+	Keys  int64
+	Bytes int64 // as limits.size counts them; 0 without that setting
+}
+
+// countingLimit is a size limit that no import reaches. A node counts bytes only under a limit.
+const countingLimit = 1 << 50
+
 // CreateFromRDB creates a data directory for the single node of c at dir, with the contents of an
-// RDB file. It runs a node without listeners, hooks, archive and size limit, so nothing outside dir
+// RDB file. It runs a node without listeners, hooks, archive and eviction, so nothing outside dir
 // learns of an attempt that fails.
 func CreateFromRDB(
 	ctx context.Context, c *config.Config, dir string, file io.Reader,
-) (int64, error) {
+) (done Imported, err error) {
 	o := node.Options{Options: group.DefaultOptions()}
 	o.Cluster, o.Name, o.Group = c.Cluster, c.Node, c.Group
 	o.Dir = dir
@@ -37,10 +55,12 @@ func CreateFromRDB(
 	o.State.State = c.State
 	o.Disk = c.Disk
 	o.Limits = c.Limits
-	o.Limits.Size = 0
+	if c.Limits.Size > 0 {
+		o.Limits.Size = countingLimit
+	}
 	n, err := node.Open(o)
 	if err != nil {
-		return 0, err
+		return done, err
 	}
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
@@ -48,12 +68,21 @@ func CreateFromRDB(
 		defer stop()
 		ended <- n.Run(ctx)
 	}()
-	var keys int64
-	if err = awaitActive(ctx, n, newNodeTimeout); err == nil {
-		keys, err = n.LoadRDB(ctx, "the data of Redis", file)
+	err = awaitStatus(ctx, n, newNodeTimeout, func(s admin.NodeStatus) bool {
+		return isActive(s) && (c.Limits.Size == 0 || (s.SizeLimit != nil && !s.SizeLimit.Counting))
+	})
+	if err == nil {
+		done.Keys, err = n.LoadRDB(ctx, "the data of Redis", file)
+	}
+	if err == nil {
+		for _, s := range n.Status(ctx, true).Nodes {
+			if s.SizeLimit != nil {
+				done.Bytes = s.SizeLimit.Used
+			}
+		}
 	}
 	stop()
-	return keys, errors.Join(err, <-ended)
+	return done, errors.Join(err, <-ended)
 }
 
 // newNodeTimeout is how long a single node without data may take to promote itself.
@@ -61,6 +90,14 @@ const newNodeTimeout = time.Minute
 
 // awaitActive waits until m has started and is the active.
 func awaitActive(ctx context.Context, m groupMember, limit time.Duration) error {
+	return awaitStatus(ctx, m, limit, isActive)
+}
+
+func isActive(s admin.NodeStatus) bool { return s.Role == admin.RoleActive }
+
+func awaitStatus(
+	ctx context.Context, m groupMember, limit time.Duration, ready func(admin.NodeStatus) bool,
+) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errors.New("the node has not become active"))
 	defer cancel()
 	select {
@@ -71,10 +108,8 @@ func awaitActive(ctx context.Context, m groupMember, limit time.Duration) error 
 	poll := time.NewTicker(10 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		for _, n := range m.Status(ctx, true).Nodes {
-			if n.Role == admin.RoleActive {
-				return nil
-			}
+		if slices.ContainsFunc(m.Status(ctx, true).Nodes, ready) {
+			return nil
 		}
 		select {
 		case <-ctx.Done():

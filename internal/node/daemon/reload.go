@@ -35,6 +35,14 @@ func (d *daemon) reload() {
 	}
 	now, waiting := before.Reload(next)
 	d.setEffectiveConfig(now)
+	if now.Client.Password != next.Client.Password {
+		if now.Client.PasswordFile == next.Client.PasswordFile { // no setting shows the change
+			waiting = append(waiting, "requirepass")
+		}
+		if !now.Client.RequiresLogin() {
+			d.logger.Warn("the new password is not in force: clients need none until a restart")
+		}
+	}
 
 	if n := d.member.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)

@@ -20,6 +20,7 @@ type Options struct {
 	Stdin   io.Reader // read if the name is "-"
 	TempDir string    // parent of the temporary files; default os.TempDir
 	Now     time.Time // decides which keys have expired
+	IsAOF   bool      // the file is known to be an AOF, so it may be empty
 	// OnTruncated, if set, accepts an uncompressed AOF whose last file ends inside a command or a
 	// transaction, like Redis' aof-load-truncated. It gets the number of bytes that are left out.
 	OnTruncated func(bytes int64)
@@ -64,10 +65,11 @@ func (d *Dataset) check(ctx context.Context, name string) error {
 	for _, f := range d.files {
 		size += f.size
 	}
-	if !multiPart {
+	isAOF := multiPart || d.o.IsAOF
+	if !isAOF {
 		err = d.scan()
 	}
-	if multiPart || errors.Is(err, rdb.ErrAppendOnly) {
+	if isAOF || errors.Is(err, rdb.ErrAppendOnly) {
 		err = d.checkAOF(ctx)
 	}
 	d.Summary.File, d.Summary.Bytes = name, size

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 )
 
 // Dir is the working directory of a Redis, with the directives that name its files.
@@ -25,6 +27,32 @@ func (d Dir) Data() string { return d.join("repld") }
 func (d Dir) staging() string { return d.Data() + ".importing" }
 func (d Dir) marker() string  { return d.Data() + ".imported" }
 
+// HasData reports whether the node's data directory exists and is not empty.
+func (d Dir) HasData() (bool, error) {
+	entries, err := os.ReadDir(d.Data())
+	switch {
+	case errors.Is(err, syscall.ENOTDIR):
+		return false, fmt.Errorf("%w; the node keeps its data there: to choose another directory, "+
+			"add --dir DIR", err)
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return false, err
+	}
+	return len(entries) > 0, nil
+}
+
+// LastWritten returns the time of the newest file of Redis, and whether any may exist.
+func (d Dir) LastWritten() (written time.Time, exist bool) {
+	files, err := d.list()
+	return time.Unix(0, newest(files)), err != nil || len(files) > 0
+}
+
+func newest(files []file) (modified int64) {
+	for _, f := range files {
+		modified = max(modified, f.Modified)
+	}
+	return modified
+}
+
 // Pending returns the file to import before the node starts, or "" if there is none. After an
 // error, the node must not start. It changes nothing.
 func (d Dir) Pending() (source string, err error) {
@@ -32,11 +60,10 @@ func (d Dir) Pending() (source string, err error) {
 	if err != nil || len(files) == 0 {
 		return "", err
 	}
-	entries, err := os.ReadDir(d.Data())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	switch used, err := d.HasData(); {
+	case err != nil:
 		return "", err
-	}
-	if len(entries) > 0 {
+	case used:
 		return "", d.checkImported(files)
 	}
 	switch _, err := os.Lstat(d.marker()); {
@@ -64,12 +91,18 @@ func (d Dir) source(files []file) (string, error) {
 	manifest := filepath.Join(d.AOFDirName, d.AOFName+".manifest")
 	var problem string
 	switch {
+	case !d.AppendOnly && has(d.DumpName) && files[0].Modified < newest(files):
+		problem = "an AOF that is newer than the snapshot, but appendonly is no. To import the " +
+			"AOF, start with --appendonly yes. To import the snapshot, move the AOF away"
 	case !d.AppendOnly && has(d.DumpName):
 		return d.join(d.DumpName), nil
 	case !d.AppendOnly:
 		problem = "only an AOF, but appendonly is no. To import it, start with --appendonly yes"
 	case has(manifest):
 		return d.join(manifest), nil
+	case has(d.AOFName) && has(d.DumpName) && files[1].Size == 0:
+		problem = "a snapshot and an empty AOF. To import the snapshot, remove the AOF and start " +
+			"with --appendonly no"
 	case has(d.AOFName):
 		return d.join(d.AOFName), nil
 	case len(files) == 1 && has(d.DumpName):
@@ -81,7 +114,7 @@ func (d Dir) source(files []file) (string, error) {
 	return "", fmt.Errorf("%s has %s. To start empty, %s", d.Path, problem, d.MoveAway())
 }
 
-// list returns the files of Redis, without their hashes.
+// list returns the files of Redis, without their hashes: the snapshot, the single AOF, the rest.
 func (d Dir) list() (files []file, err error) {
 	if _, err := os.Stat(d.Path); err != nil {
 		return nil, fmt.Errorf("dir: %w; create or mount it", err)

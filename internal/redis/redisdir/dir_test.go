@@ -64,7 +64,8 @@ func TestImportsWhatRedisWouldLoad(t *testing.T) {
 		files, want string
 	}{
 		{false, "", "starts"},
-		{false, "dump " + manifest, "loads dump"},
+		{false, manifest + " dump", "loads dump"},
+		{false, "dump " + manifest, "--appendonly yes"},
 		{true, "dump log " + manifest, "loads " + manifest},
 		{true, "dump log", "loads log"},
 		{false, manifest, "--appendonly yes"},
@@ -122,6 +123,7 @@ func TestUnfinishedImportIsRepeated(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "stop Redis first") {
 		t.Fatal(err)
 	}
+	f.AppendOnly = true
 	f.start("loads")
 }
 
@@ -132,4 +134,23 @@ func TestRecordOfFirstVersionIsRead(t *testing.T) {
 	stored := envelope.Encode(envelope.Magic([]byte("RRF1")), 0, []byte(doc))
 	f.write("repld/redis-files", string(stored))
 	f.start("starts")
+}
+
+func TestChangedFilesCanBeImportedAgain(t *testing.T) {
+	f := newFixture(t, "dump")
+	f.start("loads")
+	f.write("dump", "new")
+	f.start("move " + f.Data() + " away and remove " + f.marker())
+	f.must(errors.Join(os.Rename(f.Data(), f.join("old")), os.Remove(f.marker())))
+	f.start("loads")
+}
+
+func TestEmptyAOFDoesNotHideSnapshot(t *testing.T) {
+	f := newFixture(t, "dump")
+	f.write("log", "")
+	f.AppendOnly = true
+	f.start("remove the AOF")
+	f.must(os.Remove(f.join("log")))
+	f.AppendOnly = false
+	f.start("loads dump")
 }

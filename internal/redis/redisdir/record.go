@@ -59,8 +59,9 @@ func readRecord(data string) (r record, err error) {
 
 // checkImported returns an error unless all files are as they were at the import.
 func (d Dir) checkImported(files []file) error {
-	remedy := fmt.Sprintf("To continue with the data of repld, %s. To add the keys of Redis, then "+
-		"run replctl import --merge", d.MoveAway())
+	remedy := fmt.Sprintf("To continue with the data of repld, %s. To continue with the data of "+
+		"Redis, without the writes to this node, move %s away and remove %s if it exists",
+		d.MoveAway(), d.Data(), d.marker())
 	r, err := readRecord(d.Data())
 	if err != nil {
 		return fmt.Errorf("nothing shows that %s was imported (%w). %s",

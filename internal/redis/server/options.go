@@ -117,6 +117,8 @@ type Options struct {
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
 	// command.
 	OnShutdown func()
+	// StaleFiles, if set, reports whether files of a former Redis exist, and when it wrote them.
+	StaleFiles func() (written time.Time, exist bool)
 	// OnReply is called with the time between the Backend's result for a batch and the handoff of
 	// its replies to the kernel. It must not block, and may be nil.
 	OnReply func(time.Duration)

@@ -1,0 +1,86 @@
+//go:build e2e
+
+package migration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"repld/test/support/cluster"
+	"repld/test/support/proc"
+)
+
+func (s *site) awaitOutput(p *proc.Process, want string) {
+	s.t.Helper()
+	cluster.Until(s.t, 20*time.Second, func() error {
+		if !strings.Contains(p.Output(), want) {
+			return fmt.Errorf("the log lacks %q", want)
+		}
+		return nil
+	})
+}
+
+func TestStartBesideRedisLeavesNoData(t *testing.T) {
+	s := newSite(t)
+	p, c := s.start("redis-server", "--unixsocket s")
+	s.requireRefusal("", "stop Redis first")
+	runCommands(c, "SAVE\nSET late 1")
+	s.requireRefusal("--port 0 --unixsocket s", "stop Redis first")
+	s.stop(p)
+	_, c = s.start(s.repld, "")
+	cluster.Must(t, c.Get(t.Context(), "late").Err())
+}
+
+func TestSaveFailsWhileFilesOfRedisExist(t *testing.T) {
+	s := newSite(t)
+	s.write("appendonly.aof", "")
+	old := filepath.Join(s.dir, "appendonly.aof")
+	cluster.Must(t, os.Chtimes(old, time.Time{}, time.Unix(1234, 0)))
+	p, c := s.start(s.repld, "--appendonly yes")
+	for command, want := range map[string]string{
+		"SAVE": "redis-cli --rdb", "BGSAVE": "redis-cli --rdb", "LASTSAVE": ": 1234",
+	} {
+		if got := c.Do(t.Context(), command).String(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	runCommands(c, "SET new 1")
+	cluster.Must(t, s.command("redis-cli", "--rdb backup").Run())
+	cluster.Must(t, os.Remove(old))
+	cluster.Must(t, c.Save(t.Context()).Err())
+	s.stop(p)
+	_, c = s.start("redis-server", "--dbfilename backup --appendonly no")
+	cluster.Must(t, c.Get(t.Context(), "new").Err())
+}
+
+func TestImportAboveMaxmemoryWarns(t *testing.T) {
+	s := newSite(t)
+	p, c := s.start("redis-server", "")
+	cluster.Must(t, c.Set(t.Context(), "large", strings.Repeat("x", 2<<20), 0).Err())
+	s.stop(p)
+	p, _ = s.start(s.repld, "--maxmemory 1mb")
+	s.awaitOutput(p, `size="2.0 MiB" maxmemory="1.0 MiB"`)
+}
+
+func TestAddedPasswordNeedsRestart(t *testing.T) {
+	s := newSite(t)
+	s.write("redis.conf", "")
+	p, _ := s.start(s.repld, "redis.conf")
+	s.write("redis.conf", "requirepass "+secret)
+	cluster.Must(t, p.Signal(syscall.SIGHUP))
+	s.awaitOutput(p, "clients need none until a restart")
+	s.awaitOutput(p, "settings=requirepass")
+}
+
+func TestUnusableDirectorySuggestsAnother(t *testing.T) {
+	s := newSite(t)
+	s.write("repld", "the program")
+	s.requireRefusal("", "--dir")
+	cluster.Must(t, os.Mkdir(filepath.Join(s.dir, "data"), 0o700))
+	s.start(s.repld, "--dir data")
+}
