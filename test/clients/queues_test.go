@@ -21,6 +21,7 @@ import (
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 	"repld/test/support/sharded"
+	"repld/test/support/testenv"
 )
 
 // jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job
@@ -199,6 +200,7 @@ func (a *queueApplications) goOn(after string) { a.progress(a.t, after, 2*maxPen
 //
 // Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
 func TestJobQueues(t *testing.T) {
+	testenv.Long(t)
 	libraries := queueLibraries(t)
 	c, home := startForwardingCluster(t)
 	apps := startProducers(t, libraries, c.Dir, home.Socket)

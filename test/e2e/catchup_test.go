@@ -13,12 +13,14 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestCatchUp checks that a standby catches up while 16 clients write, after it was wiped or fell a
 // million records behind.
 // Rule: R11.
 func TestCatchUp(t *testing.T) {
+	testenv.Long(t)
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Segment: 4 << 20, Retain: 1 << 30})
 	a, b := c.Node("a"), c.Node("b")
 	a.MustPromote()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // expectReplctl runs replctl and checks that it prints want. A leading "!" means that a refusal is
@@ -132,6 +133,7 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 // keep its data.
 // Faults: M5 (set-address of a running node)
 func TestReplaceAllNodes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	c := cluster.Processes(t, pairAndWitness())
 	first, second := activeAndStandby(c)

@@ -16,6 +16,7 @@ import (
 
 	"repld/replicate"
 	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestRollingUpgrade checks the guarantees in docs/operating/upgrade.md against a synthetic next
@@ -23,6 +24,7 @@ import (
 // directions, nodes are upgraded one at a time under writes, and a downgrade by one version works.
 // A version with no common protocol is rejected by name and does no harm.
 func TestRollingUpgrade(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	next := buildVersion(t, "next", 0, replicate.ProtocolVersion+1)
 	foreign := buildVersion(t, "foreign", replicate.ProtocolVersion+1, replicate.ProtocolVersion+2)

@@ -23,6 +23,7 @@ import (
 // TestRoundTrip checks that every way in which data travels gives the contents of the active. A
 // tool that cannot carry a change must name the key, leave it alone, and not report success.
 func TestRoundTrip(t *testing.T) {
+	testenv.Long(t)
 	eachSeed(t, 2, func(seed uint64) {
 		t.Run(fmt.Sprint("REPLD_SEED=", seed), func(t *testing.T) {
 			r := newTrip(t, seed)
