@@ -46,14 +46,8 @@ func (s *Sketch) Decode(b []byte) error {
 		return ErrFormat
 	case b[4] == dense:
 		s.dense = true
-		b = b[headerLen:]
 		for i := range s.registers {
-			bit := i * width
-			v := uint16(b[bit/8])
-			if bit/8+1 < len(b) {
-				v |= uint16(b[bit/8+1]) << 8
-			}
-			s.registers[i] = uint8(v>>(bit%8)) & (1<<width - 1)
+			s.registers[i] = denseRegister(b, i)
 		}
 		return nil
 	}
@@ -75,10 +69,10 @@ func (s *Sketch) Decode(b []byte) error {
 		if at+n > registers {
 			return ErrCorrupt
 		}
-		for range n {
-			s.registers[at] = value
-			at++
+		for i := 0; value != 0 && i < n; i++ {
+			s.registers[at+i] = value
 		}
+		at += n
 	}
 	if at != registers {
 		return ErrCorrupt
@@ -93,6 +87,9 @@ func (s *Sketch) Encode() []byte {
 	b[4], b[headerLen-1] = sparse, stale
 	for i := 0; i < registers && !s.dense; {
 		v, n := s.registers[i], 1
+		for v == 0 && i+n+8 <= registers && binary.LittleEndian.Uint64(s.registers[i+n:]) == 0 {
+			n += 8
+		}
 		for i+n < registers && s.registers[i+n] == v {
 			n++
 		}
@@ -114,27 +111,34 @@ func (s *Sketch) Encode() []byte {
 	if !s.dense {
 		return b
 	}
-	b = make([]byte, denseLen+1)
-	copy(b, magic)
-	b[headerLen-1] = stale
+	b = newDense()
 	for i, v := range s.registers {
-		bit := i * width
-		word := b[headerLen+bit/8:]
-		binary.LittleEndian.PutUint16(word, binary.LittleEndian.Uint16(word)|uint16(v)<<(bit%8))
+		setDenseRegister(b, i, v)
 	}
-	return b[:denseLen]
+	return b
+}
+
+// locate returns the register of an element, and the least value that the element gives it.
+func locate(element []byte) (index int, value uint8) {
+	h := murmur(element)
+	return int(h & (registers - 1)), uint8(bits.TrailingZeros64(h>>indexBits|1<<restBits)) + 1
 }
 
 // Add adds an element and reports whether that changed anything.
 func (s *Sketch) Add(element []byte) bool {
-	h := murmur(element)
-	i := h & (registers - 1)
-	v := uint8(bits.TrailingZeros64(h>>indexBits|1<<restBits)) + 1
+	i, v := locate(element)
 	if v <= s.registers[i] {
 		return false
 	}
 	s.registers[i] = v
 	return true
+}
+
+func (s *Sketch) addAll(elements [][]byte) (changed bool) {
+	for _, element := range elements {
+		changed = s.Add(element) || changed
+	}
+	return changed
 }
 
 // Merge makes s the union of s and o.
