@@ -39,6 +39,9 @@
 //
 // origin/ holds an archived log with each note on the origin of a record, for TestRecordOrigins.
 //
+// restored/ holds the archive and the record of a cluster that was restored under its own name, for
+// TestRestoredCluster.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden
