@@ -13,7 +13,7 @@ import (
 
 	"repld/internal/base/platform"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/devcluster"
+	"repld/internal/operate/config"
 )
 
 // redisServerSocket is the admin socket of repld redis-server, relative to its directory.
@@ -39,7 +39,7 @@ func (a *app) findNode() {
 
 // findLocalSocket prefers the active of repld dev, which serves every command.
 func (a *app) findLocalSocket() {
-	sockets, _ := filepath.Glob(filepath.Join(devcluster.DefaultDir, "*", "admin.sock"))
+	sockets, _ := filepath.Glob(filepath.Join(config.DevDir, "*", "admin.sock"))
 	sockets = slices.DeleteFunc(sockets, func(path string) bool { return !isOwnLiveSocket(path) })
 	switch {
 	case len(sockets) > 0:
@@ -87,7 +87,7 @@ const (
 func (a *app) awaitNodeFound(ctx context.Context) {
 	limit := directoryWait
 	for began := time.Now(); !a.hasNode() && time.Since(began) < limit; a.findNode() {
-		if _, err := os.Stat(devcluster.DefaultDir); err == nil {
+		if _, err := os.Stat(config.DevDir); err == nil {
 			limit = socketWait
 		}
 		select {

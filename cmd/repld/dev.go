@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"repld/internal/operate/config"
 	"repld/internal/operate/devcluster"
 )
 
@@ -40,7 +41,7 @@ data is kept for the next run. For production, use replctl init.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&o.Dir, "data", devcluster.DefaultDir,
+	cmd.Flags().StringVar(&o.Dir, "data", config.DevDir,
 		"`directory` for the data and logs of all nodes")
 	cmd.Flags().IntVar(&o.Port, "port", 7379,
 		fmt.Sprintf("`port` for clients; the nodes use the next %d", devcluster.ExtraPorts))

@@ -294,3 +294,6 @@ func (c *Config) Self() Peer {
 	}
 	return Peer{Name: c.Node, Addr: c.Announce, Mode: c.Mode}
 }
+
+// DevDir is the default directory of repld dev, where replctl looks for a node.
+const DevDir = "repld-dev"

@@ -33,9 +33,6 @@ type Options struct {
 	Out     io.Writer // receives the instructions and one line per event
 }
 
-// DefaultDir is the usual [Options.Dir], where replctl looks for a node.
-const DefaultDir = "repld-dev"
-
 const (
 	clusterName  = "dev"
 	pollInterval = 100 * time.Millisecond
