@@ -125,8 +125,10 @@ turn, unless --group selects one.`,
 					return err
 				}
 				return a.emit(out, func(w io.Writer) {
-					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %s, digest %s\n", out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
-						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds, plural.Count(out.Keys, "key"), out.Digest)
+					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %s, digest %s\n",
+						out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
+						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds,
+						plural.Count(out.Keys, "key"), out.Digest)
 				})
 			})
 		},

@@ -155,7 +155,8 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 		fmt.Fprintln(a.out, "EPOCH  LSN  TIME  KIND  EFFECT")
 	}
 	for _, g := range groups {
-		rep, err := wal.Verify(vfs.Default, filepath.Join(g, datadir.Log), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
+		rep, err := wal.Verify(vfs.Default, filepath.Join(g, datadir.Log),
+			wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
 		if len(rep.Problems) > 0 {
 			return &exitCodeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
 		}

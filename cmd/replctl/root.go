@@ -122,7 +122,9 @@ repld redis-server that runs in the current directory.
 		}
 		root.AddCommand(commands...)
 	}
-	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.userCmd(), a.nodeCmd(), a.groupCmd(), a.rebalanceCmd(), newReshardCmd(a), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd(), a.resourceCmd())
+	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.userCmd(), a.nodeCmd(), a.groupCmd(),
+		a.rebalanceCmd(), newReshardCmd(a), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd(),
+		a.resourceCmd())
 	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
 	task("Restart a node", a.mayStopCmd(), a.drainCmd(), a.waitCmd())

@@ -136,7 +136,8 @@ func TestVerifyArchiveAndState(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, what := range []string{folder, "file://" + folder} {
-		if out, _, code := replctl(t, "verify", what); code != exitOK || !strings.Contains(out, "shop/default") || !strings.Contains(out, "1 backup with") {
+		if out, _, code := replctl(t, "verify", what); code != exitOK ||
+			!strings.Contains(out, "shop/default") || !strings.Contains(out, "1 backup with") {
 			t.Fatalf("%s: exit %d\n%s", what, code, out)
 		}
 	}

@@ -45,8 +45,9 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *builder {
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	o.SetMembers(members)
-	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(shardrestore.Record{}), NewImporter: func(*Group) Importer { return noImport{} },
-		Identity: id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
+	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(shardrestore.Record{}),
+		NewImporter: func(*Group) Importer { return noImport{} },
+		Identity:    id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		ResidentMemory: func() (uint64, uint64) { return 0, 0 },
 		Load:           func() (int, admin.NodeLoad) { return 0, admin.NodeLoad{} }, CertificateExpiry: func() time.Time { return time.Time{} },
 	})

@@ -85,7 +85,8 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 			err = errors.Join(err, g.Close())
 		}
 	}()
-	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir, g.Path(datadir.Diverged), g.Path(datadir.Log), g.Path(datadir.Token)} {
+	for _, d := range []string{o.FS.PathJoin(o.Dir, datadir.Groups), g.dir,
+		g.Path(datadir.Diverged), g.Path(datadir.Log), g.Path(datadir.Token)} {
 		// Sync existing directories too: an earlier process may have crashed between creating one
 		// and syncing its parent.
 		if err := durable.MakeDir(o.FS, d); err != nil {

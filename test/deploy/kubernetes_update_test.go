@@ -132,7 +132,8 @@ func testUpgrade(t *testing.T, released string) (string, *writer) {
 	run(t, "cp", "-r", "../../deploy", dir)
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
 	w.verify(t, "the upgrade")
-	if images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}"); strings.Contains(images, ":"+versionOf(released)) {
+	images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}")
+	if strings.Contains(images, ":"+versionOf(released)) {
 		t.Errorf("the pods run %s", images)
 	}
 	return dir, w

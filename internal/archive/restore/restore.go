@@ -437,7 +437,9 @@ func (r *restorer) initLog(id datadir.Identity) error {
 	if r.partialFrame != nil {
 		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
 	}
-	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, datadir.Log), Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()}, Logger: r.Logger})
+	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, datadir.Log),
+		Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
+		Logger:   r.Logger})
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,13 @@ func logFS(fs vfs.FS) vfs.FS {
 // (LogOpener), and a damaged state is rebuilt (rebuild.go).
 func (s *Store) open() error {
 	o := &s.o
-	o.State.FS, o.State.Dir, o.State.OnFatal, o.State.OnMark, o.State.Logger = o.FS, s.Path(datadir.State), s.stateFailed, o.Marks.OnMark, o.Logger
+	o.State.FS, o.State.Dir = o.FS, s.Path(datadir.State)
+	o.State.OnFatal, o.State.OnMark = s.stateFailed, o.Marks.OnMark
+	o.State.Logger = o.Logger
 	s.State = newState(o.State, o.DrainTimeout)
-	o.Log.FS, o.Log.Dir, o.Log.Identity, o.Log.Logger = logFS(o.FS), s.Path(datadir.Log), wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}, o.Logger
+	o.Log.FS, o.Log.Dir = logFS(o.FS), s.Path(datadir.Log)
+	o.Log.Identity = wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}
+	o.Log.Logger = o.Logger
 	if err := s.finishRewind(); err != nil {
 		return err
 	}
@@ -68,7 +72,8 @@ func (s *Store) checkStateMatchesLog(at wal.Position) error {
 	}
 	reason := s.State.MissingReason()
 	if reason == "" {
-		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log", at, have, err, s.Path(datadir.State))
+		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log",
+			at, have, err, s.Path(datadir.State))
 	}
 	return s.rebuildState(errors.New(reason))
 }

@@ -81,7 +81,8 @@ func (s *Store) resetSnapshots() {
 		}
 	}
 	s.snapshots.m = snapshot.NewManager(snapshot.ManagerOptions{
-		FS: s.o.FS, Dir: s.Path(datadir.Checkpoints), Cluster: s.o.Cluster, Group: s.o.Group, Source: markingCheckpointer{checkpointer{s.State}},
+		FS: s.o.FS, Dir: s.Path(datadir.Checkpoints), Cluster: s.o.Cluster, Group: s.o.Group,
+		Source:   markingCheckpointer{checkpointer{s.State}},
 		LogStart: func() wal.LSN { return s.Log.Start().LSN }, Logger: s.o.Logger,
 	})
 }

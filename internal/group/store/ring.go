@@ -38,7 +38,9 @@ func (s *Store) openCheckpointRing() (err error) {
 	rate := cmp.Or(s.o.DigestRate, checkpointRate)
 	c := s.o.Checkpoints
 	s.Ring, err = snapshot.OpenRing(snapshot.RingOptions{
-		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path(datadir.State), Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State}, Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
+		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path(datadir.State),
+		Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State},
+		Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
 		Digest: func(ctx context.Context, dir string) (wal.Hash, int64, error) {
 			d, keys, err := kv.DigestDir(ctx, s.o.FS, dir, rate)
 			return d.Hash, keys, err

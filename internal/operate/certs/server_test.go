@@ -82,7 +82,8 @@ func TestServer(t *testing.T) {
 	}
 	pool.AddCert(ca[0])
 	good := func() *tls.Config { return &tls.Config{RootCAs: pool, ServerName: "a"} }
-	addr := echo(t, ServerOptions{Certificates: withoutCA(t, dir), Handshakes: NewHandshakes(connlimit.NewFDBudget(8)), Timeout: time.Second})
+	addr := echo(t, ServerOptions{Certificates: withoutCA(t, dir),
+		Handshakes: NewHandshakes(connlimit.NewFDBudget(8)), Timeout: time.Second})
 	var unauthenticated []net.Conn
 	for range 4 {
 		c, err := net.Dial("tcp", addr)

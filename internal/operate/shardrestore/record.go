@@ -98,7 +98,7 @@ func CheckSlots(record, space, group string) error {
 		return err
 	}
 	return fmt.Errorf("the archive holds group %s of slot space %q, not %s of %q; "+
-		"restore this group's own archive, or, if replctl init has written the configuration anew, "+
+		"restore this group's own archive, or, if replctl init has written a new configuration, "+
 		"set slot_space: %[2]q on every node", storedGroup, storedSpace, group, space)
 }
 

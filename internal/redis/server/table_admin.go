@@ -22,7 +22,8 @@ import (
 func allCommands() *commands.Table {
 	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.KeyCommands(), commands.ExpiryCommands(),
 		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.ScriptCommands(), commands.FunctionCommands(),
-		serverCommands(), saveCommands(), replicationCommands(), clusterCommands(), diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
+		serverCommands(), saveCommands(), replicationCommands(), clusterCommands(),
+		diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
 
 func connectionCommands() []*commands.Command {
