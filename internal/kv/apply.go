@@ -375,7 +375,6 @@ func (s *Store) lockApply() error {
 func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	repr, n := s.apply.sorter.Sort(b, g.n)
 	sorted := &repr[0] != &b[0]
-	s.keyFilter.addOps(repr[layout.BatchHeader:])
 	s.waste.RecordWrite(len(repr))
 	s.pacer.RecordWrite(len(repr))
 	for i := range g.counts.Each() {
@@ -397,6 +396,7 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 		// is visible; see flush. The snapshot preserves the versions that are visible until then.
 		defer s.db.NewSnapshot().Close()
 	}
+	defer s.tables.BeginCommit(repr[layout.BatchHeader:], g.end.LSN)()
 	s.empty.BeginCommit(layout.SetKeys(repr[layout.BatchHeader:]))
 	t := s.health.startStallTimer("commit", s.o.StallLimit)
 	err := s.db.Apply(batch, pebble.NoSync)

@@ -9,36 +9,28 @@ import (
 	"repld/internal/base/membudget"
 )
 
-// CacheBytes is divided into equal shares. The ReadCache gets as many as possible: it serves a hit
-// in a fraction of Pebble's time and spends no memory on neighboring keys. But the block cache must
-// hold the indexes and filters of all tables, or each lookup would read several blocks. As the
-// tables grow, it therefore takes shares from the ReadCache:
-//
-//	block cache   1   2   3   4
-//	ReadCache     5   3   2   1
-//	key filter    0   1   1   1   (a small state's filter is not counted)
+// CacheBytes is divided into equal shares. The ReadCache gets as many as possible: it serves all
+// types, in a fraction of Pebble's time, and spends no memory on neighboring rows. The others are
+// block shares. They hold the filters and indexes of the tables, without which a lookup would read
+// several blocks, and their number grows with these. What they leave is Pebble's block cache, which
+// serves the scans that the ReadCache cannot.
 const (
-	cacheShares    = 6
-	maxBlockShares = 4
+	cacheShares       = 6
+	maxBlockShares    = cacheShares - 1
+	maxMetadataShares = maxBlockShares - 1
 )
 
 func (o *Options) cacheShare() int64 { return o.CacheBytes / cacheShares }
 
-func readCacheShares(blockShares int64) int64 {
-	if blockShares == 1 {
-		return cacheShares - 1
-	}
-	return cacheShares - 1 - blockShares
-}
+func readCacheShares(blockShares int64) int64 { return cacheShares - blockShares }
 
-// blockSharesFor returns the shares for a block cache that has current shares and must hold the
-// given bytes of indexes and filters. It shrinks late, because each change empties the ReadCache.
+// blockSharesFor returns the block shares for the given bytes of filters and indexes, and for at
+// least two thirds of a share of other blocks. Their number falls late, because each change empties
+// the ReadCache.
 func (o *Options) blockSharesFor(metadata, current int64) int64 {
-	needed := min(1+metadata*3/2/max(o.cacheShare(), 1), maxBlockShares)
-	if needed > current || 4*metadata < (current-1)*o.cacheShare() {
-		return needed
-	}
-	return current
+	share := max(o.cacheShare(), 1)
+	needed := func(bytes int64) int64 { return min(1+(bytes+2*share/3)/share, maxBlockShares) }
+	return max(needed(metadata), min(needed(2*metadata), current))
 }
 
 // blockCache is a Pebble cache whose size can change.
@@ -46,19 +38,20 @@ type blockCache struct {
 	*pebble.Cache
 	share   int64
 	shares  int64
-	release func() // ends the reservation of the unused shares
+	release func() // ends the reservation of what Pebble must not use
 }
 
 func newBlockCache(o Options) *blockCache {
 	// Pebble charges memtables (active, recycled and queued) to its cache.
 	c := &blockCache{Cache: pebble.NewCache(maxBlockShares*o.cacheShare() + 2*o.MemTableBytes), share: o.cacheShare(), release: func() {}}
-	c.resize(1)
+	c.resize(1, 0)
 	return c
 }
 
-func (c *blockCache) resize(shares int64) {
+func (c *blockCache) resize(shares, metadata int64) {
 	c.release()
-	c.shares, c.release = shares, c.Reserve(int((maxBlockShares-shares)*c.share))
+	metadata = min(metadata, maxMetadataShares*c.share)
+	c.shares, c.release = shares, c.Reserve(int((maxBlockShares-shares)*c.share+metadata))
 }
 
 func (o *Options) metaCacheBytes() int64 {
@@ -95,10 +88,9 @@ type warmState struct {
 	current    atomic.Bool // no table was written since the last call
 }
 
-// Warm prepares the state for reads: it opens all tables, adapts the caches and the boundaries of
-// new tables to their size, and has the key filter built. A node calls it regularly in every role,
-// so that a standby is prepared when it is promoted. It does nothing if the tables have not
-// changed.
+// Warm prepares the state for reads: it opens all tables, loads their filters and indexes, and
+// adapts the boundaries of new tables to their size. A node calls it regularly in every role, so
+// that a standby is prepared when it is promoted. It does nothing if the tables have not changed.
 func (s *Store) Warm() error {
 	if s.warm.current.Swap(true) {
 		return nil
@@ -107,22 +99,24 @@ func (s *Store) Warm() error {
 		return err
 	}
 	defer s.release()
-	s.maintainKeyFilter()
 	tables, err := s.listTables()
 	if err != nil {
 		return err
 	}
-	var metadata int64
-	for _, t := range tables {
-		metadata += t.MetadataBytes
-	}
+	s.warm.Lock()
+	s.boundaries.Update(tables)
+	s.warm.Unlock()
+	return s.refreshTables()
+}
+
+// divideCache makes room for the given bytes of filters and indexes.
+func (s *Store) divideCache(metadata int64) {
 	s.warm.Lock()
 	defer s.warm.Unlock()
-	s.boundaries.Update(tables)
-	if shares := s.o.blockSharesFor(metadata, s.blocks.shares); shares != s.blocks.shares {
+	shares := s.o.blockSharesFor(metadata, s.blocks.shares)
+	if shares != s.blocks.shares {
 		s.readCache.Resize(readCacheShares(shares) * s.o.cacheShare())
-		s.blocks.resize(shares)
 		s.warm.charges.divide(&s.o, shares)
 	}
-	return nil
+	s.blocks.resize(shares, metadata)
 }

@@ -21,6 +21,8 @@ type changeTable struct {
 	seed    maphash.Seed
 	all     atomic.Uint64 // the last commit that may have changed any row
 	rows    [8192]atomic.Uint64
+	// Collections have entries of their own, so that writes to keys leave cached scans valid.
+	collections [8192]atomic.Uint64
 }
 
 func newChangeTable() *changeTable { return &changeTable{seed: maphash.MakeSeed()} }
@@ -34,8 +36,8 @@ func (c *changeTable) entry(row []byte) *atomic.Uint64 {
 	switch layout.RowClass(row[0]) {
 	case layout.RowKey, layout.RowOtherKey:
 	case layout.RowCollection:
-		_, name, _ := layout.SplitRowKey(row)
-		row = row[:len(row)-len(name)]
+		id, _, _ := layout.SplitRowKey(row)
+		return &c.collections[id%ID(len(c.collections))]
 	default:
 		return &c.rows[row[0]]
 	}
@@ -69,23 +71,26 @@ func (c *changeTable) changed(row []byte, version uint64) bool {
 }
 
 // BeginReads starts a sequence of reads that ReadsAreConsistent validates.
-func (v *ReadView) BeginReads() { v.since, v.conflict = v.s.changes.version(), false }
+func (v *ReadView) BeginReads() {
+	v.since, v.conflict = v.s.changes.version(), false
+	v.validates = v.snap == nil
+}
 
 // ReadsAreConsistent reports whether all reads since BeginReads have seen the same state. That is
-// always true of a view that was pinned before them.
+// always true of a view that was pinned before BeginReads.
 func (v *ReadView) ReadsAreConsistent() bool { return !v.conflict }
 
 // Pinned reports whether Pin has been called.
 func (v *ReadView) Pinned() bool { return v.snap != nil }
 
 // validate is called after row was read, or a scan that starts at row was opened.
-func (v *ReadView) validate(row []byte) {
-	v.conflict = v.conflict || v.snap == nil && v.s.changes.changed(row, v.since)
+func (r *stateReader) validate(row []byte) {
+	r.conflict = r.conflict || (r.validates && r.s.changes.changed(row, r.since))
 }
 
 // validateAll is called after a read that depends on all keys.
 func (v *ReadView) validateAll() {
-	v.conflict = v.conflict || v.snap == nil && v.s.changes.anyChanged(v.since)
+	v.conflict = v.conflict || (v.validates && v.s.changes.anyChanged(v.since))
 }
 
 // ChangeCounter returns a counter that increases with every commit and is odd during one. It is 0

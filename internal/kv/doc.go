@@ -48,13 +48,14 @@
 //	Txn ──────▶ 1. the record's changes
 //	            2. overlay       effects of the records in flight
 //	            3. meta cache    whether a key exists, and its TTL; no values
-//	ReadView ─▶ 4. read cache    entries that were read recently      ┐
-//	            5. write buffer  applied effects not yet in Pebble    │ stateReader.lookup
-//	            6. key filter    rules out most missing keys          │
-//	pinned ───▶ 7. Pebble        memtables, block cache, tables       ┘
+//	ReadView ─▶ 4. read cache    rows that were read recently         ┐
+//	            5. write buffer  applied effects not yet in Pebble    │ stateReader.readLatest
+//	            6. table reader  rows that are in no memtable         │
+//	            7. Pebble        memtables, block cache, tables       ┘
 //
 // Layers 1 to 3 belong to the evaluator and include what is not committed. The rows of collections
-// pass only layers 1, 2, 5 and 7.
+// skip layer 3, and scans also layer 6. A pinned view reads Pebble's snapshot instead for scans,
+// and for the rows that may have changed since.
 //
 // # Deleted rows
 //

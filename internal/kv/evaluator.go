@@ -48,6 +48,7 @@ func (s *Store) NewEvaluator() *Evaluator {
 	q := &Evaluator{s: s, overlay: newOverlay(), metaCache: cache.NewMetaCache(s.o.metaCacheBytes()), keys: s.keyCounts(), mapping: *s.mapping.Load(), next: ID(s.next.Load()), formatV2: s.formatV2.Load(), maxPointDeletes: defaultMaxPointDeletes}
 	q.work.init(q.formatV2)
 	q.txn.q, q.txn.size.t, q.reader.s = q, &q.txn, s
+	q.reader.hasMetaCache = true
 	q.version = byte(s.version.Load())
 	q.mayHaveRemoved = q.version >= layout.PositionVersion4
 	q.size.SizeStatus, q.size.err = s.SizeStatus()

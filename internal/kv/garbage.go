@@ -112,7 +112,7 @@ func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID,
 		if inFlight && !mark.deleted {
 			break
 		} else if !inFlight && !seen[id] {
-			if _, marked, err = q.reader.appendRow(row, nil); err != nil {
+			if _, marked, err = q.reader.readRow(row, nil); err != nil {
 				return nil, err
 			}
 		}

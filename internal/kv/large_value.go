@@ -175,7 +175,9 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 	if err != nil {
 		return &RowIterator{err: err}
 	}
-	return &RowIterator{reverse: reverse, prefixLen: head, sources: []rowSource{source}, positioned: make([]bool, 1), exhausted: make([]bool, 1)}
+	rowIter := &RowIterator{reverse: reverse, prefixLen: head}
+	rowIter.add(source)
+	return rowIter
 }
 
 // Lookup implements View.

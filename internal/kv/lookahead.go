@@ -99,10 +99,10 @@ func (l *Lookahead) Read() {
 	defer s.release()
 	var uncounted Miss // the evaluation will miss too
 	r.s, r.nonblocking, r.miss, l.version = s, true, &uncounted, s.changes.version()
+	r.hasMetaCache = true
 	for i := range l.keys {
 		k, spare := &l.keys[i], l.rows[len(l.rows):]
-		in, key := layout.SplitKeyRow(k.row)
-		e, present, err := r.lookup(in, key, &spare, k.part)
+		e, present, err := r.lookup(k.row, &spare, k.part)
 		if err != nil || len(l.rows)+len(e.Value) > maxLookaheadBytes {
 			return
 		}
@@ -122,7 +122,7 @@ func (l *Lookahead) Reset() {
 			l.wanted = lookaheadBatches
 		}
 		clear(b.keys)
-		*b = lookaheadBatch{keys: b.keys[:0], rows: b.rows[:0], reader: stateReader{metaRow: b.reader.metaRow}}
+		*b = lookaheadBatch{keys: b.keys[:0], rows: b.rows[:0]}
 		lookaheadBatchPool.Put(b)
 	}
 	*l = Lookahead{wanted: max(l.wanted-1, 0)}

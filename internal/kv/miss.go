@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/kv/layout"
 	"repld/internal/kv/nowait"
+	"repld/internal/kv/tables"
 )
 
 // ErrWouldBlock matches every *Miss.
@@ -37,8 +38,9 @@ type Miss struct {
 
 // missedRead is the first count rows of a range or, if count is 0, the row at rows.from.
 type missedRead struct {
-	rows  rowRange
-	count int
+	rows     rowRange
+	count    int
+	byPebble bool // a row that the tables.Reader has left to Pebble
 }
 
 // Error implements error.
@@ -52,8 +54,13 @@ func (m *Miss) addRow(row []byte) *Miss {
 	return m
 }
 
+func (m *Miss) addPebbleRow(row []byte) *Miss {
+	m.reads = append(m.reads, missedRead{rows: rowRange{from: bytes.Clone(row)}, byPebble: true})
+	return m
+}
+
 func (m *Miss) addRange(rows rowRange, read int) *Miss {
-	m.reads = append(m.reads, missedRead{rows, rangeGrowth * (read + 1)})
+	m.reads = append(m.reads, missedRead{rows: rows, count: rangeGrowth * (read + 1)})
 	return m
 }
 
@@ -64,7 +71,7 @@ func (m *Miss) AddKey(db int, key []byte) {
 		return
 	}
 	row := layout.AppendKeyRow(nil, mapping[db], key)
-	if !m.s.keyFilter.DefinitelyAbsent(row) && (len(m.reads) == 0 || !bytes.Equal(row, m.reads[0].rows.from)) {
+	if m.s.tables.MayExist(row) && (len(m.reads) == 0 || !bytes.Equal(row, m.reads[0].rows.from)) {
 		_ = m.addRow(row)
 	}
 }
@@ -102,11 +109,7 @@ func (s *Store) fetch(read missedRead) error {
 	}
 	defer s.release()
 	if read.count == 0 {
-		_, closer, err := seekRow(s.db, read.rows.from) // reads every block that Get reads
-		if err != nil {
-			return ignoreNotFound(err)
-		}
-		return closer.Close()
+		return s.fetchRow(read)
 	}
 	rows, err := s.blockingReader().openSource(read.rows)
 	if err != nil {
@@ -115,6 +118,19 @@ func (s *Store) fetch(read missedRead) error {
 	for rows.calls < read.count && rows.next() {
 	}
 	return rows.close()
+}
+
+func (s *Store) fetchRow(read missedRead) error {
+	if !read.byPebble && s.files.SeesPageCache() {
+		if found, outcome := s.blockingReader().readTable(read.rows.from); outcome != tables.Unknown {
+			return found.close()
+		}
+	}
+	_, closer, err := seekRow(s.db, read.rows.from) // reads every block that Get reads
+	if err != nil {
+		return ignoreNotFound(err)
+	}
+	return closer.Close()
 }
 
 // BeginNonblocking makes the view's reads fail with a *Miss instead of waiting for the disk.

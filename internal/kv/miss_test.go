@@ -77,7 +77,9 @@ func TestNonblockingReadOfOldVersion(t *testing.T) {
 
 func TestBlockShares(t *testing.T) {
 	o := Options{CacheBytes: cacheShares * 100}
-	for _, c := range []struct{ metadata, current, want int64 }{{0, 1, 1}, {60, 1, 1}, {70, 1, 2}, {60, 2, 2}, {20, 2, 1}, {1e6, 1, 4}, {0, 4, 1}} {
+	for _, c := range []struct{ metadata, current, want int64 }{
+		{0, 1, 1}, {30, 1, 1}, {40, 1, 2}, {30, 2, 2}, {10, 2, 1}, {1e6, 1, 5}, {0, 5, 1},
+	} {
 		if got := o.blockSharesFor(c.metadata, c.current); got != c.want {
 			t.Errorf("%+v: %d", c, got)
 		}

@@ -37,7 +37,7 @@ func newModelTest(t *testing.T, seed uint64, databases int) *modelTest {
 	w.history = map[wal.Position]model{{}: newModel(databases)}
 	w.s = w.open(w.fs)
 	w.q = w.s.NewEvaluator()
-	w.q.maxPointDeletes, w.q.s.keyFilter.minKeys = 8, 16
+	w.q.maxPointDeletes = 8
 	return w
 }
 

@@ -9,6 +9,7 @@ import (
 	"repld/internal/kv/compactions"
 	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/nowait"
+	"repld/internal/kv/tables"
 )
 
 const (
@@ -24,12 +25,13 @@ const (
 // pebbleSource is a rowSource that reads from Pebble. Its iterator covers one segment at a time:
 // the keys up to the next range that is known to be empty.
 type pebbleSource struct {
-	r     *stateReader
-	it    *pebble.Iterator
-	rows  rowRange
-	calls int // number of calls to next
-	value []byte
-	err   error // why next returned false; nil at the end of the range
+	r      *stateReader
+	it     *pebble.Iterator
+	rows   rowRange
+	filter tables.CollectionFilter
+	calls  int // number of calls to next
+	value  []byte
+	err    error // why next returned false; nil at the end of the range
 
 	empty      emptyranges.View  // zero in a clone
 	learns     bool              // the ranges that it finds empty are reported
@@ -54,7 +56,11 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 	s := &pebbleSource{r: r, rows: rows, learns: true, watchUntil: watchedSteps}
 	open := func(empty emptyranges.View) (err error) {
 		s.empty, s.rest = empty, emptyranges.Range{From: rows.from, To: rows.to}
-		s.it, err = r.source().NewIterWithContext(nowait.Context(), s.takeSegment().iterOptions())
+		o := s.takeSegment().iterOptions()
+		if id := rows.collection(); id != 0 {
+			o.PointKeyFilters = s.filter.Select(id)
+		}
+		s.it, err = r.source().NewIterWithContext(nowait.Context(), o)
 		return err
 	}
 	var err error
@@ -230,6 +236,8 @@ func (s *pebbleSource) passedKeys(onRow bool) emptyranges.Range {
 }
 
 func (s *pebbleSource) row() (key, value []byte, deleted bool) { return s.it.Key(), s.value, false }
+
+func (s *pebbleSource) failure() error { return s.err }
 
 func (s *pebbleSource) close() error {
 	s.r.s.recordSkipped(s.rows, s.skipped())

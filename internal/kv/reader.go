@@ -14,16 +14,21 @@ import (
 // stateReader reads the applied state for a ReadView or an Evaluator. All their calls into Pebble
 // pass through Get and openSource, so every kind of row can be read without blocking (R22).
 type stateReader struct {
-	s         *Store
-	snap      *pebble.Snapshot // nil for the latest state
-	snapEmpty emptyranges.View // the ranges that are empty in snap
+	s           *Store
+	snap        *pebble.Snapshot // nil for the latest state
+	snapEmpty   emptyranges.View // the ranges that are empty in snap
+	snapVersion uint64           // of the changeTable, before snap was taken
 
-	stripe      striped.Stripe // of its references to the store
-	searched    bool           // lookup has searched Pebble
-	metaRow     []byte         // buffer for lookup
-	nonblocking bool
-	readTables  bool  // see ReadTables
-	miss        *Miss // what nonblocking reads could not read; nil if they all succeeded
+	since     uint64 // version of the state at ReadView.BeginReads
+	validates bool   // the view was not pinned then
+	conflict  bool   // a read since then may have seen a later state
+
+	stripe       striped.Stripe // of its references to the store
+	searched     bool           // a read has searched the memtables or tables
+	hasMetaCache bool           // so the keys of which it needs no value stay out of the read cache
+	nonblocking  bool
+	readTables   bool  // see ReadTables
+	miss         *Miss // what nonblocking reads could not read; nil if they all succeeded
 }
 
 // pointReader is the point read of Pebble and of stateReader.
@@ -57,7 +62,7 @@ func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error
 		closer, err = nopCloser{}, closer.Close()
 	}
 	if errors.Is(err, ErrWouldBlock) {
-		return nil, nil, r.recordMiss().addRow(row)
+		return nil, nil, r.recordMiss().addPebbleRow(row)
 	}
 	return value, closer, err
 }

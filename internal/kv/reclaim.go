@@ -93,7 +93,6 @@ func (s *Store) listTables() (list []compactions.Table, err error) {
 				Range: compactions.Range{From: t.Smallest.UserKey, To: append(bytes.Clone(t.Largest.UserKey), 0)},
 				Level: level, Bottom: level == len(levels)-1, Bytes: int64(t.Size), Rows: int64(t.Properties.NumEntries),
 				Tombstones: int64(t.Properties.NumPointDeletions()), RangeDeletedBytes: int64(t.TableStats.RangeDeletionsBytesEstimate),
-				MetadataBytes: int64(t.Properties.IndexSize + t.Properties.FilterSize),
 			})
 		}
 	}

@@ -48,6 +48,7 @@ func TestReclaimDeletedKeys(t *testing.T) {
 				w.do(func(x *Txn) error { return x.Set(fmt.Append(nil, i), value, 0) })
 			}
 			flushed(t, s)
+			reclaim(t, s) // the sublevels of the load
 			before := s.Metrics()
 			w.do(c.remove)
 			reclaim(t, s)
@@ -142,5 +143,30 @@ func TestReadsPayForCompaction(t *testing.T) {
 	reclaim(t, s)
 	if after := s.Sublevels(); before != compactions.Sublevels/2 || after != 0 {
 		t.Errorf("%d sublevels without reads, %d after many", before, after)
+	}
+}
+
+func TestSublevelsAreCompactedAfterLoad(t *testing.T) {
+	s, c := openTest(t, Options{MemTableBytes: 8 << 20}), &frameBuilder{t: t}
+	value := make([]byte, 32<<10)
+	for range compactions.Sublevels / 2 {
+		write(t, s, c, func(x *Txn) (err error) {
+			for i := 0; i < 40 && err == nil; i++ {
+				_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(value)
+				err = x.Set(fmt.Append(nil, i), value, 0)
+			}
+			return err
+		})
+		flushed(t, s)
+	}
+	var sublevels [2]int // in the round that follows the writes, and in the next
+	for i := range sublevels {
+		if err := s.Reclaim(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		sublevels[i] = s.Sublevels()
+	}
+	if sublevels != [2]int{compactions.Sublevels / 2, 0} {
+		t.Errorf("sublevels: %v", sublevels)
 	}
 }

@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -16,64 +17,56 @@ type RowReader interface {
 	// Row returns the value of a row, or false if it does not exist. The value is valid until the
 	// next call.
 	Row(id ID, name []byte) (value []byte, ok bool, err error)
-	// ScanRows returns an iterator over the rows with names in [from, to). It does not see later
-	// writes, and must be closed.
+	// ScanRows returns an iterator over the rows with names in [from, to). It must be closed. In a
+	// Txn or a pinned view, it does not see later writes. Otherwise ReadsAreConsistent tells.
 	ScanRows(id ID, from, to []byte, reverse bool) *RowIterator
 }
 
 // RowIterator merges rows from several sources; newer versions hide older ones. It is initially
 // positioned before the first row.
 type RowIterator struct {
-	sources    []rowSource // the newest first
-	positioned []bool      // per source: it is on a row that was not returned yet
-	exhausted  []bool
-	reverse    bool
-	prefixLen  int // bytes before the name
-	key        []byte
-	value      []byte
-	err        error
-	store      *Store         // holds a reference until Close; nil if Pebble is not a source
-	stripe     striped.Stripe // of that reference
-	unapplied  int            // number of sources before those of the write buffer
-	buffered   int            // rows skipped because of deletions in the write buffer
-	cost       *Cost
+	sources   []mergeInput // the newest first
+	sourceBuf [3]mergeInput
+	reverse   bool
+	prefixLen int // bytes before the name
+	key       []byte
+	value     []byte
+	err       error
+	store     *Store         // holds a reference until Close; nil if Pebble is not a source
+	stripe    striped.Stripe // of that reference
+	unapplied int            // number of sources before those of the write buffer
+	buffered  int            // rows skipped because of deletions in the write buffer
+	cost      *Cost
+}
+
+// mergeInput is a source and its current row.
+type mergeInput struct {
+	rowSource
+	key, value []byte
+	deleted    bool
+	positioned bool // the row was not returned yet
+	ended      bool
+}
+
+func (it *RowIterator) add(s rowSource) {
+	if it.sources == nil {
+		it.sources = it.sourceBuf[:0]
+	}
+	it.sources = append(it.sources, mergeInput{rowSource: s})
 }
 
 // Next advances to the next row. It returns false at the end or after an error.
 func (it *RowIterator) Next() bool {
 	for it.err == nil {
-		best := -1
-		for i, s := range it.sources {
-			if !it.positioned[i] && !it.exhausted[i] {
-				it.positioned[i] = s.next()
-				it.exhausted[i] = !it.positioned[i]
-				if p, ok := s.(*pebbleSource); ok && p.err != nil {
-					it.err = p.err
-					return false
-				}
-			}
-			if !it.positioned[i] {
-				continue
-			}
-			if best < 0 || it.before(i, best) {
-				best = i
-			}
-		}
+		best := it.nextSource()
 		if best < 0 {
 			return false
 		}
-		key, value, deleted := it.sources[best].row()
-		for i, s := range it.sources { // skip older versions
-			if it.positioned[i] && i != best {
-				if other, _, _ := s.row(); bytes.Equal(other, key) {
-					it.positioned[i] = false
-				}
-			}
-		}
-		it.positioned[best] = false // advance on the next call, so that the row stays valid
-		if !deleted {
-			it.key, it.value = key, value
-			it.cost.add(key, value)
+		s := &it.sources[best]
+		s.positioned = false // advance on the next call, so that the row stays valid
+		if !s.deleted {
+			it.key, it.value = s.key, s.value
+			it.cost.add(s.key, s.value)
 			return true
 		}
 		if best >= it.unapplied {
@@ -83,14 +76,35 @@ func (it *RowIterator) Next() bool {
 	return false
 }
 
-// before reports whether source i precedes source j in iteration order.
-func (it *RowIterator) before(i, j int) bool {
-	a, _, _ := it.sources[i].row()
-	b, _, _ := it.sources[j].row()
-	if it.reverse {
-		return bytes.Compare(a, b) > 0
+// nextSource returns the source with the newest version of the next row, or -1. It discards the
+// older versions that it meets.
+func (it *RowIterator) nextSource() int {
+	best := -1
+	for i := range it.sources {
+		s := &it.sources[i]
+		switch {
+		case s.ended:
+			continue
+		case s.positioned:
+		case s.next():
+			s.key, s.value, s.deleted = s.row()
+			s.positioned = true
+		default:
+			s.ended = true
+			if it.err = s.failure(); it.err != nil {
+				return -1
+			}
+			continue
+		}
+		if best < 0 {
+			best = i
+		} else if order := bytes.Compare(s.key, it.sources[best].key); order == 0 {
+			s.positioned = false
+		} else if (order > 0) == it.reverse {
+			best = i
+		}
 	}
-	return bytes.Compare(a, b) < 0
+	return best
 }
 
 // Name returns the row's name. It is valid until the next call to Next or Close.
@@ -101,8 +115,8 @@ func (it *RowIterator) Value() []byte { return it.value }
 
 // Close releases the iterator and returns the error that ended the iteration, if any.
 func (it *RowIterator) Close() error {
-	for _, s := range it.sources {
-		if err := s.close(); it.err == nil {
+	for i := range it.sources {
+		if err := it.sources[i].close(); it.err == nil {
 			it.err = err
 		}
 	}
@@ -115,32 +129,45 @@ func (it *RowIterator) Close() error {
 	return it.err
 }
 
-// scan iterates over the applied state, overlaid with the trees in over (newest first).
+// scan iterates over the applied state, overlaid with the trees in over (newest first). A
+// view can validate a range within one collection, or within one class other than keys.
 func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterator {
-	s, it := r.s, &RowIterator{reverse: rows.reverse, prefixLen: head}
-	if it.err = s.acquireOn(r.stripe); it.err != nil {
+	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
+	if it.err = r.s.health.err(); it.err != nil {
 		return it
 	}
-	it.store, it.stripe = s, r.stripe
 	it.addTrees(rows, over)
-	if it.unapplied = len(it.sources); r.snap == nil {
-		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
-		it.addTrees(rows, s.buffer.rowSnapshots())
+	it.unapplied = len(it.sources)
+	if cached := r.openCachedScan(rows); cached != nil {
+		it.add(cached)
+		r.validate(rows.from)
+	} else {
+		it.addState(r, rows)
 	}
-	base, err := r.openSource(rows)
-	if err != nil {
-		it.err = err
-		return it
-	}
-	it.sources = append(it.sources, base)
-	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
+}
+
+// addState adds the write buffer and Pebble as sources.
+func (it *RowIterator) addState(r *stateReader, rows rowRange) {
+	if it.err = r.s.acquireOn(r.stripe); it.err != nil {
+		return
+	}
+	it.store, it.stripe = r.s, r.stripe
+	if r.snap == nil {
+		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
+		it.addTrees(rows, r.s.buffer.rowSnapshots())
+	}
+	var base *pebbleSource
+	if base, it.err = r.openSource(rows); it.err == nil {
+		it.add(base)
+	}
+	r.validate(rows.from)
 }
 
 func (it *RowIterator) addTrees(rows rowRange, trees []*rowTree) {
 	for _, tree := range trees {
 		if tree != nil && tree.Len() > 0 {
-			it.sources = append(it.sources, newTreeSource(tree, rows))
+			it.add(newTreeSource(tree, rows))
 		}
 	}
 }
@@ -148,18 +175,11 @@ func (it *RowIterator) addTrees(rows rowRange, trees []*rowTree) {
 // collectionRange returns the key range for a collection's rows with names in [from, to), and the
 // length of the key prefix before the name.
 func collectionRange(id ID, from, to []byte, reverse bool) (rowRange, int) {
-	lower := layout.AppendRowKey(nil, id, from)
-	return rowRange{from: lower, to: layout.AppendRowKey(nil, id, to), reverse: reverse}, len(lower) - len(from)
-}
-
-// appendRow appends the value of a row to buf.
-func (r *stateReader) appendRow(key, buf []byte) (value []byte, ok bool, err error) {
-	if r.snap == nil {
-		if value, present, known := r.s.buffer.get(key, buf); known {
-			return value, present, nil
-		}
-	}
-	return pebbleRow(r, key, buf)
+	const maxPrefix = layout.RowHead + 9
+	b := layout.AppendRowKey(make([]byte, 0, 2*maxPrefix+len(from)+len(to)), id, from)
+	n := len(b)
+	b = layout.AppendRowKey(b, id, to)
+	return rowRange{from: b[:n:n], to: slices.Clip(b[n:]), reverse: reverse}, n - len(from)
 }
 
 func pebbleRow(r pointReader, key, buf []byte) ([]byte, bool, error) {
@@ -172,13 +192,6 @@ func pebbleRow(r pointReader, key, buf []byte) ([]byte, bool, error) {
 	}
 	buf = append(buf, b...)
 	return buf, true, closeRead(closer)
-}
-
-// scan is [stateReader.scan] for a range within one collection or one class other than keys.
-func (v *ReadView) scan(rows rowRange, head int) *RowIterator {
-	it := v.stateReader.scan(rows, head)
-	v.validate(rows.from)
-	return it
 }
 
 // Row implements Rows.
@@ -206,11 +219,14 @@ type RowFilter interface {
 
 // NewRowIterator returns an iterator over the rows of f.
 func NewRowIterator(f RowFilter) *RowIterator {
-	return &RowIterator{sources: []rowSource{filterSource{f}}, positioned: []bool{false}, exhausted: []bool{false}}
+	it := new(RowIterator)
+	it.add(filterSource{f})
+	return it
 }
 
 type filterSource struct{ f RowFilter }
 
 func (s filterSource) next() bool                             { return s.f.Next() }
 func (s filterSource) row() (key, value []byte, deleted bool) { return s.f.Name(), s.f.Value(), false }
+func (s filterSource) failure() error                         { return nil } // close reports it
 func (s filterSource) close() error                           { return s.f.Close() }

@@ -40,11 +40,23 @@ type rowRange struct {
 	reverse  bool
 }
 
+// collection returns the collection within which the range lies, or 0.
+func (r rowRange) collection() ID {
+	id, name, ok := layout.SplitRowKey(r.from)
+	prefix := r.from[:len(r.from)-len(name)]
+	if !ok || layout.RowClass(prefix[0]) != layout.RowCollection || !bytes.HasPrefix(r.to, prefix) {
+		return 0
+	}
+	return id
+}
+
 // rowSource is one input of a RowIterator.
 type rowSource interface {
 	// next advances to the next row. It returns false at the end or after an error.
 	next() bool
 	row() (key, value []byte, deleted bool)
+	// failure returns why next has returned false, or nil at the end.
+	failure() error
 	close() error
 }
 
@@ -107,5 +119,7 @@ func (s *treeSource) row() (key, value []byte, deleted bool) {
 	r := &s.batch[s.at]
 	return r.key, r.value, r.deleted
 }
+
+func (s *treeSource) failure() error { return nil }
 
 func (s *treeSource) close() error { return nil }

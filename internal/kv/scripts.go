@@ -24,7 +24,7 @@ func (v *ReadView) getRaw(row []byte) (value []byte, ok bool, err error) {
 	if v.err != nil {
 		return nil, false, v.err
 	}
-	v.row, ok, err = v.appendRow(row, v.row[:0])
+	v.row, ok, err = v.readRow(row, v.row[:0])
 	v.validate(row)
 	return slices.Clip(v.row), ok, err
 }

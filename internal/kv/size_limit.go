@@ -79,7 +79,7 @@ func (s *Store) SizeStatus() (SizeStatus, error) {
 type getRowFunc func(row []byte) (value []byte, ok bool, err error)
 
 func (s *Store) appliedRow(row []byte) ([]byte, bool, error) {
-	return s.blockingReader().appendRow(row, nil)
+	return s.blockingReader().readRow(row, nil)
 }
 
 func readSizeStatus(get getRowFunc) (s SizeStatus, err error) {

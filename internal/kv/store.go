@@ -68,7 +68,7 @@ type Store struct {
 	views     sync.Pool                     // of *ReadView
 
 	blocks          *blockCache
-	keyFilter       keyFilter
+	tables          *tableReader
 	warm            warmState
 	misses          atomic.Uint64 // see Metrics
 	blockingRecords atomic.Uint64
@@ -112,7 +112,7 @@ func Open(o Options) (*Store, error) {
 	disk, watch := h.withDiskChecks(o.FS)
 	s := &Store{
 		o: o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
-		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()), keyFilter: keyFilter{minKeys: filterMinKeys},
+		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()),
 		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}
 	defer s.blocks.Unref() // Pebble takes its own reference
@@ -135,6 +135,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.warm.charges = newCacheCharges(&o)
+	go s.keepTablesFresh()
 	return s, nil
 }
 
@@ -231,6 +232,7 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 	}
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
+	s.tables = s.newTableReader()
 	p.Cache, p.Experimental.CompactionScheduler = s.blocks.Cache, s.compactions
 	p.Experimental.SpanPolicyFunc = func(from []byte) (pebble.SpanPolicy, []byte, error) {
 		return pebble.SpanPolicy{}, s.boundaries.After(from), nil
@@ -241,10 +243,13 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 		if i.Err == nil {
 			s.compactions.Resume()
 			s.waste.RecordFlush()
+			s.tables.wantRefresh()
 			s.tablesChanged()
 		}
 	}
 	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
+	// Pebble reports the end of a compaction before it lists the new tables.
+	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { s.tables.wantRefresh() }
 	p.FS = fatalSyncFS{FS: s.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
 		return s.pacer.Pause(worked, s.Sublevels)
 	}}
@@ -306,6 +311,7 @@ func (s *Store) Close() error {
 	if s.health.err() != nil {
 		limit = s.o.StallLimit
 	}
+	s.tables.stop()
 	s.refs.Close()
 	if n := s.refs.Wait(limit); n > 0 {
 		return errors.Join(fmt.Errorf("close state: %w: %d users", ErrBusy, n), s.health.err())

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 
 	"repld/internal/kv/compactions"
+	"repld/internal/kv/tables"
 )
 
 // stateFormat pins Pebble's format version, so that a Pebble upgrade does not change it. Raise it
@@ -39,11 +40,12 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 	}
 	p.CompactionConcurrencyRange = func() (int, int) { return 1, min(max(2, runtime.NumCPU()/2), 8) }
 	for i := range p.Levels {
-		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		p.Levels[i].FilterPolicy = tables.FilterPolicy
 		p.Levels[i].IndexBlockSize = 4 << 10
 	}
-	p.Levels[0].IndexBlockSize = 64 << 10                          // one index block per table
-	p.Levels[len(p.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // Pebble would not consult it
+	p.Levels[0].IndexBlockSize = 64 << 10             // one index block per table
+	p.Levels[0].FilterPolicy = bloom.FilterPolicy(16) // a read asks one filter for each sublevel
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, tables.NewCollectionsCollector)
 	// By default a long scan reopens its table, which would bypass package nowait.
 	p.Local.ReadaheadConfig = objstorageprovider.NewReadaheadConfig()
 	p.Local.ReadaheadConfig.Set(objstorageprovider.FadviseSequential, objstorageprovider.SysReadahead)

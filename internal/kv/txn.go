@@ -262,9 +262,8 @@ func (t *Txn) readApplied(row []byte, h cache.Hash, buf *[]byte, part lookupPart
 		return Entry{}, false, t.fail(err)
 	}
 	defer t.q.s.release()
-	in, key := layout.SplitKeyRow(row)
 	t.q.reader.searched = false
-	e, present, err := t.q.reader.lookup(in, key, buf, part)
+	e, present, err := t.q.reader.lookup(row, buf, part)
 	if t.q.reader.searched && t.lookahead != nil {
 		t.lookahead.wanted = lookaheadBatches
 	}

@@ -78,7 +78,7 @@ func (t *Txn) getRaw(row []byte) (value []byte, ok bool, err error) {
 		return nil, false, t.fail(err)
 	}
 	defer t.q.s.release()
-	if t.rowValue, ok, err = t.q.reader.appendRow(row, t.rowValue[:0]); err != nil {
+	if t.rowValue, ok, err = t.q.reader.readRow(row, t.rowValue[:0]); err != nil {
 		if scripts { // callers cache what they learn about scripts and settings
 			return nil, false, t.fail(err)
 		}
@@ -147,7 +147,6 @@ func (t *Txn) deleteRaw(row []byte) error {
 func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
 	it.addTrees(rows, trees)
-	it.positioned, it.exhausted = make([]bool, len(it.sources)), make([]bool, len(it.sources))
 	return it
 }
 

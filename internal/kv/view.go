@@ -24,9 +24,6 @@ type ReadView struct {
 	value   []byte            // the value that Get returned last
 	row     []byte            // the value that Row returned last
 
-	since    uint64 // version of the state at BeginReads
-	conflict bool   // a read since then may have seen a later state
-
 	renewals ttlRenewals // not applied when the view was opened
 	scripts  *ScriptsVersion
 }
@@ -77,6 +74,7 @@ func (v *ReadView) Pin() error {
 	if v.err != nil || v.snap != nil {
 		return v.err
 	}
+	v.snapVersion = v.s.changes.version()
 	if err := v.s.drainBuffer(); err != nil {
 		return err
 	}
@@ -123,7 +121,7 @@ func (v *ReadView) lookupLive(key []byte, part lookupPart) (Entry, bool, error) 
 			return Entry{}, false, err
 		}
 		v.key = layout.AppendKeyRow(v.key[:0], in, key)
-		e, ok, err := v.lookup(in, key, &v.value, part)
+		e, ok, err := v.lookup(v.key, &v.value, part)
 		v.validate(v.key)
 		switch {
 		case err == nil && v.mappingChanged():
@@ -145,6 +143,7 @@ func (v *ReadView) Len() (int64, error) {
 	case err != nil:
 		return 0, err
 	case v.snap != nil:
+		v.validateAll()
 		return readKeyCount(&v.stateReader, in)
 	}
 	n := v.s.keys[in].Load()

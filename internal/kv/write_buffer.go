@@ -55,9 +55,10 @@ const (
 type stage struct {
 	buf    []byte // space for the batch header, then operations in LSN order
 	index  []uint64
-	after  applyBatch // the state after the operations; protected by Store.apply
-	rows   *rowTree   // collection rows in key order; nil if there are none
-	sorted int        // length of the part of buf that rows reflects
+	after  applyBatch  // the state after the operations; protected by Store.apply
+	rows   *rowTree    // collection rows in key order; nil if there are none
+	sorted int         // length of the part of buf that rows reflects
+	swept  map[ID]bool // the collections that it deletes as a range
 }
 
 func newWriteBuffer(bytes int) *writeBuffer {
@@ -72,7 +73,11 @@ func newStage(operations int) *stage {
 	for slots < 2*operations {
 		slots *= 2
 	}
-	return &stage{buf: make([]byte, layout.BatchHeader), index: make([]uint64, slots)}
+	return &stage{
+		buf:   make([]byte, layout.BatchHeader),
+		index: make([]uint64, slots),
+		swept: map[ID]bool{},
+	}
 }
 
 // shouldBuffer reports whether ops should be buffered. They go directly to Pebble if they are a
@@ -105,6 +110,9 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 		hash := maphash.Bytes(g.seed, op.Key)
 		*st.findSlot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
 		rest = next
+	}
+	for _, id := range after.swept {
+		st.swept[id] = true
 	}
 	if g.mu.scanned && len(st.buf)-st.sorted > maxUnsortedBytes {
 		g.updateTree(st)
@@ -200,6 +208,18 @@ func (g *writeBuffer) get(row, buf []byte) (value []byte, present, known bool) {
 	return buf, false, false
 }
 
+// awaitsSweep reports whether row belongs to a collection whose range deletion is buffered. Its
+// rows can be read until the drain, but must not be cached beyond it.
+func (g *writeBuffer) awaitsSweep(row []byte) bool {
+	if layout.RowClass(row[0]) != layout.RowCollection || !g.nonEmpty.Load() {
+		return false
+	}
+	id, _, _ := layout.SplitRowKey(row)
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return g.mu.fills.swept[id] || (g.mu.drains != nil && g.mu.drains.swept[id])
+}
+
 // rotate switches to the other stage and returns the previous one, which the caller must drain. No
 // drain may be in progress.
 func (g *writeBuffer) rotate() *stage {
@@ -238,6 +258,7 @@ func (g *writeBuffer) finishDrain(buf []byte) {
 	g.mu.drains = nil
 	st.buf = append(buf[:0], make([]byte, layout.BatchHeader)...)
 	clear(st.index)
+	clear(st.swept)
 	st.after, st.rows, st.sorted = applyBatch{}, nil, 0
 	g.nonEmpty.Store(len(g.mu.fills.buf) > layout.BatchHeader)
 	close(g.drained)

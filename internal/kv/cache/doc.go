@@ -1,3 +1,3 @@
-// Package cache provides the in-memory caches of a state. [ReadCache] holds recently read values.
-// [MetaCache] and [KeyFilter] avoid Pebble lookups while writes are evaluated.
+// Package cache provides the in-memory caches of a state. [ReadCache] holds recently read rows and
+// scans. [MetaCache] avoids lookups while writes are evaluated.
 package cache

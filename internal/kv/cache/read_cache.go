@@ -1,7 +1,6 @@
 package cache
 
 import (
-	"encoding/binary"
 	"hash/maphash"
 	"runtime"
 	"sync"
@@ -10,20 +9,23 @@ import (
 	"repld/internal/kv/layout"
 )
 
-// ReadCache caches the current values of recently read keys, replacing a search of every Pebble
-// memtable and level with one lookup. A hit always returns the value as of the latest visible
-// commit. Three rules ensure this:
+// ReadCache caches the meta rows and collection rows that were read recently, or their absence.
+// That replaces a search of every memtable and level with one lookup. A hit always returns the row
+// as of the latest visible commit. Three rules ensure this:
 //
 //   - The applier calls BeginCommit before a commit becomes visible, and EndCommit afterwards. The
 //     first makes the version odd and invalidates the keys that the commit changes. If the commit
 //     cannot fail, it updates the cached keys instead, whose new values stay hidden until the end.
 //   - A reader calls Version before it reads Pebble. Put caches the result only if that version is
 //     even and still current, which it checks under the lock that invalidation takes.
-//   - Only reads of the latest state use the cache. Pinned views do not.
+//   - Only reads of the latest state fill the cache.
 //
-// Entries are stored in ring buffers, evicted in FIFO order, and indexed by key hash. A key has at
-// most one live entry. The memory is outside the Go heap, where it would need a fifth more as
-// headroom. Rings and indexes are used from their start, so an unused part costs nothing.
+// It also holds the results of scans, which their reader validates; see [ReadCache.PutScan].
+//
+// Entries are stored in ring buffers, and indexed by key hash. They are evicted in FIFO order,
+// unless they are read shortly before. A key has at most one live entry. The memory is outside the
+// Go heap, where it would need headroom. Rings and indexes are used from their start, so an unused
+// part costs nothing.
 type ReadCache struct {
 	seed    maphash.Seed
 	version atomic.Uint64 // incremented by BeginCommit and EndCommit, so odd during a commit
@@ -40,6 +42,10 @@ const (
 	// An entry may take at most 1/readCacheEntryDivisor of a ring, so that large values do not
 	// evict everything else.
 	readCacheEntryDivisor = 64
+	// A hit in the oldest 1/readCacheRenewalDivisor of a full ring moves the entry to the head.
+	readCacheRenewalDivisor = 8
+	// Collections whose IDs are equal modulo sweepClasses lose their entries together.
+	sweepClasses = 128
 )
 
 type readCacheShard struct {
@@ -50,6 +56,9 @@ type readCacheShard struct {
 	head uint64
 	// Bytes of ring that were written before the last reset. They stay resident.
 	touched int
+	// The head when a collection of the class was last deleted as a range. Its rows before that
+	// offset are invalid.
+	swept [sweepClasses]uint64
 }
 
 // readCacheBucket fills two adjacent cache lines. At 75% load, one key in a hundred finds its
@@ -156,110 +165,80 @@ func (s *readCacheShard) resident() int {
 func (s *readCacheShard) reset() {
 	s.touched = s.resident()
 	s.index.reset()
+	clear(s.swept[:])
 	s.head = uint64(len(s.ring))
 }
 
-func (c *ReadCache) find(in layout.KeyspaceID, key []byte) (s *readCacheShard, hash uint64) {
-	hash = in.Salt(maphash.Bytes(c.seed, key))
+func (c *ReadCache) find(key []byte) (s *readCacheShard, hash uint64) {
+	hash = maphash.Bytes(c.seed, key)
 	return &c.shards[hash%readCacheShards], hash
 }
 
-// readCacheEntry is a decoded ring entry. Its encoding is:
-//
-//	uvarint  4 × key length, + 1 if it expires, + 2 unless it is a string in keyspace 0
-//	uvarint  value length
-//	u64      expiry time, if it expires
-//	u8       type + 8 × keyspace, unless it is a string in keyspace 0
-//	bytes    key, then value
-type readCacheEntry struct {
-	key, value []byte
-	typ        layout.Type
-	space      layout.KeyspaceID
-	expireAt   int64
-	size       int // total encoded size
+// Admits reports whether a row is of a class that the cache keeps up to date.
+func Admits(row []byte) bool {
+	class := layout.RowClass(row[0])
+	return class == layout.RowKey || class == layout.RowOtherKey || class == layout.RowCollection
 }
 
-// entry returns the entry of a slot, or false if it has been overwritten. The shard must be locked.
-func (s *readCacheShard) entry(slot readCacheSlot) (e readCacheEntry, ok bool) {
-	if slot == 0 || s.head-slot.offset() > uint64(len(s.ring)) {
-		return e, false
-	}
-	b := s.ring[slot.offset()%uint64(len(s.ring)):]
-	k, n := binary.Uvarint(b)
-	v, m := binary.Uvarint(b[n:])
-	n += m
-	if k%2 == 1 {
-		e.expireAt = int64(binary.LittleEndian.Uint64(b[n:]))
-		n += 8
-	}
-	e.typ = layout.TypeString
-	if k&2 != 0 {
-		e.typ, e.space = layout.Type(b[n]%8), layout.KeyspaceID(b[n]/8)
-		n++
-	}
-	k = k/4 + uint64(n)
-	e.size = int(k + v)
-	e.key, e.value = b[n:k], b[k:e.size]
-	return e, true
-}
-
-// lookup returns the slot and entry of key. The slot is nil if key is not cached. The shard must be
-// locked.
-func (s *readCacheShard) lookup(in layout.KeyspaceID, key []byte, hash uint64) (slot *readCacheSlot, e readCacheEntry) {
-	b := s.index.bucket(hash)
-	for i := range b {
-		if !b[i].mayMatch(hash) {
-			continue
-		}
-		var ok bool
-		if e, ok = s.entry(b[i]); ok && e.space == in && string(e.key) == string(key) {
-			return &b[i], e
-		}
-	}
-	return nil, e
-}
-
-// Get returns the cached entry of key, with its value appended to buf. known is false on a miss.
-func (c *ReadCache) Get(in layout.KeyspaceID, key, buf []byte) (e layout.Entry, known bool) {
+// Get appends the cached value of a row or a scan to buf. known is false on a miss.
+func (c *ReadCache) Get(key, buf []byte) (value []byte, present, known bool) {
 	if c == nil || !c.used.Load() {
-		return layout.Entry{}, false
+		return buf, false, false
 	}
-	s, hash := c.find(in, key)
+	s, hash := c.find(key)
 	s.Lock()
 	defer s.Unlock()
-	slot, kept := s.lookup(in, key, hash)
+	slot, kept := s.lookup(key, hash)
 	if slot == nil || slot.hidden(c.version.Load()) {
-		return layout.Entry{}, false
+		return buf, false, false
 	}
-	e = layout.Entry{Type: kept.typ, Value: append(buf, kept.value...), ExpireAt: kept.expireAt}
-	if e.Type != layout.TypeString {
-		_ = e.ParseCollectionHeader(e.Value) // validated before it was cached
+	value = append(buf, kept.value...)
+	if s.evictsSoon(*slot) {
+		*slot = 0
+		s.write(slot, hash, 0, readCacheEntry{key, value[len(buf):], kept.present})
 	}
-	return e, true
+	return value, kept.present, true
 }
 
-// Put caches the entry of key. version must have been obtained before the entry was read.
-func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, version uint64) {
-	if c == nil || version%2 != 0 {
+// Put caches a row that [Admits] accepts, or its absence. version must have been obtained before
+// the row was read.
+func (c *ReadCache) Put(row, value []byte, present bool, version uint64) {
+	if version%2 == 0 {
+		c.put(readCacheEntry{row, value, present}, func() bool { return c.version.Load() == version })
+	}
+}
+
+// ScanKeyPrefix is the first byte of the key of a scan. No row begins with it.
+const ScanKeyPrefix = 0xff
+
+// PutScan caches the result of a scan. No commit invalidates it, so the result must say from which
+// state it is.
+func (c *ReadCache) PutScan(key, result []byte) {
+	c.put(readCacheEntry{key, result, true}, func() bool { return true })
+}
+
+// put adds an entry if current, which it calls with the shard locked, returns true.
+func (c *ReadCache) put(e readCacheEntry, current func() bool) {
+	if c == nil {
 		return
 	}
-	s, hash := c.find(in, key)
+	s, hash := c.find(e.key)
 	s.Lock()
 	defer s.Unlock()
-	if !s.fits(key, e) {
+	if !s.fits(e) {
 		return
 	}
 	if !c.used.Load() {
 		c.used.Store(true)
 	}
-	if c.version.Load() != version {
+	if !current() {
 		return
 	}
-	to, _ := s.lookup(in, key, hash) // another reader may have added it
+	to, _ := s.lookup(e.key, hash) // another reader may have added it
 	if to == nil {
 		s.index.grow(func(slot readCacheSlot) (uint64, bool) {
 			kept, ok := s.entry(slot)
-			_, hash := c.find(kept.space, kept.key)
+			_, hash := c.find(kept.key)
 			return hash, ok
 		})
 		b := s.index.bucket(hash)
@@ -270,51 +249,7 @@ func (c *ReadCache) Put(in layout.KeyspaceID, key []byte, e layout.Entry, versio
 			}
 		}
 	}
-	s.write(to, hash, 0, in, key, e)
-}
-
-func (s *readCacheShard) fits(key []byte, e layout.Entry) bool {
-	return len(key)+len(e.Value) <= len(s.ring)/readCacheEntryDivisor
-}
-
-// write stores an entry in the ring and points slot at it. It overwrites the slot's previous entry
-// if the size is the same, so that keys competing for a full bucket do not evict others. The shard
-// must be locked.
-func (s *readCacheShard) write(slot *readCacheSlot, hash, version uint64, in layout.KeyspaceID, key []byte, e layout.Entry) {
-	var buf [2*binary.MaxVarintLen64 + 9]byte
-	head := binary.AppendUvarint(buf[:0], 4*uint64(len(key)))
-	if e.ExpireAt != 0 {
-		head[0]++
-	}
-	plain := e.Type == layout.TypeString && in == 0
-	if !plain {
-		head[0] += 2
-	}
-	head = binary.AppendUvarint(head, uint64(len(e.Value)))
-	if e.ExpireAt != 0 {
-		head = binary.LittleEndian.AppendUint64(head, uint64(e.ExpireAt))
-	}
-	if !plain {
-		head = append(head, byte(e.Type)+8*byte(in))
-	}
-	n, size := uint64(len(s.ring)), len(head)+len(key)+len(e.Value)
-	at := slot.offset()
-	if old, ok := s.entry(*slot); !ok || old.size != size {
-		if rest := n - s.head%n; rest < uint64(size) {
-			s.head += rest
-		}
-		if s.head >= readCacheOffsets-n { // the offset would overflow, so empty the shard
-			clear(s.index.buckets) // keeps its size, because slot points into it
-			s.head = n
-		}
-		at = s.head
-		s.head += uint64(size)
-	}
-	*slot = newReadCacheSlot(hash, version, at)
-	w := s.ring[at%n:]
-	w = w[copy(w, head):]
-	w = w[copy(w, key):]
-	copy(w, e.Value)
+	s.write(to, hash, 0, e)
 }
 
 // Version returns the version to pass to Put. Call it before reading Pebble.
@@ -337,11 +272,11 @@ func (c *ReadCache) BeginCommit(ops []byte, sure bool) {
 		op, rest, err := layout.NextOperation(ops)
 		switch {
 		case err == nil && op.Kind == layout.KindRangeDelete && layout.RowClass(op.Key[0]) == layout.RowCollection:
-			// These rows are already unreachable.
+			c.invalidateCollection(op.Key)
 		case err != nil || op.Kind == layout.KindRangeDelete:
 			c.invalidateAll()
 			return
-		case layout.RowClass(op.Key[0]) == layout.RowKey || layout.RowClass(op.Key[0]) == layout.RowOtherKey:
+		case Admits(op.Key):
 			c.updateOrInvalidate(op, version, sure)
 		}
 		ops = rest
@@ -357,21 +292,27 @@ func (c *ReadCache) EndCommit() {
 
 // updateOrInvalidate invalidates the key of op or, if sure is true, updates its cached value.
 func (c *ReadCache) updateOrInvalidate(op layout.Operation, version uint64, sure bool) {
-	in, key := layout.SplitKeyRow(op.Key)
-	s, hash := c.find(in, key)
+	s, hash := c.find(op.Key)
 	s.Lock()
 	defer s.Unlock()
-	slot, _ := s.lookup(in, key, hash)
-	if slot == nil {
-		return
+	slot, _ := s.lookup(op.Key, hash)
+	switch e := (readCacheEntry{op.Key, op.Value, true}); {
+	case slot == nil:
+	case sure && op.Kind == layout.KindSet && s.fits(e):
+		s.write(slot, hash, version, e)
+	default:
+		*slot = 0
 	}
-	if sure && op.Kind == layout.KindSet {
-		if e, err := layout.DecodeMeta(op.Value); err == nil && s.fits(key, e) {
-			s.write(slot, hash, version, in, key, e)
-			return
-		}
+}
+
+// invalidateCollection invalidates all rows of the collection that row belongs to.
+func (c *ReadCache) invalidateCollection(row []byte) {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.Lock()
+		*s.sweptAt(row) = s.head
+		s.Unlock()
 	}
-	*slot = 0
 }
 
 func (c *ReadCache) invalidateAll() {

@@ -8,6 +8,10 @@ import (
 	"repld/internal/kv/layout"
 )
 
+func metaRow(i int) []byte {
+	return layout.AppendKeyRow(nil, layout.KeyspaceID(i%3), []byte(strconv.Itoa(i)))
+}
+
 func commit(c *ReadCache, write func(*layout.Payload)) {
 	var p layout.Payload
 	p.Reset(nil)
@@ -29,7 +33,7 @@ func TestUnusedIndexIsNotWritten(t *testing.T) {
 		unused[i] = marker
 	}
 	for i := range 1000 {
-		c.Put(0, []byte(strconv.Itoa(i)), layout.Entry{Type: layout.TypeString}, c.Version())
+		c.Put(metaRow(i), nil, true, c.Version())
 	}
 	flush(c)
 	c.Resize(128 << 20)
@@ -44,25 +48,21 @@ func TestUnusedIndexIsNotWritten(t *testing.T) {
 // brings back nothing from before it.
 func TestGrowingIndex(t *testing.T) {
 	c := NewReadCache(16 << 20)
-	name := func(i int) (layout.KeyspaceID, []byte) { return layout.KeyspaceID(i % 3), []byte(strconv.Itoa(i)) }
 	const most = 80_000
 	for round, keys := range []int{most, 35_000, 17_500} { // the later rounds end within a doubling
 		value := strconv.Itoa(round)
 		for i := range keys {
-			in, key := name(i)
-			c.Put(in, key, layout.Entry{Type: layout.TypeString, Value: []byte(value)}, c.Version())
+			c.Put(metaRow(i), []byte(value), true, c.Version())
 			if i%10 == 0 {
-				in, key = name(i / 10)
-				commit(c, func(p *layout.Payload) { p.DeleteRow(layout.AppendKeyRow(nil, in, key)) })
+				commit(c, func(p *layout.Payload) { p.DeleteRow(metaRow(i / 10)) })
 			}
 		}
 		missing := 0
 		for i := range most {
-			in, key := name(i)
-			e, known := c.Get(in, key, nil)
+			got, _, known := c.Get(metaRow(i), nil)
 			exists := i >= keys/10 && i < keys
-			if known && (!exists || string(e.Value) != value) {
-				t.Fatalf("round %d: key %d has the outdated value %q", round, i, e.Value)
+			if known && (!exists || string(got) != value) {
+				t.Fatalf("round %d: key %d has the outdated value %q", round, i, got)
 			}
 			if exists && !known {
 				missing++

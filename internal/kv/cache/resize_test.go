@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
-
-	"repld/internal/kv/layout"
 )
 
 func TestReadCacheResize(t *testing.T) {
@@ -15,13 +13,13 @@ func TestReadCacheResize(t *testing.T) {
 		c.Resize(int64(limit))
 		value := func(i int) []byte { return fmt.Appendf(nil, "%0500d", limit+i) }
 		for i := range keys {
-			c.Put(0, fmt.Append(nil, i), layout.Entry{Type: layout.TypeString, Value: value(i)}, c.Version())
+			c.Put(metaRow(i), value(i), true, c.Version())
 		}
 		held := 0
 		for i := range keys {
-			e, known := c.Get(0, fmt.Append(nil, i), nil)
-			if held += len(e.Value); known && !bytes.Equal(e.Value, value(i)) {
-				t.Fatalf("key %d has the value %s", i, e.Value)
+			got, _, known := c.Get(metaRow(i), nil)
+			if held += len(got); known && !bytes.Equal(got, value(i)) {
+				t.Fatalf("key %d has the value %s", i, got)
 			}
 		}
 		if held > limit || held < limit/2 {

@@ -2,15 +2,13 @@ package cache
 
 import (
 	"testing"
-
-	"repld/internal/kv/layout"
 )
 
 func TestUsedMemoryStaysTouched(t *testing.T) {
 	const size = 16 << 20
 	c := NewReadCache(size)
 	empty := c.Untouched()
-	c.Put(0, []byte("k"), layout.Entry{Type: layout.TypeString, Value: make([]byte, 1000)}, c.Version())
+	c.Put(metaRow(0), make([]byte, 1000), true, c.Version())
 	used := c.Untouched()
 	c.invalidateAll()
 	c.Resize(size / 2)

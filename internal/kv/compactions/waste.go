@@ -36,6 +36,7 @@ const (
 )
 
 const (
+	idleSublevels   = Sublevels / 2
 	maxAreas        = 1024
 	maxRangeDeletes = 1024
 	maxCandidates   = 16
@@ -68,7 +69,6 @@ type Table struct {
 	Level             int
 	Bottom            bool // it is in the last level
 	Bytes             int64
-	MetadataBytes     int64 // of its index and filter
 	Rows              int64 // including the tombstones
 	Tombstones        int64
 	RangeDeletedBytes int64 // in lower levels
@@ -235,6 +235,9 @@ func (r *Round) Next(tables []Table) Step {
 			return step
 		}
 	}
+	if step, ok := r.judgeIdleSublevels(tables); ok {
+		return step
+	}
 	// Only a flush shows where the recent deletions are. Under writes, one comes soon.
 	deletes := w.deletes.Load()
 	dead := Table{Bytes: all.Bytes, Rows: all.Rows + deletes, Tombstones: all.Tombstones + deletes}.deadBytes() - Table{Bytes: all.Bytes, Rows: all.Rows, Tombstones: all.Tombstones}.deadBytes()
@@ -243,6 +246,32 @@ func (r *Round) Next(tables []Table) Step {
 		return Step{Flush: true}
 	}
 	return Step{}
+}
+
+// judgeIdleSublevels returns the compaction of a piece of L0 that a load has left deep. It does not
+// wait for scans to pay for it, because no writes compete with it.
+func (r *Round) judgeIdleSublevels(tables []Table) (Step, bool) {
+	if r.divisor != idleDivisor || r.w.written.Load() >= busyBytes {
+		return Step{}, false
+	}
+	top := slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return t.Level > 0 })
+	for _, t := range top {
+		firstKey := Range{t.From, append(bytes.Clone(t.From), 0)}
+		piece, depth := t.Range, 0
+		for _, other := range top {
+			if other.overlaps(firstKey) {
+				piece, depth = piece.Union(other.Range), depth+1
+			}
+		}
+		moved := sum(top, piece).Bytes
+		if depth < idleSublevels || moved < minDeadBytes {
+			continue
+		}
+		if size := rewrittenBytes(tables, piece); moved >= size/idleDivisor {
+			return Step{Compact: piece, Reason: "idle sublevels", Bytes: size}, true
+		}
+	}
+	return Step{}, false
 }
 
 func (r *Round) judgeSkipped(tables []Table) (Step, bool) {

@@ -1,7 +1,9 @@
 package nowait
 
 import (
+	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,6 +20,9 @@ type FS struct {
 	reads   atomic.Uint64
 	waiting atomic.Int64  // reads that wait for the disk or for a slot
 	slots   chan struct{} // semaphore of maxDiskReads
+	tables  sync.Map      // the open ones: path to *table
+	// seesPageCache is set by the first read that the page cache has served.
+	seesPageCache atomic.Bool
 }
 
 // Wrap returns an FS that stores its files in fs.
@@ -40,19 +45,65 @@ func (fs *FS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 		return f, err
 	}
 	Set(false) // opening a table must not fail
-	return &table{File: f, fs: fs, fd: f.Fd()}, nil
+	t := &table{File: f, fs: fs, fd: f.Fd(), path: name}
+	t.users.Store(1)
+	fs.tables.Store(name, t)
+	return t, nil
+}
+
+// SeesPageCache reports whether nonblocking reads are known to work on this file system.
+func (fs *FS) SeesPageCache() bool { return fs.seesPageCache.Load() }
+
+// ReadOpenTable fills b from a table, or returns [os.ErrClosed] unless Pebble has it open. Such
+// reads need no descriptor of their own, and keep no obsolete file on the disk.
+func (fs *FS) ReadOpenTable(path string, b []byte, offset int64) error {
+	open, _ := fs.tables.Load(path)
+	t, ok := open.(*table)
+	if !ok || !t.acquire() {
+		return os.ErrClosed
+	}
+	_, err := t.ReadAt(b, offset)
+	_ = t.release() // it was only read
+	return err
 }
 
 type table struct {
 	vfs.File
-	fs *FS
-	fd uintptr
+	fs    *FS
+	fd    uintptr
+	path  string
+	users atomic.Int32 // Pebble, and the calls of ReadOpenTable; the last one closes the file
+}
+
+func (t *table) acquire() bool {
+	for n := t.users.Load(); n > 0; n = t.users.Load() {
+		if t.users.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *table) release() error {
+	if t.users.Add(-1) != 0 {
+		return nil
+	}
+	return t.File.Close()
+}
+
+// Close implements vfs.File.
+func (t *table) Close() error {
+	t.fs.tables.CompareAndDelete(t.path, t)
+	return t.release()
 }
 
 // ReadAt implements vfs.File.
 func (t *table) ReadAt(b []byte, offset int64) (int, error) {
 	t.fs.reads.Add(1)
 	if t.fd != vfs.InvalidFd && readCached(t.fd, b, offset) {
+		if !t.fs.SeesPageCache() {
+			t.fs.seesPageCache.Store(true)
+		}
 		return len(b), nil
 	}
 	if isNonblocking() {

@@ -14,7 +14,7 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 	if valueLen(e) < kv.LargeStringBytes { // not worth a snapshot
 		return c.ReplyEntry(c.View.Get(key))
 	}
-	if !c.InExec && c.Txn == nil { // otherwise the view is already consistent
+	if !c.InExec && c.Txn == nil { // otherwise the caller ensures one state
 		if err := c.Host.OpenView(true); err != nil {
 			return err
 		}

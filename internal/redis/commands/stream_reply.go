@@ -51,7 +51,7 @@ func (c *Call) replyKeyRange(o kv.RangeOptions, limit int64, parts int, each fun
 }
 
 func (c *Call) replyKeyRangeStreamed(o kv.RangeOptions, limit int64, parts int, each func(it kv.Iterator) bool) error {
-	if !c.InExec { // a transaction already reads from one snapshot
+	if !c.InExec { // a transaction validates its reads
 		if err := c.Host.OpenView(true); err != nil {
 			return err
 		}

@@ -59,8 +59,8 @@ func (r *committedReader) end(err *error) {
 	}
 }
 
-// isStale reports whether the view is pinned, as in a transaction, and writes have been applied
-// since. The key was not yet tracked when the invalidations for those writes were sent.
+// isStale reports whether the view is pinned, and writes have been applied since. The key was not
+// yet tracked when the invalidations for those writes were sent.
 func (r *committedReader) isStale() bool {
 	return r.view != nil && r.view.Pinned() && r.srv.tracking.NextLSN() != r.seenLSN
 }

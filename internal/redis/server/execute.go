@@ -259,9 +259,8 @@ func (s *Session) replyIfError(from int, err error) {
 }
 
 // executeRead executes a command on committed state. A command that reads several keys, or a
-// collection stored in several rows, must see a consistent state. If a write changes one of them
-// meanwhile, the command runs again on a pinned view. A script that may run long has a pinned view
-// from the start, so that it never runs again after it was killed or timed out.
+// collection stored in several rows, must see a consistent state. A script that may run long has a
+// pinned view from the start, so that it never runs again after it was killed or timed out.
 func (s *Session) executeRead(e *batchEntry) (err error) {
 	c, several := &s.call.Call, e.cmd.Has(commands.Pin) && len(e.args) != 2
 	if err := s.reads.open(s.scriptBudget() == 0 && e.cmd.RunsScript()); err != nil {
@@ -269,17 +268,27 @@ func (s *Session) executeRead(e *batchEntry) (err error) {
 	}
 	defer s.reads.end(&err)
 	s.beginViewReads()
-	for from, published := s.out.Len(), len(s.published.messages); ; {
-		s.reads.view.BeginReads()
+	return s.readConsistently(func() (bool, error) {
 		c.MultiRow = false
 		err := e.cmd.Do(c)
-		if !several && !c.MultiRow || s.reads.view.ReadsAreConsistent() || mustRestart(err) {
+		return several || c.MultiRow, err
+	})
+}
+
+// readConsistently calls read. If that has read several rows, which a write has changed meanwhile,
+// it discards the reply and calls it again on a pinned view.
+func (s *Session) readConsistently(read func() (several bool, err error)) error {
+	for from, published := s.out.Len(), len(s.published.messages); ; {
+		s.reads.view.BeginReads()
+		several, err := read()
+		if !several || s.reads.view.ReadsAreConsistent() || mustRestart(err) {
 			s.memory.checkRoom(from, err)
 			return err
 		}
+		s.abortStreamedReply()
 		s.out.Truncate(from)
 		s.published.messages = s.published.messages[:published]
-		c.Counts.Discard()
+		s.call.Counts.Discard()
 		if err := s.reads.view.Pin(); err != nil {
 			return err
 		}

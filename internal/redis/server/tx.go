@@ -174,7 +174,7 @@ func cmdUnwatch(c *call) error {
 }
 
 // exec executes the transaction. Under the sequencer lock it becomes one record. Otherwise it
-// is read-only and runs on a pinned view.
+// is read-only and reads one committed state.
 func (tx *transaction) exec(e *batchEntry) (err error) {
 	s := tx.s
 	if !tx.open {
@@ -208,9 +208,7 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 		defer func() { s.call.View = nil }()
 		defer s.reads.end(&err)
 		s.beginViewReads()
-		if err := s.reads.view.Pin(); err != nil {
-			return err
-		}
+		return tx.runReads()
 	default:
 		e.local = true
 	}
@@ -218,6 +216,22 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	err = tx.run()
 	s.memory.checkRoom(from, err)
 	return err
+}
+
+// runReads runs a read-only transaction on the open view, like [Session.executeRead] a command.
+func (tx *transaction) runReads() error {
+	s := tx.s
+	if tx.irreversible || slices.ContainsFunc(tx.queued, queuedCommand.runsScript) {
+		if err := s.reads.view.Pin(); err != nil { // it must run only once
+			return err
+		}
+	}
+	db := s.call.DB
+	return s.readConsistently(func() (several bool, err error) {
+		s.call.DB = db
+		s.reads.view.SelectDB(db)
+		return true, tx.run()
+	})
 }
 
 // qualifyRefusal corrects the error, at offset from of the output, of an irreversible transaction.

@@ -1,0 +1,73 @@
+package kv
+
+import (
+	"context"
+
+	"repld/internal/base/chanmutex"
+	"repld/internal/kv/tables"
+)
+
+// tableReader is a store's [tables.Reader], with what keeps it up to date.
+type tableReader struct {
+	*tables.Reader
+	refreshing chanmutex.Mutex
+	wanted     chan struct{} // capacity 1
+	ctx        context.Context
+	stop       context.CancelFunc // called when Close begins
+}
+
+func (s *Store) newTableReader() *tableReader {
+	r := &tableReader{refreshing: chanmutex.New(), wanted: make(chan struct{}, 1)}
+	r.ctx, r.stop = context.WithCancel(context.Background())
+	p := pebbleOptions(s.o, s.health)
+	p.EnsureDefaults()
+	r.Reader = tables.NewReader(tables.Options{
+		Files:       s.files,
+		Dir:         s.o.Dir,
+		Pebble:      p,
+		MaxBytes:    maxMetadataShares * s.o.cacheShare(),
+		WantRefresh: r.wantRefresh,
+	})
+	return r
+}
+
+func (r *tableReader) wantRefresh() {
+	select {
+	case r.wanted <- struct{}{}:
+	default:
+	}
+}
+
+// keepTablesFresh runs until the store closes or fails. Reads are right without it, but slower.
+func (s *Store) keepTablesFresh() {
+	for {
+		if err := s.refreshTables(); err != nil {
+			s.o.Logger.Debug("failed to load the tables", "error", err) // Warm tries again
+		}
+		select {
+		case <-s.tables.wanted:
+		case <-s.tables.ctx.Done():
+			return
+		case <-s.health.dead:
+			return
+		}
+	}
+}
+
+func (s *Store) refreshTables() error {
+	if err := s.acquire(); err != nil {
+		return err
+	}
+	defer s.release()
+	s.tables.refreshing.Lock()
+	defer s.tables.refreshing.Unlock()
+	flushed, err := s.DurablyApplied()
+	if err != nil {
+		return err
+	}
+	if err := s.tables.Refresh(s.tables.ctx, s.db, flushed.LSN); err != nil {
+		return err
+	}
+	s.divideCache(s.tables.Bytes())
+	return nil
+}
