@@ -14,7 +14,8 @@ import (
 )
 
 // TestAgainstRedis runs each workload on two nodes and on Redis. Some workloads are interrupted by
-// a restart or by a change of the active.
+// a restart or by a change of the active. The nodes take turns: one has a tiny cache and memtable,
+// and the other a large cache.
 func TestAgainstRedis(t *testing.T) {
 	c := newComparison(t)
 	eachSeed(t, testenv.Size[uint64](15, 60), func(seed uint64) {
@@ -26,6 +27,8 @@ func TestAgainstRedis(t *testing.T) {
 			p.interrupt = c.switchover
 		case 2:
 			p.interrupt = c.crash
+		case 3, 4, 8, 9:
+			p.interrupt = c.restart
 		}
 		if err := c.run(steps, p); err != nil {
 			t.Errorf("REPLD_SEED=%d: %v", seed, err)
@@ -37,6 +40,7 @@ func TestAgainstRedis(t *testing.T) {
 		}
 		if seed%5 == 0 {
 			c.active.Verify()
+			c.switchover()
 		}
 	})
 }
@@ -77,7 +81,12 @@ type plan struct {
 }
 
 func newComparison(t *testing.T) *comparison {
-	nodes := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
+	state := map[string]string{"a": "state: {cache: 2MiB, memtable: 64KiB}", "b": "state: {cache: 1GiB}"}
+	nodes := cluster.Processes(t, cluster.Spec{
+		Nodes:       cluster.Hot("a", "b"),
+		K:           1,
+		ExtraConfig: func(n *cluster.Node) string { return state[n.Name] },
+	})
 	c := &comparison{t: t, active: nodes.Node("a"), standby: nodes.Node("b"), oracle: startRedis(t)}
 	c.active.MustPromote()
 	c.reconnect()
@@ -96,6 +105,13 @@ func (c *comparison) reconnect() {
 func (c *comparison) switchover() {
 	c.active.MustSwitchover(c.standby.Name)
 	c.active, c.standby = c.standby, c.active
+	c.reconnect()
+}
+
+// restart leaves all rows in tables, and none in a cache.
+func (c *comparison) restart() {
+	c.active.Restart()
+	c.active.MustPromote()
 	c.reconnect()
 }
 
