@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
-	"strconv"
 
+	"repld/internal/base/floattext"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 )
@@ -53,7 +53,7 @@ func DecodeElement(name, value []byte) (e Element, ok bool) {
 	return e, true
 }
 
-func scoreText(v float64) []byte { return strconv.AppendFloat(nil, v, 'g', -1, 64) }
+func scoreText(v float64) []byte { return floattext.Append(nil, v) }
 
 // DecodePackedElements decodes the elements of a packed collection from its meta row. It returns
 // nil for an unpacked collection.
