@@ -19,6 +19,7 @@ type Writer struct {
 	limit    int // maximum length of one reply
 	proto    int
 	overflow bool
+	exposed  bool // a caller may hold a slice of buf
 	gate     Gate
 }
 
@@ -56,11 +57,17 @@ func (w *Writer) Len() int { return len(w.buf) }
 func (w *Writer) Cap() int { return cap(w.buf) }
 
 // Bytes returns the buffered bytes, which are valid until the next call.
-func (w *Writer) Bytes() []byte { return w.buf }
+func (w *Writer) Bytes() []byte {
+	w.exposed = true
+	return w.buf
+}
+
+// HasErrorAt reports whether an error reply begins at the given offset.
+func (w *Writer) HasErrorAt(offset int) bool { return offset < len(w.buf) && w.buf[offset] == '-' }
 
 // AvailableBuffer returns an empty slice with the unused capacity, as that of [bytes.Buffer] does.
 // It can be filled and passed to [Writer.Raw], if nothing else is written meanwhile.
-func (w *Writer) AvailableBuffer() []byte { return w.buf[len(w.buf):] }
+func (w *Writer) AvailableBuffer() []byte { return w.Bytes()[len(w.buf):] }
 
 // Truncate drops all but the first n bytes.
 func (w *Writer) Truncate(n int) {
@@ -86,10 +93,16 @@ func (w *Writer) Grow(n int) {
 		w.buf = largevalue.Grow(w.buf, n)
 		return
 	}
-	if size := w.GrowCost(n); w.Reserve(size) {
-		// The old buffer is not pooled, because the caller may be copying from it.
-		w.buf = largevalue.Append(chunkpool.Get(size), w.buf)
+	size := w.GrowCost(n)
+	if !w.Reserve(size) {
+		return
 	}
+	old := w.buf
+	w.buf = largevalue.Append(chunkpool.Get(size), old)
+	if !w.exposed { // otherwise the caller may be copying from it
+		chunkpool.Put(old)
+	}
+	w.exposed = false
 }
 
 // GrowCost returns the bytes that [Writer.Grow] allocates for n if the Writer has a gate.
@@ -119,6 +132,7 @@ func (w *Writer) Reset(keep int) {
 		w.buf = nil
 	}
 	w.buf, w.begin = w.buf[:0], 0
+	w.exposed = false
 }
 
 // Shrink frees the unused capacity if that exceeds both keep and the length.
@@ -153,9 +167,21 @@ func (w *Writer) writeIntLine(kind byte, n int64) {
 	if !w.fits(maxLineOverhead) {
 		return
 	}
-	w.buf = append(w.buf, kind)
-	w.buf = strconv.AppendInt(w.buf, n, 10)
-	w.buf = append(w.buf, '\r', '\n')
+	w.appendIntLine(kind, n)
+}
+
+// appendIntLine formats short numbers itself, because each element of a reply begins with one.
+func (w *Writer) appendIntLine(kind byte, n int64) {
+	switch u := uint64(n); {
+	case u < 10:
+		w.buf = append(w.buf, kind, '0'+byte(u), '\r', '\n')
+	case u < 100:
+		w.buf = append(w.buf, kind, '0'+byte(u/10), '0'+byte(u%10), '\r', '\n')
+	case u < 1000:
+		w.buf = append(w.buf, kind, '0'+byte(u/100), '0'+byte(u/10%10), '0'+byte(u%10), '\r', '\n')
+	default:
+		w.buf = append(strconv.AppendInt(append(w.buf, kind), n, 10), '\r', '\n')
+	}
 }
 
 func (w *Writer) line(kind byte, s string) {
@@ -220,8 +246,12 @@ func (w *Writer) Bulk(b []byte) {
 	if !w.fits(len(b) + maxLineOverhead) {
 		return
 	}
-	w.writeIntLine('$', int64(len(b)))
-	w.buf = largevalue.Append(w.buf, b)
+	w.appendIntLine('$', int64(len(b)))
+	if len(b) < largevalue.Threshold { // saves a call
+		w.buf = append(w.buf, b...)
+	} else {
+		w.buf = largevalue.Append(w.buf, b)
+	}
 	w.buf = append(w.buf, '\r', '\n')
 }
 
@@ -234,7 +264,7 @@ func (w *Writer) BulkString(s string) {
 	if !w.fits(len(s) + maxLineOverhead) {
 		return
 	}
-	w.writeIntLine('$', int64(len(s)))
+	w.appendIntLine('$', int64(len(s)))
 	w.buf = append(w.buf, s...)
 	w.buf = append(w.buf, '\r', '\n')
 }

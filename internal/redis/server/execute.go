@@ -209,7 +209,7 @@ func (s *Session) execute(e *batchEntry) {
 		err = e.cmd.Do(&c.Call)
 	}
 	err = s.memory.endCommand(from, err)
-	if failed := s.out.Len() > from && s.out.Bytes()[from] == '-'; failed && ran && e.cmd.Name != "exec" {
+	if s.out.HasErrorAt(from) && ran && e.cmd.Name != "exec" {
 		e.scriptError = (err == nil || errors.Is(err, commands.ErrReplied)) && s.runsScript(e.cmd, e.args)
 	}
 	if !s.out.Overflow() && (err == nil || errors.Is(err, commands.ErrReplied)) {

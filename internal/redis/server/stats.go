@@ -51,7 +51,7 @@ func (s *Server) countRejected(c *commands.Command) {
 
 // countError reports whether the reply at offset from is an error, and counts it if so.
 func (s *Session) countError(from int) bool {
-	if s.out.Len() == from || s.out.Bytes()[from] != '-' {
+	if !s.out.HasErrorAt(from) {
 		return false
 	}
 	s.srv.stats.ErrorKinds.Add(s.out.Bytes()[from:])
