@@ -22,18 +22,30 @@ func eachPiece(s kv.String, from, to int64, fn func(piece) bool) error {
 }
 
 // count returns the number of bits that are set.
-func (p piece) count() (n int64) {
-	for at := p.from; at < p.to; {
-		if at&7 == 0 && p.to-at >= 64 {
-			n += int64(bits.OnesCount64(binary.LittleEndian.Uint64(p.bytes[at>>3:])))
-			at += 64
-			continue
-		}
-		n += int64(readBits(p.bytes, at, 1))
-		at++
+func (p piece) count() int64 {
+	if p.from >= p.to {
+		return 0
+	}
+	b := p.bytes[p.from/8 : (p.to+7)/8]
+	before := bits.OnesCount8(b[0] &^ (0xff >> (p.from & 7)))
+	after := bits.OnesCount8(b[len(b)-1] &^ (0xff << (-p.to & 7)))
+	return int64(onesCount(b) - before - after)
+}
+
+// onesCount returns the number of bits that are set in b.
+func onesCount(b []byte) (n int) {
+	for ; len(b) >= 64; b = b[64:] {
+		n += onesInWord(b[0:8]) + onesInWord(b[8:16]) + onesInWord(b[16:24]) + onesInWord(b[24:32])
+		n += onesInWord(b[32:40]) + onesInWord(b[40:48])
+		n += onesInWord(b[48:56]) + onesInWord(b[56:64])
+	}
+	for _, c := range b {
+		n += bits.OnesCount8(c)
 	}
 	return n
 }
+
+func onesInWord(b []byte) int { return bits.OnesCount64(binary.LittleEndian.Uint64(b)) }
 
 // find returns the position in the string of the first bit with the given value, or -1.
 func (p piece) find(bit int64) int64 {
