@@ -47,6 +47,14 @@ func (b *Buffer) Add(s string) {
 	b.data = append(b.data, s...)
 }
 
+// AddByte appends a byte. It is charged when the buffer grows.
+func (b *Buffer) AddByte(c byte) {
+	if len(b.data) == cap(b.data) {
+		b.reserve(1)
+	}
+	b.data = append(b.data, c)
+}
+
 // AddBytes appends a few bytes.
 func (b *Buffer) AddBytes(bytes ...byte) {
 	b.reserve(len(bytes))

@@ -79,6 +79,9 @@ func parseNumber(s string) (float64, bool) {
 // ScanNumber reads the longest prefix of s that is a number for C's strtod: decimal, hexadecimal,
 // infinity or NaN. The length is 0 if there is none.
 func ScanNumber(s string) (n float64, length int) {
+	if n, length = scanShortInteger(s); length > 0 {
+		return n, length
+	}
 	s = s[:min(len(s), maxNumeral)]
 	start := skipSign(s, 0)
 	switch rest := s[start:]; {
@@ -104,6 +107,25 @@ func ScanNumber(s string) (n float64, length int) {
 		n = -n
 	}
 	return n, start + length
+}
+
+// scanShortInteger is [ScanNumber] for the most common numbers. The length is 0 for any other.
+func scanShortInteger(s string) (n float64, length int) {
+	const exactDigits = 15
+	var v int64
+	for ; length < len(s) && s[length]-'0' <= 9; length++ {
+		if length == exactDigits {
+			return 0, 0
+		}
+		v = 10*v + int64(s[length]-'0')
+	}
+	if length < len(s) {
+		switch s[length] {
+		case '.', 'e', 'E', 'x', 'X':
+			return 0, 0
+		}
+	}
+	return float64(v), length
 }
 
 // floatLength returns the length of the digits, fraction and exponent that s begins with.

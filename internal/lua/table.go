@@ -54,7 +54,26 @@ func arrayIndex(key Value, limit int) (int, bool) {
 func (t *Thread) NewTable(items, fields int) *Table {
 	t.ChargeBytes(objectBytes)
 	tab := &Table{}
-	t.resizeTable(tab, items, fields)
+	if items > 0 || fields > 0 {
+		t.resizeTable(tab, items, fields)
+	}
+	return tab
+}
+
+// PopTable removes n pairs of a key and a value from the stack, and returns a table of them. The
+// keys are either strings or the numbers from 1 to n. The table has the size to which an empty one
+// would have grown.
+func (t *Thread) PopTable(n int) *Table {
+	base := len(t.stack) - 2*n
+	items, fields := 0, n
+	if n > 0 && t.stack[base].isNumber() {
+		items, fields = 1<<bits.Len(uint(n-1)), 0
+	}
+	tab := t.NewTable(items, fields)
+	for i := base; i < len(t.stack); i += 2 {
+		t.RawSet(tab, t.stack[i], t.stack[i+1])
+	}
+	t.stack = t.stack[:base]
 	return tab
 }
 

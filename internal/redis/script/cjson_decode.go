@@ -23,28 +23,47 @@ func (c *cjson) decode(l *lua.Thread) int {
 	return l.Return(v)
 }
 
-// jsonToken is a kind of token, or a lexical error, as Redis names it in error messages.
-type jsonToken string
+// jsonToken is a kind of token, or a lexical error.
+type jsonToken uint8
 
 const (
-	jsonObjectBegin jsonToken = "T_OBJ_BEGIN"
-	jsonObjectEnd   jsonToken = "T_OBJ_END"
-	jsonArrayBegin  jsonToken = "T_ARR_BEGIN"
-	jsonArrayEnd    jsonToken = "T_ARR_END"
-	jsonColon       jsonToken = "T_COLON"
-	jsonComma       jsonToken = "T_COMMA"
-	jsonString      jsonToken = "T_STRING"
-	jsonNumber      jsonToken = "T_NUMBER"
-	jsonBoolean     jsonToken = "T_BOOLEAN"
-	jsonNull        jsonToken = "T_NULL"
-	jsonEnd         jsonToken = "T_END"
-
-	jsonBadToken   jsonToken = "invalid token"
-	jsonBadNumber  jsonToken = "invalid number"
-	jsonBadEscape  jsonToken = "invalid escape code"
-	jsonBadUnicode jsonToken = "invalid unicode escape code"
-	jsonUnfinished jsonToken = "unexpected end of string"
+	jsonObjectBegin jsonToken = iota + 1
+	jsonObjectEnd
+	jsonArrayBegin
+	jsonArrayEnd
+	jsonColon
+	jsonComma
+	jsonString
+	jsonNumber
+	jsonBoolean
+	jsonNull
+	jsonEnd
+	jsonBadToken
+	jsonBadNumber
+	jsonBadEscape
+	jsonBadUnicode
+	jsonUnfinished
 )
+
+// jsonTokenNames has the names that Redis uses in error messages.
+var jsonTokenNames = [...]string{
+	jsonObjectBegin: "T_OBJ_BEGIN",
+	jsonObjectEnd:   "T_OBJ_END",
+	jsonArrayBegin:  "T_ARR_BEGIN",
+	jsonArrayEnd:    "T_ARR_END",
+	jsonColon:       "T_COLON",
+	jsonComma:       "T_COMMA",
+	jsonString:      "T_STRING",
+	jsonNumber:      "T_NUMBER",
+	jsonBoolean:     "T_BOOLEAN",
+	jsonNull:        "T_NULL",
+	jsonEnd:         "T_END",
+	jsonBadToken:    "invalid token",
+	jsonBadNumber:   "invalid number",
+	jsonBadEscape:   "invalid escape code",
+	jsonBadUnicode:  "invalid unicode escape code",
+	jsonUnfinished:  "unexpected end of string",
+}
 
 var jsonPunctuation = [256]jsonToken{
 	'{': jsonObjectBegin, '}': jsonObjectEnd, '[': jsonArrayBegin, ']': jsonArrayEnd,
@@ -80,25 +99,27 @@ func (d *jsonDecoder) value(depth int) lua.Value {
 	}
 }
 
+// maxCollected is how many elements are read before their table is made. Most tables then never
+// have to grow.
+const maxCollected = 32
+
 // table reads an array or an object. separator describes what may follow an element.
 func (d *jsonDecoder) table(end jsonToken, separator string, depth int) lua.Value {
 	if depth > min(d.decodeDepth, maxDataNesting) {
 		panic(d.l.Errorf("Found too many nested data structures (%d) at character %d", depth, d.pos))
 	}
 	d.l.ChargeStack(depth)
-	t := d.l.NewTable(0, 0)
 	d.next()
-	for i := 1; d.token != end; i++ {
-		if i > 1 {
-			d.expect(jsonComma, separator)
-		}
-		key := lua.Int(i)
-		if end == jsonObjectEnd {
-			key = d.literal
-			d.expect(jsonString, "object key string")
-			d.expect(jsonColon, "colon")
-		}
-		d.l.RawSet(t, key, d.value(depth))
+	n := 0
+	for ; d.token != end && n < maxCollected; n++ {
+		key, v := d.element(end, separator, n, depth)
+		d.l.Push(key)
+		d.l.Push(v)
+	}
+	t := d.l.PopTable(n)
+	for ; d.token != end; n++ {
+		key, v := d.element(end, separator, n, depth)
+		d.l.RawSet(t, key, v)
 	}
 	d.next()
 	if end == jsonArrayEnd && d.markArrays == "on" {
@@ -109,6 +130,20 @@ func (d *jsonDecoder) table(end jsonToken, separator string, depth int) lua.Valu
 	return t.Value()
 }
 
+// element reads the element with index i of an array or an object.
+func (d *jsonDecoder) element(end jsonToken, separator string, i, depth int) (key, v lua.Value) {
+	if i > 0 {
+		d.expect(jsonComma, separator)
+	}
+	key = lua.Int(i + 1)
+	if end == jsonObjectEnd {
+		key = d.literal
+		d.expect(jsonString, "object key string")
+		d.expect(jsonColon, "colon")
+	}
+	return key, d.value(depth)
+}
+
 func (d *jsonDecoder) expect(token jsonToken, description string) {
 	if d.token != token {
 		panic(d.unexpected(description))
@@ -117,12 +152,12 @@ func (d *jsonDecoder) expect(token jsonToken, description string) {
 }
 
 func (d *jsonDecoder) unexpected(want string) *lua.Error {
-	return d.l.Errorf("Expected %s but found %s at character %d", want, d.token, d.start+1)
+	found := jsonTokenNames[d.token]
+	return d.l.Errorf("Expected %s but found %s at character %d", want, found, d.start+1)
 }
 
 // peek returns the byte at the position, or 0 at the end. As in Redis, a zero byte ends the input.
 func (d *jsonDecoder) peek() byte {
-	d.l.ChargeSteps(1)
 	if d.pos == len(d.input) {
 		return 0
 	}
@@ -139,20 +174,25 @@ func (d *jsonDecoder) skip(prefix string) bool {
 
 // next reads a token.
 func (d *jsonDecoder) next() {
+	d.l.ChargeSteps(1)
 	c := d.peek()
 	for ; c == ' ' || c == '\t' || c == '\n' || c == '\r'; c = d.peek() {
+		d.l.ChargeSteps(1)
 		d.pos++
 	}
 	switch d.start = d.pos; {
 	case c == 0:
 		d.token = jsonEnd
-	case jsonPunctuation[c] != "":
+	case jsonPunctuation[c] != 0:
 		d.token = jsonPunctuation[c]
 		d.pos++
-	case d.skip(`"`):
+	case c == '"':
+		d.pos++
 		if d.token = d.scanString(); d.token != jsonString {
 			d.start = d.pos
 		}
+	case c >= '0' && c <= '9':
+		d.token = d.scanNumber()
 	case d.skip("true"), d.skip("false"):
 		d.token, d.literal = jsonBoolean, lua.Bool(c == 't')
 	case d.skip("null"):
@@ -183,10 +223,14 @@ func (d *jsonDecoder) scanNumber() jsonToken {
 // scanString reads a string after its opening quote. After an error, the position is that of the
 // error.
 func (d *jsonDecoder) scanString() jsonToken {
+	if d.scanPlainString() {
+		return jsonString
+	}
 	out := d.l.NewBuffer(0)
 	for {
 		from, c := d.pos, d.peek()
 		for ; c != '"' && c != '\\' && c != 0; c = d.peek() {
+			d.l.ChargeSteps(1)
 			d.pos++
 		}
 		out.Add(d.input[from:d.pos])
@@ -210,6 +254,25 @@ func (d *jsonDecoder) scanString() jsonToken {
 			return jsonBadEscape
 		}
 	}
+}
+
+// scanPlainString is like scanString for a short string without escapes. It reads nothing of any
+// other. The string is copied, so that a script that keeps it does not keep the whole input.
+func (d *jsonDecoder) scanPlainString() bool {
+	const maxPlain = 256
+	rest := d.input[d.pos:]
+	for i := range min(len(rest), maxPlain) {
+		switch rest[i] {
+		case '"':
+			d.l.ChargeBytes(i)
+			d.literal = lua.String(strings.Clone(rest[:i]))
+			d.pos += i + 1
+			return true
+		case '\\', 0:
+			return false
+		}
+	}
+	return false
 }
 
 const unicodeEscapeLen = len(`\u0000`)

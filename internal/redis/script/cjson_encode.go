@@ -95,40 +95,41 @@ func (e *jsonEncoder) table(t *lua.Table, depth int) {
 }
 
 func (e *jsonEncoder) array(t *lua.Table, length, depth int) {
-	e.out.Add("[")
+	e.out.AddByte('[')
 	for i := range length {
 		if i > 0 {
-			e.out.Add(",")
+			e.out.AddByte(',')
 		}
 		e.value(t.Item(i+1), depth)
 	}
-	e.out.Add("]")
+	e.out.AddByte(']')
 }
 
 func (e *jsonEncoder) object(t *lua.Table, depth int) {
-	e.out.Add("{")
-	separator := ""
+	e.out.AddByte('{')
+	start := e.out.Len()
 	for k, v := range e.l.Pairs(t) {
-		e.out.Add(separator)
-		separator = ","
+		if e.out.Len() > start {
+			e.out.AddByte(',')
+		}
 		if s, ok := k.AsString(); ok {
 			e.text(s)
 		} else if n, ok := k.AsNumber(); ok {
-			e.out.Add(`"`)
+			e.out.AddByte('"')
 			e.number(n)
-			e.out.Add(`"`)
+			e.out.AddByte('"')
 		} else {
 			panic(e.l.Errorf("Cannot serialise %s: table key must be a number or string", k.Type()))
 		}
-		e.out.Add(":")
+		e.out.AddByte(':')
 		e.value(v, depth)
 	}
-	e.out.Add("}")
+	e.out.AddByte('}')
 }
 
 // text quotes a string. Bytes that are not UTF-8 are copied unchanged.
 func (e *jsonEncoder) text(s string) {
-	e.out.Add(`"`)
+	e.out.AddByte('"')
 	copied := 0
 	for i := range len(s) {
 		e.l.ChargeSteps(1)
@@ -145,5 +146,5 @@ func (e *jsonEncoder) text(s string) {
 		}
 	}
 	e.out.Add(s[copied:])
-	e.out.Add(`"`)
+	e.out.AddByte('"')
 }
