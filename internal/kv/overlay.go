@@ -86,6 +86,7 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 		o.touched = append(o.touched, p)
 	}
 	if rows != nil && rows.Len() > 0 {
+		f.rows = make([][]byte, 0, rows.Len())
 		rows.AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
 			v.lsn = lsn
 			o.rows.ReplaceOrInsert(row, v)
@@ -117,6 +118,9 @@ func (o *overlay) clearKeys() {
 
 // dropUpTo removes the records up to and including lsn, which must have been applied.
 func (o *overlay) dropUpTo(lsn wal.LSN) {
+	if lsn >= o.last && o.rows.Len() > 0 {
+		o.rows.Clear(true) // cheaper than deleting each row
+	}
 	for o.head < len(o.inflight) && o.inflight[o.head].lsn <= lsn {
 		f := &o.inflight[o.head]
 		for _, p := range o.touched[o.touchedHead:][:f.keys] {

@@ -3,6 +3,7 @@ package kv
 import (
 	"fmt"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
 	"repld/internal/kv/layout"
 )
@@ -34,7 +35,7 @@ func (t *Txn) EditString(key []byte, s String, length int) (StringEditor, error)
 	case length > MaxValueBytes:
 		return e, t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", length, ErrTooLarge, MaxValueBytes))
 	case !t.FormatV3() || length <= maxEditedInlineBytes:
-		e.inline = make([]byte, length)
+		e.inline = paddedCopy(nil, length)
 		return e, s.Each(0, length, func(at int, piece []byte) bool {
 			largevalue.Append(e.inline[:at], piece)
 			return true
@@ -105,14 +106,25 @@ func (e *StringEditor) editChunk(i int) (chunk []byte, err error) {
 	if !stored {
 		e.chunks.Stored++
 	}
-	e.edited[i] = make([]byte, e.chunks.ChunkLen(i))
-	copy(e.edited[i], chunk)
-	return e.edited[i], nil
+	chunk = paddedCopy(chunk, e.chunks.ChunkLen(i))
+	e.edited[i] = chunk
+	return chunk, nil
 }
 
-// Save stores the string, and keeps its expiry time.
+// paddedCopy returns a buffer of package chunkpool with n bytes: those of b, and then zeros.
+func paddedCopy(b []byte, n int) []byte {
+	padded := chunkpool.Get(n)[:n]
+	copied := copy(padded, b)
+	if n <= chunkpool.MaxSize { // a larger buffer is new
+		clear(padded[copied:])
+	}
+	return padded
+}
+
+// Save stores the string, and keeps its expiry time. The editor must not be used afterwards.
 func (e *StringEditor) Save() (err error) {
 	if e.edited == nil {
+		defer chunkpool.Put(e.inline)
 		return e.t.Set(e.key, e.inline, e.old.ExpireAt)
 	}
 	id := e.old.id
@@ -127,6 +139,7 @@ func (e *StringEditor) Save() (err error) {
 		if err := e.t.SetRow(e.key, id, layout.ChunkName(i), chunk); err != nil {
 			return err
 		}
+		chunkpool.Put(chunk)
 	}
 	return e.t.PutCollection(e.key, TypeLargeString, e.chunks.Encode(id), e.old.ExpireAt)
 }

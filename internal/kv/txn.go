@@ -308,13 +308,16 @@ func (t *Txn) Size() int {
 	return len(t.payload.Buf)
 }
 
-// ownersWithoutMeta returns the collections whose rows the record changes without writing a meta
+// ownersWithoutMeta yields the collections whose rows the record changes without writing a meta
 // row that refers to them.
-func (t *Txn) ownersWithoutMeta() []collectionOwner {
-	return slices.DeleteFunc(slices.Clone(t.owners), func(o collectionOwner) bool {
+func (t *Txn) ownersWithoutMeta(yield func(collectionOwner) bool) {
+	for _, o := range t.owners {
 		i, ok := t.findChange(o.row, t.q.metaCache.Hash(o.row))
-		return ok && t.changes[i].entry.Rows == o.id
-	})
+		hasMeta := ok && t.changes[i].entry.Rows == o.id
+		if !hasMeta && !yield(o) {
+			return
+		}
+	}
 }
 
 // appendSystemOps appends the operations on system rows to b and returns their number.
@@ -367,7 +370,7 @@ func (t *Txn) notifyTouched() {
 		t.notifyTouchedDBs()
 	}
 	if q.onTouch != nil && len(t.owners) > 0 {
-		for _, o := range t.ownersWithoutMeta() {
+		for o := range t.ownersWithoutMeta {
 			if !o.uploading {
 				t.notifyTouchedKey(o.row, TouchedKey)
 			}

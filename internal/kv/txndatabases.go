@@ -175,9 +175,10 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 	for _, r := range t.removals {
 		notes = append(notes, layout.RemovalNote(r.id, r.elements))
 	}
-	for _, o := range t.ownersWithoutMeta() {
+	for o := range t.ownersWithoutMeta {
 		s, key := layout.SplitKeyRow(o.row)
-		notes = append(notes, append(o.id.Append([]byte{layout.NoteKey, byte(t.mapping.Database(s))}), key...))
+		note := append(make([]byte, 0, 16+len(key)), layout.NoteKey, byte(t.mapping.Database(s)))
+		notes = append(notes, append(o.id.Append(note), key...))
 	}
 	for _, m := range t.dbChanges {
 		letter := byte(layout.NoteEmptied)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+
+	"repld/internal/base/largevalue"
 )
 
 // BatchHeader is the length of a Pebble batch header: sequence number u64 (0), operation count u32.
@@ -28,6 +30,10 @@ type opRef struct {
 // would have to step over.
 const minSortOps = 128
 
+// minSortBytes is the size from which a batch of fewer operations is sorted too. Versions of a
+// large row that is rewritten often, such as a HyperLogLog, would otherwise fill the memtable.
+const minSortBytes = 256 << 10
+
 // maxRetainedOps limits the scratch space that is kept for the next batch.
 const maxRetainedOps = 128 << 10
 
@@ -39,7 +45,7 @@ const systemRowBytes = 64
 // deletion is returned unchanged, because its order matters. The result is either b or a buffer
 // that is valid until the next call.
 func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
-	if n < minSortOps {
+	if n < minSortOps && (len(b) < minSortBytes || len(b) > largevalue.Threshold) {
 		return b, n
 	}
 	if cap(s.ops) < int(n) {
@@ -51,70 +57,101 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 			s.ops, s.spare = nil, nil
 		}
 	}()
-	var one []byte // the first key
-	same := 0      // length of the prefix that all keys share
 	for rest := b[BatchHeader:]; len(rest) > 0; {
 		op, after, err := NextOperation(rest)
 		if err != nil || op.Kind == KindRangeDelete {
 			return b, n
 		}
-		if one == nil {
-			one, same = op.Key, len(op.Key)
-		}
-		for len(op.Key) < same || !bytes.Equal(op.Key[:same], one[:same]) {
-			same--
-		}
 		s.ops = append(s.ops, opRef{offset: uint32(len(b) - len(rest)), size: uint32(len(rest) - len(after))})
 		rest = after
 	}
-	key := func(p opRef) []byte {
-		key, _, _ := nextString(b[p.offset+1:])
-		return key
-	}
+	s.sortByKey(b, s.ops, maxSortPasses)
+	kept := s.ops[:0]
+	size := BatchHeader + systemRowBytes
 	for i, p := range s.ops {
-		var first [8]byte
-		copy(first[:], key(p)[same:])
-		s.ops[i].abbrev = binary.BigEndian.Uint64(first[:])
+		if i+1 == len(s.ops) || !p.hasKeyOf(s.ops[i+1], b) {
+			kept = append(kept, p)
+			size += int(p.size)
+		}
 	}
-	s.radixSort()
-	for rest := s.ops; len(rest) > 0; {
+	if n < minSortOps && len(kept) == int(n) {
+		return b, n // not worth a copy
+	}
+	s.Buf = append(slices.Grow(s.Buf[:0], size), b[:BatchHeader]...)
+	for _, p := range kept {
+		s.Buf = append(s.Buf, b[p.offset:p.offset+p.size]...)
+	}
+	return s.Buf, uint32(len(kept))
+}
+
+func (p opRef) key(batch []byte) []byte {
+	key, _, _ := nextString(batch[p.offset+1:])
+	return key
+}
+
+func (p opRef) hasKeyOf(other opRef, batch []byte) bool {
+	return p.abbrev == other.abbrev && bytes.Equal(p.key(batch), other.key(batch))
+}
+
+const (
+	// maxSortPasses is how often keys are abbreviated anew. The rows of a collection begin alike.
+	maxSortPasses = 4
+	// minRadixOps is the number of operations from which a radix sort beats comparisons.
+	minRadixOps = 48
+)
+
+// sortByKey is a stable sort. It sorts by abbreviated keys, and then each run of equal ones.
+func (s *Sorter) sortByKey(batch []byte, ops []opRef, passes int) {
+	compare := func(x, y opRef) int { return bytes.Compare(x.key(batch), y.key(batch)) }
+	if slices.IsSortedFunc(ops, compare) { // as are appended rows, and the versions of one row
+		return
+	}
+	if len(ops) < minRadixOps || passes == 0 {
+		slices.SortStableFunc(ops, compare)
+		return
+	}
+	abbreviate(batch, ops)
+	s.radixSort(ops)
+	for len(ops) > 0 {
 		n := 1
-		for n < len(rest) && rest[n].abbrev == rest[0].abbrev {
+		for n < len(ops) && ops[n].abbrev == ops[0].abbrev {
 			n++
 		}
 		if n > 1 {
-			slices.SortStableFunc(rest[:n], func(a, b opRef) int { return bytes.Compare(key(a), key(b)) })
+			s.sortByKey(batch, ops[:n], passes-1)
 		}
-		rest = rest[n:]
+		ops = ops[n:]
 	}
-	if cap(s.Buf) < len(b) {
-		s.Buf = make([]byte, 0, len(b)+systemRowBytes)
-	}
-	s.Buf = append(s.Buf[:0], b[:BatchHeader]...)
-	left := uint32(0)
-	for i, p := range s.ops {
-		if i+1 < len(s.ops) && s.ops[i+1].abbrev == p.abbrev && bytes.Equal(key(p), key(s.ops[i+1])) {
-			continue
+}
+
+// abbreviate sets the abbrev of each operation.
+func abbreviate(batch []byte, ops []opRef) {
+	prefix := ops[0].key(batch)
+	for _, p := range ops {
+		for key := p.key(batch); !bytes.HasPrefix(key, prefix); {
+			prefix = prefix[:len(prefix)-1]
 		}
-		s.Buf = append(s.Buf, b[p.offset:p.offset+p.size]...)
-		left++
 	}
-	return s.Buf, left
+	for i, p := range ops {
+		var first [8]byte
+		copy(first[:], p.key(batch)[len(prefix):])
+		ops[i].abbrev = binary.BigEndian.Uint64(first[:])
+	}
 }
 
 // radixSort sorts by abbrev with a stable LSD radix sort (Knuth, The Art of Computer Programming 3,
 // 5.2.5, algorithm R). It takes a fifth of the time of a comparison sort.
-func (s *Sorter) radixSort() {
+func (s *Sorter) radixSort(ops []opRef) {
 	var counts [8][256]uint32
-	for _, p := range s.ops {
+	for _, p := range ops {
 		for i := range counts {
 			counts[i][byte(p.abbrev>>(8*i))]++
 		}
 	}
-	if cap(s.spare) < len(s.ops) {
-		s.spare = make([]opRef, cap(s.ops))
+	if cap(s.spare) < len(ops) {
+		s.spare = make([]opRef, cap(ops))
 	}
-	from, to := s.ops, s.spare[:len(s.ops)]
+	from, to := ops, s.spare[:len(ops)]
 	for i := range counts {
 		offsets := &counts[i]
 		if offsets[byte(from[0].abbrev>>(8*i))] == uint32(len(from)) {
@@ -131,5 +168,5 @@ func (s *Sorter) radixSort() {
 		}
 		from, to = to, from
 	}
-	s.ops, s.spare = from, to
+	copy(ops, from)
 }

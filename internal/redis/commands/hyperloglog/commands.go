@@ -3,6 +3,7 @@ package hyperloglog
 import (
 	"errors"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/redis/commands"
 )
 
@@ -57,6 +58,7 @@ func cmdPFAdd(c *commands.Call) error {
 		c.W.Int(0)
 		return nil
 	}
+	defer chunkpool.Put(changed)
 	c.W.Int(1)
 	return c.Txn.Set(c.Args[1], changed, expireAt)
 }

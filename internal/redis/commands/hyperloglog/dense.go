@@ -3,6 +3,8 @@ package hyperloglog
 import (
 	"bytes"
 	"encoding/binary"
+
+	"repld/internal/base/chunkpool"
 )
 
 const registerMask = 1<<width - 1
@@ -10,8 +12,10 @@ const registerMask = 1<<width - 1
 // isDense reports whether b is a valid HyperLogLog in the dense encoding.
 func isDense(b []byte) bool { return len(b) == denseLen && bytes.HasPrefix(b, magic) && b[4] == dense }
 
-func newDense() []byte {
-	b := make([]byte, denseLen)
+func newDense() []byte { return setDenseHeader(make([]byte, denseLen)) }
+
+func setDenseHeader(b []byte) []byte {
+	clear(b[:headerLen])
 	copy(b, magic)
 	b[headerLen-1] = stale
 	return b
@@ -43,8 +47,7 @@ func addToDense(b []byte, elements [][]byte) (changed []byte) {
 			continue
 		}
 		if changed == nil {
-			changed = newDense()
-			copy(changed[headerLen:], b[headerLen:])
+			changed = setDenseHeader(append(chunkpool.Get(denseLen), b...))
 			b = changed
 		}
 		setDenseRegister(changed, i, v)
