@@ -149,7 +149,8 @@ func (g *Group) Save() error {
 		}
 	}
 	g.changed, g.lowestStale = false, false
-	b := g.lowest.appendToRowName(g.Last.appendToRowName(g.id.Append(nil)))
+	b := make([]byte, 0, 80) // on the stack
+	b = g.lowest.appendToRowName(g.Last.appendToRowName(g.id.Append(b)))
 	for _, v := range [...]uint64{uint64(g.Read + 1), uint64(g.Pending), uint64(g.next)} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -310,10 +311,14 @@ func (g *Group) RemoveConsumer(c *Consumer) error {
 	return g.deleteRow(consumerNameRow(c.Name))
 }
 
-func pendingRow(id StreamID) []byte { return id.appendToRowName([]byte{layout.NamePending}) }
+func (g *Group) pendingRow(id StreamID) []byte {
+	g.name = id.appendToRowName(append(g.name[:0], layout.NamePending))
+	return g.name
+}
 
 func (g *Group) deliveredRow(number uint32, id StreamID) []byte {
-	return id.appendToRowName(g.consumerRow(number))
+	g.name = id.appendToRowName(g.consumerRow(number))
+	return g.name
 }
 
 func decodePendingEntry(id StreamID, b []byte) PendingEntry {
@@ -328,7 +333,7 @@ func (g *Group) LookupPending(id StreamID) (p PendingEntry, ok bool, err error) 
 	if g.Pending == 0 {
 		return p, false, nil
 	}
-	b, ok, err := g.s.rows.Row(g.id, pendingRow(id))
+	b, ok, err := g.s.rows.Row(g.id, g.pendingRow(id))
 	if !ok || err != nil {
 		return p, false, err
 	}
@@ -389,9 +394,9 @@ func (g *Group) AssignPending(c *Consumer, p PendingEntry) error {
 			return err
 		}
 	}
-	b := binary.AppendUvarint(nil, uint64(c.number))
+	b := binary.AppendUvarint(make([]byte, 0, 3*binary.MaxVarintLen64), uint64(c.number))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(p.DeliveredAt)), p.Deliveries)
-	return g.setRow(pendingRow(p.ID), b)
+	return g.setRow(g.pendingRow(p.ID), b)
 }
 
 // unassignPending removes a pending entry from its consumer.
@@ -417,7 +422,7 @@ func (g *Group) Ack(id StreamID) (bool, error) {
 	g.Pending--
 	g.changed = true
 	g.lowestStale = g.lowestStale || id == g.lowest
-	return true, g.deleteRow(pendingRow(id))
+	return true, g.deleteRow(g.pendingRow(id))
 }
 
 // CopyGroups copies the consumer groups of the stream with the given id to the stream at key, whose

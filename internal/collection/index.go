@@ -2,7 +2,9 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"math"
 
 	"repld/internal/kv"
 )
@@ -32,8 +34,10 @@ type countIndex struct {
 	rows orderedRows
 	// active is true if nodes may be stored. Every insertion and removal must then be counted.
 	active bool
-	nodes  map[uint64]*indexNode // those that were read or created since the last save
-	path   []pathStep            // from the root to the range that was found last
+	nodes  map[uint64]*indexNode           // those that were read or created since the last save
+	spare  map[uint64]*indexNode           // empty; memory for nodes
+	name   [1 + binary.MaxVarintLen64]byte // see rowName
+	path   []pathStep                      // from the root to the range that was found last
 }
 
 // pathStep is the entry that a search has followed in one node.
@@ -55,8 +59,34 @@ type rowRange struct {
 func (r rowRange) needsScan() bool { return r.count > maxRangeRows && !r.dense }
 
 func (x *countIndex) open(h *head, rows orderedRows) {
-	*x = countIndex{h: h, rows: rows, path: x.path}
+	x.releaseNodes()
+	*x = countIndex{h: h, rows: rows, path: x.path, spare: x.spare}
 	x.active = x.wanted()
+}
+
+// releaseNodes forgets the nodes, and lets the next command reuse their memory.
+func (x *countIndex) releaseNodes() {
+	const maxSpareNodes = 8
+	if x.nodes == nil {
+		return
+	}
+	for _, n := range x.nodes {
+		nodePool.Put(n)
+	}
+	if len(x.nodes) <= maxSpareNodes {
+		clear(x.nodes)
+		x.spare = x.nodes
+	}
+	x.nodes = nil
+}
+
+// setRoot makes root the only known node.
+func (x *countIndex) setRoot(root *indexNode) {
+	x.nodes, x.spare = x.spare, nil
+	if x.nodes == nil {
+		x.nodes = map[uint64]*indexNode{}
+	}
+	x.nodes[rootNode] = root
 }
 
 func (x *countIndex) wanted() bool {
@@ -68,7 +98,7 @@ func (x *countIndex) root() (*indexNode, error) {
 	if x.nodes != nil {
 		return x.nodes[rootNode], nil
 	}
-	b, ok, err := x.h.rows.Row(x.h.id, nodeRowName(rootNode))
+	b, ok, err := x.h.rows.Row(x.h.id, x.rowName(rootNode))
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +112,7 @@ func (x *countIndex) root() (*indexNode, error) {
 	if _, rows := root.size(); rows != x.h.n {
 		return nil, x.h.countMismatchError()
 	}
-	x.nodes = map[uint64]*indexNode{rootNode: root}
+	x.setRoot(root)
 	return root, nil
 }
 
@@ -91,14 +121,15 @@ func (x *countIndex) create(all indexEntry) *indexNode {
 	root := new(indexNode)
 	root.replace(0, 0, all)
 	root.changed = !x.active // a command that only reads must not store it
-	x.active, x.nodes = true, map[uint64]*indexNode{rootNode: root}
+	x.active = true
+	x.setRoot(root)
 	return root
 }
 
 func (x *countIndex) child(parent *indexNode, number uint64) (*indexNode, error) {
 	n := x.nodes[number]
 	if n == nil {
-		b, _, err := x.h.rows.Row(x.h.id, nodeRowName(number))
+		b, _, err := x.h.rows.Row(x.h.id, x.rowName(number))
 		if err != nil {
 			return nil, err
 		}
@@ -111,24 +142,17 @@ func (x *countIndex) child(parent *indexNode, number uint64) (*indexNode, error)
 	return n, nil
 }
 
-// find returns the last range whose lower bound and first rank satisfy reached, and sets x.path.
-func (x *countIndex) find(reached func(bound []byte, rank int) bool) (r rowRange, err error) {
+// find returns the last range that begins at or before both key and rank, and sets x.path. A nil
+// key is after all others.
+func (x *countIndex) find(key []byte, rank int) (r rowRange, err error) {
 	if !x.active {
 		return rowRange{count: x.h.n}, nil
 	}
 	x.path = x.path[:0]
 	n, err := x.root()
 	for err == nil {
-		step := pathStep{node: n}
+		step := n.search(key, rank, &r)
 		e := &step.entry
-		n.read(e, 0)
-		for next := (indexEntry{}); n.read(&next, e.to); *e = next {
-			if !reached(next.bound, r.rank+e.count) {
-				r.to = next.bound
-				break
-			}
-			r.from, r.rank, step.previous = next.bound, r.rank+e.count, e.from
-		}
 		if x.path = append(x.path, step); n.level == 0 {
 			r.count, r.dense = e.count, e.isDense()
 			break
@@ -139,11 +163,11 @@ func (x *countIndex) find(reached func(bound []byte, rank int) bool) (r rowRange
 }
 
 func (x *countIndex) findKey(key []byte) (rowRange, error) {
-	return x.find(func(bound []byte, _ int) bool { return bytes.Compare(bound, key) <= 0 })
+	return x.find(key, math.MaxInt)
 }
 
 func (x *countIndex) findRank(rank int) (rowRange, error) {
-	return x.find(func(_ []byte, first int) bool { return first <= rank })
+	return x.find(nil, rank)
 }
 
 // keyAt returns the key of the row with the given rank, which must exist.
@@ -178,6 +202,18 @@ func (x *countIndex) keyIn(r rowRange, offset int) (key []byte, err error) {
 		binary.BigEndian.PutUint64(key, binary.BigEndian.Uint64(key)+uint64(offset))
 	}
 	return key, nil
+}
+
+// rankIn returns the rank of the row with the given key, which must be in r. All rows of a range
+// use the same scan, so that they share its cached result.
+func (x *countIndex) rankIn(r rowRange, key []byte) (int, error) {
+	it := x.rows.scanKeys(r.from, r.to, false)
+	for rank := r.rank; it.Next(); rank++ {
+		if bytes.Equal(it.Name()[1:], key) {
+			return rank, it.Close()
+		}
+	}
+	return 0, cmp.Or(it.Close(), x.h.countMismatchError())
 }
 
 // count returns the number of rows with keys in [from, to). An empty bound is open. It scans at
@@ -222,7 +258,8 @@ func (h *head) scanWithin(kind byte, from, to, low, high []byte, reverse bool) *
 	if len(to) == 0 || len(high) > 0 && bytes.Compare(to, high) > 0 {
 		to = high
 	}
-	start, end := append([]byte{kind}, from...), append([]byte{kind}, to...)
+	start := append(append(make([]byte, 0, 2+len(from)+len(to)), kind), from...)
+	end := append(append(start[len(start):], kind), to...)
 	if len(to) == 0 {
 		end[0]++
 	}

@@ -43,11 +43,12 @@ const denseRange = 1
 // on a range that a trim has made short, where it means nothing.
 func (e *indexEntry) isDense() bool { return e.ref == denseRange && e.count >= maxRangeRows }
 
-func nodeRowName(number uint64) []byte {
-	return binary.AppendUvarint(append(make([]byte, 0, 8), layout.NameCounts), number)
+// rowName returns the name of a node's row. It is valid until the next call.
+func (x *countIndex) rowName(number uint64) []byte {
+	return binary.AppendUvarint(append(x.name[:0], layout.NameCounts), number)
 }
 
-// nodePool reuses the memory of nodes that have been written.
+// nodePool reuses the memory of nodes that are no longer needed.
 var nodePool = sync.Pool{New: func() any { return new(indexNode) }}
 
 // decodeNode returns a copy of a stored node, or nil if the row is too short.
@@ -77,26 +78,73 @@ func cutUvarint(b []byte) (v uint64, rest []byte) {
 // read decodes the entry at a byte offset into e, whose bound is valid until the node changes. It
 // returns false at the end of the node.
 func (n *indexNode) read(e *indexEntry, offset int) bool {
-	b := n.entries[offset:]
-	if len(b) == 0 {
+	if offset == len(n.entries) {
 		return false
 	}
-	if end := 1 + int(b[0]); end+1 < len(b) && b[0]|b[end]|b[end+1] < 0x80 { // one byte each
-		e.bound, e.count, e.ref, e.from, e.to = b[1:end], int(b[end]), uint64(b[end+1]), offset, offset+end+2
-		return true
-	}
-	var count uint64
-	e.bound, b = cutString(b)
-	count, b = cutUvarint(b)
-	e.ref, b = cutUvarint(b)
-	e.count, e.from, e.to = int(count), offset, len(n.entries)-len(b)
+	e.from = offset
+	e.bound, e.count, e.ref, e.to = decodeIndexEntry(n.entries, offset)
 	return true
+}
+
+// decodeIndexEntry returns the entry at a byte offset, and the offset of the next one.
+func decodeIndexEntry(b []byte, offset int) (bound []byte, count int, ref uint64, next int) {
+	// Most entries have a count of one or two bytes, and one byte for each other number.
+	if end := offset + 1 + int(b[offset]); b[offset] < 0x80 && end+2 < len(b) {
+		bound = b[offset+1 : end]
+		switch x, y, z := b[end], b[end+1], b[end+2]; {
+		case x|y < 0x80:
+			return bound, int(x), uint64(y), end + 2
+		case y|z < 0x80:
+			return bound, int(x&0x7f) | int(y)<<7, uint64(z), end + 3
+		}
+	}
+	bound, rest := cutString(b[offset:])
+	rows, rest := cutUvarint(rest)
+	ref, rest = cutUvarint(rest)
+	return bound, int(rows), ref, len(b) - len(rest)
+}
+
+// search is [countIndex.find] within one node. It narrows r, the node's range, to that of an entry.
+func (n *indexNode) search(key []byte, rank int, r *rowRange) (step pathStep) {
+	if len(n.entries) == 0 {
+		return pathStep{node: n}
+	}
+	found, previous := 0, 0
+	_, rows, _, at := decodeIndexEntry(n.entries, 0)
+	for at < len(n.entries) {
+		bound, count, _, next := decodeIndexEntry(n.entries, at)
+		if r.rank+rows > rank || (key != nil && isAfter(bound, key)) {
+			r.to = bound
+			break
+		}
+		r.rank += rows
+		rows = count
+		previous, found, at = found, at, next
+	}
+	step = pathStep{node: n, previous: previous}
+	n.read(&step.entry, found)
+	if found > 0 {
+		r.from = step.entry.bound
+	}
+	return step
+}
+
+// isAfter reports whether bound sorts after key. For short bounds it beats [bytes.Compare].
+func isAfter(bound, key []byte) bool {
+	for i := range min(len(bound), len(key)) {
+		if bound[i] != key[i] {
+			return bound[i] > key[i]
+		}
+	}
+	return len(bound) > len(key)
 }
 
 // size returns the number of entries, and the sum of their counts.
 func (n *indexNode) size() (entries, rows int) {
-	for e := (indexEntry{}); n.read(&e, e.to); entries++ {
-		rows += e.count
+	for at := 0; at < len(n.entries); entries++ {
+		_, count, _, next := decodeIndexEntry(n.entries, at)
+		rows += count
+		at = next
 	}
 	return entries, rows
 }

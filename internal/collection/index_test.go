@@ -54,7 +54,7 @@ func runIndexModel(s *state, m indexModel, x *countIndex, size int, convert bool
 		step(95)
 	}
 	s.write(func(t *kv.Txn) error {
-		if _, stored, err := t.Row(x.h.id, nodeRowName(rootNode)); err != nil || stored == convert {
+		if _, stored, err := t.Row(x.h.id, x.rowName(rootNode)); err != nil || stored == convert {
 			s.Fatalf("index stored: %t, %v", stored, err)
 		}
 		return t.RaiseFormat()

@@ -44,7 +44,8 @@ func (x *countIndex) addToPath(delta int) {
 			n.remove(e.from, e.to)
 			continue
 		}
-		if n.replace(e.from, e.to, e); n.level == 0 && delta < 0 {
+		n.replace(e.from, e.to, e)
+		if n.level == 0 && delta < 0 {
 			n.mergeSmallRanges(e.from)
 			n.mergeSmallRanges(step.previous)
 		}
@@ -176,14 +177,13 @@ func (x *countIndex) writeNodes() error {
 		switch {
 		case err != nil || !n.changed:
 		case len(n.entries) == 0:
-			err = x.h.deleteRow(nodeRowName(number))
+			err = x.h.deleteRow(x.rowName(number))
 		default:
 			x.h.body = n.appendTo(x.h.body[:0])
-			err = x.h.setRow(nodeRowName(number), x.h.body)
+			err = x.h.setRow(x.rowName(number), x.h.body)
 		}
-		nodePool.Put(n)
 	}
-	x.nodes = nil
+	x.releaseNodes()
 	return err
 }
 

@@ -54,7 +54,8 @@ func (s *Stream) Save() error {
 			return err
 		}
 	}
-	bounds := s.Deleted.appendToRowName(s.Last.appendToRowName(s.First.appendToRowName(nil)))
+	bounds := make([]byte, 0, streamBounds+binary.MaxVarintLen64)
+	bounds = s.Deleted.appendToRowName(s.Last.appendToRowName(s.First.appendToRowName(bounds)))
 	return s.writeMetaRow(binary.AppendUvarint(bounds, s.Added))
 }
 
@@ -76,9 +77,9 @@ func (s *Stream) entryRowName(id StreamID) []byte {
 
 // Add appends an entry. id must be greater than Last.
 func (s *Stream) Add(id StreamID, texts [][]byte) error {
-	value := binary.AppendUvarint(nil, uint64(len(texts)))
+	s.body = binary.AppendUvarint(s.body[:0], uint64(len(texts)))
 	for _, t := range texts {
-		value = appendString(value, t)
+		s.body = appendString(s.body, t)
 	}
 	if s.n == 0 {
 		s.First = id
@@ -87,7 +88,7 @@ func (s *Stream) Add(id StreamID, texts [][]byte) error {
 	s.Last = id
 	s.Added++
 	s.changed = true
-	return s.setRow(s.entryRowName(id), value)
+	return s.setRow(s.entryRowName(id), s.body)
 }
 
 // DecodeEntry calls begin with the total number of fields and values in an entry, and then fn for
@@ -233,8 +234,9 @@ func (s *Stream) Range(from, to StreamID, reverse bool, fn func(id StreamID, ent
 
 // eachID iterates over the rows whose names consist of prefix and an entry ID.
 func (h *head) eachID(rows kv.ID, prefix []byte, from, to StreamID, reverse bool, fn func(id StreamID, value []byte) bool) error {
-	low := from.appendToRowName(prefix[:len(prefix):len(prefix)])
-	high := append(to.appendToRowName(prefix[:len(prefix):len(prefix)]), 0) // to is inclusive
+	low := make([]byte, 0, 2*(len(prefix)+streamIDLen)+1)
+	low = from.appendToRowName(append(low, prefix...))
+	high := append(to.appendToRowName(append(low[len(low):], prefix...)), 0) // to is inclusive
 	it := h.rows.ScanRows(rows, low, high, reverse)
 	for it.Next() {
 		if name := it.Name(); len(name) == len(prefix)+streamIDLen && !fn(streamIDOf(name[len(prefix):]), it.Value()) {

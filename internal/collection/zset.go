@@ -13,6 +13,7 @@ import (
 type ZSet struct {
 	head
 	lowest, highest []byte // bounds on the names of the rank rows
+	bounds          []byte // memory for the two, as they were read
 	index           countIndex
 }
 
@@ -46,9 +47,10 @@ func (z *ZSet) Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error {
 	if z.index.open(&z.head, z); err != nil || z.id == 0 {
 		return err
 	}
-	low, rest := cutString(z.rest)
+	z.bounds = append(z.bounds[:0], z.rest...)
+	low, rest := cutString(z.bounds)
 	high, _ := cutString(rest)
-	z.lowest, z.highest = bytes.Clone(low), bytes.Clone(high)
+	z.lowest, z.highest = low, high
 	return nil
 }
 
@@ -385,8 +387,9 @@ func (z *ZSet) Save() error {
 		}
 	}
 	var bounds []byte
-	if z.id != 0 {
-		bounds = appendString(appendString(nil, z.lowest), z.highest)
+	if z.id != 0 && z.changed {
+		bounds = make([]byte, 0, encodedLen(z.lowest)+encodedLen(z.highest))
+		bounds = appendString(appendString(bounds, z.lowest), z.highest)
 	}
 	return z.save(bounds)
 }

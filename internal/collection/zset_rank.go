@@ -30,8 +30,22 @@ func (z *ZSet) Count(from, to Bound) (n int, err error) {
 	return z.index.count(from.at, to.at)
 }
 
-// Rank returns the index of e, counted from the end if reverse is set.
+// Rank returns the index of e, which must exist, counted from the end if reverse is set.
 func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
+	if z.index.active {
+		key := z.rankRowName(e)[1:]
+		r, err := z.index.findKey(key)
+		if err != nil {
+			return 0, err
+		}
+		if !r.needsScan() {
+			rank, err := z.index.rankIn(r, key)
+			if reverse {
+				rank = z.n - 1 - rank
+			}
+			return rank, err
+		}
+	}
 	if reverse {
 		return z.Count(BoundAfter(e.Score, e.Member), End)
 	}

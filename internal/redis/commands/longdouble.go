@@ -7,6 +7,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"repld/internal/redis/resp"
 )
 
 // LongDouble is the number type of INCRBYFLOAT. It emulates x87 extended precision, the "long
@@ -144,6 +146,9 @@ func HumanFloat(v float64) []byte {
 
 // ParseDouble parses a number as strtod does, but rejects trailing characters.
 func ParseDouble(b []byte) (v float64, inRange, ok bool) {
+	if n, isInt := resp.ParseInt(b); isInt {
+		return float64(n), true, true
+	}
 	digits := strings.TrimLeft(string(b), "+-")
 	if len(b)-len(digits) > 1 || len(b) == 0 {
 		return 0, false, false

@@ -336,7 +336,7 @@ func recordAttempt(c *commands.Call, g *collection.Group, name []byte) error {
 // deliverNew replies with the entries that CLAIM takes, followed by the group's undelivered
 // entries, and assigns them to the consumer.
 func deliverNew(c *commands.Call, s *collection.Stream, g *collection.Group, r *readArgs) (found bool, err error) {
-	var assign []collection.PendingEntry
+	assign := make([]collection.PendingEntry, 0, 16) // on the stack
 	at := c.W.Len()
 	if r.claim {
 		if assign, err = replyIdleEntries(c, s, g, r); err != nil {
