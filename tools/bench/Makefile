@@ -107,7 +107,7 @@ bench-newer: bench-tool $(NEWER) ## cached SET and GET, compared with Redis 8 an
 	$(BENCHRUN) -systems repld,redis8,valkey9,repld1,redis8-1,valkey9-1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
 KVROCKS := bin/others/kvrocks@2.14
-bench-large bench-large-values bench-aging: export PATH := $(CURDIR)/$(KVROCKS)/bin:$(PATH)
+bench-large bench-large-values bench-aging bench-commands: export PATH := $(CURDIR)/$(KVROCKS)/bin:$(PATH)
 
 bench-large: bench-tool $(KVROCKS) ## 5 M keys and 40 MiB of cache, compared with Kvrocks, which micromamba installs
 	$(BENCHRUN) -large compare -systems repld,kvrocks -keys 5000000 -value 200 -seconds 8 $(BENCH)
@@ -120,6 +120,10 @@ bench-large-load: bench-tool
 
 bench-large-operate: bench-tool ## 50 M keys: rates, memory, failover, restart, seeding, backup, verify (BENCH='-load-time 5m')
 	$(BENCHRUN) -large operate -keys 50000000 -value 200 -cache 768 -seconds 8 $(BENCH)
+
+.PHONY: bench-commands
+bench-commands: bench-tool $(KVROCKS) bin/others/valkey-server@9.1 ## processor time of every command family, compared with Valkey and Kvrocks (BENCH='-commands sorted-set')
+	$(BENCHRUN) -commands . -systems repld,valkey9,kvrocks -keys 50000 -cache 160 -rounds 5 $(BENCH)
 
 .PHONY: bench-aging
 bench-aging: bench-tool $(KVROCKS) ## 20 minutes of queues, sessions and a cache, compared with Kvrocks (BENCH='-aging-time 1m', or '-aging trim')

@@ -68,3 +68,22 @@ func TestOpenLoop(t *testing.T) {
 		t.Fatalf("%d lost, %v: want 1", lost, err)
 	}
 }
+
+func TestCommandRowsFindTheirData(t *testing.T) {
+	s := commandServer{deployment: startServer(t)}
+	o := options{keys: 500}
+	if err := s.send(t.Context(), o, "GET string:<key>", 0, 1); err == nil {
+		t.Fatal("a read of a missing key counts as a measurement")
+	}
+	if err := s.load(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range commandRows {
+		if r.family == ownFamily {
+			continue
+		}
+		if err := s.send(t.Context(), o, r.request, 0, 10); err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
+	}
+}

@@ -28,7 +28,20 @@
 //	bench -large load       load rate of three data nodes as the data grows
 //	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
 //	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements
+//	bench -commands .       processor time of the commands of every family
 //	bench -report FILE...   Markdown tables from files written by -json
+//
+// # Commands
+//
+// -commands (`make bench-commands`) finds slow commands. It has rows for each family of
+// docs/reference/commands.md except cluster, which needs cluster mode: see `make bench-cluster`.
+// It reports the processor time of the server's process, which other load disturbs less than a
+// rate. A row with several commands counts them as one request.
+//
+// The servers get the same requests in turn, in pipelines, so that system calls count little. The
+// data fits the cache, and the disk-based servers restart after the load, so that it is in tables.
+// Kvrocks does not sync, because it would sync each command of a pipeline. The rows are too short
+// to include all the compactions that they cause.
 //
 // # Aging
 //

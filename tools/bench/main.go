@@ -82,6 +82,9 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.aging != "" {
 		return agingRun(ctx, o)
 	}
+	if o.commands != "" {
+		return commandsRun(ctx, o)
+	}
 	if o.verify {
 		return verifyRun(ctx, o)
 	}

@@ -36,6 +36,7 @@ type options struct {
 	aging     string
 	agingTime time.Duration
 
+	commands   string
 	parts      bool
 	catchup    bool
 	seeding    bool
@@ -95,6 +96,9 @@ func parse(args []string) (options, error) {
 		"vary one parameter: clients (1 to 1,024), value (16 B to 1 MiB), keys (10,000 to -keys) or standbys (0 "+
 			"to 4)")
 	flags.IntVar(&o.jobs, "jobs", 0, "measure asynq and BullMQ instead of single requests, with this many jobs per round")
+	flags.StringVar(&o.commands, "commands", "",
+		"measure the processor time of the commands whose family or name matches this `pattern`; "+
+			"-systems may name repld, other, valkey9 and kvrocks")
 	flags.BoolVar(&o.keep, "keep", false, "keep the working directory after the run")
 	flags.BoolVar(&o.together, "together", false,
 		"keep all systems running and alternate the load between them; with short -seconds and many -rounds, this"+
@@ -109,7 +113,8 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&o.large, "large", "",
 		"measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or "+
 			"operate (failover, seeding, backup, verify)")
-	flags.IntVar(&o.cacheMiB, "cache", 40, "with -large or -aging, the cache of each server in MiB")
+	flags.IntVar(&o.cacheMiB, "cache", 40,
+		"with -large, -aging or -commands, the cache of each server in MiB")
 	flags.Float64Var(&o.writeSeconds, "write-seconds", 30,
 		"with -large, the duration of the SET workload, which should include compactions")
 	flags.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")

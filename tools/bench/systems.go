@@ -34,6 +34,8 @@ const (
 	nameEtcd     = "etcd, 3 members"
 	namePostgres = "PostgreSQL, sync standby"
 
+	valkey9Program = "valkey-server@9.1/bin/valkey-server" // below bin/others
+
 	hintPeers = "make bench-servers builds it into bin"
 )
 
@@ -58,7 +60,7 @@ func allSystems() []system {
 	},
 		initSystems(),
 		newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"),
-		newerRedis("valkey9", "Valkey 9", "valkey-server@9.1/bin/valkey-server"))
+		newerRedis("valkey9", "Valkey 9", valkey9Program))
 }
 
 // systems returns the requested systems that can run here, and the reasons why the others cannot.
