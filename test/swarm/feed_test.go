@@ -74,8 +74,6 @@ func (v value) change(entry value) {
 		switch {
 		case field[0] == '-':
 			delete(v, "+"+field[1:])
-		case field[0] == '+' && entry["type"] == "zset":
-			v[field] = strings.ToLower(strings.TrimPrefix(content, "+")) // +Inf
 		case !slices.Contains([]string{"op", "db", "key", "time_ms"}, field):
 			v[field] = content
 		}
