@@ -100,11 +100,14 @@ func (r reshardCommands) retireCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retire", Short: "End the redirections of the old cluster, and finish the reshard",
 		Long: `Make the old cluster answer with an error instead of a redirection. It keeps its data, and never
-serves it again. Run this once no client has only old addresses, and before you stop the old cluster.`,
+serves it again. Run this once no client has only old addresses, and before you stop the old cluster.
+
+The command is refused (exit code 5) while cluster clients still subscribe at the old cluster.`,
 		Example: "  replctl reshard retire",
 		Args:    cobra.NoArgs,
 		RunE:    r.request(&req, phaseText),
 	}
-	cmd.Flags().BoolVar(&req.Force, "force", false, "do not wait for the old cluster, because it is gone")
+	cmd.Flags().BoolVar(&req.Force, "force", false,
+		"retire the old cluster although it is gone or still has subscribers")
 	return cmd
 }

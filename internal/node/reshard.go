@@ -47,6 +47,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		Connect:      func(c protocol.Cluster) (protocol.Caller, error) { return link.New(c, dial) },
 		GateChanged:  n.gateChanged, Alarm: alarmSetter(g, alarmReshard), Step: step,
 	})
+	n.certificate.credentials = n.reshard.CredentialsInUse
 	n.loaders.setReshard(n.reshard)
 	n.reshard.Register(g.API())
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: n.reshard.NeedsLogAfter})

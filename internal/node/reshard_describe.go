@@ -105,5 +105,6 @@ func (n *Node) describeService() *protocol.Service {
 		Down:         detection.Suspects,
 		Alarms:       own.AlarmNames,
 		Limits:       limits,
+		Subscribers:  n.server.Subscribers(protocol.MaxSubscribers),
 	}
 }

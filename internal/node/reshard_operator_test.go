@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/certs"
 	"repld/internal/reshard/protocol"
 	"repld/test/support/bubble"
 )
@@ -158,6 +161,62 @@ func testSubscriberOfOldCluster(t *testing.T) {
 	p.new[0].active().SetPasswords("", "")
 
 	c = subscribe()
-	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire})
+	_, err := p.control(protocol.ControlRequest{Do: protocol.DoRetire})
+	requireRefusal(t, err, "add --force")
+	p.at(p.new[0]).expect("PUBLISH news later", ":0")
+	c.expectNext("message news later")
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire, Force: true})
 	c.expectNext(closed)
+}
+
+// A client that ignores redirections prevents a retire until it is stopped.
+func TestRetireWaitsForSubscriber(t *testing.T) { bubble.Test(t, testRetireWaitsForSubscriber) }
+func testRetireWaitsForSubscriber(t *testing.T) {
+	p := startReshard(t, 1, 1)
+	p.copy()
+	p.cutOver()
+	retire := protocol.ControlRequest{Do: protocol.DoRetire}
+	subscribe := func() { p.at(p.old[0]).expect("SUBSCRIBE __keyevent@0__:del", "-MOVED") }
+	subscribe()
+	result := make(chan error, 1)
+	go func() {
+		_, err := p.control(retire)
+		result <- err
+	}()
+	for tick := time.Tick(time.Second); len(result) == 0; <-tick {
+		subscribe()
+	}
+	requireRefusal(t, <-result, "restart them")
+	p.mustControl(retire)
+}
+
+func TestReshardCredentialsAlarm(t *testing.T) { bubble.Test(t, testReshardCredentialsAlarm) }
+func testReshardCredentialsAlarm(t *testing.T) {
+	dir := t.TempDir()
+	p := startReshard(t, 0, 0)
+	p.plan.From.Credentials = dir
+	p.copy()
+	p.cutOver()
+	expect := func(want string) {
+		t.Helper()
+		time.Sleep(2 * certificateCheckInterval)
+		for _, n := range []*testNode{p.new[0].active(), p.new[0].standby()} {
+			got := n.alarm(alarmCertificate)
+			if !strings.Contains(got, want) || (want == "" && got != "") {
+				t.Fatalf("the alarm of %s is %q, want %q", n.o.Name, got, want)
+			}
+		}
+	}
+	_, err := certs.InitCA(certs.Request{Dir: dir, Cluster: "old"})
+	requireNoError(t, err)
+	_, err = certs.Issue(certs.Request{Dir: dir, Node: "client", Lifetime: 24 * time.Hour})
+	requireNoError(t, err)
+	expect("client.crt expires at")
+	_, err = certs.Renew(certs.Request{Dir: dir, Node: "client"})
+	requireNoError(t, err)
+	expect("")
+	requireNoError(t, os.Remove(filepath.Join(dir, "client.key")))
+	expect("client.key")
+	p.mustControl(protocol.ControlRequest{Do: protocol.DoRetire, Force: true})
+	expect("")
 }

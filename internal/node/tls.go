@@ -15,6 +15,7 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/operate/certs"
 	"repld/internal/operate/events"
+	"repld/internal/reshard/link"
 	"repld/replicate"
 )
 
@@ -26,6 +27,7 @@ const (
 // certificateMonitor watches the certificates of all listeners and clients of a node.
 type certificateMonitor struct {
 	loaders        []*certfiles.Loader
+	credentials    func() []string // directories of a reshard; nil on a witness
 	events         *events.Log
 	alarms         *alarms.Registry
 	reportedExpiry atomic.Int64 // expiry last written to the event journal, in Unix nanoseconds
@@ -41,9 +43,9 @@ func configureMeshTLS(o *replicate.MeshOptions, id *certs.Identity, journal *eve
 	}
 }
 
-// tasks returns the task that watches the certificates, or none without TLS.
+// tasks returns the task that watches the certificates, or none if there can be none.
 func (c *certificateMonitor) tasks() []group.Task {
-	if len(c.loaders) == 0 {
+	if len(c.loaders) == 0 && c.credentials == nil {
 		return nil
 	}
 	return []group.Task{{Name: "certificates", Run: c.run}}
@@ -68,7 +70,13 @@ func (c *certificateMonitor) check(now time.Time) {
 	for _, l := range c.loaders {
 		problems = append(problems, l.Problems(now)...)
 	}
-	if end := earliestExpiry(c.loaders); c.reportedExpiry.Swap(end.UnixNano()) != end.UnixNano() {
+	if c.credentials != nil {
+		for _, dir := range c.credentials() {
+			problems = append(problems, link.CertificateProblems(dir, now)...)
+		}
+	}
+	end := earliestExpiry(c.loaders)
+	if !end.IsZero() && c.reportedExpiry.Swap(end.UnixNano()) != end.UnixNano() {
 		c.events.Record(events.Security, "certificate loaded", slog.Time("not_after", end))
 	}
 	if len(problems) == 0 {
@@ -82,9 +90,6 @@ func (c *certificateMonitor) check(now time.Time) {
 // ReloadCertificates reloads all certificates. If some are invalid, their old ones stay in use.
 func (m *member) ReloadCertificates() (err error) {
 	c := &m.certificate
-	if len(c.loaders) == 0 {
-		return nil
-	}
 	for _, l := range c.loaders {
 		err = errors.Join(err, l.Reload())
 	}

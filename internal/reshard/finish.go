@@ -46,7 +46,7 @@ func (tm *term) abort(ctx context.Context, force bool) error {
 	case force:
 		return tm.enterPhase(m.ID, protocol.Aborting, protocol.Aborted)
 	default:
-		return fmt.Errorf("the abort is incomplete: %w. Repeat the command, with --force if that group is gone for good", err)
+		return fmt.Errorf("the abort is incomplete: %w", withForceAdvice(err))
 	}
 }
 
@@ -54,7 +54,7 @@ func (tm *term) abort(ctx context.Context, force bool) error {
 const bothServeText = "It may accept writes as well as the new cluster: stop one of them, and see docs/operating/reshard.md"
 
 // retire ends the redirections of the old cluster. With force, it does without the sources that
-// do not answer.
+// do not answer, and leaves their subscribers behind.
 func (tm *term) retire(ctx context.Context, force bool) error {
 	m, err := tm.currentReshard()
 	if err != nil || !hasOpened(m) {
@@ -66,6 +66,11 @@ func (tm *term) retire(ctx context.Context, force bool) error {
 	defer cancel()
 	if _, err := ps.insistOnAll(opening, ps.targets, ps.telling(m)); err != nil {
 		return refusef("the old cluster is still needed, because a new group is not open: %v", err)
+	}
+	if !force {
+		if err := ps.requireNoSubscribers(ctx, m.ID); err != nil {
+			return err
+		}
 	}
 	ctx, cancel = patience(ctx, force)
 	defer cancel()
@@ -81,7 +86,11 @@ func (tm *term) retire(ctx context.Context, force bool) error {
 	case refused.Load():
 		return refusef("%v. %s", err, bothServeText)
 	case err != nil && !force:
-		return fmt.Errorf("%w. Repeat the command, with --force if that group is gone for good", err)
+		return withForceAdvice(err)
 	}
 	return tm.enterPhase(m.ID, protocol.Open, protocol.Done)
+}
+
+func withForceAdvice(err error) error {
+	return fmt.Errorf("%w. Repeat the command, with --force if that group is gone for good", err)
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"repld/internal/redis/backend"
@@ -25,9 +26,11 @@ const (
 	relayGather    = 10 * time.Millisecond // lets messages accumulate between two batches
 )
 
+func (ps *peers) hasRelay() bool { return ps.plan.From.ClusterMode && ps.plan.To.ClusterMode }
+
 // keepRelaying starts one stream after another, until ctx ends.
 func (ps *peers) keepRelaying(ctx context.Context, id string, source peer) {
-	if !ps.plan.From.ClusterMode || !ps.plan.To.ClusterMode {
+	if !ps.hasRelay() {
 		return
 	}
 	defer ps.relayFailures.set(source, "")
@@ -86,6 +89,41 @@ func (ps *peers) noteRelay(source peer, err error) {
 	}
 	ps.relayFailures.set(source, fmt.Sprintf("subscribers of %s get no messages (%v): "+
 		"restart them with the new addresses", ps.describe(source), err))
+}
+
+// The subscribers that follow a redirection get leaveTime to disappear from the old cluster.
+const (
+	leaveTime = 3 * time.Second
+	leavePoll = 250 * time.Millisecond
+)
+
+// requireNoSubscribers refuses to end the relay while clients depend on it. No reply makes those
+// libraries report an error, so only the operator can be told.
+func (ps *peers) requireNoSubscribers(ctx context.Context, id string) error {
+	if !ps.hasRelay() {
+		return nil
+	}
+	ask := ps.sending(protocol.Request{Kind: protocol.KindState, ID: id})
+	for began := time.Now(); ; {
+		states, err := ps.insistOnAll(ctx, ps.sources, ask)
+		if err != nil {
+			return withForceAdvice(err)
+		}
+		var addrs []string
+		for _, g := range states {
+			if g.Service != nil && g.Source != nil && g.Source.Phase == protocol.Moved {
+				addrs = append(addrs, g.Service.Subscribers...)
+			}
+		}
+		if len(addrs) == 0 {
+			return nil
+		}
+		if time.Since(began) >= leaveTime || !sleep(ctx, leavePoll, nil) {
+			return refusef("clients still subscribe at %s, such as %s. They would get no more "+
+				"messages, and some libraries report no error: restart them with the new "+
+				"addresses, or add --force", ps.plan.From.Name, strings.Join(addrs, ", "))
+		}
+	}
 }
 
 // relayedStream is the stream that a source receives. It is zero if there is none.

@@ -3,11 +3,13 @@ package reshard
 import (
 	"context"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"repld/internal/base/chanmutex"
 	"repld/internal/redis/backend"
+	"repld/internal/reshard/protocol"
 	"repld/wal"
 )
 
@@ -58,6 +60,18 @@ func (s *Service) Unfinished() bool { return s.marks.Load().unfinished(s.o.Clust
 func (s *Service) UnfinishedIn(state settings) (bool, error) {
 	m, err := readMarks(state)
 	return m.unfinished(s.o.Cluster), err
+}
+
+// CredentialsInUse returns the directories that this node needs if it is, or becomes, the active.
+func (s *Service) CredentialsInUse() (dirs []string) {
+	m := s.marks.Load()
+	if m.target.Phase == protocol.Copying {
+		dirs = append(dirs, m.plan.From.Credentials)
+	}
+	if c := m.coordinator; m.coordinates(s.o.Cluster) && !isOver(c) {
+		dirs = append(dirs, c.Plan.From.Credentials, c.Plan.To.Credentials)
+	}
+	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return dir == "" })
 }
 
 // NeedsLogAfter returns the oldest position from which a target has recently read the log.

@@ -111,8 +111,9 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		} else if s.tx.open {
 			s.tx.dirty = true
 		}
-		// Some clients ignore the error and wait for messages. After a close they look again.
-		s.closing = s.closing || s.router.route.gate != nil && e.cmd != nil && subscribes(e.cmd)
+		if s.router.route.gate != nil && e.cmd != nil && subscribes(e.cmd) {
+			s.dismissSubscriber(why)
+		}
 		c.W.Error(text)
 		return false
 	}

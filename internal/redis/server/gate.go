@@ -121,6 +121,44 @@ func (s *Session) answerAtGate() conn.State {
 type gateWatch struct {
 	mu   sync.Mutex
 	held *time.Timer // started when the gate became held; nil unless it is
+
+	redirected   string // address of the last client whose subscription was redirected
+	redirectedAt time.Time
+}
+
+// dismissSubscriber closes the session after a refused subscription. Some clients ignore the error
+// and wait for messages. After a close they look again.
+func (s *Session) dismissSubscriber(why rejection) {
+	s.closing = true
+	if why.code != rejectMoved {
+		return
+	}
+	w := &s.srv.gateWatch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.redirected = s.info.Addr
+	w.redirectedAt = time.Now()
+}
+
+// resubscribeTime is how soon a client that ignores a redirection subscribes again.
+const resubscribeTime = 2 * time.Second
+
+// Subscribers returns the addresses of up to limit clients that are subscribed, or that may still
+// be trying to subscribe behind a gate.
+func (s *Server) Subscribers(limit int) (addrs []string) {
+	for _, session := range s.sessions() {
+		if session.info.Subscribed() {
+			addrs = append(addrs, session.info.Addr)
+		}
+	}
+	w := &s.gateWatch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.redirectedAt) < resubscribeTime {
+		addrs = append(addrs, w.redirected)
+	}
+	slices.Sort(addrs)
+	return addrs[:min(limit, len(addrs))]
 }
 
 // GateChanged must be called after each change of the gate of Options.Reshard.

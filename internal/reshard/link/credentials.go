@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"repld/internal/base/certfiles"
 	"repld/internal/base/secret"
@@ -71,7 +72,28 @@ func readFiles(dir string) (map[string][]byte, error) {
 	return files, nil
 }
 
+// CertificateProblems is [certfiles.Loader.Problems] for a credentials directory.
+func CertificateProblems(dir string, now time.Time) []string {
+	l, err := openCertificates(dir)
+	switch {
+	case err != nil:
+		return []string{fmt.Sprintf("the reshard's credentials in %s are invalid: %v", dir, err)}
+	case l == nil:
+		return nil
+	}
+	return l.Problems(now)
+}
+
 func tlsConfig(dir string) (*tls.Config, error) {
+	l, err := openCertificates(dir)
+	if l == nil {
+		return nil, err
+	}
+	return l.Current().ClientConfig(), nil
+}
+
+// openCertificates returns nil if the directory has none.
+func openCertificates(dir string) (*certfiles.Loader, error) {
 	existing := func(name string) string {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -89,9 +111,5 @@ func tlsConfig(dir string) (*tls.Config, error) {
 	case !hasCA:
 		return nil, nil
 	}
-	b, err := certfiles.Read(certfiles.Options{Files: files})
-	if err != nil {
-		return nil, err
-	}
-	return b.ClientConfig(), nil
+	return certfiles.Open(certfiles.Options{Files: files})
 }

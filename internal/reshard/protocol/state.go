@@ -45,7 +45,12 @@ type Service struct {
 	Users map[string]string `json:"users,omitempty"`
 	// ReplicatedUsers names the users that the group stores.
 	ReplicatedUsers []string `json:"replicated_users,omitempty"`
+	// Subscribers has the addresses of up to MaxSubscribers clients that wait for messages.
+	Subscribers []string `json:"subscribers,omitempty"`
 }
+
+// MaxSubscribers bounds [Service.Subscribers].
+const MaxSubscribers = 5
 
 // PairState is a target's view of one source.
 type PairState struct {
