@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/client"
-	"repld/internal/redis/acl"
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 )
@@ -31,7 +30,8 @@ func TestRotateUserOfInit(t *testing.T) {
 	}
 	rotate := []string{"user", "rotate", "app", "--password-file", password}
 
-	install(acl.WithoutUser(original, "report")) // a revocation that has reached only one node
+	// A revocation has reached only one node.
+	install(strings.Replace(original, "user report ", "# ", 1))
 	replctlFails(t, a, "the ACL files differ", "user", "rotate", "report", "--password-file", password)
 	replctlFails(t, a, "user report is not on "+b.Name, "doctor")
 	cluster.Must(t, os.Chmod(file, 0o400))

@@ -227,16 +227,3 @@ func CheckCommandRules(t *commands.Table, rules []string) error {
 	}
 	return nil
 }
-
-// WithoutUser returns an ACL file with a comment in place of the line of a user that has become a
-// replicated one.
-func WithoutUser(text, name string) string {
-	var out strings.Builder
-	for line := range strings.Lines(text) {
-		if words := strings.Fields(line); len(words) > 1 && words[0] == "user" && words[1] == name {
-			line = "# " + name + " is a replicated user now; see replctl user list\n"
-		}
-		out.WriteString(line)
-	}
-	return out.String()
-}
