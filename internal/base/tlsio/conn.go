@@ -54,6 +54,9 @@ func AcceptThrough(ctx context.Context, socket, wrapper net.Conn, config *tls.Co
 	return c, nil
 }
 
+// HasVerifiedClient reports whether the client has shown a certificate of tls.Config.ClientCAs.
+func (c *Conn) HasVerifiedClient() bool { return len(c.tls.ConnectionState().VerifiedChains) > 0 }
+
 // NetConn returns the socket.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 

@@ -83,7 +83,10 @@ func (g *greeter) dial() net.Conn {
 func (g *greeter) connect() (resumed bool, err error) {
 	c := tls.Client(g.dial(), g.client)
 	defer c.Close()
-	_, err = c.Read(make([]byte, 1))
+	greeting := make([]byte, 1)
+	if _, err = c.Read(greeting); err == nil && greeting[0] == noCertificateReply[0] {
+		err = errNoCertificate
+	}
 	return c.ConnectionState().DidResume, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -76,13 +77,13 @@ func serverConfig(b *certfiles.Bundle) *tls.Config {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: b.Own, ClientCAs: b.Roots}
 	config.WrapSession = func(cs tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		ticket, err := config.EncryptTicket(cs, session)
-		if len(ticket) > maxTicketBytes {
+		if len(ticket) > maxTicketBytes || (b.Roots != nil && len(cs.VerifiedChains) == 0) {
 			return []byte{0}, nil // crypto/tls must send a ticket; this one resumes nothing
 		}
 		return ticket, err
 	}
 	if b.Roots != nil {
-		config.ClientAuth = tls.RequireAndVerifyClientCert
+		config.ClientAuth = tls.VerifyClientCertIfGiven // [Server.handshake] requires it
 	}
 	return config
 }
@@ -136,14 +137,26 @@ func (s *Server) acceptLoop() {
 	}
 }
 
+const noCertificateReply = "-ERR this port requires a client certificate of its CA: " +
+	"configure one, as with redis-cli --cert FILE --key FILE\r\n"
+
+var errNoCertificate = errors.New("tls: client didn't provide a certificate")
+
 // handshake runs a handshake and passes the connection to Accept. If that takes long, it can be
 // evicted, so that a listener on which nobody accepts cannot keep the slots of the others.
 func (s *Server) handshake(ctx context.Context, limited *handshakeConn) error {
 	c := limited.Conn
-	t, err := tlsio.AcceptThrough(ctx, c, limited, s.currentTLSConfig())
+	config := s.currentTLSConfig()
+	t, err := tlsio.AcceptThrough(ctx, c, limited, config)
 	limited.endTurn()
 	if err != nil {
 		return err
+	}
+	if config.ClientCAs != nil && !t.HasVerifiedClient() {
+		// redis-cli shows a TLS alert only as a closed connection.
+		defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+		_, _ = io.WriteString(t, noCertificateReply)
+		return errNoCertificate
 	}
 	if err := c.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -165,7 +178,7 @@ func (s *Server) handshake(ctx context.Context, limited *handshakeConn) error {
 }
 
 // refuse closes a connection whose handshake has failed. A client without TLS gets an error of the
-// Redis protocol, and any other gets time to read the TLS alert.
+// Redis protocol, and any other gets time to read what the handshake has sent.
 func (s *Server) refuse(ctx context.Context, c net.Conn, err error) {
 	header, isPlain := errors.AsType[tls.RecordHeaderError](err)
 	switch {

@@ -178,3 +178,25 @@ func TestClientWithoutTLSIsToldWhy(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+// The refused client leaves with no session, which would also hide the certificate that it adds.
+func TestClientWithoutCertificateIsToldWhy(t *testing.T) {
+	dir := newTestCA(t, "shop", P256, "a", "cli")
+	addr := echo(t, ServerOptions{Certificates: load(t, dir, "a").Loader})
+	client := load(t, dir, "cli").Loader.Current()
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		config := &tls.Config{
+			RootCAs: client.Roots, ServerName: "a", MaxVersion: version,
+			ClientSessionCache: tls.NewLRUClientSessionCache(1),
+		}
+		for range 2 {
+			err := echoRoundTrip(addr, config)
+			if err == nil || !strings.Contains(err.Error(), noCertificateReply) {
+				t.Errorf("%s: %v", tls.VersionName(version), err)
+			}
+		}
+		config.Certificates = client.Own
+		check(t, echoRoundTrip(addr, config))
+		check(t, echoRoundTrip(addr, config)) // resumed
+	}
+}
