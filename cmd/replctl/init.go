@@ -148,14 +148,20 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	if added.Edited {
 		reminder += "\nWARNING: " + added.Model + " was edited, or comes from an earlier release. Only the settings that init writes were copied."
 	}
+	start := fmt.Sprintf("chown -R repld: %s && systemctl enable --now %s", paths.Config, units)
+	if added.Cluster.RedisServer {
+		start = redisServerStart(added.Cluster, n)
+		reminder += "\nGive the folder to the user that runs the node. A standby needs an empty " +
+			"directory,\nand the arguments and the password of the others."
+	}
 	_, err = fmt.Fprintf(a.out, `%[1]s is the folder of node %[2]s.
 %[3]s
 
   %[4]s
-  chown -R repld: %[7]s && systemctl enable --now %[5]s   # on that node
+  %[5]s   # on that node
   replctl %[6]s   # on a data node of the cluster
   replctl doctor
-`, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), units, join, paths.Config)
+`, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), start, join)
 	if !n.Witness {
 		printArchiveKey(a.out, added.Cluster)
 	}

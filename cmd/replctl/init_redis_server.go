@@ -47,3 +47,12 @@ Keep %[7]s in a safe place, away from the nodes.
 	}
 	return err
 }
+
+// redisServerStart returns the command that starts a node which joins such a cluster.
+func redisServerStart(c *setup.Cluster, n setup.Node) string {
+	file := c.Paths().Config + "/" + setup.ConfigFile
+	if n.Witness {
+		return "repld --config " + file
+	}
+	return "REPLD_CONFIG=" + file + " repld redis-server ..."
+}

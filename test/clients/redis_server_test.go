@@ -21,7 +21,8 @@ import (
 )
 
 // Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets a
-// standby and a witness as the manual describes, and fails over. Jobs wait across each step.
+// standby and a witness as the manual describes, fails over, and gets another standby. Jobs wait
+// across each step.
 func TestQueueFromRedisToCluster(t *testing.T) {
 	const password = "sesame"
 	t.Setenv("REDIS_PASSWORD", password)
@@ -30,7 +31,9 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 		[]string{testenv.Program(t, "sidekiq"), "-r", "./rb/jobs.rb"},
 	}
 	dir := t.TempDir()
-	hosts := map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "w": "127.0.0.3"}
+	hosts := map[string]string{
+		"a": "127.0.0.1", "b": "127.0.0.2", "w": "127.0.0.3", "c": "127.0.0.4",
+	}
 	_, port, _ := net.SplitHostPort(cluster.FreeAddr(t))
 	_, peerPort, _ := net.SplitHostPort(cluster.FreeAddr(t))
 	command := func(node, program, args string) *exec.Cmd {
@@ -103,4 +106,9 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	awaitWaitingJobs("b", maxPendingJobs)
 	startMember("a", "redis-server"+options("a"))
 	work("a failover")
+
+	replctl("", "init redis --add c="+hosts["c"])
+	startMember("c", "redis-server"+options("c"))
+	replctl("b", "node add c --timeout 1m --addr "+hosts["c"]+":"+peerPort)
+	awaitWaitingJobs("c", maxPendingJobs)
 }

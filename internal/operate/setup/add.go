@@ -31,10 +31,6 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	written := false
 	for _, f := range all {
 		switch other := f.node(); {
-		case f.Data == "" && len(f.Peers) > 0 && f.Sentinel.Listen == "":
-			return AddNodeResult{}, fmt.Errorf("%s was written with --redis-server: copy a folder, "+
-				"change its name and address, replace peers with join, and run replctl certs issue",
-				dir)
 		case other.Name == n.Name && (other.Host != n.Host || other.Witness != n.Witness):
 			return AddNodeResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
 		case other.Name == n.Name:
@@ -55,6 +51,9 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	added := AddNodeResult{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
 	if err != nil || written {
 		return added, err
+	}
+	if c.RedisServer {
+		return added, c.writeNode(n, nil)
 	}
 	access, err := model.readAccess()
 	if err != nil {

@@ -24,7 +24,7 @@ type nodeFolder struct {
 	text []byte // contents of ConfigFile
 
 	Cluster, Node, Role string
-	Data                string
+	Data, Announce      string
 	Admin               struct{ Socket, HTTP string }
 	Peers               []struct{ Name, Addr, Role string }
 	Join                []string
@@ -130,7 +130,7 @@ func (f nodeFolder) host() string {
 // node returns the folder's node. Its host is "" if it was set up as a single node.
 func (f nodeFolder) node() Node {
 	n := Node{Name: f.Node, Witness: f.Role == "witness"}
-	n.Host, _ = splitAddr(cmp.Or(f.Sentinel.Announce, f.Sentinel.Listen))
+	n.Host, _ = splitAddr(cmp.Or(f.Sentinel.Announce, f.Sentinel.Listen, f.Announce))
 	for _, addr := range f.Join {
 		host, _ := splitAddr(addr)
 		n.Join = append(n.Join, host)
@@ -166,7 +166,9 @@ func (f nodeFolder) settings() *Cluster {
 // cluster reconstructs the settings from which the folder of a data node was written.
 func (f nodeFolder) cluster() (*Cluster, error) {
 	c := f.settings()
-	if c.Port == 0 || c.ClientPort == 0 || c.SentinelPort == 0 {
+	c.RedisServer = f.Data == "" && c.SentinelPort == 0
+	hasClientPorts := c.RedisServer || (c.ClientPort != 0 && c.SentinelPort != 0)
+	if c.Port == 0 || !hasClientPorts {
 		return nil, fmt.Errorf("the configuration in %s lacks a port in peers, client.tcp or sentinel.listen: write the new node's configuration by hand", f.dir)
 	}
 	env, err := os.ReadFile(filepath.Join(f.dir, AddressFile))

@@ -14,13 +14,20 @@ node: {{.Node.Name}}
 role: witness
 data: {{.Paths.Data}}
 {{- end}}
+{{- if .Join}}
+join: # the cluster supplies its peers and failover settings
+{{- range .Join}}
+  - {{at . $.Port}}
+{{- end}}
+{{- else}}
 peers: # the same on every node
 {{- range .Nodes}}
   - {name: {{.Name}}, addr: {{at .Host $.Port}}{{if .Witness}}, role: witness{{end}}}
 {{- end}}
+failover: {mode: automatic}
+{{- end}}
 listen: {{at "" .Port}}
 announce: {{at .Host .Port}}
 tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
-failover: {mode: automatic}
 admin: {http: "127.0.0.1:{{.AdminPort}}"}
 `))
