@@ -19,6 +19,11 @@ import (
 // A command that concerns one group finds it in --group, or else takes the only group or the one
 // named default. If there is none, it returns a groupNeededError before it has done anything. A
 // read-only command is then repeated for each group, and any other asks for --group.
+// [app.forEachGroup] repeats a command even if there is a default group.
+//
+// [allGroups] does all repeating: it runs the command line again with --group, so no state passes
+// from one group to the next. A command that combines the groups' answers gets them by
+// [admin.Visit].
 
 // groupNeededError says that a command cannot choose among several groups.
 type groupNeededError struct {
@@ -76,13 +81,12 @@ func coverages() map[string]coverage {
 type allGroups struct {
 	*app
 	ctx     context.Context
-	args    []string
 	groups  []string
 	endless bool // the command runs until it is interrupted
 }
 
 // withoutGroup handles a command that has returned needed.
-func (a *app) withoutGroup(ctx context.Context, cmd *cobra.Command, args []string, needed *groupNeededError) error {
+func (a *app) withoutGroup(ctx context.Context, cmd *cobra.Command, needed *groupNeededError) error {
 	flags := cmd.Flags()
 	c, readOnly := coverages()[strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")]
 	switch {
@@ -91,7 +95,8 @@ func (a *app) withoutGroup(ctx context.Context, cmd *cobra.Command, args []strin
 	case !readOnly || a.group != "" || slices.ContainsFunc(c.unless, flags.Changed) || c.only != "" && !flags.Changed(c.only):
 		return needed
 	}
-	all := &allGroups{app: a, ctx: ctx, args: args, groups: needed.groups, endless: cmd.Name() == "watch" || flags.Changed("follow")}
+	all := &allGroups{app: a, ctx: ctx, groups: needed.groups}
+	all.endless = cmd.Name() == "watch" || flags.Changed("follow")
 	if c.local && len(needed.elsewhere) > 0 {
 		all.groups = slices.DeleteFunc(all.groups, func(g string) bool { return slices.Contains(needed.elsewhere, g) })
 		fmt.Fprintf(a.err, "replctl: this node has no data of %s; see replctl slots status for their nodes\n", strings.Join(needed.elsewhere, ", "))
@@ -111,6 +116,48 @@ func (a *app) withoutGroup(ctx context.Context, cmd *cobra.Command, args []strin
 	return exitSilently(c.run(all))
 }
 
+// groupFunc is the part of a command that concerns the one group that c addresses.
+type groupFunc = func(ctx context.Context, c *admin.Client) error
+
+// forEachGroup is like withClient, but repeats the command for each group unless --group selects
+// one. A failure does not stop the other groups. The first failure determines the exit code.
+func (a *app) forEachGroup(ctx context.Context, fn groupFunc) error {
+	return a.forEachGroupOf(ctx, "", fn)
+}
+
+// forEachGroupOf is like forEachGroup, but skips the sharded groups that lack member, if it is set.
+func (a *app) forEachGroupOf(ctx context.Context, member string, fn groupFunc) error {
+	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
+		names, err := a.groupsToVisit(ctx, c)
+		if err == nil && names == nil {
+			return fn(ctx, c)
+		}
+		if err == nil && member != "" {
+			names, err = groupsOfMember(ctx, c, names, member)
+		}
+		switch {
+		case err != nil:
+			return err
+		case len(names) == 0:
+			return usageError("%s is a member of no group; use replctl group move, or --group NAME",
+				member)
+		}
+		all := &allGroups{app: a, ctx: ctx, groups: names}
+		return exitSilently(cmp.Or(all.sections()...))
+	})
+}
+
+// forEachShard is like forEachGroup in a sharded cluster, and like withClient in any other.
+func (a *app) forEachShard(ctx context.Context, member string, fn groupFunc) error {
+	if !a.isSharded(ctx) {
+		return a.withClient(ctx, fn)
+	}
+	return a.forEachGroupOf(ctx, member, fn)
+}
+
+// hasGroupFlag reports whether the operator has selected a group.
+func (a *app) hasGroupFlag() bool { return a.group != "" && !a.oneOfAll }
+
 // appFor returns the app that runs the command for one group.
 func (g *allGroups) appFor(out, errs io.Writer) *app {
 	a := newApp(ioStreams{g.in, out, errs})
@@ -122,18 +169,26 @@ func (g *allGroups) runFor(a *app, group string) int {
 	return a.run(g.ctx, append([]string{"--group", group}, g.args...))
 }
 
-// inSections prints each group's result under a heading, or under its name in JSON and YAML.
-func (g *allGroups) inSections() (code int) {
-	return slices.Max(g.printSections(g.groups, func() int {
+// sections prints each group's result under a heading, or under its name in JSON and YAML. It
+// returns the exit codes.
+func (g *allGroups) sections() (codes []int) {
+	results := map[string]any{}
+	for _, group := range g.groups {
 		errs := g.terminal
-		if g.format != formatTable {
-			errs = &prefixWriter{to: errs, prefix: g.group + ": ", lock: new(sync.Mutex)}
+		if g.format == formatTable {
+			fmt.Fprintf(g.out, "group %s:\n", group)
+		} else {
+			errs = &prefixWriter{to: errs, prefix: group + ": ", lock: new(sync.Mutex)}
 		}
 		a := g.appFor(g.rawOut, errs)
-		a.byGroup = g.byGroup
-		return g.runFor(a, g.group)
-	}))
+		a.byGroup = results
+		codes = append(codes, g.runFor(a, group))
+	}
+	return append(codes, g.reportError(g.emit(results, func(io.Writer) {})))
 }
+
+// inSections is sections with the worst exit code.
+func (g *allGroups) inSections() int { return slices.Max(g.sections()) }
 
 // inLines marks each line with its group. In JSON and YAML, that is the field group.
 func (g *allGroups) inLines() int {

@@ -62,21 +62,6 @@ func (a *app) withGroups(ctx context.Context, fn func(context.Context, []admin.G
 	})
 }
 
-// printSections calls run with a.group set to each group in turn, and returns the exit codes. What
-// run emits appears under a heading, or under the group's name in JSON and YAML.
-func (a *app) printSections(groups []string, run func() (code int)) (codes []int) {
-	results := map[string]any{}
-	a.byGroup = results
-	for _, a.group = range groups {
-		if a.format == formatTable {
-			fmt.Fprintf(a.out, "group %s:\n", a.group)
-		}
-		codes = append(codes, run())
-	}
-	a.byGroup = nil
-	return append(codes, a.reportError(a.emit(results, func(io.Writer) {})))
-}
-
 // shardNames returns the groups that share the slots, in the order of their slots. It returns nil
 // if there are fewer than two, or if selected names a group without slots.
 func shardNames(ctx context.Context, c *admin.Client, selected string) (names []string, err error) {
@@ -110,32 +95,6 @@ func (a *app) otherGroups(ctx context.Context, c *admin.Client) []string {
 		return nil
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return name == config.DefaultGroup })
-}
-
-// forEachGroup is like withClient, but calls fn for each group unless --group selects one. A
-// failure does not stop the other groups. The first failure determines the exit code.
-func (a *app) forEachGroup(ctx context.Context, fn func(ctx context.Context, c *admin.Client) error) error {
-	return a.forEachGroupOf(ctx, "", fn)
-}
-
-// forEachGroupOf is like forEachGroup, but skips the sharded groups that lack member, if it is set.
-func (a *app) forEachGroupOf(ctx context.Context, member string, fn func(ctx context.Context, c *admin.Client) error) error {
-	return a.withNode(ctx, func(ctx context.Context, c *admin.Client) error {
-		names, err := a.groupsToVisit(ctx, c)
-		if err != nil {
-			return err
-		}
-		if names == nil {
-			return fn(ctx, c)
-		}
-		if member != "" {
-			if names, err = groupsOfMember(ctx, c, names, member); err != nil || len(names) == 0 {
-				return cmp.Or(err, usageError("%s is a member of no group; use replctl group move, or --group NAME", member))
-			}
-		}
-		run := func() int { return a.reportError(fn(ctx, c.ForGroup(a.group))) }
-		return exitSilently(cmp.Or(a.printSections(names, run)...))
-	})
 }
 
 // groupStatus is the status of one of several groups.

@@ -50,7 +50,7 @@ func (a *app) configureAddCmd(cmd *cobra.Command) *cobra.Command {
 		if req.Node = args[len(args)-1]; len(args) > 1 {
 			req.Replaces = args[0]
 		}
-		req.AllGroups = a.group == ""
+		req.AllGroups = !a.hasGroupFlag()
 		return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
 			free, err := a.checkSpaceForCopy(ctx, c, req)
 			if err != nil {

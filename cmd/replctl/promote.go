@@ -84,8 +84,10 @@ also matches deleting all keys).`,
 // warnOfShippingGroups names the other groups of a log-shipping standby, each of which needs its
 // own promotion.
 func (a *app) warnOfShippingGroups(ctx context.Context, c *admin.Client) {
-	for _, name := range a.otherGroups(ctx, c) {
-		if st, err := c.ForGroup(name).Status(ctx, true); err == nil && st.ShipSource() != "" {
+	names := a.otherGroups(ctx, c)
+	statuses, errs := admin.StatusOfGroups(ctx, c.ForGroups(names), true)
+	for i, name := range names {
+		if errs[i] == nil && statuses[i].ShipSource() != "" {
 			fmt.Fprintf(a.err, "WARNING: group %s still follows the archive; to promote it, repeat the command with --group %[1]s\n", name)
 		}
 	}
@@ -125,7 +127,7 @@ first. Repeating the command is harmless; to change the time, use --cancel first
 				}
 				req.At = t
 			}
-			if all && a.group != "" || off != "" && off == req.To {
+			if (all && a.hasGroupFlag()) || (off != "" && off == req.To) {
 				return usageError("--all cannot be combined with --group, and --off must differ from TO")
 			}
 			if preferred && (req.To == "" || at != "" || req.Cancel) {

@@ -35,7 +35,8 @@ type app struct {
 	format    string
 	timeout   time.Duration
 	now       func() time.Time
-	byGroup   map[string]any // JSON or YAML results that printSections collects
+	byGroup   map[string]any // JSON or YAML results that allGroups.sections collects
+	args      []string       // the command line
 	// oneOfAll is set if the command runs for each group in turn, because it has no --group.
 	oneOfAll bool
 	parsed   bool // the command line was parsed successfully
@@ -52,6 +53,7 @@ func newApp(s ioStreams) *app {
 }
 
 func (a *app) run(ctx context.Context, args []string) int {
+	a.args = args
 	root := newRoot(a)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
@@ -59,7 +61,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 		err = usageError("%v", err) // cobra rejected the command line
 	}
 	if needed, ok := errors.AsType[*groupNeededError](err); ok {
-		err = a.withoutGroup(ctx, cmd, args, needed)
+		err = a.withoutGroup(ctx, cmd, needed)
 	}
 	return a.reportError(err)
 }

@@ -160,14 +160,6 @@ func groupsOfMember(ctx context.Context, c *admin.Client, names []string, node s
 	}), err
 }
 
-// forEachShard is like forEachGroup in a sharded cluster, and like withClient in any other.
-func (a *app) forEachShard(ctx context.Context, member string, fn func(context.Context, *admin.Client) error) error {
-	if !a.isSharded(ctx) {
-		return a.withClient(ctx, fn)
-	}
-	return a.forEachGroupOf(ctx, member, fn)
-}
-
 // isSharded reports whether the local node answers and has several groups with slots.
 func (a *app) isSharded(ctx context.Context) (sharded bool) {
 	_ = a.withPlacement(ctx, func(_ context.Context, _ *admin.Client, p admin.Placement) error {
