@@ -134,6 +134,7 @@ type fileLoader struct {
 
 	batch       []rdb.Part
 	from        int64         // file offset at which the batch starts
+	weight      int           // of the batch
 	skip        bool          // skip the remaining parts of the current key
 	read        *atomic.Int64 // receives the file offset; may be nil
 	unsupported bool          // the file contains a key that cannot be imported
@@ -143,7 +144,27 @@ type fileLoader struct {
 const (
 	batchParts = 500
 	batchBytes = 256 << 10
+	// A few bytes of the file may stand for a row, or for a long value that it has compressed.
+	batchWeight   = 512 << 10
+	elementWeight = 128
 )
+
+// weightOf estimates the memory that o takes in a record in flight.
+func weightOf(o *rdb.Object) int {
+	weight := len(o.Text)
+	add := func(elements [][]byte) {
+		for _, e := range elements {
+			weight += elementWeight + len(e)
+		}
+	}
+	add(o.Items)
+	if o.Stream != nil {
+		for _, e := range o.Stream.Entries {
+			add(e.Fields)
+		}
+	}
+	return weight
+}
 
 func (l *fileLoader) addPart(p *rdb.Part) error {
 	if p.Library != nil {
@@ -190,7 +211,9 @@ func (l *fileLoader) addPart(p *rdb.Part) error {
 		return l.stageCollectionPart(*p)
 	}
 	l.batch = append(l.batch, *p)
-	if !p.Last || len(l.batch) >= batchParts || l.file.Position()-l.from >= batchBytes {
+	l.weight += weightOf(p.Object)
+	full := len(l.batch) >= batchParts || l.weight >= batchWeight
+	if !p.Last || full || l.file.Position()-l.from >= batchBytes {
 		return l.flush()
 	}
 	return nil
@@ -207,6 +230,7 @@ func (l *fileLoader) flush() error {
 	err := l.write(func(t *kv.Txn) error { return l.load(t, l.batch) })
 	clear(l.batch)
 	l.batch = l.batch[:0]
+	l.weight = 0
 	return err
 }
 
