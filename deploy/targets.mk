@@ -54,8 +54,8 @@ test-pacemaker: packages ## the resource agent under Pacemaker on simulated host
 
 .PHONY: redis-image test-redis-image
 
-redis-image: packages ## the image that takes the place of a Redis image (ENGINE=podman or docker)
-	deploy/redis-image/build.sh bin/root/usr/bin localhost/repld-redis
+redis-image: packages ## the image that takes the place of a Redis image (ENGINE=docker, BASE_IMAGE=debian:12)
+	deploy/redis-image/build.sh bin/root/usr/bin localhost/repld-redis $(BASE_IMAGE:%=--build-arg BASE=%)
 
 # A base for that image that needs no registry.
 bin/tools/debian.tar:

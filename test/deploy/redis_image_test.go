@@ -38,23 +38,33 @@ func testRedisImage(t *testing.T) {
 	run(t, "redis-cli", "-s", socket, "SET", "starts", "100")
 	run(t, "redis-cli", "-s", socket, "SHUTDOWN", "SAVE")
 	run(t, "chown", "-R", "999:999", volume)
+	run(t, "sh", "-c", "echo requirepass p >"+volume+"/redis.conf")
 
 	const remote = "redis-cli -h $(podman inspect --format '{{.NetworkSettings.IPAddress}}' db) "
-	for _, x := range []struct{ options, command, login, want string }{
-		{"", "", "", "DENIED"},
-		{"--read-only -e REPLD_CLIENT_PROTECTED_MODE=off", "--appendonly yes", "", "101"},
-		{"--user 999 --cap-drop all", "valkey-server --requirepass p", "-a p", "102"},
-		{"-e P=p", `sh -c 'exec redis-server --requirepass "$P"'`, "-a p", "103"},
-		{"-e REDIS_PASSWORD=p", "redis-server", "-a p", "104"}, // on files of root
+	const password = " -e REDIS_PASSWORD=p"
+	data := "-v " + volume + ":/data "
+	for _, x := range []struct{ options, command, login, want, user string }{
+		{data, "", "", "DENIED", "999"},
+		{data + "--read-only -e REPLD_CLIENT_PROTECTED_MODE=off", "--appendonly yes", "", "101", "999"},
+		{data + "--user 999 --cap-drop all", "valkey-server --requirepass p", "-a p", "102", "999"},
+		{data + "-e P=p", `sh -c 'exec redis-server --requirepass "$P"'`, "-a p", "103", "0"},
+		{data + password, "redis-server", "-a p", "104", "999"}, // on files of root
+		{data, "redis.conf", "-a p", "105", "999"},
+		{data + "--cap-drop setuid,setgid" + password, "", "-a p", "106", "0"},
+		{"-v " + volume + ":/srv -w /srv" + password, "", "-a p", "107", "999"},
 	} {
-		require("", "podman run -d --name db -v "+volume+":/data "+x.options+" "+image+" "+x.command)
+		run(t, "install", "/dev/null", volume+"/unrelated")
+		require("", "podman run -d --name db "+x.options+" "+image+" "+x.command)
 		eventually(t, "podman", "exec", "db", "sh", "-c", "valkey-cli "+x.login+" ping | grep PONG")
 		require(x.want, remote+x.login+" INCR starts")
 		require("active a", "podman exec db replctl status")
-		if !strings.HasPrefix(x.command, "sh") {
-			require("Uid:\t999", "podman exec db cat /proc/1/status")
+		require("Uid:\t"+x.user, "podman exec db cat /proc/1/status")
+		if strings.Contains(x.options, "setuid") {
+			require("such as --user 999", "podman logs db 2>&1")
 		}
 		require("exit 0", "podman stop db && podman inspect --format 'exit {{.State.ExitCode}}' db")
 		run(t, "podman", "rm", "db")
 	}
+	// Outside /data, only the server's own files change their owner.
+	require("root", "stat -c %U "+volume+"/unrelated")
 }
