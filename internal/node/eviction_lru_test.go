@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/group/eviction"
 	"repld/internal/operate/settings"
@@ -81,4 +82,61 @@ func testLRU(t *testing.T, evict settings.Evict, ttl, reported, queue string) {
 		client.require("+OK", "SET c:1 x")
 	}
 	c.requireExactByteCount(active)
+}
+
+// A node restarts with a size that still counts a removed range, or keys that have expired.
+func TestDeadDataEvictsNoLiveKey(t *testing.T) {
+	const value = "string.rep('x', 100)"
+	for name, script := range map[string]string{
+		"expired": "for i = 1, 9000 do redis.call('SET', 'z' .. i, " + value + ", 'EX', 60) end",
+		"trimmed": "for i = 1, 9000 do redis.call('RPUSH', 'z', " + value + ") end",
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { testDeadData(t, script) })
+		})
+	}
+}
+
+func testDeadData(t *testing.T, script string) {
+	c := newCluster(t, 0, func(_ string, o *Options) {
+		o.Limits.Size = 1_300_000
+		o.Evict.Policy = "volatile-ttl"
+	}, "a")
+	c.start()
+	client := c.nodes["a"].inlineClient()
+	client.retry("size_counting:0", "INFO repld")
+	client.require("+OK", "SET live 1 EX 9000")
+	client.require("$-1", `EVAL "%s" 0`, script)
+	client.require("+OK", "LTRIM z -1 -1")
+	c.stop("a")
+	time.Sleep(2 * time.Minute) // of the bubble's clock
+	c.start()
+	client = c.nodes["a"].inlineClient()
+	client.retry("+OK", `EVAL "return redis.call('SET', 'new', string.rep('x', 900000))" 0`)
+	time.Sleep(5 * time.Second)
+	client.require(":2", "EXISTS live new")
+}
+
+// The new active selects fewer keys than the stored limit. It evicts none until it is reloaded.
+func TestActiveKeepsKeysThatItsSettingsProtect(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, nil)
+		a, b := c.nodes["a"], c.nodes["b"]
+		own := eviction.Limit{Bytes: 2000, Policy: "allkeys-lru"}
+		a.group.ReloadSizeLimit(own)
+		a.inlineClient().retry("size_counting:0", "INFO repld")
+		own.Keys = []string{"cache*"}
+		b.group.ReloadSizeLimit(own)
+		c.promote("b")
+		c.waitSettled("b")
+		client := b.inlineClient()
+		client.require("+OK", "MSET a-job 1 cache %s", strings.Repeat("x", 3000))
+		b.waitForAlarm(eviction.AlarmFull, true)
+		if text := b.alarm(eviction.AlarmPending); !strings.Contains(text, "SIGHUP") {
+			t.Errorf("the alarm is %q", text)
+		}
+		b.group.ReloadSizeLimit(own)
+		client.retry(":0", "EXISTS cache")
+		client.require(":1", "EXISTS a-job")
+	})
 }

@@ -199,8 +199,9 @@ func testReshardCredentialsAlarm(t *testing.T) {
 	p.cutOver()
 	expect := func(want string) {
 		t.Helper()
-		time.Sleep(2 * certificateCheckInterval)
+		time.Sleep(time.Second) // of the bubble's clock, for the standby
 		for _, n := range []*testNode{p.new[0].active(), p.new[0].standby()} {
+			requireNoError(t, n.ReloadCertificates())
 			got := n.alarm(alarmCertificate)
 			if !strings.Contains(got, want) || (want == "" && got != "") {
 				t.Fatalf("the alarm of %s is %q, want %q", n.o.Name, got, want)

@@ -6,5 +6,6 @@
 // LRU policy, the active tracks the use of keys in memory, so a read writes nothing.
 //
 // A failover does not change the limit. The stored one is replaced only if all data nodes are
-// configured with the same new one, or if a reload changes it on the active.
+// configured with the same new one, or if a reload changes it on the active. One pure rule, decide,
+// says whether the stored limit may evict at present.
 package eviction

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
@@ -72,6 +73,8 @@ type Evictor struct {
 	evicting  bool            // eviction has started and has not reached its target
 	exhausted bool            // no key has been evicted since a search found none
 	cursor    kv.ExpiryCursor // no evictable key precedes it
+	// swept has been without removed ranges, so it knows the size of all that it has now.
+	swept weak.Pointer[kv.Evaluator]
 }
 
 // New returns an Evictor.
@@ -94,10 +97,10 @@ func (e *Evictor) Jobs() []background.Job {
 
 // step evicts up to one record of keys.
 func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, err error) {
-	compared := e.compared.Load()
-	size, open := e.o.Seq.SizeStatus()
-	if open && !compared && size.NearlyFull() && !size.Limit.Equal(e.Configured()) {
-		return background.Progress{Pause: retryDelay}, nil // a restart may have raised the limit
+	size, f, open := e.collectFacts()
+	next := decide(f)
+	if next == wait && size.Limit.Evicts() && (size.NearlyFull() || e.evicting) {
+		return background.Progress{Behind: true, Pause: retryDelay, Pressure: e.pressure(size)}, nil
 	}
 	starts := size.NearlyFull() && !e.evicting
 	e.evicting = size.NearlyFull() || e.evicting && size.Excess() > 0
@@ -105,8 +108,8 @@ func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, e
 	case !open:
 		return p, nil
 	case !e.evicting || !size.Limit.Evicts():
-	case size.Limit.Policy != "" && size.Limit.Policy != e.Configured().Policy:
-	// An active of release 0.4.0 cannot remove a stored policy, so it may be unwanted.
+	case next == withhold:
+		err = errPostponed
 	case size.Limit.Policy.IsLRU():
 		p.More, p.Pause, err = e.sweepAndEvict(ctx, size, scale)
 	case starts: // find out how far writes have moved the cursor back
@@ -127,10 +130,7 @@ func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, e
 	if e.evicting && !p.More {
 		p.Pause = max(p.Pause, retryDelay)
 	}
-	p.Pressure = float64(size.Excess()) / float64(max(size.Limit.Bytes/10, 1))
-	if size.Limit.Policy == "" || e.exhausted {
-		p.Pressure = min(1, p.Pressure) // writes beyond the limit are refused instead of delayed
-	}
+	p.Pressure = e.pressure(size)
 	switch {
 	case !size.NearlyFull():
 		e.o.Alarms.Clear(AlarmFull)
@@ -138,6 +138,31 @@ func (e *Evictor) step(ctx context.Context, scale int) (p background.Progress, e
 		e.o.Alarms.Raise(AlarmFull, fmt.Sprintf("the data has reached limits.size (%d bytes) and no key can be evicted: writes that add data are refused; delete keys or raise the limit", size.Limit.Bytes))
 	}
 	return p, err
+}
+
+// collectFacts returns false if writes are not admitted.
+func (e *Evictor) collectFacts() (size kv.SizeStatus, f facts, open bool) {
+	f = facts{configured: e.Configured(), compared: e.compared.Load(), suspended: e.o.Suspended()}
+	now := e.o.Now()
+	open = e.o.Seq.Inspect(func(q *kv.Evaluator) {
+		size = q.SizeStatus()
+		if !q.MayHaveRemoved() {
+			e.swept = weak.Make(q)
+		}
+		f.inheritedRanges = e.swept.Value() != q
+		due := min(q.Backlog(kv.WorkKeys).Due, q.Backlog(kv.WorkFields).Due)
+		f.expiryLag = now.Sub(time.UnixMilli(due))
+	})
+	f.stored = size.Limit
+	return size, f, open
+}
+
+func (e *Evictor) pressure(size kv.SizeStatus) float64 {
+	pressure := float64(size.Excess()) / float64(max(size.Limit.Bytes/10, 1))
+	if size.Limit.Policy == "" || e.exhausted {
+		return min(1, pressure) // writes beyond the limit are refused instead of delayed
+	}
+	return pressure
 }
 
 func (e *Evictor) withState(fn func(*kv.Store) error) error {
@@ -153,9 +178,6 @@ var errPostponed = errors.New("an import, a flush or a change of the limit is in
 
 // scanAndEvict evicts the next candidates, and reports whether there may be more.
 func (e *Evictor) scanAndEvict(ctx context.Context, size kv.SizeStatus) (more bool, err error) {
-	if e.o.Suspended() {
-		return false, errPostponed
-	}
 	var found []kv.EvictionCandidate
 	next := max(e.cursor, kv.ExpiryCursorAt(e.o.Now().UnixMilli())) // earlier keys have expired
 	if !next.AtEnd() {

@@ -25,10 +25,10 @@ const (
 func (e *Evictor) Configured() Limit { return *e.configured.Load() }
 
 // Reload sets the configured limit. On the active, a change applies without the other nodes, so
-// that an operator can raise the limit while one of them is down. So does a higher limit with which
-// the node was started.
+// that an operator can raise the limit while one of them is down. So does a more lenient limit with
+// which the node was started.
 func (e *Evictor) Reload(l Limit) {
-	if e.Configured().Equal(l) && !e.raisesStored(l) {
+	if e.Configured().Equal(l) && !e.relaxesStored(l) {
 		return
 	}
 	if e.o.Active() {
@@ -38,12 +38,9 @@ func (e *Evictor) Reload(l Limit) {
 	e.configured.Store(&l)
 }
 
-// raisesStored reports whether l differs from the limit in force only by being higher.
-func (e *Evictor) raisesStored(l Limit) bool {
+func (e *Evictor) relaxesStored(l Limit) bool {
 	size, open := e.o.Seq.SizeStatus()
-	higher := open && size.Limit.IsSet() && l.Bytes > size.Limit.Bytes
-	l.Bytes = size.Limit.Bytes
-	return higher && l.Equal(size.Limit)
+	return open && !l.Equal(size.Limit) && relaxes(l, size.Limit)
 }
 
 // RunLimitUpdates stores the configured limit when that is due, until ctx ends. It is not a
@@ -89,6 +86,9 @@ func (e *Evictor) applyConfigured(ctx context.Context, stored Limit) {
 		}
 		e.nextPoll = time.Now().Add(pollInterval)
 		err = e.checkPeers(ctx, *want)
+	}
+	if err != nil && relaxes(*want, stored) {
+		err = fmt.Errorf("%w. To apply them without that node, reload this one (SIGHUP)", err)
 	}
 	if err == nil {
 		err = e.o.Seq.WriteRecord(ctx, e.o.Now(), func(t *kv.Txn) error { return t.SetSizeLimit(*want) })

@@ -83,7 +83,7 @@ func (e *Evictor) sweepAndEvict(ctx context.Context, size kv.SizeStatus, scale i
 	more bool, pause time.Duration, err error,
 ) {
 	s := e.sweeper.Load()
-	if e.o.Suspended() || s == nil || !s.limit.Equal(size.Limit) {
+	if s == nil || !s.limit.Equal(size.Limit) {
 		return false, 0, errPostponed
 	}
 	var found []kv.EvictionCandidate
