@@ -32,6 +32,10 @@ func (a *app) loadRedisConfig(args []string) (*redisconf.Config, *config.Config,
 	if err != nil && strings.Contains(err.Error(), r.Files.Data()) {
 		err = fmt.Errorf("%w\nTo keep the data in another directory, add --dir DIR", err)
 	}
+	if err == nil {
+		sharesToken := c.Token.Path != "" || c.Token.IsShared()
+		r.Files.Replicated = hasPeers(c) || sharesToken || c.Archive.URL != "" || c.Ship.URL != ""
+	}
 	return r, c, err
 }
 
@@ -56,6 +60,10 @@ func (a *app) fitToOwnSettings(r *redisconf.Config) error {
 	case own.Data != "" && own.Data != r.Files.Data():
 		return fmt.Errorf("the setting data is %s, but the directive dir puts the data into %s: "+
 			"remove that setting, or change dir", own.Data, r.Files.Data())
+	}
+	size := cmp.Or(r.Settings["limits.size"].Text, fmt.Sprint(int64(own.Limits.Size)))
+	if size == "0" { // usual with Redis, so not worth a warning
+		delete(r.Settings, "evict.policy")
 	}
 	if own.Client.TLSCert != "" {
 		delete(r.Settings, "client.insecure")

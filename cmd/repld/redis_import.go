@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 
 // importOnce imports the data of Redis, unless an earlier start has done that.
 func importOnce(
-	ctx context.Context, r *redisconf.Config, c *config.Config, log *slog.Logger,
+	ctx context.Context, p *daemon.Process, r *redisconf.Config, c *config.Config,
 ) error {
 	// A running Redis may write its files only when it stops. A data directory that is created
 	// before then would prevent their import.
@@ -30,73 +31,86 @@ func importOnce(
 			return fmt.Errorf("%w; stop Redis first, or choose another address", err)
 		}
 	}
-	return r.Files.Prepare(func(source, dir, temp string) error {
-		if err := checkMayImport(r, c); err != nil {
-			return err
-		}
-		log.Info("importing the data of Redis", "file", source)
-		data, err := importfile.Open(ctx, source, importOptions(ctx, r, temp, log))
-		if err != nil {
-			return err
-		}
-		defer data.Close()
-		if rejected := data.Summary.Rejected; len(rejected) > 0 {
-			return fmt.Errorf("it has unsupported data (%s: %s), which replctl import --check "+
-				"lists. Delete that in Redis; or %s, start, and run replctl import --leave-out "+
-				"on a snapshot",
-				strings.Join(rejected[0].Examples, " "), rejected[0].Why, r.Files.MoveAway())
-		}
-		var done daemon.Imported
-		_, err = data.Send(ctx, func(file io.Reader) (err error) {
-			done, err = daemon.CreateFromRDB(ctx, c, dir, file)
-			return err
-		})
-		if err == nil {
-			log.Info("imported the data of Redis, whose files stay as they are", "keys", done.Keys)
-			warnAboutSize(log, done.Bytes, int64(c.Limits.Size))
-		}
+	return r.Files.Prepare(redisLoader{ctx: ctx, process: p, redis: r, config: c})
+}
+
+// redisLoader implements redisdir.Loader.
+type redisLoader struct {
+	ctx     context.Context
+	process *daemon.Process
+	redis   *redisconf.Config
+	config  *config.Config
+}
+
+// Load implements redisdir.Loader.
+func (l redisLoader) Load(source, dir, temp string) (keys int64, err error) {
+	if pid := pidFile(l.redis.PIDFile).otherProcess(); pid != 0 {
+		return 0, fmt.Errorf("process %d still runs: stop Redis first or, if that is another "+
+			"program, remove %s", pid, l.redis.PIDFile)
+	}
+	log := l.process.Logger()
+	log.Info("importing the data of Redis", "file", source)
+	data, err := l.open(source, temp)
+	if err != nil {
+		return 0, err
+	}
+	defer data.Close()
+	if rejected := data.Summary.Rejected; len(rejected) > 0 {
+		return 0, fmt.Errorf("it has unsupported data (%s: %s), which replctl import --check "+
+			"lists. Delete that in Redis; or %s, start, and run replctl import --leave-out "+
+			"on a snapshot",
+			strings.Join(rejected[0].Examples, " "), rejected[0].Why, l.redis.Files.MoveAway())
+	}
+	var done daemon.Imported
+	_, err = data.Send(l.ctx, func(file io.Reader) (err error) {
+		done, err = l.process.CreateFromRDB(l.ctx, l.config, dir, file)
 		return err
 	})
+	if err != nil {
+		return 0, err
+	}
+	log.Info("read the data of Redis, whose files stay as they are", "keys", done.Keys)
+	return done.Keys, checkFits(done.Bytes, int64(l.config.Limits.Size))
 }
 
-// warnAboutSize warns if the imported data is large enough for the size limit to act.
-func warnAboutSize(log *slog.Logger, bytes, limit int64) {
+// IsEmpty implements redisdir.Loader.
+func (l redisLoader) IsEmpty(path, temp string) bool {
+	data, err := l.open(path, temp)
+	if err != nil {
+		return false
+	}
+	defer data.Close()
+	return data.Summary.Keys == data.Summary.Expired && len(data.Summary.Rejected) == 0
+}
+
+// checkFits returns an error if the size limit would act on the imported data at once.
+func checkFits(bytes, limit int64) error {
 	size := kv.SizeStatus{Limit: kv.SizeLimit{Bytes: limit}}
 	size.Bytes = bytes
-	if size.NearlyFull() {
-		log.Warn("the imported data fills maxmemory, so keys will be evicted or writes refused: "+
-			"raise maxmemory, because data can be larger on disk than in Redis",
-			"size", bytesize.Format(bytes), "maxmemory", bytesize.Format(limit))
+	if !size.NearlyFull() {
+		return nil
 	}
+	const mebibyte = 1 << 20
+	withRoom := (bytes+bytes/4)/mebibyte + 1
+	return fmt.Errorf("the data takes %s here and maxmemory is %s, so keys would be evicted or "+
+		"writes refused. Nothing was imported. The limit bounds the disk, not the memory: "+
+		"start with --maxmemory %dmb or more",
+		bytesize.Format(bytes), bytesize.Format(limit), withRoom)
 }
 
-// checkMayImport returns an error if the files of Redis may not be the newest data.
-func checkMayImport(r *redisconf.Config, c *config.Config) error {
-	sharesToken := c.Token.Path != "" || c.Token.IsShared()
-	if hasPeers(c) || sharesToken || c.Archive.URL != "" || c.Ship.URL != "" {
-		return fmt.Errorf("this node has peers, a token store or an archive, which may know newer "+
-			"data. To import, start once without them. Otherwise %s", r.Files.MoveAway())
-	}
-	if pid := pidFile(r.PIDFile).otherProcess(); pid != 0 {
-		return fmt.Errorf("process %d still runs: stop Redis first or, if that is another "+
-			"program, remove %s", pid, r.PIDFile)
-	}
-	return nil
-}
-
-func importOptions(
-	ctx context.Context, r *redisconf.Config, temp string, log *slog.Logger,
-) importfile.Options {
-	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: r.Files.AppendOnly}
+func (l redisLoader) open(path, temp string) (*importfile.Dataset, error) {
+	log := l.process.Logger()
+	isAOF := filepath.Base(path) != l.redis.Files.DumpName
+	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: isAOF}
 	o.Progress = func(file io.Reader, size int64, verb string) io.Reader {
-		return &importProgress{ctx: ctx, file: file, log: log.With("of", size, "pass", verb)}
+		return &importProgress{ctx: l.ctx, file: file, log: log.With("of", size, "pass", verb)}
 	}
-	if r.LoadTruncated {
+	if l.redis.LoadTruncated {
 		o.OnTruncated = func(bytes int64) {
 			log.Warn("the AOF ends with an incomplete write, which is left out", "bytes", bytes)
 		}
 	}
-	return o
+	return importfile.Open(l.ctx, path, o)
 }
 
 // progressBytes is how much of a file is read between two lines of the log.

@@ -108,6 +108,7 @@ func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config,
 	pid := pidFile(r.PIDFile)
 	defer pid.remove()
 	a.staleFiles = r.Files.LastWritten
+	a.grown = hasPeers(c)
 	a.onRunning = func(log *slog.Logger) {
 		if err := pid.write(); err != nil { // as in Redis, this does not prevent the start
 			log.Warn("pidfile not written", "error", err)
@@ -123,9 +124,15 @@ func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config,
 			log.Info("ignoring directives that only tune the internals of Redis",
 				"directives", strings.Join(r.Ignored, " "))
 		}
-		if err := importOnce(ctx, r, c, log); err != nil {
+		if err := importOnce(ctx, p, r, c); err != nil {
 			return err
 		}
+		go func() {
+			if err := r.Files.AwaitConflict(ctx); err != nil {
+				log.Error("a Redis writes in this directory: stop it; the node's next start "+
+					"will be refused", "error", err)
+			}
+		}()
 		return p.Run(ctx, c, func() (*config.Config, error) {
 			_, c, err := a.loadRedisConfig(args)
 			return c, err

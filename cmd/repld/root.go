@@ -33,6 +33,7 @@ type app struct {
 	file       string
 	onRunning  func(*slog.Logger) // called once the node is ready; may be nil
 	staleFiles func() (time.Time, bool)
+	grown      bool
 }
 
 // runError is an error of a running node, as opposed to one of the command line.

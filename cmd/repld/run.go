@@ -59,16 +59,17 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 	logger, pipe := newLogger(a.err, c.Log, level)
 	defer pipe.Close()
 	p := daemon.NewProcess(daemon.Options{
-		Version:         buildVersion(),
-		Logger:          logger,
-		LogLevel:        level,
-		LogLost:         pipe.Lost,
-		NotifySocket:    os.Getenv("NOTIFY_SOCKET"),
-		FixedProcessors: os.Getenv("GOMAXPROCS") != "",
-		SetHeapLimit:    setHeapLimit,
-		Stop:            stop,
-		OnRunning:       a.onRunning,
-		StaleFiles:      a.staleFiles,
+		Version:          buildVersion(),
+		Logger:           logger,
+		LogLevel:         level,
+		LogLost:          pipe.Lost,
+		NotifySocket:     os.Getenv("NOTIFY_SOCKET"),
+		FixedProcessors:  os.Getenv("GOMAXPROCS") != "",
+		SetHeapLimit:     setHeapLimit,
+		Stop:             stop,
+		OnRunning:        a.onRunning,
+		StaleFiles:       a.staleFiles,
+		GrownFromOneNode: a.grown,
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -149,6 +149,9 @@ func (sv *surveyor) askAll(ctx context.Context) []failover.Answer {
 	})
 	witnesses := witnessed() // first, because a blank node learns the history id from them
 	own := sv.Answer()
+	if own.Blank && own.Earlier == "" && sv.o.GrownFromOneNode {
+		own.Earlier = "the first node must run in the directory that it had without peers"
+	}
 	if own.Blank && own.Earlier == "" {
 		own.Earlier = sv.blankStartBlocker(ctx)
 	}

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -73,6 +74,9 @@ func (h *Handler) exportFile(_ context.Context, req admin.ExportRequest, file io
 		if err == nil {
 			out.Bytes, err = f.End()
 		}
+	}
+	if errors.Is(err, rdbconv.ErrFieldTTL) {
+		err = fmt.Errorf("%w: add --for 7.4 or, for Valkey, remove the TTLs with HPERSIST", err)
 	}
 	return out, errors.Join(err, v.Close())
 }

@@ -95,6 +95,15 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	startMember("w", "--data .")
 	startMember("b", "redis-server"+options("b"))
 	cluster.Must(t, a.Stop(syscall.SIGTERM, limit))
+	a = startMember("a", "redis-server --dir .."+options("a")) // not the directory with its data
+	cluster.Until(t, limit, func() error {
+		out, _ := command("", cluster.Binary(t, "replctl"), "status").CombinedOutput()
+		if !strings.Contains(string(out), "the directory that it had without peers") {
+			return fmt.Errorf("the status is %s", out)
+		}
+		return nil
+	})
+	a.Kill()
 	a = startMember("a", "redis-server"+options("a"))
 	awaitWaitingJobs("a", maxPendingJobs)
 	replctl("a", "wait --nodes --timeout 1m")

@@ -88,13 +88,16 @@ func (s *site) stop(p *proc.Process) {
 	cluster.Must(s.t, p.WaitSuccess(time.Minute))
 }
 
-func (s *site) requireRefusal(args, want string) {
+// requireRefusal returns the output that follows want.
+func (s *site) requireRefusal(args, want string) string {
 	s.t.Helper()
 	p := proctest.Start(s.t, s.command(s.repld, args))
 	cluster.Must(s.t, p.Wait(time.Minute))
-	if p.State().Success() || !strings.Contains(p.Output(), want) {
+	_, rest, found := strings.Cut(p.Output(), want)
+	if p.State().Success() || !found {
 		s.t.Fatalf("%s: %v, want %q", args, p.State(), want)
 	}
+	return rest
 }
 
 func (s *site) write(name, text string) {
@@ -146,11 +149,13 @@ func TestStartInPlaceOfRedis(t *testing.T) {
 			p, c := s.start("redis-server", args)
 			fill(t, c, 200)
 			want := content(t, c)
+			policy := c.ConfigGet(t.Context(), "maxmemory-policy").Val()
 			runCommands(c, "CONFIG REWRITE")
 			s.stop(p)
 			files := s.files("*.rdb", "appendonlydir/*")
 
 			p, c = s.start(s.repld, args)
+			requireEqual(t, "policy", c.ConfigGet(t.Context(), "maxmemory-policy").Val(), policy)
 			requireEqual(t, "imported", content(t, c), want)
 			cluster.Must(t, c.Rename(t.Context(), "text", "renamed").Err())
 			want = content(t, c)
@@ -194,6 +199,22 @@ func TestImportAfterCrashes(t *testing.T) {
 	})
 	p.Kill()
 	_, c = s.start(s.repld, args)
+	requireEqual(t, "imported", content(t, c), want)
+}
+
+// Redis compresses these lists in memory, so they fit there.
+func TestImportAboveMaxMemoryIsRefused(t *testing.T) {
+	const args = "--maxmemory 4mb --maxmemory-policy allkeys-lru --list-compress-depth 1"
+	s := newSite(t)
+	p, c := s.start("redis-server", args)
+	for i := range 500 {
+		cluster.Must(t, c.RPush(t.Context(), strconv.Itoa(i%5), strings.Repeat("x", 10_000)).Err())
+	}
+	want := content(t, c)
+	s.stop(p)
+	s.requireRefusal(args, "Nothing was imported")
+	remedy, _, _ := strings.Cut(s.requireRefusal(args, "start with"), "or more")
+	_, c = s.start(s.repld, args+remedy)
 	requireEqual(t, "imported", content(t, c), want)
 }
 

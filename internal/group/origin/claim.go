@@ -35,7 +35,8 @@ func (c HistoryClaim) String() string {
 
 // reseedAdvice is how an operator decides between two histories.
 const reseedAdvice = "To reseed the node whose data is not wanted, stop it, move its data " +
-	"directory aside (mv DIR DIR.old) and start it again; see docs/operating/histories.md"
+	"directory aside (mv DIR DIR.old) and start it again. If there are several, witnesses " +
+	"included, stop all of them first; see docs/operating/histories.md"
 
 // checkCompatible returns an error if two nodes must not exchange epochs. It is symmetric.
 func checkCompatible(a, b HistoryClaim) error {

@@ -105,6 +105,7 @@ func (d *daemon) open() (err error) {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
 	o.Client.StaleFiles = d.process.o.StaleFiles
+	o.GrownFromOneNode = d.process.o.GrownFromOneNode
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.process.o.Stop // SHUTDOWN from a client is a clean stop too
 	}
@@ -224,7 +225,10 @@ func (d *daemon) awaitSingleNodeActive(ctx context.Context) {
 	if d.data == nil || len(d.config.Peers) > 0 || d.config.Ship.URL != "" {
 		return
 	}
-	_ = awaitActive(ctx, d.member, singleNodeStartTimeout)
+	_ = awaitStatus(ctx, d.member, singleNodeStartTimeout, func(s admin.NodeStatus) bool {
+		// Queue libraries check maxmemory-policy once, when they connect.
+		return isActive(s) && (d.admitClients == nil || hasSizeLimitOf(s, d.config))
+	})
 }
 
 // notifyServiceManager reports readiness to the service manager, and then the role periodically.

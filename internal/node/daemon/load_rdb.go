@@ -32,7 +32,7 @@ func CheckClientAddresses(c *config.Config) error {
 	return err
 }
 
-// Imported describes the data that [CreateFromRDB] has stored.
+// Imported describes the data that [Process.CreateFromRDB] has stored.
 type Imported struct {
 	Keys  int64
 	Bytes int64 // as limits.size counts them; 0 without that setting
@@ -44,15 +44,17 @@ const countingLimit = 1 << 50
 // CreateFromRDB creates a data directory for the single node of c at dir, with the contents of an
 // RDB file. It runs a node without listeners, hooks, archive and eviction, so nothing outside dir
 // learns of an attempt that fails.
-func CreateFromRDB(
+func (p *Process) CreateFromRDB(
 	ctx context.Context, c *config.Config, dir string, file io.Reader,
 ) (done Imported, err error) {
+	defer freeMemory() // an idle node would not collect the garbage for minutes
 	o := node.Options{Options: group.DefaultOptions()}
 	o.Cluster, o.Name, o.Group = c.Cluster, c.Node, c.Group
 	o.Dir = dir
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.WAL.WAL = c.WAL
 	o.State.State = c.State
+	o.Memory = p.memory
 	o.Disk = c.Disk
 	o.Limits = c.Limits
 	if c.Limits.Size > 0 {
@@ -88,9 +90,10 @@ func CreateFromRDB(
 // newNodeTimeout is how long a single node without data may take to promote itself.
 const newNodeTimeout = time.Minute
 
-// awaitActive waits until m has started and is the active.
-func awaitActive(ctx context.Context, m groupMember, limit time.Duration) error {
-	return awaitStatus(ctx, m, limit, isActive)
+// hasSizeLimitOf reports whether the size and the policy of c are in force.
+func hasSizeLimitOf(s admin.NodeStatus, c *config.Config) bool {
+	l := admin.ValueOrZero(s.SizeLimit)
+	return l.Limit == int64(c.Limits.Size) && (l.Limit == 0 || l.EvictPolicy == c.Evict.Policy)
 }
 
 func isActive(s admin.NodeStatus) bool { return s.Role == admin.RoleActive }

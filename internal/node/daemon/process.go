@@ -36,6 +36,8 @@ type Options struct {
 	OnRunning func(*slog.Logger)
 	// StaleFiles, if set, reports whether files of a former Redis exist, and when it wrote them.
 	StaleFiles func() (written time.Time, exist bool)
+	// GrownFromOneNode is the option of that name in package group.
+	GrownFromOneNode bool
 }
 
 // Process holds what all nodes of a process share: the log, the budgets of memory and file

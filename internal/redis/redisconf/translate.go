@@ -219,14 +219,21 @@ func (t *translator) clients() {
 }
 
 func (t *translator) eviction() {
-	limit := t.take("maxmemory", "0", size)
-	if limit.Text == "0" { // no policy has an effect then
-		t.take("maxmemory-policy", "", anyText)
+	limit := t.take("maxmemory", "", size)
+	t.set("limits.size", limit)
+	policies := []string{"allkeys-lru", "volatile-lru", "volatile-ttl", "noeviction"}
+	if limit.Text != "" && limit.Text != "0" {
+		t.set("evict.policy", t.take("maxmemory-policy", "noeviction", oneOf(policies...)))
 		return
 	}
-	t.set("limits.size", limit)
-	t.set("evict.policy", t.take("maxmemory-policy", "noeviction",
-		oneOf("allkeys-lru", "volatile-lru", "volatile-ttl", "noeviction")))
+	// Without maxmemory, Redis accepts any policy and evicts nothing. repld's own settings may
+	// still have a limit, to which their policy must then not apply.
+	policy := t.take("maxmemory-policy", "", anyText)
+	policy.Text = strings.ToLower(policy.Text)
+	if policy.Text != "" && !slices.Contains(policies, policy.Text) {
+		policy.Text = "noeviction"
+	}
+	t.set("evict.policy", policy)
 }
 
 func (t *translator) ignoreOrRefuse(d directive) {

@@ -1,6 +1,7 @@
 package redisdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +18,8 @@ type Dir struct {
 	Path                          string // absolute
 	DumpName, AOFName, AOFDirName string
 	AppendOnly                    bool
+	// Replicated means that peers, a token store or an archive may know newer data.
+	Replicated bool
 }
 
 func (d Dir) join(name string) string { return filepath.Join(d.Path, name) }
@@ -56,62 +59,40 @@ func newest(files []file) (modified int64) {
 // Pending returns the file to import before the node starts, or "" if there is none. After an
 // error, the node must not start. It changes nothing.
 func (d Dir) Pending() (source string, err error) {
-	files, err := d.list()
-	if err != nil || len(files) == 0 {
+	s, err := d.survey()
+	if err != nil {
 		return "", err
 	}
-	switch used, err := d.HasData(); {
-	case err != nil:
-		return "", err
-	case used:
-		return "", d.checkImported(files)
+	return d.judge(s)
+}
+
+const watchInterval = 5 * time.Second
+
+// AwaitConflict returns the error that the next start would get, once a Redis has written its files
+// beside the running node. No lock prevents that. It returns nil when ctx ends.
+func (d Dir) AwaitConflict(ctx context.Context) error {
+	var checked []file
+	for tick := time.Tick(watchInterval); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
+		files, err := d.list()
+		if err != nil || slices.Equal(files, checked) { // Pending may have to read them
+			continue
+		}
+		checked = files
+		if _, err := d.Pending(); err != nil {
+			return err
+		}
 	}
-	switch _, err := os.Lstat(d.marker()); {
-	case err == nil:
-		return "", fmt.Errorf("%s is missing or empty, although the data of Redis was imported "+
-			"into it: put it back. To import again, without the writes since then, remove %s. "+
-			"To start empty, %s", d.Data(), d.marker(), d.MoveAway())
-	case !errors.Is(err, fs.ErrNotExist):
-		return "", err
-	}
-	return d.source(files)
 }
 
 // MoveAway returns the advice that makes the node disregard the files of Redis.
 func (d Dir) MoveAway() string {
 	present := slices.DeleteFunc([]string{d.DumpName, d.AOFName, d.AOFDirName}, d.isAbsent)
 	return fmt.Sprintf("move %s out of %s", strings.Join(present, " and "), d.Path)
-}
-
-// source returns the file that Redis would load.
-func (d Dir) source(files []file) (string, error) {
-	has := func(name string) bool {
-		return slices.ContainsFunc(files, func(f file) bool { return f.Name == name })
-	}
-	manifest := filepath.Join(d.AOFDirName, d.AOFName+".manifest")
-	var problem string
-	switch {
-	case !d.AppendOnly && has(d.DumpName) && files[0].Modified < newest(files):
-		problem = "an AOF that is newer than the snapshot, but appendonly is no. To import the " +
-			"AOF, start with --appendonly yes. To import the snapshot, move the AOF away"
-	case !d.AppendOnly && has(d.DumpName):
-		return d.join(d.DumpName), nil
-	case !d.AppendOnly:
-		problem = "only an AOF, but appendonly is no. To import it, start with --appendonly yes"
-	case has(manifest):
-		return d.join(manifest), nil
-	case has(d.AOFName) && has(d.DumpName) && files[1].Size == 0:
-		problem = "a snapshot and an empty AOF. To import the snapshot, remove the AOF and start " +
-			"with --appendonly no"
-	case has(d.AOFName):
-		return d.join(d.AOFName), nil
-	case len(files) == 1 && has(d.DumpName):
-		problem = "only a snapshot, but appendonly is yes. To import it, start with --appendonly no"
-	default:
-		problem = fmt.Sprintf("an AOF without %s. Put that back, or correct appendfilename",
-			manifest)
-	}
-	return "", fmt.Errorf("%s has %s. To start empty, %s", d.Path, problem, d.MoveAway())
 }
 
 // list returns the files of Redis, without their hashes: the snapshot, the single AOF, the rest.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"repld/internal/base/datadir"
@@ -42,14 +43,27 @@ func (f fixture) write(name, text string) {
 	f.must(os.Chtimes(f.join(name), time.Time{}, time.Now()))
 }
 
+// loader calls itself with the source. Each file has one key for each byte.
+type loader func(source string)
+
+func (l loader) Load(source, data, _ string) (int64, error) {
+	l(source)
+	text, err := os.ReadFile(source)
+	return int64(len(text)), errors.Join(err, os.Mkdir(data, 0o700))
+}
+
+func (loader) IsEmpty(path, _ string) bool {
+	text, err := os.ReadFile(path)
+	return err == nil && len(text) == 0
+}
+
 // start requires an outcome that contains want: "starts", "loads NAME", or an error.
 func (f fixture) start(want string) {
 	f.t.Helper()
 	got := "starts"
-	err := f.Prepare(func(source, data, _ string) error {
+	err := f.Prepare(loader(func(source string) {
 		got = "loads " + strings.TrimPrefix(source, f.Path+"/")
-		return os.Mkdir(data, 0o700)
-	})
+	}))
 	if err != nil {
 		got = err.Error()
 	}
@@ -80,6 +94,10 @@ func TestImportsWhatRedisWouldLoad(t *testing.T) {
 			f.AppendOnly = !f.AppendOnly
 			f.start("loads")
 			f.AppendOnly = !f.AppendOnly
+			if strings.Contains(x.files, " ") {
+				f.start("but " + manifest + " was imported")
+				f.must(errors.Join(os.Remove(f.join("dump")), os.RemoveAll(f.join("aofs"))))
+			}
 			f.start("starts")
 		}
 	}
@@ -115,11 +133,10 @@ func TestLostDataIsNotReplacedByOldFiles(t *testing.T) {
 
 func TestUnfinishedImportIsRepeated(t *testing.T) {
 	f := newFixture(t, "dump")
-	err := f.Prepare(func(_, data, _ string) error {
+	err := f.Prepare(loader(func(string) {
 		f.start("in use by another process")
 		f.write(manifest, "a Redis still runs")
-		return os.Mkdir(data, 0o700)
-	})
+	}))
 	if !strings.Contains(fmt.Sprint(err), "stop Redis first") {
 		t.Fatal(err)
 	}
@@ -146,11 +163,35 @@ func TestChangedFilesCanBeImportedAgain(t *testing.T) {
 }
 
 func TestEmptyAOFDoesNotHideSnapshot(t *testing.T) {
+	for _, aof := range []string{"log", manifest} {
+		f := newFixture(t, "dump")
+		f.write(aof, "")
+		f.AppendOnly = true
+		f.start("also start with --appendonly no")
+		f.must(os.Remove(f.join(aof)))
+		f.AppendOnly = false
+		f.start("loads dump")
+	}
+}
+
+func TestLostDataIsNoticedWithoutFiles(t *testing.T) {
 	f := newFixture(t, "dump")
-	f.write("log", "")
-	f.AppendOnly = true
-	f.start("remove the AOF")
-	f.must(os.Remove(f.join("log")))
-	f.AppendOnly = false
-	f.start("loads dump")
+	f.start("loads")
+	f.must(errors.Join(os.RemoveAll(f.Data()), os.Remove(f.join("dump"))))
+	f.start("remove " + f.marker())
+	f.must(os.Remove(f.marker()))
+	f.start("starts")
+}
+
+func TestRedisBesideRunningNodeIsNoticed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "dump")
+		f.start("loads")
+		began := time.Now()
+		time.AfterFunc(time.Minute+time.Second, func() { f.write("dump", "newer") })
+		err := f.AwaitConflict(t.Context())
+		if !strings.Contains(fmt.Sprint(err), "has changed") || time.Since(began) < time.Minute {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
 }

@@ -10,4 +10,6 @@
 // An import fills a data directory that no client can reach, and commits by renaming it. After a
 // crash before that, it starts over. Every later start compares the files of Redis with the record,
 // because a difference means that a Redis has accepted writes that the node lacks.
+//
+// One pure rule, decide, says whether a start imports, serves or is refused.
 package redisdir

@@ -15,12 +15,16 @@ import (
 	"repld/internal/base/durable"
 )
 
-// Load creates the data directory data with the contents of source, and makes it durable. It may
-// keep temporary files in the directory temp.
-type Load func(source, data, temp string) error
+// Loader reads the files of Redis. It may keep temporary files in the directory temp.
+type Loader interface {
+	// Load creates the data directory data with the contents of source, and makes it durable.
+	Load(source, data, temp string) (keys int64, err error)
+	// IsEmpty reports whether the snapshot or AOF at path is readable and has no keys.
+	IsEmpty(path, temp string) bool
+}
 
 // Prepare runs the pending import, if there is one. Once it returns nil, the node may start.
-func (d Dir) Prepare(load Load) error {
+func (d Dir) Prepare(l Loader) error {
 	source, err := d.Pending()
 	if err != nil {
 		return err
@@ -37,12 +41,16 @@ func (d Dir) Prepare(load Load) error {
 		return err
 	}
 	defer lock.Close()
-	if source, err = d.Pending(); err != nil { // another process may have held the lock
+	s, err := d.survey() // another process may have held the lock
+	if err == nil {
+		source, err = d.judge(s)
+	}
+	if err != nil {
 		return err
 	}
 	if source != "" {
-		if err := d.importFrom(source, load); err != nil {
-			return err
+		if err := d.runImport(s, l); err != nil {
+			return errors.Join(err, os.RemoveAll(d.work()))
 		}
 	}
 	return d.finish()
@@ -50,7 +58,7 @@ func (d Dir) Prepare(load Load) error {
 
 func (d Dir) work() string { return filepath.Join(d.staging(), "work") }
 
-func (d Dir) importFrom(source string, load Load) error {
+func (d Dir) runImport(s survey, l Loader) (err error) {
 	if err := syscall.Rmdir(d.Data()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the import cannot replace %s (%w): remove the link or mount there",
 			d.Data(), err)
@@ -58,24 +66,26 @@ func (d Dir) importFrom(source string, load Load) error {
 	if err := errors.Join(os.RemoveAll(d.work()), os.Mkdir(d.work(), 0o700)); err != nil {
 		return err
 	}
-	before, err := d.list()
-	if err != nil {
-		return err
-	}
-	r := record{Files: slices.Clone(before)}
+	r := record{Files: slices.Clone(s.files), Source: s.selectedName}
 	for i, f := range r.Files {
 		if r.Files[i].SHA256, err = d.hash(f.Name); err != nil {
 			return err
 		}
 	}
 	data := filepath.Join(d.work(), "data")
-	if err := load(source, data, d.work()); err != nil {
-		return errors.Join(fmt.Errorf("import %s: %w", source, err), os.RemoveAll(d.work()))
+	source := d.join(s.selectedName)
+	keys, err := l.Load(source, data, d.work())
+	if err != nil {
+		return fmt.Errorf("import %s: %w", source, err)
+	}
+	s.hidesKeys = keys == 0 && s.other && !l.IsEmpty(d.join(s.otherName), d.work())
+	if _, err := d.judge(s); err != nil {
+		return err
 	}
 	switch after, err := d.list(); {
 	case err != nil:
 		return err
-	case !slices.Equal(before, after):
+	case !slices.Equal(s.files, after):
 		return fmt.Errorf("the files in %s have changed during the import: stop Redis first", d.Path)
 	}
 	if err := r.write(data); err != nil {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -19,9 +18,10 @@ import (
 )
 
 // record is the document in the envelope [datadir.RedisFiles]. It also lists the files that were
-// not loaded, so that a later change of appendonly does not matter.
+// not loaded, because a change of any shows that a Redis has run.
 type record struct {
-	Files []file `json:"files"`
+	Files  []file `json:"files"`
+	Source string `json:"source,omitempty"` // the name of the one that was loaded
 }
 
 type file struct {
@@ -57,26 +57,14 @@ func readRecord(data string) (r record, err error) {
 	return r, err
 }
 
-// checkImported returns an error unless all files are as they were at the import.
-func (d Dir) checkImported(files []file) error {
-	remedy := fmt.Sprintf("To continue with the data of repld, %s. To continue with the data of "+
-		"Redis, without the writes to this node, move %s away and remove %s if it exists",
-		d.MoveAway(), d.Data(), d.marker())
-	r, err := readRecord(d.Data())
-	if err != nil {
-		return fmt.Errorf("nothing shows that %s was imported (%w). %s",
-			d.join(files[0].Name), err, remedy)
-	}
+// firstChanged returns the name of a file that is not as it was at the import, or "".
+func (d Dir) firstChanged(files []file, r record) (string, error) {
 	for _, f := range files {
-		switch same, err := d.isRecorded(f, r); {
-		case err != nil:
-			return err
-		case !same:
-			return fmt.Errorf("%s has changed since the import, so a Redis may have accepted "+
-				"writes that this node lacks. %s", d.join(f.Name), remedy)
+		if same, err := d.isRecorded(f, r); err != nil || !same {
+			return f.Name, err
 		}
 	}
-	return nil
+	return "", nil
 }
 
 func (d Dir) isRecorded(f file, r record) (bool, error) {
