@@ -42,6 +42,11 @@
 // restored/ holds the archive and the record of a cluster that was restored under its own name, for
 // TestRestoredCluster.
 //
+// redis-server/ holds the directory of a Redis that a node has taken over, for TestImportRecord,
+// TestEvictionPolicy, and TestGoldenFirstEpoch in package origin.
+//
+// late/ holds a node with frames that are marked as dated too late, for TestLateFrames.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden

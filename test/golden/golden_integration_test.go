@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -97,6 +98,23 @@ func writeNode(t *testing.T, dir string, makes []string) {
 			}
 		}
 	})
+	keepNode(t, dir, home)
+}
+
+// TestWriteLate generates the golden directory for frames that are dated too late.
+func TestWriteLate(t *testing.T) {
+	testenv.OptIn(t, "REPLD_WRITE_GOLDEN", "write the golden data of a new format")
+	home := filepath.Join(t.TempDir(), "node")
+	for _, skew := range []time.Duration{time.Hour, 0} {
+		o := options(home)
+		o.Skew = skew
+		runWith(t, o, func(ask func(string) string) { ask("INCR starts") })
+	}
+	keepNode(t, late, home)
+}
+
+// keepNode copies the data directory home to dir.
+func keepNode(t *testing.T, dir, home string) {
 	must(t, os.CopyFS(dir, os.DirFS(home)))
 	for _, leave := range []string{"LOCK", "events", "reserve", "groups/default/state/LOCK"} {
 		must(t, os.RemoveAll(filepath.Join(dir, leave)))

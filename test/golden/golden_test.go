@@ -53,7 +53,12 @@ func options(dir string) node.Options {
 // run runs a node on dir while do talks to it as a client.
 func run(t *testing.T, dir string, do func(ask func(line string) string)) {
 	t.Helper()
-	n, err := node.Open(options(dir))
+	runWith(t, options(dir), do)
+}
+
+func runWith(t *testing.T, o node.Options, do func(ask func(line string) string)) {
+	t.Helper()
+	n, err := node.Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -95,3 +95,10 @@ func TestRecordFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestGoldenFirstEpoch(t *testing.T) {
+	r, _, err := readRecord(vfs.Default, "../../../test/golden/redis-server/dir/repld/groups/default")
+	if err != nil || r.FirstEpoch != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}

@@ -1,0 +1,52 @@
+package golden
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
+	"repld/internal/redis/redisdir"
+)
+
+func copyRedisDir(t *testing.T) redisdir.Dir {
+	d := redisdir.Dir{
+		Path: t.TempDir(), DumpName: "dump.rdb", AOFName: "appendonly.aof", AOFDirName: "appendonlydir",
+	}
+	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/dir")))
+	return d
+}
+
+func TestImportRecord(t *testing.T) {
+	d := copyRedisDir(t)
+	if source, err := d.Pending(); source != "" || err != nil {
+		t.Fatalf("%q is to be imported: %v", source, err)
+	}
+	patch(t, filepath.Join(d.Path, d.DumpName), func(b []byte) []byte {
+		b[len(b)-1]++
+		return b
+	})
+	if _, err := d.Pending(); !strings.Contains(fmt.Sprint(err), "has changed since") {
+		t.Errorf("with another snapshot: %v", err)
+	}
+	must(t, os.RemoveAll(d.Data()))
+	if _, err := d.Pending(); !strings.Contains(fmt.Sprint(err), "put it back") {
+		t.Errorf("without the data directory: %v", err)
+	}
+}
+
+func TestEvictionPolicy(t *testing.T) {
+	dir := filepath.Join(copyRedisDir(t).Data(), "groups/default/state")
+	state, err := kv.Open(kv.Options{FS: vfs.Default, Dir: dir})
+	must(t, err)
+	defer state.Close()
+	size, err := state.SizeStatus()
+	must(t, err)
+	if want := (kv.SizeLimit{Bytes: 64 << 20, Policy: kv.AllKeysLRU}); !size.Limit.Equal(want) {
+		t.Errorf("the limit is %+v", size.Limit)
+	}
+}
