@@ -58,13 +58,17 @@ func TestSaveFailsWhileFilesOfRedisExist(t *testing.T) {
 	cluster.Must(t, c.Get(t.Context(), "new").Err())
 }
 
-func TestImportAboveMaxmemoryWarns(t *testing.T) {
+func TestImportAboveMaxmemoryIsRefused(t *testing.T) {
 	s := newSite(t)
 	p, c := s.start("redis-server", "")
 	cluster.Must(t, c.Set(t.Context(), "large", strings.Repeat("x", 2<<20), 0).Err())
 	s.stop(p)
-	p, _ = s.start(s.repld, "--maxmemory 1mb")
-	s.awaitOutput(p, `size="2.0 MiB" maxmemory="1.0 MiB"`)
+	const args = "--maxmemory 1mb --maxmemory-policy allkeys-lru"
+	s.requireRefusal(args, "takes 2.0 MiB here and maxmemory is 1.0 MiB")
+	remedy, _, _ := strings.Cut(s.requireRefusal(args, "start with"), "or more")
+	_, c = s.start(s.repld, args+remedy)
+	cluster.Must(t, c.Set(t.Context(), "more", 1, 0).Err())
+	cluster.Must(t, c.Get(t.Context(), "large").Err())
 }
 
 func TestAddedPasswordNeedsRestart(t *testing.T) {

@@ -202,22 +202,6 @@ func TestImportAfterCrashes(t *testing.T) {
 	requireEqual(t, "imported", content(t, c), want)
 }
 
-// Redis compresses these lists in memory, so they fit there.
-func TestImportAboveMaxMemoryIsRefused(t *testing.T) {
-	const args = "--maxmemory 4mb --maxmemory-policy allkeys-lru --list-compress-depth 1"
-	s := newSite(t)
-	p, c := s.start("redis-server", args)
-	for i := range 500 {
-		cluster.Must(t, c.RPush(t.Context(), strconv.Itoa(i%5), strings.Repeat("x", 10_000)).Err())
-	}
-	want := content(t, c)
-	s.stop(p)
-	s.requireRefusal(args, "Nothing was imported")
-	remedy, _, _ := strings.Cut(s.requireRefusal(args, "start with"), "or more")
-	_, c = s.start(s.repld, args+remedy)
-	requireEqual(t, "imported", content(t, c), want)
-}
-
 func TestOtherHostsNeedPasswordOrConsent(t *testing.T) {
 	s := newSite(t)
 	s.write("repld.password", secret+"\n")
