@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -26,12 +27,16 @@ func appOptions(t *testing.T, dir string) *redis.UniversalOptions {
 	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(read(t, dir+"ca.crt")))
+	config := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: time.Second}, Config: config}
 	return &redis.UniversalOptions{
 		Username:    "app",
 		Password:    strings.TrimSpace(read(t, dir+"password")),
-		TLSConfig:   &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}},
-		DialTimeout: time.Second,
+		TLSConfig:   config,
 		ReadTimeout: time.Second,
+		// As docs/applications.md advises. Otherwise the client waits for a deleted pod.
+		Dialer:        dialer.DialContext,
+		DialerRetries: 1,
 	}
 }
 

@@ -5,10 +5,12 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"time"
 
@@ -35,10 +37,12 @@ func connect(via string) (*redis.Client, error) {
 		if err != nil {
 			return nil, err
 		}
+		// Without its own, shorter timeout, the client keeps asking a Sentinel whose host is gone.
+		dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: time.Second}, Config: config}
 		return redis.NewFailoverClient(&redis.FailoverOptions{
 			MasterName: os.Getenv("REDIS_MASTER_NAME"), SentinelAddrs: settings.Sentinels(),
 			Username: user, Password: password, ReadTimeout: timeout, MaxRetries: noRetries,
-			TLSConfig: config,
+			Dialer: dialer.DialContext, DialerRetries: 1,
 		}), nil
 	}
 	return nil, errors.New("usage: go-redis socket|sentinel")
