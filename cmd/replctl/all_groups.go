@@ -86,7 +86,9 @@ type allGroups struct {
 }
 
 // withoutGroup handles a command that has returned needed.
-func (a *app) withoutGroup(ctx context.Context, cmd *cobra.Command, needed *groupNeededError) error {
+func (a *app) withoutGroup(
+	ctx context.Context, cmd *cobra.Command, needed *groupNeededError,
+) error {
 	flags := cmd.Flags()
 	c, readOnly := coverages()[strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")]
 	switch {

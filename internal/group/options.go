@@ -102,8 +102,8 @@ type Options struct {
 	// DiagnoseHost checks the process's settings and its host. If it is nil, diagnostics cover only
 	// the network paths between nodes.
 	DiagnoseHost func(ctx context.Context) admin.Checkup
-	// GrownFromOneNode means that a member had data before it had peers. Blank nodes therefore start
-	// no new history without --bootstrap.
+	// GrownFromOneNode means that a member had data before it had peers. Blank nodes therefore
+	// start no new history without --bootstrap.
 	GrownFromOneNode bool
 
 	Clock    func() failover.Mono // lease clock; CLOCK_BOOTTIME by default

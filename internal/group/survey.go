@@ -149,7 +149,7 @@ func (sv *surveyor) askAll(ctx context.Context) []failover.Answer {
 	})
 	witnesses := witnessed() // first, because a blank node learns the history id from them
 	own := sv.Answer()
-	if own.Blank && own.Earlier == "" && sv.o.GrownFromOneNode {
+	if own.Blank && sv.o.GrownFromOneNode && own.Earlier == "" {
 		own.Earlier = "the first node must run in the directory that it had without peers"
 	}
 	if own.Blank && own.Earlier == "" {

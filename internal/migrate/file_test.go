@@ -29,7 +29,9 @@ func TestDenseFileTakesSeveralRecords(t *testing.T) {
 	n := newModel(t).a
 	records := 0
 	submit := n.o.Submit
-	n.o.Submit = func(c context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
+	n.o.Submit = func(
+		c context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error),
+	) {
 		records++
 		submit(c, fn, done)
 	}

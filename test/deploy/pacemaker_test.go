@@ -126,6 +126,7 @@ func (p *pacemaker) serving() string {
 func (p *pacemaker) client(port string) redis.UniversalClient {
 	o := appOptions(p.t, p.dir)
 	o.Addrs, o.TLSConfig.ServerName = []string{virtualIP + ":" + port}, virtualIP
+	o.DialTimeout = time.Second
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, o.DialTimeout)
 		defer cancel()

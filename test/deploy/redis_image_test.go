@@ -45,7 +45,8 @@ func testRedisImage(t *testing.T) {
 	data := "-v " + volume + ":/data "
 	for _, x := range []struct{ options, command, login, want, user string }{
 		{data, "", "", "DENIED", "999"},
-		{data + "--read-only -e REPLD_CLIENT_PROTECTED_MODE=off", "--appendonly yes", "", "101", "999"},
+		{data + "--read-only -e REPLD_CLIENT_PROTECTED_MODE=off",
+			"--appendonly yes", "", "101", "999"},
 		{data + "--user 999 --cap-drop all", "valkey-server --requirepass p", "-a p", "102", "999"},
 		{data + "-e P=p", `sh -c 'exec redis-server --requirepass "$P"'`, "-a p", "103", "0"},
 		{data + password, "redis-server", "-a p", "104", "999"}, // on files of root

@@ -15,7 +15,8 @@ import (
 
 func copyRedisDir(t *testing.T) redisdir.Dir {
 	d := redisdir.Dir{
-		Path: t.TempDir(), DumpName: "dump.rdb", AOFName: "appendonly.aof", AOFDirName: "appendonlydir",
+		Path: t.TempDir(), DumpName: "dump.rdb",
+		AOFName: "appendonly.aof", AOFDirName: "appendonlydir",
 	}
 	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/dir")))
 	return d

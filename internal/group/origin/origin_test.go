@@ -97,7 +97,8 @@ func TestRecordFormat(t *testing.T) {
 }
 
 func TestGoldenFirstEpoch(t *testing.T) {
-	r, _, err := readRecord(vfs.Default, "../../../test/golden/redis-server/dir/repld/groups/default")
+	const dir = "../../../test/golden/redis-server/dir/repld/groups/default"
+	r, _, err := readRecord(vfs.Default, dir)
 	if err != nil || r.FirstEpoch != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
