@@ -173,6 +173,11 @@ func (s *Store) commit(g *applyBatch) error {
 	if g.end == s.Applied() {
 		return nil
 	}
+	if g.recs > 1 { // they become visible together
+		var dropped uint32
+		s.apply.buf, dropped = layout.DropSuperseded(s.apply.buf)
+		g.n -= dropped
+	}
 	ops := s.apply.buf[layout.BatchHeader:]
 	places := s.mapping.Load()
 	if g.mapping != nil {
