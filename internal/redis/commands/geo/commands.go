@@ -333,7 +333,6 @@ func parseSearchOptions(c *commands.Call, o *geoSearch, z *collection.ZSet) (err
 type match struct {
 	collection.ScoredMember
 	distance float64
-	point    Point
 }
 
 // cmdGeoSearch implements GEOSEARCH, GEOSEARCHSTORE, GEORADIUS, GEORADIUSBYMEMBER and their
@@ -377,12 +376,13 @@ func cmdGeoSearch(c *commands.Call) error {
 }
 
 func (o *geoSearch) find(z *collection.ZSet) (list []match, err error) {
+	list = make([]match, 0, 32)
 	enough := false
 	for _, r := range o.area.CoveringRanges() {
 		err = z.EachBetween(collection.BoundBefore(float64(r.From), nil), collection.BoundBefore(float64(r.To), nil), false, func(e collection.ScoredMember) bool {
 			p := Decode(uint64(e.Score))
 			if distance, ok := o.area.Contains(p); ok {
-				list = append(list, match{collection.ScoredMember{Member: slices.Clone(e.Member), Score: e.Score}, distance, p})
+				list = append(list, match{collection.ScoredMember{Member: slices.Clone(e.Member), Score: e.Score}, distance})
 			}
 			enough = o.any && int64(len(list)) == o.count
 			return !enough
@@ -412,7 +412,7 @@ func replyMatch(c *commands.Call, o *geoSearch, f *match) {
 		c.W.Int(int64(f.Score))
 	}
 	if o.coords {
-		replyPoint(c, f.point)
+		replyPoint(c, Decode(uint64(f.Score)))
 	}
 }
 

@@ -110,6 +110,10 @@ func (a *Area) Contains(p Point) (distance float64, ok bool) {
 	if a.Box && (latDistance(p, a.Center) > a.Height/2 || Distance(p, Point{a.Center.Lon, p.Lat}) > a.Width/2) {
 		return 0, false
 	}
+	const slack = 1 // in meters; more than any rounding error of Distance
+	if !a.Box && latDistance(p, a.Center) > a.Radius+slack {
+		return 0, false
+	}
 	distance = Distance(a.Center, p)
 	return distance, a.Box || distance <= a.Radius
 }
@@ -158,7 +162,7 @@ func (a *Area) CoveringRanges() []Range {
 		}
 	}
 	shift := 2 * (steps - step)
-	var list []Range
+	list := make([]Range, 0, coverCells)
 	for _, s := range spans {
 		for x := cell(s[0], MaxLon, step); x <= cell(s[1], MaxLon, step); x++ {
 			for y := cell(south, MaxLat, step); y <= cell(north, MaxLat, step); y++ {

@@ -3,10 +3,12 @@ package geo
 import "math"
 
 // inRedisOrder splits and reorders ranges so that members are found in the same order as in Redis.
-// That order is unspecified, but clients see it if they use ANY or request no sorting.
+// That order is unspecified, but clients see it if they use ANY or request no sorting. It
+// overwrites ranges.
 func (a *Area) inRedisOrder(ranges []Range) (ordered []Range) {
+	ordered = make([]Range, 0, coverCells)
+	rest := make([]Range, 0, coverCells)
 	for _, c := range a.cells() {
-		var rest []Range
 		for _, r := range ranges {
 			in := Range{max(r.From, c.From), min(r.To, c.To)}
 			if in.From >= in.To {
@@ -21,7 +23,7 @@ func (a *Area) inRedisOrder(ranges []Range) (ordered []Range) {
 				rest = append(rest, Range{in.To, r.To})
 			}
 		}
-		ranges = rest
+		ranges, rest = rest, ranges[:0]
 	}
 	return append(ordered, ranges...)
 }
