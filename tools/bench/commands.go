@@ -78,7 +78,10 @@ func (s *commandServer) prepare(ctx context.Context, o options) error {
 	if err := s.load(ctx, o); err != nil || s.restart == nil {
 		return err
 	}
-	return s.restart()
+	if err := s.restart(); err != nil {
+		return err
+	}
+	return s.send(ctx, o, commandWarmUp, 0, o.keys)
 }
 
 // start starts the server on TCP.

@@ -32,6 +32,9 @@ var commandData = []struct {
 	{1, "XGROUP CREATE log workers 0"},
 }
 
+// commandWarmUp fills the caches after a restart. It is sent -keys times.
+const commandWarmUp = "GET string:<i>; HGET hash f<i>; SISMEMBER set m<i>; ZSCORE board m<i>"
+
 var commandRows = []commandRow{
 	{"connection", "PING", "PING"},
 	{"server", "TIME", "TIME"},
