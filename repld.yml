@@ -128,6 +128,9 @@ client:
   # forward_listen: 127.0.0.1:6380
   forward_wait: 10s               # how long a forwarded command waits for an active
   standby_reads: false            # true: a standby answers reads, which may be stale
+  # true: a standby that every commit needs answers reads itself instead of forwarding them. They
+  # stay linearizable. Set it on all data nodes; see docs/operating/standby-leases.md.
+  standby_lease: false
   # Socket of repld-address, which assigns a virtual IP to the active's host. Default: none.
   # address_from: /run/repld-address/socket
   # Keyspace events, as in Redis notify-keyspace-events. Default: none. CONFIG SET overrides this

@@ -55,6 +55,8 @@ type Answer struct {
 	// reads (R14). LeaseOf names that active, or is empty if there may be several.
 	LeaseLeft Mono   `json:"lease_left_ns,omitempty"`
 	LeaseOf   string `json:"lease_of,omitempty"`
+	// StandbyLeases is how much longer each standby may serve reads under a lease (R32).
+	StandbyLeases map[string]Mono `json:"standby_leases,omitempty"`
 	// Stateless is the reason why the node has no state to serve (it is damaged and being rebuilt),
 	// or empty. The log of a stateless node counts for R5, but the node cannot become active.
 	Stateless string `json:"stateless,omitempty"`

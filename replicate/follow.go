@@ -122,6 +122,7 @@ func (f *receiverStream) appendAndAck() error {
 	if err := f.checkSpaceToCatchUp(); err != nil {
 		return err
 	}
+	f.o.BeforeAppend(f.batch)
 	end, err := f.o.Log.AppendFrames(f.batch)
 	clear(f.batch)
 	f.batch, f.batchBytes = f.batch[:0], 0

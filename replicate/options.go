@@ -19,7 +19,7 @@ import (
 //	3  membership, run and cluster ids, and further kinds of messages
 //	4  history checks (R23), and further kinds of messages
 //	5  the node can read state version 4, and has further admin calls
-//	6  forwarded commands have flow control
+//	6  forwarded commands have flow control, and standbys can hold leases
 const ProtocolVersion = 6
 
 // MaxProtocolVersion is version 4 of the peer protocol. It keeps its value for existing callers;

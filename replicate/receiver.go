@@ -70,6 +70,7 @@ func (r *Receiver) Run(ctx context.Context, stream net.Conn, source string, purp
 	defer stop()
 	r.markRunning(f)
 	err := f.run(ctx)
+	r.o.OnStreaming("", 0)
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}
@@ -217,6 +218,11 @@ func (f *receiverStream) handleMessage(ctx context.Context, t msgType, b []byte)
 
 func (f *receiverStream) setState(s ProgressState) {
 	f.state = s
+	if s == StateStream && f.purpose == Follow {
+		f.o.OnStreaming(f.source, f.epoch)
+	} else {
+		f.o.OnStreaming("", 0)
+	}
 	f.r.updateStatus(func(st *ReceiverStatus) { st.State = s })
 }
 

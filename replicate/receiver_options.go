@@ -28,6 +28,11 @@ type ReceiverOptions struct {
 	// source's. The LSN never exceeds the local durable LSN and never decreases on one stream. at
 	// is the source's wall clock when it reported the LSN. It must not block.
 	OnCommitted func(lsn wal.LSN, at time.Time)
+	// OnStreaming is called when a follower's log is known to be a prefix of the source's, before
+	// the first frame. It is called with "" and 0 whenever no such stream runs any more.
+	OnStreaming func(source string, epoch wal.Epoch)
+	// BeforeAppend is called with received frames before they are appended and acknowledged.
+	BeforeAppend func(frames []*wal.Frame)
 	// OnAppended is called with the durable end of the log after each append. It must not block.
 	OnAppended func(end wal.Position)
 	// OnDiverged is called for each suffix that is saved for removal from the log (R9).
@@ -103,6 +108,12 @@ func (o *ReceiverOptions) EnsureDefaults() {
 	}
 	if o.OnCommitted == nil {
 		o.OnCommitted = func(wal.LSN, time.Time) {}
+	}
+	if o.OnStreaming == nil {
+		o.OnStreaming = func(string, wal.Epoch) {}
+	}
+	if o.BeforeAppend == nil {
+		o.BeforeAppend = func([]*wal.Frame) {}
 	}
 	if o.OnAppended == nil {
 		o.OnAppended = func(wal.Position) {}

@@ -18,6 +18,7 @@ import (
 	"repld/internal/group/expiry"
 	"repld/internal/group/history"
 	"repld/internal/group/peers"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/writes"
@@ -49,6 +50,7 @@ type Backend struct {
 	sender      *replicate.Sender
 	receiver    *replicate.Receiver
 	fence       *failover.Fence
+	holder      *standbylease.Holder
 	gossip      *gossip
 	handover    *switchover.Source
 	voter       *election.Voter
@@ -246,6 +248,10 @@ func (b *Backend) Status() backend.Status {
 		Durable: b.log.Durable().LSN, Committed: b.commit.LSN(), Applied: b.state.Applied().LSN, Sync: st.Sync(),
 		ReadsAllowed: b.o.StandbyReads, LogBytes: b.log.Bytes(), DiskBytes: b.store.StateDiskBytes(),
 		Phases: b.phases.Stats, Size: b.sizeStatus, Local: b,
+	}
+	lease := b.standbyLeaseStatus()
+	s.StandbyLease = backend.StandbyLeaseStatus{
+		State: lease.State, Local: lease.LocalReads, Forwarded: lease.ForwardedReads,
 	}
 	if b.self.Active() {
 		s.Role = backend.RoleActive

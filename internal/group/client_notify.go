@@ -24,6 +24,8 @@ type Server interface {
 	Opened()
 	// SteppedDown reports that this node is no longer the active.
 	SteppedDown()
+	// ReportsMisses reports whether reads publish keymiss events.
+	ReportsMisses() bool
 	// DisconnectClients closes the client connections and returns their number.
 	DisconnectClients(reason string) int
 	// DrainLinks answers the commands that a standby has forwarded, and refuses more until resume
@@ -100,4 +102,10 @@ func (a *clientNotifier) drainLinks(ctx context.Context, peer string) (resume fu
 		return s.DrainLinks(ctx, peer)
 	}
 	return func() {}
+}
+
+// reportsMisses reports whether reads publish keymiss events.
+func (a *clientNotifier) reportsMisses() bool {
+	s := a.currentServer()
+	return s != nil && s.ReportsMisses()
 }

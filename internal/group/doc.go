@@ -55,6 +55,7 @@
 //	writes.Sequencer.mu        held while writes are evaluated; the applier only tries it
 //	election.Lease.mu          held while the lease reads the commit rule
 //	replicate.Sender's locks   held while acks are passed to the commit rule
+//	standbylease.Ledger.mu     held while a grant reads the commit rule
 //	writes.CommitTracker.mu    commitPath.onCommitAdvanced runs under it and must not block
 //	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, and the locks of
 //	  package wal (see wal.Log)

@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/heartbeat"
 	"repld/internal/group/peers"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/group/writes"
@@ -30,6 +31,7 @@ type electionAdapter struct {
 	receiver       *replicate.Receiver
 	follower       *follower
 	fence          *failover.Fence
+	ledger         *standbylease.Ledger
 	epochs         *epochLearner
 	raft           *raftstore.Store
 	quorum         quorumChecker
@@ -70,6 +72,12 @@ func (ea *electionAdapter) OnSuspected(peer string, proof bool) {
 		ea.syncSet.NodeLost()
 	}
 }
+
+// CoverStandbys implements [election.Candidate].
+func (ea *electionAdapter) CoverStandbys(b failover.Beat) uint64 { return ea.ledger.Cover(b) }
+
+// OnDeath implements [election.Candidate].
+func (ea *electionAdapter) OnDeath(peer string, at failover.Mono) { ea.ledger.Dead(peer, at) }
 
 // HasLease implements [election.Candidate].
 func (ea *electionAdapter) HasLease() bool { return ea.leases.healthy() }
@@ -138,6 +146,13 @@ func (ea *electionAdapter) OnAck(peer string, a heartbeat.Ack, sent failover.Mon
 	ea.voter.Clocks.UpdateAlarm(ea.alarms, ea.o.Name)
 	if a.Epoch > ea.fence.Epoch() {
 		ea.epochs.observe("", peers.NodeState{Epoch: a.Epoch, Holder: a.Holder})
+	}
+	if a.Grants {
+		ea.ledger.PeerGrantsLeases()
+	}
+	if a.Covers != 0 {
+		support := failover.Support{Epoch: a.Epoch, Sent: sent, For: failover.Mono(a.For)}
+		ea.ledger.Covered(peer, a.Covers, support)
 	}
 	if a.Supports {
 		ea.lease.RecordAck(peer, a, sent)

@@ -10,6 +10,7 @@ import (
 	"repld/failover"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/writes"
 	"repld/internal/redis/backend"
 	"repld/replicate"
@@ -25,8 +26,10 @@ type epochLearner struct {
 	commit   *writes.CommitTracker
 	writer   *epochWriter
 	sender   *replicate.Sender
+	mesh     *replicate.Mesh
 	follower *follower
 	fence    *failover.Fence
+	ledger   *standbylease.Ledger
 	token    failover.Store
 	runner   *failover.Runner
 	survey   *surveyor
@@ -56,6 +59,12 @@ func (l *epochLearner) grant(ctx context.Context, r peers.FenceRequest) (failove
 	}
 	if err := l.follower.waitStopped(ctx); err != nil {
 		return failover.Answer{}, fmt.Errorf("log stream of an older epoch did not stop: %w", err)
+	}
+	if !l.mesh.Speaks(r.Candidate, standbylease.ProtocolVersion) {
+		// The candidate would ignore the leases in the answer (R32).
+		if err := l.ledger.Await(ctx, r.Candidate); err != nil {
+			return failover.Answer{}, err
+		}
 	}
 	l.logger.Info("epoch granted", "epoch", r.Epoch, "candidate", r.Candidate)
 	return l.survey.Answer(), nil

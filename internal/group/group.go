@@ -22,6 +22,7 @@ import (
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/writes"
@@ -140,6 +141,8 @@ type Group struct {
 	Maintenance   *maintenance
 	Lease         *election.Lease
 	Guard         *clocks.PauseGuard
+	ledger        *standbylease.Ledger
+	holder        *standbylease.Holder
 
 	// Copies and history.
 	Archiver *archiving.Archiver
@@ -211,8 +214,12 @@ func (g *Group) RejectWrites(refusal error) { g.Gate.reject(refusal) }
 // Path returns the path of a file in the directory of the group.
 func (g *Group) Path(name string) string { return g.o.FS.PathJoin(g.dir, name) }
 
-// Close closes what Open opened, in reverse order.
+// Close closes what Open opened, in reverse order. It first lets standby leases end, because
+// a restore may replace the history of a closed group without a promotion (R32).
 func (g *Group) Close() error {
+	if g.ledger != nil && g.Fence.Holder() == g.o.Name {
+		time.Sleep(g.ledger.Remaining())
+	}
 	var errs []error
 	if g.Store != nil {
 		errs = append(errs, g.Store.Close())

@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/writes"
@@ -43,6 +44,7 @@ type host struct {
 	follower   *follower
 	standby    *standby
 	fence      *failover.Fence
+	ledger     *standbylease.Ledger
 	handover   *switchover.Source
 	survey     *surveyor
 	members    *election.Members
@@ -87,6 +89,7 @@ func (h *host) FencePeers(ctx context.Context, epoch wal.Epoch, candidate string
 	}
 	all = append(all, h.survey.Answer())
 	h.lease.OnEpochGranted(epoch, candidate, all)
+	h.ledger.Fenced(epoch, all)
 	return append(all, witnessed()...)
 }
 
@@ -119,6 +122,9 @@ func (h *host) FastForward(ctx context.Context, from string, to wal.Position, pr
 
 // StartEpoch implements [failover.Host].
 func (h *host) StartEpoch(ctx context.Context, start wal.EpochStart) (wal.LSN, error) {
+	if err := h.ledger.AwaitEpochStart(ctx, start); err != nil {
+		return 0, err
+	}
 	return h.writer.start(ctx, start)
 }
 

@@ -309,6 +309,7 @@ func (g *builder) openArchiving() (err error) {
 
 // wireComponents creates the components that call each other.
 func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
+	g.initStandbyLeases()
 	fence := replicateFence{g.Fence, g.epochs.rivalConcededEpoch}
 	g.Sender, err = replicate.NewSender(replicate.SenderOptions{
 		Group:     g.o.Group,
@@ -344,6 +345,8 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		SetVoter:         g.Self.SetDataVoter,
 		Rebuild:          g.seeder.ReseedReason,
 		OnCommitted:      func(lsn wal.LSN, _ time.Time) { g.Commit.AdvanceFromActive(lsn) },
+		OnStreaming:      g.holder.OnStreaming,
+		BeforeAppend:     g.holder.BeforeAppend,
 		OnDiverged:       g.divergedTracker.onDiverged,
 		DivergedDir:      g.Path(datadir.Diverged),
 		DiskReserve:      int64(g.o.Disk.Reserve),
@@ -404,6 +407,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 			_ = s.Close()
 			return
 		}
+		g.ledger.AdmitStream(peer.Node, peer.Incarnation)
 		g.Sender.Serve(peer, name, s)
 	})
 	return nil

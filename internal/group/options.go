@@ -81,6 +81,7 @@ type Options struct {
 
 	Reads        settings.Reads    // client.reads
 	StandbyReads bool              // client.standby_reads
+	StandbyLease bool              // client.standby_lease
 	Resource     ExclusiveResource // held by this machine while it is the active; may be nil
 	// AdvertisedAddr is the host:port at which clients reach this node over TCP, or "" if they
 	// cannot. All nodes report it to their clients.

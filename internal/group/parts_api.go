@@ -77,6 +77,7 @@ func (g *builder) bindReporter() {
 		ShrinkDeferred:    g.Voter.ShrinkDeferred,
 		LeaseHealthy:      g.leases.healthy,
 		Eligibility:       g.Survey.eligibility,
+		StandbyLease:      g.backend.standbyLeaseStatus,
 		AddForecast:       g.Survey.addForecast,
 		Archiver:          g.Archiver,
 		Comparer:          g.Comparer,

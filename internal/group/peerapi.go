@@ -17,6 +17,7 @@ func (g *builder) newPeerHandler() http.Handler {
 		return g.Survey.response(), nil
 	}))
 	mux.HandleFunc("POST "+peers.PathFence, peers.JSONHandler(g.epochs.grant))
+	mux.HandleFunc("POST "+peers.PathStandbyLease, peers.JSONHandler(g.newGrantor().Grant))
 	mux.HandleFunc("GET "+peers.PathStatus, peers.JSONHandler(func(context.Context, struct{}) (admin.NodeStatus, error) {
 		return g.status.NodeStatus(), nil
 	}))

@@ -60,6 +60,9 @@ func (g *builder) listTasks() (role, services []Task) {
 	if len(g.o.Peers) == 0 {
 		return role, append(services, Task{Name: "load history", Run: g.status.SampleAlone})
 	}
+	if g.o.StandbyLease {
+		services = append(services, Task{Name: "standby lease", Run: g.holder.Run})
+	}
 	monitor := alarms.NewClusterMonitor(g.o.Name, g.Alarms, func(ctx context.Context) admin.ClusterStatus {
 		return g.status.ClusterStatus(ctx, false)
 	}, g.Voter.Suspects, g.o.quiescence)

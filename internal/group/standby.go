@@ -11,6 +11,7 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/replicate"
 	"repld/snapshot"
@@ -27,6 +28,7 @@ type standby struct {
 	peers    *peers.Client
 	follower *follower
 	fence    *failover.Fence
+	holder   *standbylease.Holder
 	epochs   *epochLearner
 	origin   *origin.Guard
 	lineage  *lineage
@@ -85,6 +87,9 @@ func (sb *standby) appendFrames(frames []*wal.Frame, epoch wal.Epoch) error {
 	defer sb.follower.appending.Unlock()
 	if sb.self.Role() != failover.RoleStandby || sb.fence.Epoch() != epoch {
 		return errors.New("another promotion began while the archive was read: see replctl status")
+	}
+	for _, f := range frames {
+		sb.holder.BeforeOtherAppend(f.Last())
 	}
 	_, err := sb.log.AppendFrames(frames)
 	return err

@@ -17,6 +17,7 @@ import (
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
+	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
 	"repld/internal/operate/admin"
@@ -44,6 +45,7 @@ type surveyor struct {
 	peers         *peers.Client
 	witnesses     *peers.Client
 	fence         *failover.Fence
+	ledger        *standbylease.Ledger
 	token         failover.Store
 	raft          *raftstore.Store
 	runner        *failover.Runner
@@ -74,6 +76,7 @@ func (sv *surveyor) Answer() failover.Answer {
 	a.Applied = sv.state.Applied().LSN
 	a.SetCondition(sv.condition(st))
 	a.LeaseOf, a.LeaseLeft = sv.voter.OutstandingLease(a.Epoch)
+	a.StandbyLeases = sv.ledger.Outstanding()
 	a.Seen = sv.peerPositions.All()
 	a.Members = sv.members.Get().Told()
 	a.Disputes = sv.alarms.Get(origin.AlarmConflict) != ""

@@ -44,7 +44,7 @@ func (g *builder) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Options{
 		Seq:           g.Seq,
 		State:         g.State,
-		Now:           g.clocks.Now,
+		Now:           g.backend.expiryTime,
 		Suspended:     g.importer.ExpirySuspended,
 		Remove:        g.notifier.expireKey,
 		FieldsRemoved: g.notifier.fieldsExpired,
@@ -68,6 +68,7 @@ func (g *builder) newSyncSet() *syncset.Manager {
 		Fence:         g.Fence,
 		Token:         g.Token,
 		Lease:         g.Lease,
+		StandbyLeases: g.ledger,
 		Members:       g.Members,
 		Quiescence:    g.o.quiescence,
 		Active:        g.Self.Active,
@@ -247,6 +248,7 @@ func (g *builder) initFailover(mesh *replicate.Mesh) error {
 	b.fence = g.Fence // election.New asks for the epoch
 	voter := o.VoterOptions(mesh, b, g.logger)
 	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.IsForeignHeartbeat
+	voter.Grants = o.StandbyLease
 	v, err := election.New(voter)
 	if err != nil {
 		return err

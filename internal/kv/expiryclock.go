@@ -29,8 +29,9 @@ type expiryClock struct {
 	renewals atomic.Pointer[renewalArray]
 	_        [48]byte // the rest changes with every write
 
-	mu         sync.Mutex  // held to change latest, and to set evaluating
-	evaluating atomic.Bool // a write is being evaluated at latest
+	mu         sync.Mutex    // held to change latest, and to set evaluating
+	evaluating atomic.Bool   // a write is being evaluated at latest
+	limits     []expiryLimit // guarded by mu; oldest first
 }
 
 // renewalArray holds the latest renewals. Views share it, so elements are never overwritten.
@@ -97,7 +98,7 @@ func (c *expiryClock) isBehind(now int64) bool {
 // advanceLocked moves the clock to now, if it may.
 func (c *expiryClock) advanceLocked(now int64) {
 	if c.isBehind(now) {
-		c.latest.Store(now)
+		c.latest.Store(c.limitLocked(now))
 	}
 }
 

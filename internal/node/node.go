@@ -139,6 +139,7 @@ func (n *Node) newServers() (err error) {
 	}
 	opts := n.o.Client
 	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard, guard: n.slotGuard()}
+	opts.StandbyLease = n.group.StandbyLease()
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.AgreedTime = n.group.Voter.Clocks.At
 	opts.Logger = n.logger

@@ -48,12 +48,15 @@ func (tm *term) updateInTurn(edit change) (*marks, error) {
 	err := tm.submit(func(seq backend.Sequence) error {
 		err := record(seq, func(t *kv.Txn) (err error) {
 			m, refusal, err = tm.evaluate(t, edit)
+			if gate := m.gate(); err == nil && gate != nil {
+				// Before the append, so that no standby gets a lease once it is applied (R32).
+				tm.gate.CompareAndSwap(nil, gate)
+			}
 			return err
 		})
-		if gate := m.gate(); err == nil && gate != nil {
+		if err == nil && m.gate() != nil {
 			// The sequencer is still locked, so no write and no later read follows the record.
 			seq.(backend.Freezer).Freeze()
-			tm.gate.CompareAndSwap(nil, gate)
 		}
 		return err
 	})

@@ -31,10 +31,13 @@ type Config struct {
 	Length         Time // duration of the fault phase
 	// Nodes exchange heartbeats, and the active answers reads under a lease (R14).
 	Leases            bool
-	Elections         bool   // automatic failover; requires Leases
-	Preferred         string // preferred active, "" for none
-	Confirmed         bool   // a majority confirms each read
-	Outage            bool   // progress is judged before all nodes are healed; see DrawOutage
+	Elections         bool     // automatic failover; requires Leases
+	Preferred         string   // preferred active, "" for none
+	Confirmed         bool     // a majority confirms each read
+	Outage            bool     // progress is judged before all nodes are healed; see DrawOutage
+	StandbyLeases     []string // the nodes with client.standby_lease (R32); requires Leases
+	SyncMembers       []string // sync.members; nil for all nodes
+	CutsReset         bool     // a call over a cut link always fails at once
 	Events            []Event
 	RestartWipedEarly bool // restart a wiped node without waiting for the others to agree
 	Mutant            Mutant

@@ -28,6 +28,8 @@
 //     maintenance pauses (in half of the runs).
 //   - failover.Lease and Promise: how long an active may serve reads, and what voters promise it
 //     (R14; in the same half of the runs).
+//   - standbylease/rule: which reads a standby may answer, and who waits for its lease (R32; in
+//     dedicated runs).
 //
 // # What is modeled
 //

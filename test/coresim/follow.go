@@ -158,6 +158,7 @@ func (f *receiver) end(err error) {
 		return
 	}
 	f.finished = true
+	f.setState(replicate.StateProbe)
 	f.t.close(standbyEnd)
 	f.p.s.tracef(f.p.n, "%s of %s ended: %v", f.purpose, f.source, err)
 	f.p.changed()
@@ -297,6 +298,7 @@ func (f *receiver) appendFrames(m *frame) error {
 		if x.epoch > f.epoch {
 			return errProtocol
 		}
+		p.noteChanges(x)
 		if err := p.log().append(x); err != nil {
 			return fmt.Errorf("append LSN %d: %w", x.first, err)
 		}

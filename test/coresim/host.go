@@ -26,6 +26,7 @@ func (p *proc) surveyAnswer() failover.Answer {
 	a.FirstEpoch = p.n.disk.firstEpoch
 	a.Committed = p.commit.lsn
 	a.Applied = p.applied.LSN
+	a.StandbyLeases = p.leases.ledger.Outstanding(p.n.clock())
 	if p.voter != nil {
 		a.LeaseOf, a.LeaseLeft = p.voter.promise.Left(a.Epoch, p.n.clock())
 		a.Seen = maps.Clone(p.voter.seen)
@@ -134,6 +135,7 @@ func (p *proc) fencePeers(j *job, a failover.FencePeers, done func(failover.Even
 			if p.voter != nil {
 				p.voter.lease.Fenced(a.Epoch, p.n.name, all, p.n.clock())
 			}
+			p.leases.surrendered = p.leases.ledger.Fenced(a.Epoch, all, p.n.clock())
 			done(failover.FenceDone{Attempt: a.Attempt, Answers: all})
 		})
 	})
@@ -193,9 +195,9 @@ func (p *proc) fastForward(j *job, a failover.FastForward, done func(failover.Ev
 	j.onCancel = f.cancel
 }
 
-// startEpoch creates the writer and the commit rule and appends the epoch-start record, as package
-// group does.
-func (p *proc) startEpoch(j *job, a failover.StartEpoch, done func(failover.Event)) {
+// writeEpochStart creates the writer and the commit rule and appends the epoch-start record, as
+// package group does.
+func (p *proc) writeEpochStart(j *job, a failover.StartEpoch, done func(failover.Event)) {
 	fail := func(err error) { done(failover.EpochStarted{Attempt: a.Attempt, Err: err}) }
 	start := a.Start
 	end := p.log().End()

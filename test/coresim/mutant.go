@@ -30,11 +30,19 @@ const (
 	EarlyRemoval       Mutant = "a step before the last one is known"      // R16
 	ServeAfterRollback Mutant = "an active that was set back serves on"    // R1, R9
 	VoteForAll         Mutant = "voters support whoever asks"              // R14
+
+	// R32. Package mutants breaks the conditions of the production rule.
+	ForgetGrants           Mutant = "standby leases are forgotten at the start"
+	LeaseFromArrival       Mutant = "a standby lease counts from its arrival"
+	ChangeIgnoresLeases    Mutant = "the sync set changes during a standby lease"
+	PromotionIgnoresLeases Mutant = "an epoch starts during a standby lease"
+	ForceIgnoresLeases     Mutant = "a forced epoch starts during a standby lease"
 )
 
 // Mutants lists them all.
 func Mutants() []Mutant {
 	return []Mutant{AckBeforeSync, DurableBeforeSync, AnswerOnLocalSync, UnsavedGrant, LyingSync, IgnoreEpoch, CommitAfterFence, CountNonVoter, EarlyVoter,
 		ForgetTenures, NoFastForward, SettleUnrecorded, ApplyUncommitted, CutUnsaved, AckAfterFailure, KeepWipedAcks,
-		CountAllAcks, NoLease, NoLeaseWait, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyRemoval, ServeAfterRollback}
+		CountAllAcks, NoLease, NoLeaseWait, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyRemoval, ServeAfterRollback,
+		ForgetGrants, LeaseFromArrival, ChangeIgnoresLeases, PromotionIgnoresLeases, ForceIgnoresLeases}
 }

@@ -12,6 +12,13 @@ import (
 // leaseMutants are caught only by runs with leases.
 var leaseMutants = []Mutant{NoLease, NoLeaseWait, ResetIsProof, VoteForAll}
 
+// standbyLeaseMutants names the entry of leaseRaces that catches each.
+var standbyLeaseMutants = map[Mutant]string{
+	ForgetGrants:           "active restarts",
+	PromotionIgnoresLeases: "third node",
+	ForceIgnoresLeases:     "forced",
+}
+
 // maxSeeds is the number of seeds within which a mutant must be caught.
 const maxSeeds = 6000
 
@@ -87,6 +94,12 @@ func runMutant(m Mutant, seed uint64) Result {
 	}
 	if m == EarlyRemoval {
 		c = DrawRemovals(seed)
+	}
+	if race, ok := standbyLeaseMutants[m]; ok {
+		c = leaseRaces(seed)[race]
+	}
+	if m == LeaseFromArrival || m == ChangeIgnoresLeases {
+		c = DrawStandbyLeases(seed)
 	}
 	c.Mutant = m
 	return Run(c, 0)

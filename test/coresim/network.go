@@ -54,7 +54,8 @@ func (p *proc) call(to int, what string, limit Time, ask func(q *proc, r reply),
 			done(answer, err)
 		}
 	}
-	if s.c.Leases && !(s.reachable(p.n.id, to) && s.reachable(to, p.n.id)) && s.rng.IntN(2) == 0 {
+	if s.c.Leases && !(s.reachable(p.n.id, to) && s.reachable(to, p.n.id)) &&
+		(s.c.CutsReset || s.rng.IntN(2) == 0) {
 		// The sessions were reset when the link was cut.
 		s.after(s.between(0, 2*ms), p, func() { end(nil, errNoSession) })
 		return

@@ -28,6 +28,7 @@ func (s *Sim) clientWrites() {
 	}
 	if s.c.Leases {
 		s.read(s.nodes[s.rng.IntN(len(s.nodes))])
+		s.readOnStandby(n)
 	}
 }
 
@@ -212,7 +213,11 @@ func (s *Sim) unhealthy() string {
 	set, pending := p.commit.rule.Rule()
 	m := p.n.disk.members
 	present := m.Present(p.n.configured())
-	if pending != nil || set.K != min(s.c.K, len(present)-1) || len(set.Members) != len(present)-1 {
+	members := len(present) - 1
+	if s.c.SyncMembers != nil {
+		members = len(p.nextSync().Members)
+	}
+	if pending != nil || set.K != min(s.c.K, members) || len(set.Members) != members {
 		return "the sync set is " + set.String()
 	}
 	if m.Leaving.Node != "" || m.Joining.Node != "" || len(m.Former) > 0 {

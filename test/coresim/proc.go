@@ -34,7 +34,8 @@ type proc struct {
 	standbys map[string]*standby
 	senders  []*senderStream
 
-	voter *voter // nil without leases
+	voter  *voter // nil without leases
+	leases standbyLeases
 
 	doubt       bool // recovery truncated a tail that may have been durable
 	syncManager syncSetManager
@@ -62,6 +63,7 @@ func (p *proc) log() *simLog { return p.n.disk.log }
 func (p *proc) boot() {
 	d := p.n.disk
 	p.applied = d.state
+	p.startStandbyLeases()
 	p.doubt = d.doubt
 	if p.doubt && len(p.s.nodes) > 1 && p.fence.Voter() {
 		p.s.traceEvent(p.n, "in doubt")

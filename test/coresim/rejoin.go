@@ -30,7 +30,7 @@ func (f *receiver) begin(m begin) error {
 		return nil
 	}
 	f.send(ready{m.from})
-	f.state = replicate.StateStream
+	f.setState(replicate.StateStream)
 	return f.progress(0)
 }
 
@@ -85,7 +85,8 @@ func (f *receiver) seed(m seed) error {
 	if m.at.Epoch > f.epoch {
 		return errProtocol
 	}
-	f.state, f.busy = replicate.StateSnapshot, true
+	f.setState(replicate.StateSnapshot)
+	f.busy = true
 	p.s.after(p.s.between(5*ms, 80*ms), p, func() {
 		if err := f.checkEpoch(); err != nil || f.canceled {
 			if f.busy = false; err == nil {

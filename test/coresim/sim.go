@@ -26,12 +26,14 @@ type Sim struct {
 	stats         Stats
 	faultsStopped bool // the cluster must now become healthy
 
-	records         uint64  // counter that makes record contents unique
-	reducedK        bool    // k was below its configured value at some point
-	restoredOldCopy bool    // a disk was restored from an older copy at some point
-	lossPossible    bool    // a disk lost data, or an operator allowed data loss
-	leaseUnsafe     bool    // a lease assumption was broken, so reads are not checked
-	acked           wal.LSN // highest LSN acked to a client
+	records         uint64   // counter that makes record contents unique
+	reducedK        bool     // k was below its configured value at some point
+	restoredOldCopy bool     // a disk was restored from an older copy at some point
+	lossPossible    bool     // a disk lost data, or an operator allowed data loss
+	leaseUnsafe     bool     // a lease assumption was broken, so reads are not checked
+	acked           wal.LSN  // highest LSN acked to a client
+	history         []uint64 // the committed records, if standbys answer reads
+	forced          []forcedEpoch
 	// Newest membership known to enough nodes when a removal advanced.
 	propagatedMembers *failover.Members
 	clients           clients
@@ -49,6 +51,7 @@ type Stats struct {
 	Elections   int // automatic promotions started
 	SteppedDown int // actives that stepped down without a lease
 	Read        int // linearizable reads answered
+	LocalReads  int // those of standbys
 	Consented   int
 	Switchover  int
 	Written     int
@@ -94,6 +97,7 @@ func (s *Stats) add(o Stats) {
 	s.Elections += o.Elections
 	s.SteppedDown += o.SteppedDown
 	s.Read += o.Read
+	s.LocalReads += o.LocalReads
 	s.Switchover += o.Switchover
 	s.Written += o.Written
 	s.Acked += o.Acked

@@ -42,6 +42,9 @@ const firstOutageSeed = 10_000_000_000
 
 // configForSeed returns a seed's configuration in a sweep. Every fourth one targets leases.
 func configForSeed(seed uint64) Config {
+	if seed >= firstStandbyLeaseSeed {
+		return DrawStandbyLeases(seed)
+	}
 	if seed >= firstOutageSeed {
 		return DrawOutage(seed)
 	}

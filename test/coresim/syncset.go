@@ -3,6 +3,7 @@ package coresim
 import (
 	"slices"
 
+	leaserule "repld/internal/group/standbylease/rule"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -21,6 +22,9 @@ const shrinkAfter = 700 * ms
 func (p *proc) nextSync() wal.SyncSet {
 	m := p.n.disk.members
 	members := slices.DeleteFunc(slices.Clone(p.names()[1:]), func(n string) bool { return !m.MayCount(n) })
+	if only := p.s.c.SyncMembers; only != nil {
+		members = slices.DeleteFunc(members, func(n string) bool { return !slices.Contains(only, n) })
+	}
 	return wal.SyncSet{Members: members, K: min(p.s.c.K, len(members))}
 }
 
@@ -68,7 +72,8 @@ func (p *proc) commitStalled() bool {
 		l.stuckAt, l.since = at, p.s.now
 		return false
 	}
-	return p.s.now-l.since >= shrinkAfter
+	// With standby leases, the wait is shorter than a lease, so that it cannot replace R32.
+	return p.s.now-l.since >= shrinkAfter || p.usesStandbyLeases()
 }
 
 // changeSyncSet performs the steps of R6 in order.
@@ -95,8 +100,21 @@ func (p *proc) changeSyncSet(to wal.SyncSet) {
 	})
 }
 
-// settle records the pending set and then makes it the only one in effect.
+// settle completes the pending change once it breaks no lease.
 func (p *proc) settle(to wal.SyncSet) {
+	rule := p.commit.rule
+	p.syncManager.busy = true
+	current, _ := rule.Rule()
+	p.awaitStandbyLeases(new(job), leaserule.Unaffected(current, to), ChangeIgnoresLeases, func() {
+		p.syncManager.busy = false
+		if p.commit.rule == rule {
+			p.recordAndActivate(to)
+		}
+	})
+}
+
+// recordAndActivate records the pending set and then makes it the only one in effect.
+func (p *proc) recordAndActivate(to wal.SyncSet) {
 	rule := p.commit.rule
 	mine := func() bool { return p.commit.rule == rule }
 	p.syncManager.busy = true

@@ -2,6 +2,7 @@ package coresim
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 
 	"repld/failover"
@@ -137,6 +138,7 @@ func (v *voter) do(m failover.DetectorAction) {
 		s.traceEvent(p.n, "suspects "+m.Node, b2u(m.Proof))
 		if m.Proof {
 			v.promise.Dead(m.Node)
+			p.leases.ledger.Dead(m.Node, p.n.clock())
 			v.acked.over = v.acked.over || v.acked.node == m.Node
 		}
 	case failover.Recovered:
@@ -316,6 +318,7 @@ type beatAck struct {
 	holder   string
 	of       string
 	left     failover.Mono
+	covers   uint64
 }
 
 // ack builds the reply to a heartbeat, and promises support if the sender holds the current epoch.
@@ -332,6 +335,9 @@ func (v *voter) ack(w peerState) beatAck {
 	}
 	a.of, a.left = v.promise.Left(b.Epoch, now)
 	a.supports, a.length = true, mono(p.n.lease)
+	if p.usesStandbyLeases() && !slices.ContainsFunc(b.Sync.Members, v.promise.Gone) {
+		a.covers = p.leases.ledger.Cover(b, now)
+	}
 	v.acked.node, v.acked.epoch, v.acked.at, v.acked.over = b.Node, b.Epoch, w.at, false
 	return a
 }
@@ -341,6 +347,10 @@ func (v *voter) receiveAck(peer string, a beatAck, sent failover.Mono) {
 	p := v.p
 	if a.epoch > p.fence.Epoch() {
 		p.observe(epochState{epoch: a.epoch, holder: a.holder})
+	}
+	if a.covers != 0 {
+		support := failover.Support{Epoch: a.epoch, Sent: sent, For: a.length}
+		p.leases.ledger.Covered(peer, a.covers, support)
 	}
 	if a.supports && !p.dead {
 		p.configureLease()

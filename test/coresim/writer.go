@@ -111,6 +111,7 @@ func (p *proc) advance() {
 	p.s.check.Committed(p.n.name, p.epochOfRule(), p.log(), old, now)
 	asked, found := p.countCopies(now)
 	p.s.check.Copies(p.n.name, p.epochOfRule(), now, asked, found)
+	p.checkLeaseHolders(now)
 	p.commit.lsn = now
 	p.kickApplier()
 	p.pumpAll()

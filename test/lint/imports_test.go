@@ -110,7 +110,9 @@ func TestPureCore(t *testing.T) {
 		"failover/detect.go": true, "failover/votes.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
-		"internal/operate/shardrestore/decide.go": true, "internal/operate/shardrestore/ledger.go": true,
+		"internal/group/standbylease/rule/ledger.go": true,
+		"internal/group/standbylease/rule/stream.go": true,
+		"internal/operate/shardrestore/decide.go":    true, "internal/operate/shardrestore/ledger.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
 	eachFile(t, func(path, pkg string, imports []string) {

@@ -58,7 +58,7 @@ func List() []Mutant {
 	for _, part := range [][]Mutant{
 		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
-		gateMutants, networkMutants, timeMutants, progressMutants,
+		gateMutants, networkMutants, timeMutants, progressMutants, standbyLeaseMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
 		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants,
 	} {

@@ -43,3 +43,6 @@ const (
 
 	Command = "server.command" // a write is about to be evaluated, under the sequencer's lock
 )
+
+// ClockEnvName is the environment variable with the path of the file that [ClockSkew] reads.
+const ClockEnvName = "REPLD_FAILPOINTS_CLOCK"

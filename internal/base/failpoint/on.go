@@ -56,3 +56,14 @@ func Hit(name string) {
 		panic("failpoint " + name)
 	}
 }
+
+// ClockSkew returns how far a test wants this node's wall clock to be ahead, such as "-1h". It
+// returns false if the file of ClockEnvName is absent or being written.
+func ClockSkew() (time.Duration, bool) {
+	text, err := os.ReadFile(os.Getenv(ClockEnvName))
+	if err != nil {
+		return 0, false
+	}
+	skew, err := time.ParseDuration(string(text))
+	return skew, err == nil
+}

@@ -74,6 +74,14 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 			"failed now; absent with manual failover", flag(!o.Stuck()))
 	}
 	gauge("degraded", "1 while the sync set is smaller than configured", flag(s.Degraded != ""))
+	if l := s.StandbyLease; l.State != "" {
+		gauge("standby_lease", "1 while this standby holds a lease for local reads",
+			flag(l.State == admin.StandbyLeaseValid))
+		count("standby_local_reads_total", "reads that this node has answered under a standby lease",
+			float64(l.LocalReads))
+		count("standby_forwarded_reads_total", "reads that this node has forwarded to the active",
+			float64(l.ForwardedReads))
+	}
 	scrub := m.Scrub.Status()
 	count("scrub_rounds_total", "completed scrubs of the log and state", float64(scrub.Rounds))
 	count("scrub_found_total", "damaged regions found by the scrub", float64(scrub.Found))

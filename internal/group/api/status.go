@@ -66,6 +66,7 @@ type Reporter struct {
 	LeaseHealthy   func() bool     // reports whether it has one, or lacks it only by quiescing
 	ShrinkDeferred func() bool     // reports whether the next command would reduce the sync set
 	Eligibility    func(failover.State) *admin.Eligibility
+	StandbyLease   func() admin.StandbyLeaseStatus
 	// AddForecast adds to a status of all nodes whether one of them would take over (R18).
 	AddForecast func(context.Context, *admin.ClusterStatus)
 
@@ -127,6 +128,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		AlarmNames:        rp.Alarms.Names(),
 		CertificateExpiry: rp.CertificateExpiry(),
 		Eligibility:       rp.Eligibility(st),
+		StandbyLease:      rp.StandbyLease(),
 		Token:             TokenStatus(rp.Raft),
 		Failover:          rp.failoverStatus(),
 	}

@@ -41,6 +41,7 @@ type peerState struct {
 	sync.Mutex
 	beat     atomic.Pointer[failover.Beat] // nil: none
 	answered atomic.Int64                  // when the last heartbeat that it answered was sent
+	refused  atomic.Int64                  // when a dial last showed that its process had ended
 }
 
 func (t *peerStates) of(peer string) *peerState {

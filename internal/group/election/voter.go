@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/failpoint"
 	"repld/internal/base/quiesce"
 	"repld/internal/group/clocks"
 	"repld/internal/group/heartbeat"
@@ -48,6 +49,10 @@ type Candidate interface {
 	// StreamActivity reports whether the log stream has received data since the last call, which
 	// shows that its source is alive.
 	StreamActivity() (node string, epoch wal.Epoch, heard bool)
+	// CoverStandbys returns [heartbeat.Ack.Covers] for a heartbeat that this node supports.
+	CoverStandbys(failover.Beat) uint64
+	// OnDeath is called with a time at which a peer is proven to have had no process.
+	OnDeath(peer string, at failover.Mono)
 	// RecordAction and RecordVote write to the event journal.
 	RecordAction(failover.DetectorAction)
 	RecordVote(failover.Poll, failover.Vote)
@@ -64,6 +69,7 @@ type Options struct {
 	Interval     time.Duration
 	Timeout      time.Duration // see [heartbeat.Options]
 	Proxied      bool          // see [heartbeat.Options]
+	Grants       bool          // see [heartbeat.Ack]
 	Lease        time.Duration
 	Detector     failover.DetectorOptions
 	Clock        func() failover.Mono
@@ -134,7 +140,10 @@ func New(o Options) (v *Voter, err error) {
 		OnRequest:  v.handleRequest,
 		OnResponse: v.handleResponse,
 		Lost:       func(peer string) { v.PostEvent(failover.LinkLost{Node: peer}) },
-		Refused:    func(peer string) { v.PostEvent(failover.LinkRefused{Node: peer}) },
+		Refused: func(peer string) {
+			v.peerStates.of(peer).refused.Store(int64(o.Clock()))
+			v.PostEvent(failover.LinkRefused{Node: peer})
+		},
 	})
 	o.Mesh.HandleLink(LinkHeartbeat, func(peer replicate.PeerInfo, c net.Conn) { v.agent.Serve(peer.Node, c) })
 	return v, err
@@ -191,6 +200,9 @@ func (v *Voter) Run(ctx context.Context) error {
 			step(failover.SelfChanged{Self: v.o.Node.Self()})
 			q.vote <- d.Judge(q.poll)
 		case <-t.C:
+			if skew, ok := failpoint.ClockSkew(); ok {
+				v.Clocks.SetSkew(skew)
+			}
 			z.reportQuiescedTime(step)
 			if node, epoch, heard := v.o.Candidate.StreamActivity(); heard {
 				step(failover.TrafficHeard{Node: node, Epoch: epoch})
@@ -233,6 +245,7 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 			v.promise.Lock()
 			v.promise.Dead(m.Node)
 			v.promise.Unlock()
+			v.o.Candidate.OnDeath(m.Node, failover.Mono(v.peerStates.of(m.Node).refused.Load()))
 		}
 		v.o.Node.OnSuspected(m.Node, m.Proof)
 	case failover.Recovered:
@@ -357,6 +370,7 @@ func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	defer v.promise.Unlock()
 	var a heartbeat.Ack
 	a.Epoch, a.Holder = v.o.Node.CurrentEpoch()
+	a.Grants = v.o.Grants
 	if v.refusalReason(b) != "" {
 		return a
 	}
@@ -370,6 +384,9 @@ func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	}
 	of, left := v.promise.Left(b.Epoch, now)
 	a.Supports, a.For, a.Of, a.Left = true, v.o.Lease, of, time.Duration(left)
+	if !slices.ContainsFunc(b.Sync.Members, v.promise.Gone) { // a failover must not wait for it
+		a.Covers = v.o.Candidate.CoverStandbys(b)
+	}
 	return a
 }
 
@@ -511,3 +528,5 @@ func (noCandidate) StreamActivity() (node string, epoch wal.Epoch, heard bool)  
 func (noCandidate) RecordAction(failover.DetectorAction)                           {}
 func (noCandidate) RecordVote(failover.Poll, failover.Vote)                        {}
 func (noCandidate) ExecuteAction(context.Context, failover.DetectorAction, *Voter) {}
+func (noCandidate) CoverStandbys(failover.Beat) uint64                             { return 0 }
+func (noCandidate) OnDeath(string, failover.Mono)                                  {}

@@ -38,6 +38,11 @@ type Ack struct {
 	// name of that active.
 	Left time.Duration `json:"left_ns,omitempty"`
 	Of   string        `json:"of,omitempty"`
+	// Covers is the version of the sync set whose other members may get standby leases for the
+	// duration of this lease (R32), or 0.
+	Covers uint64 `json:"covers,omitempty"`
+	// Grants is set, in any role, by a node that has client.standby_lease.
+	Grants bool `json:"grants,omitempty"`
 }
 
 // membersDedup tracks the last membership record on one direction of a connection. The record makes

@@ -43,6 +43,7 @@ const (
 
 	PathUsersLease   = "/peer/v1/users/lease"   // POST: ask the active for the replicated users
 	PathUsersInstall = "/peer/v1/users/install" // POST: the active sends changed users
+	PathStandbyLease = "/peer/v1/standby-lease" // POST: ask the active for a lease for reads
 )
 
 // maxPeerBody limits the size of a request or response body.

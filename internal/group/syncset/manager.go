@@ -13,6 +13,8 @@ import (
 	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
+	"repld/internal/group/standbylease"
+	"repld/internal/group/standbylease/rule"
 	"repld/internal/group/writes"
 	"repld/internal/operate/events"
 	"repld/replicate"
@@ -37,14 +39,15 @@ type Options struct {
 	StepDown      time.Duration // how long an elected active continues without a lease
 	Timeout       time.Duration // limits each step of a change
 
-	Log        *wal.Log
-	Commit     *writes.CommitTracker
-	Sender     *replicate.Sender
-	Fence      *failover.Fence
-	Token      failover.Store
-	Lease      *election.Lease
-	Members    *election.Members
-	Quiescence *quiesce.Signal
+	Log           *wal.Log
+	Commit        *writes.CommitTracker
+	Sender        *replicate.Sender
+	Fence         *failover.Fence
+	Token         failover.Store
+	Lease         *election.Lease
+	StandbyLeases *standbylease.Ledger
+	Members       *election.Members
+	Quiescence    *quiesce.Signal
 
 	Active        func() bool
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
@@ -285,6 +288,9 @@ func (s *Manager) changeSet(ctx context.Context, to wal.SyncSet, recorded func(*
 // change cannot be undone, whatever the store returns: commits need both sets until it succeeds. It
 // can be retried.
 func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded func(*replicate.CommitRule) bool) (err error) {
+	if err := s.awaitStandbyLeases(ctx); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	announce := func() error {
@@ -317,6 +323,26 @@ func (s *Manager) finishChange(ctx context.Context, to wal.SyncSet, recorded fun
 		s.o.Events.Record(events.SyncSet, "sync set changed", slog.Any("sync", to))
 	}
 	return err
+}
+
+// awaitStandbyLeases waits for the leases that the pending change would break (R32). None is
+// granted meanwhile. It fails if the epoch ends, because the next one has its own sync set.
+func (s *Manager) awaitStandbyLeases(ctx context.Context) error {
+	for {
+		current, pending := s.currentAndPending()
+		if pending == nil { // only the holder of s.changing could start another change
+			return failover.ErrNotActive
+		}
+		left := s.o.StandbyLeases.Remaining(rule.Unaffected(current, *pending)...)
+		if left == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(min(left, demandInterval)):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // checkSingleChange returns an error if the sets differ in more than one member. With private token

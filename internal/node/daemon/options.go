@@ -76,6 +76,7 @@ func groupOptions(c *config.Config, logger *slog.Logger) group.Options {
 		o.Peers = append(o.Peers, peerOf(p))
 	}
 	o.Reads, o.StandbyReads, o.AdvertisedAddr = c.Client.Reads, c.Client.StandbyReads, c.ClientAddr()
+	o.StandbyLease = c.Client.StandbyLease
 
 	o.Apply = c.Apply
 	if o.Sync = c.Sync; c.Sync.ShrinkAfter == 0 {

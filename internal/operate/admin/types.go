@@ -161,6 +161,8 @@ type NodeStatus struct {
 	Monitor *AlarmMonitorStatus `json:"watch,omitempty"`
 	// PendingRestart lists the reloaded settings that take effect at the next start.
 	PendingRestart []string `json:"waiting_for_restart,omitempty"`
+	// StandbyLease is zero unless client.standby_lease is set.
+	StandbyLease StandbyLeaseStatus `json:"standby_lease,omitzero"`
 	// Failover is nil on a node without peers.
 	Failover *FailoverStatus `json:"failover,omitempty"`
 

@@ -192,6 +192,7 @@ type Client struct {
 	ForwardListen   string         `key:"forward_listen" doc:"host:port for TCP clients whose commands are forwarded while this node is a standby; has the TLS settings and users of tcp (default: none)"`
 	ForwardWait     time.Duration  `key:"forward_wait" default:"10s" doc:"how long a forwarded command, or one of a replicated user, waits for an active"`
 	StandbyReads    bool           `key:"standby_reads" default:"false" doc:"answer reads while this node is a standby (they may be stale)"`
+	StandbyLease    bool           `key:"standby_lease" default:"false" doc:"answer linearizable reads on a standby that every commit needs, instead of forwarding them; set it on the active too"`
 	AddressFrom     string         `key:"address_from" kind:"path" doc:"socket of repld-address, which assigns a virtual IP address to the active's host (default: none)"`
 	Events          string         `key:"events" doc:"keyspace events to publish until a client sets notify-keyspace-events, in Redis syntax (default: none)"`
 

@@ -161,6 +161,7 @@ type Status struct {
 	Link         LinkState
 	LastHeard    time.Time // last frame or heartbeat of the active; zero if never
 	ReadsAllowed bool
+	StandbyLease StandbyLeaseStatus
 
 	// Active only.
 	Standbys []StandbyStatus

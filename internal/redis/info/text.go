@@ -297,6 +297,11 @@ func (t *replyBuilder) repld() {
 	t.linef("state_bytes:%d", t.st.DiskBytes)
 	t.linef("log_bytes:%d", t.st.LogBytes)
 	t.writeSizeLimit()
+	if l := t.st.StandbyLease; l.State != "" {
+		t.linef("standby_lease:%s", l.State)
+		t.linef("standby_local_reads:%d", l.Local)
+		t.linef("standby_forwarded_reads:%d", l.Forwarded)
+	}
 	t.linef("unknown_outcomes:%d", t.Counters.Unknown.Load())
 	t.linef("panics:%d", t.Counters.Panics.Load())
 	if t.st.Phases != nil {

@@ -64,6 +64,9 @@ func (e *Events) WrapHandlers(t *commands.Table) {
 	})
 }
 
+// ReportsMisses reports whether reads emit keymiss events.
+func (e *Events) ReportsMisses() bool { return e.enabled(Missed) }
+
 // emitKeyMisses emits a keymiss event for each key that a read command did not find.
 func (e *Events) emitKeyMisses(c *commands.Call) {
 	var list []Event

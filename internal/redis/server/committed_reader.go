@@ -17,6 +17,9 @@ type committedReader struct {
 	err     error     // why the view could not be opened; kept until close
 	seenLSN uint64    // [tracking.Table.NextLSN] before the view was opened
 	misses  missScore // see [Session.IsCold]
+
+	underLease bool               // see [Session.tryUnderLease]
+	leased     backend.LeasedView // view, if it was opened under the lease
 }
 
 // open sets the call's view to the committed state. If pin is true, all following reads see the
@@ -24,7 +27,9 @@ type committedReader struct {
 func (r *committedReader) open(pin bool) error {
 	if r.view == nil && r.err == nil {
 		r.seenLSN = r.srv.tracking.NextLSN()
-		if r.view, r.err = r.srv.opts.Backend.View(r.clock.wall); r.err == nil {
+		if r.underLease {
+			r.view, r.err = r.openLeased()
+		} else if r.view, r.err = r.srv.opts.Backend.View(r.clock.wall); r.err == nil {
 			r.view.LinearizeExpiry()
 		}
 	}
@@ -49,13 +54,17 @@ func (r *committedReader) close() {
 		}
 	}
 	r.view, r.err, r.call.View = nil, nil, nil
+	r.leased = nil
 }
 
-// end replaces *err if a read since [Session.beginViewReads] has missed.
+// end replaces *err if a read since [Session.beginViewReads] has missed, or needs the active.
 func (r *committedReader) end(err *error) {
 	r.misses.recordRead(r.view.ReadTables())
 	if miss := r.view.EndNonblocking(); miss != nil {
 		*err = miss
+	}
+	if r.leased != nil {
+		*err = r.confirmLeased(*err)
 	}
 }
 

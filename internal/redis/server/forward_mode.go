@@ -67,6 +67,9 @@ func (f *forwarder) mustForward() bool {
 // that fails because this node has just stopped being the active.
 func (f *forwarder) canReadLocally() bool {
 	s := f.s
+	if s.reads.underLease {
+		return true // each command finds out
+	}
 	if !f.enabled() || !s.batch.has(commands.Read) || s.reads.open(false) == nil || s.srv.active.Active() {
 		return true
 	}

@@ -166,6 +166,7 @@ func (f *forwarder) relayReply(reply []byte) {
 		return
 	}
 	s.batch.next++
+	f.countForwardedRead(e)
 	if e.cmd.Name == "exec" {
 		f.relayExecReply(e, reply)
 		return

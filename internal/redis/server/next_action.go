@@ -49,6 +49,7 @@ func (s *Session) nextAction() action {
 		return actDelayLogin
 	}
 	s.prepareBatch()
+	s.reads.underLease = false
 	lacksLease := s.batch.unfinished() && s.mustAwaitLease() // may set closing
 	switch {
 	case s.closing:
@@ -69,7 +70,7 @@ func (s *Session) nextAction() action {
 		return actAwaitUnpause
 	case s.inLoop && s.mayStallLoop():
 		return actLeaveLoop
-	case s.fwd.mustForward():
+	case s.fwd.mustForward() && !s.tryUnderLease():
 		if s.inLoop && s.fwd.isSimpleRequest() {
 			return actSendFromLoop
 		}

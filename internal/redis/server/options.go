@@ -33,6 +33,8 @@ func (Secret) MarshalText() ([]byte, error) { return []byte("***"), nil }
 type Options struct {
 	// Backend is the group that is served. Required.
 	Backend backend.Backend
+	// StandbyLease lets a standby answer reads that it would forward. It may be nil.
+	StandbyLease backend.StandbyLease
 	// Password must be given with AUTH or HELLO before any other command, on listeners that require
 	// authentication. "" means no password.
 	Password Secret

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"repld/internal/kv"
+	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 )
 
@@ -24,7 +25,8 @@ import (
 var errNothingExecuted = errors.New("no command of the batch was executed")
 
 func mustRestart(err error) bool {
-	return err != nil && (err == commands.ErrOverrun || errors.Is(err, kv.ErrWouldBlock))
+	return err != nil && (err == commands.ErrOverrun || errors.Is(err, kv.ErrWouldBlock) ||
+		errors.Is(err, backend.ErrNeedsActive))
 }
 
 // restartCommand schedules the current command to run again, as the first command of a batch that
@@ -34,7 +36,8 @@ func (s *Session) restartCommand(why error) {
 	s.miss, _ = errors.AsType[*kv.Miss](why)
 	e := &s.batch.entries[s.batch.next-1]
 	e.restarts++
-	e.requeued = false
+	e.needsActive = errors.Is(why, backend.ErrNeedsActive)
+	e.requeued = e.needsActive // an event loop can forward it
 	s.skipOne = e.quiet && !s.replyOff
 	if e.cmd.Name == "exec" {
 		s.tx.open = true

@@ -11,6 +11,9 @@ const loopScriptBudget = 10 * time.Millisecond
 
 // scriptBudget returns how long a script may run now; 0 means the script timeout.
 func (s *Session) scriptBudget() time.Duration {
+	if s.reads.underLease {
+		return loopScriptBudget // a longer script runs on the active, where any client can kill it
+	}
 	if s.inLoop && s.mode != modeRefused { // modeRefused executes commands out of order
 		return loopScriptBudget
 	}

@@ -36,10 +36,11 @@ import (
 
 // Server accepts connections and runs a session on each.
 type Server struct {
-	opts    Options
-	shared  commands.Shared
-	config  *params.Table
-	started time.Time
+	opts     Options
+	shared   commands.Shared
+	leasable map[*commands.Command]bool // see initStandbyLease; nil without a lease
+	config   *params.Table
+	started  time.Time
 	// sharedIDBase is added to the IDs of the clients of ServeAsActive. Their connections may be on
 	// different nodes, so an ID from another node must not name a client of this one. It is random,
 	// and leaves the IDs exact as floating-point numbers.
@@ -109,6 +110,7 @@ func New(o Options) (*Server, error) {
 	s.initKeyspaceEvents()
 	s.initTracking()
 	s.initFeed()
+	s.initStandbyLease()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.replicas.LogLimiter = o.LogLimiter
