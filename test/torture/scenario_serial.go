@@ -60,15 +60,10 @@ func serialThreeScenario() scenario {
 func serialScenario(name, topology string, nodes []string, faults []serialFault) scenario {
 	return scenario{
 		name: name, share: 3, faultIDs: []string{"P1", "P3", "W2", "M1"},
-		about: "strict serializability through Sentinel and forwarding sockets: " + topology,
-		skipReason: func(o Options) string {
-			if _, err := os.Stat(siblingBinary(o, "replctl")); err != nil {
-				return "there is no replctl beside repld"
-			}
-			return ""
-		},
+		about:      "strict serializability through Sentinel and forwarding sockets: " + topology,
+		skipReason: requireReplctl,
 		run: func(_ context.Context, p *scenarioRun) error {
-			c, err := startSerialCluster(p, nodes)
+			c, err := startSerialCluster(p, nodes, func(*member) {})
 			if err != nil {
 				return err
 			}
@@ -76,6 +71,13 @@ func serialScenario(name, topology string, nodes []string, faults []serialFault)
 			return s.run(faults)
 		},
 	}
+}
+
+func requireReplctl(o Options) string {
+	if _, err := os.Stat(siblingBinary(o, "replctl")); err != nil {
+		return "there is no replctl beside repld"
+	}
+	return ""
 }
 
 // serialRun is the state that the rounds of a scenario share.

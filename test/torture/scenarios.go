@@ -32,6 +32,7 @@ func scenarios() []scenario {
 		membersScenario(),
 		serialWitnessScenario(),
 		serialThreeScenario(),
+		standbyLeaseScenario(),
 		saturationScenario(),
 		straceScenario(),
 		fullScenario(),

@@ -31,7 +31,9 @@ type serialCluster struct {
 }
 
 // startSerialCluster starts the named nodes and waits until every group could fail over.
-func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error) {
+func startSerialCluster(
+	p *scenarioRun, initial []string, prepare func(*member),
+) (*serialCluster, error) {
 	nodes, err := harness.New(harness.Spec{Repld: p.o.Repld, Dir: p.dir})
 	if err != nil {
 		return nil, err
@@ -46,6 +48,7 @@ func startSerialCluster(p *scenarioRun, initial []string) (*serialCluster, error
 		if err != nil {
 			return nil, err
 		}
+		prepare(m)
 		if slices.Contains(initial, name) {
 			c.members = append(c.members, m)
 		} else {

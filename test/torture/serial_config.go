@@ -35,8 +35,9 @@ var serialSettings = harness.Settings{
 // member is a node of a serialCluster. Its peers dial Addr, which is relayed to listen.
 type member struct {
 	*node
-	listen string
-	tcp    []string // client addresses, in the order of serialGroups
+	listen   string
+	tcp      []string         // client addresses, in the order of serialGroups
+	settings harness.Settings // in addition to serialSettings
 }
 
 func newMember(c *harness.Cluster, name string) (*member, error) {
@@ -73,7 +74,7 @@ func (m *member) writeConfig(membership harness.Settings) error {
 	if !m.Witness {
 		own["client"] = harness.Settings{"socket": nil, "forward": "on", "forward_wait": "5s"}
 	}
-	return m.WriteConfig(serialSettings, membership, own)
+	return m.WriteConfig(serialSettings, membership, own, m.settings)
 }
 
 func nodesOf(members []*member) (nodes []*harness.Node) {
