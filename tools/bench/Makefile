@@ -35,8 +35,13 @@ NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
 bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs
 	$(BENCHRUN) -systems tls,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64 $(TURNS) -keys 100000 $(BENCH)
 
-bench-forward: bench-tool ## the socket of a standby, compared with that of the active
-	$(BENCHRUN) -systems standby,socket -rows set:1,set:64,get:1,get:64 $(TURNS) -keys 100000 $(BENCH)
+bench-forward: bench-tool ## the socket of a standby, with and without a lease, compared with that of the active
+	$(BENCHRUN) -systems leased,socket,standby,leased-socket -rows set:1,set:64,get:1,get:64 $(TURNS) -keys 100000 $(BENCH)
+
+bench-forward: bench-distant
+.PHONY: bench-distant
+bench-distant: bench-tool
+	$(BENCHRUN) -systems distant-leased,distant-socket,distant-standby -rows get:1 $(TURNS) -keys 100000 $(BENCH)
 
 bench-writes: bench-tool
 	$(BENCHRUN) -rows set:1,set:16,set:64,set:256 $(TURNS) $(BENCH)

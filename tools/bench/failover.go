@@ -18,6 +18,7 @@ type failoverOptions struct {
 	token       string
 	out         string
 	merge       bool
+	lease       bool
 	slow        time.Duration
 	verbose     bool
 }
@@ -35,6 +36,7 @@ func parseFailover(args []string) (o failoverOptions, err error) {
 	modes := flags.String("modes", strings.Join(failureModes, ","), "failure modes to inject, separated by commas")
 	flags.StringVar(&o.token, "token", "raft",
 		"repld's token store: raft, or file (a shared directory; skips the witness system)")
+	flags.BoolVar(&o.lease, "standby-lease", false, "set client.standby_lease on repld's data nodes")
 	flags.StringVar(&o.out, "out", "", "append the results to this file as well, for -merge")
 	flags.BoolVar(&o.merge, "merge", false, "combine the -out files given as arguments instead of measuring")
 	flags.DurationVar(&o.slow, "slow", 0,

@@ -31,6 +31,9 @@ func startRepldTarget(o failoverOptions, m *machines) (failoverTarget, error) {
 		}
 	}
 	data := harness.Settings{"sync.k": 1, "sync.policy": "block", "client.forward": "on"}
+	if o.lease {
+		data["client.standby_lease"] = true
+	}
 	if len(m.dataMachines()) == 2 {
 		data["sync.policy"] = "shrink" // if one of two data nodes fails, no standby remains to ack
 	}

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"strings"
 
 	"repld/test/support/cluster/harness"
 )
 
 // initSystems returns two data nodes and a witness as replctl init writes them, with an archive.
-// The systems differ in where their clients connect.
+// The systems differ in where their clients connect, and in client.standby_lease.
 func initSystems() (all []system) {
 	for _, way := range []struct {
 		id, name string
@@ -19,10 +20,14 @@ func initSystems() (all []system) {
 		{"tls", "repld, TLS", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverTLS(u) }},
 		{"socket", "repld, active's socket", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }},
 		{"standby", "repld, standby's socket", func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }},
+		{"leased", "repld, standby's socket with a lease",
+			func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }},
+		{"leased-socket", "repld, active's socket with a lease",
+			func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }},
 	} {
 		start := func(ctx context.Context, o options, dir string) (*deployment, error) {
 			run := &deployment{}
-			active, err := run.initialize(ctx, o, dir)
+			active, err := run.initialize(ctx, o, dir, strings.HasPrefix(way.id, "leased"))
 			if err != nil {
 				return run, err
 			}
@@ -42,9 +47,17 @@ func initSystems() (all []system) {
 }
 
 // initialize runs replctl init, and returns the active of the new cluster.
-func (r *deployment) initialize(ctx context.Context, o options, dir string) (active *harness.Node, err error) {
+func (r *deployment) initialize(
+	ctx context.Context, o options, dir string, standbyLease bool,
+) (active *harness.Node, err error) {
 	r.cluster, err = harness.Start(ctx, harness.Spec{
-		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: dir, Init: harness.Init{Archive: true},
+		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: dir,
+		Init: harness.Init{Archive: true, Settings: func(n *harness.Node) harness.Settings {
+			if n.Witness || !standbyLease {
+				return nil
+			}
+			return harness.Settings{"client.standby_lease": true}
+		}},
 	})
 	if err != nil {
 		return nil, err

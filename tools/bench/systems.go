@@ -59,6 +59,7 @@ func allSystems() []system {
 		{id: "postgres", name: namePostgres, gets: true, needs: "postgres", hint: hintPostgres, start: startPostgres},
 	},
 		initSystems(),
+		distantSystems(),
 		newerRedis("redis8", "Redis 8", "redis-server@8.8/bin/redis-server"),
 		newerRedis("valkey9", "Valkey 9", valkey9Program))
 }
