@@ -41,26 +41,24 @@ const (
 
 var cachedScanPool = sync.Pool{New: func() any { return new(cachedScan) }}
 
-// openCachedScan returns nil unless the same scan was made since the collection's last change.
-func (r *stateReader) openCachedScan(rows rowRange) *cachedScan {
+// openCachedScan returns nil for a scan that is never cached. Unless repeated is true, c is not a
+// source, and closing it only notes the scan.
+func (r *stateReader) openCachedScan(rows rowRange) (c *cachedScan, repeated bool) {
 	s := r.s
 	if r.snap != nil || s.readCache == nil || rows.collection() == 0 {
-		return nil
+		return nil, false
 	}
-	c := cachedScanPool.Get().(*cachedScan)
+	c = cachedScanPool.Get().(*cachedScan)
+	c.r, c.rows, c.at = r, rows, scanHeadBytes
 	c.key = appendScanKey(c.key[:0], rows)
 	var known bool
 	c.result, _, known = s.readCache.Get(c.key, c.result[:0])
 	if known && !s.changes.changed(rows.from, binary.LittleEndian.Uint64(c.result)) {
-		c.r, c.rows, c.at = r, rows, scanHeadBytes
-		return c
+		return c, true
 	}
 	c.result = append(binary.LittleEndian.AppendUint64(c.result[:0], s.changes.version()), 0)
-	if r.mayCache(rows.from) {
-		s.readCache.PutScan(c.key, c.result)
-	}
-	cachedScanPool.Put(c)
-	return nil
+	c.grown = r.mayCache(rows.from)
+	return c, false
 }
 
 func appendScanKey(b []byte, rows rowRange) []byte {
@@ -140,7 +138,7 @@ func (c *cachedScan) close() (err error) {
 	if c.rest != nil {
 		err = c.rest.Close()
 	}
-	if c.grown && err == nil {
+	if c.grown && err == nil && c.r.miss == nil { // a restart is not a second read
 		c.r.s.readCache.PutScan(c.key, c.result)
 	}
 	*c = cachedScan{key: c.key, result: c.result}

@@ -27,6 +27,7 @@ type RowReader interface {
 type RowIterator struct {
 	sources   []mergeInput // the newest first
 	sourceBuf [3]mergeInput
+	first     *cachedScan // notes a scan that the read cache has not seen; may be nil
 	reverse   bool
 	prefixLen int // bytes before the name
 	key       []byte
@@ -120,7 +121,10 @@ func (it *RowIterator) Close() error {
 			it.err = err
 		}
 	}
-	it.sources = nil
+	if it.first != nil {
+		_ = it.first.close() // it has read nothing
+	}
+	it.sources, it.first = nil, nil
 	if it.store != nil {
 		it.store.recordBufferedSkips(it.buffered)
 		it.store.refs.Release(it.stripe)
@@ -138,10 +142,11 @@ func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterat
 	}
 	it.addTrees(rows, over)
 	it.unapplied = len(it.sources)
-	if cached := r.openCachedScan(rows); cached != nil {
+	if cached, repeated := r.openCachedScan(rows); repeated {
 		it.add(cached)
 		r.validate(rows.from)
 	} else {
+		it.first = cached
 		it.addState(r, rows)
 	}
 	return it
