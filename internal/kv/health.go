@@ -255,7 +255,7 @@ func (h *health) eventListener() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: h.backgroundError,
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			h.fatal(fmt.Errorf("%w: file %s: %w", ErrCorrupt, i.Path, i.Details))
+			h.fileDamaged(i.Path, i.Details)
 		},
 		FlushBegin: func(pebble.FlushInfo) {
 			flushed = maxprocs.BeginBusy()
@@ -273,6 +273,10 @@ func (h *health) eventListener() *pebble.EventListener {
 		},
 		WriteStallEnd: func() { h.logger.Warn("state write stall ends") },
 	}
+}
+
+func (h *health) fileDamaged(path string, err error) {
+	h.fatal(fmt.Errorf("%w: file %s: %w", ErrCorrupt, path, err))
 }
 
 // pebbleLogger adapts pebble.Logger to slog.

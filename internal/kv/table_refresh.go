@@ -27,6 +27,7 @@ func (s *Store) newTableReader() *tableReader {
 		Pebble:      p,
 		MaxBytes:    maxMetadataShares * s.o.cacheShare(),
 		WantRefresh: r.wantRefresh,
+		OnDamage:    s.health.fileDamaged,
 	})
 	return r
 }

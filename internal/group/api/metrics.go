@@ -112,7 +112,7 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 		count("block_cache_hits_total", "lookups that found their block in Pebble's cache", float64(engine.CacheHits))
 		count("block_cache_misses_total", "lookups that read their block from a file", float64(engine.CacheMisses))
 		count("state_skipped_rows_total", "deleted or overwritten rows that scans have stepped over", float64(engine.SkippedRows))
-		gauge("state_l0_sublevels", "flushed memtables that await a compaction; an uncached read searches each",
+		gauge("state_l0_sublevels", "flushed memtables that await a compaction; an uncached scan searches each",
 			float64(engine.L0Sublevels))
 	}
 	TokenMetrics(s.Token, func(name, help string, v float64) { gauge(name, help, v) })

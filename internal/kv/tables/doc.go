@@ -21,5 +21,5 @@
 //
 // Whenever a Reader is not certain, the outcome is [Unknown], and the caller asks Pebble: for a row
 // that may have been written recently, a table that is not loaded or not open, a feature of Pebble
-// that the state does not use, and any error. Pebble alone therefore reports damage.
+// that the state does not use, and any error, which Pebble then meets and reports itself.
 package tables

@@ -26,8 +26,8 @@ type tableFile struct {
 	env    sstable.ReadEnv
 }
 
-// load opens t and returns the part that read returns, or nil after an error. A compaction may have
-// removed the file, and Pebble reports any other cause when it reads the table itself.
+// load opens t and returns the part that read returns, or nil after an error. It reports damage,
+// because Pebble never reads some filters. The usual error is a file that a compaction has removed.
 func load[T any](
 	ctx context.Context, r *Reader, t *table, read func(tableFile, context.Context) (*T, error),
 ) *T {
@@ -53,6 +53,9 @@ func load[T any](
 	defer buffers.Release()
 	f.env.Block.BufferPool = &buffers
 	part, err := read(f, ctx)
+	if pebble.IsCorruptionError(err) {
+		r.o.OnDamage(t.path, err)
+	}
 	if err != nil {
 		return nil
 	}

@@ -40,6 +40,8 @@ type Options struct {
 	MaxBytes int64
 	// WantRefresh is called when a Refresh would make reads cheaper. It must not block.
 	WantRefresh func()
+	// OnDamage is called if Refresh finds a table damaged.
+	OnDamage func(path string, err error)
 }
 
 // Reader reads single rows of the latest state. It is safe for concurrent use, with one commit and

@@ -24,6 +24,7 @@ type fixture struct {
 	db           *pebble.DB
 	lsn, flushed wal.LSN
 	wantsRefresh atomic.Bool
+	damaged      bool
 }
 
 func newFixture(t *testing.T, memory int64, filter pebble.FilterPolicy) *fixture {
@@ -49,6 +50,7 @@ func newFixture(t *testing.T, memory int64, filter pebble.FilterPolicy) *fixture
 	f.Reader = NewReader(Options{
 		Files: files, Dir: "state", Pebble: p, MaxBytes: memory,
 		WantRefresh: func() { f.wantsRefresh.Store(true) },
+		OnDamage:    func(string, error) { f.damaged = true },
 	})
 	var err error
 	f.db, err = pebble.Open("state", p)
@@ -204,7 +206,8 @@ func TestDamageHidesNoRow(t *testing.T) {
 	const rows = 100
 	f := newFixture(t, 1<<30, FilterPolicy)
 	f.fill(rows)
-	file, err := f.o.Files.OpenReadWrite(f.current.Load().spans.at(row(0))[0].path, "")
+	first := f.current.Load().spans.at(row(0))[0]
+	file, err := f.o.Files.OpenReadWrite(first.path, "")
 	f.must(err)
 	info, err := file.Stat()
 	f.must(err)
@@ -218,8 +221,12 @@ func TestDamageHidesNoRow(t *testing.T) {
 	unknown := 0
 	for at := int64(0); at < info.Size(); at += 3 {
 		flip(at)
+		f.damaged = false
 		r := NewReader(f.o)
 		f.must(r.Refresh(t.Context(), f.db, f.flushed))
+		if uint64(at)-first.filterBlock.Offset < first.filterBlock.Length && !f.damaged {
+			t.Fatalf("byte %d: the damaged filter was not reported", at)
+		}
 		for i := 0; i < rows; i += 10 {
 			value, _, outcome := r.Get(row(i))
 			if outcome == Unknown {

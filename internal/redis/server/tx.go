@@ -25,6 +25,7 @@ type transaction struct {
 	bytes        int
 	irreversible bool // a queued command has effects that an abort does not undo
 	reported     int  // queued commands already counted and sent to monitors
+	completed    int  // queued commands that have replied in any attempt
 }
 
 type queuedCommand struct {
@@ -284,9 +285,10 @@ func (tx *transaction) run() error {
 		if c.W.Overflow() {
 			return c.OutputLimitError()
 		}
-		if c.W.Len() > from && c.W.Bytes()[from] == '-' {
+		if i >= tx.completed && c.W.Len() > from && c.W.Bytes()[from] == '-' {
 			q.cmd.Stats.Failed.Add(1)
 		}
+		tx.completed = max(tx.completed, i+1)
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,17 +49,21 @@ func TestReadOnlyTransactionIsValidated(t *testing.T) {
 	_, writePath := startServer(t, Options{Backend: f})
 	reader, writer := dial(t, readPath), dial(t, writePath)
 	transact := func(c *peer, first, last string) string {
-		for _, line := range []string{"SELECT 0", "MULTI", first, "SELECT 1", last} {
+		for _, line := range []string{"SELECT 0", "MULTI", first, "LLEN first", "SELECT 1", last} {
 			c.do(line)
 		}
 		return c.do("EXEC")
 	}
 	transact(writer, "SET first 1", "SET last 1")
-	for pins, want := range []string{`["1" +OK "1"]`, `["2" +OK "2"]`} {
+	for pins, want := range []string{`["1" %s +OK "1"]`, `["2" %s +OK "2"]`} {
+		want = fmt.Sprintf(want, writer.do("LLEN last"))
 		got := transact(reader, "GET first", "GET last")
 		if got != want || int(views.pins.Load()) != pins {
 			t.Fatalf("got %s after %d pins, want %s after %d", got, views.pins.Load(), want, pins)
 		}
 		views.before <- func() { transact(writer, "SET first 2", "SET last 2") }
+	}
+	if stats := reader.do("INFO commandstats"); !strings.Contains(stats, "failed_calls=2") {
+		t.Errorf("two LLENs have failed: %s", stats)
 	}
 }
