@@ -94,7 +94,7 @@ func (p opRef) hasKeyOf(other opRef, batch []byte) bool {
 }
 
 const (
-	// maxSortPasses is how often keys are abbreviated anew. The rows of a collection begin alike.
+	// maxSortPasses is how often keys are abbreviated again. The rows of a collection begin alike.
 	maxSortPasses = 4
 	// minRadixOps is the number of operations from which a radix sort beats comparisons.
 	minRadixOps = 48

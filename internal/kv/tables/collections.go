@@ -14,7 +14,7 @@ import (
 // or tombstones. Pebble stores it in the index. Without it, a scan reads a block of every sublevel
 // only to find that the collection is not there.
 //
-//	uvarint ...  the IDs in ascending order, each as the difference from the previous one or from 0
+//	uvarint ...  the ascending IDs, each as the difference from the previous one or from 0
 //	00           any collection; for index blocks and tables
 //
 // Pebble searches all blocks of a table that lacks the property, and older releases ignore it.
