@@ -26,7 +26,14 @@ type leasePolicy struct {
 	majorityLease func() bool  // reports whether the lease needs a majority of the voters
 	lossAllowed   *atomic.Bool // max_loss allowed data loss in the current promotion
 	logger        *slog.Logger
+
+	clients    context.Context // see [Group.EndLeaseWaits]
+	endClients context.CancelFunc
 }
+
+// EndLeaseWaits refuses the commands that wait for the lease, now and later. A shutdown would
+// otherwise wait for them, for longer than its own limit.
+func (g *Group) EndLeaseWaits() { g.backend.leases.endClients() }
 
 // waitForOlderLeases waits until no earlier active can still serve reads (R14). It is the last step
 // of a promotion before clients are admitted. With automatic failover, it also waits for this
@@ -83,9 +90,9 @@ func (l *leasePolicy) leaseOptional() bool {
 // hypervisor can stop all clocks of a machine.
 func (l *leasePolicy) awaitLease(limit time.Duration) bool {
 	if l.o.Reads == settings.ReadsConfirmed {
-		return l.lease.AwaitFreshAcks(context.Background(), limit, l.active, l.voter.SendHeartbeatsNow)
+		return l.lease.AwaitFreshAcks(l.clients, limit, l.active, l.voter.SendHeartbeatsNow)
 	}
-	return l.lease.Live() || l.lease.Wait(context.Background(), limit, l.active)
+	return l.lease.Live() || l.lease.Wait(l.clients, limit, l.active)
 }
 
 // healthy reports whether the lease is valid or has lapsed only because the group is quiesced. It

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"slices"
 
 	"repld/failover"
@@ -276,6 +277,7 @@ func (g *builder) initFailover(mesh *replicate.Mesh) error {
 		lossAllowed:   &g.autoPromoter.lossAllowed,
 		logger:        g.logger,
 	}
+	g.leases.clients, g.leases.endClients = context.WithCancel(context.Background())
 	g.membership = g.newMembershipManager()
 	g.settingsWriter = &settingsWriter{
 		o:           o,

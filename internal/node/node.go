@@ -281,6 +281,7 @@ func (n *Node) stopClients() {
 	n.group.SetWriteRefusal(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.Limits.Stall)
 	defer cancel()
+	context.AfterFunc(ctx, n.group.EndLeaseWaits)
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.logger.Warn("client requests did not finish before shutdown", "error", err)
 	}

@@ -2,9 +2,11 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"repld/internal/operate/settings"
@@ -60,4 +62,35 @@ func testLocalReadsLeaseWrites(t *testing.T) {
 	}
 	f.heal()
 	c.waitSettled(next)
+}
+
+// R12: a read that waits for a long lease does not prolong a shutdown.
+func TestShutdownEndsLeaseWaits(t *testing.T) { bubble.Test(t, testShutdownEndsLeaseWaits) }
+func testShutdownEndsLeaseWaits(t *testing.T) {
+	const lease = 4 * time.Second
+	c := newCluster(t, 1, func(_ string, o *Options) {
+		useManualFailover(o, lease)
+		o.Limits.Stall = time.Second
+	}, "a", "b")
+	c.start()
+	c.promote("a")
+	c.waitSettled("a")
+	a := c.nodes["a"]
+	client := a.serve(t)()
+	c.stop("b")
+	until(t, func() error {
+		if a.group.Lease.Live() {
+			return errors.New("a has its lease")
+		}
+		return nil
+	})
+	if _, err := client.Write([]byte("GET k\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+	began, waited := time.Now(), a.group.Lease.Awaited()
+	c.stop("a")
+	if took := time.Since(began); !waited || took > lease {
+		t.Errorf("the shutdown took %v; a read was waiting: %t", took, waited)
+	}
 }
