@@ -15,9 +15,9 @@ import (
 	"repld/internal/operate/config"
 )
 
-// gcPercent makes the garbage collector run five times as often as by default. Otherwise garbage
-// would take a quarter of the process's memory.
-const gcPercent = 20
+// gcPercent is below Go's default, because most of the heap is memtables and blocks, and garbage
+// would double them. Near the memory budget, the collector runs more often.
+const gcPercent = 40
 
 // setHeapLimit sets Go's memory limit, unless the environment does.
 func setHeapLimit(bytes int64) {

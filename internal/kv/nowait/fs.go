@@ -1,6 +1,7 @@
 package nowait
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"sync"
@@ -13,6 +14,10 @@ import (
 
 // maxDiskReads limits the reads that wait for the disk at once, because each occupies a thread.
 const maxDiskReads = 256
+
+// scanReadahead is what the kernel is asked to read after a block that Pebble has missed. Most of
+// Pebble's reads belong to scans, which would otherwise be restarted for their next blocks too.
+const scanReadahead = 16 << 10
 
 // FS is a file system whose tables obey the mode of the goroutine that reads them.
 type FS struct {
@@ -62,7 +67,7 @@ func (fs *FS) ReadOpenTable(path string, b []byte, offset int64) error {
 	if !ok || !t.acquire() {
 		return os.ErrClosed
 	}
-	_, err := t.ReadAt(b, offset)
+	_, err := t.read(b, offset)
 	_ = t.release() // it was only read
 	return err
 }
@@ -99,6 +104,14 @@ func (t *table) Close() error {
 
 // ReadAt implements vfs.File.
 func (t *table) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := t.read(b, offset)
+	if errors.Is(err, ErrWouldBlock) && t.fs.SeesPageCache() {
+		_ = t.Prefetch(offset+int64(len(b)), scanReadahead) // only a hint
+	}
+	return n, err
+}
+
+func (t *table) read(b []byte, offset int64) (int, error) {
 	t.fs.reads.Add(1)
 	if t.fd != vfs.InvalidFd && readCached(t.fd, b, offset) {
 		if !t.fs.SeesPageCache() {

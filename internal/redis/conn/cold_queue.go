@@ -8,7 +8,7 @@ import (
 	"repld/internal/base/sockio"
 )
 
-// A read that misses the block cache takes ten times the CPU time of a cached one, even if the
+// A read that misses the caches takes several times the CPU time of a cached one, even if its
 // block is in the page cache. A connection with many such reads is cold. Its event loop passes its
 // requests to workers on all processors, and stays free for the clients that read cached keys.
 

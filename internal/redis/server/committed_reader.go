@@ -62,6 +62,7 @@ func (r *committedReader) end(err *error) {
 	r.misses.recordRead(r.view.ReadTables())
 	if miss := r.view.EndNonblocking(); miss != nil {
 		*err = miss
+		r.misses.recordDiskRead()
 	}
 	if r.leased != nil {
 		*err = r.confirmLeased(*err)

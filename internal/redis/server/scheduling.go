@@ -26,7 +26,7 @@ func (s *Session) mayStallLoop() bool {
 }
 
 // missScore summarizes the recent commands of a connection. It rises if more than a fifth of the
-// reads miss the block cache, and falls with every write.
+// reads miss the caches, and falls with every write.
 type missScore int
 
 const (
@@ -37,6 +37,9 @@ const (
 func (m *missScore) add(n missScore) { *m = min(max(*m+n, 0), maxMissScore) }
 
 func (m *missScore) recordWrite() { m.add(-16) }
+
+// recordDiskRead makes the connection cold at once. A few cached reads undo that.
+func (m *missScore) recordDiskRead() { *m = max(*m, coldScore) }
 
 func (m *missScore) recordRead(missed bool) {
 	if missed {
