@@ -27,7 +27,7 @@ const (
 	NoAnswer     Reason = "no-answer"
 )
 
-// Explain returns the cause and the remedy. Both are empty for a reason that passes by itself,
+// Explain returns the cause and the remedy. Both are empty for a reason that is temporary,
 // that the operator has chosen, or that is a failure of the active.
 func (r Reason) Explain() (cause, remedy string) {
 	const orOff = ", or set client.standby_lease: false on this node"
