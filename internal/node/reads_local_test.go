@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"repld/internal/operate/settings"
@@ -87,10 +86,15 @@ func testShutdownEndsLeaseWaits(t *testing.T) {
 	if _, err := client.Write([]byte("GET k\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Wait()
-	began, waited := time.Now(), a.group.Lease.Awaited()
+	until(t, func() error {
+		if !a.group.Lease.Awaited() {
+			return errors.New("the read does not wait")
+		}
+		return nil
+	})
+	began := time.Now()
 	c.stop("a")
-	if took := time.Since(began); !waited || took > lease {
-		t.Errorf("the shutdown took %v; a read was waiting: %t", took, waited)
+	if took := time.Since(began); took > lease {
+		t.Errorf("the shutdown took %v", took)
 	}
 }

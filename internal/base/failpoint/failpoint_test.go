@@ -81,13 +81,14 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// constants returns the grouped constants of names.go, which are those of the points.
 func constants(t *testing.T, fset *token.FileSet) (names []string) {
 	f, err := parser.ParseFile(fset, "names.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range f.Decls {
-		if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.CONST {
+		if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.CONST && g.Lparen.IsValid() {
 			for _, s := range g.Specs {
 				names = append(names, s.(*ast.ValueSpec).Names[0].Name)
 			}
