@@ -133,7 +133,7 @@ func TestKeysOfBatchAreReadInParallel(t *testing.T) {
 	for _, lines := range []string{numbered(8, "SET k# v;") + "PING", "EXISTS" + numbered(8, "k#"), "MULTI;" + numbered(8, "DEL k#;") + "EXEC"} {
 		c := startCold(t, "MSET a PAD b PAD"+numbered(8, "k# PAD k#x PAD"))
 		p := dial(t, c.path)
-		p.do("EXISTS a") // reads the index and the filter
+		p.do("EXISTS a b") // fetches the index and the filter into the block cache
 		rule, release := c.blockReads(t)
 		replies := p.sendAll(lines)
 		eventually(t, "8 reads wait for"+lines, func() bool { return rule.Hits() >= 8 })
