@@ -156,7 +156,7 @@ admin:
   socket_mode: 0600               # anyone who can open the socket can administer the node
   # users: [ops]                  # like client.users
   # groups: [ops]                 # like client.groups
-  # Serves /metrics, /livez, /readyz, /active and /standby without a password. Default: none.
+  # Serves the status page, /metrics and the health checks without a password. Default: none.
   # http: 127.0.0.1:7680
 
 # Each hook is an absolute program path with arguments, run without a shell. It receives JSON on
@@ -180,9 +180,10 @@ wal:
   retain: 1GiB
   memory_tail: 8MiB               # recent log cached in memory for replication
 
-# Read cache and write buffer of the key-value store.
+# Read cache and write buffer of the key-value store. With a memory budget below 1GiB, their defaults
+# and those of wal.memory_tail and limits.queue_bytes can be lower (docs/operating/sizing.md).
 state:
-  cache: 160MiB                   # auto: a quarter of limits.memory
+  cache: 160MiB                   # auto: a quarter of the memory budget
   memtable: 16MiB
 
 limits:
