@@ -180,7 +180,7 @@ wal:
   retain: 1GiB
   memory_tail: 8MiB               # recent log cached in memory for replication
 
-# Read cache and write buffer of the key-value store. With a memory budget below 1GiB, their defaults
+# Read cache and write buffer of the key-value store. With less than 1GiB of memory, their defaults
 # and those of wal.memory_tail and limits.queue_bytes can be lower (docs/operating/sizing.md).
 state:
   cache: 160MiB                   # auto: a quarter of the memory budget
