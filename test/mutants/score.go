@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -107,3 +108,23 @@ func (s *Score) Write(path string) error {
 func (s *Score) Caught(name string) bool {
 	return s.rows[name] != "" && !strings.Contains(s.rows[name], "**missed**")
 }
+
+// Prioritize returns m with another first layer: only the test that the table lists for it. That
+// test usually catches it again, which saves running all the tests before it.
+func (s *Score) Prioritize(m Mutant) Mutant {
+	row := caughtRow.FindStringSubmatch(s.rows[m.Name])
+	if row == nil {
+		return m
+	}
+	layer, test := row[1], row[2]
+	for _, l := range m.Layers {
+		if included, _ := regexp.MatchString(l.Run, test); included && l.Name == layer {
+			m.Layers = slices.Concat(layers(l.only("^"+test+"$")), m.Layers)
+			break
+		}
+	}
+	return m
+}
+
+// caughtRow captures the layer and the top-level test in a row of the table.
+var caughtRow = regexp.MustCompile(`\| ([^|]+) \| ((?:Test|Fuzz|Example)\w*)`)

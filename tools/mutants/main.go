@@ -118,6 +118,9 @@ func run(ctx context.Context, o options) (code int, err error) {
 		if ctx.Err() != nil || o.budget > 0 && time.Since(began) > o.budget {
 			break
 		}
+		if score != nil {
+			m = score.Prioritize(m)
+		}
 		outcome, err := b.Test(ctx, m)
 		if ctx.Err() != nil {
 			break
