@@ -47,6 +47,8 @@
 //
 // late/ holds a node with frames that are marked as dated too late, for TestLateFrames.
 //
+// tables/ holds a table whose index lists the collections in each block, for TestGoldenTable.
+//
 // Every later version must open all of them and find what expected.json describes. Never change an
 // existing directory; add a new one for a new format.
 package golden
