@@ -63,6 +63,7 @@ type Sources struct {
 	Tracking         *tracking.Table
 	Replicas         *psyncserver.Hub
 	TTLStats         *keyspace.TTLStats
+	StaleFiles       func() (written time.Time, exist bool) // those of a former Redis
 }
 
 // replyBuilder builds the reply to INFO.
@@ -167,12 +168,16 @@ func (t *replyBuilder) persistence() {
 	if t.details().DiskFull {
 		written = "err"
 	}
+	saved, stale := t.StaleFiles()
+	if !stale {
+		saved = t.now // nothing is acknowledged before it is on disk
+	}
 	t.linef("# Persistence")
 	t.linef("loading:%d", oneIf(t.details().Loading))
 	t.linef("async_loading:0")
 	t.linef("rdb_changes_since_last_save:0")
 	t.linef("rdb_bgsave_in_progress:0")
-	t.linef("rdb_last_save_time:%d", t.now.Unix()) // nothing is acknowledged before it is on disk
+	t.linef("rdb_last_save_time:%d", saved.Unix())
 	t.linef("rdb_last_bgsave_time_sec:-1")
 	t.linef("rdb_current_bgsave_time_sec:-1")
 	t.linef("rdb_last_bgsave_status:ok")

@@ -1,6 +1,10 @@
 package server
 
-import "repld/internal/redis/commands"
+import (
+	"time"
+
+	"repld/internal/redis/commands"
+)
 
 const staleFilesError = "ERR repld does not update the files of Redis, so a copy of them has " +
 	"old data. Every write is already on disk. For a backup, run redis-cli --rdb FILE"
@@ -12,11 +16,7 @@ func saveCommands() []*commands.Command {
 	for _, cmd := range all {
 		succeed := cmd.Do
 		cmd.Do = withSession(func(c *call) error {
-			staleFiles := c.s.srv.opts.StaleFiles
-			if staleFiles == nil {
-				return succeed(&c.Call)
-			}
-			switch written, exist := staleFiles(); {
+			switch written, exist := c.s.srv.staleFiles(); {
 			case !exist:
 				return succeed(&c.Call)
 			case cmd.Name == "lastsave":
@@ -27,4 +27,12 @@ func saveCommands() []*commands.Command {
 		})
 	}
 	return all
+}
+
+// staleFiles returns when a former Redis wrote its files, if they still exist.
+func (s *Server) staleFiles() (written time.Time, exist bool) {
+	if s.opts.StaleFiles == nil {
+		return time.Time{}, false
+	}
+	return s.opts.StaleFiles()
 }
