@@ -39,7 +39,7 @@ Nothing is changed, and the node may be running. The output has one line per eff
   EPOCH  LSN  TIME  KIND  EFFECT
 
 KIND is effects or effects-2 for a write, epoch-start for a promotion, and mark for a consistency
-check. effects-2 differs only in using row types that were added in release 0.2, such as collections.
+check. effects-2 is a newer format, which release 0.1 cannot read.
 
 The table truncates values to --width. -o json prints full values, one object per record.`
 

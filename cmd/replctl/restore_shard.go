@@ -76,7 +76,7 @@ func (a *app) configureShardRestore(o *inplace.Options) error {
 	}
 	switch abs, _ := filepath.Abs(o.Copy.Dir); {
 	case !c.Sharded():
-		return usageError("--in-place is for one group of a sharded cluster; use --as NAME or --whole-cluster")
+		return usageError("--in-place needs several shards; use --as NAME or --whole-cluster")
 	case process.Role == config.RoleWitness:
 		return usageError("node %s is a witness; run the command on a data node", c.Node)
 	case o.Node == nil && abs != c.Data:

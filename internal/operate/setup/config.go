@@ -43,7 +43,7 @@ var configTemplate = template.Must(template.New("config").Funcs(template.FuncMap
 	},
 	"named": isHostname,
 	"list":  func(names []string) string { return "[" + strings.Join(names, ", ") + "]" },
-}).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows every setting that is in force." + `
+}).Parse(`# Node {{.Node.Name}} of the cluster {{.Cluster.Name}}. ` + "`repld print-config` shows its settings." + `
 cluster: {{.Cluster.Name}}
 node: {{.Node.Name}}
 {{- if .Witness}}

@@ -58,7 +58,7 @@ type Param struct {
 
 // Why values are refused, and what to do instead.
 const (
-	noEviction      = "data is stored on disk: set limits.size and evict in the configuration file instead"
+	noEviction      = "data is stored on disk: set limits.size and evict in the configuration file, or maxmemory in redis.conf"
 	noDumps         = "RDB snapshots are not supported, because every write is on disk before it is acknowledged: use replctl backup or replctl export"
 	noMonitor       = "the latency monitor is not supported: use LATENCY HISTOGRAM, SLOWLOG or the metrics"
 	useSyncK        = "set the number of synchronous standbys with sync.k in the configuration file"

@@ -174,7 +174,7 @@ func (c *call) restoreOptions() (o restoreArgs, err error) {
 		case c.ArgIs(i, "absttl"):
 			o.absolute = true
 		case c.ArgIs(i, "idletime") && more && !frequency:
-			// IDLETIME and FREQ are validated but ignored, because accesses are not tracked.
+			// IDLETIME and FREQ are validated but ignored, because access times are not stored.
 			i++
 			idle = true
 			if v, err := c.IntArg(i); err != nil {

@@ -59,7 +59,7 @@ func clientCommands() []*commands.Command {
 			{Name: "caching", Arity: 3, Flags: base | commands.ChangesConn, Since: "6.0.0", Doc: "Sets whether the keys that the next command reads are tracked.", Do: withSession(cmdClientCaching)},
 			{Name: "trackinginfo", Arity: 2, Flags: base, Since: "6.2.0", Doc: "Returns the connection's tracking settings.", Do: withSession(cmdClientTrackingInfo)},
 			{Name: "getredir", Arity: 2, Flags: base, Since: "6.0.0", Doc: "Returns the ID of the connection that receives this one's invalidation messages.", Do: withSession(cmdClientGetRedir)},
-			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted; clients are not evicted.", Do: withSession(cmdClientNoEvict)},
+			{Name: "no-evict", Arity: 3, Flags: admin, Doc: "Accepted, but has no effect.", Do: withSession(cmdClientNoEvict)},
 			{Name: "no-touch", Arity: 3, Flags: base, Since: "7.2.0", Doc: "Accepted, but has no effect.", Do: withSession(cmdClientNoTouch)},
 			commands.HelpSubcommand(""),
 		}},
