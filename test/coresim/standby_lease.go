@@ -65,7 +65,11 @@ func (c *Config) addBurst(r *rand.Rand) {
 		add(Event{Kind: Crash, For: 20 * ms})
 	}
 	kind := Promote
-	if r.IntN(4) == 0 && c.Shared { // otherwise it can fork the history, and R23 is not modeled
+	// With private token stores, two bursts could force both sides of a partition. The side with
+	// the higher epoch may meet R5, and then records no consent. Real nodes keep both logs and raise
+	// history-conflict (R23; TestBothSidesForcedKeepWrites in package node). The model lacks that
+	// refusal, and the checker knows only one history, so it would report R1 or R9.
+	if r.IntN(4) == 0 && c.Shared {
 		kind = Force
 	}
 	add(Event{Kind: kind, Arg: 1 + r.IntN(2)})
