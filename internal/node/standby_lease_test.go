@@ -5,8 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/archive/restore"
 	"repld/internal/group/standbylease/rule"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
@@ -20,6 +25,16 @@ func withStandbyLease(name string, o *Options) {
 	withUsers(name, o)
 	o.StandbyLease = true
 	o.Sync.K = len(o.Peers)
+}
+
+// longLease outlasts the other waits of a promotion.
+const longLease = 5 * time.Second
+
+func withLongLease(_ string, o *Options) {
+	useManualFailover(o, longLease)
+	o.Heartbeat.Interval = 500 * time.Millisecond
+	o.Heartbeat.Epochs = time.Second
+	o.Sync.Policy = settings.PolicyBlock
 }
 
 // leaseCluster has the active a and the standby b, manual failover and a shared token store.
@@ -251,10 +266,7 @@ func TestCutOffStandbyStopsInTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := startLeaseCluster(t, func(name string, o *Options) {
-					useManualFailover(o, 5*time.Second)
-					o.Heartbeat.Interval = 500 * time.Millisecond
-					o.Heartbeat.Epochs = time.Second
-					o.Sync.Policy = settings.PolicyBlock
+					withLongLease(name, o)
 					if x.onlyB {
 						o.Sync.K, o.Sync.Members = 1, []string{"a", "b"}
 						o.StandbyLease = name != "c"
@@ -271,6 +283,74 @@ func TestCutOffStandbyStopsInTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// R6: a change of the sync set that waits for a lease fails when its epoch ends.
+func TestWaitingChangeEndsWithEpoch(t *testing.T) {
+	for name, promoteAgain := range map[string]bool{"demoted": false, "promoted again": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startLeaseCluster(t, withLongLease)
+				a, b := c.nodes["a"], c.nodes["b"]
+				b.awaitLeaseState(admin.StandbyLeaseValid)
+				changed := make(chan error, 1)
+				go func() {
+					_, err := a.promote(admin.PromoteRequest{Sync: new(0)})
+					changed <- err
+				}()
+				synctest.Wait()
+				requireNoError(t, a.group.Runner.Demote(t.Context(), "test"))
+				if promoteAgain {
+					c.promote("a")
+				}
+				if err := <-changed; fmt.Sprint(err) != failover.ErrNotActive.Error() {
+					t.Errorf("the change returned %v", err)
+				}
+				token, err := a.group.Token.Load(t.Context())
+				requireNoError(t, err)
+				onA, onB := a.group.Fence.State().Sync(), b.group.Fence.State().Sync()
+				if token.Sync.K != 1 || onA.K != 1 || onB.K != 1 {
+					t.Errorf("want k = 1; the token has %s, a has %s, b has %s", token.Sync, onA, onB)
+				}
+			})
+		})
+	}
+}
+
+// R31: a restored copy knows no lease of the history that it replaces, so it waits for one period.
+// Here the restore has reached neither the active nor the standby.
+func TestRestoredCopyAwaitsLease(t *testing.T) { bubble.Test(t, testRestoredCopyAwaitsLease) }
+func testRestoredCopyAwaitsLease(t *testing.T) {
+	archiveDir := t.TempDir()
+	c := startLeaseCluster(t, func(name string, o *Options) {
+		withLongLease(name, o)
+		o.Archive.URL = "file://" + archiveDir
+	})
+	c.active.expect("SET k good", "+OK")
+	target := restore.Options{
+		ToLSN: c.nodes["a"].backup(t).Position.LSN, Archive: c.openArchive(t, archiveDir, ""),
+		Of: "shop", Cluster: "shop", InPlace: true, Node: "r", Dir: t.TempDir(),
+	}
+	c.active.expect("SET k replaced", "+OK")
+	_, err := restore.Run(t.Context(), target)
+	requireNoError(t, err)
+	c.expectLocal("GET k", "replaced")
+	c.network.isolate("b", "a")
+	c.expectLocal("GET k", "replaced")
+
+	began := time.Now()
+	restored := newCluster(t, 0, func(name string, o *Options) {
+		withLongLease(name, o)
+		o.StandbyLease = true
+		o.FS = vfs.Default
+		o.Dir = target.Dir
+	}, target.Node)
+	restored.start()
+	restored.nodes[target.Node].mustSet("k")
+	if took := time.Since(began); took > longLease+time.Second {
+		t.Errorf("the first write took %s", took)
+	}
+	c.standby.expect("GET k", "-")
 }
 
 // A surrender or a proof of death spares the wait for a lease.

@@ -92,4 +92,13 @@ var standbyLeaseMutants = []Mutant{
 		File:    "internal/group/group.go",
 		Find:    "if g.ledger != nil &&",
 		Replace: "if false &&", Layers: layers(nodeTests.only("TestCutOffStandbyStopsInTime"))},
+	{Name: "standby-lease-change-outlasts-epoch", Rule: "R32",
+		File:    "internal/group/syncset/manager.go",
+		Find:    "another change\n\t\t\treturn failover.ErrNotActive",
+		Replace: "another change\n\t\t\treturn s.o.StandbyLeases.Await(ctx)",
+		Layers:  layers(nodeTests.only("TestWaitingChangeEndsWithEpoch"))},
+	{Name: "standby-lease-restore-does-not-wait", Rule: "R32", Critical: true,
+		File:    "internal/group/standbylease/ledger.go",
+		Find:    "\t\tl.assume(rule.AnyStandby)\n",
+		Replace: "", Layers: layers(nodeTests.only("TestRestoredCopyAwaitsLease"))},
 }
