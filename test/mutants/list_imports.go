@@ -57,6 +57,20 @@ var importMutants = []Mutant{
 	{Name: "import-takes-aof-base", Rule: "R24", Critical: true, File: "internal/redis/rdb/dataset.go",
 		Find:    "f.aofBase = value == \"1\"",
 		Replace: "f.aofBase = false", Layers: layers(Layer{Name: "rdb", Package: "./internal/redis/rdb", Run: "TestEachOfDataset"})},
+	{Name: "redis-server-imports-after-data-loss", Rule: "R24", Critical: true,
+		File:    "internal/redis/redisdir/decide.go",
+		Find:    "case f.marked:",
+		Replace: "case false:", Layers: layers(redisDirTests)},
+	{Name: "redis-server-ignores-newer-aof", Rule: "R24", Critical: true,
+		File:    "internal/redis/redisdir/decide.go",
+		Find:    "case f.newerAOF:",
+		Replace: "case false:", Layers: layers(redisDirTests)},
+	{Name: "redis-server-ignores-changed-file", Rule: "R24", Critical: true,
+		File:    "internal/redis/redisdir/decide.go",
+		Find:    "case f.changed:",
+		Replace: "case false:", Layers: layers(redisDirTests)},
 }
 
 var importFileTests = Layer{Name: "importfile", Package: "./internal/redis/importfile"}
+
+var redisDirTests = Layer{Name: "redisdir", Package: "./internal/redis/redisdir"}

@@ -54,3 +54,22 @@ func TestEveryPairOfLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictionAwaitsOtherWork(t *testing.T) {
+	limit := Limit{Bytes: 1, Policy: kv.AllKeysLRU}
+	for name, x := range map[string]struct {
+		facts facts
+		want  verdict
+	}{
+		"steady expiry":  {facts{configured: limit, expiryLag: maxExpiryLag}, proceed},
+		"late expiry":    {facts{configured: limit, expiryLag: maxExpiryLag + 1}, wait},
+		"removed ranges": {facts{configured: limit, inheritedRanges: true}, wait},
+		"import":         {facts{configured: limit, suspended: true}, withhold},
+		"new limit":      {facts{configured: Limit{Bytes: 2, Policy: kv.AllKeysLRU}}, wait},
+	} {
+		x.facts.stored = limit
+		if got := decide(x.facts); got != x.want {
+			t.Errorf("%s: verdict %d, want %d", name, got, x.want)
+		}
+	}
+}
