@@ -310,7 +310,7 @@ func TestWaitingChangeEndsWithEpoch(t *testing.T) {
 				requireNoError(t, err)
 				onA, onB := a.group.Fence.State().Sync(), b.group.Fence.State().Sync()
 				if token.Sync.K != 1 || onA.K != 1 || onB.K != 1 {
-					t.Errorf("want k = 1; the token has %s, a has %s, b has %s", token.Sync, onA, onB)
+					t.Errorf("want k = 1; token: %s, a: %s, b: %s", token.Sync, onA, onB)
 				}
 			})
 		})

@@ -66,9 +66,9 @@ func (c *Config) addBurst(r *rand.Rand) {
 	}
 	kind := Promote
 	// With private token stores, two bursts could force both sides of a partition. The side with
-	// the higher epoch may meet R5, and then records no consent. Real nodes keep both logs and raise
-	// history-conflict (R23; TestBothSidesForcedKeepWrites in package node). The model lacks that
-	// refusal, and the checker knows only one history, so it would report R1 or R9.
+	// the higher epoch may meet R5, and then records no consent. Real nodes keep both logs and
+	// raise history-conflict (R23; TestBothSidesForcedKeepWrites in package node). The model lacks
+	// that refusal, and the checker knows only one history, so it would report R1 or R9.
 	if r.IntN(4) == 0 && c.Shared {
 		kind = Force
 	}
