@@ -299,6 +299,28 @@ func TestSavedSuffixIsDurable(t *testing.T) {
 	}
 }
 
+// A process can die between renaming a saved suffix and syncing its directory. The next attempt
+// reuses that copy, so it must complete the sync (R9).
+func TestSavedSuffixOfEarlierAttemptIsDurable(t *testing.T) {
+	fs := crashmem.New()
+	l, _ := testOpen(t, testOptions(fs))
+	frames := chain(t, Position{}, 20, 2, 400, FrameOptions{})
+	mustAppend(t, l, frames...)
+	earlier, err := l.saveDiverged(frames[9].End(), SaveOptions{Dir: "elsewhere", Reason: "test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	unsynced := fs.PathJoin("diverged", fs.PathBase(earlier.Path))
+	if err := errors.Join(fs.MkdirAll("diverged", 0o700), fs.Rename(earlier.Path, unsynced)); err != nil {
+		t.Fatal(err)
+	}
+	d, err := l.TruncateTail(frames[9].End(), SaveOptions{Dir: "diverged"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkSaved(t, fs.CrashClone(vfs.CrashCloneCfg{}), "diverged", d, frames[10:])
+}
+
 func TestTruncateTailRefuses(t *testing.T) {
 	l, _ := testOpen(t, testOptions(vfs.NewMem()))
 	frames := chain(t, Position{}, 3, 2, 10, FrameOptions{})
