@@ -188,8 +188,7 @@ func (c *fabricConn) writeOrHold(b []byte, stalls bool) (int, error) {
 	return len(b), err
 }
 
-// Close implements net.Conn. On a connection that has lost data, the other end does not see the
-// close.
+// Close implements net.Conn. The other end sees the close, even across a partition.
 func (c *fabricConn) Close() error {
 	c.f.mu.Lock()
 	delete(c.f.conns, c)

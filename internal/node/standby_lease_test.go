@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -246,7 +247,7 @@ func TestCutOffStandbyStopsInTime(t *testing.T) {
 	}
 	for name, x := range map[string]struct {
 		onlyB bool                         // c is no member of the sync set, and lacks the setting
-		goOn  func(c *leaseCluster) string // returns the active, if any
+		goOn  func(c *leaseCluster) string // returns the active
 	}{
 		"smaller k": {true, func(c *leaseCluster) string { return promote(c, "a") }},
 		"third node": {true, func(c *leaseCluster) string {
@@ -256,11 +257,6 @@ func TestCutOffStandbyStopsInTime(t *testing.T) {
 		"other member": {false, func(c *leaseCluster) string {
 			c.network.isolate("a", "c")
 			return promote(c, "c")
-		}},
-		"closed group": {true, func(c *leaseCluster) string {
-			demote(c)
-			c.stop("a")
-			return ""
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -274,14 +270,59 @@ func TestCutOffStandbyStopsInTime(t *testing.T) {
 				}, "c")
 				c.nodes["b"].awaitLeaseState(admin.StandbyLeaseValid)
 				c.network.isolate("b", "a", "c")
-				if active := x.goOn(c); active != "" {
-					c.nodes[active].mustSet("k")
-				}
+				c.nodes[x.goOn(c)].mustSet("k")
 				if c.nodes["b"].standbyLease().State == admin.StandbyLeaseValid {
 					t.Error("the standby still answers reads")
 				}
 			})
 		})
+	}
+}
+
+// The next promotion may consult only the nodes of the new epoch, so even its first record waits.
+func TestEpochStartAwaitsLease(t *testing.T) { bubble.Test(t, testEpochStartAwaitsLease) }
+func testEpochStartAwaitsLease(t *testing.T) {
+	c := startLeaseCluster(t, withLongLease, "c")
+	cutOff, candidate := c.nodes["b"], c.nodes["c"]
+	c.network.isolate("b", "c")
+	until(t, func() error { // or else the fence would wait for b
+		if !candidate.group.Voter.Suspected("b") {
+			return errors.New("c does not suspect b")
+		}
+		return nil
+	})
+	cutOff.awaitLeaseState(admin.StandbyLeaseValid)
+	c.network.isolate("b", "a")
+	requireNoError(t, c.nodes["a"].group.Runner.Demote(t.Context(), "test"))
+	old := candidate.logEnd().Epoch
+	promoted := make(chan error, 1)
+	go func() {
+		_, err := candidate.promote(admin.PromoteRequest{Sync: new(0)})
+		promoted <- err
+	}()
+	until(t, func() error {
+		if candidate.logEnd().Epoch == old {
+			return fmt.Errorf("the log is still in epoch %d", old)
+		}
+		return nil
+	})
+	if cutOff.standbyLease().State == admin.StandbyLeaseValid {
+		t.Error("the epoch has started while the standby still answers reads")
+	}
+	requireNoError(t, <-promoted)
+}
+
+// A restore may replace a closed group at once, and a standby may not see its connection close.
+func TestCloseAwaitsLease(t *testing.T) { bubble.Test(t, testCloseAwaitsLease) }
+func testCloseAwaitsLease(t *testing.T) {
+	c := startLeaseCluster(t, withLongLease)
+	c.nodes["b"].awaitLeaseState(admin.StandbyLeaseValid)
+	c.network.isolate("b", "a")
+	requireNoError(t, c.nodes["a"].group.Runner.Demote(t.Context(), "test"))
+	began := time.Now()
+	c.stop("a")
+	if took := time.Since(began); took < longLease*3/4 || took > longLease {
+		t.Errorf("the group closed after %s; want the rest of a lease of %s", took, longLease)
 	}
 }
 
