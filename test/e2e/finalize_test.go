@@ -129,7 +129,10 @@ func TestFinalizeUpgradeFromVersion3(t *testing.T) {
 	a, b := c.Node("a"), c.Node("b")
 	reinstall(c, map[string]string{"a": old, "b": old})
 	a.MustPromote()
-	wantReply(t, a, "1", "EVAL", "for i = 1, 40000 do redis.call('zadd', 'z', i, i) end return 1", 0)
+	const fill = "for i = ARGV[1] + 1, ARGV[1] + 2000 do redis.call('zadd', 'z', i, i) end return 1"
+	for filled := 0; filled < 40000; filled += 2000 { // one script could reach its time limit
+		wantReply(t, a, "1", "EVAL", fill, 0, filled)
+	}
 	upgrade := func(n, active *cluster.Node) {
 		n.Stop()
 		n.Upgrade(current)
