@@ -307,3 +307,30 @@ func testRollbackOfRetirement(t *testing.T) {
 		t.Error("the former coordinator closes its source again")
 	}
 }
+
+// R28, R32: a seal stops writes and reads when it is appended, and not only when it is committed.
+func TestUncommittedSealCloses(t *testing.T) { bubble.Test(t, testUncommittedSealCloses) }
+func testUncommittedSealCloses(t *testing.T) {
+	seal := stallAt(t, "source/seal/before")
+	p := startReshard(t, 0, 0, seal.tune)
+	p.copy()
+	result := p.cutOverUntil(seal)
+	active := p.old[0].active()
+	before := active.logEnd()
+	resume := p.fabric.stall()
+	seal.end()
+	until(t, func() error {
+		if active.logEnd() == before {
+			return errors.New("the seal is not in the log")
+		}
+		return nil
+	})
+	if active.applied().LSN > before.LSN {
+		t.Error("the seal was committed without a standby")
+	}
+	if frozen, gate := active.group.Seq.Frozen(), active.reshard.Gate(); !frozen || gate == nil {
+		t.Errorf("the group is open after its seal: frozen %t, gate %v", frozen, gate)
+	}
+	resume()
+	requireNoError(t, <-result)
+}

@@ -10,8 +10,13 @@ func reshardSteps(cases string) Layer { return nodeTests.only("TestReshardAtEver
 var reshardMutants = []Mutant{
 	// No slot is writable in both clusters, and every acknowledged write is in the one that serves.
 	{Name: "reshard-seal-does-not-freeze", Rule: "R28", Critical: true, File: "internal/reshard/update.go",
-		Find:    "err == nil && gate != nil {\n",
-		Replace: "err == nil && gate != nil && m.source.Phase != protocol.Sealed {\n", Layers: layers(reshardSteps("(last-page|decide)"))},
+		Find:    "err == nil && m.gate() != nil {",
+		Replace: "err == nil && m.gate() != nil && m.source.Phase != protocol.Sealed {",
+		Layers:  layers(nodeTests.only("TestUncommittedSealCloses"))},
+	{Name: "reshard-seal-closes-gate-late", Rule: "R32", Critical: true,
+		File:    "internal/reshard/update.go",
+		Find:    "tm.gate.CompareAndSwap(nil, gate)",
+		Replace: "", Layers: layers(nodeTests.only("TestUncommittedSealCloses"))},
 	{Name: "reshard-opens-before-ready", Rule: "R28", Critical: true, File: "internal/reshard/rules_target.go",
 		Find:    "	case ready != req.Attempt:\n",
 		Replace: "	case false:\n", Layers: layers(reshardModel)},
