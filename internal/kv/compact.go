@@ -83,6 +83,7 @@ func (s *Store) requestCompaction(from, to []byte) error {
 	if err := s.drainBufferLocked(); err != nil {
 		return err
 	}
+	s.compactions.Begin()
 	return s.db.Compact(notifyContext{s.manualCompactions.ctx, unlock}, from, to, false)
 }
 

@@ -164,6 +164,13 @@ type fakeCompactor struct {
 }
 
 func newFakeCompactor(failed <-chan struct{}) *fakeCompactor {
+	p := newStartingCompactor(failed)
+	p.c.Begin()
+	synctest.Wait()
+	return p
+}
+
+func newStartingCompactor(failed <-chan struct{}) *fakeCompactor {
 	p := &fakeCompactor{c: compactions.New(failed)}
 	p.allowed.Store(1)
 	p.c.Register(2, p)
@@ -201,6 +208,24 @@ func (p *fakeCompactor) expect(t *testing.T, what string, running, wants int32) 
 	synctest.Wait()
 	if r, w := p.running.Load(), p.wants.Load(); r != running || w != wants {
 		t.Errorf("%s: %d run and %d wait, want %d and %d", what, r, w, running, wants)
+	}
+}
+
+func TestStartDelaysCompactions(t *testing.T) {
+	for name, event := range map[string]func(*compactions.Scheduler){
+		"after a flush":   (*compactions.Scheduler).Resume,
+		"after a request": (*compactions.Scheduler).Begin,
+		"a minute later":  func(*compactions.Scheduler) { time.Sleep(time.Minute) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newStartingCompactor(nil)
+			defer p.c.Unregister()
+			p.want()
+			p.expect(t, "at the start", 0, 1)
+			event(p.c)
+			p.expect(t, name, 1, 0)
+			p.done()
+		})
 	}
 }
 

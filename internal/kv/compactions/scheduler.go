@@ -23,7 +23,8 @@ type Scheduler struct {
 	db     pebble.DBForCompaction // set by Register, before anything else is called
 	failed <-chan struct{}        // closed when the state has failed
 	paused atomic.Bool            // see Pause
-	timer  *time.Timer            // ends a pause
+	timer  *time.Timer            // ends a pause, and the start delay
+	begun  atomic.Bool            // see Begin
 
 	Mu struct {
 		// Taken under Pebble's DB.mu; never hold it across a call that takes DB.mu.
@@ -46,6 +47,9 @@ const (
 	Sublevels = 8
 	// pauseTime is how long nothing is granted after a compaction has run out of disk space.
 	pauseTime = 2 * time.Second
+	// startDelay is how long nothing is granted after a state has been opened. A node recovers its
+	// log meanwhile, which takes several times as long beside a compaction.
+	startDelay = 5 * time.Second
 )
 
 // New returns a Scheduler that grants nothing once failed is closed.
@@ -58,7 +62,7 @@ func New(failed <-chan struct{}) *Scheduler {
 // Register implements pebble.CompactionScheduler.
 func (c *Scheduler) Register(_ int, db pebble.DBForCompaction) {
 	c.db = db
-	c.timer = time.AfterFunc(pauseTime, func() {
+	c.timer = time.AfterFunc(startDelay, func() {
 		c.Resume()
 		c.GrantAsync()
 	})
@@ -83,7 +87,7 @@ func (c *Scheduler) freeSlotsLocked() int {
 		return 0
 	default:
 	}
-	if c.Mu.over || c.paused.Load() {
+	if c.Mu.over || c.paused.Load() || !c.begun.Load() {
 		return 0
 	}
 	return c.db.GetAllowedWithoutPermission() - c.Mu.Running // one atomic load
@@ -107,8 +111,18 @@ func (c *Scheduler) Pause() {
 	c.timer.Reset(pauseTime)
 }
 
-// Resume ends a pause. It is called after a flush has found space.
-func (c *Scheduler) Resume() { c.paused.Store(false) }
+// Resume ends a pause, and the start delay. It is called after a flush has found space.
+func (c *Scheduler) Resume() {
+	c.paused.Store(false)
+	c.Begin()
+}
+
+// Begin ends the start delay. It is called before a compaction is requested.
+func (c *Scheduler) Begin() {
+	if !c.begun.Swap(true) {
+		c.GrantAsync() // Pebble does not ask again while a compaction waits
+	}
+}
 
 // GrantAsync starts a goroutine that grants any compactions that wait.
 func (c *Scheduler) GrantAsync() {
