@@ -63,7 +63,7 @@ type Sources struct {
 	Tracking         *tracking.Table
 	Replicas         *psyncserver.Hub
 	TTLStats         *keyspace.TTLStats
-	StaleFiles       func() (written time.Time, exist bool) // those of a former Redis
+	StaleSince       *time.Time // when a former Redis wrote its files; nil if there are none
 }
 
 // replyBuilder builds the reply to INFO.
@@ -168,9 +168,9 @@ func (t *replyBuilder) persistence() {
 	if t.details().DiskFull {
 		written = "err"
 	}
-	saved, stale := t.StaleFiles()
-	if !stale {
-		saved = t.now // nothing is acknowledged before it is on disk
+	saved := t.now // nothing is acknowledged before it is on disk
+	if t.StaleSince != nil {
+		saved = *t.StaleSince
 	}
 	t.linef("# Persistence")
 	t.linef("loading:%d", oneIf(t.details().Loading))

@@ -16,8 +16,8 @@ func saveCommands() []*commands.Command {
 	for _, cmd := range all {
 		succeed := cmd.Do
 		cmd.Do = withSession(func(c *call) error {
-			switch written, exist := c.s.srv.staleFiles(); {
-			case !exist:
+			switch written := c.s.srv.checkStaleFiles(); {
+			case written == nil:
 				return succeed(&c.Call)
 			case cmd.Name == "lastsave":
 				c.W.Int(written.Unix())
@@ -29,10 +29,15 @@ func saveCommands() []*commands.Command {
 	return all
 }
 
-// staleFiles returns when a former Redis wrote its files, if they still exist.
-func (s *Server) staleFiles() (written time.Time, exist bool) {
+// checkStaleFiles returns when a former Redis wrote its files, or nil if there are none. It keeps
+// the result for INFO, which must not wait for the disk.
+func (s *Server) checkStaleFiles() (since *time.Time) {
 	if s.opts.StaleFiles == nil {
-		return time.Time{}, false
+		return nil
 	}
-	return s.opts.StaleFiles()
+	if written, exist := s.opts.StaleFiles(); exist {
+		since = &written
+	}
+	s.staleSince.Store(since)
+	return since
 }

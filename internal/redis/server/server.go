@@ -64,6 +64,7 @@ type Server struct {
 	authThrottle connlimit.AuthThrottle
 	maxClients   atomic.Int64
 	lastID       atomic.Int64
+	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context
@@ -111,6 +112,7 @@ func New(o Options) (*Server, error) {
 	s.initTracking()
 	s.initFeed()
 	s.initStandbyLease()
+	s.checkStaleFiles()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.replicas.LogLimiter = o.LogLimiter
