@@ -19,7 +19,13 @@ func (s *Store) recordRead(cost int64) {
 }
 
 // ExcessSublevels returns how far compactions are behind the writes, which should then slow down.
-func (s *Store) ExcessSublevels() int { return s.pacer.ExcessSublevels(s.Sublevels()) }
+func (s *Store) ExcessSublevels() int {
+	excess := s.pacer.ExcessSublevels(s.Sublevels())
+	if excess > 0 {
+		s.compactions.Begin()
+	}
+	return excess
+}
 
 // recordSkipped charges the rows that a scan has skipped in Pebble to its collection, or to its row
 // class.

@@ -117,7 +117,7 @@ func (c *Scheduler) Resume() {
 	c.Begin()
 }
 
-// Begin ends the start delay. It is called before a compaction is requested.
+// Begin ends the start delay. It is called when a request or a write waits for a compaction.
 func (c *Scheduler) Begin() {
 	if !c.begun.Swap(true) {
 		c.GrantAsync() // Pebble does not ask again while a compaction waits
