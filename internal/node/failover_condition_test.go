@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
+	"repld/replicate"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
 )
@@ -295,7 +297,12 @@ func TestSwitchoverPlanAppliesPromotionRule(t *testing.T) {
 		}
 		c.start("c")
 		c.waitSettled("a")
-		until(t, func() error { return switchover(true) })
+		until(t, func() error {
+			if !c.nodes["b"].mesh.Speaks("c", replicate.ProtocolVersion) {
+				return errors.New("b has no session with c") // a plan sees only those of a
+			}
+			return switchover(true)
+		})
 		requireNoError(t, switchover(false))
 	})
 }

@@ -25,7 +25,9 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 		service := &failover.Service{Port: name != "b"}
 		o.Service = func() *failover.Service { return service }
 	}, "a", "b", "c")
-	c.start("c", "b", "a") // a dials last, so that its first survey reaches all
+	c.start("c", "b")
+	bubble.Settle() // they must listen when a dials, so that its first survey reaches all
+	c.start("a")
 	c.waitSettled("a")
 	a := c.nodes["a"]
 	const want = "b lacks these settings of a: client port"
