@@ -11,7 +11,8 @@ import (
 // startIsolatedClients runs clients on an active that has just been isolated. A blocked worker
 // receives a job and a collection outgrows its packed encoding, in records that no other node has.
 func (l *simulation) startIsolatedClients(a *host) {
-	tag := fmt.Sprintf("alone%d", time.Since(l.began).Milliseconds())
+	// Two events can isolate a node at the same instant, and their clients add the same elements.
+	tag := fmt.Sprintf("alone%d-%d", time.Since(l.began).Milliseconds(), len(l.workers))
 	client := func(n uint64) caller { return caller{l: l, target: a.id, rng: rand.New(rand.NewPCG(l.c.Seed, n))} }
 	w := &history.Worker{Queue: history.Queues[0], Tag: tag, Wait: 4 * time.Second, Elements: &l.elements}
 	l.workers = append(l.workers, w)
