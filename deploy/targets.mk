@@ -3,7 +3,7 @@
 IMAGE      ?= localhost/repld:$(RELEASE)
 HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
-RELEASED   := bin/tools/repld@0.3.0 bin/tools/repld@0.4.0
+RELEASED   := bin/tools/repld@0.3.0 bin/tools/repld@0.4.0 bin/tools/repld@0.5.0
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
@@ -16,6 +16,7 @@ $(KUBERNETES):
 # The charts and the static binaries of the releases from which test-kubernetes upgrades.
 commit@0.3.0 := 6c6602c3
 commit@0.4.0 := 730195fe
+commit@0.5.0 := e595d583
 $(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
 	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
 	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*

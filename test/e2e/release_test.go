@@ -96,7 +96,7 @@ func testUpgradeFrom(t *testing.T, release string) {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
 	finalized := "now has version 4"
-	if release == "730195fe" {
+	if release == "730195fe" || release == "e595d583" {
 		finalized = "already has version 4"
 	}
 	expectReplctl(t, active, finalized, "upgrade", "finalize")

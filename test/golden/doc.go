@@ -33,6 +33,9 @@
 // 730195fe/ holds the same from that release, with replicated users, token logs of several epochs,
 // and a shard that was restored in place.
 //
+// e595d583/ holds the same from that release, with standby leases, a size limit with LRU eviction,
+// and members and fields of the greatest length that it accepts.
+//
 // intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
