@@ -140,6 +140,12 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has quarantined diverged records"
           action: "Run replctl diverged list on that node. Use replctl salvage to reapply the records."
+      - alert: RepldWritesRefused
+        expr: increase(repld_refused_writes_total[15m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The limit {{ $labels.limit }} has refused writes on {{ $labels.node }}"
+          action: "Run replctl status to see the command and the remedy."
       - alert: RepldBackup
         expr: repld_archive_failed == 1 or repld_archive_lag_seconds > 600
         for: 5m

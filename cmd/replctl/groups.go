@@ -179,6 +179,11 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	for _, text := range trouble {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}
+	for _, g := range groups {
+		for _, text := range limitWarnings(g.ClusterStatus) {
+			fmt.Fprintf(w, "warning: %s: %s\n", g.Group, text)
+		}
+	}
 	slices.Sort(notes)
 	for _, note := range slices.Compact(notes) {
 		fmt.Fprintf(w, "note: %s\n", note)

@@ -157,6 +157,9 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	for _, text := range alarms(st) {
 		fmt.Fprintf(w, "ALARM %s\n", escape.Line(text))
 	}
+	for _, text := range limitWarnings(st) {
+		fmt.Fprintf(w, "warning: %s\n", text)
+	}
 	for _, text := range statusNotes(st) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
@@ -263,6 +266,20 @@ func alarms(st admin.ClusterStatus) []string {
 		}
 	}
 	return out
+}
+
+// limitWarnings describes the writes that limits have refused lately. They are no alarms, because
+// any client can cause them.
+func limitWarnings(st admin.ClusterStatus) (warnings []string) {
+	for _, n := range st.Nodes {
+		for _, r := range admin.ValueOrZero(n.Load).RefusedWrites {
+			text := fmt.Sprintf("%s: the limit %s has refused %s, most recently %s at %s; %s",
+				n.Node, r.Limit, plural.Count(r.Count, "write"), r.Command,
+				r.Last.UTC().Format(time.RFC3339), r.Remedy)
+			warnings = append(warnings, escape.Line(text))
+		}
+	}
+	return warnings
 }
 
 // statusNotes returns informational messages that are not alarms.

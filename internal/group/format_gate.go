@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"repld/failover"
+	"repld/internal/base/writelimit"
 	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -116,7 +117,8 @@ func (r *formatGate) allowVersion2() error {
 		if spoke > 0 {
 			why = "runs an older version and must be upgraded"
 		}
-		return backend.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why)
+		return writelimit.StateVersion.Mark(
+			backend.Errorf("ERR", "lists, hashes, sets, sorted sets and databases other than 0 can be written only when all data nodes support them, but node %s %s. Nothing was done", peer, why))
 	}
 	r.require(layout.PositionVersion2)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"repld/internal/base/membudget"
+	"repld/internal/base/writelimit"
 	"repld/internal/kv/layout"
 )
 
@@ -72,7 +73,8 @@ func (t *Txn) checkRoom(rows, bytes int) error {
 	case t.err != nil:
 		return t.err
 	case len(t.payload.Buf)+bytes > o.MaxRecordBytes:
-		return t.fail(fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes))
+		return t.fail(writelimit.RecordBytes.Mark(
+			fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes)))
 	case t.unlimited || rows <= o.MaxRecordRows-t.changedRowCount():
 		return t.reserveMemory(rows, bytes)
 	}
@@ -80,7 +82,8 @@ func (t *Txn) checkRoom(rows, bytes int) error {
 	if t.version < layout.PositionVersion4 {
 		advice += "; after replctl upgrade finalize, removing a range needs few rows"
 	}
-	return t.fail(fmt.Errorf("write of more than %d rows: %w. Nothing was done: %s", o.MaxRecordRows, ErrTooLarge, advice))
+	return t.fail(writelimit.RecordRows.Mark(
+		fmt.Errorf("write of more than %d rows: %w. Nothing was done: %s", o.MaxRecordRows, ErrTooLarge, advice)))
 }
 
 // changedRowCount counts each key and each row of a collection once, however often it is written.

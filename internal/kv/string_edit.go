@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
+	"repld/internal/base/writelimit"
 	"repld/internal/kv/layout"
 )
 
@@ -33,7 +34,8 @@ func (t *Txn) EditString(key []byte, s String, length int) (StringEditor, error)
 	e := StringEditor{t: t, key: key, old: s}
 	switch length = max(length, s.Len()); {
 	case length > MaxValueBytes:
-		return e, t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", length, ErrTooLarge, MaxValueBytes))
+		return e, t.fail(writelimit.RecordBytes.Mark(
+			fmt.Errorf("value of %d bytes: %w: limit %d", length, ErrTooLarge, MaxValueBytes)))
 	case !t.FormatV3() || length <= maxEditedInlineBytes:
 		e.inline = paddedCopy(nil, length)
 		return e, s.Each(0, length, func(at int, piece []byte) bool {

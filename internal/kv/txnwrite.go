@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"repld/internal/base/largevalue"
+	"repld/internal/base/writelimit"
 	"repld/internal/kv/cache"
 	"repld/internal/kv/layout"
 )
@@ -82,9 +83,11 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 	case t.err != nil:
 		return t.err
 	case len(key) > MaxKeyBytes:
-		return t.fail(fmt.Errorf("key of %d bytes: %w: limit %d", len(key), ErrTooLarge, MaxKeyBytes))
+		return t.fail(writelimit.KeyLength.Mark(
+			fmt.Errorf("key of %d bytes: %w: limit %d", len(key), ErrTooLarge, MaxKeyBytes)))
 	case len(value) > MaxValueBytes:
-		return t.fail(fmt.Errorf("value of %d bytes: %w: limit %d", len(value), ErrTooLarge, MaxValueBytes))
+		return t.fail(writelimit.RecordBytes.Mark(
+			fmt.Errorf("value of %d bytes: %w: limit %d", len(value), ErrTooLarge, MaxValueBytes)))
 	case expireAt < 0:
 		return t.fail(errors.New("expiry is before 1970"))
 	}

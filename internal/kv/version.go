@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv/layout"
 )
 
@@ -11,7 +12,8 @@ import (
 const LatestVersion = layout.PositionVersion4
 
 // ErrNotFinalized means that a write needs a state version that the cluster does not use yet.
-var ErrNotFinalized = errors.New("upgrade all nodes, then run replctl upgrade finalize")
+var ErrNotFinalized = writelimit.StateVersion.Mark(
+	errors.New("upgrade all nodes, then run replctl upgrade finalize"))
 
 // FormatVersion returns the version of the applied state.
 func (s *Store) FormatVersion() int {

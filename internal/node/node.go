@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"time"
 
 	"repld/internal/archive/restore"
 	"repld/internal/base/chanmutex"
@@ -176,6 +177,7 @@ func (n *Node) clientLoad() (clients int, load admin.NodeLoad) {
 	s := n.server.Stats()
 	return s.Clients, admin.NodeLoad{
 		Commands: s.Commands, Errors: s.Errors, KeyHits: s.KeyspaceHits, KeyMisses: s.KeyspaceMisses,
+		RefusedWrites: n.server.RefusedWrites().Recent(time.Now()),
 	}
 }
 

@@ -78,6 +78,11 @@ func (m clientMetrics) Collect(out chan<- prometheus.Metric) {
 	count("unknown_outcomes_total", "writes that were answered with -UNKNOWN", float64(c.UnknownOutcomes))
 	count("net_input_bytes_total", "bytes read from clients", float64(c.NetInput))
 	count("net_output_bytes_total", "bytes written to clients", float64(c.NetOutput))
+	refused := api.NewMetricDesc("refused_writes_total",
+		"writes that a limit has refused or undone", "limit")
+	for _, r := range m.server.RefusedWrites().All() {
+		out <- prometheus.MustNewConstMetric(refused, prometheus.CounterValue, float64(r.Count), r.Limit)
+	}
 }
 
 // monitored is what the monitoring port reports about a data node or a witness.

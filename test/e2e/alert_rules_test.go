@@ -57,6 +57,7 @@ var troubles = []struct{ alert, metric, labels, well, ill string }{
 	{"RepldWritesDelayed", "repld_background_write_delay_seconds", "", "0", "0.01"},
 	{"RepldAlarm", "repld_alarms", "", "0", "2"},
 	{"RepldWritesUnknown", "repld_unknown_outcomes_total", "", "7", "7+1"},
+	{"RepldWritesRefused", "repld_refused_writes_total", "", "7", "7+1"},
 	{"RepldLag", "repld_lag_seconds", "", "0.1", "30"},
 	{"RepldDoesNotCount", "repld_voter", "", "1", "0"},
 	{"RepldSetAside", "repld_diverged", "", "0", "1"},

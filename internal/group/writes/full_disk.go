@@ -3,6 +3,7 @@ package writes
 import (
 	"sync/atomic"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 )
@@ -52,7 +53,7 @@ func (d *diskState) admit(t *kv.Txn, size int) error {
 	}
 	cost := 2 * int64(size) // the log and the state each get a copy
 	if effect == kv.FreesNothing || cost > room {
-		return full
+		return writelimit.DiskSpace.Mark(full)
 	}
 	d.room.Add(-cost)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/wal"
@@ -82,7 +83,7 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 	lsn, err := b.s.writer.Load().Append(kind, payload)
 	switch {
 	case errors.Is(err, wal.ErrTooLarge):
-		return 0, backend.Errorf("ERR", "%v", err)
+		return 0, writelimit.RecordBytes.Mark(backend.Errorf("ERR", "%v", err))
 	case err != nil:
 		b.err = backend.Errorf("MASTERDOWN", "the log is not accepting writes: %v", err)
 		return 0, b.err

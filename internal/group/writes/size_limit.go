@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 )
@@ -16,8 +17,9 @@ func (b *sequence) checkSizeLimit(t *kv.Txn) error {
 	}
 	b.signalIfNearlyFull()
 	size := b.s.mu.overlay.SizeStatus()
-	return backend.Errorf("OOM", "command not allowed when the data (%d bytes) has reached limits.size (%d bytes): delete keys or raise the limit; replctl usage shows what uses the space",
-		size.Used(), size.Limit.Bytes)
+	return writelimit.DataSize.Mark(
+		backend.Errorf("OOM", "command not allowed when the data (%d bytes) has reached limits.size (%d bytes): delete keys or raise the limit; replctl usage shows what uses the space",
+			size.Used(), size.Limit.Bytes))
 }
 
 func (b *sequence) signalIfNearlyFull() {

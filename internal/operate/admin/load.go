@@ -1,6 +1,10 @@
 package admin
 
-import "time"
+import (
+	"time"
+
+	"repld/internal/base/writelimit"
+)
 
 // NodeLoad describes how busy a data node is. Its counters begin when the node starts, and CONFIG
 // RESETSTAT resets those of clients.
@@ -18,6 +22,10 @@ type NodeLoad struct {
 	MemoryBytes uint64 `json:"memory_bytes"` // resident memory of the process; 0 if it is unknown
 	// BacklogSeconds is how long the oldest pending work of any background job has waited.
 	BacklogSeconds float64 `json:"backlog_seconds"`
+
+	// RefusedWrites lists the limits that have refused or undone a write in the last 24 hours. They
+	// are no alarms, and CONFIG RESETSTAT keeps them.
+	RefusedWrites []writelimit.Refusals `json:"refused_writes,omitempty"`
 }
 
 // LoadPoint is the load of a group at one time.

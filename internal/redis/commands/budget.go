@@ -1,6 +1,9 @@
 package commands
 
-import "repld/internal/redis/resp"
+import (
+	"repld/internal/base/writelimit"
+	"repld/internal/redis/resp"
+)
 
 // CopyBudget limits how many bytes a command copies into memory, because a short command can name
 // the same value many times. The limit is the maximum reply size, but at least minBudget.
@@ -21,8 +24,9 @@ const (
 // Take accounts for a copy of value. Its error aborts the command.
 func (b *CopyBudget) Take(value []byte) error {
 	if b.used += len(value) + copyOverhead; b.used > b.limit {
-		return resp.Errorf("ERR", "this command would copy more than %d bytes into memory: "+
-			"name fewer keys or elements, or raise client.output_limit. Nothing was done", b.limit)
+		return writelimit.ReplyBytes.Mark(
+			resp.Errorf("ERR", "this command would copy more than %d bytes into memory: "+
+				"name fewer keys or elements, or raise client.output_limit. Nothing was done", b.limit))
 	}
 	return b.call.reserve(b.used)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -98,7 +99,7 @@ func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
 // does not use Fail, because the command's earlier changes must be rolled back.
 func (c *Call) MapWriteError(err error) error {
 	if errors.Is(err, collection.ErrTooLong) {
-		return resp.Errorf("ERR", "%v. Nothing was done", err)
+		return writelimit.NameLength.Mark(resp.Errorf("ERR", "%v. Nothing was done", err))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/script"
 )
 
@@ -33,7 +34,7 @@ func (s *Scripts) checkLimits(r *scriptRun) {
 	switch {
 	case !s.running[r]:
 	case left <= 0:
-		r.cancel(context.DeadlineExceeded)
+		r.cancel(writelimit.ScriptTime.Mark(context.DeadlineExceeded))
 	case s.checkMemoryLocked(r, 0):
 		r.timer.Reset(min(left, limitCheckInterval))
 	}
@@ -56,6 +57,7 @@ func (s *Scripts) checkMemoryLocked(r *scriptRun, more uint64) bool {
 	}
 	u := s.Budget.Usage()
 	grown := uint64(r.heap.estimate(int64(liveHeapBytes()), u.Used()-u.Scripts))
+	limit := writelimit.ScriptMemory
 	if grown <= cmp.Or(s.Memory, defaultScriptMemory) {
 		// The heap has grown further since it was measured. Little growth may be that of others.
 		needed := grown/2*3 + more
@@ -63,9 +65,10 @@ func (s *Scripts) checkMemoryLocked(r *scriptRun, more uint64) bool {
 			return true
 		}
 		s.Budget.CountRefusal()
+		limit = writelimit.Memory
 	}
 	r.outOfMemory = true
-	r.cancel(script.ErrMemory)
+	r.cancel(limit.Mark(script.ErrMemory))
 	return false
 }
 

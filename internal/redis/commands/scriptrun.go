@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/script"
 )
@@ -59,7 +60,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 		if !errors.As(err, &coded) {
 			coded = resp.Errorf("ERR", "%v", err)
 		}
-		r.failure = err
+		r.failure = writelimit.WithInner(err, cmd.Full)
 		w.Reset(retainedReplyBytes)
 		w.Error(coded.Error())
 	}
@@ -179,13 +180,21 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 		return ErrOverrun
 	}
 	if r.failure == nil && ended != nil {
-		// Return the reply as an error so that the record is discarded.
-		text, isError := strings.CutPrefix(string(c.W.Bytes()[from:]), "-")
-		if !isError { // the script finished before it noticed the cancellation
-			return resp.Errorf("ERR", "the script was stopped and its writes were discarded: %v", ended)
-		}
-		code, message, _ := strings.Cut(strings.TrimSuffix(text, "\r\n"), " ")
-		r.failure = resp.Errorf(code, "%s", message)
+		return stoppedScriptError(c.W.Bytes()[from:], ended)
 	}
 	return r.failure
+}
+
+// stoppedScriptError returns the reply of a canceled script as an error, so that its record is
+// discarded.
+func stoppedScriptError(reply []byte, cause error) error {
+	// The script may have finished before it noticed the cancellation.
+	err := resp.Errorf("ERR", "the script was stopped and its writes were discarded: %v", cause)
+	if text, isError := strings.CutPrefix(string(reply), "-"); isError {
+		err.Code, err.Message, _ = strings.Cut(strings.TrimSuffix(text, "\r\n"), " ")
+	}
+	if exceeded := writelimit.Find(cause); exceeded != nil {
+		return exceeded.Limit.Mark(err)
+	}
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/redis/resp"
 )
@@ -130,6 +131,7 @@ func IsOutputLimitError(err error) bool {
 
 // OutputLimitError returns the error that replaces a reply that exceeds the output limit.
 func (c *Call) OutputLimitError() error {
-	return oversizedReply{resp.Errorf("ERR", "the reply is longer than client.output_limit, %d bytes: "+
-		"ask for less at a time, with LIMIT, COUNT or fewer keys. Nothing was done", c.W.Limit())}
+	return oversizedReply{writelimit.ReplyBytes.Mark(
+		resp.Errorf("ERR", "the reply is longer than client.output_limit, %d bytes: "+
+			"ask for less at a time, with LIMIT, COUNT or fewer keys. Nothing was done", c.W.Limit()))}
 }

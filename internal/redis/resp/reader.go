@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
+	"repld/internal/base/writelimit"
 )
 
 // ProtocolError reports a malformed request after which parsing cannot continue. Its text is sent
@@ -91,8 +92,18 @@ func (r *Reader) MemoryForRequest() int {
 // be longer than [Limits.MaxInline].
 func (r *Reader) CanSkipRequest() bool { return r.argsLeft > 0 && !r.skipping }
 
-// SkipRequest drops that request, and its remaining bytes as they arrive. Call it after Next has
-// returned nil.
+// PartialName returns the first 64 bytes of the command name of an incomplete request, or "" if it
+// has not arrived.
+func (r *Reader) PartialName() string {
+	if r.argsLeft == 0 || len(r.spans) == 0 {
+		return ""
+	}
+	name := r.buf[r.start:][r.spans[0].from:r.spans[0].to]
+	return string(name[:min(len(name), 64)])
+}
+
+// SkipRequest drops the incomplete request, and its remaining bytes as they arrive. Call it after
+// Next has returned nil.
 func (r *Reader) SkipRequest() {
 	r.skipping = true
 	r.spans = nil
@@ -300,6 +311,9 @@ func (r *Reader) parseArrayHeader() bool {
 	switch {
 	case !ok || n > int64(r.limits.MaxArgs):
 		r.fail("invalid multibulk length")
+		if ok {
+			r.err = writelimit.Arguments.Mark(r.err)
+		}
 		return false
 	case !r.authed && n > int64(r.limits.AuthArgs):
 		r.fail("unauthenticated multibulk length")

@@ -134,10 +134,10 @@ var (
 )
 
 func canceledReply(ctx context.Context) string {
-	switch context.Cause(ctx) {
-	case ErrKilled:
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, ErrKilled):
 		return "ERR Error running script: Script killed by user with SCRIPT KILL. Nothing of it was written."
-	case ErrMemory:
+	case errors.Is(cause, ErrMemory):
 		return "ERR the script took too much memory and was ended: nothing of it was written"
 	}
 	return "ERR the script ran for too long and was ended: nothing of it was written"

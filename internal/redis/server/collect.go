@@ -84,6 +84,7 @@ func (s *Session) protocolError() conn.State {
 		s.srv.opts.LogLimiter.Log(s.identity.host(), "client disconnected: it sent an HTTP request, possibly a cross-protocol attack from a web page", slog.String("from", s.identity.host()))
 	} else {
 		s.identity.logLimit("client disconnected: protocol error", slog.Any("error", s.input.err))
+		s.reportRefusedRequest(s.input.err)
 		s.out.Error("ERR " + s.input.err.Error())
 	}
 	s.closing = true

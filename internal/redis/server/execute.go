@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
@@ -98,6 +99,9 @@ func (s *Session) processCommand(e *batchEntry) (executed bool) {
 		if why.code == rejectDenied {
 			s.identity.logDenied(e.cmd, e.args, aclContext(s.tx.open))
 		}
+		if text == errLargeRecord {
+			s.reportRefusedWrite(e.cmd, writelimit.RecordBytes.Mark(errors.New(text)))
+		}
 		if e.cmd != nil && e.cmd.Name == "exec" {
 			watched := s.tx.open && !s.tx.dirty && s.tx.hasWatched()
 			s.tx.discard()
@@ -178,6 +182,7 @@ func (s *Session) execute(e *batchEntry) {
 	db := c.DB
 	published := len(s.published.messages)
 	irreversible := s.tx.irreversible && e.cmd.Name == "exec"
+	isWrite := s.isWrite(e.cmd)
 	s.memory.beginCommand(e)
 	switch {
 	case e.cmd.Name == "exec":
@@ -219,6 +224,9 @@ func (s *Session) execute(e *batchEntry) {
 	// The reply is discarded, so the effects outside the state must be too.
 	c.DB = db
 	s.published.messages = s.published.messages[:published]
+	if isWrite && !mustRestart(err) {
+		s.reportRefusedWrite(e.cmd, err)
+	}
 	s.replyIfError(from, err)
 	if irreversible {
 		s.tx.qualifyRefusal(from)
@@ -255,7 +263,10 @@ func (s *Session) replyIfError(from int, err error) {
 		s.out.Error(s.clientRefusal(coded).Error())
 		return
 	}
-	s.srv.opts.Logger.Error("command failed with an internal error", "command", s.call.Cmd.Full, "error", err)
+	if writelimit.Find(err) == nil {
+		s.srv.opts.Logger.Error("command failed with an internal error",
+			"command", s.call.Cmd.Full, "error", err)
+	}
 	s.out.Error("ERR " + err.Error())
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
@@ -83,8 +84,9 @@ type answerRoom struct {
 	answer  int // the length that has exceeded bytes; 0 if none has
 }
 
-var errNoRoom = resp.Errorf("OOM", "the reply does not fit within limits.memory of the standby. "+
-	"Nothing was done: split the command, or raise limits.memory")
+var errNoRoom = writelimit.Memory.Mark(
+	resp.Errorf("OOM", "the reply does not fit within limits.memory of the standby. "+
+		"Nothing was done: split the command, or raise limits.memory"))
 
 // checkRoom denies the command in progress if the standby has no room for the answer so far. It is
 // called when the reply, which begins at from, is complete, and the command can still be undone.

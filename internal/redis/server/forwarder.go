@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
@@ -353,6 +354,9 @@ func (f *forwarder) failCommands(end int, write, read string) {
 			}
 			s.out.Error(text)
 		})
+		if text == forward.NoMemory && s.isWrite(e.cmd) { // the active has not parsed the request
+			s.reportRefusedWrite(e.cmd, writelimit.Memory.Mark(errors.New(text)))
+		}
 		if e.cmd.Name == "exec" {
 			s.tx.discard()
 		}

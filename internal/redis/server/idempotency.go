@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
@@ -70,7 +71,8 @@ func (c *call) executeOnce(id []byte, ttl int64, cmd *commands.Command, args [][
 		// If this were refused, a large job would stay in its queue forever.
 		reply = nil // a retry gets -UNKNOWN
 	default:
-		return resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1)
+		return writelimit.StoredReply.Mark(
+			resp.Errorf("ERR", "a reply of %d bytes is too large to store for an id: the limit is %d. Nothing was written", len(reply), kv.MaxReplyBytes-1))
 	}
 	return c.Txn.PutIdempotentResult(id, kv.Result{ExpireAt: c.NowMs + ttl, Hash: hash, Reply: append([]byte{byte(c.W.Proto())}, reply...)})
 }

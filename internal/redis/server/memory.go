@@ -11,6 +11,7 @@ import (
 	"repld/internal/base/connlimit"
 	"repld/internal/base/membudget"
 	"repld/internal/base/sockio"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
@@ -229,7 +230,9 @@ func (m *sessionMemory) obtain(c *membudget.Charge, n membudget.Need, watch func
 func (m *sessionMemory) refuseRequest() {
 	s := m.s
 	from := s.out.BeginReply()
-	s.out.Error(m.refusal(m.need.Bytes).Error())
+	err := m.refusal(m.need.Bytes)
+	s.reportRefusedRequest(err)
+	s.out.Error(err.Error())
 	s.countError(from)
 	s.srv.stats.Errors.Add(1)
 	if s.replyOff || s.skipOne {
@@ -247,8 +250,9 @@ func (m *sessionMemory) refusal(bytes int) error {
 	o.Memory.CountRefusal()
 	o.LogLimiter.Log(m.s.identity.host(), "command refused: not enough memory; raise limits.memory",
 		slog.Int64("client", m.s.info.ID), slog.Int("bytes", bytes))
-	return resp.Errorf("OOM", "this command needs at least %s of memory, which is not available within limits.memory (%s). "+
-		"Nothing was done: split it, or raise limits.memory", bytesize.Format(int64(bytes)), bytesize.Format(o.Memory.Total()))
+	return writelimit.Memory.Mark(
+		resp.Errorf("OOM", "this command needs at least %s of memory, which is not available within limits.memory (%s). "+
+			"Nothing was done: split it, or raise limits.memory", bytesize.Format(int64(bytes)), bytesize.Format(o.Memory.Total())))
 }
 
 // reserveQueued asks for the memory of one more command in a transaction.

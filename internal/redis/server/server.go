@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
@@ -65,6 +66,8 @@ type Server struct {
 	maxClients   atomic.Int64
 	lastID       atomic.Int64
 	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
+
+	refusedWrites writelimit.Tally
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context

@@ -5,8 +5,10 @@ import (
 	"strings"
 
 	"repld/internal/base/largevalue"
+	"repld/internal/base/writelimit"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/resp"
 )
 
 // transaction is the MULTI and WATCH state of a connection.
@@ -48,13 +50,11 @@ func (tx *transaction) queue(e *batchEntry) {
 		size += len(a) + 24
 	}
 	if tx.bytes+size > min(s.srv.opts.MaxTransactionBytes, maxRecordBytes) {
-		tx.dirty = true
-		s.out.Error("ERR Transaction is larger than the server allows")
+		tx.refuse(e.cmd, errLargeTransaction)
 		return
 	}
 	if err := s.memory.reserveQueued(size); err != nil {
-		tx.dirty = true
-		s.out.Error(err.Error())
+		tx.refuse(e.cmd, err)
 		return
 	}
 	memory := make([]byte, 0, size-24*len(e.args))
@@ -74,6 +74,18 @@ func (tx *transaction) queue(e *batchEntry) {
 		tx.local++
 	}
 	s.out.Simple("QUEUED")
+}
+
+var errLargeTransaction = writelimit.TransactionBytes.Mark(
+	resp.Errorf("ERR", "Transaction is larger than the server allows"))
+
+// refuse answers a command that a limit keeps out of the queue. EXEC then aborts.
+func (tx *transaction) refuse(cmd *commands.Command, err error) {
+	tx.dirty = true
+	tx.s.out.Error(err.Error())
+	if tx.s.isWrite(cmd) {
+		tx.s.reportRefusedWrite(cmd, err)
+	}
 }
 
 // selectedDB returns the database chosen by the last queued SELECT, if there is one.
@@ -280,7 +292,7 @@ func (tx *transaction) run() error {
 		}
 		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
-			return err
+			return writelimit.WithInner(err, q.cmd.Full)
 		}
 		if c.W.Overflow() {
 			return c.OutputLimitError()
