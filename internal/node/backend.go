@@ -18,9 +18,10 @@ import (
 // serverBackend is the group's backend, extended with replication from and to Redis.
 type serverBackend struct {
 	*group.Backend
-	importer *migrate.Importer
-	reshard  backend.Resharder
-	guard    *sharding.Guard
+	importer   *migrate.Importer
+	reshard    backend.Resharder
+	guard      *sharding.Guard
+	restricted *restrictions
 }
 
 // The server discovers these optional interfaces at run time.
@@ -78,6 +79,9 @@ func (b *serverBackend) checkGate() error {
 func (b *serverBackend) SentinelUpstream() (backend.Upstream, bool) {
 	return b.importer.SentinelUpstream()
 }
+
+// Migrating implements backend.Importer.
+func (b *serverBackend) Migrating() bool { return b.restricted.any() || b.reshard.Gate() != nil }
 
 // BeginCutOver implements backend.Importer.
 func (b *serverBackend) BeginCutOver() { b.importer.BeginCutOver() }

@@ -139,7 +139,10 @@ func (n *Node) newServers() (err error) {
 		return err
 	}
 	opts := n.o.Client
-	opts.Backend = &serverBackend{Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard, guard: n.slotGuard()}
+	opts.Backend = &serverBackend{
+		Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard,
+		guard: n.slotGuard(), restricted: &n.loaders.restricted,
+	}
 	opts.StandbyLease = n.group.StandbyLease()
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.AgreedTime = n.group.Voter.Clocks.At

@@ -100,7 +100,13 @@ func TestHandBack(t *testing.T) {
 		t.Errorf("a Redis that is made a replica again would lose its writes: %v", err)
 	}
 	must("import --abort --force", "--abort")
+	if a.Redis().Do(ctx, "REPLICAOF", "NO", "ONE").Err() == nil {
+		t.Error("REPLICAOF NO ONE succeeds on a node that refuses writes")
+	}
 	must("this cluster accepts writes again", "--abort", "--force")
+	if err := a.Redis().Do(ctx, "REPLICAOF", "NO", "ONE").Err(); err != nil {
+		t.Errorf("REPLICAOF NO ONE on the active: %v", err)
+	}
 	if n, err := a.Redis().Incr(ctx, "counted").Result(); n != acked+1 {
 		t.Errorf("the cluster counts %d, %v; want %d", n, err, acked+1)
 	}
@@ -111,10 +117,9 @@ func TestHandBack(t *testing.T) {
 func TestOldSentinelCutsOver(t *testing.T) {
 	a, old, ctx := startActive(t), newServer(t), t.Context()
 	host, port, _ := net.SplitHostPort(old.addr)
-	for _, args := range [][]any{{"REPLICAOF", host, port}, {"REPLICAOF", "NO", "ONE"}} {
-		if err := a.Redis().Do(ctx, args...).Err(); err == nil || !strings.Contains(err.Error(), "only an operator") {
-			t.Errorf("%v by a client: %v", args, err)
-		}
+	refusal := a.Redis().Do(ctx, "REPLICAOF", host, port).Err()
+	if refusal == nil || !strings.Contains(refusal.Error(), "only an operator") {
+		t.Errorf("REPLICAOF by a client: %v", refusal)
 	}
 	fill(t, old.Client, 10)
 	if out, err := replctl(t, a, "import", "redis://"+old.addr, "--sentinel", a.TCP); err != nil {

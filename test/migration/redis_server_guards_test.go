@@ -44,7 +44,8 @@ func TestSaveFailsWhileFilesOfRedisExist(t *testing.T) {
 	p, c := s.start(s.repld, "--appendonly yes")
 	for command, want := range map[string]string{
 		"SAVE": "redis-cli --rdb", "BGSAVE": "redis-cli --rdb", "LASTSAVE": ": 1234",
-		"INFO": "rdb_last_save_time:1234\r",
+		"BGREWRITEAOF": "redis-cli --rdb",
+		"INFO":         "rdb_last_save_time:1234\r",
 	} {
 		if got := c.Do(t.Context(), command).String(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -12,7 +12,7 @@ import (
 var unsupportedCommands = strings.Fields(`
 	@array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
 	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget
-	armset arnext arop arring arscan arseek arset asking bgrewriteaof client|capa
+	armset arnext arop arring arscan arseek arset asking client|capa
 	client|import-source clusterscan cluster|addslots cluster|addslotsrange cluster|bumpepoch
 	cluster|cancelslotmigrations cluster|count-failure-reports cluster|delslots
 	cluster|delslotsrange cluster|failover cluster|flushslot cluster|flushslots cluster|forget

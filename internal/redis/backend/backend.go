@@ -205,6 +205,8 @@ type Importer interface {
 	SentinelUpstream() (s Upstream, ok bool)
 	// BeginCutOver starts the cut-over in the background.
 	BeginCutOver()
+	// Migrating reports whether an import, a hand-back or a reshard keeps clients from writing.
+	Migrating() bool
 }
 
 // Upstream describes the Redis server that is the source of a live import.

@@ -183,6 +183,7 @@ func (t *replyBuilder) persistence() {
 	t.linef("rdb_last_bgsave_status:ok")
 	t.linef("aof_enabled:1")
 	t.linef("aof_rewrite_in_progress:0")
+	t.linef("aof_rewrite_scheduled:0")
 	t.linef("aof_last_bgrewrite_status:ok")
 	t.linef("aof_last_write_status:%s", written)
 	t.linef("aof_current_size:%d", t.st.LogBytes)

@@ -19,7 +19,7 @@ func replicaCommands() []*commands.Command {
 		{Name: "replconf", Arity: -1, Flags: admin | commands.Loading | commands.Stale | commands.AllowBusy, Since: "3.0.0", Doc: "Configures the replication stream of a Redis replica.", Do: withSession(cmdReplconf)},
 		{Name: "psync", Arity: -3, Flags: sync, Since: "2.8.0", Doc: "Sends a Redis replica the whole state, then its changes.", Do: withSession(cmdSync)},
 		{Name: "sync", Arity: 1, Flags: sync, Since: "1.0.0", Doc: "Like PSYNC, without offsets.", Do: withSession(cmdSync)},
-		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE cuts over an import that was started with --sentinel. Only replctl import can set a source.", Do: withSession(cmdReplicaOf)},
+		{Name: "replicaof", Arity: 3, Flags: of, Since: "5.0.0", Doc: "NO ONE does nothing on the active, but cuts over an import that was started with --sentinel. Only replctl import can set a source.", Do: withSession(cmdReplicaOf)},
 		{Name: "slaveof", Arity: 3, Flags: of, Since: "1.0.0", Doc: "Same as REPLICAOF.", Do: withSession(cmdReplicaOf)},
 	})
 }
@@ -58,6 +58,14 @@ func (s *Server) sentinelUpstream() (up backend.Upstream, ok bool) {
 	return up, false
 }
 
+// isWritableActive reports whether this node is the active, and no other server has its writes.
+func (s *Server) isWritableActive() bool {
+	if i, ok := s.opts.Backend.(backend.Importer); ok && i.Migrating() {
+		return false
+	}
+	return s.opts.Backend.Status().Role == backend.RoleActive
+}
+
 // cmdReplicaOf implements REPLICAOF. It never makes the node connect anywhere and never changes the
 // active; only the operator may do that.
 func cmdReplicaOf(c *call) error {
@@ -65,6 +73,7 @@ func cmdReplicaOf(c *call) error {
 	switch noOne := c.ArgIs(1, "no") && c.ArgIs(2, "one"); {
 	case noOne && watched:
 		c.s.srv.opts.Backend.(backend.Importer).BeginCutOver()
+	case noOne && c.s.srv.isWritableActive(): // nothing to do, as on a Redis master
 	case noOne:
 		return c.Fail("ERR only an operator can choose which node accepts writes: see replctl promote and replctl import --cut-over")
 	case !watched || up.Addr != net.JoinHostPort(string(c.Args[1]), string(c.Args[2])):

@@ -9,7 +9,7 @@ import (
 const staleFilesError = "ERR repld does not update the files of Redis, so a copy of them has " +
 	"old data. Every write is already on disk. For a backup, run redis-cli --rdb FILE"
 
-// saveCommands returns SAVE, BGSAVE and LASTSAVE. They report no success while a backup job could
+// saveCommands returns [commands.SaveCommands]. They report no success while a backup job could
 // go on to copy the files of a former Redis.
 func saveCommands() []*commands.Command {
 	all := commands.SaveCommands()

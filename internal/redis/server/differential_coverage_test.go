@@ -20,7 +20,7 @@ var comparisonExemptions = map[string]string{
 	"real replicas and Sentinels send them in test/migration":                "replconf psync sync replicaof slaveof",
 	"each server tells of itself":                                            "cluster|myshardid client|id client|info command|count command|docs command|list info memory|stats time lastsave monitor slowlog|len acl|users acl|list acl|cat acl|getuser acl|genpass acl|log",
 	"not answered, or the last answer: a comparison of replies cannot go on": "client|reply quit",
-	"different by design: docs/reference/compatibility.md":                   "save bgsave waitaof failover debug config|rewrite acl|setuser acl|deluser acl|load acl|save",
+	"different by design: docs/reference/compatibility.md":                   "save bgsave bgrewriteaof waitaof failover debug config|rewrite acl|setuser acl|deluser acl|load acl|save",
 	"Redis does not have it":                                                 "kv.range",
 }
 

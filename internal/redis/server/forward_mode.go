@@ -48,7 +48,7 @@ func (f *forwarder) needsActive(cmd *commands.Command) bool {
 		return true
 	case "script|kill", "function|kill":
 		return !f.s.srv.shared.Scripts.Running()
-	case "info", "role":
+	case "info", "role", "replicaof", "slaveof":
 		return f.mode == forwardAsActive
 	}
 	return false

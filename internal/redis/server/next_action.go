@@ -19,13 +19,14 @@ const (
 	actAwaitResult  // of the batches in flight
 
 	// These may wait. Step returns conn.Blocking, and RunBlocking does them.
-	actLeaveLoop    // nothing but a move to a dedicated goroutine
-	actAwaitAnswer  // to the request of actSendFromLoop
-	actDelayLogin   // after a wrong password
-	actAwaitLease   // for replicated users
-	actAwaitMemory  // see [sessionMemory]
-	actAwaitRoute   // see [router]
-	actAwaitUnpause // see CLIENT PAUSE
+	actLeaveLoop       // nothing but a move to a dedicated goroutine
+	actAwaitAnswer     // to the request of actSendFromLoop
+	actDelayLogin      // after a wrong password
+	actAwaitLease      // for replicated users
+	actAwaitMemory     // see [sessionMemory]
+	actAwaitRoute      // see [router]
+	actAwaitUnpause    // see CLIENT PAUSE
+	actAwaitSubscribes // see [subscribeQueue]
 	actForward
 	actForwardReads // actRead has found that this node serves no reads
 	actRunAlone     // execute a command that may wait, such as WAIT
@@ -62,6 +63,8 @@ func (s *Session) nextAction() action {
 		return actAwaitResult
 	case len(s.batch.entries) == 0 && s.memory.admitInput():
 		return actNeedInput
+	case s.order.after != nil:
+		return actAwaitSubscribes
 	case s.memory.wanted != nil:
 		return actAwaitMemory
 	case s.router.update():
@@ -97,6 +100,7 @@ func (s *Session) nextAction() action {
 func (s *Session) prepareBatch() {
 	if !s.batch.unfinished() && !s.closing {
 		s.collectBatch()
+		s.orderWithSubscribes()
 	}
 	if s.fwd.links.Watching() && s.srv.active.Active() {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed

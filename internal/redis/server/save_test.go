@@ -19,6 +19,10 @@ func TestSave(t *testing.T) {
 			t.Errorf("%s: %s, want %s", command, got, want)
 		}
 	}
+	expect(t, p.pipeline("BGREWRITEAOF"), "+Background append only file rewriting started")
+	if text := p.do("INFO persistence"); !strings.Contains(text, "aof_rewrite_scheduled:0") {
+		t.Error(text)
+	}
 	if at, err := strconv.ParseInt(strings.TrimPrefix(p.do("LASTSAVE"), ":"), 10, 64); err != nil || at < before {
 		t.Errorf("LASTSAVE: %d, %v; it was %d before", at, err, before)
 	}

@@ -68,6 +68,7 @@ type Server struct {
 	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
 
 	refusedWrites writelimit.Tally
+	subscribing   subscribeQueue
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context

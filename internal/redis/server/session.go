@@ -111,6 +111,7 @@ type Session struct {
 	blocker    blocker
 	fwd        forwarder
 	router     router
+	order      subscribeOrder
 }
 
 const (
@@ -257,6 +258,8 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		s.router.wait(ctx)
 	case actAwaitUnpause:
 		s.waitForPause()
+	case actAwaitSubscribes:
+		s.awaitSubscribes(ctx)
 	case actForward, actAwaitAnswer:
 		s.fwd.run(ctx)
 	case actForwardReads:
@@ -366,6 +369,7 @@ func (s *Session) AbandonSubmission() {
 
 // finishBatch ends the batch.
 func (s *Session) finishBatch() {
+	s.endSubscribeOrder()
 	s.reads.close()
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
@@ -401,6 +405,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 func (s *Session) Close() {
 	s.memory.account.Close()
 	s.router.retry.Done()
+	s.endSubscribeOrder()
 	s.abortStreamedReply()
 	s.StopPushes()
 	if s.relayed {

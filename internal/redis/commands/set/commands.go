@@ -250,21 +250,30 @@ func cmdSMembers(c *commands.Call) error {
 	}
 	c.CountHitOrMiss(s.Len() > 0)
 	c.W.Set(s.Len())
-	return s.Each(func(m []byte) bool {
+	write := func(m []byte) bool {
 		c.W.Bulk(m)
 		return !c.W.Overflow()
-	})
+	}
+	if isIntset(s) {
+		return eachInReplyOrder(s.Each, write)
+	}
+	return s.Each(write)
 }
 
 func cmdSScan(c *commands.Call) error {
 	return c.ScanCollection(&c.Set, kv.TypeSet, func(o commands.ScanOptions) (uint64, int, error) {
 		n := 0
-		next, err := c.Set.Scan(o.Cursor, o.Count, func(m []byte) {
+		write := func(m []byte) {
 			if o.Pattern == nil || glob.Match(o.Pattern, m, false) {
 				c.W.Bulk(m)
 				n++
 			}
-		})
+		}
+		if isIntset(&c.Set) { // as in Redis, one call returns all of it
+			err := eachInReplyOrder(c.Set.Each, func(m []byte) bool { write(m); return true })
+			return 0, n, err
+		}
+		next, err := c.Set.Scan(o.Cursor, o.Count, write)
 		return next, n, err
 	})
 }
@@ -302,7 +311,8 @@ func runSetOperation(c *commands.Call, combine func(sets []*collection.Set, add 
 	}
 	if !store {
 		at, n := c.W.Len(), 0
-		err := combine(sets, func(m []byte) bool {
+		result := func(visit func([]byte) bool) error { return combine(sets, visit) }
+		err := eachInReplyOrder(result, func(m []byte) bool {
 			c.W.Bulk(m)
 			n++
 			return !c.W.Overflow()

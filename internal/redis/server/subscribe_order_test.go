@@ -1,0 +1,55 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"repld/internal/redis/conn"
+	"repld/test/support/bubble"
+)
+
+// beginSubscribe returns a session that has read a request, and has not executed it.
+func beginSubscribe(t *testing.T, srv *Server, request string) *Session {
+	s := newSession(srv, 100, "here", "there", false)
+	t.Cleanup(s.Close)
+	s.pushes.open = func() func([]byte) { return func([]byte) {} }
+	s.Input().Feed([]byte(request + "\r\n"))
+	if st := s.Step(t.Context()); st != conn.Blocking {
+		t.Fatalf("%s: state %d", request, st)
+	}
+	return s
+}
+
+func TestPublishDoesNotOvertakeSubscribe(t *testing.T) {
+	for subscribe, publish := range map[string]string{
+		"SUBSCRIBE news":  "PUBLISH news hi\r\n",
+		"SSUBSCRIBE news": "SPUBLISH news hi\r\n",
+		"PSUBSCRIBE n*":   encode("EVAL", "return redis.call('publish', 'news', 'hi')", "0"),
+	} {
+		bubble.Run(t, subscribe, func(t *testing.T) {
+			p := newSimulatedPair(t)
+			start := time.Now()
+			subscriber := beginSubscribe(t, p.active, subscribe)
+			beginSubscribe(t, p.active, "SUBSCRIBE dropped").Close()
+			publisher := p.connect(p.active)
+			expect(t, publisher.pipeline("INCR n"), ":1")
+			publisher.send(publish)
+			passTime(time.Millisecond)
+			beginSubscribe(t, p.active, "SUBSCRIBE later")
+			subscriber.RunBlocking(t.Context())
+			publisher.expectPrefixes(":1")
+			if time.Since(start) >= maxSubscribeDelay {
+				t.Error("the publisher has waited for a dropped or later subscription")
+			}
+		})
+	}
+}
+
+// R12: a subscription that never completes does not stop publishers.
+func TestPublishPassesStuckSubscribe(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		beginSubscribe(t, p.active, "SUBSCRIBE news")
+		expect(t, p.connect(p.active).pipeline("PUBLISH news hi"), ":0")
+	})
+}
