@@ -63,7 +63,7 @@ func (s *Session) nextAction() action {
 		return actAwaitResult
 	case len(s.batch.entries) == 0 && s.memory.admitInput():
 		return actNeedInput
-	case s.order.after != nil:
+	case s.order.afterSubscribes:
 		return actAwaitSubscribes
 	case s.memory.wanted != nil:
 		return actAwaitMemory
@@ -100,7 +100,7 @@ func (s *Session) nextAction() action {
 func (s *Session) prepareBatch() {
 	if !s.batch.unfinished() && !s.closing {
 		s.collectBatch()
-		s.orderWithSubscribes()
+		s.order.beginBatch()
 	}
 	if s.fwd.links.Watching() && s.srv.active.Active() {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed

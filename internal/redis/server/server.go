@@ -68,7 +68,8 @@ type Server struct {
 	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
 
 	refusedWrites writelimit.Tally
-	subscribing   subscribeQueue
+	subscribing   subscribeQueue // connections whose SUBSCRIBE has been read
+	handshaking   subscribeQueue // new connections, whose next command may be one
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context

@@ -142,6 +142,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
+	s.order.s = s
 	s.submission.init(s)
 	s.memory.init(s)
 	s.setAuthed(!s.identity.mustLogin())
@@ -259,7 +260,7 @@ func (s *Session) RunBlocking(ctx context.Context) {
 	case actAwaitUnpause:
 		s.waitForPause()
 	case actAwaitSubscribes:
-		s.awaitSubscribes(ctx)
+		s.order.await(ctx)
 	case actForward, actAwaitAnswer:
 		s.fwd.run(ctx)
 	case actForwardReads:
@@ -369,7 +370,7 @@ func (s *Session) AbandonSubmission() {
 
 // finishBatch ends the batch.
 func (s *Session) finishBatch() {
-	s.endSubscribeOrder()
+	s.order.endBatch()
 	s.reads.close()
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
@@ -405,7 +406,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 func (s *Session) Close() {
 	s.memory.account.Close()
 	s.router.retry.Done()
-	s.endSubscribeOrder()
+	s.order.leaveQueues()
 	s.abortStreamedReply()
 	s.StopPushes()
 	if s.relayed {

@@ -2,22 +2,31 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/pubsub"
 )
 
 // Clients such as go-redis send SUBSCRIBE, do not await its reply, and publish on another
 // connection. Redis executes the two in the order of their arrival. Here SUBSCRIBE first leaves the
 // event loop, and on a standby waits for the active. A batch that may publish therefore waits for
 // the subscriptions that this node has read before it.
+//
+// Another event loop may not even have read the SUBSCRIBE. Asking every loop would slow down all
+// publishers. But these clients subscribe on a new connection, so a message that would reach nobody
+// also waits for the next command of the connections that have only just sent their handshake.
 
-// maxSubscribeDelay is how long one subscription can delay publishers. Its client may be stuck.
-const maxSubscribeDelay = time.Second
+// How long one connection can delay publishers. Its client may be stuck or idle.
+const (
+	maxSubscribeDelay = time.Second
+	maxHandshakeDelay = 10 * time.Millisecond
+)
 
-// subscribeQueue holds the subscriptions that were read and are not in effect yet.
+// subscribeQueue holds subscriptions that are expected, and are not in effect yet.
 type subscribeQueue struct {
 	newest atomic.Pointer[pendingSubscribe] // nil if the queue is empty
 	mu     struct {
@@ -34,18 +43,21 @@ type pendingSubscribe struct {
 	expiry *time.Timer
 }
 
-func (q *subscribeQueue) begin() *pendingSubscribe {
+func (q *subscribeQueue) begin(limit time.Duration) *pendingSubscribe {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	p := &pendingSubscribe{cleared: make(chan struct{})}
-	p.expiry = time.AfterFunc(maxSubscribeDelay, func() { q.end(p) })
+	p.expiry = time.AfterFunc(limit, func() { q.end(p) })
 	q.mu.pending = append(q.mu.pending, p)
 	q.newest.Store(p)
 	return p
 }
 
-// end may be called more than once.
+// end may be called more than once, and with nil.
 func (q *subscribeQueue) end(p *pendingSubscribe) {
+	if p == nil {
+		return
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	p.ended = true
@@ -60,50 +72,103 @@ func (q *subscribeQueue) end(p *pendingSubscribe) {
 	}
 }
 
-// subscribeOrder is the place of a session's batch relative to the [subscribeQueue].
-type subscribeOrder struct {
-	own   *pendingSubscribe // set if the batch subscribes
-	after *pendingSubscribe // set until the batch has waited for it
+// await waits for the subscriptions that are in the queue now.
+func (q *subscribeQueue) await(ctx context.Context) {
+	if p := q.newest.Load(); p != nil {
+		select {
+		case <-p.cleared:
+		case <-ctx.Done():
+		}
+	}
 }
 
-// orderWithSubscribes is called when a batch has been collected. A forwarded one has been ordered
-// by its standby.
-func (s *Session) orderWithSubscribes() {
-	s.endSubscribeOrder()
-	q, b := &s.srv.subscribing, &s.batch
-	if b.blocking && subscribes(b.entries[0].cmd) && s.accepts(&b.entries[0]) {
-		s.order.own = q.begin()
+func (q *subscribeQueue) empty() bool { return q.newest.Load() == nil }
+
+// subscribeOrder orders the batches of one session with the subscriptions of the others.
+type subscribeOrder struct {
+	s *Session
+
+	subscribe     *pendingSubscribe // in Server.subscribing, while the batch subscribes
+	handshake     *pendingSubscribe // in Server.handshaking, until the next batch
+	pastHandshake bool
+
+	// What the batch has yet to wait for.
+	afterSubscribes, afterHandshakes bool
+}
+
+// beginBatch is called when a batch has been collected. A forwarded one has been ordered by its
+// standby.
+func (o *subscribeOrder) beginBatch() {
+	s, srv, entries := o.s, o.s.srv, o.s.batch.entries
+	if len(entries) == 0 || s.relayed {
 		return
 	}
-	newest := q.newest.Load()
-	if newest != nil && !s.relayed && b.find(len(b.entries), mayPublish) < len(b.entries) {
-		s.order.after = newest
+	first := &entries[0]
+	if s.batch.blocking && subscribes(first.cmd) && s.identity.refuses(first.cmd, first.args) == "" {
+		o.subscribe = srv.subscribing.begin(maxSubscribeDelay)
 	}
+	if !o.pastHandshake {
+		srv.handshaking.end(o.handshake)
+		o.handshake = nil
+		o.pastHandshake = slices.ContainsFunc(entries, endsHandshake)
+	}
+	// A connection moves from the first queue to the second, so they are read in that order.
+	o.afterHandshakes = !srv.handshaking.empty() && slices.ContainsFunc(entries, o.reachesNobody)
+	o.afterSubscribes = o.afterHandshakes ||
+		(!srv.subscribing.empty() && slices.ContainsFunc(entries, mayPublish))
 }
 
-func mayPublish(e *batchEntry) bool {
-	if e.cmd == nil || e.restarts > 0 { // a restarted command has waited already
-		return false
+// await waits for the subscriptions that precede the batch.
+func (o *subscribeOrder) await(ctx context.Context) {
+	s := o.s
+	if o.afterHandshakes {
+		s.srv.handshaking.await(ctx)
 	}
-	writingScript := e.cmd.RunsScript() && e.cmd.Has(commands.Write)
-	return writingScript || e.cmd.Name == "publish" || e.cmd.Name == "spublish"
-}
-
-// awaitSubscribes waits for the subscriptions that precede the batch.
-func (s *Session) awaitSubscribes(ctx context.Context) {
-	select {
-	case <-s.order.after.cleared:
-	case <-ctx.Done():
-	}
-	s.order.after = nil
+	s.srv.subscribing.await(ctx)
+	o.afterSubscribes, o.afterHandshakes = false, false
 	// The writes of a killed client must not run after those that followed CLIENT KILL.
 	s.closing = s.closing || s.info.CloseRequested.Load()
 }
 
-// endSubscribeOrder is called when the batch has been executed or dropped.
-func (s *Session) endSubscribeOrder() {
-	if s.order.own != nil {
-		s.srv.subscribing.end(s.order.own)
+// endBatch is called when the batch has been executed, before its replies are sent.
+func (o *subscribeOrder) endBatch() {
+	o.leaveQueues()
+	if s := o.s; !o.pastHandshake && s.identity.authed && !s.relayed {
+		o.handshake = s.srv.handshaking.begin(maxHandshakeDelay)
 	}
-	s.order = subscribeOrder{}
+}
+
+func (o *subscribeOrder) leaveQueues() {
+	o.s.srv.subscribing.end(o.subscribe)
+	o.s.srv.handshaking.end(o.handshake)
+	o.subscribe, o.handshake = nil, nil
+}
+
+// reachesNobody reports whether e publishes a message that has no subscriber now.
+func (o *subscribeOrder) reachesNobody(e batchEntry) bool {
+	if e.cmd == nil || !publishes(e.cmd) || !e.cmd.ArityOK(len(e.args)) {
+		return false
+	}
+	m := pubsub.Message{Kind: subscriptionKind(e.cmd.Name), Channel: e.args[1]}
+	return o.s.srv.messages.CountReceivers(&m) == 0
+}
+
+func mayPublish(e batchEntry) bool {
+	if e.cmd == nil || e.restarts > 0 { // a restarted command has waited already
+		return false
+	}
+	return publishes(e.cmd) || (e.cmd.RunsScript() && e.cmd.Has(commands.Write))
+}
+
+// endsHandshake reports whether e is more than the setup of a connection. Clients probe for
+// features with commands that may be unknown.
+func endsHandshake(e batchEntry) bool {
+	if e.cmd == nil {
+		return false
+	}
+	switch e.cmd.Full {
+	case "hello", "auth", "select", "readonly", "client|setinfo", "client|setname":
+		return false
+	}
+	return true
 }

@@ -53,3 +53,24 @@ func TestPublishPassesStuckSubscribe(t *testing.T) {
 		expect(t, p.connect(p.active).pipeline("PUBLISH news hi"), ":0")
 	})
 }
+
+// The SUBSCRIBE of a new connection may be read after a PUBLISH that was sent later.
+func TestPublishToNobodyAwaitsNewConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		publisher, subscriber := p.connect(p.active), p.connect(p.active)
+		subscriber.pipeline("HELLO 3", "CLIENT SETINFO LIB-NAME app")
+		publisher.send("PUBLISH news hi\r\n")
+		passTime(time.Millisecond)
+		subscriber.do("SUBSCRIBE news")
+		publisher.expectPrefixes(":1")
+
+		p.connect(p.active).do("HELLO 3") // and stays idle
+		start := time.Now()
+		expect(t, publisher.pipeline("PUBLISH news hi"), ":1")
+		if time.Since(start) >= maxHandshakeDelay {
+			t.Error("a message with a subscriber has waited")
+		}
+		expect(t, publisher.pipeline("PUBLISH other hi"), ":0")
+	})
+}
