@@ -102,6 +102,7 @@ func (l redisLoader) open(path, temp string) (*importfile.Dataset, error) {
 	log := l.process.Logger()
 	isAOF := filepath.Base(path) != l.redis.Files.DumpName
 	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: isAOF}
+	o.Memory = l.process.Memory()
 	o.Progress = func(file io.Reader, size int64, verb string) io.Reader {
 		return &importProgress{ctx: l.ctx, file: file, log: log.With("of", size, "pass", verb)}
 	}

@@ -267,17 +267,14 @@ func (m migrationMark) removeData(t *kv.Txn) error {
 // recordPipeline pipelines records: it writes them in order without waiting for each to commit.
 type recordPipeline struct {
 	*activeTerm
-	op    migrationMark // the operation that the records belong to
-	ctx   context.Context
-	slots chan struct{}
-	err   atomic.Pointer[error]
+	op     migrationMark // the operation that the records belong to
+	ctx    context.Context
+	window *window
+	err    atomic.Pointer[error]
 }
 
-// maxInFlight limits the uncommitted records of a stream.
-const maxInFlight = 16
-
 func (tm *activeTerm) newPipeline(ctx context.Context, op migrationMark) *recordPipeline {
-	return &recordPipeline{activeTerm: tm, op: op, ctx: ctx, slots: make(chan struct{}, maxInFlight)}
+	return &recordPipeline{activeTerm: tm, op: op, ctx: ctx, window: newWindow()}
 }
 
 // write evaluates fn before it returns. Its error may be that of an earlier record.
@@ -285,18 +282,23 @@ func (s *recordPipeline) write(fn func(*kv.Txn) error) error { return s.writeThe
 
 // writeThen is like write, and calls then when the record is committed.
 func (s *recordPipeline) writeThen(fn func(*kv.Txn) error, then func()) error {
-	select {
-	case s.slots <- struct{}{}:
-	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
+	if err := s.window.enter(s.ctx); err != nil {
+		return err
 	}
-	s.submit(s.ctx, s.op.requireCurrent(fn), func(err error) {
+	size := 0
+	measured := func(t *kv.Txn) error {
+		err := fn(t)
+		s.window.grow(t.Size() - size) // fn may run again
+		size = t.Size()
+		return err
+	}
+	s.submit(s.ctx, s.op.requireCurrent(measured), func(err error) {
 		if err != nil {
 			s.err.CompareAndSwap(nil, &err)
 		} else if s.err.Load() == nil {
 			then()
 		}
-		<-s.slots
+		s.window.leave(size)
 	})
 	return s.loadErr()
 }
@@ -310,15 +312,8 @@ func (s *recordPipeline) loadErr() error {
 
 // wait waits until all records are committed.
 func (s *recordPipeline) wait() error {
-	for range maxInFlight {
-		select {
-		case s.slots <- struct{}{}:
-		case <-s.ctx.Done():
-			return errors.Join(s.loadErr(), context.Cause(s.ctx))
-		}
-	}
-	for range maxInFlight {
-		<-s.slots
+	if err := s.window.drain(s.ctx); err != nil {
+		return errors.Join(s.loadErr(), err)
 	}
 	return s.loadErr()
 }

@@ -79,6 +79,9 @@ func (p *Process) Run(ctx context.Context, c *config.Config, load func() (*confi
 	return d.run(ctx)
 }
 
+// Memory returns the budget of the process, or nil if its memory is unknown.
+func (p *Process) Memory() *membudget.Budget { return p.memory }
+
 // Logger returns [Options.Logger].
 func (p *Process) Logger() *slog.Logger { return p.o.Logger }
 

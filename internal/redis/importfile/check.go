@@ -74,7 +74,7 @@ type checker struct {
 }
 
 func newChecker(nowMs int64) (*checker, error) {
-	trial, err := openState(vfs.NewMem(), "state")
+	trial, err := openState(vfs.NewMem(), "state", nil)
 	empty := Summary{Databases: map[int]int64{}, Types: map[string]int64{}, Rejected: []Rejection{}}
 	return &checker{Summary: empty, trial: trial, nowMs: nowMs}, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/membudget"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
 )
@@ -26,6 +27,8 @@ type Options struct {
 	OnTruncated func(bytes int64)
 	// Progress wraps the reader of each pass over a file. size is 0 if it is unknown. Required.
 	Progress func(r io.Reader, size int64, verb string) io.Reader
+	// Memory is charged with the caches of the temporary state, which shrink to fit. It may be nil.
+	Memory *membudget.Budget
 }
 
 // Dataset is a checked source of an import.
@@ -187,7 +190,7 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 	}
 	err = d.replaceFiles(ctx, "dump.rdb", func(w io.Writer) (err error) {
 		dir := filepath.Join(d.temp, "state")
-		s, err := openState(vfs.Default, dir)
+		s, err := openState(vfs.Default, dir, d.o.Memory)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/commands/bitmap"
@@ -28,6 +29,9 @@ import (
 const (
 	frameBytes  = 1 << 20
 	scriptLimit = 10 * time.Second
+
+	maxCacheBytes    = 64 << 20
+	maxMemTableBytes = 16 << 20
 )
 
 // CommandTable returns the commands that an AOF may contain.
@@ -52,11 +56,13 @@ type state struct {
 	pendingBytes int
 }
 
-func openState(fs vfs.FS, dir string) (*state, error) {
+func openState(fs vfs.FS, dir string, memory *membudget.Budget) (*state, error) {
 	fatal := make(chan error, 1)
 	store, err := kv.Open(kv.Options{
-		FS: fs, Dir: dir, StallLimit: time.Minute,
-		OnFatal: func(err error) { fatal <- err },
+		FS: fs, Dir: dir, StallLimit: time.Minute, Memory: memory,
+		CacheBytes:    min(maxCacheBytes, memory.Total()/8),
+		MemTableBytes: min(maxMemTableBytes, memory.Total()/32),
+		OnFatal:       func(err error) { fatal <- err },
 	})
 	if err != nil {
 		return nil, err
