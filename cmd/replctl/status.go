@@ -292,6 +292,9 @@ func statusNotes(st admin.ClusterStatus) []string {
 		if len(n.PendingRestart) > 0 {
 			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
 		}
+		if message, remedy := n.ClientLimitWarning(); message != "" {
+			out = append(out, fmt.Sprintf("%s: %s; %s", n.Node, message, remedy))
+		}
 		if n.Diverged > 0 {
 			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural.Count(uint64(n.Diverged), "log range")))
 		}

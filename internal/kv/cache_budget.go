@@ -62,23 +62,28 @@ func (o *Options) metaCacheBytes() int64 {
 type cacheCharges struct {
 	account         *membudget.Account
 	offHeap, onHeap membudget.Charge
+	malloc          bool // see pebbleUsesMalloc
 }
 
 func newCacheCharges(o *Options) cacheCharges {
 	a := o.Memory.Open(nil)
 	c := cacheCharges{account: a, offHeap: a.NewCharge(membudget.ReadCaches), onHeap: a.NewCharge(membudget.BlockCaches)}
-	c.divide(o, 1)
+	c.malloc = pebbleUsesMalloc
+	c.divide(o, 1, 0)
 	return c
 }
 
-// divide charges the caches for a block cache of so many shares. It includes the MetaCache in every
-// role, so that a promotion takes nothing from the clients.
-func (c *cacheCharges) divide(o *Options, blockShares int64) {
-	reads := readCacheShares(blockShares) * o.cacheShare()
-	onHeap := int(o.CacheBytes - reads + 2*o.MemTableBytes)
-	c.onHeap.Set(min(onHeap, c.onHeap.Bytes())) // the shares that move must not count twice
-	c.offHeap.Set(int(reads + o.metaCacheBytes()))
-	c.onHeap.Set(onHeap)
+// divide charges the caches for so many block shares, and bytes of filters and indexes. It includes
+// the MetaCache in every role, so that a promotion takes nothing from the clients.
+func (c *cacheCharges) divide(o *Options, blockShares, metadata int64) {
+	all := o.CacheBytes + 2*o.MemTableBytes
+	onHeap := all - readCacheShares(blockShares)*o.cacheShare()
+	if c.malloc {
+		onHeap = min(onHeap, metadata) &^ (membudget.Unit - 1)
+	}
+	c.onHeap.Set(min(int(onHeap), c.onHeap.Bytes())) // the shares that move must not count twice
+	c.offHeap.Set(int(all - onHeap + o.metaCacheBytes()))
+	c.onHeap.Set(int(onHeap))
 }
 
 // warmState is the state of Store.Warm.
@@ -116,7 +121,7 @@ func (s *Store) divideCache(metadata int64) {
 	shares := s.o.blockSharesFor(metadata, s.blocks.shares)
 	if shares != s.blocks.shares {
 		s.readCache.Resize(readCacheShares(shares) * s.o.cacheShare())
-		s.warm.charges.divide(&s.o, shares)
 	}
+	s.warm.charges.divide(&s.o, shares, metadata)
 	s.blocks.resize(shares, metadata)
 }

@@ -13,10 +13,18 @@ func TestStoresChargeTheirCaches(t *testing.T) {
 	const each = (12 + 3 + 2) << 20
 	openTest(t, o)
 	s := openTest(t, o)
+	s.warm.charges.malloc = false
+	s.warm.charges.divide(&o, 1, 0)
 	before := heap
-	s.warm.charges.divide(&o, maxBlockShares)
+	s.warm.charges.divide(&o, maxBlockShares, 0)
 	if got := budget.Usage().Caches; got != 2*each || heap != before+8<<20 {
 		t.Errorf("caches of %d bytes; a larger block cache moved the heap limit by %d", got, heap-before)
+	}
+	before = heap
+	s.warm.charges.malloc = true
+	s.warm.charges.divide(&o, maxBlockShares, 1<<20)
+	if got := budget.Usage().Caches; got != 2*each || heap != before-11<<20 {
+		t.Errorf("caches of %d bytes; with cgo, the heap limit moved by %d", got, heap-before)
 	}
 	if err := s.Close(); err != nil || budget.Usage().Caches != each {
 		t.Errorf("after closing one: %v, %+v", err, budget.Usage())

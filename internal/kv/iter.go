@@ -44,7 +44,7 @@ func newBaseIter(r *stateReader, in layout.KeyspaceID, o RangeOptions, now int64
 		r.s.release()
 		return nil, err
 	}
-	b.large = largeValueReader{keysOnly: o.KeysOnly, scan: b.scan}
+	b.large = largeValueReader{keysOnly: o.KeysOnly, reader: r, scan: b.scan}
 	return b, nil
 }
 

@@ -125,7 +125,7 @@ func LargeStringLen(body []byte) (int, error) {
 
 // readLargeString assembles a large string for Get.
 func (t *Txn) readLargeString(e Entry) (Entry, bool, error) {
-	e, err := scanRows(t.ScanRows).joinChunks(e)
+	e, err := scanRows(t.ScanRows).joinChunks(&t.q.reader, e)
 	if err != nil {
 		return Entry{}, false, t.fail(err)
 	}
@@ -137,7 +137,7 @@ func (t *Txn) readLargeString(e Entry) (Entry, bool, error) {
 func (v *ReadView) readLargeString(key []byte) (Entry, bool, error) {
 	e, ok, err := v.Lookup(key)
 	if ok && e.Type == TypeLargeString {
-		e, err = scanRows(v.ScanRows).joinChunks(e)
+		e, err = scanRows(v.ScanRows).joinChunks(&v.stateReader, e)
 	}
 	if v.snap != nil || !v.conflict {
 		return e, ok && err == nil, err
@@ -153,6 +153,7 @@ func (v *ReadView) readLargeString(key []byte) (Entry, bool, error) {
 // largeValueReader converts the large strings that an iterator finds to ordinary string entries.
 type largeValueReader struct {
 	keysOnly bool
+	reader   *stateReader
 	scan     scanRows // if nil, entries are not converted
 }
 
@@ -164,7 +165,7 @@ func (l *largeValueReader) resolve(e *Entry) (err error) {
 		e.Type, e.Value = TypeString, nil
 		return nil
 	}
-	*e, err = l.scan.joinChunks(*e)
+	*e, err = l.scan.joinChunks(l.reader, *e)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -49,6 +50,9 @@ func (r *stateReader) lookup(row []byte, buf *[]byte, part lookupPart) (Entry, b
 		return Entry{}, false, errors.Join(fmt.Errorf("read key %q: %w", row[1:], err), found.close())
 	}
 	if part == withValue && found.closer != nil {
+		if err := r.reserveValue(len(e.Value), rowCopies); err != nil {
+			return Entry{}, false, cmp.Or(found.close(), err)
+		}
 		*buf = largevalue.Append((*buf)[:0], e.Value)
 		e.Value = *buf
 	}
@@ -61,10 +65,13 @@ func (r *stateReader) lookup(row []byte, buf *[]byte, part lookupPart) (Entry, b
 // readRow returns the value of a row other than a meta row, in the memory of buf.
 func (r *stateReader) readRow(row, buf []byte) (value []byte, ok bool, err error) {
 	found, err := r.read(row, &buf, withValue)
-	switch {
-	case !found.present:
+	if !found.present {
 		return buf[:0], false, err
-	case found.closer != nil:
+	}
+	if err := r.reserveValue(len(found.value), rowCopies); err != nil {
+		return buf[:0], false, cmp.Or(found.close(), err)
+	}
+	if found.closer != nil {
 		buf = append(buf[:0], found.value...)
 	}
 	return buf, true, found.close()

@@ -139,6 +139,10 @@ func (s *pebbleSource) next() bool {
 	ok := s.step()
 	if ok {
 		s.value, s.err = s.it.ValueAndErr()
+		if err := s.r.reserveValue(len(s.value), rowCopies); err != nil {
+			s.err = err
+			return false
+		}
 	} else {
 		s.err = s.it.Error()
 	}

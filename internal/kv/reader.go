@@ -29,6 +29,8 @@ type stateReader struct {
 	nonblocking  bool
 	readTables   bool  // see ReadTables
 	miss         *Miss // what nonblocking reads could not read; nil if they all succeeded
+
+	reserve func(bytes int) error // see LimitReads
 }
 
 // pointReader is the point read of Pebble and of stateReader.

@@ -167,9 +167,12 @@ func (p *pieceIterator) Err() error { return cmp.Or(p.rows.err, p.err) }
 // Close implements Iterator. It also returns Err.
 func (p *pieceIterator) Close() error { return cmp.Or(p.rows.Close(), p.err) }
 
-// joinChunks returns the large string e as an ordinary string entry.
-func (scan scanRows) joinChunks(e Entry) (Entry, error) {
+// joinChunks returns the large string e as an ordinary string entry, within the limit of r.
+func (scan scanRows) joinChunks(r *stateReader, e Entry) (Entry, error) {
 	s, err := OpenString(nil, e)
+	if err == nil {
+		err = r.reserveValue(s.Len(), 1)
+	}
 	if err != nil {
 		return Entry{}, err
 	}

@@ -16,7 +16,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	m := &mergeIter{cmp: bytes.Compare, now: now, cost: t.cost, large: largeValueReader{keysOnly: o.KeysOnly, scan: t.ScanRows}}
+	m := &mergeIter{cmp: bytes.Compare, now: now, cost: t.cost, large: largeValueReader{keysOnly: o.KeysOnly, reader: &t.q.reader, scan: t.ScanRows}}
 	if o.Reverse {
 		m.cmp = func(a, b []byte) int { return bytes.Compare(b, a) }
 	}

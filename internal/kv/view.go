@@ -184,6 +184,7 @@ func (v *ReadView) Close() error {
 		return nil
 	}
 	v.open, v.nonblocking, v.readTables, v.miss = false, false, false, nil
+	v.reserve = nil
 	var err error
 	if v.snap != nil {
 		err = v.snap.Close()

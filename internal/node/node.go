@@ -178,10 +178,18 @@ func (n *Node) clientLoad() (clients int, load admin.NodeLoad) {
 		return 0, load // the node is still being opened
 	}
 	s := n.server.Stats()
+	limit, byMemory := n.server.ClientLimit()
 	return s.Clients, admin.NodeLoad{
 		Commands: s.Commands, Errors: s.Errors, KeyHits: s.KeyspaceHits, KeyMisses: s.KeyspaceMisses,
 		RefusedWrites: n.server.RefusedWrites().Recent(time.Now()),
+		ClientLimit:   admin.ClientLimit{Max: limit, ByMemory: byMemory},
 	}
+}
+
+// MaxClients returns the number of clients at which the node refuses further ones.
+func (n *Node) MaxClients() int64 {
+	limit, _ := n.server.ClientLimit()
+	return limit
 }
 
 // peerChanged is called for each session that comes up or goes away.

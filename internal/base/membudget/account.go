@@ -7,6 +7,7 @@ type Account struct {
 	b        *Budget
 	consumer Consumer
 	pushed   atomic.Int64
+	ahead    atomic.Bool
 	evicted  atomic.Bool
 
 	// Guarded by Budget.mu.
@@ -50,6 +51,14 @@ func (a *Account) SetPushed(n int) {
 	}
 }
 
+// SetAhead records whether the output has replies that were queued while the client seemed to read
+// nothing.
+func (a *Account) SetAhead(ahead bool) {
+	if a != nil {
+		a.ahead.Store(ahead)
+	}
+}
+
 // Close returns all charges of the account. Later changes of them have no effect.
 func (a *Account) Close() {
 	if a == nil {
@@ -71,19 +80,35 @@ func (a *Account) Close() {
 // buffers returns the bytes that an eviction would free.
 func (a *Account) buffers() int64 { return a.parts[Input] + a.parts[Output] }
 
-// IsMinor reports whether another account holds more than sixteen times as much input and output.
-func (a *Account) IsMinor() bool {
+// MayRunAhead reports whether more replies may be queued for a client that has unread ones, and may
+// read only after it has sent everything. Scarce memory goes only to a minor account, or to one
+// that has stalled and can therefore be evicted.
+func (a *Account) MayRunAhead() bool {
 	if a == nil {
+		return true
+	}
+	b := a.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.mu.used <= b.markLocked(scarceMark):
+		return true
+	case b.mu.used > b.markLocked(evictionMark):
 		return false
 	}
-	a.b.mu.Lock()
-	defer a.b.mu.Unlock()
+	// One tick early, so that the client can finish sending before it is evicted.
+	return b.mu.stalls[a] >= maxStall-tickInterval || a.isMinorLocked()
+}
+
+// isMinorLocked reports whether the account has too little input and output to be evicted, or
+// another has more than sixteen times as much.
+func (a *Account) isMinorLocked() bool {
 	for other := range a.b.mu.large {
 		if other.buffers() > 16*a.buffers() {
 			return true
 		}
 	}
-	return false
+	return a.buffers() < minEvicted
 }
 
 // Unit is the size in bytes to which charges are rounded down.

@@ -17,8 +17,9 @@ const (
 	Connections             // what a connection takes even while it is idle
 	Input                   // requests and queued transactions
 	Output                  // replies and push messages
-	Records                 // writes that are not applied yet
+	Records                 // writes that are not applied yet, and values that commands copy
 	Scripts
+	Retained // see [Quota]
 	partCount
 )
 
@@ -37,6 +38,7 @@ type Options struct {
 type Budget struct {
 	o       Options
 	pressed atomic.Bool // written only when it changes
+	pools   [quotaKindCount]quotaPool
 
 	mu struct {
 		sync.Mutex
@@ -50,6 +52,7 @@ type Budget struct {
 		waiters []*waiter     // oldest first
 		ticking bool          // a call of tick is due
 		still   time.Duration // see [snapshot]
+		stalls  stalls        // as of the last tick
 
 		forwarding int // see [Budget.AddForwarding]
 
@@ -89,30 +92,15 @@ func (b *Budget) Total() int64 {
 // enough for every command.
 func (b *Budget) Pressed() bool { return b != nil && b.pressed.Load() }
 
-// Scarce reports whether more than three quarters of the working memory are used.
-func (b *Budget) Scarce() bool { return b.above(scarceMark) }
-
-// Exceeded reports whether more than the working memory is used, so that accounts are evicted.
-func (b *Budget) Exceeded() bool { return b.above(evictionMark) }
-
-func (b *Budget) above(mark int64) bool {
-	if !b.Pressed() {
-		return false
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.used > b.markLocked(mark)
-}
-
-// AdmitsConnection reports whether the connections themselves leave a quarter of the working
-// memory.
-func (b *Budget) AdmitsConnection() bool {
+// SpareConnections returns how many more connections of the given bytes may open before the
+// connections themselves take three quarters of the working memory.
+func (b *Budget) SpareConnections(bytes int64) int64 {
 	if b == nil {
-		return true
+		return math.MaxUint32
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.parts[Connections] < b.workingLocked()/4*3
+	return max(b.workingLocked()/4*3-b.mu.parts[Connections], 0) / bytes
 }
 
 // AddForwarding changes the number of large requests that wait for another node by delta. See

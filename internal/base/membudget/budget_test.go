@@ -215,3 +215,26 @@ func TestForwardedRequestsLeaveRoomForAnswers(t *testing.T) {
 		t.Errorf("the request was not granted: %+v", b.Usage())
 	}
 }
+
+// slowConsumer reads all the time.
+type slowConsumer struct{ stalledConsumer }
+
+func (slowConsumer) Stalled() bool { return false }
+
+// R29: backpressure and eviction agree on who has stalled.
+func TestOnlyStalledAccountRunsAheadWhenMemoryIsScarce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSmall()
+		stalled := hold(b, Output, 25*mib).Account()
+		defer stalled.Close()
+		slow := b.Open(slowConsumer{}).NewCharge(Output)
+		defer slow.Set(0)
+		slow.Set(25 * mib)
+		for _, want := range []bool{false, true, true} {
+			if stalled.MayRunAhead() != want || slow.Account().MayRunAhead() {
+				t.Errorf("want %t for the stalled account, and false for the slow one", want)
+			}
+			time.Sleep(maxStall + tickInterval/2)
+		}
+	})
+}

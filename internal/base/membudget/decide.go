@@ -60,6 +60,7 @@ type holder struct {
 	account *Account
 	held    int64         // input and output
 	pushed  int64         // see [Account.SetPushed]
+	ahead   bool          // see [Account.SetAhead]
 	stalled time.Duration // not counting the time in which its request has waited
 }
 
@@ -98,7 +99,8 @@ type decision struct {
 //   - If the waiters could not proceed even after all others had freed their memory, one of them is
 //     granted or refused now.
 //   - No claim waits for longer than maxWait.
-//   - A client that reads, or whose request waits, is evicted only for a backlog of push messages.
+//   - A client that reads, or whose request waits, is evicted only for a backlog of push messages,
+//     or if its long pipeline would otherwise get a smaller client refused.
 func decide(s snapshot) decision {
 	verdicts := make([]verdict, len(s.waiters))
 	for _, first := range []bool{true, false} {
@@ -246,13 +248,13 @@ func (s *snapshot) unblock(verdicts []verdict) {
 // within the working memory, or to serve a waiter whose patience has ended.
 //
 // An eviction loses replies, which may have the only copy of a popped element. A consumer that has
-// not stalled is therefore left to backpressure. The exception is a backlog of push messages, which
-// nothing else keeps from growing.
+// not stalled is therefore left to backpressure. The exceptions are a backlog of push messages,
+// which nothing else keeps from growing, and [snapshot.starvesWaiter].
 func (s *snapshot) chooseVictims(verdicts []verdict) []holder {
 	var victims []holder
 	for _, h := range s.holders {
 		flooded := h.pushed > h.held/4 // buffers are larger than their contents
-		if flooded || h.stalled >= maxStall {
+		if flooded || h.stalled >= maxStall || s.starvesWaiter(h, verdicts) {
 			victims = append(victims, h)
 		}
 	}
@@ -274,4 +276,19 @@ func (s *snapshot) chooseVictims(verdicts []verdict) []holder {
 		used -= victims[n].held
 	}
 	return victims[:n]
+}
+
+// starvesWaiter reports whether h has taken much memory ahead of backpressure, and returns it too
+// slowly for a smaller client whose wait is about to fail.
+func (s *snapshot) starvesWaiter(h holder, verdicts []verdict) bool {
+	if !h.ahead || h.held < s.working/8 {
+		return false
+	}
+	for i, c := range s.waiters {
+		starves := verdicts[i] == wait && c.waited >= 2*patience && !s.fits(c.more, grantMark)
+		if starves && c.held+c.more < h.held {
+			return true
+		}
+	}
+	return false
 }

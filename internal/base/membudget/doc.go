@@ -2,7 +2,7 @@
 //
 //	┌─────────┬─────────────────────┬──────────────────────────────────────────────┐
 //	│ reserve │ caches of all groups│ working memory: connections, input, output,  │
-//	│         │ with their memtables│ records and scripts                          │
+//	│         │ with their memtables│ records, scripts and quotas                  │
 //	└─────────┴─────────────────────┴──────────────────────────────────────────────┘
 //
 // The package allocates nothing. Each consumer, such as a connection, opens an [Account], and keeps
@@ -17,7 +17,8 @@
 //     suffice, one of them is refused at once.
 //   - If memory that could not be refused exceeds the whole, or a waiter has waited for five
 //     seconds, the largest accounts that have stalled are evicted. A waiter that would itself be
-//     the largest evicts nobody. Each wait ends after fifteen seconds.
+//     the largest evicts nobody. After ten seconds, so is a larger account that reads but has run
+//     ahead of backpressure. Each wait ends after fifteen seconds.
 //
 // At any level, a request waits if the other input leaves no room for its [Need.Later], or for
 // answers (see [Need.Forwarded]). One pure function, decide, makes these decisions.

@@ -5,13 +5,14 @@ type Usage struct {
 	Total   int64 `json:"total"`
 	Reserve int64 `json:"reserve"`
 	Caches  int64 `json:"caches"`  // when they are full, with the memtables
-	Working int64 `json:"working"` // what the next five may take together
+	Working int64 `json:"working"` // what the next six may take together
 
 	Connections int64 `json:"connections"`
 	Input       int64 `json:"input"`
 	Output      int64 `json:"output"`
 	Records     int64 `json:"records"`
 	Scripts     int64 `json:"scripts"`
+	Retained    int64 `json:"retained,omitzero"`
 
 	Waiting   int    `json:"waiting"` // consumers that wait now
 	Waits     uint64 `json:"waits"`
@@ -30,12 +31,15 @@ func (b *Budget) Usage() Usage {
 	return Usage{
 		Total: b.o.Total, Reserve: Reserve(b.o.Total), Caches: b.cachesLocked(), Working: b.workingLocked(),
 		Connections: p[Connections], Input: p[Input], Output: p[Output], Records: p[Records], Scripts: p[Scripts],
-		Waiting: len(b.mu.waiters), Waits: b.mu.waits, Refusals: b.mu.refusals, Evictions: b.mu.evictions,
+		Retained: p[Retained],
+		Waiting:  len(b.mu.waiters), Waits: b.mu.waits, Refusals: b.mu.refusals, Evictions: b.mu.evictions,
 	}
 }
 
 // Used returns the working memory that is charged.
-func (u Usage) Used() int64 { return u.Connections + u.Input + u.Output + u.Records + u.Scripts }
+func (u Usage) Used() int64 {
+	return u.Connections + u.Input + u.Output + u.Records + u.Scripts + u.Retained
+}
 
 // Share is one part of a [Usage].
 type Share struct {
@@ -48,5 +52,6 @@ func (u Usage) Shares() []Share {
 	return []Share{
 		{"reserve", u.Reserve}, {"caches", u.Caches}, {"connections", u.Connections},
 		{"input", u.Input}, {"output", u.Output}, {"records", u.Records}, {"scripts", u.Scripts},
+		{"retained", u.Retained},
 	}
 }

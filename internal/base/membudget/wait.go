@@ -129,7 +129,10 @@ func (b *Budget) decideLocked(stalled stalls) {
 	}
 	if mayEvict {
 		for a := range b.mu.large {
-			s.holders = append(s.holders, holder{account: a, held: a.buffers(), pushed: a.pushed.Load(), stalled: stalled[a]})
+			s.holders = append(s.holders, holder{
+				account: a, held: a.buffers(), stalled: stalled[a],
+				pushed: a.pushed.Load(), ahead: a.ahead.Load(),
+			})
 		}
 	}
 	d := decide(s)
@@ -190,13 +193,13 @@ func (b *Budget) needsTicksLocked() bool {
 func (b *Budget) startTicksLocked() {
 	if !b.mu.ticking && b.needsTicksLocked() {
 		b.mu.ticking = true
-		time.AfterFunc(tickInterval, func() { b.tick(nil) })
+		time.AfterFunc(tickInterval, b.tick)
 	}
 }
 
 // tick runs once in each tickInterval while memory is short.
-func (b *Budget) tick(before stalls) {
-	s := b.measureStalls(before)
+func (b *Budget) tick() {
+	s := b.measureStalls()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.still += tickInterval
@@ -208,19 +211,22 @@ func (b *Budget) tick(before stalls) {
 	}
 	b.decideLocked(s)
 	b.mu.ticking = b.needsTicksLocked()
+	b.mu.stalls = nil
 	if b.mu.ticking {
-		time.AfterFunc(tickInterval, func() { b.tick(s) })
+		b.mu.stalls = s
+		time.AfterFunc(tickInterval, b.tick)
 	}
 }
 
-// stalls says for how long accounts have stalled. It is used only right after it was measured,
+// stalls says for how long accounts have stalled. It evicts only right after it was measured,
 // because a consumer may resume at any time.
 type stalls map[*Account]time.Duration
 
 // measureStalls asks the large accounts whether they have stalled during the last tick. It does so
 // without the lock, which consumers take while they hold their own.
-func (b *Budget) measureStalls(before stalls) stalls {
+func (b *Budget) measureStalls() stalls {
 	b.mu.Lock()
+	before := b.mu.stalls
 	large := slices.Collect(maps.Keys(b.mu.large))
 	b.mu.Unlock()
 	now := stalls{}

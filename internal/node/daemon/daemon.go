@@ -101,6 +101,7 @@ func (d *daemon) open() (err error) {
 	}
 	d.budgetFileDescriptors(&o)
 	o.Memory = d.process.memory
+	o.Client.TLS = d.clientTLS != nil
 	if d.siblings != nil {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
@@ -111,6 +112,9 @@ func (d *daemon) open() (err error) {
 	}
 	d.member, d.data, err = openNode(d.config, o)
 	d.node = d.member
+	if err == nil && d.data != nil {
+		logMemoryBudget(d.logger, d.config, o.Memory, d.data.MaxClients())
+	}
 	return err
 }
 

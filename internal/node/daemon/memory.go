@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"log/slog"
 	"runtime"
 	"runtime/debug"
 
+	"repld/internal/base/bytesize"
 	"repld/internal/base/membudget"
 	"repld/internal/operate/config"
 )
@@ -21,4 +23,20 @@ func newMemoryBudget(o Options, c *config.Config) *membudget.Budget {
 func freeMemory() {
 	runtime.GC() // a sync.Pool keeps its contents for one collection
 	debug.FreeOSMemory()
+}
+
+// logMemoryBudget logs the budget of the process, with what the caches of the open groups leave.
+func logMemoryBudget(to *slog.Logger, c *config.Config, b *membudget.Budget, maxClients int64) {
+	u := b.Usage()
+	if u.Total == 0 {
+		to.Warn("the memory is unknown, so nothing limits its use; set limits.memory")
+		return
+	}
+	source := "limits.memory"
+	if c.Limits.Memory == 0 {
+		source = "container or machine"
+	}
+	to.Info("memory budget", "total", bytesize.Format(u.Total), "from", source,
+		"caches", bytesize.Format(u.Caches), "working", bytesize.Format(u.Working),
+		"max_clients", maxClients)
 }

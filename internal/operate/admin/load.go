@@ -26,6 +26,8 @@ type NodeLoad struct {
 	// RefusedWrites lists the limits that have refused or undone a write in the last 24 hours. They
 	// are no alarms, and CONFIG RESETSTAT keeps them.
 	RefusedWrites []writelimit.Refusals `json:"refused_writes,omitempty"`
+	// ClientLimit is zero up to release 0.5.0.
+	ClientLimit ClientLimit `json:"client_limit,omitzero"`
 }
 
 // LoadPoint is the load of a group at one time.

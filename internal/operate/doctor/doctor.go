@@ -41,6 +41,8 @@ func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e.checkService()
 	e.checkBackups()
 	e.checkStandbyLeases()
+	e.checkMemoryBudgets()
+	e.checkClientLimits()
 	for _, n := range st.Nodes {
 		if len(n.PendingRestart) > 0 {
 			e.addFinding(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))

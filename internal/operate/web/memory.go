@@ -21,7 +21,8 @@ type Memory struct {
 func describeMemory(u membudget.Usage) Memory {
 	m := Memory{
 		Level: OK, Budget: sizeOrNoValue(u.Total), Caches: sizeOrNoValue(u.Caches),
-		Clients: sizeOrNoValue(u.Connections + u.Input + u.Output), Records: sizeOrNoValue(u.Records), Scripts: sizeOrNoValue(u.Scripts),
+		Clients: sizeOrNoValue(u.Connections + u.Input + u.Output + u.Retained),
+		Records: sizeOrNoValue(u.Records), Scripts: sizeOrNoValue(u.Scripts),
 	}
 	m.Percent = int(100 * u.Used() / max(u.Working, 1))
 	m.Working = fmt.Sprintf("%d%% of %s", m.Percent, sizeOrNoValue(u.Working))

@@ -96,6 +96,8 @@ type View interface {
 	// called. That returns what they could not read, or nil.
 	BeginNonblocking()
 	EndNonblocking() *kv.Miss
+	// LimitReads makes the reads of large values ask for their memory; see kv.ReadView.
+	LimitReads(reserve func(bytes int) error)
 	// ReadTables estimates whether the reads since its last call have missed the block cache.
 	ReadTables() bool
 	// Close releases the view.

@@ -17,8 +17,9 @@ func (c *Call) NewBudget() CopyBudget { return CopyBudget{call: c, limit: max(c.
 
 const (
 	minBudget         = 64 << 20
-	collectedRowBytes = 96 // of an element in a map, and then in a sorted slice
-	copyOverhead      = 24 // a slice header: empty values take memory too
+	collectedRowBytes = 96       // of an element in a map, and then in a sorted slice
+	copyOverhead      = 24       // a slice header: empty values take memory too
+	smallCopies       = 16 << 10 // up to which a command does not ask for memory
 )
 
 // Take accounts for a copy of value. Its error aborts the command.
@@ -28,14 +29,33 @@ func (b *CopyBudget) Take(value []byte) error {
 			resp.Errorf("ERR", "this command would copy more than %d bytes into memory: "+
 				"name fewer keys or elements, or raise client.output_limit. Nothing was done", b.limit))
 	}
-	return b.call.reserve(b.used)
+	return b.call.Reserve(len(value) + copyOverhead)
 }
 
-// reserve asks for n bytes in which the command prepares its reply. A refusal also makes the reply
-// overflow, so it fails the command even if the caller drops the error.
-func (c *Call) reserve(n int) error {
-	if !c.W.Reserve(n) {
-		return c.OutputLimitError()
+// Reserve asks for n more bytes, before the command allocates them for something other than its
+// reply or record (R29). A refusal also makes the reply overflow, so it fails the command even if
+// the caller drops the error.
+func (c *Call) Reserve(n int) error {
+	c.copied += n
+	return c.reserveTotal(c.copied)
+}
+
+// MayKeep is [Call.Reserve] for a copy of an element in a slice or map. If it returns false, the
+// command has failed, and a callback may just stop.
+func (c *Call) MayKeep(element []byte) bool {
+	return c.Reserve(len(element)+collectedRowBytes) == nil
+}
+
+// ReleaseCopies ends the reservations of a command, so that the next one can use the same memory.
+func (c *Call) ReleaseCopies() { c.copied = 0 }
+
+func (c *Call) reserveTotal(n int) error {
+	if n <= smallCopies || c.ReserveMemory == nil {
+		return nil
 	}
-	return nil
+	err := c.ReserveMemory(n)
+	if err != nil {
+		c.W.SetOverflow()
+	}
+	return err
 }

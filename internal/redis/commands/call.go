@@ -42,6 +42,9 @@ type Call struct {
 	ScriptTime ScriptTime
 	Shared     *Shared
 	Host       Host
+	// ReserveMemory is asked for all of the command's copies; see [Call.Reserve]. It may be nil.
+	ReserveMemory func(bytes int) error
+	copied        int
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash

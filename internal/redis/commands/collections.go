@@ -171,7 +171,7 @@ func (c *Call) ScanCollection(o Collection, typ kv.Type, scan func(ScanOptions) 
 // call it while they collect the result. A command that only replies with it needs less memory.
 func (c *Call) ReserveRows(n int) error {
 	if !c.Cmd.Has(Write) {
-		return c.reserve(n * collectedRowBytes)
+		return c.reserveTotal(n * collectedRowBytes)
 	}
 	return c.Txn.ReserveRows(n)
 }

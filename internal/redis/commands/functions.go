@@ -313,6 +313,10 @@ func cmdFunctionKill(c *Call) error {
 func cmdFunctionDump(c *Call) error {
 	var sources [][]byte
 	if err := c.View.EachLibrary(func(_, source []byte) error {
+		// One copy is collected, and one encoded.
+		if err := c.Reserve(2 * len(source)); err != nil {
+			return err
+		}
 		sources = append(sources, append([]byte(nil), source...))
 		return nil
 	}); err != nil {

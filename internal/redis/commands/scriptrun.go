@@ -52,6 +52,7 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	r.inner.Cmd, r.inner.Args = cmd, args
 	r.inner.Counts.addCalls(cmd, 1)
 	err := cmd.Do(r.inner)
+	r.inner.ReleaseCopies()
 	if t := r.inner.Txn; t != nil {
 		err = cmp.Or(t.Missed(), err)
 	}
@@ -139,6 +140,7 @@ func (c *Call) enterScript(outer *Call) {
 	}
 	c.W.SetProto(2)
 	c.W.SetGate(outer.W.Gate())
+	c.ReserveMemory = outer.ReserveMemory
 	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
 	c.InExec, c.Script, c.MultiRow, c.RandState, c.Replay = true, true, false, outer.RandState, outer.Replay
 }
@@ -148,6 +150,7 @@ func (c *Call) leaveScript() {
 	c.W.Truncate(0) // clears the overflow state
 	c.W.Reset(retainedReplyBytes)
 	c.W.SetGate(nil)
+	c.ReserveMemory = nil
 	c.Args, c.View, c.Txn, c.Host, c.Scratch = nil, nil, nil, nil, nil
 }
 

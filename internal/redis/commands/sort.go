@@ -95,6 +95,9 @@ func (c *Call) loadSortItems(o *sortArgs) (list []sortItem, err error) {
 	}
 	c.MultiRow = c.MultiRow || e.Rows != 0
 	add := func(element []byte) bool {
+		if !c.MayKeep(element) {
+			return false
+		}
 		list = append(list, sortItem{element: bytes.Clone(element)})
 		return true
 	}
@@ -225,7 +228,7 @@ func cmdSort(c *Call) error {
 		return err
 	}
 	list, err := c.loadSortItems(&o)
-	if err != nil {
+	if err != nil || c.W.Overflow() {
 		return err
 	}
 	if !o.noSort {

@@ -5,6 +5,8 @@ import (
 	"net"
 
 	"golang.org/x/sys/unix"
+
+	"repld/internal/base/sockio"
 )
 
 // A client may send commands and close without reading the replies. A failed write therefore does
@@ -43,3 +45,6 @@ func (t queueTarget) Write(b []byte) (int, error) {
 	}
 	return len(b), nil
 }
+
+// Queues implements outbox.Conn.
+func (t queueTarget) Queues() sockio.Queues { return t.c.presence.Queues() }

@@ -1,7 +1,7 @@
 package outbox
 
 import (
-	"net"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,6 +9,7 @@ import (
 	"repld/internal/base/chunkpool"
 	"repld/internal/base/largevalue"
 	"repld/internal/base/membudget"
+	"repld/internal/base/sockio"
 	"repld/internal/redis/commands"
 )
 
@@ -19,9 +20,9 @@ import (
 // A client that reads slowly gets backpressure. Replies accumulate, up to the output limit, only
 // for a client that keeps sending and reads nothing. A client that neither reads nor sends for
 // WriteTimeout is disconnected. While the memory budget is under pressure, backpressure begins with
-// the first unsent chunk.
+// the first unsent chunk, and [membudget.Account.MayRunAhead] decides when it ends.
 type Queue struct {
-	conn       net.Conn
+	conn       Conn
 	account    *membudget.Account
 	limit      int           // MaxOutputBytes
 	timeout    time.Duration // WriteTimeout
@@ -36,14 +37,22 @@ type Queue struct {
 		queue   []chunk
 		memory  int              // capacity of the chunks, including the one being sent
 		charge  membudget.Charge // for that memory
-		stalled bool             // nothing was sent for stallInterval
+		quiet   bool             // the client has read nothing for quietInterval
 		bytes   int              // total unsent bytes
 		ahead   int              // unsent bytes above which requests must wait
 		sending bool
 		failed  bool
 		watch   *time.Timer
-		since   time.Time // when something was last sent
+		since   time.Time     // when the client was last seen to read
+		socket  sockio.Queues // at the last check
 	}
+}
+
+// Conn is the connection of a [Queue].
+type Conn interface {
+	io.WriteCloser
+	// Queues returns what the kernel holds for the connection.
+	Queues() sockio.Queues
 }
 
 // chunk is a buffer whose bytes from an offset on are to be sent.
@@ -57,15 +66,14 @@ const (
 	// Bytes that any client may leave unread without backpressure.
 	initialBufferLimit = 16 << 20
 	// The buffer limit doubles after this long without progress.
-	stallInterval   = 250 * time.Millisecond
+	quietInterval   = 250 * time.Millisecond
 	NoCopyThreshold = 64 << 10 // replies of at least this length are not copied
-	// maxScarceWait is how long scarce memory stops a client that reads nothing. Waiting longer
-	// could be a deadlock, so its replies then either fit or make the budget evict a client.
-	maxScarceWait = 5 * time.Second
+	// checksPerTimeout is how often the socket is observed before a client is disconnected.
+	checksPerTimeout = 4
 )
 
 // New returns an empty queue that charges its memory to account, which may be nil.
-func New(conn net.Conn, account *membudget.Account, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
+func New(conn Conn, account *membudget.Account, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
 	u := &Queue{conn: conn, limit: limit, timeout: timeout, onSent: sent, onDrop: late, progressed: make(chan struct{}, 1)}
 	u.account = account
 	u.mu.charge = account.NewCharge(membudget.Output)
@@ -131,13 +139,16 @@ func (u *Queue) chargeLocked(n int) {
 
 func (u *Queue) appendLocked(c chunk) {
 	u.mu.queue = append(u.mu.queue, c)
+	if u.mu.quiet {
+		u.account.SetAhead(true)
+	}
 	u.chargeLocked(cap(c.buf))
 	if !u.mu.sending && !u.mu.failed {
 		u.mu.sending, u.mu.since = true, time.Now()
 		if u.mu.watch == nil {
-			u.mu.watch = time.AfterFunc(u.timeout, u.closeIfOverdue)
+			u.mu.watch = time.AfterFunc(u.timeout/checksPerTimeout, u.closeIfOverdue)
 		} else {
-			u.mu.watch.Reset(u.timeout)
+			u.mu.watch.Reset(u.timeout / checksPerTimeout)
 		}
 		u.sender.Go(u.sendLoop)
 	}
@@ -171,6 +182,7 @@ func (u *Queue) sendLoop() {
 		if len(u.mu.queue) == 0 || u.mu.failed {
 			u.mu.sending = false
 			u.mu.queue = nil
+			u.account.SetAhead(false)
 			u.chargeLocked(-u.mu.memory)
 			u.mu.watch.Stop()
 			u.mu.Unlock()
@@ -204,15 +216,30 @@ func (u *Queue) recordSent(n int, err error) {
 	u.onSent(n)
 	u.mu.Lock()
 	u.mu.bytes -= n
-	u.mu.since = time.Now()
-	u.mu.stalled = false
-	u.mu.ahead = min(initialBufferLimit, u.limit)
+	u.recordReadLocked()
 	u.mu.failed = u.mu.failed || err != nil
 	u.mu.Unlock()
 	if err != nil {
 		_ = u.conn.Close() // wakes the reader
 	}
 	u.signal()
+}
+
+func (u *Queue) recordReadLocked() {
+	u.mu.since = time.Now()
+	u.mu.quiet = false
+	u.mu.ahead = min(initialBufferLimit, u.limit)
+}
+
+// observeSocketLocked reports whether the socket has drained since the last call.
+func (u *Queue) observeSocketLocked() bool {
+	before := u.mu.socket
+	u.mu.socket = u.conn.Queues()
+	read := u.mu.socket.DrainedSince(before)
+	if read {
+		u.recordReadLocked()
+	}
+	return read
 }
 
 func (u *Queue) signal() {
@@ -235,12 +262,13 @@ func (u *Queue) isOverdue() bool {
 	if !u.mu.sending || u.mu.failed {
 		return false
 	}
+	u.observeSocketLocked()
 	since := u.mu.since
 	if heard := time.Unix(0, u.LastInput.Load()); heard.After(since) {
 		since = heard
 	}
 	if left := u.timeout - time.Since(since); left > 0 {
-		u.mu.watch.Reset(left)
+		u.mu.watch.Reset(min(left, u.timeout/checksPerTimeout))
 		return false
 	}
 	u.mu.failed = true
@@ -258,13 +286,15 @@ func (u *Queue) WaitForCapacity(until time.Time) bool {
 		if ready || failed || !until.IsZero() && time.Now().After(until) {
 			return !failed
 		}
-		quiet := time.NewTimer(stallInterval)
+		quiet := time.NewTimer(quietInterval)
 		select {
 		case <-u.progressed:
 		case <-quiet.C:
 			u.mu.Lock()
-			u.mu.ahead = min(2*u.mu.ahead, u.limit)
-			u.mu.stalled = true
+			if !u.observeSocketLocked() {
+				u.mu.ahead = min(2*u.mu.ahead, u.limit)
+				u.mu.quiet = true
+			}
 			u.mu.Unlock()
 		}
 		quiet.Stop()
@@ -272,17 +302,13 @@ func (u *Queue) WaitForCapacity(until time.Time) bool {
 }
 
 func (u *Queue) hasCapacityLocked() bool {
-	budget := u.account.Budget()
 	switch {
 	case u.mu.bytes > u.mu.ahead:
 		return false
-	case u.mu.bytes <= minChunk || !budget.Pressed():
+	case u.mu.bytes <= minChunk || !u.account.Budget().Pressed():
 		return true
-	case !u.mu.stalled || budget.Exceeded():
-		return false
 	}
-	// The client may read only after it has sent everything.
-	return !budget.Scarce() || time.Since(u.mu.since) >= maxScarceWait || u.account.IsMinor()
+	return u.mu.quiet && u.account.MayRunAhead()
 }
 
 // WaitUntilSent is like [Queue.Drain], but other goroutines may push meanwhile. It returns false if

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"time"
+
+	"repld/internal/base/membudget"
 )
 
 // backlog holds the newest messages of one tenure of an active. It fills before any standby polls,
@@ -14,6 +16,7 @@ type backlog struct {
 	first    uint64 // sequence number of list[0]
 	list     []*Message
 	bytes    int
+	quota    membudget.Quota
 	lastPoll time.Time
 	arrived  chan struct{} // closed at the next message
 	readers  map[Link]reader
@@ -37,6 +40,15 @@ const (
 	messageOverhead = 128
 )
 
+// SetBudget charges the messages that are kept for standbys to b, and lowers their limits to fit
+// it. b may be nil.
+func (h *Hub) SetBudget(b *membudget.Budget) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.recent.quota.Set(0)
+	h.mu.recent.quota = b.NewQuota(membudget.MessageBacklog)
+}
+
 func (r *backlog) setTenure(tenure string) {
 	if r.process == "" {
 		r.process = rand.Text()
@@ -44,6 +56,7 @@ func (r *backlog) setTenure(tenure string) {
 	if r.tenure != tenure {
 		r.tenure, r.first, r.list, r.bytes = tenure, 0, nil, 0
 		clear(r.readers)
+		r.quota.Set(0)
 	}
 }
 
@@ -64,19 +77,23 @@ func (r *backlog) add(m *Message) {
 
 // trim drops the oldest messages until the backlog is within its limits.
 func (r *backlog) trim() {
-	limit := maxBacklogBytes
+	unfetched := min(maxUnfetchedBytes, r.quota.Limit())
+	limit := min(maxBacklogBytes, unfetched/4)
 	if time.Since(r.lastPoll) > backlogIdleAfter {
-		limit = idleBacklogBytes
+		limit = min(limit, idleBacklogBytes)
 	}
 	for len(r.list) > 1 && (r.bytes > limit || len(r.list) > maxBacklogMessages) {
-		if r.bytes <= maxUnfetchedBytes && r.isAwaited(r.first) {
-			return
+		if r.bytes <= unfetched && r.isAwaited(r.first) {
+			limit = unfetched
+			break
 		}
 		r.bytes -= r.list[0].backlogSize()
 		r.list[0] = nil
 		r.list = r.list[1:]
 		r.first++
 	}
+	// The newest message stays whatever its size, and must not keep other clients waiting.
+	r.quota.Set(min(r.bytes, limit))
 }
 
 // isAwaited reports whether a reader that still polls needs the given message next.

@@ -24,6 +24,8 @@ type reader struct {
 	valkey    bool          // the input is from Valkey, where type 22 has its own meaning
 	parts     func(*Object) // receives large values in parts; if nil, they are read whole
 	partStart int64         // file offset at which the current part starts
+
+	reserve func(bytes int) error // see [DecodeWithin]
 }
 
 func (r *reader) fail() {
@@ -148,6 +150,12 @@ func (r *reader) decompressLZF(b []byte, size uint64) []byte {
 		r.fail()
 		return nil
 	}
+	if r.reserve != nil && r.err == nil {
+		if r.err = r.reserve(int(size)); r.err != nil {
+			r.fail()
+			return nil
+		}
+	}
 	out := make([]byte, 0, size)
 	for len(b) > 0 {
 		control := int(b[0])
@@ -197,7 +205,11 @@ func (r *reader) rawStreamID() collection.StreamID {
 }
 
 // Decode decodes a DUMP payload from repld or Redis.
-func Decode(b []byte) (*Object, error) {
+func Decode(b []byte) (*Object, error) { return DecodeWithin(b, nil) }
+
+// DecodeWithin is like [Decode], but calls reserve, unless that is nil, with the size of each
+// string before it is decompressed. It returns an error of reserve.
+func DecodeWithin(b []byte, reserve func(bytes int) error) (*Object, error) {
 	if len(b) < footerLen+1 {
 		return nil, ErrChecksum
 	}
@@ -206,6 +218,7 @@ func Decode(b []byte) (*Object, error) {
 		return nil, ErrChecksum
 	}
 	r := &reader{b: b[:len(b)-footerLen], valkey: binary.LittleEndian.Uint16(foot) == versionValkey}
+	r.reserve = reserve
 	o := r.object(r.u8())
 	if len(r.b) > 0 {
 		r.fail()

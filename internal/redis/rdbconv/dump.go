@@ -47,7 +47,7 @@ func cmdDump(c *call) error {
 	}
 	c.MultiRow = c.MultiRow || e.Rows != 0
 	o, err := c.dumpValue(key, e)
-	if err != nil {
+	if err != nil || c.W.Overflow() {
 		return err
 	}
 	if o.Type == rdb.Hash && len(o.Items) == 0 { // all fields have expired
@@ -63,6 +63,9 @@ func (c *call) dumpValue(key []byte, e kv.Entry) (*rdb.Object, error) {
 	o := &rdb.Object{}
 	add := func(items ...[]byte) bool {
 		for _, item := range items {
+			if !c.mayDump(item) {
+				return false
+			}
 			o.Items = append(o.Items, slices.Clone(item))
 		}
 		return true
@@ -104,20 +107,28 @@ func (c *call) dumpValue(key []byte, e kv.Entry) (*rdb.Object, error) {
 			return nil, err
 		}
 		var err error
-		o.Stream, err = dumpStream(&c.stream)
+		o.Stream, err = c.dumpStream(&c.stream)
 		return o, err
 	default:
 	}
 	o.Text = e.Value
-	return o, nil
+	return o, c.Reserve(len(o.Text))
 }
 
-func dumpStream(s *collection.Stream) (*rdb.Stream, error) {
+// mayDump asks for the memory of an element's copy, and of its encoding in a buffer that grows.
+func (c *call) mayDump(element []byte) bool {
+	return c.MayKeep(element) && c.Reserve(2*len(element)) == nil
+}
+
+func (c *call) dumpStream(s *collection.Stream) (*rdb.Stream, error) {
 	var entries []rdb.Entry
 	if err := s.Range(collection.StreamID{}, collection.LastStreamID, false, func(id collection.StreamID, entry []byte) bool {
+		if !c.mayDump(entry) {
+			return false
+		}
 		entries = append(entries, dumpEntry(id, entry))
 		return true
-	}); err != nil {
+	}); err != nil || c.W.Overflow() {
 		return nil, err
 	}
 	out, err := dumpGroups(s)
@@ -219,8 +230,10 @@ func cmdRestore(c *call) error {
 	if ttl < 0 {
 		return c.Fail("ERR Invalid TTL value, must be >= 0")
 	}
-	value, err := rdb.Decode(c.Args[3])
+	value, err := rdb.DecodeWithin(c.Args[3], c.Reserve)
 	switch {
+	case c.W.Overflow():
+		return err
 	case errors.Is(err, rdb.ErrChecksum):
 		return c.Fail("ERR DUMP payload version or checksum are wrong")
 	case err != nil || value.Type != rdb.String && value.Type != rdb.StreamType && len(value.Items) == 0:

@@ -32,14 +32,8 @@ func (w *Writer) SetGate(g Gate) { w.gate = g }
 // Gate returns the value of the last [Writer.SetGate].
 func (w *Writer) Gate() Gate { return w.gate }
 
-// Reserve asks the gate for n bytes besides the buffer, and reports whether they were granted.
-func (w *Writer) Reserve(n int) bool {
-	if w.gate == nil || w.gate(cap(w.buf)+n) {
-		return true
-	}
-	w.overflow = true
-	return false
-}
+// SetOverflow drops the rest of the reply, as if it had exceeded the limit.
+func (w *Writer) SetOverflow() { w.overflow = true }
 
 // NewWriter returns a RESP2 Writer for replies of at most limit bytes.
 func NewWriter(limit int) *Writer { return &Writer{limit: limit, proto: 2} }
@@ -94,12 +88,15 @@ func (w *Writer) Grow(n int) {
 		return
 	}
 	size := w.GrowCost(n)
-	if !w.Reserve(size) {
+	if !w.gate(cap(w.buf) + size) {
+		w.overflow = true
 		return
 	}
 	old := w.buf
-	w.buf = largevalue.Append(chunkpool.Get(size), old)
-	if !w.exposed { // otherwise the caller may be copying from it
+	if w.exposed { // the caller may be copying from it
+		w.buf = largevalue.Append(chunkpool.Get(size), old)
+	} else {
+		w.buf = largevalue.Move(chunkpool.Get(size), old)
 		chunkpool.Put(old)
 	}
 	w.exposed = false
@@ -110,11 +107,25 @@ func (w *Writer) GrowCost(n int) int {
 	if len(w.buf)+n <= cap(w.buf) {
 		return 0
 	}
-	size := max(len(w.buf)+n, len(w.buf)/2*3)
+	size := len(w.buf) + max(n, w.growth())
 	if size > chunkpool.MaxSize {
 		size += largeSlack
 	}
 	return chunkpool.Size(size)
+}
+
+// growth returns the least number of bytes by which a full buffer grows. The steps of a long reply
+// end exactly at its limit, so that the last two buffers are not both about that large.
+func (w *Writer) growth() int {
+	reply := len(w.buf) - w.begin
+	if reply < max(largevalue.Threshold, w.begin) {
+		return len(w.buf) / 2
+	}
+	size := w.limit
+	for size/3*2 > reply+reply/8 {
+		size = size / 3 * 2
+	}
+	return size - reply
 }
 
 // largeSlack keeps a few small replies behind a large one from copying it.

@@ -134,3 +134,5 @@ func TestHotPathAllocations(t *testing.T) {
 func (*hotView) BeginNonblocking()        {}
 func (*hotView) EndNonblocking() *kv.Miss { return nil }
 func (*hotView) ReadTables() bool         { return false }
+
+func (*hotView) LimitReads(func(int) error) {}

@@ -51,6 +51,8 @@ func cmdConfigGet(c *call) error {
 	if err != nil {
 		return err
 	}
+	maxClients, _ := c.s.srv.ClientLimit()
+	current["maxclients"] = strconv.FormatInt(maxClients, 10)
 	return c.s.srv.config.Get(&c.Call, current)
 }
 

@@ -20,8 +20,9 @@ func (c *call) describeServer(write func(*commands.Call, info.Sources) error) er
 		return err
 	}
 	s := c.s.srv
+	maxClients, _ := s.ClientLimit()
 	return write(&c.Call, info.Sources{
-		Version: s.opts.RedisVersion, Started: s.started, Port: c.s.tcpPort(), MaxClients: s.maxClients.Load(),
+		Version: s.opts.RedisVersion, Started: s.started, Port: c.s.tcpPort(), MaxClients: maxClients,
 		Status: c.groupStatus(), SentinelUpstream: s.sentinelUpstream, Clients: s.clients, Denials: &s.aclLog,
 		Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
 		Memory: s.opts.Memory, StaleSince: s.staleSince.Load(),

@@ -9,9 +9,10 @@ import (
 // opened by the first read that needs it. It must be closed before the session waits for its
 // client, because replacing the state waits for all open views.
 type committedReader struct {
-	srv   *Server
-	call  *commands.Call // reads through the view while it is open
-	clock *commandClock
+	srv     *Server
+	call    *commands.Call // reads through the view while it is open
+	clock   *commandClock
+	reserve func(bytes int) error // see [backend.View.LimitReads]
 
 	view    backend.View
 	err     error     // why the view could not be opened; kept until close
@@ -31,6 +32,9 @@ func (r *committedReader) open(pin bool) error {
 			r.view, r.err = r.openLeased()
 		} else if r.view, r.err = r.srv.opts.Backend.View(r.clock.wall); r.err == nil {
 			r.view.LinearizeExpiry()
+		}
+		if r.err == nil {
+			r.view.LimitReads(r.reserve)
 		}
 	}
 	if r.err != nil {

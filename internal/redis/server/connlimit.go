@@ -29,10 +29,32 @@ func (s *Server) initLimiters() {
 }
 
 func (s *Server) checkMemoryForClient() error {
-	if !s.opts.Memory.AdmitsConnection() {
+	if s.spareClients() == 0 {
 		return errNoMemoryForClient
 	}
 	return nil
+}
+
+// spareClients returns how many more TCP clients the memory budget admits.
+func (s *Server) spareClients() int64 {
+	if s.opts.TLS {
+		return s.opts.Memory.SpareConnections(connectionBytes + tlsBytes)
+	}
+	return s.opts.Memory.SpareConnections(connectionBytes)
+}
+
+// ClientLimit returns the number of clients at which TCP clients are refused, and whether the
+// memory budget sets it. The clients of the process's other groups lower that limit.
+func (s *Server) ClientLimit() (n int64, byMemory bool) {
+	n = s.maxClients.Load()
+	if s.opts.Files != nil {
+		n = min(n, int64(s.opts.Files.Total()))
+	}
+	s.mu.Lock()
+	clients := int64(len(s.mu.sessions))
+	s.mu.Unlock()
+	fit := clients + s.spareClients()
+	return min(n, fit), fit < n
 }
 
 func (s *Server) setMaxClients(n int64) {

@@ -34,6 +34,7 @@ type sessionMemory struct {
 	// The command in progress.
 	command *batchEntry // nil if it cannot be refused
 	record  int         // bytes of its record
+	read    int         // memory of the largest value that it has read
 	denied  error       // replaces its result
 
 	// What the session must wait for; wanted is nil if nothing.
@@ -71,6 +72,8 @@ func (m *sessionMemory) init(s *Session) {
 	m.output = m.account.NewCharge(membudget.Output)
 	m.records = m.account.NewCharge(membudget.Records)
 	m.recordFn = m.reserveRecord
+	s.reads.reserve = m.reserveRead
+	s.call.ReserveMemory = m.reserveCopies
 	s.out.SetGate(m.reserveOutput)
 }
 
@@ -291,12 +294,13 @@ func (m *sessionMemory) endCommand(from int, err error) error {
 		m.unapplied += m.record
 	}
 	if cap(m.s.call.Scratch) > keepScratch {
-		m.s.call.Scratch = nil // no memory was granted for it
+		m.s.call.Scratch = nil // its memory is returned with the batch
 	}
-	if m.record > keepScratch {
+	if max(m.record, m.read) > keepScratch {
 		m.s.call.ReleaseCollections()
 	}
-	m.command, m.record = nil, 0
+	m.command, m.record, m.read = nil, 0, 0
+	m.s.call.ReleaseCopies()
 	return err
 }
 
@@ -307,6 +311,19 @@ func (m *sessionMemory) reserveOutput(bytes int) bool { return m.reserve(&m.outp
 func (m *sessionMemory) reserveRecord(bytes int) error {
 	m.record = bytes
 	return m.reserve(&m.records, m.unapplied+bytes)
+}
+
+// reserveRead is called before the command in progress gets a large value from the state.
+func (m *sessionMemory) reserveRead(bytes int) error {
+	m.read = max(m.read, bytes)
+	return m.reserveCopies(0)
+}
+
+// reserveCopies is called before the command in progress holds so many bytes of copies. They share
+// the charge of its record, which has its peak only after they have become garbage. An element that
+// one command can write can therefore be moved by another.
+func (m *sessionMemory) reserveCopies(bytes int) error {
+	return m.reserve(&m.records, m.unapplied+m.read+bytes)
 }
 
 // reserve raises c to n bytes, or denies the command in progress.

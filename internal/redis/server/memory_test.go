@@ -235,3 +235,49 @@ func TestBlockedClientFreesBuffers(t *testing.T) {
 		}
 	})
 }
+
+// A larger budget, which the warning recommends, admits more clients.
+func TestMaxClientsIsTheLimitThatApplies(t *testing.T) {
+	for _, c := range []struct {
+		total            int64
+		configured, want int
+	}{{mib, 100, 12}, {2 * mib, 100, 24}, {2 * mib, 20, 20}} {
+		bubble.Test(t, func(t *testing.T) {
+			budget := membudget.New(membudget.Options{Total: c.total})
+			o := Options{Backend: newFake(t), Memory: budget, MaxClients: c.configured}
+			s := newUnlistenedServer(t, o)
+			want := strconv.Itoa(c.want)
+			for range c.want {
+				p := peerOf(t, pipeTo(s))
+				info, config := p.do("INFO clients"), p.do("CONFIG GET maxclients")
+				if !strings.Contains(info, "maxclients:"+want) || !strings.Contains(config, want) {
+					t.Fatalf("want %s: %s, %s", want, config, info)
+				}
+			}
+			peerOf(t, pipeTo(s)).expectPrefixes("-ERR max number of clients")
+		})
+	}
+}
+
+// R29: a command with a short reply waits before it reads or copies a large value.
+func TestReadsAndCopiesWaitForMemory(t *testing.T) {
+	for request, want := range map[string]string{
+		"HSTRLEN hash f":               ":307200",
+		"HSETNX hash f v":              ":0",
+		"SORT_RO list ALPHA LIMIT 0 0": "[",
+		`EVAL "return #redis.pcall('sort', 'list', 'alpha', 'limit', 0, 0)" 0`: ":0",
+	} {
+		withBudget(t, func(t *testing.T, b *budgeted) {
+			b.connect(encode("HSET", "hash", "f", strings.Repeat(value100k, 3)),
+				encode("RPUSH", "list", value100k)).expectPrefixes(":1", ":1")
+			passTime(3 * time.Second)
+			b.others.Set(3600 << 10)
+			p := b.connect(request + "\r\n")
+			if u := b.usage(); u.Waiting != 1 {
+				t.Errorf("%s does not wait: %+v", request, u)
+			}
+			b.others.Set(0)
+			p.expectPrefixes(want)
+		})
+	}
+}

@@ -68,3 +68,5 @@ func TestSeveralKeys(t *testing.T) {
 func (*changingView) BeginNonblocking()        {}
 func (*changingView) EndNonblocking() *kv.Miss { return nil }
 func (*changingView) ReadTables() bool         { return false }
+
+func (*changingView) LimitReads(func(int) error) {}

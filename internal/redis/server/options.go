@@ -50,6 +50,8 @@ type Options struct {
 	// MaxClients is the maximum number of concurrent connections, counted separately for TCP and
 	// unix sockets. Default 10000.
 	MaxClients int
+	// TLS says that the TCP clients use TLS, so fewer of them fit in Memory.
+	TLS bool
 	// LoginTimeout is how long a connection has to authenticate, if it must. Default 30 s.
 	LoginTimeout time.Duration
 	// Files is the file descriptor budget shared by all listeners of the process. If it is nil,

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/base/membudget"
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
@@ -139,6 +140,7 @@ func New(o Options) (*Server, error) {
 	s.slowlog.SetMaxLen(o.SlowlogEntries)
 	s.secret.Store(&s.opts.Password)
 	s.initLimiters()
+	s.setQuotas(o.Memory)
 	s.maxClients.Store(int64(o.MaxClients))
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.conns = conn.NewScheduler(s.ctx, conn.Options{
@@ -164,6 +166,12 @@ func New(o Options) (*Server, error) {
 	s.mu.served = make(map[forward.LinkID]*Session)
 	s.mu.cuts = make(map[int64]func())
 	return s, nil
+}
+
+// setQuotas charges to b what the server holds apart from its sessions. nil returns the charges.
+func (s *Server) setQuotas(b *membudget.Budget) {
+	s.tracking.SetBudget(b)
+	s.messages.SetBudget(b)
 }
 
 // scriptLog logs a message that a script passed to redis.log.
@@ -365,6 +373,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.relay.WaitStopped()
 		s.contact.done.Wait()
 		s.conns.Stop()
+		s.setQuotas(nil)
 		return nil
 	case <-ctx.Done():
 		err := s.Close()
@@ -403,6 +412,7 @@ func (s *Server) Close() error {
 	s.relay.WaitStopped()
 	s.contact.done.Wait()
 	s.conns.Stop()
+	s.setQuotas(nil)
 	return nil
 }
 

@@ -23,11 +23,11 @@ type stallDetector struct {
 
 	mu struct {
 		sync.Mutex
-		unread         int  // output in the queue, when it was last observed
-		pushed         int  // the part of it, at most, that was queued without backpressure
-		unacknowledged int  // output in the socket, at the last check
-		read           bool // since the last check, the client has read, or first been able to
-		idle           int  // checks since the session was last serving
+		unread int           // output in the queue, when it was last observed
+		pushed int           // the part of it, at most, that was queued without backpressure
+		socket sockio.Queues // at the last check
+		read   bool          // since the last check, the client has read, or first been able to
+		idle   int           // checks since the session was last serving
 	}
 }
 
@@ -71,9 +71,8 @@ func (d *stallDetector) check(grace int, socket sockio.Queues) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.idle++
-	// A write returns only once a third of the socket's buffer is free, which can be megabytes.
-	read := d.mu.read || socket.Unacknowledged < d.mu.unacknowledged
-	d.mu.read, d.mu.unacknowledged = false, socket.Unacknowledged
+	read := d.mu.read || socket.DrainedSince(d.mu.socket)
+	d.mu.read, d.mu.socket = false, socket
 	switch {
 	case read:
 		return false

@@ -64,3 +64,34 @@ func TestStallIsJudgedBySocket(t *testing.T) {
 		}
 	}
 }
+
+// R29: a client that reads a long pipeline slowly is held back. It is closed only if that leaves
+// too little for a smaller client.
+func TestSlowReaderPaysForItsMemory(t *testing.T) {
+	withBudget(t, func(t *testing.T, b *budgeted) {
+		other := b.connect(encode("SET", "page", value100k[:8000]))
+		other.expectPrefixes("+OK")
+		b.connect(strings.Repeat("GET page\r\n", 2000))
+		// No write finishes, but the socket shows progress.
+		readFor12Seconds := func() {
+			for range 24 {
+				for _, s := range b.sessions() {
+					s.memory.stall.mu.Lock()
+					s.memory.stall.mu.socket.Unacknowledged++
+					s.memory.stall.mu.Unlock()
+				}
+				passTime(time.Second / 2)
+			}
+		}
+		readFor12Seconds()
+		if u := b.usage(); u.Evictions != 0 || u.Output < 2*mib || u.Waiting != 0 {
+			t.Fatalf("the reader is not held back: %+v", u)
+		}
+		p := b.connect(encode("SET", "k", strings.Repeat(value100k, 3)))
+		readFor12Seconds()
+		p.expectPrefixes("+OK")
+		if u := b.usage(); u.Evictions != 1 {
+			t.Errorf("after a large write: %+v", u)
+		}
+	})
+}

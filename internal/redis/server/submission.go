@@ -214,11 +214,13 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	c.BeginOOMCheck(sub.current.cmd)
 	sub.beginTxnReads(t)
 	t.LimitMemory(s.memory.recordFn)
+	t.LimitReads(s.reads.reserve)
 	if !sub.current.mayBlock {
 		t.UseLookahead(&sub.lookahead)
 	}
 	defer func() {
 		c.Txn, c.View = nil, nil
+		t.LimitReads(nil)
 		if v, miss := recover(), t.Missed(); miss != nil {
 			err = miss // whatever followed the miss was based on incomplete data
 		} else if v != nil {
@@ -247,6 +249,7 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 		return err
 	}
 	t.LimitMemory(nil) // the command is complete
+	t.LimitReads(nil)
 	if s.relayed && t.Missed() == nil {
 		if err := sub.recordForwarded(t, s.out.Bytes()[from:], len(s.published.messages) > published); err != nil {
 			return err

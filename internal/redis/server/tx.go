@@ -291,6 +291,7 @@ func (tx *transaction) run() error {
 			s.srv.monitors.feed(s, q.cmd, q.args, c.DB)
 		}
 		c.DenyOOMIf(q.cmd.Has(commands.DenyOOM))
+		c.ReleaseCopies()
 		if err := q.cmd.Do(&c.Call); err != nil && err != commands.ErrReplied {
 			return writelimit.WithInner(err, q.cmd.Full)
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"repld/internal/base/membudget"
 	"repld/internal/base/shrinkmap"
 	"repld/wal"
 )
@@ -53,6 +54,8 @@ type Table struct {
 		prefixes prefixIndex
 		keys     shrinkmap.Map[string, readers] // until the key is invalidated
 		pairs    int                            // the sum of the readers in keys
+		names    int                            // the bytes of the names in keys
+		quota    membudget.Quota
 		limit    int
 		authors  map[wal.LSN]*Subscriber // NOLOOP writers of records in flight
 		buf      []byte
@@ -113,18 +116,42 @@ func (t *Table) SetLimit(n int) {
 	t.mu.limit = n
 }
 
+// SetBudget charges the tracked keys to b, which may be nil. Its quota acts like [Table.SetLimit].
+func (t *Table) SetBudget(b *membudget.Budget) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.quota.Set(0)
+	t.mu.quota = b.NewQuota(membudget.TrackedKeys)
+}
+
+// Estimates of the memory of a key besides its name, and of each of its readers.
+const keyOverhead, readerOverhead = 96, 24
+
+func (t *Table) bytesLocked() int {
+	return t.mu.names + keyOverhead*t.mu.keys.Len() + readerOverhead*t.mu.pairs
+}
+
 // Track records that k is about to read key.
 func (t *Table) Track(k *Subscriber, key []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r, known := t.mu.keys.Entries()[string(key)]
+	r := t.mu.keys.Entries()[string(key)]
 	if r.contains(k) {
 		return
 	}
 	t.addReaderLocked(key, r, k)
-	if known || t.mu.limit == 0 || t.mu.keys.Len() <= t.mu.limit {
-		return
+	if r.list == nil && t.mu.limit > 0 && t.mu.keys.Len() > t.mu.limit {
+		t.invalidateOtherLocked(key)
 	}
+	// Freeing twice what was added gets below a quota that has shrunk, with bounded work (R27).
+	enough := t.bytesLocked() - 2*(len(key)+keyOverhead+readerOverhead)
+	for t.bytesLocked() > max(t.mu.quota.Limit(), enough) && t.mu.keys.Len() > 1 {
+		t.invalidateOtherLocked(key)
+	}
+}
+
+// invalidateOtherLocked invalidates an arbitrary key other than key.
+func (t *Table) invalidateOtherLocked(key []byte) {
 	for other := range t.mu.keys.Entries() {
 		if other != string(key) {
 			t.invalidateKey([]byte(other), nil)
@@ -135,13 +162,21 @@ func (t *Table) Track(k *Subscriber, key []byte) {
 
 // addReaderLocked adds k to r, the readers of key.
 func (t *Table) addReaderLocked(key []byte, r readers, k *Subscriber) {
+	if r.list == nil {
+		t.mu.names += len(key)
+	}
 	t.mu.pairs -= len(r.list)
 	r.add(k)
 	t.mu.pairs += len(r.list)
 	t.mu.keys.Put(string(key), r)
+	t.mu.quota.Set(t.bytesLocked())
 }
 
-func (t *Table) clearKeysLocked() { t.mu.keys, t.mu.pairs = shrinkmap.Map[string, readers]{}, 0 }
+func (t *Table) clearKeysLocked() {
+	t.mu.keys = shrinkmap.Map[string, readers]{}
+	t.mu.pairs, t.mu.names = 0, 0
+	t.mu.quota.Set(0)
+}
 
 // RecordWriter notes that k has written a record, which is on its way. readsAhead says that k may
 // read what it wrote before this node applies it: then the record does not end the tracking of its
@@ -171,6 +206,8 @@ func (t *Table) invalidateKey(key []byte, author *Subscriber) {
 	}
 	t.mu.keys.Delete(string(key))
 	t.mu.pairs -= len(list)
+	t.mu.names -= len(key)
+	t.mu.quota.Set(t.bytesLocked())
 	n := NewInvalidation(key)
 	for _, k := range list {
 		if k.client != nil && !k.mode.Broadcast && k != author {

@@ -1,6 +1,11 @@
 package tracking
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+
+	"repld/internal/base/membudget"
+)
 
 type countingClient struct{ invalidations int }
 
@@ -33,5 +38,26 @@ func TestReadersThatLeftAreDropped(t *testing.T) {
 	}
 	if keys, pairs, _, _ := table.Stats(); keys+pairs != 0 {
 		t.Errorf("%d keys and %d readers are left", keys, pairs)
+	}
+}
+
+// R29: keys that do not fit in the budget are invalidated.
+func TestTrackedKeysStayWithinBudget(t *testing.T) {
+	budget := membudget.New(membudget.Options{Total: 32 << 20})
+	var table Table
+	var client countingClient
+	table.SetBudget(budget)
+	k := table.Subscribe(&client, Mode{})
+	for i := range 3000 {
+		table.Track(k, fmt.Appendf(nil, "%1000d", i))
+	}
+	keys, _, _, _ := table.Stats()
+	used := budget.Usage().Retained
+	if used > 1<<20 || used < int64(keys)*1000 || keys < 900 || keys+client.invalidations != 3000 {
+		t.Errorf("%d keys in %d bytes, and %d invalidations", keys, used, client.invalidations)
+	}
+	table.Unsubscribe(k)
+	if used := budget.Usage().Retained; used != 0 {
+		t.Errorf("%d bytes are charged without a client", used)
 	}
 }

@@ -3,6 +3,7 @@ package bitmap
 import (
 	"strings"
 
+	"repld/internal/kv"
 	"repld/internal/redis/commands"
 )
 
@@ -12,6 +13,9 @@ func xor(a, b byte) byte    { return a ^ b }
 func andNot(a, b byte) byte { return a &^ b }
 
 func cmdBitOp(c *commands.Call) error {
+	if err := reserveResults(c, c.Args[3:]); err != nil {
+		return err
+	}
 	result, err := bitOp(c, c.LowerArg(1), c.Args[3:])
 	if err != nil {
 		return err
@@ -23,6 +27,21 @@ func cmdBitOp(c *commands.Call) error {
 	}
 	c.Txn.MarkComputed() // the target is often one of the operands
 	return c.Txn.Set(c.Args[2], result, 0)
+}
+
+// reserveResults asks for the two intermediate results that an operation holds at most. Each is as
+// long as the longest source.
+func reserveResults(c *commands.Call, keys [][]byte) error {
+	longest := 0
+	for _, key := range keys {
+		e, _, err := c.View.Lookup(key)
+		if err != nil {
+			return err
+		}
+		s, _ := kv.OpenString(nil, e) // reading the value reports a damaged meta row
+		longest = max(longest, s.Len())
+	}
+	return c.Reserve(2 * longest)
 }
 
 // bitOp computes the named operation. The result is as long as the longest source.

@@ -355,7 +355,7 @@ func cmdGeoSearch(c *commands.Call) error {
 	}
 	var list []match
 	if z.Len() > 0 {
-		if list, err = o.find(z); err != nil {
+		if list, err = o.find(c, z); err != nil {
 			return err
 		}
 	}
@@ -375,13 +375,16 @@ func cmdGeoSearch(c *commands.Call) error {
 	return nil
 }
 
-func (o *geoSearch) find(z *collection.ZSet) (list []match, err error) {
+func (o *geoSearch) find(c *commands.Call, z *collection.ZSet) (list []match, err error) {
 	list = make([]match, 0, 32)
 	enough := false
 	for _, r := range o.area.CoveringRanges() {
 		err = z.EachBetween(collection.BoundBefore(float64(r.From), nil), collection.BoundBefore(float64(r.To), nil), false, func(e collection.ScoredMember) bool {
 			p := Decode(uint64(e.Score))
 			if distance, ok := o.area.Contains(p); ok {
+				if !c.MayKeep(e.Member) {
+					return false
+				}
 				list = append(list, match{collection.ScoredMember{Member: slices.Clone(e.Member), Score: e.Score}, distance})
 			}
 			enough = o.any && int64(len(list)) == o.count

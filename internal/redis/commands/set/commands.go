@@ -178,6 +178,9 @@ func cmdSPop(c *commands.Call) error {
 	var members [][]byte
 	start := c.W.Len()
 	if err := population(s).Sample(c.Rand(), int(count), false, func(m []byte, _ func()) bool {
+		if !c.MayKeep(m) {
+			return false
+		}
 		members = append(members, bytes.Clone(m))
 		c.W.Bulk(m) // so that the limit on replies bounds the sample
 		return !c.W.Overflow()
@@ -322,6 +325,9 @@ func runSetOperation(c *commands.Call, combine func(sets []*collection.Set, add 
 	}
 	var members [][]byte // the target may be one of the sources
 	if err := combine(sets, func(m []byte) bool {
+		if !c.MayKeep(m) {
+			return false
+		}
 		members = append(members, bytes.Clone(m))
 		return c.ReserveRows(len(members)) == nil // the error is sticky
 	}); err != nil {
@@ -384,6 +390,9 @@ func cmdSUnion(c *commands.Call) error {
 					return true
 				}
 				if len(sets) > 1 {
+					if over = !c.MayKeep(m); over {
+						return false
+					}
 					seen[string(m)] = true
 				}
 				over = !add(m)

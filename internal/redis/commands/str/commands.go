@@ -120,7 +120,7 @@ func cmdMGet(c *commands.Call) error {
 	c.W.Array(len(c.Args) - 1)
 	for _, key := range c.Args[1:] {
 		e, ok, err := c.View.Get(key)
-		if err != nil {
+		if err != nil || c.W.Overflow() {
 			return err
 		}
 		ok = ok && e.Type == kv.TypeString

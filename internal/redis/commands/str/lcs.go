@@ -22,6 +22,9 @@ func cmdLCS(c *commands.Call) error {
 		if ok && e.Type != kv.TypeString {
 			return c.Fail("ERR The specified keys must contain string values")
 		}
+		if err := c.Reserve(len(e.Value)); err != nil {
+			return err
+		}
 		texts[i] = slices.Clone(e.Value)
 	}
 	a, b := texts[0], texts[1]
@@ -50,6 +53,10 @@ func cmdLCS(c *commands.Call) error {
 		return c.Fail("ERR If you want both the length and indexes, please just use IDX.")
 	case (len(a)+1)*(len(b)+1) > c.Shared.MaxString/4:
 		return c.Fail(errLCSTooLong)
+	}
+	// The search takes a bit for each pair of bytes, and one row of lengths.
+	if err := c.Reserve(len(a)*len(b)/8 + 4*len(b)); err != nil {
+		return err
 	}
 	runs, n := longestCommonSubsequence(a, b)
 	switch {

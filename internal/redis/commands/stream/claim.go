@@ -157,6 +157,9 @@ func claimOne(c *commands.Call, s *collection.Stream, g *collection.Group, id co
 	} else {
 		replyEntry(c, id, entry)
 	}
+	if c.W.Overflow() {
+		return false, false, c.OutputLimitError()
+	}
 	consumer.MarkActive(c.NowMs)
 	return true, false, g.AssignPending(consumer, p)
 }

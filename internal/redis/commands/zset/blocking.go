@@ -34,7 +34,7 @@ func cmdBZPop(c *commands.Call) error {
 		if z.Len() > 0 {
 			c.W.Array(3)
 			c.W.Bulk(key)
-			return popScored(z, 1, c.Cmd.Name == "bzpopmax", func(e collection.ScoredMember) {
+			return popScored(c, z, 1, c.Cmd.Name == "bzpopmax", func(e collection.ScoredMember) {
 				c.W.Bulk(e.Member)
 				c.WriteDouble(e.Score)
 			})

@@ -206,11 +206,14 @@ func runSetOperation(c *commands.Call, combine func(list []*operand, how aggrega
 		return err
 	}
 	all, err := combine(list, how)
-	if err != nil {
+	if err != nil || c.W.Overflow() {
 		return err
 	}
 	sorted := make([]collection.ScoredMember, 0, len(all))
 	for member, score := range all {
+		if err := c.Reserve(len(member)); err != nil {
+			return err
+		}
 		sorted = append(sorted, collection.ScoredMember{Member: []byte(member), Score: score})
 	}
 	slices.SortFunc(sorted, func(a, b collection.ScoredMember) int {
@@ -235,6 +238,16 @@ func runSetOperation(c *commands.Call, combine func(list []*operand, how aggrega
 	return nil
 }
 
+// addResult adds a new member to the result of an operation. It returns false if that has failed
+// the command.
+func addResult(c *commands.Call, all map[string]float64, e collection.ScoredMember) bool {
+	if !c.MayKeep(e.Member) {
+		return false
+	}
+	all[string(e.Member)] = e.Score
+	return reserveMembers(c, len(all)) == nil
+}
+
 func cmdZUnion(c *commands.Call) error {
 	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
 		largest := slices.MaxFunc(list, func(a, b *operand) int { return a.len() - b.len() })
@@ -246,9 +259,10 @@ func cmdZUnion(c *commands.Call) error {
 			if err := s.each(func(e collection.ScoredMember) bool {
 				if old, ok := all[string(e.Member)]; ok {
 					e.Score = how(old, e.Score)
+					all[string(e.Member)] = e.Score
+					return true
 				}
-				all[string(e.Member)] = e.Score
-				return reserveMembers(c, len(all)) == nil
+				return addResult(c, all, e)
 			}); err != nil {
 				return nil, err
 			}
@@ -261,8 +275,7 @@ func cmdZInter(c *commands.Call) error {
 	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
 		all := map[string]float64{}
 		err := zintersect(list, how, func(e collection.ScoredMember) bool {
-			all[string(e.Member)] = e.Score
-			return reserveMembers(c, len(all)) == nil
+			return addResult(c, all, e)
 		})
 		return all, err
 	})
@@ -321,8 +334,7 @@ func cmdZDiff(c *commands.Call) error {
 					return err == nil
 				}
 			}
-			all[string(e.Member)] = e.Score
-			return reserveMembers(c, len(all)) == nil
+			return addResult(c, all, e)
 		})
 		if failed != nil {
 			err = failed

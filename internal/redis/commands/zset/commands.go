@@ -300,13 +300,19 @@ func cmdZRank(c *commands.Call) error {
 }
 
 // popScored removes up to count elements from one end of z and calls each for every one.
-func popScored(z *collection.ZSet, count int, highest bool, each func(collection.ScoredMember)) error {
+func popScored(
+	c *commands.Call, z *collection.ZSet, count int, highest bool,
+	each func(collection.ScoredMember),
+) error {
 	var cut []collection.ScoredMember
 	if count > 0 {
 		if err := z.EachFromRank(0, highest, func(e collection.ScoredMember) bool {
+			if !c.MayKeep(e.Member) {
+				return false
+			}
 			cut = append(cut, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 			return len(cut) < count
-		}); err != nil {
+		}); err != nil || c.W.Overflow() {
 			return err
 		}
 	}
@@ -347,7 +353,7 @@ func cmdZPop(c *commands.Call) error {
 	} else {
 		c.W.Array(2 * n)
 	}
-	return popScored(z, n, c.Cmd.Name == "zpopmax", func(e collection.ScoredMember) {
+	return popScored(c, z, n, c.Cmd.Name == "zpopmax", func(e collection.ScoredMember) {
 		if pairs {
 			c.W.Array(2)
 		}
@@ -388,7 +394,7 @@ func zpopFrom(c *commands.Call, z *collection.ZSet, key []byte, count int64, hig
 	c.W.Array(2)
 	c.W.Bulk(key)
 	c.W.Array(n)
-	return popScored(z, n, highest, func(e collection.ScoredMember) {
+	return popScored(c, z, n, highest, func(e collection.ScoredMember) {
 		c.W.Array(2)
 		c.W.Bulk(e.Member)
 		c.WriteDouble(e.Score)

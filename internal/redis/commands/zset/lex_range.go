@@ -60,7 +60,7 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	}
 	if z.Len() <= maxListpackMembers {
 		if other, err := scoreAtEnd(z, true); err != nil || other != score {
-			few, err := members(z)
+			few, err := members(c, z)
 			return n.linearSearch(few, i > j), err
 		}
 	}
@@ -88,8 +88,11 @@ func scoreAtEnd(z *collection.ZSet, high bool) (score float64, err error) {
 	return score, err
 }
 
-func members(z *collection.ZSet) (list []collection.ScoredMember, err error) {
+func members(c *commands.Call, z *collection.ZSet) (list []collection.ScoredMember, err error) {
 	err = z.All(func(e collection.ScoredMember) bool {
+		if !c.MayKeep(e.Member) {
+			return false
+		}
 		list = append(list, collection.ScoredMember{Member: bytes.Clone(e.Member), Score: e.Score})
 		return true
 	})

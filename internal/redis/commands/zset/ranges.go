@@ -274,6 +274,9 @@ func storeRange(c *commands.Call, z *collection.ZSet, r *zrange, o zrangeOptions
 	var list []collection.ScoredMember
 	if z.Len() > 0 {
 		if err := r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
+			if !c.MayKeep(e.Member) {
+				return false
+			}
 			list = append(list, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
 			return reserveMembers(c, len(list)) == nil
 		}); err != nil {
