@@ -68,29 +68,33 @@ func newCompressor(c Codec) (*compressor, error) {
 	return comp, nil
 }
 
-// compress returns the compressed payload, which is valid until the next call. It returns CodecNone
-// and raw itself if raw is small or does not shrink, or if recovery could mistake the compressed
-// form for a torn write.
-func (c *compressor) compress(raw []byte) (Codec, []byte) {
+// compress returns new memory with HeaderSize reserved bytes and the compressed payload. It
+// returns nil if raw is small or does not shrink, or if recovery could mistake the compressed form
+// for a torn write.
+func (c *compressor) compress(raw []byte) []byte {
 	if c.codec == CodecNone || len(raw) < minCompressBytes {
-		return CodecNone, raw
+		return nil
 	}
+	usable := func(stored []byte) bool { return len(stored) < len(raw) && !looksTorn(stored) }
 	var out []byte
 	switch {
 	case c.codec == CodecZstd:
 		out = c.zstd.EncodeAll(raw, c.scratch[:0])
 	case len(raw) >= largevalue.Threshold:
-		out = encodeLarge(raw)
+		if out = encodeLarge(make([]byte, HeaderSize), raw); out == nil || !usable(out[HeaderSize:]) {
+			return nil
+		}
+		return out
 	default:
 		out = s2.Encode(c.scratch[:cap(c.scratch)], raw)
 	}
 	if cap(out) > cap(c.scratch) && cap(out) <= 2*s2.MaxEncodedLen(DefaultFrameBytes) {
 		c.scratch = out[:0]
 	}
-	if out == nil || len(out) >= len(raw) || looksTorn(out) {
-		return CodecNone, raw
+	if !usable(out) {
+		return nil
 	}
-	return c.codec, out
+	return largevalue.Append(make([]byte, HeaderSize, HeaderSize+len(out)+HeaderSize), out)
 }
 
 // decoderPool caches the zstd decoders of one log. The pool is not global, because a decoder

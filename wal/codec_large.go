@@ -19,18 +19,23 @@ import (
 // across chunks are not found.
 const compressChunkBytes = 8 << 20
 
-// encodeLarge compresses a payload in chunks. It returns nil as soon as the payload turns out to be
-// nearly incompressible.
-func encodeLarge(raw []byte) []byte {
-	out := binary.AppendUvarint(make([]byte, 0, len(raw)), uint64(len(raw)))
-	scratch := make([]byte, s2.MaxEncodedLen(compressChunkBytes))
+// encodeLarge compresses a payload in chunks, and appends it to dst. It returns nil as soon as the
+// payload turns out to be nearly incompressible.
+func encodeLarge(dst, raw []byte) []byte {
+	out := binary.AppendUvarint(dst, uint64(len(raw)))
+	scratch := make([]byte, s2.MaxEncodedLen(min(compressChunkBytes, len(raw))))
 	for done := 0; done < len(raw); {
 		n := min(compressChunkBytes, len(raw)-done)
 		b := s2.Encode(scratch, raw[done:done+n])
 		_, length := binary.Uvarint(b)
+		b = b[length:]
 		done += n
-		if b = b[length:]; len(out)+len(b) > cap(out) || len(out)+len(b) > done/32*31 {
+		if len(out)-len(dst)+len(b) > done/32*31 {
 			return nil
+		}
+		if cap(out)-len(out) < len(b) { // expect the rest to compress a little worse
+			rest := float64(len(raw)-done) * min(1, 1.05*float64(len(b))/float64(n))
+			out = largevalue.Grow(out, len(b)+int(rest)+HeaderSize)
 		}
 		out = append(out, b...)
 	}

@@ -43,7 +43,7 @@ func TestLargePayloadIsS2Compatible(t *testing.T) {
 	testenv.Long(t)
 	for seed := range uint64(6) {
 		raw := mixedPayload(seed, largevalue.Threshold+int(seed)*2_700_001)
-		out := encodeLarge(raw)
+		out := encodeLarge(nil, raw)
 		if out == nil {
 			t.Fatal("does not shrink")
 		}
@@ -57,7 +57,7 @@ func TestLargePayloadIsS2Compatible(t *testing.T) {
 			}
 		}
 	}
-	if out := encodeLarge(randomBytes(rand.New(rand.NewPCG(1, 2)), 12<<20)); out != nil {
+	if out := encodeLarge(nil, randomBytes(rand.New(rand.NewPCG(1, 2)), 12<<20)); out != nil {
 		t.Errorf("noise of %d bytes became %d", 12<<20, len(out))
 	}
 }
@@ -83,12 +83,12 @@ func FuzzDecodeOperations(f *testing.F) {
 
 func BenchmarkLargePayload(b *testing.B) {
 	raw := mixedPayload(1, 32<<20)
-	out := encodeLarge(raw)
+	out := encodeLarge(nil, raw)
 	dst := make([]byte, len(raw))
 	b.Run("encode", func(b *testing.B) {
 		b.SetBytes(int64(len(raw)))
 		for b.Loop() {
-			encodeLarge(raw)
+			encodeLarge(nil, raw)
 		}
 	})
 	b.Run("decode", func(b *testing.B) {

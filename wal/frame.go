@@ -55,10 +55,14 @@ func EncodeFrame(prev Position, o FrameOptions, records []Record) (*Frame, error
 }
 
 // appendRecord appends the encoding of one record to b.
-func appendRecord(b []byte, kind Kind, payload []byte) []byte {
-	b = append(b, byte(kind))
-	b = binary.AppendUvarint(b, uint64(len(payload)))
-	return largevalue.Append(b, payload)
+func appendRecord(b []byte, kind Kind, payload ...[]byte) []byte {
+	n := Parts(payload).Len()
+	b = binary.AppendUvarint(append(b, byte(kind)), uint64(n))
+	b = largevalue.Grow(b, n)
+	for _, part := range payload {
+		b = largevalue.Append(b, part)
+	}
+	return b
 }
 
 // recordSize returns an upper bound on the encoded size of a record.
@@ -73,17 +77,15 @@ func buildFrame(h Header, buf []byte, c *compressor) (f *Frame, kept bool) {
 		h.Time = time.Unix(0, 0)
 	}
 	h.Time = time.Unix(0, h.Time.UnixNano()) // as a decoder will see it
-	codec, stored := c.compress(raw)
-	h.Codec, h.Raw, h.Stored = codec, uint32(len(raw)), uint32(len(stored))
-	var padded []byte
-	if kept = codec == CodecNone; kept {
-		padded = append(buf, make([]byte, HeaderSize)...)
-	} else {
-		padded = largevalue.Append(make([]byte, HeaderSize, HeaderSize+len(stored)+HeaderSize), stored)
-		padded = padded[:cap(padded)]
+	padded := c.compress(raw)
+	h.Codec = c.codec
+	if kept = padded == nil; kept {
+		h.Codec, padded = CodecNone, buf
 	}
+	n := len(padded)
+	h.Raw, h.Stored = uint32(len(raw)), uint32(n-HeaderSize)
+	padded = append(padded, make([]byte, HeaderSize)...)
 	h.encode(padded)
-	n := HeaderSize + len(stored)
 	h.Hash = chainHash(h.Prev, padded, padded[HeaderSize:n])
 	binary.LittleEndian.PutUint64(padded[offHash:], uint64(h.Hash))
 	return &Frame{Header: h, Bytes: padded[:n:n], padded: padded, checked: true}, kept

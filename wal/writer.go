@@ -123,9 +123,25 @@ func (o *WriterOptions) ensureDefaults() {
 // OnDurable reports it. Append never waits for I/O, so callers with unbounded input must call Admit
 // first. On ErrTooLarge, ErrClosed or ErrFailed, nothing was appended.
 func (w *Writer) Append(kind Kind, payload []byte) (LSN, error) {
-	size := recordSize(payload)
+	return w.AppendParts(kind, Parts{payload})
+}
+
+// Parts is a payload that is the concatenation of its elements.
+type Parts [][]byte
+
+// Len returns the length of the payload.
+func (p Parts) Len() (n int) {
+	for _, part := range p {
+		n += len(part)
+	}
+	return n
+}
+
+// AppendParts is like Append, and saves the caller a copy of a payload that is not in one piece.
+func (w *Writer) AppendParts(kind Kind, payload Parts) (LSN, error) {
+	size := recordSize(nil) + payload.Len()
 	if uint64(size) > uint64(w.l.o.MaxFrameBytes) {
-		return 0, fmt.Errorf("%w: record of %d bytes: want at most %d", ErrTooLarge, len(payload), w.l.o.MaxFrameBytes)
+		return 0, fmt.Errorf("%w: record of %d bytes: want at most %d", ErrTooLarge, payload.Len(), w.l.o.MaxFrameBytes)
 	}
 	w.mu.Lock()
 	if w.mu.err != nil {
@@ -155,7 +171,7 @@ func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 	first = w.mu.next
 	var anyFresh, anyFull bool
 	for _, r := range records {
-		_, fresh, full := w.appendLocked(r.Kind, r.Payload, recordSize(r.Payload))
+		_, fresh, full := w.appendLocked(r.Kind, Parts{r.Payload}, recordSize(r.Payload))
 		anyFresh, anyFull = anyFresh || fresh, anyFull || full
 	}
 	w.mu.Unlock()
@@ -164,10 +180,10 @@ func (w *Writer) AppendAll(records []Record) (first LSN, err error) {
 }
 
 // appendLocked adds a record to the current chunk. The caller must hold w.mu.
-func (w *Writer) appendLocked(kind Kind, payload []byte, size int) (lsn LSN, fresh, full bool) {
+func (w *Writer) appendLocked(kind Kind, payload Parts, size int) (lsn LSN, fresh, full bool) {
 	c, fresh := w.pendingFrameFor(size)
 	before := len(c.buf)
-	c.buf = appendRecord(c.buf, kind, payload)
+	c.buf = appendRecord(c.buf, kind, payload...)
 	c.count++
 	room := largevalue.QueueCost(len(c.buf)-before, w.o.QueueBytes)
 	c.queueBytes += room
@@ -199,7 +215,7 @@ func (w *Writer) pendingFrameFor(size int) (c *pendingFrame, fresh bool) {
 			return c, false
 		}
 	}
-	if n := len(w.mu.free); n > 0 {
+	if n := len(w.mu.free); n > 0 && size <= w.o.FrameBytes {
 		c, w.mu.free = w.mu.free[n-1], w.mu.free[:n-1]
 	} else {
 		c = &pendingFrame{buf: make([]byte, HeaderSize, max(w.mu.guess, 2*HeaderSize+size))}
