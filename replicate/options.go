@@ -20,7 +20,8 @@ import (
 //	4  history checks (R23), and further kinds of messages
 //	5  the node can read state version 4, and has further admin calls
 //	6  forwarded commands have flow control, and standbys can hold leases
-const ProtocolVersion = 6
+//	7  the node can read state version 5
+const ProtocolVersion = 7
 
 // MaxProtocolVersion is version 4 of the peer protocol. It keeps its value for existing callers;
 // the default of a Mesh is ProtocolVersion.

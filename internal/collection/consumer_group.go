@@ -86,7 +86,7 @@ func (s *Stream) decodeGroup(name, value []byte) (*Group, error) {
 
 // NewGroup creates a consumer group. The name must not be in use.
 func (s *Stream) NewGroup(name []byte) (*Group, error) {
-	if len(name) > MaxMember {
+	if len(name) > MaxName {
 		return nil, ErrTooLong
 	}
 	id, err := s.txn.NewID()
@@ -253,7 +253,7 @@ func (g *Group) saveNameRow(c *Consumer) error {
 
 // NewConsumer creates a consumer. The name must not be in use.
 func (g *Group) NewConsumer(name []byte, now int64) (*Consumer, error) {
-	if len(name) > MaxMember {
+	if len(name) > MaxName {
 		return nil, ErrTooLong
 	}
 	c := g.cacheConsumer(&Consumer{Name: bytes.Clone(name), Seen: now, Active: -1, nameValue: []byte{}, number: g.next, changed: true})

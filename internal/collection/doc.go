@@ -90,6 +90,28 @@
 // moves the start, and finally clears the flag; until then the collection is not packed again. The
 // flag without a row 09 is valid. The stored byte count includes the rows until they are deleted.
 //
+// # Long members
+//
+// From state version 5, a field or member may be longer than layout.MaxShortMember (64 KiB). Its
+// collection has layout.FlagLongMembers until it is packed again. The member moves into the value
+// of its element row, whose name has d, its SHA-256 digest. Index rows refer to that name:
+//
+//	name                    value
+//	10 ^h(d) d              field · expiry · value
+//	11 at(8) 10 ^h(d) d     10 ^h(d) d
+//	20 ^h(d) d              member
+//	30 ^h(d) d              member · score f64 · label
+//	31 score prefix label   name of the row 30
+//
+// The inverted hash tells these rows from those of a short member that equals d. A record that
+// removes a long member names it in a layout.NoteMember.
+//
+// prefix is the first 512 bytes of the member. A longer one would fill Pebble's index blocks when
+// members share it. The label, usually 16 bytes, is chosen on insertion so that the row falls
+// between those of the member's neighbors. The rows 31 are therefore in the order of their members,
+// and ranks, bounds and removed ranges need not know of labels. If a short member's usual row 31
+// would be out of order among rows with labels, it gets one too, after the score in its row 30.
+//
 // # Use
 //
 // The types in this package are independent of clients and commands. They read from a Txn or a View

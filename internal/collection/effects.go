@@ -2,9 +2,7 @@ package collection
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
-	"math"
 
 	"repld/internal/base/floattext"
 	"repld/internal/kv"
@@ -17,7 +15,10 @@ type Element struct {
 	Name     []byte // field, member or stream entry ID; nil for a list element
 	Value    []byte // field value, list element, score as text, or a stream entry joined by spaces
 	ExpireAt int64  // expiry time of a field in Unix milliseconds; 0 means never
-	texts    [][]byte
+	// Unnamed is true if a long member is removed, and the record does not say which: it is a
+	// sweep or the copy of a reshard, or removes more than layout.MaxNotedBytes.
+	Unnamed bool
+	texts   [][]byte
 }
 
 // DecodeElement decodes the name and value of a collection row. ok is false for rows that are not
@@ -25,16 +26,17 @@ type Element struct {
 func DecodeElement(name, value []byte) (e Element, ok bool) {
 	switch name[0] {
 	case layout.NameField:
-		e = Element{Type: kv.TypeHash, Name: name[hashedHead:]}
-		if len(value) > 0 {
-			e.ExpireAt, e.Value = cutExpiry(value)
+		e.Type = kv.TypeHash
+		if data := e.setMember(name, value); len(data) > 0 {
+			e.ExpireAt, e.Value = cutExpiry(data)
 		}
 	case layout.NameMember:
-		e = Element{Type: kv.TypeSet, Name: name[hashedHead:]}
+		e.Type = kv.TypeSet
+		e.setMember(name, value)
 	case layout.NameScore:
-		e = Element{Type: kv.TypeZSet, Name: name[hashedHead:]}
-		if len(value) == 8 {
-			e.Value = scoreText(math.Float64frombits(binary.BigEndian.Uint64(value)))
+		e.Type = kv.TypeZSet
+		if data := e.setMember(name, value); len(data) >= 8 {
+			e.Value = scoreText(decodeStoredScore(data))
 		}
 	case layout.NameElement:
 		e = Element{Type: kv.TypeList, Value: value}
@@ -51,6 +53,14 @@ func DecodeElement(name, value []byte) (e Element, ok bool) {
 		return e, false
 	}
 	return e, true
+}
+
+// setMember takes the name from the row of a field or member, and returns the row's data.
+func (e *Element) setMember(name, value []byte) (data []byte) {
+	if e.Unnamed = len(value) == 0 && layout.IsLongElement(name); !e.Unnamed {
+		e.Name, data = splitMemberRow(name, value)
+	}
+	return data
 }
 
 func scoreText(v float64) []byte { return floattext.Append(nil, v) }

@@ -57,7 +57,7 @@ func (h *Hash) GetWithExpiry(field []byte) (value []byte, expireAt int64, ok boo
 	if h.id == 0 {
 		_, value, expireAt, ok = h.findPacked(field)
 	} else {
-		value, ok, err = h.rows.Row(h.id, h.memberRowName(layout.NameField, field))
+		value, ok, err = h.memberData(h.memberRowName(layout.NameField, field))
 		if !ok || err != nil {
 			return nil, 0, false, err
 		}
@@ -77,8 +77,8 @@ func (h *Hash) Set(field, value []byte) (added bool, err error) {
 // SetWithExpiry sets a field that expires at expireAt (Unix milliseconds, 0 for never), and reports
 // whether the field is new. value must not alias the hash's memory.
 func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, err error) {
-	if len(field) > MaxMember {
-		return false, ErrTooLong
+	if err := h.admitMember(field); err != nil {
+		return false, err
 	}
 	if h.n >= hashListpack || len(field) > hashListpackValue || len(value) > hashListpackValue {
 		h.setFlag(layout.FlagLarge)
@@ -103,7 +103,7 @@ func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, e
 		}
 	}
 	name := h.memberRowName(layout.NameField, field)
-	row, ok, err := h.rows.Row(h.id, name)
+	row, ok, err := h.memberData(name)
 	if err != nil {
 		return false, err
 	}
@@ -114,7 +114,7 @@ func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, e
 		h.n++
 		h.changed = true
 	}
-	h.body = append(binary.AppendUvarint(h.body[:0], uint64(expireAt)), value...)
+	h.body = append(binary.AppendUvarint(h.beginMemberRow(field), uint64(expireAt)), value...)
 	if err := h.setRow(name, h.body); err != nil {
 		return false, err
 	}
@@ -160,14 +160,14 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 		return ok && !h.expired(expireAt), nil
 	}
 	name := h.memberRowName(layout.NameField, field)
-	row, ok, err := h.rows.Row(h.id, name)
+	row, ok, err := h.memberData(name)
 	if !ok || err != nil {
 		return false, err
 	}
 	expireAt, _ := cutExpiry(row)
 	h.n--
 	h.changed = true
-	if err := h.deleteRow(name); err != nil {
+	if err := h.deleteMemberRow(name, field); err != nil {
 		return false, err
 	}
 	return !h.expired(expireAt), h.updateExpiryIndex(field, expireAt, 0)
@@ -212,7 +212,8 @@ func (h *head) eachRow(kind byte, from uint32, fn func(hash uint32, member, valu
 	it := h.rows.ScanRows(h.id, binary.BigEndian.AppendUint32([]byte{kind}, from), []byte{kind + 1}, false)
 	for it.Next() {
 		name := it.Name()
-		if !fn(binary.BigEndian.Uint32(name[1:]), name[hashedHead:], it.Value()) {
+		member, data := splitMemberRow(name, it.Value())
+		if !fn(binary.BigEndian.Uint32(name[1:]), member, data) {
 			break
 		}
 	}
@@ -268,7 +269,7 @@ func (h *Hash) repack() error {
 	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
 		// Includes expired fields.
 		expireAt, value := cutExpiry(row)
-		packed = h.appendElement(packed, field, value, expireAt)
+		packed = h.appendElement(packed, clipForRepack(field), clipForRepack(value), expireAt)
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err

@@ -2,7 +2,9 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"math"
 
 	"repld/internal/kv"
@@ -114,8 +116,22 @@ func (h *Hash) setHasTTLs(timed bool) {
 
 // expiryRowName returns the name of a field's row in the expiry index.
 func expiryRowName(expireAt int64, field []byte) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{layout.NameExpiry}, uint64(expireAt)), field...)
+	return expiryRow(expireAt, field).name
 }
+
+func expiryRow(expireAt int64, field []byte) (r indexRow) {
+	if isLong(field) {
+		field = new(head).memberRowName(layout.NameField, field)
+		r.value = field
+	}
+	r.name = binary.BigEndian.AppendUint64([]byte{layout.NameExpiry}, uint64(expireAt))
+	r.name = append(r.name, field...)
+	return r
+}
+
+// errExpiryRowTaken cannot occur by chance, since one field would contain the other's digest.
+var errExpiryRowTaken = errors.New("a field equals the stored name of a long field " +
+	"that expires in the same millisecond: choose another expiry time")
 
 // updateExpiryIndex updates the index row of a field in an unpacked hash when its expiry time
 // changes.
@@ -132,7 +148,13 @@ func (h *Hash) updateExpiryIndex(field []byte, oldAt, newAt int64) error {
 		return nil
 	}
 	h.txn.CountFieldTTL()
-	return h.setRow(expiryRowName(newAt, field), nil)
+	r := expiryRow(newAt, field)
+	if h.MayHaveLongMembers() && layout.IsLongElement(r.name[indexHead:]) {
+		if taken, err := h.isTaken(r); taken || err != nil {
+			return cmp.Or(err, errExpiryRowTaken)
+		}
+	}
+	return h.setRow(r.name, r.value)
 }
 
 // SetExpire sets the expiry time of a field (Unix milliseconds, 0 for never). The field must exist.
@@ -225,18 +247,24 @@ func (h *Hash) expiredFieldsAfter(c FieldCursor, limit int) (fields [][]byte, er
 		return nil, nil
 	}
 	it := h.rows.ScanRows(h.id, append(expiryRowName(c.at, c.field), 0), expiryRowName(c.at+1, nil), false)
-	for len(fields) < limit && it.Next() {
-		fields = append(fields, bytes.Clone(it.Name()[1+8:]))
+	var budget removalBudget
+	for err == nil && len(fields) < limit && !budget.exhausted() && it.Next() {
+		err = h.withIndexedMember(currentIndexRow(it), func(field []byte) {
+			fields = append(fields, bytes.Clone(field))
+			budget.add(field)
+		})
 	}
-	return fields, it.Close()
+	return fields, cmp.Or(err, it.Close())
 }
 
 // expiredFields returns up to limit expired fields, and the earliest expiry time among the others
 // (0 if there is none).
 func (h *Hash) expiredFields(limit int) (fields [][]byte, next int64, err error) {
 	later := int64(math.MaxInt64)
+	var budget removalBudget
 	take := func(field []byte, expireAt int64) bool {
-		if h.expired(expireAt) && len(fields) < limit {
+		if h.expired(expireAt) && len(fields) < limit && !budget.exhausted() {
+			budget.add(field)
 			fields = append(fields, bytes.Clone(field))
 			return true
 		}
@@ -253,9 +281,13 @@ func (h *Hash) expiredFields(limit int) (fields [][]byte, next int64, err error)
 		}
 	} else {
 		it := h.rows.ScanRows(h.id, expiryRowName(h.nextExpiry(), nil), []byte{layout.NameExpiry + 1}, false)
-		for it.Next() && take(it.Name()[1+8:], int64(binary.BigEndian.Uint64(it.Name()[1:]))) {
+		for more := true; more && err == nil && it.Next(); {
+			expireAt, _ := layout.SplitExpiryRow(it.Name())
+			err = h.withIndexedMember(currentIndexRow(it), func(field []byte) {
+				more = take(field, expireAt)
+			})
 		}
-		err = it.Close()
+		err = cmp.Or(err, it.Close())
 	}
 	if later == math.MaxInt64 {
 		later = 0

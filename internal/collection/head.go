@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 )
@@ -21,11 +19,14 @@ const (
 	repackBytes       = 256      // provided that they fit into this many bytes
 )
 
-// MaxMember is the maximum length of a field or member, which is stored in a row key.
-const MaxMember = 64 << 10
+// MaxName is the maximum length of the name of a consumer group or consumer.
+const MaxName = 64 << 10
 
-// ErrTooLong is returned for a field or member longer than MaxMember.
-var ErrTooLong = fmt.Errorf("fields and members have at most %d bytes", MaxMember)
+// ErrTooLong is returned for a name longer than MaxName.
+var ErrTooLong = fmt.Errorf("names of groups and consumers have at most %d bytes", MaxName)
+
+// maxRetainedBody is the capacity up to which head.body is kept for the next command.
+const maxRetainedBody = 256 << 10
 
 // head holds the state common to all collection types. Its buffers are reused by the next call to
 // open.
@@ -93,8 +94,14 @@ func (h *head) mayRepack() bool {
 	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved()
 }
 
+// clipForRepack shortens a string that rules out repacking, which it still does afterwards.
+func clipForRepack(s []byte) []byte { return s[:min(len(s), repackBytes+1)] }
+
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
+	if cap(h.body) > maxRetainedBody {
+		h.body = nil
+	}
 	switch {
 	case !h.changed:
 		return nil
@@ -164,7 +171,7 @@ func (h *head) switchToUnpacked() error {
 // owner row.
 func (h *head) switchToPacked() error {
 	err := h.deleteRow([]byte{layout.NameOwner})
-	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
+	h.id, h.flags, h.changed = 0, h.flags&^(layout.FlagRows|layout.FlagLongMembers), true
 	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
 	return err
 }
@@ -179,19 +186,6 @@ func (h *head) setRow(name, value []byte) error {
 }
 
 func (h *head) deleteRow(name []byte) error { return h.txn.DeleteRow(h.key, h.id, name) }
-
-// memberRowName returns the row name of a field or member.
-func (h *head) memberRowName(kind byte, member []byte) []byte {
-	h.name = append(h.name[:0], kind)
-	h.name = binary.BigEndian.AppendUint32(h.name, hashOf(member))
-	h.name = append(h.name, member...)
-	return h.name
-}
-
-func hashOf(member []byte) uint32 { return uint32(xxhash.Sum64(member) >> 32) }
-
-// hashedHead is the length of the prefix before the member in a memberRowName.
-const hashedHead = 1 + 4
 
 // cutString decodes a length-prefixed string. It panics on invalid input: this package wrote the
 // data, so that means a bug or corruption.

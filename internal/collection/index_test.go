@@ -246,7 +246,7 @@ func TestRandomIsFair(t *testing.T) {
 		s := newState(t, 6)
 		var set Set
 		s.edit(&set, 10*members, func(i int) (err error) {
-			if m := formatInt(i); set.Len() < members && hashOf(m) <= math.MaxUint32/share {
+			if m := formatInt(i); set.Len() < members && layout.MemberHash(m) <= math.MaxUint32/share {
 				_, err = set.Add(m)
 			}
 			return err

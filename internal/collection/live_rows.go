@@ -73,7 +73,7 @@ const maxKnownSections = 8
 func (l *liveRows) sectionOf(name, value []byte, whole bool) (s section, err error) {
 	switch name[0] {
 	case layout.NameScore: // a member is removed together with its rank row
-		name = append(AppendScore([]byte{layout.NameRank}, decodeStoredScore(value)), name[hashedHead:]...)
+		name = storedRankRow(name, value).name
 	case layout.NameRank, layout.NameElement, layout.NameEntry:
 	default:
 		return s, nil

@@ -91,14 +91,13 @@ func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, er
 // changed rows. If they are more than it has now, sending it whole is cheaper.
 func (p *Patch) addRemovedElements(is kv.Entry) error {
 	left, _ := layout.SplitElementCount(is.Value)
-	var h head
 	for _, r := range p.Changed.ofKind(is.Rows, layout.NameRemoved) {
 		from, to := cutString(r[1:])
 		it := p.Before.ScanRows(is.Rows, from, to, false)
 		for ; left > 0 && it.Next(); left-- {
 			name := it.Name()
 			if name[0] == layout.NameRank {
-				name = h.memberRowName(layout.NameScore, name[1+8:])
+				name = appendElementName(nil, name, it.Value())
 			}
 			p.Changed.Add(is.Rows, name)
 		}
@@ -162,10 +161,22 @@ func (p *Patch) patchMembers(id kv.ID, kind byte, remove string) error {
 		if e, _ := DecodeElement(name, value); there {
 			p.sendElement(e)
 		} else {
-			gone = append(gone, e.Name)
+			gone = append(gone, name)
 		}
 	}
-	for _, member := range gone {
+	for _, name := range gone {
+		var value []byte
+		if layout.IsLongElement(name) {
+			stored, had, err := p.Before.Row(id, name)
+			if err != nil {
+				return err
+			}
+			if !had {
+				continue
+			}
+			value = stored
+		}
+		member, _ := splitMemberRow(name, value)
 		p.sendBatched(remove, member)
 	}
 	return nil

@@ -18,6 +18,9 @@ var ErrListInterior = errors.New("the log does not give the indexes of the chang
 // say which.
 var ErrRangeRemoved = errors.New("the log does not list the elements of a large removed range")
 
+// ErrUnnamedMember means that a record has an [Element] that is Unnamed.
+var ErrUnnamedMember = errors.New("the log does not name a removed long member")
+
 // SendRecordChange sends the commands for one record's change to a collection, without reading any
 // state. The receiver must hold the key's previous value, unless the record contains the full
 // value. The caller handles consumer groups and the key's TTL.
@@ -35,6 +38,8 @@ func (p *Patch) SendRecordChange(k *keychange.Key) error {
 		for _, e := range DecodePackedElements(k.Entry.Type, k.Entry.Value) {
 			p.sendElement(e)
 		}
+	case slices.ContainsFunc(k.Elements, isUnnamed):
+		return ErrUnnamedMember
 	case k.Entry.Type == kv.TypeList:
 		return p.patchListFromRecord(k)
 	}
@@ -46,10 +51,16 @@ func (p *Patch) SendRecordChange(k *keychange.Key) error {
 	if !whole {
 		command := map[kv.Type]string{kv.TypeHash: "HDEL", kv.TypeSet: "SREM", kv.TypeZSet: "ZREM"}[k.Entry.Type]
 		for _, row := range removed {
-			p.sendBatched(command, row.Name[hashedHead:])
+			e, _ := DecodeElement(row.Name, row.Value)
+			p.sendBatched(command, e.Name)
 		}
 	}
 	return nil
+}
+
+func isUnnamed(row layout.Effect) bool {
+	e, _ := DecodeElement(row.Name, row.Value)
+	return e.Unnamed
 }
 
 func splitEffects(rows []layout.Effect) (written, removed []layout.Effect) {

@@ -43,7 +43,8 @@ func (h *head) randomRow(r *rand.Rand, kind byte, keep func(value []byte) bool) 
 		it := h.rows.ScanRows(h.id, from, to, false)
 		for ; it.Next(); rows++ {
 			if rows == slot {
-				member, value = bytes.Clone(it.Name()[hashedHead:]), bytes.Clone(it.Value())
+				member, value = splitMemberRow(it.Name(), it.Value())
+				member, value = bytes.Clone(member), bytes.Clone(value)
 			}
 		}
 		switch err := it.Close(); {
@@ -67,7 +68,12 @@ func (s *Set) Random(r *rand.Rand) ([]byte, error) {
 	member, _, ok, err := s.randomRow(r, layout.NameMember, nil)
 	if !ok && err == nil {
 		at := r.IntN(s.n)
-		err = s.Each(func(m []byte) bool { member = append(member[:0], m...); at--; return at >= 0 })
+		err = s.Each(func(m []byte) bool {
+			if at--; at < 0 {
+				member = bytes.Clone(m)
+			}
+			return at >= 0
+		})
 	}
 	return member, err
 }

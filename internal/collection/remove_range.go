@@ -19,9 +19,14 @@ func (h *head) removeAll(n int, x *countIndex) bool {
 	if h.id == 0 || n != h.n || n <= h.txn.MaxDeletedElements() {
 		return false
 	}
+	h.abandon(x)
+	return true
+}
+
+// abandon empties a collection, and leaves its rows as garbage.
+func (h *head) abandon(x *countIndex) {
 	h.n, h.changed, h.abandoned = 0, true, true
 	x.active, x.nodes = false, nil
-	return true
 }
 
 // removeRange removes the n elements whose rows of one kind have the keys from first to last.
@@ -84,8 +89,8 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 	if db == kv.NoDatabase && !t.HasGarbageMark(id) {
 		return 1, t.UnmarkRemoved(id)
 	}
-	z := ZSet{head: head{rows: t, txn: t, key: key, id: id}}
-	for rows < limit {
+	s := rangeSweep{head: head{rows: t, txn: t, key: key, id: id}}
+	for rows < limit && !s.budget.exhausted() {
 		r, err := firstRemoved(t, id, nil, nil, false)
 		if err != nil {
 			return rows, err
@@ -96,7 +101,7 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 		if r.to == nil {
 			return rows + 1, clearRemovedFlag(t, key)
 		}
-		n, err := z.sweepRange(r, limit-rows)
+		n, err := s.sweepRange(r, limit-rows)
 		if rows += n + 1; err != nil {
 			return rows, err
 		}
@@ -104,29 +109,38 @@ func SweepRemoved(t *kv.Txn, id kv.ID, limit int) (rows int, err error) {
 	return rows, nil
 }
 
+// rangeSweep is one step of the deletion of a collection's removed rows.
+type rangeSweep struct {
+	head
+	budget removalBudget
+}
+
 // sweepRange deletes about limit rows at the start of a removed range, of any type of collection.
-func (z *ZSet) sweepRange(r nameRange, limit int) (rows int, err error) {
-	it := z.rows.ScanRows(z.id, r.from, r.to, false)
+func (s *rangeSweep) sweepRange(r nameRange, limit int) (rows int, err error) {
+	it := s.rows.ScanRows(s.id, r.from, r.to, false)
 	more := it.Next()
-	for ; more && rows < limit && err == nil; more = it.Next() {
+	for ; more && rows < limit && !s.budget.exhausted() && err == nil; more = it.Next() {
 		name := it.Name()
-		if rows, err = rows+1, z.deleteRow(name); err != nil || name[0] != layout.NameRank {
+		if rows, err = rows+1, s.deleteRow(name); err != nil || name[0] != layout.NameRank {
 			continue
 		}
-		member := name[1+8:]
+		s.name = appendElementName(s.name[:0], name, it.Value())
 		var value []byte
-		value, _, err = z.rows.Row(z.id, z.memberRowName(layout.NameScore, member))
-		// With another score, the member has been added again.
-		if err == nil && len(value) == 8 && decodeStoredScore(value) == decodeScore(name[1:]) {
-			rows, err = rows+1, z.deleteRow(z.memberRowName(layout.NameScore, member))
+		if value, _, err = s.rows.Row(s.id, s.name); err != nil || len(value) < 8 {
+			continue
+		}
+		s.budget.add(value)
+		// With another rank row, the member has been added again.
+		if bytes.Equal(storedRankRow(s.name, value).name, name) {
+			rows, err = rows+1, s.deleteRow(s.name)
 		}
 	}
 	switch {
 	case err != nil:
 	case more:
-		err = z.setRow(removedRowName(r.to), it.Name())
+		err = s.setRow(removedRowName(r.to), it.Name())
 	default:
-		err = z.deleteRow(removedRowName(r.to))
+		err = s.deleteRow(removedRowName(r.to))
 	}
 	return rows, errors.Join(err, it.Close())
 }

@@ -129,7 +129,10 @@ type returningMembers struct{ zsetModel }
 
 func (m *returningMembers) grow(s *state) error {
 	name := s.IntN(2000)
-	e := ScoredMember{formatInt(name), float64(name%50 + 25*s.IntN(2))}
+	return m.put(s, ScoredMember{formatInt(name), float64(name%50 + 25*s.IntN(2))})
+}
+
+func (m *returningMembers) put(s *state, e ScoredMember) error {
 	old, had, err := m.Score(e.Member)
 	at := slices.IndexFunc(m.want, func(w ScoredMember) bool { return bytes.Equal(w.Member, e.Member) })
 	if had != (at >= 0) || had && old != m.want[at].Score {

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -27,6 +26,7 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	var c interface {
 		Open(rows kv.RowReader, key []byte, e kv.Entry, ok bool) error
 		Save() error
+		setFlag(flag byte)
 		resetCount(packed int) error
 		repairRow(name, value []byte) error
 	}
@@ -49,7 +49,12 @@ func Repair(t *kv.Txn, key []byte) (err error) {
 	}
 	err = c.resetCount(len(DecodePackedElements(e.Type, e.Value)))
 	if err == nil && e.Rows != 0 {
-		err = eachStoredRow(LiveRows(t, e), e.Rows, c.repairRow)
+		err = eachStoredRow(LiveRows(t, e), e.Rows, func(name, value []byte) error {
+			if layout.NeedsLongMembers(name, value) {
+				c.setFlag(layout.FlagLongMembers)
+			}
+			return c.repairRow(name, value)
+		})
 	}
 	if err != nil {
 		return err
@@ -145,22 +150,23 @@ func (s *Stream) repairRow(name, _ []byte) error {
 }
 
 // repairRow restores either row of a member from the other. If they disagree, the score row wins.
+// A rank row with a label cannot restore its member.
 func (z *ZSet) repairRow(name, value []byte) error {
 	switch name[0] {
 	case layout.NameScore:
 		z.n++
-		e := ScoredMember{name[hashedHead:], math.Float64frombits(binary.BigEndian.Uint64(value))}
-		z.widenBounds(z.rankRowName(e))
-		return z.ensureRow(z.rankRowName(e))
+		rank := storedRankRow(name, value)
+		z.widenBounds(rank.name)
+		return z.ensureRow(rank)
 	case layout.NameRank:
-		e := ScoredMember{name[1+8:], decodeScore(name[1:])}
-		switch score, ok, err := z.Score(e.Member); {
+		z.name = appendElementName(z.name[:0], name, value)
+		switch stored, ok, err := z.rows.Row(z.id, z.name); {
 		case err != nil:
 			return err
-		case !ok:
+		case !ok && len(value) == 0:
 			z.n++
-			return z.writeMemberRows(e)
-		case score != e.Score:
+			return z.writeShortMember(ScoredMember{name[indexHead:], decodeScore(name[1:])})
+		case !ok || !bytes.Equal(storedRankRow(z.name, stored).name, name):
 			return z.deleteRow(name)
 		}
 	}
@@ -171,17 +177,18 @@ func (h *Hash) repairRow(name, value []byte) error {
 	switch name[0] {
 	case layout.NameField:
 		h.n++
-		if at, _ := cutExpiry(value); at != 0 {
+		field, data := splitMemberRow(name, value)
+		if at, _ := cutExpiry(data); at != 0 {
 			h.trackExpiry(at)
-			return h.ensureRow(expiryRowName(at, name[hashedHead:]))
+			return h.ensureRow(expiryRow(at, field))
 		}
 	case layout.NameExpiry:
-		at, field := layout.SplitExpiryRow(name)
-		row, _, err := h.rows.Row(h.id, h.memberRowName(layout.NameField, field))
+		at, _ := layout.SplitExpiryRow(name)
+		data, _, err := h.memberData(appendElementName(h.name[:0], name, value))
 		if err != nil {
 			return err
 		}
-		if stored, _ := binary.Uvarint(row); int64(stored) != at {
+		if stored, _ := binary.Uvarint(data); int64(stored) != at {
 			return h.deleteRow(name)
 		}
 	}
@@ -189,9 +196,9 @@ func (h *Hash) repairRow(name, value []byte) error {
 }
 
 // ensureRow writes an index row if it is missing, which keeps the record of a repair small.
-func (h *head) ensureRow(name []byte) error {
-	if _, ok, err := h.rows.Row(h.id, name); ok || err != nil {
+func (h *head) ensureRow(r indexRow) error {
+	if _, ok, err := h.rows.Row(h.id, r.name); ok || err != nil {
 		return err
 	}
-	return h.setRow(name, nil)
+	return h.setRow(r.name, r.value)
 }

@@ -82,8 +82,8 @@ func TestRepair(t *testing.T) {
 		"list bound":         {list, 200, func() error { l.last--; return nil }, "exclude 1", true},
 		"list fractions":     {list, 200, func() error { l.fractional++; return nil }, "inserted", false},
 		"zset bound":         {zset, 200, func() error { z.lowest = AppendScore(nil, 0); return nil }, "exclude 5", true},
-		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(z.rankRowName(ScoredMember{formatInt(5), 0})) }, "index", true},
-		"zset rank stale":    {zset, 200, func() error { return z.setRow(z.rankRowName(ScoredMember{formatInt(5), 9}), nil) }, "index", true},
+		"zset rank missing":  {zset, 200, func() error { return z.deleteRow(shortRankName(0, "5")) }, "index", true},
+		"zset rank stale":    {zset, 200, func() error { return z.setRow(shortRankName(9, "5"), nil) }, "index", true},
 		"zset score missing": {zset, 200, func() error { return z.deleteRow(z.memberRowName(layout.NameScore, formatInt(5))) }, "stores 199", false},
 		"zset node wrong":    {zset, 200, func() error { return z.setRow(z.index.rowName(rootNode), []byte{0, 0, 0, 99, 0, 1, 0, 101, 0}) }, "count index", false},
 		"zset node orphaned": {zset, 200, func() error { return z.setRow(z.index.rowName(7), []byte{0, 0, 0, 1, 0}) }, "count index", false},
@@ -162,4 +162,8 @@ func TestFieldExpiryWaitsForRenewal(t *testing.T) {
 			t.Errorf("%d fields: found %t, %v", size, found, err)
 		}
 	}
+}
+
+func shortRankName(score float64, member string) []byte {
+	return append(AppendScore([]byte{layout.NameRank}, score), member...)
 }

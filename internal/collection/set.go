@@ -44,8 +44,8 @@ func (s *Set) Has(member []byte) (bool, error) {
 
 // Add adds a member and reports whether it is new.
 func (s *Set) Add(member []byte) (bool, error) {
-	if len(member) > MaxMember {
-		return false, ErrTooLong
+	if err := s.admitMember(member); err != nil {
+		return false, err
 	}
 	if s.id == 0 {
 		if _, _, ok := s.findPacked(member); ok {
@@ -70,7 +70,7 @@ func (s *Set) Add(member []byte) (bool, error) {
 	s.trackEncoding(member)
 	s.n++
 	s.changed = true
-	return true, s.setRow(name, nil)
+	return true, s.setRow(name, s.beginMemberRow(member))
 }
 
 // trackEncoding tracks the encoding that Redis would use, for OBJECT ENCODING.
@@ -126,7 +126,7 @@ func (s *Set) Remove(member []byte) (bool, error) {
 	}
 	s.n--
 	s.changed = true
-	return true, s.deleteRow(name)
+	return true, s.deleteMemberRow(name, member)
 }
 
 // Each calls fn for each member until it returns false. member is valid only during the call.
@@ -163,7 +163,10 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 func (s *Set) Save() error {
 	if s.mayRepack() {
 		var packed []byte
-		if err := s.Each(func(m []byte) bool { packed = appendString(packed, m); return len(packed) <= repackBytes }); err != nil {
+		if err := s.Each(func(m []byte) bool {
+			packed = appendString(packed, clipForRepack(m))
+			return len(packed) <= repackBytes
+		}); err != nil {
 			return err
 		}
 		if len(packed) <= repackBytes {

@@ -1,6 +1,9 @@
 package collection
 
-import "repld/internal/kv"
+import (
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
+)
 
 // rowOverhead is about what a row adds to its element: the ID and kind in its name, a hash or a
 // position, and Pebble's sequence number and lengths.
@@ -44,7 +47,12 @@ func EstimateRowBytes(rows kv.RowReader, key []byte, e kv.Entry, samples int) (i
 	case kv.TypeZSet:
 		var c ZSet
 		if err = c.Open(rows, key, e, true); err == nil {
-			err = c.All(func(m ScoredMember) bool { return s.add(2, len(m.Member)+8) })
+			err = c.All(func(m ScoredMember) bool {
+				if isLong(m.Member) {
+					return s.add(1, len(m.Member)+layout.LabeledPrefix)
+				}
+				return s.add(RowsPerMember, len(m.Member)+8)
+			})
 		}
 	case kv.TypeList:
 		var c List

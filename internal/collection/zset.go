@@ -2,6 +2,7 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 
@@ -14,6 +15,7 @@ type ZSet struct {
 	head
 	lowest, highest []byte // bounds on the names of the rank rows
 	bounds          []byte // memory for the two, as they were read
+	rank            []byte // scratch for the name of a rank row
 	index           countIndex
 }
 
@@ -38,7 +40,7 @@ const RowsPerMember = 2
 const (
 	boundBytes    = 32
 	boundStep     = 8
-	maxBoundBytes = 512
+	maxBoundBytes = layout.LabeledPrefix // a bound never reaches into a label
 )
 
 // Open initializes z from the entry of key. If ok is false, the sorted set is empty.
@@ -76,7 +78,7 @@ func decodeScore(b []byte) float64 {
 	return math.Float64frombits(^bits)
 }
 
-// decodeStoredScore decodes the value of a member's row.
+// decodeStoredScore decodes the data of an element row.
 func decodeStoredScore(b []byte) float64 { return math.Float64frombits(binary.BigEndian.Uint64(b)) }
 
 // less reports whether a sorts before b.
@@ -111,24 +113,63 @@ func (z *ZSet) Score(member []byte) (score float64, ok bool, err error) {
 		_, _, score, ok = z.findPacked(member)
 		return score, ok, nil
 	}
-	b, ok, err := z.rows.Row(z.id, z.memberRowName(layout.NameScore, member))
+	b, ok, err := z.memberData(z.memberRowName(layout.NameScore, member))
 	if !ok || err != nil {
 		return 0, false, err
 	}
 	return decodeStoredScore(b), true, nil
 }
 
-func (z *ZSet) rankRowName(e ScoredMember) []byte {
-	z.name = AppendScore(append(z.name[:0], layout.NameRank), e.Score)
-	z.name = append(z.name, e.Member...)
-	return z.name
+// rankRow returns the rank row for an element with the given element row and label, if it has one.
+// It uses the memory of buf.
+func rankRow(buf, name []byte, e ScoredMember, label []byte) indexRow {
+	buf = AppendScore(append(buf[:0], layout.NameRank), e.Score)
+	if len(label) == 0 {
+		return indexRow{name: append(buf, e.Member...)}
+	}
+	return indexRow{append(append(buf, e.Member[:layout.LabeledPrefix]...), label...), name}
+}
+
+// storedRankRow returns the rank row that belongs to an element row.
+func storedRankRow(name, value []byte) indexRow {
+	member, data := splitMemberRow(name, value)
+	return rankRow(nil, name, ScoredMember{member, decodeStoredScore(data)}, data[8:])
+}
+
+// rankRowName returns the name of the rank row of a stored element, whose element row has the given
+// name. It is valid until the next call, also of encodeRows.
+func (z *ZSet) rankRowName(name []byte, e ScoredMember) ([]byte, error) {
+	if !z.mayBeTied(len(e.Member)) {
+		z.rank = rankRow(z.rank, name, e, nil).name
+		return z.rank, nil
+	}
+	value, ok, err := z.rows.Row(z.id, name)
+	if !ok || err != nil {
+		return nil, cmp.Or(err, z.countMismatchError())
+	}
+	return storedRankRow(name, value).name, nil
+}
+
+// memberRows are the two rows of an element.
+type memberRows struct {
+	name, value []byte
+	rank        indexRow
+}
+
+// encodeRows returns the rows for an element, in the scratch memory of z.
+func (z *ZSet) encodeRows(name []byte, e ScoredMember, label []byte) memberRows {
+	z.body = binary.BigEndian.AppendUint64(z.beginMemberRow(e.Member), math.Float64bits(e.Score))
+	z.body = append(z.body, label...)
+	rank := rankRow(z.rank, name, e, label)
+	z.rank = rank.name
+	return memberRows{name, z.body, rank}
 }
 
 // Set adds a member or changes its score. If the member exists, had must be true and old must be
 // its current score, which must differ from the new one.
 func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
-	if len(e.Member) > MaxMember {
-		return ErrTooLong
+	if err := z.admitMember(e.Member); err != nil {
+		return err
 	}
 	if e.Score == 0 {
 		e.Score = 0 // normalize -0
@@ -150,19 +191,25 @@ func (z *ZSet) Set(e ScoredMember, old float64, had bool) error {
 			return err
 		}
 	}
+	name := z.memberRowName(layout.NameScore, e.Member)
 	if had {
-		if err := z.deleteRankRow(ScoredMember{e.Member, old}); err != nil {
+		if err := z.deleteRankRow(name, ScoredMember{e.Member, old}); err != nil {
 			return err
 		}
 	}
-	if err := z.index.update(z.rankRowName(e), +1); err != nil {
+	label, err := z.newLabel(name, e)
+	if err != nil {
+		return err
+	}
+	rows := z.encodeRows(name, e, label)
+	if err := z.index.update(rows.rank.name, +1); err != nil {
 		return err
 	}
 	if !had {
 		z.n++
 		z.changed = true
 	}
-	return z.writeMemberRows(e)
+	return z.writeRows(rows)
 }
 
 func (z *ZSet) insertPacked(e ScoredMember) {
@@ -181,14 +228,18 @@ func (z *ZSet) insertPacked(e ScoredMember) {
 	z.n++
 }
 
-// writeMemberRows writes the rows of an element, and widens the bounds for it.
-func (z *ZSet) writeMemberRows(e ScoredMember) error {
-	if err := z.setRow(z.memberRowName(layout.NameScore, e.Member), binary.BigEndian.AppendUint64(z.body[:0], math.Float64bits(e.Score))); err != nil {
+// writeRows writes the rows of an element, and widens the bounds for it.
+func (z *ZSet) writeRows(r memberRows) error {
+	if err := z.setRow(r.name, r.value); err != nil {
 		return err
 	}
-	name := z.rankRowName(e)
-	z.widenBounds(name)
-	return z.setRow(name, nil)
+	z.widenBounds(r.rank.name)
+	return z.setRow(r.rank.name, r.rank.value)
+}
+
+// writeShortMember is writeRows for a member that needs no label.
+func (z *ZSet) writeShortMember(e ScoredMember) error {
+	return z.writeRows(z.encodeRows(z.memberRowName(layout.NameScore, e.Member), e, nil))
 }
 
 // widenBounds makes the bounds include a rank row.
@@ -212,7 +263,7 @@ func (z *ZSet) unpack() error {
 	for len(b) > 0 {
 		var e ScoredMember
 		e, b = z.decodeElement(b)
-		if err := z.writeMemberRows(e); err != nil {
+		if err := z.writeShortMember(e); err != nil {
 			return err
 		}
 	}
@@ -228,16 +279,20 @@ func (z *ZSet) Remove(e ScoredMember) error {
 		}
 		return nil
 	}
-	if err := z.deleteRankRow(e); err != nil {
+	name := z.memberRowName(layout.NameScore, e.Member)
+	if err := z.deleteRankRow(name, e); err != nil {
 		return err
 	}
 	z.n--
 	z.changed = true
-	return z.deleteRow(z.memberRowName(layout.NameScore, e.Member))
+	return z.deleteMemberRow(name, e.Member)
 }
 
-func (z *ZSet) deleteRankRow(e ScoredMember) error {
-	name := z.rankRowName(e)
+func (z *ZSet) deleteRankRow(elementName []byte, e ScoredMember) error {
+	name, err := z.rankRowName(elementName, e)
+	if err != nil {
+		return err
+	}
 	if err := z.index.update(name, -1); err != nil {
 		return err
 	}
@@ -262,12 +317,19 @@ func (z *ZSet) RemoveConsecutive(list []ScoredMember, low, high bool) error {
 		return nil
 	}
 	if low {
-		z.lowest = z.boundAt(z.rankRowName(list[len(list)-1])[1:], z.lowest)
+		z.lowest = z.boundAt(z.keyPrefix(list[len(list)-1]), z.lowest)
 	}
 	if high {
-		z.highest = z.boundAt(z.rankRowName(list[0])[1:], z.highest)
+		z.highest = z.boundAt(z.keyPrefix(list[0]), z.highest)
 	}
 	return nil
+}
+
+// keyPrefix returns as much of the key of an element's rank row as a bound can have.
+func (z *ZSet) keyPrefix(e ScoredMember) []byte {
+	start := e.Member[:min(len(e.Member), maxBoundBytes)]
+	z.rank = append(AppendScore(z.rank[:0], e.Score), start...)
+	return z.rank
 }
 
 // boundAt returns the bound that follows the previous one when the row with the given key is
@@ -282,36 +344,39 @@ func (z *ZSet) boundAt(key, previous []byte) []byte {
 
 // Bound is a point between two elements in the sort order. It precedes all elements that compare
 // greater than or equal to it.
-type Bound struct{ at []byte }
+type Bound struct {
+	at    []byte // score · member
+	isKey bool   // at is the key of a rank row, which differs if that has a label
+}
 
 // Start and End are the bounds before and after all elements.
 var (
-	Start = Bound{[]byte{0}}
-	End   = Bound{bytes.Repeat([]byte{0xff}, 9)}
+	Start = Bound{at: []byte{0}}
+	End   = Bound{at: bytes.Repeat([]byte{0xff}, 9)}
 )
 
 // BoundBefore returns the bound just before the given score and member.
 func BoundBefore(score float64, member []byte) Bound {
-	return Bound{append(AppendScore(nil, score), member...)}
+	return Bound{at: append(AppendScore(nil, score), member...)}
 }
 
 // BoundAfter returns the bound just after the given score and member.
 func BoundAfter(score float64, member []byte) Bound {
-	return Bound{append(append(AppendScore(nil, score), member...), 0)}
+	return Bound{at: append(append(AppendScore(nil, score), member...), 0)}
 }
 
 // BoundAfterScore returns the bound after all elements with the given score.
 func BoundAfterScore(score float64) Bound {
 	b := AppendScore(nil, score)
 	binary.BigEndian.PutUint64(b, binary.BigEndian.Uint64(b)+1)
-	return Bound{b}
+	return Bound{at: b}
 }
 
 // EachBetween calls fn for the elements between two bounds until it returns false, in descending
 // order if reverse is set. The member is valid only during the call.
 func (z *ZSet) EachBetween(from, to Bound, reverse bool, fn func(ScoredMember) bool) error {
-	if bytes.Compare(from.at, to.at) >= 0 {
-		return nil
+	if err := z.toKeys(&from, &to); err != nil || bytes.Compare(from.at, to.at) >= 0 {
+		return err
 	}
 	if z.id == 0 {
 		var list []ScoredMember
@@ -340,13 +405,17 @@ func (z *ZSet) EachBetween(from, to Bound, reverse bool, fn func(ScoredMember) b
 		return nil
 	}
 	it := z.scanKeys(from.at, to.at, reverse)
-	for it.Next() {
-		name := it.Name()
-		if !fn(ScoredMember{Member: name[1+8:], Score: decodeScore(name[1:])}) {
-			break
+	var err error
+	for more := true; more && err == nil && it.Next(); {
+		row := currentIndexRow(it)
+		score := decodeScore(row.name[1:])
+		if len(row.value) > 0 {
+			err = z.withIndexedMember(row, func(m []byte) { more = fn(ScoredMember{m, score}) })
+		} else { // the same without two calls
+			more = fn(ScoredMember{row.name[indexHead:], score})
 		}
 	}
-	return it.Close()
+	return cmp.Or(err, it.Close())
 }
 
 // prefixUpperBound returns the smallest string greater than all strings with the given prefix, or
@@ -398,7 +467,7 @@ func (z *ZSet) repack() error {
 	var packed []byte
 	if err := z.All(func(e ScoredMember) bool {
 		packed = binary.BigEndian.AppendUint64(packed, math.Float64bits(e.Score))
-		packed = appendString(packed, e.Member)
+		packed = appendString(packed, clipForRepack(e.Member))
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err

@@ -16,6 +16,9 @@ func (z *ZSet) scanKeys(from, to []byte, reverse bool) *kv.RowIterator {
 
 // Count returns the number of elements between two bounds.
 func (z *ZSet) Count(from, to Bound) (n int, err error) {
+	if err := z.toKeys(&from, &to); err != nil {
+		return 0, err
+	}
 	if z.id == 0 || bytes.Compare(from.at, to.at) >= 0 {
 		err = z.EachBetween(from, to, false, func(ScoredMember) bool { n++; return true })
 		return n, err
@@ -33,7 +36,11 @@ func (z *ZSet) Count(from, to Bound) (n int, err error) {
 // Rank returns the index of e, which must exist, counted from the end if reverse is set.
 func (z *ZSet) Rank(e ScoredMember, reverse bool) (int, error) {
 	if z.index.active {
-		key := z.rankRowName(e)[1:]
+		name, err := z.rankRowName(z.memberRowName(layout.NameScore, e.Member), e)
+		if err != nil {
+			return 0, err
+		}
+		key := name[1:]
 		r, err := z.index.findKey(key)
 		if err != nil {
 			return 0, err
@@ -91,8 +98,10 @@ func (z *ZSet) skip(from, to Bound, offset int, reverse bool) (Bound, Bound, err
 	case err != nil || offset >= z.n-passed:
 		from = to
 	case reverse:
+		to.isKey = true
 		to.at, err = z.index.keyAt(z.n - passed - offset)
 	default:
+		from.isKey = true
 		from.at, err = z.index.keyAt(passed + offset)
 	}
 	return from, to, err
@@ -111,13 +120,22 @@ func (z *ZSet) RemoveRanks(rank, n int) error {
 		return err
 	}
 	cut := make([]ScoredMember, 0, n)
-	if err := z.EachFromRank(rank, false, func(e ScoredMember) bool {
+	var budget removalBudget
+	err := z.EachFromRank(rank, false, func(e ScoredMember) bool {
 		cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
-		return len(cut) < n
-	}); err != nil {
+		budget.add(e.Member)
+		return len(cut) < n && !budget.exhausted()
+	})
+	switch {
+	case err != nil:
 		return err
+	case len(cut) == n || !budget.exhausted():
+		return z.RemoveConsecutive(cut, low, high)
+	case n == z.n:
+		z.abandon(&z.index)
+		return nil
 	}
-	return z.RemoveConsecutive(cut, low, high)
+	return z.removeRanksAsRange(rank, n)
 }
 
 func (z *ZSet) removeRanksAsRange(rank, n int) error {
@@ -136,14 +154,21 @@ func (z *ZSet) removeRanksAsRange(rank, n int) error {
 
 // RemoveBetween removes the elements between two bounds, and returns their number.
 func (z *ZSet) RemoveBetween(from, to Bound) (int, error) {
+	if err := z.toKeys(&from, &to); err != nil {
+		return 0, err
+	}
 	var cut []ScoredMember
+	var budget removalBudget
+	few := true
 	if err := z.EachBetween(from, to, false, func(e ScoredMember) bool {
 		cut = append(cut, ScoredMember{bytes.Clone(e.Member), e.Score})
-		return len(cut) <= z.txn.MaxDeletedElements()
+		budget.add(e.Member)
+		few = len(cut) <= z.txn.MaxDeletedElements() && !budget.exhausted()
+		return few
 	}); err != nil {
 		return 0, err
 	}
-	if len(cut) <= z.txn.MaxDeletedElements() {
+	if few {
 		low := bytes.Compare(from.at, z.lowest) <= 0
 		top := prefixUpperBound(z.highest)
 		return len(cut), z.RemoveConsecutive(cut, low, top != nil && bytes.Compare(to.at, top) >= 0)

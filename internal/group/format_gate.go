@@ -18,7 +18,12 @@ import (
 // protocolFor returns the first peer protocol version whose nodes can read a state version from 2
 // (wal.KindEffects2) on.
 func protocolFor(stateVersion int) int {
-	return [...]int{layout.PositionVersion2: 3, layout.PositionVersion3: 4, layout.PositionVersion4: 5}[stateVersion]
+	return [...]int{
+		layout.PositionVersion2: 3,
+		layout.PositionVersion3: 4,
+		layout.PositionVersion4: 5,
+		layout.PositionVersion5: 7,
+	}[stateVersion]
 }
 
 // formatGate lets an active raise the state version only if all other data nodes can read it. From

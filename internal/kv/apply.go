@@ -115,7 +115,10 @@ func checkFrameOrder(at wal.Position, f *wal.Frame) (skip bool, err error) {
 // addToBatch appends f's operations to the batch.
 func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 	defer largevalue.BeginProcessing(int(f.Raw))()
-	err := f.EachIn(&s.apply.raw, func(r wal.Record) error {
+	// The frame is decompressed behind the batch, from where its operations only move forward.
+	s.apply.buf = largevalue.Grow(s.apply.buf, int(f.Raw))
+	raw := s.apply.buf[len(s.apply.buf):]
+	err := f.EachIn(&raw, func(r wal.Record) error {
 		g.recs++
 		switch r.Kind {
 		case wal.KindEffects, wal.KindEffects2:
@@ -153,9 +156,6 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 		}
 		return nil
 	})
-	if cap(s.apply.raw) > maxRetainedBuffer {
-		s.apply.raw = nil
-	}
 	if err != nil {
 		return fmt.Errorf("frame at %d: %w", f.First, err)
 	}
@@ -378,7 +378,10 @@ func (s *Store) lockApply() error {
 // begin with space for a batch header. write returns b's memory for reuse, unless Pebble has
 // retained it.
 func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
-	repr, n := s.apply.sorter.Sort(b, g.n)
+	repr, n := b, g.n
+	if len(b) <= max(maxRetainedBuffer, int(s.o.MemTableBytes/2)) { // else it enters no memtable
+		repr, n = s.apply.sorter.Sort(b, g.n)
+	}
 	sorted := &repr[0] != &b[0]
 	s.waste.RecordWrite(len(repr))
 	s.pacer.RecordWrite(len(repr))
@@ -415,6 +418,9 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	}
 	if sorted {
 		s.apply.sorter.Buf = repr
+		if cap(b) > maxRetainedBuffer {
+			b = nil
+		}
 		return b, err
 	}
 	return repr, err

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -39,7 +40,7 @@ func benchFrames(b *testing.B, n, frames, perFrame int) []*wal.Frame {
 			}
 			p.Reset(p.Buf)
 			p.SetMeta(TypeString, keyRow(fmt.Appendf(nil, "key:%012d", k)), value, 0)
-			c.add(wal.KindEffects, p.Finish(count, isNew))
+			c.add(wal.KindEffects, slices.Concat(new(layout.Encoder).EncodeV1(&p, count, isNew)...))
 		}
 		list[i] = c.cut()
 	}
@@ -146,7 +147,7 @@ func BenchmarkTxnSet(b *testing.B) {
 		if err := x.Set(key, value, 0); err != nil {
 			b.Fatal(err)
 		}
-		if x.Effects() == nil {
+		if x.EffectParts() == nil {
 			b.Fatal("no effects")
 		}
 		lsn := wal.LSN(i + 1)
@@ -162,7 +163,7 @@ func BenchmarkWalkEffects(b *testing.B) {
 	var p layout.Payload
 	p.Reset(nil)
 	p.SetMeta(TypeString, keyRow([]byte("key:000000000001")), make([]byte, benchValue), 0)
-	payload := p.Finish(1, true)
+	payload := slices.Concat(new(layout.Encoder).EncodeV1(&p, 1, true)...)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := layout.ParseEffects(payload); err != nil {

@@ -1,7 +1,5 @@
 package kv
 
-import "repld/internal/kv/layout"
-
 // Cost is the number of rows that a record reads and writes, and their size. Unlike time, it does
 // not depend on the machine.
 type Cost struct{ Rows, Bytes int }
@@ -21,5 +19,5 @@ func (t *Txn) Measure(fn func()) Cost {
 	t.cost = &c
 	fn()
 	t.cost = nil
-	return Cost{c.Rows + int(t.payload.N), c.Bytes + max(t.Size()-layout.PayloadHead, 0)}
+	return Cost{c.Rows + int(t.payload.N), c.Bytes + t.Size()}
 }

@@ -33,7 +33,7 @@
 // of such records in an overlay, so that the next write sees them. A write takes these steps:
 //
 //	Evaluator.Begin             the Txn reads its own effects, the overlay, then the state
-//	Txn.Effects                 the caller appends this payload to the log and gets an LSN
+//	Txn.EffectParts             the caller appends this payload to the log and gets an LSN
 //	Txn.Commit(lsn)             the effects enter the overlay
 //	Store.Apply                 once the frame is committed, the effects enter the state
 //	Evaluator.MarkApplied(lsn)  the effects leave the overlay

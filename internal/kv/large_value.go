@@ -154,11 +154,11 @@ func (v *ReadView) readLargeString(key []byte) (Entry, bool, error) {
 type largeValueReader struct {
 	keysOnly bool
 	reader   *stateReader
-	scan     scanRows // if nil, entries are not converted
+	scan     scanRows
 }
 
 func (l *largeValueReader) resolve(e *Entry) (err error) {
-	if e.Type != TypeLargeString || l.scan == nil {
+	if e.Type != TypeLargeString {
 		return nil
 	}
 	if l.keysOnly {

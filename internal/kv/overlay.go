@@ -11,7 +11,7 @@ import (
 // inflightRecord is a record that is in the log but not yet applied.
 type inflightRecord struct {
 	lsn  wal.LSN
-	buf  []byte   // its payload, which the entries of the overlay point into
+	buf  []byte   // the last block of its payload, which the overlay points into
 	keys int      // number of its entries in overlay.touched
 	rows [][]byte // collection rows that it changes
 }

@@ -108,22 +108,9 @@ func (r rowRange) iterOptions() *pebble.IterOptions {
 // takeSegment removes the next segment from s.rest, with the empty ranges before it. The segment
 // has no keys if nothing else is left.
 func (s *pebbleSource) takeSegment() rowRange {
-	for !s.rest.Empty() {
-		segment := s.rest
-		s.rest.To = s.rest.From
-		if s.empty.Set != nil {
-			switch gap, ok := s.empty.First(segment, s.rows.reverse); {
-			case !ok:
-			case s.rows.reverse:
-				s.rest, segment.From = emptyranges.Range{From: segment.From, To: gap.From}, gap.To
-			default:
-				s.rest, segment.To = emptyranges.Range{From: gap.To, To: segment.To}, gap.From
-			}
-		}
-		if !segment.Empty() {
-			s.segmentEnd = segment.To
-			return rowRange{from: segment.From, to: segment.To}
-		}
+	if segment, ok := s.empty.TakeSegment(&s.rest, s.rows.reverse); ok {
+		s.segmentEnd = segment.To
+		return rowRange{from: segment.From, to: segment.To}
 	}
 	return rowRange{from: s.rows.from, to: s.rows.from}
 }
@@ -219,24 +206,14 @@ func (s *pebbleSource) watch(onRow bool) {
 
 // passedKeys returns a copy of the range that the last call of next has passed.
 func (s *pebbleSource) passedKeys(onRow bool) emptyranges.Range {
-	var below, above []byte // the rows next to the range; nil at a bound of the scan
+	var previous, current []byte
 	if s.calls > 1 {
-		below = s.previous
+		previous = s.previous
 	}
 	if onRow {
-		above = s.it.Key()
+		current = s.it.Key()
 	}
-	if s.rows.reverse {
-		below, above = above, below
-	}
-	from, to := bytes.Clone(s.rows.from), s.rows.to
-	if below != nil {
-		from = append(bytes.Clone(below), 0)
-	}
-	if above != nil {
-		to = above
-	}
-	return emptyranges.Range{From: from, To: bytes.Clone(to)}
+	return s.rows.between(previous, current)
 }
 
 func (s *pebbleSource) row() (key, value []byte, deleted bool) { return s.it.Key(), s.value, false }

@@ -15,6 +15,9 @@ const DefaultMaxRecordRows = 1_000_000
 // knows its size calls it first, so that a refusal costs neither time nor memory.
 func (t *Txn) ReserveRows(n int) error { return t.checkRoom(n, 0) }
 
+// ReserveBytes is like ReserveRows, for n more bytes.
+func (t *Txn) ReserveBytes(n int) error { return t.checkRoom(0, n) }
+
 // LiftRowLimit exempts the record from [Options.MaxRecordRows]. It is for a write that another
 // server has acknowledged, which cannot be split or refused.
 func (t *Txn) LiftRowLimit() { t.unlimited = true }
@@ -41,7 +44,7 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 	if t.reserve == nil || t.unlimited {
 		return nil
 	}
-	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(len(t.payload.Buf)+bytes)
+	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(t.payload.Len()+bytes)
 	if n > largeRecordMemory {
 		if t.chargedShare == 0 {
 			t.chargedShare = chargedShare(t.q.s.o.Memory.Usage(), t.q.s.readCache.Untouched())
@@ -68,13 +71,14 @@ func chargedShare(u membudget.Usage, untouched int64) float64 {
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its
 // rows is in several trees and buffers, so its memory depends on both its rows and its bytes.
 func (t *Txn) checkRoom(rows, bytes int) error {
+	t.compactIfWasteful()
 	o := &t.q.s.o
 	switch {
 	case t.err != nil:
 		return t.err
-	case len(t.payload.Buf)+bytes > o.MaxRecordBytes:
+	case t.payload.Len()+bytes > o.MaxRecordBytes:
 		return t.fail(writelimit.RecordBytes.Mark(
-			fmt.Errorf("record of at least %d bytes: %w: limit %d", len(t.payload.Buf)+bytes, ErrTooLarge, o.MaxRecordBytes)))
+			fmt.Errorf("record of at least %d bytes: %w: limit %d", t.payload.Len()+bytes, ErrTooLarge, o.MaxRecordBytes)))
 	case t.unlimited || rows <= o.MaxRecordRows-t.changedRowCount():
 		return t.reserveMemory(rows, bytes)
 	}

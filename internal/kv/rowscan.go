@@ -36,7 +36,8 @@ type RowIterator struct {
 	store     *Store         // holds a reference until Close; nil if Pebble is not a source
 	stripe    striped.Stripe // of that reference
 	unapplied int            // number of sources before those of the write buffer
-	buffered  int            // rows skipped because of deletions in the write buffer
+	hidden    int            // rows skipped because a tree deletes them
+	buffered  int            // the part of hidden that the write buffer deletes
 	cost      *Cost
 }
 
@@ -70,6 +71,8 @@ func (it *RowIterator) Next() bool {
 			it.cost.add(s.key, s.value)
 			return true
 		}
+		it.hidden++
+		it.cost.add(s.key, nil)
 		if best >= it.unapplied {
 			it.buffered++
 		}
@@ -158,7 +161,7 @@ func (it *RowIterator) addState(r *stateReader, rows rowRange) {
 		return
 	}
 	it.store, it.stripe = r.s, r.stripe
-	if r.snap == nil {
+	if r.snap == nil && !isMetaRow(rows.from) {
 		// Capture the write buffer first, so that a concurrent drain cannot hide rows.
 		it.addTrees(rows, r.s.buffer.rowSnapshots())
 	}

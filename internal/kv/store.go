@@ -87,7 +87,6 @@ type Store struct {
 
 	apply struct { // held to write to Pebble or to start a drain
 		chanmutex.Mutex
-		raw    []byte        // decoding buffer for the current frame
 		buf    []byte        // the batch being built
 		sorter layout.Sorter // used by the goroutine that writes to Pebble
 	}

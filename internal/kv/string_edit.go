@@ -196,4 +196,4 @@ func (t *Txn) writeChunks(key []byte, id ID, c layout.Chunking, offset int, part
 
 // reserveChunks makes room in the payload for chunks of n bytes in all, and for their row keys.
 // Growing a large payload step by step would copy it many times, without preemption.
-func (t *Txn) reserveChunks(n int) { t.payload.Buf = largevalue.Grow(t.payload.Buf, n+n/64) }
+func (t *Txn) reserveChunks(n int) { t.payload.Reserve(n + n/64) }

@@ -18,7 +18,7 @@ import (
 // # Lifetime
 //
 // [Evaluator.Begin] returns the evaluator's only Txn. The caller reads and changes rows, appends
-// [Txn.Effects] to the log and calls [Txn.Commit] with the record's LSN, or calls [Txn.Abort]. It
+// [Txn.EffectParts] to the log and calls [Txn.Commit] with its LSN, or calls [Txn.Abort]. It
 // holds the sequencer lock throughout, so records are serializable in the order of the log.
 //
 // # Reads
@@ -56,16 +56,20 @@ type Txn struct {
 	index   map[cache.Hash]int // index into changes; see minIndexedChanges
 	results []txnResult        // results that this record stores or deletes
 
-	formatV2  bool               // the record needs KindEffects2
-	next      ID                 // next collection ID
-	rows      *rowTree           // changed collection and garbage rows; allocated lazily
-	owners    []collectionOwner  // keys of the collections in rows
-	ownerIDs  map[ID]struct{}    // the IDs in owners, once these are many
-	removals  []removal          // ranges that the record removes
-	origins   [][]byte           // see addOrigin
-	dbChanges []dbChange         // changes to whole databases
-	payloadV2 []byte             // buffer for a KindEffects2 payload
-	order     []layout.OrderedOp // scratch
+	formatV2  bool              // the record needs KindEffects2
+	next      ID                // next collection ID
+	rows      *rowTree          // changed collection and garbage rows; allocated lazily
+	owners    []collectionOwner // keys of the collections in rows
+	ownerIDs  map[ID]struct{}   // the IDs in owners, once these are many
+	removals  []removal         // ranges that the record removes
+	origins   [][]byte          // see addOrigin
+	dbChanges []dbChange        // changes to whole databases
+
+	encoder     layout.Encoder
+	superseded  int      // bytes of the payload that later operations have replaced
+	compacted   int      // bytes that compactIfWasteful has dropped
+	orderedKeys *rowTree // see unappliedKeys
+	gaps        txnGaps
 
 	row     []byte // buffer for the key of a collection row
 	value   []byte // the value that Get returned last
@@ -96,12 +100,19 @@ type Txn struct {
 // change is the value of a key after the record. Its meta row and value point into the payload.
 type change struct {
 	row     []byte
+	stored  []byte // the value of the meta row, which ends with entry.Value
 	hash    cache.Hash
 	entry   Entry
 	deleted bool
 	stale   bool // the deleted key had already expired
 	created bool // the key did not exist before the record
 	newTTL  bool // the key had no TTL before the record
+}
+
+// pointTo makes the change refer to its operation in the payload.
+func (c *change) pointTo(row, stored []byte) {
+	c.row, c.stored = row, slices.Clip(stored)
+	c.entry.Value = c.stored[len(stored)-len(c.entry.Value):]
 }
 
 func (c *change) matchesRow(row []byte, h cache.Hash) bool {
@@ -280,32 +291,32 @@ func (t *Txn) fail(err error) error {
 	return err
 }
 
-// Effects returns the record's payload, which is valid until Commit or Abort. It returns nil if
-// nothing changed; the caller then appends nothing and calls Abort.
-func (t *Txn) Effects() []byte {
+// Effects returns a copy of [Txn.EffectParts] in one piece.
+func (t *Txn) Effects() []byte { return slices.Concat(t.EffectParts()...) }
+
+// EffectParts returns the parts of the record's payload, which are valid until Commit or Abort. It
+// returns nil if nothing changed; the caller then appends nothing and calls Abort.
+func (t *Txn) EffectParts() [][]byte {
 	if t.raises && t.payload.N > 0 {
 		_ = t.RaiseFormatTo(int(t.version)) // it fails only if t.err is already set
 	}
-	if t.CountBytes() != nil || t.Missed() != nil || t.err != nil {
+	if t.CountBytes() != nil || t.Missed() != nil || t.err != nil || t.payload.N == 0 {
 		return nil
 	}
-	if t.formatV2 && t.payload.N > 0 {
-		var effects []byte
-		effects, t.order = t.payload.EncodeV2(t.payloadV2[:0], t.order, t.logAnnotations(), t.appendSystemOps)
-		t.payloadV2 = effects[:0]
-		return effects
+	if t.formatV2 {
+		return t.encoder.EncodeV2(&t.payload, t.logAnnotations(), t.appendSystemOps)
 	}
 	keys := t.keyCount(0) // only KindEffects2 records use other keyspaces
-	return t.payload.Finish(keys, keys != t.q.keys[0])
+	return t.encoder.EncodeV1(&t.payload, keys, keys != t.q.keys[0])
 }
 
-// Size estimates the length of Effects without sorting them. It grows with each change, and is 0
-// exactly when Effects would return nil.
+// Size returns the bytes of all the record's changes, including those that later ones replace. It
+// grows with each change, and is 0 exactly when Effects would return nil.
 func (t *Txn) Size() int {
 	if t.err != nil || t.payload.N == 0 {
 		return 0
 	}
-	return len(t.payload.Buf)
+	return t.payload.Len() + t.compacted
 }
 
 // ownersWithoutMeta yields the collections whose rows the record changes without writing a meta
@@ -356,7 +367,6 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	t.size.commit()
 	t.commitWork()
 	t.notifyTouched()
-	t.payload.Buf = nil
 	t.end()
 }
 
@@ -407,13 +417,15 @@ func (t *Txn) Abort() {
 		t.runAppendHooks(0)
 	}
 	t.q.overlay.recycleBuffer(t.payload.Buf)
-	t.payload.Buf = nil
 	t.end()
 }
 
 func (t *Txn) end() {
 	t.open, t.appendHooks, t.sweeps, t.whileFrozen = false, nil, false, false
-	t.payload.N = 0
+	t.payload.Reset(nil)
+	t.encoder.Release()
+	t.superseded, t.compacted = 0, 0
+	t.orderedKeys, t.gaps = nil, txnGaps{}
 	t.err = errTxnEnded
 	t.q.reader.nonblocking, t.q.reader.miss = false, nil
 	if cap(t.value) > maxRetainedValue {
@@ -430,9 +442,6 @@ func (t *Txn) end() {
 	t.uploads, t.lookahead = nil, nil
 	if t.rows != nil {
 		t.rows.Clear(true)
-	}
-	if cap(t.payloadV2) > maxRetainedValue {
-		t.payloadV2, t.order = nil, nil
 	}
 	if cap(t.rowValue) > maxRetainedValue {
 		t.rowValue = nil

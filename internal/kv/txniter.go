@@ -1,14 +1,14 @@
 package kv
 
 import (
-	"bytes"
-	"slices"
+	"cmp"
+	"fmt"
 
 	"repld/internal/kv/layout"
 )
 
-// Iter implements View. Its cost is proportional to the effects in flight. The iterator does not
-// see later writes of the Txn, and must be closed before Commit or Abort.
+// Iter implements View. The iterator does not see later writes of the Txn, and must be closed
+// before Commit or Abort.
 func (t *Txn) Iter(o RangeOptions) (Iterator, error) { return t.iter(o, t.nowMs) }
 
 // iter returns an iterator that skips keys expired at now. If now is 0, it skips none.
@@ -16,49 +16,89 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	m := &mergeIter{cmp: bytes.Compare, now: now, cost: t.cost, large: largeValueReader{keysOnly: o.KeysOnly, reader: &t.q.reader, scan: t.ScanRows}}
-	if o.Reverse {
-		m.cmp = func(a, b []byte) int { return bytes.Compare(b, a) }
+	it := &txnKeyIter{now: now}
+	it.large = largeValueReader{keysOnly: o.KeysOnly, reader: &t.q.reader, scan: t.ScanRows}
+	lower, upper, ok := o.bounds(t.keyspace)
+	if !ok {
+		it.rows = new(RowIterator)
+		return it, nil
 	}
-	m.overlay = t.overlayEntries(o)
-	slices.SortFunc(m.overlay, func(a, b overlayEntry) int { return m.cmp(a.key, b.key) })
-	if t.cleared || t.q.overlay.cleared != 0 {
-		return m, nil
+	cleared := t.cleared || t.q.overlay.cleared != 0
+	if !cleared { // the write buffer has no order for keys
+		if err := t.q.s.drainBuffer(); err != nil {
+			return nil, t.fail(err)
+		}
 	}
-	if err := t.q.s.drainBuffer(); err != nil {
-		return nil, t.fail(err)
+	head, unapplied := len(layout.AppendKeyRow(nil, t.keyspace, nil)), t.unappliedKeys().Clone()
+	open := func(rows rowRange) *RowIterator {
+		merged := newTreeIterator(rows, head, unapplied)
+		merged.cost = t.cost
+		if !cleared {
+			merged.addState(&t.q.reader, rows)
+		}
+		return merged
 	}
-	base, err := newBaseIter(&t.q.reader, t.keyspace, o, 0)
-	if err != nil {
-		return nil, t.fail(err)
+	if rows := (rowRange{from: lower, to: upper, reverse: o.Reverse}); t.gaps.worthSkipping() {
+		it.rows = t.gaps.skipping(rows, head, open)
+	} else {
+		it.rows = open(rows)
 	}
-	base.large.scan = nil // mergeIter resolves large strings after merging
-	m.base = base
-	return m, nil
+	return it, nil
 }
 
-// overlayEntries returns the keys in a range of the selected database that this record or a record
-// in flight has changed.
-func (t *Txn) overlayEntries(o RangeOptions) []overlayEntry {
-	var list []overlayEntry
+// unappliedKeys returns the meta rows that this record or a record in flight has changed. Few
+// records need their order, so the first call builds the tree, and recordChange then maintains it.
+func (t *Txn) unappliedKeys() *rowTree {
+	if t.orderedKeys != nil {
+		return t.orderedKeys
+	}
+	t.orderedKeys = newRowTree()
+	if !t.cleared {
+		for p := range t.q.overlay.keys.all {
+			t.orderKey(&p.change)
+		}
+	}
 	for i := range t.changes {
-		c := &t.changes[i]
-		if s, key := layout.SplitKeyRow(c.row); s == t.keyspace && o.contains(key) {
-			list = append(list, overlayEntry{key: key, entry: c.entry, deleted: c.deleted})
-		}
+		t.orderKey(&t.changes[i])
 	}
-	if t.cleared {
-		return list
-	}
-	for p := range t.q.overlay.keys.all {
-		s, key := layout.SplitKeyRow(p.row)
-		if _, ok := t.findChange(p.row, p.hash); !ok && s == t.keyspace && o.contains(key) {
-			list = append(list, overlayEntry{key: key, entry: p.entry, deleted: p.deleted})
-		}
-	}
-	return list
+	return t.orderedKeys
 }
 
-func (o RangeOptions) contains(key []byte) bool {
-	return bytes.Compare(key, o.Lower) >= 0 && (o.Upper == nil || bytes.Compare(key, o.Upper) < 0)
+func (t *Txn) orderKey(c *change) {
+	t.orderedKeys.ReplaceOrInsert(c.row, rowValue{value: c.stored, deleted: c.deleted})
 }
+
+// txnKeyIter decodes the meta rows that a record sees.
+type txnKeyIter struct {
+	rows  *RowIterator
+	now   int64
+	large largeValueReader
+	entry Entry
+	err   error
+}
+
+// Next implements Iterator.
+func (it *txnKeyIter) Next() bool {
+	for it.err == nil && it.rows.Next() {
+		var err error
+		if it.entry, err = layout.DecodeMeta(it.rows.Value()); err != nil {
+			it.err = fmt.Errorf("walk keys at %q: %w", it.Key(), err)
+		} else if !it.entry.Expired(it.now) {
+			it.err = it.large.resolve(&it.entry)
+			return it.err == nil
+		}
+	}
+	return false
+}
+
+// Key implements Iterator.
+func (it *txnKeyIter) Key() []byte { return it.rows.Name() }
+
+// Entry implements Iterator.
+func (it *txnKeyIter) Entry() Entry { return it.entry }
+
+// Err implements Iterator.
+func (it *txnKeyIter) Err() error { return cmp.Or(it.err, it.rows.err) }
+
+// Close implements Iterator.
+func (it *txnKeyIter) Close() error { return cmp.Or(it.err, it.rows.Close()) }

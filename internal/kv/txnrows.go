@@ -93,16 +93,40 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 		return &RowIterator{err: t.err}
 	}
 	rows, head := collectionRange(id, from, to, reverse)
-	own := t.changedRows()
-	if t.cleared {
-		return newTreeIterator(rows, head, own)
+	layers := rowLayers{own: t.changedRows(), cleared: t.cleared}
+	if !t.gaps.worthSkipping() {
+		return t.scanLayers(layers, rows, head)
 	}
-	if t.q.overlay.cleared != 0 {
-		return newTreeIterator(rows, head, own, t.q.overlay.rows)
+	return t.gaps.skipping(rows, head, func(part rowRange) *RowIterator {
+		return t.scanLayers(layers, part, head)
+	})
+}
+
+// rowLayers is what a record had done to the rows when a scan began.
+type rowLayers struct {
+	own     *rowTree
+	cleared bool
+}
+
+func (t *Txn) scanLayers(l rowLayers, rows rowRange, head int) (it *RowIterator) {
+	switch {
+	case l.cleared:
+		it = newTreeIterator(rows, head, l.own)
+	case t.q.overlay.cleared != 0:
+		it = newTreeIterator(rows, head, l.own, t.q.overlay.rows)
+	default:
+		it = t.q.reader.scan(rows, head, l.own, t.q.overlay.rows)
 	}
-	it := t.q.reader.scan(rows, head, own, t.q.overlay.rows)
 	it.cost = t.cost
 	return it
+}
+
+// recordRow records v as the latest change of a row other than a meta row.
+func (t *Txn) recordRow(row []byte, v rowValue) {
+	if _, old, replaced := t.rows.ReplaceOrInsert(row, v); replaced {
+		t.superseded += len(row) + len(old.value)
+	}
+	t.gaps.track(row, v.deleted)
 }
 
 // changedRows returns a snapshot of the rows that this record has changed so far.
@@ -129,7 +153,7 @@ func (t *Txn) setRaw(row, value []byte) error {
 		t.rows = newRowTree()
 	}
 	k, v := t.payload.SetRow(row, value)
-	t.rows.ReplaceOrInsert(k, rowValue{value: v})
+	t.recordRow(k, rowValue{value: v})
 	return nil
 }
 
@@ -140,13 +164,14 @@ func (t *Txn) deleteRaw(row []byte) error {
 	if t.rows == nil {
 		t.rows = newRowTree()
 	}
-	t.rows.ReplaceOrInsert(t.payload.DeleteRow(row), rowValue{deleted: true})
+	t.recordRow(t.payload.DeleteRow(row), rowValue{deleted: true})
 	return nil
 }
 
 func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
 	it.addTrees(rows, trees)
+	it.unapplied = len(it.sources)
 	return it
 }
 
@@ -155,27 +180,40 @@ func (t *Txn) SetRow(key []byte, id ID, name, value []byte) error {
 	if len(name) > 0 && name[0] == layout.NameBytes {
 		return t.err // a copy gets its own count from CountBytes
 	}
-	if err := t.changeRow(key, id, len(name)+len(value)); err != nil {
+	if err := t.changeRow(key, id, name, value); err != nil {
 		return err
 	}
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
 	k, v := t.payload.SetRow(t.row, value)
-	t.rows.ReplaceOrInsert(k, rowValue{value: v})
+	t.recordRow(k, rowValue{value: v})
 	return nil
 }
 
 // DeleteRow removes a row.
 func (t *Txn) DeleteRow(key []byte, id ID, name []byte) error {
-	if err := t.changeRow(key, id, len(name)); err != nil {
+	if err := t.changeRow(key, id, name, nil); err != nil {
 		return err
 	}
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
-	t.rows.ReplaceOrInsert(t.payload.DeleteRow(t.row), rowValue{deleted: true})
+	t.recordRow(t.payload.DeleteRow(t.row), rowValue{deleted: true})
 	return nil
 }
 
-// changeRow prepares the write of a row of the given size.
-func (t *Txn) changeRow(key []byte, id ID, size int) error {
+// DeleteElement is DeleteRow for the row of a field or member. The name of a long one has only a
+// digest, so the record also gets the member, for readers of the log.
+func (t *Txn) DeleteElement(key []byte, id ID, name, member []byte) error {
+	if len(member) > layout.MaxShortMember {
+		t.payload.NoteMember(id, name, member)
+	}
+	return t.DeleteRow(key, id, name)
+}
+
+// changeRow prepares the write or deletion of a row.
+func (t *Txn) changeRow(key []byte, id ID, name, value []byte) error {
+	// Salvage and reshards write rows without their meta row, whose flag would be refused.
+	if t.version < layout.PositionVersion5 && layout.NeedsLongMembers(name, value) {
+		return t.requireVersion(layout.PositionVersion5, "a long field or member")
+	}
 	if err := t.requireFormatV2(); err != nil {
 		return err
 	}
@@ -185,7 +223,7 @@ func (t *Txn) changeRow(key []byte, id ID, size int) error {
 	if !t.hasOwner(id) {
 		t.owners = append(t.owners, collectionOwner{id: id, row: slices.Clone(t.metaRow(key))})
 	}
-	return t.checkRoom(1, size)
+	return t.checkRoom(1, len(name)+len(value))
 }
 
 // hasOwner reports whether t.owners has an entry for id.
@@ -257,6 +295,9 @@ func (t *Txn) AdoptRows(id ID) error {
 // deletions of the memtable again.
 const maxSweepPointDeletes = 1000
 
+// maxSweepReadBytes is the size from which a collection counts as larger, whatever its rows.
+const maxSweepReadBytes = 4 << 20
+
 // SweepGarbage removes the rows of a collection that GarbageIDs has returned. Consumer groups of a
 // stream have rows of their own, which become garbage in turn.
 func (t *Txn) SweepGarbage(id ID) (bool, error) {
@@ -271,17 +312,19 @@ func (t *Txn) SweepGarbage(id ID) (bool, error) {
 	defer t.prefetchGarbage()
 	var names [][]byte
 	var groups []ID
-	hasGroups := false
+	hasGroups, large := false, false
 	it := t.ScanRows(id, nil, []byte{0xff}, false)
-	for len(names) <= maxSweepPointDeletes && it.Next() {
+	for read := 0; !large && it.Next(); {
 		names = append(names, slices.Clone(it.Name()))
 		hasGroups = hasGroups || bytes.HasPrefix(it.Name(), []byte{layout.NameGroup})
+		read += len(it.Name()) + len(it.Value())
+		large = len(names) > maxSweepPointDeletes || read > maxSweepReadBytes
 	}
 	if err := it.Close(); err != nil {
 		return false, t.fail(err)
 	}
 	t.work.sweptRows += len(names)
-	if hasGroups || len(names) > maxSweepPointDeletes {
+	if hasGroups || large {
 		it = t.ScanRows(id, []byte{layout.NameGroup}, []byte{layout.NameGroup + 1}, false)
 		for it.Next() {
 			if group, _, ok := layout.SplitID(it.Value()); ok {
@@ -297,7 +340,7 @@ func (t *Txn) SweepGarbage(id ID) (bool, error) {
 			return false, err
 		}
 	}
-	if len(names) > maxSweepPointDeletes {
+	if large {
 		t.payload.DeleteRows(id)
 	} else {
 		for _, name := range names {

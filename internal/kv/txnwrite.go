@@ -32,7 +32,7 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 	if err != nil {
 		return err
 	}
-	e := Entry{Type: typ, ExpireAt: expireAt}
+	e := Entry{Type: typ, Value: value, ExpireAt: expireAt}
 	s, key := layout.SplitKeyRow(row)
 	if present && (expireAt == 0 || expireAt > was.ExpireAt) {
 		t.recordTTLRenewal(key, &was)
@@ -46,11 +46,8 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 		if err := e.ParseCollectionHeader(value); err != nil {
 			return t.fail(err)
 		}
-		if e.Value = value; !t.FormatV3() && e.NeedsV3() {
-			return t.RequireFormatV3("this " + typ.String())
-		}
-		if e.HasRemovedRanges() && !t.CanRemoveRanges() {
-			return t.fail(fmt.Errorf("this %s requires state version 4: %w", typ, ErrNotFinalized))
+		if int(t.version) < e.MinVersion() {
+			return t.requireVersion(e.MinVersion(), "this "+typ.String())
 		}
 	}
 	if was.Rows != e.Rows {
@@ -64,8 +61,7 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 	if len(value) >= largevalue.Threshold {
 		defer largevalue.BeginProcessing(len(value))()
 	}
-	k, v := t.payload.SetMeta(typ, row, value, expireAt)
-	e.Value = v
+	k, stored := t.payload.SetMeta(typ, row, value, expireAt)
 	if expireAt != 0 && (!present || was.ExpireAt != expireAt) {
 		t.payload.SetExpiry(expireAt, k)
 	}
@@ -73,7 +69,9 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 	if !present {
 		t.addKeyCount(s, 1)
 	}
-	t.recordChange(change{row: k, hash: h, entry: e, created: !present, newTTL: was.ExpireAt == 0})
+	c := change{hash: h, entry: e, created: !present, newTTL: was.ExpireAt == 0}
+	c.pointTo(k, stored)
+	t.recordChange(c)
 	return nil
 }
 
@@ -189,7 +187,7 @@ func (t *Txn) Clear() error {
 	}
 	t.cleared = true
 	t.changes = t.changes[:0]
-	clear(t.index)
+	t.index, t.orderedKeys = nil, nil
 	t.owners, t.ownerIDs, t.removals, t.dbChanges = t.owners[:0], nil, nil, t.dbChanges[:0]
 	t.setMapping(layout.DefaultMapping)
 	if t.rows != nil {
@@ -200,7 +198,12 @@ func (t *Txn) Clear() error {
 
 // recordChange records c as the latest change of its key.
 func (t *Txn) recordChange(c change) {
+	t.gaps.track(c.row, c.deleted)
+	if t.orderedKeys != nil {
+		t.orderKey(&c)
+	}
 	if i, ok := t.findChange(c.row, c.hash); ok {
+		t.superseded += len(c.row) + len(t.changes[i].stored)
 		c.created, c.newTTL = t.changes[i].created, t.changes[i].newTTL
 		t.changes[i] = c
 		return

@@ -9,7 +9,7 @@ import (
 )
 
 // LatestVersion is the highest state version that this program reads and writes.
-const LatestVersion = layout.PositionVersion4
+const LatestVersion = layout.LatestVersion
 
 // ErrNotFinalized means that a write needs a state version that the cluster does not use yet.
 var ErrNotFinalized = writelimit.StateVersion.Mark(
@@ -51,10 +51,15 @@ func (t *Txn) FormatV3() bool { return t.version >= layout.PositionVersion3 }
 
 // RequireFormatV3 fails the record with ErrNotFinalized unless FormatV3 is true.
 func (t *Txn) RequireFormatV3(feature string) error {
-	if t.err != nil || t.FormatV3() {
+	return t.requireVersion(layout.PositionVersion3, feature)
+}
+
+// requireVersion fails the record with ErrNotFinalized unless it may write rows of a version.
+func (t *Txn) requireVersion(version int, feature string) error {
+	if t.err != nil || int(t.version) >= version {
 		return t.err
 	}
-	return t.fail(fmt.Errorf("%s requires state version 3: %w", feature, ErrNotFinalized))
+	return t.fail(fmt.Errorf("%s requires state version %d: %w", feature, version, ErrNotFinalized))
 }
 
 // RaiseFormat is RaiseFormatTo(LatestVersion).

@@ -33,7 +33,7 @@ func TestWriteBuffer(t *testing.T) {
 				next[string(key)] = value{v, true}
 			}
 		}
-		ops := p.Buf[layout.PayloadHead:]
+		ops := p.Buf
 		if g.full(ops, p.N) {
 			if len(drains) > 0 {
 				g.finishDrain(g.mu.drains.buf)

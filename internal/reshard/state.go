@@ -14,6 +14,7 @@ func (tm *term) updateAndDescribe(step string, edit change) (*protocol.GroupStat
 	g := &protocol.GroupState{Group: tm.o.Group, Origin: tm.history.origin}
 	var progress []protocol.Progress
 	m, refusal := tm.update(step, func(m *marks, t *kv.Txn) (err error) {
+		g.StateVersion = t.FormatVersion()
 		// No transition but a discarded copy changes keys or progress, so these stay true.
 		if g.Keys, err = countKeys(t); err != nil {
 			return err
@@ -93,9 +94,6 @@ func (tm *term) requireNoObstacle(m *marks, t *kv.Txn, req protocol.Request, ofN
 	return err
 }
 
-// minStateVersion keeps nodes that would ignore a seal out of the group.
-const minStateVersion = 4
-
 // obstacles lists why the group cannot join the reshard of req, in the role that req addresses.
 func (tm *term) obstacles(m *marks, t *kv.Txn, req protocol.Request, ofNode []string) ([]string, error) {
 	if req.ID != "" && (req.Target && m.target.ID == req.ID || !req.Target && m.source.ID == req.ID) {
@@ -106,7 +104,7 @@ func (tm *term) obstacles(m *marks, t *kv.Txn, req protocol.Request, ofNode []st
 	switch {
 	case err != nil:
 		return nil, err
-	case t.FormatVersion() < minStateVersion:
+	case t.FormatVersion() < protocol.MinStateVersion:
 		found = append(found, fmt.Sprintf("it has state version %d: start and upgrade all its nodes, "+
 			"then run replctl upgrade finalize", t.FormatVersion()))
 	case !unconverted.Empty():

@@ -20,7 +20,11 @@ func TestAgainstRedis(t *testing.T) {
 	c := newComparison(t)
 	eachSeed(t, testenv.Size[uint64](15, 60), func(seed uint64) {
 		w := newWorkload(rand.New(rand.NewPCG(seed, 0)), 0, databaseTemplates)
-		steps := append([]step{w.begin()}, w.steps(400)...)
+		length := 400
+		if seed%4 == 1 {
+			w, length = newLongMemberWorkload(w.Rand, int(seed/4), databaseTemplates), 150
+		}
+		steps := append([]step{w.begin()}, w.steps(length)...)
 		p := plan{pipeline: pick(w.Rand, 7, 25, 60)}
 		switch seed % 25 {
 		case 1:

@@ -58,8 +58,12 @@ type trip struct {
 // many values are written partly before it and partly after it.
 func drawTrip(seed uint64) (early, late []step) {
 	r := rand.New(rand.NewPCG(seed, 1))
-	for id := range 60 {
-		w := newWorkload(r, id, nil)
+	for id := range 68 {
+		draw := newWorkload
+		if id >= 60 {
+			draw = newLongMemberWorkload
+		}
+		w := draw(r, id, nil)
 		early = slices.Concat(early, []step{w.begin()}, w.steps(pick(r, 0, 5, 40)))
 		w.rarity = pick(r, 2, 4)
 		late = append(late, w.steps(pick(r, 1, 4, 20))...)

@@ -3,6 +3,7 @@
 package swarm
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -81,14 +82,18 @@ type workload struct {
 	rare      []string // templates that move or remove whole keys
 	rarity    int
 	pools     map[string][]string
-	size      int // of a fill
+	members   map[string]string // see member
+	size      int               // of a fill
 	serial    int
 	longs     int // long strings that may still be drawn
 }
 
 // newWorkload makes a workload that may also use the extra templates.
 func newWorkload(r *rand.Rand, id int, extra []string) *workload {
-	f := pick(r, families...)
+	return newWorkloadOf(pick(r, families...), r, id, extra)
+}
+
+func newWorkloadOf(f family, r *rand.Rand, id int, extra []string) *workload {
 	w := &workload{Rand: r, name: f.name, fill: f.templates[0], templates: some(r, 3+r.IntN(3), f.templates[1:]...),
 		rare: some(r, r.IntN(5), slices.Concat(keyTemplates, extra)...), rarity: pick(r, 2, 6, 30),
 		size: pick(r, 4, 12, 70, 129, 140, 300), longs: 2}
@@ -116,6 +121,26 @@ func newWorkload(r *rand.Rand, id int, extra []string) *workload {
 		w.pools["$key"] = w.pools["$key"][:1]
 	}
 	return w
+}
+
+// newLongMemberWorkload is like newWorkload, for a type with members or fields. Many of them are
+// long, and begin like others that are just short enough to be part of a row's name.
+func newLongMemberWorkload(r *rand.Rand, id int, extra []string) *workload {
+	name := [...]string{"zset", "hash", "set", "lex"}[id%4]
+	at := slices.IndexFunc(families, func(f family) bool { return f.name == name })
+	w := newWorkloadOf(families[at], r, id, extra)
+	w.size = min(w.size, 12)
+	w.members = map[string]string{}
+	for i, n := range []int{70_000, 65_535, 65_536, 70_000, 600, 511, 90_000, 1100} {
+		w.members[fmt.Sprint("e", i)] = fmt.Sprint(strings.Repeat("w", n), 7-i)
+	}
+	return w
+}
+
+// member replaces the name of a member, also in a bound.
+func (w *workload) member(word string) string {
+	name := strings.TrimLeft(word, "[(")
+	return word[:len(word)-len(name)] + cmp.Or(w.members[name], name)
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -170,7 +195,7 @@ func (w *workload) command(template string) (args []string) {
 				args = append(args, w.command(strings.Replace(each, "@", "e"+strconv.Itoa(i), 1))...)
 			}
 		default:
-			args = append(args, w.expand(word))
+			args = append(args, w.member(w.expand(word)))
 		}
 	}
 	return args

@@ -69,7 +69,7 @@ func effectText(e layout.Effect) (text string) {
 		if !ok {
 			return fmt.Sprintf("%s a row of %q", e.Op, e.Key)
 		}
-		return fmt.Sprintf("%s %q of %s %q (%d bytes)", e.Op, element.Name, element.Type, e.Key, len(element.Value))
+		return fmt.Sprintf("%s %.200q of %s %q (%d bytes)", e.Op, element.Name, element.Type, e.Key, len(element.Value))
 	}
 	switch e.Op {
 	case layout.OpSet:

@@ -25,7 +25,7 @@ const (
 	reasonRows       = "its older elements are not available"
 	reasonShortened  = "a large range of its elements was removed, which is not repeated"
 	reasonSweeping   = "the rows of a removed range are still being deleted: run salvage again"
-	reasonVersion    = "needs state version 3: run replctl upgrade finalize"
+	reasonVersion    = "needs state version %d: run replctl upgrade finalize"
 	reasonUnselected = "not selected by --keys"
 	reasonDatabase   = "cluster mode has only database 0"
 	reasonSlot       = "its slot belongs to another group"
@@ -136,8 +136,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.reason = reasonRows
 	case k.shortened:
 		k.reason = reasonShortened
-	case k.entry.NeedsV3() && !t.FormatV3():
-		k.reason = reasonVersion
+	case t.FormatVersion() < k.entry.MinVersion():
+		k.reason = fmt.Sprintf(reasonVersion, k.entry.MinVersion())
 	default:
 		k.verdict = admin.SalvageApply
 	}
@@ -278,7 +278,8 @@ func (k *netEffect) write(t *kv.Txn) (err error) {
 		case !r.del:
 			err = t.SetRow(key, e.Rows, []byte(name), r.value)
 		case !k.complete:
-			err = t.DeleteRow(key, e.Rows, []byte(name))
+			deleted, _ := collection.DecodeElement([]byte(name), r.value)
+			err = t.DeleteElement(key, e.Rows, []byte(name), deleted.Name)
 		}
 	}
 	if err == nil && k.meta {

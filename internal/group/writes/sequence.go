@@ -39,9 +39,9 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	if err == nil && b.s.CheckRecord != nil {
 		err = b.s.CheckRecord(t)
 	}
-	var effects []byte
+	var effects wal.Parts
 	if err == nil {
-		effects = t.Effects()
+		effects = t.EffectParts()
 	}
 	if err = cmp.Or(t.Missed(), err); err != nil || effects == nil {
 		t.Abort()
@@ -51,7 +51,7 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		t.Abort()
 		return err
 	}
-	if err := b.s.disk.admit(t, len(effects)); err != nil {
+	if err := b.s.disk.admit(t, effects.Len()); err != nil {
 		t.Abort()
 		return err // nothing of this record is written
 	}
@@ -79,8 +79,8 @@ func (b *sequence) retryBlockedCommands() {
 	b.serving = false
 }
 
-func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
-	lsn, err := b.s.writer.Load().Append(kind, payload)
+func (b *sequence) append(kind wal.Kind, payload wal.Parts) (wal.LSN, error) {
+	lsn, err := b.s.writer.Load().AppendParts(kind, payload)
 	switch {
 	case errors.Is(err, wal.ErrTooLarge):
 		return 0, writelimit.RecordBytes.Mark(backend.Errorf("ERR", "%v", err))
@@ -91,7 +91,7 @@ func (b *sequence) append(kind wal.Kind, payload []byte) (wal.LSN, error) {
 		panic(fmt.Sprintf("node: record got lsn %d after %d", lsn, b.s.mu.last))
 	}
 	b.s.mu.last, b.wrote = lsn, true
-	b.bytes += int64(len(payload))
+	b.bytes += int64(payload.Len())
 	return lsn, nil
 }
 

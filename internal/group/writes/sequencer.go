@@ -276,7 +276,7 @@ func (s *Sequencer) TimeOutWaiters(ctx context.Context, limit time.Duration) err
 // AppendDigestMark appends a digest mark and calls done when it is applied here.
 func (s *Sequencer) AppendDigestMark(ctx context.Context, id string, done func(wal.LSN, error)) {
 	s.Submit(ctx, func(seq backend.Sequence) error {
-		_, err := seq.(*sequence).append(wal.KindMark, []byte(id))
+		_, err := seq.(*sequence).append(wal.KindMark, wal.Parts{[]byte(id)})
 		return err
 	}, done)
 }

@@ -16,7 +16,7 @@ func commit(c *ReadCache, write func(*layout.Payload)) {
 	var p layout.Payload
 	p.Reset(nil)
 	write(&p)
-	c.BeginCommit(p.Buf[layout.PayloadHead:], true)
+	c.BeginCommit(p.Buf, true)
 	c.EndCommit()
 }
 

@@ -42,7 +42,7 @@ func TestReadCacheModel(t *testing.T) {
 				p.SetRow(key, e)
 				model[string(key)] = e
 			}
-			c.BeginCommit(p.Buf[layout.PayloadHead:], true)
+			c.BeginCommit(p.Buf, true)
 			if e, _, early := c.Get(key, nil); early {
 				t.Fatalf("%s: %d bytes before they are visible", key, len(e))
 			}
@@ -58,7 +58,7 @@ func TestReadCacheModel(t *testing.T) {
 			var p layout.Payload
 			p.Reset(nil)
 			p.SetRow(key, e)
-			c.BeginCommit(p.Buf[layout.PayloadHead:], false)
+			c.BeginCommit(p.Buf, false)
 			delete(model, string(key))
 			c.Put(key, e, e != nil, c.Version()) // during a commit: not cached
 			c.EndCommit()
@@ -76,7 +76,7 @@ func TestReadCacheModel(t *testing.T) {
 			var p layout.Payload
 			p.Reset(nil)
 			p.DeleteAllKeys()
-			c.BeginCommit(p.Buf[layout.PayloadHead:], false)
+			c.BeginCommit(p.Buf, false)
 			c.EndCommit()
 			clear(model)
 		case n == 46 && rng.IntN(10) == 0:

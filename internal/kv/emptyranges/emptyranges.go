@@ -33,9 +33,11 @@ type entry struct {
 	since uint64 // of a proposal: the earliest version of a scan that can confirm it
 }
 
-func newSet() *Set { return &Set{tree: btreemap.New[[]byte, entry](8, bytes.Compare)} }
+// NewSet returns a set without ranges.
+func NewSet() *Set { return &Set{tree: btreemap.New[[]byte, entry](8, bytes.Compare)} }
 
-func (s *Set) clone() *Set { return &Set{s.tree.Clone(), s.bytes} }
+// Clone returns an independent copy in constant time.
+func (s *Set) Clone() *Set { return &Set{s.tree.Clone(), s.bytes} }
 
 // First returns the first range that overlaps r, or the last one if reverse is set.
 func (s *Set) First(r Range, reverse bool) (found Range, ok bool) {
@@ -55,6 +57,36 @@ func (s *Set) First(r Range, reverse bool) (found Range, ok bool) {
 		return false
 	})
 	return found, ok
+}
+
+// TakeSegment removes from rest, and returns, its first run of keys that is outside the set, or the
+// last one if reverse is set. ok is false if there is none. s may be nil.
+func (s *Set) TakeSegment(rest *Range, reverse bool) (segment Range, ok bool) {
+	for !rest.Empty() {
+		segment = *rest
+		rest.To = rest.From
+		if s != nil {
+			switch gap, ok := s.First(segment, reverse); {
+			case !ok:
+			case reverse:
+				*rest, segment.From = Range{segment.From, gap.From}, gap.To
+			default:
+				*rest, segment.To = Range{gap.To, segment.To}, gap.From
+			}
+		}
+		if !segment.Empty() {
+			return segment, true
+		}
+	}
+	return Range{}, false
+}
+
+// Exclude removes one key.
+func (s *Set) Exclude(key []byte) {
+	if s.contains(key) {
+		end := append(bytes.Clone(key), 0)
+		s.cut(Range{end[:len(key):len(key)], end}, nil)
+	}
 }
 
 // after returns the first range that ends after key.
@@ -100,8 +132,8 @@ func (s *Set) cut(r Range, removed func(part Range, since uint64)) {
 	}
 }
 
-// add adds the keys of r, and joins it with the ranges that it touches.
-func (s *Set) add(r Range) {
+// Add adds the keys of r, and joins it with the ranges that it touches.
+func (s *Set) Add(r Range) {
 	s.cut(r, nil)
 	if _, e, ok := s.tree.Get(r.From); ok {
 		s.drop(Range{e.from, r.From})
@@ -117,7 +149,7 @@ func (s *Set) add(r Range) {
 // bounded returns s, or an empty set if s is too large.
 func (s *Set) bounded() *Set {
 	if s.bytes > maxBytes {
-		return newSet()
+		return NewSet()
 	}
 	return s
 }
@@ -148,8 +180,8 @@ type Cache struct {
 
 // New returns a Cache without ranges.
 func New() *Cache {
-	c := &Cache{proposed: newSet()}
-	c.current.Store(newSet())
+	c := &Cache{proposed: NewSet()}
+	c.current.Store(NewSet())
 	return c
 }
 
@@ -160,7 +192,7 @@ type View struct {
 }
 
 // noRanges is true of any state.
-var noRanges = newSet()
+var noRanges = NewSet()
 
 // View returns the ranges that are empty now. Open the iterator or snapshot next, then call
 // [Cache.Holds].
@@ -199,17 +231,12 @@ func (c *Cache) split(keys [][]byte) {
 	was := c.current.Load()
 	next := was
 	for _, key := range keys {
-		inConfirmed, inProposed := next.contains(key), c.proposed.contains(key)
-		if !inConfirmed && !inProposed {
-			continue
-		}
-		end := append(bytes.Clone(key), 0)
-		only := Range{end[:len(key):len(key)], end}
-		if c.proposed.cut(only, nil); inConfirmed {
+		c.proposed.Exclude(key)
+		if next.contains(key) {
 			if next == was {
-				next = was.clone()
+				next = was.Clone()
 			}
-			next.cut(only, nil)
+			next.Exclude(key)
 		}
 	}
 	c.proposed = c.proposed.bounded()
@@ -251,9 +278,9 @@ func (c *Cache) Observe(r Range, v View) {
 	if len(confirmed) == 0 {
 		return
 	}
-	next := c.current.Load().clone()
+	next := c.current.Load().Clone()
 	for _, part := range confirmed {
-		next.add(part)
+		next.Add(part)
 	}
 	c.current.Store(next.bounded())
 }

@@ -106,12 +106,15 @@ const (
 	FlagLarge = 4
 	// FlagIntegers means that all members so far have been integers.
 	FlagIntegers = 8
+	// FlagLongMembers means that fields or members may exceed MaxShortMember (state version 5).
+	FlagLongMembers = 0x20
 	// FlagRemoved means that the collection may have NameRemoved rows (state version 4).
 	FlagRemoved = 0x40
 	// FlagSparse marks a large string of state version 3; see Chunking.
 	FlagSparse = 0x80
 
-	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers | FlagRemoved | FlagSparse
+	knownFlags = FlagRows | FlagTimes | FlagLarge | FlagIntegers | FlagLongMembers |
+		FlagRemoved | FlagSparse
 )
 
 // WithID returns the meta row for a copy of a collection's elements under another ID. The copy has
@@ -130,7 +133,7 @@ func (op Operation) checkRow() error {
 	if !ok || id == 0 || len(name) == 0 {
 		return badEffects("bad row of a collection")
 	}
-	if len(name) > 1+8+4+MaxKeyBytes {
+	if len(name) > maxNameBytes {
 		return badEffects("row of a collection is too long")
 	}
 	switch name[0] {

@@ -70,7 +70,8 @@
 // release without collections rejects the state with a version error. It becomes 3 with the record
 // that writes row 07 'v'. Only from that record on may meta rows have the flags 10 to 80. Readers
 // go by these flags, so the forms of both versions can coexist. Version 4 is a later value of that
-// row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved.
+// row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved. Version 5
+// admits FlagLongMembers and NoteMember. [Entry.MinVersion] gives the version that a key needs.
 //
 // # Effects
 //

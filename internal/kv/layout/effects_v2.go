@@ -5,11 +5,10 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"repld/internal/base/largevalue"
 	"repld/wal"
 )
 
-// This file encodes and parses wal.KindEffects2 payloads; see the package documentation. Each row
+// This file parses wal.KindEffects2 payloads; see the package documentation. Each row
 // appears once, with its final value, so a transaction that changes a small hash three times logs
 // it once.
 
@@ -30,68 +29,13 @@ const (
 	NoteConversion = 'c'
 	// NoteRemoved names a collection from which the record removes a range: id · uvarint elements.
 	NoteRemoved = 'r'
+	// NoteMember names the long member of a deleted row: id · row name · uvarint length · member.
+	NoteMember = 'l'
 )
 
 // clearRanges are the ranges that FLUSHALL deletes: all user data. As in KindEffects, the results
 // of idempotent writes are kept.
 var clearRanges = [][2]string{{"\x01", "\x04"}, {"\x06", "\x07"}, {"\x10", "\x13"}}
-
-// OrderedOp is an operation of a payload that is being sorted.
-type OrderedOp struct {
-	key []byte // the row's key
-	op  []byte // the whole encoded operation
-}
-
-// EncodeV2 appends the operations of p to b as a KindEffects2 payload.
-func (p *Payload) EncodeV2(b []byte, scratch []OrderedOp, notes [][]byte, system func([]byte) ([]byte, int)) ([]byte, []OrderedOp) {
-	ops, ranges := scratch[:0], [][2]string(nil)
-	for rest := p.Buf[PayloadHead:]; len(rest) > 0; {
-		op, after, _ := NextOperation(rest) // p encoded it, so it is valid
-		switch {
-		case op.Kind != KindRangeDelete:
-			ops = append(ops, OrderedOp{op.Key, rest[:len(rest)-len(after)]})
-		case string(op.Key) == clearFrom: // a Clear cancels earlier writes
-			ranges = slices.Clone(clearRanges)
-			ops = slices.DeleteFunc(ops, func(o OrderedOp) bool {
-				c := RowClass(o.key[0])
-				return c != RowSystem && c != RowResult && c != RowResultExpiry && c != RowScript
-			})
-		default:
-			ranges = append(ranges, [2]string{string(op.Key), string(op.Value)})
-		}
-		rest = after
-	}
-	slices.SortStableFunc(ops, func(x, y OrderedOp) int { return bytes.Compare(x.key, y.key) })
-	n, size := len(notes)+len(ranges), 0
-	for i := range ops {
-		if i+1 < len(ops) && bytes.Equal(ops[i].key, ops[i+1].key) {
-			ops[i].op = nil // superseded by a later operation
-			continue
-		}
-		n, size = n+1, size+len(ops[i].op)
-	}
-	b = append(largevalue.Grow(b, size), make([]byte, PayloadHead)...)
-	for _, note := range notes {
-		b = append(b, kindNote)
-		b = binary.AppendUvarint(b, uint64(len(note)))
-		b = append(b, note...)
-	}
-	for _, r := range ranges {
-		b = append(b, KindRangeDelete)
-		for _, end := range r {
-			b = binary.AppendUvarint(b, uint64(len(end)))
-			b = append(b, end...)
-		}
-	}
-	for _, o := range ops {
-		b = append(b, o.op...)
-	}
-	b, more := system(b)
-	start := PayloadHead - uvarintLen(uint64(n+more))
-	binary.PutUvarint(b[start:], uint64(n+more))
-	clear(ops)
-	return b[start:], ops
-}
 
 func AppendSystemRowOp(b []byte, row string, value uint64) []byte {
 	b = append(b, KindSet, byte(len(row)))

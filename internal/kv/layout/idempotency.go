@@ -27,7 +27,7 @@ const (
 // AppendResultOp appends one operation on a result row. value must be nil for a kind that has no
 // value.
 func (p *Payload) AppendResultOp(kind byte, key, value []byte) {
-	p.beginOp(kind, len(key))
+	p.beginOp(kind, len(key), len(value))
 	p.Buf = append(p.Buf, key...)
 	if value != nil {
 		p.Buf = binary.AppendUvarint(p.Buf, uint64(len(value)))

@@ -75,6 +75,10 @@ const (
 	PositionVersion3 = 3
 	// PositionVersion4 adds removed ranges; see NameRemoved.
 	PositionVersion4 = 4
+	// PositionVersion5 adds long members; see MaxShortMember.
+	PositionVersion5 = 5
+	// LatestVersion is the highest state version that this program knows.
+	LatestVersion = PositionVersion5
 
 	PositionLen = 1 + 3*8
 	countLen    = 8
@@ -89,8 +93,8 @@ func AppendPosition(b []byte, p wal.Position, version byte) []byte {
 }
 
 func DecodePosition(b []byte) (wal.Position, error) {
-	if len(b) > 0 && (b[0] == 0 || b[0] > PositionVersion4) {
-		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], PositionVersion4)
+	if len(b) > 0 && (b[0] == 0 || b[0] > LatestVersion) {
+		return wal.Position{}, fmt.Errorf("applied position: %w: version %d, known %d", ErrVersion, b[0], LatestVersion)
 	}
 	if len(b) != PositionLen {
 		return wal.Position{}, fmt.Errorf("applied position: %w: %d bytes, want %d", ErrCorrupt, len(b), PositionLen)

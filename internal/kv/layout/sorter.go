@@ -2,6 +2,7 @@ package layout
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -74,7 +75,8 @@ func (s *Sorter) Sort(b []byte, n uint32) ([]byte, uint32) {
 			size += int(p.size)
 		}
 	}
-	if n < minSortOps && len(kept) == int(n) {
+	inOrder := func(x, y opRef) int { return cmp.Compare(x.offset, y.offset) }
+	if len(kept) == int(n) && (n < minSortOps || slices.IsSortedFunc(kept, inOrder)) {
 		return b, n // not worth a copy
 	}
 	s.Buf = append(slices.Grow(s.Buf[:0], size), b[:BatchHeader]...)

@@ -30,7 +30,7 @@ func TestSorter(t *testing.T) {
 				want[string(key)] = append(want[string(key)], string(value))
 			}
 		}
-		batch := append(make([]byte, BatchHeader), p.Buf[PayloadHead:]...)
+		batch := append(make([]byte, BatchHeader), p.Buf...)
 		sorted, left := s.Sort(batch, p.N)
 		got := map[string][]string{}
 		var keys []string
@@ -63,7 +63,7 @@ func TestSorter(t *testing.T) {
 			t.Errorf("%d operations: not in order", n)
 		}
 		p.DeleteAllKeys()
-		batch = append(make([]byte, BatchHeader), p.Buf[PayloadHead:]...)
+		batch = append(make([]byte, BatchHeader), p.Buf...)
 		if same, left := s.Sort(batch, p.N); left != p.N || len(same) != len(batch) || &same[0] != &batch[0] {
 			t.Errorf("%d operations and a clear were moved", n)
 		}

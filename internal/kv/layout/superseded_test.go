@@ -32,7 +32,7 @@ func replayBatch(t *testing.T, batch []byte) (rows map[string]string, n uint32) 
 func TestDroppingSupersededValuesKeepsTheResult(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, names := range []int{1, 10, 1000} {
-		p := Payload{Buf: make([]byte, BatchHeader)}
+		p := Payload{Buf: make([]byte, BatchHeader, 2<<20)} // one block
 		for i := range 5000 {
 			id := ID(1 + rng.IntN(3))
 			row := AppendRowKey(nil, id, fmt.Append(nil, rng.IntN(names)))

@@ -6,20 +6,28 @@ import "fmt"
 // class survives FLUSHALL, and older releases reject its unknown sections with ErrVersion.
 const VersionRow = "\x07v"
 
-// flagsV3 are the flags of a meta row that require at least state version 3.
-const flagsV3 = 0xf0
-
-// NeedsV3 reports whether only a state of version 3 or later may hold the entry.
-func (e Entry) NeedsV3() bool {
-	return e.Type != TypeString && len(e.Value) > 0 && e.Value[0]&flagsV3 != 0
+// MinVersion returns the lowest value of VersionRow with which a state may hold the entry, or 0 if
+// it needs no such row. Every type or flag that a state version adds has its case here.
+func (e Entry) MinVersion() int {
+	switch {
+	case e.Type == TypeString || len(e.Value) == 0:
+		return 0
+	case e.Value[0]&FlagLongMembers != 0:
+		return PositionVersion5
+	case e.Value[0]&FlagRemoved != 0:
+		return PositionVersion4
+	case e.Value[0]&FlagSparse != 0:
+		return PositionVersion3
+	}
+	return 0
 }
 
 func (op Operation) checkVersion() error {
 	switch {
 	case op.Kind != KindSet || len(op.Value) != 1:
 		return badEffects("bad state version")
-	case op.Value[0] < PositionVersion3 || op.Value[0] > PositionVersion4:
-		return fmt.Errorf("%w: %w: version %d, known %d", ErrBadEffects, ErrVersion, op.Value[0], PositionVersion4)
+	case op.Value[0] < PositionVersion3 || op.Value[0] > LatestVersion:
+		return fmt.Errorf("%w: %w: version %d, known %d", ErrBadEffects, ErrVersion, op.Value[0], LatestVersion)
 	}
 	return nil
 }

@@ -54,9 +54,11 @@ type Effect struct {
 	Other    int // the second database of an OpSwap
 	// Key is the user key for RowKey, RowExpiry and RowCollection (nil if the record does not name
 	// it), or the write ID for RowResult and RowResultExpiry.
-	Key      []byte
-	Type     Type   // for an OpSet of a RowKey
-	Value    []byte // for an OpSet of a RowKey or RowCollection
+	Key  []byte
+	Type Type // for an OpSet of a RowKey
+	// Value is set for an OpSet of a RowKey or RowCollection. For the OpDelete of a long member,
+	// it is the start of the deleted value, up to the end of the member.
+	Value    []byte
 	ExpireAt int64  // Unix milliseconds, for a RowExpiry or an OpSet of a RowKey; 0 means never
 	Count    int64  // number of keys after the record (RowSystem), or of removed elements
 	ID       ID     // collection ID (RowCollection, RowGarbage, RowKey with rows)
@@ -84,6 +86,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		}
 	}
 	rest, conversion := p.Ops, p.isConversion()
+	members := p.deletedMembers()
 	for range p.N {
 		var op Operation
 		if op, rest, err = NextOperation(rest); err != nil {
@@ -99,6 +102,9 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		}
 		if e.Row == RowCollection {
 			e.Key, e.Database = names[e.ID].key, names[e.ID].db
+			if e.Op == OpDelete {
+				e.Value = members[string(op.Key)]
+			}
 		}
 		switch {
 		case e.Op == OpClear && string(op.Key) != clearFrom: // a further range of the same FLUSHALL

@@ -3,9 +3,11 @@ package verify
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"repld/internal/kv/layout"
 )
@@ -22,6 +24,7 @@ type elementChecker struct {
 	outside   uint64 // elements that the bounds exclude
 	fractions uint64 // list elements at fractional positions, minus the meta row's count
 	length    int    // where the last chunk ends
+	damaged   int    // long members with a wrong digest, or without their flag
 	misfits   int    // chunks with a wrong length
 	index     uint64 // hashes of the expected index rows minus those of the actual rows
 	counts    countChecker
@@ -55,6 +58,16 @@ func newElementChecker(e layout.Entry) elementChecker {
 }
 
 func (c *elementChecker) addRow(name, value []byte) {
+	var reference []byte // what the value of the element's index row must be
+	if layout.IsElement(name) && layout.NeedsLongMembers(name, value) {
+		var ok bool
+		reference = name
+		name, value, ok = asPlainRow(name, value)
+		if !ok || c.meta.Value[0]&layout.FlagLongMembers == 0 {
+			c.damaged++
+			return
+		}
+	}
 	if c.removed.absorbs(name, value) {
 		return
 	}
@@ -70,13 +83,14 @@ func (c *elementChecker) addRow(name, value []byte) {
 		c.counts.addNode(name, value)
 	case layout.NameField:
 		if at := uvarintAt(value, 0); at != 0 {
-			c.index += expiryHash(int64(at), member)
+			c.index += indexHash(int64(at), member, reference)
 		}
 	case layout.NameScore:
-		c.index += expiryHash(sortableScore(value), member)
+		c.index += indexHash(sortableScore(value), member, reference)
 	case layout.NameExpiry, layout.NameRank: // both have 8 bytes before the field or member
 		if len(name) >= layout.ExpiryHead {
-			c.index -= expiryHash(layout.SplitExpiryRow(name))
+			at, rest := layout.SplitExpiryRow(name)
+			c.index -= indexHash(at, rest, value)
 		}
 		c.checkBounds(name[1:])
 	case layout.NameElement:
@@ -92,6 +106,39 @@ func (c *elementChecker) addRow(name, value []byte) {
 			c.misfits++
 		}
 	}
+}
+
+// indexHash returns the hash of an expiry or rank row.
+func indexHash(at int64, rest, value []byte) uint64 {
+	h := expiryHash(at, rest)
+	if len(value) > 0 {
+		h = expiryHash(int64(h), value)
+	}
+	return h
+}
+
+// asPlainRow converts an element row of state version 5 to the earlier form, with a member that is
+// what the name of the index row must end with. ok is false if the row is invalid.
+func asPlainRow(name, value []byte) (plainName, data []byte, ok bool) {
+	if len(name) < layout.FieldHead {
+		return nil, nil, false
+	}
+	head, member, data := name[:layout.FieldHead], name[layout.FieldHead:], value
+	if layout.IsLongElement(name) {
+		member, data, _ = cutLengthPrefixed(value)
+		digest := sha256.Sum256(member)
+		if len(member) <= layout.MaxShortMember || !bytes.HasSuffix(name, digest[:]) {
+			return nil, nil, false
+		}
+	}
+	switch {
+	case name[0] != layout.NameScore:
+		return slices.Concat(head, name), data, true
+	case len(data) <= scoreBytes || len(member) <= layout.LabeledPrefix:
+		return nil, nil, false
+	}
+	score, label := data[:scoreBytes], data[scoreBytes:]
+	return slices.Concat(head, member[:layout.LabeledPrefix], label), score, true
 }
 
 func (c *elementChecker) checkBounds(name []byte) {
@@ -112,6 +159,8 @@ func (c *elementChecker) problem() string {
 		}
 	case c.removed.wrong || len(c.removed.ranges) > 0 && !c.meta.HasRemovedRanges():
 		return fmt.Sprintf("the removed ranges of the %s are invalid", c.meta.Type)
+	case c.damaged > 0:
+		return fmt.Sprintf("%d long members of the %s do not match their rows", c.damaged, c.meta.Type)
 	case n != c.elements:
 		return describeCountMismatch(c.meta.Type, n, c.elements)
 	case c.outside > 0:

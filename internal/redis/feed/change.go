@@ -164,6 +164,10 @@ func (c *Change) addRowElements(rows []layout.Effect) {
 		if !ok || gone && c.Op == OpSet {
 			continue
 		}
+		if e.Unnamed {
+			c.Elements, c.Omitted = nil, omittedElements
+			return
+		}
 		size += len(e.Name) + len(e.Value)
 		switch e.Type {
 		case kv.TypeList:

@@ -14,7 +14,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"repld/internal/collection"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
 	"repld/test/support/seed"
@@ -204,14 +203,14 @@ func TestRejectedData(t *testing.T) {
 		for i := range 1500 {
 			w.WriteElement(fmt.Append(nil, i))
 		}
-		w.WriteElement(make([]byte, collection.MaxMember+1))
+		w.WriteElement([]byte("1499"))
 		w.BeginCollection(rdb.Set, []byte("duplicate"), 0, 2)
 		w.WriteElement([]byte("a"))
 		w.WriteElement([]byte("a"))
 		w.String([]byte("k"), []byte("v"), 0)
 	})
-	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 3 {
-		t.Errorf("got %v, want three rejections", s.Rejected)
+	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 2 || s.Rejected[1].Count != 2 {
+		t.Errorf("got %v, want the library and both sets rejected", s.Rejected)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -72,7 +71,9 @@ func openState(fs vfs.FS, dir string, memory *membudget.Budget) (*state, error) 
 		// Only Redis before 7.0 writes scripts to its AOF, so they get the oldest behavior.
 		Scripts: &commands.Scripts{Limit: scriptLimit, Log: func(int, string) {}, RedisVersion: "7.0.15"},
 	})
-	return &state{store: store, seq: store.NewEvaluator(), loader: loader, fatal: fatal}, nil
+	seq := store.NewEvaluator()
+	seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
+	return &state{store: store, seq: seq, loader: loader, fatal: fatal}, nil
 }
 
 func (s *state) close() error { return s.store.Close() }
@@ -104,7 +105,7 @@ func (s *state) write(fn func(*kv.Txn) error) error {
 	if err := fn(t); err != nil {
 		return err
 	}
-	if effects := slices.Clone(t.Effects()); effects != nil {
+	if effects := t.Effects(); effects != nil {
 		lsn := s.store.Applied().LSN + wal.LSN(len(s.pending)) + 1
 		s.pending = append(s.pending, wal.Record{LSN: lsn, Kind: t.RecordKind(), Payload: effects})
 		s.pendingBytes += len(effects)

@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
@@ -117,19 +116,6 @@ func RejectReason(p *rdb.Part) string {
 		return fmt.Sprintf("key of %d bytes: the limit is %d", len(p.Key), kv.MaxKeyBytes)
 	case len(p.Text) > kv.MaxValueBytes:
 		return fmt.Sprintf("string of %d bytes: the limit is %d", len(p.Text), kv.MaxValueBytes)
-	}
-	step := 1
-	switch p.Type {
-	case rdb.List, rdb.String, rdb.StreamType:
-		return ""
-	case rdb.Hash:
-		step = 2
-	default:
-	}
-	for i := 0; i < len(p.Items); i += step {
-		if n := len(p.Items[i]); n > collection.MaxMember {
-			return fmt.Sprintf("field or member of %d bytes: the limit is %d", n, collection.MaxMember)
-		}
 	}
 	for _, score := range p.Scores {
 		if math.IsNaN(score) {

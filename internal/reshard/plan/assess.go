@@ -23,7 +23,24 @@ func Assess(s *protocol.Status) {
 	}
 	s.Refusals = slices.Concat(
 		obstacles(from, s.Sources), obstacles(to, s.Targets), slotRefusals(from), slotRefusals(to),
-		otherDatabases(s), differentSharedRows(s), loginRefusals(s), spaceRefusals(s))
+		otherDatabases(s), differentSharedRows(s), loginRefusals(s), spaceRefusals(s),
+		olderTargets(s))
+}
+
+// olderTargets refuses the targets that could not store what a source may hold.
+func olderTargets(s *protocol.Status) (refusals []string) {
+	needed := 0
+	for _, g := range s.Sources {
+		needed = max(needed, g.StateVersion)
+	}
+	for _, g := range s.Targets {
+		if Answered(g) && max(g.StateVersion, protocol.MinStateVersion) < needed {
+			refusals = append(refusals, fmt.Sprintf("group %s of %s needs state version %d, as in %s: "+
+				"upgrade its nodes, then run replctl upgrade finalize",
+				g.Group, s.Plan.To.Name, needed, s.Plan.From.Name))
+		}
+	}
+	return refusals
 }
 
 // Answered reports whether g is what a group has reported. Otherwise it has only a name and a

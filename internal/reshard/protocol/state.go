@@ -5,6 +5,9 @@ import (
 	"repld/wal"
 )
 
+// MinStateVersion keeps nodes that would ignore a seal out of a reshard.
+const MinStateVersion = 4
+
 // GroupState describes a group.
 type GroupState struct {
 	Group     string        `json:"group"`
@@ -24,6 +27,9 @@ type GroupState struct {
 	Source    *SourceMark   `json:"source,omitempty"`
 	Target    *TargetMark   `json:"target,omitempty"`
 	Pairs     []PairState   `json:"pairs,omitempty"`
+
+	// StateVersion is 0 up to release 0.5.0, where only version 4 takes part in a reshard.
+	StateVersion int `json:"state_version,omitempty"`
 }
 
 // Logins says which users a node lets in. No reshard copies that.

@@ -125,7 +125,7 @@ func cmdXGroupCreate(c *commands.Call) error {
 	if g != nil {
 		return c.Fail("BUSYGROUP Consumer Group name already exists")
 	}
-	if len(c.Args[3]) > collection.MaxMember {
+	if len(c.Args[3]) > collection.MaxName {
 		return c.MapWriteError(collection.ErrTooLong)
 	}
 	if !s.Exists() {

@@ -58,7 +58,7 @@ func lexRange(c *commands.Call, z *collection.ZSet, i, j int) (r zrange, err err
 	if err != nil {
 		return r, err
 	}
-	if z.Len() <= maxListpackMembers {
+	if z.Len() <= maxListpackMembers && !z.MayHaveLongMembers() {
 		if other, err := scoreAtEnd(z, true); err != nil || other != score {
 			few, err := members(c, z)
 			return n.linearSearch(few, i > j), err
