@@ -27,7 +27,7 @@ func (t *Txn) LiftRowLimit() { t.unlimited = true }
 // the budget covers garbage.
 const (
 	memoryPerRow  = 384
-	memoryPerByte = 5
+	memoryPerByte = 3 // the payload, the frame, and its uncompressed form in the log or for Pebble
 )
 
 // largeRecordMemory is the memory above which a record also uses that of the empty cache.

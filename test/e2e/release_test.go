@@ -95,12 +95,17 @@ func testUpgradeFrom(t *testing.T, release string) {
 	if err := push(); err != nil {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
-	finalized := "now has version 4"
-	if release == "730195fe" || release == "e595d583" {
-		finalized = "already has version 4"
+	job := strings.Repeat("j", 70_000)
+	if err := active.Redis().SAdd(t.Context(), "jobs", job).Err(); err == nil ||
+		!strings.Contains(err.Error(), "run replctl upgrade finalize") {
+		t.Fatalf("a long member before the upgrade is finalized: %v", err)
 	}
-	expectReplctl(t, active, finalized, "upgrade", "finalize")
+	expectReplctl(t, active, "now has version 5", "upgrade", "finalize")
+	cluster.Must(t, active.Redis().SAdd(t.Context(), "jobs", job).Err())
 	killed(now)
+	if got, err := active.Redis().SPop(t.Context(), "jobs").Result(); got != job {
+		t.Fatalf("the long member has %d bytes after a failover, %v", len(got), err)
+	}
 	if n, err := active.Redis().LLen(t.Context(), "queue").Result(); n != 1 || err != nil {
 		t.Fatalf("the list has %d elements after a failover, %v", n, err)
 	}

@@ -18,7 +18,7 @@
 // c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
 // and an archive. TestGoldenCluster in test/e2e opens it.
 //
-// state3/ and state4/ hold a node and its archive with the rows of that state version, for
+// state3/ to state5/ hold a node and its archive with the rows of that state version, for
 // TestGoldenStates.
 //
 // users/ holds a node and its archive with the rows and records of replicated users, also for

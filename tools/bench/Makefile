@@ -131,7 +131,7 @@ bench-commands: bench-tool $(KVROCKS) bin/others/valkey-server@9.1 ## processor 
 	$(BENCHRUN) -commands . -systems repld,valkey9,kvrocks -keys 50000 -cache 160 -rounds 5 $(BENCH)
 
 .PHONY: bench-aging
-bench-aging: bench-tool $(KVROCKS) ## 20 minutes of queues, sessions and a cache, compared with Kvrocks (BENCH='-aging-time 1m', or '-aging trim')
+bench-aging: bench-tool $(KVROCKS) ## 20 minutes of queues, sessions and a cache, compared with Kvrocks (BENCH='-aging-time 1m', '-aging trim' or '-aging scripts')
 	$(BENCHRUN) -aging all -systems repld,kvrocks -keys 100000 -value 256 -plot bin/$@.svg $(BENCH)
 
 .PHONY: bench-jobs

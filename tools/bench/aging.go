@@ -44,8 +44,8 @@ type agingSample struct {
 
 // agingRun runs the parts that -aging names. After an error it still prints what it has measured.
 func agingRun(ctx context.Context, o options) error {
-	if !slices.Contains([]string{"all", "churn", "trim"}, o.aging) {
-		return fmt.Errorf("-aging: %q is not all, churn or trim", o.aging)
+	if !slices.Contains([]string{"all", "churn", "trim", "scripts"}, o.aging) {
+		return fmt.Errorf("-aging: %q is not all, churn, trim or scripts", o.aging)
 	}
 	if o.keys < minAgingKeys || o.value > 16<<10 || o.agingTime < 5*time.Second {
 		return fmt.Errorf("-aging needs -keys of at least %d, -value of at most 16384 and -aging-time of at least 5s", minAgingKeys)
@@ -53,15 +53,18 @@ func agingRun(ctx context.Context, o options) error {
 	r := &agingReport{largeReport: largeReport{Systems: []string{nameRepld}, Machine: machineFacts(o)}}
 	r.Title = fmt.Sprintf("aging: %v, %d elements in each workload, values of %d bytes, cache %d MiB",
 		o.agingTime, o.keys, o.value, o.cacheMiB)
-	var churnErr, trimErr error
-	if o.aging != "trim" {
+	var churnErr, trimErr, scriptErr error
+	if o.aging == "all" || o.aging == "churn" {
 		churnErr = errors.Join(r.measureChurn(ctx, o), r.plotSamples(o.plot))
 	}
-	if o.aging != "churn" {
+	if o.aging == "all" || o.aging == "trim" {
 		trimErr = r.measureTrims(ctx, o)
 	}
+	if o.aging == "all" || o.aging == "scripts" {
+		scriptErr = r.measureScripts(ctx, o)
+	}
 	fmt.Print(r.markdown())
-	return errors.Join(churnErr, trimErr, writeJSON(o.json, r))
+	return errors.Join(churnErr, trimErr, scriptErr, writeJSON(o.json, r))
 }
 
 // agingServer is a server with the data of the workloads.

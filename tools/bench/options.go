@@ -122,7 +122,7 @@ func parse(args []string) (options, error) {
 		"with -aging, the longest wait for the background work after a trim")
 	flags.StringVar(&o.aging, "aging", "",
 		"measure workloads that delete as much as they write: churn (-systems repld,kvrocks), trim (of 1 M "+
-			"elements) or all")
+			"elements), scripts (on -keys and a tenth of them) or all")
 	flags.DurationVar(&o.agingTime, "aging-time", 20*time.Minute,
 		"with -aging, the duration of the load; the compared periods and the final wait are shares of it")
 	if err := flags.Parse(args); err != nil {
