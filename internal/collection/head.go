@@ -25,9 +25,6 @@ const MaxName = 64 << 10
 // ErrTooLong is returned for a name longer than MaxName.
 var ErrTooLong = fmt.Errorf("names of groups and consumers have at most %d bytes", MaxName)
 
-// maxRetainedBody is the capacity up to which head.body is kept for the next command.
-const maxRetainedBody = 256 << 10
-
 // head holds the state common to all collection types. Its buffers are reused by the next call to
 // open.
 type head struct {
@@ -99,9 +96,6 @@ func clipForRepack(s []byte) []byte { return s[:min(len(s), repackBytes+1)] }
 
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
-	if cap(h.body) > maxRetainedBody {
-		h.body = nil
-	}
 	switch {
 	case !h.changed:
 		return nil

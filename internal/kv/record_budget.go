@@ -37,7 +37,7 @@ const largeRecordMemory = 4 << 20
 // error of reserve fails the record. nil, with which each record begins, means no limit.
 func (t *Txn) LimitMemory(reserve func(bytes int) error) {
 	t.reserve = reserve
-	t.chargedShare = 0
+	t.loan = cacheLoan{}
 }
 
 func (t *Txn) reserveMemory(rows, bytes int) error {
@@ -46,15 +46,38 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 	}
 	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(t.payload.Len()+bytes)
 	if n > largeRecordMemory {
-		if t.chargedShare == 0 {
-			t.chargedShare = chargedShare(t.q.s.o.Memory.Usage(), t.q.s.readCache.Untouched())
-		}
-		n = largeRecordMemory + int(float64(n-largeRecordMemory)*t.chargedShare)
+		n = t.loan.charge(t.q.s, n)
 	}
 	if err := t.reserve(n); err != nil {
 		return t.fail(err)
 	}
 	return nil
+}
+
+// cacheLoan is the memory that a large record takes from the read cache.
+type cacheLoan struct {
+	chargedShare float64 // 0 until the record is large
+	// releaseAt is the charge at which the cache is emptied, because the record might otherwise be
+	// refused. It is 0 afterwards.
+	releaseAt int
+}
+
+// charge returns the part of a large record's n bytes that counts as working memory.
+func (l *cacheLoan) charge(s *Store, n int) int {
+	if l.chargedShare == 0 {
+		u := s.o.Memory.Usage()
+		l.chargedShare = chargedShare(u, s.readCache.Untouched())
+		l.releaseAt = int(u.Working / 2)
+	}
+	charged := largeRecordMemory + int(float64(n-largeRecordMemory)*l.chargedShare)
+	// A record that cannot fit in any case must not cost the other clients their cache.
+	hopeless := int64(n) > 2*int64(l.releaseAt)+s.o.CacheBytes
+	if l.releaseAt == 0 || charged < l.releaseAt || hopeless {
+		return charged
+	}
+	s.readCache.Release()
+	*l = cacheLoan{chargedShare: chargedShare(s.o.Memory.Usage(), s.readCache.Untouched())}
+	return l.charge(s, n)
 }
 
 // chargedShare returns the share of a large record that counts as working memory. The rest takes

@@ -88,13 +88,13 @@ type Txn struct {
 	appendHooks []func(wal.LSN) // see OnAppend
 	cost        *Cost           // set during Measure
 
-	sweeps       bool                  // the record removes unreferenced rows
-	unlimited    bool                  // see LiftRowLimit
-	reserve      func(bytes int) error // see LimitMemory
-	chargedShare float64               // see chargedShare; 0 until the record is large
-	whileFrozen  bool                  // see AllowWhileFrozen
-	linearized   bool                  // see LinearizeExpiry
-	renewed      []uint64              // see recordTTLRenewal
+	sweeps      bool                  // the record removes unreferenced rows
+	unlimited   bool                  // see LiftRowLimit
+	reserve     func(bytes int) error // see LimitMemory
+	loan        cacheLoan             // see reserveMemory
+	whileFrozen bool                  // see AllowWhileFrozen
+	linearized  bool                  // see LinearizeExpiry
+	renewed     []uint64              // see recordTTLRenewal
 }
 
 // change is the value of a key after the record. Its meta row and value point into the payload.

@@ -141,6 +141,22 @@ func (c *ReadCache) Resize(limit int64) {
 	runtime.KeepAlive(c)
 }
 
+// Release empties the cache and returns its memory to the system, which makes it untouched again.
+func (c *ReadCache) Release() {
+	if c == nil {
+		return
+	}
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.Lock()
+		s.reset()
+		releasePages(s.ring[:s.touched])
+		s.touched = 0
+		s.Unlock()
+	}
+	runtime.KeepAlive(c)
+}
+
 // Untouched returns the bytes of the cache that take no memory, because they were never used.
 func (c *ReadCache) Untouched() (bytes int64) {
 	if c == nil {

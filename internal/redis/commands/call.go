@@ -44,7 +44,9 @@ type Call struct {
 	Host       Host
 	// ReserveMemory is asked for all of the command's copies; see [Call.Reserve]. It may be nil.
 	ReserveMemory func(bytes int) error
-	copied        int
+	// Granted is the memory that a restarted command has for its record and copies in advance.
+	Granted int
+	copied  int
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash

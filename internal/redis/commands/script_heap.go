@@ -6,6 +6,7 @@ import "sync/atomic"
 // has allocated, and Go only what the whole process holds. Each is an upper bound.
 type scriptHeap struct {
 	allocated atomic.Int64 // by the interpreter and for commands, including garbage
+	granted   int64        // see Call.Granted
 
 	// Guarded by Scripts.mu.
 	live, baseLive int64 // the latest and the smallest live heap; 0 before the first estimate
@@ -35,7 +36,7 @@ func (h *scriptHeap) addCommand(args [][]byte, reply []byte) {
 func (h *scriptHeap) estimate(live, charged int64) int64 {
 	if h.live == 0 {
 		h.baseLive = live
-		h.baseCharged = charged
+		h.baseCharged = charged - h.granted
 	}
 	h.peakCharged = max(h.peakCharged, charged)
 	if live != h.live {
@@ -44,6 +45,7 @@ func (h *scriptHeap) estimate(live, charged int64) int64 {
 		h.explained = max(h.peakCharged-h.baseCharged, 0)
 		h.peakCharged = charged
 	}
-	grown := max(live-h.baseLive-h.explained, 0)
+	// The charge of a record includes copies that are made only after the script has ended.
+	grown := max(live-h.baseLive-max(h.explained, charged-h.baseCharged), 0)
 	return min(grown, allocationMargin*h.allocated.Load())
 }

@@ -61,6 +61,7 @@ func (s *Scripts) checkMemoryLocked(r *scriptRun, more uint64) bool {
 	if grown <= cmp.Or(s.Memory, defaultScriptMemory) {
 		// The heap has grown further since it was measured. Little growth may be that of others.
 		needed := grown/2*3 + more
+		r.charge.Set(min(r.charge.Bytes(), int(needed)))
 		if r.charge.GrowIfFits(int(needed)) || int64(needed) < s.Budget.Total()/16 {
 			return true
 		}

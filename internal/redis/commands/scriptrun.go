@@ -139,10 +139,18 @@ func (c *Call) enterScript(outer *Call) {
 		c.W = resp.NewWriter(outer.W.Limit())
 	}
 	c.W.SetProto(2)
-	c.W.SetGate(outer.W.Gate())
+	if outer.W.Gate() != nil {
+		c.W.SetGate(c.reserveInnerReply)
+	}
 	c.ReserveMemory = outer.ReserveMemory
 	c.Now, c.NowMs, c.View, c.Txn, c.DB, c.Shared, c.Host = outer.Now, outer.NowMs, outer.View, outer.Txn, outer.DB, outer.Shared, outer.Host
 	c.InExec, c.Script, c.MultiRow, c.RandState, c.Replay = true, true, false, outer.RandState, outer.Replay
+}
+
+// reserveInnerReply is the [resp.Gate] of the replies that a script gets. Like other copies, they
+// are garbage before the record has its peak, and so is the buffer that a larger one replaces.
+func (c *Call) reserveInnerReply(bytes int) bool {
+	return c.reserveTotal(c.copied+bytes-c.W.Cap()) == nil
 }
 
 // leaveScript releases the references and buffers that the script used.
@@ -168,6 +176,7 @@ func (c *Call) runScript(function string, flags script.Flags, start func(context
 	e := s.acquireEngine()
 	e.call.enterScript(c)
 	r := &scriptRun{outer: c, function: function, readOnly: reads || flags&script.NoWrites != 0, log: s.Log, inner: &e.call}
+	r.heap.granted = int64(c.Granted)
 	r.beginOOMCheck(flags)
 	ctx := s.beginRun(r)
 	from := c.W.Len()

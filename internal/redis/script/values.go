@@ -13,6 +13,9 @@ import (
 // maxNesting bounds how deep a reply may be.
 const maxNesting = 100
 
+// bulkOverhead bounds what RESP adds to a string.
+const bulkOverhead = 14
+
 // writeValue converts a Lua value to a reply by the Redis rules: numbers are truncated to integers,
 // and an array ends at its first nil.
 func (e *Engine) writeValue(w *resp.Writer, v lua.Value, depth int) {
@@ -82,12 +85,19 @@ func (e *Engine) writeTable(w *resp.Writer, t *lua.Table, depth int) {
 		}
 		return
 	}
-	n := 0
-	for !t.Item(n + 1).IsNil() {
+	n, size := 0, 0
+	for item := t.Item(1); !item.IsNil(); item = t.Item(n + 1) {
 		e.l.ChargeSteps(1)
 		n++
+		if item.Type() == lua.TypeString {
+			s, _ := item.AsString()
+			size += len(s) + bulkOverhead
+		}
 	}
 	w.Array(n)
+	if size >= largevalue.Threshold && size <= w.Limit() {
+		w.Grow(size) // growing in steps takes up to two and a half times as much
+	}
 	for i := 0; i < n && !w.Overflow(); i++ {
 		e.writeValue(w, t.Item(i+1), depth+1)
 	}

@@ -179,8 +179,8 @@ func (m *sessionMemory) admitInput() bool {
 }
 
 // laterNeed returns the [membudget.Need.Later] of a request, which may be a write. Its record then
-// takes five times its size, and one of the two copies of the request is freed.
-func laterNeed(size int) int { return 4 * size }
+// takes three times its size, and one of the two copies of the request is freed.
+func laterNeed(size int) int { return 2 * size }
 
 // await waits for the memory that was not granted.
 func (m *sessionMemory) await() {
@@ -272,6 +272,7 @@ func (m *sessionMemory) reserveQueued(bytes int) error {
 func (m *sessionMemory) beginCommand(e *batchEntry) {
 	if e.cmd.Has(commands.Read|commands.Write) || (e.cmd.Name == "exec" && m.s.tx.open) {
 		m.command = e
+		m.s.call.Granted = max(m.records.Bytes()-m.unapplied, 0)
 	}
 }
 
