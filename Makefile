@@ -103,7 +103,7 @@ torture: build ## check that kills, freezes, power cuts, partitions and overload
 	@bin/repld-torture -bin bin -failpoints bin/repld-failpoints $(or $(TORTURE),-budget $(TORTURE_BUDGET) $(TORTURE_LEAST))
 
 .PHONY: torture-jobs
-torture-jobs: ## asynq, BullMQ, Celery and Sidekiq across kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
+torture-jobs: ## asynq, BullMQ, Celery, Laravel and Sidekiq across kill -9 and switchovers: no acknowledged job is lost (ROUNDS=5)
 	CI=true go test $(ALL_TIERS) -count $(or $(ROUNDS),5) -timeout 1h -v ./test/clients -run TestJobQueues
 
 .PHONY: demo-timetravel

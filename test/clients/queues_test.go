@@ -24,27 +24,40 @@ import (
 	"repld/test/support/testenv"
 )
 
-// jobQueue tracks one library's job queue. Its programs print "added N" when the library acks job
-// N, "failed N REASON" when it does not, and "done N" when the job runs.
+// jobQueue tracks one library's job queue. Its producer reads "N SIZE", and adds job N with a
+// payload of that size. A job with a payload fails at its first attempt. The programs print
+// "added N" when the library acks the job, "failed N REASON" when it does not, and "done N SIZE"
+// when the job succeeds.
 type jobQueue struct {
 	mu        sync.Mutex
-	in        io.Writer // takes job numbers to enqueue, one per line
+	in        io.Writer // takes the jobs to enqueue, one per line
 	requested int
 	answered  int
 	waiting   map[int]bool // acknowledged, not done
 	done      map[int]int  // number of runs per job
 	failed    map[string]int
 	pauses    sharded.PauseMeter // between completed jobs
+
+	withPayloads bool
+	sizes        map[int]int // of the payload, by job
+	retried      map[int]int // number of completed jobs with a payload, by its size
 }
 
 func newJobQueue() *jobQueue {
-	return &jobQueue{waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{}}
+	return &jobQueue{
+		waiting: map[int]bool{}, done: map[int]int{}, failed: map[string]int{},
+		sizes: map[int]int{}, retried: map[int]int{},
+	}
 }
 
 // maxPendingJobs limits the number of waiting jobs.
 const maxPendingJobs = 30
 
-func (q *jobQueue) record(word string, n int, reason string) {
+// payloadSizes is the cycle of sizes in a queue with payloads. Its length is prime, so that each
+// size meets every kind of job of BullMQ.
+var payloadSizes = [17]int{0: 100, 3: 5_000, 6: 70_000, 9: 500_000, 12: 2_000_000}
+
+func (q *jobQueue) record(word string, n int, detail string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch word {
@@ -55,8 +68,14 @@ func (q *jobQueue) record(word string, n int, reason string) {
 		}
 	case "failed":
 		q.answered++
-		q.failed[reason[:min(len(reason), 80)]]++
+		q.failed[detail[:min(len(detail), 80)]]++
 	case "done":
+		if size := q.sizes[n]; size > 0 {
+			if detail != strconv.Itoa(size) {
+				return // a damaged job counts as lost
+			}
+			q.retried[size]++
+		}
 		q.done[n]++
 		q.pauses.Success()
 		delete(q.waiting, n)
@@ -69,16 +88,32 @@ func (q *jobQueue) record(word string, n int, reason string) {
 func (q *jobQueue) requestJob() {
 	if q.in != nil && q.requested == q.answered && len(q.waiting) < maxPendingJobs {
 		q.requested++
-		fmt.Fprintln(q.in, q.requested) // a dead program is detected by its missing reply
+		if q.withPayloads {
+			q.sizes[q.requested] = q.nextPayloadSize()
+		}
+		// A dead program is detected by its missing reply.
+		fmt.Fprintln(q.in, q.requested, q.sizes[q.requested])
 	}
+}
+
+// nextPayloadSize allows one waiting job of each size. Otherwise the large jobs of the fastest
+// library would take all of a small machine's time.
+func (q *jobQueue) nextPayloadSize() int {
+	size := payloadSizes[q.requested%len(payloadSizes)]
+	for n := range q.waiting {
+		if q.sizes[n] == size {
+			return 0
+		}
+	}
+	return size
 }
 
 func (q *jobQueue) read(out io.Reader) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		word, rest, _ := strings.Cut(lines.Text(), " ")
-		number, reason, _ := strings.Cut(rest, " ")
+		number, detail, _ := strings.Cut(rest, " ")
 		if n, err := strconv.Atoi(number); err == nil {
-			q.record(word, n, reason)
+			q.record(word, n, detail)
 		}
 	}
 }
@@ -120,7 +155,8 @@ func (q *jobQueue) String() string {
 	for _, n := range q.done {
 		again += n - 1
 	}
-	return fmt.Sprintf("%d jobs done, %d of them again; not added: %v", len(q.done), again, q.failed)
+	return fmt.Sprintf("%d jobs done, %d of them again; retried, by size: %v; not added: %v",
+		len(q.done), again, q.retried, q.failed)
 }
 
 // queueLibrary holds the command lines of a library's two programs. Each takes an address as its
@@ -141,6 +177,10 @@ func queueLibraries(t *testing.T) map[string]queueLibrary {
 	}
 	if installed(t, interpreter, "-c", "import celery, redis") {
 		all["Celery"] = queueLibrary{[]string{interpreter, "py/jobs.py"}, []string{interpreter, "py/jobs.py", "worker"}}
+	}
+	if installed(t, "php", "-r", "require 'Illuminate/Queue/autoload.php'; new Redis;") {
+		const program = "php/jobs.php"
+		all["Laravel"] = queueLibrary{[]string{"php", program, "add"}, []string{"php", program, "work"}}
 	}
 	return all
 }
@@ -174,6 +214,25 @@ func (a *queueApplications) addJobs() {
 	}
 }
 
+// addPayloads gives payloads to some of the jobs from now on. At the end of the test, each library
+// must have retried and completed every size.
+func (a *queueApplications) addPayloads() {
+	for name, q := range a.jobQueues {
+		q.mu.Lock()
+		q.withPayloads = true
+		q.mu.Unlock()
+		a.t.Cleanup(func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			for _, size := range payloadSizes {
+				if size > 0 && q.retried[size] == 0 {
+					a.t.Errorf("%s has completed no job of %d bytes", name, size)
+				}
+			}
+		})
+	}
+}
+
 // startWorkers starts each library's worker. stop shuts them down gracefully, and waits.
 func (a *queueApplications) startWorkers(addr string) (stop func()) {
 	a.starts++
@@ -194,16 +253,17 @@ func (a *queueApplications) startWorkers(addr string) (stop func()) {
 
 func (a *queueApplications) goOn(after string) { a.progress(a.t, after, 2*maxPendingJobs) }
 
-// TestJobQueues runs unmodified job queues in four languages, with default settings, on one node's
-// socket. Every acked job must run despite a failover and a switchover. These libraries deliver at
-// least once, so duplicates are only counted.
+// TestJobQueues runs unmodified job queues in five languages on one node's socket. Every acked job
+// must run despite a failover and a switchover, also if it is large and fails at first (R33). These
+// libraries deliver at least once, so duplicates are only counted.
 //
-// Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery and Sidekiq)
+// Faults: P1 (SIGKILL of the active under asynq, BullMQ, Celery, Laravel and Sidekiq)
 func TestJobQueues(t *testing.T) {
 	testenv.Long(t)
 	libraries := queueLibraries(t)
 	c, home := startForwardingCluster(t)
 	apps := startProducers(t, libraries, c.Dir, home.Socket)
+	apps.addPayloads()
 	apps.startWorkers(home.Socket)
 	overFailovers(t, c, home, apps.goOn)
 	apps.drain(t)
@@ -212,8 +272,8 @@ func TestJobQueues(t *testing.T) {
 // TestJobQueuesOnInitCluster is like TestJobQueues on a cluster as replctl init writes it, as its
 // user app. The workers shut down while they wait for a job, and those that follow connect in
 // another way. Jobs that are added in between must not be lost (R25). REPLD_QUEUES_TIME repeats
-// this for a duration, and adds kills of the active to the switchovers. The short run has none,
-// because asynq can take two minutes to recover a job from one.
+// this for a duration, and adds payloads and kills of the active. The short run has neither,
+// because retries take seconds, and asynq can take two minutes to recover a job from a kill.
 func TestJobQueuesOnInitCluster(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("REPLD_QUEUES_TIME"), "0s"))
 	cluster.Must(t, err)
@@ -224,6 +284,9 @@ func TestJobQueuesOnInitCluster(t *testing.T) {
 	app, home := c.User("app"), c.Node("a")
 	setCredentials(t, app)
 	apps := startProducers(t, libraries, c.Dir, home.Socket)
+	if duration > 0 {
+		apps.addPayloads()
+	}
 	runWorkers := func(e harness.Endpoint, during func()) {
 		stop := apps.startWorkers(e.Addr)
 		during()

@@ -1,4 +1,4 @@
-// BullMQ adds a job for each number on standard input, with priorities, delays and children, and
+// BullMQ adds a job for each line of standard input, with priorities, delays and children, and
 // processes the jobs. A job is done when its event says so.
 // Arguments: add, work or both; then ADDRESS, or HASHTAG SEED... for cluster mode.
 const { Queue, Worker, QueueEvents, FlowProducer } = require("bullmq");
@@ -15,8 +15,13 @@ const options = () =>
 
 const logErrors = (x) => x.on("error", (e) => console.error(e));
 
+async function perform({ data: { i, payload = "" }, attemptsMade }) {
+  if (payload && attemptsMade === 0) throw new Error("the first attempt fails");
+  return `${i} ${payload.length}`;
+}
+
 function work() {
-  const worker = logErrors(new Worker("jobs", async (job) => job.data.i, { ...options(), concurrency: 8 }));
+  const worker = logErrors(new Worker("jobs", perform, { ...options(), concurrency: 8 }));
   if (role === "work") process.on("SIGTERM", () => worker.close().then(() => process.exit(0)));
 }
 
@@ -25,13 +30,16 @@ function addJobs() {
   const flow = logErrors(new FlowProducer(options()));
   const events = logErrors(new QueueEvents("jobs", { ...options(), lastEventId: "0" }));
   events.on("completed", ({ returnvalue }) => console.log("done " + returnvalue));
-  const add = (i) => {
-    if (i % 10 === 1) return flow.add({ name: "parent", queueName: "jobs", data: { i }, children: [{ name: "child", queueName: "jobs", data: { i: "child" } }] });
-    return queue.add("job", { i }, { priority: i % 3, delay: i % 5 === 0 ? 100 : 0 });
+  const add = (i, size) => {
+    const data = { i, payload: "x".repeat(size) };
+    const opts = { attempts: 10, backoff: 3000 };
+    if (i % 10 === 1) return flow.add({ name: "parent", queueName: "jobs", data, opts, children: [{ name: "child", queueName: "jobs", data: { i: "child" } }] });
+    return queue.add("job", data, { ...opts, priority: i % 3, delay: i % 5 === 0 ? 100 : 0 });
   };
-  require("readline").createInterface({ input: process.stdin }).on("line", async (i) => {
+  require("readline").createInterface({ input: process.stdin }).on("line", async (line) => {
+    const [i, size] = line.split(" ").map(Number);
     try {
-      await add(Number(i));
+      await add(i, size);
       console.log("added " + i);
     } catch (e) {
       console.log("failed " + i + " " + String(e && e.message).replace(/\n/g, " "));

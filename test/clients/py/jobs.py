@@ -1,4 +1,4 @@
-"""Celery, unmodified and with its defaults: adds jobs, numbers that it reads from standard input, or,
+"""Celery, unmodified and with its defaults: adds the jobs that it reads from standard input, or,
 as a worker, does them. The last argument is the path of a socket, or HOST:PORT for TLS. The
 credentials, if there are any, are in the environment."""
 import os
@@ -21,17 +21,20 @@ if not on_socket:
     }
 
 
-@app.task
-def job(n):
-    os.write(1, b"done %d\n" % n)
+@app.task(bind=True)
+def job(self, n, payload):
+    if payload and self.request.retries == 0:
+        raise self.retry(countdown=1)
+    os.write(1, b"done %d %d\n" % (n, len(payload)))
 
 
 if sys.argv[1] == "worker":
     app.worker_main(["worker", "--loglevel=INFO"])
 else:
     for line in sys.stdin:
+        n, size = map(int, line.split())
         try:
-            job.delay(int(line))
-            print("added", line, end="", flush=True)
+            job.delay(n, "x" * size)
+            print("added", n, flush=True)
         except Exception as e:
-            print("failed", line.strip(), str(e).replace("\n", " "), flush=True)
+            print("failed", n, str(e).replace("\n", " "), flush=True)

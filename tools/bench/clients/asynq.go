@@ -2,10 +2,14 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/hibiken/asynq"
 )
@@ -24,7 +28,10 @@ func asynqNode(addr string) asynq.RedisClientOpt {
 
 // newWorker returns a server for one queue, whose name is the hash tag of its keys.
 func newWorker(redis asynq.RedisConnOpt, queue string) *asynq.Server {
-	return asynq.NewServer(redis, asynq.Config{Queues: map[string]int{queue: 1}})
+	return asynq.NewServer(redis, asynq.Config{
+		Queues:         map[string]int{queue: 1},
+		RetryDelayFunc: func(int, error, *asynq.Task) time.Duration { return time.Second },
+	})
 }
 
 func addAndProcessJobs(redis asynq.RedisConnOpt, queue string) {
@@ -36,19 +43,28 @@ func addAndProcessJobs(redis asynq.RedisConnOpt, queue string) {
 	addJobs(redis, queue)
 }
 
-// addJobs enqueues a job for each number on standard input.
+// addJobs enqueues a job for each line of standard input, which has its number and payload size.
 func addJobs(redis asynq.RedisConnOpt, queue string) {
 	client := asynq.NewClient(redis)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		if _, err := client.Enqueue(asynq.NewTask("job", lines.Bytes()), asynq.Queue(queue)); err != nil {
-			fmt.Println("failed", lines.Text(), err)
+		var n, size int
+		if _, err := fmt.Sscan(lines.Text(), &n, &size); err != nil {
+			panic(err)
+		}
+		job := asynq.NewTask("job", fmt.Appendf(nil, "%d %s", n, strings.Repeat("x", size)))
+		if _, err := client.Enqueue(job, asynq.Queue(queue)); err != nil {
+			fmt.Println("failed", n, err)
 		} else {
-			fmt.Println("added", lines.Text())
+			fmt.Println("added", n)
 		}
 	}
 }
 
-func work(_ context.Context, job *asynq.Task) error {
-	fmt.Printf("done %s\n", job.Payload())
+func work(ctx context.Context, job *asynq.Task) error {
+	n, payload, _ := bytes.Cut(job.Payload(), []byte(" "))
+	if retries, _ := asynq.GetRetryCount(ctx); len(payload) > 0 && retries == 0 {
+		return errors.New("the first attempt fails")
+	}
+	fmt.Printf("done %s %d\n", n, len(payload))
 	return nil
 }
