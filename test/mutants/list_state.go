@@ -103,6 +103,6 @@ var stateMutants = []Mutant{
 		Find:    "s.published.messages = nil // do not announce uncommitted writes",
 		Replace: "", Layers: layers(waitTests)},
 	{Name: "failed-command-not-rolled-back", Rule: "R14", Critical: true, File: "internal/redis/commands/collections.go",
-		Find:    "return resp.Errorf(\"ERR\", \"%v. Nothing was done\", err)",
-		Replace: "_ = resp.Errorf\n\t\treturn c.Fail(\"ERR \" + err.Error() + \". Nothing was done\")", Layers: layers(waitTests)},
+		Find:    "return writelimit.NameLength.Mark(resp.Errorf(\"ERR\", \"%v. Nothing was done\", err))",
+		Replace: "_, _ = resp.Errorf, writelimit.Find\n\t\treturn c.Fail(\"ERR \" + err.Error() + \". Nothing was done\")", Layers: layers(waitTests)},
 }
