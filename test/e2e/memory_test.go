@@ -53,7 +53,7 @@ func TestSmallNodeMovesABacklogInOneScript(t *testing.T) {
 		n.Stop()
 		cluster.Must(t, n.Configure(harness.Settings{
 			"limits.memory": "512MiB", "limits.script": "2m", "limits.commit_timeout": "1m",
-			"state.cache": "auto", "client.forward": true,
+			"state.cache": "auto", "client.forward": "on",
 		}))
 		n.Start()
 	}
