@@ -4,6 +4,8 @@ import (
 	"hash/crc64"
 	"io"
 	"math"
+
+	"repld/internal/base/largevalue"
 )
 
 // source is a buffered sequential reader that computes the checksum of the bytes it consumes.
@@ -73,8 +75,20 @@ func (r *reader) takeFromFile(n uint64) []byte {
 			}
 		}
 		more := s.buf[s.at:][:min(uint64(s.end-s.at), n-uint64(len(b)))]
+		if len(b)+len(more) > cap(b) {
+			b = largevalue.Move(make([]byte, 0, nextCapacity(len(b)+len(more), n)), b)
+		}
 		b = append(b, more...)
 		s.at += len(more)
 	}
 	return b
+}
+
+// nextCapacity returns a capacity for at least need bytes of a value of total bytes. The steps end
+// exactly at total, and their sum exceeds it by a third.
+func nextCapacity(need int, total uint64) uint64 {
+	for total/4 >= uint64(need) {
+		total /= 4
+	}
+	return total
 }
