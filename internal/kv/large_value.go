@@ -91,7 +91,11 @@ func (t *Txn) findUpload(value []byte) *Upload {
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	// Only one key may take the chunks. They stay available if this record is aborted and retried.
 	t.uploads = slices.DeleteFunc(t.uploads, func(other *Upload) bool { return other == u })
-	t.OnAppend(func(wal.LSN) { u.q = nil; u.End() })
+	t.OnAppend(func(wal.LSN) {
+		u.q = nil
+		u.End()
+		t.q.dropEndedUploads()
+	})
 	if err := t.putMetaRow(t.metaRow(key), TypeLargeString, u.chunks.Encode(u.id), expireAt); err != nil {
 		return err
 	}
@@ -105,8 +109,13 @@ func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 // uploading reports whether an upload to id is in progress. It also drops ended uploads from the
 // list.
 func (q *Evaluator) uploading(id ID) bool {
-	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.ended.Load() })
+	q.dropEndedUploads()
 	return slices.ContainsFunc(q.uploads, func(u *Upload) bool { return u.id == id })
+}
+
+// dropEndedUploads lets the values of ended uploads be freed. Nobody is charged for them anymore.
+func (q *Evaluator) dropEndedUploads() {
+	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.ended.Load() })
 }
 
 // invalidateUploads marks all uploads as lost after a Clear has deleted their chunks.

@@ -17,9 +17,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
+	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
+	"repld/wal"
 )
 
 // largestCalls maps arguments to the commands that take the most memory with them. Every command on
@@ -132,11 +135,7 @@ const unmeasuredCommands = "evalsha evalsha_ro fcall fcall_ro script|load script
 	"script|show function|load function|delete function|restore repld.once repld.receipt " +
 	"repld.lastids repld.position"
 
-const (
-	largeKeyBytes = 2 * mib
-	// longestTestMember is the length of members and fields in a key with long elements.
-	longestTestMember = 60_000
-)
+const largeKeyBytes = 2 * mib
 
 var keyOfEachType = strings.Fields("str list hash set zset stream")
 
@@ -150,11 +149,10 @@ func fillLargeKeys(t *testing.T, p *peer, size int) {
 	}
 	for i := 1; i <= largeKeyBytes/size; i++ {
 		element := strconv.Itoa(i) + strings.Repeat("x", size)
-		member := element[:min(size, longestTestMember)]
 		write("RPUSH", "list", element)
-		write("HSET", "hash", member, "v", "f", element)
-		write("SADD", "set", member)
-		write("GEOADD", "zset", "1", "1", member)
+		write("HSET", "hash", element, "v", "f", element)
+		write("SADD", "set", element)
+		write("GEOADD", "zset", "1", "1", element)
 		write("XADD", "stream", strconv.Itoa(i), "f", element)
 	}
 	write("GEOADD", "zset", "1.001", "1", "m")
@@ -313,5 +311,32 @@ func TestEveryCommandAsksForMemoryFirst(t *testing.T) {
 				checkAsksFirst(t, s, line)
 			}
 		})
+	}
+}
+
+// R29: the state does not keep the request of a large string that it has stored.
+func TestStoredUploadIsFreed(t *testing.T) {
+	f := newFake(t)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	u := kv.NewUpload([]byte("k"), make([]byte, kv.LargeStringBytes))
+	value := weak.Make(&u.Value()[0])
+	for lsn, stored := wal.LSN(1), false; !stored; lsn++ {
+		txn := f.mu.seq.Begin(time.Now())
+		var err error
+		if stored = u.Remaining() == 0; stored {
+			txn.AttachUpload(u)
+			err = txn.Set([]byte("k"), u.Value(), 0)
+		} else {
+			err = txn.UploadNextPart(u)
+		}
+		if err != nil || txn.Effects() == nil {
+			t.Fatalf("record %d: %v", lsn, err)
+		}
+		txn.Commit(lsn)
+	}
+	runtime.GC()
+	if value.Value() != nil {
+		t.Error("the value is still in memory")
 	}
 }
