@@ -105,7 +105,7 @@ type ExecutedWrite struct {
 // reply goes into the record of that later write. Polling an empty queue thus writes nothing.
 func (l *ServedLink) SaveReply(t *kv.Txn, w ExecutedWrite, wait time.Duration) error {
 	q := &l.request
-	if len(w.Reply) > kv.MaxReplyBytes {
+	if len(w.Reply) > MaxSavedReply || (!w.HasEffect && len(w.Reply) > kv.MaxReplyBytes) {
 		w.Reply = nil
 	}
 	if !w.HasEffect {
@@ -115,7 +115,7 @@ func (l *ServedLink) SaveReply(t *kv.Txn, w ExecutedWrite, wait time.Duration) e
 	stamp := q.useStamp()
 	for _, r := range append(q.unsaved, indexedReply{w.Index, w.Reply}) {
 		name := savedReplyName(l.Identity.ID, q.number, r.index)
-		if err := t.SaveReply(name, r.reply, stamp, wait+replyMargin); err != nil {
+		if err := saveInParts(t, name, r.reply, stamp, wait+replyMargin); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func savedReplyName(id LinkID, number uint64, index int) string {
 func SavedReplies(t *kv.Txn, q OutcomeQuery, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {
-		reply, ok, err := t.SavedReply(savedReplyName(q.Link.ID, q.Number, q.First+i))
+		reply, ok, err := loadParts(t, savedReplyName(q.Link.ID, q.Number, q.First+i))
 		if err != nil {
 			return nil, err
 		}

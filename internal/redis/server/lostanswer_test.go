@@ -141,7 +141,7 @@ func (l execLosingLink) Write(request []byte) (int, error) {
 
 // R21: "no saved reply" is not taken for "not executed".
 func TestLostAnswerWithoutSavedReply(t *testing.T) {
-	for name, size := range map[string]int{"too large": kv.MaxReplyBytes, "expired": 1} {
+	for name, size := range map[string]int{"too large": forward.MaxSavedReply, "expired": 1} {
 		t.Run(name, func(t *testing.T) {
 			p := newForwardingPair(t, Options{})
 			p.direct.args("RPUSH", "jobs", strings.Repeat("1", size), "2")
@@ -155,6 +155,21 @@ func TestLostAnswerWithoutSavedReply(t *testing.T) {
 			p.client.expectClosed()
 			expect(t, p.direct.pipeline("LRANGE jobs 0 -1"), `["2"]`)
 		})
+	}
+}
+
+// R21: a large job survives the loss of its answer, also if the reply fills its last part.
+func TestLostAnswerWithLargeJob(t *testing.T) {
+	const framing = len("*2\r\n$4\r\njobs\r\n$1234567\r\n\r\n")
+	for _, size := range []int{kv.MaxReplyBytes, kv.MaxReplyBytes + 1, 2 * kv.MaxReplyBytes} {
+		p := newForwardingPair(t, Options{})
+		job := strings.Repeat("abc", size)[:size-framing]
+		p.direct.args("RPUSH", "jobs", job, "2")
+		p.failFirstRequest(deliver)
+		if got := p.client.do("BLPOP jobs 0"); got != `["jobs" "`+job+`"]` {
+			t.Errorf("a reply of %d bytes is %.80s", size, got)
+		}
+		expect(t, p.direct.pipeline("LRANGE jobs 0 -1"), `["2"]`)
 	}
 }
 

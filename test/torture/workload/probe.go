@@ -16,7 +16,7 @@ import (
 const probeTimeout = 2 * time.Minute
 
 // PrepareProbe prepares the requests that are hardest to recover when their replies are lost: a
-// pop, a pop whose reply is too large to be saved, and a pipeline that reads before it writes. Each
+// pop, a pop whose reply is saved in parts, and a pipeline that reads before it writes. Each
 // pop has its own queue, where no other unknown outcome can hide a lost job.
 //
 // The caller must call send once. It starts the requests, and Stop waits for them. Their errors
