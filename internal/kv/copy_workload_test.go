@@ -15,6 +15,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 )
 
 const (
@@ -104,7 +105,13 @@ func (w *workload) keyCommand(key string) []string {
 }
 
 // member returns one of few members. Four of them do not fit into a packed collection.
-func (w *workload) member() string { return w.number(8) + strings.Repeat("m", 300) }
+func (w *workload) member() string {
+	n := w.number(8)
+	if n == "7" && w.IntN(4) == 0 {
+		return strings.Repeat("m", layout.MaxShortMember) + w.number(3)
+	}
+	return n + strings.Repeat("m", 300)
+}
 
 // members returns what each makes of some members. Sometimes they are enough for a count index.
 func (w *workload) members(each func(member string) []string) (args []string) {

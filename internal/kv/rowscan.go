@@ -39,6 +39,8 @@ type RowIterator struct {
 	hidden    int            // rows skipped because a tree deletes them
 	buffered  int            // the part of hidden that the write buffer deletes
 	cost      *Cost
+
+	openReaders *int // see treeReaders; may be nil
 }
 
 // mergeInput is a source and its current row.
@@ -128,6 +130,10 @@ func (it *RowIterator) Close() error {
 		_ = it.first.close() // it has read nothing
 	}
 	it.sources, it.first = nil, nil
+	if it.openReaders != nil {
+		*it.openReaders--
+		it.openReaders = nil
+	}
 	if it.store != nil {
 		it.store.recordBufferedSkips(it.buffered)
 		it.store.refs.Release(it.stripe)

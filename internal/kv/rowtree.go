@@ -21,6 +21,29 @@ type rowValue struct {
 
 func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
 
+// treeReaders counts the open iterators over a tree. Cloning it for each of them would make the
+// next write copy a path of nodes, although most iterators are closed by then.
+type treeReaders struct{ open *int }
+
+// add counts an iterator until it is closed, and returns it.
+func (r *treeReaders) add(it *RowIterator) *RowIterator {
+	if r.open == nil {
+		r.open = new(int)
+	}
+	*r.open++
+	it.openReaders = r.open
+	return it
+}
+
+// writable returns *tree, after replacing it with a clone if an iterator still reads it.
+func (r *treeReaders) writable(tree **rowTree) *rowTree {
+	if r.open != nil && *r.open > 0 {
+		r.open = nil
+		*tree = (*tree).Clone()
+	}
+	return *tree
+}
+
 // clearUserRows removes all rows except scripts, which survive a Clear.
 func clearUserRows(t *rowTree) {
 	var scripts []treeRow

@@ -71,6 +71,8 @@ type Txn struct {
 	orderedKeys *rowTree // see unappliedKeys
 	gaps        txnGaps
 
+	rowReaders, keyReaders treeReaders // of rows and orderedKeys
+
 	row     []byte // buffer for the key of a collection row
 	value   []byte // the value that Get returned last
 	readBuf []byte // for reads that must leave value as it is
@@ -441,7 +443,7 @@ func (t *Txn) end() {
 	clear(t.results)
 	t.uploads, t.lookahead = nil, nil
 	if t.rows != nil {
-		t.rows.Clear(true)
+		t.writableRows().Clear(true)
 	}
 	if cap(t.rowValue) > maxRetainedValue {
 		t.rowValue = nil

@@ -5,10 +5,16 @@ import "repld/internal/kv/layout"
 // minCompactedBytes is how much of a payload must be superseded before it is worth a compaction.
 const minCompactedBytes = 2 << 20
 
-// compactIfWasteful drops the superseded operations of the payload once they are half of it. A
+// rowCostBytes accounts for sorting and relocating each row that a compaction keeps.
+const rowCostBytes = 192
+
+// compactIfWasteful drops the superseded operations of the payload once they outweigh the others. A
 // script writes a meta row or an index node with each command, but only the last version counts.
 func (t *Txn) compactIfWasteful() {
-	if t.superseded < max(minCompactedBytes, t.payload.Len()/2) || !(t.formatV2 || t.q.formatV2) {
+	if t.superseded < minCompactedBytes || !(t.formatV2 || t.q.formatV2) {
+		return
+	}
+	if kept := t.payload.Len() - t.superseded; t.superseded < kept+rowCostBytes*t.changedRowCount() {
 		return
 	}
 	before := t.payload.Len()
@@ -31,6 +37,7 @@ func (t *Txn) relocate(op layout.Operation) {
 			t.changes[i].pointTo(op.Key, op.Value)
 		}
 	case t.rows != nil && t.rows.Has(op.Key):
-		t.rows.ReplaceOrInsert(op.Key, rowValue{value: op.Value, deleted: op.Kind == layout.KindDelete})
+		v := rowValue{value: op.Value, deleted: op.Kind == layout.KindDelete}
+		t.writableRows().ReplaceOrInsert(op.Key, v)
 	}
 }

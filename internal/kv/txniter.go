@@ -29,7 +29,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 			return nil, t.fail(err)
 		}
 	}
-	head, unapplied := len(layout.AppendKeyRow(nil, t.keyspace, nil)), t.unappliedKeys().Clone()
+	head, unapplied := len(layout.AppendKeyRow(nil, t.keyspace, nil)), t.unappliedKeys()
 	open := func(rows rowRange) *RowIterator {
 		merged := newTreeIterator(rows, head, unapplied)
 		merged.cost = t.cost
@@ -43,6 +43,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	} else {
 		it.rows = open(rows)
 	}
+	t.keyReaders.add(it.rows)
 	return it, nil
 }
 
@@ -65,7 +66,8 @@ func (t *Txn) unappliedKeys() *rowTree {
 }
 
 func (t *Txn) orderKey(c *change) {
-	t.orderedKeys.ReplaceOrInsert(c.row, rowValue{value: c.stored, deleted: c.deleted})
+	v := rowValue{value: c.stored, deleted: c.deleted}
+	t.keyReaders.writable(&t.orderedKeys).ReplaceOrInsert(c.row, v)
 }
 
 // txnKeyIter decodes the meta rows that a record sees.

@@ -93,13 +93,13 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 		return &RowIterator{err: t.err}
 	}
 	rows, head := collectionRange(id, from, to, reverse)
-	layers := rowLayers{own: t.changedRows(), cleared: t.cleared}
+	layers := rowLayers{own: t.rows, cleared: t.cleared}
 	if !t.gaps.worthSkipping() {
-		return t.scanLayers(layers, rows, head)
+		return t.rowReaders.add(t.scanLayers(layers, rows, head))
 	}
-	return t.gaps.skipping(rows, head, func(part rowRange) *RowIterator {
+	return t.rowReaders.add(t.gaps.skipping(rows, head, func(part rowRange) *RowIterator {
 		return t.scanLayers(layers, part, head)
-	})
+	}))
 }
 
 // rowLayers is what a record had done to the rows when a scan began.
@@ -123,26 +123,21 @@ func (t *Txn) scanLayers(l rowLayers, rows rowRange, head int) (it *RowIterator)
 
 // recordRow records v as the latest change of a row other than a meta row.
 func (t *Txn) recordRow(row []byte, v rowValue) {
-	if _, old, replaced := t.rows.ReplaceOrInsert(row, v); replaced {
+	if _, old, replaced := t.writableRows().ReplaceOrInsert(row, v); replaced {
 		t.superseded += len(row) + len(old.value)
 	}
 	t.gaps.track(row, v.deleted)
 }
 
-// changedRows returns a snapshot of the rows that this record has changed so far.
-func (t *Txn) changedRows() *rowTree {
-	if t.rows == nil || t.rows.Len() == 0 {
-		return nil
-	}
-	return t.rows.Clone()
-}
+// writableRows returns t.rows for a change that open iterators do not see.
+func (t *Txn) writableRows() *rowTree { return t.rowReaders.writable(&t.rows) }
 
 // scanRaw iterates over rows of a class that Clear does not affect.
 func (t *Txn) scanRaw(rows rowRange) *RowIterator {
 	if t.err != nil {
 		return &RowIterator{err: t.err}
 	}
-	return t.q.reader.scan(rows, 0, t.changedRows(), t.q.overlay.rows)
+	return t.rowReaders.add(t.q.reader.scan(rows, 0, t.rows, t.q.overlay.rows))
 }
 
 func (t *Txn) setRaw(row, value []byte) error {

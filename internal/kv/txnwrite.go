@@ -191,7 +191,7 @@ func (t *Txn) Clear() error {
 	t.owners, t.ownerIDs, t.removals, t.dbChanges = t.owners[:0], nil, nil, t.dbChanges[:0]
 	t.setMapping(layout.DefaultMapping)
 	if t.rows != nil {
-		clearUserRows(t.rows)
+		clearUserRows(t.writableRows())
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func TestMemoryBudget(t *testing.T) {
 	cluster.Must(t, writeWith("512MiB"))
 }
 
-// R33: a small node with a full cache moves a backlog as job queues do, also for a standby's client.
+// R33: a small node with a full cache moves a backlog as job queues do, also through a standby.
 func TestSmallNodeMovesABacklogInOneScript(t *testing.T) {
 	t.Parallel()
 	const jobs = 30_000

@@ -25,7 +25,7 @@ var typeMutants = []Mutant{
 		Find:    "	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):\n",
 		Replace: "	case errors.Is(err, backend.ErrNoLongerActive):\n		b.answer(e, func() { s.out.Error(unblockedReply) })\n		s.closing = true\n	case errors.Is(err, backend.ErrWaitCanceled):\n", Layers: layers(trapTests.only("TestDemotionClosesBlockedClientsSilently"))},
 	{Name: "queue-pop-scans-tombstones", Rule: "R12", Critical: false, File: "internal/collection/zset.go",
-		Find:    "		z.lowest = z.boundAt(z.rankRowName(list[len(list)-1])[1:], z.lowest)\n",
+		Find:    "		z.lowest = z.boundAt(z.keyPrefix(list[len(list)-1]), z.lowest)\n",
 		Replace: "", Layers: layers(collectionTests.only("TestQueueSkipsTombstones"))},
 	{Name: "removal-uses-range-delete", Rule: "R12", Critical: false, File: "internal/kv/txnrows.go",
 		Find:    "	t.row = layout.AppendGarbageKey(t.row[:0], id)\n	return t.setRaw(t.row, nil)",
