@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"repld/internal/base/writelimit"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 )
@@ -23,7 +24,8 @@ const (
 const MaxName = 64 << 10
 
 // ErrTooLong is returned for a name longer than MaxName.
-var ErrTooLong = fmt.Errorf("names of groups and consumers have at most %d bytes", MaxName)
+var ErrTooLong = writelimit.NameLength.Mark(
+	fmt.Errorf("names of groups and consumers have at most %d bytes. Nothing was done", MaxName))
 
 // head holds the state common to all collection types. Its buffers are reused by the next call to
 // open.

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"math"
 
-	"repld/internal/base/writelimit"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
-	"repld/internal/redis/resp"
 )
 
 // OpenBlockingKey opens a key that the command may block on. Once the command is blocked, a value
@@ -93,15 +91,6 @@ func (c *Call) OpenZSet(key []byte) (*collection.ZSet, error) {
 // OpenZSetSource opens a sorted set that the command may block on.
 func (c *Call) OpenZSetSource(key []byte) (*collection.ZSet, error) {
 	return &c.zset, c.OpenBlockingKey(&c.zset, kv.TypeZSet, key)
-}
-
-// MapWriteError converts a write error that the command's arguments caused into a client error. It
-// does not use Fail, because the command's earlier changes must be rolled back.
-func (c *Call) MapWriteError(err error) error {
-	if errors.Is(err, collection.ErrTooLong) {
-		return writelimit.NameLength.Mark(resp.Errorf("ERR", "%v. Nothing was done", err))
-	}
-	return err
 }
 
 // ScanOptions holds the arguments of HSCAN, SSCAN and ZSCAN.
@@ -245,7 +234,7 @@ func (c *Call) ApplyEachAndReplyCount(change func([]byte) (bool, error)) error {
 	for _, m := range c.Args[2:] {
 		did, err := change(m)
 		if err != nil {
-			return c.MapWriteError(err)
+			return err
 		}
 		if did {
 			n++

@@ -300,7 +300,7 @@ func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	}
 	for i := 0; i < len(o.Items); i += step {
 		if fresh, err := add(i); err != nil {
-			return c.MapWriteError(err)
+			return err
 		} else if !fresh {
 			return errBadData
 		}
@@ -349,7 +349,7 @@ func (c *call) restoreStream(p *rdb.Part, had kv.Entry) error {
 			err = restoreGroup(g, &from)
 		}
 		if err != nil {
-			return c.MapWriteError(err)
+			return err
 		}
 	}
 	return s.Save()

@@ -47,7 +47,7 @@ func cmdHSet(c *commands.Call) error {
 	for i := 2; i < len(c.Args); i += 2 {
 		added, err := h.Set(c.Args[i], c.Args[i+1])
 		if err != nil {
-			return c.MapWriteError(err)
+			return err
 		}
 		if added {
 			n++
@@ -71,7 +71,7 @@ func cmdHSetNX(c *commands.Call) error {
 		return err
 	}
 	if _, err := h.Set(c.Args[2], c.Args[3]); err != nil {
-		return c.MapWriteError(err)
+		return err
 	}
 	c.W.Int(1)
 	return h.Save()
@@ -146,7 +146,7 @@ func cmdHIncrBy(c *commands.Call) error {
 	v += by
 	var digits [20]byte
 	if _, err := h.SetWithExpiry(c.Args[2], strconv.AppendInt(digits[:0], v, 10), expireAt); err != nil {
-		return c.MapWriteError(err)
+		return err
 	}
 	c.W.Int(v)
 	return h.Save()
@@ -180,7 +180,7 @@ func cmdHIncrByFloat(c *commands.Call) error {
 	}
 	text := sum.Format()
 	if _, err := h.SetWithExpiry(c.Args[2], text, expireAt); err != nil {
-		return c.MapWriteError(err)
+		return err
 	}
 	c.W.Bulk(text)
 	return h.Save()

@@ -387,5 +387,5 @@ func setField(c *commands.Call, h *collection.Hash, field, value []byte, o hsete
 		}
 	}
 	_, err = h.SetWithExpiry(field, value, o.expireAt)
-	return c.MapWriteError(err)
+	return err
 }

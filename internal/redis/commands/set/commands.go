@@ -342,7 +342,7 @@ func runSetOperation(c *commands.Call, combine func(sets []*collection.Set, add 
 	}
 	for _, m := range members {
 		if _, err := target.Add(m); err != nil {
-			return c.MapWriteError(err)
+			return err
 		}
 	}
 	c.W.Int(int64(len(members)))

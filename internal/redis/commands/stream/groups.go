@@ -126,7 +126,7 @@ func cmdXGroupCreate(c *commands.Call) error {
 		return c.Fail("BUSYGROUP Consumer Group name already exists")
 	}
 	if len(c.Args[3]) > collection.MaxName {
-		return c.MapWriteError(collection.ErrTooLong)
+		return collection.ErrTooLong
 	}
 	if !s.Exists() {
 		if err := s.Create(); err != nil {
@@ -205,7 +205,7 @@ func cmdXGroupCreateConsumer(c *commands.Call) error {
 		return err
 	}
 	if _, err := g.NewConsumer(c.Args[4], c.NowMs); err != nil {
-		return c.MapWriteError(err)
+		return err
 	}
 	c.W.Int(1)
 	return g.Save()

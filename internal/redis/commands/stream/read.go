@@ -269,7 +269,7 @@ func touchConsumer(c *commands.Call, g *collection.Group, name []byte) (*collect
 	}
 	if consumer == nil {
 		consumer, err = g.NewConsumer(name, c.NowMs)
-		return consumer, c.MapWriteError(err)
+		return consumer, err
 	}
 	consumer.MarkSeen(c.NowMs)
 	return consumer, nil

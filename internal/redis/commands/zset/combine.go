@@ -28,7 +28,7 @@ func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember)
 	}
 	for _, e := range list {
 		if err := target.Set(e, 0, false); err != nil {
-			return c.MapWriteError(err)
+			return err
 		}
 	}
 	c.W.Int(int64(len(list)))

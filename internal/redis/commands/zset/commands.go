@@ -177,7 +177,7 @@ func CmdZAdd(c *commands.Call) error {
 		}
 		if !had || e.Score != old {
 			if err := z.Set(e, old, had); err != nil {
-				return c.MapWriteError(err)
+				return err
 			}
 			if had {
 				updated++
