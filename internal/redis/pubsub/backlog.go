@@ -20,6 +20,8 @@ type backlog struct {
 	lastPoll time.Time
 	arrived  chan struct{} // closed at the next message
 	readers  map[Link]reader
+
+	congestion congestion
 }
 
 // reader is the last poll of a link.
@@ -56,6 +58,7 @@ func (r *backlog) setTenure(tenure string) {
 	if r.tenure != tenure {
 		r.tenure, r.first, r.list, r.bytes = tenure, 0, nil, 0
 		clear(r.readers)
+		r.congestion.set(false)
 		r.quota.Set(0)
 	}
 }
@@ -92,6 +95,7 @@ func (r *backlog) trim() {
 		r.list = r.list[1:]
 		r.first++
 	}
+	r.congestion.set(r.bytes > unfetched/2 && r.isAwaited(r.first))
 	// The newest message stays whatever its size, and must not keep other clients waiting.
 	r.quota.Set(min(r.bytes, limit))
 }

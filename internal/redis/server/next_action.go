@@ -63,7 +63,7 @@ func (s *Session) nextAction() action {
 		return actAwaitResult
 	case len(s.batch.entries) == 0 && s.memory.admitInput():
 		return actNeedInput
-	case s.order.afterSubscribes:
+	case s.order.mustWait():
 		return actAwaitSubscribes
 	case s.memory.wanted != nil:
 		return actAwaitMemory

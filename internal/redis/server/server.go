@@ -68,9 +68,10 @@ type Server struct {
 	lastID       atomic.Int64
 	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
 
-	refusedWrites writelimit.Tally
-	subscribing   subscribeQueue // connections whose SUBSCRIBE has been read
-	handshaking   subscribeQueue // new connections, whose next command may be one
+	refusedWrites  writelimit.Tally
+	subscribing    subscribeQueue // connections whose SUBSCRIBE has been read
+	handshaking    subscribeQueue // new connections, whose next command may be one
+	handshakeWaits waitBudget
 
 	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx  context.Context
@@ -273,6 +274,7 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 		return
 	}
 	session.memory.chargeConnection(nc)
+	session.order.expectSubscribe()
 	c.Start(func() {
 		release()
 		s.unregister(session)

@@ -18,13 +18,29 @@ import (
 //
 // Another event loop may not even have read the SUBSCRIBE. Asking every loop would slow down all
 // publishers. But these clients subscribe on a new connection, so a message that would reach nobody
-// also waits for the next command of the connections that have only just sent their handshake.
+// also waits for the next command of the connections that are new, or have only sent a handshake.
 
 // How long one connection can delay publishers. Its client may be stuck or idle.
 const (
 	maxSubscribeDelay = time.Second
 	maxHandshakeDelay = 10 * time.Millisecond
 )
+
+// waitBudget limits the waits for new connections that no subscription follows to a twentieth of
+// the time. Some applications connect for each request.
+type waitBudget struct{ emptyUntil atomic.Int64 } // Unix nanoseconds
+
+const (
+	waitBudgetShare = 20
+	waitBudgetBurst = 10 * maxHandshakeDelay
+)
+
+func (b *waitBudget) allows() bool { return time.Now().UnixNano() >= b.emptyUntil.Load() }
+
+func (b *waitBudget) spend(d time.Duration) {
+	now, span := time.Now().UnixNano(), int64(waitBudgetShare*waitBudgetBurst)
+	b.emptyUntil.Store(min(max(b.emptyUntil.Load(), now-span)+int64(waitBudgetShare*d), now+span))
+}
 
 // subscribeQueue holds subscriptions that are expected, and are not in effect yet.
 type subscribeQueue struct {
@@ -93,13 +109,17 @@ type subscribeOrder struct {
 	pastHandshake bool
 
 	// What the batch has yet to wait for.
-	afterSubscribes, afterHandshakes bool
+	afterSubscribes, afterHandshakes, afterStandbys bool
 }
+
+// mustWait reports whether the batch needs a call of await.
+func (o *subscribeOrder) mustWait() bool { return o.afterSubscribes || o.afterStandbys }
 
 // beginBatch is called when a batch has been collected. A forwarded one has been ordered by its
 // standby.
 func (o *subscribeOrder) beginBatch() {
 	s, srv, entries := o.s, o.s.srv, o.s.batch.entries
+	o.afterStandbys = srv.messages.Congested() && slices.ContainsFunc(entries, isPublish)
 	if len(entries) == 0 || s.relayed {
 		return
 	}
@@ -113,19 +133,29 @@ func (o *subscribeOrder) beginBatch() {
 		o.pastHandshake = slices.ContainsFunc(entries, endsHandshake)
 	}
 	// A connection moves from the first queue to the second, so they are read in that order.
-	o.afterHandshakes = !srv.handshaking.empty() && slices.ContainsFunc(entries, o.reachesNobody)
+	o.afterHandshakes = !srv.handshaking.empty() && srv.handshakeWaits.allows() &&
+		slices.ContainsFunc(entries, o.reachesNobody)
 	o.afterSubscribes = o.afterHandshakes ||
 		(!srv.subscribing.empty() && slices.ContainsFunc(entries, mayPublish))
 }
 
-// await waits for the subscriptions that precede the batch.
+// await waits for the subscriptions that precede the batch, and for standbys that fall behind.
 func (o *subscribeOrder) await(ctx context.Context) {
 	s := o.s
+	if o.afterStandbys {
+		s.srv.messages.AwaitStandbys(ctx)
+	}
+	start := time.Now()
 	if o.afterHandshakes {
 		s.srv.handshaking.await(ctx)
 	}
-	s.srv.subscribing.await(ctx)
-	o.afterSubscribes, o.afterHandshakes = false, false
+	if o.afterSubscribes {
+		s.srv.subscribing.await(ctx)
+	}
+	if o.afterHandshakes && slices.ContainsFunc(s.batch.entries, o.reachesNobody) {
+		s.srv.handshakeWaits.spend(time.Since(start))
+	}
+	o.afterSubscribes, o.afterHandshakes, o.afterStandbys = false, false, false
 	// The writes of a killed client must not run after those that followed CLIENT KILL.
 	s.closing = s.closing || s.info.CloseRequested.Load()
 }
@@ -133,6 +163,11 @@ func (o *subscribeOrder) await(ctx context.Context) {
 // endBatch is called when the batch has been executed, before its replies are sent.
 func (o *subscribeOrder) endBatch() {
 	o.leaveQueues()
+	o.expectSubscribe()
+}
+
+// expectSubscribe lets publishers wait for the next command, if the connection is still new.
+func (o *subscribeOrder) expectSubscribe() {
 	if s := o.s; !o.pastHandshake && s.identity.authed && !s.relayed {
 		o.handshake = s.srv.handshaking.begin(maxHandshakeDelay)
 	}
@@ -146,12 +181,14 @@ func (o *subscribeOrder) leaveQueues() {
 
 // reachesNobody reports whether e publishes a message that has no subscriber now.
 func (o *subscribeOrder) reachesNobody(e batchEntry) bool {
-	if e.cmd == nil || !publishes(e.cmd) || !e.cmd.ArityOK(len(e.args)) {
+	if !isPublish(e) || !e.cmd.ArityOK(len(e.args)) {
 		return false
 	}
 	m := pubsub.Message{Kind: subscriptionKind(e.cmd.Name), Channel: e.args[1]}
 	return o.s.srv.messages.CountReceivers(&m) == 0
 }
+
+func isPublish(e batchEntry) bool { return e.cmd != nil && publishes(e.cmd) }
 
 func mayPublish(e batchEntry) bool {
 	if e.cmd == nil || e.restarts > 0 { // a restarted command has waited already

@@ -74,3 +74,18 @@ func TestPublishToNobodyAwaitsNewConnection(t *testing.T) {
 		expect(t, publisher.pipeline("PUBLISH other hi"), ":0")
 	})
 }
+
+// Clients that connect for each request cost a publisher little time.
+func TestIdleNewConnectionsRarelyDelayPublish(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		publisher, start := p.connect(p.active), time.Now()
+		for range 50 {
+			p.connect(p.active).do("SELECT 1")
+			expect(t, publisher.pipeline("PUBLISH news hi"), ":0")
+		}
+		if waited := time.Since(start); waited > 2*waitBudgetBurst {
+			t.Errorf("50 messages have waited for %v", waited)
+		}
+	})
+}
