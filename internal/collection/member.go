@@ -15,7 +15,8 @@ import (
 // This file maps fields and members to their rows, in the short and in the long form.
 
 // ErrLongMember is returned for a long field or member before state version 5.
-var ErrLongMember = fmt.Errorf("a field or member of more than %d bytes requires state version %d: %w",
+var ErrLongMember = fmt.Errorf(
+	"a field or member of more than %d bytes requires state version %d: %w. Nothing was done",
 	layout.MaxShortMember, layout.PositionVersion5, kv.ErrNotFinalized)
 
 const (

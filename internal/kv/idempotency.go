@@ -125,8 +125,12 @@ func (t *Txn) DropExpiredResult(id []byte) (bool, error) {
 		return false, err
 	}
 	t.deleteResult(id, r)
+	t.work.droppedBytes += len(r.Reply)
 	return true, t.raiseReplyWatermark(id, r)
 }
+
+// DroppedBytes returns the size of the replies that DropExpiredResult has had to read.
+func (t *Txn) DroppedBytes() int { return t.work.droppedBytes }
 
 // deleteResult deletes r, the stored result for id.
 func (t *Txn) deleteResult(id []byte, r Result) {

@@ -9,7 +9,10 @@ const (
 
 // LimitReads has reserve called with the memory of each large value, before that is copied or
 // returned. An error of reserve fails the read. nil, with which each view begins, means no limit.
-func (r *stateReader) LimitReads(reserve func(bytes int) error) { r.reserve = reserve }
+func (r *stateReader) LimitReads(reserve func(bytes int) error) {
+	r.reserve = reserve
+	r.loan = cacheLoan{}
+}
 
 // LimitReads is like that of a [ReadView]. The caller must remove the limit before the record ends.
 func (t *Txn) LimitReads(reserve func(bytes int) error) { t.q.reader.LimitReads(reserve) }

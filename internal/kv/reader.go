@@ -31,6 +31,7 @@ type stateReader struct {
 	miss         *Miss // what nonblocking reads could not read; nil if they all succeeded
 
 	reserve func(bytes int) error // see LimitReads
+	loan    cacheLoan             // see BorrowCache
 }
 
 // pointReader is the point read of Pebble and of stateReader.

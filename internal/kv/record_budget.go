@@ -3,7 +3,6 @@ package kv
 import (
 	"fmt"
 
-	"repld/internal/base/membudget"
 	"repld/internal/base/writelimit"
 	"repld/internal/kv/layout"
 )
@@ -30,14 +29,11 @@ const (
 	memoryPerByte = 3 // the payload, the frame, and its uncompressed form in the log or for Pebble
 )
 
-// largeRecordMemory is the memory above which a record also uses that of the empty cache.
-const largeRecordMemory = 4 << 20
-
 // LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
 // error of reserve fails the record. nil, with which each record begins, means no limit.
 func (t *Txn) LimitMemory(reserve func(bytes int) error) {
 	t.reserve = reserve
-	t.loan = cacheLoan{}
+	t.q.reader.loan = cacheLoan{}
 }
 
 func (t *Txn) reserveMemory(rows, bytes int) error {
@@ -45,50 +41,10 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 		return nil
 	}
 	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(t.payload.Len()+bytes)
-	if n > largeRecordMemory {
-		n = t.loan.charge(t.q.s, n)
-	}
-	if err := t.reserve(n); err != nil {
+	if err := t.reserve(t.BorrowCache(n)); err != nil {
 		return t.fail(err)
 	}
 	return nil
-}
-
-// cacheLoan is the memory that a large record takes from the read cache.
-type cacheLoan struct {
-	chargedShare float64 // 0 until the record is large
-	// releaseAt is the charge at which the cache is emptied, because the record might otherwise be
-	// refused. It is 0 afterwards.
-	releaseAt int
-}
-
-// charge returns the part of a large record's n bytes that counts as working memory.
-func (l *cacheLoan) charge(s *Store, n int) int {
-	if l.chargedShare == 0 {
-		u := s.o.Memory.Usage()
-		l.chargedShare = chargedShare(u, s.readCache.Untouched())
-		l.releaseAt = int(u.Working / 2)
-	}
-	charged := largeRecordMemory + int(float64(n-largeRecordMemory)*l.chargedShare)
-	// A record that cannot fit in any case must not cost the other clients their cache.
-	hopeless := int64(n) > 2*int64(l.releaseAt)+s.o.CacheBytes
-	if l.releaseAt == 0 || charged < l.releaseAt || hopeless {
-		return charged
-	}
-	s.readCache.Release()
-	*l = cacheLoan{chargedShare: chargedShare(s.o.Memory.Usage(), s.readCache.Untouched())}
-	return l.charge(s, n)
-}
-
-// chargedShare returns the share of a large record that counts as working memory. The rest takes
-// the place of the untouched bytes of the cache. As each record is divided in the same proportion,
-// all of them together cannot take more than those.
-func chargedShare(u membudget.Usage, untouched int64) float64 {
-	overcommitted := u.Reserve + u.Caches + u.Working - u.Total
-	if u.Total == 0 || untouched <= overcommitted {
-		return 1
-	}
-	return float64(u.Working) / float64(u.Working+untouched-overcommitted)
 }
 
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its

@@ -129,6 +129,7 @@ type txnWork struct {
 	fieldTTLs int
 	sweptRows int // rows that SweepGarbage has read
 
+	droppedBytes int   // see DroppedBytes
 	countedBytes int64 // see CountedBytes
 }
 

@@ -10,6 +10,7 @@ const (
 	KeyLength Limit = iota
 	NameLength
 	Arguments
+	ArgumentBytes
 	RecordRows
 	RecordBytes
 	TransactionBytes
@@ -28,6 +29,7 @@ var descriptions = [limitCount]struct{ name, remedy string }{
 	KeyLength:        {"key_length", "use keys of at most 64 KiB"},
 	NameLength:       {"name_length", "use names of at most 64 KiB"},
 	Arguments:        {"arguments", "split the command"},
+	ArgumentBytes:    {"client.max_bulk", "raise it, or store smaller values"},
 	RecordRows:       {"limits.write_rows", "raise it, or split the write"},
 	RecordBytes:      {"record_size", "split the write"},
 	TransactionBytes: {"transaction_size", "split the transaction"},

@@ -56,7 +56,7 @@ func (r Removal[K]) Run(ctx context.Context, s *Sequencer, now time.Time, limit 
 					return &SkippedError{err} // a miss replaces it
 				}
 				removed, left = removed+n, left-max(n, 1)
-				if t.Size() >= maxRemovalBytes {
+				if t.Size()+t.DroppedBytes() >= maxRemovalBytes {
 					left = 0
 				}
 			}

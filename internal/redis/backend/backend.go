@@ -98,6 +98,8 @@ type View interface {
 	EndNonblocking() *kv.Miss
 	// LimitReads makes the reads of large values ask for their memory; see kv.ReadView.
 	LimitReads(reserve func(bytes int) error)
+	// BorrowCache returns the part of the memory of copies that counts as working memory.
+	BorrowCache(bytes int) int
 	// ReadTables estimates whether the reads since its last call have missed the block cache.
 	ReadTables() bool
 	// Close releases the view.

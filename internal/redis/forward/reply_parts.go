@@ -15,8 +15,8 @@ import (
 //
 // Releases up to 0.5.0 read only NAME, and expire the parts like any other entry.
 
-// MaxSavedReply is the length above which a reply is not saved. It is small, because the copy is
-// not charged to the memory budget.
+// MaxSavedReply is the length above which a reply is not saved. It is small, because its copies
+// take their memory without waiting for it.
 const MaxSavedReply = 8 << 20
 
 func partName(name string, i int) string { return name + "+" + strconv.Itoa(i) }

@@ -371,12 +371,16 @@ func (r *Reader) parseBulkHeader() bool {
 	switch {
 	case !ok || n < 0 || n > int64(r.limits.MaxBulk):
 		r.fail("invalid bulk length")
+		if ok && n > 0 {
+			r.err = writelimit.ArgumentBytes.Mark(r.err)
+		}
 		return false
 	case !r.authed && n > int64(r.limits.AuthBulk):
 		r.fail("unauthenticated bulk length")
 		return false
 	case int64(end+2-r.start)+n > int64(r.limits.MaxRequest):
 		r.fail("too big request")
+		r.err = writelimit.RecordBytes.Mark(r.err)
 		return false
 	case !r.authed && int64(end+2-r.start)+n > int64(r.limits.AuthRequest):
 		r.fail("too big unauthenticated request")

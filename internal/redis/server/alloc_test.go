@@ -136,3 +136,4 @@ func (*hotView) EndNonblocking() *kv.Miss { return nil }
 func (*hotView) ReadTables() bool         { return false }
 
 func (*hotView) LimitReads(func(int) error) {}
+func (*hotView) BorrowCache(n int) int      { return n }

@@ -10,6 +10,7 @@ import (
 // A command that fails midway, on a name that is too long, leaves no partial effects.
 func TestFailedCommandIsAtomic(t *testing.T) {
 	f := newFake(t)
+	f.mu.seq.RaiseFormatWhen(func() int { return 4 }) // which has no long members
 	_, path := startServer(t, Options{Backend: f})
 	c := dial(t, path)
 	long, big := strings.Repeat("n", 65537), strings.Repeat("x", 2000)

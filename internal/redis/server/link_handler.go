@@ -403,5 +403,8 @@ func (sub *submission) recordForwarded(t *kv.Txn, reply []byte, published bool) 
 		reply = nil // a receipt is only known after the commit
 	}
 	w := forward.ExecutedWrite{Index: e.index, Reply: reply, HasEffect: t.Changed() || published}
+	if w.HasEffect {
+		sub.s.memory.chargeSavedReply(len(reply))
+	}
 	return l.SaveReply(t, w, sub.s.srv.opts.ForwardWait)
 }

@@ -13,6 +13,7 @@ import (
 	"repld/internal/base/sockio"
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
 
@@ -324,7 +325,23 @@ func (m *sessionMemory) reserveRead(bytes int) error {
 // the charge of its record, which has its peak only after they have become garbage. An element that
 // one command can write can therefore be moved by another.
 func (m *sessionMemory) reserveCopies(bytes int) error {
-	return m.reserve(&m.records, m.unapplied+m.read+bytes)
+	n := max(m.read, m.read/2+bytes) // the memory of a read includes one copy
+	if s := m.s; s.call.Txn != nil {
+		n = s.call.Txn.BorrowCache(n)
+	} else if s.reads.view != nil {
+		n = s.reads.view.BorrowCache(n)
+	}
+	return m.reserve(&m.records, m.unapplied+n)
+}
+
+// chargeSavedReply charges the copies of a large reply that is added to a complete record. It does
+// not ask, because the reply may be all that is left of a job.
+func (m *sessionMemory) chargeSavedReply(bytes int) {
+	const copies = 4 // those of any record, and one for reading it while that is in flight
+	if bytes > neverRefused && bytes <= forward.MaxSavedReply {
+		m.record += copies * bytes
+		m.records.Set(max(m.records.Bytes(), m.unapplied+m.record))
+	}
 }
 
 // reserve raises c to n bytes, or denies the command in progress.
@@ -344,7 +361,7 @@ func (m *sessionMemory) reserve(c *membudget.Charge, n int) error {
 	case n <= neverRefused:
 		c.Set(n)
 	default:
-		m.denied = m.refusal(n)
+		m.denied = m.refusal(n + m.otherCharge(c).Bytes())
 	}
 	return m.denied
 }

@@ -76,7 +76,7 @@ func TestOversizedCommandGetsOOM(t *testing.T) {
 		"record":          {msetOf(12000), "-OOM"},
 		"reply":           {mget, "-OOM"},
 		"reply of EXEC":   {begin + mget + "EXEC\r\n", "+OK +QUEUED +QUEUED -OOM"},
-		"caught in Lua":   {encode("EVAL", "for i = 0, 1000 do redis.pcall('set', i, ARGV[1]) end", "0", value100k[:1000]), "-OOM"},
+		"caught in Lua":   {encode("EVAL", "for i = 0, 2000 do redis.pcall('set', i, ARGV[1]) end", "0", value100k[:1000]), "-OOM"},
 		"string of Lua's": {encode("EVAL", "redis.call('set', 0, 'v') return #string.rep('x', 2^23)", "0"), "-ERR"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -100,3 +100,12 @@ func TestRefusedForwardedWriteIsReported(t *testing.T) {
 		expectRefusals(t, p.standby, "limits.memory 1 RPUSH")
 	})
 }
+
+func TestOversizedArgumentIsReported(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newUnlistenedServer(t, Options{Backend: newFake(t)})
+		b := budgeted{Server: s, t: t}
+		b.connect("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$600000000\r\n").expectPrefixes("-ERR Protocol")
+		expectRefusals(t, s, "client.max_bulk 1 SET")
+	})
+}
