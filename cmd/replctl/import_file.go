@@ -7,11 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/importfile"
 )
@@ -25,6 +28,7 @@ type importReport struct {
 func (a *app) importFile(ctx context.Context, o importOptions) error {
 	data, err := importfile.Open(ctx, o.name, importfile.Options{
 		Stdin: a.in, TempDir: o.tempDir, Now: a.now(),
+		RefusesLongMembers: sync.OnceValue(func() bool { return a.refusesLongMembers(ctx) }),
 		Progress: func(r io.Reader, size int64, verb string) io.Reader {
 			return a.newProgressReader(ctx, r, size, verb)
 		},
@@ -50,6 +54,19 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 		return exitSilently(exitRefused)
 	}
 	return &exitCodeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; " + advice)}
+}
+
+// refusesLongMembers reports whether the group's active has a state version below 5. It returns
+// false if no node answers, because a check needs none.
+func (a *app) refusesLongMembers(ctx context.Context) bool {
+	var st admin.ClusterStatus
+	err := a.withClient(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+		st, err = c.Status(ctx, false)
+		return err
+	})
+	return err == nil && slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool {
+		return n.Format != nil && n.Format.Version < layout.PositionVersion5
+	})
 }
 
 var hostPortPattern = regexp.MustCompile(`^[^/]+:\d+$`)

@@ -60,7 +60,9 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source, id
 		if m.Source.Announce != s.Announce {
 			return fmt.Errorf("%w: it was started with --sentinel %q. To change that, run replctl import --abort and start over", ErrBusy, m.Source.Announce)
 		}
-		i.state.broken.Store(false)
+		if i.state.broken.Swap(false) {
+			i.state.problem.Store(nil)
+		}
 		i.wake()
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/kv"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
 )
@@ -71,12 +72,14 @@ type checker struct {
 	trial *state // in memory; keeps only the libraries
 	nowMs int64
 	skip  bool // the current key has expired or was rejected
+
+	refusesLong func() bool // see Options.RefusesLongMembers
 }
 
-func newChecker(nowMs int64) (*checker, error) {
+func newChecker(nowMs int64, refusesLong func() bool) (*checker, error) {
 	trial, err := openState(vfs.NewMem(), "state", nil)
 	empty := Summary{Databases: map[int]int64{}, Types: map[string]int64{}, Rejected: []Rejection{}}
-	return &checker{Summary: empty, trial: trial, nowMs: nowMs}, err
+	return &checker{Summary: empty, trial: trial, nowMs: nowMs, refusesLong: refusesLong}, err
 }
 
 // accepts counts a part and reports whether it is to be imported.
@@ -92,6 +95,9 @@ func (c *checker) accepts(p *rdb.Part) bool {
 	}
 	why := rdbconv.RejectReason(p)
 	nodeSkips := why != "" && p.First
+	if why == "" && c.refusesLong != nil && rdbconv.HasLongMember(p) && c.refusesLong() {
+		why = "field or member above 64 KiB: " + kv.ErrNotFinalized.Error()
+	}
 	if why == "" && p.Type != rdb.String {
 		if err := c.trial.tryLoad(*p); err != nil {
 			why = p.Type.String() + ": " + cause(err)

@@ -29,6 +29,9 @@ type Options struct {
 	Progress func(r io.Reader, size int64, verb string) io.Reader
 	// Memory is charged with the caches of the temporary state, which shrink to fit. It may be nil.
 	Memory *membudget.Budget
+	// RefusesLongMembers reports whether the target is known to be below state version 5. It is
+	// called only for data that needs that version, and may be nil.
+	RefusesLongMembers func() bool
 }
 
 // Dataset is a checked source of an import.
@@ -162,7 +165,7 @@ func (d *Dataset) read(f file, verb string, fn func(io.Reader) error) error {
 
 // scan sets the summary from an RDB file.
 func (d *Dataset) scan() error {
-	c, err := newChecker(d.o.Now.UnixMilli())
+	c, err := newChecker(d.o.Now.UnixMilli(), d.o.RefusesLongMembers)
 	if err != nil {
 		return err
 	}
@@ -184,7 +187,7 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 	if isAOF {
 		nowMs = 0 // no key counts as expired, because a later command may extend its TTL
 	}
-	c, err := newChecker(nowMs)
+	c, err := newChecker(nowMs, d.o.RefusesLongMembers)
 	if err != nil {
 		return Summary{}, err
 	}

@@ -56,6 +56,8 @@ func open(t *testing.T, name, stdin string) (*Dataset, error) {
 	d, err := Open(t.Context(), name, Options{
 		Stdin: strings.NewReader(stdin), TempDir: temp, Now: time.Unix(1000, 0),
 		Progress: func(r io.Reader, _ int64, _ string) io.Reader { return r },
+
+		RefusesLongMembers: func() bool { return true },
 	})
 	t.Cleanup(func() {
 		if d != nil {
@@ -203,14 +205,14 @@ func TestRejectedData(t *testing.T) {
 		for i := range 1500 {
 			w.WriteElement(fmt.Append(nil, i))
 		}
-		w.WriteElement([]byte("1499"))
+		w.WriteElement(make([]byte, 70_000))
 		w.BeginCollection(rdb.Set, []byte("duplicate"), 0, 2)
 		w.WriteElement([]byte("a"))
 		w.WriteElement([]byte("a"))
 		w.String([]byte("k"), []byte("v"), 0)
 	})
-	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 2 || s.Rejected[1].Count != 2 {
-		t.Errorf("got %v, want the library and both sets rejected", s.Rejected)
+	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 3 {
+		t.Errorf("got %v, want three rejections", s.Rejected)
 	}
 }
 
@@ -237,7 +239,7 @@ func FuzzReplay(f *testing.F) {
 	for _, example := range []string{text, gz, zst, arrayFile} {
 		seed.Add(f, example)
 	}
-	c, err := newChecker(0)
+	c, err := newChecker(0, nil)
 	if err != nil {
 		f.Fatal(err)
 	}
