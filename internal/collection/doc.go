@@ -93,7 +93,7 @@
 // # Long members
 //
 // From state version 5, a field or member may be longer than layout.MaxShortMember (64 KiB). Its
-// collection has layout.FlagLongMembers until it is packed again. The member moves into the value
+// collection gets layout.FlagLongMembers, and stays unpacked. The member moves into the value
 // of its element row, whose name has d, its SHA-256 digest. Index rows refer to that name:
 //
 //	name                    value

@@ -16,7 +16,7 @@ type Element struct {
 	Value    []byte // field value, list element, score as text, or a stream entry joined by spaces
 	ExpireAt int64  // expiry time of a field in Unix milliseconds; 0 means never
 	// Unnamed is true if a long member is removed, and the record does not say which: it is a
-	// sweep or the copy of a reshard, or removes more than layout.MaxNotedBytes.
+	// sweep or the copy of a reshard, or removes more than about layout.MaxNotedBytes.
 	Unnamed bool
 	texts   [][]byte
 }

@@ -269,7 +269,7 @@ func (h *Hash) repack() error {
 	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
 		// Includes expired fields.
 		expireAt, value := cutExpiry(row)
-		packed = h.appendElement(packed, clipForRepack(field), clipForRepack(value), expireAt)
+		packed = h.appendElement(packed, field, value, expireAt)
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err

@@ -90,11 +90,9 @@ func (h *head) hasRemoved() bool { return h.flags&layout.FlagRemoved != 0 }
 
 // mayRepack reports whether a changed collection has few enough rows to be packed again.
 func (h *head) mayRepack() bool {
-	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved()
+	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved() &&
+		!h.MayHaveLongMembers() // each write would read one to find out
 }
-
-// clipForRepack shortens a string that rules out repacking, which it still does afterwards.
-func clipForRepack(s []byte) []byte { return s[:min(len(s), repackBytes+1)] }
 
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
@@ -167,7 +165,7 @@ func (h *head) switchToUnpacked() error {
 // owner row.
 func (h *head) switchToPacked() error {
 	err := h.deleteRow([]byte{layout.NameOwner})
-	h.id, h.flags, h.changed = 0, h.flags&^(layout.FlagRows|layout.FlagLongMembers), true
+	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
 	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
 	return err
 }

@@ -122,10 +122,13 @@ func (l *List) renumber(name *[]byte, at []byte, before bool) error {
 	type element struct{ name, value []byte }
 	var all []element
 	it := l.iterRows(false)
-	for it.Next() {
+	for size := 0; it.Next(); {
+		if size += len(it.Value()); l.txn.ReserveBytes(size) != nil {
+			break // the error is sticky
+		}
 		all = append(all, element{bytes.Clone(it.Name()), bytes.Clone(it.Value())})
 	}
-	if err := it.Close(); err != nil {
+	if err := cmp.Or(it.Close(), l.txn.ReserveRows(0)); err != nil {
 		return err
 	}
 	for _, e := range all {

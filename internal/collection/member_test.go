@@ -236,7 +236,7 @@ func TestLogOfRemovedLongMembers(t *testing.T) {
 	}{
 		"one":     {func() error { return z.RemoveRanks(3, 1) }, nil},
 		"by name": {func() error { return z.RemoveConsecutive(all[:9], true, false) }, ErrUnnamedMember},
-		"by rank": {func() error { return z.RemoveRanks(0, 9) }, ErrRangeRemoved},
+		"by rank": {func() error { return z.RemoveRanks(0, 9) }, ErrUnnamedMember},
 	} {
 		x := s.seq.Begin(t0)
 		e, ok := entry(t, x)

@@ -19,14 +19,9 @@ func (h *head) removeAll(n int, x *countIndex) bool {
 	if h.id == 0 || n != h.n || n <= h.txn.MaxDeletedElements() {
 		return false
 	}
-	h.abandon(x)
-	return true
-}
-
-// abandon empties a collection, and leaves its rows as garbage.
-func (h *head) abandon(x *countIndex) {
 	h.n, h.changed, h.abandoned = 0, true, true
 	x.active, x.nodes = false, nil
+	return true
 }
 
 // removeRange removes the n elements whose rows of one kind have the keys from first to last.

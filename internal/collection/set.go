@@ -164,7 +164,7 @@ func (s *Set) Save() error {
 	if s.mayRepack() {
 		var packed []byte
 		if err := s.Each(func(m []byte) bool {
-			packed = appendString(packed, clipForRepack(m))
+			packed = appendString(packed, m)
 			return len(packed) <= repackBytes
 		}); err != nil {
 			return err

@@ -467,7 +467,7 @@ func (z *ZSet) repack() error {
 	var packed []byte
 	if err := z.All(func(e ScoredMember) bool {
 		packed = binary.BigEndian.AppendUint64(packed, math.Float64bits(e.Score))
-		packed = appendString(packed, clipForRepack(e.Member))
+		packed = appendString(packed, e.Member)
 		return len(packed) <= repackBytes
 	}); err != nil || len(packed) > repackBytes {
 		return err

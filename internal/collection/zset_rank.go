@@ -69,7 +69,8 @@ func (z *ZSet) EachFromRank(from int, reverse bool, fn func(ScoredMember) bool) 
 
 // EachFromOffset is like EachBetween, but skips the first offset elements.
 func (z *ZSet) EachFromOffset(from, to Bound, offset int, reverse bool, fn func(ScoredMember) bool) error {
-	if z.id != 0 && offset > maxSkippedRows {
+	// A walk would read each long member that it skips.
+	if z.id != 0 && (offset > maxSkippedRows || (offset > 0 && z.MayHaveLongMembers())) {
 		last, err := z.index.findRank(z.n)
 		if err != nil {
 			return err
@@ -126,16 +127,30 @@ func (z *ZSet) RemoveRanks(rank, n int) error {
 		budget.add(e.Member)
 		return len(cut) < n && !budget.exhausted()
 	})
-	switch {
-	case err != nil:
-		return err
-	case len(cut) == n || !budget.exhausted():
-		return z.RemoveConsecutive(cut, low, high)
-	case n == z.n:
-		z.abandon(&z.index)
-		return nil
+	if err == nil && len(cut) < n && budget.exhausted() {
+		err = z.removeUnread(rank+len(cut), n-len(cut))
 	}
-	return z.removeRanksAsRange(rank, n)
+	if err != nil {
+		return err
+	}
+	return z.RemoveConsecutive(cut, low, high)
+}
+
+// removeUnread removes n elements from the given index on, by the names of their rows. It neither
+// reads nor logs their members.
+func (z *ZSet) removeUnread(rank, n int) error {
+	first, err := z.index.keyAt(rank)
+	if err != nil {
+		return err
+	}
+	z.changed = true
+	it := z.scanKeys(first, nil, false)
+	for ; n > 0 && err == nil && it.Next(); n-- {
+		z.name = appendElementName(z.name[:0], it.Name(), it.Value())
+		err = cmp.Or(z.index.update(it.Name(), -1), z.deleteRow(it.Name()), z.deleteRow(z.name))
+		z.n--
+	}
+	return cmp.Or(err, it.Close())
 }
 
 func (z *ZSet) removeRanksAsRange(rank, n int) error {
