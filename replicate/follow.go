@@ -97,8 +97,7 @@ func (f *receiverStream) handleReject(b []byte) error {
 	return &RefusedError{Peer: f.source, Code: r.Code, Message: r.Message}
 }
 
-// handleFrame adds a frame to the batch. It appends the batch with one fsync when it is full or no
-// further frame has arrived.
+// handleFrame adds a frame to the batch.
 func (f *receiverStream) handleFrame(b []byte) error {
 	fr, err := wal.DecodePadded(b, f.o.MaxFrameBytes)
 	if err != nil {
@@ -109,13 +108,22 @@ func (f *receiverStream) handleFrame(b []byte) error {
 	}
 	f.batch = append(f.batch, fr)
 	f.batchBytes += len(b)
-	if t, n, ok := f.in.peekBuffered(); ok && t == msgFrame && f.batchBytes+n <= f.o.BatchBytes {
-		return nil
-	}
-	return f.appendAndAck()
+	return nil
 }
 
-// appendAndAck makes the batch durable and acks it. The epoch was checked when the last frame was
+// batchIsComplete reports whether the batch must be appended before the next message is read. One
+// fsync covers all frames that have arrived, whatever notices lie between them. A slow disk would
+// otherwise never catch up.
+func (f *receiverStream) batchIsComplete() bool {
+	if len(f.batch) == 0 {
+		return false
+	}
+	t, n, arrived := f.in.peekArrived()
+	continues := t == msgFrame || t == msgHeartbeat || t == msgSync
+	return !arrived || !continues || f.batchBytes+n > f.o.BatchBytes
+}
+
+// appendAndAck makes the batch durable and acks it. The epoch was checked when the last message was
 // received (R4), and is checked again before the ack; see Receiver.Run.
 func (f *receiverStream) appendAndAck() error {
 	last := f.batch[len(f.batch)-1]
@@ -249,6 +257,10 @@ func (f *receiverStream) handleHeartbeat(b []byte) error {
 	}
 	f.r.updateStatus(func(s *ReceiverStatus) { s.End, s.At, s.Heard = h.End, h.Wall, time.Now() })
 	if f.state != StateStream {
+		return nil
+	}
+	if len(f.batch) > 0 { // the ack of the batch answers this heartbeat too
+		f.reportCommitted(h.Committed, h.Wall, f.o.Log.Durable().LSN)
 		return nil
 	}
 	return f.reportProgress(h.Committed, h.Wall)

@@ -166,6 +166,12 @@ func (f *receiverStream) run(ctx context.Context) error {
 		if err := f.handleMessage(ctx, t, b); err != nil {
 			return err
 		}
+		if !f.batchIsComplete() {
+			continue
+		}
+		if err := f.appendAndAck(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

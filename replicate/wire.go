@@ -220,17 +220,24 @@ func (r *msgReader) payload(t msgType, n int) ([]byte, error) {
 	return b, nil
 }
 
-// peekBuffered returns the type and payload size of the next message if it is completely buffered.
-func (r *msgReader) peekBuffered() (msgType, int, bool) {
-	if r.br.Buffered() < msgHeader {
+// peekArrived returns the type and payload size of the next message if all of it has arrived. It
+// never waits. A message that was cut off by the end of the buffer is completed from the stream,
+// which returns the data that it holds even after its deadline.
+func (r *msgReader) peekArrived() (msgType, int, bool) {
+	if r.br.Buffered() == 0 {
 		return 0, 0, false
 	}
-	h, _ := r.br.Peek(msgHeader)
+	r.l.msgDeadline = expiredDeadline()
+	h, err := r.br.Peek(msgHeader)
+	if err != nil {
+		return 0, 0, false
+	}
 	t, n, err := r.parseHeader(h)
-	if err != nil || r.br.Buffered() < msgHeader+n {
+	if err != nil || msgHeader+n > r.br.Size() {
 		return 0, 0, false
 	}
-	return t, n, true
+	_, err = r.br.Peek(msgHeader + n)
+	return t, n, err == nil
 }
 
 // msgWriter writes messages; nothing is sent before flush, except what does not fit the buffer. One
@@ -315,7 +322,7 @@ func decodeHeartbeat(b []byte) (heartbeat, error) {
 	return heartbeat{wal.Epoch(u(b)), wal.LSN(u(b[8:])), wal.LSN(u(b[16:])), time.Unix(0, int64(u(b[24:])))}, nil
 }
 
-// ack is sent by the standby after each append and in response to each heartbeat.
+// ack is sent by the standby after each append, and for each heartbeat outside a batch.
 type ack struct {
 	Epoch   wal.Epoch
 	Durable wal.LSN

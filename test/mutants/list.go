@@ -60,7 +60,7 @@ func List() []Mutant {
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
 		gateMutants, networkMutants, timeMutants, progressMutants, standbyLeaseMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
-		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants,
+		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants, healthMutants,
 	} {
 		all = append(all, part...)
 	}
