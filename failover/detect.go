@@ -46,7 +46,8 @@ type Detector struct {
 	startup       Mono   // when this node stops waiting for peers that it has never seen
 	vacantSince   Mono   // 0 while there is an active
 	vacancyReason string // why there is no active
-	epochChanges  []Mono // times of epoch increases within backoffWindow
+	failovers     []Mono // times of those within backoffWindow
+	holderFailed  bool   // see observeHolder
 	leaseLostAt   Mono   // when this active lost its lease; 0 while it holds one
 	leased        bool
 	// isolatedSince is when this active became unable to commit while another node could, or 0.
@@ -96,11 +97,8 @@ type election struct {
 // detector. It is less than the silence after which a peer is suspected.
 const maxStep = 2
 
-const (
-	backoffWindow    Mono    = 60e9   // failovers of the last minute count for the back-off
-	backoffThreshold int     = 5      // failovers in that window at which the back-off starts
-	maxCandidateLag  wal.LSN = 10_000 // lag in records above which a node is a poor candidate
-)
+// maxCandidateLag is the lag in records above which a node is a poor candidate.
+const maxCandidateLag wal.LSN = 10_000
 
 // NewDetector returns the detector of a node that has just started and has not seen any peer.
 func NewDetector(o DetectorOptions) *Detector {
@@ -161,6 +159,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 		d.onHandOverResult(ob.Err)
 	}
 	d.updateSuspects()
+	d.observeHolder()
 	if d.eligibility().checkAutomatic() == eligible {
 		d.runAutoFailover()
 	} else {
@@ -191,7 +190,7 @@ func (d *Detector) advanceClock(now Mono) {
 		}
 	}
 	d.clock = now
-	d.epochChanges = slices.DeleteFunc(d.epochChanges, func(at Mono) bool { return d.now-at > backoffWindow })
+	d.failovers = slices.DeleteFunc(d.failovers, func(at Mono) bool { return d.now-at > backoffWindow })
 }
 
 // maxDeferrals limits deferSuspicion, so that a process whose every tick is late still detects a
@@ -241,7 +240,7 @@ func (d *Detector) markAlive(node string, p *peerView) {
 
 func (d *Detector) onSelfChanged(s Self) {
 	if s.Epoch > d.self.Epoch && d.self.Epoch > 0 {
-		d.epochChanges = append(d.epochChanges, d.now)
+		d.countEpochChange()
 		d.election.fails, d.election.retry = 0, 0
 	}
 	was := d.self.Members
@@ -366,7 +365,11 @@ func (d *Detector) actAsStandby() {
 		d.reportWaiting(blocker)
 		return
 	}
-	if from := max(d.vacantSince+d.electionDelay(), e.retry); d.now >= from {
+	backoff := d.backoff()
+	if d.now < d.vacantSince+backoff {
+		d.reportWaiting(d.describeBackoff())
+	}
+	if from := max(d.vacantSince+backoff+d.electionDelay(), e.retry); d.now >= from {
 		d.requestVotes()
 	}
 }
@@ -464,7 +467,7 @@ func (d *Detector) allDataNodes(match func(Beat) bool) bool {
 }
 
 // electionDelay returns how long this node waits after losing the active before it polls. Better
-// candidates go first, and the delay grows after frequent failovers.
+// candidates go first.
 func (d *Detector) electionDelay() Mono {
 	own, better := d.ownPoll(), 0
 	for _, n := range d.o.Nodes {
@@ -479,11 +482,7 @@ func (d *Detector) electionDelay() Mono {
 			better++
 		}
 	}
-	wait := Mono(better) * d.o.Stagger
-	if n := len(d.epochChanges) - backoffThreshold; n >= 0 && d.o.Backoff > 0 {
-		wait += min(d.o.Backoff, Mono(1e9)<<min(n, 10))
-	}
-	return wait
+	return Mono(better) * d.o.Stagger
 }
 
 // actAsActive steps down if the lease has been lost for too long, and switches over to a better

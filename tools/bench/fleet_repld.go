@@ -18,7 +18,7 @@ type fleetRepld struct {
 }
 
 func (r *fleetRepld) initialize(ctx context.Context, o fleetOptions) (err error) {
-	settings := harness.Settings{"failover.backoff": "0s"} // failovers follow each other closely
+	settings := harness.Settings{}
 	r.Cluster, err = harness.New(harness.Spec{
 		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: o.dir,
 		Init: harness.Init{Archive: true, ForwardListener: true, Settings: func(*harness.Node) harness.Settings { return settings }},

@@ -1,0 +1,49 @@
+package failover
+
+import "fmt"
+
+// Frequent failovers make each further one wait longer (W4). Planned changes do not count: in a
+// switchover, the holder of an epoch stays active until the next epoch fences it.
+
+const (
+	backoffWindow    Mono = 60e9 // failovers of the last minute count for the back-off
+	backoffThreshold int  = 5    // failovers in that window at which the back-off starts
+)
+
+// observeHolder notes whether the holder of this node's epoch has failed. What the holder does
+// after it has learned of a later epoch says nothing about the end of this one.
+func (d *Detector) observeHolder() {
+	holder, failed := d.self.Beat, d.leaseLostAt != 0
+	if p := d.peers[d.self.Holder]; p != nil {
+		holder, failed = p.beat, p.suspected
+	}
+	if holder.Epoch > d.self.Epoch {
+		return
+	}
+	serves := holder.Role == RoleActive || holder.Role == RoleCandidate
+	gaveUp := holder.Epoch == d.self.Epoch && !serves
+	d.holderFailed = (failed || gaveUp) && !holder.PlannedStop
+}
+
+// countEpochChange is called when this node's epoch rises.
+func (d *Detector) countEpochChange() {
+	if d.holderFailed {
+		d.failovers = append(d.failovers, d.now)
+	}
+	d.holderFailed = false
+}
+
+// backoff returns the extra delay of the next election.
+func (d *Detector) backoff() Mono {
+	n := len(d.failovers) - backoffThreshold
+	if n < 0 {
+		return 0
+	}
+	return min(d.o.Backoff, Mono(1e9)<<min(n, 10))
+}
+
+func (d *Detector) describeBackoff() string {
+	return fmt.Sprintf("after %d failovers in a minute, failover.backoff delays the election by "+
+		"%d ms; to skip the wait, run replctl promote %s",
+		len(d.failovers), d.backoff().Milliseconds(), d.o.Node)
+}
