@@ -383,12 +383,14 @@ type Status struct {
 	// Stale names the running nodes that cannot vote until an operator removes their token log.
 	// Only the leader notices one that was started from an old copy of its disk.
 	Stale []string `json:"stale,omitempty"`
+	// Dir is [Options.Dir].
+	Dir string `json:"dir,omitempty"`
 }
 
 // Status describes this voter.
 func (s *Store) Status() Status {
 	st, _, _ := s.token.current()
-	out := Status{Rev: st.Record.Rev}
+	out := Status{Rev: st.Record.Rev, Dir: s.o.Dir}
 	r := s.raft.Load()
 	if r == nil {
 		out.Waits = *s.waitReason.Load()

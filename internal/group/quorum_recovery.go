@@ -80,22 +80,22 @@ func (pr *promoter) tokenLogProblem(ctx context.Context) *failover.Refusal {
 // newVotersProblem explains a Raft log that lacks a majority although enough voters run, because
 // they have new disks and only a majority can admit them. It returns nil in any other situation.
 func newVotersProblem(c admin.ClusterStatus) *failover.Refusal {
-	var voting, waiting []string
+	var moves, waiting []string
 	for _, n := range c.Nodes {
 		switch {
 		case n.Token == nil:
 		case n.Token.Started:
-			voting = append(voting, n.Node)
+			dir := cmp.Or(n.Token.Dir, "the group's directory token/raft")
+			moves = append(moves, dir+" away on "+n.Node)
 		default:
 			waiting = append(waiting, n.Node)
 		}
 	}
-	if len(voting) == 0 || len(waiting) == 0 || len(voting) > len(c.Nodes)/2 {
+	if len(moves) == 0 || len(waiting) == 0 || len(moves) > len(c.Nodes)/2 {
 		return nil
 	}
-	remedy := fmt.Sprintf("stop every node, move DATA/groups/%s/token/raft away on %s, and start them again",
-		cmp.Or(c.Group, Default), strings.Join(voting, ", "))
-	if len(voting)+len(waiting) < len(c.Nodes) { // a new log needs all voters
+	remedy := "stop every node, move " + strings.Join(moves, " and ") + ", and start them again"
+	if len(moves)+len(waiting) < len(c.Nodes) { // a new log needs all voters
 		remedy = "stop " + strings.Join(waiting, ", ") + " and run replctl promote --sync 0 --allow-data-loss on a node with data"
 	}
 	fact := "the token log has no majority, because these voters have lost their part of it: " + strings.Join(waiting, ", ")

@@ -92,7 +92,8 @@ func testBootstrapWithNewVoters(t *testing.T) {
 		}
 		return nil
 	})
-	if why := a.group.ClusterStatus(t.Context(), false).TakeOver.Why; !strings.Contains(fmt.Sprint(why), "token/raft away on w") {
+	if why := a.group.ClusterStatus(t.Context(), false).TakeOver.Why; !strings.Contains(fmt.Sprint(why),
+		"move data/groups/default/token/raft away on w") {
 		t.Errorf("status: %q", why)
 	}
 }

@@ -350,5 +350,8 @@ func TokenStatus(s *raftstore.Store) *admin.TokenVoter {
 		return nil
 	}
 	st := s.Status()
-	return &admin.TokenVoter{Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters, Rev: st.Rev, Stale: st.Stale}
+	return &admin.TokenVoter{
+		Started: st.Started, WaitingFor: st.Waits, Leader: st.Leader, Voters: st.Voters,
+		Rev: st.Rev, Stale: st.Stale, Dir: st.Dir,
+	}
 }

@@ -219,6 +219,7 @@ type TokenVoter struct {
 	Voters     []string `json:"voters,omitempty"`
 	Rev        uint64   `json:"rev"`             // token revision on this node
 	Stale      []string `json:"stale,omitempty"` // running nodes whose token log is unusable
+	Dir        string   `json:"dir,omitempty"`   // of the token log; releases up to 0.5.0 omit it
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
