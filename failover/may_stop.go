@@ -20,6 +20,8 @@ type StopInput struct {
 	// records that it has not acknowledged.
 	Lags      map[string]wal.LSN
 	Suspected []string // nodes whose heartbeats the active does not receive
+	// Behind has the age of the oldest record that each standby in Lags has not acknowledged.
+	Behind map[string]Mono
 }
 
 // StopForecast describes what would happen if a node stopped now.
@@ -104,6 +106,10 @@ func (p *StopInput) confirmActive() (active Answer, why *Refusal) {
 	return active, why
 }
 
+// maxReadyAge is how far a standby that lacks committed records may be behind. Writes wait about
+// that long once they depend on it. One that has them all is as fast as commits are now.
+const maxReadyAge Mono = 1e9
+
 // unreadyReason returns why the group cannot rely on node for votes and acknowledgements, or "".
 func (p *StopInput) unreadyReason(node string, active Answer) string {
 	a := p.answer(node)
@@ -127,6 +133,8 @@ func (p *StopInput) unreadyReason(node string, active Answer) string {
 		return node + " has not caught up"
 	case lag > maxCandidateLag:
 		return fmt.Sprintf("%s is %d records behind", node, lag)
+	case lag > 0 && p.Behind[node] > maxReadyAge:
+		return fmt.Sprintf("%s is %d ms behind", node, p.Behind[node].Milliseconds())
 	case configured.K > 0 && configured.Has(node) && !active.Sync.Has(node):
 		return node + " is not in the sync set yet"
 	}

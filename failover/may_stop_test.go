@@ -71,6 +71,12 @@ func TestMayStop(t *testing.T) {
 		{"a standby is seeded", "a b c", func(p *StopInput) { delete(p.Lags, "c") }, "c", "c has not caught up"},
 		{"a standby is far behind", "a b c", func(p *StopInput) { p.Lags["c"] = 10_001 }, "c", "c is 10001 records behind"},
 		{"a standby is a little behind", "a b c", func(p *StopInput) { p.Lags["c"] = 10_000 }, "a b c", ""},
+		{"a standby lacks an old record", "a b c", func(p *StopInput) {
+			p.Lags["c"], p.Behind = 1, map[string]Mono{"c": 2e9}
+		}, "c", "c is 2000 ms behind"},
+		{"all commits are slow", "a b c", func(p *StopInput) {
+			p.Behind = map[string]Mono{"b": 2e9, "c": 2e9}
+		}, "a b c", ""},
 		{"the sync set has shrunk", "a b w", answer("a", func(a *Answer) { a.Sync = wal.SyncSet{Version: 2} }), "b", "b is not in the sync set yet"},
 		{"a witness has lost its disk", "a b w", status("w", func(s *FailoverStatus) { s.Voteless = "not voting yet" }), "w", "w is not voting yet"},
 		{"a new incarnation", "a b w", func(p *StopInput) { p.Members.Incarnations = map[string]Lineage{"w": {Number: 2}} }, "w", "w does not vote yet"},

@@ -68,6 +68,8 @@ type StandbyStatus struct {
 	LastAck     time.Time   `json:"last_ack"` // zero before the first ack
 	Regressed   wal.LSN     `json:"regressed,omitempty"`
 	Seeding     *SeedStatus `json:"seeding,omitempty"`
+	// Behind is the age of the oldest record that the standby has not acknowledged, or 0.
+	Behind time.Duration `json:"behind_ns,omitempty"`
 }
 
 // SeedStatus is the progress of a snapshot transfer in bytes. It counts only the files that must be

@@ -22,6 +22,7 @@ type Sender struct {
 	streams atomic.Pointer[[]*senderStream]
 	totals  senderTotals
 	seeding seedTracker
+	ages    recordAges
 
 	// mu is never held while a standby's mutex is taken, so that OnAck may call SetSync.
 	mu       sync.Mutex
@@ -122,6 +123,7 @@ func (s *Sender) Standbys() []StandbyStatus {
 	out := make([]StandbyStatus, 0, len(streams))
 	for _, st := range streams {
 		if x, ok := st.currentStatus(); ok {
+			x.Behind = s.AgeAfter(x.Durable)
 			out = append(out, x)
 		}
 	}

@@ -187,6 +187,7 @@ func (st *senderStream) sendFrames(r *wal.Reader) (bool, error) {
 			break
 		}
 		if bytes == 0 {
+			st.s.ages.observe(st.o.Log.End(), time.Now())
 			if err := st.checkEpoch(); err != nil {
 				return false, err
 			}

@@ -29,6 +29,7 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 		return check, true
 	}
 	p := failover.StopInput{TakeoverInput: survey(), Active: c.Active, Epoch: c.Epoch, Lags: map[string]wal.LSN{}}
+	p.Behind = map[string]failover.Mono{}
 	for _, n := range c.Nodes {
 		if n.Node != c.Active {
 			continue
@@ -37,6 +38,7 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 		for _, s := range n.Standbys {
 			if s.State == string(replicate.StateStream) && (s.InSync || !n.Sync.Has(s.Node)) {
 				p.Lags[s.Node] = n.Committed - min(n.Committed, s.Durable)
+				p.Behind[s.Node] = failover.Mono(s.Seconds * 1e9)
 			}
 		}
 	}

@@ -84,6 +84,9 @@ func summarizeCluster(c *admin.ClusterStatus) {
 			c.RaiseAlarm("not-serving "+n.Node, n.Node+": the active cannot serve: "+n.NotServing)
 		}
 	}
+	if i := slices.IndexFunc(c.Nodes, isNamed(c.Active)); i >= 0 {
+		addObservedLag(c, c.Nodes[i])
+	}
 	for _, name := range staleVoters(c.Nodes) {
 		c.RaiseAlarm("stale-voter "+name, name+": cannot vote, because its token log is an old copy or belongs to another "+
 			"cluster; stop it, move the directory token/raft of its group away, and start it again")
@@ -92,6 +95,31 @@ func summarizeCluster(c *admin.ClusterStatus) {
 		c.RaiseAlarm("no-active", "no reachable node is active: writes are refused")
 	}
 	c.AtRisk = dataAtRisk(*c)
+}
+
+func isNamed(name string) func(admin.NodeStatus) bool {
+	return func(n admin.NodeStatus) bool { return n.Node == name }
+}
+
+// lagAlarmSeconds is the lag of a member of the sync set that raises an alarm.
+const lagAlarmSeconds = 5
+
+// addObservedLag gives each standby the lag that the active sees (R34).
+func addObservedLag(c *admin.ClusterStatus, active admin.NodeStatus) {
+	for _, s := range active.Standbys {
+		i := slices.IndexFunc(c.Nodes, isNamed(s.Node))
+		if i < 0 || s.Seconds == 0 || c.Nodes[i].Error != "" {
+			continue
+		}
+		if n := &c.Nodes[i]; n.Durable.LSN < active.Durable.LSN {
+			n.Lag.Records = uint64(active.Durable.LSN - n.Durable.LSN)
+			n.Lag.Bytes, n.Lag.Seconds = s.Bytes, s.Seconds
+		}
+		if s.InSync && s.Seconds >= lagAlarmSeconds {
+			c.RaiseAlarm("standby-behind "+s.Node, fmt.Sprintf("%s: is %.0f s behind, so writes "+
+				"that need it would wait; check its disk and its network", s.Node, s.Seconds))
+		}
+	}
 }
 
 // staleVoters returns the nodes whose token log some node has found unusable.

@@ -212,8 +212,16 @@ func (rp *Reporter) fillStandbyStatus(s *admin.NodeStatus) {
 	if s.Source == "" {
 		s.Link = ""
 	}
-	if r.Epoch == s.Epoch && r.End > s.Durable.LSN {
-		s.Lag.Records = uint64(r.End - s.Durable.LSN)
+	var end wal.LSN
+	if r.Epoch == s.Epoch {
+		end = r.End
+	}
+	// The notices on the log stream wait behind the frames, but heartbeats do not.
+	if b, _ := rp.Voter.LastHeartbeat(s.Source); b.Role == failover.RoleActive && b.Epoch == s.Epoch {
+		end = max(end, b.End)
+	}
+	if end > s.Durable.LSN {
+		s.Lag.Records = uint64(end - s.Durable.LSN)
 		if n := uint64(s.Durable.LSN - s.Start.LSN); n > 0 {
 			s.Lag.Bytes = int64(float64(s.LogBytes) / float64(n) * float64(s.Lag.Records))
 		}
@@ -239,6 +247,7 @@ func (rp *Reporter) standbyStatuses(s admin.NodeStatus) []admin.Standby {
 			r = admin.Standby{
 				Node: p.Name, State: string(st.State), Sent: st.Sent, Durable: st.Durable, Applied: st.Applied,
 				InSync: st.Counts && s.Sync.Has(p.Name), LastAck: st.LastAck, Bytes: st.BytesBehind,
+				Seconds: st.Behind.Seconds(),
 			}
 		}
 		rows = append(rows, r)

@@ -71,14 +71,17 @@ type Manager struct {
 	lost     chan struct{}   // capacity 1; see NodeLost
 
 	// Owned by the goroutine of Run.
-	stuckAt  wal.LSN   // committed LSN at which the stall was first seen
-	since    time.Time // when it was first seen
-	deferred bool      // the set would be reduced if a command needed that
+	stuckAt   wal.LSN   // committed LSN at which the stall was first seen
+	since     time.Time // when it was first seen
+	deferred  bool      // the set would be reduced if a command needed that
+	probation probation
 }
 
 // New returns a Manager. Call Run to start it.
 func New(o Options) *Manager {
-	return &Manager{o: o, changing: chanmutex.New(), lost: make(chan struct{}, 1)}
+	return &Manager{
+		o: o, changing: chanmutex.New(), lost: make(chan struct{}, 1), probation: probation{},
+	}
 }
 
 // NodeLost tells the Manager that a node is proven dead or has a full disk. It does not block.
@@ -108,6 +111,7 @@ func (s *Manager) Run(ctx context.Context) error {
 		s.deferred = false
 		if !s.o.Active() {
 			s.since = time.Time{}
+			clear(s.probation)
 			s.o.Alarms.Clear(AlarmDegraded)
 			s.o.Alarms.Clear(AlarmToken)
 		} else if err := s.reconcile(ctx); err != nil {
@@ -131,6 +135,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	}
 	full := s.o.Configured()
 	whole := s.updateAlarm(current)
+	s.reviewProbation()
 	memberLeaving := slices.ContainsFunc(current.Members, s.o.Members.Get().Leaves)
 	if !whole || memberLeaving {
 		s.o.Quiescence.Wake()
@@ -149,7 +154,7 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	if !s.o.Shrinks() {
 		return nil
 	}
-	stalled := s.commitsStalled(tooFew)
+	stalled := s.commitsStalled(tooFew) || (tooFew && s.overdueLSN() != 0)
 	if !stalled && !(tooFew && s.othersAreLost(current, here)) {
 		return nil
 	}
@@ -168,6 +173,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	if !slices.Equal(here, s.presentMembers(current)) || !stalled && !s.othersAreLost(current, here) {
 		return nil // a member has returned, and may have restored the token's quorum
 	}
+	removed := slices.DeleteFunc(current.Members, next.Has)
+	s.probation.begin(slices.DeleteFunc(removed, s.isLost))
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
 }
 
@@ -193,9 +200,20 @@ func (s *Manager) updateAlarm(set wal.SyncSet) (whole bool) {
 	return false
 }
 
-// presentMembers returns the members of set that can still acknowledge.
+// presentMembers returns the members of set that can still acknowledge. One that is connected but
+// lacks an overdue record cannot (R34).
 func (s *Manager) presentMembers(set wal.SyncSet) []string {
-	return slices.DeleteFunc(s.ackingMembers(set.Members, 0), s.o.Suspected)
+	return slices.DeleteFunc(s.ackingMembers(set.Members, s.overdueLSN()), s.o.Suspected)
+}
+
+// overdueLSN returns the oldest record that only the standbys keep from being committed, if it has
+// waited for ShrinkAfter. Otherwise it returns 0.
+func (s *Manager) overdueLSN() wal.LSN {
+	at := s.o.Commit.LSN()
+	if at >= s.o.Log.Durable().LSN || s.o.Sender.AgeAfter(at) < s.o.ShrinkAfter {
+		return 0
+	}
+	return at + 1
 }
 
 // othersAreLost reports whether there is no point in waiting for the members of set that are not in
@@ -222,7 +240,8 @@ func (s *Manager) caughtUp(ctx context.Context, full wal.SyncSet) bool {
 	at := s.o.Commit.LSN()
 	for {
 		changed := s.o.Commit.Changed()
-		if len(slices.DeleteFunc(s.ackingMembers(full.Members, at), s.silentSinceChange)) >= full.K {
+		ready := slices.DeleteFunc(s.ackingMembers(full.Members, at), s.silentSinceChange)
+		if len(slices.DeleteFunc(ready, s.probation.has)) >= full.K {
 			return true
 		}
 		select {

@@ -227,7 +227,8 @@ type Lag struct {
 	// Records of the active's log that are not durable here.
 	Records uint64 `json:"records"`
 	Bytes   int64  `json:"bytes"` // log bytes not durable here, as far as known
-	// Age of the newest durable record while records are missing, else 0.
+	// While records are missing, [Standby.Seconds] if the active reports it, and otherwise the age
+	// of the newest durable record.
 	Seconds      float64 `json:"seconds"`
 	ApplyRecords uint64  `json:"apply_records"` // durable here, not applied
 	ApplySeconds float64 `json:"apply_seconds"` // age of the oldest record that is not applied
@@ -243,6 +244,8 @@ type Standby struct {
 	InSync  bool      `json:"in_sync"` // member of the sync set whose acks count now
 	LastAck time.Time `json:"last_ack,omitzero"`
 	Bytes   int64     `json:"bytes_behind"`
+	// Age of the oldest record that it has not acknowledged. Releases up to 0.5.0 omit it.
+	Seconds float64 `json:"seconds_behind,omitempty"`
 }
 
 // PromoteRequest asks for an unplanned takeover by Node (by default, the receiving node).
