@@ -73,9 +73,11 @@ type peerView struct {
 	everSeen  bool
 	startedAt Mono // first heartbeat of its present process
 	beat      Beat
-	lost      bool // a connection was reset since the last sign of life
-	lostAt    Mono // time of that reset
-	dead      bool // reconnecting was refused, so the process is gone
+	lost      bool   // a connection was reset since the last sign of life
+	lostAt    Mono   // time of that reset
+	dead      bool   // reconnecting was refused, so the process is gone
+	deadRun   string // while dead, the Beat.Run of that process
+	confirmed bool   // DeathConfirmed was emitted for it
 	suspected bool
 	proven    bool // Suspected was emitted with Proof set
 	unseen    bool // Suspected was emitted with Unseen set
@@ -144,8 +146,9 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 			p.lost, p.lostAt = true, d.now
 		}
 	case LinkRefused:
-		if p := d.peers[ob.Node]; p != nil && p.lost && p.everSeen {
+		if p := d.peers[ob.Node]; p != nil && p.lost && p.everSeen && !p.dead {
 			p.dead = true
+			p.deadRun, p.confirmed = p.beat.Run, false
 		}
 	case SelfChanged:
 		d.onSelfChanged(ob.Self)
@@ -159,6 +162,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 		d.onHandOverResult(ob.Err)
 	}
 	d.updateSuspects()
+	d.confirmDeaths()
 	d.observeHolder()
 	if d.eligibility().checkAutomatic() == eligible {
 		d.runAutoFailover()

@@ -48,6 +48,9 @@ type Beat struct {
 	Reported *Condition `json:"condition,omitempty"`
 	// PlannedStop is set by an active that shuts down, and is not to be replaced by a lagged node.
 	PlannedStop bool `json:"planned_stop,omitempty"`
+
+	// DeadRuns is the result of [Detector.DeadRuns]. Releases up to 0.5.0 omit it.
+	DeadRuns []string `json:"dead_runs,omitempty"`
 }
 
 // OlderThan reports whether b was sent before o. Both must come from the same node. Heartbeats can
@@ -177,6 +180,9 @@ type (
 		// joining.
 		Unseen bool
 	}
+	// DeathConfirmed reports that a majority of the voters, including this one, has proof that the
+	// same process of Node is gone.
+	DeathConfirmed struct{ Node string }
 	// Recovered reports that a suspected Node is responding again.
 	Recovered struct {
 		Node   string
@@ -204,10 +210,11 @@ type (
 	Waits struct{ Reason string }
 )
 
-func (Suspected) detectorAction()  {}
-func (Recovered) detectorAction()  {}
-func (AskVotes) detectorAction()   {}
-func (Promote) detectorAction()    {}
-func (GiveUp) detectorAction()     {}
-func (HandOverTo) detectorAction() {}
-func (Waits) detectorAction()      {}
+func (Suspected) detectorAction()      {}
+func (Recovered) detectorAction()      {}
+func (DeathConfirmed) detectorAction() {}
+func (AskVotes) detectorAction()       {}
+func (Promote) detectorAction()        {}
+func (GiveUp) detectorAction()         {}
+func (HandOverTo) detectorAction()     {}
+func (Waits) detectorAction()          {}

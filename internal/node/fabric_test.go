@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"repld/test/support/bubble"
 	"repld/test/support/memnet"
@@ -19,12 +21,13 @@ import (
 type fabric struct {
 	delay memnet.Delay // in simulated time; set before the nodes start
 
-	mu      sync.Mutex
-	at      map[string]*socket   // where a node listens
-	dialled map[string]string    // local address of a connection → dialing node
-	dropped map[[2]string]bool   // from, to
-	conns   map[*fabricConn]bool // open ones
-	stalled atomic.Bool          // sessions carry nothing, heartbeats pass
+	mu       sync.Mutex
+	at       map[string]*socket   // where a node listens
+	dialled  map[string]string    // local address of a connection → dialing node
+	dropped  map[[2]string]bool   // from, to
+	rejected map[[2]string]bool   // from, to
+	conns    map[*fabricConn]bool // open ones
+	stalled  atomic.Bool          // sessions carry nothing, heartbeats pass
 }
 
 func newFabric() *fabric {
@@ -71,7 +74,11 @@ func (f *fabric) dialer(from string) func(ctx context.Context, to string) (net.C
 		to := nodeAt(addr)
 		f.mu.Lock()
 		at, cut := f.at[addr], f.dropped[[2]string{from, to}] || f.dropped[[2]string{to, from}]
+		rejected := f.rejected[[2]string{from, to}]
 		f.mu.Unlock()
+		if rejected {
+			return nil, syscall.ECONNREFUSED
+		}
 		if at == nil {
 			return nil, errors.New("no route")
 		}
@@ -115,6 +122,21 @@ func (f *fabric) isolate(node string, others ...string) {
 	}
 }
 
+// reject acts like a firewall that resets the connections of node to peer, and refuses new ones.
+// The peer notices only silence.
+func (f *fabric) reject(node, peer string) {
+	f.isolate(node, peer)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rejected = map[[2]string]bool{{node, peer}: true}
+	for c := range f.conns {
+		if c.from == node && c.to == peer {
+			c.reset.Store(true)
+			_ = c.SetReadDeadline(time.Unix(1, 0))
+		}
+	}
+}
+
 // heal stops dropping, and closes the connections that have lost data.
 func (f *fabric) heal() {
 	bubble.Settle()
@@ -148,12 +170,24 @@ type fabricConn struct {
 	from, to string
 	remote   string // remote address of an accepted connection whose peer is not known yet
 	lost     atomic.Bool
+	reset    atomic.Bool // see [fabric.reject]
 	link     atomic.Bool // it carries heartbeats
 
 	mu sync.Mutex
 	// held buffers writes during a stall. The writer must not block, because it may hold locks and
 	// would stop simulated time.
 	held []byte
+}
+
+// Read implements net.Conn.
+func (c *fabricConn) Read(b []byte) (n int, err error) {
+	if !c.reset.Load() {
+		n, err = c.Conn.Read(b)
+	}
+	if c.reset.Load() {
+		return 0, syscall.ECONNRESET
+	}
+	return n, err
 }
 
 // Write implements net.Conn.
@@ -188,8 +222,12 @@ func (c *fabricConn) writeOrHold(b []byte, stalls bool) (int, error) {
 	return len(b), err
 }
 
-// Close implements net.Conn. The other end sees the close, even across a partition.
+// Close implements net.Conn. The other end sees the close, even across a partition, unless
+// the connection was rejected.
 func (c *fabricConn) Close() error {
+	if c.reset.Load() {
+		return nil
+	}
 	c.f.mu.Lock()
 	delete(c.f.conns, c)
 	c.f.mu.Unlock()

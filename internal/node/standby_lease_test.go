@@ -394,7 +394,27 @@ func testRestoredCopyAwaitsLease(t *testing.T) {
 	c.standby.expect("GET k", "-")
 }
 
-// A surrender or a proof of death spares the wait for a lease.
+// A firewall gives the active a false proof of the standby's death, which c does not confirm.
+func TestRejectedStandbyStopsInTime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startLeaseCluster(t, func(name string, o *Options) {
+			withLongLease(name, o)
+			o.Sync.Policy, o.ShrinkOnDeath = settings.PolicyShrink, true
+		}, "c")
+		a, b := c.nodes["a"], c.nodes["b"]
+		b.awaitLeaseState(admin.StandbyLeaseValid)
+		c.network.reject("a", "b")
+		a.mustSet("k")
+		if !a.group.Voter.ProvenDead("b") {
+			t.Error("the active has no proof")
+		}
+		if b.standbyLease().State == admin.StandbyLeaseValid {
+			t.Error("the standby still answers reads")
+		}
+	})
+}
+
+// A surrender or a confirmed death spares the wait for a lease.
 func TestStandbyLeaseAddsNoPause(t *testing.T) { bubble.Test(t, testStandbyLeaseAddsNoPause) }
 func testStandbyLeaseAddsNoPause(t *testing.T) {
 	c := startLeaseCluster(t, func(_ string, o *Options) {

@@ -22,6 +22,7 @@ type voter struct {
 	run        string // identifies this process run
 	beatCount  uint64 // heartbeats sent in this run
 
+	provenAt map[string]failover.Mono // when each peer was last proven dead
 	// acked is the active whose heartbeat this voter last acked, and when. The model uses it to
 	// check votes (R14).
 	acked struct {
@@ -63,7 +64,8 @@ func (n *node) clock() failover.Mono {
 func (p *proc) startVoter() {
 	s := p.s
 	auto, length := s.c.Elections && !p.n.manual, mono(p.n.lease)
-	v := &voter{p: p, peerStates: map[string]peerState{}, seen: map[string]failover.ObservedPosition{}, run: strconv.Itoa(s.stats.Restarts)}
+	v := &voter{p: p, peerStates: map[string]peerState{},
+		provenAt: map[string]failover.Mono{}, seen: map[string]failover.ObservedPosition{}, run: strconv.Itoa(s.stats.Restarts)}
 	v.promise.Length = p.n.maxPromise()
 	if e, h := p.fence.Epoch(), p.fence.Holder(); e > 0 && !s.mutant(ForgetPromise) {
 		v.promise.Start(h, e, p.n.clock())
@@ -107,6 +109,7 @@ func (v *voter) nextHeartbeat() failover.Beat {
 	b := v.self().Beat
 	v.beatCount++
 	b.Run, b.No = v.run, v.beatCount
+	b.DeadRuns = v.detector.DeadRuns()
 	return b
 }
 
@@ -138,9 +141,14 @@ func (v *voter) do(m failover.DetectorAction) {
 		s.traceEvent(p.n, "suspects "+m.Node, b2u(m.Proof))
 		if m.Proof {
 			v.promise.Dead(m.Node)
-			p.leases.ledger.Dead(m.Node, p.n.clock())
+			v.provenAt[m.Node] = p.n.clock()
 			v.acked.over = v.acked.over || v.acked.node == m.Node
+			if s.c.StandbyLeases != nil {
+				v.beat()
+			}
 		}
+	case failover.DeathConfirmed:
+		p.leases.ledger.Dead(m.Node, v.provenAt[m.Node])
 	case failover.Recovered:
 		v.promise.Alive(m.Node)
 	case failover.AskVotes:

@@ -51,7 +51,7 @@ type Candidate interface {
 	StreamActivity() (node string, epoch wal.Epoch, heard bool)
 	// CoverStandbys returns [heartbeat.Ack.Covers] for a heartbeat that this node supports.
 	CoverStandbys(failover.Beat) uint64
-	// OnDeath is called with a time at which a peer is proven to have had no process.
+	// OnDeath is called with a time at which a peer had no process, once a majority has proof.
 	OnDeath(peer string, at failover.Mono)
 	// RecordAction and RecordVote write to the event journal.
 	RecordAction(failover.DetectorAction)
@@ -92,6 +92,7 @@ type Voter struct {
 	voteRequests chan voteRequest
 	done         chan struct{} // closed when Run returns
 	suspects     atomic.Pointer[[]string]
+	deadRuns     atomic.Pointer[[]string]
 	rounds       atomic.Uint64                 // number of polls started
 	refusals     atomic.Uint64                 // number of polls refused
 	supported    atomic.Pointer[failover.Poll] // the last poll that this node supported
@@ -121,6 +122,7 @@ func New(o Options) (v *Voter, err error) {
 	}
 	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.UncorrectedNow), Clocks: o.Clocks}
 	v.suspects.Store(new([]string))
+	v.deadRuns.Store(new([]string))
 	v.waitReason.Store(new(string))
 	if o.Candidate == nil {
 		v.o.Candidate = noCandidate{}
@@ -216,6 +218,10 @@ func (v *Voter) Run(ctx context.Context) error {
 		if now := d.Suspects(); len(now)+len(*v.suspects.Load()) > 0 {
 			v.setSuspects(now)
 		}
+		if runs := d.DeadRuns(); !slices.Equal(runs, *v.deadRuns.Load()) {
+			v.deadRuns.Store(new(runs))
+			v.agent.SendNow() // writes may be waiting for a standby's lease
+		}
 		z.update()
 	}
 }
@@ -245,9 +251,10 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 			v.promise.Lock()
 			v.promise.Dead(m.Node)
 			v.promise.Unlock()
-			v.o.Candidate.OnDeath(m.Node, failover.Mono(v.peerStates.of(m.Node).refused.Load()))
 		}
 		v.o.Node.OnSuspected(m.Node, m.Proof)
+	case failover.DeathConfirmed:
+		v.o.Candidate.OnDeath(m.Node, failover.Mono(v.peerStates.of(m.Node).refused.Load()))
 	case failover.Recovered:
 		if !m.Unseen {
 			v.o.Logger.Info("node reachable again", "peer", m.Node)
@@ -308,6 +315,7 @@ func (v *Voter) nextHeartbeat() failover.Beat {
 	return v.sequencer.next(func() failover.Self {
 		s := v.o.Node.Self()
 		s.Doze = v.o.Quiescence.Idle()
+		s.DeadRuns = *v.deadRuns.Load()
 		return s
 	})
 }
