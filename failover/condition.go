@@ -24,6 +24,10 @@ type Condition struct {
 	// The disk.
 	Full     bool `json:"full,omitempty"`      // only records that free space are written
 	LowSpace bool `json:"low_space,omitempty"` // it may soon be Full
+	// SyncTime is how long its syncs have lately taken. It is 0 if unknown, as up to release 0.5.0.
+	SyncTime Mono `json:"sync_ns,omitempty"`
+	// DiskFault describes a write that has failed or hangs.
+	DiskFault string `json:"disk_fault,omitempty"`
 
 	// The process and its host.
 	Exiting  bool   `json:"exiting,omitempty"`  // it will not accept writes again
@@ -49,6 +53,13 @@ const (
 
 // CanVote reports whether the node counts toward the majority of a token log.
 func (c Condition) CanVote() bool { return !c.Voteless }
+
+// SlowSync is the [Condition.SyncTime] from which a disk counts as slow.
+const SlowSync Mono = 200e6
+
+// Slow reports whether the node's disk is slow or faulty. Such a node is the last choice as a
+// candidate and as the leader of a token log, but is better than none (R30, R34).
+func (c Condition) Slow() bool { return c.SyncTime >= SlowSync || c.DiskFault != "" }
 
 // LogCounts reports whether the node's log counts in the promotion rule (R5, R11). A log in doubt
 // counts if all data nodes respond, because no other node could then know more (R8).

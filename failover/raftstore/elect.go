@@ -96,6 +96,8 @@ func (s *Store) leaderCandidates(r *raft.Raft, exclude string) (names []string) 
 	st, _, _ := s.token.current()
 	rank := func(n string) int {
 		switch {
+		case s.o.Condition(n).Slow():
+			return 3
 		case s.o.Prefer(n):
 			return 0
 		case n != st.Record.Holder:
@@ -114,6 +116,7 @@ func (s *Store) campaign(r *raft.Raft) error {
 		return nil // already a candidate or leader
 	}
 	s.o.Logger.Info("the leader of the token log is gone; starting an election")
+	s.adaptTimeouts(r)
 	self := s.address()
 	trans := s.trans.Load()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: trans.EncodePeer(raft.ServerID(self), raft.ServerAddress(self))}

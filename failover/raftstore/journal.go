@@ -7,11 +7,13 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/chanmutex"
 	"repld/internal/base/durable"
 )
 
@@ -33,9 +35,12 @@ const maxFile = 64 << 20
 type journal struct {
 	o Options
 
+	// Readers never wait for the disk, because heartbeats depend on them (R34).
+	state        atomic.Pointer[state]     // durable; replaced under mu, never changed in place
+	writingSince atomic.Pointer[time.Time] // nil between changes
+
 	mu struct {
-		sync.Mutex
-		state state
+		chanmutex.Mutex
 		files [2]*journalFile
 		err   error // sticky; fails all later changes (R10)
 	}
@@ -51,6 +56,7 @@ type journalFile struct {
 // openJournal recovers the journal files, or creates them with a new voter id.
 func openJournal(o Options) (*journal, error) {
 	j := &journal{o: o}
+	j.mu.Mutex = chanmutex.New()
 	st, worse, err := j.recover()
 	if err != nil {
 		return nil, err
@@ -58,7 +64,7 @@ func openJournal(o Options) (*journal, error) {
 	if st.ID == "" {
 		st.ID = newJournalID()
 	}
-	j.mu.state = st
+	j.state.Store(&st)
 	// After a failed sync, the data that was read may exist only in the page cache (R10). One file
 	// may also be outdated or damaged. Rewrite both, the worse one first.
 	for _, i := range []int{worse, 1 - worse} {
@@ -168,7 +174,8 @@ func (j *journal) read(i int) (readResult, error) {
 // rewrite replaces file i with one that holds the current state as its only record, followed by
 // preallocated space.
 func (j *journal) rewrite(i int) error {
-	b, last, err := encodeRecord(chainPos{seq: j.mu.state.seq - 1}, journalChange{State: &j.mu.state})
+	st := j.state.Load()
+	b, last, err := encodeRecord(chainPos{seq: st.seq - 1}, journalChange{State: st})
 	if err != nil {
 		return err
 	}
@@ -205,8 +212,8 @@ func (j *journal) commit(c journalChange) error {
 	if j.mu.err != nil {
 		return j.mu.err
 	}
-	next := j.mu.state.clone()
-	if err := next.apply(c, j.mu.state.seq+1); err != nil {
+	next := j.state.Load().clone()
+	if err := next.apply(c, next.seq+1); err != nil {
 		return err
 	}
 	if err := j.writeLocked(c); err != nil {
@@ -214,11 +221,21 @@ func (j *journal) commit(c journalChange) error {
 		j.o.OnFatal(j.mu.err)
 		return j.mu.err
 	}
-	j.mu.state = next
+	j.state.Store(&next)
 	return nil
 }
 
+// busy returns how long the current change has been waiting for the disk, or 0.
+func (j *journal) busy() time.Duration {
+	if since := j.writingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
+}
+
 func (j *journal) writeLocked(c journalChange) error {
+	j.writingSince.Store(new(time.Now()))
+	defer j.writingSince.Store(nil)
 	for i, f := range j.mu.files {
 		if f.end > j.o.MaxJournal {
 			if err := j.rewrite(i); err != nil {
@@ -241,12 +258,8 @@ func (j *journal) writeLocked(c journalChange) error {
 	return nil
 }
 
-// view calls fn with the state, which fn must not retain.
-func (j *journal) view(fn func(*state)) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	fn(&j.mu.state)
-}
+// view calls fn with the durable state, which fn must not modify.
+func (j *journal) view(fn func(*state)) { fn(j.state.Load()) }
 
 // close releases the files. Later changes are refused.
 func (j *journal) close() error {

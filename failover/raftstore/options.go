@@ -39,6 +39,9 @@ type Options struct {
 	// Connected reports whether a voter is connected and not suspected. Only such voters are
 	// offered the leadership. The default returns true.
 	Connected func(voter string) bool
+	// Condition returns what a voter, which may be this one, has last reported about its disk. It
+	// must not block. By default, all disks count as healthy.
+	Condition func(voter string) failover.Condition
 	// OnVoters is called when Away shrinks, before the readmitted voter counts. It is optional.
 	OnVoters func()
 	// OnFatal is called at most once, when the journal's disk fails. The node must then exit (R10).
@@ -85,6 +88,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Connected == nil {
 		o.Connected = func(string) bool { return true }
+	}
+	if o.Condition == nil {
+		o.Condition = func(string) failover.Condition { return failover.Condition{} }
 	}
 	if o.OnVoters == nil {
 		o.OnVoters = func() {}

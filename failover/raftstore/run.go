@@ -54,7 +54,7 @@ func (s *Store) runVoter(ctx context.Context) error {
 	duties.Go(func() { s.announceBranch(ctx) })
 	duties.Go(func() { s.reconcileVoters(ctx) })
 	duties.Go(func() { s.rejoinIfReplaced(ctx) })
-	s.keepLeadershipOffActive(ctx)
+	s.placeLeadership(ctx)
 	duties.Wait()
 	s.resignLeadership()
 	return nil
@@ -86,6 +86,7 @@ func (s *Store) startRaft(servers []raft.Server) error {
 	c := s.config()
 	log, snaps := raftLog{s.journal}, snapshotStore{s.journal}
 	trans := &transport{streamLayer: s.layer.Load(), timeout: max(time.Second, 2*s.o.Election), leads: s.leads, aligner: &s.aligner}
+	trans.stalls = s.journalStalls
 	if servers != nil {
 		term := &deferredTermStore{raftLog: log}
 		err := raft.BootstrapCluster(c, log, term, snaps, trans, raft.Configuration{Servers: servers})
@@ -374,10 +375,9 @@ func (s *Store) removeVoter(ctx context.Context, r *raft.Raft, id raft.ServerID)
 	return s.runAndAwait(ctx, r, func() raft.Future { return r.RemoveServer(id, 0, s.o.Timeout) })
 }
 
-// keepLeadershipOffActive transfers the leadership whenever this voter is both leader and active,
-// until ctx ends. Losing the active then requires no Raft election. Witnesses are the preferred
-// leaders.
-func (s *Store) keepLeadershipOffActive(ctx context.Context) {
+// placeLeadership keeps the leadership off slow disks and off the active, until ctx ends. Losing
+// the active then requires no Raft election. Witnesses are the preferred leaders.
+func (s *Store) placeLeadership(ctx context.Context) {
 	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), quiesce.Interval)
 	defer t.Stop()
 	var retryAt time.Time // set after a failed transfer
@@ -387,6 +387,9 @@ func (s *Store) keepLeadershipOffActive(ctx context.Context) {
 		case <-t.C:
 		case <-ctx.Done():
 			return
+		}
+		if r := s.raft.Load(); r != nil {
+			s.adaptTimeouts(r)
 		}
 		to := s.leadershipSuccessor()
 		// Wait for a second tick. At the first one this node's promotion may still be running, and
@@ -410,10 +413,13 @@ func (s *Store) leadershipSuccessor() string {
 		return ""
 	}
 	st, _, err := s.token.current()
-	if err != nil || st.Record.Holder != s.o.Node {
+	if err != nil || (st.Record.Holder != s.o.Node && !s.o.Condition(s.o.Node).Slow()) {
 		return ""
 	}
-	return s.bestOtherVoter(r)
+	if to := s.bestOtherVoter(r); to != "" && !s.o.Condition(voterName(to)).Slow() {
+		return to
+	}
+	return ""
 }
 
 // bestOtherVoter returns the address of the best leader other than this voter, or "" if none is

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
@@ -33,7 +34,10 @@ type transport struct {
 	aligner *heartbeatAligner // optional
 	pools   sync.Map          // address → chan *rpcStream of capacity maxPool
 
-	leads func(follower raft.ServerAddress, term uint64) bool // see Store.leads
+	leads  func(follower raft.ServerAddress, term uint64) bool // see Store.leads
+	stalls func() bool                                         // see Store.journalStalls; optional
+
+	diskTime atomic.Int64 // nanoseconds added to timeout; see Store.adaptTimeouts
 
 	acks     ackTracker
 	progress progressTracker
@@ -94,7 +98,8 @@ func (w *rpcStream) roundTrip(kind byte, args any, data io.Reader, resp any) (re
 // roundTrip sends a request on a pooled stream, and retries on a new stream if that one is broken.
 func (t *transport) roundTrip(to raft.ServerAddress, kind byte, args any, data io.Reader, resp any) error {
 	found, _ := t.pools.LoadOrStore(to, make(chan *rpcStream, maxPool))
-	pool, until := found.(chan *rpcStream), time.Now().Add(t.timeout)
+	pool := found.(chan *rpcStream)
+	until := time.Now().Add(t.timeout + time.Duration(t.diskTime.Load()))
 	if data != nil {
 		pool = nil // data cannot be sent twice, and the peer may leave it unread
 	}
@@ -174,6 +179,9 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		defer t.aligner.observeRoundTrip(time.Now())
 	}
 	for {
+		for t.stalls != nil && t.stalls() && t.leads(to, args.Term) {
+			time.Sleep(resendDelay)
+		}
 		request := t.acks.nextRequestNumber()
 		err := t.roundTrip(to, kindAppend, args, nil, resp)
 		t.progress.record(to, args, resp, err)

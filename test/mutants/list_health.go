@@ -27,4 +27,9 @@ var healthMutants = []Mutant{
 		Find:    "slices.Contains(v.beat.DeadRuns, p.deadRun)",
 		Replace: "len(slices.Clip(v.beat.DeadRuns)) > 0",
 		Layers:  layers(failoverTests.only("TestDeathNeeds"))},
+	{Name: "health-hung-token-leader-stays", Rule: "R34",
+		File:    "failover/raftstore/slow_disks.go",
+		Find:    "over > 0 && over > s.quorumDiskTime()",
+		Replace: "over > time.Hour",
+		Layers:  layers(raftTests.only("TestHungLeader"))},
 }
