@@ -107,11 +107,22 @@ func (c Condition) CheckLead(node string, on Occasion, allRespond bool) *Refusal
 	case on == ByElection:
 	case c.Lagged:
 		return refuse(ReasonLagged, "is a lagged standby, and would lose its delay", "run replctl switchover to accept that")
+	case c.DiskFault != "":
+		return c.checkDisk(node)
 	case on == AtShutdown:
 	case c.Full:
 		return refuse(ReasonDiskFull, "would reject writes: its disk is full", "free disk space on that node")
 	}
 	return nil
+}
+
+// checkDisk returns why no forecast may count on node to persist anything, or nil (R34).
+func (c Condition) checkDisk(node string) *Refusal {
+	if c.DiskFault == "" {
+		return nil
+	}
+	fact := node + " cannot write to its disk (" + c.DiskFault + ")"
+	return newRefusal(ReasonUnfit, fact, "repair the disk of "+node)
 }
 
 // reasonToHandOver returns why an active in condition c should hand its role to a standby that may

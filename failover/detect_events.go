@@ -93,6 +93,7 @@ type Poll struct {
 	Zone      string    `json:"zone,omitempty"`
 	LSN       wal.LSN   `json:"lsn"`
 	Blank     bool      `json:"blank,omitempty"`
+	Slow      bool      `json:"slow,omitempty"` // see [Condition.Slow]
 }
 
 // Vote answers a Poll.

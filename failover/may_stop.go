@@ -121,9 +121,13 @@ func (p *StopInput) unreadyReason(node string, active Answer) string {
 		return node + " does not answer"
 	case !s.condition(a).CanVote():
 		return node + " is " + s.Voteless
+	case s.condition(a).DiskFault != "":
+		return s.condition(a).checkDisk(node).Fact
 	case node == p.Active:
 	case slices.Contains(p.Suspected, node):
 		return fmt.Sprintf("%s receives no heartbeats from %s", p.Active, node)
+	case slices.Contains(p.Stands[p.Active].Unreached, node):
+		return p.Active + " does not reach " + node
 	case a.Epoch != p.Epoch:
 		return fmt.Sprintf("%s has not reached epoch %d", node, p.Epoch)
 	case p.Members != nil && (p.Members.Joins(node) || !p.Members.Incarnations[node].MayVote(a.Incarnation)):
@@ -157,7 +161,7 @@ func stopBlocker(p TakeoverInput, active Answer) (successor string, why *Refusal
 		// Only a switchover keeps every write, and it needs no quorum of logs.
 		candidates, refusals = nil, nil
 		for _, n := range without(p.Nodes, []string{p.Without}) {
-			if why := cmp.Or(q.nodeBlocker(n), q.servingBlocker(n, p.Stands[n].Next)); why != nil {
+			if why := q.blocker(n, (*takeoverEval).successorBlocker); why != nil {
 				refusals = append(refusals, *why)
 			} else {
 				candidates = append(candidates, n)
@@ -175,6 +179,11 @@ func stopBlocker(p TakeoverInput, active Answer) (successor string, why *Refusal
 		return "", briefRefusal(ReasonOnlyNode, "there is no other data node", "add a data node, or stop this one without a drain")
 	}
 	return "", &refusals[0]
+}
+
+// successorBlocker returns why node could not serve after a switchover to it, or nil.
+func (q *takeoverEval) successorBlocker(node string) *Refusal {
+	return cmp.Or(q.nodeBlocker(node), q.servingBlocker(node, q.Stands[node].Next))
 }
 
 // servingBlocker returns why node, as the active with the given sync set, would lose its lease or

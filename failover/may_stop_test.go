@@ -81,6 +81,15 @@ func TestMayStop(t *testing.T) {
 		{"a witness has lost its disk", "a b w", status("w", func(s *FailoverStatus) { s.Voteless = "not voting yet" }), "w", "w is not voting yet"},
 		{"a new incarnation", "a b w", func(p *StopInput) { p.Members.Incarnations = map[string]Lineage{"w": {Number: 2}} }, "w", "w does not vote yet"},
 		{"the witness does not reach the active", "a b w", func(p *StopInput) { p.Suspected = []string{"w"} }, "w", "no heartbeats from w"},
+		{"the disk of the witness fails", "a b w", answer("w", func(a *Answer) {
+			a.SetCondition(Condition{Blank: true, DiskFault: "read-only"})
+		}), "w", "w cannot write to its disk"},
+		{"the standby does not reach the witness", "a b w", status("b", func(s *FailoverStatus) {
+			s.Unreached = []string{"w"}
+		}), "b w", "repair the network between b and w"},
+		{"one cut link among five", "a b c d w", status("b", func(s *FailoverStatus) {
+			s.Unreached = []string{"w"}
+		}), "a b c d w", ""},
 		{"a node is drained", "a b c d w", status("b", func(s *FailoverStatus) { s.Stopping = true }), "b", "b is drained"},
 		{"a node is joining", "a b c d w", func(p *StopInput) { p.Members.Joining.Node = "d" }, "", "membership is changing"},
 		{"a pair that blocks", "a b w", status("a b", func(s *FailoverStatus) { s.Shrink = false }), "w", "could not commit writes"},
@@ -116,5 +125,44 @@ func TestMayStop(t *testing.T) {
 	p.Without, p.Lags = "b", map[string]wal.LSN{"c": 0}
 	if o := MayStop(p); o.Unready != "b has not caught up" {
 		t.Errorf("a standby that does not stream: %+v", o)
+	}
+}
+
+// R34: a voter that cannot help is left out, with any token store, and the quorum keeps its size.
+func TestForecastsCountOnlyVotersThatCanHelp(t *testing.T) {
+	for remedy, harm := range map[string]func(*TakeoverInput){
+		"repair the disk of c": func(p *TakeoverInput) {
+			p.Answers[2].SetCondition(Condition{DiskFault: "a write hangs"})
+		},
+		"repair the network between b and c": func(p *TakeoverInput) {
+			b, c := p.Stands["b"], p.Stands["c"]
+			b.Unreached, c.Unreached = []string{"c"}, []string{"b"}
+			p.Stands["b"], p.Stands["c"] = b, c
+		},
+	} {
+		for _, voted := range []bool{true, false} {
+			p := healthyGroup("a b c").TakeoverInput
+			p.Voted = voted
+			harm(&p)
+			if plan := PlanSwitchover(p, "b"); !plan.Allowed {
+				t.Errorf("a switchover that needs only a and b: %v", plan.Reasons)
+			}
+			b := p.Stands["b"]
+			b.Next.K = 2
+			p.Stands["b"] = b
+			if plan := PlanSwitchover(p, "b"); plan.Allowed || plan.Refusals[0].Remedy != remedy {
+				t.Errorf("a switchover that needs c: %v", plan.Reasons)
+			}
+			p.Without = "a"
+			if o := TakeOver(p); len(o.Able) > 0 || o.Refusals[0].Remedy != remedy {
+				t.Errorf("a failover: %+v", o)
+			}
+			p.Answers[0] = Answer{Node: "a"}
+			p.Without = ""
+			steps := strings.Join(Remedies(p), "; ")
+			if !strings.Contains(steps, remedy) || strings.Contains(steps, "--allow-data-loss") {
+				t.Errorf("to resume writes: %s", steps)
+			}
+		}
 	}
 }

@@ -36,6 +36,8 @@ func Remedies(p TakeoverInput) []string {
 		return append(repairs, "to go on without them, if they will not be promoted: "+q.promoteCommand(active)+" --allow-data-loss")
 	case active != "" && !q.condition(active).Full:
 		return append(repairs, q.promoteCommand(active))
+	case able == "" && len(q.healthRepairs()) > 0: // no data has to be given up for those
+		return append(repairs, q.releases()...)
 	case able == "":
 		return slices.Concat(repairs, q.releases(), q.lossyPromotion(false))
 	case q.condition(able).Full:
@@ -64,6 +66,21 @@ func (q *takeoverEval) repairs() (steps []string) {
 	for _, n := range q.Nodes {
 		if why := cmp.Or(q.condition(n).Unfit, q.Stands[n].Unwritten); why != "" {
 			steps = append(steps, fmt.Sprintf("correct this on %s: %s", n, why))
+		}
+	}
+	return append(steps, q.healthRepairs()...)
+}
+
+// healthRepairs returns the steps for nodes that answer, but cannot help each other (R34).
+func (q *takeoverEval) healthRepairs() (steps []string) {
+	for _, n := range slices.Concat(q.Nodes, q.Witnesses) {
+		if why := q.condition(n).checkDisk(n); why != nil {
+			steps = append(steps, why.Remedy+", or else stop that node")
+		}
+		for _, peer := range q.unreached(n) {
+			if n < peer || !slices.Contains(q.unreached(peer), n) {
+				steps = append(steps, "repair the network between "+n+" and "+peer)
+			}
 		}
 	}
 	return steps

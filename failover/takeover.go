@@ -41,6 +41,8 @@ type FailoverStatus struct {
 	// The data nodes in its view: it votes for no other.
 	Nodes     []string `json:"nodes,omitempty"`
 	Witnesses []string `json:"witnesses,omitempty"` // the other voters in its view
+	// Unreached lists the peers that a data node could not ask for a vote or a grant.
+	Unreached []string `json:"unreached,omitempty"`
 }
 
 // acceptsCandidate reports whether the node considers candidate a data node, as Detector.Judge
@@ -97,19 +99,20 @@ func TakeOver(p TakeoverInput) TakeoverForecast {
 		if n == p.Without {
 			continue
 		}
-		if why := q.promotionBlocker(n); why != nil {
+		if why := q.blocker(n, (*takeoverEval).promotionBlocker); why != nil {
 			o.Refusals = append(o.Refusals, *why)
 			continue
 		}
 		o.Able = append(o.Able, n)
-		if why := q.autoFailoverBlocker(n); why != nil {
+		if why := q.blocker(n, (*takeoverEval).autoFailoverBlocker); why != nil {
 			o.Refusals = append(o.Refusals, *why)
 		} else {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
 	for _, n := range p.Nodes { // add nodes that rely on configured consent to data loss
-		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.nodeBlocker(n) == nil && q.autoFailoverBlocker(n) == nil {
+		if s := p.Stands[n]; s.Consents != "" && !slices.Contains(o.Able, n) && q.nodeBlocker(n) == nil &&
+			q.blocker(n, (*takeoverEval).autoFailoverBlocker) == nil {
 			o.Heirs = append(o.Heirs, n)
 		}
 	}
@@ -159,16 +162,29 @@ func (p *TakeoverInput) anyStatus(is func(FailoverStatus) bool) bool {
 // the active failed now, or "" if there is none.
 func Unable(p TakeoverInput, node string) string {
 	q := newTakeoverEval(p)
-	return cmp.Or(q.tokenBlocker(), q.promotionBlocker(node)).String()
+	return cmp.Or(q.tokenBlocker(), q.blocker(node, (*takeoverEval).promotionBlocker)).String()
 }
 
 // PlanSwitchover returns the decision that node would reach as the target of a switchover (R18).
 // p.Without must be empty, because the active takes part.
 func PlanSwitchover(p TakeoverInput, node string) Plan {
 	q := newTakeoverEval(p)
-	if why := cmp.Or(q.tokenBlocker(), q.nodeBlocker(node)); why != nil {
+	why := cmp.Or(q.tokenBlocker(), q.nodeBlocker(node))
+	if why == nil && q.decideSwitchover(node).Allowed {
+		why = q.healthBlocker(node, func(left *takeoverEval) *Refusal {
+			if plan := left.decideSwitchover(node); !plan.Allowed {
+				return &plan.Refusals[0]
+			}
+			return nil
+		})
+	}
+	if why != nil {
 		return Plan{Refusals: []Refusal{*why}, Reasons: []string{why.String()}}
 	}
+	return q.decideSwitchover(node)
+}
+
+func (q *takeoverEval) decideSwitchover(node string) Plan {
 	input := q.decisionInput(node, q.Stands[node].Next)
 	input.Shrink = q.Stands[node].Shrink
 	return Decide(input)
@@ -198,10 +214,12 @@ func (q *takeoverEval) voters() []string {
 
 // tokenBlocker returns the reason why no node could acquire the token, or nil.
 func (q *takeoverEval) tokenBlocker() *Refusal {
-	var left, missing, waiting []string
+	var left, missing, waiting, faulty []string
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
 		switch s := q.Stands[n]; {
+		case here && q.condition(n).DiskFault != "":
+			faulty = append(faulty, n)
 		case here && q.condition(n).CanVote():
 			left = append(left, n)
 		case here:
@@ -241,6 +259,8 @@ func (q *takeoverEval) tokenBlocker() *Refusal {
 	switch {
 	case len(missing) > 0:
 		return newRefusal(ReasonNoQuorum, fact, "start "+strings.Join(missing, ", "))
+	case len(faulty) > 0:
+		return newRefusal(ReasonNoQuorum, fact, "repair the disk of "+strings.Join(faulty, ", "))
 	case len(waiting) > 0:
 		return briefRefusal(ReasonNoQuorum, fact+"; "+strings.Join(waiting, "; "), "wait until those nodes vote; see replctl status")
 	}
@@ -255,7 +275,45 @@ func (q *takeoverEval) nodeBlocker(node string) *Refusal {
 	if why := q.Stands[node].Unwritten; why != "" {
 		return briefRefusal(ReasonTokenStore, fmt.Sprintf("%s could not write the token: %s", node, why), "let it write to the token store")
 	}
-	return q.checkLead(node, ByOperator)
+	return cmp.Or(q.checkLead(node, ByOperator), q.condition(node).checkDisk(node))
+}
+
+// unreached returns the nodes that have answered the survey, but that candidate does not reach.
+func (q *takeoverEval) unreached(candidate string) []string {
+	down := func(n string) bool { return !q.answers[n].Reachable }
+	return slices.DeleteFunc(slices.Clone(q.Stands[candidate].Unreached), down)
+}
+
+// healthBlocker returns why candidate would fail check, or get no token, without the nodes that it
+// does not reach and those that cannot persist a vote or a grant (R34). Quorums keep their size.
+func (q *takeoverEval) healthBlocker(candidate string, check func(*takeoverEval) *Refusal) *Refusal {
+	left := &takeoverEval{TakeoverInput: q.TakeoverInput, answers: maps.Clone(q.answers)}
+	var facts, remedies []string
+	for _, n := range q.unreached(candidate) {
+		delete(left.answers, n)
+		facts = append(facts, candidate+" does not reach "+n)
+		remedies = append(remedies, "repair the network between "+candidate+" and "+n)
+	}
+	for _, n := range slices.Concat(q.Nodes, q.Witnesses) {
+		if why := q.condition(n).checkDisk(n); why != nil {
+			delete(left.answers, n)
+			facts, remedies = append(facts, why.Fact), append(remedies, why.Remedy)
+		}
+	}
+	if len(facts) == 0 {
+		return nil
+	}
+	why := cmp.Or(left.tokenBlocker(), check(left))
+	if why == nil {
+		return nil
+	}
+	return newRefusal(why.Reason, strings.Join(facts, ", and "), strings.Join(remedies, ", and "))
+}
+
+// blocker applies a rule to a candidate: to all nodes that answer, and to those that could help it.
+func (q *takeoverEval) blocker(candidate string, rule func(*takeoverEval, string) *Refusal) *Refusal {
+	check := func(q *takeoverEval) *Refusal { return rule(q, candidate) }
+	return cmp.Or(check(q), q.healthBlocker(candidate, check))
 }
 
 // condition returns the condition of a reachable node.

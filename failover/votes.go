@@ -10,7 +10,11 @@ import (
 
 // pollOf returns the Poll that the sender of b would send as a candidate.
 func pollOf(b Beat) Poll {
-	return Poll{Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited, Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank}
+	return Poll{
+		Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited,
+		Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank,
+		Slow: b.Condition().Slow(),
+	}
 }
 
 func (d *Detector) ownPoll() Poll {
@@ -20,8 +24,8 @@ func (d *Detector) ownPoll() Poll {
 }
 
 // isBetterCandidate reports whether x is a better candidate than y. The criteria are, in order: hot
-// rather than lagged, free disk space, the last active's Service, a healthy application, not far
-// behind, the preferred zone, higher priority, and name.
+// rather than lagged, free disk space, the last active's Service, a healthy application, a disk
+// that is not slow, not far behind, the preferred zone, higher priority, and name.
 func (d *Detector) isBetterCandidate(x, y Poll) bool {
 	no := func(b bool) int {
 		if b {
@@ -35,6 +39,7 @@ func (d *Detector) isBetterCandidate(x, y Poll) bool {
 		cmp.Compare(no(x.Full), no(y.Full)),
 		cmp.Compare(no(x.Limited), no(y.Limited)),
 		cmp.Compare(no(x.Sick != ""), no(y.Sick != "")),
+		cmp.Compare(no(x.Slow), no(y.Slow)),
 		cmp.Compare(far(x, y), far(y, x)),
 		cmp.Compare(no(x.Zone != d.o.PreferZone), no(y.Zone != d.o.PreferZone)),
 		cmp.Compare(y.Priority, x.Priority),

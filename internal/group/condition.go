@@ -1,9 +1,15 @@
 package group
 
 import (
+	"context"
+
 	"repld/failover"
+	"repld/internal/group/alarms"
+	"repld/internal/group/diskhealth"
+	"repld/internal/group/election"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
+	"repld/wal"
 )
 
 // condition describes this node, whose epoch file holds st. Heartbeats and survey answers both
@@ -26,7 +32,19 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 		Sick:       sv.probe.Failure(),
 	}
 	c.KeepsDelay = c.Lagged && st.Epoch() > 0 && sv.self.stoppedEpoch.Load() == uint64(st.Epoch())
-	return c
+	return sv.peerPositions.Disk.Describe(c)
+}
+
+// DiskHealthTask returns the task that observes the disk of a node. A witness has no log.
+func (o *Options) DiskHealthTask(
+	disk *diskhealth.Monitor, log *wal.Log, voter *election.Voter, registry *alarms.Registry,
+) Task {
+	return Task{Name: "disk health", Run: func(ctx context.Context) error {
+		return disk.Run(ctx, diskhealth.Options{
+			Log: log, Stall: o.Limits.Stall, Peers: voter.EachLastHeartbeat,
+			Quiescence: o.quiescence, Alarms: registry,
+		})
+	}}
 }
 
 // reportedRole returns the role that peers are told. A node that is exiting will not accept writes

@@ -441,9 +441,8 @@ func (g *builder) openTokenStore(mesh *replicate.Mesh) error {
 	case o.Token != nil:
 		g.Token, g.closeTok = o.Token, o.CloseToken
 	case o.Raft != nil && len(o.Peers) > 0:
-		store, err := OpenRaft(o, g.Path(datadir.Token), g.Path("token/raft"), mesh, g.logger, g.node.Fail, func(peer string) bool {
-			return g.Voter.Suspected(peer)
-		})
+		store, err := OpenRaft(o, g.Path(datadir.Token), g.Path("token/raft"), mesh, g.logger,
+			g.node.Fail, &g.PeerPositions.Disk, func() *election.Voter { return g.Voter })
 		if err != nil {
 			return err
 		}

@@ -75,6 +75,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "scheduled switchover", Run: g.Schedule.Run},
 		{Name: "application probe", Run: g.probe.Run},
 		{Name: "peer positions", Run: g.PeerPositions.Run},
+		g.o.DiskHealthTask(&g.PeerPositions.Disk, g.Log, g.Voter, g.Alarms),
 		{Name: "peer identities", Run: g.monitor.watchPeerIdentities},
 		{Name: "promotion blockers", Run: g.blockers.run},
 		{Name: "failure detector", Run: g.Voter.Run},

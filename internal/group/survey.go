@@ -105,6 +105,7 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 		Unwritten: admin.ValueOrZero(sv.blockers.tokenProblem.Load()),
 		Voteless:  NonVotingReason(api.TokenStatus(sv.raft)),
 		Service:   sv.o.Service(),
+		Unreached: sv.unreachedPeers(),
 		Stopping:  sv.o.Stopping != nil && sv.o.Stopping(),
 	}
 	s.Nodes, s.Witnesses = sv.o.NodesByRole()
@@ -114,6 +115,16 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 		}
 	}
 	return s
+}
+
+// unreachedPeers returns the peers that lack a session with this node, or answer no heartbeats.
+func (sv *surveyor) unreachedPeers() (names []string) {
+	for _, peer := range sv.o.PeerNames() {
+		if !peers.Connected(sv.peers.Mesh, peer) || sv.voter.Suspected(peer) {
+			names = append(names, peer)
+		}
+	}
+	return names
 }
 
 // lacksActiveService reports whether this node lacks part of the last active's service.

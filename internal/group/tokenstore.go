@@ -7,8 +7,11 @@ import (
 	"net"
 	"time"
 
+	"repld/failover"
 	"repld/failover/raftstore"
 	"repld/internal/base/durable"
+	"repld/internal/group/diskhealth"
+	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/replicate"
 )
@@ -18,10 +21,11 @@ type RaftOptions struct {
 	Election time.Duration // election timeout; default: raftstore's
 }
 
-// OpenRaft opens this node's member of the token's Raft log and connects it to the mesh. gone is
+// OpenRaft opens this node's member of the token's Raft log and connects it to the mesh. voter is
 // not called until the store runs.
 func OpenRaft(
-	o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog.Logger, fatal func(error), gone func(peer string) bool,
+	o *Options, parent, dir string, mesh *replicate.Mesh, logger *slog.Logger, fatal func(error),
+	disk *diskhealth.Monitor, voter func() *election.Voter,
 ) (*raftstore.Store, error) {
 	for _, d := range []string{parent, dir} {
 		if err := durable.MakeDir(o.FS, d); err != nil {
@@ -39,9 +43,18 @@ func OpenRaft(
 			return mesh.Open(ctx, voter, kind, o.Group)
 		},
 		// A session stays open long after its host has stopped responding.
-		Connected: func(voter string) bool { return peers.Connected(mesh, voter) && !gone(voter) },
-		OnFatal:   func(err error) { fatal(err) },
-		Logger:    logger,
+		Connected: func(peer string) bool {
+			return peers.Connected(mesh, peer) && !voter().Suspected(peer)
+		},
+		Condition: func(node string) failover.Condition {
+			if node == o.Name {
+				return disk.Describe(failover.Condition{})
+			}
+			b, _ := voter().LastHeartbeat(node)
+			return b.Condition()
+		},
+		OnFatal: func(err error) { fatal(err) },
+		Logger:  logger,
 	}
 	store, err := raftstore.Open(ro)
 	if err != nil {

@@ -158,8 +158,9 @@ func (w *Witness) openComponents() (err error) {
 	}
 	if o.Raft != nil && o.Token == nil {
 		parent := o.FS.PathJoin(w.groupDir(), datadir.Token)
-		gone := func(peer string) bool { return w.voter.Suspected(peer) }
-		if w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger, w.fail, gone); err != nil {
+		w.raft, err = group.OpenRaft(&o.Options, parent, o.FS.PathJoin(parent, "raft"), w.mesh, w.logger,
+			w.fail, &w.peerPositions.Disk, func() *election.Voter { return w.voter })
+		if err != nil {
 			return err
 		}
 	}
@@ -185,6 +186,12 @@ func (w *Witness) newVoter() (err error) {
 	return err
 }
 
+// condition describes this witness in heartbeats and survey answers.
+func (w *Witness) condition() failover.Condition {
+	c := failover.Condition{Blank: true, Incomplete: true, Voteless: w.raft != nil && !w.raft.Votes()}
+	return w.peerPositions.Disk.Describe(c)
+}
+
 // witnessElectionAdapter implements election.Node for a witness.
 type witnessElectionAdapter struct{ *Witness }
 
@@ -202,7 +209,7 @@ func (w witnessElectionAdapter) Self() failover.Self {
 		Paused:  w.maintenance.Get(),
 		Members: w.members.Get(),
 
-		Reported: &failover.Condition{Blank: true, Voteless: w.raft != nil && !w.raft.Votes()},
+		Reported: new(w.condition()),
 	}}
 }
 
@@ -266,7 +273,8 @@ func (w *Witness) exchangeEpochs(_ context.Context, theirs peers.NodeState) (pee
 // surveyResponse returns the witness's response to a survey.
 func (w *Witness) surveyResponse() group.SurveyResponse {
 	a := w.fence.State().Answer(w.o.Name)
-	a.Incarnation, a.Role, a.Voter, a.Blank = w.id.Incarnation, failover.RoleWitness, false, true
+	a.Incarnation, a.Role = w.id.Incarnation, failover.RoleWitness
+	a.SetCondition(w.condition())
 	a.LeaseOf, a.LeaseLeft = w.voter.OutstandingLease(a.Epoch)
 	a.Seen = w.peerPositions.All()
 	s := failover.FailoverStatus{
@@ -354,6 +362,7 @@ func (w *Witness) tasks() []group.Task {
 		{Name: "roster", Run: w.roster.Run},
 		w.sentinelTask,
 		{Name: "peer positions", Run: w.peerPositions.Run},
+		w.o.DiskHealthTask(&w.peerPositions.Disk, nil, w.voter, w.alarms),
 		{Name: "failure detector", Run: w.voter.Run},
 		{Name: "heartbeats", Run: w.voter.RunHeartbeats},
 		{Name: "paths", Run: func(ctx context.Context) error { return w.voter.RunPathSelection(ctx, w.alarms) }},

@@ -32,4 +32,9 @@ var healthMutants = []Mutant{
 		Find:    "over > 0 && over > s.quorumDiskTime()",
 		Replace: "over > time.Hour",
 		Layers:  layers(raftTests.only("TestHungLeader"))},
+	{Name: "health-forecast-counts-any-voter", Rule: "R34",
+		File:    "failover/takeover.go",
+		Find:    "if len(facts) == 0 {",
+		Replace: "if len(facts) >= 0 {",
+		Layers:  layers(failoverTests.only("TestForecastsCountOnly"))},
 }

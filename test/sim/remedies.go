@@ -15,14 +15,17 @@ import (
 // The phrases by which status names a remedy.
 var (
 	promotePhrase = regexp.MustCompile(`replctl promote (\w)(?: --sync (\d))?( --allow-data-loss)?`)
-	repairPhrase  = regexp.MustCompile(`(start or reconnect|mount the data volume of|free disk space on) (\w\b(?:, \w\b)*)`)
+	repairPhrase  = regexp.MustCompile(`(start or reconnect|mount the data volume of|free disk space on|` +
+		`repair the disk of|repair the network between) (\w\b(?:, \w\b)*)`)
 )
 
 // faultsEndedBy has the lasting faults that each of the repairs ends.
 var faultsEndedBy = map[string][]Kind{
-	"start or reconnect":       {Crash, Stop, Isolate, CutInbound, CutOutbound, Cut, Freeze, FillDisk},
-	"mount the data volume of": {NoVolume},
-	"free disk space on":       {FillDisk},
+	"start or reconnect":         {Crash, Stop, Isolate, CutInbound, CutOutbound, Cut, Freeze, FillDisk},
+	"mount the data volume of":   {NoVolume},
+	"free disk space on":         {FillDisk},
+	"repair the disk of":         {FillDisk},
+	"repair the network between": {Isolate, CutInbound, CutOutbound, Cut, Freeze},
 }
 
 // errNotPossible means that this operator cannot or must not follow a remedy.

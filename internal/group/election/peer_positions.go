@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/aligntick"
+	"repld/internal/group/diskhealth"
 	"repld/internal/group/seenfile"
 )
 
@@ -23,6 +24,9 @@ import (
 // shutdown. A running node knows the positions up to the last heartbeat; after a power loss it
 // knows only those last saved.
 type PeerPositions struct {
+	// Disk observes each save, and asks for one now and then although nothing has changed.
+	Disk diskhealth.Monitor
+
 	mu struct {
 		sync.Mutex
 		by      map[string]failover.ObservedPosition
@@ -82,22 +86,22 @@ func (s *PeerPositions) Run(ctx context.Context) error {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			s.save()
+			s.save(false)
 			return nil
 		}
-		s.save()
+		s.save(s.Disk.ProbeDue())
 	}
 }
 
-func (s *PeerPositions) save() {
+func (s *PeerPositions) save(evenIfUnchanged bool) {
 	s.mu.Lock()
 	changed, by := s.mu.changed, maps.Clone(s.mu.by)
 	s.mu.changed = false
 	s.mu.Unlock()
-	if !changed {
+	if !changed && !evenIfUnchanged {
 		return
 	}
-	if err := seenfile.Write(s.fs, s.dir, by); err != nil {
+	if err := s.Disk.Probe(func() error { return seenfile.Write(s.fs, s.dir, by) }); err != nil {
 		s.logger.Warn("failed to save peer positions", "error", err)
 		s.mu.Lock()
 		s.mu.changed = true

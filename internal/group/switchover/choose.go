@@ -42,7 +42,8 @@ func checkTarget(name string, c failover.Condition, on failover.Occasion) *failo
 // have left to apply.
 func compareTargets(a, b standby) int {
 	flaws := func(s standby) []bool {
-		return []bool{s.condition.Lagged, s.condition.Full, s.secondChoice, s.condition.Sick != ""}
+		c := s.condition
+		return []bool{c.Lagged, c.Full, s.secondChoice, c.Sick != "", c.Slow()}
 	}
 	return cmp.Or(slices.CompareFunc(flaws(a), flaws(b), falseFirst), cmp.Compare(b.Applied, a.Applied), cmp.Compare(a.Name, b.Name))
 }

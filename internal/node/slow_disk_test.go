@@ -1,0 +1,93 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group/diskhealth"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
+)
+
+// These tests check R34.
+
+func TestFaultyWitnessCountsInNoForecast(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newWitnessCluster(t, 1, func(_ string, o *Options) {
+			withAutoFailover(o)
+			o.Sync.Policy = settings.PolicyShrink
+		}, "a", "b")
+		disks := slowDisks{"w": faultfs.New(vfs.NewMem(), 1)}
+		w, _ := c.witness(disks["w"])
+		c.start("a", "b")
+		c.makeActive("a")
+		a := c.nodes["a"]
+		status := func() admin.ClusterStatus { return a.group.ClusterStatus(t.Context(), false) }
+		waitSuccessors(t, status, "b")
+		for _, harm := range []func() (heal func()){
+			func() func() { return disks.onSync("w", "seen*", faultfs.Fail(syscall.EROFS)) },
+			func() func() { return disks.hang(t, "w", "seen*") },
+		} {
+			heal := harm()
+			a.mustSet("k")
+			until(t, func() error {
+				if w.alarms.Get(diskhealth.AlarmFault) == "" || w.raft.Status().Leader == "w" {
+					return fmt.Errorf("alarms %v, %+v", w.alarms.List(), w.raft.Status())
+				}
+				return nil
+			})
+			why := fmt.Sprint(waitSuccessors(t, status).TakeOver.Why)
+			if !strings.Contains(why, "repair the disk of w") {
+				t.Errorf("no takeover, because: %s", why)
+			}
+			waitMayStop(t, a.Node, "b", "w cannot write to its disk")
+			heal()
+			a.writeFor(6 * time.Second)
+			waitSuccessors(t, status, "b")
+		}
+	})
+}
+
+func TestCutLinkBetweenStandbysEndsForecast(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, network := newAutoCluster(t, nil)
+		c.start()
+		c.makeActive("a")
+		a := c.nodes["a"]
+		network.isolate("b", "c")
+		waitMayStop(t, a.Node, "a", "repair the network between b and c")
+		network.heal()
+		waitMayStop(t, a.Node, "a", "")
+	})
+}
+
+func TestSlowStandbyRaisesAlarmAndIsNotElected(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c, network := newAutoCluster(t, disks.install)
+		c.start()
+		c.makeActive("a")
+		a, b := c.nodes["a"], c.nodes["b"]
+		heal := disks.onSync("b", logFiles, faultfs.Slow(300*time.Millisecond))
+		a.writeFor(12 * time.Second)
+		if text := b.alarm(diskhealth.AlarmSlow); !strings.Contains(text, "300 ms here, 1 ms on") {
+			t.Errorf("the alarm is %q", text)
+		}
+		network.isolate("a", "b", "c")
+		if next := c.waitElected(a.epoch(), "a"); next != "c" {
+			t.Fatalf("%s was elected", next)
+		}
+		heal()
+		c.nodes["c"].writeFor(2 * time.Second)
+		if text := b.alarm(diskhealth.AlarmSlow); text != "" {
+			t.Errorf("after the repair: %s", text)
+		}
+	})
+}
