@@ -237,6 +237,7 @@ failover:
   # prefer_zone: rack1            # prefer standbys in this zone
   # preferred: a                  # node that should be the active when it can
   take_back: 0s                   # fail back once preferred is healthy this long; 0s: never
+  slow_after: 20s                 # switch over from a far slower disk after this long; 0s: never
   lagged_on_shutdown: false       # true: a clean stop may promote a lagged standby
   # Acknowledged writes that a failover may lose (sync.k 0). Every nonzero limit must hold. If all
   # are zero, no loss is allowed.

@@ -61,6 +61,20 @@ const SlowSync Mono = 200e6
 // candidate and as the leader of a token log, but is better than none (R30, R34).
 func (c Condition) Slow() bool { return c.SyncTime >= SlowSync || c.DiskFault != "" }
 
+// farSlowerThan reports whether the node's disk is slow, and that of other is known to be far
+// faster.
+func (c Condition) farSlowerThan(other Condition) bool {
+	const ratio = 10
+	fast := other.SyncTime > 0 && !other.Slow()
+	return fast && c.SyncTime >= max(SlowSync, ratio*other.SyncTime)
+}
+
+// slowerThan has much lower thresholds than farSlowerThan. A failback must pass it, so that a disk
+// near those thresholds does not move the active back and forth.
+func (c Condition) slowerThan(other Condition) bool {
+	return c.SyncTime >= max(SlowSync/4, 2*other.SyncTime)
+}
+
 // LogCounts reports whether the node's log counts in the promotion rule (R5, R11). A log in doubt
 // counts if all data nodes respond, because no other node could then know more (R8).
 func (c Condition) LogCounts(allRespond bool) bool {

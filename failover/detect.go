@@ -26,6 +26,11 @@ type DetectorOptions struct {
 	Preferred  string // node to fail back to by a switchover, or ""; see Members.Preferred
 	TakeBack   Mono   // how long Preferred must be healthy before failback; 0 disables failback
 	PreferZone string // candidates in this zone go first
+
+	// SlowAfter is how long the active may be far slower than its standbys before it switches over;
+	// 0 disables that. SyncK is the configured k, with which its successor would commit.
+	SlowAfter Mono
+	SyncK     int
 }
 
 // Detector is the failure detector. It notices that the active is gone, ranks the successors and
@@ -58,6 +63,7 @@ type Detector struct {
 	}
 	election        election
 	handOverReadyAt Mono     // when a better active became available; 0 if there is none
+	slowSince       Mono     // since when commits would be far faster without this active, or 0
 	handingOverTo   string   // target of the switchover that this detector has in progress, or ""
 	failedTargets   []string // standbys to which a switchover has failed in this round
 	nextHandOver    Mono     // earliest time of the next failback, and of the next round
@@ -164,6 +170,7 @@ func (d *Detector) Step(ob DetectorEvent) []DetectorAction {
 	d.updateSuspects()
 	d.confirmDeaths()
 	d.observeHolder()
+	d.observeSlowness()
 	if d.eligibility().checkAutomatic() == eligible {
 		d.runAutoFailover()
 	} else {
@@ -553,13 +560,17 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 		if quiet, _ := d.peerUnresponsive(p); quiet || p.beat.Linked != nil && !slices.Contains(p.beat.Linked, d.o.Node) {
 			continue
 		}
-		if d.o.TakeBack > 0 && !p.beat.Limited && p.beat.Sick == "" && d.self.Members.failsBackTo(p.beat, d.o.Preferred) {
+		if d.o.TakeBack > 0 && !p.beat.Limited && p.beat.Sick == "" && d.self.Members.failsBackTo(p.beat, d.o.Preferred) &&
+			!p.beat.Condition().slowerThan(d.self.Condition()) {
 			preferred = n
 		}
 		if slices.Contains(d.failedTargets, n) {
 			continue
 		}
 		why := d.self.Condition().reasonToHandOver(p.beat.Condition())
+		if why == "" {
+			why = d.reasonToLeaveSlowDisk(p)
+		}
 		if c := pollOf(p.beat); why != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {
 			best, reason = c, why
 		}

@@ -67,6 +67,8 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 		Preferred:  f.Preferred,
 		TakeBack:   failover.Mono(f.TakeBack),
 		PreferZone: f.PreferZone,
+		SlowAfter:  failover.Mono(f.SlowAfter),
+		SyncK:      o.Sync.K,
 	}
 }
 

@@ -91,3 +91,32 @@ func TestSlowStandbyRaisesAlarmAndIsNotElected(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowActiveSwitchesOverUntilRepaired(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c, _ := newAutoCluster(t, func(name string, o *Options) {
+			disks.install(name, o)
+			o.Failover.SlowAfter = 3 * time.Second
+			o.Failover.Preferred, o.Failover.TakeBack = "a", time.Second
+		})
+		c.start()
+		c.makeActive("a")
+		a := c.nodes["a"]
+		epoch := a.epoch()
+		heal := disks.onSync("a", logFiles, faultfs.Slow(time.Second))
+		until(t, func() error {
+			if err := a.set("k", "v"); a.active() {
+				return fmt.Errorf("a is still active; its last write: %v", err)
+			}
+			return nil
+		})
+		next := c.nodes[c.waitElected(epoch, "a")]
+		next.writeFor(12 * time.Second)
+		if next.epoch() != epoch+1 || next.get("k") != "v" {
+			t.Fatal(c)
+		}
+		heal()
+		c.expectServing("a")
+	})
+}

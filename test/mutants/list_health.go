@@ -37,4 +37,9 @@ var healthMutants = []Mutant{
 		Find:    "if len(facts) == 0 {",
 		Replace: "if len(facts) >= 0 {",
 		Layers:  layers(failoverTests.only("TestForecastsCountOnly"))},
+	{Name: "health-equally-slow-active-hands-over", Rule: "R34",
+		File:    "failover/condition.go",
+		Find:    "return fast && c.SyncTime >= max(SlowSync, ratio*other.SyncTime)",
+		Replace: "return fast && c.SyncTime >= SlowSync",
+		Layers:  layers(failoverTests.only("TestOnlyFarSlower"))},
 }

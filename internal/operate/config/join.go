@@ -22,7 +22,7 @@ var invitationKeys = []string{
 	"peers", "role", "sync.k", "sync.members", "sync.policy", "sync.shrink_after",
 	"token.store", "token.path", "token.shared", "token.election", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.max_bulk", "client.reads", "client.events", "limits.commit_timeout", "heartbeat.interval", "heartbeat.suspect", "heartbeat.epochs",
-	"heartbeat.proxied",
+	"heartbeat.proxied", "failover.slow_after",
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 }
 
@@ -58,6 +58,10 @@ func (c *Config) Invitation(node string, peers []Peer) ([]byte, error) {
 		}
 		if f.Key == "heartbeat.proxied" && !c.Heartbeat.Proxied {
 			continue // version 0.4.0 rejects the key
+		}
+		usual := settings.Default[settings.Failover]().SlowAfter
+		if f.Key == "failover.slow_after" && c.Failover.SlowAfter == usual {
+			continue // version 0.5.0 rejects the key
 		}
 		if n := f.yamlNode(); n != nil && matchesKey(f.Key, invitationKeys) {
 			root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.Key}, n)

@@ -22,6 +22,7 @@ var unusedRules = []struct {
 	}},
 	{func(c *Config) bool { return c.Failover.Mode != settings.FailoverAutomatic }, "failover.mode is manual, so only an operator promotes", []string{
 		"failover.step_down", "failover.startup", "failover.backoff", "failover.priority", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
+		"failover.slow_after",
 	}},
 	{func(c *Config) bool { return c.Token.Store != StoreRaft }, "it is for token.store raft", []string{"token.election"}},
 	{func(c *Config) bool { return c.Token.Store != StoreEtcd }, "it is for token.store etcd", []string{"token.etcd."}},
@@ -45,6 +46,7 @@ var unusedRules = []struct {
 var dataNodeKeys = []string{
 	"client.", "sync.", "hooks.on_role_change", "hooks.pre_promote", "wal.", "state.", "limits.bulk_rate", "limits.digest_rate", "limits.commit_timeout", "limits.script", "limits.queue_bytes", "limits.write_rows", "disk.", "scrub.", "verify.",
 	"limits.size", "evict.", "objectives.", "drill.", "archive.", "checkpoints.", "ship.", "probe.", "failover.priority", "failover.max_loss_",
+	"failover.slow_after",
 }
 
 // unusedSettings maps each unused setting to the reason. It ignores settings that have their

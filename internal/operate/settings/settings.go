@@ -123,6 +123,7 @@ type Failover struct {
 	PreferZone     string        `key:"prefer_zone" doc:"prefer standbys in this zone for promotion"`
 	Preferred      string        `key:"preferred" doc:"node that should be the active when it can"`
 	TakeBack       time.Duration `key:"take_back" default:"0s" zero:"ok" doc:"how long the preferred node must be healthy before an automatic failback to it; 0s: never"`
+	SlowAfter      time.Duration `key:"slow_after" default:"20s" zero:"ok" doc:"how long the disk of the active may be far slower than those of its standbys before it switches over; 0s: never (automatic)"`
 	MaxLossRecords int           `key:"max_loss_records" default:"0" doc:"number of records that a failover may lose if it cannot prove that all acknowledged writes are safe; 0: no limit by records"`
 	MaxLossBytes   Size          `key:"max_loss_bytes" default:"0" zero:"ok" doc:"like max_loss_records, in bytes of log; 0: no limit by bytes"`
 	MaxLossTime    time.Duration `key:"max_loss_time" default:"0s" zero:"ok" doc:"like max_loss_records, as the time since the standby was last caught up; 0s: no limit by time. If none of the three is set, no loss is allowed"`

@@ -1,0 +1,54 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Every commit waits for the disk of the active. One that stays far slower than its standbys
+// therefore switches over, provided that its successor can commit without it (R34).
+
+// isFarFaster reports whether p is a standby that keeps up, and is far faster than this node.
+func (d *Detector) isFarFaster(p *peerView) bool {
+	if p == nil || p.suspected || p.beat.Role != RoleStandby || p.beat.Epoch != d.self.Epoch {
+		return false
+	}
+	c := p.beat.Condition()
+	keepsUp := c.LogCounts(false) && p.beat.Position.LSN+maxCandidateLag >= d.self.Position.LSN
+	return keepsUp && c.CanAcknowledge(Condition{}) && d.self.Condition().farSlowerThan(c)
+}
+
+// wouldCommitFaster reports whether p would commit on fast disks alone, serve the same clients, and
+// have no reason to hand the role back.
+func (d *Detector) wouldCommitFaster(p *peerView) bool {
+	if !d.isFarFaster(p) || p.beat.Limited || p.beat.Sick != "" || p.beat.Condition().LowSpace {
+		return false
+	}
+	fast := 0
+	for _, n := range p.beat.Linked {
+		if d.self.Sync.Has(n) && d.isFarFaster(d.peers[n]) {
+			fast++
+		}
+	}
+	return fast >= max(d.o.SyncK, d.self.Sync.K)
+}
+
+func (d *Detector) observeSlowness() {
+	faster := func(n string) bool { return d.wouldCommitFaster(d.peers[n]) }
+	switch {
+	case d.o.SlowAfter == 0, d.self.Role != RoleActive, !slices.ContainsFunc(d.o.Nodes, faster):
+		d.slowSince = 0
+	case d.slowSince == 0:
+		d.slowSince = d.now
+	}
+}
+
+// reasonToLeaveSlowDisk returns why this active should hand its role to p, or "".
+func (d *Detector) reasonToLeaveSlowDisk(p *peerView) string {
+	if d.slowSince == 0 || d.now-d.slowSince < d.o.SlowAfter || !d.wouldCommitFaster(p) {
+		return ""
+	}
+	own, theirs := d.self.Condition().SyncTime, p.beat.Condition().SyncTime
+	return fmt.Sprintf("a sync takes %d ms on %s, and %d ms on %s",
+		own.Milliseconds(), d.o.Node, theirs.Milliseconds(), p.beat.Node)
+}

@@ -1,0 +1,70 @@
+package failover
+
+import (
+	"testing"
+
+	"repld/wal"
+)
+
+// R34
+func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
+	nodes := []string{"a", "b", "c"}
+	prefersB := func(o *DetectorOptions) { o.Preferred, o.TakeBack = "b", 1e9 }
+	for _, c := range []struct {
+		name     string
+		ms       [3]Mono // the sync time of each node; a is the active
+		recovers bool    // a has a fast sync every 15 s
+		tune     func(*DetectorOptions)
+		want     string
+	}{
+		{name: "a slow active", ms: [3]Mono{1000, 2, 2}, want: "b"},
+		{name: "slow at times", ms: [3]Mono{1000, 2, 2}, recovers: true},
+		{name: "equally slow", ms: [3]Mono{1000, 900, 800}},
+		{name: "somewhat slower", ms: [3]Mono{300, 40, 40}},
+		{name: "slower, but fast", ms: [3]Mono{100, 1, 1}},
+		{name: "commits need another slow disk", ms: [3]Mono{1000, 2, 1000}},
+		{name: "standbys of an older release", ms: [3]Mono{1000, 0, 0}},
+		{name: "commits need all", ms: [3]Mono{1000, 2, 2},
+			tune: func(o *DetectorOptions) { o.SyncK = 2 }},
+		{name: "off", ms: [3]Mono{1000, 2, 2}, tune: func(o *DetectorOptions) { o.SlowAfter = 0 }},
+		{name: "no failback to a slower disk", ms: [3]Mono{2, 150, 2}, tune: prefersB},
+		{name: "failback among equals", ms: [3]Mono{300, 300, 300}, tune: prefersB, want: "b"},
+	} {
+		o := DetectorOptions{
+			Node: "a", Nodes: nodes, Automatic: true, Interval: 1e9, Suspect: 5e9, SlowAfter: 20e9,
+		}
+		if c.tune != nil {
+			c.tune(&o)
+		}
+		d, got := NewDetector(o), ""
+		for second := range Mono(60) {
+			events := []DetectorEvent{Clock{second * 1e9}}
+			for i, n := range nodes {
+				b := Beat{
+					Node: n, Role: RoleStandby, Epoch: 1, Holder: "a",
+					Sync: wal.SyncSet{Members: nodes[1:], K: 1}, Linked: without(nodes, []string{n}),
+				}
+				b.SetCondition(Condition{SyncTime: c.ms[i] * 1e6})
+				if n != "a" {
+					events = append(events, BeatHeard{b})
+					continue
+				}
+				b.Role = RoleActive
+				if c.recovers && second%15 == 0 {
+					b.SetCondition(Condition{SyncTime: 1e6})
+				}
+				events = append(events, SelfChanged{Self{Beat: b}})
+			}
+			for _, event := range events {
+				for _, action := range d.Step(event) {
+					if h, ok := action.(HandOverTo); ok {
+						got = h.Node
+					}
+				}
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: hands over to %q, want %q", c.name, got, c.want)
+		}
+	}
+}
