@@ -195,6 +195,12 @@ func (q *ruleEval) planEpoch() {
 // would fence the other (R2).
 const dataLossEpochBlock = 1000
 
+// DataLossEpoch returns the epoch above seen that candidate, one of nodes, starts with consent to
+// data loss and without a shared token store.
+func DataLossEpoch(candidate string, nodes []string, seen wal.Epoch) wal.Epoch {
+	return reservedEpoch(candidate, nodes, seen, dataLossEpochBlock)
+}
+
 // epochContested reports whether two nodes were granted the newest epoch. They were promoted
 // concurrently, and may collide again.
 func (q *ruleEval) epochContested() bool {

@@ -44,3 +44,11 @@ func (a *divergedTracker) recordHighestEnd(pieces ...wal.Diverged) {
 	}
 	a.end.Store(&end)
 }
+
+// rewindForTruncation prepares the removal of the log after to. The log gets shorter several syncs
+// before onDiverged is called, and would meanwhile look like an older copy (R11). Reporting its
+// present end hides no loss, because it excuses only positions that this node still has.
+func (g *builder) rewindForTruncation(to wal.Position) (applied wal.Position, err error) {
+	g.divergedTracker.recordHighestEnd(wal.Diverged{To: g.Log.Durable()})
+	return g.Store.Rewind(to)
+}

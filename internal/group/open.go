@@ -356,7 +356,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 		Install:          g.Replacer.installReceived,
 		ReplaceState:     g.Replacer.replaceFromSnapshot,
 		StateDir:         g.Path(store.SeedStagingDir),
-		Rewind:           g.Store.Rewind,
+		Rewind:           g.rewindForTruncation,
 		MayDiscard:       g.lineage.checkDiscardRecords,
 		MayReplaceState:  g.Store.CheckReplaceable,
 		SnapshotHeadroom: g.o.headroom(),

@@ -29,6 +29,7 @@ func (p *promotion) makePlan(ctx context.Context) (err error) {
 	if p.shipping {
 		of, url := p.ship.Source()
 		f.Shipping = &promoteplan.Shipping{Cluster: of, URL: secret.RedactURL(url), End: p.log.End()}
+		f.Shipping.Peers = p.o.DataPeers()
 	}
 	for {
 		f.Node = p.nodeFacts() // again, because the last fact may have taken long

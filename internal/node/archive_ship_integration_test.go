@@ -92,6 +92,9 @@ func testLogShipping(t *testing.T) {
 	if err != nil || r.Epoch <= a.fenceEpoch() {
 		t.Fatalf("promotion %+v, %v", r, err)
 	}
+	if plan.Epoch != r.Epoch || plan.Previous != r.Previous {
+		t.Errorf("from epoch %d to %d, but the plan was %+v", r.Previous, r.Epoch, plan)
+	}
 	asked := 0
 	all, _ := z.events.Since(0, 0)
 	for _, e := range all {

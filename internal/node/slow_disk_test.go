@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -118,5 +119,36 @@ func TestSlowActiveSwitchesOverUntilRepaired(t *testing.T) {
 		}
 		heal()
 		c.expectServing("a")
+	})
+}
+
+// R11: at each sync of a truncation, the node accounts for the position that its peers have seen.
+func TestTruncatingNodeIsNoOlderCopy(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c, network := newAutoCluster(t, disks.install)
+		c.start()
+		c.makeActive("a")
+		a := c.nodes["a"]
+		network.isolate("a", "b", "c")
+		if a.set("diverged", "1") == nil {
+			t.Fatal("the isolated active commits")
+		}
+		seen := a.group.Log.Durable()
+		var checked atomic.Bool
+		disks.onSync("a", logFiles, func(call *faultfs.Call) (int, error) {
+			if x := a.group.Survey.Answer(); seen.Ahead(x.Position) {
+				checked.Store(true)
+				if seen.Ahead(x.SetAside) {
+					t.Errorf("it had %v, and reports %v and %v", seen, x.Position, x.SetAside)
+				}
+			}
+			return call.Do()
+		})
+		network.heal()
+		c.waitSettled(c.waitElected(0, "a"))
+		if !checked.Load() {
+			t.Error("the log was never shorter")
+		}
 	})
 }

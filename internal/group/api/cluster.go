@@ -181,6 +181,8 @@ func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
 		r.Statement = "unknown (there is no active, and " + lastActive + " may have acknowledged writes alone)"
 	case c.Active == "" && promotionUnfinished(c):
 		r.Statement = fmt.Sprintf("unknown (there is no active, and the promotion to epoch %d did not finish)", c.Epoch)
+	case c.Active == "" && c.Sync.K > 0 && !enough && !slices.Contains(r.Lossless, lastActive):
+		r.Statement = "unknown (there is no active, and too few members of its sync set are reachable)"
 	case c.Active == "":
 		r.Statement = "none known (there is no active; all writes known to be acknowledged are on " + strings.Join(r.Lossless, ", ") + ")"
 	case voters == 0:

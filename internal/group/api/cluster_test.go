@@ -44,3 +44,21 @@ func TestDataAtRiskAfterUnfinishedPromotion(t *testing.T) {
 		t.Error(c.AtRisk.Statement)
 	}
 }
+
+// R5: c alone may have acknowledged the last writes of a.
+func TestDataAtRiskNeedsQuorumOfSyncSet(t *testing.T) {
+	for k, want := range map[int]string{1: "unknown", 2: "none known"} {
+		b := admin.NodeStatus{
+			Node: "b", Role: admin.RoleStandby, Voter: true, Epoch: 1, Holder: "a",
+			Durable: wal.Position{Epoch: 1},
+			Sync:    wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: k},
+		}
+		c := admin.ClusterStatus{
+			Nodes: []admin.NodeStatus{{Node: "a", Error: "down"}, b, {Node: "c", Error: "down"}},
+		}
+		summarizeCluster(&c)
+		if !strings.HasPrefix(c.AtRisk.Statement, want) {
+			t.Errorf("k = %d: %s", k, c.AtRisk.Statement)
+		}
+	}
+}

@@ -71,6 +71,7 @@ type Shipping struct {
 	Cluster string
 	URL     string       // without secrets
 	End     wal.Position // of the standby's log
+	Peers   []string     // the other data nodes of the standby's own cluster
 }
 
 // Loss describes what the standby lacks if its history ends at last.

@@ -173,7 +173,7 @@ func (p *planner) checkShipped() bool {
 	const stop = "stop its nodes, or its clients, first"
 	unfenced := running + ": " + stop
 	p.Result = admin.PromoteResult{
-		Node: name, Allowed: true, Epoch: s.End.Epoch + 1, Previous: p.Node.Epoch, From: s.End, Source: s.URL, Reasons: []string{unfenced},
+		Node: name, Allowed: true, From: s.End, Source: s.URL, Reasons: []string{unfenced},
 	}
 	p.keepShipped(s.End.LSN)
 	if p.Target != nil {
@@ -197,8 +197,15 @@ func (p *planner) checkShipped() bool {
 	return true
 }
 
-// keepShipped ends the history of a log-shipping standby at last.
+// keepShipped ends the history of a log-shipping standby at last. Its epoch file does not follow
+// the archive, so its present epoch is that of its log.
 func (p *planner) keepShipped(last wal.LSN) {
+	p.Result.Previous = max(p.Node.Epoch, p.Shipping.End.Epoch, p.Result.From.Epoch)
+	p.Result.Epoch = p.Result.Previous + 1
+	if !p.Node.SharedToken {
+		nodes := append([]string{p.Node.Name}, p.Shipping.Peers...)
+		p.Result.Epoch = failover.DataLossEpoch(p.Node.Name, nodes, p.Result.Previous)
+	}
 	p.Last, p.Result.LossSummary = last, p.Shipping.Loss(last)
 }
 
