@@ -372,6 +372,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.importer = g.node.NewImporter(g.Group)
 	g.evictor = g.newEvictor()
 	g.expirer = g.newExpirer()
+	g.clocks.HoldClientsAt(g.expirer.ExpiredUpTo)
 	g.format.Client, g.converter = g.Peers, g.newConverter()
 	g.jobs = g.newScheduler()
 	g.Fence.OnRise(g.epochs.onEpochAdvanced)

@@ -16,6 +16,7 @@ import (
 	"repld/internal/group/healthcheck"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
+	"repld/internal/kv"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -42,10 +43,12 @@ func (g *builder) newDiskWatcher() *diskspace.Watcher {
 }
 
 func (g *builder) newExpirer() *expiry.Expirer {
+	deletes := func() bool { return g.Self.Active() && !g.importer.ExpirySuspended() }
 	return expiry.New(expiry.Options{
 		Seq:           g.Seq,
 		State:         g.State,
 		Now:           g.backend.expiryTime,
+		Keeper:        &kv.ExpiryKeeper{Now: g.clocks.Now, Deletes: deletes},
 		Suspended:     g.importer.ExpirySuspended,
 		Remove:        g.notifier.expireKey,
 		FieldsRemoved: g.notifier.fieldsExpired,

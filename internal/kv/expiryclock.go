@@ -27,11 +27,15 @@ import (
 type expiryClock struct {
 	latest   atomic.Int64 // the latest time given out, unix milliseconds
 	renewals atomic.Pointer[renewalArray]
-	_        [48]byte // the rest changes with every write
+	keeper   atomic.Pointer[ExpiryKeeper] // nil until the epoch has one
+	_        [40]byte                     // the rest changes with every write
 
 	mu         sync.Mutex    // held to change latest, and to set evaluating
 	evaluating atomic.Bool   // a write is being evaluated at latest
 	limits     []expiryLimit // guarded by mu; oldest first
+	// reread is set once the clock has been moved back. A waiting command may still bring a time
+	// from before that, so the clock then advances no further than a new reading. Guarded by mu.
+	reread func() time.Time
 }
 
 // renewalArray holds the latest renewals. Views share it, so elements are never overwritten.
@@ -53,8 +57,8 @@ func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
-// clock waits out. It follows a larger one, so that a clock once set far ahead does not stop
-// expiry.
+// clock waits out. Without an [ExpiryKeeper] it follows a larger one, so that a clock once set far
+// ahead does not stop expiry.
 const maxClockStep = 60_000
 
 // ttlRenewal records that a write may have extended the TTL of a key or of one of its fields.
@@ -92,11 +96,15 @@ func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
 // isBehind reports whether the clock should move to now.
 func (c *expiryClock) isBehind(now int64) bool {
 	latest := c.latest.Load()
-	return (now > latest || now < latest-maxClockStep) && !c.evaluating.Load()
+	stepsBack := now < latest-maxClockStep && !c.isKept()
+	return (now > latest || stepsBack) && !c.evaluating.Load()
 }
 
 // advanceLocked moves the clock to now, if it may.
 func (c *expiryClock) advanceLocked(now int64) {
+	if c.reread != nil && now > c.latest.Load() {
+		now = min(now, c.reread().UnixMilli())
+	}
 	if c.isBehind(now) {
 		c.latest.Store(c.limitLocked(now))
 	}
@@ -121,8 +129,12 @@ func (c *expiryClock) endWrite(lsn, applied wal.LSN, keys []uint64) {
 	c.evaluating.Store(false) // only now may the clock pass the time of these renewals
 }
 
-// reset drops the renewals of earlier epochs, whose records are either applied or discarded.
-func (c *expiryClock) reset() { c.renewals.Store(nil) }
+// reset drops the renewals of earlier epochs, whose records are either applied or discarded, and
+// their keeper.
+func (c *expiryClock) reset() {
+	c.renewals.Store(nil)
+	c.keeper.Store(nil)
+}
 
 // LinearizeExpiry orders the view with the reads and writes of other clients; see expiryClock. It
 // must be called before the first read, and may change Now.

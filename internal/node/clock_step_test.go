@@ -37,3 +37,64 @@ func testClockStepOfActive(t *testing.T) {
 		}
 	}
 }
+
+// R19: the standby's disk keeps the deletions pending while all clocks are set back.
+func TestClocksSetBackReviveNothing(t *testing.T) {
+	for _, step := range []time.Duration{30 * time.Second, time.Hour} {
+		bubble.Run(t, step.String(), func(t *testing.T) {
+			disks := slowDisks{}
+			c := newCluster(t, 1, disks.install, "a", "b")
+			c.start()
+			c.promote("a")
+			a := c.nodes["a"]
+			client := a.serve(t)()
+			expect := func(command, want string) {
+				t.Helper()
+				if got := ask(t, client, command); got != want {
+					t.Errorf("%s: %s, want %s", command, got, want)
+				}
+			}
+			await := func(command, want string) {
+				t.Helper()
+				until(t, func() error {
+					if got := ask(t, client, command); got != want {
+						return fmt.Errorf("%s: %s, want %s", command, got, want)
+					}
+					return nil
+				})
+			}
+			setClocks := func(skew time.Duration) {
+				for _, n := range c.nodes {
+					n.group.Voter.Clocks.SetSkew(skew)
+				}
+				<-time.After(time.Second) // for the heartbeats and the jobs
+			}
+			timeIsAhead := fmt.Sprintf(`EVAL_RO "return redis.call('TIME')[1]-%d>20 and 1 or 0" 0`,
+				time.Now().Unix())
+			expect("SET old 1 EX 20", "+OK")
+			expect("HSET h old 1 kept 1", ":2")
+			expect(`EVAL "return redis.call('HEXPIRE','h',20,'FIELDS',1,'old')[1]" 0`, ":1")
+			expect("SET kept 1 EX 7200", "+OK")
+			expectGone := func() {
+				t.Helper()
+				expect("EXISTS old kept", ":1")
+				expect("HEXISTS h old", ":0")
+			}
+			heal := disks.hang(t, "b", logFiles)
+			setClocks(step)
+			expectGone()
+			setClocks(0)
+			expectGone()
+			if ahead := time.Until(a.group.Voter.Clocks.At(time.Now())); ahead < step/2 {
+				t.Errorf("while expiry stands still, the time for clients is %v ahead", ahead)
+			}
+			heal()
+			await(timeIsAhead, ":0")
+			expectGone()
+			expect(fmt.Sprint("SET lock 1 NX EXAT ", time.Now().Unix()+10), "+OK")
+			expect("SET short 1 PX 200", "+OK")
+			await("EXISTS short", ":0")
+			expect("EXISTS lock", ":1")
+		})
+	}
+}

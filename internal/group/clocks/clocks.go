@@ -23,6 +23,9 @@ type SkewMonitor struct {
 	skew   atomic.Int64              // see SetSkew
 	agreed atomic.Pointer[agreement] // replaced while holding mu
 
+	steppedFrom atomic.Int64     // the latest agreed time before a step back, in Unix nanoseconds
+	floor       func() time.Time // see HoldClientsAt; may be nil
+
 	mu struct {
 		sync.Mutex
 		zero    map[string]int64 // peer → its clock, in Unix nanoseconds, at lease time 0
@@ -117,7 +120,11 @@ func (c *SkewMonitor) agreeLocked(now localTime) time.Time {
 		offsets = append(offsets, d)
 	}
 	last := c.agreed.Load()
-	offset := agreedOffset(last.offset-now.stepSince(last.at), offsets, len(members)+1)
+	steady := last.offset - now.stepSince(last.at)
+	offset := agreedOffset(steady, offsets, len(members)+1)
+	if steady > offset+readSlack {
+		c.steppedFrom.Store(max(c.steppedFrom.Load(), now.wall.Add(steady).UnixNano()))
+	}
 	c.agreed.Store(&agreement{offset: offset, at: now})
 	return now.wall.Add(offset)
 }
@@ -140,9 +147,23 @@ func (c *SkewMonitor) offsetsLocked(yield func(string, time.Duration) bool) {
 	}
 }
 
-// At returns the agreed time, given a value that [time.Now] has just returned. It normally reads no
-// clock and takes no lock. The result has no monotonic reading.
+// HoldClientsAt sets the earliest result of [SkewMonitor.At] after a step back, so that clients
+// get the time by which their keys expire. Call it before the first use of At.
+func (c *SkewMonitor) HoldClientsAt(floor func() time.Time) { c.floor = floor }
+
+// At returns the agreed time for a client, given a value that [time.Now] has just returned. It
+// normally reads no clock and takes no lock. The result has no monotonic reading.
 func (c *SkewMonitor) At(host time.Time) time.Time {
+	now := c.agreedAt(host)
+	if c.floor != nil && now.UnixNano() < c.steppedFrom.Load() {
+		if floor := c.floor(); floor.After(now) {
+			return floor
+		}
+	}
+	return now
+}
+
+func (c *SkewMonitor) agreedAt(host time.Time) time.Time {
 	now := c.local(host)
 	if a := c.agreed.Load(); a.holdsAt(now) {
 		return now.wall.Add(a.offset)
@@ -154,7 +175,7 @@ func (c *SkewMonitor) At(host time.Time) time.Time {
 }
 
 // Now returns the agreed time.
-func (c *SkewMonitor) Now() time.Time { return c.At(time.Now()) }
+func (c *SkewMonitor) Now() time.Time { return c.agreedAt(time.Now()) }
 
 // UncorrectedNow returns the local wall time, which peers compare with their own.
 func (c *SkewMonitor) UncorrectedNow() time.Time { return c.local(time.Now()).wall }

@@ -40,6 +40,7 @@ type Options struct {
 	State     *store.State
 	Now       func() time.Time // returns the time that most nodes agree on (R19)
 	Suspended func() bool      // reports whether an import source controls expiry
+	Keeper    *kv.ExpiryKeeper
 	// Remove deletes a key if it has expired, and notifies clients.
 	Remove func(t *kv.Txn, row []byte) (bool, error)
 	// FieldsRemoved notifies clients that fields of a hash have expired.
@@ -74,7 +75,7 @@ func (e *Expirer) ExpiredFieldCount() uint64 { return e.expiredFields.Load() }
 // Jobs returns the jobs for a background.Scheduler. Call it once.
 func (e *Expirer) Jobs() []background.Job {
 	return []background.Job{
-		{Name: "key-expiry", Step: e.keys().step, AlarmAfter: alarmAfter},
+		{Name: "key-expiry", Step: e.followingClock(e.keys().step), AlarmAfter: alarmAfter},
 		{Name: "field-expiry", Step: e.fields(), AlarmAfter: alarmAfter},
 		{Name: "result-expiry", Step: e.idempotentResults().step, AlarmAfter: alarmAfter},
 		{Name: "flushed-keys", Step: e.abandonedKeys().step, AlarmAfter: alarmAfterFlush},
@@ -99,6 +100,7 @@ func singly(remove func(*kv.Txn, []byte) (bool, error)) func(*kv.Txn, []byte, in
 func (e *Expirer) keys() *remover[[]byte] {
 	r := newRemover(e.o, kv.WorkKeys, (*kv.Evaluator).ExpiredKeyRows, singly(e.o.Remove))
 	r.suspended, r.count = e.o.Suspended, &e.expired
+	r.now = e.deletionTime
 	return r
 }
 
@@ -124,6 +126,7 @@ func (e *Expirer) fields() stepFunc {
 		return removed, err
 	})
 	r.suspended, r.count = e.o.Suspended, &e.expiredFields
+	r.now = e.deletionTime
 	return func(ctx context.Context, scale int) (background.Progress, error) {
 		defer func() { cursor = next }()
 		return r.step(ctx, scale)

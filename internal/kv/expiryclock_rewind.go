@@ -1,0 +1,59 @@
+package kv
+
+import "time"
+
+// ExpiryKeeper describes the job that takes the active's expiry clock through a backward step of
+// the agreed time (R19). The clock stands still, the job deletes all that has expired by it, and
+// then moves it back. A key that was read as expired thus never returns.
+type ExpiryKeeper struct {
+	Now     func() time.Time // returns the agreed time
+	Deletes func() bool      // reports whether this node deletes expired keys; it must not block
+}
+
+func (c *expiryClock) isKept() bool {
+	k := c.keeper.Load()
+	return k != nil && k.Deletes()
+}
+
+// KeepExpiryClock sets the keeper for as long as it deletes. A later time that this node has used
+// before, as a standby or during an import, is dropped: it must not delete anything.
+func (q *Evaluator) KeepExpiryClock(k *ExpiryKeeper) {
+	switch c := &q.s.clock; {
+	case !k.Deletes():
+		c.keeper.Store(nil)
+	case c.keeper.Load() == nil:
+		c.rewind(k, c.latest.Load())
+		c.keeper.Store(k)
+	}
+}
+
+// ExpiredUpTo returns the latest time by which a client of the active may have seen keys expire. It
+// returns the zero time if no keeper deletes them.
+func (s *Store) ExpiredUpTo() time.Time {
+	if !s.clock.isKept() {
+		return time.Time{}
+	}
+	return time.UnixMilli(s.clock.latest.Load())
+}
+
+// HasExpiredBy reports whether a key or field that has expired at t may remain once the records in
+// flight are applied.
+func (q *Evaluator) HasExpiredBy(t time.Time) bool {
+	return min(q.Backlog(WorkKeys).Due, q.Backlog(WorkFields).Due) <= t.UnixMilli()
+}
+
+// RewindExpiryClock moves the clock to the agreed time, if it still stands at from. HasExpiredBy
+// must have returned false for that time, and the records then in flight must have been applied.
+func (q *Evaluator) RewindExpiryClock(from time.Time) {
+	if k := q.s.clock.keeper.Load(); k != nil && !q.HasExpiredBy(from) {
+		q.s.clock.rewind(k, from.UnixMilli())
+	}
+}
+
+func (c *expiryClock) rewind(k *ExpiryKeeper, from int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := k.Now().UnixMilli(); now < from && c.latest.CompareAndSwap(from, now) {
+		c.reread = k.Now
+	}
+}
