@@ -35,6 +35,8 @@ func (g *builder) newDiskWatcher() *diskspace.Watcher {
 		Quiescence: g.o.quiescence,
 		Alarms:     g.Alarms,
 		Logger:     g.logger,
+		Reseeding:  g.seeder.AwaitsSnapshot,
+		Follows:    func() bool { return g.Self.RemoteEpochHolder() != "" },
 		ActiveFull: func() bool {
 			active, heard := g.Voter.LastHeartbeat(g.Self.RemoteEpochHolder())
 			return heard && active.Full

@@ -2,9 +2,15 @@ package node
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
+	"repld/internal/group/diskspace"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
 )
@@ -39,4 +45,52 @@ func (c *cluster) fillDisk(name string) {
 		}
 		return nil
 	})
+}
+
+// R23, R30: the data has filled the disk of the standby, and is then deleted.
+func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
+	for _, way := range []string{"by itself", "replctl reseed", "empty its data directory"} {
+		bubble.Run(t, way, func(t *testing.T) {
+			c, _ := startShrinkingPair(t, func(name string, o *Options) {
+				o.Disk.Reserve, o.State.Memtable = 2<<20, 256<<10
+				if name == "b" && way != "by itself" {
+					o.Mode, o.ApplyDelay = settings.ModeLagged, time.Second
+				}
+			})
+			a, b := c.nodes["a"], c.nodes["b"]
+			value, noise := make([]byte, 50_000), rand.NewChaCha8([32]byte{})
+			write := func(from, to int) {
+				for i := from; i < to; i++ {
+					_, _ = noise.Read(value) // never fails
+					requireNoError(t, a.set(fmt.Sprint(i), string(value)))
+				}
+			}
+			write(0, 60)
+			a.writeFor(2 * time.Second)
+			disk := c.disks["b"].(*faultfs.Disk)
+			disk.SetCapacity(disk.Used() + 400<<10)
+			a.writeFor(time.Second)
+			disk.SetCapacity(disk.Used() + 2<<20) // the reserve file takes no space on this disk
+			write(60, 120)
+			a.writeFor(3 * time.Second)
+			if !b.group.Seq.DiskFull() || b.get("before") == "" || b.get("119") != "" {
+				t.Fatalf("while the data does not fit: %s", c)
+			}
+			ask(t, a.serve(t)(), "FLUSHALL")
+			a.writeFor(8 * time.Second)
+			if way != "by itself" && !strings.Contains(b.alarm(diskspace.Alarm), way) {
+				t.Fatalf("the lagged standby does not wait for the operator: %s", c)
+			}
+			switch way {
+			case "replctl reseed":
+				b.reseed(t, admin.ReseedRequest{})
+			case "empty its data directory":
+				c.stop("b")
+				c.disks["b"] = faultfs.NewDisk()
+				c.start("b")
+			}
+			c.waitSyncRestored("a", 1)
+			c.waitSettled("a")
+		})
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -36,6 +37,10 @@ type Options struct {
 	// ActiveFull reports whether another node is the active and reports a full disk. That node then
 	// writes only records that free space.
 	ActiveFull func() bool
+	// Reseeding reports whether the stream is needed for a snapshot, which checks its own space.
+	Reseeding func() bool
+	// Follows reports whether another node holds the epoch.
+	Follows    func() bool
 	Quiescence *quiesce.Signal
 	Alarms     *alarms.Registry
 	Logger     *slog.Logger
@@ -45,6 +50,8 @@ type Options struct {
 type Watcher struct {
 	o   Options
 	low bool // space is low; like reclaimed, owned by the Run goroutine
+
+	shortfall atomic.Int64 // see Shortfall
 
 	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
 	work      chan struct{} // capacity 1; a semaphore held while space is reclaimed
@@ -79,6 +86,9 @@ func (w *Watcher) requiredFree() int64 {
 	}
 	return w.o.Reserve + w.minFree()
 }
+
+// Shortfall returns how many more bytes a full disk needs, or 0.
+func (w *Watcher) Shortfall() int64 { return w.shortfall.Load() }
 
 func (w *Watcher) reservePath() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
 
@@ -167,6 +177,12 @@ func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 	return nil
 }
 
+// standbyAlarm is the text for a node that deletions do not reach.
+const standbyAlarm = "the disk is nearly full (%s), so this standby does not replicate; free up " +
+	"disk space, or delete keys until replctl reseed can put a new copy beside this one; if all " +
+	"groups take writes without this node, you can also give up its data: stop it, empty its " +
+	"data directory and start it"
+
 // reportLowSpace updates the alarm and the error that clients receive.
 func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 	what := fmt.Sprintf("%d MiB free, %d MiB required", free>>20, w.requiredFree()>>20)
@@ -175,8 +191,12 @@ func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 	}
 	text := fmt.Sprintf("the disk is nearly full (%s): only reads and deletions such as DEL, LPOP and XTRIM are accepted; "+
 		"free up disk space, and writes resume automatically; if deleting keys frees too little, remove other files or enlarge the volume", what)
-	if w.o.Alarms.Get(Alarm) != text {
-		w.o.Alarms.Raise(Alarm, text)
+	alarm := text
+	if w.o.Follows() && !w.o.ActiveFull() {
+		alarm = fmt.Sprintf(standbyAlarm, what)
+	}
+	if w.o.Alarms.Get(Alarm) != alarm {
+		w.o.Alarms.Raise(Alarm, alarm)
 		w.o.Seq.SetDiskFull(backend.Errorf("OOM", "command not allowed: %s", text))
 	}
 }
@@ -191,7 +211,8 @@ func (w *Watcher) roomAt(free int64) writes.DiskRoom {
 func (w *Watcher) reclaim(ctx context.Context, free int64) {
 	room := w.roomAt(free)
 	w.o.Seq.SetDiskRoom(room)
-	w.o.HoldStream(room.Bytes < 0 || !w.o.ActiveFull())
+	w.o.HoldStream(room.Bytes < 0 || !(w.o.ActiveFull() || w.o.Reseeding()))
+	w.shortfall.Store(max(w.requiredFree()-free, 0))
 	applied := w.o.Store.State.Applied().LSN
 	if applied == w.reclaimed {
 		return
@@ -220,6 +241,7 @@ func (w *Watcher) unblockWrites() error {
 		w.o.Logger.Info("disk space recovered; writes resume")
 	}
 	w.low = false
+	w.shortfall.Store(0)
 	w.o.Alarms.Clear(Alarm)
 	return nil
 }
