@@ -11,7 +11,7 @@ import (
 // checkForecast asks a steady cluster what an event would do, and then causes it (R18, R30).
 func (o *outage) checkForecast() {
 	a := o.active()
-	if a == nil || o.hasFault(Cut) { // a forecast does not cover the links between other nodes
+	if a == nil || o.hasFault(Cut) { // forecasts are then cautious, not exact; see HalfBroken
 		return
 	}
 	asked := a.running()

@@ -19,6 +19,9 @@ type machine interface {
 	exchangeDisk(*faultfs.Disk) *faultfs.Disk
 	// hasAlarm reports whether the node runs, and one of its alarms contains text.
 	hasAlarm(text string) bool
+	// expectDiskFailure returns the file system of the running process, which may then exit because
+	// of it. No other process starts until powerOn.
+	expectDiskFailure() *faultfs.FS
 }
 
 func (l *simulation) machine(node string) machine {
@@ -119,4 +122,20 @@ func (w *witness) exchangeDisk(next *faultfs.Disk) (former *faultfs.Disk) {
 	former, w.disk = w.disk, next
 	w.incarnation++
 	return former
+}
+
+func (h *host) expectDiskFailure() *faultfs.FS {
+	h.keepDown(true)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.proc.stuck = true
+	return h.proc.fs
+}
+
+func (w *witness) expectDiskFailure() *faultfs.FS {
+	w.keepDown(1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.proc.mayExit = true
+	return w.proc.fs
 }

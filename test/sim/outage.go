@@ -19,6 +19,8 @@ type Outage struct {
 	// Lasting has the fault of each node that is not healed. It ends only as part of a remedy, or
 	// after the last verdict.
 	Lasting map[string]Kind
+	// HalfBroken, if it has a fault, takes the place of the random forecast event.
+	HalfBroken HalfBroken
 }
 
 // Faults that occur only in an [Outage].
@@ -34,7 +36,7 @@ func (o *Outage) String() string {
 	if o == nil {
 		return "none"
 	}
-	return fmt.Sprintf("%q %v", o.Start, o.Lasting)
+	return fmt.Sprintf("%q %v %v", o.Start, o.Lasting, o.HalfBroken)
 }
 
 // DrawOutage generates a short run under automatic failover that ends in an [Outage]. No operator
@@ -142,7 +144,9 @@ func (l *simulation) runOutage() {
 	o := &outage{simulation: l, rng: rand.New(rand.NewPCG(l.c.Seed, 0x31)), faults: map[string]lastingFault{}, lostState: map[string]bool{}}
 	o.begin()
 	l.awaitEndOfFaults()
-	if o.judgeProgress() {
+	if plan := l.c.Outage.HalfBroken; plan.Fault != "" {
+		o.runHalfBroken(plan)
+	} else if o.judgeProgress() {
 		o.checkForecast()
 		o.judgeProgress()
 	}

@@ -33,13 +33,14 @@ type witness struct {
 
 // witnessProcess is one run of a witness.
 type witnessProcess struct {
-	node          *node.Witness
-	net           *endpoint
-	probe         *probe
-	cancel        context.CancelFunc
-	ended         chan struct{}
-	result        error // returned by Run
-	stopRequested bool  // guarded by witness.mu
+	node    *node.Witness
+	fs      *faultfs.FS
+	net     *endpoint
+	probe   *probe
+	cancel  context.CancelFunc
+	ended   chan struct{}
+	result  error // returned by Run
+	mayExit bool  // guarded by witness.mu
 }
 
 func (w *witness) options(p *witnessProcess, fs *faultfs.FS) node.Options {
@@ -75,6 +76,7 @@ func (w *witness) start() {
 	fs := faultfs.New(w.disk, w.rng.Uint64())
 	w.mu.Unlock()
 	p := &witnessProcess{net: &endpoint{net: w.l.net, name: witnessName}, probe: &probe{facts: w.l.facts, node: witnessName}, ended: make(chan struct{})}
+	p.fs = fs
 	var err error
 	p.node, err = node.OpenWitness(w.options(p, fs))
 	w.mu.Lock()
@@ -104,7 +106,7 @@ func (w *witness) exited(p *witnessProcess) {
 	p.cutOff()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !p.stopRequested {
+	if !p.mayExit {
 		w.l.facts.fail("R12", "the witness ended by itself without a reason that was given to it: %v", p.result)
 	}
 	if w.proc == p {
@@ -125,7 +127,7 @@ func (w *witness) kill(policy faultfs.Policy) {
 	if p == nil {
 		return
 	}
-	p.stopRequested = true
+	p.mayExit = true
 	p.cutOff()
 	w.disk = w.disk.Crash(w.disk.Clock().Now(), policy)
 	w.proc = nil
@@ -164,7 +166,7 @@ func (w *witness) shutDown() {
 	w.mu.Lock()
 	p := w.proc
 	if p != nil {
-		p.stopRequested = true
+		p.mayExit = true
 	}
 	w.mu.Unlock()
 	if p == nil {
