@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,55 +14,14 @@ import (
 	"repld/test/support/cluster/harness"
 	"repld/test/support/loopdisk"
 	"repld/test/support/proc"
+	"repld/test/support/strace"
 )
 
 func straceScenario() scenario {
 	return scenario{
-		name: "strace", share: 3, faultIDs: []string{"D4", "D5", "D17"}, skipReason: func(Options) string { return straceSkipReason() },
+		name: "strace", share: 3, faultIDs: []string{"D4", "D5", "D17"}, skipReason: func(Options) string { return strace.SkipReason() },
 		about: "use strace to make the active's system calls fail (EIO on sync, ENOSPC on write) or hang",
 		run:   runStrace,
-	}
-}
-
-// straceSkipReason returns why strace cannot inject faults on this machine, or "". It probes only
-// once.
-var straceSkipReason = sync.OnceValue(func() string {
-	if why := missingTool("strace", "sleep"); why != "" {
-		return why
-	}
-	child, err := proc.Start(exec.Command("sleep", "30"), os.DevNull)
-	if err != nil {
-		return err.Error()
-	}
-	defer child.Kill()
-	s, err := attachStrace(child.PID(), os.DevNull, "fsync:error=EIO")
-	if err != nil {
-		return err.Error()
-	}
-	s.Kill()
-	return ""
-})
-
-// attachStrace makes strace inject faults, each given as syscall:action, until strace is killed or
-// the process exits.
-func attachStrace(pid int, logPath string, inject ...string) (*proc.Process, error) {
-	args := []string{"-f", "-o", os.DevNull, "-p", strconv.Itoa(pid)}
-	for _, i := range inject {
-		args = append(args, "-e", "inject="+i)
-	}
-	s, err := proc.Start(exec.Command("strace", args...), logPath)
-	if err != nil {
-		return nil, err
-	}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		if err == nil && !strings.Contains(string(b), "TracerPid:\t0\n") {
-			return s, nil
-		}
-		if !s.Alive() || time.Now().After(deadline) {
-			s.Kill()
-			return nil, fmt.Errorf("strace cannot attach to process %d: ptrace is not permitted on this machine", pid)
-		}
 	}
 }
 
@@ -111,7 +68,7 @@ func runStrace(_ context.Context, p *scenarioRun) error {
 // and recovers the old active.
 func (p *scenarioRun) failSyscalls(inject []string) error {
 	old, next := p.active, p.randomOther(p.active)
-	s, err := attachStrace(old.Process().PID(), filepath.Join(p.dir, "strace.log"), inject...)
+	s, err := strace.Attach(old.Process().PID(), filepath.Join(p.dir, "strace.log"), inject...)
 	if err != nil {
 		return err
 	}

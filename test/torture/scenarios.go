@@ -35,6 +35,7 @@ func scenarios() []scenario {
 		standbyLeaseScenario(),
 		saturationScenario(),
 		straceScenario(),
+		halfBrokenScenario(),
 		fullScenario(),
 		operatorScenario(),
 		restoreScenario(),

@@ -136,6 +136,9 @@ func TestAutomaticFile(t *testing.T) { runShort(t, "automatic-file", false) }
 // Faults: P1, P3 (automatic failover with the etcd store)
 func TestAutomaticEtcd(t *testing.T) { runShort(t, "automatic-etcd", false) }
 
+// TestHalfBroken checks may-stop beside a standby whose syncs hang or are slow (R34).
+func TestHalfBroken(t *testing.T) { runShort(t, "half-broken", false) }
+
 // TestSaturation checks that overload and packet loss cause no failover with the default settings.
 // Faults: P4 (CPU and disk saturated: no false failover); W5 (20 % of all packets lost, automatic
 // failover: none happens)
