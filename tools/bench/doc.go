@@ -78,6 +78,13 @@
 //	full        a file fills the active's disk, which is a loop device (needs root); the time
 //	            counts from then, although writes continue until the node notices
 //
+// Three more modes delay a node's syncs with strace, which also slows down its other system calls.
+// They run at most three rounds, and report a ratio for each:
+//
+//	slow-standby  syncs of 30 ms on one standby; after 20 s, SIGKILL of the other
+//	hung-standby  the syncs of a pair's standby hang, with a sync.shrink_after of 2 s
+//	slow-active   syncs of 1 s on the active of three; the write rate is measured after a minute
+//
 // Each writer uses the local socket of one node; repld forwards such writes to the active. A writer
 // tries the next node after 100 ms without a reply, or after 1 s with repld, which reports the
 // outcome of a write itself. After each round, the latest acknowledged writes are read back from

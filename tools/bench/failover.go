@@ -19,6 +19,7 @@ type failoverOptions struct {
 	out         string
 	merge       bool
 	lease       bool
+	shrinkAfter time.Duration // 0: the default; it has no flag
 	slow        time.Duration
 	verbose     bool
 }
@@ -115,6 +116,7 @@ type failoverSystem struct {
 	pause     time.Duration // between rounds
 	witness   bool          // the third machine holds no data
 	ownDisks  bool          // each data node is on a loop device
+	slowDisks bool          // see withSlowDisks
 	missing   bool          // it cannot run here, or with these flags
 	start     func(failoverOptions, *machines) (failoverTarget, error)
 }
@@ -122,6 +124,9 @@ type failoverSystem struct {
 func (s failoverSystem) folder() string {
 	if s.ownDisks {
 		return s.id + "-disks"
+	}
+	if s.slowDisks {
+		return s.id + "-slow"
 	}
 	return s.id
 }
@@ -157,7 +162,7 @@ func failoverSystems(o failoverOptions) []failoverSystem {
 	}, {
 		id: "etcd", title: "etcd, three members", missing: o.program("etcd") == "",
 		modes: crashes, rounds: o.otherRounds, pause: pause, start: startEtcdTarget,
-	}}, func(s failoverSystem) bool {
+	}, data.withSlowDisks(), witness.withSlowDisks()}, func(s failoverSystem) bool {
 		return s.missing || !slices.Contains(o.systems, s.id) || !slices.ContainsFunc(s.modes, requested)
 	})
 }

@@ -9,11 +9,15 @@ import (
 	"time"
 
 	"repld/test/support/loopdisk"
+	"repld/test/support/strace"
 )
 
 // failureModes lists the failures in the order in which they are measured. The modes standby
 // and witness spare the active.
-var failureModes = []string{"kill9", "host", "pause", "switchover", "standby", "witness", "full"}
+var failureModes = []string{
+	"kill9", "host", "pause", "switchover", "standby", "witness", "full",
+	slowStandby, hungStandby, slowActive,
+}
 
 // failoverTarget is a system that runs on three machines, which are identified by their index.
 type failoverTarget interface {
@@ -44,6 +48,7 @@ type failoverRun struct {
 type roundResult struct {
 	gap          time.Duration // the longest between two acknowledged writes; see runRound
 	errors, lost int
+	ratio        string // the result of a mode with a slow disk, in its own unit
 }
 
 // measureFailovers runs all rounds for a system. On error it also returns any results so far.
@@ -51,6 +56,10 @@ func measureFailovers(ctx context.Context, o failoverOptions, s failoverSystem) 
 	r := newFailoverReport(s.title, s.ours)
 	if s.ownDisks && loopdisk.SkipReason() != "" {
 		r.note("full: not measured, that needs loop devices: " + loopdisk.SkipReason())
+		return r, nil
+	}
+	if s.slowDisks && strace.SkipReason() != "" {
+		r.note("slow disks: not measured: " + strace.SkipReason())
 		return r, nil
 	}
 	dir, err := o.folder(s.folder())
@@ -105,6 +114,9 @@ func (f *failoverRun) measureMode(
 		}
 		r.add(mode, got.errors, got.gap)
 		r.Lost += got.lost
+		if got.ratio != "" {
+			r.note(fmt.Sprintf("%s, round %d: %s", mode, round+1, got.ratio))
+		}
 		name, gap := fmt.Sprint(s.id, " ", mode, " ", round+1), got.gap.Round(time.Millisecond)
 		if o.verbose {
 			fmt.Fprintf(os.Stderr, "%s: %s, %d errors, %d lost; until now %v\n",
@@ -127,6 +139,9 @@ func (f *failoverRun) runRound(ctx context.Context, mode string) (r roundResult,
 	active, err := f.waitActive(ctx)
 	if err != nil {
 		return r, err
+	}
+	if syncDelays[mode] > 0 {
+		return f.runSlowRound(ctx, mode, active)
 	}
 	failed := f.victim(mode, active)
 	f.writers.begin()

@@ -31,6 +31,9 @@ func startRepldTarget(o failoverOptions, m *machines) (failoverTarget, error) {
 		}
 	}
 	data := harness.Settings{"sync.k": 1, "sync.policy": "block", "client.forward": "on"}
+	if o.shrinkAfter > 0 {
+		data["sync.shrink_after"] = o.shrinkAfter
+	}
 	if o.lease {
 		data["client.standby_lease"] = true
 	}

@@ -70,9 +70,9 @@ func (r *failoverReport) ms(mode string, p int) string {
 
 func (r *failoverReport) print(w io.Writer) {
 	fmt.Fprintf(w, "%s: %d writes acked, %d lost\n", r.System, r.Acked, r.Lost)
-	fmt.Fprintf(w, "  %-11s %6s %8s %8s %8s  %s\n", "failure", "rounds", "p50 ms", "p99 ms", "max ms", "errors seen by 16 writers")
+	fmt.Fprintf(w, "  %-12s %6s %8s %8s %8s  %s\n", "failure", "rounds", "p50 ms", "p99 ms", "max ms", "errors seen by 16 writers")
 	for _, m := range r.Order {
-		fmt.Fprintf(w, "  %-11s %6d %8s %8s %8s  %d\n", m, len(r.Gaps[m]), r.ms(m, 50), r.ms(m, 99), r.ms(m, 100), r.Errors[m])
+		fmt.Fprintf(w, "  %-12s %6d %8s %8s %8s  %d\n", m, len(r.Gaps[m]), r.ms(m, 50), r.ms(m, 99), r.ms(m, 100), r.Errors[m])
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(w, "  %s\n", n)
