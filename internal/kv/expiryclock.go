@@ -57,8 +57,8 @@ func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
-// clock waits out. Without an [ExpiryKeeper] it follows a larger one, so that a clock once set far
-// ahead does not stop expiry.
+// clock waits out. It follows a larger one at once, because a clock that stood still far ahead
+// would expire the keys that clients write meanwhile.
 const maxClockStep = 60_000
 
 // ttlRenewal records that a write may have extended the TTL of a key or of one of its fields.
@@ -96,8 +96,7 @@ func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
 // isBehind reports whether the clock should move to now.
 func (c *expiryClock) isBehind(now int64) bool {
 	latest := c.latest.Load()
-	stepsBack := now < latest-maxClockStep && !c.isKept()
-	return (now > latest || stepsBack) && !c.evaluating.Load()
+	return (now > latest || now < latest-maxClockStep) && !c.evaluating.Load()
 }
 
 // advanceLocked moves the clock to now, if it may.

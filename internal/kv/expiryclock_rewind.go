@@ -4,15 +4,11 @@ import "time"
 
 // ExpiryKeeper describes the job that takes the active's expiry clock through a backward step of
 // the agreed time (R19). The clock stands still, the job deletes all that has expired by it, and
-// then moves it back. A key that was read as expired thus never returns.
+// then moves it back. A key that was read as expired thus does not return, unless the step exceeds
+// maxClockStep.
 type ExpiryKeeper struct {
 	Now     func() time.Time // returns the agreed time
 	Deletes func() bool      // reports whether this node deletes expired keys; it must not block
-}
-
-func (c *expiryClock) isKept() bool {
-	k := c.keeper.Load()
-	return k != nil && k.Deletes()
 }
 
 // KeepExpiryClock sets the keeper for as long as it deletes. A later time that this node has used
@@ -28,12 +24,13 @@ func (q *Evaluator) KeepExpiryClock(k *ExpiryKeeper) {
 }
 
 // ExpiredUpTo returns the latest time by which a client of the active may have seen keys expire. It
-// returns the zero time if no keeper deletes them.
+// returns the zero time if no keeper deletes them, or after a step beyond maxClockStep.
 func (s *Store) ExpiredUpTo() time.Time {
-	if !s.clock.isKept() {
+	k, latest := s.clock.keeper.Load(), s.clock.latest.Load()
+	if k == nil || !k.Deletes() || k.Now().UnixMilli() < latest-maxClockStep {
 		return time.Time{}
 	}
-	return time.UnixMilli(s.clock.latest.Load())
+	return time.UnixMilli(latest)
 }
 
 // HasExpiredBy reports whether a key or field that has expired at t may remain once the records in

@@ -90,16 +90,19 @@ func TestKeptExpiryClockWaitsForDeletions(t *testing.T) {
 	l := withExpiringKeys(t)
 	now := t0
 	keeper := &ExpiryKeeper{Now: func() time.Time { return now }, Deletes: func() bool { return true }}
-	l.visible("lease", time.Hour) // as a standby with a wrong clock
+	l.visible("lease", time.Minute) // as a standby with a wrong clock
 	l.q.KeepExpiryClock(keeper)
-	if !l.visible("lease", time.Hour) {
+	if !l.visible("lease", time.Minute) {
 		t.Error("a time from before the correction expires the key")
 	}
-	now = t0.Add(time.Hour)
-	l.visible("lease", time.Hour)
+	now = t0.Add(time.Minute)
+	l.visible("lease", time.Minute)
 	now = t0
 	l.q.RewindExpiryClock(l.s.ExpiredUpTo())
 	if l.visible("lease", 0) {
 		t.Error("the key has returned before its deletion")
+	}
+	if now = t0.Add(-time.Hour); !l.s.ExpiredUpTo().IsZero() || !l.visible("lease", -time.Hour) {
+		t.Error("keys expire by a time that was an hour ahead")
 	}
 }
