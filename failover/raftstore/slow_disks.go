@@ -62,5 +62,20 @@ func (s *Store) adaptTimeouts(r *raft.Raft) {
 // then cannot transfer the leadership, so a leader falls silent and lets the others elect one.
 func (s *Store) journalStalls() bool {
 	over := s.journal.busy() - s.o.Election
-	return over > 0 && over > s.quorumDiskTime()
+	return over > 0 && over > s.quorumDiskTime() && s.othersAreMajority()
+}
+
+// othersAreMajority reports whether the connected voters could elect a leader without this one.
+func (s *Store) othersAreMajority() bool {
+	r := s.raft.Load()
+	if r == nil {
+		return false
+	}
+	servers, others := s.servers(r), 0
+	for _, v := range servers {
+		if name := voterName(string(v.ID)); name != s.o.Node && s.o.Connected(name) {
+			others++
+		}
+	}
+	return others > len(servers)/2
 }

@@ -16,7 +16,9 @@ import (
 
 const (
 	fitCheckInterval = 2 * time.Second
-	// The pause after an attempt doubles while the disk stays full.
+	// minShortage lets a shortage pass that a compaction or another program has caused.
+	minShortage = 10 * time.Second
+	// The pause after an attempt doubles while the disk stays full, or soon fills again.
 	minReseedPause = 4 * time.Second
 	maxReseedPause = 10 * time.Minute
 )
@@ -30,6 +32,7 @@ func (s *Seeder) ReseedWhenDataFits(ctx context.Context, shortfall func() int64,
 	t := aligntick.NewTicker(fitCheckInterval)
 	defer t.Stop()
 	pause, next := minReseedPause, time.Now()
+	roomAt := time.Now() // when the disk last had enough space
 	for {
 		select {
 		case <-t.C:
@@ -38,10 +41,13 @@ func (s *Seeder) ReseedWhenDataFits(ctx context.Context, shortfall func() int64,
 		}
 		lacking := shortfall()
 		if lacking == 0 {
-			pause, next = minReseedPause, time.Now()
+			if roomAt = time.Now(); roomAt.Sub(next) > maxReseedPause {
+				pause = minReseedPause
+			}
 			continue
 		}
-		if s.o.ApplyDelay > 0 || time.Now().Before(next) || !s.reseedWouldFree(ctx, lacking+segment) {
+		early := time.Now().Before(next) || time.Since(roomAt) < minShortage
+		if s.o.ApplyDelay > 0 || early || !s.reseedWouldFree(ctx, lacking+segment) {
 			continue
 		}
 		req := admin.ReseedRequest{Reason: "the disk is full, and the data fits again"}

@@ -32,7 +32,7 @@ func (s *Manager) reviewProbation() {
 	period := min(s.o.ShrinkAfter, maxProbation)
 	for name, lateAt := range s.probation {
 		keepsUp := func(p replicate.StandbyStatus) bool {
-			return p.Name == name && p.Counts && p.Behind <= max(period/10, catchUpWindow)
+			return p.Name == name && p.Counts && p.Behind <= max(period/4, catchUpWindow)
 		}
 		switch {
 		case s.isLost(name):
