@@ -102,7 +102,8 @@ var stateMutants = []Mutant{
 	{Name: "message-before-its-write", Rule: "R7", Critical: true, File: "internal/redis/server/submission_failure.go",
 		Find:    "s.published.messages = nil // do not announce uncommitted writes",
 		Replace: "", Layers: layers(waitTests)},
-	{Name: "failed-command-not-rolled-back", Rule: "R14", Critical: true, File: "internal/redis/commands/collections.go",
-		Find:    "return writelimit.NameLength.Mark(resp.Errorf(\"ERR\", \"%v. Nothing was done\", err))",
-		Replace: "_, _ = resp.Errorf, writelimit.Find\n\t\treturn c.Fail(\"ERR \" + err.Error() + \". Nothing was done\")", Layers: layers(waitTests)},
+	{Name: "failed-command-not-rolled-back", Rule: "R14", Critical: true, File: "internal/redis/commands/hash/commands.go",
+		Find:    "h.Set(c.Args[i], c.Args[i+1])\n\t\tif err != nil {\n\t\t\treturn err",
+		Replace: "h.Set(c.Args[i], c.Args[i+1])\n\t\tif err != nil {\n\t\t\treturn c.Fail(\"ERR \" + err.Error())",
+		Layers:  layers(waitTests)},
 }

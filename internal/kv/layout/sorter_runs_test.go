@@ -12,7 +12,7 @@ import (
 func TestSorterKeepsTheLastVersionOfSimilarKeys(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, c := range []struct{ ops, parts, valueBytes int }{{5000, 8, 4}, {40, 2, 12_000}} {
-		batch := Payload{Buf: make([]byte, BatchHeader)}
+		batch := Payload{Buf: make([]byte, BatchHeader, 2<<20)} // one block
 		last := map[string]string{}
 		for i := range c.ops {
 			key := ""
@@ -23,7 +23,7 @@ func TestSorterKeepsTheLastVersionOfSimilarKeys(t *testing.T) {
 			last[key] = fmt.Sprintf("%*d", c.valueBytes, i)
 			batch.SetRow([]byte(key), []byte(last[key]))
 		}
-		want := Payload{Buf: make([]byte, BatchHeader)}
+		want := Payload{Buf: make([]byte, BatchHeader, 2<<20)} // one block
 		for _, key := range slices.Sorted(maps.Keys(last)) {
 			want.SetRow([]byte(key), []byte(last[key]))
 		}

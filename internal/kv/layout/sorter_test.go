@@ -14,7 +14,7 @@ func TestSorter(t *testing.T) {
 	var s Sorter
 	for _, n := range []int{0, minSortOps - 1, minSortOps, 5000, 5001} {
 		var p Payload
-		p.Reset(nil)
+		p.Reset(make([]byte, 2<<20)) // one block
 		want := map[string][]string{}
 		for i := range n {
 			key := fmt.Appendf(nil, "%d", rng.IntN(1000))
