@@ -335,7 +335,7 @@ func TestInvalidPagesAreRefused(t *testing.T) {
 	group := copypage.Place{Key: stream.Key, InGroup: true, Group: []byte("g")}
 	for name, op := range map[string]copypage.Op{
 		"empty meta row":        {Code: copypage.Put, Type: kv.TypeLargeString},
-		"unknown flag":          {Code: copypage.Put, Type: kv.TypeSet, Value: []byte{0x20, 0}},
+		"unknown flag":          {Code: copypage.Put, Type: kv.TypeSet, Value: []byte{0x10, 0}},
 		"long key":              {Code: copypage.Put, Type: kv.TypeString, Place: copypage.Place{Key: make([]byte, kv.MaxKeyBytes+1)}},
 		"row without a name":    {Code: copypage.Row, Place: stream},
 		"unknown row":           {Code: copypage.Row, Place: stream, Name: []byte{0x7f}},

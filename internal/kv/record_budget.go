@@ -27,12 +27,15 @@ func (t *Txn) LiftRowLimit() { t.unlimited = true }
 const (
 	memoryPerRow  = 384
 	memoryPerByte = 3 // the payload, the frame, and its uncompressed form in the log or for Pebble
+	// Pebble copies each row into a block and compresses that, which matters for the largest one.
+	memoryPerLargestByte = 2
 )
 
 // LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
 // error of reserve fails the record. nil, with which each record begins, means no limit.
 func (t *Txn) LimitMemory(reserve func(bytes int) error) {
 	t.reserve = reserve
+	t.largestRow = 0
 	t.q.reader.loan = cacheLoan{}
 }
 
@@ -41,6 +44,10 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 		return nil
 	}
 	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(t.payload.Len()+bytes)
+	if rows == 1 {
+		t.largestRow = max(t.largestRow, bytes)
+	}
+	n += memoryPerLargestByte * t.largestRow
 	if err := t.reserve(t.BorrowCache(n)); err != nil {
 		return t.fail(err)
 	}

@@ -93,6 +93,7 @@ type Txn struct {
 	sweeps      bool                  // the record removes unreferenced rows
 	unlimited   bool                  // see LiftRowLimit
 	reserve     func(bytes int) error // see LimitMemory
+	largestRow  int                   // see reserveMemory
 	whileFrozen bool                  // see AllowWhileFrozen
 	linearized  bool                  // see LinearizeExpiry
 	renewed     []uint64              // see recordTTLRenewal

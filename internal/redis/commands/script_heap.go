@@ -6,6 +6,7 @@ import "sync/atomic"
 // has allocated, and Go only what the whole process holds. Each is an upper bound.
 type scriptHeap struct {
 	allocated atomic.Int64 // by the interpreter and for commands, including garbage
+	replies   atomic.Int64 // the part of allocated that holds replies, whose size is exact
 	granted   int64        // see Call.Granted
 
 	// Guarded by Scripts.mu.
@@ -24,7 +25,8 @@ const (
 
 // addCommand counts a command that the script has called.
 func (h *scriptHeap) addCommand(args [][]byte, reply []byte) {
-	n := commandOverhead + len(reply)
+	h.replies.Add(int64(len(reply)))
+	n := commandOverhead
 	for _, a := range args {
 		n += len(a)
 	}
@@ -47,5 +49,6 @@ func (h *scriptHeap) estimate(live, charged int64) int64 {
 	}
 	// The charge of a record includes copies that are made only after the script has ended.
 	grown := max(live-h.baseLive-max(h.explained, charged-h.baseCharged), 0)
-	return min(grown, allocationMargin*h.allocated.Load())
+	exact := h.replies.Load()
+	return min(grown, exact+allocationMargin*max(h.allocated.Load()-exact, 0))
 }

@@ -20,3 +20,14 @@ func TestScriptIsChargedOnlyForItsOwnMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeReplyIsChargedAboutOnce(t *testing.T) {
+	const job = 1 << 20
+	var h scriptHeap
+	h.estimate(100, 0)
+	h.addCommand(nil, make([]byte, job))
+	h.allocated.Add(job)
+	if got := h.estimate(100*job, 0); got < job || got > job*11/10 {
+		t.Errorf("beside the memory of a flush, a job of %d bytes counts as %d", job, got)
+	}
+}

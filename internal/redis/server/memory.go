@@ -180,8 +180,8 @@ func (m *sessionMemory) admitInput() bool {
 }
 
 // laterNeed returns the [membudget.Need.Later] of a request, which may be a write. Its record then
-// takes three times its size, and one of the two copies of the request is freed.
-func laterNeed(size int) int { return 2 * size }
+// takes up to five times its size, and one of the two copies of the request is freed.
+func laterNeed(size int) int { return 4 * size }
 
 // await waits for the memory that was not granted.
 func (m *sessionMemory) await() {
