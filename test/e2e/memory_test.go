@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 )
@@ -55,7 +57,7 @@ func TestSmallNodeMovesABacklogInOneScript(t *testing.T) {
 			"limits.memory": "512MiB", "limits.script": "2m", "limits.commit_timeout": "1m",
 			"state.cache": "auto", "client.forward": "on",
 		}))
-		n.Start()
+		cluster.Must(t, n.Node.Start(t.Context()))
 	}
 	c.Node("a").MustPromote()
 	active, ctx := c.Node("a").Redis().WithTimeout(2*time.Minute), t.Context()
@@ -67,7 +69,9 @@ func TestSmallNodeMovesABacklogInOneScript(t *testing.T) {
 	}
 	fillCache := fmt.Sprintf("for i = 1, %d do redis.call('GET', i) end return 1", jobs)
 	cluster.Must(t, active.Eval(ctx, fillCache, nil).Err())
-	moved, err := c.Node("b").Redis().WithTimeout(2*time.Minute).Eval(ctx, `
+	standby := redis.NewClient(&redis.Options{Addr: c.Node("b").Socket, ReadTimeout: 2 * time.Minute})
+	defer standby.Close()
+	moved, err := standby.Eval(ctx, `
 		local due = redis.call('ZRANGEBYSCORE', 'due', '-inf', '+inf')
 		redis.call('ZREMRANGEBYRANK', 'due', 0, #due - 1)
 		for _, job in ipairs(due) do
