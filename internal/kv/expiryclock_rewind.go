@@ -3,7 +3,7 @@ package kv
 import "time"
 
 // ExpiryKeeper describes the job that takes the active's expiry clock through a backward step of
-// the agreed time (R19). The clock stands still, the job deletes all that has expired by it, and
+// the agreed time (R19). The clock pauses, the job deletes all that has expired by it, and
 // then moves it back. A key that was read as expired thus does not return, unless the step exceeds
 // maxClockStep.
 type ExpiryKeeper struct {

@@ -86,7 +86,7 @@ func TestClocksSetBackReviveNothing(t *testing.T) {
 			setClocks(0)
 			expectGone()
 			if ahead := time.Until(a.group.Voter.Clocks.At(time.Now())); ahead < step/2 {
-				t.Errorf("while expiry stands still, the time for clients is %v ahead", ahead)
+				t.Errorf("while expiry is paused, the time for clients is %v ahead", ahead)
 			}
 			heal()
 			await(timeIsAhead, ":0")

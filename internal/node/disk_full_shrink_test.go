@@ -49,11 +49,11 @@ func (c *cluster) fillDisk(name string) {
 
 // R23, R30: the data has filled the disk of the standby, and is then deleted.
 func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
-	for _, way := range []string{"by itself", "replctl reseed", "empty its data directory"} {
+	for _, way := range []string{"automatically", "replctl reseed", "empty its data directory"} {
 		bubble.Run(t, way, func(t *testing.T) {
 			c, _ := startShrinkingPair(t, func(name string, o *Options) {
 				o.Disk.Reserve, o.State.Memtable = 2<<20, 256<<10
-				if name == "b" && way != "by itself" {
+				if name == "b" && way != "automatically" {
 					o.Mode, o.ApplyDelay = settings.ModeLagged, time.Second
 				}
 			})
@@ -78,7 +78,7 @@ func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
 			}
 			ask(t, a.serve(t)(), "FLUSHALL")
 			a.writeFor(8 * time.Second)
-			if way != "by itself" && !strings.Contains(b.alarm(diskspace.Alarm), way) {
+			if way != "automatically" && !strings.Contains(b.alarm(diskspace.Alarm), way) {
 				t.Fatalf("the lagged standby does not wait for the operator: %s", c)
 			}
 			switch way {
