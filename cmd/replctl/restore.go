@@ -13,20 +13,20 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/archive/restore"
 	"repld/internal/base/platform"
 	"repld/internal/base/plural"
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/clusterrestore"
 	"repld/internal/operate/escape"
+	"repld/internal/restore/builder"
+	"repld/internal/restore/clusterrestore"
 	"repld/wal"
 )
 
 func (a *app) restoreCmd() *cobra.Command {
 	f := &archiveFlags{}
-	var o restore.Options
+	var o builder.Options
 	var lsn, epoch uint64
 	var at string
 	var shard shardRestoreFlags
@@ -145,7 +145,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 }
 
 // restoreNode restores the groups that the flags select, and prints the result.
-func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options, latest bool) error {
+func (a *app) restoreNode(ctx context.Context, f archiveFlags, o builder.Options, latest bool) error {
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
 	all, node, err := a.nodeGroups(ctx, f, o.Dir)
@@ -178,8 +178,8 @@ func (a *app) restoreNode(ctx context.Context, f archiveFlags, o restore.Options
 	return cmp.Or(withRestoreCode(err), checkPartialImport(out.Groups))
 }
 
-func checkPartialImport(restored []restore.Result) error {
-	if slices.ContainsFunc(restored, func(r restore.Result) bool { return r.PartialImport }) {
+func checkPartialImport(restored []builder.Result) error {
+	if slices.ContainsFunc(restored, func(r builder.Result) bool { return r.PartialImport }) {
 		return &exitCodeError{code: exitDegraded, err: errPartialImport}
 	}
 	return nil
@@ -190,9 +190,9 @@ func withRestoreCode(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, restore.ErrNotEmpty):
+	case errors.Is(err, builder.ErrNotEmpty):
 		return &exitCodeError{code: exitRefused, err: err}
-	case errors.Is(err, restore.ErrEndsEarly):
+	case errors.Is(err, builder.ErrEndsEarly):
 		return &exitCodeError{code: exitDifference, err: err}
 	}
 	return withDamageCode(err)
@@ -202,7 +202,7 @@ var errPartialImport = errors.New("the recovery target is inside an import or th
 	"cluster starts empty, or refuses clients after a reshard or an import with --merge; " +
 	"restore to an earlier or later point")
 
-func restoreText(w io.Writer, r restore.Result, latest bool) {
+func restoreText(w io.Writer, r builder.Result, latest bool) {
 	fmt.Fprintf(w, "restored %s to LSN %d of epoch %d", r.Dir, r.Position.LSN, r.Position.Epoch)
 	if !r.RecoveryPoint.IsZero() {
 		fmt.Fprintf(w, ", written at %s", r.RecoveryPoint.UTC().Format(time.RFC3339Nano))

@@ -13,10 +13,10 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/clusterrestore"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
 	"repld/internal/operate/setup"
+	"repld/internal/restore/clusterrestore"
 )
 
 // restoreCluster does this machine's part in the restore of its cluster, and prints the result.

@@ -10,13 +10,13 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
-	"repld/internal/operate/inplace"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/builder"
+	"repld/internal/restore/inplace"
+	"repld/internal/restore/rules"
 )
 
 // shardRestoreFlags are the flags that only --in-place has.
@@ -28,7 +28,7 @@ type shardRestoreFlags struct {
 }
 
 // restoreShard restores one group of a sharded cluster into that cluster, and prints the result.
-func (a *app) restoreShard(ctx context.Context, f archiveFlags, target restore.Options, flags shardRestoreFlags, latest bool) (err error) {
+func (a *app) restoreShard(ctx context.Context, f archiveFlags, target builder.Options, flags shardRestoreFlags, latest bool) (err error) {
 	if a.config == "" || a.group == "" {
 		return usageError("--in-place needs --config and --group")
 	}
@@ -122,7 +122,7 @@ func (s shardSettings) group(own archive.Options) inplace.Group {
 }
 
 // invite implements [inplace.MemberSettings.Invite].
-func (s shardSettings) invite(members []shardrestore.Member) (out inplace.Membership, err error) {
+func (s shardSettings) invite(members []rules.Member) (out inplace.Membership, err error) {
 	c := s.settings
 	var peers []config.Peer
 	for _, m := range members {

@@ -14,7 +14,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -30,7 +30,7 @@ const (
 const alarmTokenOwner = "token-unowned"
 
 // NewGuard returns the history guard of a data node or witness. Call SetMembers first.
-func (o *Options) NewGuard(restore shardrestore.Record) *origin.Guard {
+func (o *Options) NewGuard(restore rules.Record) *origin.Guard {
 	return origin.NewGuard(origin.Options{
 		FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Node: o.Name,
 		SharedToken: o.TokenShared() && (o.Token != nil || len(o.Peers) > 0),

@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
 	"repld/test/support/bubble"
 	"repld/test/support/testenv"
 	"repld/wal"
@@ -42,13 +42,13 @@ func startArchivingNode(t *testing.T, store archive.Store, interval time.Duratio
 	return c
 }
 
-func restoreLatest(t *testing.T, store archive.Store) restore.Result {
+func restoreLatest(t *testing.T, store archive.Store) builder.Result {
 	t.Helper()
 	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
+	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +278,7 @@ func testReplayLeavesReserve(t *testing.T) {
 	startArchivingNode(t, store, time.Hour).stop("a")
 	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
 	requireNoError(t, err)
-	_, err = restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), Reserve: 1 << 60})
+	_, err = builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), Reserve: 1 << 60})
 	if !strings.Contains(fmt.Sprint(err), "the next part of the log") {
 		t.Errorf("got %v", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
+	"repld/internal/restore/builder"
 	"repld/wal"
 )
 
@@ -51,20 +51,20 @@ func TestRestoreToPointsInTime(t *testing.T) {
 			ar := c.openArchive(t, dir, key)
 			for _, tc := range []struct {
 				name   string
-				o      restore.Options
+				o      builder.Options
 				at     wal.LSN
 				digest wal.Hash
 			}{
-				{"first", restore.Options{ToLSN: atFirst.LSN}, atFirst.LSN, first},
-				{"second", restore.Options{ToLSN: atSecond.LSN}, atSecond.LSN, second},
-				{"time", restore.Options{ToTime: between}, atSecond.LSN, second},
-				{"latest", restore.Options{}, atLast.LSN, last},
-				{"behind the archive", restore.Options{ToTime: time.Now().Add(time.Hour)}, atLast.LSN, last},
+				{"first", builder.Options{ToLSN: atFirst.LSN}, atFirst.LSN, first},
+				{"second", builder.Options{ToLSN: atSecond.LSN}, atSecond.LSN, second},
+				{"time", builder.Options{ToTime: between}, atSecond.LSN, second},
+				{"latest", builder.Options{}, atLast.LSN, last},
+				{"behind the archive", builder.Options{ToTime: time.Now().Add(time.Hour)}, atLast.LSN, last},
 			} {
 				t.Run(tc.name, func(t *testing.T) {
 					o := tc.o
 					o.Archive, o.Of, o.Cluster, o.Node, o.Dir = ar, "shop", "shop-restored", "r", filepath.Join(t.TempDir(), "r")
-					r, err := restore.Run(t.Context(), o)
+					r, err := builder.Run(t.Context(), o)
 					if err != nil {
 						t.Fatal(err)
 					}

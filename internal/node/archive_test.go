@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
 	"repld/test/support/bubble"
 	"repld/test/support/groupopts"
 	"repld/test/support/testenv"
@@ -80,9 +80,9 @@ func (m *testNode) waitArchived(t *testing.T, lsn wal.LSN) {
 }
 
 // serveRestored opens a restored directory as a node of its own.
-func serveRestored(t *testing.T, o restore.Options, r restore.Result) {
+func serveRestored(t *testing.T, o builder.Options, r builder.Result) {
 	t.Helper()
-	if _, err := restore.Run(t.Context(), o); !errors.Is(err, restore.ErrNotEmpty) {
+	if _, err := builder.Run(t.Context(), o); !errors.Is(err, builder.ErrNotEmpty) {
 		t.Fatalf("restore over data: %v", err)
 	}
 	options := Options{Options: groupopts.New(o.Cluster, o.Node, o.Dir)}
@@ -128,8 +128,8 @@ func testRestoreWithinFrame(t *testing.T) {
 	a.backup(t)
 	lsn, before := a.bigFrame(t)
 	a.waitArchived(t, a.logEnd().LSN)
-	o := restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "other", Node: "r", Dir: t.TempDir(), ToLSN: lsn}
-	r, err := restore.Run(t.Context(), o)
+	o := builder.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "other", Node: "r", Dir: t.TempDir(), ToLSN: lsn}
+	r, err := builder.Run(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +227,7 @@ func testArchiveOutage(t *testing.T) {
 	}
 	at, digest := a.digestNow(t)
 	a.waitArchived(t, at.LSN)
-	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
+	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored %+v, want digest %s: %v", r, digest, err)
 	}
@@ -290,11 +290,11 @@ func testArchiveGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A target before the gap can be restored. One in or after it is rejected.
-	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: before.LSN})
+	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: before.LSN})
 	if err != nil || r.Digest.Hash != first {
 		t.Fatalf("restored before the gap %+v, want digest %s: %v", r, first, err)
 	}
-	if _, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: gone + 1}); err == nil {
+	if _, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: gone + 1}); err == nil {
 		t.Error("a moment behind a gap was restored without a backup")
 	}
 	c.stop("a") // the gap survives a restart
@@ -327,7 +327,7 @@ func testArchiveGap(t *testing.T) {
 	})
 	at, digest := a.digestNow(t)
 	a.waitArchived(t, at.LSN)
-	r, err = restore.Run(t.Context(), restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
+	r, err = builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), ToLSN: at.LSN})
 	if err != nil || r.Digest.Hash != digest {
 		t.Fatalf("restored behind the gap %+v, want digest %s: %v", r, digest, err)
 	}
@@ -350,7 +350,7 @@ func testRestoreInterrupted(t *testing.T) {
 	a.waitArchived(t, at.LSN)
 	ar := c.openArchive(t, dir, "")
 	target := filepath.Join(t.TempDir(), "r")
-	o := restore.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: target, ToLSN: at.LSN}
+	o := builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: target, ToLSN: at.LSN}
 	done := false
 	for stop := 1; !done && stop < 100; stop++ {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -360,7 +360,7 @@ func testRestoreInterrupted(t *testing.T) {
 				cancel()
 			}
 		}
-		r, err := restore.Run(ctx, o)
+		r, err := builder.Run(ctx, o)
 		cancel()
 		if err == nil {
 			if r.Digest.Hash != digest {
@@ -369,7 +369,7 @@ func testRestoreInterrupted(t *testing.T) {
 			done = true
 			continue
 		}
-		if _, err := Open(Options{Options: groupopts.New("x", "r", target)}); !errors.Is(err, restore.ErrUnfinished) {
+		if _, err := Open(Options{Options: groupopts.New("x", "r", target)}); !errors.Is(err, builder.ErrUnfinished) {
 			t.Fatalf("a node in a half-restored directory: %v", err)
 		}
 	}
@@ -377,7 +377,7 @@ func testRestoreInterrupted(t *testing.T) {
 		t.Fatal("no restore ended well")
 	}
 	o.Progress, o.Force = nil, true
-	r, err := restore.Run(t.Context(), o)
+	r, err := builder.Run(t.Context(), o)
 	if err != nil || r.Aside == "" {
 		t.Fatalf("forced: %+v, %v", r, err)
 	}
@@ -421,7 +421,7 @@ func testRestoreAfterCut(t *testing.T) {
 			t.Fatalf("the history is at %s, the backup at %s", at, bad.Position)
 		}
 		n.waitArchived(t, at.LSN)
-		r, err := restore.Run(t.Context(), restore.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
+		r, err := builder.Run(t.Context(), builder.Options{Archive: c.openArchive(t, dir, ""), Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir()})
 		if err != nil || r.Backup != good.ID || r.Digest.Hash != digest {
 			t.Errorf("restored %+v, want backup %s and digest %s: %v", r, good.ID, digest, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"repld/internal/archive/restore"
 	"repld/internal/base/chanmutex"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
@@ -24,6 +23,7 @@ import (
 	"repld/internal/redis/resp"
 	"repld/internal/redis/server"
 	"repld/internal/reshard"
+	"repld/internal/restore/builder"
 	"repld/internal/sharding"
 	"repld/replicate"
 )
@@ -71,7 +71,7 @@ func Open(o Options) (_ *Node, err error) {
 	if found, err := durable.Exists(o.FS, o.FS.PathJoin(o.Dir, datadir.Restoring)); err != nil {
 		return nil, err
 	} else if found {
-		return nil, fmt.Errorf("%s: %w: run replctl restore for it, or empty the directory", o.Dir, restore.ErrUnfinished)
+		return nil, fmt.Errorf("%s: %w: run replctl restore for it, or empty the directory", o.Dir, builder.ErrUnfinished)
 	}
 	fresh, err := n.readIdentity()
 	if err != nil {

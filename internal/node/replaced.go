@@ -8,16 +8,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 )
 
 // readRestore returns the record of a restore of the whole cluster, and refuses a directory whose
 // history that has replaced (R31). A shard learns of restores from its directory instead.
-func (m *member) readRestore() (record shardrestore.Record, err error) {
+func (m *member) readRestore() (record rules.Record, err error) {
 	if m.o.directory() != nil {
 		return record, nil
 	}
-	record, err = shardrestore.ReadRecord(m.o.FS, m.o.Dir)
+	record, err = rules.ReadRecord(m.o.FS, m.o.Dir)
 	if err != nil {
 		return record, err
 	}
@@ -38,8 +38,8 @@ func (m *member) readRestore() (record shardrestore.Record, err error) {
 // MarkReplaced keeps the data directory of a group that is not a shard from serving its history
 // again. It returns the error with which the node has to stop.
 func MarkReplaced(files vfs.FS, dir, history string) error {
-	record := shardrestore.Record{Admitted: true, Replaces: []string{history}}
-	return errors.Join(replacedError(files, dir), shardrestore.WriteRecord(files, dir, record))
+	record := rules.Record{Admitted: true, Replaces: []string{history}}
+	return errors.Join(replacedError(files, dir), rules.WriteRecord(files, dir, record))
 }
 
 func replacedError(files vfs.FS, dir string) error {

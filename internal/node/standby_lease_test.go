@@ -12,11 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/archive/restore"
 	"repld/internal/group/standbylease/rule"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
 	"repld/internal/operate/settings"
+	"repld/internal/restore/builder"
 	"repld/test/support/bubble"
 )
 
@@ -368,12 +368,12 @@ func testRestoredCopyAwaitsLease(t *testing.T) {
 		o.Archive.URL = "file://" + archiveDir
 	})
 	c.active.expect("SET k good", "+OK")
-	target := restore.Options{
+	target := builder.Options{
 		ToLSN: c.nodes["a"].backup(t).Position.LSN, Archive: c.openArchive(t, archiveDir, ""),
 		Of: "shop", Cluster: "shop", InPlace: true, Node: "r", Dir: t.TempDir(),
 	}
 	c.active.expect("SET k replaced", "+OK")
-	_, err := restore.Run(t.Context(), target)
+	_, err := builder.Run(t.Context(), target)
 	requireNoError(t, err)
 	c.expectLocal("GET k", "replaced")
 	c.network.isolate("b", "a")

@@ -28,7 +28,7 @@
 // # Restore
 //
 // A restored group begins a new history on one node, and names the histories that it replaces.
-// Package shardrestore has the protocol that admits its copy.
+// Package rules has the protocol that admits its copy.
 // Directories pass those names on and store them. A process that knows such a history ignores its
 // reports and closes its own copy of it ([ErrReplaced]). The restored node adds each of the other
 // members once that node has no copy ([Owner.AddRestoredMembers]).

@@ -15,8 +15,8 @@ import (
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/shardrestore"
 	"repld/internal/redis/backend"
+	"repld/internal/restore/rules"
 )
 
 const (
@@ -66,7 +66,7 @@ func NewOwner(g *group.Group, options *group.Options, directory *Directory, alar
 	}
 	o.refusal.Store(new(backend.ErrSlotsPending))
 	// AddRestoredMembers reports an error.
-	record, err := shardrestore.ReadRecord(options.FS, options.Dir)
+	record, err := rules.ReadRecord(options.FS, options.Dir)
 	o.awaitsStandby = err != nil || len(record.Add) > 0 && !record.Alone
 	g.Roles.PollAllPeers()
 	return o

@@ -7,11 +7,11 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/base/strictjson"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 )
 
 const (
-	recordSetting = shardrestore.SlotsSetting
+	recordSetting = rules.SlotsSetting
 	recordVersion = 1
 	rangeOwned    = "owned"
 )

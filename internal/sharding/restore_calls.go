@@ -11,7 +11,7 @@ import (
 	"repld/wal"
 )
 
-// This file has what package restoring needs of the directory.
+// This file has what package sealing needs of the directory.
 
 // PathRestore, followed by the name of a group, is the prefix of the calls of a restore.
 const PathRestore = "/restore/"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 )
 
 // restoredInterval is how often a restored node checks whether it can add a member.
@@ -17,7 +17,7 @@ const restoredInterval = 250 * time.Millisecond
 // AddRestoredMembers adds the nodes that the record of a restore names, one at a time, until the
 // group is complete or ctx ends. It does nothing unless this node received the restored copy.
 func (o *Owner) AddRestoredMembers(ctx context.Context) error {
-	record, err := shardrestore.ReadRecord(o.options.FS, o.options.Dir)
+	record, err := rules.ReadRecord(o.options.FS, o.options.Dir)
 	defer o.alarms.Clear(admin.AlarmRestoredMembers)
 	for err == nil && len(record.Add) > 0 && ctx.Err() == nil {
 		own := o.describeGroup().GroupPlacement
@@ -25,7 +25,7 @@ func (o *Owner) AddRestoredMembers(ctx context.Context) error {
 		own.Size = best.Size
 		if missing := missingMembers(record.Add, own); len(missing) < len(record.Add) {
 			record.Add = missing
-			err = shardrestore.WriteRecord(o.options.FS, o.options.Dir, record)
+			err = rules.WriteRecord(o.options.FS, o.options.Dir, record)
 			continue
 		}
 		o.alarms.Raise(admin.AlarmRestoredMembers, fmt.Sprintf("the restored group %s has %d of %d members: %s",
@@ -40,12 +40,12 @@ func (o *Owner) AddRestoredMembers(ctx context.Context) error {
 
 // missingMembers returns the wanted nodes that g has yet to add. An operator may have added others
 // in their place.
-func missingMembers(wanted []shardrestore.Member, g admin.GroupPlacement) []shardrestore.Member {
+func missingMembers(wanted []rules.Member, g admin.GroupPlacement) []rules.Member {
 	moving := slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Replaces != "" })
 	if countMembers(g) >= g.Size && !moving {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(wanted), func(w shardrestore.Member) bool {
+	return slices.DeleteFunc(slices.Clone(wanted), func(w rules.Member) bool {
 		m, _ := g.FindMember(w.Name)
 		return m.Stage == admin.StageMember
 	})
@@ -63,7 +63,7 @@ func countMembers(g admin.GroupPlacement) int {
 
 // addNextMember begins to add the first of the missing nodes that is ready, and returns what the
 // group is waiting for. The active completes the change.
-func (o *Owner) addNextMember(ctx context.Context, missing []shardrestore.Member, g admin.GroupPlacement) (waits string) {
+func (o *Owner) addNextMember(ctx context.Context, missing []rules.Member, g admin.GroupPlacement) (waits string) {
 	for _, m := range g.CurrentMembers() {
 		if m.Stage != admin.StageMember {
 			return m.Node + " is " + m.Stage

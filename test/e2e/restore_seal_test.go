@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 	"repld/test/support/cluster"
 	"repld/test/support/testenv"
 )
@@ -44,12 +44,12 @@ func TestRestoreAfterLostCoordinator(t *testing.T) {
 	t.Parallel()
 	s := startWithUnarchivedWrite(t)
 	s.kill("a", "b", "c")
-	seal := shardrestore.Seal{
+	seal := rules.Seal{
 		Attempt: "LOST", History: "LOST", Coordinator: "a", Addr: s.loadConfig("a").PeerAddr(),
 	}
 	for _, node := range []string{"b", "c"} {
-		ledger := shardrestore.Ledger{}.Seal(seal)
-		cluster.Must(t, shardrestore.WriteLedger(vfs.Default, s.file(node, "data/seals-g1"), ledger))
+		ledger := rules.Ledger{}.Seal(seal)
+		cluster.Must(t, rules.WriteLedger(vfs.Default, s.file(node, "data/seals-g1"), ledger))
 		s.start(node)
 	}
 	cluster.Must(t, os.RemoveAll(s.file("a", "data/group-g1")))
@@ -91,14 +91,14 @@ func TestCrashedRestoreIsAborted(t *testing.T) {
 	testenv.Long(t)
 	s := startWithUnarchivedWrite(t)
 	s.kill("a", "b", "c")
-	seal := shardrestore.Seal{
+	seal := rules.Seal{
 		Attempt: "CRASHED", History: "UNUSED", Coordinator: "a", Addr: s.loadConfig("a").PeerAddr(),
 	}
-	var empty shardrestore.Ledger
-	for node, ledger := range map[string]shardrestore.Ledger{
+	var empty rules.Ledger
+	for node, ledger := range map[string]rules.Ledger{
 		"a": empty.Begin(seal), "b": empty.Seal(seal), "c": empty.Seal(seal),
 	} {
-		cluster.Must(t, shardrestore.WriteLedger(vfs.Default, s.file(node, "data/seals-g1"), ledger))
+		cluster.Must(t, rules.WriteLedger(vfs.Default, s.file(node, "data/seals-g1"), ledger))
 		s.start(node)
 	}
 	s.await("b", 0, "slots status", "")

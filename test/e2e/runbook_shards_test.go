@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 	"repld/test/support/cluster"
 	"repld/test/support/testenv"
 )
@@ -79,12 +79,12 @@ func unsealShard(s *site) {
 	a, page := s.startShards(shardsWithWitness, "abw"), s.section("A group that stays sealed")
 	a.do("replctl backup create")
 	kill(s.each("abw")...)
-	seal := shardrestore.Seal{
+	seal := rules.Seal{
 		Attempt: "LOST", History: "LOST", Coordinator: "d", Addr: hostAddresses["d"] + ":7600",
 	}
 	for _, h := range s.each("abw") {
 		path := h.hostPath(h.data + "/seals-g1")
-		cluster.Must(s.t, shardrestore.WriteLedger(vfs.Default, path, shardrestore.Ledger{}.Seal(seal)))
+		cluster.Must(s.t, rules.WriteLedger(vfs.Default, path, rules.Ledger{}.Seal(seal)))
 	}
 	s.launch("abw")
 	a.until(page.says("replctl status"), "a restore on d has sealed it")

@@ -22,10 +22,10 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
 	"repld/internal/node"
+	"repld/internal/restore/builder"
 	"repld/snapshot"
 	"repld/test/support/groupopts"
 	"repld/test/support/memnet"
@@ -222,7 +222,7 @@ func TestArchive(t *testing.T) {
 	if err != nil || rep.Backups != 1 || rep.To != want.Log {
 		t.Fatalf("%+v, %v; want %+v", rep, err, want)
 	}
-	r, err := restore.Run(t.Context(), restore.Options{Archive: ar, Of: "golden", Dir: filepath.Join(t.TempDir(), "restored"), Cluster: "restored", Node: "a"})
+	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "golden", Dir: filepath.Join(t.TempDir(), "restored"), Cluster: "restored", Node: "a"})
 	if err != nil || r.Digest.Hash != want.Digest || r.Backup != want.Backup {
 		t.Fatalf("%+v, %v; want %+v", r, err, want)
 	}

@@ -32,32 +32,25 @@ var layers = map[string][]string{
 	"internal/lua":        {},
 	"internal/redis":      {"internal/lua", "internal/base", "wal", "internal/kv", "internal/collection"},
 	"internal/operate":    {"internal/base", "wal"},
-	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv", "internal/operate/shardrestore"},
-	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
+	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
+	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive", "internal/restore/rules"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
-	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
-	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restoring"},
-	"internal/restoring": {
+	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group", "internal/restore/rules"},
+	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
+	"internal/restore": {
 		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
-		"internal/group", "internal/sharding", "internal/migrate",
+		"internal/group", "internal/sharding", "internal/migrate", "internal/reshard/protocol",
 	},
 	"internal/operate/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group", "internal/reshard/protocol",
-	},
-	"internal/operate/inplace": {
-		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive", "internal/migrate",
-		"internal/reshard/protocol",
-	},
-	"internal/operate/clusterrestore": {
-		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
-		"internal/migrate", "internal/operate/inplace",
+		"internal/restore/rules", "internal/restore/builder",
 	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect", "internal/operate/inplace",
-		"internal/operate/clusterrestore", "test/torture"},
+		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect",
+		"internal/restore", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.
@@ -112,7 +105,7 @@ func TestPureCore(t *testing.T) {
 		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
 		"internal/group/standbylease/rule/ledger.go": true,
 		"internal/group/standbylease/rule/stream.go": true,
-		"internal/operate/shardrestore/decide.go":    true, "internal/operate/shardrestore/ledger.go": true,
+		"internal/restore/rules/decide.go":           true, "internal/restore/rules/ledger.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
 	eachFile(t, func(path, pkg string, imports []string) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"repld/failover"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 	"repld/wal"
 )
 
@@ -25,7 +25,7 @@ type HistoryClaim struct {
 	Detached    wal.Epoch `json:"detached,omitempty"` // see Record
 	SharedToken bool      `json:"shared_token,omitempty"`
 	// Basis is set if the node has taken part in a restore of the whole cluster.
-	Basis *shardrestore.Basis `json:"basis,omitempty"`
+	Basis *rules.Basis `json:"basis,omitempty"`
 }
 
 // String names the node and its history.

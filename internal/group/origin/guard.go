@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/operate/shardrestore"
+	"repld/internal/restore/rules"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -25,7 +25,7 @@ type Options struct {
 	SharedToken bool // the node uses a shared token store
 	Members     Members
 	DataPeers   func() []string
-	Restore     shardrestore.Record // of a restore of the whole cluster, if there was one
+	Restore     rules.Record // of a restore of the whole cluster, if there was one
 }
 
 // LocalState is what a Guard needs of the node's recovered state.
@@ -176,7 +176,7 @@ func (g *Guard) admitPeer(node, clusterID, history string) error {
 	own := g.localClaim()
 	awaitsFirstEpoch := own.Basis != nil && !own.Empty && g.o.Members.Get().Epoch == 0
 	if awaitsFirstEpoch && peer.Empty && slices.Contains(g.o.DataPeers(), node) {
-		presented := cmp.Or(peer.Basis, &shardrestore.Basis{})
+		presented := cmp.Or(peer.Basis, &rules.Basis{})
 		if err := own.Basis.Covers(*presented, "node "+node); err != nil {
 			return err
 		}

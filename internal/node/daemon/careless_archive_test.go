@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
 	"repld/test/support/crashmem"
 )
 
@@ -241,7 +241,7 @@ func (o *archiveOperator) damagedBackup() {
 	o.mustFindDamage()
 	id := o.mustBackup(active)
 	o.awaitArchive()
-	h, _ := o.restore(restore.Options{Backup: id})
+	h, _ := o.restore(builder.Options{Backup: id})
 	o.account(h)
 	o.kill(h)
 }

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"repld/internal/archive/restore"
 	"repld/internal/group/archiving"
+	"repld/internal/restore/builder"
 	"repld/test/support/crashmem"
 	"repld/wal"
 )
@@ -52,13 +52,13 @@ func (o *archiveOperator) account(h *simHost, named ...namedLoss) (missing []str
 }
 
 // restore restores the group from the archive alone, and starts the result in place of the last.
-func (o *archiveOperator) restore(target restore.Options) (*simHost, restore.Result) {
+func (o *archiveOperator) restore(target builder.Options) (*simHost, builder.Result) {
 	o.t.Helper()
 	dir := filepath.Join(o.dir, "restored")
 	o.must(os.RemoveAll(dir))
 	target.Archive, target.Of, target.Group = o.openArchive(), "shop", o.group
 	target.Cluster, target.Node, target.Dir = "shop-2", "r", dir
-	result, err := restore.Run(context.Background(), target)
+	result, err := builder.Run(context.Background(), target)
 	o.logf("restore: backup %q at %s, up to %s: %v", result.Backup, result.From, result.Position, err)
 	o.must(err)
 	h := o.newSingleHost("shop-2", "r", crashmem.New(), "")
@@ -70,7 +70,7 @@ func (o *archiveOperator) restore(target restore.Options) (*simHost, restore.Res
 // audit restores the end of the archive and accounts for every acknowledged write.
 func (o *archiveOperator) audit(named ...namedLoss) {
 	o.t.Helper()
-	h, _ := o.restore(restore.Options{})
+	h, _ := o.restore(builder.Options{})
 	o.account(h, named...)
 	o.kill(h)
 }
@@ -124,7 +124,7 @@ func (o *archiveOperator) endWithPowerFailure() {
 	}
 	due := time.Now().Add(-archiveInterval * 5 / 4)
 	o.destroy()
-	h, result := o.restore(restore.Options{})
+	h, result := o.restore(builder.Options{})
 	for _, key := range o.account(h, lossAfter(result.Position.LSN)) {
 		if at := o.acks[key].at; at.Before(due) || at.Before(result.RecoveryPoint) {
 			o.t.Fatalf("%s of %s is lost; it was due by %s, and the recovery point is %s", key, at, due, result.RecoveryPoint)

@@ -17,7 +17,7 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/redis/sentinel"
 	"repld/internal/redis/server"
-	"repld/internal/restoring"
+	"repld/internal/restore/sealing"
 )
 
 // groupSupervisor runs a daemon for each group of a node.
@@ -26,8 +26,8 @@ type groupSupervisor struct {
 	parent     *daemon
 	logLimiter *connlimit.LogLimiter
 	ready      chan struct{}
-	retry      map[string]chan struct{}    // by group, capacity 1: reopen it now if it has failed
-	shards     map[string]*restoring.Shard // by group
+	retry      map[string]chan struct{}  // by group, capacity 1: reopen it now if it has failed
+	shards     map[string]*sealing.Shard // by group
 }
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {

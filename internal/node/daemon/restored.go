@@ -19,18 +19,18 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/restoring"
+	"repld/internal/restore/sealing"
 	"repld/internal/sharding"
 )
 
 // addShards prepares each sharded group for restores.
 func (g *groupSupervisor) addShards() {
-	g.shards = map[string]*restoring.Shard{}
+	g.shards = map[string]*sealing.Shard{}
 	for _, c := range g.parent.config.Groups {
 		if !c.Sharded() {
 			continue
 		}
-		g.shards[c.Group] = restoring.New(restoring.Options{
+		g.shards[c.Group] = sealing.New(sealing.Options{
 			Cluster: c.Cluster, Group: c.Group, Directory: g.Directory(),
 			DataDir: c.Data, RestoringDir: c.RestoringDir(), RestoredDir: c.RestoredDir(),
 			ReplacedDir: c.ReplacedDir(), DiskReserve: int64(g.parent.config.Disk.Reserve),
@@ -67,7 +67,7 @@ func (g *groupSupervisor) serveRestore(w http.ResponseWriter, r *http.Request) {
 	http.NotFound(w, r)
 }
 
-func (d *daemon) shard() *restoring.Shard { return d.siblings.shards[d.config.Group] }
+func (d *daemon) shard() *sealing.Shard { return d.siblings.shards[d.config.Group] }
 
 // installRestored replaces the directory of the closed group with a committed copy, if there is
 // one. It is repeated after a crash.
@@ -132,10 +132,10 @@ func (d *daemon) stopWhenReplaced(ctx context.Context, stop context.CancelCauseF
 	if c.Sharded() || len(c.Groups) > 0 {
 		return nil
 	}
-	if err := restoring.CheckCurrent(ctx, archiveOf(c), c.Data); err != nil {
+	if err := sealing.CheckCurrent(ctx, archiveOf(c), c.Data); err != nil {
 		return err
 	}
-	restoring.WatchArchive(ctx, archiveOf(c), c.Data, func(history string) {
+	sealing.WatchArchive(ctx, archiveOf(c), c.Data, func(history string) {
 		stop(node.MarkReplaced(vfs.Default, c.Data, history))
 	})
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {

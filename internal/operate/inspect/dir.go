@@ -16,13 +16,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/archive/restore"
 	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/plural"
 	"repld/internal/group/store"
 	"repld/internal/kv"
+	"repld/internal/restore/builder"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -67,7 +67,7 @@ func unfinishedRestores(dir, only string) (all []GroupReport) {
 		found, err := durable.Exists(vfs.Default, marker)
 		if (found || err != nil) && (only == "" || only == name) {
 			g := GroupReport{Group: name}
-			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), cmp.Or(err, restore.ErrUnfinished)))
+			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), cmp.Or(err, builder.ErrUnfinished)))
 			all = append(all, g)
 		}
 	}

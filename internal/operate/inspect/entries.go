@@ -18,8 +18,8 @@ import (
 	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
 	"repld/internal/group/seenfile"
-	"repld/internal/operate/shardrestore"
 	"repld/internal/reshard/protocol"
+	"repld/internal/restore/rules"
 )
 
 // verifyEntries reads the entries of dir whose damage keeps the group from serving, and checks
@@ -49,7 +49,7 @@ func readEntry(e datadir.Entry, path string) (err error) {
 	case datadir.Invitation:
 		err = readInvitation(path)
 	case datadir.RestoreRecord:
-		_, err = shardrestore.ReadRecord(files, dir)
+		_, err = rules.ReadRecord(files, dir)
 	case datadir.Members:
 		_, err = failover.ReadMembers(files, dir)
 	case datadir.Origin:
@@ -63,7 +63,7 @@ func readEntry(e datadir.Entry, path string) (err error) {
 	case datadir.Moved, datadir.MovedPrefix:
 		_, err = protocol.ReadStored(files, path)
 	case datadir.SealsPrefix:
-		_, err = shardrestore.ReadLedger(files, path)
+		_, err = rules.ReadLedger(files, path)
 	default:
 		panic("inspect: no reader for " + e.Pattern)
 	}
@@ -98,7 +98,7 @@ func readInvitation(path string) error {
 
 // verifyHistory reports a copy that a restore has replaced. verifyEntries reports damage.
 func verifyHistory(g *GroupReport, home, dir string) {
-	record, _ := shardrestore.ReadRecord(vfs.Default, home)
+	record, _ := rules.ReadRecord(vfs.Default, home)
 	members, err := failover.ReadMembers(vfs.Default, dir)
 	if err == nil && slices.Contains(record.Replaces, members.HistoryID()) {
 		g.fault("restore", errors.New("a restore of the cluster has replaced this data"))

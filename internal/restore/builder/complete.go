@@ -1,0 +1,92 @@
+package builder
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/kv"
+	"repld/wal"
+)
+
+// Frames calls fn with the frames of a log that follow from, in order. It returns nil if fn returns
+// archive.ErrStop, and an error if the log has later records that do not continue from.
+type Frames func(from wal.Position, fn func(*wal.Frame) error) error
+
+// Completion describes a copy after [Complete]. Its JSON fields are those of [Result].
+type Completion struct {
+	Position      wal.Position `json:"position"`
+	Time          time.Time    `json:"time,omitzero"`
+	RecoveryPoint time.Time    `json:"recovery_point,omitzero"`
+	Digest        kv.Digest    `json:"digest"`
+	Keys          int64        `json:"keys"`
+	PartialImport bool         `json:"partial_import"`
+	Users         []string     `json:"users"`
+
+	Grown        bool `json:"-"` // records were appended; otherwise only Position is set above
+	PassedTarget bool `json:"-"` // a log continues after the target time
+}
+
+// Complete appends the frames of logs to the result of [Run] in o.Dir, which no node has opened, up
+// to o.ToTime if that is set. point is the time of its last record. A log that cannot be read is
+// skipped, so the caller must check the position. Complete may be killed and repeated.
+func Complete(ctx context.Context, o Options, point time.Time, logs ...Frames) (Completion, error) {
+	o.Progress = func(message string, _ float64) { o.Logger.Info(message) }
+	r := &restorer{Options: o, backupTime: point, dir: filepath.Join(o.Dir, datadir.Groups, o.Group)}
+	id, err := datadir.ReadIdentity(vfs.Default, o.Dir)
+	if err != nil {
+		return Completion{}, err
+	}
+	if err := r.openState(); err != nil {
+		return Completion{}, err
+	}
+	c, err := r.complete(ctx, id, logs)
+	return c, errors.Join(err, r.store.Close())
+}
+
+func (r *restorer) complete(ctx context.Context, id datadir.Identity, logs []Frames) (Completion, error) {
+	before := r.store.Applied()
+	for _, log := range logs {
+		if err := r.appendLog(ctx, log); err != nil {
+			return Completion{}, err
+		}
+	}
+	// Also if nothing was appended, because an earlier call may have been killed here.
+	if err := r.initLog(id); err != nil {
+		return Completion{}, err
+	}
+	c := Completion{Position: r.store.Applied(), PassedTarget: r.passedTarget}
+	if c.Position == before {
+		return c, nil
+	}
+	err := r.describeState(ctx)
+	return Completion{
+		Position: c.Position, Time: r.backupTime, RecoveryPoint: r.backupTime, Digest: r.result.Digest,
+		Keys: r.result.Keys, PartialImport: r.result.PartialImport, Users: r.result.Users,
+		Grown: true, PassedTarget: c.PassedTarget,
+	}, err
+}
+
+// appendLog applies what it can read of a log. It returns only errors of the state.
+func (r *restorer) appendLog(ctx context.Context, log Frames) (stateErr error) {
+	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames}
+	batches.Take = func(frames []*wal.Frame) error {
+		r.backupTime = frames[len(frames)-1].Time
+		stateErr = r.store.Apply(frames)
+		return stateErr
+	}
+	passed := r.passedTarget
+	if err := r.upToTime(ctx, log)(r.store.Applied(), batches.Add); err != nil {
+		r.Logger.Warn("could not continue the restored copy from a log", slog.Any("error", err))
+		r.passedTarget = passed && r.passedTarget
+	}
+	if stateErr != nil {
+		return stateErr
+	}
+	return batches.Flush()
+}

@@ -1,0 +1,45 @@
+package builder
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/wal"
+)
+
+// GrantEpochs replaces the epoch file of a restored copy atomically. It makes node a voter, and the
+// holder of two epochs: last, that of the copy's last record, whose sync set a promotion has to
+// know, and next, after which the new history begins. dir is the directory of the group.
+func GrantEpochs(dir, node string, last, next wal.Epoch) error {
+	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: datadir.Epoch + ".new", Create: true}
+	staged := filepath.Join(dir, o.Name)
+	if err := os.RemoveAll(staged); err != nil {
+		return err
+	}
+	slots, _, err := failover.OpenSlots(o)
+	if err != nil {
+		return err
+	}
+	fence := failover.NewFence(slots)
+	for _, e := range []wal.Epoch{last, next} {
+		if err == nil && e > fence.Epoch() {
+			err = fence.Grant(e, node, wal.SyncSet{Version: 1})
+		}
+	}
+	if err == nil {
+		err = fence.SetVoter(true)
+	}
+	if err := errors.Join(err, fence.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(staged, filepath.Join(dir, datadir.Epoch)); err != nil {
+		return err
+	}
+	return durable.SyncDir(vfs.Default, dir)
+}

@@ -1,0 +1,572 @@
+package builder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
+
+	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/kv"
+	"repld/internal/restore/rules"
+	"repld/wal"
+)
+
+// Options specifies the archive, the recovery target and the identity of the new node.
+type Options struct {
+	Archive *archive.Archive
+	Of      string // cluster that wrote the archive
+	Group   string // default "default"
+	Dir     string // data directory of the new node; must be empty
+	Cluster string // name of the new cluster; must differ from Of (R11)
+	Node    string // name of the new node
+	ToLSN   wal.LSN
+	ToTime  time.Time // if neither target is set, restore to the end
+	Epoch   wal.Epoch // highest epoch to follow; 0 for the newest
+	Backup  string    // id of the backup to begin with; "" for the newest that is usable
+	Force   bool      // move what is in Dir aside instead of refusing
+	Logger  *slog.Logger
+	// Progress receives a message and a percentage, which is 0 if unknown.
+	Progress func(message string, percent float64)
+	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
+	HasPartialImport func(*kv.ReadView) (bool, error)
+
+	// BeforeInstall, if set, is called when the copy is complete, before it replaces anything.
+	BeforeInstall func(Result) error
+
+	// InPlace allows Cluster to equal Of. The caller keeps the two histories apart.
+	InPlace bool
+	// UsedEpoch is the highest epoch that the group is known to have had outside the archive.
+	UsedEpoch wal.Epoch
+	// WithNode is set for an additional group that is restored because its whole node is.
+	WithNode bool
+
+	// Roster, if set, lists the nodes that the restored group knows. All but Node count as removed
+	// until they are added, so the group needs none of them to start.
+	Roster failover.Roster
+	// Files are further files of Dir, by name. No node starts before all of them exist.
+	Files map[string][]byte
+	// Reserve, if positive, is the disk space that must remain free after the backup is fetched.
+	Reserve int64
+}
+
+// Result describes a completed restore.
+type Result struct {
+	Cluster  string       `json:"cluster"`
+	Node     string       `json:"node"`
+	Dir      string       `json:"dir"`
+	Group    string       `json:"group"`
+	Backup   string       `json:"backup"`   // "" if the log was replayed from its first record
+	From     wal.Position `json:"from"`     // position of the backup
+	Position wal.Position `json:"position"` // position of the restored state
+	Time     time.Time    `json:"time"`     // time of the last replayed frame; zero if none
+	Replayed uint64       `json:"replayed"` // records
+	Rate     float64      `json:"rate"`     // records replayed per second
+	Digest   kv.Digest    `json:"digest"`
+	Keys     int64        `json:"keys"`
+	Seconds  float64      `json:"seconds"`
+	Aside    string       `json:"aside,omitempty"` // where Force moved the existing data
+	// Ends is the time of the last archived record if that is before the target time. Later writes
+	// are missing.
+	Ends time.Time `json:"ends,omitzero"`
+	// RecoveryPoint is the time up to which writes were restored, from the log or the backup.
+	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	// PartialImport is set if the target is inside an import, whose data no node serves (R24).
+	PartialImport bool `json:"partial_import,omitempty"`
+	// Users names the replicated users that the restored state has, as they were at the target.
+	Users []string `json:"users,omitempty"`
+	// Warnings name the backups that could not be used.
+	Warnings []string `json:"warnings,omitempty"`
+	// Generation is that of the archive, if the group has been restored into its cluster before.
+	Generation int `json:"generation,omitempty"`
+	// SlotSpace is the slot_space that the configuration needs, if the group is a shard.
+	SlotSpace string `json:"slot_space,omitempty"`
+}
+
+// Run creates a data directory from the newest usable backup at or before the recovery target and
+// the archived log after it. The result is the only node of a new cluster, whose different name
+// prevents any contact with the old one (R11). Run may be killed at any point and repeated.
+func Run(ctx context.Context, o Options) (Result, error) {
+	r := &restorer{Options: o, began: time.Now()}
+	r.Group = cmp.Or(r.Group, "default")
+	if r.Logger == nil {
+		r.Logger = slog.New(slog.DiscardHandler)
+	}
+	if r.Progress == nil {
+		r.Progress = func(string, float64) {}
+	}
+	if r.Cluster == r.Of && !r.InPlace || r.Cluster == "" || r.Node == "" {
+		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
+	}
+	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group}
+	if n := r.Archive.Generation(); n > 1 {
+		r.result.Generation = n
+	}
+	lock, err := r.lockAndPrepareDir()
+	if err != nil {
+		return r.result, err
+	}
+	err = r.run(ctx)
+	err = errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
+	r.result.Seconds = time.Since(r.began).Seconds()
+	return r.result, err
+}
+
+type restorer struct {
+	Options
+	result       Result
+	began        time.Time
+	dir          string // the group's directory under datadir.Staging
+	store        *kv.Store
+	partialFrame *wal.Frame // frame that extends beyond the target LSN
+	backupTime   time.Time  // recovery time of the base backup
+	backupEpoch  wal.Epoch  // the highest of any backup
+	passedTarget bool       // the archive continues after the target
+}
+
+// run restores from the newest backup that leads to the target.
+func (r *restorer) run(ctx context.Context) error {
+	var earliest []archive.Backup
+	base := archive.BaseOptions{
+		ID: r.Backup, AllowEmpty: true,
+		Filter: func(all []archive.Backup) []archive.Backup {
+			for _, b := range all {
+				r.backupEpoch = max(r.backupEpoch, b.Position.Epoch)
+			}
+			earliest = slices.Clone(all[:min(1, len(all))])
+			return slices.DeleteFunc(all, r.isAfterTarget)
+		},
+		Warn: func(err error) {
+			r.result.Warnings = append(r.result.Warnings, err.Error())
+			r.Progress("warning: "+err.Error(), 0)
+		},
+	}
+	tried := false
+	var replayErr error // another backup would need the same log
+	err := r.Archive.TryBackups(ctx, base, func(b archive.Base) error {
+		tried = true
+		path, err := r.fetchBase(ctx, b)
+		if err == nil {
+			replayErr = r.rollForward(ctx, path)
+		}
+		return err
+	})
+	if errors.Is(err, archive.ErrNoBase) {
+		kind := archive.ErrNotFound
+		if !tried && len(r.result.Warnings) == 0 && r.Backup == "" {
+			kind = ErrNothingArchived
+		}
+		if n := r.Archive.Generation(); n > 1 {
+			// The group had data, so a restore of its node must not go on without it.
+			kind = archive.ErrNotFound
+			err = fmt.Errorf("%w; for a point before the group's last restore, use --group %s --generation %d"+
+				", which gives up all writes since that restore", err, r.Group, n-1)
+		}
+		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
+	}
+	return cmp.Or(err, replayErr)
+}
+
+// rollForward replays path onto the fetched state, and installs the result.
+func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) error {
+	id, err := datadir.NewIdentity(r.Cluster, r.Node, r.began)
+	if err != nil {
+		return err
+	}
+	if err := r.openState(); err != nil {
+		return err
+	}
+	err = r.replay(ctx, path)
+	if err == nil {
+		err = r.initLog(id)
+	}
+	if err == nil {
+		err = r.describeState(ctx)
+	}
+	if err == nil {
+		err = r.beginHistory(ctx)
+	}
+	if err = errors.Join(err, r.store.Close()); err != nil {
+		return err
+	}
+	r.result.RecoveryPoint = cmp.Or(r.result.Time, r.backupTime)
+	if r.BeforeInstall != nil {
+		if err := r.BeforeInstall(r.result); err != nil {
+			return err
+		}
+	}
+	return r.install(id)
+}
+
+func (r *restorer) openState() (err error) {
+	r.store, err = kv.Open(kv.Options{
+		Dir: filepath.Join(r.dir, datadir.State), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
+		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
+		OnFatal: func(err error) { panic(err) },
+	})
+	return err
+}
+
+// listUsers names the restored users, before the copy replaces anything.
+func (r *restorer) listUsers() error {
+	users, err := r.store.Users()
+	if r.result.Users = slices.Sorted(maps.Keys(users)); len(users) > 0 {
+		r.Progress("the copy brings back the replicated users "+strings.Join(r.result.Users, ", "), 0)
+	}
+	return err
+}
+
+// fetchBase downloads a backup if the log leads from it to the target, and returns that log.
+func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
+	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, r.ToLSN, r.Epoch)
+	if r.ToLSN != 0 && r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
+		err = nil // no log after the backup is needed
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkEnd(b, path); err != nil {
+		return nil, err
+	}
+	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
+	state := filepath.Join(r.dir, datadir.State)
+	// An earlier attempt may have left files.
+	if err := os.RemoveAll(state); err != nil || b.IsEmpty() {
+		r.result.Backup = ""
+		return path, err
+	}
+	if err := r.checkSpace("the backup", b.TotalSize()); err != nil {
+		return nil, err
+	}
+	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
+		b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
+	last := time.Now()
+	return path, r.Archive.FetchBackup(ctx, b.Backup, state, func(p archive.Progress) {
+		if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
+			last = time.Now()
+			r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
+		}
+	})
+}
+
+// checkSpace refuses data that would take the reserve of a node that runs on the same disk.
+func (r *restorer) checkSpace(what string, size int64) error {
+	usage, err := vfs.Default.GetDiskUsage(r.dir)
+	if r.Reserve <= 0 || err != nil || uint64(size+r.Reserve) <= usage.AvailBytes {
+		return nil // a file system that reports no usage fails when it is full
+	}
+	return fmt.Errorf("%s has %d MiB and the node's reserve is %d MiB, but only %d MiB are free in %s; free space, or restore on another node",
+		what, size>>20, r.Reserve>>20, usage.AvailBytes>>20, r.Dir)
+}
+
+// checkEnd refuses a path that ends before the target, or before a damaged backup that it stands in
+// for. A backup can be ahead of the archived log.
+func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
+	end := b.Position
+	if len(path) > 0 {
+		end = path[len(path)-1].End
+		end.LSN = archive.PathEnd(path, b.Position)
+	}
+	missed := wal.LSN(0)
+	if r.Backup == "" && r.ToLSN == 0 && r.Epoch == 0 && r.ToTime.IsZero() && b.Unreadable > end.LSN {
+		missed = b.Unreadable
+	}
+	for _, newer := range b.Damaged {
+		if newer.Position.Ahead(end) {
+			missed = max(missed, newer.Position.LSN)
+		}
+	}
+	if missed != 0 {
+		proceed := "--backup " + b.ID
+		if b.IsEmpty() {
+			proceed = fmt.Sprint("--to-lsn ", end.LSN)
+		}
+		return fmt.Errorf("%w: the backup at LSN %d cannot be read, and the rest of the archive ends before it, at LSN %d; "+
+			"to restore that much, use %s", ErrEndsEarly, missed, end.LSN, proceed)
+	}
+	if end.LSN < r.ToLSN {
+		return fmt.Errorf("the archive ends at LSN %d, before LSN %d", end.LSN, r.ToLSN)
+	}
+	return nil
+}
+
+// ErrNothingArchived means that the group has no archived data at or before the target.
+var ErrNothingArchived = fmt.Errorf("%w at the target", archive.ErrNotFound)
+
+// ErrEndsEarly means that the newest writes are only in a damaged backup.
+var ErrEndsEarly = errors.New("writes would be missing")
+
+// explainNoBase says why no backup leads to the target. earliest is the first backup, if any.
+func (r *restorer) explainNoBase(earliest []archive.Backup) string {
+	if len(earliest) == 0 {
+		return ""
+	}
+	if b := earliest[0]; r.isAfterTarget(b) {
+		return fmt.Sprintf(", which is before the earliest recovery point, %s (LSN %d of epoch %d)",
+			b.RecoveryTime().UTC().Format(time.RFC3339Nano), b.Position.LSN, b.Position.Epoch)
+	}
+	return " (run replctl backup check)"
+}
+
+func (r *restorer) isAfterTarget(b archive.Backup) bool {
+	return r.ToLSN != 0 && b.Position.LSN > r.ToLSN ||
+		!r.ToTime.IsZero() && b.RecoveryTime().After(r.ToTime) ||
+		r.Epoch != 0 && b.Position.Epoch > r.Epoch
+}
+
+// A restore may run beside a node, so it uses only two memtables. Smaller memtables would use more
+// memory, because the C allocator fragments blocks below 32 MiB.
+const (
+	restoreCache     = 16 << 20
+	restoreMemTable  = 32 << 20
+	restoreMemTables = 2
+)
+
+// RestoreStall is how long the disk may stall during a restore. It is generous because no client is
+// waiting.
+const RestoreStall = 2 * time.Minute
+
+// These limit the size of a replay batch.
+const (
+	RestoreBatch  = 4 << 20
+	RestoreFrames = 1024
+)
+
+// replay applies the archived log up to the target. It fetches the next batch while one is being
+// applied.
+func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error {
+	from := r.store.Applied()
+	if from != r.result.From {
+		return fmt.Errorf("%w: the files of backup %s hold %s, not %s", archive.ErrDamaged, r.result.Backup, from, r.result.From)
+	}
+	began := time.Now()
+	target := r.ToLSN
+	if target == 0 {
+		target = archive.PathEnd(path, from)
+	}
+	g, gctx := errgroup.WithContext(ctx)
+	batches := make(chan []*wal.Frame, 1)
+	g.Go(func() error {
+		defer close(batches)
+		return r.readFrameBatches(gctx, path, from, batches)
+	})
+	g.Go(func() error {
+		last := time.Now()
+		for frames := range batches {
+			size := int64(0)
+			for _, f := range frames {
+				size += int64(len(f.Bytes))
+			}
+			if err := r.checkSpace("the next part of the log", size); err != nil {
+				return err
+			}
+			if err := r.store.Apply(frames); err != nil {
+				return err
+			}
+			r.result.Time = frames[len(frames)-1].Time
+			if at := r.store.Applied().LSN; time.Since(last) > 500*time.Millisecond {
+				last = time.Now()
+				r.Progress(fmt.Sprintf("replay: lsn %d of %d, %.0f records/s", at, target, float64(at-from.LSN)/time.Since(began).Seconds()), 100*float64(at-from.LSN)/float64(max(target-from.LSN, 1)))
+			}
+		}
+		return nil
+	})
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if r.store.Applied().LSN == 0 && r.partialFrame == nil && r.result.Backup == "" {
+		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s", ErrNothingArchived, r.Of)
+	}
+	if !r.ToTime.IsZero() && !r.passedTarget {
+		r.result.Ends = r.result.Time
+		if r.result.Ends.IsZero() {
+			r.result.Ends = r.backupTime // nothing was replayed
+		}
+	}
+	r.result.Replayed = uint64(r.store.Applied().LSN - from.LSN)
+	if s := time.Since(began).Seconds(); s > 0 {
+		r.result.Rate = float64(r.result.Replayed) / s
+	}
+	return nil
+}
+
+// readFrameBatches sends the frames up to the target to out in batches.
+func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplayStep, from wal.Position, out chan<- []*wal.Frame) error {
+	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
+		select {
+		case out <- b:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}}
+	err := r.upToTime(ctx, r.archivedLog(ctx, path))(from, func(f *wal.Frame) error {
+		switch {
+		case r.ToLSN != 0 && f.First > r.ToLSN:
+			r.passedTarget = true
+			return archive.ErrStop
+		case r.ToLSN != 0 && f.Last() > r.ToLSN:
+			r.partialFrame = f
+			return archive.ErrStop
+		}
+		return batches.Add(f)
+	})
+	if err != nil {
+		return err
+	}
+	return batches.Flush()
+}
+
+// initLog starts a new log at the state's position, appends the needed records of a partial frame,
+// and makes the state durable.
+func (r *restorer) initLog(id datadir.Identity) error {
+	at := r.store.Applied()
+	if r.partialFrame != nil {
+		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
+	}
+	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, datadir.Log),
+		Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
+		Logger:   r.Logger})
+	if err != nil {
+		return err
+	}
+	err = log.Reset(r.store.Applied(), wal.SaveOptions{})
+	if err == nil && r.partialFrame != nil {
+		err = r.applyPartialFrame(log, at)
+	}
+	if err = errors.Join(err, log.Close()); err != nil {
+		return err
+	}
+	return r.store.Flush()
+}
+
+// describeState adds the facts about the restored state to the result.
+func (r *restorer) describeState(ctx context.Context) error {
+	r.Progress("computing the digest of the restored state", 0)
+	sn, err := r.store.Snapshot()
+	if err != nil {
+		return err
+	}
+	r.result.Digest, err = sn.Digest(ctx, 0)
+	if err = errors.Join(err, sn.Close()); err != nil {
+		return err
+	}
+	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
+	if err := r.listUsers(); err != nil {
+		return err
+	}
+	state := r.store.View(time.Time{})
+	record, found, err := state.Setting(rules.SlotsSetting)
+	if found {
+		r.result.SlotSpace, _, err = rules.SlotOwner(record)
+	}
+	if err == nil && r.HasPartialImport != nil {
+		r.result.PartialImport, err = r.HasPartialImport(state)
+	}
+	return errors.Join(err, state.Close())
+}
+
+// beginHistory writes the epoch file and the membership record of the new history. Its epochs are
+// above all that the archive has, also after the target (R31).
+func (r *restorer) beginHistory(ctx context.Context) error {
+	archived, err := r.Archive.HighestEpoch(ctx)
+	if err != nil {
+		return err
+	}
+	restored := r.store.Applied().Epoch
+	highest := max(archived, restored, r.backupEpoch, r.UsedEpoch)
+	if err := GrantEpochs(r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
+		return err
+	}
+	id, err := failover.NewHistory(vfs.Default, r.dir)
+	if err != nil || r.Roster == nil {
+		return err
+	}
+	return failover.WriteMembers(vfs.Default, r.dir, &failover.Members{
+		Cluster: failover.ClusterID{ID: id, Final: true}, Moved: true,
+		Roster: r.Roster, Left: slices.Sorted(slices.Values(r.Roster.Without(r.Node).Names())),
+	})
+}
+
+// applyPartialFrame appends the records of partialFrame up to the target to the new log, and
+// applies them.
+func (r *restorer) applyPartialFrame(log *wal.Log, at wal.Position) error {
+	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.partialFrame.Time }})
+	if err != nil {
+		return err
+	}
+	err = r.partialFrame.Each(func(rec wal.Record) error {
+		if rec.LSN > r.ToLSN {
+			return nil
+		}
+		_, err := w.Append(rec.Kind, rec.Payload)
+		return err
+	})
+	if err = errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	for lsn := at.LSN + 1; lsn <= r.ToLSN; {
+		f, err := log.FrameAt(lsn)
+		if err != nil {
+			return err
+		}
+		if err := r.store.Apply([]*wal.Frame{f}); err != nil {
+			return err
+		}
+		lsn = f.Last() + 1
+		r.result.Replayed += uint64(f.Count)
+	}
+	r.result.Time = r.partialFrame.Time
+	return nil
+}
+
+// install moves the restored copy into place. It writes the identity, moves the group, and removes
+// the restore marker last.
+func (r *restorer) install(id datadir.Identity) error {
+	fs := vfs.Default
+	if err := r.vacateDataDir(); err != nil {
+		return err
+	}
+	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {
+		return err
+	}
+	if r.WithNode {
+		if err := durable.ReplaceFile(fs, r.path(withNodeMarker), nil); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
+		return err
+	}
+	return r.release()
+}
+
+// release writes the further files, and then lets a node start in the directory.
+func (r *restorer) release() error {
+	fs := vfs.Default
+	for name, content := range r.Files {
+		if err := durable.ReplaceFile(fs, r.path(name), content); err != nil {
+			return err
+		}
+	}
+	if err := durable.SyncDir(fs, r.Dir); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(r.path(datadir.Restoring)); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, r.Dir)
+}

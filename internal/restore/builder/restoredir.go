@@ -1,0 +1,306 @@
+package builder
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/base/platform"
+)
+
+// A restore deletes nothing outside its own two folders, and touches existing data only when the
+// replacement is complete (R23):
+//
+//  1. Build the new copy in datadir.Staging. A node can still start on the existing data.
+//  2. Create the marker datadir.Restoring, which keeps nodes from starting.
+//  3. Move the existing data aside, and the new copy into its place.
+//  4. Remove the marker.
+//
+// An empty directory gets the marker before step 1, so that no node serves an empty state there.
+
+// moveTargetFile is a file in datadir.Restoring that names the directory to which the existing data
+// is being moved.
+const moveTargetFile = "moving"
+
+// ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
+var ErrUnfinished = errors.New("a restore into this directory was interrupted, or left out its group")
+
+// ErrNotEmpty means that the target directory already contains data.
+var ErrNotEmpty = errors.New("directory is not empty")
+
+// lockAndPrepareDir locks the directory and creates an empty staging folder.
+func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
+	fs := vfs.Default
+	if err := durable.MakeDir(fs, r.Dir); err != nil {
+		return nil, err
+	}
+	lock, err = fs.Lock(r.path(datadir.LockFile))
+	if err != nil {
+		return nil, fmt.Errorf("data directory %s is in use by another process: %w", r.Dir, err)
+	}
+	if err := r.createStaging(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}
+
+// path returns a path below the data directory.
+func (r *restorer) path(names ...string) string {
+	return filepath.Join(r.Dir, filepath.Join(names...))
+}
+
+// createStaging creates the folder in which the copy is built.
+func (r *restorer) createStaging() error {
+	fs := vfs.Default
+	existing, err := r.entriesToReplace()
+	if err != nil {
+		return err
+	}
+	if err := r.refuseExisting(existing); err != nil {
+		return err
+	}
+	if len(existing) == 0 {
+		if err := durable.MakeDir(fs, r.path(datadir.Restoring)); err != nil {
+			return err
+		}
+	}
+	if err := os.RemoveAll(r.path(datadir.Staging)); err != nil {
+		return err
+	}
+	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
+	return durable.MakeDir(fs, r.dir)
+}
+
+// entriesToReplace lists the entries of the directory that the restored copy replaces.
+func (r *restorer) entriesToReplace() (names []string, err error) {
+	entries, err := os.ReadDir(r.Dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		known, _ := datadir.Lookup(e.Name(), datadir.OfNode, datadir.OfShards)
+		if known.Restore != datadir.Kept && e.Type() != os.ModeSocket {
+			names = append(names, e.Name())
+		}
+	}
+	return names, nil
+}
+
+// vacateDataDir creates the marker and moves the existing data aside. That includes data found
+// beside an earlier marker: an operator may have put it there.
+func (r *restorer) vacateDataDir() error {
+	existing, err := r.entriesToReplace()
+	if err != nil || len(existing) == 0 {
+		return err
+	}
+	if err := r.beginMove(existing); err != nil {
+		return err
+	}
+	return r.moveAside(existing, r.path(datadir.Restoring, moveTargetFile))
+}
+
+// beginMove creates the marker, and the directory to which the existing data will be moved.
+func (r *restorer) beginMove(existing []string) error {
+	if canResumeMove(r.path(datadir.Restoring, moveTargetFile), existing) {
+		return nil
+	}
+	aside, err := r.makeAsideDir()
+	if err != nil {
+		return err
+	}
+	if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
+		return err
+	}
+	return r.writeMoveTarget(aside)
+}
+
+// MarkOutdated keeps a node from serving the data in o.Dir that [Run] is going to replace, so that
+// it serves no mix of restored and former groups (R26). It leaves alone what Run would refuse.
+func MarkOutdated(o Options) error {
+	r := restorer{Options: o, began: time.Now()}
+	existing, err := r.entriesToReplace()
+	if err != nil || len(existing) == 0 || r.refuseExisting(existing) != nil {
+		return err
+	}
+	return r.beginMove(existing)
+}
+
+// writeMoveTarget records where the existing data goes. A new marker appears atomically with that
+// file, because earlier releases delete everything beside a marker that lacks it.
+func (r *restorer) writeMoveTarget(aside string) error {
+	fs, marker := vfs.Default, r.path(datadir.Restoring)
+	if found, err := durable.Exists(fs, marker); err != nil {
+		return err
+	} else if found {
+		return durable.ReplaceFile(fs, filepath.Join(marker, moveTargetFile), []byte(aside))
+	}
+	staged := r.path(datadir.Staging, datadir.Restoring)
+	if err := durable.MakeDir(fs, staged); err != nil {
+		return err
+	}
+	if err := durable.ReplaceFile(fs, filepath.Join(staged, moveTargetFile), []byte(aside)); err != nil {
+		return err
+	}
+	if err := os.Rename(staged, marker); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, r.Dir)
+}
+
+// canResumeMove reports whether targetFile names a directory into which names can be moved without
+// overwriting anything.
+func canResumeMove(targetFile string, names []string) bool {
+	aside, err := os.ReadFile(targetFile)
+	if err != nil {
+		return false
+	}
+	moved, err := os.ReadDir(string(aside))
+	return err == nil && !slices.ContainsFunc(moved, func(e os.DirEntry) bool {
+		return slices.Contains(names, e.Name())
+	})
+}
+
+// makeAsideDir creates the directory for the existing data. It is next to the data directory, or
+// inside it if the parent is not writable or is on another file system, as with a mounted volume.
+func (r *restorer) makeAsideDir() (string, error) {
+	dir, err := filepath.Abs(r.Dir) // a resumed restore may have another working directory
+	if err != nil {
+		return "", err
+	}
+	stamp := datadir.AsidePrefix + r.began.UTC().Format("20060102T150405.000")
+	beside, within := dir+"."+stamp, filepath.Join(dir, stamp)
+	if os.Mkdir(beside, 0o700) == nil {
+		probe := filepath.Join(dir, stamp+".probe")
+		err := errors.Join(os.Mkdir(probe, 0o700), os.Rename(probe, filepath.Join(beside, "probe")))
+		if err == nil {
+			return beside, os.Remove(filepath.Join(beside, "probe"))
+		}
+		if err := errors.Join(os.Remove(probe), os.Remove(beside)); err != nil {
+			return "", err
+		}
+	}
+	return within, os.Mkdir(within, 0o700)
+}
+
+// moveAside moves names into the directory that targetFile names. No node starts while that file
+// exists.
+func (r *restorer) moveAside(names []string, targetFile string) error {
+	aside, err := os.ReadFile(targetFile)
+	if err != nil {
+		return err
+	}
+	r.result.Aside = string(aside)
+	for _, name := range names {
+		if err := os.Rename(filepath.Join(r.Dir, name), filepath.Join(r.result.Aside, name)); err != nil {
+			return err
+		}
+	}
+	fs := vfs.Default
+	if err := errors.Join(durable.SyncDir(fs, r.result.Aside), durable.SyncDir(fs, r.Dir)); err != nil {
+		return err
+	}
+	return errors.Join(os.Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
+}
+
+// withNodeMarker is a file in the directory of a group that was restored only because its node was.
+// Until a node has opened that directory, another restore may replace it without Force.
+const withNodeMarker = datadir.RestoredWithNode
+
+// ErrRestoredSeparately means that the directory of a group holds the result of a restore of that
+// group, which the restore of its node must not replace.
+var ErrRestoredSeparately = errors.New("it was restored separately")
+
+// MarkOmitted keeps a node from serving an empty state in the data directory of a group that has
+// not been restored (R26). It leaves a directory with data alone.
+func MarkOmitted(dir string) error {
+	if err := durable.MakeDir(vfs.Default, dir); err != nil {
+		return err
+	}
+	r := restorer{Options: Options{Dir: dir}}
+	if existing, err := r.entriesToReplace(); err != nil || len(existing) > 0 {
+		return err
+	}
+	return durable.MakeDir(vfs.Default, r.path(datadir.Restoring))
+}
+
+// IsNodeDir reports whether dir is the data directory of a node, or has nothing but the directories
+// of groups.
+func IsNodeDir(dir string) bool {
+	r := restorer{Options: Options{Dir: dir}}
+	existing, err := r.entriesToReplace()
+	if err != nil || len(existing) == 0 {
+		return err == nil || errors.Is(err, os.ErrNotExist)
+	}
+	_, err = datadir.ReadIdentity(vfs.Default, dir)
+	return err == nil
+}
+
+// CheckDir returns [ErrNotEmpty] or [ErrRestoredSeparately] if [Run] would refuse o.Dir. It changes
+// nothing.
+func CheckDir(o Options) error {
+	r := restorer{Options: o}
+	existing, err := r.entriesToReplace()
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return r.refuseExisting(existing)
+}
+
+// refuseExisting refuses existing data, unless Force is set or an interrupted restore is repeated.
+func (r *restorer) refuseExisting(existing []string) error {
+	interrupted, err := durable.Exists(vfs.Default, r.path(datadir.Restoring))
+	if len(existing) == 0 || interrupted || err != nil {
+		return err
+	}
+	withNode := slices.Contains(existing, withNodeMarker)
+	switch unused := r.isUnusedRestore(existing); {
+	case unused && !withNode && r.WithNode:
+		return ErrRestoredSeparately
+	case unused && withNode, r.Force:
+		return nil
+	}
+	return fmt.Errorf("%s: %w: it contains %s; restore into an empty directory, or use --force to move the existing data aside",
+		r.Dir, ErrNotEmpty, existing[0])
+}
+
+// isUnusedRestore reports whether the directory holds the result of a restore for this node, which
+// no node has opened. That would have added its event journal.
+func (r *restorer) isUnusedRestore(existing []string) bool {
+	others := slices.DeleteFunc(slices.Clone(existing), func(name string) bool {
+		return name == withNodeMarker || name == datadir.Groups
+	})
+	id, err := datadir.ReadIdentity(vfs.Default, r.Dir)
+	return len(others) == 1 && err == nil && id.Cluster == r.Cluster && id.Node == r.Node
+}
+
+// Vacate is like [Run] for a member that will be seeded by the restored node: it leaves only
+// o.Files in the directory. It returns where it has moved the existing data, or "".
+func Vacate(o Options) (aside string, err error) {
+	r := restorer{Options: o, began: time.Now()}
+	lock, err := r.lockAndPrepareDir()
+	if err != nil {
+		return "", err
+	}
+	if err = r.vacateDataDir(); err == nil {
+		err = r.release()
+	}
+	return r.result.Aside, errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
+}
+
+// InheritOwner gives what root has restored into dir to the owner of its parent, or of dir.
+func InheritOwner(dir string) error {
+	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
+		platform.InheritOwner(path)
+		return err
+	})
+}

@@ -1,0 +1,100 @@
+package sealing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/operate/admin"
+	"repld/internal/restore/rules"
+)
+
+// offlineRestore continues a restore whose copy was built in the group's directory while the node
+// was stopped.
+type offlineRestore struct {
+	failure error // of the last attempt
+	next    time.Time
+}
+
+// Intervals between attempts. The second follows one that has interrupted the group.
+const (
+	previewBackoff = time.Second
+	sealBackoff    = time.Minute
+)
+
+// advance returns why the directory cannot be used yet, or nil.
+func (r *offlineRestore) advance(ctx context.Context, s *Shard) (why, err error) {
+	dir := s.o.DataDir
+	for _, path := range []string{s.o.RestoredDir, filepath.Join(dir, datadir.Restoring)} {
+		// The caller installs the first, and refuses the second.
+		if found, err := durable.Exists(vfs.Default, path); found || err != nil {
+			return nil, err
+		}
+	}
+	history := s.HistoryOf(dir)
+	if s.o.Directory.IsReplaced(s.o.Group, history) {
+		return nil, nil
+	}
+	record, err := rules.ReadRecord(vfs.Default, dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case record.Admitted:
+		s.markReplaced(record.Replaces...)
+		return nil, nil
+	case record.Refused && history != "" && s.o.Directory.ReplacesBlankCopy(s.o.Group):
+		s.markReplaced(history) // it has never served, and a later restore needs its place
+		return nil, nil
+	case record.Refused:
+		return refusedCopyError(record, dir), nil
+	case time.Now().Before(r.next):
+		return r.failure, nil
+	}
+	return r.try(ctx, s, record)
+}
+
+func (r *offlineRestore) try(ctx context.Context, s *Shard, record rules.Record) (why, err error) {
+	dir := s.o.DataDir
+	a := &attempt{Shard: s, dir: dir}
+	_, err = a.runPatiently(ctx)
+	if err == nil || ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if isFinal(err) {
+		record.Refused, record.Refusal = true, err.Error()
+		return refusedCopyError(record, dir), rules.WriteRecord(vfs.Default, dir, record)
+	}
+	r.failure = fmt.Errorf("the restored copy is not opened yet: %w", err)
+	r.next = time.Now().Add(previewBackoff)
+	if a.hasSealed {
+		r.next = time.Now().Add(sealBackoff)
+	}
+	return r.failure, nil
+}
+
+// isFinal reports whether a refusal needs a new command. Such a copy must not replace the group
+// much later, when the operator no longer expects it.
+func isFinal(err error) bool {
+	refusal, ok := errors.AsType[*admin.Error](err)
+	if !ok {
+		return false
+	}
+	switch refusal.Reason {
+	case rules.ReasonBusy, rules.ReasonNotSealed, rules.ReasonNoArchive:
+		return false
+	}
+	return true
+}
+
+func refusedCopyError(record rules.Record, dir string) error {
+	return fmt.Errorf("the restored copy is not opened: %s. Restore again, or move %s away to let "+
+		"the group keep its data; wherever --force has moved that data aside, put it back",
+		cmp.Or(record.Refusal, "the group was still running"), dir)
+}
