@@ -58,6 +58,8 @@ type coverage struct {
 func coverages() map[string]coverage {
 	sections, lines, search := (*allGroups).inSections, (*allGroups).inLines, (*allGroups).search
 	return map[string]coverage{
+		"backup generations": {run: sections},
+
 		"backup list":     {run: sections},
 		"checkpoints":     {run: sections, node: true, unless: []string{"create"}},
 		"diverged export": {run: search},

@@ -90,7 +90,7 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"backup check", "backup list", "backup list --from file://DIR/archive --of shop", "checkpoints", "diverged export NAME", "diverged list",
 		"doctor", "events", "events --follow", "export DIR/out.rdb", "history", "import --status", "log dump", "log dump DIR", "log grep k",
 		"node list", "receipt check 3/1042/9f86d081884c7d65", "salvage list", "salvage show NAME", "status", "usage", "verify", "watch",
-		"resource state",
+		"backup generations", "resource state",
 		// These change every group.
 		"node add d --addr d:1", "node remove b", "node replace b d --addr d:1", "node set-address b b:1", "pause", "resume", "switchover --all",
 		"user add u --password-file DIR/u", "user adopt u", "user export DIR/saved", "user import DIR/users", "user list", "user remove u",
@@ -100,7 +100,7 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"backup create", "backup expire", "backup protect 3f9c0a1b77de", "checkpoints --create", "compact", "demote", "drill", "hold",
 		"import --abort", "import DIR/empty.aof", "import redis://127.0.0.1:1", "promote", "promote --plan", "release", "reseed",
 		"restore DIR/new --as shop-2 --to-lsn 1", "salvage apply NAME", "switchover", "upgrade finalize", "verify --repair-keys",
-		"verify --repair-from a", "watch --from 1-1",
+		"verify --repair-from a", "watch --from 1-1", "backup delete --generation 1",
 		"reshard abort", "reshard check", "reshard cut-over", "reshard release", "reshard retire", "reshard start --from 127.0.0.1:1", "reshard status",
 	}
 	noGroup := []string{

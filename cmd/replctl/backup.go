@@ -20,7 +20,8 @@ import (
 )
 
 const archiveHelp = `Select the archive with --config or --socket, or with --from and --of (and --key-file).
-S3 credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`
+S3 credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in
+the file repld.env beside the node's configuration.`
 
 const noArchiveMessage = "no archive specified: use --config or --socket of a node with archive.url, or --from URL and --of CLUSTER"
 
@@ -35,7 +36,7 @@ func (f *archiveFlags) register(cmd *cobra.Command) {
 	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
-	p.UintVar(&f.generation, "generation", 0, "if a group has been restored under its own name, the `number` of its history in the archive, from 1 (default: the newest)")
+	p.UintVar(&f.generation, "generation", 0, "if a group has been restored under its own name, the `number` of its history in the archive, from 1 (default: the one that served at --to-time, or the newest)")
 }
 
 func (f *archiveFlags) options() archive.Options {
@@ -102,6 +103,7 @@ func (a *app) backupCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.backupCreateCmd(), a.backupListCmd(), a.backupCheckCmd(), a.backupExpireCmd(), a.backupProtectCmd(), a.backupKeygenCmd())
+	cmd.AddCommand(a.backupGenerationsCmd(), a.backupDeleteCmd())
 	return cmd
 }
 

@@ -16,6 +16,8 @@ import (
 // else as one line per event. It writes to standard error, so that standard output holds only
 // results.
 func (a *app) showProgress(e admin.Event) {
+	a.progress.Lock()
+	defer a.progress.Unlock()
 	e.Message = escape.Line(e.Message)
 	switch {
 	case e.Percent <= 0:

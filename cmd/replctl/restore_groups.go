@@ -32,7 +32,7 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 			}
 			first := f.forGroup(configured[0])
 			if first.cluster != configured[0].Cluster || f.url != "" {
-				all, err = addArchivedGroups(ctx, all, first, dir)
+				all, err = a.addArchivedGroups(ctx, all, first, dir)
 			}
 			return all, configured[0].Node, err
 		}
@@ -40,7 +40,7 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 	if node, err = a.fillArchiveFlags(ctx, &f); err != nil {
 		return nil, "", err
 	}
-	if all, err = addArchivedGroups(ctx, nil, f, dir); all == nil {
+	if all, err = a.addArchivedGroups(ctx, nil, f, dir); all == nil {
 		all = append(all, restoreTargetIn(dir, f)) // opening the archive says what is missing
 	}
 	return all, node, err
@@ -48,13 +48,15 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 
 // addArchivedGroups adds the groups that only the archive knows. Those of another cluster need not
 // be the configured ones.
-func addArchivedGroups(
+func (a *app) addArchivedGroups(
 	ctx context.Context, all []builder.Target, f archiveFlags, dir string,
 ) ([]builder.Target, error) {
 	if f.url == "" {
 		return all, nil
 	}
-	found, err := archive.Find(ctx, f.url, f.cluster)
+	found, err := archive.FindWaiting(ctx, f.url, f.cluster, func(message string) {
+		a.showProgress(admin.Event{Message: message})
+	})
 	if errors.Is(err, archive.ErrNotFound) {
 		return all, nil
 	}

@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"repld/internal/archive"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
@@ -39,8 +41,9 @@ type app struct {
 	args      []string       // the command line
 	// oneOfAll is set if the command runs for each group in turn, because it has no --group.
 	oneOfAll bool
-	parsed   bool // the command line was parsed successfully
-	bar      bool // the cursor is at the end of a progress bar
+	parsed   bool       // the command line was parsed successfully
+	bar      bool       // the cursor is at the end of a progress bar
+	progress sync.Mutex // held by showProgress
 }
 
 // execute runs one command line and returns the exit code.
@@ -105,6 +108,7 @@ repld redis-server that runs in the current directory.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.parsed = true
 			a.findNode()
+			archive.AdoptCredentials(a.config)
 			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobalFlags())
 		},
 	}

@@ -14,6 +14,7 @@ import (
 	"path"
 	"regexp"
 	"sync"
+	"time"
 
 	"filippo.io/age"
 
@@ -33,8 +34,14 @@ type Options struct {
 	Store   Store  // instead of URL, for tests
 	Create  bool   // create the archive if it does not exist
 	// Generation selects one of the histories that a restored shard has had, from 1. The default is
-	// the newest.
+	// the one that was serving at At, or without that the newest.
 	Generation int
+	At         time.Time
+	// ReadOnly prevents every change, including the notes that protect a reader from expiry.
+	ReadOnly bool
+	// OnWait, if set, makes reads wait for the end of an outage of a bucket. It is told about that
+	// at intervals, from any goroutine.
+	OnWait func(message string)
 }
 
 // Archive holds the backups and the archived log of one group.
@@ -58,16 +65,19 @@ func Open(ctx context.Context, o Options) (*Archive, error) {
 	a := &Archive{o: o, store: o.Store, limiter: ratelimit.New(o.Rate, 0)}
 	if a.store == nil {
 		var err error
-		if a.store, err = OpenStore(o.URL); err != nil {
+		if a.store, err = openStore(o.URL, o.OnWait); err != nil {
 			return nil, err
 		}
+	}
+	if o.ReadOnly {
+		a.store = readOnlyStore{a.store}
 	}
 	fingerprint, err := a.loadEncryptionKey()
 	if err != nil {
 		return nil, err
 	}
 	if a.o.Generation == 0 {
-		if a.o.Generation, err = a.newestGeneration(ctx); err != nil {
+		if a.o.Generation, err = a.generationAt(ctx, o.At); err != nil {
 			return nil, err
 		}
 	}
@@ -231,5 +241,6 @@ func isArchiveObject(name string) bool {
 	_, err := parseChunk(name, 0)
 	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) ||
 		labelPattern.MatchString(name) || notePattern.MatchString(name) ||
-		copyPattern.MatchString(name)
+		copyPattern.MatchString(name) || chainPattern.MatchString(name) ||
+		machinesPattern.MatchString(name)
 }

@@ -41,6 +41,8 @@ type Backup struct {
 	Note    string    `json:"note,omitempty"`
 	Files   []File    `json:"files"`
 	Sent    int64     `json:"sent"` // bytes that were not in the store before
+
+	generation int // that stores it, if it is inherited
 }
 
 // File is one file of a state, and the object that holds it.
@@ -104,6 +106,9 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 		History: src.History, Written: src.Written, Created: time.Now().UTC(), Note: src.Note, Files: slices.Clone(src.Files)}
 	known, err := a.knownObjects(ctx)
 	if err != nil {
+		return b, err
+	}
+	if err := a.recordReplaced(ctx, src.History); err != nil {
 		return b, err
 	}
 	if src.Protect {
@@ -340,9 +345,10 @@ func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progres
 	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxParallelTransfers)
+	owner := a.generation(b.generation)
 	for _, f := range b.Files {
 		g.Go(func() error {
-			if err := a.fetchFile(gctx, f, filepath.Join(dir, f.Name)); err != nil {
+			if err := owner.fetchFile(gctx, f, filepath.Join(dir, f.Name)); err != nil {
 				return fmt.Errorf("fetch %s: %w", f.Name, err)
 			}
 			sent.Add(f.Size)

@@ -30,6 +30,8 @@ type BaseOptions struct {
 	Filter func([]Backup) []Backup
 	// AllowEmpty makes the empty state the last backup to try, if the log has its first record.
 	AllowEmpty bool
+	// Inherit goes on with the backups of the ancestors. Filter is then called a second time.
+	Inherit bool
 	// Warn is told about each problem that the search gets past. Required.
 	Warn func(error)
 }
@@ -42,6 +44,8 @@ type Base struct {
 	Damaged []Backup // newer backups that were tried and are damaged, incomplete or cold
 	// Unreadable is the highest LSN of a backup whose manifest is damaged or cold, or 0.
 	Unreadable wal.LSN
+	// Fork is set if the backup is inherited. A log that ends before it is incomplete.
+	Fork wal.Position
 }
 
 // IsEmpty reports whether b is the empty state, which has no files.
@@ -53,6 +57,9 @@ func (b Backup) IsEmpty() bool { return b.ID == EmptyBackupID }
 //
 // While use runs, expiry keeps the backup and the log after it (R26).
 func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) error) error {
+	if err := a.refuseDeleted(ctx); err != nil {
+		return err
+	}
 	all, damaged, unread := a.readManifests(ctx)
 	if unread != nil && !isLasting(unread) {
 		return unread
@@ -71,21 +78,65 @@ func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) 
 	if base.Chunks, err = a.Chunks(ctx); err != nil {
 		return err
 	}
-	candidates, err := o.candidates(a.o.Cluster, all, base.Chunks)
-	why := []error{unread, err}
+	s := baseSearch{Archive: a, options: o, use: use, base: base, failures: []error{unread}}
+	done, err := s.try(ctx, all)
+	// A history that has served has a log. Without it, the fork is not known to be its end.
+	if !done && o.Inherit && len(base.Chunks) > 0 {
+		done, err = s.tryInherited(ctx)
+	}
+	if done {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrNoBase, errors.Join(append(s.failures, s.noCandidate)...))
+}
+
+// baseSearch is one run of [Archive.TryBackups].
+type baseSearch struct {
+	*Archive
+	options     BaseOptions
+	use         func(Base) error
+	base        Base
+	failures    []error
+	noCandidate error // why the last call of try had nothing to try
+}
+
+// try tries the candidates among the backups. If done is set, err is the result of the search.
+func (s *baseSearch) try(ctx context.Context, all []Backup) (done bool, err error) {
+	var candidates []Backup
+	base := &s.base
+	candidates, s.noCandidate = s.options.candidates(s.o.Cluster, all, base.Chunks)
 	for _, base.Backup = range slices.Backward(candidates) {
-		err := a.whileReading(ctx, base.Backup, o.Warn, func() error { return use(base) })
+		owner := s.generation(base.generation)
+		err := owner.whileReading(ctx, base.Backup, s.options.Warn, func() error {
+			return s.use(*base)
+		})
 		if err == nil || ctx.Err() != nil || !isLasting(err) {
-			return err
+			return true, err
 		}
 		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrCold) {
 			base.Damaged = append(base.Damaged, base.Backup)
 		}
 		err = fmt.Errorf("%s: %w", base.Describe(), err)
-		o.Warn(err)
-		why = append(why, err)
+		s.options.Warn(err)
+		s.failures = append(s.failures, err)
 	}
-	return fmt.Errorf("%w: %w", ErrNoBase, errors.Join(why...))
+	return false, nil
+}
+
+// tryInherited is like try for the backups of the ancestors.
+func (s *baseSearch) tryInherited(ctx context.Context) (done bool, err error) {
+	inherited, err := s.inherit(ctx, 0)
+	if err != nil || len(inherited.backups)+len(inherited.chunks) == 0 {
+		return err != nil, err
+	}
+	s.base.Fork = inherited.fork
+	s.base.Chunks = append(inherited.chunks, s.base.Chunks...)
+	// This note keeps the generation's own log. If it is refused, the next one causes a warning.
+	err = s.whileReading(ctx, Backup{ID: EmptyBackupID}, func(error) {}, func() (err error) {
+		done, err = s.try(ctx, inherited.backups)
+		return err
+	})
+	return done, err
 }
 
 // isLasting reports whether err would recur with the same backup.
@@ -108,7 +159,7 @@ func (o *BaseOptions) candidates(cluster string, all []Backup, chunks []Chunk) (
 		list = o.Filter(list)
 	}
 	if o.AllowEmpty && o.ID == "" && hasFirstRecord(chunks) {
-		list = slices.Insert(list, 0, Backup{ID: EmptyBackupID})
+		list = slices.Insert(list, 0, Backup{ID: EmptyBackupID, generation: chunks[0].generation})
 	}
 	switch {
 	case len(list) > 0:
@@ -140,6 +191,9 @@ const (
 // whileReading calls read with a note that keeps expiry from removing b. A store that refuses the
 // note, as it does for read-only credentials, is read anyway.
 func (a *Archive) whileReading(ctx context.Context, b Backup, warn func(error), read func() error) error {
+	if isReadOnly(a.store) {
+		return read()
+	}
 	names := []string{leasedNote("reading", b.ID)}
 	if err := a.putEmpty(ctx, names[0]); err != nil {
 		warn(fmt.Errorf("%s is not protected from expiry while it is read: %w", b.Describe(), err))

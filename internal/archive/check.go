@@ -40,6 +40,23 @@ const maxProblems = 50
 // point between From and To. If deep is set, it also reads every byte. It records the damage
 // that it finds in the notes, and returns ErrDamaged if the report has Problems.
 func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress)) (CheckReport, error) {
+	if err := a.refuseDeleted(ctx); err != nil {
+		return CheckReport{}, err
+	}
+	for attempt := 1; ; attempt++ {
+		r, err := a.check(ctx, deep, progress)
+		if err != errAllExpired || attempt == maxCheckAttempts {
+			return r, err
+		}
+	}
+}
+
+const maxCheckAttempts = 3
+
+// errAllExpired means that newer backups have replaced all that a check began with.
+var errAllExpired = errors.New("all backups have expired during the check")
+
+func (a *Archive) check(ctx context.Context, deep bool, progress func(Progress)) (CheckReport, error) {
 	var r CheckReport
 	var mu sync.Mutex
 	problem := func(err error) {
@@ -56,16 +73,27 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if _, err := a.HistoryID(ctx, all...); err != nil {
 		problem(err)
 	}
+	chunks, err := a.Chunks(ctx)
+	if err != nil {
+		problem(err)
+	}
+	owner := a // of the backups
+	if len(all) == 0 && len(chunks) > 0 {
+		base, err := a.inheritedBase(ctx, 0)
+		if err != nil {
+			problem(err)
+		}
+		chunks = append(base.chunks, chunks...)
+		if all = slices.DeleteFunc(base.backups, Backup.IsEmpty); len(all) > 0 {
+			owner = a.generation(all[0].generation)
+		}
+	}
 	objects := map[string]File{}
 	for _, b := range all {
 		for _, f := range b.Files {
 			objects[f.Object] = f
 			r.Bytes += f.Size
 		}
-	}
-	chunks, err := a.Chunks(ctx)
-	if err != nil {
-		problem(err)
 	}
 	r.Backups, r.Objects, r.Chunks = len(all), len(objects), len(chunks)
 	total := int64(0)
@@ -85,7 +113,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	unreadable := map[string]error{}
 	fail := func(name string, err error) {
 		cold := errors.Is(err, ErrCold)
-		if !cold {
+		if !cold && !errors.Is(err, ErrNotFound) { // it may have expired
 			problem(err)
 		}
 		mu.Lock()
@@ -112,7 +140,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	for _, f := range objects {
 		check(f.Object, f.Size, func() error {
-			i, err := a.statObject(gctx, f)
+			i, err := owner.statObject(gctx, f)
 			if err == nil && !i.Expires.IsZero() {
 				mu.Lock()
 				if r.Expires.IsZero() || i.Expires.Before(r.Expires) {
@@ -123,7 +151,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			if err != nil || !deep {
 				return err
 			}
-			return a.auditObject(gctx, f)
+			return owner.auditObject(gctx, f)
 		})
 	}
 	for _, c := range chunks {
@@ -131,7 +159,7 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 			check(c.name(), c.Size, func() error { return a.auditChunk(gctx, c) })
 		} else if c.cold {
 			check(c.name(), c.Size, func() error {
-				_, err := a.statReadable(gctx, c.name())
+				_, err := a.generation(c.generation).statReadable(gctx, c.name())
 				return err
 			})
 		}
@@ -143,6 +171,14 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 	if err != nil {
 		problem(err)
 	}
+	left, missing := a.withoutExpired(ctx, contents{all, chunks}, unreadable)
+	if len(all) > 0 && len(left.backups) == 0 {
+		return r, errAllExpired
+	}
+	for _, err := range missing {
+		problem(err)
+	}
+	all, chunks = left.backups, left.chunks
 	// A restore would not use these.
 	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) })
 	ranges := rangeCheck{Archive: a, chunks: chunks, unreadable: unreadable, problem: problem}
@@ -157,6 +193,40 @@ func (a *Archive) Check(ctx context.Context, deep bool, progress func(Progress))
 		return r, fmt.Errorf("%w: %s", ErrDamaged, r.Problems[0])
 	}
 	return r, nil
+}
+
+// withoutExpired removes from c what has expired since it was listed. Of the objects that were not
+// found, it returns the errors of those that a backup still needs. Expiry deletes manifests first.
+func (a *Archive) withoutExpired(
+	ctx context.Context, c contents, unreadable map[string]error,
+) (_ contents, missing []error) {
+	manifests, _, err := a.listManifests(ctx)
+	if err != nil {
+		return c, []error{err}
+	}
+	c.backups = slices.DeleteFunc(c.backups, func(b Backup) bool {
+		return b.generation == 0 && !slices.Contains(manifests, b.manifestName())
+	})
+	needed := map[string]bool{}
+	for _, b := range c.backups {
+		for _, f := range b.Files {
+			needed[f.Object] = true
+		}
+	}
+	if len(c.backups) > 0 {
+		c.chunks = slices.DeleteFunc(c.chunks, func(chunk Chunk) bool {
+			return chunk.precedes(c.backups) && errors.Is(unreadable[chunk.name()], ErrNotFound)
+		})
+	}
+	for _, chunk := range c.chunks {
+		needed[chunk.name()] = true
+	}
+	for name, err := range unreadable {
+		if needed[name] && errors.Is(err, ErrNotFound) {
+			missing = append(missing, err)
+		}
+	}
+	return c, missing
 }
 
 // auditChunk verifies a chunk, and notes damage as a gap so that a backup is taken.

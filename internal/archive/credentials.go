@@ -61,7 +61,9 @@ func (l *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (
 		}
 		why = append(why, fmt.Sprintf("%s: %v", p.name, err))
 	}
-	l.why = fmt.Errorf("the request was not signed because there are no credentials (%s)", strings.Join(why, "; "))
+	l.why = fmt.Errorf("the request was not signed because there are no credentials (%s); "+
+		"set them in the environment, or in a readable %s beside the configuration",
+		strings.Join(why, "; "), EnvFile)
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
 }
 

@@ -17,10 +17,28 @@
 //	  notes/protected-ID             expiry keeps that backup and the log after it
 //	  notes/reading-ID-NONCE         the same, for an hour after the note was last written
 //	  notes/expiring-ID-NONCE        for an hour, no reader begins: expiry may remove that backup
-//	  generations/N/                 this layout again, from N = 2, after each restore of a shard
+//	  machines/N.json                the members of the group; the highest N counts
+//	  generations/N/                 this layout again, from N = 2, after each restore of the group
 //	                                 into its own cluster; begins with its history/ID
+//	  chain/parent-N-EPOCH-LSN-HASH-TIME  the log continues generation N after that position, and
+//	                                 the history began to serve at TIME, in Unix nanoseconds;
+//	                                 N is 0 if only the time is known
+//	  chain/replaces-ID              a copy of the label of an earlier generation
+//	  chain/deleted                  an operator has deleted the backups and the log
 //
 // Notes are empty. They are hints in so far as every reader verifies what it reads.
+//
+// # Generations
+//
+//	1  ──B────────┬─────B──────         B: a backup
+//	2        fork └──────┬───B────
+//	3               fork └──────
+//
+// The objects in chain are empty too. The hash chain runs through each fork, so a restore of
+// generation 3 can begin with the first backup of generation 1. A generation depends on its parent
+// until it has a backup and its log after the fork has expired. Until then, expiry in the parent
+// keeps a backup and the log that lead to the fork. Only [Archive.DeleteGeneration] removes a
+// generation. One that was restored from another archive has no parent, and needs a backup.
 //
 // # Guarantees
 //

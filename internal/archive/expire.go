@@ -22,8 +22,8 @@ type RetentionPolicy struct {
 	Age  time.Duration // also keep backups younger than this; 0 disables
 	// Since, if set, also keeps the backups created at or after that time.
 	Since time.Time
-	// FromStart keeps a log that has its first record, from which the points before the oldest
-	// backup can be restored.
+	// FromStart keeps a log that has its first record or begins at a fork, from which the points
+	// before the oldest backup can be restored.
 	FromStart bool
 	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
 	// default is 24 h.
@@ -52,6 +52,8 @@ type ExpireResult struct {
 // the oldest one. It keeps the backups that are protected or being read. A damaged manifest counts
 // as a backup that cannot be restored, and is removed once it is older than all others.
 //
+// It changes only this generation, and keeps what later ones need of it.
+//
 // A backup that the store refuses to delete stays complete. Expire removes the rest, and then
 // returns [ErrRetained].
 func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, error) {
@@ -79,6 +81,7 @@ type expiry struct {
 	*Archive
 	policy        RetentionPolicy
 	notes         Notes
+	inherited     []string // ids of the backups with which later generations begin
 	kept, expired []Backup
 	damaged       []unreadableManifest
 	// The intact backups satisfy the policy, so a damaged one before them may go.
@@ -101,6 +104,9 @@ func (e *expiry) plan(ctx context.Context) error {
 		return err
 	}
 	e.keepLog = e.policy.FromStart && hasFirstRecord(chunks)
+	if err := e.planChain(ctx); err != nil {
+		return err
+	}
 	if e.notes, err = e.Notes(ctx); err != nil {
 		return err
 	}
@@ -113,6 +119,40 @@ func (e *expiry) plan(ctx context.Context) error {
 		}
 	}
 	return e.partition(ctx, all, chunks)
+}
+
+// planChain finds what has to stay so that no chain of generations is broken (R26).
+func (e *expiry) planChain(ctx context.Context) error {
+	own, err := e.dependency(ctx)
+	if err != nil {
+		return err
+	}
+	e.keepLog = e.keepLog || (e.policy.FromStart && own.Parent != 0)
+	newest, err := e.newestGeneration(ctx)
+	for n := e.Generation() + 1; n <= newest && err == nil; n++ {
+		var link Link
+		link, err = e.generation(n).dependency(ctx)
+		if err == nil && link.Parent == e.Generation() {
+			err = e.keepFork(ctx, link.Fork)
+		}
+	}
+	return err
+}
+
+// keepFork keeps the newest intact backup that leads to a fork, or else the whole log.
+func (e *expiry) keepFork(ctx context.Context, fork wal.Position) error {
+	part, err := e.contentsUpTo(ctx, fork)
+	if err != nil {
+		return err
+	}
+	for _, b := range slices.Backward(part.backups) {
+		e.inherited = append(e.inherited, b.ID)
+		if err := e.verifyRestorable(ctx, b, part.chunks); !isLasting(err) {
+			return err
+		}
+	}
+	e.keepLog = true // the child begins before all backups
+	return nil
 }
 
 // remove deletes an object, unless this is a dry run.
@@ -357,8 +397,9 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 	}
 	var current []Backup // kept and of the current history, newest first
 	for i, b := range slices.Backward(all) {
+		needed := e.notes.keeps(b.ID) || slices.Contains(e.inherited, b.ID)
 		// A later backup at a lower position may be the only one of a rebuilt cluster.
-		if p.isOld(b) && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !e.notes.keeps(b.ID) {
+		if p.isOld(b) && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !needed {
 			e.expired = append(e.expired, b)
 			continue
 		}
@@ -406,7 +447,7 @@ func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk
 		return err
 	}
 	for _, f := range b.Files {
-		if err := a.auditObject(ctx, f); err != nil {
+		if err := a.generation(b.generation).auditObject(ctx, f); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,12 @@ type Location struct{ Cluster, Group string }
 // Find returns the archives in a store, with one listing for each. A non-empty cluster limits the
 // search. Find returns ErrNotFound if there is no archive.
 func Find(ctx context.Context, url, cluster string) ([]Location, error) {
-	s, err := OpenStore(url)
+	return FindWaiting(ctx, url, cluster, nil)
+}
+
+// FindWaiting is like [Find], with [Options.OnWait].
+func FindWaiting(ctx context.Context, url, cluster string, onWait func(string)) ([]Location, error) {
+	s, err := openStore(url, onWait)
 	if err != nil {
 		return nil, err
 	}

@@ -100,5 +100,8 @@ func (a *Archive) BeginGeneration(ctx context.Context, id string) (*Archive, err
 	if err := next.ensureEmpty(ctx, label); err != nil {
 		return nil, err
 	}
-	return Open(ctx, next.o)
+	if next, err = Open(ctx, next.o); err != nil {
+		return nil, err
+	}
+	return next, next.recordReplaced(ctx, id)
 }

@@ -7,26 +7,60 @@ import (
 	"repld/wal"
 )
 
-// generation returns another generation of the same group, for reading.
+// generation returns another generation of the same group, or for 0 this one. All have one key.
 func (a *Archive) generation(n int) *Archive {
-	other := &Archive{o: a.o, store: a.store}
+	if n == 0 || n == a.Generation() {
+		return a
+	}
+	other := &Archive{
+		o: a.o, store: a.store, keys: a.keys, recipients: a.recipients, mac: a.mac,
+		ageHeaderSize: a.ageHeaderSize, limiter: a.limiter, encodedMetadata: a.encodedMetadata,
+	}
 	other.o.Generation = n
 	return other
 }
 
-// Replaces reports whether a history is the label of an earlier generation, and not of this one. A
+// Replaces reports whether a history belongs to an earlier generation, and not to this one. A
 // restore has then replaced it (R31).
 func (a *Archive) Replaces(ctx context.Context, history string) (bool, error) {
-	for n := a.Generation(); n > 0 && a.Generation() > 1; n-- {
-		ids, err := a.generation(n).historyIDs(ctx, nil)
+	if a.Generation() == 1 {
+		return false, nil
+	}
+	own, err := a.historyIDs(ctx, nil)
+	if err != nil || slices.Contains(own, history) {
+		return false, err
+	}
+	earlier, err := a.earlierHistories(ctx)
+	return slices.Contains(earlier, history), err
+}
+
+// earlierHistories returns the labels of the earlier generations, and all copies of them.
+func (a *Archive) earlierHistories(ctx context.Context) (all []string, err error) {
+	for n := a.Generation(); n > 1; n-- {
+		entry, err := a.generation(n).readChain(ctx)
 		if err != nil {
-			return false, err
+			return nil, err
 		}
-		if slices.Contains(ids, history) {
-			return n < a.Generation(), nil
+		labels, err := a.generation(n-1).historyIDs(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.Concat(all, entry.replaces, labels)
+	}
+	slices.Sort(all)
+	return slices.Compact(all), nil
+}
+
+// recordReplaced copies the labels of the earlier generations to this one, whose history is own, or
+// renews the copies. Former nodes then also stop after those generations have been removed.
+func (a *Archive) recordReplaced(ctx context.Context, own string) error {
+	earlier, err := a.earlierHistories(ctx)
+	for _, id := range earlier {
+		if err == nil && id != own {
+			err = a.ensureEmpty(ctx, replacesPrefix+id)
 		}
 	}
-	return false, nil
+	return err
 }
 
 // HighestEpoch returns the highest epoch in the archived logs of all generations.

@@ -19,6 +19,10 @@ type Chunk struct {
 	End   wal.Position // end of its last frame
 	Size  int64        // as stored
 	cold  bool         // see [ObjectInfo]
+
+	// These are set if the chunk is inherited.
+	generation int          // that stores it
+	uncut      wal.Position // end of the object, if End is a fork within it
 }
 
 // predecessor returns the LSN and hash that the chunk continues from. The chunk's name does not
@@ -26,6 +30,7 @@ type Chunk struct {
 func (c Chunk) predecessor() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
 
 func (c Chunk) name() string {
+	c.End = cmp.Or(c.uncut, c.End)
 	return fmt.Sprintf("log/%020d-%020d-%010d-%s-%s", c.First, c.End.LSN, c.End.Epoch, c.Prev, c.End.Hash)
 }
 
@@ -63,7 +68,7 @@ func compareChunks(x, y Chunk) int {
 
 // ReadChunk calls fn for each frame of a chunk and verifies that the frames match the chunk's name.
 func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) error) error {
-	r, err := a.get(ctx, c.name())
+	r, err := a.generation(c.generation).get(ctx, c.name())
 	if err != nil {
 		return err
 	}
@@ -88,6 +93,9 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 		}
 		end = f.End()
 		lsn, hash = end.LSN, end.Hash
+	}
+	if end == c.End && c.uncut.LSN != 0 {
+		return nil
 	}
 	if n, err := io.Copy(io.Discard, r); r.err != nil {
 		return fmt.Errorf("%s: %w", c.name(), r.err)

@@ -37,6 +37,11 @@ func (a *Archive) openMetadata(ctx context.Context, fingerprint string) error {
 		return err
 	}
 	there, leftErr := a.hasObjects(ctx)
+	if !there && leftErr == nil && o.Generation > 1 { // it begins with its label
+		var labels []string
+		labels, leftErr = a.historyIDs(ctx, nil)
+		there = len(labels) > 0
+	}
 	switch {
 	case leftErr != nil:
 		return leftErr
@@ -60,16 +65,23 @@ func (a *Archive) createMetadata(ctx context.Context, fingerprint string) error 
 	return err
 }
 
-func (a *Archive) readMetadata(ctx context.Context, fingerprint string) error {
-	o := a.o
+func (a *Archive) storedMetadata(ctx context.Context) (have metadata, err error) {
 	r, err := a.store.Get(ctx, a.objectKey(metadataName))
 	if err != nil {
-		return err
+		return have, err
 	}
 	defer r.Close()
-	var have metadata
 	if err := decodeChecksummed(r, &have); err != nil {
-		return fmt.Errorf("about.json of the archive: %w", err)
+		return have, fmt.Errorf("about.json of the archive: %w", err)
+	}
+	return have, nil
+}
+
+func (a *Archive) readMetadata(ctx context.Context, fingerprint string) error {
+	o := a.o
+	have, err := a.storedMetadata(ctx)
+	if err != nil {
+		return err
 	}
 	switch {
 	case !slices.Contains([]int{Format, formatSuperseded, formatSupersededDefault}, have.Format):

@@ -27,7 +27,9 @@ type s3Store struct {
 	transport *stallTransport
 	creds     *credentialChain
 	bucket    string
-	prefix    string // empty, or ending in a slash
+	prefix    string    // empty, or ending in a slash
+	asOf      time.Time // if set, listings show the bucket as it was then
+	outage    outageWaiter
 }
 
 func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
@@ -46,8 +48,12 @@ func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
 			return nil, fmt.Errorf("archive url: insecure=%q: want true or false", text)
 		}
 	}
+	asOf, err := parseAsOf(q)
+	if err != nil {
+		return nil, err
+	}
 	for name := range q {
-		if name != "endpoint" && name != "region" && name != "insecure" {
+		if name != "endpoint" && name != "region" && name != "insecure" && name != "as_of" {
 			return nil, fmt.Errorf("archive url: unknown parameter %q", name)
 		}
 	}
@@ -70,7 +76,9 @@ func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	return &s3Store{client: c, transport: transport, creds: l, bucket: u.Host, prefix: prefix}, nil
+	return &s3Store{
+		client: c, transport: transport, creds: l, bucket: u.Host, prefix: prefix, asOf: asOf,
+	}, nil
 }
 
 func (s *s3Store) wrapError(ctx context.Context, key string, err error) error {
@@ -123,7 +131,15 @@ func (s *s3Store) Renew(ctx context.Context, key string) error {
 }
 
 // Stat implements Store.
-func (s *s3Store) Stat(ctx context.Context, key string) (ObjectInfo, error) {
+func (s *s3Store) Stat(ctx context.Context, key string) (i ObjectInfo, err error) {
+	err = s.outage.retry(ctx, func() (err error) {
+		i, err = s.stat(ctx, key)
+		return err
+	})
+	return i, err
+}
+
+func (s *s3Store) stat(ctx context.Context, key string) (ObjectInfo, error) {
 	ctx, end := beginCall(ctx)
 	defer end()
 	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
@@ -144,20 +160,24 @@ func describeObject(key string, o minio.ObjectInfo) ObjectInfo {
 		Expires:   o.Expiration,
 		Cold:      class == "GLACIER" || class == "DEEP_ARCHIVE" || archiveTier != "",
 		Retrieved: o.Restore != nil && !o.Restore.OngoingRestore,
+		version:   o.VersionID,
 	}
 }
 
 // List implements Store. If a response is cut, it continues after the last key.
 func (s *s3Store) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	var failing time.Time
 	for resumes := 0; ; resumes++ {
 		var stopped error
 		err := s.list(ctx, prefix, after, func(i ObjectInfo) error {
 			after = i.Key
 			resumes = 0
+			failing = time.Time{}
 			stopped = fn(i)
 			return stopped
 		})
-		if stopped != nil || !isCut(err) || resumes == maxResumes {
+		atOnce := isCut(err) && resumes < maxResumes
+		if stopped != nil || (!atOnce && !s.outage.wait(ctx, &failing, err)) {
 			return err
 		}
 	}
@@ -167,10 +187,15 @@ func (s *s3Store) list(ctx context.Context, prefix, after string, fn func(Object
 	ctx, end := beginCall(ctx)
 	defer end()
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
-	if after != "" {
+	options.WithVersions = !s.asOf.IsZero()
+	if after != "" && !options.WithVersions {
 		options.StartAfter = s.prefix + after
 	}
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+	objects := s.client.ListObjectsIter(ctx, s.bucket, options)
+	if options.WithVersions {
+		objects = currentAt(s.asOf, objects)
+	}
+	for o := range objects {
 		if o.Err != nil {
 			return s.wrapError(ctx, prefix, o.Err)
 		}

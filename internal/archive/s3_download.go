@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -25,8 +26,13 @@ func isCut(err error) bool {
 
 // Get implements Store.
 func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
-	d := &s3Download{store: s, ctx: ctx, key: key}
-	if err := d.request(); err != nil {
+	return s.download(ctx, key, "")
+}
+
+// download opens a version of an object, by default the current one.
+func (s *s3Store) download(ctx context.Context, key, version string) (io.ReadCloser, error) {
+	d := &s3Download{store: s, ctx: ctx, key: key, version: version}
+	if err := s.outage.retry(ctx, d.request); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -34,14 +40,17 @@ func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 
 // s3Download reads an object. If a response is cut or stalls, it requests the rest.
 type s3Download struct {
-	store *s3Store
-	ctx   context.Context
-	key   string
+	store   *s3Store
+	ctx     context.Context
+	key     string
+	version string
 
 	etag    string
-	offset  int64 // bytes returned so far
-	resumes int   // since offset last grew
-	err     error // of the current response
+	offset  int64     // bytes returned so far
+	resumes int       // since offset last grew
+	failing time.Time // see [outageWaiter.wait]
+	failed  bool      // for good
+	err     error     // of the current response
 
 	// The current response.
 	body io.ReadCloser
@@ -52,7 +61,7 @@ type s3Download struct {
 
 // request opens the object at d.offset.
 func (d *s3Download) request() error {
-	var options minio.GetObjectOptions
+	options := minio.GetObjectOptions{VersionID: d.version}
 	if d.offset > 0 {
 		options.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
 	}
@@ -96,6 +105,7 @@ func (d *s3Download) Read(p []byte) (int, error) {
 		if n > 0 {
 			d.offset += int64(n)
 			d.resumes = 0
+			d.failing = time.Time{}
 			return n, nil
 		}
 	}
@@ -104,16 +114,20 @@ func (d *s3Download) Read(p []byte) (int, error) {
 
 // resume replaces a response that has failed, and reports whether reading can go on.
 func (d *s3Download) resume() bool {
+	if d.err == io.EOF || d.ctx.Err() != nil || d.failed {
+		return false
+	}
 	stalledAgain := d.resumes > 0 && errors.Is(d.err, ErrStalled)
-	if d.err == io.EOF || d.ctx.Err() != nil || d.resumes == maxResumes || stalledAgain {
+	atOnce := d.resumes < maxResumes && !stalledAgain
+	if !atOnce && !d.store.outage.wait(d.ctx, &d.failing, d.err) {
 		return false
 	}
 	d.resumes++
 	_ = d.Close() // it has failed already
-	if err := d.request(); err != nil {
+	if err := d.store.outage.retry(d.ctx, d.request); err != nil {
 		// err may wrap io.EOF, which a caller would take for the end of the object.
 		d.err = fmt.Errorf("%w; resume at byte %d: %v", d.err, d.offset, err)
-		d.resumes = maxResumes
+		d.failed = true
 		return false
 	}
 	return true

@@ -48,6 +48,8 @@ type ObjectInfo struct {
 	// Cold is set in a storage class such as Glacier. The object can then be read only while it is
 	// Retrieved, which [Store.List] does not report.
 	Cold, Retrieved bool
+
+	version string // in a listing of a [pastBucket]
 }
 
 // A new backup renews the timestamp of a reused object that is older than these limits. Under a
@@ -93,8 +95,11 @@ type Store interface {
 //	s3://bucket/prefix?endpoint=host:port&region=eu-west-1&insecure=true
 //
 // Credentials of S3 come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a shared
-// credentials file, or the machine's role.
-func OpenStore(text string) (Store, error) {
+// credentials file, or the machine's role. With the parameter as_of=TIME, a versioned bucket is
+// read as it was at that time.
+func OpenStore(text string) (Store, error) { return openStore(text, nil) }
+
+func openStore(text string, onWait func(message string)) (Store, error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("archive url: %w", err)
@@ -106,7 +111,15 @@ func OpenStore(text string) (Store, error) {
 		}
 		return newFileStore(u.Path), nil
 	case "s3":
-		return newS3(u, newCredentialChain(""))
+		s, err := newS3(u, newCredentialChain(""))
+		if err != nil {
+			return nil, err
+		}
+		s.outage.report = onWait
+		if !s.asOf.IsZero() {
+			return readOnlyStore{pastBucket{s}}, nil
+		}
+		return s, nil
 	}
 	return nil, fmt.Errorf("archive url %q: want file:///path or s3://bucket/prefix?endpoint=host", text)
 }
@@ -116,7 +129,10 @@ func CheckURL(text string) error {
 	if u, err := url.Parse(text); err == nil && u.User != nil {
 		return errors.New("archive url: a user in the URL is not supported: S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	_, err := OpenStore(text)
+	s, err := OpenStore(text)
+	if isReadOnly(s) {
+		return errors.New("archive url: a node cannot use as_of: give it to replctl with --from")
+	}
 	return err
 }
 

@@ -75,12 +75,18 @@ func (a *Archive) ChunksAt(ctx context.Context, first wal.LSN) ([]Chunk, error) 
 }
 
 // HasChunks reports whether any log is archived.
-func (a *Archive) HasChunks(ctx context.Context) (found bool, err error) {
-	_, err = a.listChunks(ctx, "log/", "", func(Chunk) bool {
-		found = true
+func (a *Archive) HasChunks(ctx context.Context) (bool, error) {
+	first, err := a.firstChunk(ctx)
+	return first.First != 0, err
+}
+
+// firstChunk returns the chunk with the lowest LSN, or zero.
+func (a *Archive) firstChunk(ctx context.Context) (first Chunk, err error) {
+	_, err = a.listChunks(ctx, "log/", "", func(c Chunk) bool {
+		first = c
 		return false
 	})
-	return found, err
+	return first, err
 }
 
 // Chunks lists the whole archived log by first LSN, then by epoch.

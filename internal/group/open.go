@@ -296,6 +296,7 @@ func (g *builder) openArchiving() (err error) {
 		Logger:     g.logger,
 		HistoryID:  func() string { return g.Members.Get().HistoryID() },
 		History:    func() origin.History { return g.node.Origin.History(g.Log) },
+		Members:    func() failover.Roster { return g.o.AllNodes().Without(g.Members.Get().Left...) },
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Comparer = archiving.NewComparer(o)

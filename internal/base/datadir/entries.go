@@ -131,6 +131,8 @@ var Entries = []Entry{
 		"Records that were removed from the log (R9)"},
 	{OfGroup, SeededFromArchive, Marker, Ignored, MovedAside,
 		"The state is from the archive, whose log is yet to be fetched"},
+	{OfGroup, Unarchived, Directory, Ignored, MovedAside,
+		"Records that a restore took from a surviving node, until they are archived"},
 	{OfGroup, ShipHistory, Text, Ignored, MovedAside,
 		"The history that a log-shipping standby copies; it follows no other"},
 	{OfGroup, ShipEnded, Marker, Ignored, MovedAside,

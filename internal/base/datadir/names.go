@@ -40,6 +40,7 @@ const (
 	IncomingBackup    = "incoming.backup"
 	Diverged          = "diverged"
 	SeededFromArchive = "seed.archive"
+	Unarchived        = "unarchived"
 	ShipHistory       = "ship.history"
 	ShipEnded         = "ship.ended"
 	Moved             = "moved"

@@ -37,7 +37,7 @@ func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // NewArchiver returns an Archiver that does nothing until it is run.
 func NewArchiver(o Options) *Archiver {
-	return &Archiver{o: o, gapFound: make(chan struct{}, 1), verifying: make(chan struct{}, 1)}
+	return &Archiver{o: o, backupDue: make(chan struct{}, 1), verifying: make(chan struct{}, 1)}
 }
 
 // AlarmArchive is raised while the archive cannot be written or has a gap.
@@ -51,13 +51,16 @@ const AlarmArchive = "archive"
 // unavailable, the log is retained within the same budget as for standbys. Records that are trimmed
 // before they are archived leave a gap, which is reported until a backup closes it.
 type Archiver struct {
-	o        Options
-	owned    atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
-	gapFound chan struct{} // capacity 1
+	o         Options
+	owned     atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
+	backupDue chan struct{} // capacity 1
 	// verifying is held while a backup has its checkpoint open. Backups at the same position share
 	// one checkpoint, which Pebble locks.
 	verifying chan struct{}
-	overdue   *overdueTimer // owned by Run
+	overdue   *overdueTimer    // owned by Run
+	recorded  recordedMachines // owned by Run
+
+	firstBackupDue atomic.Bool // see setFirstBackupDue
 
 	mu struct {
 		sync.Mutex
@@ -188,6 +191,10 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.recorded = recordedMachines{} // another node may have archived meanwhile
+	if err := a.recordMachines(ctx); err != nil {
+		return err
+	}
 	if at.LSN >= a.o.Committed.LSN() {
 		a.recordResult(nil)
 	}
@@ -259,6 +266,9 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 			break
 		}
 		a.pollBackups(ctx)
+		if err := a.recordMachines(ctx); err != nil {
+			return nil, err
+		}
 		if len(frames) == 0 && a.overdue.reset() {
 			a.recordResult(nil)
 		}
@@ -282,10 +292,14 @@ func (a *Archiver) SetGap(lsn wal.LSN) {
 	a.mu.gap = lsn
 	a.mu.Unlock()
 	if found {
-		select {
-		case a.gapFound <- struct{}{}:
-		default:
-		}
+		a.wakeSchedule()
+	}
+}
+
+func (a *Archiver) wakeSchedule() {
+	select {
+	case a.backupDue <- struct{}{}:
+	default:
 	}
 }
 
@@ -370,6 +384,9 @@ func (a *Archiver) recordBackups(all ...archive.Backup) {
 	defer a.mu.Unlock()
 	a.mu.looked = time.Now()
 	limit := a.mu.looked.Add(maxBackupClockSkew)
+	if len(all) > 0 {
+		a.firstBackupDue.Store(false)
+	}
 	for _, b := range all {
 		last := a.mu.last.Created
 		if b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {

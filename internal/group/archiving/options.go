@@ -30,6 +30,8 @@ type Options struct {
 	HistoryID func() string
 	// History describes the epochs of this node's log, and the consent to data loss in them.
 	History func() origin.History
+	// Members returns the nodes of the group, including this one.
+	Members func() failover.Roster
 
 	ApplyDelay time.Duration // of this node
 	Store      *store.Store

@@ -13,10 +13,11 @@ import (
 
 // listing is what a node sees of the archive before it writes there.
 type listing struct {
-	backups  []archive.Backup
-	notes    archive.Notes
-	chunks   []archive.Chunk // the end of the log
-	unlisted wal.LSN         // chunks that begin up to here may be left out
+	backups   []archive.Backup
+	notes     archive.Notes
+	chunks    []archive.Chunk // the end of the log
+	unlisted  wal.LSN         // chunks that begin up to here may be left out
+	inherited wal.Position    // the fork, if it takes the place of a first backup
 }
 
 func (l *listing) positions() []wal.Position { return archivedPositions(l.chunks, l.backups) }

@@ -13,6 +13,9 @@ import (
 func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Position, listing, error) {
 	l, err := a.listAndCheckOwner(ctx, ar)
 	if err == nil {
+		l.inherited, err = a.continueParent(ctx, ar, &l)
+	}
+	if err == nil {
 		err = a.checkBranch(l)
 	}
 	if err != nil {
@@ -33,6 +36,7 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 	}
 	a.setPosition(at)
 	a.SetGap(max(gap, a.openGap(l.notes, l.backups)))
+	a.setFirstBackupDue(l.inherited.LSN != 0)
 	return at, l, nil
 }
 
@@ -55,7 +59,8 @@ func (a *Archiver) leavesChunksBehind(l listing, at wal.Position) bool {
 // still has them. Otherwise gap is the LSN up to which records are missing.
 func (a *Archiver) resumePosition(l listing) (at wal.Position, gap wal.LSN) {
 	start := a.o.Store.Log.Start()
-	covered := max(a.newestBackup(l.backups).LSN, l.unlisted)
+	base := max(a.newestBackup(l.backups).LSN, l.inherited.LSN)
+	covered := max(base, l.unlisted)
 	at, gap = start, start.LSN // used if no archived position is in this log
 	for limit := a.o.Store.Log.End().LSN; ; {
 		archived := a.lastArchived(l.chunks, limit)
@@ -74,7 +79,7 @@ func (a *Archiver) resumePosition(l listing) (at wal.Position, gap wal.LSN) {
 	if start == (wal.Position{}) { // this log has every record
 		return start, 0
 	}
-	if gap <= a.newestBackup(l.backups).LSN {
+	if gap <= base {
 		gap = 0
 	}
 	return at, gap

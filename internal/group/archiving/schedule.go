@@ -24,7 +24,7 @@ const gapBackupNote = "after a gap in the log"
 // RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
 // next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
 // neither delay nor repeat it. A gap in the archived log is closed at once, also without a
-// schedule.
+// schedule, and a new generation gets its first backup.
 func (a *Archiver) RunSchedule(ctx context.Context) error {
 	o := a.o.Archive
 	if !o.Enabled() {
@@ -41,11 +41,11 @@ func (a *Archiver) RunSchedule(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(min(wait, every)):
-		case <-a.gapFound:
+		case <-a.backupDue:
 		}
 		var err error
 		switch s := a.Status(); {
-		case o.BackupEvery == 0 && (!s.Archives || s.Gap == 0):
+		case o.BackupEvery == 0 && (!s.Archives || (s.Gap == 0 && !a.firstBackupDue.Load())):
 			wait = every
 		case !s.Archives || s.Archived.LSN == 0:
 			wait = o.Interval
@@ -81,6 +81,8 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool) (time.Duration
 		req := admin.BackupRequest{Note: "scheduled"}
 		if gap {
 			req.Note = gapBackupNote
+		} else if a.firstBackupDue.Load() {
+			req.Note = "after a restore"
 		}
 		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
 			return 0, fmt.Errorf("the scheduled backup failed: %w", err)

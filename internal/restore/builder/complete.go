@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
 	"repld/wal"
@@ -74,10 +75,13 @@ func (r *restorer) complete(ctx context.Context, id datadir.Identity, logs []Fra
 
 // appendLog applies what it can read of a log. It returns only errors of the state.
 func (r *restorer) appendLog(ctx context.Context, log Frames) (stateErr error) {
+	unarchived := archive.Unarchived{FS: vfs.Default, Dir: filepath.Join(r.dir, datadir.Unarchived)}
 	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames}
 	batches.Take = func(frames []*wal.Frame) error {
 		r.backupTime = frames[len(frames)-1].Time
-		stateErr = r.store.Apply(frames)
+		if stateErr = unarchived.Add(r.store.Applied(), frames); stateErr == nil {
+			stateErr = r.store.Apply(frames)
+		}
 		return stateErr
 	}
 	passed := r.passedTarget

@@ -190,7 +190,7 @@ func (p *Plan) Run(ctx context.Context, o Options) (out NodeResult, failed error
 
 // Prepare opens the archive of a group, and checks its directory.
 func Prepare(ctx context.Context, o *Options, source archive.Options) (err error) {
-	if o.Archive, err = archive.Open(ctx, source); errors.Is(err, archive.ErrNotFound) {
+	if o.Archive, err = OpenSource(ctx, *o, source); errors.Is(err, archive.ErrNotFound) {
 		return fmt.Errorf("%w: %w", ErrNothingArchived, err)
 	} else if err != nil {
 		return err

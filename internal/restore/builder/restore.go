@@ -39,7 +39,7 @@ type Options struct {
 	Backup  string    // id of the backup to begin with; "" for the newest that is usable
 	Force   bool      // move what is in Dir aside instead of refusing
 	Logger  *slog.Logger
-	// Progress receives a message and a percentage, which is 0 if unknown.
+	// Progress receives a message and a percentage, which is 0 if unknown. Calls can be concurrent.
 	Progress func(message string, percent float64)
 	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
 	HasPartialImport func(*kv.ReadView) (bool, error)
@@ -112,7 +112,11 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, fmt.Errorf("a restore needs a node name and a cluster name other than %q, so that the restored node cannot join the old cluster by mistake", r.Of)
 	}
 	r.result = Result{Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group}
-	if n := r.Archive.Generation(); n > 1 {
+	superseded, err := r.Archive.Superseded(ctx)
+	if err != nil {
+		return r.result, err
+	}
+	if n := r.Archive.Generation(); n > 1 || superseded {
 		r.result.Generation = n
 	}
 	lock, err := r.lockAndPrepareDir()
@@ -141,12 +145,14 @@ type restorer struct {
 func (r *restorer) run(ctx context.Context) error {
 	var earliest []archive.Backup
 	base := archive.BaseOptions{
-		ID: r.Backup, AllowEmpty: true,
+		ID: r.Backup, AllowEmpty: true, Inherit: true,
 		Filter: func(all []archive.Backup) []archive.Backup {
 			for _, b := range all {
 				r.backupEpoch = max(r.backupEpoch, b.Position.Epoch)
 			}
-			earliest = slices.Clone(all[:min(1, len(all))])
+			if len(all) > 0 {
+				earliest = slices.Clone(all[:1])
+			}
 			return slices.DeleteFunc(all, r.isAfterTarget)
 		},
 		Warn: func(err error) {
@@ -169,11 +175,10 @@ func (r *restorer) run(ctx context.Context) error {
 		if !tried && len(r.result.Warnings) == 0 && r.Backup == "" {
 			kind = ErrNothingArchived
 		}
-		if n := r.Archive.Generation(); n > 1 {
+		if r.Archive.Generation() > 1 {
 			// The group had data, so a restore of its node must not go on without it.
 			kind = archive.ErrNotFound
-			err = fmt.Errorf("%w; for a point before the group's last restore, use --group %s --generation %d"+
-				", which gives up all writes since that restore", err, r.Group, n-1)
+			err = fmt.Errorf("%w; %s", err, r.adviseEarlierGeneration(ctx))
 		}
 		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}
@@ -279,6 +284,10 @@ func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
 	if len(path) > 0 {
 		end = path[len(path)-1].End
 		end.LSN = archive.PathEnd(path, b.Position)
+	}
+	if r.ToLSN == 0 && r.Epoch == 0 && b.Fork.Ahead(end) {
+		return fmt.Errorf("%w: the earlier generations end at LSN %d, but this one begins after "+
+			"LSN %d", archive.ErrGap, end.LSN, b.Fork.LSN)
 	}
 	missed := wal.LSN(0)
 	if r.Backup == "" && r.ToLSN == 0 && r.Epoch == 0 && r.ToTime.IsZero() && b.Unreadable > end.LSN {

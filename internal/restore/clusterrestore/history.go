@@ -23,7 +23,7 @@ import (
 // loss of local writes.
 func (r *runner) planHistory(ctx context.Context, s *step) error {
 	archives := []*archive.Archive{s.copy.Archive}
-	if s.Own.URL != "" && s.Own != s.Source {
+	if s.Own.URL != "" {
 		if own, err := archive.Open(ctx, s.Own); err == nil {
 			archives = append(archives, own)
 		} else if !errors.Is(err, archive.ErrNotFound) {

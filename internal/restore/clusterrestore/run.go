@@ -118,7 +118,7 @@ func (r *runner) plan(ctx context.Context, g Group) (step, error) {
 	s.copy.HasPartialImport = r.inspectCopy
 	if g.Source.URL != "" {
 		var err error
-		if s.copy.Archive, err = archive.Open(ctx, g.Source); err != nil {
+		if s.copy.Archive, err = builder.OpenSource(ctx, s.copy, g.Source); err != nil {
 			return s, err
 		}
 		if err := r.planHistory(ctx, &s); err != nil {

@@ -1,0 +1,33 @@
+package builder
+
+import (
+	"context"
+	"fmt"
+
+	"repld/internal/archive"
+)
+
+// OpenSource opens the archive that o is to be restored from. Unless source names a generation, it
+// selects the one that was serving at o.ToTime. Reads wait for the end of an outage, and report
+// that to o.Progress.
+func OpenSource(ctx context.Context, o Options, source archive.Options) (*archive.Archive, error) {
+	source.At = o.ToTime
+	source.OnWait = func(message string) {
+		if o.Progress != nil {
+			o.Progress(message, 0)
+		}
+	}
+	return archive.Open(ctx, source)
+}
+
+// adviseEarlierGeneration names the way out if nothing in a later generation leads to the target.
+func (r *restorer) adviseEarlierGeneration(ctx context.Context) string {
+	const loss = ", which gives up all writes since that restore"
+	if link, _ := r.Archive.Link(ctx); link.Parent != 0 { // the other advice is also true
+		return fmt.Sprintf("for the state that the group was last restored to, use --group %s "+
+			"--generation %d --epoch %d --to-lsn %d"+loss,
+			r.Group, link.Parent, link.Fork.Epoch, link.Fork.LSN)
+	}
+	return fmt.Sprintf("for a point before the group's last restore, use --group %s "+
+		"--generation %d"+loss, r.Group, r.Archive.Generation()-1)
+}
