@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,8 +25,8 @@ func (a *app) initCmd() *cobra.Command {
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
 The folder "` + setup.UsersDir + `" holds the certificate, password and connection settings of each user (service).
-Keep the folders "` + setup.CADir + `" and "` + setup.ClientCADir + `" off the nodes: anyone who has them can issue node or client
-certificates. HOST is the address at which other nodes and clients reach the machine.
+Keep the whole folder at another site, and off the nodes: a restore needs it, and anyone who has it
+can issue certificates. HOST is the address at which other nodes and clients reach the machine.
 
 Two data nodes and a small third machine that only votes (HOST:witness) are enough for automatic
 failover. The command contacts no node and overwrites no file. With --archive, the cluster takes a
@@ -40,8 +41,9 @@ password and authorities, so clients need no new credentials, and by default its
 To run it on the same machines, add --instance: it then uses /etc/repld-NAME, /var/lib/repld-NAME,
 /run/repld-NAME and the unit repld@NAME, and by default the old ports plus 100.
 
-With --from and the old cluster's own name, the folders are for replctl restore --whole-cluster on
-other machines. They also keep its ports, slots and archive.
+With --from and the old cluster's own name, the folders are for replctl restore on other machines.
+They also keep its ports, slots and archive. Add --rehearsal to try that while the real cluster
+serves: the copy then has neither its archive nor its virtual IP.
 
 With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
 password, users and archive, and joins the running cluster with replctl node add.`,
@@ -50,6 +52,7 @@ password, users and archive, and joins the running cluster with replctl node add
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
   replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 4
   replctl init shop2 a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --from shop --shards 8 --instance shop2
+  replctl init shop a=192.0.2.21 b=192.0.2.22 w=192.0.2.23:witness --from shop --dir drill --rehearsal
   replctl init redis a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --redis-server
   replctl init shop --add c=192.0.2.14`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -79,6 +82,9 @@ password, users and archive, and joins the running cluster with replctl node add
 					return err
 				}
 				c.ArchiveKey, c.NewArchiveKey = setup.ArchiveKeyFile, key
+			}
+			if from != "" && c.Instance == "" && setup.HasOnlyAuthorities(from) {
+				return a.initFromAuthorities(&c, from)
 			}
 			if from != "" {
 				return initReplacement(a.out, &c, from, cmd.Flags())
@@ -112,13 +118,14 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
 	f.StringVar(&from, "from", "", "`folder` that init wrote for the cluster that this one replaces")
 	f.StringVar(&c.Instance, "instance", "", "with --from: `name` of a second repld on the old cluster's machines")
-	cmd.MarkFlagsMutuallyExclusive("from", "user")
-	cmd.MarkFlagsMutuallyExclusive("from", "no-client-certs")
+	f.BoolVar(&c.Rehearsal, "rehearsal", false,
+		"with --from: write folders for spare machines, which cannot affect the real cluster")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", inherited)
 	}
 	cmd.MarkFlagsMutuallyExclusive("add", "encrypt-archive")
+	cmd.MarkFlagsMutuallyExclusive("add", "rehearsal")
 	addRedisServerFlag(cmd, &c)
 	return cmd
 }
@@ -163,6 +170,7 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
   replctl doctor
 `, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), start, join)
 	if !n.Witness {
+		printCredentialsAdvice(a.out, added.Cluster.Archive)
 		printArchiveKey(a.out, added.Cluster)
 	}
 	return err
@@ -190,9 +198,9 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
 	if c.Address != "" {
 		units = "repld repld-address"
 	}
-	credentials, authorities := "password", filepath.Join(c.Dir, setup.CADir)
+	credentials := "password"
 	if !c.NoClientCerts {
-		credentials, authorities = "certificate, password", authorities+" and "+filepath.Join(c.Dir, setup.ClientCADir)
+		credentials = "certificate, password"
 	}
 	_, err := fmt.Fprintf(a.out, `
   chown -R repld: /etc/repld && systemctl enable --now %s   # on that node
@@ -200,8 +208,8 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
 
 Give each service its folder from %s (%s and `+setup.ConnectionFile+`).
 The operator's password is in /etc/repld/%s.
-Keep %s in a safe place, away from the nodes.
-`, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile, authorities)
+`, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile)
+	printWhatToKeep(a.out, c)
 	printArchiveKey(a.out, c)
 	printPorts(a.out, c)
 	return err
@@ -216,5 +224,19 @@ func printArchiveKey(w io.Writer, c *setup.Cluster) {
 			c.ArchiveKey)
 	default:
 		fmt.Fprintf(w, "Copy the key of the archive, %s, to each new data node.\n", c.ArchiveKey)
+	}
+}
+
+// printWhatToKeep says what a restore needs beside the archive.
+func printWhatToKeep(w io.Writer, c *setup.Cluster) {
+	printCredentialsAdvice(w, c.Archive)
+	fmt.Fprintf(w, "Keep the whole folder %s in a safe place, away from the nodes: "+
+		"a restore needs it.\n", c.Dir)
+}
+
+func printCredentialsAdvice(w io.Writer, url string) {
+	if strings.HasPrefix(url, "s3:") {
+		fmt.Fprintf(w, "Unless the machines have a role, add %s with AWS_ACCESS_KEY_ID and "+
+			"AWS_SECRET_ACCESS_KEY\nto the folder of each data node.\n", archive.EnvFile)
 	}
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -37,9 +36,8 @@ Give a standby the arguments and the password of %[5]s. Last, restart %[5]s with
 run replctl wait --nodes there.
 
 Each node has a status page at http://127.0.0.1:%[6]d/.
-Keep %[7]s in a safe place, away from the nodes.
-`, c.Dir, c.Paths().Config, c.Port, setup.ConfigFile, first, c.AdminPort(),
-		filepath.Join(c.Dir, setup.CADir))
+`, c.Dir, c.Paths().Config, c.Port, setup.ConfigFile, first, c.AdminPort())
+	printWhatToKeep(w, c)
 	if c.Name != redisconf.ClusterName || first != redisconf.NodeName {
 		fmt.Fprintf(w, "WARNING: the existing node cannot be renamed. By default it is node %s of "+
 			"cluster %s; replctl status shows its names.\n",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/archive"
 	"repld/internal/base/failpoint"
 	"repld/internal/node"
 	"repld/internal/node/daemon"
@@ -157,6 +158,7 @@ func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 }
 
 func (a *app) loadConfig(cmd *cobra.Command) (*config.Config, error) {
+	archive.AdoptCredentials(a.file)
 	return config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags()})
 }
 

@@ -192,6 +192,9 @@ func (c *Cluster) inheritAccess() (files, error) {
 	if err := c.inheritUsers(); err != nil {
 		return nil, err
 	}
+	if c.Rehearsal { // without the credentials of a reshard, which a restored state would resume
+		return access, c.From.model.addArchiveKey(access)
+	}
 	if c.Relocates() {
 		access[FormerNodesFile] = c.formerNodes()
 		return access, c.From.model.addReshardCredentials(access)

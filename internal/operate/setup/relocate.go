@@ -50,7 +50,7 @@ func (c *Cluster) keepSlots() {
 
 // formerNodes returns the content of [FormerNodesFile].
 func (c *Cluster) formerNodes() []byte {
-	text := []byte("# replctl restore --whole-cluster checks that no node runs at these addresses.\n")
+	text := []byte("# replctl restore checks that no node runs at these addresses.\n")
 	for _, f := range c.From.nodes {
 		reused := slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Host == f.host() })
 		if old := f.settings(); !reused && !f.node().Witness {

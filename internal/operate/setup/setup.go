@@ -60,6 +60,11 @@ type Cluster struct {
 
 	// From is the cluster that this one replaces, or nil. It overrides Users and NoClientCerts.
 	From *OldCluster
+	// Rehearsal makes this a copy of From that can run beside it. It has the same credentials, but
+	// does not know the archive or any address of From.
+	Rehearsal bool
+	// Authorities is a folder whose authorities are used instead of new ones, if From is nil.
+	Authorities string
 	// Instance names a second repld on each machine, which has [Paths] of its own; "" for none.
 	Instance string
 
@@ -162,7 +167,8 @@ func (c *Cluster) Check() error {
 		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort, c.AdminPort()}, c.ForwardPort):
 		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
-	return errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom())
+	return errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom(),
+		c.checkRehearsal())
 }
 
 // WriteFiles creates all files. It does not overwrite existing ones.
@@ -201,7 +207,7 @@ func (c *Cluster) writeAccess() (files, error) {
 	if c.From != nil {
 		return c.inheritAccess()
 	}
-	if _, err := certs.InitCA(c.certRequest(CADir, "")); err != nil {
+	if err := c.writeAuthority(CADir); err != nil {
 		return nil, err
 	}
 	if c.RedisServer {

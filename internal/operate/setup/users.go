@@ -65,11 +65,10 @@ func checkUsers(users []User) error {
 func (c *Cluster) writeUsers() (files, error) {
 	access := files{}
 	if !c.NoClientCerts {
-		authority := c.certRequest(ClientCADir, "")
-		if _, err := certs.InitCA(authority); err != nil {
+		if err := c.writeAuthority(ClientCADir); err != nil {
 			return nil, err
 		}
-		ca, err := os.ReadFile(filepath.Join(authority.Dir, certs.CACert))
+		ca, err := os.ReadFile(filepath.Join(c.Dir, ClientCADir, certs.CACert))
 		if err != nil {
 			return nil, err
 		}
