@@ -44,8 +44,6 @@ type Base struct {
 	Damaged []Backup // newer backups that were tried and are damaged, incomplete or cold
 	// Unreadable is the highest LSN of a backup whose manifest is damaged or cold, or 0.
 	Unreadable wal.LSN
-	// Fork is set if the backup is inherited. A log that ends before it is incomplete.
-	Fork wal.Position
 }
 
 // IsEmpty reports whether b is the empty state, which has no files.
@@ -129,7 +127,6 @@ func (s *baseSearch) tryInherited(ctx context.Context) (done bool, err error) {
 	if err != nil || len(inherited.backups)+len(inherited.chunks) == 0 {
 		return err != nil, err
 	}
-	s.base.Fork = inherited.fork
 	s.base.Chunks = append(inherited.chunks, s.base.Chunks...)
 	// This note keeps the generation's own log. If it is refused, the next one causes a warning.
 	err = s.whileReading(ctx, Backup{ID: EmptyBackupID}, func(error) {}, func() (err error) {

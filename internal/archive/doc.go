@@ -20,7 +20,8 @@
 //	  machines/N.json                the members of the group; the highest N counts
 //	  generations/N/                 this layout again, from N = 2, after each restore of the group
 //	                                 into its own cluster; begins with its history/ID
-//	  chain/parent-N-EPOCH-LSN-HASH-TIME  the log continues generation N after that position, and
+//	  chain/parent-N-EPOCH-LSN-HASH-TIME
+//	                                 the log continues generation N after that position, and
 //	                                 the history began to serve at TIME, in Unix nanoseconds;
 //	                                 N is 0 if only the time is known
 //	  chain/replaces-ID              a copy of the label of an earlier generation

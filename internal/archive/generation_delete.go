@@ -17,7 +17,7 @@ var (
 // Deletion describes the effect of [Archive.DeleteGeneration].
 type Deletion struct {
 	GenerationInfo
-	// Descendants are the generations that lose their points before their oldest remaining backup.
+	// Descendants are the generations that lose their points before their oldest backup.
 	Descendants []int `json:"descendants,omitempty"`
 }
 
@@ -36,11 +36,11 @@ func (a *Archive) PlanDeletion(ctx context.Context) (d Deletion, err error) {
 	}
 	for n := a.Generation() + 1; n <= newest; n++ {
 		later := a.generation(n)
-		inherited, err := later.inherit(ctx, 0)
+		needs, err := later.needsForFork(ctx, a.Generation())
 		if err != nil {
 			return d, err
 		}
-		if slices.Contains(inherited.ancestors, a.Generation()) {
+		if needs {
 			d.Descendants = append(d.Descendants, n)
 		} else if n < newest {
 			continue
@@ -58,6 +58,22 @@ func (a *Archive) PlanDeletion(ctx context.Context) (d Deletion, err error) {
 		}
 	}
 	return d, a.checkUnused(ctx)
+}
+
+// needsForFork reports whether an ancestor is needed to restore this generation to its fork.
+func (a *Archive) needsForFork(ctx context.Context, ancestor int) (bool, error) {
+	inherited, err := a.inherit(ctx, 0)
+	if err != nil || !slices.Contains(inherited.ancestors, ancestor) {
+		return false, err
+	}
+	other, err := a.inheritedBase(ctx, ancestor)
+	if err != nil || len(other.backups) == 0 {
+		return true, err
+	}
+	if err = a.verifyRestorable(ctx, other.backups[0], other.chunks); isLasting(err) {
+		return true, nil
+	}
+	return false, err
 }
 
 // verifyWithout reads all that a restore of this generation to its end would read, if the given one

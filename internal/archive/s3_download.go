@@ -49,7 +49,7 @@ type s3Download struct {
 	offset  int64     // bytes returned so far
 	resumes int       // since offset last grew
 	failing time.Time // see [outageWaiter.wait]
-	failed  bool      // for good
+	failed  bool      // it cannot be resumed
 	err     error     // of the current response
 
 	// The current response.

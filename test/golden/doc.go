@@ -45,6 +45,9 @@
 // restored/ holds the archive and the record of a cluster that was restored under its own name, for
 // TestRestoredCluster.
 //
+// chain/ holds an archive with linked generations and their machines, and a file of unarchived
+// frames, for TestChainOfGenerations.
+//
 // redis-server/ holds the directory of a Redis that a node has taken over, for TestImportRecord,
 // TestEvictionPolicy, and TestGoldenFirstEpoch in package origin.
 //

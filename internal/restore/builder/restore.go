@@ -285,10 +285,6 @@ func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
 		end = path[len(path)-1].End
 		end.LSN = archive.PathEnd(path, b.Position)
 	}
-	if r.ToLSN == 0 && r.Epoch == 0 && b.Fork.Ahead(end) {
-		return fmt.Errorf("%w: the earlier generations end at LSN %d, but this one begins after "+
-			"LSN %d", archive.ErrGap, end.LSN, b.Fork.LSN)
-	}
 	missed := wal.LSN(0)
 	if r.Backup == "" && r.ToLSN == 0 && r.Epoch == 0 && r.ToTime.IsZero() && b.Unreadable > end.LSN {
 		missed = b.Unreadable
