@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,6 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 	"repld/internal/restore/builder"
-	"repld/internal/restore/clusterrestore"
 	"repld/wal"
 )
 
@@ -29,43 +29,45 @@ func (a *app) restoreCmd() *cobra.Command {
 	var o builder.Options
 	var lsn, epoch uint64
 	var at string
-	var shard shardRestoreFlags
+	var own admin.RestoreCommand
 	var latest, whole bool
 	cmd := &cobra.Command{
 		Use:   "restore [DIR]",
-		Short: "Restore a data directory from an archive to a point in time",
-		Long: `Restore the newest usable backup before the recovery target into DIR, and replay the archived log up
-to the target. A log that is complete needs no backup. DIR must be empty or a new volume.
+		Short: "Restore the cluster, or a copy of it, from an archive to a point in time",
+		Long: `Restore the newest usable backup before the recovery target, and replay the archived log up to the
+target. All groups are restored, or the one in --group. --to-lsn, --epoch and --backup concern one
+group. The output names any group that is left out.
 
-With --whole-cluster, the cluster returns under its own name, and clients keep their settings. Stop
-all nodes, install the folders that replctl init wrote, run the same command on every machine, and
-start the nodes. Former nodes that share the archive then stop, so DO NOT USE IT FOR A REHEARSAL.
+With --in-place and without DIR, one command on a data node restores the running cluster, even if
+all its machines have started empty. Clients keep their settings, and no node restarts. Once every
+copy is built and checked, each group is sealed on every machine, completed from the best log, and
+replaced. The nodes keep their former copies in DATA/replaced.
 
-With --as, the result is the only node of a new cluster, which cannot join the old one by mistake.
-Start it with that name in its configuration. You can then add empty nodes as usual.
-
-All groups are restored, each additional one to DIR/group-NAME. With --group, DIR is the directory of
-that group. --to-lsn, --epoch and --backup concern one group. The output names any group that is left
-out, and marks its directory so that it does not start empty.
-
-With --in-place and without DIR, one group of a sharded cluster is restored while the nodes run. The
-local node receives the copy and adds the group's other members, or those in --members. The group
-serves once it has a standby. Every node that learns of the restore moves its former copy to
-DATA/replaced. The group continues in a new generation of its archive.
-
-The node first seals the group on every machine, and completes the copy from the best log. If the
-group has records after the recovery target, it needs --force, and then LOSES ALL WRITES after the
-target, including those that it acknowledges while the copy is built. --plan counts them.
+A group that has records after the target needs --force. It then LOSES ALL WRITES after the target,
+including those that it acknowledges while the copy is built; replctl salvage can reapply them.
+--plan takes all steps before the seal, and shows which writes and logins would be lost.
 
 A machine that cannot be sealed must be given up with --give-up. Without that flag, --force gives up
-those that are unreachable at the start. Stop them permanently: until they reach another node or the
-archive, enough of them together can accept writes for the same slots.
+those of a shard that are unreachable at the start. Stop them: until they reach another node or the
+archive, enough of them together can accept writes.
+
+With --whole-cluster, stop all nodes, run the same command on every machine, and start them. The
+restore then continues as above, unless the cluster has had writes since the command.
+
+Both forms take over archive.url, which stops any other cluster that writes there. To rehearse, see
+replctl init --rehearsal.
+
+With --as, DIR becomes the only node of a new cluster, which cannot join the old one by mistake.
+Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
+DIR is the directory of that group. A group that is left out does not start empty.
 
 You can interrupt and repeat the command. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
-		Example: `  replctl restore /var/lib/repld --whole-cluster --latest
+		Example: `  replctl restore --in-place --to-time 10m --plan
+  replctl restore --in-place --latest
+  replctl restore /var/lib/repld --whole-cluster --latest
   replctl restore /tmp/look --from file:///backup/repld --of shop --as shop-look --node a --latest
   replctl restore /tmp/look --config repld.yml --as shop-look --to-time 2026-11-24T14:01:00Z
   replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033
@@ -93,24 +95,25 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if given != 1 {
 				return usageError("specify the recovery target with exactly one of --to-lsn, --to-time and --latest")
 			}
-			if f.generation != 0 && a.group == "" {
+			if f.generation != 0 && a.group == "" && !whole && !o.InPlace {
 				return usageError("--generation concerns one group: give --group NAME")
 			}
-			o.Progress = func(message string, percent float64) { a.showProgress(admin.Event{Message: message, Percent: percent}) }
+			var showing sync.Mutex
+			o.Progress = func(message string, percent float64) {
+				showing.Lock()
+				defer showing.Unlock()
+				a.showProgress(admin.Event{Message: message, Percent: percent})
+			}
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
-			if whole {
-				if later, _ := parseTime(at, a.now().Add(time.Hour)); !later.Equal(o.ToTime) {
-					return usageError("all machines need the same target; use --to-time %s",
-						o.ToTime.UTC().Format(time.RFC3339))
-				}
-				return a.restoreCluster(cmd.Context(), *f,
-					clusterrestore.Options{Copy: o, GiveUp: shard.giveUp, PlanOnly: shard.plan})
+			if later, _ := parseTime(at, a.now().Add(time.Hour)); !later.Equal(o.ToTime) {
+				own.Ago = at
 			}
-			if o.InPlace {
-				return a.restoreShard(cmd.Context(), *f, o, shard, latest)
-			} else if shard.members != nil || shard.giveUp != nil || shard.alone || shard.plan {
-				return usageError("--members, --give-up, --plan and --alone need --in-place")
+			if whole || o.InPlace {
+				return a.restoreOwnName(cmd.Context(), *f, o, own)
+			}
+			if own.Members != nil || own.GiveUp != nil || own.Alone || own.Plan || own.TakeOver {
+				return usageError("--members, --give-up, --take-over, --plan and --alone need --in-place")
 			}
 			return a.restoreNode(cmd.Context(), *f, o, latest)
 		},
@@ -127,13 +130,15 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.BoolVar(&o.Force, "force", false, "replace existing data. "+
 		"With --in-place, this GIVES UP the group's acknowledged writes after the recovery target. "+
 		"The contents of DIR move to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
-	p.BoolVar(&o.InPlace, "in-place", false, "restore one group of a sharded cluster under the cluster's own name")
-	p.StringSliceVar(&shard.members, "members", nil, "with --in-place, the group's `nodes`, such as a,b,w:witness (default: its current members)")
-	p.BoolVar(&shard.alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
-	p.StringSliceVar(&shard.giveUp, "give-up", nil,
+	p.BoolVar(&o.InPlace, "in-place", false, "restore the running cluster, or one group, under its own name")
+	p.StringSliceVar(&own.Members, "members", nil, "with --in-place, a shard's `nodes`, such as a,b,w:witness (default: its current members)")
+	p.BoolVar(&own.Alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
+	p.StringSliceVar(&own.GiveUp, "give-up", nil,
 		"with --in-place or --whole-cluster, lose the writes that only these `nodes` have")
-	p.BoolVar(&shard.plan, "plan", false,
+	p.BoolVar(&own.Plan, "plan", false,
 		"with --in-place or --whole-cluster, show what would be refused or given up, but change nothing")
+	p.BoolVar(&own.TakeOver, "take-over", false, "with --in-place or --whole-cluster, "+
+		"STOP ANY OTHER CLUSTER that writes the archive, and lose its unarchived writes")
 	p.BoolVar(&whole, "whole-cluster", false,
 		"restore this machine's part of a stopped cluster, under the cluster's own name")
 	for _, other := range []string{"in-place", "as", "node", "members", "alone"} {

@@ -8,19 +8,18 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
-	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
+	"repld/internal/restore"
 	"repld/internal/restore/builder"
 )
 
 // nodeGroups returns the groups of the node that is restored to dir, and its name if it is known.
 // They are those of the local node, or else those in the archive.
-func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all []builder.Target, node string, err error) {
+func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all []restore.Target, node string, err error) {
 	if a.usesNodeArchive(&f) {
 		configured, err := a.locations(ctx)
 		if err != nil {
@@ -49,22 +48,15 @@ func (a *app) nodeGroups(ctx context.Context, f archiveFlags, dir string) (all [
 // addArchivedGroups adds the groups that only the archive knows. Those of another cluster need not
 // be the configured ones.
 func (a *app) addArchivedGroups(
-	ctx context.Context, all []builder.Target, f archiveFlags, dir string,
-) ([]builder.Target, error) {
-	if f.url == "" {
-		return all, nil
+	ctx context.Context, all []restore.Target, f archiveFlags, dir string,
+) ([]restore.Target, error) {
+	var configured []string
+	for _, t := range all {
+		configured = append(configured, t.Archive.Group)
 	}
-	found, err := archive.FindWaiting(ctx, f.url, f.cluster, func(message string) {
-		a.showProgress(admin.Event{Message: message})
-	})
-	if errors.Is(err, archive.ErrNotFound) {
-		return all, nil
-	}
-	for _, l := range found {
-		f.group = l.Group
-		if !slices.ContainsFunc(all, func(t builder.Target) bool { return t.Archive.Group == l.Group }) {
-			all = append(all, restoreTargetIn(dir, f))
-		}
+	names, err := restore.UnconfiguredGroups(ctx, f.url, f.cluster, configured)
+	for _, f.group = range names {
+		all = append(all, restoreTargetIn(dir, f))
 	}
 	return all, err
 }
@@ -78,21 +70,21 @@ func (f archiveFlags) forGroup(l admin.Locations) archiveFlags {
 	return f
 }
 
-func restoreTargetIn(nodeDir string, f archiveFlags) builder.Target {
-	return builder.Target{Archive: f.options(), Dir: builder.GroupDir(nodeDir, f.group)}
+func restoreTargetIn(nodeDir string, f archiveFlags) restore.Target {
+	return restore.Target{Archive: f.options(), Dir: restore.GroupDir(nodeDir, f.group)}
 }
 
 // planRestore selects the groups. A recovery target that is not a time concerns a single group.
-func (a *app) planRestore(all []builder.Target, o builder.Options) (builder.Plan, error) {
-	s := builder.Selection{Group: a.group, Named: a.group != ""}
+func (a *app) planRestore(all []restore.Target, o builder.Options) (restore.CopyPlan, error) {
+	s := restore.Selection{Group: a.group, Named: a.group != ""}
 	if !s.Named && len(all) == 1 && a.hasNode() {
 		s.Group = all[0].Archive.Group
 	} else if !s.Named && (o.ToLSN != 0 || o.Epoch != 0 || o.Backup != "") {
 		s.Group = config.DefaultGroup
 	}
-	p, err := builder.NewPlan(all, o.Dir, s)
+	p, err := restore.NewCopyPlan(all, o.Dir, s)
 	switch {
-	case errors.Is(err, builder.ErrNoArchive):
+	case errors.Is(err, restore.ErrNoArchive):
 		return p, usageError(noArchiveMessage)
 	case err != nil:
 		return p, usageError("%v", err)
@@ -100,7 +92,7 @@ func (a *app) planRestore(all []builder.Target, o builder.Options) (builder.Plan
 	return p, nil
 }
 
-func omittedText(w io.Writer, omitted []builder.OmittedGroup, misplaced string) {
+func omittedText(w io.Writer, omitted []restore.OmittedGroup, misplaced string) {
 	for _, g := range omitted {
 		fmt.Fprintf(w, "WARNING: group %s was not restored: %s\n", g.Group, escape.Line(g.Reason))
 		marker := filepath.Join(g.Dir, datadir.Restoring)

@@ -45,7 +45,7 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *builder {
 	mesh, err := replicate.NewMesh(replicate.MeshOptions{Cluster: o.Cluster, Node: o.Name, Incarnation: id.IncarnationBytes(), Peers: o.MeshPeers(), Listen: listen, Logger: o.Logger})
 	check(t, err)
 	o.SetMembers(members)
-	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(rules.Record{}),
+	g, err := build(&o, NodeDeps{Logger: o.Logger, Origin: o.NewGuard(rules.Lineage{}),
 		NewImporter: func(*Group) Importer { return noImport{} },
 		Identity:    id, Fresh: true, Mesh: mesh, Members: members, Events: journal, Alarms: alarms.New(journal), Fail: fail,
 		ResidentMemory: func() (uint64, uint64) { return 0, 0 },

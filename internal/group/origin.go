@@ -30,11 +30,11 @@ const (
 const alarmTokenOwner = "token-unowned"
 
 // NewGuard returns the history guard of a data node or witness. Call SetMembers first.
-func (o *Options) NewGuard(restore rules.Record) *origin.Guard {
+func (o *Options) NewGuard(restored rules.Lineage) *origin.Guard {
 	return origin.NewGuard(origin.Options{
 		FS: o.FS, Dir: o.FS.PathJoin(o.Dir, datadir.Groups, o.Group), Node: o.Name,
 		SharedToken: o.TokenShared() && (o.Token != nil || len(o.Peers) > 0),
-		Members:     o.members, DataPeers: o.DataPeers, Restore: restore,
+		Members:     o.members, DataPeers: o.DataPeers, Lineage: restored,
 	})
 }
 

@@ -39,7 +39,7 @@ type HostedGroup interface {
 type Groups struct {
 	sentinelService
 	o                 GroupsOptions
-	peers, heartbeats sharedPort
+	peers, heartbeats SharedPort
 	roundRobin        heartbeat.RoundRobin
 	directory         *sharding.Directory // nil without GroupsOptions.Sharding
 	drain             drainState
@@ -101,6 +101,9 @@ func (g *Groups) reachableGroups() []string {
 	return slices.DeleteFunc(slices.Clone(g.o.Names), func(name string) bool { return g.entries[name].Load().removed && !g.directory.Has(name) })
 }
 
+// PeerPort returns the port on which the groups listen for their peers.
+func (g *Groups) PeerPort() *SharedPort { return &g.peers }
+
 // Close stops the Sentinel API.
 func (g *Groups) Close() error { return g.sentinel.Close() }
 
@@ -145,7 +148,7 @@ func (o *Options) bindMeshToGroup(m *replicate.MeshOptions) {
 	if o.Groups == nil {
 		return
 	}
-	for listen, p := range map[*func() (net.Listener, error)]*sharedPort{&m.Listen: &o.Groups.peers, &m.LinkListen: &o.Groups.heartbeats} {
+	for listen, p := range map[*func() (net.Listener, error)]*SharedPort{&m.Listen: &o.Groups.peers, &m.LinkListen: &o.Groups.heartbeats} {
 		if open := *listen; open != nil {
 			*listen = func() (net.Listener, error) { return p.Listen(name, open) }
 		}

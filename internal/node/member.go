@@ -125,9 +125,9 @@ func (m *member) openMembership() (err error) {
 		return err
 	}
 	m.o.SetMembers(m.members)
-	restore, err := m.readRestore()
-	m.origin = m.o.NewGuard(restore)
-	return err
+	m.inheritArchive()
+	m.origin = m.o.NewGuard(m.o.Lineage)
+	return nil
 }
 
 // meshOptions returns the options for a mesh of this member. Only one mesh runs at a time. onPeer
@@ -189,7 +189,7 @@ func (m *member) Ready() <-chan struct{} { return m.ready }
 // what is on disk (R10).
 func (m *member) fail(err error) {
 	m.failOnce.Do(func() {
-		if !m.o.movedAway(err) {
+		if !m.o.movedAway(err) && !ClosedByRestore(err) {
 			m.logger.Error("stopping the "+m.kind+" after a fatal error", "error", err)
 		}
 		m.failure = err
@@ -236,6 +236,10 @@ func (m *member) shutDown(stop func() error) error {
 
 func (m *member) recordStop() {
 	m.logLimiter.Close()
+	if ClosedByRestore(m.fatalError()) {
+		m.events.Record(events.Stop, m.kind+" closing for a restore")
+		return
+	}
 	if err := m.fatalError(); err != nil {
 		m.events.Record(events.Stop, m.kind+" stopping after a failure", slog.Any("error", err))
 		return

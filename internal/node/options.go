@@ -13,6 +13,8 @@ import (
 	"repld/internal/operate/certs"
 	"repld/internal/redis/server"
 	"repld/internal/reshard/link"
+	"repld/internal/restore/rules"
+	"repld/internal/restore/sealing"
 )
 
 // Options configures a [Node] or a [Witness]. The embedded options start from
@@ -49,6 +51,10 @@ type Options struct {
 	// as long as the node runs.
 	UnsafeSettings []string
 
+	// Restores, if set, closes the group when a restore seals or replaces it. Lineage describes the
+	// earlier restores of a group that is not a shard.
+	Restores *sealing.Service
+	Lineage  rules.Lineage
 	// MovedFile records that a reshard has moved the group. It must outlast a restore of the group
 	// in place. By default it is in the group's directory.
 	MovedFile string

@@ -93,7 +93,7 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 	return c
 }
 
-// withoutGroupHeader lets a named group reach peers that have no sharedPort, which needs a socket
+// withoutGroupHeader lets a named group reach peers that have no SharedPort, which needs a socket
 // of the kernel.
 func withoutGroupHeader(dial dialFunc) dialFunc {
 	return func(ctx context.Context, addr string) (net.Conn, error) {

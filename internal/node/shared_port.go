@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/sharding"
 )
 
 const (
@@ -43,7 +45,7 @@ func dialGroup(name string, dial dialFunc) dialFunc {
 	}
 }
 
-// sharedPort multiplexes the peer connections of a process's groups on one TCP port. It stays open
+// SharedPort multiplexes the peer connections of a process's groups on one TCP port. It stays open
 // while any group listens, because peers treat a refused connection as proof that all groups are
 // dead (R14). The zero value is ready to use.
 //
@@ -53,17 +55,44 @@ func dialGroup(name string, dial dialFunc) dialFunc {
 //
 // Any other connection belongs to the group "", for compatibility with versions without groups. The
 // name is used only for routing. The handshake verifies the group.
-type sharedPort struct {
+type SharedPort struct {
 	logLimiter *connlimit.LogLimiter // may be nil
 
 	mu     sync.Mutex
 	shared net.Listener
 	groups map[string]*groupListener
+	routes map[string]*groupListener // see Route
+}
+
+// NewSharedPort returns a port that logs floods to limiter.
+func NewSharedPort(limiter *connlimit.LogLimiter) *SharedPort {
+	return &SharedPort{logLimiter: limiter}
+}
+
+// Route is like [SharedPort.Listen], but neither opens the port nor keeps it open. The listener has
+// no address.
+func (p *SharedPort) Route(name string) net.Listener {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.routes == nil {
+		p.routes = map[string]*groupListener{}
+	}
+	p.routes[name] = &groupListener{
+		port: p, group: name, conns: make(chan net.Conn), closed: make(chan struct{}),
+	}
+	return p.routes[name]
+}
+
+// DialRoute returns a function that connects to a named listener of a shared port.
+func DialRoute(name string) sharding.DialFunc {
+	return dialGroup(name, func(ctx context.Context, addr string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	})
 }
 
 // Listen returns a group's listener. The first call opens the port with open, which must return a
 // TCP listener.
-func (p *sharedPort) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
+func (p *SharedPort) Listen(group string, open func() (net.Listener, error)) (_ net.Listener, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.groups) == 0 {
@@ -78,7 +107,7 @@ func (p *sharedPort) Listen(group string, open func() (net.Listener, error)) (_ 
 	return l, nil
 }
 
-func (p *sharedPort) accept(l net.Listener) {
+func (p *SharedPort) accept(l net.Listener) {
 	limiter := connlimit.New(connlimit.Options{
 		Listener: connlimit.Peer, Max: maxUnrouted, WaitWhenFull: true,
 		OnEvict: p.logLimiter.OnEvict("peer connection rejected"),
@@ -104,7 +133,7 @@ func (p *sharedPort) accept(l net.Listener) {
 }
 
 // routeConn passes c to its group and reports whether the group accepted it.
-func (p *sharedPort) routeConn(c net.Conn) bool {
+func (p *SharedPort) routeConn(c net.Conn) bool {
 	_ = c.SetReadDeadline(time.Now().Add(routeTimeout))
 	group, err := readGroupHeader(c)
 	_ = c.SetReadDeadline(time.Time{})
@@ -112,7 +141,7 @@ func (p *sharedPort) routeConn(c net.Conn) bool {
 		connlimit.Peer.Reject(p.logLimiter, "peer connection rejected", c, err)
 	}
 	p.mu.Lock()
-	l := p.groups[group]
+	l := cmp.Or(p.groups[group], p.routes[group])
 	p.mu.Unlock()
 	if err != nil || l == nil {
 		return false
@@ -157,10 +186,10 @@ func peekByte(c net.Conn) (byte, error) {
 	return b[0], err
 }
 
-// groupListener accepts the connections that a sharedPort routes to one group.
+// groupListener accepts the connections that a SharedPort routes to one group.
 type groupListener struct {
 	net.Listener // for its address
-	port         *sharedPort
+	port         *SharedPort
 	group        string
 	conns        chan net.Conn
 	closed       chan struct{}

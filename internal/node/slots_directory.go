@@ -30,14 +30,12 @@ type ShardingOptions struct {
 	// DeleteCopy implements [admin.DeleteCopy]. It must keep a group directory for which check
 	// fails.
 	DeleteCopy func(group string, check func(dir string) error) error
-	// InstallRestored implements [admin.InstallRestored] for a group.
-	InstallRestored func(context.Context, string, admin.InstallRequest) (admin.Branch, error)
+	// WithRestores adds the admin requests of restores to a handler.
+	WithRestores func(http.Handler) http.Handler
 }
 
 func newDirectory(o sharding.Options) *sharding.Directory {
-	o.Dial = dialGroup(directoryRoute, func(ctx context.Context, addr string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	})
+	o.Dial = DialRoute(directoryRoute)
 	return sharding.NewDirectory(o)
 }
 
@@ -68,7 +66,10 @@ func (g *Groups) localSlotGroups() http.Handler {
 		mux.Handle(admin.GroupPrefix+a.Group+admin.DeleteCopy.Path, deleteCopy)
 		mux.Handle(admin.GroupPrefix+a.Group+admin.MayStop.Path, g.groupStopHandler(a.Group))
 	}
-	return mux
+	if o.WithRestores == nil {
+		return mux
+	}
+	return o.WithRestores(mux)
 }
 
 // withRemoteGroups extends the admin API to the groups on other nodes.
@@ -89,15 +90,6 @@ func (g *Groups) withRemoteGroups(api http.Handler) http.Handler {
 		}
 		api.ServeHTTP(w, r)
 	})
-	for _, a := range g.o.Sharding.Groups {
-		install := func(
-			ctx context.Context, req admin.InstallRequest, _ func(admin.Event),
-		) (admin.Branch, error) {
-			return g.o.Sharding.InstallRestored(ctx, a.Group, req)
-		}
-		mux.Handle(admin.GroupPrefix+a.Group+admin.InstallRestored.Path,
-			admin.InstallRestored.ResultHandler(logged, install))
-	}
 	mux.HandleFunc(admin.NodePrefix+"{node}/", func(w http.ResponseWriter, r *http.Request) {
 		name, next := r.PathValue("node"), local
 		if name != g.o.Node {

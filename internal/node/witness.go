@@ -375,7 +375,7 @@ func (w *Witness) tasks() []group.Task {
 	if w.raft != nil {
 		tasks = append(tasks, group.Task{Name: "token store", Run: w.raft.Run})
 	}
-	return append(tasks, w.o.placementTasks(w.members, w.alarms)...)
+	return slices.Concat(tasks, w.o.placementTasks(w.members, w.alarms), w.restoreTasks(w))
 }
 
 // Run serves until ctx ends or the disk fails. It returns nil after a requested stop.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -14,6 +15,8 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/group/peers"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
 )
 
@@ -25,6 +28,50 @@ const (
 
 // DialFunc connects to the Directory of the process at a peer address.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
+
+// Network carries HTTP calls between the processes of a cluster, whether or not their groups are
+// open. It is safe for concurrent use.
+type Network struct {
+	o     Options
+	hello hello
+	mu    struct {
+		sync.Mutex
+		transports map[Endpoint]*http.Transport
+	}
+}
+
+// NewNetwork returns a Network that connects on demand. It needs no Groups or Space.
+func NewNetwork(o Options) *Network {
+	n := &Network{o: o, hello: newHello(o)}
+	n.mu.transports = map[Endpoint]*http.Transport{}
+	return n
+}
+
+// Self returns this node.
+func (n *Network) Self() Endpoint { return n.o.Self }
+
+// Serve passes the calls of verified nodes on l to h until ctx ends.
+func (n *Network) Serve(ctx context.Context, l net.Listener, h http.Handler) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var verifier sync.WaitGroup
+	defer verifier.Wait()
+	defer cancel()
+	verified := verifiedListener{l, make(chan net.Conn)}
+	verifier.Go(func() { n.verifyConns(ctx, verified) })
+	return peers.Serve(ctx, &http.Server{
+		Handler: h, ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: slog.NewLogLogger(n.o.Logger.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(admin.WithCaller(ctx, c), helloKey{}, c.(*conn).peer)
+		},
+	}, verified)
+}
+
+// RejectedError means that a process has accepted a connection, but not completed its handshake.
+type RejectedError struct{ error }
+
+// Unwrap returns the cause.
+func (e RejectedError) Unwrap() error { return e.error }
 
 // hello introduces a process. Unknown fields are ignored.
 type hello struct {
@@ -80,7 +127,7 @@ type conn struct {
 func (c *conn) PeerNode() string { return c.peer.Node }
 
 // handshake runs secure, if TLS is on, and exchanges hellos. It closes raw on failure.
-func (d *Directory) handshake(raw net.Conn, secure func() (net.Conn, error)) (_ *conn, err error) {
+func (n *Network) handshake(raw net.Conn, secure func() (net.Conn, error)) (_ *conn, err error) {
 	defer func() {
 		if err != nil {
 			_ = raw.Close()
@@ -88,20 +135,20 @@ func (d *Directory) handshake(raw net.Conn, secure func() (net.Conn, error)) (_ 
 	}()
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	c := &conn{Conn: raw}
-	if d.o.TLS != nil {
+	if n.o.TLS != nil {
 		if c.Conn, err = secure(); err != nil {
 			return nil, err
 		}
 	}
-	if c.peer, err = exchangeHellos(c, d.hello); err != nil {
+	if c.peer, err = exchangeHellos(c, n.hello); err != nil {
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
-	if d.o.TLS != nil {
+	if n.o.TLS != nil {
 		if err := certs.Verify(c.Conn, c.peer.Node); err != nil {
 			return nil, err
 		}
 	}
-	if err := d.hello.check(c.peer); err != nil {
+	if err := n.hello.check(c.peer); err != nil {
 		return nil, err
 	}
 	return c, raw.SetDeadline(time.Time{})
@@ -124,38 +171,41 @@ func exchangeHellos(c io.ReadWriter, own hello) (peer hello, err error) {
 	return peer, err
 }
 
-func (d *Directory) dial(ctx context.Context, to Endpoint) (*conn, error) {
+func (n *Network) dial(ctx context.Context, to Endpoint) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	raw, err := d.o.Dial(ctx, to.Addr)
+	raw, err := n.o.Dial(ctx, to.Addr)
 	if err != nil {
 		return nil, err
 	}
-	c, err := d.handshake(raw, func() (net.Conn, error) { return d.o.TLS.WrapClient(ctx, raw, to.Node) })
+	c, err := n.handshake(raw, func() (net.Conn, error) { return n.o.TLS.WrapClient(ctx, raw, to.Node) })
 	if err == nil && to.Node != "" && c.peer.Node != to.Node {
 		_ = c.Close()
 		return nil, fmt.Errorf("the node at %s is %s, not %s", to.Addr, c.peer.Node, to.Node)
 	}
+	if err != nil && !connlimit.IsTimeout(err) && ctx.Err() == nil {
+		return nil, RejectedError{err}
+	}
 	return c, err
 }
 
-// transport returns the connection pool for a node.
-func (d *Directory) transport(to Endpoint) *http.Transport {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.transports[to] == nil {
-		d.mu.transports[to] = &http.Transport{
+// Transport returns the connection pool for a node.
+func (n *Network) Transport(to Endpoint) http.RoundTripper {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.mu.transports[to] == nil {
+		n.mu.transports[to] = &http.Transport{
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				c, err := d.dial(ctx, to)
+				c, err := n.dial(ctx, to)
 				if err != nil {
 					return nil, err
 				}
 				return c, nil
 			},
-			MaxIdleConnsPerHost: len(d.o.Groups) + 1, IdleConnTimeout: idleTimeout / 2,
+			MaxIdleConnsPerHost: len(n.o.Groups) + 1, IdleConnTimeout: idleTimeout / 2,
 		}
 	}
-	return d.mu.transports[to]
+	return n.mu.transports[to]
 }
 
 // verifiedListener accepts the connections that have passed the handshake.
@@ -172,9 +222,9 @@ func (l verifiedListener) Accept() (net.Conn, error) {
 }
 
 // verifyConns runs handshakes until l is closed.
-func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
+func (n *Network) verifyConns(ctx context.Context, l verifiedListener) {
 	defer close(l.conns)
-	failures := connlimit.NewLogLimiter(d.o.Logger, nil)
+	failures := connlimit.NewLogLimiter(n.o.Logger, nil)
 	defer failures.Close()
 	var handshakes sync.WaitGroup
 	defer handshakes.Wait()
@@ -193,7 +243,7 @@ func (d *Directory) verifyConns(ctx context.Context, l verifiedListener) {
 		}
 		handshakes.Go(func() {
 			defer limiter.Release(raw)
-			c, err := d.handshake(raw, func() (net.Conn, error) { return d.o.TLS.WrapServer(ctx, raw) })
+			c, err := n.handshake(raw, func() (net.Conn, error) { return n.o.TLS.WrapServer(ctx, raw) })
 			if err != nil {
 				if ctx.Err() == nil {
 					connlimit.Peer.CountRejection(err)

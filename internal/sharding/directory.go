@@ -55,8 +55,8 @@ type Options struct {
 
 // Directory is what a process knows about all groups that own slots.
 type Directory struct {
+	*Network
 	o       Options
-	hello   hello
 	relays  map[string]*relay // by group
 	slotMap atomic.Pointer[slots.Map]
 	dropped atomic.Uint64
@@ -70,30 +70,29 @@ type Directory struct {
 
 	mu struct {
 		sync.Mutex
-		local      map[string]report // by group
-		version    uint64            // of local
-		seeds      []Endpoint
-		polled     map[Endpoint]pollResult
-		best       map[string]report   // by group
-		confirmed  memberCache         // as last reported by an active with a slot record
-		callers    map[string]caller   // by node
-		outages    map[string]*outage  // by group
-		reporters  map[string]bool     // by group; see ReportOutages
-		machines   map[string]standing // by node
-		replaced   replacedHistories
-		sealed     map[string]bool // by group; see SetSealed
-		waiting    map[string]bool // groups for which this node awaits an invitation
-		listening  time.Time       // since when other nodes can poll this one
-		transports map[Endpoint]*http.Transport
-		changed    chan struct{}
+		local     map[string]report // by group
+		version   uint64            // of local
+		seeds     []Endpoint
+		polled    map[Endpoint]pollResult
+		best      map[string]report   // by group
+		confirmed memberCache         // as last reported by an active with a slot record
+		callers   map[string]caller   // by node
+		outages   map[string]*outage  // by group
+		reporters map[string]bool     // by group; see ReportOutages
+		machines  map[string]standing // by node
+		replaced  replacedHistories
+		sealed    map[string]bool // by group; see SetSealed
+		waiting   map[string]bool // groups for which this node awaits an invitation
+		listening time.Time       // since when other nodes can poll this one
+		changed   chan struct{}
 	}
 }
 
 // NewDirectory returns a Directory that knows no active yet.
 func NewDirectory(o Options) *Directory {
-	d := &Directory{o: o, hello: newHello(o), relays: map[string]*relay{}}
+	d := &Directory{Network: NewNetwork(o), o: o, relays: map[string]*relay{}}
 	d.mu.local, d.mu.polled, d.mu.callers = map[string]report{}, map[Endpoint]pollResult{}, map[string]caller{}
-	d.mu.best, d.mu.transports = map[string]report{}, map[Endpoint]*http.Transport{}
+	d.mu.best = map[string]report{}
 	d.mu.seeds, d.mu.changed = slices.Clone(o.Seeds), make(chan struct{})
 	d.mu.version = uint64(time.Now().UnixNano()) // must differ from the version before a restart
 	d.mu.outages, d.mu.reporters = map[string]*outage{}, map[string]bool{}

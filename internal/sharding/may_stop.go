@@ -36,7 +36,7 @@ func (d *Directory) RemoteStopCheck(ctx context.Context, group, node string) (_ 
 	answers := make(chan []admin.GroupStopCheck, len(members))
 	for _, m := range members {
 		go func() {
-			to := admin.NewClientOver("node "+m.Node, d.transport(Endpoint{m.Node, m.Addr})).ForGroup(group)
+			to := admin.NewClientOver("node "+m.Node, d.Transport(Endpoint{m.Node, m.Addr})).ForGroup(group)
 			c, err := admin.MayStop.Call(ctx, to, admin.StopQuery{Node: node})
 			if err != nil || c.Node != node {
 				c.Groups = nil

@@ -15,7 +15,7 @@ import (
 // directoryOfOutsider returns the directory of node x, which does not run g1, a group of a and b.
 func directoryOfOutsider(open bool) *Directory {
 	d := &Directory{o: Options{Self: Endpoint{Node: "x"}}, relays: map[string]*relay{"g1": {}}}
-	d.mu.transports = map[Endpoint]*http.Transport{}
+	d.Network = NewNetwork(d.o)
 	d.mu.best = map[string]report{"g1": {GroupPlacement: admin.GroupPlacement{
 		Open: open, Members: []admin.GroupMember{{Node: "a", Stage: admin.StageMember}, {Node: "b", Stage: admin.StageMember}},
 	}}}
@@ -38,7 +38,7 @@ func TestRemoteStopCheck(t *testing.T) {
 	serve := func(node string, h http.Handler) {
 		s := httptest.NewServer(h)
 		t.Cleanup(s.Close)
-		d.mu.transports[Endpoint{Node: node}] = &http.Transport{
+		d.Network.mu.transports[Endpoint{Node: node}] = &http.Transport{
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, "tcp", s.Listener.Addr().String())
 			},

@@ -181,7 +181,7 @@ func (d *Directory) call(ctx context.Context, to Endpoint, method, path string, 
 	if err != nil {
 		return nil, err
 	}
-	resp, err := d.transport(to).RoundTrip(req)
+	resp, err := d.Transport(to).RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}

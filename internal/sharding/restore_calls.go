@@ -3,12 +3,10 @@ package sharding
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/wal"
 )
 
 // This file has what package sealing needs of the directory.
@@ -18,12 +16,6 @@ const PathRestore = "/restore/"
 
 // callerWindow is how long a node listens until every running node has polled it.
 const callerWindow = pollTimeout + pollRetry
-
-// Self returns this node.
-func (d *Directory) Self() Endpoint { return d.o.Self }
-
-// Transport returns the connections to a node.
-func (d *Directory) Transport(to Endpoint) http.RoundTripper { return d.transport(to) }
 
 // Machine is what the directory knows about another process.
 type Machine struct {
@@ -108,23 +100,12 @@ func (d *Directory) lastMembersLocked(group string) (lists [][]admin.GroupMember
 	return slices.DeleteFunc(lists, func(list []admin.GroupMember) bool { return len(list) == 0 })
 }
 
-// OpenCopy describes this node's copy of a group as last reported, or is zero if that is not open.
-type OpenCopy struct {
-	HasData bool
-	Serving bool // it is the active, and has its lease
-	Applied wal.LSN
-}
-
-// OpenCopy returns this node's copy of a group.
-func (d *Directory) OpenCopy(group string) OpenCopy {
+// Serves reports whether this node is the active of a group, and has its lease.
+func (d *Directory) Serves(group string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r, open := d.mu.local[group]
-	return OpenCopy{
-		HasData: open && r.hasRecord(),
-		Serving: r.Open && !r.Lapsed && r.State == admin.SlotsServing,
-		Applied: wal.LSN(r.Applied[d.o.Self.Node]),
-	}
+	r := d.mu.local[group]
+	return r.Open && !r.Lapsed && r.State == admin.SlotsServing
 }
 
 // CheckCoordinator returns an error unless a node may seal a group here. This node must be one that

@@ -25,8 +25,6 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	defer tasks.Wait()
 	defer cancel()
 	d.setListening()
-	verified := verifiedListener{l, make(chan net.Conn)}
-	tasks.Go(func() { d.verifyConns(ctx, verified) })
 	tasks.Go(func() { workers.RunPerKey(ctx, d.dataNodes, d.poll) })
 	for name := range d.relays {
 		tasks.Go(func() { d.relayMessages(ctx, name) })
@@ -45,13 +43,7 @@ func (d *Directory) Run(ctx context.Context, l net.Listener, api http.Handler) e
 	if d.o.Restores != nil {
 		mux.Handle("POST "+PathRestore+"{group}/", d.o.Restores)
 	}
-	return peers.Serve(ctx, &http.Server{
-		Handler: mux, ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(d.o.Logger.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(admin.WithCaller(ctx, c), helloKey{}, c.(*conn).peer)
-		},
-	}, verified)
+	return d.Serve(ctx, l, mux)
 }
 
 func (d *Directory) dataNodesOnly(next http.Handler) http.Handler {
@@ -77,7 +69,7 @@ func (d *Directory) RemoteStatus(ctx context.Context, group string, of admin.Sco
 	if !ok {
 		return admin.ClusterStatus{}, fmt.Errorf("no other member of group %s answers", group)
 	}
-	return admin.Status.Call(ctx, admin.NewClientOver("node "+to.Node, d.transport(to)).ForGroup(group), of)
+	return admin.Status.Call(ctx, admin.NewClientOver("node "+to.Node, d.Transport(to)).ForGroup(group), of)
 }
 
 // Proxy forwards an admin request to another node and streams the response back.
@@ -86,7 +78,7 @@ func (d *Directory) Proxy(w http.ResponseWriter, r *http.Request, to Endpoint) {
 	_ = http.NewResponseController(w).EnableFullDuplex()
 	defer func() { _ = r.Body.Close() }() // in full duplex, the server would do so too late
 	proxy := httputil.ReverseProxy{
-		Transport: d.transport(to), FlushInterval: -1,
+		Transport: d.Transport(to), FlushInterval: -1,
 		ErrorLog: slog.NewLogLogger(d.o.Logger.Handler(), slog.LevelDebug),
 		Rewrite: func(x *httputil.ProxyRequest) {
 			x.Out.URL.Scheme, x.Out.URL.Host = "http", "repld"

@@ -21,10 +21,10 @@ func TestRestoredCluster(t *testing.T) {
 		source := archive.Options{URL: "file://" + dir, Cluster: "golden", Generation: generation}
 		ar, err := archive.Open(t.Context(), source)
 		must(t, err)
-		basis, err := builder.BasisOf(t.Context(), ar)
+		end, err := ar.Latest(t.Context())
 		must(t, err)
-		if err := record.Basis.Covers(basis, "it"); (err == nil) != (generation == 1) {
-			t.Errorf("generation %d: %v", generation, err)
+		if (end == record.Basis.End) != (generation == 1) {
+			t.Errorf("generation %d ends at %s, and the basis at %s", generation, end, record.Basis.End)
 		}
 		r, err := builder.Run(t.Context(), builder.Options{
 			Archive: ar, Of: "golden", Dir: t.TempDir(), Cluster: "copy", Node: "a",

@@ -89,7 +89,8 @@ func TestImportDirection(t *testing.T) {
 			if ours && !mayImport(layer, inner) {
 				t.Errorf("%s: package %s must not import %s", path, pkg, inner)
 			}
-			if inner == "internal/operate/config" && layer != "cmd" && pkg != "internal/node/daemon" {
+			if inner == "internal/operate/config" && layer != "cmd" && pkg != "internal/node/daemon" &&
+				pkg != "internal/restore" {
 				t.Errorf("%s: settings are read by the commands and the daemon, which hand on options", path)
 			}
 		}

@@ -22,7 +22,7 @@ type Level int
 const (
 	OfNode   Level = iota // DATA, and DATA/group-NAME for an additional group
 	OfGroup               // groups/NAME below that
-	OfShards              // DATA, in a sharded cluster
+	OfShards              // DATA, in a sharded cluster; restores also use these at OfNode
 )
 
 // Encoding is the form of an entry's content.
@@ -147,9 +147,9 @@ var Entries = []Entry{
 		"A scheduled switchover; damage cancels it"},
 
 	{OfShards, SealsPrefix + "*", Checksummed, Refused, Kept,
-		"The seals of restores on a shard, and the outcomes of this node's restores"},
+		"The seals of restores on a group, and the outcomes of this node's restores"},
 	{OfShards, MovedPrefix + "*", JSON, Refused, Kept,
-		"The state of a shard in a reshard"},
+		"The state in a reshard of a shard, or of a group that was restored in place"},
 	{OfShards, DirectoryCache, JSON, Ignored, Kept,
 		"The cached members of all shards"},
 	{OfShards, Machines, JSON, Ignored, Kept,
@@ -161,9 +161,9 @@ var Entries = []Entry{
 	{OfShards, Removed, Directory, Ignored, Kept,
 		"The copies of shards that have left this node"},
 	{OfShards, RestoringPrefix + "*", Directory, Ignored, Kept,
-		"A shard that is being restored in place"},
+		"A group that is being restored in place"},
 	{OfShards, RestoredPrefix + "*", Directory, Nested, Kept,
-		"That shard, once its restore is committed"},
+		"That group, once its restore is committed"},
 	{OfShards, JoiningPrefix + "*", Directory, Ignored, Kept,
 		"The directory of a shard that moves here, while it is being created"},
 }

@@ -49,7 +49,8 @@ const (
 	Switchover        = "switchover"
 )
 
-// Names beside the directories of shards. A prefix is followed by the name of the group.
+// Names beside the directories of shards. Those of restores are inside the data directory of any
+// other group. A prefix is followed by the name of the group.
 const (
 	SealsPrefix       = "seals-"
 	MovedPrefix       = "moved-"

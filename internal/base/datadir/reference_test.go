@@ -30,7 +30,7 @@ func TestDirectoryReference(t *testing.T) {
 	for level, title := range []string{
 		OfNode:   "`DATA` and `DATA/group-NAME`",
 		OfGroup:  "`groups/NAME`",
-		OfShards: "`DATA` in a sharded cluster",
+		OfShards: "`DATA` in a sharded cluster, or after a restore",
 	} {
 		text += "\n## " + title + "\n\n"
 		text += "| Entry | Purpose | Encoding | If damaged | In a restore |\n|---|---|---|---|---|\n"

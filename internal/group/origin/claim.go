@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"repld/failover"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 
@@ -24,8 +23,6 @@ type HistoryClaim struct {
 	SoloEpoch   wal.Epoch `json:"solo_epoch,omitempty"`
 	Detached    wal.Epoch `json:"detached,omitempty"` // see Record
 	SharedToken bool      `json:"shared_token,omitempty"`
-	// Basis is set if the node has taken part in a restore of the whole cluster.
-	Basis *rules.Basis `json:"basis,omitempty"`
 }
 
 // String names the node and its history.

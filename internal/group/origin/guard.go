@@ -1,11 +1,9 @@
 package origin
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -25,7 +23,7 @@ type Options struct {
 	SharedToken bool // the node uses a shared token store
 	Members     Members
 	DataPeers   func() []string
-	Restore     rules.Record // of a restore of the whole cluster, if there was one
+	Lineage     rules.Lineage
 }
 
 // LocalState is what a Guard needs of the node's recovered state.
@@ -131,9 +129,6 @@ func (g *Guard) FinalizeClusterID() error {
 func (g *Guard) localClaim() HistoryClaim {
 	m := g.o.Members.Get()
 	c := HistoryClaim{Node: g.o.Node, ID: m.Cluster, Detached: g.Record().Detached, SharedToken: g.o.SharedToken}
-	if !g.o.Restore.Basis.IsZero() {
-		c.Basis = &g.o.Restore.Basis
-	}
 	var last failover.Tenure
 	if l := g.local.Load(); l != nil {
 		last = l.Fence.State().Last()
@@ -167,20 +162,10 @@ func (g *Guard) admitPeer(node, clusterID, history string) error {
 			return fmt.Errorf("history of node %s: %w", node, err)
 		}
 	}
-	if slices.Contains(g.o.Restore.Replaces, peer.ID.ID) {
-		return fmt.Errorf("a restore has replaced the data of node %s. %s", peer, reseedAdvice)
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.claims[node] = peer
 	own := g.localClaim()
-	awaitsFirstEpoch := own.Basis != nil && !own.Empty && g.o.Members.Get().Epoch == 0
-	if awaitsFirstEpoch && peer.Empty && slices.Contains(g.o.DataPeers(), node) {
-		presented := cmp.Or(peer.Basis, &rules.Basis{})
-		if err := own.Basis.Covers(*presented, "node "+node); err != nil {
-			return err
-		}
-	}
 	if err := checkCompatible(peer, own); err != nil || !own.Empty {
 		return err
 	}
@@ -217,8 +202,6 @@ func (g *Guard) onlyHistoryLocked(solo HistoryClaim) error {
 func (g *Guard) IsForeignHeartbeat(b failover.Beat) bool {
 	if id := b.Members.HistoryID(); id == "" || id == g.o.Members.Get().HistoryID() {
 		return false
-	} else if slices.Contains(g.o.Restore.Replaces, id) {
-		return true
 	}
 	empty := b.Blank || b.Role == failover.RoleWitness
 	return differentIDs(g.localClaim(), HistoryClaim{ID: b.Members.Cluster, Empty: empty})

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"repld/failover"
+	"repld/wal"
 )
 
 // GuardedTokenStore is a token store as promotions use it: Load fails if the store has another
@@ -31,7 +33,24 @@ func (t *GuardedTokenStore) Load(ctx context.Context) (failover.Record, error) {
 	if err != nil {
 		return record, err
 	}
-	return record, t.CheckOwner(ctx)
+	if err := t.CheckOwner(ctx); err != nil || t.owned == nil || t.Unowned() {
+		return record, err
+	}
+	return withoutTenuresBefore(record, t.guard.o.Lineage.Epoch), nil
+}
+
+// withoutTenuresBefore hides the epochs of the histories that a restore has replaced. It has
+// accounted for their writes (R31), so a promotion must not wait for their holders.
+func withoutTenuresBefore(r failover.Record, first wal.Epoch) failover.Record {
+	if r.Epoch < first {
+		return failover.Record{Rev: r.Rev}
+	}
+	if r.Forgotten < first {
+		r.Forgotten = 0
+	}
+	replaced := func(t failover.Tenure) bool { return t.Epoch < first }
+	r.History = slices.DeleteFunc(slices.Clone(r.History), replaced)
+	return r
 }
 
 // CheckOwner returns an error if the store belongs to another group or history. For a blank node of
@@ -47,6 +66,9 @@ func (t *GuardedTokenStore) CheckOwner(ctx context.Context) error {
 	t.seen.Store(&owner)
 	own := t.guard.localClaim()
 	sameHistory := own.Empty || own.ID.ID == "" || own.ID.ID == owner.History
+	if l := t.guard.o.Lineage; l.Epoch != 0 && slices.Contains(l.Replaced, owner.History) {
+		sameHistory = true // a restore has sealed its nodes, or given them up
+	}
 	if owner.Name == "" || owner.Name == t.name && sameHistory {
 		return nil
 	}

@@ -54,7 +54,7 @@ func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, gro
 		return nil, errors.Join(fmt.Errorf("%s socket: %w", socket, err), l.Close())
 	}
 	return admin.RestrictListener(l, a, text, func(who admin.Caller) {
-		d.node.LogLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed",
+		d.logLimiter().Log(fmt.Sprint(socket, who.UID), "connection refused: the local user is not allowed",
 			slog.String("at", socket+" socket"), slog.Int("uid", who.UID), slog.Int("gid", who.GID), slog.Int("pid", who.PID))
 	}), nil
 }

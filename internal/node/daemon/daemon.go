@@ -19,6 +19,7 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/operate/settings"
 	"repld/internal/redis/server"
+	"repld/internal/restore/sealing"
 )
 
 // ErrUnclean means that the node did not stop in time. The log and the state recover as after a
@@ -33,6 +34,8 @@ type daemon struct {
 	logger    *slog.Logger
 	notify    systemdNotifier
 	siblings  *groupSupervisor // set if this daemon runs one of several groups
+	host      *groupHost       // set if it runs the only one
+	restores  *sealing.Service // of the group
 	onRunning func()           // called once the node is ready; may be nil
 
 	admitClients chan struct{} // if not nil, clients wait until it is closed
@@ -99,6 +102,9 @@ func (d *daemon) open() (err error) {
 			}
 		}()
 	}
+	if err := d.bindToRestores(&o); err != nil {
+		return err
+	}
 	d.budgetFileDescriptors(&o)
 	o.Memory = d.process.memory
 	o.Client.TLS = d.clientTLS != nil
@@ -150,16 +156,8 @@ func (d *daemon) start(ctx context.Context) error {
 // run opens and serves the node until ctx ends. It returns nil after a requested stop.
 func (d *daemon) run(ctx context.Context) error {
 	reread := d.process.nextReload()
-	if d.config.HasToJoin() {
-		if err := d.joinCluster(ctx); err != nil || ctx.Err() != nil {
-			return err
-		}
-	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	if err := d.stopWhenReplaced(ctx, fail); err != nil {
-		return err
-	}
 	if err := d.start(ctx); err != nil {
 		return err
 	}
@@ -172,12 +170,7 @@ func (d *daemon) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { d.notifyServiceManager(ctx) })
 	for _, s := range services {
-		wg.Go(func() {
-			if err := s.serve(); err != nil {
-				d.logger.Error("listener failed", "listener", s.name, "error", err)
-				fail(fmt.Errorf("listener %s: %w", s.name, err))
-			}
-		})
+		wg.Go(func() { d.runService(s, fail) })
 	}
 	err = d.reloadUntilExit(ctx, reread, ended)
 	fail(nil)

@@ -10,5 +10,6 @@
 //
 // A group, or one of the witnesses of [Process.RunWitnesses], that fails is opened again without
 // affecting the others; see [Process.supervise]. A sharded group runs only while this node is one
-// of its members (placement.go), and a restored copy may replace it (restored.go).
+// of its members (placement.go). A restore closes any group and opens it again (restored.go,
+// unsharded.go), while the admin socket stays open (single_group.go).
 package daemon

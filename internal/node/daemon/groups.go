@@ -26,8 +26,9 @@ type groupSupervisor struct {
 	parent     *daemon
 	logLimiter *connlimit.LogLimiter
 	ready      chan struct{}
-	retry      map[string]chan struct{}  // by group, capacity 1: reopen it now if it has failed
-	shards     map[string]*sealing.Shard // by group
+	retry      map[string]chan struct{} // by group, capacity 1: reopen it now if it has failed
+	// restores has an entry for each group. It is empty until one that is not a shard has joined.
+	restores map[string]*atomic.Pointer[sealing.Service]
 }
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
@@ -41,11 +42,13 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 		return nil, err
 	}
 	if sharding != nil {
-		sharding.InstallRestored = g.installRestored
+		sharding.WithRestores = g.withShardRestores
 		sharding.Restores = http.HandlerFunc(g.serveRestore)
 	}
 	g.retry = map[string]chan struct{}{}
+	g.restores = map[string]*atomic.Pointer[sealing.Service]{}
 	for _, name := range c.GroupNames() {
+		g.restores[name] = new(atomic.Pointer[sealing.Service])
 		g.retry[name] = make(chan struct{}, 1)
 	}
 	g.Groups, err = node.NewGroups(node.GroupsOptions{
@@ -127,6 +130,7 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 	}
 	newDaemon := func(c *config.Config) *daemon {
 		d := &daemon{process: g.parent.process, config: c, load: load, logger: logger, siblings: g}
+		d.restores = g.restores[name].Load()
 		d.onRunning = func() {
 			g.MarkUp(name, d.member)
 			tried()
@@ -134,6 +138,16 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		return d
 	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
+	closed := func(why error) {
+		g.MarkDown(name, why)
+		tried()
+	}
+	var member *unsharded
+	defer func() {
+		if member != nil {
+			member.stop()
+		}
+	}()
 	stopped := false
 	return g.parent.process.supervise(ctx, g.retry[name], func() (err error) {
 		if stopped {
@@ -146,22 +160,39 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		}
 		defer func() { c = nil }()
 		if c.Sharded() {
-			return followPlacement(ctx, c, newDaemon, func(why error) {
-				g.MarkDown(name, why)
-				tried()
-			})
+			return followPlacement(ctx, c, newDaemon, closed)
 		}
 		if c.HasToJoin() {
-			g.MarkDown(name, errors.New("it is waiting to join: run replctl node add"))
-			tried()
+			closed(errors.New("it is waiting to join: run replctl node add"))
+			joining := newDaemon(c)
+			if err := joining.joinCluster(ctx); err != nil || ctx.Err() != nil {
+				return err
+			}
+			c = joining.config
 		}
-		return newDaemon(c).run(ctx)
+		if member == nil || member.restores.Dirs().Data != c.Data {
+			if member, err = g.replaceUnsharded(member, c); err != nil {
+				return err
+			}
+		}
+		return member.run(ctx, c, newDaemon, closed)
 	}, func(why error) {
 		logger.Error("group is not running", "error", why)
-		g.MarkDown(name, why)
-		tried()
+		closed(why)
 		if stopped = errors.Is(why, node.ErrRemoved) || mayStillWrite(why); stopped {
 			addStopped(1)
 		}
 	})
+}
+
+// replaceUnsharded stops old, which may be nil, and prepares the group of c for restores.
+func (g *groupSupervisor) replaceUnsharded(old *unsharded, c *config.Config) (*unsharded, error) {
+	if old != nil {
+		old.stop()
+	}
+	u, err := newUnsharded(c, g.restoreOptions(c), g.PeerPort())
+	if err == nil {
+		g.restores[c.Group].Store(u.restores)
+	}
+	return u, err
 }

@@ -29,7 +29,7 @@ func (d *daemon) httpService(kind connlimit.Listener, l net.Listener, h http.Han
 		Files:        d.process.files,
 		Reserved:     connlimit.Reservation{Kind: "http", Percent: 2},
 		OnEvict: func(c net.Conn, why error) {
-			d.node.LogLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected",
+			d.logLimiter().Log(name+connlimit.RemoteHost(c), "http connection rejected",
 				slog.String("at", name), slog.String("addr", c.RemoteAddr().String()), slog.Any("reason", why))
 		},
 	})

@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"net"
+	"net/http"
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/secret"
@@ -30,17 +32,19 @@ func (d *daemon) listen() (out []service, err error) {
 			return out, err
 		}
 	}
-	if d.data == nil {
-		return out, nil
+	if d.data != nil {
+		listeners, err := d.clientListeners()
+		if err != nil {
+			return out, err
+		}
+		for _, l := range listeners {
+			out = append(out, d.clientService(l))
+		}
 	}
-	listeners, err := d.clientListeners()
-	if err != nil {
-		return out, err
+	if d.host != nil { // last, because it answers at once
+		err = d.host.serveOpen(d)
 	}
-	for _, l := range listeners {
-		out = append(out, d.clientService(l))
-	}
-	return out, nil
+	return out, err
 }
 
 func (d *daemon) clientService(l clientListener) service {
@@ -64,8 +68,15 @@ func (d *daemon) clientService(l clientListener) service {
 	}
 }
 
-// listenShared opens the sockets that all groups of the process share.
-func (d *daemon) listenShared() (out []service, err error) {
+func (d *daemon) runService(s service, fail context.CancelCauseFunc) {
+	if err := s.serve(); err != nil {
+		d.logger.Error("listener failed", "listener", s.name, "error", err)
+		fail(fmt.Errorf("listener %s: %w", s.name, err))
+	}
+}
+
+// listenForOperators opens the admin socket and the monitoring port.
+func (d *daemon) listenForOperators(api, web http.Handler) (out []service, err error) {
 	l, err := admin.Listen(d.config.Admin.Socket, d.config.Admin.Mode)
 	if err != nil {
 		return out, err
@@ -73,14 +84,24 @@ func (d *daemon) listenShared() (out []service, err error) {
 	if l, err = d.restrictToUsers(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
 		return out, err
 	}
-	api := admin.WithLocations(d.node.AdminHandler(), d.locations)
 	out = append(out, d.httpService(connlimit.Admin, l, api, 1024, 0))
 	if d.config.Admin.HTTP != "" {
 		l, err := net.Listen("tcp", d.config.Admin.HTTP)
 		if err != nil {
 			return out, fmt.Errorf("listen for health checks: %w", err)
 		}
-		out = append(out, d.httpService(connlimit.Health, l, d.node.MonitoringHandler(), 256, webTimeout))
+		out = append(out, d.httpService(connlimit.Health, l, web, 256, webTimeout))
+	}
+	return out, nil
+}
+
+// listenShared opens the sockets that all groups of the process share.
+func (d *daemon) listenShared() (out []service, err error) {
+	if d.host == nil {
+		api := admin.WithLocations(d.node.AdminHandler(), d.locations)
+		if out, err = d.listenForOperators(api, d.node.MonitoringHandler()); err != nil {
+			return out, err
+		}
 	}
 	if s := d.config.Sentinel; s.Listen != "" {
 		l, err := net.Listen("tcp", s.Listen)

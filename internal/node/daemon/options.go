@@ -38,9 +38,6 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 	if c.FileDir != "" {
 		o.ReshardCredentials = filepath.Join(c.FileDir, setup.ReshardDir)
 	}
-	if c.Sharded() {
-		o.MovedFile = c.MovedFile()
-	}
 	if c.Client.AddressFrom != "" {
 		o.Resource = vip.NewClient(c.Client.AddressFrom)
 	}

@@ -19,6 +19,8 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/settings"
+	"repld/internal/restore"
+	"repld/internal/restore/copies"
 	"repld/internal/sharding"
 )
 
@@ -81,22 +83,19 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 	replaced := false // the group's first members no longer apply
 	for err == nil && ctx.Err() == nil {
 		d := newDaemon(c)
-		waited := false
-		d.shard().SetArchive(archiveOf(c))
-		err = d.shard().Enter(ctx, func(why error) {
-			waited = true
-			absent(why)
-		})
+		d.restores.SetArchive(restore.OwnArchive(c))
+		var changed bool
+		changed, err = d.restores.Enter(ctx, absent)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
 			return err
-		case !waited: // otherwise the directory, and with it the configuration, may have changed
+		case !changed: // otherwise the directory, and with it the configuration, may have changed
 			replaced, err = d.runOrJoin(ctx, replaced, absent)
 		}
 		if !mayStillWrite(err) {
-			d.shard().Leave()
+			d.restores.Leave()
 		}
 		if err == nil && ctx.Err() == nil {
 			c, err = d.load()
@@ -109,24 +108,24 @@ func followPlacement(ctx context.Context, c *config.Config, newDaemon func(*conf
 // this node's copy until it has a new one.
 func (d *daemon) runOrJoin(ctx context.Context, replaced bool, absent func(error)) (bool, error) {
 	c := d.config
-	if installed, err := d.installRestored(); installed || err != nil {
-		return false, err
-	}
+	dirs := d.restores.Dirs()
+	replaced = replaced && dirs.History(c.Data) == "" // else a restored copy has been installed
 	if c.HasToJoin() || replaced {
 		absent(node.ErrNotMember)
 		joined, err := d.joinWhenMember(ctx)
 		return replaced && !joined, err
 	}
-	err := d.runUnlessReplaced(ctx)
+	err := d.restores.RunUnlessReplaced(ctx, func() error { return d.run(ctx) })
 	switch {
 	case mayStillWrite(err):
 	case errors.Is(err, sharding.ErrSealed):
 		return false, nil
 	case errors.Is(err, sharding.ErrReplaced):
-		return true, d.setReplacedAside()
+		d.logger.Warn("a restore has replaced this node's copy of the group", "data", dirs.Replaced())
+		return true, dirs.SetAside()
 	case errors.Is(err, node.ErrRemoved):
 		d.logger.Info("the group has left this node", "data", c.RemovedDir())
-		return false, setCopyAside(c)
+		return false, setCopyAside(dirs.FS, c)
 	}
 	return false, err
 }
@@ -150,52 +149,45 @@ func (d *daemon) joinWhenMember(ctx context.Context) (joined bool, err error) {
 		text, err := node.Join(attempt, o, []string{active}, d.config.CheckInvitation)
 		cancel()
 		if err == nil {
-			return true, createGroupDir(d.config, text)
+			return true, createGroupDir(d.restores.Dirs().FS, d.config, text)
 		}
 	}
 }
 
 // createGroupDir creates a group's directory and its invitation atomically, because a directory
 // without one would be opened with the group's first members.
-func createGroupDir(c *config.Config, invitation []byte) error {
-	if found, err := durable.Exists(vfs.Default, c.Data); err != nil {
+func createGroupDir(files vfs.FS, c *config.Config, invitation []byte) error {
+	if found, err := durable.Exists(files, c.Data); err != nil {
 		return err
 	} else if found {
-		return durable.ReplaceFile(vfs.Default, c.InvitationPath(), invitation)
+		return durable.ReplaceFile(files, c.InvitationPath(), invitation)
 	}
 	staging := filepath.Join(filepath.Dir(c.Data), datadir.JoiningPrefix+c.Group)
-	if err := durable.MakeDir(vfs.Default, staging); err != nil {
+	if err := durable.MakeDir(files, staging); err != nil {
 		return err
 	}
-	if err := durable.ReplaceFile(vfs.Default, filepath.Join(staging, filepath.Base(c.InvitationPath())), invitation); err != nil {
+	if err := durable.ReplaceFile(files, filepath.Join(staging, filepath.Base(c.InvitationPath())), invitation); err != nil {
 		return err
 	}
-	return renameDurably(staging, c.Data)
+	return copies.Rename(files, staging, c.Data)
 }
 
 // latestCopy names the directory in RemovedDir that holds the copy of the last removal.
 const latestCopy = "latest"
 
 // setCopyAside moves the directory of a group that has left this node, so that it can return.
-func setCopyAside(c *config.Config) error {
+func setCopyAside(files vfs.FS, c *config.Config) error {
 	for _, dir := range []string{filepath.Dir(c.RemovedDir()), c.RemovedDir()} {
-		if err := durable.MakeDir(vfs.Default, dir); err != nil {
+		if err := durable.MakeDir(files, dir); err != nil {
 			return err
 		}
 	}
 	latest := filepath.Join(c.RemovedDir(), latestCopy)
 	earlier := filepath.Join(c.RemovedDir(), "before-"+time.Now().UTC().Format("20060102T150405.000Z"))
-	if err := renameDurably(latest, earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := copies.Rename(files, latest, earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return renameDurably(c.Data, latest)
-}
-
-func renameDurably(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(durable.SyncDir(vfs.Default, filepath.Dir(to)), durable.SyncDir(vfs.Default, filepath.Dir(from)))
+	return copies.Rename(files, c.Data, latest)
 }
 
 // deleteLatestCopy deletes what setCopyAside moved last, if check proves that the group has its
@@ -227,7 +219,7 @@ func deleteLatestCopy(c *config.Config, check func(groupDir string) error) error
 	if now, err := os.Stat(dir); err != nil || !os.SameFile(checked, now) {
 		return fmt.Errorf("%s was replaced while it was checked", dir)
 	}
-	if err := renameDurably(dir, doomed); err != nil {
+	if err := copies.Rename(vfs.Default, dir, doomed); err != nil {
 		return err
 	}
 	return os.RemoveAll(doomed)

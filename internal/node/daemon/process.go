@@ -76,7 +76,7 @@ func (p *Process) Run(ctx context.Context, c *config.Config, load func() (*confi
 			close(d.admitClients)
 		}
 	}
-	return d.run(ctx)
+	return d.runConfigured(ctx)
 }
 
 // Memory returns the budget of the process, or nil if its memory is unknown.

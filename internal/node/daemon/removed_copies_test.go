@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/operate/config"
 )
 
@@ -13,7 +15,7 @@ func TestMoveKeepsEarlierCopies(t *testing.T) {
 	c := new(config.Config)
 	c.Group, c.Data = "g1", filepath.Join(t.TempDir(), "group-g1")
 	for _, content := range []string{"first", "second"} {
-		if err := errors.Join(os.MkdirAll(filepath.Join(c.Data, content), 0o700), setCopyAside(c)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Join(c.Data, content), 0o700), setCopyAside(vfs.Default, c)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -2,146 +2,136 @@ package daemon
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/node"
+	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/internal/restore"
 	"repld/internal/restore/sealing"
-	"repld/internal/sharding"
 )
+
+// restoreOptions returns the options that shards and other groups have in common. process is the
+// configuration that contains c.
+func (p *Process) restoreOptions(process, c *config.Config, logger *slog.Logger) sealing.Options {
+	aclPath := restore.ACLFileOf(process, c)
+	return sealing.Options{
+		Dirs: restore.DirsOf(vfs.Default, c), Cluster: c.Cluster,
+		DiskReserve: int64(process.Disk.Reserve), Logger: logger, Wake: func() {},
+		ACLFile: aclPath,
+		DisableUsers: func(names []string) error {
+			p.editingACL.Lock()
+			defer p.editingACL.Unlock()
+			defer p.Reload()
+			return aclfile.DisableUsers(aclPath, names)
+		},
+	}
+}
+
+func (g *groupSupervisor) restoreOptions(c *config.Config) sealing.Options {
+	o := g.parent.process.restoreOptions(g.parent.config, c, g.parent.logger.With("group", c.Group))
+	o.Wake = func() {
+		select {
+		case g.retry[c.Group] <- struct{}{}:
+		default:
+		}
+	}
+	return o
+}
 
 // addShards prepares each sharded group for restores.
 func (g *groupSupervisor) addShards() {
-	g.shards = map[string]*sealing.Shard{}
 	for _, c := range g.parent.config.Groups {
-		if !c.Sharded() {
-			continue
+		if c.Sharded() {
+			o := g.restoreOptions(c)
+			o.Peers = g.Directory()
+			o.Directory = g.Directory()
+			g.restores[c.Group].Store(sealing.New(o))
 		}
-		g.shards[c.Group] = sealing.New(sealing.Options{
-			Cluster: c.Cluster, Group: c.Group, Directory: g.Directory(),
-			DataDir: c.Data, RestoringDir: c.RestoringDir(), RestoredDir: c.RestoredDir(),
-			ReplacedDir: c.ReplacedDir(), DiskReserve: int64(g.parent.config.Disk.Reserve),
-			Logger: g.parent.logger.With("group", c.Group),
-			Wake: func() {
-				select {
-				case g.retry[c.Group] <- struct{}{}:
-				default:
-				}
-			},
-		})
 	}
 }
 
-func archiveOf(c *config.Config) archive.Options {
-	return archive.Options{
-		URL: c.Archive.URL, KeyFile: c.Archive.KeyFile, Cluster: c.Cluster, Group: c.Group,
-	}
-}
-
-// installRestored implements [admin.InstallRestored].
-func (g *groupSupervisor) installRestored(
-	ctx context.Context, group string, req admin.InstallRequest,
-) (admin.Branch, error) {
-	return g.shards[group].Install(ctx, req)
-}
-
-// serveRestore answers the calls of a restore on another node.
+// serveRestore answers the calls of a restore of a shard on another node.
 func (g *groupSupervisor) serveRestore(w http.ResponseWriter, r *http.Request) {
-	if shard := g.shards[r.PathValue("group")]; shard != nil {
-		shard.ServeHTTP(w, r)
+	if name := r.PathValue("group"); g.Directory().Has(name) {
+		g.restores[name].Load().ServeHTTP(w, r)
 		return
 	}
 	http.NotFound(w, r)
 }
 
-func (d *daemon) shard() *sealing.Shard { return d.siblings.shards[d.config.Group] }
-
-// installRestored replaces the directory of the closed group with a committed copy, if there is
-// one. It is repeated after a crash.
-func (d *daemon) installRestored() (installed bool, err error) {
-	c := d.config
-	if found, err := durable.Exists(vfs.Default, c.RestoredDir()); !found {
-		return false, err
+// AdminHandler adds the requests of restores to those of the groups.
+func (g *groupSupervisor) AdminHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", g.withShardRestores(g.Groups.AdminHandler()))
+	for name, service := range g.restores {
+		handleInstall(mux, name, service.Load, g.parent.logger)
 	}
-	if err := d.setReplacedAside(); err != nil {
-		return false, err
-	}
-	d.logger.Warn("installing the restored copy", "history", d.shard().HistoryOf(c.RestoredDir()))
-	return true, renameDurably(c.RestoredDir(), c.Data)
+	return mux
 }
 
-// runUnlessReplaced runs a sharded group, or returns sharding.ErrReplaced.
-func (d *daemon) runUnlessReplaced(ctx context.Context) error {
-	c := d.config
-	if found, err := durable.Exists(vfs.Default, filepath.Join(c.Data, datadir.Restoring)); err != nil {
-		return err
-	} else if found {
-		return d.run(ctx) // refuses a restore that is incomplete, which must replace nothing
-	}
-	watching, stop := context.WithCancel(ctx)
-	defer stop()
-	if c.Role != config.RoleWitness {
-		d.shard().WatchArchive(watching)
-	}
-	switch {
-	case ctx.Err() != nil:
-		return nil
-	case d.siblings.Directory().IsReplaced(c.Group, d.shard().HistoryOf(c.Data)):
-		return sharding.ErrReplaced
-	}
-	return d.run(ctx)
-}
-
-// setReplacedAside moves the directory of the closed group away. It is never deleted, because it
-// may have writes that no other copy has (R9).
-func (d *daemon) setReplacedAside() error {
-	c := d.config
-	if found, err := durable.Exists(vfs.Default, c.Data); !found {
-		return err
-	}
-	for _, dir := range []string{filepath.Dir(c.ReplacedDir()), c.ReplacedDir()} {
-		if err := durable.MakeDir(vfs.Default, dir); err != nil {
-			return err
+// withShardRestores adds the requests with which any data node restores a shard on this one.
+func (g *groupSupervisor) withShardRestores(next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", next)
+	for name, service := range g.restores {
+		if !g.Directory().Has(name) {
+			continue
 		}
+		build := func(
+			ctx context.Context, cmd admin.RestoreCommand, emit func(admin.Event),
+		) (json.RawMessage, error) {
+			process, err := g.parent.load()
+			if err != nil {
+				return nil, err
+			}
+			return restore.ServeBuild(ctx, process, name, cmd, emit)
+		}
+		handleInstall(mux, name, service.Load, g.parent.logger)
+		mux.Handle(admin.GroupPrefix+name+admin.BuildRestored.Path,
+			admin.BuildRestored.ResultHandler(admin.Options{Logger: g.parent.logger}, build))
 	}
-	if err := os.Remove(filepath.Join(c.Data, datadir.Reserve)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	aside := filepath.Join(c.ReplacedDir(), time.Now().UTC().Format("20060102T150405.000Z"))
-	d.logger.Warn("a restore has replaced this node's copy of the group", "data", aside)
-	return renameDurably(c.Data, aside)
+	return mux
 }
 
-// stopWhenReplaced calls stop once the archive shows that the whole cluster has been restored
-// without this node. It returns an error if the archive already shows that the data is outdated.
-func (d *daemon) stopWhenReplaced(ctx context.Context, stop context.CancelCauseFunc) error {
-	c := d.config
-	if c.Sharded() || len(c.Groups) > 0 {
-		return nil
+// handleInstall serves [admin.InstallRestored] for a group.
+func handleInstall(mux *http.ServeMux, group string, get func() *sealing.Service, log *slog.Logger) {
+	install := func(
+		ctx context.Context, req admin.InstallRequest, _ func(admin.Event),
+	) (admin.Branch, error) {
+		if service := get(); service != nil {
+			return service.Install(ctx, req)
+		}
+		return admin.Branch{}, admin.RefusedErrorf("group %s does not run here; see replctl status", group)
 	}
-	if err := sealing.CheckCurrent(ctx, archiveOf(c), c.Data); err != nil {
-		return err
+	mux.Handle(admin.GroupPrefix+group+admin.InstallRestored.Path,
+		admin.InstallRestored.ResultHandler(admin.Options{Logger: log}, install))
+}
+
+// bindToRestores lets restores close the node of o, and tells it about earlier ones.
+func (d *daemon) bindToRestores(o *node.Options) (err error) {
+	if open := o.Listen; open != nil && d.host != nil {
+		o.Listen = func() (net.Listener, error) { return d.host.port.Listen("", open) }
 	}
-	sealing.WatchArchive(ctx, archiveOf(c), c.Data, func(history string) {
-		stop(node.MarkReplaced(vfs.Default, c.Data, history))
-	})
-	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
-		return cause
+	o.Restores = d.restores
+	if o.MovedFile, err = d.restores.Dirs().MovedFile(); err != nil || d.config.Sharded() {
+		return datadir.ExplainPermissionError(err, d.config.Data)
 	}
-	return nil
+	o.Lineage, err = d.restores.Lineage()
+	return err
 }
 
 // checkUnlistedGroups keeps a node without groups from starting empty beside the data of groups,

@@ -53,7 +53,7 @@ func (p *Process) superviseWitness(ctx context.Context, logger *slog.Logger, loa
 			return errors.New("the file does not set role: witness")
 		}
 		logConfigWarnings(logger, c)
-		return (&daemon{process: p, config: c, load: load, logger: logger}).run(ctx)
+		return (&daemon{process: p, config: c, load: load, logger: logger}).runConfigured(ctx)
 	}, func(why error) { logger.Error("witness is not running", "error", why) })
 	logger.Info("witness ended", "error", err)
 }

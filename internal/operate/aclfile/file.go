@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,6 +17,9 @@ import (
 
 // disabledPrefix begins a line that [File.Disable] has turned into a comment.
 const disabledPrefix = "# replaced by the archived user: "
+
+// removedSuffix ends the comment that [File.Remove] leaves.
+const removedSuffix = " is a replicated user now; see replctl user list"
 
 // File is an ACL file in memory.
 type File struct {
@@ -48,6 +52,35 @@ func (f *File) Users() []string { return f.usersAfter("") }
 // Disabled returns the names on the lines that [File.Disable] has left.
 func (f *File) Disabled() []string { return f.usersAfter(disabledPrefix) }
 
+// Replicated returns the users whose lines were removed or disabled in favor of a replicated user,
+// and that the file has not defined again.
+func (f *File) Replicated() []string {
+	names := f.Disabled()
+	for _, line := range f.lines {
+		if comment, ok := strings.CutSuffix(strings.TrimSpace(line), removedSuffix); ok {
+			names = append(names, strings.TrimPrefix(comment, "# "))
+		}
+	}
+	defined := f.Users()
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(defined, name) })
+}
+
+// DisableUsers applies [File.Disable] to the file at path, and saves it if that has changed it.
+func DisableUsers(path string, names []string) error {
+	f, err := Read(path)
+	if err != nil {
+		return err
+	}
+	changed := false
+	for _, name := range names {
+		changed = f.Disable(name) || changed
+	}
+	if !changed {
+		return nil
+	}
+	return f.Save()
+}
+
 func (f *File) usersAfter(prefix string) (names []string) {
 	for _, line := range f.lines {
 		if rest, ok := strings.CutPrefix(line, prefix); ok && userOf(rest) != "" {
@@ -68,7 +101,7 @@ func userOf(line string) string {
 // Remove drops the line of a user that has become a replicated one, along with its passwords.
 func (f *File) Remove(name string) {
 	f.replace(name, func(string) string {
-		return "# " + name + " is a replicated user now; see replctl user list"
+		return "# " + name + removedSuffix
 	})
 }
 

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -191,6 +192,12 @@ var (
 	// prepared in its data directory. It returns once that copy is active.
 	InstallRestored = Op[InstallRequest, Branch]{
 		Path: "/v1/restored/install", Field: "branch", Detached: true,
+	}
+	// BuildRestored makes the node build and check the copy of a shard, for a command on a machine
+	// that has none of its data. Package restore defines the result.
+	BuildRestored = Op[RestoreCommand, json.RawMessage]{
+		Path: "/v1/restored/build", Field: "copy", OmitFailed: true,
+		ReadOnly: func(RestoreCommand) bool { return true },
 	}
 )
 

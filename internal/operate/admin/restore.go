@@ -7,12 +7,56 @@ import (
 	"repld/wal"
 )
 
+// RestoreCommand has the flags of a restore under the cluster's own name. It is the request of
+// [BuildRestored].
+type RestoreCommand struct {
+	RestoreTarget
+	Force    bool     `json:"force,omitempty"`
+	GiveUp   []string `json:"give_up"` // nil without the flag
+	TakeOver bool     `json:"take_over,omitempty"`
+	Members  []string `json:"members,omitempty"` // as NAME or NAME:witness
+	Alone    bool     `json:"alone,omitempty"`
+	Plan     bool     `json:"plan,omitempty"`
+	// Former has the peer addresses of the machines on which the cluster has run before, by host.
+	Former map[string]string `json:"former,omitempty"`
+}
+
+// RestoreTarget selects the groups, their archive and the recovery target. The zero value is the
+// end of the configured archive of every group.
+type RestoreTarget struct {
+	Group string `json:"group,omitempty"`
+
+	From       string `json:"from,omitempty"`
+	Of         string `json:"of,omitempty"`
+	KeyFile    string `json:"key_file,omitempty"`
+	Generation int    `json:"generation,omitempty"`
+
+	ToLSN  wal.LSN   `json:"to_lsn,omitempty"`
+	ToTime time.Time `json:"to_time,omitzero"`
+	Ago    string    `json:"ago,omitempty"` // the duration from which ToTime was computed
+	Epoch  wal.Epoch `json:"epoch,omitempty"`
+	Backup string    `json:"backup,omitempty"`
+}
+
 // InstallRequest is the request of [InstallRestored].
 type InstallRequest struct {
-	Plan bool `json:"plan,omitempty"` // only check that the cluster allows a restore
-	// Restore, with Plan, is the restore to preview.
+	Plan bool `json:"plan,omitempty"` // leave the group as it is
+	// Restore, with Plan, is a restore to preview whose copy has not been built.
 	Restore *RestoreRequest `json:"restore,omitempty"`
+	// History identifies the copy. With Plan, Step says what to do with it.
+	History string   `json:"history,omitempty"`
+	Step    CopyStep `json:"step,omitempty"`
 }
+
+// CopyStep is a request about a restored copy that does not change its group.
+type CopyStep string
+
+// The steps.
+const (
+	CheckCopy   CopyStep = "check"   // take all steps that need no seal
+	DiscardCopy CopyStep = "discard" // delete it, unless it is committed
+	FindCommit  CopyStep = "find"    // return the branch of the group's history, if it has one
+)
 
 // RestoreRequest is the recovery target of a restore in place, and the operator's consent.
 type RestoreRequest struct {
@@ -38,6 +82,41 @@ type RestoreRequest struct {
 	AnyUnreachable bool     `json:"any_unreachable,omitempty"`
 	// GiveUp lists the machines that the operator has given up by name.
 	GiveUp []string `json:"give_up,omitempty"`
+	// TakeOver gives up whichever machines have written the group's own archive.
+	TakeOver bool `json:"take_over,omitempty"`
+	// Former is that of the [RestoreCommand].
+	Former map[string]string `json:"former,omitempty"`
+
+	// Target is what the operator has typed.
+	Target RestoreTarget `json:"target,omitzero"`
+	// Asked is the time of the command, and Seen has the last archived record of each history at
+	// that time. Release 0.5.0 wrote neither.
+	Asked time.Time               `json:"asked,omitzero"`
+	Seen  map[string]wal.Position `json:"seen,omitempty"`
+	// Archived describes the records after the target in the archive that is restored.
+	Archived Changes `json:"archived,omitzero"`
+	// AllUsers is set if no other group uses the ACL files, which may then be changed.
+	AllUsers bool `json:"all_users,omitempty"`
+}
+
+// Changes summarizes a range of a log.
+type Changes struct {
+	End wal.Position `json:"end,omitzero"`
+	// Writes counts the records in which a client has changed keys, functions or users.
+	Writes uint64 `json:"writes,omitempty"`
+	// Users has the replicated users that were changed, and whether they exist at the end.
+	Users map[string]bool `json:"users,omitempty"`
+	// CopiedFrom names the cluster from which a reshard began to copy.
+	CopiedFrom string `json:"copied_from,omitempty"`
+}
+
+// LoginChanges names the users that a restore affects.
+type LoginChanges struct {
+	Ended    []string `json:"ended,omitempty"`    // the copy lacks them
+	Returned []string `json:"returned,omitempty"` // they were removed after the target
+	Reverted []string `json:"reverted,omitempty"` // they get their earlier passwords and rights
+	// Archived are replicated users whose lines in the ACL files become comments.
+	Archived []string `json:"archived,omitempty"`
 }
 
 // Branch is the record of a restore in place: where its history begins, and what it gives up.
@@ -47,6 +126,10 @@ type Branch struct {
 	History  string    `json:"history,omitempty"`
 	Replaces []string  `json:"replaces"` // history ids
 	Fork     wal.LSN   `json:"fork"`     // the last record that is kept; 0 if not known yet
+	// Node has received the copy. Target and Asked are those of the request.
+	Node   string        `json:"node,omitempty"`
+	Target RestoreTarget `json:"target,omitzero"`
+	Asked  time.Time     `json:"asked,omitzero"`
 	// Whole is set if the copy is known to have every write from before the target.
 	Whole bool `json:"whole"`
 	// Records counts the records after Fork in the longest log, which is on the node Holder.
@@ -56,6 +139,18 @@ type Branch struct {
 	Discarded []string `json:"discarded,omitempty"`
 	// GivenUp lists the machines whose data is unknown. Writes that only they have are lost.
 	GivenUp []string `json:"nodes_given_up,omitempty"`
+	// Writes counts the known writes of clients that are given up.
+	Writes uint64       `json:"writes_given_up"`
+	Logins LoginChanges `json:"logins,omitzero"`
+	// LeftBehind lists the stopped former machines, whose unarchived writes are not restored.
+	LeftBehind []string `json:"left_behind,omitempty"`
+	// Members are those of a group that is not a shard. It starts without those in Absent.
+	Members []string `json:"members,omitempty"`
+	Absent  []string `json:"absent,omitempty"`
+	// NeedsForce is set by [CheckCopy] if the restore would be refused without --force.
+	NeedsForce bool `json:"needs_force,omitempty"`
+	// Saved is the name under which salvage finds the records after Fork.
+	Saved string `json:"saved,omitempty"`
 	// NotSaved says why the records after Fork are not offered to salvage.
 	NotSaved string `json:"not_saved,omitempty"`
 	// Completed describes the copy if the node has appended records to it. It has some fields of

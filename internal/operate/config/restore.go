@@ -9,20 +9,6 @@ import (
 	"repld/internal/operate/settings"
 )
 
-// RestoringDir returns the directory in which replctl builds a restored copy of a sharded group.
-func (c *Config) RestoringDir() string { return c.besideData(datadir.RestoringPrefix + c.Group) }
-
-// RestoredDir returns the name that RestoringDir gets once the node has admitted the copy. It
-// then replaces the group's directory.
-func (c *Config) RestoredDir() string { return c.besideData(datadir.RestoredPrefix + c.Group) }
-
-// ReplacedDir returns the directory that keeps the copies which restores have replaced.
-func (c *Config) ReplacedDir() string { return c.besideData(filepath.Join(datadir.Replaced, c.Group)) }
-
-// MovedFile returns the file in which a sharded group records that a reshard has moved it. It is
-// outside the group's directory, because a restore replaces that on all members.
-func (c *Config) MovedFile() string { return c.besideData(datadir.MovedPrefix + c.Group) }
-
 func (c *Config) besideData(name string) string { return filepath.Join(filepath.Dir(c.Data), name) }
 
 // MembersPath returns the directory of the group's membership record in the data directory dir.

@@ -43,6 +43,7 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 			home := filepath.Join(path, "..", "..")
 			verifyIdentity(&g, home)
 			verifyEntries(&g, home, datadir.OfNode)
+			verifyEntries(&g, home, datadir.OfShards)
 			verifyHistory(&g, home, path)
 			if filepath.Base(home) == datadir.GroupDirPrefix+g.Group {
 				verifyEntries(&g, filepath.Dir(home), datadir.OfShards)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -100,7 +99,7 @@ func readInvitation(path string) error {
 func verifyHistory(g *GroupReport, home, dir string) {
 	record, _ := rules.ReadRecord(vfs.Default, home)
 	members, err := failover.ReadMembers(vfs.Default, dir)
-	if err == nil && slices.Contains(record.Replaces, members.HistoryID()) {
+	if err == nil && record.State(members.HistoryID()) == rules.Replaced {
 		g.fault("restore", errors.New("a restore of the cluster has replaced this data"))
 	}
 }

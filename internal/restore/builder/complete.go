@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
@@ -39,7 +37,7 @@ type Completion struct {
 func Complete(ctx context.Context, o Options, point time.Time, logs ...Frames) (Completion, error) {
 	o.Progress = func(message string, _ float64) { o.Logger.Info(message) }
 	r := &restorer{Options: o, backupTime: point, dir: filepath.Join(o.Dir, datadir.Groups, o.Group)}
-	id, err := datadir.ReadIdentity(vfs.Default, o.Dir)
+	id, err := datadir.ReadIdentity(r.fs(), o.Dir)
 	if err != nil {
 		return Completion{}, err
 	}
@@ -75,7 +73,7 @@ func (r *restorer) complete(ctx context.Context, id datadir.Identity, logs []Fra
 
 // appendLog applies what it can read of a log. It returns only errors of the state.
 func (r *restorer) appendLog(ctx context.Context, log Frames) (stateErr error) {
-	unarchived := archive.Unarchived{FS: vfs.Default, Dir: filepath.Join(r.dir, datadir.Unarchived)}
+	unarchived := archive.Unarchived{FS: r.fs(), Dir: filepath.Join(r.dir, datadir.Unarchived)}
 	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames}
 	batches.Take = func(frames []*wal.Frame) error {
 		r.backupTime = frames[len(frames)-1].Time

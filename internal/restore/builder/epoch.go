@@ -2,7 +2,6 @@ package builder
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,10 +15,10 @@ import (
 // GrantEpochs replaces the epoch file of a restored copy atomically. It makes node a voter, and the
 // holder of two epochs: last, that of the copy's last record, whose sync set a promotion has to
 // know, and next, after which the new history begins. dir is the directory of the group.
-func GrantEpochs(dir, node string, last, next wal.Epoch) error {
-	o := failover.StateFileOptions{FS: vfs.Default, Dir: dir, Name: datadir.Epoch + ".new", Create: true}
+func GrantEpochs(files vfs.FS, dir, node string, last, next wal.Epoch) error {
+	o := failover.StateFileOptions{FS: files, Dir: dir, Name: datadir.Epoch + ".new", Create: true}
 	staged := filepath.Join(dir, o.Name)
-	if err := os.RemoveAll(staged); err != nil {
+	if err := files.RemoveAll(staged); err != nil {
 		return err
 	}
 	slots, _, err := failover.OpenSlots(o)
@@ -38,8 +37,8 @@ func GrantEpochs(dir, node string, last, next wal.Epoch) error {
 	if err := errors.Join(err, fence.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(staged, filepath.Join(dir, datadir.Epoch)); err != nil {
+	if err := files.Rename(staged, filepath.Join(dir, datadir.Epoch)); err != nil {
 		return err
 	}
-	return durable.SyncDir(vfs.Default, dir)
+	return durable.SyncDir(files, dir)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
-	"repld/internal/base/durable"
 	"repld/internal/kv"
 	"repld/internal/restore/rules"
 	"repld/wal"
@@ -27,6 +25,8 @@ import (
 
 // Options specifies the archive, the recovery target and the identity of the new node.
 type Options struct {
+	// FS has Dir. The default is the real file system, which the download of a backup requires.
+	FS      vfs.FS
 	Archive *archive.Archive
 	Of      string // cluster that wrote the archive
 	Group   string // default "default"
@@ -47,10 +47,11 @@ type Options struct {
 	// BeforeInstall, if set, is called when the copy is complete, before it replaces anything.
 	BeforeInstall func(Result) error
 
+	// CheckOnly makes Run return [ErrChecked] instead of downloading a backup that leads to the
+	// target.
+	CheckOnly bool
 	// InPlace allows Cluster to equal Of. The caller keeps the two histories apart.
 	InPlace bool
-	// UsedEpoch is the highest epoch that the group is known to have had outside the archive.
-	UsedEpoch wal.Epoch
 	// WithNode is set for an additional group that is restored because its whole node is.
 	WithNode bool
 
@@ -124,7 +125,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, err
 	}
 	err = r.run(ctx)
-	err = errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
+	err = errors.Join(err, r.fs().RemoveAll(r.path(datadir.Staging)), lock.Close())
 	r.result.Seconds = time.Since(r.began).Seconds()
 	return r.result, err
 }
@@ -165,6 +166,10 @@ func (r *restorer) run(ctx context.Context) error {
 	err := r.Archive.TryBackups(ctx, base, func(b archive.Base) error {
 		tried = true
 		path, err := r.fetchBase(ctx, b)
+		if errors.Is(err, ErrChecked) {
+			replayErr = err
+			return nil
+		}
 		if err == nil {
 			replayErr = r.rollForward(ctx, path)
 		}
@@ -213,11 +218,12 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 			return err
 		}
 	}
-	return r.install(id)
+	return r.install(id, r.path(datadir.Staging))
 }
 
 func (r *restorer) openState() (err error) {
 	r.store, err = kv.Open(kv.Options{
+		FS:  r.FS,
 		Dir: filepath.Join(r.dir, datadir.State), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
 		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
 		OnFatal: func(err error) { panic(err) },
@@ -246,10 +252,13 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 	if err := r.checkEnd(b, path); err != nil {
 		return nil, err
 	}
+	if r.CheckOnly && !b.IsEmpty() {
+		return nil, ErrChecked
+	}
 	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
 	state := filepath.Join(r.dir, datadir.State)
 	// An earlier attempt may have left files.
-	if err := os.RemoveAll(state); err != nil || b.IsEmpty() {
+	if err := r.fs().RemoveAll(state); err != nil || b.IsEmpty() {
 		r.result.Backup = ""
 		return path, err
 	}
@@ -269,7 +278,7 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 
 // checkSpace refuses data that would take the reserve of a node that runs on the same disk.
 func (r *restorer) checkSpace(what string, size int64) error {
-	usage, err := vfs.Default.GetDiskUsage(r.dir)
+	usage, err := r.fs().GetDiskUsage(r.dir)
 	if r.Reserve <= 0 || err != nil || uint64(size+r.Reserve) <= usage.AvailBytes {
 		return nil // a file system that reports no usage fails when it is full
 	}
@@ -310,6 +319,9 @@ func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
 
 // ErrNothingArchived means that the group has no archived data at or before the target.
 var ErrNothingArchived = fmt.Errorf("%w at the target", archive.ErrNotFound)
+
+// ErrChecked means that a restore with CheckOnly has found what it needs.
+var ErrChecked = errors.New("a backup leads to the target")
 
 // ErrEndsEarly means that the newest writes are only in a damaged backup.
 var ErrEndsEarly = errors.New("writes would be missing")
@@ -442,7 +454,7 @@ func (r *restorer) initLog(id datadir.Identity) error {
 	if r.partialFrame != nil {
 		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
 	}
-	log, _, err := wal.Open(wal.Options{Dir: filepath.Join(r.dir, datadir.Log),
+	log, _, err := wal.Open(wal.Options{FS: r.FS, Dir: filepath.Join(r.dir, datadir.Log),
 		Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
 		Logger:   r.Logger})
 	if err != nil {
@@ -492,15 +504,15 @@ func (r *restorer) beginHistory(ctx context.Context) error {
 		return err
 	}
 	restored := r.store.Applied().Epoch
-	highest := max(archived, restored, r.backupEpoch, r.UsedEpoch)
-	if err := GrantEpochs(r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
+	highest := max(archived, restored, r.backupEpoch)
+	if err := GrantEpochs(r.fs(), r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
 		return err
 	}
-	id, err := failover.NewHistory(vfs.Default, r.dir)
+	id, err := failover.NewHistory(r.fs(), r.dir)
 	if err != nil || r.Roster == nil {
 		return err
 	}
-	return failover.WriteMembers(vfs.Default, r.dir, &failover.Members{
+	return failover.WriteMembers(r.fs(), r.dir, &failover.Members{
 		Cluster: failover.ClusterID{ID: id, Final: true}, Moved: true,
 		Roster: r.Roster, Left: slices.Sorted(slices.Values(r.Roster.Without(r.Node).Names())),
 	})
@@ -536,42 +548,4 @@ func (r *restorer) applyPartialFrame(log *wal.Log, at wal.Position) error {
 	}
 	r.result.Time = r.partialFrame.Time
 	return nil
-}
-
-// install moves the restored copy into place. It writes the identity, moves the group, and removes
-// the restore marker last.
-func (r *restorer) install(id datadir.Identity) error {
-	fs := vfs.Default
-	if err := r.vacateDataDir(); err != nil {
-		return err
-	}
-	if err := datadir.WriteIdentity(fs, r.Dir, id); err != nil {
-		return err
-	}
-	if r.WithNode {
-		if err := durable.ReplaceFile(fs, r.path(withNodeMarker), nil); err != nil {
-			return err
-		}
-	}
-	if err := os.Rename(r.path(datadir.Staging, datadir.Groups), r.path(datadir.Groups)); err != nil {
-		return err
-	}
-	return r.release()
-}
-
-// release writes the further files, and then lets a node start in the directory.
-func (r *restorer) release() error {
-	fs := vfs.Default
-	for name, content := range r.Files {
-		if err := durable.ReplaceFile(fs, r.path(name), content); err != nil {
-			return err
-		}
-	}
-	if err := durable.SyncDir(fs, r.Dir); err != nil {
-		return err
-	}
-	if err := os.RemoveAll(r.path(datadir.Restoring)); err != nil {
-		return err
-	}
-	return durable.SyncDir(fs, r.Dir)
 }

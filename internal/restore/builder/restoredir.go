@@ -1,6 +1,7 @@
 package builder
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/platform"
+	"repld/internal/restore/copies"
 )
 
 // A restore deletes nothing outside its own two folders, and touches existing data only when the
@@ -30,6 +32,8 @@ import (
 // is being moved.
 const moveTargetFile = "moving"
 
+const maxPathBytes = 64 << 10
+
 // ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory was interrupted, or left out its group")
 
@@ -38,7 +42,7 @@ var ErrNotEmpty = errors.New("directory is not empty")
 
 // lockAndPrepareDir locks the directory and creates an empty staging folder.
 func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
-	fs := vfs.Default
+	fs := r.fs()
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
 		return nil, err
 	}
@@ -52,6 +56,8 @@ func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
 	return lock, nil
 }
 
+func (o *Options) fs() vfs.FS { return cmp.Or(o.FS, vfs.Default) }
+
 // path returns a path below the data directory.
 func (r *restorer) path(names ...string) string {
 	return filepath.Join(r.Dir, filepath.Join(names...))
@@ -59,7 +65,7 @@ func (r *restorer) path(names ...string) string {
 
 // createStaging creates the folder in which the copy is built.
 func (r *restorer) createStaging() error {
-	fs := vfs.Default
+	fs := r.fs()
 	existing, err := r.entriesToReplace()
 	if err != nil {
 		return err
@@ -72,7 +78,7 @@ func (r *restorer) createStaging() error {
 			return err
 		}
 	}
-	if err := os.RemoveAll(r.path(datadir.Staging)); err != nil {
+	if err := r.fs().RemoveAll(r.path(datadir.Staging)); err != nil {
 		return err
 	}
 	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
@@ -81,14 +87,17 @@ func (r *restorer) createStaging() error {
 
 // entriesToReplace lists the entries of the directory that the restored copy replaces.
 func (r *restorer) entriesToReplace() (names []string, err error) {
-	entries, err := os.ReadDir(r.Dir)
+	entries, err := r.fs().List(r.Dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		known, _ := datadir.Lookup(e.Name(), datadir.OfNode, datadir.OfShards)
-		if known.Restore != datadir.Kept && e.Type() != os.ModeSocket {
-			names = append(names, e.Name())
+	slices.Sort(entries)
+	for _, name := range entries {
+		known, _ := datadir.Lookup(name, datadir.OfNode, datadir.OfShards)
+		info, err := r.fs().Stat(r.path(name))
+		socket := err == nil && info.Mode().Type() == os.ModeSocket
+		if known.Restore != datadir.Kept && !socket {
+			names = append(names, name)
 		}
 	}
 	return names, nil
@@ -109,14 +118,14 @@ func (r *restorer) vacateDataDir() error {
 
 // beginMove creates the marker, and the directory to which the existing data will be moved.
 func (r *restorer) beginMove(existing []string) error {
-	if canResumeMove(r.path(datadir.Restoring, moveTargetFile), existing) {
+	if r.canResumeMove(r.path(datadir.Restoring, moveTargetFile), existing) {
 		return nil
 	}
 	aside, err := r.makeAsideDir()
 	if err != nil {
 		return err
 	}
-	if err := durable.SyncDir(vfs.Default, filepath.Dir(aside)); err != nil {
+	if err := durable.SyncDir(r.fs(), filepath.Dir(aside)); err != nil {
 		return err
 	}
 	return r.writeMoveTarget(aside)
@@ -136,7 +145,7 @@ func MarkOutdated(o Options) error {
 // writeMoveTarget records where the existing data goes. A new marker appears atomically with that
 // file, because earlier releases delete everything beside a marker that lacks it.
 func (r *restorer) writeMoveTarget(aside string) error {
-	fs, marker := vfs.Default, r.path(datadir.Restoring)
+	fs, marker := r.fs(), r.path(datadir.Restoring)
 	if found, err := durable.Exists(fs, marker); err != nil {
 		return err
 	} else if found {
@@ -149,22 +158,19 @@ func (r *restorer) writeMoveTarget(aside string) error {
 	if err := durable.ReplaceFile(fs, filepath.Join(staged, moveTargetFile), []byte(aside)); err != nil {
 		return err
 	}
-	if err := os.Rename(staged, marker); err != nil {
-		return err
-	}
-	return durable.SyncDir(fs, r.Dir)
+	return copies.Rename(fs, staged, marker)
 }
 
 // canResumeMove reports whether targetFile names a directory into which names can be moved without
 // overwriting anything.
-func canResumeMove(targetFile string, names []string) bool {
-	aside, err := os.ReadFile(targetFile)
+func (r *restorer) canResumeMove(targetFile string, names []string) bool {
+	aside, err := durable.ReadFile(r.fs(), targetFile, maxPathBytes)
 	if err != nil {
 		return false
 	}
-	moved, err := os.ReadDir(string(aside))
-	return err == nil && !slices.ContainsFunc(moved, func(e os.DirEntry) bool {
-		return slices.Contains(names, e.Name())
+	moved, err := r.fs().List(string(aside))
+	return err == nil && !slices.ContainsFunc(moved, func(name string) bool {
+		return slices.Contains(names, name)
 	})
 }
 
@@ -177,37 +183,40 @@ func (r *restorer) makeAsideDir() (string, error) {
 	}
 	stamp := datadir.AsidePrefix + r.began.UTC().Format("20060102T150405.000")
 	beside, within := dir+"."+stamp, filepath.Join(dir, stamp)
-	if os.Mkdir(beside, 0o700) == nil {
-		probe := filepath.Join(dir, stamp+".probe")
-		err := errors.Join(os.Mkdir(probe, 0o700), os.Rename(probe, filepath.Join(beside, "probe")))
-		if err == nil {
-			return beside, os.Remove(filepath.Join(beside, "probe"))
-		}
-		if err := errors.Join(os.Remove(probe), os.Remove(beside)); err != nil {
-			return "", err
+	for _, path := range []string{beside, within} {
+		if used, _ := durable.Exists(r.fs(), path); used { // the next steps report an error
+			r.began = r.began.Add(time.Millisecond)
+			return r.makeAsideDir()
 		}
 	}
-	return within, os.Mkdir(within, 0o700)
+	if err := durable.MakeDir(r.fs(), within); err != nil {
+		return "", err
+	}
+	platform.InheritOwner(within) // the node reads the writes that the archive lacks
+	if r.fs().Rename(within, beside) != nil {
+		return within, nil
+	}
+	return beside, durable.SyncDir(r.fs(), dir)
 }
 
 // moveAside moves names into the directory that targetFile names. No node starts while that file
 // exists.
 func (r *restorer) moveAside(names []string, targetFile string) error {
-	aside, err := os.ReadFile(targetFile)
+	aside, err := durable.ReadFile(r.fs(), targetFile, maxPathBytes)
 	if err != nil {
 		return err
 	}
 	r.result.Aside = string(aside)
 	for _, name := range names {
-		if err := os.Rename(filepath.Join(r.Dir, name), filepath.Join(r.result.Aside, name)); err != nil {
+		if err := r.fs().Rename(filepath.Join(r.Dir, name), filepath.Join(r.result.Aside, name)); err != nil {
 			return err
 		}
 	}
-	fs := vfs.Default
+	fs := r.fs()
 	if err := errors.Join(durable.SyncDir(fs, r.result.Aside), durable.SyncDir(fs, r.Dir)); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
+	return errors.Join(r.fs().Remove(targetFile), durable.SyncDir(fs, filepath.Dir(targetFile)))
 }
 
 // withNodeMarker is a file in the directory of a group that was restored only because its node was.
@@ -220,15 +229,15 @@ var ErrRestoredSeparately = errors.New("it was restored separately")
 
 // MarkOmitted keeps a node from serving an empty state in the data directory of a group that has
 // not been restored (R26). It leaves a directory with data alone.
-func MarkOmitted(dir string) error {
-	if err := durable.MakeDir(vfs.Default, dir); err != nil {
+func MarkOmitted(files vfs.FS, dir string) error {
+	r := restorer{Options: Options{FS: files, Dir: dir}}
+	if err := durable.MakeDir(r.fs(), dir); err != nil {
 		return err
 	}
-	r := restorer{Options: Options{Dir: dir}}
 	if existing, err := r.entriesToReplace(); err != nil || len(existing) > 0 {
 		return err
 	}
-	return durable.MakeDir(vfs.Default, r.path(datadir.Restoring))
+	return durable.MakeDir(r.fs(), r.path(datadir.Restoring))
 }
 
 // IsNodeDir reports whether dir is the data directory of a node, or has nothing but the directories
@@ -239,7 +248,7 @@ func IsNodeDir(dir string) bool {
 	if err != nil || len(existing) == 0 {
 		return err == nil || errors.Is(err, os.ErrNotExist)
 	}
-	_, err = datadir.ReadIdentity(vfs.Default, dir)
+	_, err = datadir.ReadIdentity(r.fs(), dir)
 	return err == nil
 }
 
@@ -258,7 +267,7 @@ func CheckDir(o Options) error {
 
 // refuseExisting refuses existing data, unless Force is set or an interrupted restore is repeated.
 func (r *restorer) refuseExisting(existing []string) error {
-	interrupted, err := durable.Exists(vfs.Default, r.path(datadir.Restoring))
+	interrupted, err := durable.Exists(r.fs(), r.path(datadir.Restoring))
 	if len(existing) == 0 || interrupted || err != nil {
 		return err
 	}
@@ -279,22 +288,8 @@ func (r *restorer) isUnusedRestore(existing []string) bool {
 	others := slices.DeleteFunc(slices.Clone(existing), func(name string) bool {
 		return name == withNodeMarker || name == datadir.Groups
 	})
-	id, err := datadir.ReadIdentity(vfs.Default, r.Dir)
+	id, err := datadir.ReadIdentity(r.fs(), r.Dir)
 	return len(others) == 1 && err == nil && id.Cluster == r.Cluster && id.Node == r.Node
-}
-
-// Vacate is like [Run] for a member that will be seeded by the restored node: it leaves only
-// o.Files in the directory. It returns where it has moved the existing data, or "".
-func Vacate(o Options) (aside string, err error) {
-	r := restorer{Options: o, began: time.Now()}
-	lock, err := r.lockAndPrepareDir()
-	if err != nil {
-		return "", err
-	}
-	if err = r.vacateDataDir(); err == nil {
-		err = r.release()
-	}
-	return r.result.Aside, errors.Join(err, os.RemoveAll(r.path(datadir.Staging)), lock.Close())
 }
 
 // InheritOwner gives what root has restored into dir to the owner of its parent, or of dir.

@@ -2,6 +2,7 @@ package builder
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"repld/internal/archive"
@@ -30,4 +31,14 @@ func (r *restorer) adviseEarlierGeneration(ctx context.Context) string {
 	}
 	return fmt.Sprintf("for a point before the group's last restore, use --group %s "+
 		"--generation %d"+loss, r.Group, r.Archive.Generation()-1)
+}
+
+// Prepare opens the archive of a group, and checks its directory.
+func Prepare(ctx context.Context, o *Options, source archive.Options) (err error) {
+	if o.Archive, err = OpenSource(ctx, *o, source); errors.Is(err, archive.ErrNotFound) {
+		return fmt.Errorf("%w: %w", ErrNothingArchived, err)
+	} else if err != nil {
+		return err
+	}
+	return CheckDir(*o)
 }

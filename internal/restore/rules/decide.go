@@ -21,6 +21,9 @@ const (
 	ReasonUnreadable   = "copy-unreadable"
 	ReasonNoArchive    = "archive-unreadable"
 	ReasonIncomplete   = "records-before-target"
+	ReasonOutdated     = "writes-since-command"
+	ReasonArchiveInUse = "archive-in-use"
+	ReasonMembers      = "members-missing"
 )
 
 // EpochGap is the least distance between the epochs of a restored history and the known ones.
@@ -31,16 +34,22 @@ const EpochGap = 1000
 // it refuses only what it would also refuse afterwards. An error is an [*admin.Error].
 func Decide(f Facts) (admin.Branch, error) {
 	d := decision{Facts: f}
-	d.branch = admin.Branch{History: f.History, Fork: cmp.Or(f.ToLSN, f.End.LSN)}
+	d.branch = admin.Branch{
+		History: f.History, Fork: cmp.Or(f.ToLSN, f.End.LSN),
+		Node: f.Coordinator, Target: f.Target, Asked: f.Asked,
+	}
 	for _, check := range []func() error{
-		d.checkRivals, d.checkServing, d.checkHistories, d.checkComplete, d.checkLaterRecords,
-		d.checkUnknownMachines,
+		d.checkConsent, d.checkRivals, d.checkServing, d.checkHistories, d.checkTakeover,
+		d.checkComplete, d.checkLaterRecords, d.checkUnknownMachines, d.checkMembers, d.checkEffects,
 	} {
 		if err := check(); err != nil {
 			return admin.Branch{}, err
 		}
 	}
-	replaces := sortedSet(d.branch.Replaces, f.Source, f.Expected, f.Replaced)
+	replaces := sortedSet(d.branch.Replaces, f.Expected, f.Replaced)
+	if f.OwnArchive || !f.Unsharded { // otherwise it could take the token of the source cluster
+		replaces = sortedSet(replaces, f.Source)
+	}
 	d.branch.Replaces = slices.DeleteFunc(replaces, func(id string) bool { return id == f.History })
 	d.branch.Whole = f.ToLSN != 0 || d.sourceServes()
 	d.branch.Epoch = d.nextEpoch()
@@ -143,13 +152,31 @@ func (d *decision) checkComplete() error {
 	if d.OwnArchive && d.Archive.End.Ahead(best.End) {
 		holder, best.End = "the archive", d.Archive.End
 	}
-	if !d.isSealed() || !best.End.Ahead(d.End) {
+	if err := d.checkSplitArchive(best.End); err != nil {
+		return err
+	}
+	trimmed := d.History != "" && best.Start.LSN > max(d.End.LSN, d.Archive.End.LSN)
+	if !(d.isSealed() || trimmed) || !best.End.Ahead(d.End) {
 		return nil
 	}
 	fact := fmt.Sprintf("%s has records up to LSN %d, but the copy cannot be continued after LSN %d",
 		holder, best.End.LSN, d.End.LSN)
 	return d.refuse(ReasonIncomplete, fact, "to keep them, use replctl promote instead; to give "+
 		"them up, use --force and --to-lsn with that LSN, or with an earlier one that the archive has")
+}
+
+// checkSplitArchive refuses a copy that lacks records of an archive which only another machine
+// sees, as with a folder that is not mounted everywhere. known is the last record elsewhere.
+func (d *decision) checkSplitArchive(known wal.Position) error {
+	for _, m := range d.Machines {
+		if d.History != "" && m.Archived.Ahead(known) && m.Archived.Ahead(d.End) {
+			fact := fmt.Sprintf("the archive of %s reaches LSN %d, but the restored one ends at LSN %d",
+				m.Node, m.Archived.LSN, d.End.LSN)
+			return d.refuse(ReasonIncomplete, fact,
+				"run replctl restore --in-place there, or give up those records with --to-lsn")
+		}
+	}
+	return nil
 }
 
 // checkLaterRecords counts the records after the target. Those in a copy that could serve again
@@ -191,6 +218,7 @@ func (d *decision) checkUnknownMachines() error {
 		switch lost := slices.Contains(d.lost, m.Node); {
 		case lost:
 			problem = cmp.Or(problem, "it has forgotten the outcome of its restore")
+		case m.Contact == NotSealed && d.Unsharded && !d.hasMovedAway(m): // a witness could go on voting
 		case m.Witness, m.Contact == Answered && m.Unreadable == "":
 			continue
 		case m.Contact == Unreachable && d.hasMovedAway(m):
@@ -208,15 +236,22 @@ func (d *decision) checkUnknownMachines() error {
 	if facts == nil {
 		return nil
 	}
-	return d.refuse(reason, strings.Join(facts, ", and "), "correct that, or lose the writes that "+
-		"no other node has with --give-up "+strings.Join(d.branch.GivenUp, ","))
+	remedy := "correct that, or lose the writes that no other node has with --give-up " +
+		strings.Join(sortedSet(d.GiveUp, d.branch.GivenUp), ",")
+	if reason == ReasonNotSealed && d.lost == nil && d.Unsharded && (d.Stopped || d.FixedMembers) {
+		remedy = "start this release there, with an empty data directory if its own is lost"
+	}
+	return d.refuse(reason, strings.Join(facts, ", and "), remedy)
 }
 
 // forceGivesUp reports whether --force alone gives up a machine. It never gives up writes from
 // before a target time.
 func (d *decision) forceGivesUp(m Machine) bool {
+	if d.Unsharded { // it would also be removed from the group
+		return false
+	}
 	shown := d.AnyUnreachable || slices.Contains(d.Unreachable, m.Node)
-	beforeTime := d.isSealed() && d.ToLSN == 0 && !d.ToTime.IsZero() && !d.sourceServes()
+	beforeTime := (d.isSealed() || d.Checked) && d.ToLSN == 0 && !d.ToTime.IsZero() && !d.sourceServes()
 	return d.Force && m.Contact == Unreachable && shown && !beforeTime
 }
 
@@ -235,8 +270,12 @@ func (d *decision) nextEpoch() wal.Epoch {
 }
 
 func (d *decision) refuse(reason, fact, remedy string) error {
+	return refusal(d.Group, reason, fact, remedy)
+}
+
+func refusal(group, reason, fact, remedy string) error {
 	return &admin.Error{
 		Code: admin.CodeRefused, Reason: reason, Remedy: remedy,
-		Message: fmt.Sprintf("%s is not restored, because %s; %s", d.Group, fact, remedy),
+		Message: fmt.Sprintf("group %s is not restored, because %s; %s", group, fact, remedy),
 	}
 }

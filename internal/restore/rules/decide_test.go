@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -18,7 +19,7 @@ func sealedFacts() *Facts {
 	f.OwnArchive = true
 	for _, name := range names {
 		f.Machines = append(f.Machines, Machine{Node: name, Contact: Answered, Answer: Answer{
-			Epoch:   3,
+			Epoch: 3, Scanned: true,
 			Copies:  []Copy{{History: old, HasData: true, End: f.End}},
 			Members: []admin.GroupMember{{Node: "a"}, {Node: "b"}, {Node: "c"}},
 		}})
@@ -59,6 +60,39 @@ var changes = map[string]func(*Facts, *Machine){
 	"b-blank":     func(f *Facts, _ *Machine) { f.Machines[1].Answer = Answer{} },
 	"d-down":      func(f *Facts, _ *Machine) { f.Machines = append(f.Machines, Machine{Node: "d"}) },
 	"d-left":      func(f *Facts, _ *Machine) { f.Machines[3].Left = true },
+
+	"stopped":        func(f *Facts, _ *Machine) { f.Stopped = true },
+	"written":        func(_ *Facts, c *Machine) { c.Copies[0].Uncovered = true },
+	"archived-write": func(f *Facts, _ *Machine) { f.Archive.Uncovered = true },
+	"0.5.0":          func(_ *Facts, c *Machine) { c.Scanned = false },
+	"split":          func(_ *Facts, c *Machine) { c.Archived = wal.Position{Epoch: 3, LSN: 11} },
+	"trimmed":        func(_ *Facts, c *Machine) { c.Copies[0].Start.LSN = 12 },
+	"unsealed":       func(f *Facts, _ *Machine) { f.Attempt = "" },
+	"foreign":        func(f *Facts, _ *Machine) { f.OwnArchive = false },
+	"take-over":      func(f *Facts, _ *Machine) { f.TakeOver = true },
+	"unlisted":       func(f *Facts, _ *Machine) { f.Takeover.Unknown = true },
+	"writer-runs":    func(f *Facts, _ *Machine) { f.Takeover.Others = []Writer{{"c", Running}} },
+	"writer-silent":  func(f *Facts, _ *Machine) { f.Takeover.Others = []Writer{{"c", Silent}} },
+	"writer-stopped": func(f *Facts, _ *Machine) { f.Takeover.Others = []Writer{{"c", Stopped}} },
+	"grown": func(f *Facts, _ *Machine) {
+		f.Seen = map[string]wal.Position{old: {Epoch: 3, LSN: 9}}
+		f.Archive = Archive{Histories: []string{old}, End: f.End}
+	},
+	"all-blank": func(f *Facts, _ *Machine) {
+		for i := range f.Machines {
+			f.Machines[i].Copies = nil
+		}
+	},
+	"unsharded": func(f *Facts, _ *Machine) {
+		f.Unsharded = true
+		f.Configured = failover.Roster{{Name: "a"}, {Name: "b"}, {Name: "c"}}
+	},
+	"pair":  func(f *Facts, _ *Machine) { f.Configured[1].Witness = true },
+	"alone": func(f *Facts, _ *Machine) { f.Alone = true },
+	"fixed": func(f *Facts, _ *Machine) { f.FixedMembers = true },
+	"removed": func(f *Facts, _ *Machine) {
+		f.Machines[1].Membership = Membership{Epoch: 3, Left: []string{"c"}}
+	},
 }
 
 // R23, R31: a restore gives up only what the operator has consented to.
@@ -110,6 +144,39 @@ func TestDecide(t *testing.T) {
 		"rival down give-up":              ReasonBusy,
 		"rival previewed blank":           ReasonNotSealed,
 		"rival previewed down give-up":    "epoch 1003 replaces [OLD OTHER] gives up 0 [c]",
+
+		"stopped":                          lossless,
+		"written to-lsn force":             lossless,
+		"stopped written to-lsn force":     ReasonOutdated,
+		"stopped written d-down":           ReasonOutdated,
+		"stopped archived-write force":     ReasonOutdated,
+		"stopped ahead 0.5.0 to-lsn force": ReasonOutdated,
+		"stopped no-archive to-lsn force":  ReasonNoArchive,
+		"split":                            ReasonIncomplete,
+		"unsealed ahead":                   lossless,
+		"unsealed ahead trimmed":           ReasonIncomplete,
+
+		"writer-stopped":               lossless,
+		"writer-silent force":          ReasonArchiveInUse,
+		"writer-silent give-up":        lossless,
+		"writer-runs give-up force":    ReasonArchiveInUse,
+		"writer-runs stopped":          ReasonArchiveInUse,
+		"writer-runs take-over":        lossless,
+		"unlisted grown":               lossless,
+		"all-blank":                    lossless,
+		"all-blank grown force":        ReasonArchiveInUse,
+		"all-blank unlisted force":     ReasonArchiveInUse,
+		"all-blank unlisted take-over": lossless,
+
+		"unsharded down shown force":        ReasonNotSealed,
+		"unsharded old-release witness":     ReasonNotSealed,
+		"unsharded down give-up":            withoutC,
+		"unsharded down removed":            lossless,
+		"unsharded down give-up fixed":      ReasonNotSealed,
+		"unsharded down give-up stopped":    ReasonNotSealed,
+		"unsharded down give-up pair":       ReasonMembers,
+		"unsharded down give-up pair alone": withoutC,
+		"unsharded all-blank foreign":       "epoch 1003 replaces [] gives up 0 []",
 	} {
 		f := sealedFacts()
 		for _, word := range strings.Fields(situation) {

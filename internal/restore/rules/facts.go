@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -11,7 +12,12 @@ import (
 type Copy struct {
 	History string       `json:"history,omitempty"`
 	HasData bool         `json:"has_data,omitempty"` // it has, or may have, a slot record or keys
-	End     wal.Position `json:"end,omitzero"`       // only an estimate before the seal
+	End     wal.Position `json:"end,omitzero"`       // it may grow until the seal
+	Start   wal.Position `json:"start,omitzero"`     // its log has the records after this
+	// Undone describes its records after the target and the archive, or all of another history.
+	Undone admin.Changes `json:"undone,omitzero"`
+	// Uncovered is set if it has a write of a client that the [Consent] does not cover.
+	Uncovered bool `json:"uncovered,omitempty"`
 	// Aside is the path of a copy that an earlier restore has moved away.
 	Aside string `json:"aside,omitempty"`
 }
@@ -28,6 +34,16 @@ type Answer struct {
 	Attempts []string `json:"attempts,omitempty"` // ids of those that it has coordinated
 	// Members are those that the group last had, as far as it remembers.
 	Members []admin.GroupMember `json:"members,omitempty"`
+
+	// Scanned is false in an answer of release 0.5.0, which also lacks the following fields.
+	Scanned    bool       `json:"scanned,omitempty"`
+	Committed  wal.LSN    `json:"committed,omitempty"` // of the open group
+	Membership Membership `json:"membership,omitzero"` // unless the group is a shard
+	ACLFile    ACLFile    `json:"acl_file,omitzero"`
+	// Branch is set if this machine has received the copy with which its history began.
+	Branch *admin.Branch `json:"branch,omitempty"`
+	// Archived is the end of the restored history in the archive as this machine sees it.
+	Archived wal.Position `json:"archived,omitzero"`
 }
 
 // Contact is the result of a call to a machine. A better one is greater.
@@ -54,6 +70,8 @@ type Archive struct {
 	Histories  []string
 	End        wal.Position
 	Unreadable string
+	Missing    bool // it is unreadable because there is none
+	Uncovered  bool // see [Copy]
 }
 
 // Facts is the input of [Decide].
@@ -65,12 +83,25 @@ type Facts struct {
 	Replaced    []string // histories that earlier restores have replaced
 	Machines    []Machine
 	Archive     Archive
+	Takeover    Takeover
+	// Stopped is set if the node has found the request at its start. Otherwise the command is still
+	// running, and its consent covers all writes until the seal.
+	Stopped bool
+	// Checked is set if the copy has been completed for a plan, from logs that are not sealed.
+	Checked bool
+	Content Content      // of the copy
+	End     wal.Position // of the copy; after the seal, of the completed one
+
+	// Unsharded is set, with the following fields, if the group is not a shard.
+	Unsharded    bool
+	Configured   failover.Roster
+	FixedMembers bool // its token store allows no change of members
+	Alone        bool // see [Record]
 
 	// The other fields are set only after the seal.
 	Attempt   string
-	Previewed []string     // the histories that the preview of this attempt would replace
-	End       wal.Position // of the completed copy
-	Epoch     wal.Epoch    // of the copy, which is above those of its archive
+	Previewed []string  // the histories that the preview of this attempt would replace
+	Epoch     wal.Epoch // of the copy, which is above those of its archive
 }
 
 func (f *Facts) isSealed() bool { return f.Attempt != "" }
@@ -107,6 +138,9 @@ func (f *Facts) machine(node string) Machine {
 // nobody lists it, and a majority of the last members agree on who they are. One of them would know
 // of a later change.
 func (f *Facts) hasMovedAway(gone Machine) bool {
+	if f.Unsharded {
+		return slices.Contains(f.lastMembership().Left, gone.Node)
+	}
 	agreed := false
 	for _, m := range f.Machines {
 		names := memberNames(m.Members)

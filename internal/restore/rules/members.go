@@ -60,6 +60,21 @@ func (s Selection) Members() (members []Member, err error) {
 	return members, nil
 }
 
+// Coordinator returns the node that should receive the copy: Node, unless that has no data of the
+// group and a running member has.
+func (s Selection) Coordinator() string {
+	names := s.Named
+	if names == nil {
+		names = s.current()
+	}
+	for _, name := range names {
+		if n, _ := s.Placement.FindNode(name); n.Online && !slices.Contains(names, s.Node) {
+			return name
+		}
+	}
+	return s.Node
+}
+
 // current returns the members that the group had last. It leaves out a node that was joining.
 func (s Selection) current() (names []string) {
 	g, _ := s.Placement.FindGroup(s.Group)

@@ -1,12 +1,15 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/test/support/testenv"
 	"repld/wal"
@@ -14,7 +17,8 @@ import (
 
 // The model has three machines, each of which can coordinate a restore of the history old. Its
 // archive ends at LSN 1. Two machines acknowledge a write of that history, and a coordinator alone
-// one of its restored history.
+// one of its restored history. The group is a shard or not, and the request is from a running
+// command or was left on a stopped node, before all writes.
 const old = "OLD"
 
 var names = [3]string{"a", "b", "c"}
@@ -22,6 +26,7 @@ var names = [3]string{"a", "b", "c"}
 type modelNode struct {
 	oldEnd   wal.LSN // of its copy of old, or 0
 	restored string  // the history that it has installed
+	blank    string  // the history for which it has set its copies aside, unless it is a shard
 	ledger   Ledger
 }
 
@@ -48,6 +53,7 @@ type modelRestore struct {
 	answers   [3]Machine
 	delivered [3]bool // the seal has arrived, possibly after the decision
 	branch    admin.Branch
+	successor *Successor
 	refusal   error
 }
 
@@ -62,23 +68,45 @@ type model struct {
 	writes   []modelWrite
 	end      wal.LSN // of old
 	wiped    bool
+	kind
 }
 
-func newModel() model {
-	return model{nodes: [3]modelNode{{oldEnd: 1}, {oldEnd: 1}, {oldEnd: 1}}, end: 1}
+type kind struct{ unsharded, stopped bool }
+
+var kinds = []kind{{}, {unsharded: true}, {stopped: true}, {unsharded: true, stopped: true}}
+
+func (n modelNode) history() string {
+	if n.oldEnd > 0 {
+		return cmp.Or(n.restored, n.blank, old)
+	}
+	return cmp.Or(n.restored, n.blank)
+}
+
+func newModel(k kind) model {
+	return model{kind: k, nodes: [3]modelNode{{oldEnd: 1}, {oldEnd: 1}, {oldEnd: 1}}, end: 1}
 }
 
 func (m *model) build(at int, history string, req admin.RestoreRequest) {
 	req.Source = []string{old}
-	facts := Facts{RestoreRequest: req, Coordinator: names[at], History: history}
+	req.OwnArchive = true
+	facts := Facts{
+		RestoreRequest: req, Coordinator: names[at], History: history, Stopped: m.stopped,
+		Unsharded: m.unsharded, Configured: failover.Roster{{Name: "a"}, {Name: "b"}, {Name: "c"}},
+		Alone: true,
+	}
 	m.restores[at] = modelRestore{phase: built, facts: facts}
 }
 
 func (m *model) answer(i int) Machine {
 	n := m.nodes[i]
-	a := Answer{Seals: n.ledger.Seals, Attempts: n.ledger.Attempts()}
+	a := Answer{Scanned: true, Seals: n.ledger.Seals, Attempts: n.ledger.Attempts()}
 	if n.oldEnd > 0 {
 		a.Copies = []Copy{{History: old, HasData: true, End: wal.Position{Epoch: 1, LSN: n.oldEnd}}}
+		consent := Consent{Age: time.Hour, Seen: map[string]wal.Position{old: {Epoch: 1, LSN: 1}}}
+		a.Copies[0].Uncovered = !consent.Covers(a.Copies[0], a.Copies[0].End, time.Minute)
+	}
+	if n.blank != "" {
+		a.Copies = append(a.Copies, Copy{History: n.blank})
 	}
 	if n.restored != "" {
 		a.Copies = append(a.Copies, Copy{History: n.restored, HasData: true})
@@ -134,12 +162,14 @@ func (m *model) decide(at int, readable bool) {
 	r.phase = decided
 	if r.branch, r.refusal = Decide(f); r.refusal == nil {
 		m.nodes[at].restored = f.History
+		r.successor = f.Successor(r.branch)
 	}
 }
 
 // finish is step 7, also after a crash.
 func (m *model) finish(at int) {
-	m.nodes[at].ledger = m.nodes[at].ledger.Finish(m.restores[at].branch.Replaces)
+	committed := Record{Replaces: m.restores[at].branch.Replaces, Successor: m.restores[at].successor}
+	m.nodes[at].ledger = m.nodes[at].ledger.Finish(committed)
 	m.restores[at].phase = finished
 }
 
@@ -149,7 +179,29 @@ func (m *model) lift(i int, s Seal) {
 	if !outcome.Finished && s != l.Pending && slices.Contains(l.Replaced, s.History) {
 		outcome = Outcome{Finished: true}
 	}
+	for _, peer := range m.nodes {
+		known := peer.ledger.Outcome("")
+		if m.unsharded && !outcome.Finished && s != l.Pending && known.Settles(s) {
+			outcome = known
+			outcome.Finished = true
+		}
+	}
 	*l = l.Lift(s, outcome)
+}
+
+// reopen lets a member of a group that is not a shard ask a peer, and start blank if it has to.
+func (m *model) reopen(i, peer int) {
+	n := &m.nodes[i]
+	if !m.unsharded || len(n.ledger.Seals) > 0 {
+		return
+	}
+	n.ledger = n.ledger.Learn(n.history(), m.nodes[peer].ledger.Outcome(""))
+	if next := n.ledger.Successor; next != nil {
+		if n.ledger.Restarts(n.history()) {
+			n.restored, n.blank = "", next.History
+		}
+		n.ledger.Adopted = true
+	}
 }
 
 func (m *model) wipe(i int) {
@@ -194,6 +246,7 @@ func (m *model) steps(maxWrites int) (all []func(*model)) {
 		add(mayWrite && m.serves(i, old) && m.serves(next, old), func(m *model) { m.write(old, i, next) })
 		add(mayWrite && m.serves(i, n.restored), func(m *model) { m.write(n.restored, i) })
 		add(!m.wiped && r.phase != built, func(m *model) { m.wipe(i) })
+		add(m.unsharded, func(m *model) { m.reopen(i, next) })
 		add(r.phase == previewed, func(m *model) { m.begin(i) })
 		add(r.phase == sealing, func(m *model) { m.decide(i, true) })
 		add(r.phase == sealing, func(m *model) { m.decide(i, false) })
@@ -215,6 +268,7 @@ func (m *model) check() error {
 		b, req := r.branch, r.facts
 		for _, w := range m.writes {
 			kept := w.history == old && (w.lsn <= b.Fork || req.ToLSN != 0)
+			kept = kept && !req.Stopped // any write voids that request
 			discarded := w.history != old && req.NamedArchive && req.Force
 			if !slices.Contains(b.Replaces, w.history) || kept || discarded {
 				continue
@@ -253,6 +307,7 @@ func (m *model) settle() {
 // checkRemedies heals the network, and restores on c as the refusals say until that serves.
 func (m model) checkRemedies() error {
 	const at = 2
+	m.stopped = false
 	req := admin.RestoreRequest{Expected: []string{m.nodes[0].restored, m.nodes[1].restored}}
 	for try := range 5 {
 		m.settle()
@@ -268,6 +323,11 @@ func (m model) checkRemedies() error {
 		if r.refusal == nil {
 			if slices.ContainsFunc(m.nodes[:], func(n modelNode) bool { return len(n.ledger.Seals) > 0 }) {
 				return fmt.Errorf("a seal remains: %+v", m.nodes)
+			}
+			for i := range names {
+				if m.reopen(i, i); m.unsharded && m.nodes[i].history() != r.branch.History {
+					return fmt.Errorf("%s does not join %s: %+v", names[i], r.branch.History, m.nodes)
+				}
 			}
 			return m.check()
 		}
@@ -291,12 +351,26 @@ var modelRequests = []admin.RestoreRequest{
 
 // R31: all orders of one restore, a write, lost and late messages, a crash and a lost disk.
 func TestEveryOrderOfOneRestore(t *testing.T) {
-	for _, req := range modelRequests {
+	for _, k := range kinds {
+		t.Run(fmt.Sprintf("%+v", k), func(t *testing.T) { exploreOneRestore(t, k) })
+	}
+}
+
+func exploreOneRestore(t *testing.T, k kind) {
+	requests := modelRequests
+	if k != (kind{}) && testing.Short() {
+		requests = []admin.RestoreRequest{{ToLSN: 1, Force: true, GiveUp: []string{"c"}}}
+	}
+	for _, req := range requests {
 		seen, commits := map[string]bool{}, 0
 		var explore func(model)
 		explore = func(m model) {
 			r := m.restores[0]
-			key := fmt.Sprint(m.nodes, m.writes, r.phase, r.delivered, r.branch.Fork)
+			key := fmt.Sprint(m.writes, r.phase, r.delivered, r.branch.Fork)
+			for _, n := range m.nodes {
+				n.ledger.Successor = nil // Replaced tells whether there is one
+				key += fmt.Sprint(n)
+			}
 			if r.phase == sealing {
 				key += fmt.Sprint(r.answers)
 			}
@@ -318,7 +392,7 @@ func TestEveryOrderOfOneRestore(t *testing.T) {
 				explore(next)
 			}
 		}
-		m := newModel()
+		m := newModel(k)
 		m.build(0, "A", req)
 		if explore(m); commits == 0 {
 			t.Errorf("%+v never commits in %d states", req, len(seen))
@@ -331,7 +405,7 @@ func TestRivalRestores(t *testing.T) {
 	both := 0
 	for seed := range uint64(testenv.Size(1500, 8000)) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		m := newModel()
+		m := newModel(kind{unsharded: seed%2 == 1})
 		m.wiped = random.IntN(2) == 0
 		m.build(0, "A", modelRequests[random.IntN(len(modelRequests))])
 		m.build(1, "B", modelRequests[2+random.IntN(2)]) // these can do without a

@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // RecordFile is the name of the [Record] in the data directory of a restored group.
@@ -21,28 +22,89 @@ const RecordFile = datadir.RestoreRecord
 
 const maxRecordBytes = 1 << 20
 
-// Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch. In a group
-// that is not a shard, each data node has one, with only Admitted, Replaces and Basis.
+// Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch.
 type Record struct {
 	Request *admin.RestoreRequest `json:"request,omitempty"`
-	// RecoveryPoint is the time of the copy's last record when it was built.
+	// RecoveryPoint is the time of the copy's last record.
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
-	// Add lists the nodes that the group has yet to add.
+	Content       Content   `json:"content,omitzero"`
+	// Add lists the nodes that a shard has yet to add.
 	Add []Member `json:"add,omitempty"`
 	// Alone lets the node serve before it has a standby.
 	Alone bool `json:"alone,omitempty"`
+	// PlanOnly keeps the copy from being committed.
+	PlanOnly bool `json:"plan_only,omitempty"`
 
 	// Refused is set once a copy that was built on a stopped node may never be opened. Refusal says
 	// why.
 	Refused bool   `json:"refused,omitempty"`
 	Refusal string `json:"refusal,omitempty"`
 
-	// The commit sets these three. Replaces has history ids.
-	Admitted bool          `json:"admitted,omitempty"`
-	Replaces []string      `json:"replaces"`
-	Branch   *admin.Branch `json:"branch,omitempty"`
+	// The commit sets these four. Replaces has history ids.
+	Admitted  bool          `json:"admitted,omitempty"`
+	Replaces  []string      `json:"replaces"`
+	Branch    *admin.Branch `json:"branch,omitempty"`
+	Successor *Successor    `json:"successor,omitempty"`
 
-	Basis Basis `json:"basis,omitzero"`
+	Basis *Basis `json:"basis,omitempty"`
+}
+
+// Content is what the rules need to know about the state of a copy.
+type Content struct {
+	NoKeys bool     `json:"no_keys,omitempty"`
+	Users  []string `json:"users,omitempty"` // the replicated ones
+}
+
+// Basis is the archive as release 0.5.0 saw it when it restored a group that is not a shard. It
+// wrote a record with Admitted, Replaces and Basis on each data node.
+type Basis struct {
+	Histories []string     `json:"histories"` // only "" if the archive has no id
+	End       wal.Position `json:"end"`
+}
+
+// State says whether a copy may be opened.
+type State int
+
+// The states.
+const (
+	Built     State = iota // it awaits a decision
+	Refused                // it may never be opened
+	Committed              // it may be opened; so may data that no restore has produced
+	Replaced               // the archive has shown that a restore has replaced it
+)
+
+// State returns the state of the copy, which has the given history.
+func (r Record) State(history string) State {
+	switch {
+	case r.Admitted && r.Basis == nil && slices.Contains(r.Replaces, history):
+		return Replaced
+	case r.Admitted:
+		return Committed
+	case r.Refused:
+		return Refused
+	}
+	return Built
+}
+
+// ReplacedRecord returns a record that gives a copy of a history the state [Replaced].
+func ReplacedRecord(history string) Record {
+	return Record{Admitted: true, Replaces: []string{history}}
+}
+
+// AsRequest converts the record of a copy with a [Basis] that has never served. end is the copy's
+// last record.
+func (r Record) AsRequest(end wal.LSN) Record {
+	req := &admin.RestoreRequest{
+		Source: sortedSet(r.Basis.Histories), Expected: r.Replaces,
+		Seen: map[string]wal.Position{},
+	}
+	for _, id := range r.Basis.Histories {
+		req.Seen[id] = r.Basis.End
+	}
+	if end != r.Basis.End.LSN {
+		req.ToLSN = end
+	}
+	return Record{Request: req}
 }
 
 // Member is a node of a restored group.

@@ -1,13 +1,15 @@
 package sealing
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/operate/admin"
-	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
 	"repld/internal/restore/rules"
 	"repld/wal"
 )
@@ -18,37 +20,44 @@ const (
 	// archivePatience is how long the first look may delay the start of a group. An archive that is
 	// down must not stop it.
 	archivePatience = 2 * time.Second
+	// archiveTimeout limits a look at the archive for an answer.
+	archiveTimeout = 5 * time.Second
 )
 
 // SetArchive gives the group's own archive. Its URL is empty if there is none.
-func (s *Shard) SetArchive(o archive.Options) { s.archive.Store(&o) }
+func (s *Service) SetArchive(o archive.Options) { s.archive.Store(&o) }
 
-func (s *Shard) openArchive(ctx context.Context) (*archive.Archive, error) {
+func (s *Service) openArchive(ctx context.Context) (*archive.Archive, error) {
 	o := s.archive.Load()
 	if o == nil || o.URL == "" {
-		return nil, errors.New("archive.url is not set")
+		return nil, fmt.Errorf("%w: archive.url is not set", archive.ErrNotFound)
 	}
 	return archive.Open(ctx, *o)
 }
 
-// WatchArchive calls replaced whenever the archive has a later history than the data directory dir,
-// until ctx ends (R31). It returns after the first look, and continues in the background. It
-// ignores errors, which the archiver reports.
-func WatchArchive(ctx context.Context, o archive.Options, dir string, replaced func(id string)) {
-	if o.URL == "" {
+// watchArchive notes when the archive has a later history than the data directory, until ctx ends
+// (R31). It returns after the first look, and continues in the background. It ignores errors, which
+// the archiver reports.
+func (s *Service) watchArchive(ctx context.Context) {
+	if o := s.archive.Load(); o == nil || o.URL == "" {
 		return
 	}
 	look := func() {
-		history := historyOf(dir, o.Group)
+		history := s.o.History(s.o.Data)
 		if history == "" {
 			return
 		}
-		ar, err := archive.Open(ctx, o)
+		ar, err := s.openArchive(ctx)
 		if err != nil {
 			return
 		}
-		if later, _ := ar.Replaces(ctx, history); later && ctx.Err() == nil {
-			replaced(history)
+		switch later, _ := ar.Replaces(ctx, history); {
+		case !later || ctx.Err() != nil:
+		case s.o.Shard:
+			s.markReplaced(history)
+		default:
+			s.outdated.Store(&history)
+			s.notify()
 		}
 	}
 	looked := make(chan struct{})
@@ -65,40 +74,77 @@ func WatchArchive(ctx context.Context, o archive.Options, dir string, replaced f
 	}
 }
 
-// WatchArchive runs [WatchArchive] for the shard.
-func (s *Shard) WatchArchive(ctx context.Context) {
-	WatchArchive(ctx, *s.archive.Load(), s.o.DataDir, func(history string) {
-		s.markReplaced(history)
-	})
-}
-
-// readArchive describes the group's own archive. It also returns its log if the copy may lack a
-// part of that.
-func (s *Shard) readArchive(
-	ctx context.Context, req admin.RestoreRequest,
-) (facts rules.Archive, logs []builder.Frames) {
+// readArchive describes the group's own archive, and returns it if it can be read. consent may be
+// nil.
+func (s *Service) readArchive(
+	ctx context.Context, consent *rules.Consent,
+) (facts rules.Archive, _ *archive.Archive) {
 	ar, err := s.openArchive(ctx)
+	facts.Missing = errors.Is(err, archive.ErrNotFound)
 	if err == nil {
 		facts.Histories, err = ar.Owners(ctx)
 	}
-	var chunks []archive.Chunk
-	if err == nil && (req.ToLSN == 0 || !req.OwnArchive) { // else the copy is above its epochs
-		if facts.End, err = ar.Latest(ctx); err == nil {
-			chunks, err = ar.Chunks(ctx)
-		}
+	if err == nil {
+		facts.End, err = ar.Latest(ctx)
+	}
+	if err == nil && consent != nil {
+		facts.Uncovered, err = hasUncoveredWrite(ctx, ar, facts, *consent)
 	}
 	if err != nil {
 		facts.Unreadable = err.Error()
 		return facts, nil
 	}
-	if !req.OwnArchive {
-		return facts, nil
+	return facts, ar
+}
+
+// hasUncoveredWrite reads what has been archived since a command. Records that are no longer there,
+// or only in a backup, may have been writes.
+func hasUncoveredWrite(
+	ctx context.Context, ar *archive.Archive, facts rules.Archive, consent rules.Consent,
+) (bool, error) {
+	archived := rules.Copy{History: cmp.Or(facts.Histories...)}
+	at, known := consent.Seen[archived.History]
+	if !known {
+		return hasRecentWrite(ctx, ar, consent.Age)
 	}
-	return facts, []builder.Frames{func(from wal.Position, fn func(*wal.Frame) error) error {
-		path, err := ar.VerifiedReplayPath(ctx, chunks, from, 0, 0)
-		if err != nil {
-			return err
+	if !facts.End.Ahead(at) {
+		return false, nil
+	}
+	err := copies.WalkArchive(ctx, ar, at, func(f *wal.Frame) error {
+		if !consent.Covers(archived, f.End(), time.Since(f.Time)) && copies.HasWrite(f) {
+			return archive.ErrStop
 		}
-		return ar.WalkFrames(ctx, path, from, fn)
-	}}
+		at = f.End()
+		return nil
+	})
+	if errors.Is(err, archive.ErrGap) || errors.Is(err, archive.ErrHistory) {
+		return true, nil
+	}
+	return facts.End.Ahead(at), err
+}
+
+// hasRecentWrite reports whether the archived log has a write that is younger than age.
+func hasRecentWrite(ctx context.Context, ar *archive.Archive, age time.Duration) (bool, error) {
+	chunks, err := ar.Chunks(ctx)
+	since := time.Now().Add(-age)
+	var found, older bool
+	for i := len(chunks) - 1; i >= 0 && err == nil && !found && !older; i-- {
+		err = ar.ReadChunk(ctx, chunks[i], func(f *wal.Frame) error {
+			older = older || !f.Time.After(since)
+			found = found || (f.Time.After(since) && copies.HasWrite(f))
+			return nil
+		})
+	}
+	return found, err
+}
+
+// archivedEnd returns the end of the group's own archive, if that has one of the given histories.
+func (s *Service) archivedEnd(ctx context.Context, histories []string) wal.Position {
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	facts, _ := s.readArchive(ctx, nil)
+	if !slices.Contains(histories, cmp.Or(facts.Histories...)) {
+		return wal.Position{}
+	}
+	return facts.End
 }

@@ -37,7 +37,7 @@ type askResponse struct {
 }
 
 // ServeHTTP answers the calls of other nodes.
-func (s *Shard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body := json.NewDecoder(io.LimitReader(r.Body, maxMessageBytes))
 	from := admin.CallerOf(r.Context()).Node
 	var err error
@@ -56,9 +56,9 @@ func (s *Shard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Shard) serveAsk(ctx context.Context, w http.ResponseWriter, from string, body *json.Decoder) error {
+func (s *Service) serveAsk(ctx context.Context, w http.ResponseWriter, from string, body *json.Decoder) error {
 	var q question
-	if err := errors.Join(body.Decode(&q), s.o.Directory.CheckCoordinator(s.o.Group, from)); err != nil {
+	if err := errors.Join(body.Decode(&q), s.o.Peers.CheckCoordinator(s.o.Group, from)); err != nil {
 		return err
 	}
 	if q.Seal != nil {
@@ -76,7 +76,7 @@ func (s *Shard) serveAsk(ctx context.Context, w http.ResponseWriter, from string
 	return nil
 }
 
-func (s *Shard) serveOutcome(w http.ResponseWriter, body *json.Decoder) error {
+func (s *Service) serveOutcome(w http.ResponseWriter, body *json.Decoder) error {
 	var seal rules.Seal
 	l, err := s.ledger()
 	if err := errors.Join(err, body.Decode(&seal)); err != nil {
@@ -86,14 +86,14 @@ func (s *Shard) serveOutcome(w http.ResponseWriter, body *json.Decoder) error {
 	return nil
 }
 
-func (s *Shard) serveFrames(w http.ResponseWriter, from string, body *json.Decoder) error {
+func (s *Service) serveFrames(w http.ResponseWriter, from string, body *json.Decoder) error {
 	var req framesRequest
-	if err := body.Decode(&req); err != nil {
+	if err := errors.Join(body.Decode(&req), s.o.Peers.CheckCoordinator(s.o.Group, from)); err != nil {
 		return err
 	}
 	req.Seal.Coordinator = from
 	_ = http.NewResponseController(w).Flush()
-	err := s.readSealedLog(req, func(f *wal.Frame) error {
+	err := s.readLog(req, func(f *wal.Frame) error {
 		_, err := w.Write(f.Bytes)
 		return err
 	})
@@ -107,7 +107,7 @@ func (s *Shard) serveFrames(w http.ResponseWriter, from string, body *json.Decod
 var errUnreachable = errors.New("it cannot be reached")
 
 // call sends a request to a node, and passes the body of the response to read.
-func (s *Shard) call(
+func (s *Service) call(
 	ctx context.Context, to sharding.Endpoint, name string, request any, read func(io.Reader) error,
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -120,8 +120,11 @@ func (s *Shard) call(
 	}
 	req.Header["Idempotency-Key"] = nil // retry if an idle connection turns out to be closed
 	silence := time.AfterFunc(headerTimeout, cancel)
-	resp, err := s.o.Directory.Transport(to).RoundTrip(req)
+	resp, err := s.o.Peers.Transport(to).RoundTrip(req)
 	silence.Stop()
+	if _, rejected := errors.AsType[sharding.RejectedError](err); rejected && !s.o.Shard {
+		return fmt.Errorf("it runs, but cannot be sealed; upgrade or stop it: %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnreachable, err)
 	}
@@ -137,7 +140,7 @@ func (s *Shard) call(
 	return errors.New(failure.Message)
 }
 
-func (s *Shard) callJSON(ctx context.Context, to sharding.Endpoint, name string, in, out any) error {
+func (s *Service) callJSON(ctx context.Context, to sharding.Endpoint, name string, in, out any) error {
 	return s.call(ctx, to, name, in, func(r io.Reader) error {
 		return json.NewDecoder(io.LimitReader(r, maxMessageBytes)).Decode(out)
 	})

@@ -1,167 +1,111 @@
 package sealing
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"repld/failover"
-	"repld/internal/base/datadir"
-	"repld/internal/base/durable"
-	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/restore/copies"
 	"repld/internal/restore/rules"
-	"repld/wal"
 )
 
 // question is the request of callAsk.
 type question struct {
-	Seal   *rules.Seal `json:"seal,omitempty"` // nil in a preview
-	Source []string    `json:"source,omitempty"`
+	Seal *rules.Seal `json:"seal,omitempty"` // nil in a preview
+	// Brief asks only for the history and its branch.
+	Brief bool `json:"brief,omitempty"`
+	copies.Query
 }
 
 // answer describes the group on this node. With a seal, the description holds until that is lifted.
-func (s *Shard) answer(ctx context.Context, q question) (a rules.Answer, err error) {
-	if q.Seal == nil {
-		open := s.o.Directory.OpenCopy(s.o.Group)
-		a.Serving = open.Serving
-		a.Copies = []rules.Copy{{
-			History: s.HistoryOf(s.o.DataDir), HasData: open.HasData, End: wal.Position{LSN: open.Applied},
-		}}
-	} else {
-		seal := func(l rules.Ledger) rules.Ledger { return l.Seal(*q.Seal) }
-		if err := s.updateLedger(seal); err != nil {
-			return a, err
+func (s *Service) answer(ctx context.Context, q question) (a rules.Answer, err error) {
+	switch {
+	case q.Brief:
+		return s.briefAnswer(), nil
+	case q.Seal == nil:
+		s.describeOpenGroup(ctx, &a)
+		if q.After == 0 {
+			a.Archived = s.archivedEnd(ctx, q.Source)
 		}
-		if err := s.acquire(ctx); err != nil {
-			return a, fmt.Errorf("the group has not closed: %w", err)
-		}
-		defer s.Leave()
-		if err := s.readCopies(&a, q.Source); err != nil {
-			a.Unreadable = err.Error()
+		err = s.describe(&a, q)
+	default:
+		err = s.updateLedger(func(l rules.Ledger) rules.Ledger { return l.Seal(*q.Seal) })
+		if err == nil {
+			err = s.whileClosed(ctx, func() error { return s.describe(&a, q) })
 		}
 	}
-	l, err := s.ledger()
-	a.Seals, a.Attempts = l.Seals, l.Attempts()
-	a.Members = s.o.Directory.LastMembers(s.o.Group)
 	return a, err
 }
 
-// readCopies adds the closed group to a, and the copies of source that have been moved aside.
-func (s *Shard) readCopies(a *rules.Answer, source []string) error {
-	aside, failure := s.asideDirs()
-	for _, dir := range append([]string{s.o.DataDir, s.o.RestoredDir}, aside...) {
-		c := rules.Copy{History: s.HistoryOf(dir)}
-		if slices.Contains(aside, dir) {
-			c.Aside = dir
+func (s *Service) briefAnswer() (a rules.Answer) {
+	a.Copies = []rules.Copy{{History: s.o.History(s.o.Data)}}
+	for _, dir := range []string{s.o.Restored(), s.o.Data} {
+		record, _ := rules.ReadRecord(s.o.FS, dir) // a start reports damage
+		a.Branch = cmp.Or(a.Branch, record.Branch)
+	}
+	return a
+}
+
+func (s *Service) describeOpenGroup(ctx context.Context, a *rules.Answer) {
+	if g := s.open.Load(); g != nil {
+		own := g.own(ctx)
+		a.Committed = own.Committed
+		a.Serving = own.Role == admin.RoleActive && own.NotServing == ""
+	}
+	if s.o.Directory != nil {
+		a.Serving = s.o.Directory.Serves(s.o.Group)
+	}
+}
+
+// describe adds what is on the disk to a.
+func (s *Service) describe(a *rules.Answer, q question) error {
+	l, err := s.ledger()
+	if err != nil {
+		return err
+	}
+	if err := s.readCopies(a, q, l.GivenUp); err != nil {
+		a.Unreadable = err.Error()
+	}
+	a.Scanned = true
+	a.Seals = l.Seals
+	a.Attempts = l.Attempts()
+	a.Members = s.o.Peers.LastMembers(s.o.Group)
+	if m, err := s.o.Members(s.o.Data); err == nil && !s.o.Shard {
+		a.Membership = rules.Membership{
+			Epoch: m.Epoch, Change: m.Change, Roster: m.Roster.Without(m.Hearsay...), Left: m.Left,
 		}
-		record, err := rules.ReadRecord(vfs.Default, dir)
-		hasServed := err != nil || record.Admitted
-		if hasServed {
-			a.Epoch = max(a.Epoch, readEpoch(s.groupDir(dir)))
+	}
+	a.ACLFile, err = copies.ReadACLFile(s.o.ACLFile)
+	return err
+}
+
+// readCopies adds the group's copy to a, and those of the source that have been moved aside.
+func (s *Service) readCopies(a *rules.Answer, q question, givenUp []string) error {
+	describe := s.o.Describe
+	if q.Seal != nil {
+		describe = s.o.DescribeClosed
+	}
+	aside, failure := s.o.Aside()
+	for _, dir := range append([]string{s.o.Data, s.o.Restored()}, aside...) {
+		c := rules.Copy{History: s.o.History(dir)}
+		_, state, err := s.o.Record(dir)
+		hasServed := err != nil || state == rules.Committed || state == rules.Replaced
+		if hasServed && q.Seal != nil {
+			a.Epoch = max(a.Epoch, s.o.Epoch(dir))
 		}
-		if c.Aside != "" && !slices.Contains(source, c.History) {
+		wanted := slices.Contains(q.Source, c.History) && !slices.Contains(givenUp, filepath.Base(dir))
+		if slices.Contains(aside, dir) && !wanted {
 			continue
 		}
 		if hasServed {
-			c.End, c.HasData, err = readClosedCopy(s.groupDir(dir))
+			c, err = describe(dir, q.Query)
 			failure = errors.Join(failure, err)
 		}
 		a.Epoch = max(a.Epoch, c.End.Epoch)
 		a.Copies = append(a.Copies, c)
 	}
 	return failure
-}
-
-// asideDirs returns the data directories that restores have moved away.
-func (s *Shard) asideDirs() (dirs []string, err error) {
-	data := s.o.DataDir
-	for parent, prefix := range map[string]string{
-		s.o.ReplacedDir: "", filepath.Dir(data): filepath.Base(data) + "." + datadir.AsidePrefix,
-		data: datadir.AsidePrefix,
-	} {
-		entries, err := os.ReadDir(parent)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), prefix) {
-				dirs = append(dirs, filepath.Join(parent, e.Name()))
-			}
-		}
-	}
-	return dirs, nil
-}
-
-// HistoryOf returns the history id of the copy in dir, or "" if it has none that can be read.
-func (s *Shard) HistoryOf(dir string) string { return historyOf(dir, s.o.Group) }
-
-func historyOf(dir, group string) string {
-	m, err := failover.ReadMembers(vfs.Default, filepath.Join(dir, datadir.Groups, group))
-	if err != nil {
-		return ""
-	}
-	return m.Cluster.ID
-}
-
-// readEpoch returns the epoch of a closed group, or 0. The log has all epochs that had writes.
-func readEpoch(dir string) wal.Epoch {
-	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: vfs.Default, Dir: dir})
-	if err != nil {
-		return 0
-	}
-	defer slots.Close()
-	return slots.State().Epoch()
-}
-
-// readClosedCopy returns the last record of a closed group. A group accepts no key before it has a
-// slot record, so it has data unless neither its state nor its log can contain one.
-func readClosedCopy(dir string) (end wal.Position, hasData bool, err error) {
-	state, log := filepath.Join(dir, datadir.State), filepath.Join(dir, datadir.Log)
-	hasLog, err := durable.Exists(vfs.Default, log)
-	var report wal.Report
-	if hasLog {
-		report, err = wal.Verify(vfs.Default, log, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
-			hasData = hasData || mayHaveSlotRecord(f)
-			return nil
-		}})
-	}
-	if err != nil {
-		return end, false, err
-	}
-	applied, stateHasData, err := readClosedState(state)
-	switch {
-	case err != nil && report.End.LSN == 0:
-		return end, false, err
-	case applied.Ahead(report.End):
-		report.End = applied
-	}
-	// The state is built from the log, so a damaged one hides no later record.
-	return report.End, hasData || stateHasData || report.Start.LSN > applied.LSN, nil
-}
-
-func mayHaveSlotRecord(f *wal.Frame) (found bool) {
-	err := f.Each(func(r wal.Record) error {
-		found = found || bytes.Contains(r.Payload, []byte(rules.SlotsSetting))
-		return nil
-	})
-	return found || err != nil
-}
-
-func readClosedState(dir string) (applied wal.Position, hasData bool, err error) {
-	if found, err := durable.Exists(vfs.Default, dir); !found {
-		return applied, false, err
-	}
-	if hasData, err = kv.HasKeysOrSetting(vfs.Default, dir, rules.SlotsSetting); err != nil {
-		return applied, false, err
-	}
-	applied, err = kv.ReadPosition(vfs.Default, dir)
-	return applied, hasData, err
 }

@@ -10,12 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
-	"repld/internal/group/store"
 	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
 	"repld/internal/restore/rules"
 	"repld/wal"
 )
@@ -27,28 +25,53 @@ type framesRequest struct {
 	After wal.LSN    `json:"after"`
 }
 
-// readSealedLog calls fn with the requested frames of a log on this node.
-func (s *Shard) readSealedLog(req framesRequest, fn func(*wal.Frame) error) error {
+// readLog calls fn with the requested frames of a log on this node. Without a seal, they may not be
+// committed.
+func (s *Service) readLog(req framesRequest, fn func(*wal.Frame) error) error {
 	l, ledgerErr := s.ledger()
-	aside, err := s.asideDirs()
+	aside, err := s.o.Aside()
 	if err := errors.Join(ledgerErr, err); err != nil {
 		return err
 	}
-	if !slices.Contains(l.Seals, req.Seal) || !slices.Contains(append(aside, ""), req.Aside) {
+	lifted := req.Seal.Attempt != "" && !slices.Contains(l.Seals, req.Seal)
+	if lifted || !slices.Contains(append(aside, ""), req.Aside) {
 		return errors.New("the caller has not sealed that copy")
 	}
-	dir := filepath.Join(s.groupDir(cmp.Or(req.Aside, s.o.DataDir)), datadir.Log)
-	_, err = wal.Verify(vfs.Default, dir, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+	_, err = s.o.ReadLog(cmp.Or(req.Aside, s.o.Data), func(f *wal.Frame) error {
 		if f.Last() <= req.After {
 			return nil
 		}
 		return fn(f)
-	}})
+	})
 	return err
 }
 
-// sealedLog returns the frames of a copy on a sealed node.
-func (a *attempt) sealedLog(ctx context.Context, node string, c rules.Copy) builder.Frames {
+// archivedLog returns the frames in the group's own archive, if that has the restored history.
+func (a *attempt) archivedLog(ctx context.Context) builder.Frames {
+	return func(at wal.Position, fn func(*wal.Frame) error) error {
+		if a.own == nil || !a.facts.OwnArchive || !a.facts.Archive.End.Ahead(at) {
+			return nil
+		}
+		return copies.WalkArchive(ctx, a.own, at, fn)
+	}
+}
+
+// committedLog returns the frames of the best log that are final even without a seal.
+func (a *attempt) committedLog(ctx context.Context) builder.Frames {
+	node, _ := a.facts.BestLog()
+	return func(at wal.Position, fn func(*wal.Frame) error) error {
+		return a.bestLog(ctx)(at, func(f *wal.Frame) error {
+			if f.Last() > a.asked.machines[node].Committed {
+				return archive.ErrStop
+			}
+			return fn(f)
+		})
+	}
+}
+
+// bestLog returns the frames of the most advanced copy.
+func (a *attempt) bestLog(ctx context.Context) builder.Frames {
+	node, c := a.facts.BestLog()
 	return func(at wal.Position, fn func(*wal.Frame) error) error {
 		if !c.End.Ahead(at) {
 			return nil
@@ -80,7 +103,7 @@ func (a *attempt) sealedLog(ctx context.Context, node string, c rules.Copy) buil
 func (a *attempt) fetchFrames(
 	ctx context.Context, node string, req framesRequest, read func(io.Reader) error,
 ) error {
-	if to, ok := a.sealed.trusted[node]; ok {
+	if to, ok := a.asked.trusted[node]; ok {
 		return a.call(ctx, to, callFrames, req, func(r io.Reader) error { return read(bufio.NewReader(r)) })
 	}
 	if node != a.self.Node {
@@ -89,7 +112,7 @@ func (a *attempt) fetchFrames(
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() {
-		w.CloseWithError(a.readSealedLog(req, func(f *wal.Frame) error {
+		w.CloseWithError(a.readLog(req, func(f *wal.Frame) error {
 			_, err := w.Write(f.Bytes)
 			return err
 		}))
@@ -97,30 +120,57 @@ func (a *attempt) fetchFrames(
 	return read(r)
 }
 
-// quarantine saves the records of the best log that follow the copy in that copy, where salvage
-// finds them (R9). from is the start of the copy's log.
-func (a *attempt) quarantine(ctx context.Context, f rules.Facts, from wal.Position) error {
-	node, best := f.BestLog()
-	dir := filepath.Join(a.groupDir(a.dir), store.DivergedDir)
-	usage, err := vfs.Default.GetDiskUsage(a.dir)
+// undoneLog returns the frames that follow from, and their end. It prefers a sealed log to the
+// archive.
+func (a *attempt) undoneLog(ctx context.Context, from wal.Position) ([]builder.Frames, wal.Position) {
+	_, best := a.facts.BestLog()
+	switch archived := a.facts.Archive.End; {
+	case a.facts.OwnArchive && archived.Ahead(best.End):
+		return []builder.Frames{a.archivedLog(ctx)}, archived
+	case best.Start.LSN > from.LSN:
+		return []builder.Frames{a.archivedLog(ctx), a.bestLog(ctx)}, best.End
+	}
+	return []builder.Frames{a.bestLog(ctx)}, best.End
+}
+
+// quarantine saves the records that follow the copy in that copy, where salvage finds them (R9). It
+// returns their name.
+func (a *attempt) quarantine(ctx context.Context) (name string, err error) {
+	usage, err := a.o.FS.GetDiskUsage(a.dir)
 	if err != nil {
-		return err
+		return "", err
 	}
 	room := (int64(usage.AvailBytes) - a.o.DiskReserve) / 2 // the restored group needs space too
+	at := a.logStart
+	logs, end := a.undoneLog(ctx, at)
+	if !end.Ahead(at) || end.LSN <= at.LSN {
+		return "", errors.New("no log continues the restored records")
+	}
 	suffix := wal.Diverged{
-		Cluster: a.o.Cluster, Group: a.o.Group, From: from, To: best.End, Reason: "given up by a restore",
+		Cluster: a.o.Cluster, Group: a.o.Group, From: at, To: end, Reason: "given up by a restore",
 	}
-	if !best.End.Ahead(from) || best.End.LSN <= from.LSN {
-		return errors.New("they do not continue the restored records")
-	}
-	_, err = wal.WriteDiverged(vfs.Default, dir, suffix, func(write func(*wal.Frame) error) error {
-		return a.sealedLog(ctx, node, best)(from, func(frame *wal.Frame) error {
-			room -= frame.Size()
+	dir := filepath.Join(a.o.Files(a.dir), datadir.Diverged)
+	saved, err := wal.WriteDiverged(a.o.FS, dir, suffix, func(write func(*wal.Frame) error) error {
+		save := func(f *wal.Frame) error {
+			at = f.End()
+			room -= f.Size()
 			if room < 0 {
 				return errors.New("the disk is too full for it")
 			}
-			return write(frame)
-		})
+			return write(f)
+		}
+		for _, log := range logs {
+			if err := log(at, save); err != nil {
+				return err
+			}
+		}
+		if at != end {
+			return fmt.Errorf("the log ends at LSN %d instead of %d", at.LSN, end.LSN)
+		}
+		return nil
 	})
-	return err
+	if err != nil {
+		return "", err
+	}
+	return filepath.Base(saved.Path), nil
 }

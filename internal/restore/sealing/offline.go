@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
@@ -30,29 +28,33 @@ const (
 )
 
 // advance returns why the directory cannot be used yet, or nil.
-func (r *offlineRestore) advance(ctx context.Context, s *Shard) (why, err error) {
-	dir := s.o.DataDir
-	for _, path := range []string{s.o.RestoredDir, filepath.Join(dir, datadir.Restoring)} {
+func (r *offlineRestore) advance(ctx context.Context, s *Service) (why, err error) {
+	dir := s.o.Data
+	for _, path := range []string{s.o.Restored(), filepath.Join(dir, datadir.Restoring)} {
 		// The caller installs the first, and refuses the second.
-		if found, err := durable.Exists(vfs.Default, path); found || err != nil {
+		if found, err := durable.Exists(s.o.FS, path); found || err != nil {
 			return nil, err
 		}
 	}
-	history := s.HistoryOf(dir)
-	if s.o.Directory.IsReplaced(s.o.Group, history) {
+	history := s.o.History(dir)
+	if s.isReplaced(history) {
 		return nil, nil
 	}
-	record, err := rules.ReadRecord(vfs.Default, dir)
+	record, state, err := s.o.Record(dir)
 	switch {
 	case err != nil:
 		return nil, err
-	case record.Admitted:
-		s.markReplaced(record.Replaces...)
+	case state == rules.Replaced:
+		return nil, s.rejoinOrStop(ctx, history)
+	case state == rules.Committed:
+		if s.o.Shard {
+			s.markReplaced(record.Replaces...)
+		}
 		return nil, nil
-	case record.Refused && history != "" && s.o.Directory.ReplacesBlankCopy(s.o.Group):
+	case state == rules.Refused && history != "" && s.hasLaterRestore():
 		s.markReplaced(history) // it has never served, and a later restore needs its place
 		return nil, nil
-	case record.Refused:
+	case state == rules.Refused:
 		return refusedCopyError(record, dir), nil
 	case time.Now().Before(r.next):
 		return r.failure, nil
@@ -60,20 +62,24 @@ func (r *offlineRestore) advance(ctx context.Context, s *Shard) (why, err error)
 	return r.try(ctx, s, record)
 }
 
-func (r *offlineRestore) try(ctx context.Context, s *Shard, record rules.Record) (why, err error) {
-	dir := s.o.DataDir
-	a := &attempt{Shard: s, dir: dir}
-	_, err = a.runPatiently(ctx)
+func (s *Service) hasLaterRestore() bool {
+	return s.o.Directory != nil && s.o.Directory.ReplacesBlankCopy(s.o.Group)
+}
+
+func (r *offlineRestore) try(ctx context.Context, s *Service, record rules.Record) (why, err error) {
+	dir := s.o.Data
+	a := &attempt{Service: s, dir: dir}
+	_, err = a.runPatiently(ctx, a.decideAndCommit)
 	if err == nil || ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	if isFinal(err) {
 		record.Refused, record.Refusal = true, err.Error()
-		return refusedCopyError(record, dir), rules.WriteRecord(vfs.Default, dir, record)
+		return refusedCopyError(record, dir), rules.WriteRecord(s.o.FS, dir, record)
 	}
 	r.failure = fmt.Errorf("the restored copy is not opened yet: %w", err)
 	r.next = time.Now().Add(previewBackoff)
-	if a.hasSealed {
+	if a.seal.Attempt != "" {
 		r.next = time.Now().Add(sealBackoff)
 	}
 	return r.failure, nil
@@ -94,7 +100,7 @@ func isFinal(err error) bool {
 }
 
 func refusedCopyError(record rules.Record, dir string) error {
-	return fmt.Errorf("the restored copy is not opened: %s. Restore again, or move %s away to let "+
-		"the group keep its data; wherever --force has moved that data aside, put it back",
+	return fmt.Errorf("the restored copy is not opened: %s. To let the group keep its data, stop "+
+		"this node and move %s away; wherever --force has moved that data aside, put it back",
 		cmp.Or(record.Refusal, "the group was still running"), dir)
 }

@@ -20,6 +20,7 @@ type survey struct {
 	// trusted has the addresses at which known data nodes have answered. Other nodes can prevent a
 	// restore, but their records are not copied.
 	trusted map[string]sharding.Endpoint
+	addrs   []string // all that were asked
 }
 
 func (v survey) sorted() []rules.Machine {
@@ -30,8 +31,8 @@ func (v survey) sorted() []rules.Machine {
 
 // askAll asks this node, all that it knows, the members that the answers name, and those that an
 // earlier survey has found.
-func (s *Shard) askAll(ctx context.Context, q question, earlier survey) (survey, error) {
-	v := survey{map[string]rules.Machine{}, map[string]sharding.Endpoint{}}
+func (s *Service) askAll(ctx context.Context, q question, earlier survey) (survey, error) {
+	v := survey{machines: map[string]rules.Machine{}, trusted: map[string]sharding.Endpoint{}}
 	asked := map[sharding.Endpoint]*rules.Machine{}
 	named := earlier.namedMachines()
 	var own rules.Answer
@@ -40,12 +41,13 @@ func (s *Shard) askAll(ctx context.Context, q question, earlier survey) (survey,
 	calls.Go(func() { own, ownErr = s.answer(ctx, q) })
 	for more := true; more; {
 		more = len(v.machines) == 0
-		known := s.o.Directory.Machines(s.o.Group, named)
+		known := s.o.Peers.Machines(s.o.Group, named)
 		for _, m := range known {
 			if asked[m.Endpoint] == nil {
 				result := new(rules.Machine)
 				asked[m.Endpoint] = result
 				calls.Go(func() { *result = s.ask(ctx, m.Endpoint, q) })
+				v.addrs = append(v.addrs, m.Addr)
 				more = true
 			}
 		}
@@ -64,6 +66,7 @@ func (s *Shard) askAll(ctx context.Context, q question, earlier survey) (survey,
 			m = rules.Machine{Node: node, Witness: before.Witness, Problem: errUnreachable.Error()}
 		}
 		m.Serving = before.Serving && m.Contact == rules.Answered && m.Unreadable == ""
+		m.Archived = before.Archived
 		v.machines[node] = m
 	}
 	return v, errors.Join(ownErr, context.Cause(ctx))
@@ -85,6 +88,10 @@ func (v survey) add(m sharding.Machine, result rules.Machine) {
 	if m.Trusted && result.Contact == rules.Answered {
 		v.trusted[result.Node] = m.Endpoint
 	}
+	if !m.Trusted {
+		result.Membership = rules.Membership{}
+		result.Branch = nil
+	}
 	other, seen := v.machines[result.Node]
 	if seen && other.Contact >= result.Contact {
 		result = other
@@ -94,7 +101,7 @@ func (v survey) add(m sharding.Machine, result rules.Machine) {
 	v.machines[result.Node] = result
 }
 
-func (s *Shard) ask(ctx context.Context, to sharding.Endpoint, q question) rules.Machine {
+func (s *Service) ask(ctx context.Context, to sharding.Endpoint, q question) rules.Machine {
 	m := rules.Machine{Node: cmp.Or(to.Node, to.Addr), Contact: rules.NotSealed}
 	var response askResponse
 	switch err := s.callJSON(ctx, to, callAsk, q, &response); {

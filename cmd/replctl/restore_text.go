@@ -1,0 +1,177 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/base/plural"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+	"repld/internal/restore"
+)
+
+// restoreReport presents a restore under the cluster's own name.
+type restoreReport struct {
+	restore.Result
+	o              restore.Options
+	stopped, whole bool
+}
+
+// document returns the JSON output. That of --in-place also has the fields of its first group.
+func (r restoreReport) document() any {
+	if r.whole {
+		return r.Result
+	}
+	return struct {
+		restore.GroupResult
+		restore.Result
+	}{r.Groups[0], r.Result}
+}
+
+// tense chooses between the words of a result and those of a plan.
+func (r restoreReport) tense(done, planned string) string {
+	if r.o.Plan {
+		return planned
+	}
+	return done
+}
+
+// namesText prints a line with a list of names, unless that is empty.
+func namesText(w io.Writer, format string, names []string) {
+	if len(names) > 0 {
+		fmt.Fprintf(w, format+"\n", escape.Line(strings.Join(names, ", ")))
+	}
+}
+
+func (r restoreReport) write(w io.Writer) {
+	for _, g := range r.Groups {
+		r.writeCopy(w, g)
+		r.writeLosses(w, g)
+		r.writeLogins(w, g.Branch.Logins)
+		if !r.o.Plan && !r.whole {
+			r.writeMembers(w, g)
+		}
+	}
+	for _, g := range r.Others {
+		fmt.Fprintf(w, "group %s is restored on %s\n", g.Group, cmp.Or(g.RestoredBy, "another node"))
+		if g.Aside != "" {
+			fmt.Fprintf(w, "  the previous contents were moved to %s\n", g.Aside)
+		}
+	}
+	for _, g := range r.Omitted {
+		fmt.Fprintf(w, "group %s %s left out: %s\n",
+			g.Group, r.tense("was", "would be"), escape.Line(g.Reason))
+	}
+	for _, group := range slices.Sorted(maps.Keys(r.GivenUp)) {
+		fmt.Fprintf(w, "%s %s of group %s that the archive lacks; see replctl log dump\n",
+			r.tense("gave up", "would give up"), plural.Count(r.GivenUp[group], "record"), group)
+	}
+	namesText(w, "logins taken from the archive, and disabled in the ACL file: %s", r.ArchivedUsers)
+	namesText(w, "WARNING: an earlier restore has disabled logins that this copy lacks: %s\n"+
+		"  to bring them back, uncomment their lines in the ACL file of every data node", r.DisabledUsers)
+	namesText(w, "logins taken from the folder: the operator's password, %s\n"+
+		"  repeat any removal or change of password since the folder was saved", r.FileUsers)
+	r.writeNextStep(w)
+}
+
+func (r restoreReport) writeCopy(w io.Writer, g restore.GroupResult) {
+	switch {
+	case g.Earlier:
+		fmt.Fprintf(w, "group %s was already restored to this target at %s, and KEEPS ITS WRITES since\n",
+			g.Group, g.Branch.Asked.UTC().Format(time.RFC3339))
+		fmt.Fprintln(w, "  to go back once more, add --generation; see replctl backup generations")
+	case r.o.Plan:
+		fmt.Fprintf(w, "would restore group %s to LSN %d, written at %s, with %s\n", g.Group,
+			g.Position.LSN, g.RecoveryPoint.UTC().Format(time.RFC3339Nano), plural.Count(g.Keys, "key"))
+		namesText(w, "  WARNING: %s", g.Warnings)
+		if !g.Ends.IsZero() {
+			fmt.Fprintln(w, "  WARNING: the archive ends before the target time")
+		}
+	default:
+		restoreText(w, g.Result, false)
+	}
+}
+
+func (r restoreReport) writeLosses(w io.Writer, g restore.GroupResult) {
+	b, verb := g.Branch, "  gave up"
+	if r.o.Plan && !g.Earlier {
+		verb = "  would give up"
+	}
+	writes := plural.Count(b.Writes, "write")
+	switch {
+	case len(b.Discarded) > 0:
+		namesText(w, verb+" the whole history on %s, with at least "+writes+" of clients", b.Discarded)
+		fmt.Fprintln(w, "  salvage does not offer those; restore --as with --generation can read them")
+	case b.Records > 0:
+		fmt.Fprintf(w, "%s %s after LSN %d, with %s of clients\n",
+			verb, plural.Count(b.Records, "record"), b.Fork, writes)
+	case b.Writes > 0 || r.o.Plan:
+		fmt.Fprintf(w, "%s %s of clients after the target\n", verb, writes)
+	}
+	namesText(w, verb+" any writes that are only on %s", b.GivenUp)
+	namesText(w, "  WARNING: the former machines %s may have writes that the archive lacks;\n"+
+		"  keep their disks, which replctl log dump can read", b.LeftBehind)
+	if r.o.Plan {
+		namesText(w, "  it would start without %s", b.Absent)
+	}
+	if b.NotSaved != "" {
+		fmt.Fprintf(w, "  salvage lacks the records after the target: %s\n", escape.Line(b.NotSaved))
+	}
+	if b.Saved != "" && b.Writes > 0 {
+		flags := "--node " + g.Node
+		if len(r.o.Process.Groups) > 0 {
+			flags += " --group " + g.Group
+		}
+		fmt.Fprintf(w, "  to reapply the writes after the target: replctl salvage apply %s %s\n",
+			b.Saved, flags)
+	}
+}
+
+func (r restoreReport) writeLogins(w io.Writer, l admin.LoginChanges) {
+	that := "  WARNING: logins that " + r.tense("", "would ")
+	namesText(w, that+"end: %s\n    to create one again, run replctl user add NAME --password-file FILE",
+		l.Ended)
+	namesText(w, that+"come back, although they were removed: %s", l.Returned)
+	namesText(w, that+"get their earlier passwords and rights: %s", l.Reverted)
+	if !r.stopped {
+		namesText(w, "  logins taken from the archive instead of the ACL file: %s", l.Archived)
+	}
+}
+
+func (r restoreReport) writeMembers(w io.Writer, g restore.GroupResult) {
+	switch {
+	case r.stopped && g.Members == nil:
+		fmt.Fprintf(w, "  start the group's nodes, then run replctl promote %s with the same --group\n", g.Node)
+	case r.stopped:
+		namesText(w, "  start the group's nodes: "+g.Node+" then becomes the active, and adds %s", g.Missing)
+	case len(g.Missing) > 0:
+		namesText(w, "  the group has yet to add %s", g.Missing)
+	default:
+		namesText(w, "  the group has the members %s", g.Members)
+	}
+	fmt.Fprintf(w, "  nodes that learn of the restore move their former copies to %s\n", g.Replaced)
+	if r.stopped || len(g.Branch.GivenUp) > 0 {
+		fmt.Fprintln(w, "  stop the nodes that are given up: they are fenced only once they reach "+
+			"another node or the archive")
+	}
+}
+
+func (r restoreReport) writeNextStep(w io.Writer) {
+	needsForce := func(g restore.GroupResult) bool { return g.Branch.NeedsForce }
+	switch {
+	case r.o.Plan && slices.ContainsFunc(r.Groups, needsForce):
+		fmt.Fprintln(w, "nothing was changed; the restore needs --force, which also gives up the "+
+			"writes until then")
+	case r.o.Plan:
+		namesText(w, "before the restore, stop repld on %s", r.Running)
+		fmt.Fprintln(w, "nothing was changed")
+	case r.whole:
+		fmt.Fprintln(w, "once this command has run on every machine, start all nodes, "+
+			"and run replctl wait --nodes and replctl backup create")
+	}
+}

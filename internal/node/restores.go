@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"repld/internal/group"
+	"repld/internal/restore/sealing"
+	"repld/internal/sharding"
+	"repld/replicate"
+)
+
+// refusalAge is how long a refused handshake counts. A peer repeats it every two seconds.
+const refusalAge = 10 * time.Second
+
+// inheritArchive lets a restored group that is not a shard begin a generation of its archive (R31).
+func (m *member) inheritArchive() {
+	if !m.o.Lineage.Restored {
+		return
+	}
+	m.o.Archive.Restored = true
+	// A new generation stops the former nodes, so a copy that has never served begins none.
+	m.o.Archive.Replaced = func(history string) bool {
+		return m.members.Get().Epoch > 0 && slices.Contains(m.o.Lineage.Replaced, history)
+	}
+}
+
+// restoreTasks returns the task that closes the group for a restore.
+func (m *member) restoreTasks(of HostedGroup) []group.Task {
+	if m.o.Restores == nil {
+		return nil
+	}
+	return []group.Task{{Name: "restores", Run: func(ctx context.Context) error {
+		<-m.ready
+		return m.o.Restores.Watch(ctx, sealing.OpenGroup{
+			Status: of.Status, API: of.adminAPI(), Members: m.members.Get, Refused: m.hasRefusal,
+		})
+	}}}
+}
+
+func (m *member) hasRefusal() bool {
+	return slices.ContainsFunc(m.mesh.Peers(), func(p replicate.PeerStatus) bool {
+		return !p.Connected && time.Since(p.Refusal.At) < refusalAge
+	})
+}
+
+// ClosedByRestore reports whether err has ended a group because a restore needs its directory.
+func ClosedByRestore(err error) bool {
+	return errors.Is(err, sharding.ErrSealed) || errors.Is(err, sharding.ErrReplaced)
+}

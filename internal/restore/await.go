@@ -1,0 +1,155 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/operate/admin"
+)
+
+const (
+	// memberPatience is how long a restore waits while no member is being added.
+	memberPatience = 15 * time.Second
+	pollInterval   = 250 * time.Millisecond
+)
+
+// shortfall is what a restored group lacks. It is zero for a complete one.
+type shortfall struct {
+	text      string
+	advancing bool // the nodes are working on it
+}
+
+// await waits until the group has its members and a backup. The nodes do both without a caller.
+func (g *runningGroup) await(ctx context.Context) error {
+	for progressAt, last := time.Now(), ""; ; {
+		lacks, err := g.shortfall(ctx)
+		switch {
+		case err != nil || lacks.text == "":
+			return err
+		case lacks.text != last:
+			g.o.Progress("waiting for group "+g.config.Group+": "+lacks.text, 0)
+			last, progressAt = lacks.text, time.Now()
+		case lacks.advancing:
+			progressAt = time.Now()
+		case time.Since(progressAt) > memberPatience:
+			code := admin.CodeDegraded
+			if !g.result.Serving {
+				code = admin.CodeNoActive
+			}
+			return &admin.Error{Code: code, Message: fmt.Sprintf(
+				"group %s is restored, but %s; the nodes continue, see replctl status", g.config.Group, last)}
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (g *runningGroup) status(ctx context.Context) (admin.ClusterStatus, error) {
+	if len(g.o.Process.Groups) == 0 {
+		return g.node.Status(ctx, false)
+	}
+	return g.client().Status(ctx, false)
+}
+
+// serves reports whether the group is known to serve.
+func (g *runningGroup) serves(ctx context.Context) bool {
+	if g.config.Sharded() {
+		p, _ := g.node.Placement(ctx)
+		shard, _ := p.FindGroup(g.config.Group)
+		return shard.Open && shard.State == admin.SlotsServing
+	}
+	st, _ := g.status(ctx)
+	return slices.ContainsFunc(st.Nodes, isServing)
+}
+
+func isServing(n admin.NodeStatus) bool { return n.Role == admin.RoleActive && n.NotServing == "" }
+
+func (g *runningGroup) shortfall(ctx context.Context) (lacks shortfall, err error) {
+	st, err := g.status(ctx)
+	if admin.CodeOf(err) == admin.CodeFailed {
+		return shortfall{text: "it is not open yet"}, nil
+	}
+	switch {
+	case err != nil:
+	case g.config.Sharded():
+		lacks, err = g.shardShortfall(ctx)
+	default:
+		lacks = g.memberShortfall(st)
+	}
+	return cmp.Or(lacks, backupShortfall(st)), err
+}
+
+func (g *runningGroup) shardShortfall(ctx context.Context) (shortfall, error) {
+	p, err := g.node.Placement(ctx)
+	if err != nil {
+		return shortfall{}, err
+	}
+	out := &g.result
+	shard, _ := p.FindGroup(g.config.Group)
+	if !slices.Contains(shard.Histories, out.Branch.History) {
+		if len(union(shard.Histories, out.Branch.Replaces)) > len(out.Branch.Replaces) {
+			return shortfall{}, fmt.Errorf("another restore of %s has prevailed; this copy is in %s",
+				g.config.Group, out.Replaced)
+		}
+		return shortfall{text: "it is not open yet"}, nil
+	}
+	out.Serving = shard.Open && shard.State == admin.SlotsServing
+	joining := false
+	for _, m := range shard.Members {
+		joining = joining || (m.Stage == admin.StageJoining && m.Online)
+		if m.Stage == admin.StageMember {
+			out.Missing = slices.DeleteFunc(out.Missing, func(node string) bool { return node == m.Node })
+		}
+	}
+	if out.Earlier && (joining || len(shard.CurrentMembers()) < shard.Size) {
+		return shortfall{"it lacks members", joining}, nil
+	}
+	return out.shortfall(joining), nil
+}
+
+func (g *runningGroup) memberShortfall(st admin.ClusterStatus) shortfall {
+	out := &g.result
+	out.Serving = slices.ContainsFunc(st.Nodes, isServing)
+	out.Missing = nil
+	if len(st.Nodes) < len(out.Members) {
+		out.Missing = out.Branch.Absent
+	}
+	seeding := false
+	for _, n := range st.Nodes {
+		if n.Error != "" || (n.Role != admin.RoleWitness && (n.Blank || !n.Voter)) {
+			out.Missing = union(out.Missing, []string{n.Node})
+			seeding = seeding || (n.Error == "" && n.Epoch > out.Branch.Epoch)
+		}
+	}
+	return out.shortfall(seeding)
+}
+
+func (r *GroupResult) shortfall(adding bool) shortfall {
+	switch {
+	case len(r.Missing) > 0:
+		return shortfall{"it has yet to add " + strings.Join(r.Missing, " and "), adding}
+	case !r.Serving:
+		return shortfall{text: "it does not serve yet"}
+	}
+	return shortfall{}
+}
+
+func backupShortfall(st admin.ClusterStatus) shortfall {
+	for _, n := range st.Nodes {
+		switch a := n.Archive; {
+		case a == nil || !a.Archives:
+		case a.Error != "":
+			return shortfall{text: "it cannot archive: " + a.Error}
+		case a.Backup.Created.IsZero():
+			return shortfall{"its new history has no backup yet", !slices.Contains(n.AlarmNames, "backup")}
+		}
+	}
+	return shortfall{}
+}

@@ -1,0 +1,130 @@
+package copies
+
+import (
+	"bytes"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/restore/rules"
+	"repld/wal"
+)
+
+// Query says what to look for in a copy.
+type Query struct {
+	Source []string `json:"source,omitempty"` // see [admin.RestoreRequest]
+	// Records of the source count as undone if they follow both After and AfterTime. If both are
+	// zero, none do.
+	After     wal.LSN   `json:"after,omitempty"`
+	AfterTime time.Time `json:"after_time,omitzero"`
+	// Consent is set for the request of a stopped node.
+	Consent *rules.Consent `json:"consent,omitempty"`
+}
+
+// QueryFor returns the query for the changes that a request gives up beyond the archived ones.
+func QueryFor(req admin.RestoreRequest) Query {
+	if req.ToLSN == 0 {
+		return Query{Source: req.Source, AfterTime: req.ToTime}
+	}
+	return Query{Source: req.Source, After: max(req.ToLSN, req.Archived.End.LSN)}
+}
+
+func (q Query) isSource(history string) bool {
+	return history == "" || len(q.Source) == 0 || slices.Contains(q.Source, history)
+}
+
+// ReadLog verifies the log of the copy dir, which may be open or have none. fn may be nil.
+func (d Dirs) ReadLog(dir string, fn func(*wal.Frame) error) (wal.Report, error) {
+	if found, err := durable.Exists(d.FS, d.Log(dir)); !found {
+		return wal.Report{}, err
+	}
+	return wal.Verify(d.FS, d.Log(dir), wal.VerifyOptions{OnFrame: fn})
+}
+
+// Describe describes the copy dir by its log. The group may be open.
+func (d Dirs) Describe(dir string, q Query) (rules.Copy, error) {
+	c := rules.Copy{History: d.History(dir)}
+	if dir != d.Data && dir != d.Restored() {
+		c.Aside = dir
+	}
+	now := time.Now()
+	first := true
+	log, err := d.ReadLog(dir, func(f *wal.Frame) error {
+		c.HasData = c.HasData || d.showsData(f, slices.Contains(q.Source, c.History))
+		if q.Consent != nil && !c.Uncovered && !q.Consent.Covers(c, f.End(), now.Sub(f.Time)) {
+			trimmed := first && f.First > q.Consent.Seen[c.History].LSN+1
+			c.Uncovered = trimmed || HasWrite(f)
+		}
+		first = false
+		switch {
+		case !q.isSource(c.History):
+			return AddChanges(&c.Undone, f, 0)
+		case q.After != 0 || (!q.AfterTime.IsZero() && f.Time.After(q.AfterTime)):
+			return AddChanges(&c.Undone, f, q.After)
+		}
+		return nil
+	})
+	if err != nil {
+		return rules.Copy{History: c.History, Aside: c.Aside}, err
+	}
+	c.Start, c.End = log.Start, log.End
+	c.HasData = c.HasData || log.Start.LSN > 0
+	return c, nil
+}
+
+// showsData reports whether a copy with the frame may have data. A shard accepts no key before it
+// has a slot record.
+func (d Dirs) showsData(f *wal.Frame, ofSource bool) (found bool) {
+	if !d.Shard {
+		return ofSource || HasWrite(f)
+	}
+	err := f.Each(func(r wal.Record) error {
+		found = found || bytes.Contains(r.Payload, []byte(rules.SlotsSetting))
+		return nil
+	})
+	return found || err != nil
+}
+
+// DescribeClosed is like [Dirs.Describe], but also reads the state, which may have outlived the log.
+func (d Dirs) DescribeClosed(dir string, q Query) (rules.Copy, error) {
+	c, err := d.Describe(dir, q)
+	if err != nil {
+		return c, err
+	}
+	applied, hasData, err := d.readState(filepath.Join(d.Files(dir), datadir.State))
+	// The state is built from the log, so a damaged one hides no later record.
+	if err != nil && c.End.LSN == 0 {
+		return c, err
+	}
+	if applied.Ahead(c.End) {
+		c.Start, c.End = applied, applied
+	}
+	c.HasData = c.HasData || hasData
+	return c, nil
+}
+
+func (d Dirs) readState(dir string) (applied wal.Position, hasData bool, err error) {
+	if found, err := durable.Exists(d.FS, dir); !found {
+		return applied, false, err
+	}
+	if hasData, err = kv.HasKeysOrSetting(d.FS, dir, rules.SlotsSetting); err != nil {
+		return applied, false, err
+	}
+	applied, err = kv.ReadPosition(d.FS, dir)
+	return applied, hasData, err
+}
+
+// Epoch returns the epoch of the closed copy dir, or 0. The log has all epochs that had writes.
+func (d Dirs) Epoch(dir string) wal.Epoch {
+	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: d.FS, Dir: d.Files(dir)})
+	if err != nil {
+		return 0
+	}
+	defer slots.Close()
+	return slots.State().Epoch()
+}

@@ -1,0 +1,242 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/kv"
+	"repld/internal/migrate"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
+	"repld/internal/restore/rules"
+	"repld/wal"
+)
+
+// job builds the copy of one group, and the request that goes with it.
+type job struct {
+	o      *Options
+	config *config.Config // of the group
+	dirs   copies.Dirs
+	source archive.Options // its URL is "" if there is none
+
+	copy    builder.Options
+	own     *archive.Archive // that the group writes; nil if there is none, or after ownErr
+	ownErr  error
+	record  rules.Record
+	members []rules.Member // of a shard that adds them itself
+}
+
+func (o *Options) newJob(c *config.Config) *job {
+	j := &job{o: o, config: c, dirs: DirsOf(o.FS, c), source: OwnArchive(c)}
+	if o.From != "" {
+		j.source.ReadOnly = o.From != j.source.URL // as in a rehearsal
+		j.source.URL, j.source.KeyFile = o.From, ""
+	}
+	j.source.KeyFile = cmp.Or(o.KeyFile, j.source.KeyFile)
+	j.source.Cluster = cmp.Or(o.Of, c.Cluster)
+	j.source.Generation = o.Generation
+	j.source.ReadOnly = j.source.ReadOnly || o.Plan
+	j.record = rules.Record{Alone: o.Alone, PlanOnly: o.Plan}
+	j.copy = builder.Options{
+		FS: o.FS, Dir: c.Data, Cluster: c.Cluster, Node: c.Node, Group: c.Group, Of: j.source.Cluster,
+		ToLSN: o.ToLSN, ToTime: o.ToTime, Epoch: o.Epoch, Backup: o.Backup, Force: o.Force,
+		InPlace: true, Files: map[string][]byte{}, HasPartialImport: j.inspect, Progress: o.Progress,
+	}
+	return j
+}
+
+// withGroup makes sure that an error names the group, if the node has several.
+func (j *job) withGroup(err error) error {
+	name := "group " + j.config.Group
+	if err == nil || len(j.o.Process.Groups) == 0 || strings.HasPrefix(err.Error(), name) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+func (j *job) errNoArchive() error {
+	return admin.UsageErrorf("group %s has no archive; name one with --from, "+
+		"or restore the other groups with --group", j.config.Group)
+}
+
+// open opens the archives, and states the target and the consent.
+func (j *job) open(ctx context.Context) (err error) {
+	o := j.o
+	req := &admin.RestoreRequest{
+		Target: o.storedTarget(), ToLSN: o.ToLSN, ToTime: o.ToTime,
+		Force: o.Force, GiveUp: o.GiveUp, AnyUnreachable: o.GiveUp == nil,
+		TakeOver: o.TakeOver, Former: o.Former, Asked: time.Now(), Seen: map[string]wal.Position{},
+	}
+	j.record.Request = req
+	if req.ToTime.After(req.Asked) {
+		req.ToTime = time.Time{} // all that exists is before it
+	}
+	if j.copy.Archive, err = builder.OpenSource(ctx, j.copy, j.source); err != nil {
+		return err
+	}
+	if req.Source, err = noteEnd(ctx, j.copy.Archive, req.Seen); err != nil {
+		return err
+	}
+	earlier, err := j.copy.Archive.Superseded(ctx)
+	req.NamedArchive = o.namesArchive() || earlier
+	j.ownErr = j.openOwn(ctx, req)
+	isSource := func(id string) bool { return slices.Contains(req.Source, id) }
+	req.OwnArchive = !req.NamedArchive || slices.ContainsFunc(req.Expected, isSource)
+	return err
+}
+
+func (j *job) openOwn(ctx context.Context, req *admin.RestoreRequest) error {
+	o := OwnArchive(j.config)
+	if o.URL == "" {
+		return nil
+	}
+	o.ReadOnly = true
+	own, err := archive.Open(ctx, o)
+	if errors.Is(err, archive.ErrNotFound) {
+		return nil
+	}
+	if err == nil {
+		req.Expected, err = noteEnd(ctx, own, req.Seen)
+	}
+	if err == nil {
+		j.own = own
+	}
+	return err
+}
+
+// noteEnd returns the histories of an archive, and notes where they end.
+func noteEnd(ctx context.Context, ar *archive.Archive, ends map[string]wal.Position) ([]string, error) {
+	histories, err := ar.Owners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	end, err := ar.Latest(ctx)
+	for _, id := range histories {
+		ends[id] = end
+	}
+	if len(histories) == 0 {
+		ends[""] = end
+	}
+	return histories, err
+}
+
+// build restores the group to dir, which is not yet its data directory, and completes the record.
+func (j *job) build(ctx context.Context, dir string) (built builder.Result, err error) {
+	if err := copies.Discard(j.o.FS, dir); err != nil { // left by an earlier run
+		return built, err
+	}
+	o := j.copy
+	o.Dir = dir
+	o.BeforeInstall = func(built builder.Result) error {
+		return j.completeRecord(ctx, filepath.Join(dir, datadir.Staging), built)
+	}
+	built, err = builder.Run(ctx, o)
+	built.Dir = j.dirs.Data
+	if err != nil {
+		return built, errors.Join(err, copies.Discard(j.o.FS, dir))
+	}
+	return built, nil
+}
+
+// completeRecord adds what is known once the copy in dir is built.
+func (j *job) completeRecord(ctx context.Context, dir string, built builder.Result) error {
+	req := j.record.Request
+	if j.o.Epoch != 0 || (!j.o.ToTime.IsZero() && built.Ends.IsZero()) {
+		req.ToLSN = built.Position.LSN
+	}
+	j.record.RecoveryPoint = built.RecoveryPoint
+	j.record.Content = rules.Content{NoKeys: built.Keys == 0, Users: built.Users}
+	log, err := j.dirs.ReadLog(dir, nil)
+	if err != nil {
+		return err
+	}
+	if req.ToLSN != 0 {
+		err = copies.WalkArchive(ctx, j.copy.Archive, log.Start, func(f *wal.Frame) error {
+			return copies.AddChanges(&req.Archived, f, req.ToLSN)
+		})
+	}
+	if err != nil && ctx.Err() == nil {
+		j.o.Progress("warning: not all archived writes after the target are counted: "+err.Error(), 0)
+	}
+	j.copy.Files[rules.RecordFile] = j.record.Encode()
+	return cmp.Or(context.Cause(ctx), j.record.Content.CheckServed(req.Archived))
+}
+
+// withScratch calls fn with a directory that no node reads, and then leaves no trace of it.
+func (j *job) withScratch(fn func(dir string) error) error {
+	existed, err := durable.Exists(j.o.FS, j.dirs.Home())
+	dir := j.dirs.Restoring() + ".check"
+	if err := cmp.Or(err, copies.Discard(j.o.FS, dir)); err != nil {
+		return err
+	}
+	err = errors.Join(fn(dir), copies.Discard(j.o.FS, dir))
+	if !existed {
+		_ = j.o.FS.Remove(j.dirs.Home()) // unless a node has begun to use it
+	}
+	return err
+}
+
+// checkTargetOf returns an error unless the source has what leads to the target for a group. It
+// downloads no backup.
+func (j *job) checkTargetOf(ctx context.Context, group string) error {
+	source, o := j.source, j.copy
+	source.Group, o.Group = group, group
+	o.CheckOnly = true
+	o.HasPartialImport = nil
+	return j.withScratch(func(dir string) (err error) {
+		o.Dir = dir
+		if o.Archive, err = builder.OpenSource(ctx, o, source); err != nil {
+			return err
+		}
+		if _, err := builder.Run(ctx, o); !errors.Is(err, builder.ErrChecked) {
+			return err
+		}
+		return nil
+	})
+}
+
+var errDidNotServe = admin.RefusedErrorf("the recovery target is inside an import, or before the " +
+	"group served, so nothing was changed; choose another target")
+
+// inspect refuses a state that could not serve in the place of the group (R23), and reports whether
+// it ends inside an import.
+func (j *job) inspect(state *kv.ReadView) (partial bool, err error) {
+	c := j.config
+	record, found, err := state.Setting(rules.SlotsSetting)
+	if found && c.Sharded() {
+		err = cmp.Or(rules.CheckSlots(record, c.SlotSpace, c.Group), rules.CheckRanges(record, c.SlotSet()))
+	}
+	if err == nil && !j.o.isLatest() {
+		err = checkAfterCutOver(state)
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case !c.Sharded():
+		return migrate.CopyHasPartialImport(state)
+	case !found:
+		return false, errDidNotServe
+	}
+	return migrate.HasPartialImport(state)
+}
+
+// checkAfterCutOver refuses a state from the time when a reshard was copying to the group. The
+// restored group would resume that copy, and so neither undo a mistake nor keep the later writes.
+func checkAfterCutOver(state *kv.ReadView) error {
+	if copying, err := kv.HasPartialCopy(state); !copying || err != nil {
+		return err
+	}
+	plan, _, _ := state.Setting(copies.PlanSetting) // it only supplies a name for the message
+	return rules.BeforeCutOverError(copies.CopiedFrom([]byte(plan)))
+}

@@ -1,0 +1,81 @@
+package restore
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
+)
+
+// GroupResult describes a restored group or, in a plan, its copy.
+type GroupResult struct {
+	builder.Result
+	Serving bool     `json:"serving"`           // the restored group serves clients
+	Members []string `json:"members,omitempty"` // that the group has, or will get
+	Missing []string `json:"missing,omitempty"` // those of Members that have not been added yet
+	// Branch is what the running node has decided, or would decide now. For a stopped node, it has
+	// what the command can tell.
+	Branch *admin.Branch `json:"branch,omitempty"`
+	// Earlier is set if an earlier run of the command has restored the group.
+	Earlier  bool   `json:"earlier,omitempty"`
+	Replaced string `json:"replaced,omitempty"` // where the members keep their former copies
+}
+
+// Result describes what a command has done, or would do.
+type Result struct {
+	Groups  []GroupResult  `json:"groups"`
+	Omitted []OmittedGroup `json:"omitted,omitempty"`
+
+	// Only [Stopped] sets the other fields.
+	Others []OtherGroup `json:"others,omitempty"`
+	// Running lists the machines that have to be stopped before a plan is carried out.
+	Running []string `json:"running,omitempty"`
+	// GivenUp counts the writes on this machine that no archive has, by group.
+	GivenUp map[string]uint64 `json:"given_up,omitempty"`
+	// FileUsers come from the ACL file. ArchivedUsers have replaced their lines in that file.
+	FileUsers     []string `json:"file_users,omitempty"`
+	ArchivedUsers []string `json:"archived_users,omitempty"`
+	// DisabledUsers had been archived at an earlier restore, but are not in this one.
+	DisabledUsers []string `json:"disabled_users,omitempty"`
+}
+
+// OtherGroup is a group that another machine restores.
+type OtherGroup struct {
+	Group      string `json:"group"`
+	RestoredBy string `json:"restored_by,omitempty"`
+	Aside      string `json:"aside,omitempty"` // where this machine's data of it has been moved
+}
+
+func (j *job) newResult(built builder.Result) GroupResult {
+	r := GroupResult{Result: built, Replaced: j.dirs.Replaced()}
+	for _, m := range j.members {
+		r.Members = append(r.Members, m.Name)
+	}
+	for _, m := range j.record.Add {
+		r.Missing = append(r.Missing, m.Name)
+	}
+	return r
+}
+
+// setBranch adds what a node has done or found.
+func (r *GroupResult) setBranch(b admin.Branch) (err error) {
+	if b.Completed != nil {
+		err = json.Unmarshal(b.Completed, &r.Result)
+		r.Replayed = uint64(r.Position.LSN - r.From.LSN)
+		b.Completed = nil
+	}
+	if b.Whole {
+		r.Ends = time.Time{}
+	}
+	if b.Members != nil {
+		r.Members, r.Missing = b.Members, b.Absent
+	}
+	r.Branch = &b
+	return err
+}
+
+func union(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}

@@ -1,0 +1,336 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
+	"repld/internal/restore/rules"
+	"repld/wal"
+)
+
+const (
+	// maxCommits limits the groups that are sealed at once. Each completes its copy meanwhile.
+	maxCommits = 4
+	// repeatWindow is how long after a restore the same duration counts as a repeated command.
+	repeatWindow   = time.Hour
+	discardTimeout = 10 * time.Second
+)
+
+// runningGroup is a group whose nodes run.
+type runningGroup struct {
+	*job
+	node        *admin.Client // the local one
+	coordinator string        // the node that receives the copy
+	result      GroupResult
+	committed   bool
+}
+
+// Running restores the selected groups of a running cluster. node is a client of the local node. No
+// group changes until all copies are built and checked. The result lists those that have changed,
+// or would, also beside an error.
+func Running(ctx context.Context, o Options, node *admin.Client) (out Result, err error) {
+	groups, err := o.selectRunning(ctx, node, &out)
+	if err != nil {
+		return out, err
+	}
+	defer discardAll(ctx, groups)
+	for _, g := range groups {
+		if err := g.prepare(ctx); err != nil {
+			return out, g.withGroup(err)
+		}
+	}
+	unconfigured, err := o.unconfigured(ctx, groups[0].job)
+	out.Omitted = append(out.Omitted, unconfigured...)
+	if err != nil {
+		return out, err
+	}
+	if !o.Plan {
+		err = commitAll(ctx, groups)
+	}
+	for _, g := range groups {
+		if !o.Plan && err == nil {
+			err = g.await(ctx)
+		}
+		if g.committed || o.Plan {
+			out.Groups = append(out.Groups, g.result)
+		}
+	}
+	return out, err
+}
+
+// selectRunning chooses the groups and their coordinators, and adds the other groups to out.
+func (o *Options) selectRunning(
+	ctx context.Context, node *admin.Client, out *Result,
+) (groups []*runningGroup, err error) {
+	if o.Process.Role == config.RoleWitness {
+		return nil, admin.UsageErrorf("node %s is a witness; run the command on a data node", o.Process.Node)
+	}
+	var jobs []*job
+	if jobs, out.Omitted, err = o.selectGroups(); err != nil {
+		return nil, err
+	}
+	var leftOut error
+	for _, j := range jobs {
+		g := &runningGroup{job: j, node: node, coordinator: j.config.Node}
+		why, err := g.choose(ctx)
+		switch {
+		case admin.NotRunning(err):
+			return nil, fmt.Errorf("%w; start the node, with an empty data directory if its own is lost", err)
+		case err != nil:
+			return nil, j.withGroup(err)
+		case why != nil:
+			leftOut = cmp.Or(leftOut, why)
+			out.Omitted = append(out.Omitted, OmittedGroup{Group: j.config.Group, Reason: why.Error()})
+		default:
+			groups = append(groups, g)
+		}
+	}
+	if groups == nil {
+		return nil, leftOut
+	}
+	return groups, nil
+}
+
+// choose finds the coordinator, and what an earlier run has done. leftOut says why a restore of all
+// groups goes on without this one.
+func (g *runningGroup) choose(ctx context.Context) (leftOut, err error) {
+	switch c := g.config; {
+	case !mayHoldData(g.o.Process, c):
+		return admin.UsageErrorf("%s is only its witness; run the command with --group %s on one of its "+
+			"data nodes", c.Node, c.Group), nil
+	case g.source.URL == "":
+		return g.errNoArchive(), nil
+	case c.Ship.URL != "":
+		return nil, admin.UsageErrorf("the node would follow ship.url again; remove that, and restart it")
+	case c.Sharded():
+		p, err := g.node.Placement(ctx)
+		if err != nil {
+			return nil, err
+		}
+		g.coordinator = g.selection(p).Coordinator()
+	}
+	if err := g.findEarlierRun(ctx); err != nil || g.committed || len(g.o.Process.Groups) == 0 {
+		return nil, err
+	}
+	if g.o.Group == "" && g.o.isLatest() && g.o.From == "" && g.o.Of == "" && g.serves(ctx) {
+		return &admin.Error{
+			Code: admin.CodeRefused, Reason: rules.ReasonServing,
+			Message: "group " + g.config.Group + " serves, and already has its latest writes; " +
+				"to go back, use --to-time",
+		}, nil
+	}
+	return nil, nil
+}
+
+// findEarlierRun keeps a repeated command from giving up the writes since its first run.
+func (g *runningGroup) findEarlierRun(ctx context.Context) error {
+	last, err := g.ask(ctx, admin.InstallRequest{Step: admin.FindCommit})
+	if err != nil || last.Node == "" {
+		return err
+	}
+	was, now := last.Target, g.o.storedTarget()
+	if now.Ago != "" && now.Ago == was.Ago && time.Since(last.Asked) < repeatWindow {
+		return admin.RefusedErrorf("--to-time %s has just been used, and now means a later time; to "+
+			"finish that restore, use --to-time %s; to restore again, use --to-time %s",
+			now.Ago, was.ToTime.Format(time.RFC3339Nano), now.ToTime.Format(time.RFC3339Nano))
+	}
+	was.Ago = now.Ago
+	again := g.o.Force && (now.Generation != 0 || (g.o.isLatest() && g.o.namesArchive()))
+	if was != now || again || (g.o.isLatest() && !g.serves(ctx)) {
+		return nil
+	}
+	g.committed = true
+	g.coordinator = last.Node
+	g.result = g.newResult(builder.Result{
+		Cluster: g.config.Cluster, Node: last.Node, Group: g.config.Group, Dir: g.dirs.Data,
+		Position: wal.Position{LSN: last.Fork},
+	})
+	g.result.Earlier = true
+	last.Completed = nil
+	return g.result.setBranch(last)
+}
+
+// client returns a client of the coordinator for the requests of a restore.
+func (g *runningGroup) client() *admin.Client {
+	if g.coordinator != g.config.Node && g.config.Sharded() {
+		return g.node.ForMember(g.config.Group, g.coordinator)
+	}
+	return g.node.ForGroup(g.config.Group)
+}
+
+// ask sends a request that does not change the group.
+func (g *runningGroup) ask(ctx context.Context, req admin.InstallRequest) (admin.Branch, error) {
+	req.Plan = true
+	b, err := admin.InstallRestored.Call(ctx, g.client(), req, nil)
+	if admin.CodeOf(err) == admin.CodeUsage && req.History == "" {
+		return b, admin.RefusedErrorf("node %s runs an older release than replctl; upgrade and restart "+
+			"it, or stop all nodes and use --whole-cluster", g.coordinator)
+	}
+	return b, err
+}
+
+// prepare leaves a checked copy on the coordinator.
+func (g *runningGroup) prepare(ctx context.Context) error {
+	if g.committed {
+		return nil
+	}
+	g.o.Progress(fmt.Sprintf("building group %s on %s", g.config.Group, g.coordinator), 0)
+	if g.coordinator == g.config.Node {
+		return g.prepareLocally(ctx)
+	}
+	progress := func(e admin.Event) { g.o.Progress(e.Message, e.Percent) }
+	text, err := admin.BuildRestored.Call(ctx, g.client(), g.o.RestoreCommand, progress)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, &g.result)
+}
+
+// ServeBuild implements [admin.BuildRestored] for a group of a process.
+func ServeBuild(
+	ctx context.Context, process *config.Config, group string, cmd admin.RestoreCommand,
+	emit func(admin.Event),
+) (json.RawMessage, error) {
+	c, err := process.ForGroup(group)
+	if err != nil {
+		return nil, err
+	}
+	var emitting sync.Mutex
+	o := &Options{RestoreCommand: cmd, Process: process, FS: vfs.Default}
+	o.Progress = func(message string, percent float64) {
+		emitting.Lock()
+		defer emitting.Unlock()
+		emit(admin.Event{Message: message, Percent: percent})
+	}
+	g := &runningGroup{job: o.newJob(c), node: admin.NewClient(process.Admin.Socket), coordinator: c.Node}
+	defer g.node.Close()
+	if err := g.prepareLocally(ctx); err != nil {
+		return nil, err
+	}
+	return json.Marshal(g.result)
+}
+
+func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
+	var placement admin.Placement
+	if g.config.Sharded() {
+		if placement, err = g.node.Placement(ctx); err != nil {
+			return err
+		}
+	}
+	if err := g.chooseMembers(&placement); err != nil {
+		return err
+	}
+	if err := g.open(ctx); err != nil {
+		return err
+	}
+	if err := g.preview(ctx); err != nil {
+		return err
+	}
+	g.copy.Reserve = max(1, int64(g.o.Process.Disk.Reserve))
+	built, err := g.build(ctx, g.dirs.Restoring())
+	if err != nil {
+		return err
+	}
+	g.result = g.newResult(built)
+	if err := g.check(ctx); err != nil {
+		_ = copies.Discard(g.o.FS, g.dirs.Restoring()) // or the next command does
+		return err
+	}
+	return nil
+}
+
+// preview asks the node what the restore would give up, before the copy is built. The consent then
+// covers only the machines and histories that it has found.
+func (g *runningGroup) preview(ctx context.Context) error {
+	req := g.record.Request
+	req.Force = req.Force || g.o.Plan // the plan says whether it is needed
+	req.AllUsers = g.o.Group == "" || len(g.o.Process.Groups) < 2
+	b, err := g.ask(ctx, admin.InstallRequest{Restore: req})
+	if err != nil {
+		return err
+	}
+	req.Expected = b.Replaces
+	req.Unreachable, req.AnyUnreachable = b.GivenUp, false
+	if lost := union(b.GivenUp, b.LeftBehind); len(lost) > 0 && !g.o.Plan {
+		g.o.Progress("warning: writes that are only on "+strings.Join(lost, " and ")+" will be lost", 0)
+	}
+	return nil
+}
+
+func (g *runningGroup) check(ctx context.Context) error {
+	dir := g.dirs.Restoring()
+	if err := builder.InheritOwner(dir); err != nil {
+		return err
+	}
+	b, err := g.ask(ctx, admin.InstallRequest{Step: admin.CheckCopy, History: g.dirs.History(dir)})
+	if err == nil {
+		err = g.result.setBranch(b)
+	}
+	if err == nil && g.result.PartialImport && !g.o.isLatest() {
+		return errDidNotServe
+	}
+	return err
+}
+
+// commitAll has the coordinators replace their groups. It goes on after a failure, because a
+// repeated command would do the same.
+func commitAll(ctx context.Context, groups []*runningGroup) error {
+	var commits errgroup.Group
+	commits.SetLimit(maxCommits)
+	for _, g := range groups {
+		commits.Go(func() error { return g.withGroup(g.commit(ctx)) })
+	}
+	err := commits.Wait()
+	var remaining []string
+	for _, g := range groups {
+		if !g.committed {
+			remaining = append(remaining, g.config.Group)
+		}
+	}
+	if len(remaining) > 0 && len(remaining) < len(groups) {
+		return fmt.Errorf("%w. All groups but %s are restored; a command with the same target leaves "+
+			"them as they are", err, strings.Join(remaining, ", "))
+	}
+	return err
+}
+
+func (g *runningGroup) commit(ctx context.Context) error {
+	if g.committed || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	g.o.Progress("sealing group "+g.config.Group+", which now refuses clients", 0)
+	req := admin.InstallRequest{History: g.result.Branch.History}
+	b, err := admin.InstallRestored.Call(ctx, g.client(), req, nil)
+	switch code := admin.CodeOf(err); {
+	case code == admin.CodeRefused, code == admin.CodeUsage:
+		return err
+	case err != nil:
+		return fmt.Errorf("%w; the node completes or aborts the restore: to finish it, repeat the "+
+			"command", err)
+	}
+	g.committed = true
+	return g.result.setBranch(b)
+}
+
+// discardAll deletes the copies that were not committed. The next command deletes any that remain.
+func discardAll(ctx context.Context, groups []*runningGroup) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	defer cancel()
+	for _, g := range groups {
+		if b := g.result.Branch; b != nil && !g.committed {
+			_, _ = g.ask(ctx, admin.InstallRequest{Step: admin.DiscardCopy, History: b.History})
+		}
+	}
+}
