@@ -243,6 +243,7 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 		State: kv.Options{
 			CacheBytes: int64(o.State.Cache), MemTableBytes: int64(o.State.Memtable), MaxRecordRows: o.Limits.WriteRows,
 			OpenFiles: o.State.OpenFiles, OnFetch: o.State.OnFetch, StallLimit: o.Limits.Stall, Memory: o.Memory,
+			Now: g.clocks.Now,
 		},
 		DrainTimeout: o.Limits.CommitTimeout,
 		ApplyDelay:   o.ApplyDelay,
@@ -374,6 +375,7 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.evictor = g.newEvictor()
 	g.expirer = g.newExpirer()
 	g.clocks.HoldClientsAt(g.expirer.ExpiredUpTo)
+	g.Seq.ExpiryAhead = g.clocks.HeldAhead
 	g.format.Client, g.converter = g.Peers, g.newConverter()
 	g.jobs = g.newScheduler()
 	g.Fence.OnRise(g.epochs.onEpochAdvanced)

@@ -36,6 +36,7 @@ type expiryClock struct {
 	// reread is set once the clock has been moved back. A waiting command may still bring a time
 	// from before that, so the clock then advances no further than a new reading. Guarded by mu.
 	reread func() time.Time
+	now    func() time.Time // see Options.Now
 }
 
 // renewalArray holds the latest renewals. Views share it, so elements are never overwritten.
@@ -57,9 +58,9 @@ func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
 }
 
 // maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
-// clock waits out. It follows a larger one at once, because a clock that stood still far ahead
-// would expire the keys that clients write meanwhile.
-const maxClockStep = 60_000
+// clock waits out without an [ExpiryKeeper], as on a standby and at the start of an epoch. It
+// follows a larger one at once, because it would otherwise expire keys that the active has kept.
+const maxClockStep = 100
 
 // ttlRenewal records that a write may have extended the TTL of a key or of one of its fields.
 type ttlRenewal struct {
@@ -96,7 +97,7 @@ func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
 // isBehind reports whether the clock should move to now.
 func (c *expiryClock) isBehind(now int64) bool {
 	latest := c.latest.Load()
-	return (now > latest || now < latest-maxClockStep) && !c.evaluating.Load()
+	return (now > latest || (now < latest-maxClockStep && !c.isKept())) && !c.evaluating.Load()
 }
 
 // advanceLocked moves the clock to now, if it may.
@@ -104,8 +105,12 @@ func (c *expiryClock) advanceLocked(now int64) {
 	if c.reread != nil && now > c.latest.Load() {
 		now = min(now, c.reread().UnixMilli())
 	}
-	if c.isBehind(now) {
+	switch {
+	case !c.isBehind(now):
+	case now > c.latest.Load():
 		c.latest.Store(c.limitLocked(now))
+	case c.now != nil: // only a new reading tells a step from a command that has waited
+		c.rewindLocked(c.now, c.latest.Load())
 	}
 }
 

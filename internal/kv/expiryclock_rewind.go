@@ -4,8 +4,7 @@ import "time"
 
 // ExpiryKeeper describes the job that takes the active's expiry clock through a backward step of
 // the agreed time (R19). The clock pauses, the job deletes all that has expired by it, and
-// then moves it back. A key that was read as expired thus does not return, unless the step exceeds
-// maxClockStep.
+// then moves it back. A key that was read as expired thus does not return.
 type ExpiryKeeper struct {
 	Now     func() time.Time // returns the agreed time
 	Deletes func() bool      // reports whether this node deletes expired keys; it must not block
@@ -24,13 +23,17 @@ func (q *Evaluator) KeepExpiryClock(k *ExpiryKeeper) {
 }
 
 // ExpiredUpTo returns the latest time by which a client of the active may have seen keys expire. It
-// returns the zero time if no keeper deletes them, or after a step beyond maxClockStep.
+// returns the zero time if no keeper deletes them.
 func (s *Store) ExpiredUpTo() time.Time {
-	k, latest := s.clock.keeper.Load(), s.clock.latest.Load()
-	if k == nil || !k.Deletes() || k.Now().UnixMilli() < latest-maxClockStep {
+	if !s.clock.isKept() {
 		return time.Time{}
 	}
-	return time.UnixMilli(latest)
+	return time.UnixMilli(s.clock.latest.Load())
+}
+
+func (c *expiryClock) isKept() bool {
+	k := c.keeper.Load()
+	return k != nil && k.Deletes()
 }
 
 // HasExpiredBy reports whether a key or field that has expired at t may remain once the records in
@@ -50,7 +53,11 @@ func (q *Evaluator) RewindExpiryClock(from time.Time) {
 func (c *expiryClock) rewind(k *ExpiryKeeper, from int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := k.Now().UnixMilli(); now < from && c.latest.CompareAndSwap(from, now) {
-		c.reread = k.Now
+	c.rewindLocked(k.Now, from)
+}
+
+func (c *expiryClock) rewindLocked(read func() time.Time, from int64) {
+	if now := read().UnixMilli(); now < from && c.latest.CompareAndSwap(from, now) {
+		c.reread = read
 	}
 }

@@ -78,10 +78,22 @@ func TestExpiryResumesAfterAbort(t *testing.T) {
 	}
 }
 
+// R19: a standby, and the first writes after its promotion, use the corrected time.
 func TestExpiryFollowsCorrectedClock(t *testing.T) {
-	l := withExpiringKeys(t)
-	if l.visible("lease", 24*time.Hour) || !l.visible("lease", 0) {
-		t.Error("expiry does not follow a clock that is set back by a day")
+	for _, step := range []time.Duration{5 * time.Second, 24 * time.Hour} {
+		l := withExpiringKeys(t)
+		now := t0.Add(step)
+		l.s.clock.now = func() time.Time { return now }
+		if l.visible("lease", step) || l.visible("lease", 0) {
+			t.Errorf("a read that has waited for %v revives the key", step)
+		}
+		now = t0
+		x := l.q.Begin(t0)
+		at := x.LinearizeExpiry()
+		x.Abort()
+		if at != t0.UnixMilli() || !l.visible("lease", 0) {
+			t.Errorf("expiry does not follow a clock that is set back by %v", step)
+		}
 	}
 }
 
@@ -102,7 +114,7 @@ func TestKeptExpiryClockWaitsForDeletions(t *testing.T) {
 	if l.visible("lease", 0) {
 		t.Error("the key has returned before its deletion")
 	}
-	if now = t0.Add(-time.Hour); !l.s.ExpiredUpTo().IsZero() || !l.visible("lease", -time.Hour) {
-		t.Error("keys expire by a time that was an hour ahead")
+	if now = t0.Add(-time.Hour); l.visible("lease", -time.Hour) {
+		t.Error("the key has returned after a step of an hour")
 	}
 }

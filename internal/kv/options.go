@@ -60,6 +60,8 @@ type Options struct {
 	// replaced, or ErrStalled if Pebble is unresponsive. OnFatal must not block or call into the
 	// Store, except for calling Close from another goroutine.
 	OnFatal func(error)
+	// Now returns the agreed time (R19). Without it, only an [ExpiryKeeper] moves expiry back.
+	Now func() time.Time
 	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must
 	// not block; the receiver closes the snapshot. Nil: marks are skipped.
 	OnMark func(DigestMark)

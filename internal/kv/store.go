@@ -110,7 +110,8 @@ func Open(o Options) (*Store, error) {
 	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
 	disk, watch := h.withDiskChecks(o.FS)
 	s := &Store{
-		o: o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
+		clock: expiryClock{now: o.Now},
+		o:     o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
 		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()),
 		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}

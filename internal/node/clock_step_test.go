@@ -40,7 +40,7 @@ func testClockStepOfActive(t *testing.T) {
 
 // R19: the standby's disk keeps the deletions pending while all clocks are set back.
 func TestClocksSetBackReviveNothing(t *testing.T) {
-	for _, step := range []time.Duration{30 * time.Second, 55 * time.Second} {
+	for _, step := range []time.Duration{30 * time.Second, time.Hour} {
 		bubble.Run(t, step.String(), func(t *testing.T) {
 			disks := slowDisks{}
 			c := newCluster(t, 1, disks.install, "a", "b")
@@ -88,10 +88,10 @@ func TestClocksSetBackReviveNothing(t *testing.T) {
 			if ahead := time.Until(a.group.Voter.Clocks.At(time.Now())); ahead < step/2 {
 				t.Errorf("while expiry is paused, the time for clients is %v ahead", ahead)
 			}
-			heal()
-			await(timeIsAhead, ":0")
-			expectGone()
+			time.AfterFunc(100*time.Millisecond, heal) // while the next write waits
 			expect(fmt.Sprint("SET lock 1 NX EXAT ", time.Now().Unix()+10), "+OK")
+			expect(timeIsAhead, ":0")
+			expectGone()
 			expect("SET short 1 PX 200", "+OK")
 			await("EXISTS short", ":0")
 			expect("EXISTS lock", ":1")

@@ -153,14 +153,21 @@ func (c *SkewMonitor) HoldClientsAt(floor func() time.Time) { c.floor = floor }
 
 // At returns the agreed time for a client, given a value that [time.Now] has just returned. It
 // normally reads no clock and takes no lock. The result has no monotonic reading.
-func (c *SkewMonitor) At(host time.Time) time.Time {
-	now := c.agreedAt(host)
+func (c *SkewMonitor) At(host time.Time) time.Time { return c.held(c.agreedAt(host)) }
+
+func (c *SkewMonitor) held(now time.Time) time.Time {
 	if c.floor != nil && now.UnixNano() < c.steppedFrom.Load() {
 		if floor := c.floor(); floor.After(now) {
 			return floor
 		}
 	}
 	return now
+}
+
+// HeldAhead returns by how much [SkewMonitor.At] is ahead of the agreed time.
+func (c *SkewMonitor) HeldAhead() time.Duration {
+	now := c.Now()
+	return c.held(now).Sub(now)
 }
 
 func (c *SkewMonitor) agreedAt(host time.Time) time.Time {

@@ -46,7 +46,7 @@ func (s *Sequencer) admitAndLock(ctx context.Context, from source) error {
 
 // Ready reports whether admit would return without blocking.
 func (s *Sequencer) Ready() bool {
-	if w := s.writer.Load(); w != nil && (w.Full() || s.ClientDelay() > 0) {
+	if w := s.writer.Load(); w != nil && (w.Full() || s.ClientDelay() > 0 || s.expiryIsAhead()) {
 		return false
 	}
 	if !s.mu.TryLock() && !s.trySpinLock() {
@@ -86,6 +86,25 @@ func (s *Sequencer) awaitCapacity(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	return backend.Errorf("NOREPLICAS", "Not enough good replicas to write. (%d bytes of earlier writes are not committed yet; nothing was written)", bytes)
+}
+
+// expiryIsAhead reports whether a write would get noticeably wrong expiry times.
+func (s *Sequencer) expiryIsAhead() bool {
+	return s.ExpiryAhead != nil && s.ExpiryAhead() > time.Second
+}
+
+// awaitExpiryClock waits until the expiry clock has followed a step back (R19).
+func (s *Sequencer) awaitExpiryClock(ctx context.Context) error {
+	const interval = 10 * time.Millisecond
+	for waited := time.Duration(0); s.expiryIsAhead(); waited += interval {
+		if waited >= s.capacityTimeout || ctx.Err() != nil {
+			return backend.Errorf("TRYAGAIN", "the clock was set back, and the keys that had "+
+				"expired are still being deleted; nothing was written")
+		}
+		s.quiescence.Wake()
+		time.Sleep(interval)
+	}
+	return nil
 }
 
 func admissionError(ctx context.Context, err error) error {

@@ -23,6 +23,9 @@ import (
 type Sequencer struct {
 	// CheckRecord, if set before the first write, can refuse an evaluated record.
 	CheckRecord func(*kv.Txn) error
+	// ExpiryAhead, if set before the first write, returns by how much the expiry clock is ahead of
+	// a clock that was set back; see [kv.ExpiryKeeper].
+	ExpiryAhead func() time.Duration
 
 	replies         replyQueue
 	capacityTimeout time.Duration // how long a submission waits for capacity
@@ -188,6 +191,10 @@ func (s *Sequencer) Submit(ctx context.Context, fn func(backend.Sequence) error,
 // SubmitForClient implements backend.Backend.Submit.
 func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	s.delayClient(ctx)
+	if err := s.awaitExpiryClock(ctx); err != nil {
+		done(0, err)
+		return
+	}
 	s.clientSubmissions.Add(1)
 	s.submit(ctx, fromClient, fn, done)
 }
