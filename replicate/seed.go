@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -34,10 +35,13 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	st.s.seeding.retainAfter(st, m.Position.LSN)
 	st.setSeedLogHold(m, true)
 	defer st.setSeedLogHold(m, false)
-	if err := st.sendSnapshot(snap, m); err != nil {
-		return Action{}, err
+	var a response
+	if err = st.sendSnapshot(snap, m); err == nil {
+		a, err = st.awaitResponse(st.o.InstallTimeout, msgResumed)
 	}
-	a, err := st.awaitResponse(st.o.InstallTimeout, msgResumed)
+	if err == nil || lacksSpace(err) { // nothing is left to resume, and a later one may be smaller
+		st.s.forgetSnapshotID(st.peer.Node)
+	}
 	if err != nil {
 		return Action{}, err
 	}
@@ -47,6 +51,12 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	}
 	st.log.Info("standby installed a snapshot", "snapshot", m.ID, "position", r.End.String())
 	return st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
+}
+
+// lacksSpace reports whether err is the refusal of a standby whose disk is too small.
+func lacksSpace(err error) bool {
+	refusal, refused := errors.AsType[*RefusedError](err)
+	return refused && refusal.Code == CodeNoSpace
 }
 
 // trackCatchUp follows a seeded standby through the log. sent is false if no frame was left to

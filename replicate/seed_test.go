@@ -73,6 +73,9 @@ func TestSeedWipedStandby(t *testing.T) {
 	if len(b.installed) != 1 || b.log.Start() != b.installed[0].Position {
 		t.Fatalf("log starts at %v, installed %+v", b.log.Start(), b.installed)
 	}
+	if id := a.sender.lastSnapshotID("b", ""); id != "" {
+		t.Errorf("the next reseed would get the old snapshot %s", id)
+	}
 	sameLog(t, a.log, b.log)
 }
 

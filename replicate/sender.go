@@ -210,6 +210,12 @@ func (s *Sender) lastSnapshotID(standby, set string) string {
 	return s.seeds[standby]
 }
 
+func (s *Sender) forgetSnapshotID(standby string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.seeds, standby)
+}
+
 // signal does a non-blocking send on a channel of capacity 1.
 func signal(ch chan struct{}) {
 	select {

@@ -21,6 +21,10 @@ func (a *app) reseedCmd() *cobra.Command {
 From the active (the default): NODE keeps its state until a snapshot of the active is complete, and
 acknowledges no writes meanwhile. If the active fails first, NODE can still be promoted.
 
+If a second copy does not fit on the disk, --discard-copy lets NODE delete its state and its older
+log first. It keeps its vote, but cannot be promoted until the snapshot is complete. If the active is
+lost meanwhile and there is no other copy, only a backup has the data.
+
 With --from-archive, NODE fetches the newest backup that matches its log, plus archived log if its
 own log starts later. This puts no load on the active. NODE keeps its log and its vote, acknowledges
 writes, and serves its current state until the new one is complete. If the archive is damaged,
@@ -41,6 +45,9 @@ itself automatically, from the source set in archive.seed.`,
 			if req.Plan && req.Archive {
 				return usageError("--plan is for a reseed from the active; replctl backup list shows the size of a backup")
 			}
+			if req.DiscardCopy && req.Archive {
+				return usageError("--discard-copy is for a reseed from the active")
+			}
 			if req.Backup != "" && !req.Archive {
 				return usageError("--backup needs --from-archive")
 			}
@@ -55,6 +62,8 @@ itself automatically, from the source set in archive.seed.`,
 	}
 	cmd.Flags().BoolVar(&req.Archive, "from-archive", false, "rebuild the state from the newest backup in the archive")
 	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show the size of the copy, and the disk space and time that it needs")
+	cmd.Flags().BoolVar(&req.DiscardCopy, "discard-copy", false,
+		"delete the node's copy first, if a second one does not fit")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "with --from-archive: if the archive cannot be used, change nothing")
 	cmd.Flags().StringVar(&req.Backup, "backup", "", "with --from-archive: `id` of the backup to use; implies --only")
 	cmd.Flags().StringVar(&req.Reason, "reason", "", "reason to record in the log and the journal")
@@ -65,6 +74,9 @@ func reseedText(w io.Writer, out admin.ReseedResult) {
 	if out.Plan != nil {
 		fmt.Fprintf(w, "%s would be reseeded from %s\n", out.Node, out.From)
 		printCopyEstimate(w, out.Node, out.Plan)
+		if out.Discards {
+			fmt.Fprintf(w, "the present copy on %s would be deleted first\n", out.Node)
+		}
 		return
 	}
 	backup := ""

@@ -76,6 +76,21 @@ func (sr *stateReplacer) ReplaceState(_ context.Context, reason, askedBy string)
 	return nil
 }
 
+// DiscardCopy implements [archiving.Group].
+func (sr *stateReplacer) DiscardCopy(ctx context.Context, reason string) error {
+	resume, err := sr.follower.pause(ctx) // no snapshot is installed between the steps
+	defer resume()
+	if err != nil {
+		return err
+	}
+	if sr.state.MissingReason() == "" {
+		if err := sr.ReplaceState(ctx, reason, "replctl reseed --discard-copy"); err != nil {
+			return err
+		}
+	}
+	return sr.store.DiscardQuarantined()
+}
+
 // errStateReplaced is the reason reported while a node waits for its new state.
 var errStateReplaced = errors.New("the state was quarantined")
 

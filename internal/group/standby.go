@@ -53,7 +53,11 @@ func (sb *standby) beforeFollowing(ctx context.Context, holder string) error {
 			return err
 		}
 	}
-	return sb.seeder.BeforeStream(ctx, holder)
+	if err := sb.seeder.BeforeStream(ctx, holder); err != nil {
+		return err
+	}
+	sb.seeder.SkipLogIfTooLarge(ctx, holder)
+	return nil
 }
 
 // StreamEnded handles the error that ended a log stream. The error may carry a newer epoch.

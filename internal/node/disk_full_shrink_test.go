@@ -49,7 +49,7 @@ func (c *cluster) fillDisk(name string) {
 
 // R23, R30: the data has filled the disk of the standby, and is then deleted.
 func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
-	for _, way := range []string{"automatically", "replctl reseed", "empty its data directory"} {
+	for _, way := range []string{"automatically", "replctl reseed", "--discard-copy", "emptied"} {
 		bubble.Run(t, way, func(t *testing.T) {
 			c, _ := startShrinkingPair(t, func(name string, o *Options) {
 				o.Disk.Reserve, o.State.Memtable = 2<<20, 256<<10
@@ -76,18 +76,38 @@ func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
 			if !b.group.Seq.DiskFull() || b.get("before") == "" || b.get("119") != "" {
 				t.Fatalf("while the data does not fit: %s", c)
 			}
+			discard := admin.ReseedRequest{DiscardCopy: true}
+			if _, err := admin.Reseed.Run(t.Context(), b.api(), discard, ignore); err == nil {
+				t.Fatal("the copy was given up for one that does not fit")
+			}
 			ask(t, a.serve(t)(), "FLUSHALL")
+			if way == "--discard-copy" {
+				write(0, 30)
+			}
 			a.writeFor(8 * time.Second)
-			if way != "automatically" && !strings.Contains(b.alarm(diskspace.Alarm), way) {
+			named := way != "automatically" && way != "emptied"
+			if named && !strings.Contains(b.alarm(diskspace.Alarm), way) {
 				t.Fatalf("the lagged standby does not wait for the operator: %s", c)
 			}
 			switch way {
 			case "replctl reseed":
 				b.reseed(t, admin.ReseedRequest{})
-			case "empty its data directory":
+			case "emptied": // the data fits, but the log does not
 				c.stop("b")
-				c.disks["b"] = faultfs.NewDisk()
+				disk = faultfs.NewDisk()
+				disk.SetCapacity(6 << 20)
+				c.disks["b"] = disk
 				c.start("b")
+			case "--discard-copy":
+				_, err := admin.Reseed.Run(t.Context(), b.api(), admin.ReseedRequest{}, ignore)
+				if err == nil || !strings.Contains(err.Error(), way) {
+					t.Fatalf("without consent: %v", err)
+				}
+				plan := b.reseed(t, admin.ReseedRequest{DiscardCopy: true, Plan: true})
+				if !plan.Discards || b.get("before") == "" {
+					t.Fatalf("after the plan %+v: %s", plan, c)
+				}
+				b.reseed(t, admin.ReseedRequest{DiscardCopy: true})
 			}
 			c.waitSyncRestored("a", 1)
 			c.waitSettled("a")

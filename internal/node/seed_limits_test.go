@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/test/support/bubble"
@@ -216,9 +217,11 @@ func testCopyOfLogMustFit(t *testing.T) {
 		}
 	})
 	a.fill(4 << 20)
+	flush := func(_ context.Context, st *kv.Store) error { return st.Flush() }
+	requireNoError(t, a.group.State.Use(t.Context(), flush))
 	disk = faultfs.NewDisk()
 	c.start("d")
-	disk.SetCapacity(disk.Used() + reserve + 1<<20)
+	disk.SetCapacity(disk.Used() + 2*reserve) // too little for a snapshot too
 	added := a.startAdd(admin.AddNodeRequest{Node: "d"})
 	requireSeedingFailure(t, mustReceive(t, added, "the end of node add"), "not enough disk space")
 	a.waitSeedingAlarm("not enough disk space")

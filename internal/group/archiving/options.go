@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -60,6 +61,8 @@ type Group interface {
 	IsOnHold() bool
 	// Install replaces the log and the state with a received snapshot.
 	Install(m snapshot.Manifest, dir string, known wal.LSN) error
+	// DiscardCopy deletes the state of a standby, and its older log.
+	DiscardCopy(ctx context.Context, reason string) error
 	SetDataVoter(bool) error
 	// StreamEnded handles the error that ended a log stream.
 	StreamEnded(error)

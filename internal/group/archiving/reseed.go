@@ -58,7 +58,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		return admin.ReseedResult{Node: s.o.Node}, &admin.Error{Code: admin.CodeNoActive, Message: "nothing was changed: there is no active to follow"}
 	}
 	if req.Plan {
-		return s.planReseed(ctx, active)
+		return s.planReseed(ctx, active, req)
 	}
 	began := time.Now()
 	out := admin.ReseedResult{Node: s.o.Node, From: active}
@@ -77,7 +77,7 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 		}
 	}
 	if out.From != SeedArchive {
-		if err := s.stateFromActive(ctx, active, req.Reason, emit); err != nil {
+		if err := s.stateFromActive(ctx, active, req, emit); err != nil {
 			return out, err
 		}
 		s.updateStatus(func(x *admin.SeedStatus) { out.Position, x.Note, x.Running = x.Position, out.Note, false })

@@ -80,7 +80,9 @@ func (s *Seeder) FailRequest(cause error) bool {
 }
 
 // planReseed predicts a reseed from the active, and refuses it if the copy does not fit.
-func (s *Seeder) planReseed(ctx context.Context, active string) (admin.ReseedResult, error) {
+func (s *Seeder) planReseed(
+	ctx context.Context, active string, req admin.ReseedRequest,
+) (admin.ReseedResult, error) {
 	out := admin.ReseedResult{Node: s.o.Node, From: active}
 	st, err := s.checkActive(ctx, active)
 	if err != nil {
@@ -91,33 +93,48 @@ func (s *Seeder) planReseed(ctx context.Context, active string) (admin.ReseedRes
 	if u, err := s.o.FS.GetDiskUsage(s.o.Dir); err == nil && s.pendingRequest() == nil {
 		out.Plan.FreeBytes = max(int64(u.AvailBytes), 1)
 	}
-	if why := out.Plan.Shortage(s.o.Node); why != "" {
-		return out, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + why}
+	why := out.Plan.Shortage(s.o.Node)
+	if why == "" {
+		return out, nil
 	}
-	return out, nil
+	switch obstacle := s.discardObstacle(st, out.Plan); {
+	case obstacle != "":
+		why += " (" + obstacle + ")"
+	case req.DiscardCopy:
+		out.Discards = true
+		return out, nil
+	default:
+		why += ", or add --discard-copy to delete its present copy first"
+	}
+	return out, &admin.Error{Code: admin.CodeRefused, Message: "nothing was changed: " + why}
 }
 
 // stateFromActive replaces the state by a snapshot of the active. A repeated command waits for the
 // transfer that is in progress.
-func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emit func(admin.Event)) error {
-	if _, err := s.planReseed(ctx, active); err != nil {
+func (s *Seeder) stateFromActive(
+	ctx context.Context, active string, req admin.ReseedRequest, emit func(admin.Event),
+) error {
+	plan, err := s.planReseed(ctx, active, req)
+	if err != nil {
 		return err
+	}
+	reason, fate := req.Reason, "the present state stays until it is complete"
+	if plan.Discards {
+		if err := s.o.Host.DiscardCopy(ctx, reason); err != nil {
+			return err
+		}
+		fate = "the former state was deleted"
 	}
 	r := s.pendingRequest()
 	if r == nil {
-		r = &snapshotRequest{
-			reason: reason, epoch: s.o.Fence.Epoch(), keepFrom: max(s.o.Store.Log.Start().LSN, 1),
-			installed: make(chan struct{}), canceled: make(chan struct{}),
-		}
-		s.request.Store(r)
-		s.o.Events.Record(events.Repair, "snapshot requested from the active", slog.String("reason", reason))
+		r = s.requestSnapshot(reason)
 		s.o.Host.RestartStream()
 	}
-	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; the present state stays until it is complete", active)})
+	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; %s", active, fate)})
 	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout,
 		fmt.Errorf("the snapshot is still in transfer after %s: repeat replctl reseed to wait for it", store.ReplaceTimeout))
 	defer cancel()
-	err := s.awaitSnapshot(ctx, active, r)
+	err = s.awaitSnapshot(ctx, active, r)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -125,6 +142,18 @@ func (s *Seeder) stateFromActive(ctx context.Context, active, reason string, emi
 		s.o.Host.RestartStream()
 	}
 	return fmt.Errorf("reseed of %s canceled: %w; see replctl status, then repeat replctl reseed", s.o.Node, err)
+}
+
+// requestSnapshot makes the next log stream ask for a snapshot.
+func (s *Seeder) requestSnapshot(reason string) *snapshotRequest {
+	r := &snapshotRequest{
+		reason: reason, epoch: s.o.Fence.Epoch(), keepFrom: max(s.o.Store.Log.Start().LSN, 1),
+		installed: make(chan struct{}), canceled: make(chan struct{}),
+	}
+	s.request.Store(r)
+	s.o.Events.Record(events.Repair, "snapshot requested from the active",
+		slog.String("reason", reason))
+	return r
 }
 
 // awaitSnapshot waits until r is installed or can no longer succeed.

@@ -179,9 +179,8 @@ func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 
 // standbyAlarm is the text for a node that deletions do not reach.
 const standbyAlarm = "the disk is nearly full (%s), so this standby does not replicate; free up " +
-	"disk space, or delete keys until replctl reseed can put a new copy beside this one; if all " +
-	"groups take writes without this node, you can also give up its data: stop it, empty its " +
-	"data directory and start it"
+	"disk space, or delete keys until the data fits and run replctl reseed; if it fits only " +
+	"once, add --discard-copy, which deletes this node's copy first"
 
 // reportLowSpace updates the alarm and the error that clients receive.
 func (w *Watcher) reportLowSpace(free int64, inodes uint64) {

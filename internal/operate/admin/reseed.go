@@ -17,6 +17,8 @@ type ReseedRequest struct {
 	// With Archive: the id of the only backup to use. It implies Only.
 	Backup string `json:"backup,omitempty"`
 	Plan   bool   `json:"plan,omitempty"` // dry run of a reseed from the active
+	// DiscardCopy is the consent to delete the node's copy first, if a second one does not fit.
+	DiscardCopy bool `json:"discard_copy,omitempty"`
 }
 
 // ReseedResult describes a completed reseed.
@@ -31,6 +33,8 @@ type ReseedResult struct {
 	Seconds  float64      `json:"seconds"`
 	// Plan is set in a dry run, which fills in only Node and From besides.
 	Plan *CopyEstimate `json:"plan,omitempty"`
+	// Discards is set if the plan is to delete the present copy first.
+	Discards bool `json:"discards,omitempty"`
 }
 
 // SeedStatus describes a running seed, or the last one since the process started.
