@@ -1,6 +1,9 @@
 package failover
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Condition describes everything about one node that decides whether it can vote, acknowledge and
 // lead. A node computes it in one place, and sends it in heartbeats and survey answers. Elections,
@@ -31,6 +34,7 @@ type Condition struct {
 
 	// The process and its host.
 	Exiting  bool   `json:"exiting,omitempty"`  // it will not accept writes again
+	Stopping bool   `json:"stopping,omitempty"` // it is drained, or has begun to shut down
 	Voteless bool   `json:"voteless,omitempty"` // it has not been admitted to the token log
 	Unfit    string `json:"unfit,omitempty"`    // why its configuration prevents a promotion
 	Sick     string `json:"sick,omitempty"`     // why the application's health check fails
@@ -56,6 +60,9 @@ func (c Condition) CanVote() bool { return !c.Voteless }
 
 // SlowSync is the [Condition.SyncTime] from which a disk counts as slow.
 const SlowSync Mono = 200e6
+
+// maxUsableSync is the [Condition.SyncTime] from which the steps of a promotion may time out.
+const maxUsableSync Mono = 1500e6
 
 // Slow reports whether the node's disk is slow or faulty. Such a node is the last choice as a
 // candidate and as the leader of a token log, but is better than none (R30, R34).
@@ -132,10 +139,15 @@ func (c Condition) CheckLead(node string, on Occasion, allRespond bool) *Refusal
 
 // checkDisk returns why no forecast may count on node to persist anything, or nil (R34).
 func (c Condition) checkDisk(node string) *Refusal {
-	if c.DiskFault == "" {
+	var fact string
+	switch {
+	case c.DiskFault != "":
+		fact = node + " cannot write to its disk (" + c.DiskFault + ")"
+	case c.SyncTime >= maxUsableSync:
+		fact = fmt.Sprintf("%s takes %d ms for a sync", node, c.SyncTime.Milliseconds())
+	default:
 		return nil
 	}
-	fact := node + " cannot write to its disk (" + c.DiskFault + ")"
 	return newRefusal(ReasonUnfit, fact, "repair the disk of "+node)
 }
 

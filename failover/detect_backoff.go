@@ -43,7 +43,15 @@ func (d *Detector) backoff() Mono {
 }
 
 func (d *Detector) describeBackoff() string {
+	command, standbys := "replctl promote "+d.o.Node, 0
+	for _, n := range d.o.Nodes {
+		if p := d.peers[n]; p != nil && !p.suspected {
+			standbys++
+		}
+	}
+	if standbys < d.o.SyncK {
+		command += fmt.Sprint(" --sync ", standbys)
+	}
 	return fmt.Sprintf("after %d failovers in a minute, failover.backoff delays the election by "+
-		"%d ms; to skip the wait, run replctl promote %s",
-		len(d.failovers), d.backoff().Milliseconds(), d.o.Node)
+		"%d ms; to skip the wait, run %s", len(d.failovers), d.backoff().Milliseconds(), command)
 }

@@ -15,7 +15,8 @@ func (d *Detector) isFarFaster(p *peerView) bool {
 	}
 	c := p.beat.Condition()
 	keepsUp := c.LogCounts(false) && p.beat.Position.LSN+maxCandidateLag >= d.self.Position.LSN
-	return keepsUp && c.CanAcknowledge(Condition{}) && d.self.Condition().farSlowerThan(c)
+	stays := !c.Stopping && !d.self.Members.IsDrained(p.beat)
+	return keepsUp && stays && c.CanAcknowledge(Condition{}) && d.self.Condition().farSlowerThan(c)
 }
 
 // wouldCommitFaster reports whether p would commit on fast disks alone, serve the same clients, and
@@ -51,4 +52,40 @@ func (d *Detector) reasonToLeaveSlowDisk(p *peerView) string {
 	own, theirs := d.self.Condition().SyncTime, p.beat.Condition().SyncTime
 	return fmt.Sprintf("a sync takes %d ms on %s, and %d ms on %s",
 		own.Milliseconds(), d.o.Node, theirs.Milliseconds(), p.beat.Node)
+}
+
+// slowFailbackPause is how long there is no failback to a node that was far slower when it was last
+// the active. Its disk may be slow only under that load.
+const slowFailbackPause Mono = 3600e9
+
+// observeActiveSpeed is called for each heartbeat of p.
+func (d *Detector) observeActiveSpeed(p *peerView) {
+	switch {
+	case d.o.SlowAfter == 0, p.beat.Role != RoleActive:
+	case p.beat.Condition().farSlowerThan(d.self.Condition()):
+		p.noFailbackUntil = d.now + slowFailbackPause
+	default:
+		p.noFailbackUntil = 0
+	}
+}
+
+// isFastEnoughForFailback reports whether a failback to p would keep the speed of commits.
+func (d *Detector) isFastEnoughForFailback(p *peerView) bool {
+	return d.now >= p.noFailbackUntil && !p.beat.Condition().slowerThan(d.self.Condition())
+}
+
+// syncsPerLease covers what a voter may have to persist before the active has a lease again: an
+// election of the token log, a token, an epoch and a membership record.
+const syncsPerLease = 25
+
+// stepDownAfter returns how long this active continues without a lease. If it waits for the disk of
+// a peer, a new epoch would only give that disk the same work again.
+func (d *Detector) stepDownAfter() Mono {
+	var slowest Mono
+	for _, p := range d.peers {
+		if took := p.beat.Condition().SyncTime; !p.suspected && took >= SlowSync {
+			slowest = max(slowest, min(took, maxUsableSync))
+		}
+	}
+	return d.o.StepDown + syncsPerLease*slowest
 }

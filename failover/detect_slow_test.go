@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"strings"
 	"testing"
 
 	"repld/wal"
@@ -14,6 +15,8 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 		name     string
 		ms       [3]Mono // the sync time of each node; a is the active
 		recovers bool    // a has a fast sync every 15 s
+		drained  string
+		wasSlow  bool // b was a slow active before
 		tune     func(*DetectorOptions)
 		want     string
 	}{
@@ -28,6 +31,8 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 			tune: func(o *DetectorOptions) { o.SyncK = 2 }},
 		{name: "off", ms: [3]Mono{1000, 2, 2}, tune: func(o *DetectorOptions) { o.SlowAfter = 0 }},
 		{name: "no failback to a slower disk", ms: [3]Mono{2, 150, 2}, tune: prefersB},
+		{name: "commits need a drained node", ms: [3]Mono{1000, 2, 2}, drained: "b"},
+		{name: "no failback to a slow active", ms: [3]Mono{2, 2, 2}, tune: prefersB, wasSlow: true},
 		{name: "failback among equals", ms: [3]Mono{300, 300, 300}, tune: prefersB, want: "b"},
 	} {
 		o := DetectorOptions{
@@ -44,7 +49,11 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 					Node: n, Role: RoleStandby, Epoch: 1, Holder: "a",
 					Sync: wal.SyncSet{Members: nodes[1:], K: 1}, Linked: without(nodes, []string{n}),
 				}
-				b.SetCondition(Condition{SyncTime: c.ms[i] * 1e6})
+				b.SetCondition(Condition{SyncTime: c.ms[i] * 1e6, Stopping: n == c.drained})
+				if c.wasSlow && n == "b" && second == 0 {
+					b.Role = RoleActive
+					b.SetCondition(Condition{SyncTime: 1e9})
+				}
 				if n != "a" {
 					events = append(events, BeatHeard{b})
 					continue
@@ -66,5 +75,27 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: hands over to %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+// R34
+func TestActiveAwaitsLeaseFromSlowVoter(t *testing.T) {
+	d := NewDetector(DetectorOptions{Node: "a", Nodes: []string{"a", "b"}, StepDown: 5e9, SyncK: 1})
+	slow := Condition{SyncTime: 2e9}
+	d.peers["b"].beat.SetCondition(slow)
+	if got := d.stepDownAfter(); got < 30e9 || slow.checkDisk("b") == nil {
+		t.Errorf("the active waits for %d ms, or a forecast counts on b", got.Milliseconds())
+	}
+	d.peers["b"].suspected = true
+	if got := d.stepDownAfter(); got != 5e9 {
+		t.Errorf("the active waits %d ms for a silent voter", got.Milliseconds())
+	}
+}
+
+func TestBackoffNamesPromotionWithoutStandby(t *testing.T) {
+	d := NewDetector(DetectorOptions{Node: "a", Nodes: []string{"a", "b"}, SyncK: 1})
+	d.peers["b"].suspected = true
+	if got := d.describeBackoff(); !strings.HasSuffix(got, "replctl promote a --sync 0") {
+		t.Error(got)
 	}
 }

@@ -121,7 +121,7 @@ func (p *StopInput) unreadyReason(node string, active Answer) string {
 		return node + " does not answer"
 	case !s.condition(a).CanVote():
 		return node + " is " + s.Voteless
-	case s.condition(a).DiskFault != "":
+	case s.condition(a).checkDisk(node) != nil:
 		return s.condition(a).checkDisk(node).Fact
 	case node == p.Active:
 	case slices.Contains(p.Suspected, node):

@@ -218,7 +218,7 @@ func (q *takeoverEval) tokenBlocker() *Refusal {
 	for _, n := range q.voters() {
 		_, here := q.answers[n]
 		switch s := q.Stands[n]; {
-		case here && q.condition(n).DiskFault != "":
+		case here && q.condition(n).checkDisk(n) != nil:
 			faulty = append(faulty, n)
 		case here && q.condition(n).CanVote():
 			left = append(left, n)

@@ -61,7 +61,8 @@ func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 			err = a.err(first)
 		}
 	}
-	turn := time.NewTimer(campaignStagger * time.Duration(slices.Index(order, s.o.Node)))
+	stagger := campaignStagger + s.electionTimeOf(s.o.Node) // it may still be storing its vote
+	turn := time.NewTimer(stagger * time.Duration(slices.Index(order, s.o.Node)))
 	defer turn.Stop()
 	select {
 	case <-turn.C:

@@ -27,6 +27,7 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 		Full:       sv.seq.DiskFull(),
 		LowSpace:   sv.store.DiskLow(),
 		Exiting:    sv.self.exiting.Load(),
+		Stopping:   sv.o.Stopping != nil && sv.o.Stopping(),
 		Voteless:   sv.raft != nil && !sv.raft.Votes(),
 		Unfit:      admin.ValueOrZero(sv.blockers.hookProblem.Load()),
 		Sick:       sv.probe.Failure(),

@@ -120,15 +120,22 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 	return self
 }
 
-// OnHeartbeat implements [election.Node]. It persists a newer epoch before the heartbeat is
-// answered (R3), adopts the peer's maintenance mode, and records the active's log position.
-func (ea *electionAdapter) OnHeartbeat(b failover.Beat) {
+// MustSave implements [election.Node].
+func (ea *electionAdapter) MustSave(b failover.Beat) bool {
+	return b.Epoch > ea.fence.Epoch() || b.Paused.Newer(ea.maintenance.Get())
+}
+
+// Save implements [election.Node].
+func (ea *electionAdapter) Save(b failover.Beat) {
 	if b.Epoch > ea.fence.Epoch() {
 		ea.epochs.observe("", peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
 	}
-	ea.members.MergeHeartbeat(b)
-	ea.peerPositions.Observe(b)
 	ea.maintenance.adopt(b.Paused)
+}
+
+// OnHeartbeat implements [election.Node]. It records what the active and the sync set report.
+func (ea *electionAdapter) OnHeartbeat(b failover.Beat) {
+	ea.peerPositions.Observe(b)
 	if b.Full && ea.fence.State().Sync().Has(b.Node) {
 		ea.syncSet.NodeLost()
 	}

@@ -117,10 +117,11 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 	return s
 }
 
-// unreachedPeers returns the peers that lack a session with this node, or answer no heartbeats.
+// unreachedPeers returns the peers that lack a session with this node, or miss heartbeats.
 func (sv *surveyor) unreachedPeers() (names []string) {
 	for _, peer := range sv.o.PeerNames() {
-		if !peers.Connected(sv.peers.Mesh, peer) || sv.voter.Suspected(peer) {
+		if !peers.Connected(sv.peers.Mesh, peer) || sv.voter.Suspected(peer) ||
+			sv.voter.Unsteady(peer) {
 			names = append(names, peer)
 		}
 	}

@@ -86,14 +86,14 @@ func TestSlowStandbyRaisesAlarmAndIsNotElected(t *testing.T) {
 			t.Fatalf("%s was elected", next)
 		}
 		heal()
-		c.nodes["c"].writeFor(2 * time.Second)
+		c.nodes["c"].writeFor(6 * time.Second)
 		if text := b.alarm(diskhealth.AlarmSlow); text != "" {
 			t.Errorf("after the repair: %s", text)
 		}
 	})
 }
 
-func TestSlowActiveSwitchesOverUntilRepaired(t *testing.T) {
+func TestSlowActiveSwitchesOverWithoutFailback(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disks := slowDisks{}
 		c, _ := newAutoCluster(t, func(name string, o *Options) {
@@ -113,12 +113,11 @@ func TestSlowActiveSwitchesOverUntilRepaired(t *testing.T) {
 			return nil
 		})
 		next := c.nodes[c.waitElected(epoch, "a")]
+		heal() // it was slow only under the load of an active
 		next.writeFor(12 * time.Second)
 		if next.epoch() != epoch+1 || next.get("k") != "v" {
 			t.Fatal(c)
 		}
-		heal()
-		c.expectServing("a")
 	})
 }
 

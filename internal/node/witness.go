@@ -219,13 +219,21 @@ func (w witnessElectionAdapter) CurrentEpoch() (wal.Epoch, string) {
 	return st.Epoch(), st.Holder()
 }
 
-// OnHeartbeat implements election.Node.
-func (w witnessElectionAdapter) OnHeartbeat(b failover.Beat) {
+// MustSave implements election.Node.
+func (w witnessElectionAdapter) MustSave(b failover.Beat) bool {
+	st := w.fence.State()
+	newSyncSet := b.Epoch == st.Epoch() && b.Sync.Version > st.Sync().Version
+	return b.Epoch > st.Epoch() || newSyncSet || b.Paused.Newer(w.maintenance.Get())
+}
+
+// Save implements election.Node.
+func (w witnessElectionAdapter) Save(b failover.Beat) {
 	w.observeEpoch(peers.NodeState{Epoch: b.Epoch, Holder: b.Holder, Sync: b.Sync})
-	w.peerPositions.Observe(b)
-	w.members.MergeHeartbeat(b)
 	w.adoptMaintenance(b.Paused)
 }
+
+// OnHeartbeat implements election.Node.
+func (w witnessElectionAdapter) OnHeartbeat(b failover.Beat) { w.peerPositions.Observe(b) }
 
 // OnAck implements election.Node.
 func (w witnessElectionAdapter) OnAck(_ string, a heartbeat.Ack, _ failover.Mono) {

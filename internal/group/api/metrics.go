@@ -132,6 +132,8 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, p := range s.Standbys {
 		gauge("standby_durable_lsn", "last LSN durable on a standby", float64(p.Durable), p.Node)
+		gauge("standby_lag_seconds", "age of the oldest record that a standby has not acknowledged",
+			p.Seconds, p.Node)
 		gauge("standby_in_sync", "1 while a standby's acks count", flag(p.InSync), p.Node)
 	}
 	l := m.Status.Store.Log.Stats()

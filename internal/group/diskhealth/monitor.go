@@ -25,6 +25,10 @@ const (
 	probeInterval  = 30 * time.Second // of a healthy disk that nothing else writes to
 	syncsPerProbe  = 2                // of the file and of its directory
 	slowAlarmAfter = 10 * time.Second
+	// A witness has no log whose syncs would show a fault. It probes at every second opportunity.
+	witnessProbeInterval = 8 * time.Second
+	// maxSlowSurplus is the number of fast samples after which any disk has stopped being slow.
+	maxSlowSurplus = 8
 )
 
 // Options configure [Monitor.Run].
@@ -45,6 +49,7 @@ type Monitor struct {
 		logSyncedAt time.Time
 		probedAt    time.Time // when the last probe began
 		probing     bool
+		witness     bool
 		probeErr    error
 
 		syncTime failover.Mono
@@ -55,6 +60,7 @@ type Monitor struct {
 	logStats           wal.Stats
 	logBusy, probeBusy time.Duration // of the running writes; a process pause adds one interval
 	slowSince          time.Time
+	slowSurplus        int // of slow samples over fast ones
 }
 
 // Describe returns c with the state of the disk.
@@ -70,7 +76,8 @@ func (m *Monitor) ProbeDue() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	slow := failover.Mono(m.mu.samples[1]) >= failover.SlowSync
-	return slow || time.Since(m.mu.probedAt) >= probeInterval
+	age := time.Since(m.mu.probedAt)
+	return slow || age >= probeInterval || (m.mu.witness && age >= witnessProbeInterval)
 }
 
 // Probe calls replaceFile, which must durably replace a small file, and returns its error. Calls
@@ -124,6 +131,7 @@ func (m *Monitor) Run(ctx context.Context, o Options) error {
 func (m *Monitor) sample(o Options) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.mu.witness = o.Log == nil
 	if o.Log != nil {
 		m.sampleLogLocked(o.Log)
 	}
@@ -139,7 +147,7 @@ func (m *Monitor) sample(o Options) {
 	if running > sampleInterval { // seen twice, like the samples
 		took = max(took, running)
 	}
-	m.mu.syncTime = failover.Mono(took)
+	m.setSyncTimeLocked(failover.Mono(took))
 	switch {
 	case max(m.logBusy, m.probeBusy/syncsPerProbe) > max(o.Stall/2, sampleInterval):
 		m.mu.fault = "a write hangs"
@@ -150,12 +158,25 @@ func (m *Monitor) sample(o Options) {
 	}
 }
 
+// setSyncTimeLocked ignores the fast moments of a disk that is slow most of the time.
+func (m *Monitor) setSyncTimeLocked(took failover.Mono) {
+	if took >= failover.SlowSync {
+		m.slowSurplus = min(m.slowSurplus+1, maxSlowSurplus)
+	} else if m.slowSurplus = max(m.slowSurplus-1, 0); m.slowSurplus > 0 {
+		return
+	}
+	m.mu.syncTime = took
+}
+
 func (m *Monitor) sampleLogLocked(log *wal.Log) {
 	was := m.logStats
 	m.logStats = log.Stats()
 	if syncs := m.logStats.Syncs - was.Syncs; syncs > 0 {
 		m.addSampleLocked((m.logStats.SyncTime - was.SyncTime) / time.Duration(syncs))
 		m.mu.logSyncedAt = time.Now()
+	}
+	if m.mu.probedAt.IsZero() && time.Since(m.mu.logSyncedAt) > probeInterval {
+		clear(m.mu.samples[:]) // a node without peers has no probes that would replace them
 	}
 	m.logBusy = min(m.logBusy+sampleInterval, max(log.Busy(), 0))
 }

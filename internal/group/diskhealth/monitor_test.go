@@ -46,3 +46,18 @@ func TestHungProbeEndsWitness(t *testing.T) {
 		}
 	})
 }
+
+// R34
+func TestOnlyMostlySlowDiskStaysSlow(t *testing.T) {
+	for samples, want := range map[string]bool{
+		"SSSSSSSS...": true, "SSSSSSSSSSSS........": false, "S..S..S..S.": false,
+	} {
+		var m Monitor
+		for _, sample := range samples {
+			m.setSyncTimeLocked(map[rune]failover.Mono{'S': 1e9, '.': 1e6}[sample])
+		}
+		if got := m.Describe(failover.Condition{}).Slow(); got != want {
+			t.Errorf("after %s, slow is %t", samples, got)
+		}
+	}
+}

@@ -117,22 +117,31 @@ func (m *Members) ConfirmDataRole(node string) error {
 	return m.Change(func(now *failover.Members) *failover.Members { return now.Vouch(node) })
 }
 
-// MergeHeartbeat merges the membership in a peer's heartbeat. It is called before the heartbeat is
-// answered. A new incarnation takes over a node name only once it is a data voter. Until then the
+// MergeHeartbeat merges the membership in a peer's heartbeat. It is called before that peer is
+// supported. A new incarnation takes over a node name only once it is a data voter. Until then the
 // previous incarnation may return, for example after the node was started once without its disk.
 func (m *Members) MergeHeartbeat(b failover.Beat) {
-	was := m.Get()
-	known := was.Incarnations[b.Node]
-	binds := b.Inc != "" && (b.Voter || b.Role == failover.RoleWitness) && b.Inc != known.Present && !slices.Contains(known.Replaced, b.Inc)
-	if m.merge(was, b.Node, b.Members) == was && !binds {
+	if !m.changesWith(b) {
 		return
 	}
 	_ = m.Change(func(now *failover.Members) *failover.Members { // errors are passed to m.fail
-		if now = m.merge(now, b.Node, b.Members); binds {
+		if now = m.merge(now, b.Node, b.Members); takesOverName(now, b) {
 			now = bindIncarnation(now, b.Node, b.Inc)
 		}
 		return now
 	})
+}
+
+// changesWith reports whether MergeHeartbeat would change the record.
+func (m *Members) changesWith(b failover.Beat) bool {
+	now := m.Get()
+	return m.merge(now, b.Node, b.Members) != now || takesOverName(now, b)
+}
+
+func takesOverName(now *failover.Members, b failover.Beat) bool {
+	known := now.Incarnations[b.Node]
+	isNew := b.Inc != "" && b.Inc != known.Present && !slices.Contains(known.Replaced, b.Inc)
+	return isNew && (b.Voter || b.Role == failover.RoleWitness)
 }
 
 // bindIncarnation assigns a node name to an incarnation, unless that incarnation has or had the

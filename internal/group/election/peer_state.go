@@ -37,11 +37,12 @@ type peerStates struct {
 }
 
 type peerState struct {
-	// Held while a heartbeat is handled, which may wait for the disk.
+	// Held while a heartbeat is handled.
 	sync.Mutex
 	beat     atomic.Pointer[failover.Beat] // nil: none
 	answered atomic.Int64                  // when the last heartbeat that it answered was sent
 	refused  atomic.Int64                  // when a dial last showed that its process had ended
+	silences silences
 }
 
 func (t *peerStates) of(peer string) *peerState {

@@ -29,8 +29,12 @@ type Node interface {
 	Self() failover.Self
 	// CurrentEpoch returns the fence's epoch and its holder.
 	CurrentEpoch() (wal.Epoch, string)
+	// MustSave reports whether Save would write to the disk. It must be cheap.
+	MustSave(failover.Beat) bool
+	// Save persists a newer epoch (R3) or maintenance mode in a peer's heartbeat.
+	Save(failover.Beat)
 	// OnHeartbeat is called for each heartbeat from a peer, before the response is sent. It must
-	// persist a newer epoch (R3).
+	// not wait for the disk.
 	OnHeartbeat(failover.Beat)
 	// OnAck is called with a peer's ack of a heartbeat that was sent at sent.
 	OnAck(peer string, ack heartbeat.Ack, sent failover.Mono)
@@ -90,6 +94,7 @@ type Voter struct {
 	agent        *heartbeat.Agent
 	observations chan failover.DetectorEvent
 	voteRequests chan voteRequest
+	saves        chan saveRequest
 	done         chan struct{} // closed when Run returns
 	suspects     atomic.Pointer[[]string]
 	deadRuns     atomic.Pointer[[]string]
@@ -121,6 +126,7 @@ func New(o Options) (v *Voter, err error) {
 		o.Clocks = clocks.NewSkewMonitor(func() []string { return v.peers() }, o.Clock, 0)
 	}
 	v = &Voter{o: o, observations: make(chan failover.DetectorEvent, 256), voteRequests: make(chan voteRequest), done: make(chan struct{}), sequencer: newStateSequencer(o.Clocks.UncorrectedNow), Clocks: o.Clocks}
+	v.saves = make(chan saveRequest)
 	v.suspects.Store(new([]string))
 	v.deadRuns.Store(new([]string))
 	v.waitReason.Store(new(string))
@@ -176,6 +182,7 @@ func (v *Voter) tickInterval() time.Duration {
 func (v *Voter) Run(ctx context.Context) error {
 	defer v.work.Wait()
 	defer close(v.done)
+	v.work.Go(func() { v.runSaver(ctx) })
 	d := failover.NewDetector(v.o.Detector)
 	step := func(ob failover.DetectorEvent) {
 		for _, m := range d.Step(ob) {
@@ -252,6 +259,7 @@ func (v *Voter) handleAction(m failover.DetectorAction) {
 			v.promise.Dead(m.Node)
 			v.promise.Unlock()
 		}
+		v.peerStates.of(m.Node).silences.record(m)
 		v.o.Node.OnSuspected(m.Node, m.Proof)
 	case failover.DeathConfirmed:
 		v.o.Candidate.OnDeath(m.Node, failover.Mono(v.peerStates.of(m.Node).refused.Load()))
@@ -342,7 +350,14 @@ func (v *Voter) handleRequest(peer string, r heartbeat.Request) heartbeat.Respon
 	if v.disconnectIfForeign(r.Beat) {
 		return heartbeat.Response{Beat: v.nextHeartbeat(), Vote: &failover.Vote{Reason: errForeign.Error()}}
 	}
-	out := heartbeat.Response{Ack: v.ackHeartbeat(v.peerStates.update(r.Beat, v.handleHeartbeat))}
+	newest, saved := v.receive(r.Beat)
+	if !saved {
+		out := heartbeat.Response{Vote: &failover.Vote{Reason: "it waits for its disk"}}
+		out.Ack = v.ackWithoutSupport()
+		out.Beat = v.nextHeartbeat()
+		return out
+	}
+	out := heartbeat.Response{Ack: v.ackHeartbeat(newest)}
 	if r.Poll != nil {
 		p := *r.Poll
 		p.Candidate = peer
@@ -376,9 +391,7 @@ func (v *Voter) shouldRecordVote(p failover.Poll, vote failover.Vote) bool {
 func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	v.promise.Lock()
 	defer v.promise.Unlock()
-	var a heartbeat.Ack
-	a.Epoch, a.Holder = v.o.Node.CurrentEpoch()
-	a.Grants = v.o.Grants
+	a := v.ackWithoutSupport()
 	if v.refusalReason(b) != "" {
 		return a
 	}
@@ -396,6 +409,11 @@ func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 		a.Covers = v.o.Candidate.CoverStandbys(b)
 	}
 	return a
+}
+
+func (v *Voter) ackWithoutSupport() heartbeat.Ack {
+	epoch, holder := v.o.Node.CurrentEpoch()
+	return heartbeat.Ack{Epoch: epoch, Holder: holder, Grants: v.o.Grants}
 }
 
 // refusalReason returns why the membership forbids this node to support the sender of b, or "" if
@@ -427,7 +445,9 @@ func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.
 	}
 	v.peerStates.of(peer).answered.Store(int64(sent))
 	v.Clocks.Observe(peer, r.Beat.At, sent)
-	v.peerStates.update(r.Beat, v.handleHeartbeat)
+	if _, saved := v.receive(r.Beat); !saved {
+		return // the ack counts as lost
+	}
 	v.o.Members.enableVoteIfKnown(v.peers, v.EachLastHeartbeat)
 	v.o.Node.OnAck(peer, r.Ack, sent)
 }

@@ -81,6 +81,8 @@ type followerOfA struct{}
 
 func (followerOfA) Self() failover.Self                        { return failover.Self{} }
 func (followerOfA) CurrentEpoch() (wal.Epoch, string)          { return 3, "a" }
+func (followerOfA) MustSave(failover.Beat) bool                { return false }
+func (followerOfA) Save(failover.Beat)                         {}
 func (followerOfA) OnHeartbeat(failover.Beat)                  {}
 func (followerOfA) OnAck(string, heartbeat.Ack, failover.Mono) {}
 func (followerOfA) OnSuspected(string, bool)                   {}

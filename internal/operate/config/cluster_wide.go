@@ -20,7 +20,7 @@ var clusterWideKeys = []string{
 	"sentinel.name", "limits.commit_timeout", "heartbeat.proxied",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
 	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
-	"limits.size", "evict.policy", "evict.keys", "evict.databases",
+	"limits.size", "evict.policy", "evict.keys", "evict.databases", "failover.slow_after",
 }
 
 // WitnessKeys lists the settings that a witness takes from the configuration of the data nodes:
