@@ -18,13 +18,13 @@ x-node: &node
 services:
   a:
     <<: *node
-    volumes: ["./shop/a:/etc/repld:ro,z", "a:/var/lib/repld", /run/repld]
+    volumes: ["./shop/a:/etc/repld:ro,z", "a:/var/lib/repld", "./backup:/backup:z", /run/repld]
   b:
     <<: *node
-    volumes: ["./shop/b:/etc/repld:ro,z", "b:/var/lib/repld", /run/repld]
+    volumes: ["./shop/b:/etc/repld:ro,z", "b:/var/lib/repld", "./backup:/backup:z", /run/repld]
   c:
     <<: *node
-    volumes: ["./shop/c:/etc/repld:ro,z", "c:/var/lib/repld", /run/repld]
+    volumes: ["./shop/c:/etc/repld:ro,z", "c:/var/lib/repld", "./backup:/backup:z", /run/repld]
 
 volumes:
   a:

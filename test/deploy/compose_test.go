@@ -4,17 +4,22 @@ package deploy
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"repld/internal/operate/admin"
 	"repld/test/support/proc/proctest"
+	"repld/test/support/testenv"
 )
 
-// TestCompose starts the documented cluster and replaces the active's container under writes.
+// TestCompose starts the documented cluster and replaces the active's container under writes. It
+// then deletes all volumes, and restores them.
 func TestCompose(t *testing.T) {
 	need(t, "docker-compose")
 	withImage(t, func(t *testing.T, _ string) {
@@ -65,6 +70,19 @@ func TestCompose(t *testing.T) {
 			t.Error("the rolling restart has kept a container")
 		}
 		w.verify(t, "a rolling restart")
+
+		t.Run("restore", func(t *testing.T) {
+			testenv.Long(t)
+			w.pauseDuring(func() {
+				awaitArchive(t, "podman", "exec", container("a"), "replctl")
+				shell(t, dir, "docker-compose kill; docker-compose down --volumes")
+				if left := run(t, "podman", "volume", "ls", "-q"); strings.Contains(left, "test_") {
+					t.Fatalf("volumes are left: %s", left)
+				}
+				shell(t, dir, documented(t, "platforms.md", "Restore"))
+			})
+			w.verify(t, "a restore of all volumes")
+		})
 	})
 }
 
@@ -79,4 +97,20 @@ func activeNode(t *testing.T, name string, args ...string) string {
 		t.Fatalf("the status names no active: %s", out)
 	}
 	return status.Active
+}
+
+// awaitArchive waits until the active has archived its log. The arguments are as for activeNode.
+func awaitArchive(t *testing.T, name string, args ...string) {
+	t.Helper()
+	until(t, func() error {
+		var status admin.ClusterStatus
+		out := eventually(t, name, append(args, "status", "-o", "json")...)
+		must(t, json.Unmarshal([]byte(out), &status))
+		for _, n := range status.Nodes {
+			if n.Node == status.Active && n.Archive != nil && n.Archive.Archived == n.Durable {
+				return nil
+			}
+		}
+		return fmt.Errorf("the archive is behind: %s", out)
+	})
 }

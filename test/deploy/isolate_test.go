@@ -34,6 +34,9 @@ func isolated(t *testing.T, feature, probe string, body func(*testing.T)) {
 	}
 	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
 	cmd := exec.Command(isolate, os.Args[0], "-test.v", "-test.timeout=50m", "-test.run=^"+t.Name()+"$/"+subtests)
+	if testing.Short() {
+		cmd.Args = append(cmd.Args, "-test.short")
+	}
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "PATH="+binaries(t)+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	// The prefix keeps go test from taking the inner results for its own.

@@ -59,6 +59,7 @@ func TestKubernetes(t *testing.T) {
 		}
 		t.Run("no updater", func(t *testing.T) { testUpgradeWithoutUpdater(t, released[0]) })
 		t.Run("shards", testShards)
+		t.Run("restore", testRestore)
 	})
 }
 

@@ -42,8 +42,9 @@ func appOptions(t *testing.T, dir string) *redis.UniversalOptions {
 
 // writer sets new keys until the test ends, and records which writes were acknowledged.
 type writer struct {
-	client redis.UniversalClient
-	mu     struct {
+	client  redis.UniversalClient
+	writing sync.Mutex // held during a write
+	mu      struct {
 		sync.Mutex
 		acked   []string
 		lastErr error
@@ -67,7 +68,9 @@ func startWriter(t *testing.T, client redis.UniversalClient, interval time.Durat
 func (w *writer) run(ctx context.Context, interval time.Duration) {
 	for i, tick := 0, time.Tick(interval); ctx.Err() == nil; i++ {
 		key := fmt.Sprintf("written:%p:%d", w, i)
+		w.writing.Lock()
 		err := w.client.Set(ctx, key, key, 0).Err()
+		w.writing.Unlock()
 		w.mu.Lock()
 		if w.mu.lastErr = err; err == nil {
 			if len(w.mu.acked) > 0 {
@@ -78,6 +81,13 @@ func (w *writer) run(ctx context.Context, interval time.Duration) {
 		w.mu.Unlock()
 		<-tick
 	}
+}
+
+// pauseDuring sends no write while do runs.
+func (w *writer) pauseDuring(do func()) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	do()
 }
 
 func (w *writer) progress() (acked []string, lastErr error) {

@@ -27,13 +27,13 @@ func in(page string, titles ...string) (names []string) {
 
 var runbookPages = []string{
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
-	"cluster-mode.md", "reshard.md",
+	"cluster-mode.md", "reshard.md", "generations.md", "rehearsal.md",
 }
 
 var (
 	plainRunbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
 	// largeRunbooks mostly run several groups, or two clusters.
-	largeRunbooks = slices.Concat(restoreRunbooks, shardRunbooks, reshardRunbooks)
+	largeRunbooks = slices.Concat(restoreRunbooks, generationRunbooks, shardRunbooks, reshardRunbooks)
 )
 
 // untypedSections gives the reason for each section that names a command, but is not typed.

@@ -1,0 +1,52 @@
+//go:build e2e
+
+package deploy
+
+import (
+	"net"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+)
+
+// testRestore loses the release, its Secret and all volumes, and restores it by the manual.
+func testRestore(t *testing.T) {
+	dir := newDeployment(t, "../../deploy")
+	run(t, "kubectl", "create", "secret", "generic", "s3",
+		"--from-literal=AWS_ACCESS_KEY_ID=test", "--from-literal=AWS_SECRET_ACCESS_KEY=test")
+	values := " --set 'envFrom[0].secretRef.name=s3,archive.url=" + serveBucket(t) + "'"
+	install := strings.TrimSpace(documented(t, "kubernetes.md", "Deploy with Helm")) + values
+	shell(t, dir, install)
+	w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
+	w.verify(t, "the start")
+	run(t, "kubectl", "exec", "db-0", "--", "replctl", "backup", "create")
+	w.verify(t, "a backup")
+
+	w.pauseDuring(func() {
+		awaitArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
+		shell(t, dir, `helm get values db -o yaml >values.yaml; helm uninstall db
+			kubectl delete pods --all --now; kubectl delete pvc --all; kubectl delete secret db`)
+		shell(t, dir, documented(t, "kubernetes.md", "Restore"))
+	})
+	w.verify(t, "a restore of all volumes")
+	run(t, "kill", "-KILL", podPID(t, activeNode(t, "kubectl", "exec", "db-0", "--", "replctl")))
+	w.verify(t, "killing the restored active")
+}
+
+// serveBucket serves an empty bucket on the control plane, and returns its URL.
+func serveBucket(t *testing.T) string {
+	objects := s3mem.New()
+	must(t, objects.CreateBucket("backups"))
+	server := httptest.NewUnstartedServer(gofakes3.New(objects).Server())
+	must(t, server.Listener.Close())
+	var err error
+	server.Listener, err = net.Listen("tcp", "10.80.0.254:0")
+	must(t, err)
+	server.Start()
+	t.Cleanup(server.Close)
+	return "s3://backups?region=us-east-1&insecure=true&endpoint=" + server.Listener.Addr().String()
+}

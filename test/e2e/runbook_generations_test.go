@@ -1,0 +1,113 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
+)
+
+var generationRunbooks = []runbook{
+	{"rehearsal", in("rehearsal.md", "Restore the copy"), rehearse("")},
+	{"rehearsal-of-shards", in("rehearsal.md", "Restore the copy"), rehearse(" --shards 3")},
+	{"generations", in("generations.md", "List the generations", "Delete a generation"), loseTwice},
+}
+
+// rehearse restores an encrypted archive beside its cluster, which has further flags of init.
+func rehearse(flags string) func(*site) {
+	return func(s *site) {
+		if flags != "" {
+			testenv.Long(s.t)
+		}
+		a := s.startShards("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness "+
+			"--encrypt-archive"+archiveFlag+flags, "abw")
+		a.do("replctl backup create")
+		page := s.section("Restore the copy")
+		printed := a.find(a.do(page.next()), `(replctl restore .*?) +#`)
+		a.find(printed, "^"+page.next()+" --key-file")
+
+		// The spare machines get a copy of the archive, so that every change in it is theirs.
+		for _, h := range s.each("ab") {
+			cluster.Must(s.t, h.node.Signal(syscall.SIGSTOP))
+		}
+		copied := filepath.Join(s.t.TempDir(), "archive")
+		run(s.t, "cp", "--archive", s.backup, copied)
+		for _, h := range s.each("ab") {
+			cluster.Must(s.t, h.node.Signal(syscall.SIGCONT))
+		}
+		s.cluster, s.backup = "drill", copied
+		before := s.archiveDates()
+		for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
+			s.host(machine).install(node)
+		}
+		s.launch("pqr")
+		p := s.host("p")
+		p.do("replctl wait --nodes --timeout 2m")
+		p.do(printed)
+		p.readKeys()
+		for _, h := range s.each("pqr") {
+			h.do("systemctl stop repld")
+		}
+		if after := s.archiveDates(); after != before {
+			s.t.Errorf("the rehearsal has changed the archive from\n%s\nto\n%s", before, after)
+		}
+		a.asApplication("EXISTS {b}later", "0")
+		a.readKeys()
+	}
+}
+
+// archiveDates lists the files and folders of the archive. The date of a folder also shows a file
+// that was written and removed.
+func (s *site) archiveDates() string {
+	var lines []string
+	cluster.Must(s.t, filepath.Walk(s.backup, func(path string, i fs.FileInfo, err error) error {
+		if err == nil {
+			lines = append(lines, path+" "+i.ModTime().String())
+		}
+		return err
+	}))
+	return strings.Join(lines, "\n")
+}
+
+// R26: a generation without a backup restores its own writes, and those that it took from a
+// survivor.
+func loseTwice(s *site) {
+	testenv.Long(s.t)
+	a, b := s.start("abw", "archive: {interval: 1h}")
+	a.do("replctl backup create")
+	first := time.Now().UTC().Format(time.RFC3339Nano)
+	a.redis("SET unarchived 1", "OK")
+	survived := time.Now().UTC().Format(time.RFC3339Nano)
+	kill(s.each("abw")...)
+	s.replaceDisks("aw")
+	for _, h := range []*host{a, b} {
+		h.configure(quickArchive)
+	}
+	s.startStopped()
+	a.do("replctl restore --in-place --latest")
+	a.redis("SET later 1", "OK")
+	a.awaitArchive()
+	run(s.t, "rm", "-r", s.backup+"/shop/default/generations/2/backups")
+
+	for target, keys := range map[string]string{
+		"--to-time " + first: "1 key,", "--to-time " + survived: "2 keys,", "--latest": "3 keys,",
+	} {
+		a.find(a.do("replctl restore /tmp/look --as look --force "+target), keys)
+	}
+	a.do("replctl backup check")
+	a.find(a.do(s.section("List the generations").next()), `(?m)^2 +\S+ +1 .* current$`)
+	page := s.section("Delete a generation")
+	plan := page.next()
+	a.do(a.find(a.expect(plan, 5), "replctl backup create"))
+	a.do(plan)
+	a.doRest(page)
+	a.find(a.expect("replctl restore /tmp/gone --as look --to-time "+first, 1), "has been deleted")
+	a.do("replctl backup check")
+	a.finish()
+}
