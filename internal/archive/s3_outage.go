@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,6 +83,9 @@ func (w *outageWaiter) wait(ctx context.Context, since *time.Time, err error) bo
 
 // announce reports the outage once for all concurrent reads.
 func (w *outageWaiter) announce(left time.Duration, cause error) {
+	if request, ok := errors.AsType[*url.Error](cause); ok {
+		cause = request.Err // without the long URL
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.mu.reported) >= outageReport {
