@@ -187,7 +187,10 @@ func (q *takeoverEval) lossyPromotion(alone bool) []string {
 		return []string{condition + "see docs/operating/automatic-failover.md, \"Recover from the loss of most voters' disks\""}
 	case !alone && q.allBlank():
 		condition = "if their data is lost for good and has no backup, to start empty: "
-		return []string{condition + "replctl promote " + q.Nodes[0] + " --bootstrap"}
+		return []string{
+			"if their data is lost for good, but archived: replctl restore --in-place --latest",
+			condition + "replctl promote " + q.Nodes[0] + " --bootstrap",
+		}
 	case node == "":
 		return nil
 	case alone:

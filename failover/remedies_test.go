@@ -91,6 +91,7 @@ func TestRemedies(t *testing.T) {
 		{"the token store is down", []change{unread}, []string{"make the token store available"}},
 		{"no volumes", []change{unused("a"), unused("b"), unused("w")},
 			[]string{mount + "a, b and restart repld there",
+				"if their data is lost for good, but archived: replctl restore --in-place --latest",
 				"if their data is lost for good and has no backup, to start empty: " +
 					"replctl promote a --bootstrap"}},
 		{"an interrupted first election", []change{manual, unused("a"), unused("b"), unused("w"),

@@ -218,9 +218,9 @@ func restoreText(w io.Writer, r builder.Result, latest bool) {
 	}
 	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
 	fmt.Fprintf(w, "  %s, digest %s\n", plural.Count(r.Keys, "key"), r.Digest.Hash)
-	if r.Generation > 1 {
-		fmt.Fprintf(w, "  the target is in generation %d of the archive, which began with a restore; "+
-			"see --generation\n", r.Generation)
+	if r.Generation > 0 {
+		fmt.Fprintf(w, "  the target is in generation %d of the archive; "+
+			"see replctl backup generations\n", r.Generation)
 	}
 	if r.Users != nil {
 		fmt.Fprintf(w, "  replicated users, as they were then: %s\n", escape.Line(strings.Join(r.Users, ", ")))

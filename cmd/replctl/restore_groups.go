@@ -54,7 +54,8 @@ func (a *app) addArchivedGroups(
 	for _, t := range all {
 		configured = append(configured, t.Archive.Group)
 	}
-	names, err := restore.UnconfiguredGroups(ctx, f.url, f.cluster, configured)
+	names, err := restore.UnconfiguredGroups(ctx, f.url, f.cluster, configured,
+		func(message string) { a.showProgress(admin.Event{Message: message}) })
 	for _, f.group = range names {
 		all = append(all, restoreTargetIn(dir, f))
 	}

@@ -127,8 +127,8 @@ func (r restoreReport) writeLosses(w io.Writer, g restore.GroupResult) {
 		if len(r.o.Process.Groups) > 0 {
 			flags += " --group " + g.Group
 		}
-		fmt.Fprintf(w, "  to reapply the writes after the target: replctl salvage apply %s %s\n",
-			b.Saved, flags)
+		fmt.Fprintf(w, "  to reapply the later writes while %s is active: replctl salvage apply %s %s\n",
+			g.Node, b.Saved, flags)
 	}
 }
 

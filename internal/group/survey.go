@@ -185,11 +185,28 @@ func (sv *surveyor) surveyOptions(fenced wal.Epoch, next wal.SyncSet) peers.Surv
 	}}
 }
 
+const archivedDataFact = "the archive holds data of this group (see replctl restore --in-place)"
+
+// noteArchivedData tells a forecast what a promotion would find: a group whose data nodes are all
+// blank is not new if its archive has data.
+func (sv *surveyor) noteArchivedData(ctx context.Context, answers []failover.Answer) {
+	used := func(a failover.Answer) bool { return a.Reachable && (a.Epoch > 0 || a.Earlier != "") }
+	own := slices.IndexFunc(answers, func(a failover.Answer) bool { return a.Node == sv.o.Name })
+	if own < 0 || !answers[own].Blank || slices.ContainsFunc(answers, used) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a status must not wait for the archive
+	defer cancel()
+	if found, _ := sv.archiver.HasHistory(ctx); found {
+		answers[own].Earlier = archivedDataFact
+	}
+}
+
 // blankStartBlocker returns why the archive forbids starting with no data, or "" if it does not.
 func (sv *surveyor) blankStartBlocker(ctx context.Context) string {
 	switch found, err := sv.archiver.HasHistory(ctx); {
 	case found:
-		return "the archive holds data of this group (see replctl restore)"
+		return archivedDataFact
 	case err != nil:
 		return fmt.Sprintf("the archive may hold data of this group and cannot be read (%v)", err)
 	}
@@ -204,7 +221,9 @@ func (sv *surveyor) takeoverInput(ctx context.Context, without string) failover.
 
 // addForecast adds the failover forecast to a status of all nodes, and keeps it for the metrics.
 func (sv *surveyor) addForecast(ctx context.Context, c *admin.ClusterStatus) {
-	o := AddTakeoverForecast(c, sv.takeoverInput(ctx, c.Active))
+	input := sv.takeoverInput(ctx, c.Active)
+	sv.noteArchivedData(ctx, input.Answers)
+	o := AddTakeoverForecast(c, input)
 	if was := sv.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
 		// The cluster monitor gets here every few seconds.
 		sv.o.quiescence.Wake() // so that the peers' role trackers poll again

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -14,7 +15,9 @@ import (
 const (
 	// memberPatience is how long a restore waits while no member is being added.
 	memberPatience = 15 * time.Second
-	pollInterval   = 250 * time.Millisecond
+	// archivePatience is how long it waits for the target to be archived.
+	archivePatience = 30 * time.Second
+	pollInterval    = 250 * time.Millisecond
 )
 
 // shortfall is what a restored group lacks. It is zero for a complete one.
@@ -43,10 +46,8 @@ func (g *runningGroup) await(ctx context.Context) error {
 			return &admin.Error{Code: code, Message: fmt.Sprintf(
 				"group %s is restored, but %s; the nodes continue, see replctl status", g.config.Group, last)}
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := awaitNextPoll(ctx); err != nil {
+			return err
 		}
 	}
 }
@@ -152,4 +153,36 @@ func backupShortfall(st admin.ClusterStatus) shortfall {
 		}
 	}
 	return shortfall{}
+}
+
+// awaitArchivedTarget waits until a serving group has archived the record of --to-lsn. Unlike a
+// time, it cannot be reached from a node's log. The build reports an archive that still lacks it.
+func (g *runningGroup) awaitArchivedTarget(ctx context.Context) error {
+	if g.o.ToLSN == 0 || g.o.namesArchive() {
+		return nil
+	}
+	pending := func(n admin.NodeStatus) bool {
+		a := admin.ValueOrZero(n.Archive)
+		return a.Archives && a.Error == "" && a.Archived.LSN < g.o.ToLSN && g.o.ToLSN <= n.Committed
+	}
+	announce := sync.OnceFunc(func() { g.o.Progress("waiting until the target is archived", 0) })
+	for began := time.Now(); time.Since(began) < archivePatience; {
+		if st, _ := g.status(ctx); !slices.ContainsFunc(st.Nodes, pending) {
+			break
+		}
+		announce()
+		if err := awaitNextPoll(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func awaitNextPoll(ctx context.Context) error {
+	select {
+	case <-time.After(pollInterval):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

@@ -54,12 +54,12 @@ func mayHoldData(process, c *config.Config) bool {
 
 // UnconfiguredGroups returns the groups of a cluster that only its archive at url knows.
 func UnconfiguredGroups(
-	ctx context.Context, url, cluster string, configured []string,
+	ctx context.Context, url, cluster string, configured []string, onWait func(message string),
 ) (names []string, err error) {
 	if url == "" {
 		return nil, nil
 	}
-	found, err := archive.Find(ctx, url, cluster)
+	found, err := archive.FindWaiting(ctx, url, cluster, onWait)
 	if errors.Is(err, archive.ErrNotFound) {
 		return nil, nil
 	}
@@ -94,7 +94,8 @@ func (o *Options) unconfigured(ctx context.Context, j *job) (omitted []OmittedGr
 	if o.Group != "" {
 		return nil, nil
 	}
-	names, err := UnconfiguredGroups(ctx, j.source.URL, j.source.Cluster, o.Process.GroupNames())
+	names, err := UnconfiguredGroups(ctx, j.source.URL, j.source.Cluster, o.Process.GroupNames(),
+		func(message string) { o.Progress(message, 0) })
 	for _, name := range names {
 		reason := "the archive has it, but the configuration does not"
 		if err := j.checkTargetOf(ctx, name); err != nil {

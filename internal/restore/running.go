@@ -232,6 +232,9 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 	if err := g.chooseMembers(&placement); err != nil {
 		return err
 	}
+	if err := g.awaitArchivedTarget(ctx); err != nil {
+		return err
+	}
 	if err := g.open(ctx); err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func (d *Directory) CheckRestore(group string) error {
 	for from, result := range d.mu.polled {
 		if result.fromOldRelease() {
 			return refused("node %s runs a release that would keep serving the former data; upgrade it, "+
-				"or stop the group's nodes and give DIR (docs/operating/cluster-mode.md)", from.Node)
+				"or stop the group's nodes and give DIR (docs/operating/restore.md)", from.Node)
 		}
 	}
 	return nil

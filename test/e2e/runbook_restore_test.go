@@ -6,25 +6,100 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"repld/test/support/cluster"
 	"repld/test/support/testenv"
 )
 
-const restorePage = "backup-and-restore.md"
+const (
+	restorePage    = "backup-and-restore.md"
+	casesPage      = "restore.md"
+	stoppedSection = "With stopped nodes"
+)
 
 var restoreRunbooks = []runbook{
-	{"whole-cluster", in(restorePage, "Restore"), restoreBesideSurvivor},
-	{"late-survivors", in(restorePage, "Restore"), restoreBeforeSurvivorsArchive},
-	{"other-machines", in(restorePage, "Restore", "On other machines"), restoreOnOtherMachines},
-	{"without-folder", in(restorePage, "Restore", "Without the folder"), restoreWithoutFolder},
-	{"return-from-site", in(restorePage, "Restore", "Return to the original cluster"), returnFromSite},
+	{"undo-flush", in(restorePage, "Undo a mistake"), undoFlush},
+	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
+	{"without-member", in(casesPage, "Without a member"), restoreWithoutMember},
+	{"whole-cluster", withStoppedNodes(), restoreBesideSurvivor},
+	{"late-survivors", withStoppedNodes(), restoreBeforeSurvivorsArchive},
+	{"other-machines", withStoppedNodes("On other machines"), restoreOnOtherMachines},
+	{"without-folder", withStoppedNodes("Without the folder"), restoreWithoutFolder},
+	{"return-from-site", in(restorePage, stoppedSection, "Return to the original cluster"), returnFromSite},
+}
+
+func withStoppedNodes(cases ...string) []string {
+	return append(in(restorePage, stoppedSection), in(casesPage, cases...)...)
+}
+
+// R31: one command undoes a FLUSHALL, and a second salvages the later writes. Nothing here would
+// start a node again.
+func undoFlush(s *site) {
+	a, b := s.start("abw", "archive: {interval: 1h}")
+	page := s.section("Undo a mistake")
+	a.do("replctl backup create")
+	a.redis("SET unarchived 1", "OK")
+	target := []string{"2026-11-24T14:01:00Z", time.Now().UTC().Format(time.RFC3339Nano)}
+	a.redis("FLUSHALL", "OK")
+	a.redis("SET later 1", "OK")
+	a.redis("ACL SETUSER hired on '>secret'", "OK")
+	a.find(a.do(page.next(target...)), `(?s)with 3 writes.*would end: hired.*needs --force`)
+	a.redis("DBSIZE", "1")
+
+	restore := page.next(target...)
+	name := a.find(a.do(restore), `salvage apply (\S+) --node a`)
+	a.redis("EXISTS kept unarchived", "2")
+	a.redis("EXISTS later", "0")
+	a.do(page.next("NAME", name))
+	b.find(b.do(restore), "already restored")
+	a.redis("EXISTS kept unarchived later", "3")
+	a.finish()
+}
+
+// R26, R31: one command restores all shards, also those of which its machine has no data. The folder
+// brings back no revoked password.
+func restoreEmptyMachines(s *site) {
+	testenv.Long(s.t)
+	const create = "replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 3" +
+		" --copies 2" + archiveFlag
+	a, page := s.startShards(create, "abc"), s.section("Restore empty machines")
+	a.do("replctl user rotate report --password-file /tmp/password")
+	a.do("replctl backup create")
+	kill(s.each("abc")...)
+	s.replaceDisks("abc")
+	s.launch("abc")
+	a.until("replctl status", "replctl restore --in-place --latest")
+	a.until("replctl slots status -o json", "down_since")
+	a.find(a.do(page.next()), `(?s)building group g\d on [bc].*instead of the ACL file: report`)
+	a.expect(page.next(), 0, 3) // it also judges the test's machine
+	a.readKeys()
+	for _, h := range s.each("abc") {
+		h.find(read(s.t, h.hostPath(usersPath)), "# replaced by the archived user: user report")
+	}
+}
+
+// R31: a member that was given up returns with its former copy, and becomes the standby.
+func restoreWithoutMember(s *site) {
+	testenv.Long(s.t)
+	a, b := s.start("abw")
+	a.do("replctl backup create")
+	restore := s.section("Without a member").next("10m", time.Now().UTC().Format(time.RFC3339Nano))
+	a.redis("DEL kept", "1")
+	kill(b)
+	a.find(a.expect(strings.TrimSuffix(restore, "--give-up b --alone"), 5), "--give-up b")
+	a.find(a.expect(strings.TrimSuffix(restore, "--alone"), 5), "--alone")
+	a.expect(restore, 3)
+	a.mustServe()
+	b.launch()
+	a.until("replctl status", "would take over automatically: b")
+	a.finish()
 }
 
 // R31: each refusal has a remedy, a revoked password stays revoked, and a survivor does not serve.
 func restoreBesideSurvivor(s *site) {
 	a, b := s.start("abw", "archive: {interval: 1h}")
-	w, page := s.host("w"), s.section("Restore")
+	w, page := s.host("w"), s.section(stoppedSection)
 	a.do("replctl user adopt app")
 	run(s.t, "sed", "-i", "/^user app /d", a.hostPath(usersPath))
 	cluster.Must(s.t, a.node.Signal(syscall.SIGHUP))
@@ -41,16 +116,16 @@ func restoreBesideSurvivor(s *site) {
 	a.expect(restore, 5)
 	a.do(restore + " --force")
 	w.do(restore + " --force")
-	flags := b.find(b.expect(restore+" --force", 5), "b has 1 record .* use (.*)")
-	aside := b.find(b.do(restore+" "+flags), `moved to (\S+)`)
+	aside := b.find(b.do(restore+" --force"), `moved to (\S+)`)
 	s.startRestored("abw")
+	a.redis("GET unarchived", "1")
 	for _, h := range []*host{a, b} {
 		h.redis("AUTH app rotated", "OK")
 		former := strings.TrimSpace(read(s.t, a.hostPath("shop/users/app/password")))
 		h.find(h.do(clientCLI+"AUTH app "+former), "WRONGPASS")
 	}
 
-	b.do("systemctl stop repld")
+	kill(a, b)
 	b.must("mv /var/lib/repld /var/lib/restored && mv " + aside + " /var/lib/repld")
 	for _, url := range []string{"file:///backup/repld", "file:///tmp/unmounted"} {
 		b.configure("archive: {url: '" + url + "'}")
@@ -58,8 +133,8 @@ func restoreBesideSurvivor(s *site) {
 	}
 	b.find(b.expect("replctl verify /var/lib/repld", 6), "replaced this data")
 	b.configure("archive: {url: 'file:///backup/repld'}")
-	b.must("mv /var/lib/repld /var/lib/survivor")
-	b.startService()
+	a.startService()
+	b.startService() // a confirms the restore, so it sets its copy aside
 	a.finish()
 }
 
@@ -69,19 +144,17 @@ func restoreBeforeSurvivorsArchive(s *site) {
 	a, b := s.start("abw")
 	a.do("replctl backup create")
 	kill(s.each("abw")...)
-	restore := s.section("Restore").next() + " --force"
+	restore := s.section(stoppedSection).next() + " --force"
 	a.do(restore)
-	s.launch("abw")
-	a.until("replctl backup create", "the archive holds another history")
+	s.launch("bw")
 	b.until(clientCLI+"SET late 1", "^OK$")
 	for _, h := range s.each("bw") {
 		h.do("systemctl stop repld")
 	}
 	s.replaceDisks("bw")
-	s.launch("bw")
-	a.until("replctl status", "node b has not taken part in the restore")
+	s.launch("abw")
+	a.until("replctl status", "writes since the command, according to the archive")
 	kill(s.each("abw")...)
-	a.find(a.expect("repld --config a.yml", 1), "but the restored one ended at LSN")
 	for _, h := range s.each("abw") {
 		h.do(restore)
 	}
@@ -97,8 +170,9 @@ func restoreOnOtherMachines(s *site) {
 	a.do("replctl backup create")
 	kill(s.each("abw")...)
 	cluster.Must(s.t, s.host("b").Command("ip", "link", "set", "eth0", "down").Run())
-	restore := s.section("Restore").next()
-	a.find(a.expect(restore+" --force --give-up b", 5), "no answer from b.* init --from")
+	restore := s.section(stoppedSection).next()
+	a.find(a.expect(restore+" --force", 5), "no answer from b.* init --from.* --give-up b$")
+	a.do(restore + " --force --give-up b --plan")
 	a.doRest(s.section("On other machines"))
 	s.cluster = "shop-new"
 	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
@@ -106,7 +180,8 @@ func restoreOnOtherMachines(s *site) {
 	}
 	p := s.host("p")
 	flag := p.find(p.expect(restore, 5), "--give-up 192.0.2.12$")
-	for _, h := range s.each("pqr") {
+	p.find(p.do(restore+" "+flag), "former machines 192.0.2.11, 192.0.2.12 may have writes")
+	for _, h := range s.each("qr") {
 		h.do(restore + " " + flag)
 	}
 	s.startRestored("pqr")
@@ -123,7 +198,7 @@ func restoreWithoutFolder(s *site) {
 	s.section("Without the folder").says("replctl init")
 	a.do(shardsWithWitness)
 	s.replaceDisks("abw")
-	restore := s.section("Restore").next()
+	restore := s.section(stoppedSection).next()
 	setting := a.find(a.expect(restore, 1), `slot_space: "\w+"`)
 	for _, h := range s.each("abw") {
 		h.configure(setting)
@@ -171,7 +246,7 @@ func returnFromSite(s *site) {
 	z.until(g1+"INCR {b}site", "^2$")
 	z.do(page.says("systemctl stop repld"))
 	s.replaceDisks("abw")
-	s.section("Restore").next()
+	s.section(stoppedSection).next()
 	restore := page.next()
 	for _, h := range s.each("abw") {
 		h.do(restore)
@@ -192,7 +267,7 @@ func (s *site) replaceDisks(names string) {
 
 // startRestored types the commands that follow the restore.
 func (s *site) startRestored(names string) {
-	page, first := s.section("Restore"), s.each(names)[0]
+	page, first := s.section(stoppedSection), s.each(names)[0]
 	first.find(page.next(), "^systemctl start repld$")
 	s.launch(names)
 	first.do(page.next() + " --timeout 2m")

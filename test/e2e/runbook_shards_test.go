@@ -24,9 +24,10 @@ const (
 var shardRunbooks = []runbook{
 	{"machines", in(shardPage, "Create a cluster", "Add a machine", "Rebalance", "Remove a machine"),
 		changeMachines},
-	{"restore-shard", in(shardPage, "A shard that is down", "Restore a shard"), restoreShard},
-	{"sealed-shard", in(shardPage, "A group that stays sealed"), unsealShard},
-	{"stopped-shard", in(shardPage, "With stopped nodes"), restoreStoppedShard},
+	{"restore-shard", append(in(shardPage, "A shard that is down"), in(casesPage, "Restore a shard")...),
+		restoreShard},
+	{"sealed-shard", in(casesPage, "A group that stays sealed"), unsealShard},
+	{"stopped-shard", in(casesPage, "Without a Raft token"), restoreStoppedShard},
 	{"empty-shard", in(shardPage, "Without a backup"), emptyShard},
 }
 
@@ -95,7 +96,7 @@ func unsealShard(s *site) {
 
 func restoreStoppedShard(s *site) {
 	testenv.Long(s.t)
-	a, page := s.startShards(shardsWithWitness, "abw"), s.section("With stopped nodes")
+	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Without a Raft token")
 	s.loseShard()
 	restore := page.says(
 		"replctl restore DATA/group-g1 --config FILE --group g1 --in-place --from OLD_URL --latest",

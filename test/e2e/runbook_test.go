@@ -26,6 +26,7 @@ func in(page string, titles ...string) (names []string) {
 }
 
 var runbookPages = []string{
+	"restore.md",
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
 	"cluster-mode.md", "reshard.md", "generations.md", "rehearsal.md",
 }
@@ -40,6 +41,7 @@ var (
 var untypedSections = map[string]string{
 	"promote.md#When a promotion is refused":   "explains messages, and links to the procedures",
 	"backup-and-restore.md#Monitor archiving":  "describes fields of the status",
+	"backup-and-restore.md#Restore":            "lists the procedures of the other sections",
 	"members.md#Add, replace and remove nodes": "introduces the page",
 	"members.md#Change peers by editing files": "edits files; TestPeersChangedNodeByNode in internal/node does that",
 	"reshard.md#Change the number of shards":   "introduces the page",

@@ -13,6 +13,7 @@ import (
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/rules"
 	"repld/wal"
 )
 
@@ -47,7 +48,9 @@ func (s *salvage) locateSuffix(ctx context.Context) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == from.LSN+1 {
 				return json.Unmarshal(r.Payload, &start)
 			}
-			if r.Kind.Effects() && uint64(len(s.carried)) < start.Carried {
+			// A restore to the middle of a frame writes its first records again, in their epoch.
+			restored := x.metadata.Reason == rules.UndoneReason && f.Epoch <= s.result.To.Epoch
+			if r.Kind.Effects() && (restored || uint64(len(s.carried)) < start.Carried) {
 				s.carried = append(s.carried, xxhash.Sum64(r.Payload))
 			}
 			origin, err := layout.ReadOrigin(r)

@@ -1,11 +1,17 @@
-// Package rules has the rules and records of a restore of a shard into its own cluster
-// (R31). Package inplace builds the copy, and package sealing runs the protocol on the nodes.
+// Package rules has the rules and records of a restore of a group into its own cluster (R31).
+// Package restore builds the copy, and package sealing runs the protocol on the nodes.
 //
 // # Invariant
 //
 // After a restore, every acknowledged write is in the restored group, is after the recovery target,
 // or is only on nodes that the operator has given up. An operator who names the archive of another
 // history gives up the whole current one.
+//
+// # Consent
+//
+// A running command covers the writes until the seal. A request on a stopped node covers only those
+// before the command; see [Consent]. The restored group takes over the archive, so each machine that
+// has written there must take part, be stopped, or be given up; see [Takeover].
 //
 // # Protocol
 //
@@ -33,11 +39,17 @@
 // that answer lifts nothing. Neither does a timeout.
 //
 // The protocol assumes that a ledger does not return to an earlier state, and that a sealed machine
-// is not downgraded to 0.4.0, which ignores it. Either has the effect of a machine that was not
-// sealed.
+// is not downgraded to a release that ignores it: 0.4.0, or 0.5.0 unless the group is a shard.
+// Either has the effect of a machine that was not sealed.
 //
 // If the coordinator is lost, the operator restores again and gives it up. That restore completes
 // its copy from the sealed logs, and replaces the history of the first one too.
+//
+// # Members
+//
+// A restored shard starts with one member and invites the others, because it can move between
+// machines. In any other group, each member stores the [Successor] with the outcome, sets its copy
+// aside, and starts blank in the new history. The coordinator is promoted, and seeds them.
 //
 // # Machines that were not sealed
 //

@@ -9,6 +9,9 @@ import (
 	"repld/internal/operate/admin"
 )
 
+// UndoneReason is the reason of the quarantined records that followed the target.
+const UndoneReason = "given up by a restore"
+
 // Append returns the changes of two consecutive ranges of a log.
 func Append(first, second admin.Changes) admin.Changes {
 	sum := admin.Changes{

@@ -97,7 +97,7 @@ func (d *decision) checkMembers() error {
 		roster = d.Configured
 	}
 	roster = roster.Without(last.Left...)
-	d.branch.Members = roster.Names()
+	d.branch.Members = sortedSet(roster.Names())
 	for _, p := range roster {
 		if d.machine(p.Name).Contact != Answered && !(d.Stopped && p.Witness) {
 			d.branch.Absent = append(d.branch.Absent, p.Name)

@@ -147,7 +147,7 @@ func (a *attempt) quarantine(ctx context.Context) (name string, err error) {
 		return "", errors.New("no log continues the restored records")
 	}
 	suffix := wal.Diverged{
-		Cluster: a.o.Cluster, Group: a.o.Group, From: at, To: end, Reason: "given up by a restore",
+		Cluster: a.o.Cluster, Group: a.o.Group, From: at, To: end, Reason: rules.UndoneReason,
 	}
 	dir := filepath.Join(a.o.Files(a.dir), datadir.Diverged)
 	saved, err := wal.WriteDiverged(a.o.FS, dir, suffix, func(write func(*wal.Frame) error) error {
