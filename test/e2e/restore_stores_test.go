@@ -74,7 +74,7 @@ func restoreIntoFrame(t *testing.T, c *cluster.Cluster) {
 	}
 	replctl := func(line string) string {
 		t.Helper()
-		out, err := node.Replctl(append(strings.Fields(line), "--config", node.Config())...)
+		out, err := node.Replctl(t.Context(), append(strings.Fields(line), "--config", node.Config())...)
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}

@@ -352,6 +352,10 @@ const (
 	restoreMemTables = 2
 )
 
+// firstSegment is the size of the first file of the log. It is small because a sealed group waits
+// while it is filled with zeros. The node creates the next one at its configured size.
+const firstSegment = 64 << 10
+
 // RestoreStall is how long the disk may stall during a restore. It is generous because no client is
 // waiting.
 const RestoreStall = 2 * time.Minute
@@ -455,8 +459,8 @@ func (r *restorer) initLog(id datadir.Identity) error {
 		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
 	}
 	log, _, err := wal.Open(wal.Options{FS: r.FS, Dir: filepath.Join(r.dir, datadir.Log),
-		Identity: wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
-		Logger:   r.Logger})
+		Identity:     wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
+		SegmentBytes: firstSegment, Logger: r.Logger})
 	if err != nil {
 		return err
 	}

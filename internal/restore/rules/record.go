@@ -91,18 +91,15 @@ func ReplacedRecord(history string) Record {
 	return Record{Admitted: true, Replaces: []string{history}}
 }
 
-// AsRequest converts the record of a copy with a [Basis] that has never served. end is the copy's
-// last record.
+// AsRequest converts the record of a copy with a [Basis] that has never served. It has no target,
+// so the copy stays at end, its last record.
 func (r Record) AsRequest(end wal.LSN) Record {
 	req := &admin.RestoreRequest{
-		Source: sortedSet(r.Basis.Histories), Expected: r.Replaces,
+		Source: sortedSet(r.Basis.Histories), Expected: r.Replaces, ToLSN: end,
 		Seen: map[string]wal.Position{},
 	}
 	for _, id := range r.Basis.Histories {
 		req.Seen[id] = r.Basis.End
-	}
-	if end != r.Basis.End.LSN {
-		req.ToLSN = end
 	}
 	return Record{Request: req}
 }

@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
 	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 )
@@ -36,8 +37,9 @@ func TestLaterWriteVoidsStoppedRequest(t *testing.T) {
 				p.build(p.dirs("a").Data, record(p))
 				if event == "setting" {
 					p.write(later, func(x *kv.Txn) error { return x.StoreSetting("limit", "1") })
-					p.must(errors.Join(p.enter("a"), p.enter("b")))
-					if b := p.dirs("b"); b.History(b.Data) == oldHistory {
+					_, err := builder.Vacate(builder.Options{FS: p.disks["b"], Dir: p.dirs("b").Data, Force: true})
+					p.must(errors.Join(err, p.enter("a"), p.enter("b")))
+					if !p.nodes["b"].isReplaced(oldHistory) {
 						t.Error("the group is not restored")
 					}
 					return

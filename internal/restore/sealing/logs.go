@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -136,11 +137,10 @@ func (a *attempt) undoneLog(ctx context.Context, from wal.Position) ([]builder.F
 // quarantine saves the records that follow the copy in that copy, where salvage finds them (R9). It
 // returns their name.
 func (a *attempt) quarantine(ctx context.Context) (name string, err error) {
-	usage, err := a.o.FS.GetDiskUsage(a.dir)
-	if err != nil {
-		return "", err
+	room := int64(math.MaxInt64) // a file system that reports no usage fails when it is full
+	if usage, err := a.o.FS.GetDiskUsage(a.dir); err == nil {
+		room = (int64(usage.AvailBytes) - a.o.DiskReserve) / 2 // the restored group needs space too
 	}
-	room := (int64(usage.AvailBytes) - a.o.DiskReserve) / 2 // the restored group needs space too
 	at := a.logStart
 	logs, end := a.undoneLog(ctx, at)
 	if !end.Ahead(at) || end.LSN <= at.LSN {
