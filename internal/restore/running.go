@@ -67,7 +67,18 @@ func Running(ctx context.Context, o Options, node *admin.Client) (out Result, er
 			out.Groups = append(out.Groups, g.result)
 		}
 	}
-	return out, err
+	return out, cmp.Or(err, o.checkNoneElsewhere())
+}
+
+// checkNoneElsewhere keeps a restore of all groups from succeeding without one whose data is only
+// on other machines. Unlike a shard, it cannot be reached from here.
+func (o *Options) checkNoneElsewhere() error {
+	for _, c := range o.Process.GroupConfigs() {
+		if o.Group == "" && !mayHoldData(o.Process, c) {
+			return &admin.Error{Code: admin.CodeDegraded, Message: "group " + c.Group + " is left out"}
+		}
+	}
+	return nil
 }
 
 // selectRunning chooses the groups and their coordinators, and adds the other groups to out.
@@ -108,8 +119,8 @@ func (o *Options) selectRunning(
 func (g *runningGroup) choose(ctx context.Context) (leftOut, err error) {
 	switch c := g.config; {
 	case !mayHoldData(g.o.Process, c):
-		return admin.UsageErrorf("%s is only its witness; run the command with --group %s on one of its "+
-			"data nodes", c.Node, c.Group), nil
+		return admin.UsageErrorf("%s is only a witness of %s; run the command with --group %[2]s on "+
+			"one of its data nodes", c.Node, c.Group), nil
 	case g.source.URL == "":
 		return g.errNoArchive(), nil
 	case c.Ship.URL != "":

@@ -81,8 +81,8 @@ func (d *decision) checkTakeover() (err error) {
 	}
 	for _, m := range d.Machines {
 		for _, c := range m.Copies {
-			owns := len(d.Archive.Histories) == 0 || slices.Contains(d.Archive.Histories, c.History)
-			t.Held = t.Held || (owns && c.End.LSN > 0)
+			unlabeled := len(d.Archive.Histories) == 0 && c.HasData
+			t.Held = t.Held || unlabeled || slices.Contains(d.Archive.Histories, c.History)
 		}
 	}
 	if a := d.Archive; a.Unreadable != "" && !a.Missing && (d.Stopped || !(t.Held || d.TakeOver)) {

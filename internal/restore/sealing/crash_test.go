@@ -95,6 +95,10 @@ func crashStoppedRestore(p *pair) {
 
 // restart starts both nodes, and checks that they agree.
 func (p *pair) restart() (restored bool, err error) {
+	for _, node := range []string{"a", "b"} { // real nodes do this at the same time
+		_, err := p.nodes[node].liftSeals(p.t.Context())
+		p.must(err)
+	}
 	if err := errors.Join(p.enter("a"), p.enter("b"), p.checkKept("a", 1), p.checkKept("b", 3)); err != nil {
 		return false, err
 	}
