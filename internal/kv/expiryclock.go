@@ -57,10 +57,15 @@ func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
 	return list[sort.Search(len(list), func(i int) bool { return list[i].lsn > lsn }):]
 }
 
-// maxClockStep is the largest backward step of the wall clock, in milliseconds, that the expiry
-// clock waits out without an [ExpiryKeeper], as on a standby and at the start of an epoch. It
-// follows a larger one at once, because it would otherwise expire keys that the active has kept.
-const maxClockStep = 100
+// waitsOutStep decides whether the expiry clock, when it is ahead of the agreed time, stays where it
+// is (R19). That keeps expired keys from returning, but costs others up to that much of their TTL.
+//
+// With an [ExpiryKeeper] it waits out a minute. A larger step corrects a wrong clock, and must save
+// the keys that are not deleted yet. A standby and a new active have no keeper, and must not expire
+// keys that the last active has kept.
+func waitsOutStep(aheadMs int64, kept bool) bool {
+	return aheadMs <= 100 || (kept && aheadMs <= 60_000)
+}
 
 // ttlRenewal records that a write may have extended the TTL of a key or of one of its fields.
 type ttlRenewal struct {
@@ -97,7 +102,8 @@ func (list ttlRenewals) expired(key []byte, e *Entry, now int64) bool {
 // isBehind reports whether the clock should move to now.
 func (c *expiryClock) isBehind(now int64) bool {
 	latest := c.latest.Load()
-	return (now > latest || (now < latest-maxClockStep && !c.isKept())) && !c.evaluating.Load()
+	steppedBack := now < latest && !waitsOutStep(latest-now, c.isKept())
+	return (now > latest || steppedBack) && !c.evaluating.Load()
 }
 
 // advanceLocked moves the clock to now, if it may.
@@ -109,7 +115,7 @@ func (c *expiryClock) advanceLocked(now int64) {
 	case !c.isBehind(now):
 	case now > c.latest.Load():
 		c.latest.Store(c.limitLocked(now))
-	case c.now != nil: // only a new reading tells a step from a command that has waited
+	case c.now != nil && c.isBehind(c.now().UnixMilli()): // the command may only have waited
 		c.rewindLocked(c.now, c.latest.Load())
 	}
 }

@@ -4,7 +4,8 @@ import "time"
 
 // ExpiryKeeper describes the job that takes the active's expiry clock through a backward step of
 // the agreed time (R19). The clock pauses, the job deletes all that has expired by it, and
-// then moves it back. A key that was read as expired thus does not return.
+// then moves it back. A key that was read as expired thus does not return. See [waitsOutStep]
+// for the limit.
 type ExpiryKeeper struct {
 	Now     func() time.Time // returns the agreed time
 	Deletes func() bool      // reports whether this node deletes expired keys; it must not block
@@ -23,12 +24,13 @@ func (q *Evaluator) KeepExpiryClock(k *ExpiryKeeper) {
 }
 
 // ExpiredUpTo returns the latest time by which a client of the active may have seen keys expire. It
-// returns the zero time if no keeper deletes them.
+// returns the zero time if no keeper deletes them, or after a step that is not waited out.
 func (s *Store) ExpiredUpTo() time.Time {
-	if !s.clock.isKept() {
+	k, latest := s.clock.keeper.Load(), s.clock.latest.Load()
+	if k == nil || !k.Deletes() || !waitsOutStep(latest-k.Now().UnixMilli(), true) {
 		return time.Time{}
 	}
-	return time.UnixMilli(s.clock.latest.Load())
+	return time.UnixMilli(latest)
 }
 
 func (c *expiryClock) isKept() bool {

@@ -114,7 +114,7 @@ func TestKeptExpiryClockWaitsForDeletions(t *testing.T) {
 	if l.visible("lease", 0) {
 		t.Error("the key has returned before its deletion")
 	}
-	if now = t0.Add(-time.Hour); l.visible("lease", -time.Hour) {
-		t.Error("the key has returned after a step of an hour")
+	if now = t0.Add(-time.Hour); !l.s.ExpiredUpTo().IsZero() {
+		t.Error("keys are deleted by a time that was an hour ahead")
 	}
 }

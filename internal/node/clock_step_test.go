@@ -40,7 +40,7 @@ func testClockStepOfActive(t *testing.T) {
 
 // R19: the standby's disk keeps the deletions pending while all clocks are set back.
 func TestClocksSetBackReviveNothing(t *testing.T) {
-	for _, step := range []time.Duration{30 * time.Second, time.Hour} {
+	for _, step := range []time.Duration{30 * time.Second, 55 * time.Second} {
 		bubble.Run(t, step.String(), func(t *testing.T) {
 			disks := slowDisks{}
 			c := newCluster(t, 1, disks.install, "a", "b")
