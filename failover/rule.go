@@ -73,6 +73,7 @@ func (q *ruleEval) decideWithData() {
 		q.requireConsent(Condition{Wrong: true}.CheckLead(q.Candidate, ByOperator, false))
 	}
 	q.checkDiskSpace()
+	q.checkSourceCanSend()
 	if self.Disputes && p.Target.Epoch > self.Position.Epoch {
 		fact := fmt.Sprintf("%s keeps committed records that the newer log of %s lacks", q.Candidate, p.Source)
 		q.block(adviceRefusal(ReasonTwoHistories, fact, "choose one side first; see docs/operating/histories.md"))
@@ -94,6 +95,20 @@ func (q *ruleEval) checkDiskSpace() {
 	if q.Fenced == 0 && q.Cut == nil && full && source.Reachable && !source.Condition().Full {
 		fact := fmt.Sprintf("the disk of %s is full, and it lacks records of %s", q.Candidate, source.Node)
 		q.block(newRefusal(ReasonDiskFull, fact, "free disk space on "+q.Candidate+", or promote another node"))
+	}
+}
+
+// checkSourceCanSend refuses, for the reason of checkDiskSpace, a candidate that needs a snapshot
+// from a node without a state.
+func (q *ruleEval) checkSourceCanSend() {
+	source := q.answers[q.plan.Source]
+	trimmed := source.LogStart > q.answers[q.Candidate].Position.LSN
+	if q.Fenced == 0 && q.Cut == nil && trimmed && source.Condition().Stateless != "" {
+		fact := fmt.Sprintf("%s lacks records that %s cannot send, because it has no state",
+			q.Candidate, source.Node)
+		remedy := fmt.Sprintf("start the last active; if it is lost, stop %s and run "+
+			"replctl promote %s --sync 0 --allow-data-loss", source.Node, q.Candidate)
+		q.block(newRefusal(ReasonMissingWrites, fact, remedy))
 	}
 }
 
@@ -224,7 +239,7 @@ func (q *ruleEval) checkHistory() {
 		}
 		if q.committedBeyondTarget(a) && !q.candidateSource {
 			fact := fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d",
-				a.Node, a.Committed, q.plan.Source, target.LSN)
+				a.Node, a.Committed, cmp.Or(q.plan.Source, "no node"), target.LSN)
 			q.requireConsent(briefRefusal(ReasonMissingWrites, fact, "start the missing nodes, and check each with replctl verify DIR"))
 		}
 		if a.Disputes && a.Node != q.plan.Source {

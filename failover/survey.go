@@ -38,6 +38,8 @@ type Answer struct {
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
 	// Position is the durable end of the log, read after the epoch was persisted.
 	Position wal.Position `json:"position"`
+	// LogStart is the LSN after which the log begins. Releases up to 0.5.0 omit it.
+	LogStart wal.LSN `json:"log_start,omitempty"`
 	// SetAside is where the log ended before a diverged suffix was quarantined (R9). It is zero if
 	// that never happened.
 	SetAside  wal.Position `json:"set_aside,omitzero"`

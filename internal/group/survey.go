@@ -71,6 +71,7 @@ func (sv *surveyor) Answer() failover.Answer {
 	a.Incarnation = sv.incarnation
 	a.Role = sv.reportedRole()
 	a.Position = sv.log.Durable()
+	a.LogStart = sv.log.Start().LSN
 	a.SetAside = *sv.diverged.end.Load()
 	a.Committed = sv.commit.LSN()
 	a.Applied = sv.state.Applied().LSN
