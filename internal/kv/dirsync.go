@@ -44,11 +44,10 @@ func (f fatalSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 	case err != nil:
 		return nil, err
 	case category == "pebble-compaction":
+		file = countingFile{file, f.h}
 		return &compactionFile{File: file, h: f.h, pause: f.pause, resumed: time.Now()}, nil
-	case category == vfs.WriteCategoryUnspecified:
-		return countingFile{file, f.h}, nil
 	}
-	return file, nil
+	return countingFile{file, f.h}, nil
 }
 
 // Link implements vfs.FS.
@@ -62,8 +61,7 @@ func (f fatalSyncFS) Link(old, name string) error {
 	return err
 }
 
-// countingFile counts the bytes written to a file that has no write category: a checkpoint copy, or
-// one of Pebble's small metadata files. Tables and manifests have a category.
+// countingFile reports its writes as progress.
 type countingFile struct {
 	vfs.File
 	h *health
@@ -72,7 +70,7 @@ type countingFile struct {
 // Write implements vfs.File.
 func (f countingFile) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
-	f.h.copied.Add(uint64(n))
+	f.h.wrote(n)
 	return n, err
 }
 

@@ -36,7 +36,8 @@ type health struct {
 	flushNoSpace atomic.Bool // the last flush ran out of disk space
 	onNoSpace    func()      // called when a compaction runs out of disk space
 
-	copied      atomic.Uint64 // bytes that checkpoints wrote instead of linking a file
+	written     atomic.Uint64 // see wrote
+	erredAt     atomic.Int64  // time of the latest background error, in Unix seconds
 	copyWarning sync.Once     // logs once that checkpoints are copied
 
 	mu struct { // never held while calling out; taken inside Pebble's DB.mu
@@ -89,17 +90,22 @@ func (h *health) isParked() bool {
 	}
 }
 
-// startStallTimer fails the state if a call into Pebble takes longer than limit. The caller must
-// stop the timer when the call returns.
-func (h *health) startStallTimer(call string, limit time.Duration) *stallTimer {
-	return h.startProgressTimer(call, limit, nil)
+// wrote counts bytes as progress. After an error they may belong to an endless series of retries.
+func (h *health) wrote(n int) {
+	if time.Since(time.Unix(h.erredAt.Load(), 0)) > time.Minute {
+		h.written.Add(uint64(n))
+	}
 }
 
-// startProgressTimer is like startStallTimer, but restarts the timer whenever done increases.
-func (h *health) startProgressTimer(call string, limit time.Duration, done *atomic.Uint64) *stallTimer {
-	g := &stallTimer{progress: done, every: limit / stallSteps, left: stallSteps, onStall: func() {
+// startStallTimer fails the state if a call into Pebble lasts for limit while nothing is written.
+// Under overload a call may wait for longer, and no other node would be faster (R34). The caller
+// must stop the timer when the call returns.
+func (h *health) startStallTimer(call string, limit time.Duration) *stallTimer {
+	g := &stallTimer{progress: &h.written, every: limit / stallSteps, left: stallSteps}
+	g.lastProgress = h.written.Load()
+	g.onStall = func() {
 		h.fatal(h.withCause(fmt.Errorf("%w: %s has lasted more than %v", ErrStalled, call, limit)))
-	}}
+	}
 	g.Lock()
 	defer g.Unlock()
 	g.timer = time.AfterFunc(g.every, g.step)
@@ -120,14 +126,14 @@ func (h *health) withCause(stall error) error {
 // (SIGSTOP, a frozen VM) counts as a single tick, so it is not mistaken for a stall.
 const stallSteps = 8
 
-// stallTimer limits the duration of a call or, if progress is set, the time without progress.
+// stallTimer limits the time that a call spends without progress.
 type stallTimer struct {
 	sync.Mutex
 	timer        *time.Timer
 	every        time.Duration // duration of one step
 	left         int           // remaining steps; 0 once stopped or fired
 	onStall      func()
-	progress     *atomic.Uint64 // increases while the call makes progress; may be nil
+	progress     *atomic.Uint64 // increases while the call makes progress
 	lastProgress uint64         // value of progress at the previous step
 }
 
@@ -137,7 +143,7 @@ func (g *stallTimer) step() {
 	if g.left == 0 {
 		return
 	}
-	if g.progress != nil && g.progress.Load() != g.lastProgress {
+	if g.progress.Load() != g.lastProgress {
 		g.lastProgress, g.left = g.progress.Load(), stallSteps
 	}
 	if g.left--; g.left == 0 {
@@ -172,6 +178,7 @@ func (h *health) backgroundError(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.errorCount++
+	h.erredAt.Store(time.Now().Unix())
 	if errors.Is(err, syscall.ENOSPC) && !h.flushNoSpace.Load() {
 		h.onNoSpace()
 		return

@@ -98,7 +98,7 @@ func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	defer s.release()
-	t := s.health.startProgressTimer("checkpoint", 4*s.o.StallLimit, &s.health.copied)
+	t := s.health.startStallTimer("checkpoint", 4*s.o.StallLimit)
 	defer t.Stop()
 	if err := s.flush(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
