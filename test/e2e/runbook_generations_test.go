@@ -25,8 +25,16 @@ func rehearse(flags string) func(*site) {
 		if flags != "" {
 			testenv.Long(s.t)
 		}
-		a := s.startShards("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness "+
-			"--encrypt-archive"+archiveFlag+flags, "abw")
+		a := s.host("a")
+		a.do("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness --encrypt-archive" +
+			archiveFlag + flags)
+		s.startFolders("abw")
+		if flags == "" {
+			a.untilOK("replctl switchover a")
+		}
+		for _, key := range keyOfEachShard {
+			a.asApplication("SET "+key+" kept", "OK")
+		}
 		a.do("replctl backup create")
 		page := s.section("Restore the copy")
 		printed := a.find(a.do(page.next()), `(replctl restore .*?) +#`)
@@ -43,12 +51,7 @@ func rehearse(flags string) func(*site) {
 		}
 		s.cluster, s.backup = "drill", copied
 		before := s.archiveDates()
-		for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
-			s.host(machine).install(node)
-		}
-		s.launch("pqr")
-		p := s.host("p")
-		p.do("replctl wait --nodes --timeout 2m")
+		p := s.startFolders("pqr")
 		p.do(printed)
 		p.readKeys()
 		for _, h := range s.each("pqr") {
@@ -57,9 +60,21 @@ func rehearse(flags string) func(*site) {
 		if after := s.archiveDates(); after != before {
 			s.t.Errorf("the rehearsal has changed the archive from\n%s\nto\n%s", before, after)
 		}
+		a.expect(printed, 5) // typed on the wrong machine
 		a.asApplication("EXISTS {b}later", "0")
 		a.readKeys()
 	}
+}
+
+// startFolders starts the nodes a, b and w on three machines, and returns the first.
+func (s *site) startFolders(machines string) *host {
+	hosts := s.each(machines)
+	for i, node := range []string{"a", "b", "w"} {
+		hosts[i].install(node)
+	}
+	s.launch(machines)
+	hosts[0].do("replctl wait --nodes --timeout 2m")
+	return hosts[0]
 }
 
 // archiveDates lists the files and folders of the archive. The date of a folder also shows a file
