@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -39,7 +41,28 @@ func (a *app) locations(ctx context.Context) ([]admin.Locations, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; if the node is stopped or older, use --config FILE", err)
 	}
+	archive.AdoptCredentials(installedConfigOf(all))
 	return all, nil
+}
+
+// installedConfigOf returns [defaultConfig] if that describes the node with these locations, and
+// otherwise "".
+func installedConfigOf(running []admin.Locations) string {
+	c, err := config.Load(config.LoadOptions{File: defaultConfig, WithoutSecrets: true})
+	if err != nil || !slices.Equal(c.Locations(), running) {
+		return ""
+	}
+	return defaultConfig
+}
+
+// findConfig reports whether the node's configuration is known. It also looks for that of a node
+// that is named only by its socket, as in the container image.
+func (a *app) findConfig(ctx context.Context) bool {
+	if a.config == "" && a.socket != "" {
+		running, _ := a.locations(ctx) // no configuration matches a node that does not answer
+		a.config = installedConfigOf(running)
+	}
+	return a.config != ""
 }
 
 // groupLocations returns the paths of the selected group.

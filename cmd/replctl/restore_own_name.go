@@ -21,7 +21,7 @@ import (
 func (a *app) restoreOwnName(
 	ctx context.Context, f archiveFlags, target builder.Options, cmd admin.RestoreCommand,
 ) (err error) {
-	if a.config == "" {
+	if !a.findConfig(ctx) {
 		return usageError("the command needs the node's configuration: install the folder that " +
 			"replctl init wrote, or use --config FILE")
 	}
