@@ -103,6 +103,7 @@ client:
   # tls_cert: /etc/repld/tls/clients.crt
   # tls_key: /etc/repld/tls/clients.key  # mode 0600
   # tls_ca: /etc/repld/tls/apps.crt # CA for required client certificates; default: none
+  # tls_issuers: /etc/repld/tls/issuers.crt # completes the chain of tls_cert; default: none
   insecure: false                 # true allows plain-text TCP from other hosts
   # password_file: /etc/repld/password  # mode 0600, one line
   # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/security.md.

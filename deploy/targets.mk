@@ -55,14 +55,14 @@ test-pacemaker: packages ## the resource agent under Pacemaker on simulated host
 
 .PHONY: redis-image test-redis-image
 
-redis-image: packages ## the image that takes the place of a Redis image (ENGINE=docker, BASE_IMAGE=debian:12)
+redis-image: packages ## the image that takes the place of a Redis image, and its tag unprotected (ENGINE=docker, BASE_IMAGE=debian:12)
 	deploy/redis-image/build.sh bin/root/usr/bin localhost/repld-redis $(BASE_IMAGE:%=--build-arg BASE=%)
 
-# A base for that image that needs no registry.
-bin/tools/debian.tar:
+# A base for that image that needs no registry. It can also boot, with Debian's Redis.
+bin/tools/debian-redis.tar:
 	rm -rf $@.d
-	debootstrap --variant=minbase --include=redis-tools bookworm $@.d
+	debootstrap --variant=minbase --include=redis-server,systemd bookworm $@.d
 	tar -C $@.d --exclude='*.deb' -cf $@.new . && mv $@.new $@ && rm -rf $@.d
 
-test-redis-image: packages bin/tools/debian.tar ## that image on a volume of Redis (needs root and debootstrap)
-	DEBIAN_BASE=$(CURDIR)/bin/tools/debian.tar $(DEPLOYTEST) TestRedisImage
+test-redis-image: packages bin/tools/debian-redis.tar ## both tags on a volume of Redis, and Debian's unit (needs root and debootstrap)
+	DEBIAN_BASE=$(CURDIR)/bin/tools/debian-redis.tar $(DEPLOYTEST) 'TestRedisImage|TestDebianUnit'

@@ -24,7 +24,7 @@ func (a *app) exportCmd() *cobra.Command {
 exports its own state: use a standby to keep the load off the active, or a lagged standby to export
 an earlier state. FILE must not exist, and appears only when it is complete.
 If it covers several groups, each gets a file FILE-GROUP.rdb, and their snapshots differ in time.
-The active then exports a shard whose local standby serves no reads.
+A hot standby that serves no reads passes on the state of the active.
 
 Redis and Valkey 7.0 and later can load the file: stop the server, replace its dump.rdb with the
 file, turn appendonly off, and start it.
@@ -52,7 +52,7 @@ Hash field TTLs need Redis 7.4 or later. If there are any, the export requires -
 }
 
 // readableMember returns c, or a client of the active if c reaches a hot standby of a shard that
-// serves no reads. Otherwise no node could export all shards.
+// serves no reads. Up to release 0.5.0, such a node refuses.
 func readableMember(ctx context.Context, c *admin.Client, group string) *admin.Client {
 	p, _ := c.Placement(ctx) // empty without cluster mode
 	g, _ := p.FindGroup(group)

@@ -19,6 +19,9 @@ import (
 // redisServerSocket is the admin socket of repld redis-server, relative to its directory.
 const redisServerSocket = "repld/admin.sock"
 
+// instanceSockets also matches those of further instances in that directory.
+const instanceSockets = "repld*/admin.sock"
+
 // findNode selects the installed node or else one that runs in the working directory, unless the
 // global flags name a node.
 func (a *app) findNode() {
@@ -39,14 +42,18 @@ func (a *app) findNode() {
 
 // findLocalSocket prefers the active of repld dev, which serves every command.
 func (a *app) findLocalSocket() {
-	sockets, _ := filepath.Glob(filepath.Join(config.DevDir, "*", "admin.sock"))
-	sockets = slices.DeleteFunc(sockets, func(path string) bool { return !isOwnLiveSocket(path) })
-	switch {
-	case len(sockets) > 0:
-		a.socket = sockets[max(0, slices.IndexFunc(sockets, isSocketOfActive))]
-	case isOwnLiveSocket(redisServerSocket):
-		a.socket = redisServerSocket
+	dev := ownLiveSockets(filepath.Join(config.DevDir, "*", "admin.sock"))
+	switch instances := ownLiveSockets(instanceSockets); {
+	case len(dev) > 0:
+		a.socket = dev[max(0, slices.IndexFunc(dev, isSocketOfActive))]
+	case len(instances) == 1:
+		a.socket = instances[0]
 	}
+}
+
+func ownLiveSockets(pattern string) []string {
+	sockets, _ := filepath.Glob(pattern)
+	return slices.DeleteFunc(sockets, func(path string) bool { return !isOwnLiveSocket(path) })
 }
 
 func isSocketOfActive(path string) bool {
@@ -58,13 +65,26 @@ func isSocketOfActive(path string) bool {
 	return err == nil && len(s.Nodes) == 1 && s.Nodes[0].Role == admin.RoleActive
 }
 
+// isOwn reports whether a file is this user's. Root also trusts the user whose directory it has
+// entered, such as redis.
 func isOwn(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return false
 	}
 	file, ok := platform.FileOf(info)
-	return ok && file.UID == os.Geteuid()
+	return ok && (file.UID == os.Geteuid() || (os.Geteuid() == 0 && controlsWorkDir(file.UID)))
+}
+
+// controlsWorkDir reports whether the working directory belongs to a user, and is not one in which
+// everyone may create files.
+func controlsWorkDir(uid int) bool {
+	info, err := os.Stat(".")
+	if err != nil {
+		return false
+	}
+	dir, ok := platform.FileOf(info)
+	return ok && dir.UID == uid && info.Mode()&0o002 == 0
 }
 
 // isOwnLiveSocket is false for the socket of another user, who may have put it into a shared
@@ -100,6 +120,9 @@ func (a *app) awaitNodeFound(ctx context.Context) {
 
 // noNodeError says why findNode has found nothing, given the error of a look at defaultConfig.
 func noNodeError(configErr error) error {
+	if all := ownLiveSockets(instanceSockets); len(all) > 1 {
+		return usageError("several nodes run in this directory: use --socket with one of %v", all)
+	}
 	if errors.Is(configErr, fs.ErrPermission) {
 		return usageError("this user may not read %s: run replctl with sudo, or use --socket PATH",
 			defaultConfig)

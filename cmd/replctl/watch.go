@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/unixsocket"
 	"repld/internal/operate/escape"
 	"repld/internal/operate/inspect"
 )
@@ -75,6 +77,11 @@ func (q *watchOptions) redisOptions(ctx context.Context, a *app) (*redis.Options
 	o, err := redis.ParseURL(address)
 	if err != nil {
 		return nil, usageError("--url: %v", err)
+	}
+	if o.Network == "unix" {
+		o.Dialer = func(ctx context.Context, _, path string) (net.Conn, error) {
+			return unixsocket.Dial(ctx, path, watchBlock)
+		}
 	}
 	o.Password = cmp.Or(o.Password, os.Getenv("REDISCLI_AUTH"))
 	if o.Password == "" && passwordFile != "" {

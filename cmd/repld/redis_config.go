@@ -5,47 +5,94 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
 	"repld/internal/base/textfile"
 	"repld/internal/operate/config"
 	"repld/internal/redis/redisconf"
+	"repld/internal/redis/redisdir"
 )
 
-// loadRedisConfig translates the arguments of redis-server, and loads the node's settings.
-func (a *app) loadRedisConfig(args []string) (*redisconf.Config, *config.Config, error) {
+// redisCommand is a command line of redis-server, with what a reload cannot determine again.
+type redisCommand struct {
+	*app
+	args  []string
+	stdin []byte
+	sizes map[string]int64 // set by the first load
+}
+
+// load translates the arguments, and loads the node's settings. locate finds the data directory.
+func (a *redisCommand) load(
+	locate func(redisdir.Dir) (redisdir.Dir, error),
+) (*redisconf.Config, *config.Config, error) {
 	workDir, err := os.Getwd()
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := redisconf.Translate(args, workDir)
+	r, err := redisconf.Translate(a.args, workDir, a.stdin)
 	if err == nil && r.Password == "" {
-		r.Password, err = passwordFromEnv()
+		err = usePasswordOfEnv(r)
 	}
 	if err == nil {
+		r.Files, err = locate(r.Files)
+	}
+	if err == nil {
+		r.Settings["data"] = redisconf.Setting{Text: r.Files.Data()}
 		err = a.fitToOwnSettings(r)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	c, err := a.loadTranslated(r)
-	if err != nil && strings.Contains(err.Error(), r.Files.Data()) {
-		err = fmt.Errorf("%w\nTo keep the data in another directory, add --dir DIR", err)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err == nil {
-		sharesToken := c.Token.Path != "" || c.Token.IsShared()
-		r.Files.Replicated = hasPeers(c) || sharesToken || c.Archive.URL != "" || c.Ship.URL != ""
+	r.Files.Replicated = isReplicated(c)
+	if a.sizes != nil {
+		return r, c, nil
 	}
+	a.sizes = redisconf.Scale{
+		MaxMemory: int64(c.Limits.Size), Volume: volumeBytes(r.Files), Replicated: r.Files.Replicated,
+	}.Sizes()
+	c, err = a.loadTranslated(r)
 	return r, c, err
 }
 
-func (a *app) loadTranslated(r *redisconf.Config) (*config.Config, error) {
-	o := config.LoadOptions{File: a.file, Password: config.Secret(r.Password)}
+// isReplicated is also true for a member of a cluster that was started without its settings.
+func isReplicated(c *config.Config) bool {
+	sharesToken := c.Token.Path != "" || c.Token.IsShared()
+	if hasPeers(c) || sharesToken || c.Archive.URL != "" || c.Ship.URL != "" {
+		return true
+	}
+	members, err := failover.ReadMembers(vfs.Default, filepath.Join(c.Data, datadir.Groups, c.Group))
+	return err == nil && len(members.Others(c.Node)) > 0 // the node reports an error
+}
+
+// volumeBytes returns the size of the file system that holds the data, or 0.
+func volumeBytes(d redisdir.Dir) int64 {
+	usage, err := vfs.Default.GetDiskUsage(d.Data())
+	if err != nil {
+		usage, _ = vfs.Default.GetDiskUsage(d.Path)
+	}
+	return int64(usage.TotalBytes)
+}
+
+func (a *redisCommand) loadTranslated(r *redisconf.Config) (*config.Config, error) {
+	o := config.LoadOptions{File: a.file, Password: config.Secret(r.Password), Sizes: a.sizes}
 	for key, s := range r.Settings {
 		o.Translated = append(o.Translated,
 			config.Translated{Key: key, Text: s.Text, Origin: s.Origin})
 	}
-	return config.Load(o)
+	c, err := config.Load(o)
+	if err != nil && strings.Contains(err.Error(), r.Files.Data()) {
+		err = fmt.Errorf("%w\nTo keep the data in another directory, add --dir DIR", err)
+	}
+	return c, err
 }
 
 // fitToOwnSettings adapts r to the settings in REPLD_CONFIG and the environment.
@@ -81,13 +128,25 @@ func (a *app) fitToOwnSettings(r *redisconf.Config) error {
 
 func hasPeers(c *config.Config) bool { return len(c.Peers)+len(c.Join) > 0 }
 
-// passwordFromEnv returns the password that the environment gives, or "".
-func passwordFromEnv() (string, error) {
-	password := cmp.Or(os.Getenv("REDIS_PASSWORD"), os.Getenv("VALKEY_PASSWORD"))
-	path := cmp.Or(os.Getenv("REDIS_PASSWORD_FILE"), os.Getenv("VALKEY_PASSWORD_FILE"))
-	if password != "" || path == "" {
-		return password, nil
+// usePasswordOfEnv sets the password that the environment gives, if any.
+func usePasswordOfEnv(r *redisconf.Config) (err error) {
+	for _, name := range []string{
+		"REDIS_PASSWORD", "VALKEY_PASSWORD", "REDIS_PASSWORD_FILE", "VALKEY_PASSWORD_FILE",
+	} {
+		if r.Password = os.Getenv(name); r.Password == "" {
+			continue
+		}
+		r.Warnings = append(r.Warnings, "clients need the password in "+name+
+			", a variable that Redis ignores: unset it if they have none")
+		if strings.HasSuffix(name, "_FILE") {
+			r.Password, err = readPassword(r.Password)
+		}
+		break
 	}
+	return err
+}
+
+func readPassword(path string) (password string, err error) {
 	text, err := os.ReadFile(path) // Compose mounts a secret with mode 0444
 	if err != nil {
 		return "", fmt.Errorf("read the password: %w", err)
@@ -99,9 +158,9 @@ func passwordFromEnv() (string, error) {
 	return password, nil
 }
 
-// printRedisConfig prints the repld.yml that is equivalent to the arguments of redis-server.
-func (a *app) printRedisConfig(args []string) error {
-	r, c, err := a.loadRedisConfig(args)
+// printConfig prints the repld.yml that is equivalent to the arguments of redis-server.
+func (a *redisCommand) printConfig() error {
+	r, c, err := a.load(redisdir.Dir.Locate)
 	if err != nil {
 		return err
 	}

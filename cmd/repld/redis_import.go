@@ -20,18 +20,20 @@ import (
 // importOnce imports the data of Redis, unless an earlier start has done that.
 func importOnce(
 	ctx context.Context, p *daemon.Process, r *redisconf.Config, c *config.Config,
-) error {
+) (imported bool, err error) {
 	// A running Redis may write its files only when it stops. A data directory that is created
 	// before then would prevent their import.
 	switch used, err := r.Files.HasData(); {
 	case err != nil:
-		return err
+		return false, err
 	case !used:
 		if err := daemon.CheckClientAddresses(c); err != nil {
-			return fmt.Errorf("%w; stop Redis first, or choose another address", err)
+			return false, fmt.Errorf("%w; stop Redis first, or choose another address", err)
 		}
 	}
-	return r.Files.Prepare(redisLoader{ctx: ctx, process: p, redis: r, config: c})
+	l := &redisLoader{ctx: ctx, process: p, redis: r, config: c}
+	err = r.Files.Prepare(l)
+	return l.loaded, err
 }
 
 // redisLoader implements redisdir.Loader.
@@ -40,10 +42,11 @@ type redisLoader struct {
 	process *daemon.Process
 	redis   *redisconf.Config
 	config  *config.Config
+	loaded  bool
 }
 
 // Load implements redisdir.Loader.
-func (l redisLoader) Load(source, dir, temp string) (keys int64, err error) {
+func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 	if pid := pidFile(l.redis.PIDFile).otherProcess(); pid != 0 {
 		return 0, fmt.Errorf("process %d still runs: stop Redis first or, if that is another "+
 			"program, remove %s", pid, l.redis.PIDFile)
@@ -69,12 +72,13 @@ func (l redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	log.Info("read the data of Redis, whose files stay as they are", "keys", done.Keys)
+	l.loaded = true
+	log.Info("read the data of Redis", "keys", done.Keys)
 	return done.Keys, checkFits(done.Bytes, int64(l.config.Limits.Size))
 }
 
 // IsEmpty implements redisdir.Loader.
-func (l redisLoader) IsEmpty(path, temp string) bool {
+func (l *redisLoader) IsEmpty(path, temp string) bool {
 	data, err := l.open(path, temp)
 	if err != nil {
 		return false
@@ -98,7 +102,7 @@ func checkFits(bytes, limit int64) error {
 		bytesize.Format(bytes), bytesize.Format(limit), withRoom)
 }
 
-func (l redisLoader) open(path, temp string) (*importfile.Dataset, error) {
+func (l *redisLoader) open(path, temp string) (*importfile.Dataset, error) {
 	log := l.process.Logger()
 	isAOF := filepath.Base(path) != l.redis.Files.DumpName
 	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: isAOF}

@@ -1,15 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"repld/internal/operate/logpipe"
 )
 
 // This file implements the directives daemonize, logfile and pidfile.
@@ -27,7 +32,7 @@ func mayDetach() bool {
 }
 
 // startDetached runs this program in the background, and waits until its node serves or fails.
-func startDetached(args []string) error {
+func startDetached(args []string, stdin []byte) error {
 	program, err := os.Executable()
 	if err != nil {
 		return runError{err}
@@ -40,6 +45,7 @@ func startDetached(args []string) error {
 	cmd := exec.Command(program, args...)
 	cmd.Args[0] = "repld" // args has the command
 	cmd.Env = append(os.Environ(), detachedEnv+"=1")
+	cmd.Stdin = bytes.NewReader(stdin)
 	cmd.ExtraFiles = []*os.File{w}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := errors.Join(cmd.Start(), w.Close()); err != nil {
@@ -120,3 +126,16 @@ func (path pidFile) otherProcess() int {
 	}
 	return pid
 }
+
+// announce writes a line to w, where test fixtures expect the log of Redis.
+func announce(w io.Writer, format, text string) {
+	pipe := logpipe.New(w) // a reader may have stopped reading
+	defer pipe.Close()
+	if format == "json" {
+		slog.New(slog.NewJSONHandler(pipe, nil)).Info(text)
+		return
+	}
+	fmt.Fprintf(pipe, "%d:M %s * %s\n", os.Getpid(), time.Now().Format(redisLogTime), text)
+}
+
+const redisLogTime = "02 Jan 2006 15:04:05.000"

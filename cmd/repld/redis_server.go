@@ -3,11 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,6 +20,8 @@ import (
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/redis/redisconf"
+	"repld/internal/redis/redisdir"
+	"repld/internal/redis/resp"
 )
 
 const (
@@ -28,7 +35,8 @@ also does this if it is invoked as redis-server or valkey-server.
 
 Each directive is applied, ignored because it only tunes the internals of Redis, or refused with an
 alternative. The node keeps its data in DIR/repld, where DIR is the directive dir. The first start
-imports the AOF or snapshot that Redis would load, and leaves it unchanged.
+imports the AOF or snapshot that Redis would load. SAVE, BGSAVE and the directive save then
+replace those files. The argument - reads a configuration from standard input.
 
 The password comes from requirepass, REDIS_PASSWORD or REDIS_PASSWORD_FILE. Without one, the node
 serves only the loopback interface, unless protected-mode is no.
@@ -60,13 +68,21 @@ func (a *app) redisServerCmd() *cobra.Command {
 			case "-h", "--help":
 				return cmd.Help()
 			case "-v", "--version":
-				_, err := fmt.Fprintln(a.out, "repld", buildVersion())
-				return err
+				return a.printRedisVersion()
 			}
+			r := &redisCommand{app: a, args: args}
+			run := r.run
 			if i := slices.Index(args, printConfigFlag); i >= 0 {
-				return a.printRedisConfig(slices.Delete(args, i, i+1))
+				r.args = slices.Delete(args, i, i+1)
+				run = r.printConfig
 			}
-			return a.runAsRedis(args)
+			if redisconf.ReadsStdin(r.args) {
+				var err error
+				if r.stdin, err = io.ReadAll(cmd.InOrStdin()); err != nil {
+					return fmt.Errorf("read the configuration from standard input: %w", err)
+				}
+			}
+			return run()
 		},
 	}
 	hideInheritedFlags(cmd)
@@ -82,23 +98,41 @@ func hideInheritedFlags(cmd *cobra.Command) {
 	})
 }
 
-func (a *app) runAsRedis(args []string) error {
-	r, c, err := a.loadRedisConfig(args)
+// printRedisVersion prints the version that clients are told, in the form that fixtures parse.
+func (a *app) printRedisVersion() error {
+	told := resp.DefaultRedisVersion
+	if c, _ := config.Load(config.LoadOptions{File: a.file, WithoutSecrets: true}); c != nil {
+		told = c.Client.RedisVersion
+	}
+	_, err := fmt.Fprintf(a.out, "Redis server v=%s sha=00000000:0 malloc=go bits=%d build=repld %s\n",
+		told, strconv.IntSize, buildVersion())
+	return err
+}
+
+func (a *redisCommand) run() error {
+	r, c, err := a.load(redisdir.Dir.Claim)
 	if err != nil {
 		return err
 	}
 	if r.Daemonize && mayDetach() {
-		return startDetached(append([]string{redisServer}, args...))
+		return startDetached(append([]string{redisServer}, a.args...), a.stdin)
 	}
 	starter := starterPipe()
-	if err := a.serveAsRedis(args, r, c, starter); err != nil {
-		starter.report(err.Error())
-		return err
+	err = a.serve(r, c, starter)
+	if errors.Is(err, syscall.EADDRINUSE) { // fixtures then try another port
+		announce(a.out, c.Log.Format, "Could not create server TCP listening socket: "+
+			"bind: Address already in use")
 	}
-	return nil
+	if err != nil {
+		starter.report(err.Error())
+	}
+	return err
 }
 
-func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config, s starter) error {
+// readyText has the words of Redis that scripts and test fixtures wait for.
+const readyText = "Ready to accept connections"
+
+func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) error {
 	if r.LogFile != "" {
 		a.err = logFile(r.LogFile)
 		if _, err := a.err.Write(nil); err != nil {
@@ -107,34 +141,29 @@ func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config,
 	}
 	pid := pidFile(r.PIDFile)
 	defer pid.remove()
-	a.staleFiles = r.Files.LastWritten
-	a.grown = hasPeers(c)
+	r.Files.Umask = fs.FileMode(syscall.Umask(privateUmask))
+	a.redis = &daemon.Redis{Directives: r.Reported}
+	a.redis.Dir = r.Files
+	a.redis.Schedule = r.Schedule
+	starting, started := context.WithCancel(context.Background())
+	defer started()
 	a.onRunning = func(log *slog.Logger) {
 		if err := pid.write(); err != nil { // as in Redis, this does not prevent the start
 			log.Warn("pidfile not written", "error", err)
 		}
-		// Scripts and test containers wait for these words of Redis.
-		log.Info("Ready to accept connections", "tcp", cmp.Or(c.Client.TCP, c.Client.ForwardListen))
+		started()
+		log.Info(readyText, "tcp", cmp.Or(c.Client.TCP, c.Client.ForwardListen))
+		announce(a.out, c.Log.Format, readyText+" "+transport(r))
 		s.report(startedReport)
 	}
-	err := a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
-		log := p.Logger()
-		log.Info("started as redis-server; each write is on disk before its reply", "data", c.Data)
-		if len(r.Ignored) > 0 {
-			log.Info("ignoring directives that only tune the internals of Redis",
-				"directives", strings.Join(r.Ignored, " "))
-		}
-		if err := importOnce(ctx, p, r, c); err != nil {
+	err := a.runProcess(c, func(ctx context.Context, p *daemon.Process) (err error) {
+		go p.ExtendStart(starting)
+		logTranslation(p.Logger(), r)
+		if a.redis.Imported, err = importOnce(ctx, p, r, c); err != nil {
 			return err
 		}
-		go func() {
-			if err := r.Files.AwaitConflict(ctx); err != nil {
-				log.Error("a Redis writes in this directory: stop it; the node's next start "+
-					"will be refused", "error", err)
-			}
-		}()
 		return p.Run(ctx, c, func() (*config.Config, error) {
-			_, c, err := a.loadRedisConfig(args)
+			_, c, err := a.load(redisdir.Dir.Locate)
 			return c, err
 		})
 	})
@@ -142,6 +171,33 @@ func (a *app) serveAsRedis(args []string, r *redisconf.Config, c *config.Config,
 		fmt.Fprintln(a.err, "repld:", err)
 	}
 	return err
+}
+
+// transport returns the word with which Redis ends its ready line.
+func transport(r *redisconf.Config) string {
+	switch {
+	case r.Reported["port"] != "0":
+		return "tcp"
+	case r.Reported["tls-port"] != "0":
+		return "tls"
+	}
+	return "unix"
+}
+
+func logTranslation(log *slog.Logger, r *redisconf.Config) {
+	log.Info("started as redis-server; each write is on disk before its reply",
+		"data", r.Files.Data(), "save", r.Schedule.String())
+	if len(r.Ignored) > 0 {
+		log.Info("ignoring directives that only tune the internals of Redis",
+			"directives", strings.Join(r.Ignored, " "))
+	}
+	for _, w := range r.Warnings {
+		log.Warn("configuration warning", "what", w)
+	}
+	if used, _ := r.Files.HasData(); !used && r.Files.IsFurtherInstance() {
+		log.Warn("an instance with another dbfilename uses this directory, so this one gets "+
+			"its own data", "data", r.Files.Data())
+	}
 }
 
 // withRedisHint adds the remedy to an error about a flag or argument, which may be one of Redis.

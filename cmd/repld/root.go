@@ -8,7 +8,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,11 +29,10 @@ const (
 
 // app holds the state that the subcommands share.
 type app struct {
-	out, err   io.Writer
-	file       string
-	onRunning  func(*slog.Logger) // called once the node is ready; may be nil
-	staleFiles func() (time.Time, bool)
-	grown      bool
+	out, err  io.Writer
+	file      string
+	onRunning func(*slog.Logger) // called once the node is ready; may be nil
+	redis     *daemon.Redis      // nil unless the node is in place of Redis
 }
 
 // runError is an error of a running node, as opposed to one of the command line.

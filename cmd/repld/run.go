@@ -19,6 +19,9 @@ import (
 // would double them. Near the memory budget, the collector runs more often.
 const gcPercent = 40
 
+// privateUmask keeps the data private. Sockets and saves set their own modes.
+const privateUmask = 0o077
+
 // setHeapLimit sets Go's memory limit, unless the environment does.
 func setHeapLimit(bytes int64) {
 	if os.Getenv("GOMEMLIMIT") == "" {
@@ -42,7 +45,7 @@ func (a *app) run(cmd *cobra.Command) error {
 
 // runProcess configures the process from c and runs work.
 func (a *app) runProcess(c *config.Config, work func(context.Context, *daemon.Process) error) error {
-	syscall.Umask(0o077) // keep data private; sockets set their own modes
+	syscall.Umask(privateUmask)
 	catchSIGPIPE()
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP)
@@ -59,17 +62,16 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 	logger, pipe := newLogger(a.err, c.Log, level)
 	defer pipe.Close()
 	p := daemon.NewProcess(daemon.Options{
-		Version:          buildVersion(),
-		Logger:           logger,
-		LogLevel:         level,
-		LogLost:          pipe.Lost,
-		NotifySocket:     os.Getenv("NOTIFY_SOCKET"),
-		FixedProcessors:  os.Getenv("GOMAXPROCS") != "",
-		SetHeapLimit:     setHeapLimit,
-		Stop:             stop,
-		OnRunning:        a.onRunning,
-		StaleFiles:       a.staleFiles,
-		GrownFromOneNode: a.grown,
+		Version:         buildVersion(),
+		Logger:          logger,
+		LogLevel:        level,
+		LogLost:         pipe.Lost,
+		NotifySocket:    os.Getenv("NOTIFY_SOCKET"),
+		FixedProcessors: os.Getenv("GOMAXPROCS") != "",
+		SetHeapLimit:    setHeapLimit,
+		Stop:            stop,
+		OnRunning:       a.onRunning,
+		Redis:           a.redis,
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

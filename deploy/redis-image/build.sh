@@ -1,6 +1,7 @@
 #!/bin/sh
 # Usage: build.sh BIN TAG [OPTION...]
-# Builds the image from the static binaries in BIN. The options go to ENGINE, podman or docker.
+# Builds the image from the static binaries in BIN, and the same without protected mode, whose tag
+# is "unprotected" or ends in "-unprotected". The options go to ENGINE, podman or docker.
 set -eu
 bin=$1 tag=$2 here=$(dirname "$0")
 shift 2
@@ -9,5 +10,11 @@ context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
 install -t "$context" "$bin/repld" "$bin/replctl" "$here/docker-entrypoint.sh"
 version=$("$bin/repld" --version | cut -d ' ' -f 3)
-"$engine" build --tag "$tag" --build-arg VERSION="$version" --file "$here/Containerfile" \
-	"$@" "$context"
+case ${tag##*/} in
+*:latest) unprotected=${tag%:*}:unprotected ;;
+*:*) unprotected=$tag-unprotected ;;
+*) unprotected=$tag:unprotected ;;
+esac
+set -- --build-arg VERSION="$version" --file "$here/Containerfile" "$@" "$context"
+"$engine" build --tag "$unprotected" --target unprotected "$@"
+"$engine" build --tag "$tag" --target protected "$@"

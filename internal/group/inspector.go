@@ -1,8 +1,10 @@
 package group
 
 import (
+	"context"
 	"time"
 
+	"repld/internal/kv"
 	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 )
@@ -39,4 +41,9 @@ func (b *Backend) Details() backend.Details {
 		d.PreviousEpoch, d.EpochStart = last.After.Epoch, last.After.LSN+1
 	}
 	return d
+}
+
+// WhileStateIsOpen runs a long read, whose context ends when the state is to be replaced or closed.
+func (g *Group) WhileStateIsOpen(ctx context.Context, read func(context.Context) error) error {
+	return g.State.Use(ctx, func(ctx context.Context, _ *kv.Store) error { return read(ctx) })
 }

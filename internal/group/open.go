@@ -75,7 +75,8 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.hooks = hooks.NewRunner(o.Hooks, hooks.Input{Cluster: o.Cluster, Group: o.Group, Node: o.Name}, node.Events, g.logger)
 	if len(o.Peers) == 0 && len(o.OtherNodes()) > 0 {
 		return nil, fmt.Errorf("this node has no peers in its configuration, but its cluster includes the nodes %v; "+
-			"set peers or join, or remove those nodes first with replctl node remove", o.PeerNames())
+			"set peers or join (--config or REPLD_CONFIG), "+
+			"or remove those nodes first with replctl node remove", o.PeerNames())
 	}
 	if len(o.Peers) == 0 && o.Joined {
 		return nil, errors.New("this node has not joined its cluster yet: run replctl node add on a member")
@@ -251,6 +252,8 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 		LogBudget:    int64(o.WAL.Retain),
 		Headroom:     o.headroom(),
 		Trim:         o.WAL.TrimEvery,
+		TrimPromptly: o.SmallFootprint,
+		Quiescence:   o.quiescence,
 		Checkpoints:  o.Checkpoints,
 		DigestRate:   int64(o.Limits.DigestRate),
 		Committed:    g.Commit,

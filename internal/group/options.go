@@ -106,6 +106,9 @@ type Options struct {
 	// GrownFromOneNode means that a member had data before it had peers. Blank nodes therefore
 	// start no new history without --bootstrap.
 	GrownFromOneNode bool
+	// SmallFootprint makes a node without peers quiesce, trim its log as it grows, and allocate
+	// most of its disk reserve only once it is written to.
+	SmallFootprint bool
 
 	Clock    func() failover.Mono // lease clock; CLOCK_BOOTTIME by default
 	Skew     time.Duration        // added to the wall clock; simulations set it per node
@@ -171,6 +174,7 @@ func DefaultOptions() Options {
 // set, which are all data nodes unless they are listed.
 func (o *Options) Complete() {
 	o.Own.Name = o.Name
+	o.completeFootprint()
 	if o.Sync.Members == nil {
 		for _, p := range o.Peers {
 			if !p.Witness {

@@ -174,6 +174,7 @@ func (g *builder) bindMajorityPause() {
 func (g *builder) bindSingleNode() {
 	*g.single = singleNode{
 		o:        g.o,
+		refuse:   g.SetWriteRefusal,
 		gate:     g.Gate,
 		fence:    g.Fence,
 		ownToken: g.ownToken,

@@ -58,6 +58,9 @@ func (g *builder) listTasks() (role, services []Task) {
 	if g.o.Resource != nil {
 		services = append(services, Task{Name: "resource", Run: g.Gate.resource.run})
 	}
+	if g.o.SmallFootprint && g.o.quiescence != nil {
+		services = append(services, Task{Name: "quiescence", Run: g.quiesceAlone})
+	}
 	if len(g.o.Peers) == 0 {
 		return role, append(services, Task{Name: "load history", Run: g.status.SampleAlone})
 	}

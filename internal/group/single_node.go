@@ -12,12 +12,14 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/group/election"
 	"repld/internal/group/origin"
+	"repld/internal/redis/backend"
 )
 
 // singleNode promotes a node that has no peers, unless another node may be active (R20).
 type singleNode struct {
 	o        *Options
 	gate     *writeGate
+	refuse   func(why error) // sets the reply to writes
 	fence    *failover.Fence
 	ownToken *origin.GuardedTokenStore
 	runner   *failover.Runner
@@ -73,9 +75,12 @@ func (n *singleNode) promoteAlone(ctx context.Context) error {
 		tenures = append(tenures, failover.Tenure{Holder: token.Holder, Sync: token.Sync})
 	}
 	if others := n.members.Get().Others(n.o.Name, tenures...); len(others) > 0 {
-		return fmt.Errorf("it belongs to a cluster with %s: put peers back into its configuration, "+
-			"or, if the other nodes are gone for good, run: replctl promote %s",
-			strings.Join(others, ", "), n.o.Name)
+		err := fmt.Errorf("it belongs to a cluster with %s: put peers back into its configuration "+
+			"(--config or REPLD_CONFIG), or, if the other nodes are gone for good, run: "+
+			"replctl promote %s", strings.Join(others, ", "), n.o.Name)
+		n.refuse(backend.Errorf("READONLY",
+			"You can't write against a read only replica. This node has no peers, but %v", err))
+		return err
 	}
 	if ahead && n.o.Token == nil {
 		// The token is in the data directory, so no volume is missing: a start was interrupted.

@@ -29,6 +29,7 @@ func (g *builder) newDiskWatcher() *diskspace.Watcher {
 		FS:         g.o.FS,
 		Dir:        g.o.Dir,
 		Reserve:    int64(g.o.Disk.Reserve),
+		Lazy:       g.o.SmallFootprint,
 		Store:      g.Store,
 		Seq:        g.Seq,
 		HoldStream: g.Follower.SetSuspended,

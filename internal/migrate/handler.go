@@ -3,39 +3,21 @@ package migrate
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strconv"
 	"time"
 
 	"repld/internal/operate/admin"
-	"repld/internal/redis/backend"
 	"repld/internal/redis/psyncclient"
-	"repld/internal/redis/rdb"
-	"repld/internal/redis/rdbconv"
-	"repld/wal"
 )
 
-// Group is the replication group whose data a Handler imports and exports.
-type Group interface {
-	// View returns a view of the committed state, as a client would see it.
-	View(now time.Time) (backend.View, error)
-}
-
-// Handler serves the import and export calls of the admin API. All fields are required.
-type Handler struct {
-	Node     string // the name of this node
-	Importer *Importer
-	Group    Group
-	Applied  func() wal.Position // returns the position of the state
-	Now      func() time.Time    // returns the agreed time (R19)
-}
+// Handler serves the import calls of the admin API.
+type Handler struct{ Importer *Importer }
 
 // Register makes s serve the calls.
 func (h *Handler) Register(s *admin.Server) {
 	admin.HandleImport(s, h.importFile)
-	admin.HandleExport(s, h.exportFile)
 	admin.Follow.Handle(s, h.follow)
 }
 
@@ -58,27 +40,6 @@ func markRefusal(err error) error {
 		}
 	}
 	return err
-}
-
-// exportFile writes a snapshot of this node's state as an RDB file.
-func (h *Handler) exportFile(_ context.Context, req admin.ExportRequest, file io.Writer) (admin.ExportResult, error) {
-	out := admin.ExportResult{Node: h.Node}
-	v, err := h.Group.View(h.Now())
-	if err != nil {
-		return out, err
-	}
-	out.LSN = h.Applied().LSN
-	if err = v.Pin(); err == nil {
-		f := rdb.NewWriter(file, req.FieldTTLs)
-		out.Keys, err = rdbconv.Save(v, f, nil)
-		if err == nil {
-			out.Bytes, err = f.End()
-		}
-	}
-	if errors.Is(err, rdbconv.ErrFieldTTL) {
-		err = fmt.Errorf("%w: add --for 7.4 or, for Valkey, remove the TTLs with HPERSIST", err)
-	}
-	return out, errors.Join(err, v.Close())
 }
 
 // follow controls a live import on the active.

@@ -18,6 +18,7 @@ import (
 // serverBackend is the group's backend, extended with replication from and to Redis.
 type serverBackend struct {
 	*group.Backend
+	exporter
 	importer   *migrate.Importer
 	reshard    backend.Resharder
 	guard      *sharding.Guard

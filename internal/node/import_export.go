@@ -16,10 +16,8 @@ import (
 
 // serveImportExport adds import and export to the group's admin API.
 func (n *Node) serveImportExport() {
-	h := migrate.Handler{
-		Node: n.o.Name, Importer: n.importer, Group: group.NewBackend(n.group),
-		Applied: n.group.State.Applied, Now: n.group.Voter.Clocks.Now,
-	}
+	admin.HandleExport(n.group.API(), exporter{n}.serve)
+	h := migrate.Handler{Importer: n.importer}
 	h.Register(n.group.API())
 }
 

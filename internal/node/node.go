@@ -21,6 +21,7 @@ import (
 	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
+	"repld/internal/redis/saves"
 	"repld/internal/redis/server"
 	"repld/internal/reshard"
 	"repld/internal/restore/builder"
@@ -32,14 +33,16 @@ import (
 // stopped.
 type Node struct {
 	member
-	group     *group.Group
-	importer  *migrate.Importer
-	reshard   *reshard.Service
-	loaders   loaders
-	server    *server.Server
-	slots     *sharding.Owner // nil if cluster mode is off
-	forwarder *forwarder
-	users     userGroup
+	group       *group.Group
+	importer    *migrate.Importer
+	reshard     *reshard.Service
+	loaders     loaders
+	server      *server.Server
+	slots       *sharding.Owner // nil if cluster mode is off
+	forwarder   *forwarder
+	users       userGroup
+	saver       *saves.Saver // nil unless the node is in place of Redis
+	startsSaved bool         // the files of Redis have all data that the node has recovered
 }
 
 // Open locks the data directory and recovers log, state and epoch. The caller calls Run next, or
@@ -56,6 +59,9 @@ func Open(o Options) (_ *Node, err error) {
 	}
 	defer func() {
 		if err != nil && n.lock != nil {
+			if o.Redis != nil && n.group == nil {
+				err = o.Redis.Dir.Explain(err)
+			}
 			err = errors.Join(err, n.lock.Close())
 		}
 		err = markIfLeftOpen(datadir.ExplainPermissionError(err, o.Dir))
@@ -119,6 +125,9 @@ func Open(o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := n.openSaves(); err != nil {
+		return nil, errors.Join(err, n.group.Close())
+	}
 	n.openReshard(logger)
 	if err := n.newServers(); err != nil {
 		return nil, errors.Join(err, n.group.Close())
@@ -141,12 +150,13 @@ func (n *Node) newServers() (err error) {
 	opts := n.o.Client
 	opts.Backend = &serverBackend{
 		Backend: group.NewBackend(n.group), importer: n.importer, reshard: n.reshard,
-		guard: n.slotGuard(), restricted: &n.loaders.restricted,
+		guard: n.slotGuard(), restricted: &n.loaders.restricted, exporter: exporter{n},
 	}
 	opts.StandbyLease = n.group.StandbyLease()
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
 	opts.AgreedTime = n.group.Voter.Clocks.At
 	opts.Logger = n.logger
+	opts.Saves = n.saver
 	opts.Memory = n.o.Memory
 	opts.Files, opts.LogLimiter = n.o.Files, n.logLimiter
 	n.forwarder = &forwarder{
@@ -276,6 +286,7 @@ func (n *Node) tasks() []group.Task {
 func (n *Node) Run(ctx context.Context) error {
 	all := startTasks(ctx, n.tasks(), n.fail)
 	n.group.StartAsStandby()
+	finishSaves := n.startSaves(ctx)
 	close(n.ready)
 	select {
 	case <-ctx.Done():
@@ -286,11 +297,13 @@ func (n *Node) Run(ctx context.Context) error {
 	n.group.MarkStopping()
 	return n.shutDown(func() error {
 		n.stopClients()
+		finishSaves() // while the node is still the active
+		n.group.RejectWrites(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 		return n.close(stopTasks(all))
 	})
 }
 
-// stopClients lets running batches finish and then refuses writes.
+// stopClients lets running batches finish, and closes the connections.
 func (n *Node) stopClients() {
 	n.group.SetWriteRefusal(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.Limits.Stall)
@@ -299,7 +312,6 @@ func (n *Node) stopClients() {
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.logger.Warn("client requests did not finish before shutdown", "error", err)
 	}
-	n.group.RejectWrites(resp.Errorf("LOADING", "node %s is shutting down", n.o.Name))
 }
 
 func (n *Node) close(errs []error) error {

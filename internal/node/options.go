@@ -55,6 +55,10 @@ type Options struct {
 	// earlier restores of a group that is not a shard.
 	Restores *sealing.Service
 	Lineage  rules.Lineage
+
+	// Redis is set for a node that runs in place of a Redis.
+	Redis *RedisOptions
+
 	// MovedFile records that a reshard has moved the group. It must outlast a restore of the group
 	// in place. By default it is in the group's directory.
 	MovedFile string

@@ -113,11 +113,60 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 
 	a.Kill()
 	awaitWaitingJobs("b", maxPendingJobs)
-	startMember("a", "redis-server"+options("a"))
+	a = startMember("a", "redis-server"+options("a"))
 	work("a failover")
+
+	// The backup jobs on that machine go on, although its node is now a standby.
+	job := command("a", "sh", "-exc")
+	job.Args = append(job.Args, `cli="redis-cli -p `+port+` -a `+password+`"
+		$cli SET after-failover 1; $cli BGSAVE
+		until $cli INFO | grep rdb_bgsave_in_progress:0; do sleep 0.1; done
+		$cli -3 INFO | grep rdb_saves:1
+		$cli --rdb ../sync.rdb
+		`+cluster.Binary(t, "replctl")+` export ../export.rdb
+		for f in dump.rdb ../*.rdb; do redis-check-rdb $f; grep -c after-failover $f; done`)
+	cluster.Must(t, runQuietly(job))
+
+	// Without its settings, it names them, and does not load a file as a second cluster.
+	a.Kill()
+	a = proctest.Start(t, command("a", repld, "redis-server"+options("a")))
+	cluster.Until(t, limit, func() error {
+		reply, _ := command("a", "redis-cli", "-p "+port+" -a "+password+" SET k v").Output()
+		if !strings.Contains(string(reply), "REPLD_CONFIG") {
+			return fmt.Errorf("the reply is %q", reply)
+		}
+		return nil
+	})
+	a.Kill()
+	cluster.Must(t, command("a", "touch", "dump.rdb.load").Run())
+	a = proctest.Start(t, command("a", repld, "redis-server"+options("a")))
+	if err := a.Wait(limit); err != nil || !strings.Contains(a.Output(), "replctl import FILE") {
+		t.Fatal(err, a.Output())
+	}
+	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb ../w").Run())
+	startMember("a", "redis-server"+options("a"))
+	awaitWaitingJobs("a", maxPendingJobs)
+	cluster.Must(t, command("a", "redis-cli", "-e -p "+port+" -a "+password+" FLUSHALL").Run())
+	replctl("a", "import ../w/dump.rdb")
 
 	replctl("", "init redis --add c="+hosts["c"])
 	startMember("c", "redis-server"+options("c"))
 	replctl("b", "node add c --timeout 1m --addr "+hosts["c"]+":"+peerPort)
 	awaitWaitingJobs("c", maxPendingJobs)
+}
+
+func TestFixtureOfNpmStartsIt(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "redis-server")
+	cluster.Must(t, os.Symlink(cluster.Binary(t, "repld"), link))
+	_, port, _ := net.SplitHostPort(cluster.FreeAddr(t))
+	argv := npm(t, "fixture.cjs", link, port)
+	if argv == nil {
+		return // npm has reported it
+	}
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Dir = filepath.Dir(link)
+	p := proctest.Start(t, cmd)
+	if err := p.WaitSuccess(limit); err != nil || !strings.Contains(p.Output(), "done") {
+		t.Fatal(err, p.Output())
+	}
 }

@@ -39,23 +39,30 @@ func testRedisImage(t *testing.T) {
 	run(t, "redis-cli", "-s", socket, "SHUTDOWN", "SAVE")
 	run(t, "chown", "-R", "999:999", volume)
 	run(t, "sh", "-c", "echo requirepass p >"+volume+"/redis.conf")
+	run(t, "chmod", "600", volume+"/redis.conf")
+	run(t, "mkdir", volume+"/of-root")
+	run(t, "touch", volume+"/unrelated")
 
 	const remote = "redis-cli -h $(podman inspect --format '{{.NetworkSettings.IPAddress}}' db) "
 	const password = " -e REDIS_PASSWORD=p"
 	data := "-v " + volume + ":/data "
-	for _, x := range []struct{ options, command, login, want, user string }{
-		{data, "", "", "DENIED", "999"},
-		{data + "--read-only -e REPLD_CLIENT_PROTECTED_MODE=off",
+	for _, x := range []struct{ options, tag, command, login, want, user string }{
+		{data, "", "", "", "repld-redis:unprotected", "999"},
+		{data + "--read-only -e REPLD_CLIENT_PROTECTED_MODE=off", "",
 			"--appendonly yes", "", "101", "999"},
-		{data + "--user 999 --cap-drop all", "valkey-server --requirepass p", "-a p", "102", "999"},
-		{data + "-e P=p", `sh -c 'exec redis-server --requirepass "$P"'`, "-a p", "103", "0"},
-		{data + password, "redis-server", "-a p", "104", "999"}, // on files of root
-		{data, "redis.conf", "-a p", "105", "999"},
-		{data + "--cap-drop setuid,setgid" + password, "", "-a p", "106", "0"},
-		{"-v " + volume + ":/srv -w /srv" + password, "", "-a p", "107", "999"},
+		{data + "--user 999 --cap-drop all", "",
+			"valkey-server --requirepass p", "-a p", "102", "999"},
+		{data + "-e P=p", "", `sh -c 'exec redis-server --requirepass "$P"'`, "-a p", "103", "0"},
+		{data + password, "", "redis-server", "-a p", "104", "999"}, // on files of root
+		{data, "", "redis.conf", "-a p", "105", "999"},
+		{data + "--cap-drop setuid,setgid" + password, "", "", "-a p", "106", "0"},
+		{"-v " + volume + ":/srv -w /srv" + password, "", "", "-a p", "107", "999"},
+		{data + "-e 'VALKEY_EXTRA_FLAGS=--requirepass p --bind *'", "", "", "-a p", "108", "999"},
+		{data, ":unprotected", "", "", "109", "999"},
+		{data, ":unprotected", "--protected-mode yes", "", "DENIED", "999"},
+		{data, ":unprotected", "--dir /data/of-root", "", "1", "999"},
 	} {
-		run(t, "install", "/dev/null", volume+"/unrelated")
-		require("", "podman run -d --name db "+x.options+" "+image+" "+x.command)
+		require("", "podman run -d --name db "+x.options+" "+image+x.tag+" "+x.command)
 		eventually(t, "podman", "exec", "db", "sh", "-c", "valkey-cli "+x.login+" ping | grep PONG")
 		require(x.want, remote+x.login+" INCR starts")
 		require("active a", "podman exec db replctl status")
@@ -66,6 +73,6 @@ func testRedisImage(t *testing.T) {
 		require("exit 0", "podman stop db && podman inspect --format 'exit {{.State.ExitCode}}' db")
 		run(t, "podman", "rm", "db")
 	}
-	// Outside /data, only the server's own files change their owner.
+	// Only the server's own files change their owner.
 	require("root", "stat -c %U "+volume+"/unrelated")
 }

@@ -2,6 +2,7 @@ package golden
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -49,5 +50,24 @@ func TestEvictionPolicy(t *testing.T) {
 	must(t, err)
 	if want := (kv.SizeLimit{Bytes: 64 << 20, Policy: kv.AllKeysLRU}); !size.Limit.Equal(want) {
 		t.Errorf("the limit is %+v", size.Limit)
+	}
+}
+
+func TestRecordOfSave(t *testing.T) {
+	d := redisdir.Dir{
+		Path: t.TempDir(), DumpName: "store.rdb", AppendOnly: true,
+		AOFName: "appendonly.aof", AOFDirName: "appendonlydir",
+	}
+	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/saved")))
+	node := redisdir.Node{End: 1, Logger: slog.New(slog.DiscardHandler)}
+	if _, err := d.Open(node); !strings.Contains(fmt.Sprint(err), "lacks writes") {
+		t.Errorf("with older data: %v", err)
+	}
+	node.End = 100
+	_, err := d.Open(node)
+	must(t, err)
+	d.DumpName, d.Address = "cache.rdb", "another"
+	if _, err := d.Locate(); !strings.Contains(fmt.Sprint(err), "another appendfilename") {
+		t.Errorf("another instance with the same AOF: %v", err)
 	}
 }

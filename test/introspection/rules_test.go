@@ -91,6 +91,7 @@ var infoRules = []rule{
 		"*_repl_offset slave?.offset slave?.port master_port", positive},
 	{"uptime_in_seconds used_memory_scripts used_memory_functions mem_fragmentation_bytes mem_clients_slaves " +
 		"client_recent_max_* instantaneous_* total_net_repl_* used_cpu_* rdb_changes_since_last_save slave?.lag " +
+		"rdb_saves " +
 		"master_link_down_since_seconds cmdstat_*.usec* latency_percentiles_*", notNegative},
 	{"watching_clients total_watched_keys", notNegative}, // see expectFieldsOf74
 	{"rdb_last_bgsave_time_sec", isMinusOne},             // Redis saves for replicas

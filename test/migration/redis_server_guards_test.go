@@ -36,30 +36,6 @@ func TestStartBesideRedisLeavesNoData(t *testing.T) {
 	cluster.Must(t, c.Get(t.Context(), "late").Err())
 }
 
-func TestSaveFailsWhileFilesOfRedisExist(t *testing.T) {
-	s := newSite(t)
-	s.write("appendonly.aof", "")
-	old := filepath.Join(s.dir, "appendonly.aof")
-	cluster.Must(t, os.Chtimes(old, time.Time{}, time.Unix(1234, 0)))
-	p, c := s.start(s.repld, "--appendonly yes")
-	for command, want := range map[string]string{
-		"SAVE": "redis-cli --rdb", "BGSAVE": "redis-cli --rdb", "LASTSAVE": ": 1234",
-		"BGREWRITEAOF": "redis-cli --rdb",
-		"INFO":         "rdb_last_save_time:1234\r",
-	} {
-		if got := c.Do(t.Context(), command).String(); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-	runCommands(c, "SET new 1")
-	cluster.Must(t, s.command("redis-cli", "--rdb backup").Run())
-	cluster.Must(t, os.Remove(old))
-	cluster.Must(t, c.Save(t.Context()).Err())
-	s.stop(p)
-	_, c = s.start("redis-server", "--dbfilename backup --appendonly no")
-	cluster.Must(t, c.Get(t.Context(), "new").Err())
-}
-
 func TestImportAboveMaxmemoryIsRefused(t *testing.T) {
 	s := newSite(t)
 	p, c := s.start("redis-server", "")

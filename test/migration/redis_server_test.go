@@ -5,10 +5,12 @@ package migration
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -166,12 +168,20 @@ func TestStartInPlaceOfRedis(t *testing.T) {
 			p, c = s.start(s.repld, args)
 			requireEqual(t, "after a kill", content(t, c), want)
 			s.stop(p)
-			requireEqual(t, "files of Redis", s.files("*.rdb", "appendonlydir/*"), files)
+			for name, text := range files {
+				kept := slices.Collect(maps.Values(s.files("repld.original/*/" + name)))
+				if !slices.Equal(kept, []string{text}) {
+					t.Errorf("%s was not kept once", name)
+				}
+			}
 
 			p, c = s.start("redis-server", args)
+			requireEqual(t, "back in Redis", content(t, c), want)
 			runCommands(c, "SET back again")
 			s.stop(p)
-			s.requireRefusal(args, "has changed since the import")
+			s.requestLoad(args, "has changed since the import")
+			_, c = s.start(s.repld, args)
+			cluster.Must(t, c.Get(t.Context(), "back").Err())
 		})
 	}
 }
@@ -228,7 +238,12 @@ func TestOtherHostsNeedPasswordOrConsent(t *testing.T) {
 		if !strings.Contains(string(got), x.want) {
 			t.Errorf("%s %s: %s, want %s", x.env, x.args, got, x.want)
 		}
-		if s.password != "" {
+		if name, _, _ := strings.Cut(x.env, "="); strings.HasPrefix(name, "REDIS_") {
+			s.awaitOutput(p, "the password in "+name)
+		}
+		if s.password == "" {
+			s.awaitOutput(p, "read and change all data")
+		} else {
 			cluster.Must(t, s.connect(s.remote, s.host.IP, secret).Ping(t.Context()).Err())
 		}
 		s.stop(p)
@@ -268,7 +283,7 @@ func TestEveryParameterHasAnOutcome(t *testing.T) {
 		t.Fatal(all, err)
 	}
 	for name, value := range all {
-		_, err := redisconf.Translate([]string{"--" + name, value}, "/")
+		_, err := redisconf.Translate([]string{"--" + name, value}, "/", nil)
 		refused := name == "hide-user-data-from-log" &&
 			strings.Contains(fmt.Sprint(err), "supported")
 		if err != nil && !refused {

@@ -14,6 +14,8 @@ import (
 type Files struct {
 	CA        string // verifies the other side; it has several certificates while a CA is replaced
 	Cert, Key string
+	// Issuers, if set, has the CAs that complete the chain of a Cert with only one certificate.
+	Issuers string
 }
 
 // Options say what to load.
@@ -30,7 +32,7 @@ type Options struct {
 // Bundle is the immutable result of reading the files once.
 type Bundle struct {
 	Own   []tls.Certificate   // empty without Files.Cert
-	Chain []*x509.Certificate // as in Files.Cert
+	Chain []*x509.Certificate // from Files.Cert and Files.Issuers
 	Roots *x509.CertPool      // nil without Files.CA
 
 	cas      []*x509.Certificate
@@ -67,6 +69,13 @@ func (b *Bundle) readOwn(o Options) (err error) {
 	if b.Chain, err = ReadCerts(o.Cert); err != nil {
 		return err
 	}
+	if len(b.Chain) == 1 && o.Issuers != "" {
+		issuers, err := readCerts(o.Issuers, lenient)
+		if err != nil {
+			return err
+		}
+		b.Chain = chainOf(b.Chain[0], issuers)
+	}
 	key, err := readKey(o.Key, strictness(o.Lenient))
 	if err != nil {
 		return err
@@ -87,6 +96,25 @@ func (b *Bundle) readOwn(o Options) (err error) {
 	return nil
 }
 
+// chainOf returns c and its intermediate CAs. It prefers those that expire last.
+func chainOf(c *x509.Certificate, issuers []*x509.Certificate) (chain []*x509.Certificate) {
+	for {
+		chain = append(chain, c)
+		next := slices.DeleteFunc(slices.Clone(issuers), func(issuer *x509.Certificate) bool {
+			return !isSignedBy(c, issuer) || isSignedBy(issuer, issuer) ||
+				slices.Contains(chain, issuer)
+		})
+		if len(next) == 0 {
+			return chain
+		}
+		c = slices.MaxFunc(next, byExpiry)
+	}
+}
+
+func isSignedBy(c, issuer *x509.Certificate) bool {
+	return bytes.Equal(c.RawIssuer, issuer.RawSubject) && c.CheckSignatureFrom(issuer) == nil
+}
+
 func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
 // firstToExpire follows the signatures from c through candidates, and returns the certificate that
@@ -96,9 +124,7 @@ func (b *Bundle) firstToExpire(c *x509.Certificate, candidates []*x509.Certifica
 	if slices.ContainsFunc(b.cas, c.Equal) {
 		return c
 	}
-	signed := func(issuer *x509.Certificate) bool {
-		return bytes.Equal(c.RawIssuer, issuer.RawSubject) && c.CheckSignatureFrom(issuer) == nil
-	}
+	signed := func(issuer *x509.Certificate) bool { return isSignedBy(c, issuer) }
 	rest := slices.DeleteFunc(slices.Clone(candidates), signed)
 	var ends []*x509.Certificate
 	for _, issuer := range candidates {

@@ -119,14 +119,14 @@ func (l *Loader) Problems(now time.Time) (problems []string) {
 
 // versions detects changes to the files. It includes the inode because two files of the same size
 // may be written within one tick of the file system's clock.
-type versions [3]struct {
+type versions [4]struct {
 	modified, size int64
 	mode           fs.FileMode
 	unix           platform.File
 }
 
 func stat(f Files) (v versions) {
-	for i, path := range []string{f.CA, f.Cert, f.Key} {
+	for i, path := range []string{f.CA, f.Cert, f.Key, f.Issuers} {
 		if info, err := os.Stat(path); err == nil {
 			v[i].modified = info.ModTime().UnixNano()
 			v[i].size = info.Size()

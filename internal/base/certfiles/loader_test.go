@@ -128,3 +128,16 @@ func TestTruncatedBundleIsRefused(t *testing.T) {
 		t.Error("half of the bundle was loaded")
 	}
 }
+
+func TestChainIsCompletedFromIssuers(t *testing.T) {
+	root := issue(t, "root", 900, nil)
+	middle := issue(t, "middle", 900, root)
+	o := write(t, t.TempDir(), []*issued{issue(t, "leaf", 900, middle)},
+		[]*issued{root, issue(t, "other", 900, root), middle})
+	o.Issuers, o.CA = o.CA, ""
+	b, err := Read(o)
+	must(t, err)
+	if sent := b.Own[0].Certificate; len(sent) != 2 || !bytes.Equal(sent[1], middle.Raw) {
+		t.Errorf("%d certificates are sent", len(sent))
+	}
+}

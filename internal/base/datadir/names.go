@@ -12,6 +12,7 @@ const (
 	RestoreRecord    = "restore.json"
 	RestoredWithNode = "restored-with-node"
 	RedisFiles       = "redis-files"
+	RedisInodes      = "redis-inodes"
 	Events           = "events"
 	Drill            = "drill"
 	FormerDataNode   = "former-data-node"

@@ -3,6 +3,7 @@
 package unixsocket
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -30,16 +31,18 @@ const (
 // socket file is removed only if no process listens on it; that check has a timeout (R12). Closing
 // the listener removes the file, unless it has been replaced.
 func Listen(path string, mode fs.FileMode) (net.Listener, error) {
-	if len(path) == 0 || len(path) > maxSocketPath {
-		return nil, fmt.Errorf("socket path %q has %d bytes, must have 1 to %d", path, len(path), maxSocketPath)
+	address, release, err := shorten(path)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	if err := makeSocketDir(filepath.Dir(path)); err != nil {
 		return nil, fmt.Errorf("directory of socket %s: %w", path, err)
 	}
 	if err := removeStale(path); err != nil {
 		return nil, err
 	}
-	l, err := bindAndListen(path, mode)
+	l, err := bindAndListen(address, mode)
 	if err != nil {
 		return nil, fmt.Errorf("listen on socket %s: %w", path, err)
 	}
@@ -101,7 +104,7 @@ func removeStale(path string) error {
 	if st.Mode()&fs.ModeSocket == 0 {
 		return fmt.Errorf("%w: %s exists and is not a socket (%s)", ErrInUse, path, st.Mode())
 	}
-	conn, err := net.DialTimeout("unix", path, probeTimeout)
+	conn, err := Dial(context.Background(), path, probeTimeout)
 	if err == nil {
 		_ = conn.Close()
 		return fmt.Errorf("%w: another process answers at %s", ErrInUse, path)

@@ -30,6 +30,7 @@ type Options struct {
 	FS      vfs.FS
 	Dir     string // the data directory
 	Reserve int64  // size of the reserve file; 0 disables the Watcher
+	Lazy    bool   // the reserve file stays small while the node has almost no data
 	Store   *store.Store
 	Seq     *writes.Sequencer
 	// HoldStream suspends or resumes replication on a standby.
@@ -51,6 +52,8 @@ type Watcher struct {
 	o   Options
 	low bool // space is low; like reclaimed, owned by the Run goroutine
 
+	reserved int64 // the size of the last reserve file; owned by the Run goroutine
+
 	shortfall atomic.Int64 // see Shortfall
 
 	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
@@ -58,7 +61,7 @@ type Watcher struct {
 }
 
 // New returns a Watcher. Call Run to start it.
-func New(o Options) *Watcher { return &Watcher{o: o} }
+func New(o Options) *Watcher { return &Watcher{o: o, reserved: o.Reserve} }
 
 // Alarm is raised while writes are refused for lack of disk space.
 const Alarm = "disk-full"
@@ -85,6 +88,20 @@ func (w *Watcher) requiredFree() int64 {
 		return w.o.Reserve + w.minFree() + w.minFree()/2
 	}
 	return w.o.Reserve + w.minFree()
+}
+
+// lazyReserve is enough for the clean stop of a node with a quarter of that in data.
+const lazyReserve = 2 << 20
+
+// reserveSize returns the size that the reserve file should have now.
+func (w *Watcher) reserveSize(free int64) int64 {
+	if !w.o.Lazy || free < 2*w.o.Reserve {
+		return w.o.Reserve
+	}
+	if int64(w.o.Store.Log.Stats().Bytes)+w.o.Store.StateDiskBytes() > lazyReserve/4 {
+		return w.o.Reserve
+	}
+	return min(w.o.Reserve, lazyReserve)
 }
 
 // Shortfall returns how many more bytes a full disk needs, or 0.
@@ -140,10 +157,16 @@ func (w *Watcher) check(ctx context.Context, first bool) error {
 	enough := inodes >= minFreeInodes
 	switch {
 	case held && (free < w.minFree() || !enough):
-		return w.blockWrites(free+w.o.Reserve, inodes)
+		return w.blockWrites(free+w.reserved, inodes)
+	case held && w.o.Lazy && w.reserved < w.reserveSize(free):
+		if err := w.o.FS.Remove(w.reservePath()); err != nil {
+			return err
+		}
+		return w.check(ctx, first)
 	case held && !w.low:
 		return nil
 	case enough && (held || free >= w.requiredFree()):
+		w.reserved = w.reserveSize(free)
 		return w.unblockWrites()
 	case first || !w.low:
 		return w.blockWrites(free, inodes)
@@ -255,7 +278,7 @@ func (w *Watcher) createReserve() error {
 	if err != nil {
 		return err
 	}
-	err = f.Preallocate(0, w.o.Reserve)
+	err = f.Preallocate(0, w.reserved)
 	if errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
 		err = nil
 	}
@@ -269,14 +292,14 @@ func (w *Watcher) createReserve() error {
 // system such as ZFS may only check for free space on preallocation.
 func (w *Watcher) reserveAllocated() bool {
 	var st unix.Stat_t
-	return unix.Stat(w.reservePath(), &st) != nil || st.Blocks*512 >= w.o.Reserve/2
+	return unix.Stat(w.reservePath(), &st) != nil || st.Blocks*512 >= w.reserved/2
 }
 
 // fillReserve fills the reserve file with incompressible data.
 func (w *Watcher) fillReserve(f vfs.File) error {
-	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.o.Reserve)
+	w.o.Logger.Info("the file system does not support preallocation; writing the disk reserve file", "bytes", w.reserved)
 	noise, buf := rand.NewChaCha8([32]byte{1}), make([]byte, 1<<20)
-	for left := w.o.Reserve; left > 0; left -= int64(len(buf)) {
+	for left := w.reserved; left > 0; left -= int64(len(buf)) {
 		_, _ = noise.Read(buf) // never fails
 		if _, err := f.Write(buf[:min(left, int64(len(buf)))]); err != nil {
 			return err

@@ -30,6 +30,7 @@ type retention struct {
 	truncateMu chanmutex.Mutex        // held while the log is trimmed or the state is rewound
 	every      time.Duration
 	logger     *slog.Logger
+	logLevel   slog.Level // of the line for each trim
 
 	seeding        []SeedingConsumer
 	oldestSnapshot func() (wal.LSN, bool)
@@ -47,8 +48,11 @@ type retention struct {
 	}
 }
 
-// run trims until ctx ends.
-func (r *retention) run(ctx context.Context) error {
+// promptTrimInterval suits a budget that clients can write several times in a second.
+const promptTrimInterval = 50 * time.Millisecond
+
+// run trims until ctx ends. At each tick of check, it also trims a log that exceeds its budget.
+func (r *retention) run(ctx context.Context, check <-chan time.Time) error {
 	t := time.NewTicker(r.every)
 	defer t.Stop()
 	r.measureState()
@@ -61,6 +65,10 @@ func (r *retention) run(ctx context.Context) error {
 			written, since = total, now
 			if err := r.trim(); err != nil {
 				r.logger.Warn("failed to trim the log", "error", err)
+			}
+		case <-check:
+			if r.log.Bytes() > r.budget {
+				_ = r.trim() // the next regular trim reports a lasting error
 			}
 		case <-ctx.Done():
 			return nil
@@ -107,7 +115,8 @@ func (r *retention) trim() error {
 	}
 	removed, err := r.log.TruncateHead(min(target, flushed))
 	if removed > 0 {
-		r.logger.Info("log trimmed", "segments", removed, "start", r.log.Start().LSN, "bytes", r.log.Bytes())
+		r.logger.Log(context.Background(), r.logLevel, "log trimmed",
+			"segments", removed, "start", r.log.Start().LSN, "bytes", r.log.Bytes())
 	}
 	if full {
 		return errors.Join(err, r.log.RemoveSpares())

@@ -12,6 +12,7 @@ import (
 
 	"repld/internal/base/chanmutex"
 	"repld/internal/base/datadir"
+	"repld/internal/base/quiesce"
 	"repld/internal/group/alarms"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
@@ -37,6 +38,8 @@ type Options struct {
 	LogBudget    int64            // bytes of log kept on disk
 	Headroom     int64            // bytes that the log for seeding leaves free on the disk
 	Trim         time.Duration    // interval of log trimming
+	TrimPromptly bool             // also trim as soon as the log exceeds its budget
+	Quiescence   *quiesce.Signal
 	Checkpoints  settings.Checkpoints
 	DigestRate   int64 // bytes/s that digests of checkpoints read; 0: a default
 
@@ -175,7 +178,15 @@ func (s *Store) PauseApplier() (resume func()) {
 func (s *Store) ExtendHole(h wal.Hole) (wal.Hole, error) { return h.Beyond(s.o.Log) }
 
 // RunLogTrimmer trims the log periodically until ctx is done.
-func (s *Store) RunLogTrimmer(ctx context.Context) error { return s.retention.run(ctx) }
+func (s *Store) RunLogTrimmer(ctx context.Context) error {
+	if !s.o.TrimPromptly {
+		return s.retention.run(ctx, nil)
+	}
+	t := s.o.Quiescence.Ticker(promptTrimInterval, quiesce.Interval)
+	defer t.Stop()
+	s.retention.logLevel = slog.LevelDebug
+	return s.retention.run(ctx, t.C)
+}
 
 // TrimOnce trims the log if it exceeds its budget or the disk is full.
 func (s *Store) TrimOnce() error { return s.retention.trim() }

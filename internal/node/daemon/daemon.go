@@ -111,8 +111,9 @@ func (d *daemon) open() (err error) {
 	if d.siblings != nil {
 		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
 	}
-	o.Client.StaleFiles = d.process.o.StaleFiles
-	o.GrownFromOneNode = d.process.o.GrownFromOneNode
+	if r := d.process.o.Redis; r != nil {
+		r.configure(&o, d.config)
+	}
 	if d.config.Client.Shutdown {
 		o.Client.OnShutdown = d.process.o.Stop // SHUTDOWN from a client is a clean stop too
 	}
@@ -236,6 +237,9 @@ func (d *daemon) notifyServiceManager(ctx context.Context) {
 	case <-d.node.Ready():
 	}
 	d.awaitSingleNodeActive(ctx)
+	if d.process.o.Redis != nil {
+		d.data.BeginSaves()
+	}
 	if d.onRunning != nil {
 		d.onRunning()
 	}

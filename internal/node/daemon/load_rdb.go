@@ -56,6 +56,7 @@ func (p *Process) CreateFromRDB(
 	o.State.State = c.State
 	o.Memory = p.memory
 	o.Disk = c.Disk
+	o.SmallFootprint = true
 	o.Limits = c.Limits
 	if c.Limits.Size > 0 {
 		o.Limits.Size = countingLimit

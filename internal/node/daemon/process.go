@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/maxprocs"
@@ -34,10 +33,8 @@ type Options struct {
 	// OnRunning is called once the node of [Process.Run] is ready. If it is set, clients wait
 	// until then, so that a health check with PING does not pass before a single node takes writes.
 	OnRunning func(*slog.Logger)
-	// StaleFiles, if set, reports whether files of a former Redis exist, and when it wrote them.
-	StaleFiles func() (written time.Time, exist bool)
-	// GrownFromOneNode is the option of that name in package group.
-	GrownFromOneNode bool
+	// Redis is set for a node in place of Redis. It is read by [Process.Run], and needs OnRunning.
+	Redis *Redis
 }
 
 // Process holds what all nodes of a process share: the log, the budgets of memory and file

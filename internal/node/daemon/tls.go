@@ -43,6 +43,7 @@ func openClientCertificates(c *config.Config, logger *slog.Logger) (*certfiles.L
 		return nil, nil
 	}
 	files := certs.Files{CA: c.Client.TLSCA, Cert: c.Client.TLSCert, Key: c.Client.TLSKey}
+	files.Issuers = c.Client.TLSIssuers
 	return openCertificates("client", certfiles.Options{Files: files, Logger: logger})
 }
 

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"repld/internal/base/unixsocket"
 )
 
 const (
@@ -28,9 +30,8 @@ type Client struct {
 
 // NewClient returns a client for the admin socket at path.
 func NewClient(path string) *Client {
-	dialer := net.Dialer{Timeout: dialTimeout}
 	return NewClientDial(path, func(ctx context.Context) (net.Conn, error) {
-		return dialer.DialContext(ctx, "unix", path)
+		return unixsocket.Dial(ctx, path, dialTimeout)
 	})
 }
 

@@ -46,6 +46,30 @@ type ImportResult struct {
 // ExportRequest asks a node for its state as an RDB file.
 type ExportRequest struct {
 	FieldTTLs bool `json:"times,omitempty"` // keep hash field TTLs; needs Redis 7.4 or later
+
+	// Nodes before protocol version 7 ignore the following fields.
+
+	OldestVersion bool `json:"oldest,omitempty"`    // of RDB that holds the data, whatever FieldTTLs is
+	FunctionsOnly bool `json:"functions,omitempty"` // leave the keys out
+	OnlyIfActive  bool `json:"active,omitempty"`    // a standby refuses
+}
+
+func (r *ExportRequest) parameters() map[string]*bool {
+	return map[string]*bool{
+		"times": &r.FieldTTLs, "oldest": &r.OldestVersion,
+		"functions": &r.FunctionsOnly, "active": &r.OnlyIfActive,
+	}
+}
+
+// URL returns the path of the request with its parameters.
+func (r ExportRequest) URL() string {
+	q := url.Values{}
+	for name, value := range r.parameters() {
+		if *value {
+			q.Set(name, "1")
+		}
+	}
+	return (&url.URL{Path: PathExport, RawQuery: q.Encode()}).String()
 }
 
 // ExportResult describes an exported file.
@@ -169,14 +193,17 @@ func HandleExport(s *Server, save func(context.Context, ExportRequest, io.Writer
 		if !requireMethod(w, r, http.MethodGet) {
 			return
 		}
-		times, err := boolParam(r.URL.Query(), "times")
-		if err != nil {
-			writeFailure(w, err)
-			return
+		var req ExportRequest
+		for name, value := range req.parameters() {
+			var err error
+			if *value, err = boolParam(r.URL.Query(), name); err != nil {
+				writeFailure(w, err)
+				return
+			}
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Trailer", trailerExport)
-		out, err := save(r.Context(), ExportRequest{FieldTTLs: times}, w)
+		out, err := save(r.Context(), req, w)
 		if err != nil {
 			out.Error = err.Error()
 		}
@@ -223,11 +250,7 @@ func (c *Client) Import(ctx context.Context, req ImportRequest, file io.Reader) 
 
 // Export copies the node's state into file.
 func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) (out ExportResult, err error) {
-	path := PathExport
-	if req.FieldTTLs {
-		path += "?times=1"
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+path, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://repld"+c.prefix+req.URL(), nil)
 	if err != nil {
 		return out, fmt.Errorf("request to %s: %w", c.name, err)
 	}
@@ -235,6 +258,11 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 	if err != nil {
 		return out, err
 	}
+	return ReadExport(resp, c.name, file)
+}
+
+// ReadExport copies the response of a node to an [ExportRequest] into file, and closes it.
+func ReadExport(resp *http.Response, node string, file io.Writer) (out ExportResult, err error) {
 	defer resp.Body.Close()
 	if _, err := io.Copy(file, resp.Body); err != nil {
 		return out, fmt.Errorf("the exported file is incomplete: %w", err)
@@ -244,7 +272,7 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 		err = json.Unmarshal([]byte(text), &out)
 	}
 	if err != nil {
-		return out, fmt.Errorf("the exported file is incomplete: the response from the node at %s ended early", c.name)
+		return out, fmt.Errorf("the exported file is incomplete: the response from the node at %s ended early", node)
 	}
 	if out.Error != "" {
 		return out, &Error{Code: CodeFailed, Message: out.Error}

@@ -311,7 +311,9 @@ func (c *Config) checkSync(p *problems) {
 
 func (c *Config) checkSockets(p *problems) {
 	for _, x := range []struct{ key, path string }{{"client.socket", c.Client.Socket}, {"admin.socket", c.Admin.Socket}} {
-		if len(x.path) > maxSocketPath {
+		// In place of Redis, only replctl uses the default sockets, and it accepts long paths.
+		private := c.sources["data"].kind == "translated" && c.sources[x.key].kind == "default"
+		if len(x.path) > maxSocketPath && !private {
 			c.reportError(p, x.key, "%s has %d bytes; Linux allows %d for a socket: choose a shorter path", x.path, len(x.path), maxSocketPath)
 		}
 	}

@@ -174,6 +174,7 @@ type Client struct {
 	TLSCert         string         `key:"tls_cert" kind:"path" doc:"server certificate for TCP clients; TLS 1.2 or newer"`
 	TLSKey          string         `key:"tls_key" kind:"path" doc:"private key of tls_cert, mode 0600"`
 	TLSCA           string         `key:"tls_ca" kind:"path" doc:"CA of the certificates that TCP clients must present (default: no client certificates)"`
+	TLSIssuers      string         `key:"tls_issuers" kind:"path" doc:"CAs that complete the chain of a tls_cert that has only one certificate"`
 	Insecure        bool           `key:"insecure" default:"false" doc:"allow plain-text TCP clients; required without TLS if other hosts can connect"`
 	PasswordFile    string         `key:"password_file" kind:"path" doc:"file with the password that clients must send, mode 0600"`
 	ACLFile         string         `key:"acl_file" kind:"path" doc:"file with users and permissions in Redis ACL syntax, mode 0600 (default: only the user default exists)"`

@@ -31,6 +31,8 @@ type LoadOptions struct {
 	Strict bool
 
 	Translated []Translated
+	// Sizes lowers the defaults of the sizes with these keys, and replaces those that are zero.
+	Sizes map[string]int64
 	// Password, if set, takes the place of the contents of client.password_file.
 	Password Secret
 }
@@ -78,6 +80,7 @@ func Load(o LoadOptions) (*Config, error) {
 		c.setField(f, withTranslated(effectiveInput(merged, f), f.Key, o.Translated), in, p)
 	}
 	c.Client.Password = o.Password
+	c.lowerDefaults(o.Sizes)
 	c.fitToMemory()
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)

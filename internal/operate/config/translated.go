@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Translated is a setting that stands for a part of another program's configuration.
 type Translated struct {
@@ -17,4 +20,13 @@ func withTranslated(x input, key string, all []Translated) input {
 		return x
 	}
 	return input{from: source{kind: "translated", name: all[i].Origin}, text: all[i].Text}
+}
+
+// lowerDefaults applies [LoadOptions.Sizes].
+func (c *Config) lowerDefaults(sizes map[string]int64) {
+	for _, f := range fields(c) {
+		if size, ok := sizes[f.Key]; ok && c.sources[f.Key].kind == "default" {
+			f.Value.SetInt(min(cmp.Or(f.Value.Int(), size), size))
+		}
+	}
 }

@@ -26,6 +26,8 @@ type Stats struct {
 
 // Counters holds the atomic counters from which Stats is read.
 type Counters struct {
+	dataPeak atomic.Uint64 // see Sources.usedMemory
+
 	Commands, NetInput, NetOutput                                            striped.Counter
 	Connections, Rejected, Errors                                            atomic.Uint64
 	ProtocolErrors, Panics, Unknown, Idle, Partial, Overflows, WriteTimeouts atomic.Uint64

@@ -68,15 +68,33 @@ func (t *replyBuilder) writeBytes(name string, bytes uint64) {
 	t.linef("%s_human:%s", name, human)
 }
 
+// usedMemory returns what clients compare with maxmemory: the size of the data if that is reported,
+// and otherwise the resident memory. The peak of the data is the highest that was reported.
+func (f Sources) usedMemory() (used, peak uint64, dataset int64) {
+	if limit, _ := f.Status.MaxMemory(0); limit == 0 {
+		used, peak = ResidentMemory()
+		return used, peak, f.Status.DiskBytes
+	}
+	dataset = max(f.Status.Size().Bytes, 0)
+	used = uint64(dataset)
+	for {
+		peak = f.Counters.dataPeak.Load()
+		if used <= peak || f.Counters.dataPeak.CompareAndSwap(peak, used) {
+			return used, max(used, peak), dataset
+		}
+	}
+}
+
 func (t *replyBuilder) memory() {
-	used, peak := ResidentMemory()
+	used, peak, dataset := t.usedMemory()
+	resident, _ := ResidentMemory()
 	heap, scripts, clients := readHeapUsage(), t.c.Shared.Scripts.Usage(), t.clientSums()
 	t.linef("# Memory")
 	t.writeBytes("used_memory", used)
-	t.writeBytes("used_memory_rss", used)
+	t.writeBytes("used_memory_rss", resident)
 	t.writeBytes("used_memory_peak", peak)
 	t.linef("used_memory_peak_perc:%.2f%%", 100*ratio(used, peak))
-	t.linef("used_memory_dataset:%d", t.st.DiskBytes) // the dataset is on disk
+	t.linef("used_memory_dataset:%d", dataset)
 	t.linef("allocator_allocated:%d", heap.allocated)
 	t.linef("allocator_active:%d", heap.active)
 	t.linef("allocator_resident:%d", heap.resident)
@@ -120,14 +138,14 @@ func WriteMemoryStats(c *commands.Call, f Sources) error {
 	if err != nil {
 		return err
 	}
+	used, peak, dataset := f.usedMemory()
 	var keys, bytesPerKey int64
 	for _, n := range counts {
 		keys += n
 	}
 	if keys > 0 {
-		bytesPerKey = f.Status.DiskBytes / keys
+		bytesPerKey = dataset / keys
 	}
-	used, peak := ResidentMemory()
 	heap, scripts, clients := readHeapUsage(), c.Shared.Scripts.Usage(), sumClients(f.Clients())
 	sizes := []struct {
 		name  string
@@ -141,7 +159,7 @@ func WriteMemoryStats(c *commands.Call, f Sources) error {
 		{"functions.caches", scripts.Libraries},
 		{"keys.count", keys},
 		{"keys.bytes-per-key", bytesPerKey},
-		{"dataset.bytes", f.Status.DiskBytes},
+		{"dataset.bytes", dataset},
 		{"allocator.allocated", int64(heap.allocated)},
 		{"allocator.active", int64(heap.active)},
 		{"allocator.resident", int64(heap.resident)},

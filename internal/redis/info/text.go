@@ -21,6 +21,7 @@ import (
 	"repld/internal/redis/keyspace"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/pubsub"
+	"repld/internal/redis/saves"
 	"repld/internal/redis/tracking"
 )
 
@@ -63,7 +64,7 @@ type Sources struct {
 	Tracking         *tracking.Table
 	Replicas         *psyncserver.Hub
 	TTLStats         *keyspace.TTLStats
-	StaleSince       *time.Time // when a former Redis wrote its files; nil if there are none
+	Saves            *saves.Saver // nil unless the node is in place of Redis
 }
 
 // replyBuilder builds the reply to INFO.
@@ -161,32 +162,6 @@ func (t *replyBuilder) clients() {
 	t.linef("total_watched_keys:%d", t.details().WatchedKeys)
 	t.linef("total_blocking_keys:%d", sums.blockingKeys)
 	t.linef("total_blocking_keys_on_nokey:%d", sums.neededKeys)
-}
-
-func (t *replyBuilder) persistence() {
-	written := "ok"
-	if t.details().DiskFull {
-		written = "err"
-	}
-	saved := t.now // nothing is acknowledged before it is on disk
-	if t.StaleSince != nil {
-		saved = *t.StaleSince
-	}
-	t.linef("# Persistence")
-	t.linef("loading:%d", oneIf(t.details().Loading))
-	t.linef("async_loading:0")
-	t.linef("rdb_changes_since_last_save:0")
-	t.linef("rdb_bgsave_in_progress:0")
-	t.linef("rdb_last_save_time:%d", saved.Unix())
-	t.linef("rdb_last_bgsave_time_sec:-1")
-	t.linef("rdb_current_bgsave_time_sec:-1")
-	t.linef("rdb_last_bgsave_status:ok")
-	t.linef("aof_enabled:1")
-	t.linef("aof_rewrite_in_progress:0")
-	t.linef("aof_rewrite_scheduled:0")
-	t.linef("aof_last_bgrewrite_status:ok")
-	t.linef("aof_last_write_status:%s", written)
-	t.linef("aof_current_size:%d", t.st.LogBytes)
 }
 
 func (t *replyBuilder) stats() {

@@ -54,6 +54,9 @@ type Param struct {
 	value      string
 	lo, hi     int64
 	apply      func(v int64) // not for paramText and paramBool
+
+	normalize func(string) (string, error) // see TextParam
+	applyText func(string)
 }
 
 // Why values are refused, and what to do instead.
@@ -80,6 +83,11 @@ const noMax = 1<<63 - 1
 // value.
 func IntParam(v, lo, hi int64, apply func(int64)) Param {
 	return Param{kind: paramInt, value: resp.FormatInt(v), lo: lo, hi: hi, apply: apply}
+}
+
+// TextParam returns a parameter whose values normalize checks. apply is called with each new one.
+func TextParam(v string, normalize func(string) (string, error), apply func(string)) Param {
+	return Param{value: v, normalize: normalize, applyText: apply}
 }
 
 // ReadOnlyParam returns a read-only parameter.
@@ -163,6 +171,13 @@ func (p Param) parseSet(text string) (value string, n int64, problem string) {
 
 // parse checks a value and normalizes it.
 func (p Param) parse(text string) (value string, n int64, problem string) {
+	if p.normalize != nil {
+		value, err := p.normalize(text)
+		if err != nil {
+			problem = err.Error()
+		}
+		return value, 0, problem
+	}
 	if share, ok := strings.CutSuffix(text, "%"); ok && p.kind == paramBytesOrPercent {
 		if v, ok := resp.ParseInt([]byte(share)); !ok || v < 0 || v > 100 {
 			return "", 0, "percentage argument must be less or equal to 100"
@@ -288,6 +303,9 @@ func (cfg *Table) Set(
 		}
 		if ch.apply != nil {
 			ch.apply(ch.n)
+		}
+		if ch.applyText != nil {
+			ch.applyText(ch.value)
 		}
 	}
 	c.W.OK()

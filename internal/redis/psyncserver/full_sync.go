@@ -28,8 +28,12 @@ func (l *link) sendRDB(v kv.View, fieldTTLs bool) error {
 	if err := l.out.sendRaw(head); err != nil {
 		return err
 	}
-	if _, err := l.writeRDB(l.out.w, v, fieldTTLs); err != nil {
+	var file rdb.Fingerprint
+	if _, err := l.writeRDB(io.MultiWriter(l.out.w, &file), v, fieldTTLs); err != nil {
 		return err
+	}
+	if !l.FunctionsOnly {
+		l.source.Exported(file)
 	}
 	return l.out.sendRaw(mark)
 }
@@ -38,7 +42,7 @@ func (l *link) writeRDB(w io.Writer, v kv.View, fieldTTLs bool) (size int64, err
 	f := rdb.NewWriter(w, fieldTTLs && l.RDBOnly)
 	switch {
 	case l.FunctionsOnly:
-		err = v.EachLibrary(func(_, source []byte) error { f.WriteLibrary(source); return nil })
+		err = rdbconv.SaveLibraries(v, f)
 	case l.RDBOnly:
 		_, err = rdbconv.Save(v, f, nil)
 	default:

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/feed"
+	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -29,6 +31,10 @@ type Source interface {
 	UnexpiredView() (View, error)
 	// CheckReplicasAllowed returns an error if the node does not currently accept new replicas.
 	CheckReplicasAllowed() error
+	// ExportOfActive writes the RDB file that w asks for, from the state of the active.
+	ExportOfActive(ctx context.Context, w ReplConf, file io.Writer) error
+	// Exported is called for each file with all data, before the client gets its end.
+	Exported(rdb.Fingerprint)
 }
 
 // View is a backend.View that also reports its log position and expiry statistics.
@@ -88,6 +94,9 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 		return resp.Errorf("ERR", "%d replicas follow this node already: follow one of them, or a standby", maxLinks)
 	}
 	defer h.removeLink(l)
+	if w.FromActive {
+		return h.relay(ctx, l)
+	}
 	var err error
 	if l.sentState, err = pinState(h.Source); err != nil {
 		return err

@@ -11,6 +11,7 @@ type ReplConf struct {
 	EOFMark       bool   // the replica accepts an EOF mark instead of the file size
 	RDBOnly       bool   // send the RDB file but no later changes
 	FunctionsOnly bool   // the RDB file contains only function libraries
+	FromActive    bool   // relay the file of the active; needs RDBOnly and EOFMark
 }
 
 // Configure implements REPLCONF.

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc64"
 	"io"
 	"math"
@@ -20,13 +21,28 @@ type Writer struct {
 	size int64
 }
 
+// Version is that of an RDB file.
+type Version int
+
+// The versions that can be written, each named after the oldest Redis that loads it.
+const (
+	Redis5  Version = version       // has neither streams nor functions
+	Redis7  Version = versionRedis7 // has no expiry of hash fields
+	Redis74 Version = versionHashTTL
+)
+
 // NewWriter starts a file that Redis 7.0 can load, or Redis 7.4 if fieldTTLs is set.
 func NewWriter(w io.Writer, fieldTTLs bool) *Writer {
-	f := &Writer{FieldTTLs: fieldTTLs, w: w, crc: math.MaxUint64}
-	f.b = append(f.b, "REDIS0010"...)
 	if fieldTTLs {
-		f.b = append(f.b[:0], "REDIS0012"...)
+		return Redis74.NewWriter(w)
 	}
+	return Redis7.NewWriter(w)
+}
+
+// NewWriter starts a file of version v.
+func (v Version) NewWriter(w io.Writer) *Writer {
+	f := &Writer{FieldTTLs: v >= Redis74, w: w, crc: math.MaxUint64}
+	f.b = fmt.Appendf(nil, "REDIS%04d", v)
 	for _, note := range [...]string{"redis-ver", "7.0.0", "redis-bits", "64"} {
 		if note[0] == 'r' {
 			f.b = append(f.b, opAux)
@@ -37,7 +53,10 @@ func NewWriter(w io.Writer, fieldTTLs bool) *Writer {
 }
 
 func (f *Writer) flush(minBytes int) {
-	if len(f.b) < minBytes || f.err != nil {
+	if f.err != nil {
+		f.b = f.b[:0] // the rest of a large collection may follow
+	}
+	if len(f.b) < minBytes {
 		return
 	}
 	f.crc = crc64.Update(f.crc, crcTable, f.b)
@@ -137,3 +156,18 @@ func (f *Writer) End() (int64, error) {
 
 // Err returns the first write error.
 func (f *Writer) Err() error { return f.err }
+
+// Fingerprint identifies the RDB file that is written to it.
+type Fingerprint struct {
+	Size     int64
+	Checksum [8]byte // the end of the file
+}
+
+// Write implements io.Writer.
+func (p *Fingerprint) Write(b []byte) (int, error) {
+	end := b[max(0, len(b)-len(p.Checksum)):]
+	kept := copy(p.Checksum[:], p.Checksum[len(end):])
+	copy(p.Checksum[kept:], end)
+	p.Size += int64(len(b))
+	return len(b), nil
+}

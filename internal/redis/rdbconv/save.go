@@ -1,6 +1,7 @@
 package rdbconv
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -17,7 +18,7 @@ import (
 // expiry of hash fields and the streams without a portable encoding (see
 // rdb.IsNonPortableStreamString). Save calls deferKey for each omitted stream.
 func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
-	if err := v.EachLibrary(func(_, source []byte) error { f.WriteLibrary(source); return nil }); err != nil {
+	if err := SaveLibraries(v, f); err != nil {
 		return 0, err
 	}
 	c := &call{Call: &commands.Call{View: v}, deferKey: deferKey}
@@ -42,7 +43,7 @@ func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int
 				err = fmt.Errorf("key %.100q of database %d: %w", it.Key(), db, err)
 			}
 		}
-		if closed := it.Close(); err == nil {
+		if closed := cmp.Or(it.Err(), it.Close()); err == nil {
 			err = closed
 		}
 		if err != nil {
@@ -50,6 +51,11 @@ func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int
 		}
 	}
 	return keys, f.Err()
+}
+
+// SaveLibraries writes only the function libraries of v.
+func SaveLibraries(v kv.View, f *rdb.Writer) error {
+	return v.EachLibrary(func(_, source []byte) error { f.WriteLibrary(source); return nil })
 }
 
 func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {

@@ -59,7 +59,7 @@ var unsupported = []struct {
 // internals lists the directives that are ignored. Its paragraphs are about persistence, encodings,
 // memory, threads and sockets, diagnostics, and the features that are refused above.
 const internals = `
-	save appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-* rdbcompression
+	appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-* rdbcompression
 	rdbchecksum stop-writes-on-bgsave-error sanitize-dump-payload key-load-delay shutdown-*
 	loading-process-events-interval-bytes
 

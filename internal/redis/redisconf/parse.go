@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"repld/internal/base/textfile"
@@ -38,13 +39,33 @@ type parser struct {
 	depth      int
 }
 
-// parseArgs reads [FILE] [--NAME ARG...]... The options follow the file, so they override it.
-func (p *parser) parseArgs(args []string) error {
+// ReadsStdin reports whether the arguments ask for a configuration on standard input.
+func ReadsStdin(args []string) bool { return len(withoutDash(args)) < len(args) }
+
+// withoutDash removes a dash that comes before the options, or last and is not the value of one.
+func withoutDash(args []string) []string {
+	isOption := func(arg string) bool { return strings.HasPrefix(arg, "--") }
+	for i, arg := range args {
+		early := !slices.ContainsFunc(args[:i], isOption)
+		if arg == "-" && (early || (i == len(args)-1 && !isOption(args[i-1]))) {
+			return slices.Concat(args[:i], args[i+1:])
+		}
+	}
+	return args
+}
+
+// parseArgs reads [FILE] [--NAME ARG...]... Standard input follows the file, and the options come
+// last, so they override both.
+func (p *parser) parseArgs(args []string, stdin []byte) error {
+	args = withoutDash(args)
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		if err := p.parseFile(inDir(p.dir, args[0])); err != nil {
 			return err
 		}
 		args = args[1:]
+	}
+	if err := p.parseText("standard input", stdin); err != nil {
+		return err
 	}
 	for len(args) > 0 {
 		option, isOption := strings.CutPrefix(args[0], "--")
@@ -72,6 +93,10 @@ func (p *parser) parseFile(path string) error {
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
+	return p.parseText(path, text)
+}
+
+func (p *parser) parseText(path string, text []byte) error {
 	lineEnds := strings.NewReplacer("\r\n", "\n", "\r", "\n")
 	for i, line := range strings.Split(lineEnds.Replace(string(textfile.ToUTF8(text))), "\n") {
 		line = strings.Trim(line, " \t\v\f")

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"repld/internal/base/certfiles"
 	"repld/internal/kv"
 	"repld/internal/redis/redisdir"
+	"repld/internal/redis/saves"
 )
 
 // Setting is the value of a setting of repld, in the form of its flag.
@@ -28,26 +30,34 @@ type Config struct {
 	Daemonize        bool
 	PIDFile, LogFile string   // "" for none
 	Ignored          []string // the sorted names of the directives that have no effect
+	Schedule         saves.Schedule
+	Reported         map[string]string // the directives that CONFIG GET returns
+	Warnings         []string
 }
 
 // Translate reads the arguments of redis-server and the files that they name. workDir is absolute.
-// The error lists all refused directives.
-func Translate(args []string, workDir string) (*Config, error) {
+// stdin is nil unless [ReadsStdin] is true. The error lists all refused directives.
+func Translate(args []string, workDir string, stdin []byte) (*Config, error) {
 	p := parser{dir: workDir}
-	if err := p.parseArgs(args); err != nil {
+	if err := p.parseArgs(args, stdin); err != nil {
 		return nil, err
 	}
 	t := translator{dir: p.dir, pending: map[string]directive{}}
 	t.Settings = map[string]Setting{}
-	var users []directive
+	t.Reported = map[string]string{"dir": p.dir}
+	var users, points []directive
 	for _, d := range p.directives {
-		if d.name == "user" {
+		switch d.name {
+		case "user":
 			users = append(users, d)
-		} else {
+		case "save":
+			points = append(points, d)
+		default:
 			t.pending[d.name] = d // the last one counts
 		}
 	}
 	t.files()
+	t.schedule(points)
 	t.process()
 	t.network()
 	t.access(users)
@@ -67,6 +77,10 @@ type translator struct {
 	errs    []error
 }
 
+// reported lists the directives of [Config.Reported].
+const reported = `dbfilename appendfilename appenddirname port tls-port unixsocket daemonize pidfile
+	logfile`
+
 var errOneValue = errors.New("needs exactly one value")
 
 func (t *translator) refuse(origin, why string) {
@@ -75,7 +89,10 @@ func (t *translator) refuse(origin, why string) {
 
 // take returns the converted value of a directive with one argument. If that is absent or refused,
 // it returns the default.
-func (t *translator) take(name, byDefault string, convert converter) Setting {
+func (t *translator) take(name, byDefault string, convert converter) (s Setting) {
+	if matchesName(reported, name) {
+		defer func() { t.Reported[name] = s.Text }()
+	}
 	d, ok := t.pending[name]
 	if !ok {
 		return Setting{Text: byDefault}
@@ -108,7 +125,7 @@ func (t *translator) isYes(name, byDefault string) bool {
 func (t *translator) files() {
 	t.Files = redisdir.Dir{
 		Path:       t.dir,
-		DumpName:   t.take("dbfilename", "dump.rdb", fileName).Text,
+		DumpName:   t.take("dbfilename", redisdir.DefaultDumpName, fileName).Text,
 		AOFName:    t.take("appendfilename", "appendonly.aof", fileName).Text,
 		AOFDirName: t.take("appenddirname", "appendonlydir", fileName).Text,
 		AppendOnly: t.isYes("appendonly", "no"),
@@ -117,6 +134,28 @@ func (t *translator) files() {
 	t.set("data", Setting{Text: t.Files.Data()})
 	t.set("cluster", Setting{Text: ClusterName})
 	t.set("node", Setting{Text: NodeName})
+}
+
+// schedule adds up the directives save. An empty one removes those before it.
+func (t *translator) schedule(points []directive) {
+	if len(points) == 0 {
+		t.Schedule = saves.DefaultSchedule()
+	}
+	for _, d := range points {
+		more, err := saves.ParseSchedule(strings.Trim(d.value(), `"'`))
+		switch {
+		case err != nil: // release 0.5.0 accepts any value
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s is ignored: %v", d, err))
+		case len(more) == 0:
+			t.Schedule = nil
+		default:
+			t.Schedule = append(t.Schedule, more...)
+		}
+	}
+	if t.Files.AppendOnly && len(t.Schedule) == 0 {
+		t.Warnings = append(t.Warnings, "the AOF is only written by a save or a stop, and no saves "+
+			"are scheduled: run SAVE before you copy it")
+	}
 }
 
 // The default names of a node that is started as redis-server.
@@ -143,11 +182,13 @@ func (t *translator) network() {
 		t.set("client.socket_mode", mode)
 	}
 	if d, ok := t.pending["bind"]; ok {
+		t.Reported["bind"] = d.value()
 		d.args = []string{d.value()}
 		t.pending[d.name] = d
 	}
 	bind := t.take("bind", "", addresses)
 	port := t.tls(t.take("port", "6379", number(0, maxPort)))
+	t.Files.Address = strings.Join([]string{bind.Text, port.Text, socket.Text}, ";")
 	switch {
 	case port.Text != "0":
 		t.set("client.tcp", Setting{Text: ":" + port.Text, Origin: port.Origin})
@@ -181,6 +222,9 @@ func (t *translator) tls(plain Setting) Setting {
 	}
 	t.set("client.tls_cert", cert)
 	t.set("client.tls_key", key)
+	if _, err := certfiles.ReadCerts(ca.Text); err == nil { // it is optional without tls-auth-clients
+		t.set("client.tls_issuers", ca)
+	}
 	return port
 }
 
@@ -223,7 +267,14 @@ func (t *translator) eviction() {
 	t.set("limits.size", limit)
 	policies := []string{"allkeys-lru", "volatile-lru", "volatile-ttl", "noeviction"}
 	if limit.Text != "" && limit.Text != "0" {
-		t.set("evict.policy", t.take("maxmemory-policy", "noeviction", oneOf(policies...)))
+		policy := t.take("maxmemory-policy", "noeviction",
+			oneOf(append(policies, "allkeys-lfu", "volatile-lfu")...))
+		if keys, isLFU := strings.CutSuffix(policy.Text, "-lfu"); isLFU {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s %s is applied as %s-lru, because "+
+				"repld does not count how often a key is used", policy.Origin, policy.Text, keys))
+			policy.Text = keys + "-lru"
+		}
+		t.set("evict.policy", policy)
 		return
 	}
 	// Without maxmemory, Redis accepts any policy and evicts nothing. repld's own settings may

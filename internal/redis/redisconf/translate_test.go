@@ -13,7 +13,7 @@ import (
 
 func translate(line, dir string) (*Config, error) {
 	args, _ := resp.SplitWords(line)
-	return Translate(args, dir)
+	return Translate(args, dir, nil)
 }
 
 func TestDirectivesAreApplied(t *testing.T) {
@@ -110,5 +110,48 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 	if _, err := translate("loop.conf", dir); !strings.Contains(fmt.Sprint(err), "each other") {
 		t.Errorf("a file that includes itself: %v", err)
+	}
+}
+
+func TestSavePointsAddUp(t *testing.T) {
+	for args, want := range map[string]string{
+		"":                            "3600 1 300 100 60 10000",
+		`--save 9 1 --save "8 2 7 3"`: "9 1 8 2 7 3",
+		`--save 9 1 --save ""`:        "",
+		`--save --save 9 1 --save no`: "9 1",
+	} {
+		if c, err := translate(args, "/w"); err != nil || c.Schedule.String() != want {
+			t.Errorf("%s: %+v, %v", args, c, err)
+		}
+	}
+}
+
+func TestLFUIsAppliedAsLRU(t *testing.T) {
+	c, err := translate("--maxmemory 1g --maxmemory-policy Volatile-LFU", "/w")
+	if err != nil || c.Settings["evict.policy"].Text != "volatile-lru" || len(c.Warnings) != 1 {
+		t.Errorf("%+v, %v", c, err)
+	}
+}
+
+func TestOptionsOverrideStandardInput(t *testing.T) {
+	for line, want := range map[string]string{"-": "1", "- --port 2": "2", "--port 2 -": "2"} {
+		args := strings.Fields(line)
+		c, err := Translate(args, "/w", []byte("\xef\xbb\xbfport 1\r\n"))
+		if err != nil || !ReadsStdin(args) || c.Reported["port"] != want {
+			t.Errorf("%s: %+v, %v", line, c, err)
+		}
+	}
+	if ReadsStdin([]string{"--requirepass", "-"}) {
+		t.Error("a value is taken for standard input")
+	}
+}
+
+func TestReplicatedNodeKeepsItsLog(t *testing.T) {
+	for _, s := range []Scale{{MaxMemory: 16 * mebibyte}, {Volume: 64 * mebibyte}} {
+		alone := s.Sizes()["wal.retain"]
+		s.Replicated = true
+		if _, lowered := s.Sizes()["wal.retain"]; lowered || alone != 4*mebibyte {
+			t.Errorf("%+v: %v, and alone %d", s, s.Sizes(), alone)
+		}
 	}
 }

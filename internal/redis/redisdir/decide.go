@@ -10,10 +10,17 @@ type facts struct {
 	hidesKeys    bool // only the other has keys; false until the selected one has been loaded
 	replicated   bool // see [Dir.Replicated]
 	hasData      bool // the node's data directory is not empty
-	marked       bool // an import has once been completed here
+	marked       bool // an import or a save has once been made here
 	recorded     bool // the data directory has a readable record
 	changed      bool // a file differs from that record
 	importedElse bool // the record names another file than the selected one
+	putBack      bool // a file equals the record, but someone has written it again
+	requested    bool // the operator has asked to load a file
+	loadable     bool // there is one such request, it is recent, and its file exists
+
+	// These are false until the node has recovered its data.
+	behind bool // the data lacks a part of the last save, and has no peer or archive
+	ahead  bool // the data may have writes that the files lack
 }
 
 // verdict is what a start does.
@@ -22,6 +29,7 @@ type verdict int
 const (
 	serve verdict = iota
 	importSelected
+	importRequested
 	refuseUnrecorded
 	refuseChanged
 	refuseImportedElse
@@ -31,14 +39,24 @@ const (
 	refuseIncompleteAOF
 	refuseNewerAOF
 	refuseHiddenKeys
+	refusePutBack
+	refuseBehind
+	refuseRequest
+	refuseReplicatedRequest
 )
 
-// decide is the rule of every start. An import asks it again before it commits.
+// decide is the rule of every start. It is asked again before an import commits, and once the node
+// has recovered its data.
 func decide(f facts) verdict {
-	if f.hasData {
-		return decideWithData(f)
-	}
 	switch {
+	case f.requested && !f.loadable:
+		return refuseRequest
+	case f.requested && f.replicated:
+		return refuseReplicatedRequest
+	case f.requested:
+		return importRequested
+	case f.hasData:
+		return decideWithData(f)
 	case f.marked:
 		return refuseDataMissing
 	case !f.anyFile:
@@ -67,6 +85,10 @@ func decideWithData(f facts) verdict {
 		return refuseChanged
 	case f.selected && f.importedElse:
 		return refuseImportedElse
+	case f.behind:
+		return refuseBehind
+	case f.putBack && f.ahead:
+		return refusePutBack
 	}
 	return serve
 }

@@ -1,7 +1,7 @@
 package redisdir
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 )
 
 // Dir is the working directory of a Redis, with the directives that name its files.
@@ -20,12 +19,18 @@ type Dir struct {
 	AppendOnly                    bool
 	// Replicated means that peers, a token store or an archive may know newer data.
 	Replicated bool
+	// Address is the port or socket of the instance.
+	Address string
+	// Umask applies to the files of a save, which backup jobs may read as another user.
+	Umask fs.FileMode
+
+	dataName string // set by Locate
 }
 
 func (d Dir) join(name string) string { return filepath.Join(d.Path, name) }
 
 // Data returns the node's data directory.
-func (d Dir) Data() string { return d.join("repld") }
+func (d Dir) Data() string { return d.join(cmp.Or(d.dataName, firstDataName)) }
 
 func (d Dir) staging() string { return d.Data() + ".importing" }
 func (d Dir) marker() string  { return d.Data() + ".imported" }
@@ -41,12 +46,6 @@ func (d Dir) HasData() (bool, error) {
 		return false, err
 	}
 	return len(entries) > 0, nil
-}
-
-// LastWritten returns the time of the newest file of Redis, and whether any may exist.
-func (d Dir) LastWritten() (written time.Time, exist bool) {
-	files, err := d.list()
-	return time.Unix(0, newest(files)), err != nil || len(files) > 0
 }
 
 func newest(files []file) (modified int64) {
@@ -66,32 +65,19 @@ func (d Dir) Pending() (source string, err error) {
 	return d.judge(s)
 }
 
-const watchInterval = 5 * time.Second
-
-// AwaitConflict returns the error that the next start would get, once a Redis has written its files
-// beside the running node. No lock prevents that. It returns nil when ctx ends.
-func (d Dir) AwaitConflict(ctx context.Context) error {
-	var checked []file
-	for tick := time.Tick(watchInterval); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick:
-		}
-		files, err := d.list()
-		if err != nil || slices.Equal(files, checked) { // Pending may have to read them
-			continue
-		}
-		checked = files
-		if _, err := d.Pending(); err != nil {
-			return err
-		}
-	}
-}
-
 // MoveAway returns the advice that makes the node disregard the files of Redis.
 func (d Dir) MoveAway() string {
-	present := slices.DeleteFunc([]string{d.DumpName, d.AOFName, d.AOFDirName}, d.isAbsent)
+	present := []string{d.DumpName}
+	switch shared := d.otherAOFs(); {
+	case slices.Contains(shared, d.aofPrefix()):
+	case len(shared) > 0:
+		present = append(present, d.AOFName)
+		parts, _ := d.aofParts() // the advice is still useful without them
+		present = append(present, parts...)
+	default:
+		present = append(present, d.AOFName, d.AOFDirName)
+	}
+	present = slices.DeleteFunc(present, d.isAbsent)
 	return fmt.Sprintf("move %s out of %s", strings.Join(present, " and "), d.Path)
 }
 
@@ -100,28 +86,35 @@ func (d Dir) list() (files []file, err error) {
 	if _, err := os.Stat(d.Path); err != nil {
 		return nil, fmt.Errorf("dir: %w; create or mount it", err)
 	}
-	names := []string{d.DumpName, d.AOFName}
-	parts, err := os.ReadDir(d.join(d.AOFDirName))
-	if err != nil && !d.isAbsent(d.AOFDirName) {
-		return nil, err
-	}
-	for _, part := range parts {
-		if !part.IsDir() {
-			names = append(names, filepath.Join(d.AOFDirName, part.Name()))
-		}
-	}
-	for _, name := range slices.DeleteFunc(names, d.isAbsent) {
-		info, err := os.Stat(d.join(name))
+	names := []string{d.DumpName}
+	if !slices.Contains(d.otherAOFs(), d.aofPrefix()) {
+		parts, err := d.aofParts()
 		if err != nil {
 			return nil, err
 		}
-		if !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is not a regular file: move it away", d.join(name))
+		names = append(append(names, d.AOFName), parts...)
+	}
+	for _, name := range slices.DeleteFunc(names, d.isAbsent) {
+		f, err := d.stat(name)
+		if err != nil {
+			return nil, err
 		}
-		files = append(files,
-			file{Name: name, Size: info.Size(), Modified: info.ModTime().UnixNano()})
+		files = append(files, f)
 	}
 	return files, nil
+}
+
+func (d Dir) stat(name string) (file, error) {
+	info, err := os.Stat(d.join(name))
+	if err != nil {
+		return file{}, err
+	}
+	if !info.Mode().IsRegular() {
+		return file{}, fmt.Errorf("%s is not a regular file: move it away", d.join(name))
+	}
+	f := file{Name: name, Size: info.Size(), Modified: info.ModTime().UnixNano()}
+	f.inode, err = inodeOf(d.join(name))
+	return f, err
 }
 
 // isAbsent is false for a dangling link, whose volume may not be mounted.

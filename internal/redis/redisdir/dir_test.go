@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"repld/internal/base/datadir"
@@ -157,7 +156,7 @@ func TestChangedFilesCanBeImportedAgain(t *testing.T) {
 	f := newFixture(t, "dump")
 	f.start("loads")
 	f.write("dump", "new")
-	f.start("move " + f.Data() + " away and remove " + f.marker())
+	f.start("has changed")
 	f.must(errors.Join(os.Rename(f.Data(), f.join("old")), os.Remove(f.marker())))
 	f.start("loads")
 }
@@ -181,17 +180,4 @@ func TestLostDataIsNoticedWithoutFiles(t *testing.T) {
 	f.start("remove " + f.marker())
 	f.must(os.Remove(f.marker()))
 	f.start("starts")
-}
-
-func TestRedisBesideRunningNodeIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, "dump")
-		f.start("loads")
-		began := time.Now()
-		time.AfterFunc(time.Minute+time.Second, func() { f.write("dump", "newer") })
-		err := f.AwaitConflict(t.Context())
-		if !strings.Contains(fmt.Sprint(err), "has changed") || time.Since(began) < time.Minute {
-			t.Errorf("after %v: %v", time.Since(began), err)
-		}
-	})
 }

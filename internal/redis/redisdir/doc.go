@@ -1,15 +1,23 @@
-// Package redisdir takes over the working directory of a Redis. It imports the data once, and never
-// changes a file of Redis.
+// Package redisdir takes over the working directory of a Redis. It imports the data once, and then
+// replaces the files of Redis with the node's saves.
 //
-//	DIR/dump.rdb, appendonlydir/   the files of Redis
-//	DIR/repld/                     the node's data directory
-//	DIR/repld/redis-files          the size and hash of each file of Redis at the import
+//	DIR/dump.rdb, appendonlydir/   the files of Redis: those that were imported, or the last save
+//	DIR/dump.rdb.load              the operator's request to replace the data with that file
+//	DIR/repld/                     the node's data directory; repld-NAME for a further instance
+//	DIR/repld/redis-files          the record: size and hash of each file that is the node's own
+//	DIR/repld/redis-inodes         their inodes, which reveal an equal file that was put back
+//	DIR/repld.instance             the names of the files of the instance that owns the data
 //	DIR/repld.importing/           the lock, temporary files and data directory of an import
 //	DIR/repld.imported             an empty file that outlives the data directory
+//	DIR/repld.original/            the imported files, once a save has replaced them
+//	DIR/repld.replaced-TIME/       the data directory before a requested load
 //
 // An import fills a data directory that no client can reach, and commits by renaming it. After a
-// crash before that, it starts over. Every later start compares the files of Redis with the record,
-// because a difference means that a Redis has accepted writes that the node lacks.
+// crash before that, it starts over. Every later start and every save compares the files with the
+// record, because a difference means that a Redis has run, or that someone has restored a backup.
+//
+// A save adds its files to the record before it renames them, and removes the old entries
+// afterwards. After a crash at any step, each file is therefore complete and in the record.
 //
 // One pure rule, decide, says whether a start imports, serves or is refused.
 package redisdir

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -23,7 +24,8 @@ type Loader interface {
 	IsEmpty(path, temp string) bool
 }
 
-// Prepare runs the pending import, if there is one. Once it returns nil, the node may start.
+// Prepare runs the pending import, if there is one. Once it returns nil, the node may recover its
+// data, and must then call [Dir.Open].
 func (d Dir) Prepare(l Loader) error {
 	source, err := d.Pending()
 	if err != nil {
@@ -53,13 +55,19 @@ func (d Dir) Prepare(l Loader) error {
 			return errors.Join(err, os.RemoveAll(d.work()))
 		}
 	}
-	return d.finish()
+	return d.finish(s.requests)
 }
 
 func (d Dir) work() string { return filepath.Join(d.staging(), "work") }
 
 func (d Dir) runImport(s survey, l Loader) (err error) {
-	if err := syscall.Rmdir(d.Data()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if s.hasData {
+		lock, err := datadir.Lock(vfs.Default, d.Data())
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	} else if err := syscall.Rmdir(d.Data()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the import cannot replace %s (%w): remove the link or mount there",
 			d.Data(), err)
 	}
@@ -67,13 +75,17 @@ func (d Dir) runImport(s survey, l Loader) (err error) {
 		return err
 	}
 	r := record{Files: slices.Clone(s.files), Source: s.selectedName}
+	source := d.join(s.selectedName)
+	if s.requested {
+		source = d.join(s.requestedName)
+		r.Source = ""
+	}
 	for i, f := range r.Files {
 		if r.Files[i].SHA256, err = d.hash(f.Name); err != nil {
 			return err
 		}
 	}
 	data := filepath.Join(d.work(), "data")
-	source := d.join(s.selectedName)
 	keys, err := l.Load(source, data, d.work())
 	if err != nil {
 		return fmt.Errorf("import %s: %w", source, err)
@@ -85,28 +97,70 @@ func (d Dir) runImport(s survey, l Loader) (err error) {
 	switch after, err := d.list(); {
 	case err != nil:
 		return err
-	case !slices.Equal(s.files, after):
+	case !slices.EqualFunc(s.files, after, isUnmodified):
 		return fmt.Errorf("the files in %s have changed during the import: stop Redis first", d.Path)
 	}
 	if err := r.write(data); err != nil {
 		return err
 	}
+	if s.hasData {
+		if err := d.moveDataAside(); err != nil {
+			return err
+		}
+	}
 	return os.Rename(data, d.Data())
+}
+
+func isUnmodified(a, b file) bool {
+	return a.Name == b.Name && a.Size == b.Size && a.Modified == b.Modified
+}
+
+// timeInName is the layout of a time in the name of a directory.
+const timeInName = "20060102T150405.000Z"
+
+func (d Dir) moveDataAside() error {
+	if err := d.mark(); err != nil {
+		return err
+	}
+	// The slash makes it fail for a link, whose target is where the data has to be.
+	err := os.Rename(d.Data()+"/", d.Data()+".replaced-"+time.Now().UTC().Format(timeInName))
+	if err != nil {
+		return fmt.Errorf("the load cannot replace %s (%w): remove the link or mount there",
+			d.Data(), err)
+	}
+	return nil
+}
+
+// mark makes a start without the data directory fail.
+func (d Dir) mark() error {
+	if marked, err := durable.Exists(vfs.Default, d.marker()); marked || err != nil {
+		return err
+	}
+	return durable.ReplaceFile(vfs.Default, d.marker(), nil)
 }
 
 // finish makes the rename durable, and then removes the staging directory. A start that finds that
 // directory repeats this, so no write is acknowledged while a power failure could undo the import.
-func (d Dir) finish() error {
+// Nor can one bring back a request, which would undo those writes.
+func (d Dir) finish(requests []string) error {
 	for _, dir := range []string{d.Path, d.work()} {
 		if err := durable.SyncDir(vfs.Default, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	imported, err := durable.Exists(vfs.Default, filepath.Join(d.Data(), datadir.RedisFiles))
+	imported, err := durable.Exists(vfs.Default, d.recordPath())
 	if imported {
-		err = durable.ReplaceFile(vfs.Default, d.marker(), nil)
+		err = d.mark()
 	}
 	if err != nil {
+		return err
+	}
+	for _, name := range requests {
+		if err := os.Remove(d.join(name)); err != nil {
+			return err
+		}
+	}
+	if err := durable.SyncDir(vfs.Default, d.Path); err != nil {
 		return err
 	}
 	return os.RemoveAll(d.staging())

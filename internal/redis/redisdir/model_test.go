@@ -8,13 +8,15 @@ type content int8
 const (
 	absent content = iota
 	noKeys
-	lastContent = noKeys + 2
+	lastContent = noKeys + 2 // of those that Redis writes
+	ownSave     = lastContent + 1
 )
 
 // The indexes of the two files.
 const (
 	snapshotFile = iota
 	aofFile
+	eitherFile // as the source
 )
 
 // world is a directory and a configuration, with the history that the directory does not show.
@@ -30,6 +32,18 @@ type world struct {
 
 	base       content // what the node's data began with
 	owesWrites bool    // it has served imported data, and nobody has given that up
+
+	saving    bool // the record also lists the files of an unfinished save
+	unsaved   bool // the data has writes that no file has
+	torn      bool // the data lacks writes of the last save
+	putBack   bool // the snapshot was replaced by an equal one
+	requested bool // the operator has asked for a load
+	chosen    bool // the data comes from a load or has been saved, so no recorded file is newer
+}
+
+func (w world) isOwn(file int) bool {
+	c := w.files[file]
+	return c == absent || c == w.record[file] || (w.saving && c == ownSave)
 }
 
 func (w world) verdict() verdict {
@@ -39,10 +53,11 @@ func (w world) verdict() verdict {
 		newerAOF:   w.selected == snapshotFile && other != absent && w.aofIsNewer,
 		hidesKeys:  own == noKeys && other > noKeys,
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
-		importedElse: w.source != w.selected,
-	}
-	for i, c := range w.files {
-		f.changed = f.changed || (c != absent && c != w.record[i])
+		importedElse: w.source == 1-w.selected,
+		changed:      !w.isOwn(snapshotFile) || !w.isOwn(aofFile),
+		putBack:      w.putBack && w.files[snapshotFile] != absent,
+		requested:    w.requested, loadable: w.files != [2]content{},
+		behind: w.torn, ahead: w.unsaved,
 	}
 	return decide(f)
 }
@@ -55,15 +70,77 @@ func (w *world) start() {
 		w.record = w.files
 		w.source = w.selected
 		w.base = w.files[w.selected]
+	case importRequested:
+		w.giveUpData()
+		w.data, w.recorded, w.marked, w.chosen = true, true, true, true
+		w.record = w.files
+		w.source = eitherFile
+		w.requested = false
 	case serve:
 		w.data = true
-		w.marked = w.marked || w.base != absent
-		w.owesWrites = w.base != absent
+		w.owesWrites = w.base != absent || w.chosen
+		w.marked = w.marked || w.owesWrites
+		w.record = w.files
+		w.saving, w.torn, w.putBack = false, false, false
 	default:
 	}
 }
 
+func (w *world) write() {
+	if w.verdict() == serve {
+		w.start()
+		w.unsaved = true
+	}
+}
+
+// saveSteps is the number of steps of a save: the record, the AOF, the snapshot, the record.
+const saveSteps = 4
+
+// save crashes after so many steps.
+func (w *world) save(steps int) {
+	if w.verdict() != serve {
+		return
+	}
+	w.start()
+	w.marked, w.recorded, w.saving, w.chosen, w.owesWrites = true, true, true, true, true
+	w.base = absent
+	if w.selected == aofFile || w.source == aofFile || w.files[aofFile] == absent {
+		w.source = eitherFile
+	}
+	if steps > 1 && w.selected == aofFile {
+		w.files[aofFile] = ownSave
+	}
+	if steps > 2 {
+		w.files[snapshotFile] = ownSave
+		w.aofIsNewer = false
+	}
+	if steps == saveSteps {
+		w.record = w.files
+		w.saving, w.unsaved = false, false
+	}
+}
+
+func (w *world) putSnapshotBack()   { w.putBack = w.data && w.files[snapshotFile] != absent }
+func (w *world) copyRunningVolume() { w.torn = w.record[snapshotFile] == ownSave }
+func (w *world) request()           { w.requested = true }
+func (w *world) withdraw()          { w.requested = false }
+
+func (w *world) withdrawAndMoveAway() {
+	w.withdraw()
+	w.moveFilesAway()
+}
+
+// loadIfAlone is the advice to load a file, which a replicated node does by an import.
+func (w *world) loadIfAlone() {
+	if w.replicated {
+		w.moveFilesAway()
+		return
+	}
+	w.request()
+}
+
 func (w *world) loseData() {
+	w.saving, w.unsaved, w.torn, w.putBack, w.chosen = false, false, false, false, false
 	w.data, w.recorded = false, false
 	w.record = [2]content{}
 	w.base = absent
@@ -92,7 +169,11 @@ func allEvents() []event {
 	events := []event{
 		(*world).start, (*world).loseData, (*world).giveUpData, (*world).moveOtherAway,
 		(*world).selectOther, (*world).toggleReplicated, (*world).damageRecord,
-		(*world).copyWithoutTimes,
+		(*world).copyWithoutTimes, (*world).write, (*world).putSnapshotBack,
+		(*world).copyRunningVolume, (*world).request,
+	}
+	for steps := 1; steps <= saveSteps; steps++ {
+		events = append(events, func(w *world) { w.save(steps) })
 	}
 	for c := noKeys; c <= lastContent; c++ {
 		events = append(events, func(w *world) { // Redis runs
@@ -105,15 +186,21 @@ func allEvents() []event {
 
 // remedies has what the message of each refusal advises.
 var remedies = map[verdict][]event{
-	refuseUnrecorded:   {(*world).moveFilesAway, (*world).giveUpData},
-	refuseChanged:      {(*world).moveFilesAway, (*world).giveUpData},
-	refuseImportedElse: {(*world).moveFilesAway, (*world).giveUpData},
+	refuseUnrecorded:   {(*world).moveFilesAway, (*world).loadIfAlone},
+	refuseChanged:      {(*world).moveFilesAway, (*world).loadIfAlone},
+	refuseImportedElse: {(*world).moveFilesAway, (*world).loadIfAlone},
 	refuseDataMissing:  {(*world).giveUpData},
 	refuseReplicated:   {(*world).moveFilesAway, (*world).toggleReplicated},
 	refuseOnlyOther:    {(*world).moveFilesAway, (*world).selectOther},
 	refuseNewerAOF:     {(*world).moveFilesAway, (*world).selectOther, (*world).moveOtherAway},
 	refuseHiddenKeys:   {(*world).moveOtherAway, (*world).keepOnlyOther},
 	importSelected:     {(*world).start},
+	importRequested:    {(*world).start},
+	refusePutBack:      {(*world).moveFilesAway, (*world).loadIfAlone},
+	refuseBehind:       {(*world).moveFilesAway, (*world).loadIfAlone},
+	refuseRequest:      {(*world).withdraw},
+
+	refuseReplicatedRequest: {(*world).withdrawAndMoveAway},
 }
 
 // servesWithin reports whether the node serves after so many steps, whichever advice is taken.
@@ -129,6 +216,16 @@ func (w world) servesWithin(steps int) bool {
 	return v == serve || remedies[v] != nil
 }
 
+func (w world) servesAfterEverySave() bool {
+	for steps := 1; steps <= saveSteps; steps++ {
+		next := w
+		if next.save(steps); next.verdict() != serve {
+			return false
+		}
+	}
+	return true
+}
+
 // violation says what is wrong with a start in w, or returns "".
 func (w world) violation() string {
 	v := w.verdict()
@@ -136,21 +233,32 @@ func (w world) violation() string {
 	switch {
 	case (v == serve || v == importSelected) && w.owesWrites && !w.data:
 		return "acknowledged writes are dropped without consent"
-	case v == serve && own != absent && own != w.base:
+	case v == serve && own != absent && own != w.base && !w.chosen:
 		return "the node lacks what Redis would load"
-	case v == serve && other != absent && other != w.record[1-w.selected]:
+	case v == serve && !(w.isOwn(snapshotFile) && w.isOwn(aofFile)):
 		return "the node serves beside a file that it has never seen"
-	case v == serve && w.base <= noKeys && max(own, other) > noKeys:
+	case v == serve && w.base <= noKeys && max(own, other) > noKeys && !w.chosen:
 		return "the node began empty beside a file with keys"
 	case v == importSelected && (w.data || w.replicated):
 		return "an import may replace newer data"
+	case v == importRequested && (w.replicated || !w.requested):
+		return "a load splits a cluster, or lacks consent"
+	case v == serve && w.requested:
+		return "a request outlives a start"
+	case v == serve && w.putBack && w.unsaved && w.files[snapshotFile] != absent:
+		return "a snapshot that was put back is ignored"
+	case v == serve && w.torn && max(own, other) != absent:
+		return "the node lacks a part of its own save"
+	case v == serve && !w.servesAfterEverySave():
+		return "a save causes a refusal"
 	case !w.servesWithin(5):
 		return "the advice leads nowhere"
 	}
 	return ""
 }
 
-// TestEveryHistory explores all orders of runs of Redis and the node, crashes, losses and mistakes.
+// TestEveryHistory explores all orders of runs of Redis and the node, saves, crashes, losses,
+// restores and mistakes.
 func TestEveryHistory(t *testing.T) {
 	events := allEvents()
 	seen := map[world]bool{{}: true}

@@ -15,20 +15,43 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/base/envelope"
 	"repld/internal/base/strictjson"
+	"repld/wal"
 )
 
 // record is the document in the envelope [datadir.RedisFiles]. It also lists the files that were
-// not loaded, because a change of any shows that a Redis has run.
+// not loaded, because a change of any shows that a Redis has run. During a save, it has two entries
+// for a name.
 type record struct {
 	Files  []file `json:"files"`
-	Source string `json:"source,omitempty"` // the name of the one that was loaded
+	Source string `json:"source,omitempty"` // the one that was loaded; "" if either will do
+
+	lsn wal.LSN // of the last save; it is the envelope's number, which release 0.5.0 ignores
 }
+
+// Special values of record.lsn.
+const (
+	notSaved     wal.LSN = 0 // the files are the imported ones
+	savedEarlier wal.LSN = 1 // the position of the files is unknown
+)
 
 type file struct {
 	Name     string `json:"name"` // relative to Dir.Path
 	Size     int64  `json:"size"`
 	Modified int64  `json:"modified"` // Unix nanoseconds
 	SHA256   string `json:"sha256"`
+
+	inode inode
+}
+
+func (f file) hasContentOf(other file) bool {
+	return f.Name == other.Name && f.Size == other.Size && f.SHA256 == other.SHA256
+}
+
+func find(files []file, name string) (f file, found bool) {
+	if i := slices.IndexFunc(files, func(f file) bool { return f.Name == name }); i >= 0 {
+		return files[i], true
+	}
+	return f, false
 }
 
 var recordMagic = envelope.Magic{'R', 'R', 'F', '1'}
@@ -36,47 +59,75 @@ var recordMagic = envelope.Magic{'R', 'R', 'F', '1'}
 const maxRecordBytes = 16 << 20
 
 func (r record) write(data string) error {
-	doc, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(data, datadir.RedisFiles)
-	return durable.ReplaceFile(vfs.Default, path, envelope.Encode(recordMagic, 0, doc))
+	return writeDocument(filepath.Join(data, datadir.RedisFiles), recordMagic, uint64(r.lsn), r)
 }
 
-func readRecord(data string) (r record, err error) {
-	path := filepath.Join(data, datadir.RedisFiles)
-	raw, err := durable.ReadFile(vfs.Default, path, maxRecordBytes)
-	if err != nil {
-		return r, err
-	}
-	_, doc, err := envelope.Decode(recordMagic, raw)
-	if err == nil {
-		err = strictjson.Decode(doc, &r)
-	}
+func (d Dir) recordPath() string { return filepath.Join(d.Data(), datadir.RedisFiles) }
+
+func (d Dir) readRecord() (r record, err error) {
+	number, err := readDocument(d.recordPath(), recordMagic, &r)
+	r.lsn = wal.LSN(number)
 	return r, err
 }
 
-// firstChanged returns the name of a file that is not as it was at the import, or "".
-func (d Dir) firstChanged(files []file, r record) (string, error) {
-	for _, f := range files {
-		if same, err := d.isRecorded(f, r); err != nil || !same {
-			return f.Name, err
-		}
+func writeDocument(path string, magic envelope.Magic, number uint64, value any) error {
+	doc, err := json.Marshal(value)
+	if err != nil {
+		return err
 	}
-	return "", nil
+	return durable.ReplaceFile(vfs.Default, path, envelope.Encode(magic, number, doc))
 }
 
-func (d Dir) isRecorded(f file, r record) (bool, error) {
-	i := slices.IndexFunc(r.Files, func(old file) bool { return old.Name == f.Name })
-	switch {
-	case i < 0 || r.Files[i].Size != f.Size:
-		return false, nil
-	case r.Files[i].Modified == f.Modified:
-		return true, nil
+func readDocument(path string, magic envelope.Magic, into any) (number uint64, err error) {
+	raw, err := durable.ReadFile(vfs.Default, path, maxRecordBytes)
+	if err != nil {
+		return 0, err
 	}
-	sum, err := d.hash(f.Name) // the directory may have been copied
-	return sum == r.Files[i].SHA256, err
+	number, doc, err := envelope.Decode(magic, raw)
+	if err == nil {
+		err = strictjson.Decode(doc, into)
+	}
+	return number, err
+}
+
+// commit stores r, and the inodes of its files.
+func (d Dir) commit(r record) error {
+	if err := r.write(d.Data()); err != nil {
+		return err
+	}
+	return d.writeInodes(r.Files)
+}
+
+// compare sorts the files of s by how they differ from the record. It gives the others their hash.
+func (d Dir) compare(s *survey) (err error) {
+	known := d.readInodes()
+	recordNow, _ := inodeOf(d.recordPath()) // an error is in s.recordErr
+	copied := known.Files == nil || !known.Record.isSameFile(recordNow)
+	s.inodesDiffer = known.Record != recordNow
+	for i := range s.files {
+		f := &s.files[i]
+		was := known.Files[f.Name]
+		if old, listed := find(s.record.Files, f.Name); listed && !copied && was == f.inode {
+			f.SHA256 = old.SHA256
+			continue
+		}
+		s.inodesDiffer = true
+		if slices.ContainsFunc(s.record.Files, func(old file) bool { return old.Size == f.Size }) {
+			if f.SHA256, err = d.hash(f.Name); err != nil {
+				return err
+			}
+		}
+		switch {
+		case !slices.ContainsFunc(s.record.Files, f.hasContentOf):
+			s.changedNames = append(s.changedNames, f.Name)
+		case copied:
+		case !was.isSameFile(f.inode):
+			s.rewrittenNames = append(s.rewrittenNames, f.Name)
+		case known.Record == recordNow && was.differsOnlyInChangeTime(f.inode):
+			s.touchedNames = append(s.touchedNames, f.Name)
+		}
+	}
+	return nil
 }
 
 func (d Dir) hash(name string) (string, error) {

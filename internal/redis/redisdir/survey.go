@@ -1,9 +1,9 @@
 package redisdir
 
 import (
-	"fmt"
-	"path/filepath"
+	"os"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -15,12 +15,19 @@ type survey struct {
 	facts
 	files                   []file
 	selectedName, otherName string // "" if there is no such file
-	changedName             string
 	record                  record
 	recordErr               error
+	requests                []string // the names of the operator's requests
+	requestedName           string   // the file that a single one asks for
+
+	changedNames   []string // their content is not in the record
+	rewrittenNames []string // they have the recorded content in another file
+	touchedNames   []string // they may have been overwritten in place, as by cp -p
+	inodesDiffer   bool
 }
 
-func (d Dir) manifest() string { return filepath.Join(d.AOFDirName, d.AOFName+".manifest") }
+// requestSuffix turns dbfilename or appendfilename into the name of a request to load that file.
+const requestSuffix = ".load"
 
 // survey changes nothing.
 func (d Dir) survey() (s survey, err error) {
@@ -35,11 +42,12 @@ func (d Dir) survey() (s survey, err error) {
 	if s.hasData, err = d.HasData(); err != nil || !s.hasData {
 		return s, err
 	}
-	s.record, s.recordErr = readRecord(d.Data())
+	s.record, s.recordErr = d.readRecord()
 	s.recorded = s.recordErr == nil
 	s.importedElse = s.record.Source != "" && s.record.Source != s.selectedName
-	s.changedName, err = d.firstChanged(s.files, s.record)
-	s.changed = s.changedName != ""
+	err = d.compare(&s)
+	s.changed = len(s.changedNames) > 0
+	s.putBack = len(s.rewrittenNames)+len(s.touchedNames) > 0
 	return s, err
 }
 
@@ -47,7 +55,7 @@ func (d Dir) survey() (s survey, err error) {
 func (d Dir) selectFile(s *survey) {
 	first := func(names ...string) string {
 		for _, name := range names {
-			if slices.ContainsFunc(s.files, func(f file) bool { return f.Name == name }) {
+			if _, found := find(s.files, name); found {
 				return name
 			}
 		}
@@ -64,53 +72,28 @@ func (d Dir) selectFile(s *survey) {
 	s.anyFile = len(s.files) > 0
 	s.selected = s.selectedName != ""
 	s.other = s.otherName != ""
+	s.requests = d.requests()
+	s.requested = len(s.requests) > 0
+	s.requestedName = aof
+	if slices.Contains(s.requests, d.DumpName+requestSuffix) {
+		s.requestedName = dump
+	}
+	s.loadable = len(s.requests) == 1 && s.requestedName != "" && !d.hasExpired(s.requests[0])
 }
 
-// judge returns the path of the file to import, "" if the node may serve, or the refusal.
-func (d Dir) judge(s survey) (source string, err error) {
-	otherFlag := "--appendonly yes"
-	if d.AppendOnly {
-		otherFlag = "--appendonly no"
+func (d Dir) requests() (names []string) {
+	if name := d.DumpName + requestSuffix; !d.isAbsent(name) {
+		names = append(names, name)
 	}
-	chooseSide := fmt.Sprintf("To continue with the data of repld, %s. To continue with the data "+
-		"of Redis, without the writes to this node, move %s away and remove %s if it exists",
-		d.MoveAway(), d.Data(), d.marker())
-	startEmpty := "To start empty, " + d.MoveAway()
-	switch decide(s.facts) {
-	case serve:
-	case importSelected:
-		source = d.join(s.selectedName)
-	case refuseUnrecorded:
-		err = fmt.Errorf("nothing shows that %s was imported (%w). %s",
-			d.join(s.files[0].Name), s.recordErr, chooseSide)
-	case refuseChanged:
-		err = fmt.Errorf("%s has changed since the import, so a Redis may have accepted "+
-			"writes that this node lacks. %s", d.join(s.changedName), chooseSide)
-	case refuseImportedElse:
-		err = fmt.Errorf("with these directives Redis would load %s, but %s was imported, which "+
-			"may have other data. %s", d.join(s.selectedName), s.record.Source, chooseSide)
-	case refuseDataMissing:
-		err = fmt.Errorf("%s is missing or empty, although the data of Redis was imported into "+
-			"it: put it back. To start without it, from the files of Redis, from a peer or empty, "+
-			"remove %s", d.Data(), d.marker())
-	case refuseReplicated:
-		err = fmt.Errorf("this node has peers, a token store or an archive, which may know newer "+
-			"data than the files of Redis. To import, start once without them. Otherwise %s",
-			d.MoveAway())
-	case refuseOnlyOther:
-		err = fmt.Errorf("%s has only %s, which Redis would not load. To import it, start with "+
-			"%s. %s", d.Path, s.otherName, otherFlag, startEmpty)
-	case refuseIncompleteAOF:
-		err = fmt.Errorf("%s has an AOF without %s. Put that back, or correct appendfilename. %s",
-			d.Path, d.manifest(), startEmpty)
-	case refuseNewerAOF:
-		err = fmt.Errorf("%s has an AOF that is newer than the snapshot, but appendonly is no. "+
-			"To import the AOF, start with %s. To import the snapshot, move the AOF away. %s",
-			d.Path, otherFlag, startEmpty)
-	case refuseHiddenKeys:
-		err = fmt.Errorf("%s has no keys, but %s is not empty. Move the unwanted snapshot or AOF "+
-			"away. To import the latter file, also start with %s",
-			d.join(s.selectedName), d.join(s.otherName), otherFlag)
+	name := d.AOFName + requestSuffix
+	if !d.isAbsent(name) && !slices.Contains(d.otherAOFs(), d.aofPrefix()) {
+		names = append(names, name)
 	}
-	return source, err
+	return names
+}
+
+// hasExpired keeps a forgotten request from replacing the data at some later restart.
+func (d Dir) hasExpired(request string) bool {
+	info, err := os.Stat(d.join(request))
+	return err != nil || time.Since(info.ModTime()) > time.Hour
 }

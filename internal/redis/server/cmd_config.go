@@ -36,6 +36,12 @@ func (s *Server) serverParams() map[string]params.Param {
 	if o.Cluster != nil {
 		all["cluster-require-full-coverage"] = params.ReadOnlyParam("no")
 	}
+	for name, value := range o.Directives {
+		all[name] = params.ReadOnlyParam(value)
+	}
+	if o.Saves != nil {
+		all["save"] = scheduleParam(o.Saves)
+	}
 	return all
 }
 

@@ -25,7 +25,7 @@ func (c *call) describeServer(write func(*commands.Call, info.Sources) error) er
 		Version: s.opts.RedisVersion, Started: s.started, Port: c.s.tcpPort(), MaxClients: maxClients,
 		Status: c.groupStatus(), SentinelUpstream: s.sentinelUpstream, Clients: s.clients, Denials: &s.aclLog,
 		Counters: &s.stats, Messages: &s.messages, Tracking: &s.tracking, Replicas: &s.replicas, TTLStats: &s.ttlStats,
-		Memory: s.opts.Memory, StaleSince: s.staleSince.Load(),
+		Memory: s.opts.Memory, Saves: s.opts.Saves,
 	})
 }
 

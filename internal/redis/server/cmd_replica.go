@@ -43,11 +43,25 @@ func cmdSync(c *call) error {
 		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")
 	}
 	s.replConf.Addr, s.replConf.PSync = s.info.Addr, c.Cmd.Name == "psync"
+	s.replConf.FromActive = s.replConf.RDBOnly && s.replConf.EOFMark && c.exportsFromActive()
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
 	err := s.srv.replicas.Serve(s.info.CloseCtx, leasedConn{s.hijack(), &s.identity}, s.replConf)
 	s.closing = err == nil
 	return err
+}
+
+// exportsFromActive reports whether the RDB file for this client has to come from another node. A
+// client that has chosen a lagged standby does not want current data.
+func (c *call) exportsFromActive() bool {
+	switch status := c.groupStatus(); {
+	case status.Role == backend.RoleActive:
+		return false
+	case c.s.fwd.mode == forwardAsActive:
+		return true
+	default:
+		return !status.ReadsAllowed && (status.Mode != "lagged" || c.s.fwd.enabled())
+	}
 }
 
 // sentinelUpstream returns the source of a live import whose Sentinels may trigger the cut-over.

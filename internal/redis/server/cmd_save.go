@@ -3,41 +3,100 @@ package server
 import (
 	"time"
 
+	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/params"
+	"repld/internal/redis/saves"
+	"repld/wal"
 )
 
-const staleFilesError = "ERR repld does not update the files of Redis, so a copy of them has " +
-	"old data. Every write is already on disk. For a backup, run redis-cli --rdb FILE"
-
-// saveCommands returns [commands.SaveCommands]. They report no success while a backup job could
-// go on to copy the files of a former Redis.
+// saveCommands are never forwarded, because a backup job copies the files of the node that it asks.
 func saveCommands() []*commands.Command {
-	all := commands.SaveCommands()
-	for _, cmd := range all {
-		succeed := cmd.Do
-		cmd.Do = withSession(func(c *call) error {
-			switch written := c.s.srv.checkStaleFiles(); {
-			case written == nil:
-				return succeed(&c.Call)
-			case cmd.Name == "lastsave":
-				c.W.Int(written.Unix())
-				return nil
-			}
-			return c.Fail(staleFilesError)
-		})
-	}
-	return all
+	const flags = commands.Admin | commands.NoScript | commands.NoAsync | commands.Unbatched
+	return commands.WithDocGroup("server", []*commands.Command{
+		{
+			Name: "save", Arity: 1, Flags: flags | commands.NoMulti | commands.Blocking,
+			Since: "1.0.0", Do: withSession(cmdSave),
+			Doc: "In place of Redis, writes dump.rdb without stopping other clients. Otherwise " +
+				"replies OK, because every acknowledged write is already on disk.",
+		},
+		{
+			Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Do: withSession(cmdBgSave),
+			Doc: "Like SAVE, but does not wait.",
+		},
+		{
+			Name: "bgrewriteaof", Arity: 1, Flags: flags, Since: "1.0.0",
+			Do:  withSession(cmdBgRewriteAOF),
+			Doc: "Like BGSAVE. In place of Redis, it needs appendonly yes.",
+		},
+		{
+			Name: "lastsave", Arity: 1, Since: "1.0.0", Do: withSession(cmdLastSave),
+			Flags:         commands.Loading | commands.Stale | commands.Fast | commands.Unbatched,
+			ACLCategories: "@admin @dangerous", Tips: "nondeterministic_output",
+			Doc: "In place of Redis, returns the time of the last save. Otherwise the current time.",
+		},
+	})
 }
 
-// checkStaleFiles returns when a former Redis wrote its files, or nil if there are none. It keeps
-// the result for INFO, which must not wait for the disk.
-func (s *Server) checkStaleFiles() (since *time.Time) {
-	if s.opts.StaleFiles == nil {
-		return nil
+func cmdSave(c *call) error {
+	if saver := c.s.srv.opts.Saves; saver != nil {
+		if err := saver.Save(c.s.info.CloseCtx); err != nil {
+			return c.Fail("ERR the save has failed: " + commands.SingleLine(err.Error()))
+		}
 	}
-	if written, exist := s.opts.StaleFiles(); exist {
-		since = &written
+	c.W.OK()
+	return nil
+}
+
+func cmdBgSave(c *call) error {
+	if len(c.Args) > 2 || (len(c.Args) == 2 && !c.ArgIs(1, "schedule")) {
+		return c.Fail(commands.SyntaxError)
 	}
-	s.staleSince.Store(since)
-	return since
+	c.startSave()
+	c.W.Simple("Background saving started")
+	return nil
+}
+
+func cmdBgRewriteAOF(c *call) error {
+	if saver := c.s.srv.opts.Saves; saver != nil && !saver.Status().AppendOnly {
+		return c.Fail("ERR this node writes no AOF: use BGSAVE, or start it with --appendonly yes")
+	}
+	c.startSave()
+	c.W.Simple("Background append only file rewriting started")
+	return nil
+}
+
+// startSave requests a save. That of a transaction has to wait for the commit.
+func (c *call) startSave() {
+	srv := c.s.srv
+	switch {
+	case srv.opts.Saves == nil:
+	case c.Txn == nil:
+		srv.opts.Saves.Start()
+	default:
+		go srv.opts.Backend.Submit(backend.WithoutEffects(srv.ctx),
+			func(backend.Sequence) error { return nil },
+			func(wal.LSN, error) { srv.opts.Saves.Start() })
+	}
+}
+
+func cmdLastSave(c *call) error {
+	last := time.Now()
+	if saver := c.s.srv.opts.Saves; saver != nil {
+		last = saver.Status().LastSave
+	}
+	c.W.Int(last.Unix())
+	return nil
+}
+
+// scheduleParam returns the parameter save.
+func scheduleParam(saver *saves.Saver) params.Param {
+	normalize := func(text string) (string, error) {
+		schedule, err := saves.ParseSchedule(text)
+		return schedule.String(), err
+	}
+	return params.TextParam(saver.Schedule().String(), normalize, func(text string) {
+		schedule, _ := saves.ParseSchedule(text) // it has been normalized
+		saver.SetSchedule(schedule)
+	})
 }

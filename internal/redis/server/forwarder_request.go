@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/forward"
+	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
 	"repld/wal"
@@ -173,6 +174,9 @@ func (f *forwarder) relayReply(reply []byte) {
 	}
 	if e.mayBlock && readsKeys(e.cmd) {
 		s.tracker.trackReads(e.cmd, e.args, true) // its keys were not tracked while it was blocked
+	}
+	if saver := s.srv.opts.Saves; saver != nil && e.cmd.Name == "info" {
+		reply = info.WithOwnSaves(reply, saver.Status())
 	}
 	// A retryable refusal of a write is in the header of the answer, never in a reply.
 	e.scriptError = e.cmd.Has(commands.Write) && s.runsScript(e.cmd, e.args)

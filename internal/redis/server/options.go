@@ -12,6 +12,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
+	"repld/internal/redis/saves"
 )
 
 // Secret is a password that logs and dumps print as ***.
@@ -121,8 +122,10 @@ type Options struct {
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
 	// command.
 	OnShutdown func()
-	// StaleFiles, if set, reports whether files of a former Redis exist, and when it wrote them.
-	StaleFiles func() (written time.Time, exist bool)
+	// Saves writes the files of Redis. If it is nil, SAVE and BGSAVE have nothing to do.
+	Saves *saves.Saver
+	// Directives are further read-only parameters of CONFIG GET.
+	Directives map[string]string
 	// OnReply is called with the time between the Backend's result for a batch and the handoff of
 	// its replies to the kernel. It must not block, and may be nil.
 	OnReply func(time.Duration)

@@ -66,7 +66,6 @@ type Server struct {
 	authThrottle connlimit.AuthThrottle
 	maxClients   atomic.Int64
 	lastID       atomic.Int64
-	staleSince   atomic.Pointer[time.Time] // see checkStaleFiles
 
 	refusedWrites  writelimit.Tally
 	subscribing    subscribeQueue // connections whose SUBSCRIBE has been read
@@ -119,7 +118,6 @@ func New(o Options) (*Server, error) {
 	s.initTracking()
 	s.initFeed()
 	s.initStandbyLease()
-	s.checkStaleFiles()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger
 	s.replicas.LogLimiter = o.LogLimiter

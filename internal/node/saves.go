@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"repld/internal/group"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+	"repld/internal/redis/redisdir"
+	"repld/internal/redis/saves"
+	"repld/wal"
+)
+
+// RedisOptions describe the Redis whose place a node takes.
+type RedisOptions struct {
+	Dir      redisdir.Dir
+	Schedule saves.Schedule
+	Imported bool          // this process has just imported the data
+	StopSave time.Duration // how long the save of a stop may take
+}
+
+// alarmSave is raised while the files of Redis cannot be updated.
+const alarmSave = "save"
+
+// openSaves refuses the start if the recovered data conflicts with the files of Redis.
+func (n *Node) openSaves() error {
+	r, g := n.o.Redis, n.group
+	if r == nil {
+		return nil
+	}
+	size := group.NewBackend(g).Status().Size()
+	limit := int64(n.o.Limits.Size)
+	end := g.Log.End().LSN
+	files, err := r.Dir.Open(redisdir.Node{
+		End:               end,
+		SizeLimitChanged:  size.Limit.Bytes != limit,
+		SizeLimitExceeded: limit > 0 && max(size.Bytes, g.State.Size()) > limit,
+		MinFree:           int64(n.o.Disk.Reserve + 2*n.o.WAL.SegmentSize + 2*n.o.State.Memtable),
+		Logger:            n.logger,
+	})
+	if err != nil {
+		return err
+	}
+	n.startsSaved = !r.Dir.Replicated && (r.Imported || files.Saved().LSN == end)
+	n.saver = saves.New(saves.Options{
+		Files:      files,
+		Schedule:   r.Schedule,
+		AppendOnly: r.Dir.AppendOnly,
+		Export:     n.exportForSave,
+		Applied:    func() wal.LSN { return g.State.Applied().LSN },
+		Alarm:      alarmSetter(g, alarmSave),
+		Logger:     n.logger,
+	})
+	return nil
+}
+
+func (n *Node) exportForSave(ctx context.Context, file io.Writer) error {
+	status := group.NewBackend(n.group).Status()
+	if n.group.Store.Blank() || status.Link == backend.LinkSync {
+		return errors.New("this node has no complete copy of the data yet; see replctl status")
+	}
+	if gate := n.reshard.Gate(); gate != nil {
+		return errors.New(gate.Message)
+	}
+	_, err := exporter{n}.current(ctx, admin.ExportRequest{OldestVersion: true}, file)
+	return err
+}
+
+// BeginSaves starts the schedule of a node with [Options.Redis]. Call it before the first client is
+// admitted, so that the records of the start do not count as changes.
+func (n *Node) BeginSaves() {
+	if n.startsSaved && n.group.Active() {
+		n.saver.MarkUnchanged()
+	}
+	n.saver.MarkReady()
+}
+
+var errSlowStopSave = errors.New("it did not end within half of stop.timeout: raise that, " +
+	"or stop the node with SHUTDOWN SAVE")
+
+// startSaves runs the saver until ctx ends. finish makes the save of a requested stop.
+func (n *Node) startSaves(ctx context.Context) (finish func()) {
+	if n.saver == nil {
+		return func() {}
+	}
+	running, stop := context.WithCancel(ctx)
+	go n.saver.Run(running)
+	return func() {
+		stop()
+		if n.fatalError() != nil || n.group.Store.Blank() {
+			n.saver.SetStopMode(saves.NeverSave)
+		}
+		ctx, cancel := context.WithTimeoutCause(
+			context.Background(), n.o.Redis.StopSave, errSlowStopSave)
+		defer cancel()
+		n.saver.Finish(ctx)
+	}
+}

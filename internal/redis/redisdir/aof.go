@@ -1,0 +1,106 @@
+package redisdir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const manifestSuffix = ".manifest"
+
+// aofPrefix identifies a multi-part AOF. The names of its parts begin with it.
+func (d Dir) aofPrefix() string { return filepath.Join(d.AOFDirName, d.AOFName) }
+
+func (d Dir) manifest() string { return d.aofPrefix() + manifestSuffix }
+
+// aofParts returns the files in the directory of the AOF, except for those of other instances.
+func (d Dir) aofParts() (names []string, err error) {
+	entries, err := os.ReadDir(d.join(d.AOFDirName))
+	if err != nil && !d.isAbsent(d.AOFDirName) {
+		return nil, err
+	}
+	others := d.otherAOFs()
+	// Otherwise another manifest may mean that appendfilename is wrong.
+	mayShare := !d.AppendOnly || !d.isAbsent(d.manifest())
+	for _, e := range entries {
+		name := filepath.Join(d.AOFDirName, e.Name())
+		if prefix, ok := strings.CutSuffix(name, manifestSuffix); ok && mayShare {
+			others = append(others, prefix)
+		}
+		if !e.IsDir() && !strings.HasSuffix(name, tempSuffix) {
+			names = append(names, name)
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(others, func(prefix string) bool {
+			_, isPart := partNumber(name, prefix)
+			return isPart && prefix != d.aofPrefix()
+		})
+	}), nil
+}
+
+// partNumber returns the sequence number of a part of the AOF prefix. That of the manifest is 0.
+func partNumber(name, prefix string) (number int, isPart bool) {
+	rest, ok := strings.CutPrefix(name, prefix+".")
+	digits, kind, _ := strings.Cut(rest, ".")
+	number, err := strconv.Atoi(digits)
+	if ok && err == nil && slices.Contains([]string{"base.rdb", "base.aof", "incr.aof"}, kind) {
+		return number, true
+	}
+	return 0, name == prefix+manifestSuffix
+}
+
+// aofPlan says how a save becomes the AOF.
+type aofPlan struct {
+	base     string   // the file that gets the snapshot
+	incr     string   // an empty part; "" if the manifest stays as it is
+	manifest string   // its new text
+	obsolete []string // removed last
+}
+
+// planAOF replaces the AOF by one rename: that of the base if no command follows it, and otherwise
+// that of the manifest.
+func (d Dir) planAOF(s survey) aofPlan {
+	if s.selectedName == d.AOFName { // Redis before 7.0 reads no other form
+		return aofPlan{base: d.AOFName}
+	}
+	var parts []string
+	last := 0
+	for _, f := range s.files {
+		if number, isPart := partNumber(f.Name, d.aofPrefix()); isPart && f.Name != d.manifest() {
+			parts = append(parts, f.Name)
+			last = max(last, number)
+		}
+	}
+	p := d.numberedAOF(last)
+	text, _ := os.ReadFile(d.join(d.manifest())) // without it, there is a new manifest
+	incr, found := find(s.files, p.incr)
+	if s.record.lsn != notSaved && string(text) == p.manifest && found && incr.Size == 0 &&
+		len(parts) == 2 {
+		return aofPlan{base: p.base}
+	}
+	p = d.numberedAOF(last + 1)
+	p.obsolete = parts
+	return p
+}
+
+func (d Dir) numberedAOF(number int) aofPlan {
+	p := aofPlan{
+		base: fmt.Sprintf("%s.%d.base.rdb", d.aofPrefix(), number),
+		incr: fmt.Sprintf("%s.%d.incr.aof", d.aofPrefix(), number),
+	}
+	p.manifest = fmt.Sprintf("file %s seq %d type b\nfile %s seq %[2]d type i\n",
+		manifestWord(p.base), number, manifestWord(p.incr))
+	return p
+}
+
+func manifestWord(part string) string {
+	name := filepath.Base(part)
+	if strings.ContainsAny(name, " \t\"'") {
+		return strconv.Quote(name)
+	}
+	return name
+}

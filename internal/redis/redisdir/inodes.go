@@ -1,0 +1,77 @@
+package redisdir
+
+import (
+	"io/fs"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/envelope"
+)
+
+// inodes is the document in the envelope [datadir.RedisInodes]. The content of a file cannot tell a
+// backup of the last save that was put back from a copy of the whole volume. The inodes can: only
+// the copy also changes that of the record.
+type inodes struct {
+	Record inode            `json:"record"`
+	Files  map[string]inode `json:"files"`
+}
+
+// inode has the attributes of a file. Times are in Unix nanoseconds.
+type inode struct {
+	Number   uint64 `json:"number"`
+	Born     int64  `json:"born"` // 0 if unknown
+	Modified int64  `json:"modified"`
+	Changed  int64  `json:"changed"`
+	Size     int64  `json:"size"`
+	Mode     uint32 `json:"mode"`
+	User     uint32 `json:"user"`
+	Group    uint32 `json:"group"`
+	Links    uint64 `json:"links"`
+}
+
+var inodesMagic = envelope.Magic{'R', 'R', 'I', '1'}
+
+func inodeOf(path string) (inode, error) {
+	var st unix.Stat_t
+	if err := unix.Stat(path, &st); err != nil {
+		return inode{}, &fs.PathError{Op: "stat", Path: path, Err: err}
+	}
+	return inode{
+		Number: st.Ino, Born: birthTime(path), Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(),
+		Size: st.Size, Mode: uint32(st.Mode), User: st.Uid, Group: st.Gid, Links: uint64(st.Nlink),
+	}, nil
+}
+
+// isSameFile ignores what chown, chmod and ln change.
+func (i inode) isSameFile(other inode) bool {
+	return i.Number == other.Number && i.Born == other.Born && i.Modified == other.Modified
+}
+
+func (i inode) differsOnlyInChangeTime(other inode) bool {
+	differs := i.Changed != other.Changed
+	i.Changed = other.Changed
+	return differs && i == other
+}
+
+func (d Dir) inodesPath() string { return filepath.Join(d.Data(), datadir.RedisInodes) }
+
+// readInodes returns nothing if the document is missing or damaged. Hashes then decide alone.
+func (d Dir) readInodes() (known inodes) {
+	if _, err := readDocument(d.inodesPath(), inodesMagic, &known); err != nil {
+		return inodes{}
+	}
+	return known
+}
+
+func (d Dir) writeInodes(files []file) (err error) {
+	known := inodes{Files: map[string]inode{}}
+	if known.Record, err = inodeOf(d.recordPath()); err != nil {
+		return err
+	}
+	for _, f := range files {
+		known.Files[f.Name] = f.inode
+	}
+	return writeDocument(d.inodesPath(), inodesMagic, 0, known)
+}

@@ -1,0 +1,154 @@
+package redisdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+	"repld/internal/base/textfile"
+)
+
+// Instances of Redis may share a directory if they differ in dbfilename. The first one keeps its
+// data in firstDataName, and each other in a directory that is named after its snapshot.
+const (
+	firstDataName  = "repld"
+	instanceSuffix = ".instance"
+	// DefaultDumpName is the default of dbfilename.
+	DefaultDumpName = "dump.rdb"
+)
+
+// instance is the owner of a data directory. It is stored as one line for each field.
+type instance struct {
+	dump string
+	aof  string // see Dir.aofPrefix; "" unless appendonly is yes
+	// address tells a renamed snapshot from another instance.
+	address string
+}
+
+// anyAddress marks the data of release 0.5.0 whose owner was only assumed.
+const anyAddress = "*"
+
+// readInstance returns the zero value for a data directory without an owner.
+func readInstance(data string) (instance, error) {
+	text, err := os.ReadFile(data + instanceSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return instance{}, nil
+	}
+	lines := strings.Split(strings.ReplaceAll(string(textfile.ToUTF8(text)), "\r", "")+"\n\n", "\n")
+	i := instance{dump: lines[0], aof: lines[1], address: lines[2]}
+	if err == nil && (i.dump == "" || strings.ContainsRune(i.dump, 0)) {
+		err = fmt.Errorf("%s is damaged: write the dbfilename of the instance that owns %s into it",
+			data+instanceSuffix, data)
+	}
+	return i, err
+}
+
+func (d Dir) writeInstance() error {
+	own := instance{dump: d.DumpName, address: d.Address}
+	if d.AppendOnly {
+		own.aof = d.aofPrefix()
+	}
+	if stored, err := readInstance(d.Data()); err == nil && stored == own {
+		return nil
+	}
+	text := own.dump + "\n" + own.aof + "\n" + own.address + "\n"
+	return durable.ReplaceFile(vfs.Default, d.Data()+instanceSuffix, []byte(text))
+}
+
+// isUsed reports whether the data directory exists or has existed.
+func (d Dir) isUsed() bool {
+	return !d.isAbsent(filepath.Base(d.Data())) || !d.isAbsent(filepath.Base(d.marker()))
+}
+
+// otherAOFs returns the prefixes of the AOFs that other instances write.
+func (d Dir) otherAOFs() (prefixes []string) {
+	names, _ := fs.Glob(os.DirFS(d.Path), firstDataName+"*"+instanceSuffix) // a valid pattern
+	for _, name := range names {
+		other := Dir{Path: d.Path, dataName: strings.TrimSuffix(name, instanceSuffix)}
+		i, _ := readInstance(other.Data()) // its AOF then counts as changed
+		if i.aof != "" && other.Data() != d.Data() && other.isUsed() {
+			prefixes = append(prefixes, i.aof)
+		}
+	}
+	return prefixes
+}
+
+func (d Dir) separate() Dir {
+	d.dataName = firstDataName + "-" + d.DumpName
+	return d
+}
+
+// IsFurtherInstance reports whether another instance was in the directory first.
+func (d Dir) IsFurtherInstance() bool { return d.dataName != "" }
+
+// Locate returns d with the data directory of its instance. It changes nothing.
+func (d Dir) Locate() (Dir, error) {
+	d.dataName = ""
+	if d.separate().isUsed() {
+		return d.separate(), d.separate().checkOwnAOF()
+	}
+	owner, err := readInstance(d.Data())
+	switch {
+	case err != nil:
+		return d, err
+	case owner.dump == "" && d.hasImportedOtherDump():
+		return d, d.unknownOwner("it has imported another snapshot")
+	case owner.dump == "" || owner.dump == d.DumpName:
+	case d.isUsed() && (owner.address == d.Address || owner.address == anyAddress):
+		return d, d.unknownOwner("it was last used with dbfilename " + owner.dump)
+	default:
+		d = d.separate()
+	}
+	return d, d.checkOwnAOF()
+}
+
+func (d Dir) checkOwnAOF() error {
+	if d.AppendOnly && slices.Contains(d.otherAOFs(), d.aofPrefix()) {
+		return fmt.Errorf("the AOF %s belongs to an instance with another dbfilename: set another "+
+			"appendfilename or, to use the data of that instance, its dbfilename",
+			d.join(d.aofPrefix()))
+	}
+	return nil
+}
+
+func (d Dir) hasImportedOtherDump() bool {
+	r, err := d.readRecord()
+	if err != nil || len(r.Files) == 0 {
+		return false
+	}
+	first := r.Files[0].Name
+	return first == filepath.Base(first) && first != d.DumpName && first != d.AOFName
+}
+
+// unknownOwner refuses a start that would either share the data or leave it behind.
+func (d Dir) unknownOwner(why string) error {
+	return fmt.Errorf("%s may belong to another instance, because %s. To give this instance its "+
+		"own data, run: mkdir %s\nIf that is its data, run: echo %s >%s", d.Data(), why,
+		shellWord(d.separate().Data()), shellWord(d.DumpName), shellWord(d.Data()+instanceSuffix))
+}
+
+// Claim is like [Dir.Locate], and also reserves a new data directory, so that instances may start
+// at the same time. [Dir.Open] claims an existing one.
+func (d Dir) Claim() (Dir, error) {
+	if lock, err := os.Open(d.Path); err == nil { // Pending explains an error
+		defer lock.Close()
+		// Where directories cannot be locked, the lock of the data refuses the second instance.
+		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	}
+	d, err := d.Locate()
+	if err != nil || d.isUsed() {
+		return d, err
+	}
+	if _, err := d.Pending(); err != nil {
+		return d, nil // Prepare refuses the start
+	}
+	return d, d.writeInstance()
+}

@@ -1,0 +1,139 @@
+package redisdir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// judge returns the path of the file to import, "" if the node may serve, or the refusal.
+func (d Dir) judge(s survey) (source string, err error) {
+	otherFlag := "--appendonly yes"
+	if d.AppendOnly {
+		otherFlag = "--appendonly no"
+	}
+	startEmpty := "To start empty, " + d.MoveAway()
+	switch decide(s.facts) {
+	case serve:
+	case importSelected:
+		source = d.join(s.selectedName)
+	case importRequested:
+		source = d.join(s.requestedName)
+	case refuseUnrecorded:
+		err = fmt.Errorf("nothing shows that %s was imported or saved by this node (%w). %s",
+			d.join(s.files[0].Name), s.recordErr, d.chooseSide(s))
+	case refuseChanged:
+		err = fmt.Errorf("%s has changed since the import or the last save: it was put back, or "+
+			"a Redis has accepted writes that this node lacks. %s",
+			d.join(s.changedNames[0]), d.chooseSide(s))
+	case refusePutBack:
+		err = fmt.Errorf("%s was put back, but the node may have newer data. %s",
+			d.join(d.wanted(s)), d.chooseSide(s))
+	case refuseBehind:
+		err = fmt.Errorf("%s lacks writes that %s has, as in a copy of a running node. %s",
+			d.Data(), d.join(d.wanted(s)), d.chooseSide(s))
+	case refuseImportedElse:
+		err = fmt.Errorf("with these directives Redis would load %s, but %s was imported, which "+
+			"may have other data. %s", d.join(s.selectedName), s.record.Source, d.chooseSide(s))
+	case refuseDataMissing:
+		err = fmt.Errorf("%s is missing or empty, although a node has kept its data there: "+
+			"put it back. %s", d.Data(), d.withoutData(s))
+	case refuseReplicated:
+		err = fmt.Errorf("this node has peers, a token store or an archive, which may know newer "+
+			"data than the files of Redis. Only if no node of this cluster has ever had data, "+
+			"import them: start once without these settings. Otherwise %s. %s",
+			d.MoveAway(), d.loadAdvice(s))
+	case refuseRequest:
+		err = fmt.Errorf("%s has %s, but a load needs one request of the last hour, and its "+
+			"file: remove a request, touch it again, or add the file", d.Path, strings.Join(s.requests, " and "))
+	case refuseReplicatedRequest:
+		err = fmt.Errorf("a load would separate this node from its peers, token store or archive: "+
+			"remove %s, and %s. %s", d.join(s.requests[0]), d.MoveAway(), d.loadAdvice(s))
+	case refuseOnlyOther:
+		err = fmt.Errorf("%s has only %s, which Redis would not load. To import it, start with "+
+			"%s. %s", d.Path, s.otherName, otherFlag, startEmpty)
+	case refuseIncompleteAOF:
+		err = fmt.Errorf("%s has an AOF without %s. Put that back, or correct appendfilename. %s",
+			d.Path, d.manifest(), startEmpty)
+	case refuseNewerAOF:
+		err = fmt.Errorf("%s has an AOF that is newer than the snapshot, but appendonly is no. "+
+			"To import the AOF, start with %s. To import the snapshot, move the AOF away. %s",
+			d.Path, otherFlag, startEmpty)
+	case refuseHiddenKeys:
+		err = fmt.Errorf("%s has no keys, but %s is not empty. Move the unwanted snapshot or AOF "+
+			"away. To import the latter file, also start with %s",
+			d.join(s.selectedName), d.join(s.otherName), otherFlag)
+	}
+	return source, err
+}
+
+// wanted returns the file that the operator most likely wants to load: of the snapshot and the AOF,
+// the only one that differs from the record, or else the one that Redis would load.
+func (d Dir) wanted(s survey) string {
+	differing := s.changedNames
+	if len(differing) == 0 {
+		differing = slices.Concat(s.rewrittenNames, s.touchedNames)
+	}
+	isSelected := func(name string) bool { return (name != d.DumpName) == d.AppendOnly }
+	if len(differing) > 0 && !slices.ContainsFunc(differing, isSelected) {
+		return cmp.Or(s.otherName, s.selectedName, d.DumpName)
+	}
+	return cmp.Or(s.selectedName, s.otherName, d.DumpName)
+}
+
+func (d Dir) chooseSide(s survey) string {
+	return fmt.Sprintf("To continue with the data of repld, %s. %s", d.MoveAway(), d.loadAdvice(s))
+}
+
+// loadAdvice names the step that replaces the node's data with a file.
+func (d Dir) loadAdvice(s survey) string {
+	if d.Replicated {
+		return "To replace the data of all nodes with such a file, then start the node with its " +
+			"usual settings, and run replctl import --check FILE, replctl export BACKUP, " +
+			"FLUSHALL and replctl import FILE"
+	}
+	name := d.wanted(s)
+	request := d.AOFName
+	if name == d.DumpName {
+		request = d.DumpName
+	}
+	return fmt.Sprintf("To load %s at the next start, and move any data of the node aside, "+
+		"run: touch %s", name, shellWord(d.join(request+requestSuffix)))
+}
+
+func (d Dir) withoutData(s survey) string {
+	switch {
+	case !s.anyFile:
+		return "To start without it, from a peer or empty, remove " + d.marker()
+	case d.Replicated:
+		return fmt.Sprintf("To get a copy from a peer or with replctl restore, remove %s and %s",
+			d.marker(), d.MoveAway())
+	}
+	return fmt.Sprintf("To start empty, remove %s and %s. %s",
+		d.marker(), d.MoveAway(), d.loadAdvice(s))
+}
+
+// Explain adds the step that loads the last save to an error of the node's recovery.
+func (d Dir) Explain(recovery error) error {
+	if errors.Is(recovery, fs.ErrPermission) || errors.Is(recovery, syscall.ENOSPC) {
+		return recovery
+	}
+	s, err := d.survey()
+	if err != nil || d.Replicated || !(s.selected || s.other) {
+		return recovery
+	}
+	return fmt.Errorf("%w\nIf %s is damaged, as in a copy of a running node, you can give up "+
+		"the writes since the last save. %s", recovery, d.Data(), d.loadAdvice(s))
+}
+
+// shellWord quotes a path if a shell would change it.
+func shellWord(path string) string {
+	if !strings.ContainsAny(path, " \t\n\"'`$&|;<>()*?[]{}\\!#") {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}

@@ -1,0 +1,157 @@
+package redisdir
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+	"repld/wal"
+)
+
+// Save replaces the snapshot, and with [Dir.AppendOnly] the AOF, by the RDB file that export
+// writes. export returns an LSN of this node up to which the file has all writes. The files are
+// durable on return.
+func (f *Files) Save(export func(io.Writer) (wal.LSN, error)) error {
+	if f.err = f.check(nil); f.err != nil {
+		return f.err
+	}
+	defer f.d.removeTemps()
+	var aof aofPlan
+	snapshots := []string{f.d.DumpName}
+	if f.d.AppendOnly {
+		aof = f.d.planAOF(f.last)
+		snapshots = []string{aof.base, f.d.DumpName}
+	}
+	var written []file
+	if aof.incr != "" {
+		for _, part := range [][2]string{{aof.incr, ""}, {f.d.manifest(), aof.manifest}} {
+			files, err := f.writeTemps(part[:1], func(w io.Writer) error {
+				_, err := io.WriteString(w, part[1])
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			written = append(written, files...)
+		}
+	}
+	var lsn wal.LSN
+	files, err := f.writeTemps(snapshots, func(w io.Writer) (err error) {
+		lsn, err = export(w)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if f.err = f.check(nil); f.err != nil { // the export may have taken long
+		return f.err
+	}
+	// The manifest follows the parts that it names, and the snapshot comes last.
+	return f.publish(slices.Insert(files, len(files)-1, written...), aof.obsolete, lsn)
+}
+
+// publish renames the temporary files of written, in their order.
+func (f *Files) publish(written []file, obsolete []string, lsn wal.LSN) error {
+	d, before := f.d, f.last
+	both := record{Files: slices.Concat(before.files, written), lsn: max(lsn, savedEarlier)}
+	if before.other && !d.AppendOnly && before.record.Source == d.DumpName {
+		both.Source = d.DumpName // the AOF has still not been loaded
+	}
+	steps := []func() error{
+		d.mark,
+		func() error { return f.keepOriginals(before) },
+		func() error { return both.write(d.Data()) },
+	}
+	for _, w := range written {
+		steps = append(steps, func() error { return d.renameTemp(w.Name) })
+	}
+	for _, name := range obsolete {
+		steps = append(steps, func() error { return d.remove(name) })
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+		f.afterStep()
+	}
+	return f.recordSave(both, slices.Concat(written, before.files))
+}
+
+// recordSave reduces r to the present files. It leaves out any that is not one of own.
+func (f *Files) recordSave(r record, own []file) error {
+	present, err := f.d.list()
+	if err != nil {
+		return err
+	}
+	r.Files = nil
+	for _, p := range present {
+		if o, _ := find(own, p.Name); isUnmodified(o, p) {
+			p.SHA256 = o.SHA256
+			r.Files = append(r.Files, p)
+		}
+	}
+	if err := f.d.commit(r); err != nil {
+		return err
+	}
+	f.err = f.check(nil)
+	return f.err
+}
+
+func (d Dir) remove(name string) error {
+	if err := os.Remove(d.join(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return durable.SyncDir(vfs.Default, filepath.Dir(d.join(name)))
+}
+
+// keepOriginals preserves the imported files before the first save replaces them.
+func (f *Files) keepOriginals(s survey) error {
+	if s.record.lsn != notSaved {
+		return nil
+	}
+	written := time.Unix(0, newest(s.files)).UTC().Format(timeInName)
+	for _, original := range s.files {
+		kept := filepath.Join(filepath.Base(f.d.Data())+".original", written, original.Name)
+		dir := filepath.Dir(f.d.join(kept))
+		if err := durable.MakeDir(vfs.Default, dir); err != nil {
+			return err
+		}
+		if err := f.linkOrCopy(original.Name, kept); err != nil {
+			return err
+		}
+		if err := durable.SyncDir(vfs.Default, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *Files) linkOrCopy(from, to string) error {
+	path, err := filepath.EvalSymlinks(f.d.join(from))
+	if err != nil {
+		return err
+	}
+	if err := os.Link(path, f.d.join(to)); err == nil || errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	_, err = f.writeTemps([]string{to}, func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		return err
+	})
+	if err != nil {
+		return errors.Join(err, f.d.remove(tempName(to)))
+	}
+	return f.d.renameTemp(to)
+}

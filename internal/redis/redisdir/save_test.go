@@ -1,0 +1,248 @@
+package redisdir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/redis/rdb"
+	"repld/wal"
+)
+
+// open starts a node whose log ends at end.
+func (f fixture) open(end wal.LSN) (*Files, error) {
+	if err := f.Prepare(loader(func(string) {})); err != nil {
+		return nil, err
+	}
+	f.write(filepath.Join(filepath.Base(f.Data()), "identity"), "")
+	return f.Open(Node{End: end, Logger: slog.New(slog.DiscardHandler)})
+}
+
+func (f fixture) serve(end wal.LSN) *Files {
+	f.t.Helper()
+	files, err := f.open(end)
+	f.must(err)
+	return files
+}
+
+func (f fixture) requireError(err error, want string) {
+	f.t.Helper()
+	if !strings.Contains(fmt.Sprint(err), want) {
+		f.t.Fatalf("got %v, want %q", err, want)
+	}
+}
+
+// followAdvice requires that a start is refused, and that the step in its message loads a file.
+func (f fixture) followAdvice(end wal.LSN, refusal, loaded string) {
+	f.t.Helper()
+	_, err := f.open(end)
+	f.requireError(err, refusal)
+	_, request, _ := strings.Cut(err.Error(), "run: touch ")
+	f.must(os.WriteFile(request, nil, 0o600))
+	f.start("loads " + loaded)
+	f.start("starts")
+	f.serve(1)
+}
+
+// read returns the contents of the files that match a pattern.
+func (f fixture) read(pattern string) (all string) {
+	paths, _ := filepath.Glob(f.join(pattern))
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		f.must(err)
+		all += string(text)
+	}
+	return all
+}
+
+func (f fixture) requireText(pattern, want string) {
+	f.t.Helper()
+	if got := f.read(pattern); got != want {
+		f.t.Fatalf("%s has %q, want %q", pattern, got, want)
+	}
+}
+
+// readAOF returns what Redis would replay.
+func (f fixture) readAOF() (all string) {
+	for line := range strings.Lines(f.read(manifest)) {
+		text, err := os.ReadFile(f.join("aofs/" + strings.Fields(line)[1]))
+		f.must(err)
+		all += string(text)
+	}
+	return all
+}
+
+func (f fixture) copy() fixture {
+	from := os.DirFS(f.Path)
+	f.Path = f.t.TempDir()
+	f.must(os.CopyFS(f.Path, from))
+	return f
+}
+
+func export(text string, lsn wal.LSN) func(io.Writer) (wal.LSN, error) {
+	return func(w io.Writer) (wal.LSN, error) {
+		_, err := io.WriteString(w, text)
+		return lsn, err
+	}
+}
+
+// saveUntil stops a save after so many steps, and reports whether it has more.
+func (f fixture) saveUntil(steps int, text string) (crashed bool) {
+	files := f.serve(9)
+	files.afterStep = func() {
+		if steps--; steps == 0 {
+			panic("crash")
+		}
+	}
+	defer func() { crashed = steps == 0 && recover() != nil }()
+	f.must(files.Save(export(text, 9)))
+	return false
+}
+
+func TestSaveMayStopAfterEveryStep(t *testing.T) {
+	for steps, more := 1, true; more; steps++ {
+		f := newFixture(t, "dump", "aofs/log.1.base.rdb", "aofs/log.1.incr.aof")
+		f.AppendOnly = true
+		f.write(manifest, f.numberedAOF(1).manifest)
+		more = f.saveUntil(steps, "new")
+		if aof := f.readAOF(); aof != "oldold" && aof != "new" {
+			t.Fatalf("after %d steps, Redis would load %q", steps, aof)
+		}
+		f.copy().serve(10)
+		f.must(f.serve(10).Save(export("last", 10)))
+		f.requireText("dump", "last")
+		f.requireText("aofs/*.[0-9].*", "last")
+		f.requireText("repld.original/*/dump", "old")
+		f.requireText("repld.original/*/aofs/*.[0-9].*", "oldold")
+		if aof := f.readAOF(); aof != "last" {
+			t.Fatalf("after %d steps and a save, Redis would load %q", steps, aof)
+		}
+	}
+}
+
+func TestAOFOfRedis6KeepsItsForm(t *testing.T) {
+	f := newFixture(t, "log")
+	f.AppendOnly = true
+	f.must(f.serve(5).Save(export("new", 5)))
+	f.requireText("log", "new")
+	f.requireText(manifest, "")
+}
+
+func TestSnapshotThatWasPutBackIsLoadedOnRequest(t *testing.T) {
+	for name, putBack := range map[string]func(fixture){
+		"older": func(f fixture) { f.write("dump", "older") },
+		"equal": func(f fixture) { f.write("dump", "saved") },
+		"equal with its time": func(f fixture) {
+			was, err := f.stat("dump")
+			for now := was; err == nil && now == was; now, err = f.stat("dump") { // a coarse clock
+				f.write("dump", "saved")
+				f.must(os.Chtimes(f.join("dump"), time.Time{}, time.Unix(0, was.Modified)))
+			}
+		},
+		"after an absence": func(f fixture) {
+			f.must(os.Rename(f.join("dump"), f.join("backup")))
+			f.serve(5)
+			f.must(os.Rename(f.join("backup"), f.join("dump")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.AppendOnly = true
+			f.must(f.serve(5).Save(export("saved", 5)))
+			f.write("repld/newer", "writes")
+			putBack(f)
+			f.followAdvice(6, "put back", "dump")
+			f.requireText("repld.replaced-*/newer", "writes")
+			if !f.serve(1).Saved().Outdated {
+				t.Error("the AOF keeps the replaced data")
+			}
+		})
+	}
+}
+
+func TestHarmlessChangesCauseNoRefusal(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.serve(5).Save(export("saved", 5)))
+	f.write("dump", "saved")
+	f.serve(5) // the data equals the file
+	f.must(os.Chmod(f.join("dump"), 0o640))
+	f.serve(6)
+	f.must(os.Link(f.join("dump"), f.join("backup")))
+	f.serve(7)
+	f.copy().serve(8)
+}
+
+func TestReturnedRedisIsLoadedFromItsAOF(t *testing.T) {
+	f := newFixture(t)
+	f.AppendOnly = true
+	f.must(f.serve(5).Save(export("saved", 5)))
+	f.write("dump", "by Redis")
+	f.write("aofs/log.1.incr.aof", "later")
+	f.followAdvice(5, "has changed", manifest)
+}
+
+func TestDataThatLacksItsSaveIsRefused(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.serve(5).Save(export("saved", 5)))
+	f.copy().followAdvice(4, "copy of a running node", "dump")
+	f.requireError(f.Explain(errors.New("damaged")), "touch "+f.join("dump.load"))
+	f.must(os.RemoveAll(f.Data()))
+	f.followAdvice(0, "missing or empty", "dump")
+}
+
+func TestDoubtfulRequestIsRefused(t *testing.T) {
+	f := newFixture(t, "dump")
+	files := f.serve(5)
+	f.write("dump.load", "")
+	f.requireError(files.Check(nil), "asks for a load")
+	f.Replicated = true
+	f.start("replctl import FILE")
+	f.Replicated = false
+	f.must(os.Chtimes(f.join("dump.load"), time.Time{}, time.Now().Add(-2*time.Hour)))
+	f.start("touch it again")
+	f.write("dump.load", "")
+	f.start("loads dump")
+}
+
+func TestSaveKeepsForeignFile(t *testing.T) {
+	f := newFixture(t, "dump")
+	files := f.serve(5)
+	err := files.Save(func(io.Writer) (wal.LSN, error) {
+		f.write("dump", "foreign")
+		return 5, nil
+	})
+	f.requireError(err, "move dump out of")
+	f.requireError(files.Check(nil), "move dump out of")
+	f.requireText("dump", "foreign")
+	f.must(os.Remove(f.join("dump")))
+	f.must(files.Save(export("saved", 5)))
+}
+
+func TestExportIntoDirectoryIsAdopted(t *testing.T) {
+	const text = "an exported file"
+	var sent rdb.Fingerprint
+	fmt.Fprint(&sent, text[:13])
+	fmt.Fprint(&sent, text[13:])
+	f := newFixture(t)
+	files := f.serve(5)
+	f.write("dump", text)
+	f.requireError(files.Check([]Export{{sent, time.Now().Add(-time.Minute)}}), "not the file")
+	f.must(files.Check([]Export{{sent, time.Now()}}))
+	f.serve(6)
+}
+
+func TestSaveLeavesSpaceForWrites(t *testing.T) {
+	f := newFixture(t, "dump")
+	files := f.serve(5)
+	files.minFree = 100
+	files.freeBytes = func(string) (int64, error) { return 104, nil }
+	f.requireError(files.Save(export("large", 5)), "free up space")
+	f.requireText("*dump*", "old")
+	f.must(files.Save(export("fits", 5)))
+}

@@ -1,0 +1,142 @@
+package redisdir
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/bytesize"
+	"repld/internal/base/durable"
+)
+
+const (
+	tempPrefix = "temp-"
+	tempSuffix = ".repld"
+	// syncBytes bounds the data behind which a sync of the log may have to wait.
+	syncBytes = 4 << 20
+)
+
+// tempName returns the name under which a file is written, in the same directory.
+func tempName(name string) string {
+	return filepath.Join(filepath.Dir(name), tempPrefix+filepath.Base(name)+tempSuffix)
+}
+
+func (d Dir) renameTemp(name string) error {
+	if err := os.Rename(d.join(tempName(name)), d.join(name)); err != nil {
+		return err
+	}
+	return durable.SyncDir(vfs.Default, filepath.Dir(d.join(name)))
+}
+
+// removeTemps frees the space of an unfinished save. The next one overwrites what remains.
+func (d Dir) removeTemps() {
+	names := []string{d.DumpName}
+	if d.AppendOnly {
+		names = append(names, d.AOFName)
+		entries, _ := os.ReadDir(d.join(d.AOFDirName))
+		for _, e := range entries {
+			name := strings.TrimSuffix(strings.TrimPrefix(e.Name(), tempPrefix), tempSuffix)
+			name = filepath.Join(d.AOFDirName, name)
+			if _, isPart := partNumber(name, d.aofPrefix()); isPart {
+				names = append(names, name)
+			}
+		}
+	}
+	for _, name := range names {
+		_ = os.Remove(d.join(tempName(name)))
+	}
+}
+
+// createTemp gives the file and its directory the modes that Redis would.
+func (d Dir) createTemp(name string) (*os.File, error) {
+	if dir := filepath.Dir(name); d.isAbsent(dir) {
+		if err := durable.MakeDir(vfs.Default, d.join(dir)); err != nil {
+			return nil, err
+		}
+		_ = os.Chmod(d.join(dir), 0o755&^d.Umask) // some file systems have no modes
+	}
+	path := d.join(tempName(name))
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err == nil {
+		_ = out.Chmod(0o666 &^ d.Umask)
+	}
+	return out, err
+}
+
+// writeTemps durably stores the output of write in the temporary file of each name.
+func (f *Files) writeTemps(names []string, write func(io.Writer) error) ([]file, error) {
+	sum := sha256.New()
+	writers := []io.Writer{sum}
+	var temps []*os.File
+	for _, name := range names {
+		out, err := f.d.createTemp(name)
+		if err != nil {
+			return nil, err
+		}
+		defer out.Close()
+		temps = append(temps, out)
+		writers = append(writers, &spaceGuard{files: f, out: out})
+	}
+	if err := write(io.MultiWriter(writers...)); err != nil {
+		return nil, err
+	}
+	var written []file
+	for i, out := range temps {
+		if err := errors.Join(out.Sync(), out.Close()); err != nil {
+			return nil, err
+		}
+		w, err := f.d.stat(tempName(names[i]))
+		if err != nil {
+			return nil, err
+		}
+		w.Name = names[i]
+		w.SHA256 = hex.EncodeToString(sum.Sum(nil))
+		written = append(written, w)
+	}
+	f.afterStep()
+	return written, nil
+}
+
+// spaceGuard writes a file while that leaves enough of the disk to the node.
+type spaceGuard struct {
+	files   *Files
+	out     *os.File
+	written int64
+}
+
+// Write implements io.Writer.
+func (g *spaceGuard) Write(b []byte) (int, error) {
+	free, err := g.files.freeBytes(filepath.Dir(g.out.Name()))
+	if err != nil {
+		return 0, err
+	}
+	size := int64(len(b))
+	needed := g.files.minFree + g.written/4 // more data needs more room for compactions
+	if free-size < needed {
+		return 0, fmt.Errorf("after %s, the save would leave less than the %s of disk space that "+
+			`writes need: free up space, or turn scheduled saves off with save ""`,
+			bytesize.Format(g.written), bytesize.Format(needed))
+	}
+	n, err := g.out.Write(b)
+	g.written += size
+	if err == nil && g.written%syncBytes < size {
+		err = g.out.Sync()
+	}
+	return n, err
+}
+
+func freeBytes(dir string) (int64, error) {
+	u, err := vfs.Default.GetDiskUsage(dir)
+	return int64(u.AvailBytes), err
+}

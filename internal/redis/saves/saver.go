@@ -1,0 +1,218 @@
+package saves
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/redisdir"
+	"repld/wal"
+)
+
+// Files is implemented by [redisdir.Files].
+type Files interface {
+	Save(export func(io.Writer) (wal.LSN, error)) error
+	Check(exports []redisdir.Export) error
+	Saved() redisdir.Saved
+}
+
+// Options configure a [Saver]. All functions are required.
+type Options struct {
+	Files      Files
+	Schedule   Schedule
+	AppendOnly bool // a save also writes the AOF
+	// Export writes an RDB file with all acknowledged writes, or fails.
+	Export  func(context.Context, io.Writer) error
+	Applied func() wal.LSN
+	Alarm   func(text string) // "" clears it
+	Logger  *slog.Logger
+}
+
+// Status is what LASTSAVE and INFO report.
+type Status struct {
+	LastSave   time.Time // the start of the node if there are no files
+	Changes    uint64    // records since then
+	Saves      uint64    // since the start
+	InProgress bool      // a save runs, or has been requested
+	Began      time.Time // of the running save, or zero
+	Took       time.Duration
+	Failed     bool // the last attempt
+	AppendOnly bool
+}
+
+// Saver runs the saves of a node, one at a time. It is safe for concurrent use.
+type Saver struct {
+	o       Options
+	wake    chan struct{}
+	stopped chan struct{} // closed when Run has returned
+	ready   atomic.Bool
+
+	// Owned by Run, and then by Finish.
+	savedAt   time.Time // the end of the last save, or the start of the node
+	notBefore time.Time // for a scheduled save
+	saveErr   error     // of the last attempt
+	alarm     string
+	outdated  bool // see [redisdir.Saved]
+
+	mu struct {
+		sync.Mutex
+		status   Status
+		saved    wal.LSN // changes are counted from here
+		schedule Schedule
+		next     *request // nil if none waits
+		exports  []redisdir.Export
+		atStop   StopMode
+	}
+}
+
+// request is a save that clients have asked for.
+type request struct {
+	background bool // a client may wait for LASTSAVE to change
+	done       chan struct{}
+	err        error
+}
+
+// StopMode says whether a stop saves.
+type StopMode int
+
+// The modes are those of SHUTDOWN.
+const (
+	SaveIfConfigured StopMode = iota // with a schedule or an AOF
+	AlwaysSave
+	NeverSave
+)
+
+// New returns a Saver. Call [Saver.Run], and then [Saver.Finish].
+func New(o Options) *Saver {
+	s := &Saver{o: o, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
+	s.savedAt = time.Now()
+	saved := o.Files.Saved()
+	if saved.Time.IsZero() {
+		saved.Time = s.savedAt
+	}
+	s.mu.status = Status{LastSave: saved.Time, AppendOnly: o.AppendOnly}
+	s.mu.saved = saved.LSN
+	s.mu.schedule = o.Schedule
+	s.outdated = saved.Outdated
+	return s
+}
+
+// MarkReady says that the node has started. Before that, it saves only on request.
+func (s *Saver) MarkReady() {
+	s.ready.Store(true)
+	s.signal()
+}
+
+// MarkUnchanged says that the records so far have changed nothing that the files lack.
+func (s *Saver) MarkUnchanged() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.saved = s.o.Applied()
+}
+
+// Status does not wait for the disk.
+func (s *Saver) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status := s.mu.status
+	applied := s.o.Applied()
+	// A rewind changes the data too.
+	status.Changes = uint64(max(applied, s.mu.saved) - min(applied, s.mu.saved))
+	status.InProgress = s.mu.next != nil || !status.Began.IsZero()
+	return status
+}
+
+// Schedule returns the schedule in force.
+func (s *Saver) Schedule() Schedule {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.schedule
+}
+
+// SetSchedule replaces the schedule.
+func (s *Saver) SetSchedule(schedule Schedule) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.schedule = schedule
+}
+
+func (s *Saver) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Saver) requestLocked() *request {
+	if s.mu.next == nil {
+		s.mu.next = &request{done: make(chan struct{})}
+	}
+	s.signal()
+	return s.mu.next
+}
+
+// Start requests a save, and does not wait for it.
+func (s *Saver) Start() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requestLocked().background = true
+}
+
+var errStopping = errors.New("the node is stopping")
+
+// Save returns once the files have all writes that were acknowledged before the call.
+func (s *Saver) Save(ctx context.Context) error {
+	s.mu.Lock()
+	r := s.requestLocked()
+	s.mu.Unlock()
+	select {
+	case <-r.done:
+		return r.err
+	case <-s.stopped:
+		return errStopping
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// SavesAtStop reports whether a stop in the given mode saves.
+func (s *Saver) SavesAtStop(mode StopMode) bool {
+	configured := s.o.AppendOnly || len(s.Schedule()) > 0
+	return mode == AlwaysSave || (mode == SaveIfConfigured && configured)
+}
+
+// SetStopMode sets the mode of [Saver.Finish].
+func (s *Saver) SetStopMode(mode StopMode) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.atStop = mode
+}
+
+const (
+	maxExports     = 16
+	exportLifetime = time.Minute
+)
+
+// Exported says that a client has been sent an RDB file, which it may store as the snapshot.
+func (s *Saver) Exported(file rdb.Fingerprint) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	kept := s.mu.exports[max(0, len(s.mu.exports)-maxExports+1):]
+	s.mu.exports = append(kept, redisdir.Export{Fingerprint: file, Ended: time.Now()})
+	s.signal()
+}
+
+func (s *Saver) recentExports() []redisdir.Export {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.exports = slices.DeleteFunc(s.mu.exports, func(e redisdir.Export) bool {
+		return time.Since(e.Ended) > exportLifetime
+	})
+	return slices.Clone(s.mu.exports)
+}

@@ -1,0 +1,154 @@
+package saves
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"repld/internal/redis/redisdir"
+	"repld/wal"
+)
+
+// node has files whose saves take a fixed time.
+type node struct {
+	*Saver
+	stop                     func()
+	applied, saved, attempts atomic.Uint64
+	full, alarmed            atomic.Bool
+}
+
+type files struct{ n *node }
+
+func (files) Check([]redisdir.Export) error { return nil }
+func (files) Saved() redisdir.Saved         { return redisdir.Saved{Complete: true} }
+
+func (f files) Save(export func(io.Writer) (wal.LSN, error)) error {
+	f.n.attempts.Add(1)
+	lsn, _ := export(io.Discard)
+	if f.n.full.Load() {
+		return errors.New("full")
+	}
+	f.n.saved.Store(uint64(lsn))
+	return nil
+}
+
+func withNode(t *testing.T, s Schedule, takes time.Duration, test func(*testing.T, *node)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(node)
+		n.Saver = New(Options{
+			Files: files{n}, Schedule: s, Logger: slog.New(slog.DiscardHandler),
+			Applied: func() wal.LSN { return wal.LSN(n.applied.Load()) },
+			Alarm:   func(text string) { n.alarmed.Store(text != "") },
+			Export: func(context.Context, io.Writer) error {
+				time.Sleep(takes)
+				return nil
+			},
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		n.stop = func() {
+			cancel()
+			n.Finish(t.Context())
+		}
+		defer n.stop()
+		go n.Run(ctx)
+		n.MarkReady()
+		test(t, n)
+	})
+}
+
+func TestScheduledSavesTakeATwentiethOfTheTime(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		withNode(t, Schedule{{time.Second, 0}}, 10*time.Second, func(t *testing.T, n *node) {
+			n.full.Store(full)
+			time.Sleep(2000 * time.Second)
+			if got := n.attempts.Load(); got != 10 || n.alarmed.Load() != full {
+				t.Errorf("%d attempts, alarm %v", got, n.alarmed.Load())
+			}
+			n.full.Store(false)
+			time.Sleep(300 * time.Second)
+			if n.alarmed.Load() || n.Status().Failed {
+				t.Error("the alarm stays")
+			}
+		})
+	}
+}
+
+func TestScheduleNeedsTimeAndChanges(t *testing.T) {
+	withNode(t, DefaultSchedule(), 0, func(t *testing.T, n *node) {
+		for _, step := range []struct {
+			changes uint64
+			wait    time.Duration
+			saves   uint64
+		}{
+			{99, 59 * time.Minute, 0}, {0, 2 * time.Minute, 1},
+			{100, 5 * time.Minute, 2}, {0, 2 * time.Hour, 2},
+		} {
+			n.applied.Add(step.changes)
+			time.Sleep(step.wait)
+			if got := n.Status(); got.Saves != step.saves {
+				t.Errorf("after %+v: %+v", step, got)
+			}
+		}
+	})
+}
+
+// R33
+func TestRequestIsNotAnsweredByRunningSave(t *testing.T) {
+	for _, background := range []bool{false, true} {
+		withNode(t, Schedule{{time.Second, 0}}, time.Minute, func(t *testing.T, n *node) {
+			time.Sleep(10 * time.Second)
+			n.applied.Store(7)
+			before := n.Status().LastSave
+			if background {
+				n.Start()
+			} else if err := n.Save(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for n.Status().LastSave.Equal(before) {
+				time.Sleep(time.Second)
+			}
+			if n.saved.Load() != 7 {
+				t.Error("a job would copy old data")
+			}
+		})
+	}
+}
+
+func TestEachBackgroundSaveChangesLastSave(t *testing.T) {
+	withNode(t, nil, time.Millisecond, func(t *testing.T, n *node) {
+		for range 3 {
+			before := n.Status().LastSave.Unix()
+			for n.Start(); n.Status().InProgress; {
+				time.Sleep(time.Millisecond)
+			}
+			if n.Status().LastSave.Unix() == before {
+				t.Error("a job would wait for ever")
+			}
+		}
+	})
+}
+
+func TestStopSavesLikeRedis(t *testing.T) {
+	for _, x := range []struct {
+		schedule Schedule
+		mode     StopMode
+		saved    uint64
+	}{
+		{DefaultSchedule(), SaveIfConfigured, 1}, {DefaultSchedule(), NeverSave, 0},
+		{nil, SaveIfConfigured, 0}, {nil, AlwaysSave, 1},
+	} {
+		withNode(t, x.schedule, 0, func(t *testing.T, n *node) {
+			n.applied.Store(1)
+			n.SetStopMode(x.mode)
+			n.stop()
+			if n.saved.Load() != x.saved {
+				t.Errorf("%+v", x)
+			}
+		})
+	}
+}

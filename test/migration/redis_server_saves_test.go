@@ -1,0 +1,145 @@
+//go:build e2e
+
+package migration
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
+)
+
+// shell runs a script in the site's directory, and returns its output.
+func (s *site) shell(script string) string {
+	s.t.Helper()
+	cmd := s.command("timeout", "120 sh -exc")
+	cmd.Args = append(cmd.Args, script)
+	var trace strings.Builder
+	cmd.Stderr = &trace
+	out, err := cmd.Output()
+	if err != nil {
+		s.t.Fatalf("%v\n%s%s", err, out, &trace)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// requestLoad runs the command with which a refusal ends.
+func (s *site) requestLoad(args, refusal string) {
+	s.t.Helper()
+	_, command, _ := strings.Cut(s.requireRefusal(args, refusal), "run: ")
+	s.shell(command)
+}
+
+// backupJobs are the usual ways to get a current dump.rdb.
+var backupJobs = []string{
+	"redis-cli SAVE",
+	`t=$(redis-cli LASTSAVE); redis-cli BGSAVE
+	 while [ $(redis-cli LASTSAVE) = $t ]; do sleep 0.05; done`,
+	`redis-cli BGSAVE; until redis-cli INFO | grep rdb_bgsave_in_progress:0; do sleep 0.05; done`,
+	"redis-cli --rdb dump.rdb",
+}
+
+// R33: each copy has the writes before its job, and no part of a later one.
+func TestBackupJobsUnderWritesAndKills(t *testing.T) {
+	const args = "--appendonly yes"
+	s, restored := newSite(t), newSite(t)
+	var acked atomic.Int64
+	for round := range testenv.Size(4, 24) {
+		p, c := s.start(s.repld, args)
+		if got, _ := c.Get(t.Context(), "a").Int64(); got < acked.Load() {
+			t.Fatalf("the node has %d of %d writes", got, acked.Load())
+		}
+		write := func() error {
+			n := acked.Load() + 1
+			err := c.MSet(t.Context(), "a", n, n%5000, strings.Repeat("v", 1000), "z", n).Err()
+			if err == nil {
+				acked.Store(n)
+			}
+			return err
+		}
+		cluster.Must(t, write())
+		before := acked.Load()
+		var clients sync.WaitGroup
+		clients.Go(func() {
+			for write() == nil {
+			}
+		})
+		restored.shell("rm -rf ./*")
+		s.shell(backupJobs[round%len(backupJobs)] + `
+			get() { redis-cli CONFIG GET $1 | tail -n 1; }
+			[ $(get port) = 6379 ]
+			cp $(get dir)/$(get dbfilename) ` + restored.dir)
+		cluster.Must(t, c.Save(t.Context()).Err())
+		clients.Go(func() { // so that the kill interrupts a save
+			for c.Save(t.Context()).Err() == nil {
+			}
+		})
+		requireWrites := func(program, args string) {
+			t.Helper()
+			server, c := restored.start(program, args)
+			defer server.Kill()
+			first, last := c.Get(t.Context(), "a").Val(), c.Get(t.Context(), "z").Val()
+			if n, _ := strconv.ParseInt(first, 10, 64); n < before || first != last {
+				t.Fatalf("round %d: %s has %q and %q, want %d", round, program, first, last, before)
+			}
+		}
+		requireWrites("redis-server", "")
+		requireWrites(s.repld, "")
+		p.Kill()
+		clients.Wait()
+		s.shell("cp -r appendonlydir " + restored.dir)
+		requireWrites("redis-server", args)
+	}
+}
+
+func TestSaveHasOldestVersion(t *testing.T) {
+	s := newSite(t)
+	_, c := s.start(s.repld, "")
+	for _, x := range [][2]string{
+		{"HSET h f v", "0009"}, {"XADD s * f v", "0010"},
+		{"HEXPIRE h 1000 FIELDS 1 f", "0012"}, {"HPERSIST h FIELDS 1 f", "0010"},
+	} {
+		runCommands(c, x[0]+"\nSAVE")
+		if got := s.shell("head -c 9 dump.rdb"); got != "REDIS"+x[1] {
+			t.Errorf("after %s: %s", x[0], got)
+		}
+	}
+}
+
+func TestRestoreAfterMistake(t *testing.T) {
+	s := newSite(t)
+	p, c := s.start(s.repld, "")
+	s.shell(`redis-cli CONFIG SET save ""; redis-cli SET a 1; redis-cli SAVE; cp dump.rdb backup
+		redis-cli INFO | grep rdb_changes_since_last_save:0
+		redis-cli FLUSHALL; cp backup dump.rdb
+		redis-cli SHUTDOWN SAVE | grep Errors; redis-cli INFO | grep rdb_last_bgsave_status:err
+		` + cluster.Binary(t, "replctl") + ` status | grep "not the file"`)
+	runCommands(c, "SHUTDOWN")
+	cluster.Must(t, p.WaitSuccess(time.Minute))
+	s.requestLoad("", "was put back")
+	p, _ = s.start(s.repld, "--save")
+	s.shell("[ $(redis-cli INCR a) = 2 ]; redis-cli SHUTDOWN SAVE")
+	cluster.Must(t, p.WaitSuccess(time.Minute))
+
+	cluster.Must(t, os.RemoveAll(s.dir+"/repld/groups/default/wal"))
+	s.shell("rm repld/groups/default/state/*.sst")
+	s.requestLoad("", "copy of a running node")
+	s.start(s.repld, "")
+	s.shell("[ $(redis-cli GET a) = 2 ]")
+}
+
+func TestReplctlFindsNodeOfAnotherUserInLongPath(t *testing.T) {
+	s := newSite(t)
+	dir := strings.Repeat("d", 150)
+	s.shell("mkdir " + dir)
+	s.start(s.repld, "--dir "+dir)
+	replctl := cluster.Binary(t, "replctl")
+	s.shell("cd " + dir + "; chown -R 999 .; " + replctl + " status; " +
+		replctl + " --socket $PWD/repld/admin.sock status; chmod 1777 .; ! " + replctl + " status")
+}
