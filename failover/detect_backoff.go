@@ -17,7 +17,8 @@ func (d *Detector) observeHolder() {
 	if p := d.peers[d.self.Holder]; p != nil {
 		holder, failed = p.beat, p.suspected
 	}
-	if holder.Epoch > d.self.Epoch {
+	retries := d.self.Holder == d.o.Node && d.self.Role == RoleCandidate && d.election.promoting
+	if holder.Epoch > d.self.Epoch || retries { // a failed attempt counts, as it has used an epoch
 		return
 	}
 	serves := holder.Role == RoleActive || holder.Role == RoleCandidate

@@ -99,3 +99,17 @@ func TestBackoffNamesPromotionWithoutStandby(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestFailedAttemptsCountForBackoff(t *testing.T) {
+	d := NewDetector(DetectorOptions{Node: "a", Nodes: []string{"a", "b"}, Backoff: 30e9})
+	d.election.promoting = true
+	for epoch := range wal.Epoch(backoffThreshold + 1) {
+		for _, role := range []Role{RoleCandidate, RoleStandby, RoleCandidate} {
+			d.Step(SelfChanged{Self{Beat: Beat{Node: "a", Holder: "a", Epoch: epoch + 1, Role: role}}})
+			d.Step(Clock{Mono(epoch)})
+		}
+	}
+	if d.backoff() == 0 {
+		t.Errorf("%d attempts were counted", len(d.failovers))
+	}
+}

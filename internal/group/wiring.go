@@ -81,6 +81,7 @@ func (g *builder) newSyncSet() *syncset.Manager {
 		Active:        g.Self.Active,
 		MajorityLease: g.policy.leaseNeedsMajority,
 		Suspected:     g.Voter.Suspected,
+		Unsteady:      g.Voter.Unsteady,
 		ProvenDead:    g.Voter.ProvenDead,
 		Configured:    g.policy.nextEpochSyncSet,
 		Alarms:        g.Alarms,

@@ -51,6 +51,7 @@ type Monitor struct {
 		probing     bool
 		witness     bool
 		probeErr    error
+		quiescence  *quiesce.Signal // a bad probe wakes the group, so that Run reports it
 
 		syncTime failover.Mono
 		fault    string
@@ -85,8 +86,14 @@ func (m *Monitor) ProbeDue() bool {
 func (m *Monitor) Probe(replaceFile func() error) error {
 	m.mu.Lock()
 	m.mu.probing, m.mu.probedAt = true, time.Now()
+	quiescence := m.mu.quiescence
 	m.mu.Unlock()
+	slow := time.AfterFunc(syncsPerProbe*time.Duration(failover.SlowSync), quiescence.Wake)
 	err := replaceFile()
+	slow.Stop()
+	if err != nil {
+		quiescence.Wake()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.probing, m.mu.probeErr = false, err
@@ -107,6 +114,10 @@ func (m *Monitor) addSampleLocked(took time.Duration) {
 // Run observes the disk until ctx ends. On a witness, it returns an error when a probe has taken
 // Stall for each sync, as the watchdog of the log does on a data node (R12).
 func (m *Monitor) Run(ctx context.Context, o Options) error {
+	m.mu.Lock()
+	m.mu.witness = o.Log == nil
+	m.mu.quiescence = o.Quiescence
+	m.mu.Unlock()
 	t := o.Quiescence.Ticker(sampleInterval, quiesce.Interval)
 	defer t.Stop()
 	for {
@@ -131,7 +142,6 @@ func (m *Monitor) Run(ctx context.Context, o Options) error {
 func (m *Monitor) sample(o Options) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.witness = o.Log == nil
 	if o.Log != nil {
 		m.sampleLogLocked(o.Log)
 	}

@@ -53,6 +53,7 @@ type Options struct {
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
 	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected     func(node string) bool
+	Unsteady      func(node string) bool
 	ProvenDead    func(node string) bool
 	DiskBlocked   func(node string) bool // reports whether a full disk keeps it from acknowledging
 	MajorityAlive func() bool

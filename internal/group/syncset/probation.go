@@ -58,7 +58,8 @@ func (s *Manager) reviewProbation() {
 		keepsUp := func(p replicate.StandbyStatus) bool {
 			return p.Name == name && p.Counts && p.Behind <= max(period/4, catchUpWindow)
 		}
-		late := s.o.Suspected(name) || !slices.ContainsFunc(s.o.Sender.Standbys(), keepsUp)
+		late := s.o.Suspected(name) || s.o.Unsteady(name) ||
+			!slices.ContainsFunc(s.o.Sender.Standbys(), keepsUp)
 		st.observe(late, period)
 		if s.isLost(name) {
 			delete(s.probation, name)
