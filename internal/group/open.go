@@ -279,6 +279,16 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 	return nil
 }
 
+// currentMembers returns the nodes that have not been removed. One that has never had peers gets no
+// address, because the default one is the same on every machine.
+func (g *builder) currentMembers() failover.Roster {
+	all := g.o.AllNodes()
+	if len(all) == 1 {
+		return failover.Roster{{Name: g.o.Name}}
+	}
+	return all.Without(g.Members.Get().Left...)
+}
+
 // openArchiving creates the components that use an archive.
 func (g *builder) openArchiving() (err error) {
 	o := archiving.Options{
@@ -300,7 +310,7 @@ func (g *builder) openArchiving() (err error) {
 		Logger:     g.logger,
 		HistoryID:  func() string { return g.Members.Get().HistoryID() },
 		History:    func() origin.History { return g.node.Origin.History(g.Log) },
-		Members:    func() failover.Roster { return g.o.AllNodes().Without(g.Members.Get().Left...) },
+		Members:    g.currentMembers,
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Comparer = archiving.NewComparer(o)

@@ -209,7 +209,8 @@ func (sv *surveyor) blankStartBlocker(ctx context.Context) string {
 	case found:
 		return archivedDataFact
 	case err != nil:
-		return fmt.Sprintf("the archive may hold data of this group and cannot be read (%v)", err)
+		return fmt.Sprintf("the archive may hold data of this group and cannot be read (%v; "+
+			"repair that, then see replctl restore --in-place)", err)
 	}
 	return ""
 }

@@ -146,6 +146,7 @@ func (j *job) build(ctx context.Context, dir string) (built builder.Result, err 
 	if err != nil {
 		return built, errors.Join(err, copies.Discard(j.o.FS, dir))
 	}
+	built.Warnings = append(built.Warnings, j.laterGenerationWarnings(ctx)...)
 	return built, nil
 }
 

@@ -17,6 +17,7 @@ var generationRunbooks = []runbook{
 	{"rehearsal", in("rehearsal.md", "Restore the copy"), rehearse("")},
 	{"rehearsal-of-shards", in("rehearsal.md", "Restore the copy"), rehearse(" --shards 3")},
 	{"generations", in("generations.md", "List the generations", "Delete a generation"), loseTwice},
+	{"single-node-serves", nil, restoreBesideSingleNode},
 }
 
 // rehearse restores an encrypted archive beside its cluster, which has further flags of init.
@@ -115,6 +116,7 @@ func loseTwice(s *site) {
 	} {
 		a.find(a.do("replctl restore /tmp/look --as look --force "+target), keys)
 	}
+	a.find(a.do("replctl restore --in-place --plan --to-time "+first), "generation 2 has 2 writes")
 	a.do("replctl backup check")
 	a.find(a.do(s.section("List the generations").next()), `(?m)^2 +\S+ +1 .* current$`)
 	page := s.section("Delete a generation")
@@ -125,4 +127,25 @@ func loseTwice(s *site) {
 	a.find(a.expect("replctl restore /tmp/gone --as look --to-time "+first, 1), "has been deleted")
 	a.do("replctl backup check")
 	a.finish()
+}
+
+// R31: the archive of a node without peers is taken over without consent only on its own machine.
+func restoreBesideSingleNode(s *site) {
+	testenv.Long(s.t)
+	const restore = "replctl restore --in-place --latest"
+	a, _ := s.start("a", quickArchive)
+	a.awaitArchive()
+	a.do("replctl init shop a=192.0.2.21 --from shop --dir other")
+	s.cluster = "other"
+	p := s.host("p")
+	p.install("a")
+	p.startService()
+	p.find(p.expect(restore, 5), "192.0.2.11")
+
+	kill(a, p)
+	s.cluster = "shop"
+	s.replaceDisks("a")
+	a.startService()
+	a.do(restore)
+	a.mustServe()
 }

@@ -23,14 +23,14 @@ func OpenSource(ctx context.Context, o Options, source archive.Options) (*archiv
 
 // adviseEarlierGeneration names the way out if nothing in a later generation leads to the target.
 func (r *restorer) adviseEarlierGeneration(ctx context.Context) string {
-	const loss = ", which gives up all writes since that restore"
 	if link, _ := r.Archive.Link(ctx); link.Parent != 0 { // the other advice is also true
-		return fmt.Sprintf("for the state that the group was last restored to, use --group %s "+
-			"--generation %d --epoch %d --to-lsn %d"+loss,
+		return fmt.Sprintf("for the last state that an earlier generation shares, use --group %s "+
+			"--generation %d --epoch %d --to-lsn %d, which gives up all later writes",
 			r.Group, link.Parent, link.Fork.Epoch, link.Fork.LSN)
 	}
 	return fmt.Sprintf("for a point before the group's last restore, use --group %s "+
-		"--generation %d"+loss, r.Group, r.Archive.Generation()-1)
+		"--generation %d, which gives up all writes since that restore",
+		r.Group, r.Archive.Generation()-1)
 }
 
 // Prepare opens the archive of a group, and checks its directory.

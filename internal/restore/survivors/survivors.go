@@ -63,11 +63,14 @@ func (s Search) Writers(ctx context.Context, own *archive.Archive) (t rules.Take
 		}
 	}
 	addrs, complete := s.others(listed)
-	if !complete || len(addrs) > 0 { // otherwise an earlier restore has dealt with the former ones
+	// A host name need not be unique. Otherwise, if all writers take part, an earlier restore has
+	// dealt with the former ones.
+	byName := len(listed) == 1 && listed[0].Addr == "" && s.formerHasWriters(own)
+	if !complete || len(addrs) > 0 || byName {
 		addrs = slices.AppendSeq(addrs, maps.Values(s.Former))
 	}
 	proven := complete && !slices.ContainsFunc(listed, s.mayBeNamesake)
-	t.Unknown = end.LSN > 0 && !proven && len(s.Former) == 0
+	t.Unknown = end.LSN > 0 && !proven && !s.formerHasWriters(own)
 	slices.Sort(addrs)
 	addrs = slices.DeleteFunc(slices.Compact(addrs), s.isMember)
 	for i, liveness := range Probe(ctx, addrs) {
@@ -75,6 +78,13 @@ func (s Search) Writers(ctx context.Context, own *archive.Archive) (t rules.Take
 		t.Others = append(t.Others, rules.Writer{Host: cmp.Or(host, addrs[i]), Liveness: liveness})
 	}
 	return t, context.Cause(ctx)
+}
+
+// formerHasWriters reports whether the former nodes can stand for the writers of an archive. After
+// an earlier restore, they may be those from before it.
+func (s Search) formerHasWriters(own *archive.Archive) bool {
+	others := slices.DeleteFunc(slices.Collect(maps.Values(s.Former)), s.isMember)
+	return len(others) > 0 && own.Generation() == 1
 }
 
 func (s Search) isMember(addr string) bool { return slices.Contains(s.Members, addr) }

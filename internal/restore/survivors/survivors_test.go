@@ -52,4 +52,12 @@ func TestWriters(t *testing.T) {
 	expect("the same host name", Search{Members: []string{named}}, rules.Takeover{Unknown: true})
 	must(ar.SetMachines(t.Context(), []archive.Machine{{Name: "a", Host: "elsewhere:/data"}}))
 	expect("a single node", Search{Dir: "/data"}, rules.Takeover{Unknown: true})
+
+	ar, err = ar.BeginGeneration(t.Context(), "MOVED")
+	must(err)
+	_, err = ar.PutFrames(t.Context(), []*wal.Frame{f})
+	must(err)
+	unknown := writer(rules.Stopped)
+	unknown.Unknown = true
+	expect("former nodes after a restore", Search{Former: map[string]string{"a": addr}}, unknown)
 }
