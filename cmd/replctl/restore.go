@@ -20,6 +20,7 @@ import (
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
+	"repld/internal/restore"
 	"repld/internal/restore/builder"
 	"repld/wal"
 )
@@ -29,7 +30,7 @@ func (a *app) restoreCmd() *cobra.Command {
 	var o builder.Options
 	var lsn, epoch uint64
 	var at string
-	var own admin.RestoreCommand
+	var own restore.Options
 	var latest, whole bool
 	cmd := &cobra.Command{
 		Use:   "restore [DIR]",
@@ -139,12 +140,15 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"with --in-place or --whole-cluster, show what would be refused or given up, but change nothing")
 	p.BoolVar(&own.TakeOver, "take-over", false, "with --in-place or --whole-cluster, "+
 		"STOP ANY OTHER CLUSTER that writes the archive, and lose its unarchived writes")
+	p.StringSliceVar(&own.Discard, "discard", nil,
+		"with --in-place, restore to the same target again, and LOSE ALL WRITES of these `histories`")
 	p.BoolVar(&whole, "whole-cluster", false,
 		"restore this machine's part of a stopped cluster, under the cluster's own name")
-	for _, other := range []string{"in-place", "as", "node", "members", "alone"} {
+	for _, other := range []string{"in-place", "as", "node", "members", "alone", "discard"} {
 		cmd.MarkFlagsMutuallyExclusive("whole-cluster", other)
 	}
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
+	cmd.MarkFlagsMutuallyExclusive("discard", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
 }

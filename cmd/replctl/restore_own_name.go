@@ -19,19 +19,20 @@ import (
 // restoreOwnName runs restore --in-place or --whole-cluster, and prints the result. target has the
 // flags that --as has too.
 func (a *app) restoreOwnName(
-	ctx context.Context, f archiveFlags, target builder.Options, cmd admin.RestoreCommand,
+	ctx context.Context, f archiveFlags, target builder.Options, o restore.Options,
 ) (err error) {
 	if !a.findConfig(ctx) {
 		return usageError("the command needs the node's configuration: install the folder that " +
 			"replctl init wrote, or use --config FILE")
 	}
-	cmd.Force = target.Force
-	cmd.RestoreTarget = admin.RestoreTarget{
+	o.Force = target.Force
+	o.RestoreTarget = admin.RestoreTarget{
 		Group: a.group, From: f.url, Of: f.cluster, KeyFile: f.keyFile, Generation: int(f.generation),
-		ToLSN: target.ToLSN, ToTime: target.ToTime, Ago: cmd.Ago, Epoch: target.Epoch,
+		ToLSN: target.ToLSN, ToTime: target.ToTime, Ago: o.Ago, Epoch: target.Epoch,
 		Backup: target.Backup,
 	}
-	o := restore.Options{RestoreCommand: cmd, FS: vfs.Default, Progress: target.Progress}
+	o.FS = vfs.Default
+	o.Progress = target.Progress
 	if o.KeyFile != "" { // another node may have to read it
 		if o.KeyFile, err = filepath.Abs(o.KeyFile); err != nil {
 			return err

@@ -84,7 +84,7 @@ func (r restoreReport) writeCopy(w io.Writer, g restore.GroupResult) {
 	case g.Earlier:
 		fmt.Fprintf(w, "group %s was already restored to this target at %s, and KEEPS ITS WRITES since\n",
 			g.Group, g.Branch.Asked.UTC().Format(time.RFC3339))
-		fmt.Fprintln(w, "  to go back once more, add --generation; see replctl backup generations")
+		fmt.Fprintf(w, "  to lose those and go back once more, add --discard %s\n", g.Branch.History)
 	case r.o.Plan:
 		fmt.Fprintf(w, "would restore group %s to LSN %d, written at %s, with %s\n", g.Group,
 			g.Position.LSN, g.RecoveryPoint.UTC().Format(time.RFC3339Nano), plural.Count(g.Keys, "key"))
@@ -105,8 +105,8 @@ func (r restoreReport) writeLosses(w io.Writer, g restore.GroupResult) {
 	writes := plural.Count(b.Writes, "write")
 	switch {
 	case len(b.Discarded) > 0:
-		namesText(w, verb+" the whole history on %s, with at least "+writes+" of clients", b.Discarded)
-		fmt.Fprintln(w, "  salvage does not offer those; restore --as with --generation can read them")
+		namesText(w, verb+" the whole history on %s, with "+writes+" of clients counted", b.Discarded)
+		fmt.Fprintln(w, "  salvage does not offer the writes since that history began")
 	case b.Records > 0:
 		fmt.Fprintf(w, "%s %s after LSN %d, with %s of clients\n",
 			verb, plural.Count(b.Records, "record"), b.Fork, writes)

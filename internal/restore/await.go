@@ -26,11 +26,29 @@ type shortfall struct {
 	advancing bool // the nodes are working on it
 }
 
+// awaitAll waits for all groups. It returns the worst of their errors.
+func awaitAll(ctx context.Context, groups []*runningGroup) error {
+	errs := make([]error, len(groups))
+	var waits sync.WaitGroup
+	for i, g := range groups {
+		waits.Go(func() { errs[i] = g.await(ctx) })
+	}
+	waits.Wait()
+	for _, err := range errs {
+		if err != nil && admin.CodeOf(err) != admin.CodeDegraded {
+			return err
+		}
+	}
+	return cmp.Or(errs...)
+}
+
 // await waits until the group has its members and a backup. The nodes do both without a caller.
 func (g *runningGroup) await(ctx context.Context) error {
 	for progressAt, last := time.Now(), ""; ; {
 		lacks, err := g.shortfall(ctx)
 		switch {
+		case ctx.Err() != nil:
+			return g.incomplete(cmp.Or(last, "the command has not waited for its members"))
 		case err != nil || lacks.text == "":
 			return err
 		case lacks.text != last:
@@ -39,17 +57,21 @@ func (g *runningGroup) await(ctx context.Context) error {
 		case lacks.advancing:
 			progressAt = time.Now()
 		case time.Since(progressAt) > memberPatience:
-			code := admin.CodeDegraded
-			if !g.result.Serving {
-				code = admin.CodeNoActive
-			}
-			return &admin.Error{Code: code, Message: fmt.Sprintf(
-				"group %s is restored, but %s; the nodes continue, see replctl status", g.config.Group, last)}
+			return g.incomplete(last)
 		}
-		if err := awaitNextPoll(ctx); err != nil {
-			return err
+		if awaitNextPoll(ctx) != nil {
+			return g.incomplete(last)
 		}
 	}
+}
+
+func (g *runningGroup) incomplete(lacks string) error {
+	code := admin.CodeDegraded
+	if !g.result.Serving {
+		code = admin.CodeNoActive
+	}
+	return &admin.Error{Code: code, Message: fmt.Sprintf(
+		"group %s is restored, but %s; the nodes continue, see replctl status", g.config.Group, lacks)}
 }
 
 func (g *runningGroup) status(ctx context.Context) (admin.ClusterStatus, error) {

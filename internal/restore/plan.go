@@ -19,6 +19,8 @@ type Options struct {
 	admin.RestoreCommand
 	Process *config.Config // of the local node
 	FS      vfs.FS
+	// Discard names restored histories that may be replaced with the same target once more.
+	Discard []string
 	// Progress receives a message and a percentage, which is 0 if unknown. Calls can be concurrent.
 	Progress func(message string, percent float64)
 }

@@ -17,14 +17,13 @@ import (
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 	"repld/internal/restore/rules"
-	"repld/wal"
 )
 
 const (
 	// maxCommits limits the groups that are sealed at once. Each completes its copy meanwhile.
 	maxCommits = 4
-	// repeatWindow is how long after a restore the same duration counts as a repeated command.
-	repeatWindow   = time.Hour
+	// maxOutages limits the tries of a request whose node cannot read the archive.
+	maxOutages     = 4
 	discardTimeout = 10 * time.Second
 )
 
@@ -59,10 +58,10 @@ func Running(ctx context.Context, o Options, node *admin.Client) (out Result, er
 	if !o.Plan {
 		err = commitAll(ctx, groups)
 	}
+	if !o.Plan && err == nil {
+		err = awaitAll(ctx, groups)
+	}
 	for _, g := range groups {
-		if !o.Plan && err == nil {
-			err = g.await(ctx)
-		}
 		if g.committed || o.Plan {
 			out.Groups = append(out.Groups, g.result)
 		}
@@ -145,32 +144,19 @@ func (g *runningGroup) choose(ctx context.Context) (leftOut, err error) {
 	return nil, nil
 }
 
-// findEarlierRun keeps a repeated command from giving up the writes since its first run.
-func (g *runningGroup) findEarlierRun(ctx context.Context) error {
-	last, err := g.ask(ctx, admin.InstallRequest{Step: admin.FindCommit})
-	if err != nil || last.Node == "" {
-		return err
+// call sends a request to the coordinator. That does not wait for the archive, because it may have
+// sealed the group. The command waits instead, and so keeps its copies.
+func (g *runningGroup) call(ctx context.Context, req admin.InstallRequest) (admin.Branch, error) {
+	for try := 1; ; try++ {
+		b, err := admin.InstallRestored.Call(ctx, g.client(), req, nil)
+		if admin.ReasonOf(err) != rules.ReasonNoArchive || try == maxOutages {
+			return b, err
+		}
+		o := builder.Options{Progress: g.o.Progress}
+		if _, failure := builder.OpenSource(ctx, o, OwnArchive(g.config)); failure != nil {
+			return b, err
+		}
 	}
-	was, now := last.Target, g.o.storedTarget()
-	if now.Ago != "" && now.Ago == was.Ago && time.Since(last.Asked) < repeatWindow {
-		return admin.RefusedErrorf("--to-time %s has just been used, and now means a later time; to "+
-			"finish that restore, use --to-time %s; to restore again, use --to-time %s",
-			now.Ago, was.ToTime.Format(time.RFC3339Nano), now.ToTime.Format(time.RFC3339Nano))
-	}
-	was.Ago = now.Ago
-	again := g.o.Force && (now.Generation != 0 || (g.o.isLatest() && g.o.namesArchive()))
-	if was != now || again || (g.o.isLatest() && !g.serves(ctx)) {
-		return nil
-	}
-	g.committed = true
-	g.coordinator = last.Node
-	g.result = g.newResult(builder.Result{
-		Cluster: g.config.Cluster, Node: last.Node, Group: g.config.Group, Dir: g.dirs.Data,
-		Position: wal.Position{LSN: last.Fork},
-	})
-	g.result.Earlier = true
-	last.Completed = nil
-	return g.result.setBranch(last)
 }
 
 // client returns a client of the coordinator for the requests of a restore.
@@ -184,7 +170,7 @@ func (g *runningGroup) client() *admin.Client {
 // ask sends a request that does not change the group.
 func (g *runningGroup) ask(ctx context.Context, req admin.InstallRequest) (admin.Branch, error) {
 	req.Plan = true
-	b, err := admin.InstallRestored.Call(ctx, g.client(), req, nil)
+	b, err := g.call(ctx, req)
 	if admin.CodeOf(err) == admin.CodeUsage && req.History == "" {
 		return b, admin.RefusedErrorf("node %s runs an older release than replctl; upgrade and restart "+
 			"it, or stop all nodes and use --whole-cluster", g.coordinator)
@@ -326,7 +312,7 @@ func (g *runningGroup) commit(ctx context.Context) error {
 	}
 	g.o.Progress("sealing group "+g.config.Group+", which now refuses clients", 0)
 	req := admin.InstallRequest{History: g.result.Branch.History}
-	b, err := admin.InstallRestored.Call(ctx, g.client(), req, nil)
+	b, err := g.call(ctx, req)
 	switch code := admin.CodeOf(err); {
 	case code == admin.CodeRefused, code == admin.CodeUsage:
 		return err

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 
 	"repld/test/support/cluster"
@@ -52,17 +53,23 @@ func undoFlush(s *site) {
 	a.redis("EXISTS kept unarchived", "2")
 	a.redis("EXISTS later", "0")
 	a.do(page.next("NAME", name))
-	b.find(b.do(restore), "already restored")
+	a.must("rm /var/lib/repld/restore.json") // as after the loss of its disk
+	discard := b.find(b.do(restore+" --generation 1"), `(?s)already restored.*( --discard \w+)`)
 	a.redis("EXISTS kept unarchived later", "3")
+	if !testing.Short() {
+		a.do(restore + discard)
+		a.redis("EXISTS kept unarchived later", "2")
+		a.find(a.do(restore+discard), "already restored")
+	}
 	a.finish()
 }
 
-// R26, R31: one command restores all shards, also those of which its machine has no data. The folder
-// brings back no revoked password.
+// R26, R31: one command restores all shards, also those of which its machine has no data. The
+// folder brings back no revoked password.
 func restoreEmptyMachines(s *site) {
 	testenv.Long(s.t)
-	const create = "replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 3" +
-		" --copies 2" + archiveFlag
+	create := "replctl init shop a=192.0.2.11 b=192.0.2.12 c=" + hostAddresses["c"] +
+		" --shards 3 --copies 2" + archiveFlag
 	a, page := s.startShards(create, "abc"), s.section("Restore empty machines")
 	a.do("replctl user rotate report --password-file /tmp/password")
 	a.do("replctl backup create")
@@ -90,6 +97,8 @@ func restoreWithoutMember(s *site) {
 	a.find(a.expect(strings.TrimSuffix(restore, "--give-up b --alone"), 5), "--give-up b")
 	a.find(a.expect(strings.TrimSuffix(restore, "--alone"), 5), "--alone")
 	a.expect(restore, 3)
+	now := time.Now().UTC().Format(time.RFC3339Nano)
+	a.expect(restore+" --to-time "+now, 3) // a second one still expects b
 	a.mustServe()
 	b.launch()
 	a.until("replctl status", "would take over automatically: b")

@@ -45,6 +45,9 @@
 // restored/ holds the archive and the record of a cluster that was restored under its own name, for
 // TestRestoredCluster.
 //
+// sealed/ holds the records and the ledger of restores of a group that is not a shard, for
+// TestSealedRestore.
+//
 // chain/ holds an archive with linked generations and their machines, and a file of unarchived
 // frames, for TestChainOfGenerations.
 //

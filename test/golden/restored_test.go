@@ -2,6 +2,7 @@ package golden
 
 import (
 	"os"
+	"reflect"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,5 +33,26 @@ func TestRestoredCluster(t *testing.T) {
 		if err != nil || r.Keys != keys {
 			t.Errorf("generation %d has %d keys, want %d: %v", generation, r.Keys, keys, err)
 		}
+	}
+}
+
+// TestSealedRestore reads a committed restore, and the request of a later one on the stopped node.
+func TestSealedRestore(t *testing.T) {
+	ledger, err := rules.ReadLedger(vfs.Default, "sealed/committed/seals-default")
+	must(t, err)
+	committed, err := rules.ReadRecord(vfs.Default, "sealed/committed")
+	must(t, err)
+	next := ledger.Successor
+	if !ledger.Adopted || !reflect.DeepEqual(next, committed.Successor) || next.Promotes != "a" {
+		t.Fatalf("the ledger is %+v, and the record %+v", ledger, committed)
+	}
+	if b := next.Branch; b.Writes != 1 || b.Saved == "" || b.Target.ToTime.IsZero() {
+		t.Errorf("the branch is %+v", b)
+	}
+	requested, err := rules.ReadRecord(vfs.Default, "sealed/requested")
+	must(t, err)
+	req := requested.Request
+	if !req.TakeOver || req.Asked.IsZero() || req.Seen[next.History].Epoch <= next.Epoch {
+		t.Errorf("the request is %+v", req)
 	}
 }

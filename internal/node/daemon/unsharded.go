@@ -27,7 +27,7 @@ type unsharded struct {
 	restores *sealing.Service
 	stop     func() // ends the answers to other nodes
 
-	// The peer port closes with the last group, because peers take that as proof of its death (R14).
+	// The peer port closes with the last group, which peers take as proof of its death (R14).
 	// During a restore, hold keeps it open.
 	listen func() (net.Listener, error) // nil without peers
 	mu     sync.Mutex

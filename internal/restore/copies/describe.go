@@ -90,7 +90,7 @@ func (d Dirs) showsData(f *wal.Frame, ofSource bool) (found bool) {
 	return found || err != nil
 }
 
-// DescribeClosed is like [Dirs.Describe], but also reads the state, which may have outlived the log.
+// DescribeClosed is like [Dirs.Describe], but also reads the state, which may outlive the log.
 func (d Dirs) DescribeClosed(dir string, q Query) (rules.Copy, error) {
 	c, err := d.Describe(dir, q)
 	if err != nil {

@@ -218,7 +218,8 @@ func (d *decision) checkUnknownMachines() error {
 		switch lost := slices.Contains(d.lost, m.Node); {
 		case lost:
 			problem = cmp.Or(problem, "it has forgotten the outcome of its restore")
-		case m.Contact == NotSealed && d.Unsharded && !d.hasMovedAway(m): // a witness could go on voting
+		case m.Contact == NotSealed && d.Unsharded && !d.hasMovedAway(m):
+			// Even a witness, which could go on voting.
 		case m.Witness, m.Contact == Answered && m.Unreadable == "":
 			continue
 		case m.Contact == Unreachable && d.hasMovedAway(m):
@@ -231,7 +232,11 @@ func (d *decision) checkUnknownMachines() error {
 		if m.Unreadable != "" {
 			reason = ReasonUnreadable
 		}
-		facts = append(facts, fmt.Sprintf("%s may still have data (%s)", m.Node, problem))
+		risk := "have data"
+		if m.Witness {
+			risk = "vote"
+		}
+		facts = append(facts, fmt.Sprintf("%s may still %s (%s)", m.Node, risk, problem))
 	}
 	if facts == nil {
 		return nil
@@ -239,7 +244,7 @@ func (d *decision) checkUnknownMachines() error {
 	remedy := "correct that, or lose the writes that no other node has with --give-up " +
 		strings.Join(sortedSet(d.GiveUp, d.branch.GivenUp), ",")
 	if reason == ReasonNotSealed && d.lost == nil && d.Unsharded && (d.Stopped || d.FixedMembers) {
-		remedy = "start this release there, with an empty data directory if its own is lost"
+		remedy = d.startRemedy(d.branch.GivenUp)
 	}
 	return d.refuse(reason, strings.Join(facts, ", and "), remedy)
 }

@@ -168,15 +168,16 @@ func TestDecide(t *testing.T) {
 		"all-blank unlisted force":     ReasonArchiveInUse,
 		"all-blank unlisted take-over": lossless,
 
-		"unsharded down shown force":        ReasonNotSealed,
-		"unsharded old-release witness":     ReasonNotSealed,
-		"unsharded down give-up":            withoutC,
-		"unsharded down removed":            lossless,
-		"unsharded down give-up fixed":      ReasonNotSealed,
-		"unsharded down give-up stopped":    ReasonNotSealed,
-		"unsharded down give-up pair":       ReasonMembers,
-		"unsharded down give-up pair alone": withoutC,
-		"unsharded all-blank foreign":       "epoch 1003 replaces [] gives up 0 []",
+		"unsharded down shown force":           ReasonNotSealed,
+		"unsharded old-release witness":        ReasonNotSealed,
+		"unsharded down give-up":               withoutC,
+		"unsharded down removed":               lossless,
+		"unsharded down give-up fixed":         ReasonNotSealed,
+		"unsharded down give-up stopped":       ReasonNotSealed,
+		"unsharded down give-up fixed stopped": withoutC,
+		"unsharded down give-up pair":          ReasonMembers,
+		"unsharded down give-up pair alone":    withoutC,
+		"unsharded all-blank foreign":          "epoch 1003 replaces [] gives up 0 []",
 	} {
 		f := sealedFacts()
 		for _, word := range strings.Fields(situation) {

@@ -10,8 +10,8 @@
 // # Consent
 //
 // A running command covers the writes until the seal. A request on a stopped node covers only those
-// before the command; see [Consent]. The restored group takes over the archive, so each machine that
-// has written there must take part, be stopped, or be given up; see [Takeover].
+// before the command; see [Consent]. The restored group takes over the archive, so each machine
+// that has written there must take part, be stopped, or be given up; see [Takeover].
 //
 // # Protocol
 //

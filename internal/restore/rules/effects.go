@@ -83,7 +83,9 @@ func BeforeCutOverError(cluster string) error {
 func (d *decision) undone() admin.Changes {
 	_, best := d.BestLog()
 	var other Copy
+	var gone uint64 // writes that the restore which began that history has given up
 	for _, node := range d.branch.Discarded {
+		gone = max(gone, admin.ValueOrZero(d.machine(node).Branch).Writes)
 		for _, c := range d.machine(node).Copies {
 			if !d.isSource(c.History) && c.Undone.Writes > other.Undone.Writes {
 				other = c
@@ -91,9 +93,7 @@ func (d *decision) undone() admin.Changes {
 		}
 	}
 	source := Append(d.Archived, best.Undone)
-	if d.branch.Discarded != nil { // an earlier restore has given those up
-		source.Writes = 0
-	}
+	source.Writes -= min(source.Writes, gone)
 	return Append(source, other.Undone)
 }
 

@@ -54,3 +54,17 @@ func TestTargetBeforeReshardIsRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A second restore, to an earlier time, loses what the first has kept and what was written since.
+func TestWritesOfTwoHistoriesAreCounted(t *testing.T) {
+	f := sealedFacts()
+	for _, word := range strings.Fields("other expected named force to-lsn") {
+		changes[word](f, &f.Machines[2])
+	}
+	f.Archived.Writes = 30
+	f.Machines[2].Branch = &admin.Branch{Writes: 10}
+	f.Machines[2].Copies[0].Undone.Writes = 5
+	if b, err := Decide(*f); err != nil || b.Writes != 25 {
+		t.Errorf("counts %d writes: %v", b.Writes, err)
+	}
+}

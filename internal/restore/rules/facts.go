@@ -40,7 +40,7 @@ type Answer struct {
 	Committed  wal.LSN    `json:"committed,omitempty"` // of the open group
 	Membership Membership `json:"membership,omitzero"` // unless the group is a shard
 	ACLFile    ACLFile    `json:"acl_file,omitzero"`
-	// Branch is set if this machine has received the copy with which its history began.
+	// Branch is set if this machine has data of a history that began with a restore.
 	Branch *admin.Branch `json:"branch,omitempty"`
 	// Archived is the end of the restored history in the archive as this machine sees it.
 	Archived wal.Position `json:"archived,omitzero"`

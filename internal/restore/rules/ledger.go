@@ -74,7 +74,9 @@ func (l Ledger) Learn(own string, o Outcome) Ledger {
 	}
 	l.Replaced = sortedSet(l.Replaced, o.Replaced)
 	next := o.Successor
-	return l.follow(&Successor{History: next.History, Epoch: next.Epoch, Users: next.Users})
+	return l.follow(&Successor{
+		History: next.History, Epoch: next.Epoch, Branch: next.Branch, Users: next.Users,
+	})
 }
 
 // follow stores a successor, unless it is known or outdated.

@@ -14,6 +14,8 @@ import (
 type Successor struct {
 	History string    `json:"history"`
 	Epoch   wal.Epoch `json:"epoch"`
+	// Branch lets any member tell a repeated command from a new one.
+	Branch *admin.Branch `json:"branch,omitempty"`
 	// Users are those whose lines in the ACL file become comments.
 	Users []string `json:"users,omitempty"`
 
@@ -58,7 +60,7 @@ type Lineage struct {
 
 // Successor returns what follows from a branch that [Decide] has returned for f.
 func (f *Facts) Successor(b admin.Branch) *Successor {
-	s := &Successor{History: b.History, Epoch: b.Epoch, Users: b.Logins.Archived}
+	s := &Successor{History: b.History, Epoch: b.Epoch, Branch: &b, Users: b.Logins.Archived}
 	if !f.Unsharded {
 		return s
 	}
@@ -106,13 +108,28 @@ func (d *decision) checkMembers() error {
 	all, _ := roster.Roles()
 	running, _ := roster.Without(d.branch.Absent...).Roles()
 	fact := "there is no answer from " + strings.Join(d.branch.Absent, ", ")
-	const start = "start repld there, with an empty data directory if its own is lost"
 	switch {
 	case len(d.branch.Absent) == 0:
+	case d.Stopped && d.FixedMembers: // they are given up, and the promotion asks for consent
+		d.branch.Absent = nil
 	case d.Stopped || d.FixedMembers:
-		return d.refuse(ReasonNotSealed, fact, start)
+		return d.refuse(ReasonNotSealed, fact, d.startRemedy(d.branch.Absent))
 	case len(running) == 1 && len(all) > 1 && !d.Alone:
-		return d.refuse(ReasonMembers, fact, start+", or accept a single copy of writes with --alone")
+		return d.refuse(ReasonMembers, fact,
+			d.startRemedy(d.branch.Absent)+", or accept a single copy of writes with --alone")
 	}
 	return nil
+}
+
+// startRemedy is the remedy for members that have not answered.
+func (d *decision) startRemedy(nodes []string) string {
+	const start = "start repld there, with an empty data directory if its own is lost"
+	giveUp := "--give-up " + strings.Join(nodes, ",")
+	switch {
+	case !d.Stopped:
+		return start
+	case d.FixedMembers:
+		return "this node keeps trying: " + start + ", or repeat the restore with " + giveUp
+	}
+	return "this node keeps trying: " + start + ", or run replctl restore --in-place with " + giveUp
 }

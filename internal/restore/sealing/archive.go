@@ -20,6 +20,8 @@ const (
 	// archivePatience is how long the first look may delay the start of a group. An archive that is
 	// down must not stop it.
 	archivePatience = 2 * time.Second
+	// openTimeout limits how long an archive that is down keeps a group sealed.
+	openTimeout = 15 * time.Second
 	// archiveTimeout limits a look at the archive for an answer.
 	archiveTimeout = 5 * time.Second
 )
@@ -79,7 +81,9 @@ func (s *Service) watchArchive(ctx context.Context) {
 func (s *Service) readArchive(
 	ctx context.Context, consent *rules.Consent,
 ) (facts rules.Archive, _ *archive.Archive) {
-	ar, err := s.openArchive(ctx)
+	opening, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	ar, err := s.openArchive(opening)
 	facts.Missing = errors.Is(err, archive.ErrNotFound)
 	if err == nil {
 		facts.Histories, err = ar.Owners(ctx)

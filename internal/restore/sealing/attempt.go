@@ -199,8 +199,10 @@ func (a *attempt) gather(ctx context.Context) (err error) {
 	f.Replaced = a.o.Peers.Replaced(a.o.Group)
 	f.Archive, a.own = a.readArchive(ctx, a.query().Consent)
 	search := survivors.Search{Members: a.memberAddrs(), Dir: a.o.Data, Former: f.Former}
-	f.Takeover, err = search.Writers(ctx, a.own)
-	return err
+	if f.Takeover, err = search.Writers(ctx, a.own); err != nil {
+		f.Archive.Unreadable = err.Error()
+	}
+	return context.Cause(ctx)
 }
 
 func (a *attempt) memberAddrs() []string {

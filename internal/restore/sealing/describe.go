@@ -24,7 +24,7 @@ type question struct {
 func (s *Service) answer(ctx context.Context, q question) (a rules.Answer, err error) {
 	switch {
 	case q.Brief:
-		return s.briefAnswer(), nil
+		return s.briefAnswer(ctx)
 	case q.Seal == nil:
 		s.describeOpenGroup(ctx, &a)
 		if q.After == 0 {
@@ -40,13 +40,20 @@ func (s *Service) answer(ctx context.Context, q question) (a rules.Answer, err e
 	return a, err
 }
 
-func (s *Service) briefAnswer() (a rules.Answer) {
-	a.Copies = []rules.Copy{{History: s.o.History(s.o.Data)}}
+func (s *Service) briefAnswer(ctx context.Context) (a rules.Answer, _ error) {
+	history := s.o.History(s.o.Data)
+	a.Copies = []rules.Copy{{History: history}}
 	for _, dir := range []string{s.o.Restored(), s.o.Data} {
 		record, _ := rules.ReadRecord(s.o.FS, dir) // a start reports damage
 		a.Branch = cmp.Or(a.Branch, record.Branch)
 	}
-	return a
+	l, err := s.ledger()
+	g := s.open.Load()
+	seeded := g != nil && g.own(ctx).End.LSN > 0
+	if next := l.Successor; next != nil && next.History == history && seeded {
+		a.Branch = cmp.Or(a.Branch, next.Branch)
+	}
+	return a, err
 }
 
 func (s *Service) describeOpenGroup(ctx context.Context, a *rules.Answer) {
@@ -77,6 +84,11 @@ func (s *Service) describe(a *rules.Answer, q question) error {
 		a.Membership = rules.Membership{
 			Epoch: m.Epoch, Change: m.Change, Roster: m.Roster.Without(m.Hearsay...), Left: m.Left,
 		}
+	}
+	if next := l.Successor; next != nil && next.History == s.o.History(s.o.Data) {
+		a.Branch = next.Branch
+		awaited := func(node string) bool { return slices.Contains(next.Absent, node) }
+		a.Membership.Left = slices.DeleteFunc(a.Membership.Left, awaited)
 	}
 	a.ACLFile, err = copies.ReadACLFile(s.o.ACLFile)
 	return err

@@ -28,8 +28,8 @@ type Options struct {
 	Configured   failover.Roster
 	FixedMembers bool
 
-	// ACLFile is the node's ACL file if it has replicated users. DisableUsers turns lines of it into
-	// comments.
+	// ACLFile is the node's ACL file if it has replicated users. DisableUsers turns lines of it
+	// into comments.
 	ACLFile      string
 	DisableUsers func(names []string) error
 
@@ -110,6 +110,10 @@ func (s *Service) liftSeals(ctx context.Context) (remaining, err error) {
 		return nil, err
 	}
 	for _, seal := range l.Seals {
+		if seal == l.Pending {
+			remaining = errors.New("a restore on this node has sealed it")
+			continue
+		}
 		outcome := s.outcomeOf(ctx, seal)
 		if !outcome.Finished {
 			remaining = fmt.Errorf("a restore on %s has sealed it; if that node is down, start it; if "+

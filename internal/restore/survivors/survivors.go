@@ -55,9 +55,7 @@ func (s Search) Writers(ctx context.Context, own *archive.Archive) (t rules.Take
 	var listed []archive.Machine
 	var end wal.Position
 	if own != nil {
-		if listed, err = own.Machines(ctx); err != nil {
-			return t, err
-		}
+		listed, _ = own.Machines(ctx) // without the list, the operator is asked
 		if end, err = own.Latest(ctx); err != nil {
 			return t, err
 		}
