@@ -73,18 +73,17 @@ func isOwn(path string) bool {
 		return false
 	}
 	file, ok := platform.FileOf(info)
-	return ok && (file.UID == os.Geteuid() || (os.Geteuid() == 0 && controlsWorkDir(file.UID)))
+	return ok && (file.UID == os.Geteuid() || (os.Geteuid() == 0 && ownsWorkDir(file.UID)))
 }
 
-// controlsWorkDir reports whether the working directory belongs to a user, and is not one in which
-// everyone may create files.
-func controlsWorkDir(uid int) bool {
+// ownsWorkDir reports whether the working directory belongs to a user.
+func ownsWorkDir(uid int) bool {
 	info, err := os.Stat(".")
 	if err != nil {
 		return false
 	}
 	dir, ok := platform.FileOf(info)
-	return ok && dir.UID == uid && info.Mode()&0o002 == 0
+	return ok && dir.UID == uid
 }
 
 // isOwnLiveSocket is false for the socket of another user, who may have put it into a shared

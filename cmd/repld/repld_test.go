@@ -59,6 +59,7 @@ func TestVerbs(t *testing.T) {
 		{"redis.conf", 2, "run repld redis-server"},
 		{"--port 6379", 2, "run repld redis-server"},
 		{"redis-server --version", 0, "Redis server v=7.4.0 "},
+		{"redis-server --maxmemory 32mb --print-config", 0, "retain: 8MiB"},
 		{"redis-server --help", 0, "REDIS_PASSWORD"},
 		{"valkey-server --maxmemory 5", 2, "maxmemory: limits.size"},
 		{"--help", 0, "Exit codes"},

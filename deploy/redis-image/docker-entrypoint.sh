@@ -12,37 +12,42 @@ give_data() {
 	give "$1"/repld "$1"/repld[.-]* "$1"/*.rdb "$1"/*.aof "$1"/appendonlydir
 }
 
-# give_named gives away the path that a directive names, if that is in /data.
+# give_named takes a directive or variable and its value. If that is a path in /data, it gives it
+# away, with the directories that lead to it.
 give_named() {
-	path=$(cd "$dir" 2>/dev/null && realpath -m -- "$2" 2>/dev/null) || return 0
-	case $1:$path in
-	dir:/data | dir:/data/*) give_data "$path" ;;
-	appenddirname:/data/*) give "$path" ;;
-	*file:/data/* | *filename:/data/* | include:/data/* | unixsocket:/data/*)
-		give "$path" "${path%/*}" -maxdepth 0
-		;;
-	esac
+	case $1 in dir | include | unixsocket | *file | *name | *_*) ;; *) return 0 ;; esac
+	path=$(cd "$dir" 2>/dev/null && realpath -m -- "${2#file://}" 2>/dev/null) || return 0
 	[ "$1" != dir ] || dir=$path
+	case $1:$path in
+	dir:/data/*) give_data "$path" ;;
+	REPLD_CONFIG:/data/*/*) give "${path%/*}" ;; # with its keys
+	REPLD_CONFIG:/data/*) give "$path" /data/tls ;;
+	*:/data/*) give "$path" ;;
+	esac
+	parent=$path
+	while case $parent in /data/*/*) ;; *) false ;; esac do
+		parent=${parent%/*}
+		give "$parent" -maxdepth 0
+	done
+	if [ "$1" = include ] && [ -f "$path" ] && [ "$depth" -lt 8 ]; then
+		sed -E 's/^\s*(\S+)/\L\1/; $a\' "$path" | tr -d "\r\"'" | give_lines
+	fi
+}
+
+# give_lines reads names and values. It runs in a subshell.
+give_lines() {
+	depth=$((depth + 1))
+	while read -r name value; do give_named "$name" "$value"; done
 }
 
 # give_files changes the owner of the server's files only. The volume may hold others.
 give_files() {
-	dir=$PWD
+	dir=$PWD depth=0
 	[ "$dir" = / ] || give_data "$dir"
 	give_data /data
-	if [ -f "${2:-}" ]; then
-		give_named include "$2"
-		tr -d "\r\"'" <"$2" | grep -E '^\s*[a-z-]*(dir|file|name|include|socket)\s' |
-			while read -r name value; do give_named "$name" "$value"; done
-	fi
-	name=
-	for word; do
-		case $name in --*dir | --*file | --*name | --include | --*socket)
-			give_named "${name#--}" "$word"
-			;;
-		esac
-		name=$word
-	done
+	env | sed -nE 's/^(REPLD_\w+|\w+_PASSWORD_FILE)=/\1 /p' | give_lines
+	shift
+	printf '%s\n' "include $*" | sed 's/ --/\n/g' | give_lines
 }
 
 case ${1:--} in

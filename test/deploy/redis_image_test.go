@@ -40,6 +40,7 @@ func testRedisImage(t *testing.T) {
 	run(t, "chown", "-R", "999:999", volume)
 	run(t, "sh", "-c", "echo requirepass p >"+volume+"/redis.conf")
 	run(t, "chmod", "600", volume+"/redis.conf")
+	run(t, "sh", "-ec", "cd "+volume+"; umask 77; mkdir secrets; echo p >secrets/password")
 	run(t, "mkdir", volume+"/of-root")
 	run(t, "touch", volume+"/unrelated")
 
@@ -59,6 +60,7 @@ func testRedisImage(t *testing.T) {
 		{"-v " + volume + ":/srv -w /srv" + password, "", "", "-a p", "107", "999"},
 		{data + "-e 'VALKEY_EXTRA_FLAGS=--requirepass p --bind *'", "", "", "-a p", "108", "999"},
 		{data, ":unprotected", "", "", "109", "999"},
+		{data + "-e REDIS_PASSWORD_FILE=secrets/password", "", "", "-a p", "110", "999"},
 		{data, ":unprotected", "--protected-mode yes", "", "DENIED", "999"},
 		{data, ":unprotected", "--dir /data/of-root", "", "1", "999"},
 	} {

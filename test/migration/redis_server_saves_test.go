@@ -131,7 +131,10 @@ func TestRestoreAfterMistake(t *testing.T) {
 	s.shell("rm repld/groups/default/state/*.sst")
 	s.requestLoad("", "copy of a running node")
 	s.start(s.repld, "")
-	s.shell("[ $(redis-cli GET a) = 2 ]")
+	s.shell(`[ $(redis-cli GET a) = 2 ]; redis-cli INFO | grep aof_enabled:0
+		redis-cli CONFIG SET appendonly yes
+		until redis-cli INFO | grep aof_rewrite_in_progress:0; do sleep 0.05; done
+		cmp dump.rdb appendonlydir/*.rdb`)
 }
 
 func TestReplctlFindsNodeOfAnotherUserInLongPath(t *testing.T) {
@@ -141,5 +144,5 @@ func TestReplctlFindsNodeOfAnotherUserInLongPath(t *testing.T) {
 	s.start(s.repld, "--dir "+dir)
 	replctl := cluster.Binary(t, "replctl")
 	s.shell("cd " + dir + "; chown -R 999 .; " + replctl + " status; " +
-		replctl + " --socket $PWD/repld/admin.sock status; chmod 1777 .; ! " + replctl + " status")
+		replctl + " --socket $PWD/repld/admin.sock status; chown 0 .; ! " + replctl + " status")
 }

@@ -80,8 +80,8 @@ func Load(o LoadOptions) (*Config, error) {
 		c.setField(f, withTranslated(effectiveInput(merged, f), f.Key, o.Translated), in, p)
 	}
 	c.Client.Password = o.Password
-	c.lowerDefaults(o.Sizes)
 	c.fitToMemory()
+	c.lowerDefaults(o.Sizes)
 	if in != nil && in.groups != nil {
 		c.loadGroups(in, o, p)
 	} else {

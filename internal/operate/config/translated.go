@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -25,8 +24,10 @@ func withTranslated(x input, key string, all []Translated) input {
 // lowerDefaults applies [LoadOptions.Sizes].
 func (c *Config) lowerDefaults(sizes map[string]int64) {
 	for _, f := range fields(c) {
-		if size, ok := sizes[f.Key]; ok && c.sources[f.Key].kind == "default" {
-			f.Value.SetInt(min(cmp.Or(f.Value.Int(), size), size))
+		size, ok := sizes[f.Key]
+		if ok && c.sources[f.Key].kind == "default" && (f.Value.IsZero() || size < f.Value.Int()) {
+			f.Value.SetInt(size)
+			c.sources[f.Key] = source{kind: "translated"}
 		}
 	}
 }

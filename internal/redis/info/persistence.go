@@ -9,7 +9,7 @@ import (
 )
 
 func (t *replyBuilder) persistence() {
-	status := saves.Status{LastSave: t.now} // nothing is acknowledged before it is on disk
+	status := saves.Status{LastSave: t.now, AppendOnly: true} // each write is on disk at once
 	if t.Saves != nil {
 		status = t.Saves.Status()
 	}
@@ -36,7 +36,7 @@ func (t *replyBuilder) writeSaves(s saves.Status) {
 	t.linef("rdb_current_bgsave_time_sec:%d", current)
 	t.linef("rdb_last_bgsave_status:%s", errIf(s.Failed))
 	t.linef("rdb_saves:%d", s.Saves)
-	t.linef("aof_enabled:1")
+	t.linef("aof_enabled:%d", oneIf(s.AppendOnly))
 	t.linef("aof_rewrite_in_progress:%d", oneIf(s.AppendOnly && s.InProgress))
 	t.linef("aof_rewrite_scheduled:0")
 	t.linef("aof_last_bgrewrite_status:%s", errIf(s.AppendOnly && s.Failed))

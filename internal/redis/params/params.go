@@ -90,6 +90,15 @@ func TextParam(v string, normalize func(string) (string, error), apply func(stri
 	return Param{value: v, normalize: normalize, applyText: apply}
 }
 
+// BoolParam returns a parameter that is yes or no. apply is called with each new value.
+func BoolParam(on bool, apply func(bool)) Param {
+	p := Param{kind: paramBool, value: "no", applyText: func(v string) { apply(v == "yes") }}
+	if on {
+		p.value = "yes"
+	}
+	return p
+}
+
 // ReadOnlyParam returns a read-only parameter.
 func ReadOnlyParam(v string) Param { return Param{value: v, fixed: true} }
 

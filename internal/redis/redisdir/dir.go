@@ -25,6 +25,7 @@ type Dir struct {
 	Umask fs.FileMode
 
 	dataName string // set by Locate
+	assumed  bool   // set by Open; see instance
 }
 
 func (d Dir) join(name string) string { return filepath.Join(d.Path, name) }
@@ -68,11 +69,13 @@ func (d Dir) Pending() (source string, err error) {
 // MoveAway returns the advice that makes the node disregard the files of Redis.
 func (d Dir) MoveAway() string {
 	present := []string{d.DumpName}
+	// The advice is still useful if the directory cannot be read.
+	parts, _ := d.aofParts()
+	entries, _ := os.ReadDir(d.join(d.AOFDirName))
 	switch shared := d.otherAOFs(); {
 	case slices.Contains(shared, d.aofPrefix()):
-	case len(shared) > 0:
+	case len(shared) > 0 || len(parts) < len(entries):
 		present = append(present, d.AOFName)
-		parts, _ := d.aofParts() // the advice is still useful without them
 		present = append(present, parts...)
 	default:
 		present = append(present, d.AOFName, d.AOFDirName)

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
 	"repld/internal/redis/rdb"
 	"repld/wal"
 )
@@ -24,10 +27,11 @@ type Node struct {
 
 // Files are the files of Redis while the node runs. They are not safe for concurrent use.
 type Files struct {
-	d       Dir
-	minFree int64
-	last    survey
-	err     error // of the last survey
+	d         Dir
+	minFree   int64
+	recovered bool // the node had data at its start
+	last      survey
+	err       error // of the last survey
 
 	// For tests.
 	freeBytes func(dir string) (int64, error)
@@ -40,7 +44,7 @@ type Saved struct {
 	LSN  wal.LSN   // they have all writes up to here; 0 if they are the imported ones
 	// Complete means that each file of a save exists.
 	Complete bool
-	// Outdated means that Redis would find no AOF, or a file that a load has superseded.
+	// Outdated means that Redis would find no AOF, or a file that a load or save has superseded.
 	Outdated bool
 }
 
@@ -51,6 +55,10 @@ func (d Dir) Open(n Node) (*Files, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case d.isOtherInstanceThan(owner, n):
+		return nil, fmt.Errorf("%s was last used with another address, AOF or maxmemory. If this "+
+			"is another instance, set another dbfilename. If that is its data, run: %s",
+			d.Data(), d.takeOver())
 	case d.IsFurtherInstance():
 	case owner.dump != "" && owner.dump != d.DumpName:
 		return nil, fmt.Errorf("another instance has just taken %s: start again", d.Data())
@@ -61,9 +69,7 @@ func (d Dir) Open(n Node) (*Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	if owner.address == anyAddress || (unowned && !s.recorded) {
-		d.Address = anyAddress
-	}
+	d.assumed = owner.assumed || (unowned && !s.recorded)
 	s.behind = (n.End == 0 || n.End < s.record.lsn) && !d.Replicated
 	s.ahead = n.End != s.record.lsn
 	switch source, err := d.judge(s); {
@@ -74,8 +80,10 @@ func (d Dir) Open(n Node) (*Files, error) {
 	}
 	f := &Files{d: d, minFree: n.MinFree, freeBytes: freeBytes, afterStep: func() {}}
 	if s.selected && s.ahead && s.inodesDiffer && s.record.lsn != notSaved && !d.Replicated {
-		n.Logger.Info("the data of the node is used, not its last save. " + d.loadAdvice(s))
+		n.Logger.Warn("the files of Redis were copied or touched. The data of the node is used, " +
+			"which may be newer. " + d.loadAdvice(s))
 	}
+	f.recovered = n.End > 0
 	d.removeTemps()
 	// A full disk must not keep the node down.
 	if err := errors.Join(d.writeInstance(), f.accept(s)); err != nil {
@@ -92,8 +100,8 @@ func (f *Files) accept(s survey) error {
 		r.Files = s.files
 		r.lsn = min(r.lsn, savedEarlier)
 		return f.d.commit(*r)
-	case s.recorded && s.inodesDiffer:
-		return f.d.writeInodes(s.files)
+	case s.recorded && (s.inodesDiffer || s.stamped):
+		return f.d.writeInodes(s.files, inodes{})
 	}
 	return nil
 }
@@ -105,12 +113,80 @@ func (f *Files) Saved() Saved {
 	saved := Saved{
 		LSN:      s.record.lsn,
 		Complete: hasDump && s.selected,
-		Outdated: s.other && (!s.selected || (s.record.lsn == notSaved && s.record.Source == "")),
+		Outdated: f.isOutdated(),
 	}
 	if s.anyFile {
 		saved.Time = time.Unix(0, s.files[0].Modified)
 	}
 	return saved
+}
+
+func (f *Files) isOutdated() bool {
+	s := f.last
+	switch {
+	case !s.selected:
+		return s.other || (f.d.AppendOnly && f.recovered)
+	case s.record.lsn == notSaved:
+		return s.other && s.record.Source == ""
+	}
+	isCopy := func(part file) bool { return part.SHA256 == s.files[0].SHA256 }
+	return f.d.AppendOnly && s.other && !slices.ContainsFunc(s.files[1:], isCopy)
+}
+
+// SetAppendOnly says whether the following saves write the AOF.
+func (f *Files) SetAppendOnly(on bool) error {
+	d := f.d
+	if d.AppendOnly == on {
+		return nil
+	}
+	d.AppendOnly = on
+	if err := d.checkOwnAOF(); err != nil {
+		return err
+	}
+	f.d = d
+	return d.writeInstance()
+}
+
+// Stamp advances the time of each file by a microsecond, so that it differs from all backups, even
+// those that keep times. It is for a stop, because tar fails if a file changes while it is read.
+func (f *Files) Stamp() error {
+	if f.check(nil) != nil || !f.last.anyFile {
+		return nil // the next start finds the conflict
+	}
+	// Without the inodes, a crash from here on causes no refusal.
+	if err := os.Remove(f.d.inodesPath()); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(vfs.Default, f.d.Data()); err != nil {
+		return err
+	}
+	known := inodes{Stamped: true}
+	var files []file
+	for _, old := range f.last.files {
+		stamped, err := f.d.stamp(old)
+		if err != nil {
+			return err
+		}
+		known.Stamped = known.Stamped && stamped.Modified != old.Modified
+		files = append(files, stamped)
+	}
+	return f.d.writeInodes(files, known)
+}
+
+// stamp leaves a file as it is if it is read-only or belongs to another user.
+func (d Dir) stamp(f file) (file, error) {
+	in, err := os.Open(d.join(f.Name))
+	if err != nil {
+		return f, err
+	}
+	defer in.Close()
+	if os.Chtimes(in.Name(), time.Time{}, time.Unix(0, f.Modified).Add(time.Microsecond)) != nil {
+		return f, nil
+	}
+	if err := in.Sync(); err != nil {
+		return f, err
+	}
+	return d.stat(f.Name)
 }
 
 // Export is an RDB file that the node has sent to a client.
@@ -171,9 +247,14 @@ func (d Dir) isExport(dump file, exports []Export) bool {
 		return false
 	}
 	defer in.Close()
-	found := rdb.Fingerprint{Size: dump.Size}
-	_, err = in.ReadAt(found.Checksum[:], dump.Size-int64(len(found.Checksum)))
-	return err == nil && slices.ContainsFunc(exports, func(e Export) bool {
-		return e.Fingerprint == found && dump.Modified <= e.Ended.Add(exportDelay).UnixNano()
+	return slices.ContainsFunc(exports, func(e Export) bool {
+		found := rdb.Fingerprint{Size: e.Size}
+		_, err := in.ReadAt(found.Checksum[:], e.Size-int64(len(found.Checksum)))
+		rest := dump.Size - e.Size
+		return err == nil && found == e.Fingerprint && (rest == 0 || rest == eofMarkBytes) &&
+			dump.Modified <= e.Ended.Add(exportDelay).UnixNano()
 	})
 }
+
+// eofMarkBytes follow the file in the output of redis-cli --rdb -.
+const eofMarkBytes = 40

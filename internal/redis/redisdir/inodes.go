@@ -16,6 +16,8 @@ import (
 type inodes struct {
 	Record inode            `json:"record"`
 	Files  map[string]inode `json:"files"`
+	// Stamped means that no backup has the times of these files; see [Files.Stamp].
+	Stamped bool `json:"stamped,omitempty"`
 }
 
 // inode has the attributes of a file. Times are in Unix nanoseconds.
@@ -65,8 +67,8 @@ func (d Dir) readInodes() (known inodes) {
 	return known
 }
 
-func (d Dir) writeInodes(files []file) (err error) {
-	known := inodes{Files: map[string]inode{}}
+func (d Dir) writeInodes(files []file, known inodes) (err error) {
+	known.Files = map[string]inode{}
 	if known.Record, err = inodeOf(d.recordPath()); err != nil {
 		return err
 	}

@@ -31,10 +31,10 @@ type instance struct {
 	aof  string // see Dir.aofPrefix; "" unless appendonly is yes
 	// address tells a renamed snapshot from another instance.
 	address string
+	assumed bool // the data is of release 0.5.0, and nothing showed its owner
 }
 
-// anyAddress marks the data of release 0.5.0 whose owner was only assumed.
-const anyAddress = "*"
+const assumedMark = "assumed"
 
 // readInstance returns the zero value for a data directory without an owner.
 func readInstance(data string) (instance, error) {
@@ -42,8 +42,8 @@ func readInstance(data string) (instance, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return instance{}, nil
 	}
-	lines := strings.Split(strings.ReplaceAll(string(textfile.ToUTF8(text)), "\r", "")+"\n\n", "\n")
-	i := instance{dump: lines[0], aof: lines[1], address: lines[2]}
+	lines := strings.Split(strings.ReplaceAll(string(textfile.ToUTF8(text)), "\r", "")+"\n\n\n", "\n")
+	i := instance{dump: lines[0], aof: lines[1], address: lines[2], assumed: lines[3] == assumedMark}
 	if err == nil && (i.dump == "" || strings.ContainsRune(i.dump, 0)) {
 		err = fmt.Errorf("%s is damaged: write the dbfilename of the instance that owns %s into it",
 			data+instanceSuffix, data)
@@ -51,15 +51,23 @@ func readInstance(data string) (instance, error) {
 	return i, err
 }
 
-func (d Dir) writeInstance() error {
-	own := instance{dump: d.DumpName, address: d.Address}
+func (d Dir) instance() instance {
+	own := instance{dump: d.DumpName, address: d.Address, assumed: d.assumed}
 	if d.AppendOnly {
 		own.aof = d.aofPrefix()
 	}
+	return own
+}
+
+func (d Dir) writeInstance() error {
+	own := d.instance()
 	if stored, err := readInstance(d.Data()); err == nil && stored == own {
 		return nil
 	}
 	text := own.dump + "\n" + own.aof + "\n" + own.address + "\n"
+	if own.assumed {
+		text += assumedMark + "\n"
+	}
 	return durable.ReplaceFile(vfs.Default, d.Data()+instanceSuffix, []byte(text))
 }
 
@@ -102,7 +110,7 @@ func (d Dir) Locate() (Dir, error) {
 	case owner.dump == "" && d.hasImportedOtherDump():
 		return d, d.unknownOwner("it has imported another snapshot")
 	case owner.dump == "" || owner.dump == d.DumpName:
-	case d.isUsed() && (owner.address == d.Address || owner.address == anyAddress):
+	case d.isUsed() && (owner.address == d.Address || owner.assumed):
 		return d, d.unknownOwner("it was last used with dbfilename " + owner.dump)
 	default:
 		d = d.separate()
@@ -131,8 +139,27 @@ func (d Dir) hasImportedOtherDump() bool {
 // unknownOwner refuses a start that would either share the data or leave it behind.
 func (d Dir) unknownOwner(why string) error {
 	return fmt.Errorf("%s may belong to another instance, because %s. To give this instance its "+
-		"own data, run: mkdir %s\nIf that is its data, run: echo %s >%s", d.Data(), why,
-		shellWord(d.separate().Data()), shellWord(d.DumpName), shellWord(d.Data()+instanceSuffix))
+		"own data, run: mkdir %s\nIf that is its data, run: %s",
+		d.Data(), why, shellWord(d.separate().Data()), d.takeOver())
+}
+
+// takeOver returns the command that makes this instance the owner.
+func (d Dir) takeOver() string {
+	return fmt.Sprintf("echo %s >%s", shellWord(d.DumpName), shellWord(d.Data()+instanceSuffix))
+}
+
+// isOtherInstanceThan finds instances that have the same dbfilename, because they never save.
+func (d Dir) isOtherInstanceThan(owner instance, n Node) bool {
+	own := d.instance()
+	switch {
+	case owner.dump != own.dump || owner.address == "":
+		return false
+	case owner.aof != "" && own.aof != "" && owner.aof != own.aof:
+		return true
+	case owner.address == own.address:
+		return false
+	}
+	return owner.aof != own.aof || (n.SizeLimitChanged && n.SizeLimitExceeded)
 }
 
 // Claim is like [Dir.Locate], and also reserves a new data directory, so that instances may start

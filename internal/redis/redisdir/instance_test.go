@@ -67,3 +67,27 @@ func TestDataWithoutOwnerIsNotTakenInDoubt(t *testing.T) {
 		}
 	}
 }
+
+func TestInstanceWithSameSnapshotNameIsRefused(t *testing.T) {
+	cache := newFixture(t).sibling("dump")
+	store := cache
+	store.AppendOnly = true
+	store.claim().serve(0)
+	cache.Address = "another"
+	_, err := cache.claim().open(5)
+	cache.requireError(err, "set another dbfilename")
+	cache.sibling("cache").claim().serve(0)
+	cache.write("repld.instance", "dump\n")
+	cache.claim().serve(5)
+}
+
+func TestAOFOfAnotherRedisIsLeftAlone(t *testing.T) {
+	f := newFixture(t, manifest, "dump")
+	f.serve(5)
+	f.write("aofs/log.1.incr.aof", "written by the other")
+	f.start("set another appendfilename")
+	f.AOFName = "unused"
+	f.serve(5)
+	f.write("dump", "new")
+	f.start("move dump out of")
+}

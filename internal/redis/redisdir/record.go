@@ -95,7 +95,7 @@ func (d Dir) commit(r record) error {
 	if err := r.write(d.Data()); err != nil {
 		return err
 	}
-	return d.writeInodes(r.Files)
+	return d.writeInodes(r.Files, inodes{})
 }
 
 // compare sorts the files of s by how they differ from the record. It gives the others their hash.
@@ -104,6 +104,7 @@ func (d Dir) compare(s *survey) (err error) {
 	recordNow, _ := inodeOf(d.recordPath()) // an error is in s.recordErr
 	copied := known.Files == nil || !known.Record.isSameFile(recordNow)
 	s.inodesDiffer = known.Record != recordNow
+	s.stamped = known.Stamped
 	for i := range s.files {
 		f := &s.files[i]
 		was := known.Files[f.Name]
@@ -123,7 +124,7 @@ func (d Dir) compare(s *survey) (err error) {
 		case copied:
 		case !was.isSameFile(f.inode):
 			s.rewrittenNames = append(s.rewrittenNames, f.Name)
-		case known.Record == recordNow && was.differsOnlyInChangeTime(f.inode):
+		case !known.Stamped && known.Record == recordNow && was.differsOnlyInChangeTime(f.inode):
 			s.touchedNames = append(s.touchedNames, f.Name)
 		}
 	}

@@ -16,7 +16,7 @@ func (d Dir) judge(s survey) (source string, err error) {
 	if d.AppendOnly {
 		otherFlag = "--appendonly no"
 	}
-	startEmpty := "To start empty, " + d.MoveAway()
+	startEmpty := d.siblingAdvice(s) + "To start empty, " + d.MoveAway()
 	switch decide(s.facts) {
 	case serve:
 	case importSelected:
@@ -86,7 +86,16 @@ func (d Dir) wanted(s survey) string {
 }
 
 func (d Dir) chooseSide(s survey) string {
-	return fmt.Sprintf("To continue with the data of repld, %s. %s", d.MoveAway(), d.loadAdvice(s))
+	return fmt.Sprintf("%sTo continue with the data of repld, %s. %s",
+		d.siblingAdvice(s), d.MoveAway(), d.loadAdvice(s))
+}
+
+// siblingAdvice comes first, because the other remedies would take the AOF of another Redis.
+func (d Dir) siblingAdvice(s survey) string {
+	if d.AppendOnly || !s.other {
+		return ""
+	}
+	return "If the AOF belongs to another instance, only set another appendfilename for this one. "
 }
 
 // loadAdvice names the step that replaces the node's data with a file.

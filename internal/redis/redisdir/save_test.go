@@ -145,6 +145,12 @@ func TestSnapshotThatWasPutBackIsLoadedOnRequest(t *testing.T) {
 				f.must(os.Chtimes(f.join("dump"), time.Time{}, time.Unix(0, was.Modified)))
 			}
 		},
+		"equal with its time and another mode, after a stop": func(f fixture) {
+			was, err := f.stat("dump")
+			f.must(errors.Join(err, f.serve(5).Stamp()))
+			f.must(os.Chtimes(f.join("dump"), time.Time{}, time.Unix(0, was.Modified)))
+			f.must(os.Chmod(f.join("dump"), 0o600))
+		},
 		"after an absence": func(f fixture) {
 			f.must(os.Rename(f.join("dump"), f.join("backup")))
 			f.serve(5)
@@ -174,7 +180,9 @@ func TestHarmlessChangesCauseNoRefusal(t *testing.T) {
 	f.must(os.Chmod(f.join("dump"), 0o640))
 	f.serve(6)
 	f.must(os.Link(f.join("dump"), f.join("backup")))
-	f.serve(7)
+	f.must(f.serve(7).Stamp())
+	f.must(os.Chmod(f.join("dump"), 0o640))
+	f.serve(8)
 	f.copy().serve(8)
 }
 
@@ -231,7 +239,7 @@ func TestExportIntoDirectoryIsAdopted(t *testing.T) {
 	fmt.Fprint(&sent, text[13:])
 	f := newFixture(t)
 	files := f.serve(5)
-	f.write("dump", text)
+	f.write("dump", text+strings.Repeat("0", eofMarkBytes))
 	f.requireError(files.Check([]Export{{sent, time.Now().Add(-time.Minute)}}), "not the file")
 	f.must(files.Check([]Export{{sent, time.Now()}}))
 	f.serve(6)
@@ -245,4 +253,17 @@ func TestSaveLeavesSpaceForWrites(t *testing.T) {
 	f.requireError(files.Save(export("large", 5)), "free up space")
 	f.requireText("*dump*", "old")
 	f.must(files.Save(export("fits", 5)))
+}
+
+func TestMissingOrOlderAOFIsOutdated(t *testing.T) {
+	f := newFixture(t)
+	f.AppendOnly = true
+	for _, appendOnly := range []bool{true, false, true} {
+		files := f.serve(5)
+		if files.Saved().Outdated != appendOnly {
+			t.Fatalf("%+v", files.Saved())
+		}
+		f.must(files.SetAppendOnly(appendOnly))
+		f.must(files.Save(export(fmt.Sprint(appendOnly), 5)))
+	}
 }

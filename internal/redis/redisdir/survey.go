@@ -24,6 +24,7 @@ type survey struct {
 	rewrittenNames []string // they have the recorded content in another file
 	touchedNames   []string // they may have been overwritten in place, as by cp -p
 	inodesDiffer   bool
+	stamped        bool
 }
 
 // requestSuffix turns dbfilename or appendfilename into the name of a request to load that file.

@@ -73,6 +73,12 @@ func (s *Saver) Finish(ctx context.Context) {
 		s.o.Logger.Info("saving before the stop; interrupting this loses no write")
 		s.save(ctx)
 	}
+	if s.o.Applied() == s.o.Files.Saved().LSN {
+		return // putting these files back would change nothing
+	}
+	if err := s.o.Files.Stamp(); err != nil {
+		s.o.Logger.Warn("failed to update the record of the files of Redis", "error", err)
+	}
 }
 
 // save makes one attempt, which answers the waiting request.
@@ -86,11 +92,7 @@ func (s *Saver) save(ctx context.Context) {
 	s.mu.status.Began = began
 	s.mu.Unlock()
 
-	var lsn wal.LSN
-	err := s.o.Files.Save(func(w io.Writer) (wal.LSN, error) {
-		lsn = s.o.Applied()
-		return lsn, s.o.Export(ctx, w)
-	})
+	lsn, err := s.writeFiles(ctx)
 	took := time.Since(began)
 	s.notBefore = time.Now().Add(pauseFactor * took)
 	switch {
@@ -106,6 +108,17 @@ func (s *Saver) save(ctx context.Context) {
 	}
 	s.setAlarm(s.saveErr)
 	s.recordResult(r, lsn, err)
+}
+
+func (s *Saver) writeFiles(ctx context.Context) (lsn wal.LSN, err error) {
+	if err := s.o.Files.SetAppendOnly(s.Status().AppendOnly); err != nil {
+		return 0, err
+	}
+	err = s.o.Files.Save(func(w io.Writer) (wal.LSN, error) {
+		lsn = s.o.Applied()
+		return lsn, s.o.Export(ctx, w)
+	})
+	return lsn, err
 }
 
 func (s *Saver) recordResult(r *request, lsn wal.LSN, err error) {

@@ -20,6 +20,8 @@ type Files interface {
 	Save(export func(io.Writer) (wal.LSN, error)) error
 	Check(exports []redisdir.Export) error
 	Saved() redisdir.Saved
+	SetAppendOnly(on bool) error
+	Stamp() error
 }
 
 // Options configure a [Saver]. All functions are required.
@@ -142,6 +144,16 @@ func (s *Saver) SetSchedule(schedule Schedule) {
 	s.mu.schedule = schedule
 }
 
+// SetAppendOnly says whether saves also write the AOF. Turning that on requests one, as in Redis.
+func (s *Saver) SetAppendOnly(on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if on && !s.mu.status.AppendOnly {
+		s.requestLocked()
+	}
+	s.mu.status.AppendOnly = on
+}
+
 func (s *Saver) signal() {
 	select {
 	case s.wake <- struct{}{}:
@@ -183,7 +195,7 @@ func (s *Saver) Save(ctx context.Context) error {
 
 // SavesAtStop reports whether a stop in the given mode saves.
 func (s *Saver) SavesAtStop(mode StopMode) bool {
-	configured := s.o.AppendOnly || len(s.Schedule()) > 0
+	configured := s.Status().AppendOnly || len(s.Schedule()) > 0
 	return mode == AlwaysSave || (mode == SaveIfConfigured && configured)
 }
 

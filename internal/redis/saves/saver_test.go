@@ -25,6 +25,8 @@ type node struct {
 type files struct{ n *node }
 
 func (files) Check([]redisdir.Export) error { return nil }
+func (files) SetAppendOnly(bool) error      { return nil }
+func (files) Stamp() error                  { return nil }
 func (files) Saved() redisdir.Saved         { return redisdir.Saved{Complete: true} }
 
 func (f files) Save(export func(io.Writer) (wal.LSN, error)) error {

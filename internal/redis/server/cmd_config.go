@@ -41,6 +41,7 @@ func (s *Server) serverParams() map[string]params.Param {
 	}
 	if o.Saves != nil {
 		all["save"] = scheduleParam(o.Saves)
+		all["appendonly"] = params.BoolParam(o.Saves.Status().AppendOnly, o.Saves.SetAppendOnly)
 	}
 	return all
 }

@@ -43,7 +43,12 @@ func cmdSync(c *call) error {
 		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")
 	}
 	s.replConf.Addr, s.replConf.PSync = s.info.Addr, c.Cmd.Name == "psync"
-	s.replConf.FromActive = s.replConf.RDBOnly && s.replConf.EOFMark && c.exportsFromActive()
+	fromActive := c.exportsFromActive()
+	s.replConf.FromActive = fromActive && s.replConf.RDBOnly && s.replConf.EOFMark
+	if fromActive && !s.replConf.FromActive && !s.replConf.PSync && !c.groupStatus().ReadsAllowed {
+		return c.Fail("MASTERDOWN This node is a standby that serves no reads. " +
+			"Connect to the active, or use redis-cli 6.2 or later.")
+	}
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
 	err := s.srv.replicas.Serve(s.info.CloseCtx, leasedConn{s.hijack(), &s.identity}, s.replConf)
