@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
 	"repld/internal/base/textfile"
 	"repld/internal/operate/config"
@@ -56,9 +57,14 @@ func (a *redisCommand) load(
 	if a.sizes != nil {
 		return r, c, nil
 	}
-	a.sizes = redisconf.Scale{
+	scale := redisconf.Scale{
 		MaxMemory: int64(c.Limits.Size), Volume: volumeBytes(r.Files), Replicated: r.Files.Replicated,
-	}.Sizes()
+	}
+	a.sizes = scale.Sizes()
+	if needed := scale.VolumeNeeded(); scale.Volume > 0 && scale.Volume < needed {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the volume has %s, so saves and fast writes "+
+			"may fail: allow %s", bytesize.Format(scale.Volume), bytesize.Format(needed)))
+	}
 	c, err = a.loadTranslated(r)
 	return r, c, err
 }

@@ -78,7 +78,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- work(ctx, p) }()
-	for {
+	for signaled := false; ; {
 		select {
 		case err := <-ended:
 			if err != nil {
@@ -89,10 +89,11 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 			switch {
 			case s == syscall.SIGHUP:
 				p.Reload()
-			case ctx.Err() != nil:
+			case signaled:
 				return runError{fmt.Errorf("%w: second %v", daemon.ErrUnclean, s)}
 			default:
 				logger.Info("stopping", "signal", s.String())
+				signaled = true
 				stop()
 			}
 		}

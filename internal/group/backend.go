@@ -323,7 +323,10 @@ func (b *Backend) InHistory(p wal.Position) (backend.ReceiptVerdict, string) {
 }
 
 // Changes implements feed.Source.
-func (b *Backend) Changes() (log *wal.Log, visible wal.Position) { return b.log, b.state.Applied() }
+func (b *Backend) Changes() (log *wal.Log, visible wal.Position) {
+	b.store.NoteLogReader()
+	return b.log, b.state.Applied()
+}
 
 // Active implements [backend.Backend].
 func (b *Backend) Active() bool { return b.self.Active() }

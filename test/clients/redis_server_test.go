@@ -119,7 +119,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	// The backup jobs on that machine go on, although its node is now a standby.
 	job := command("a", "sh", "-exc")
 	job.Args = append(job.Args, `cli="redis-cli -p `+port+` -a `+password+`"
-		$cli SET after-failover 1; $cli BGSAVE
+		printf 'MULTI\nSET after-failover 1\nBGSAVE\nEXEC\n' | $cli
 		until $cli INFO | grep rdb_bgsave_in_progress:0; do sleep 0.1; done
 		$cli -3 INFO | grep rdb_saves:1
 		$cli --rdb ../sync.rdb

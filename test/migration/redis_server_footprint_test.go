@@ -109,6 +109,16 @@ func TestIdleNodeIsSmallAndExpiresKeys(t *testing.T) {
 	})
 }
 
+func TestSmallLogIsKeptForChangeFeed(t *testing.T) {
+	s := newSite(t)
+	_, c := s.start(s.repld, "--maxmemory 8mb")
+	cluster.Must(t, c.Set(t.Context(), "a", 1, 0).Err())
+	for range 16 {
+		cluster.Must(t, c.Do(t.Context(), "XREAD", "COUNT", 1, "STREAMS", "repld:log", 1).Err())
+		writeMebibyte(t, c, 0, 16<<10)
+	}
+}
+
 // BenchmarkFootprint measures Redis and repld when idle, and as a small cache.
 func BenchmarkFootprint(b *testing.B) {
 	for _, name := range []string{"redis", "repld"} {

@@ -30,7 +30,8 @@ type retention struct {
 	truncateMu chanmutex.Mutex        // held while the log is trimmed or the state is rewound
 	every      time.Duration
 	logger     *slog.Logger
-	logLevel   slog.Level // of the line for each trim
+	prompt     bool                      // see Options.TrimPromptly
+	lastRead   atomic.Pointer[time.Time] // see Store.NoteLogReader
 
 	seeding        []SeedingConsumer
 	oldestSnapshot func() (wal.LSN, bool)
@@ -67,13 +68,24 @@ func (r *retention) run(ctx context.Context, check <-chan time.Time) error {
 				r.logger.Warn("failed to trim the log", "error", err)
 			}
 		case <-check:
-			if r.log.Bytes() > r.budget {
+			if r.log.Bytes() > r.currentBudget() {
 				_ = r.trim() // the next regular trim reports a lasting error
 			}
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// readerBudget is the least budget while clients follow the log, if the disk has room.
+const readerBudget = 256 << 20
+
+func (r *retention) currentBudget() int64 {
+	if last := r.lastRead.Load(); last == nil || time.Since(*last) > time.Minute {
+		return r.budget
+	}
+	free, _ := r.freeBytes() // not positive if it is unknown
+	return max(r.budget, min(readerBudget, (free+r.log.Bytes())/8))
 }
 
 func (r *retention) measureState() {
@@ -96,10 +108,11 @@ func (r *retention) trim() error {
 	r.log.Shed()
 	lsn, ok := r.retainFrom()
 	full := r.diskFull.Load()
-	if r.log.Bytes() <= r.budget && !full {
+	budget, before := r.currentBudget(), r.log.Bytes()
+	if before <= budget && !full {
 		return nil
 	}
-	target := r.lastLSNOverBudget(r.budget)
+	target := r.lastLSNOverBudget(budget)
 	if ok && lsn <= target {
 		target = max(lsn-min(lsn, 1), r.lastLSNOverBudget(2*r.budget))
 	}
@@ -115,10 +128,14 @@ func (r *retention) trim() error {
 	}
 	removed, err := r.log.TruncateHead(min(target, flushed))
 	if removed > 0 {
-		r.logger.Log(context.Background(), r.logLevel, "log trimmed",
+		level := slog.LevelInfo
+		if r.prompt {
+			level = slog.LevelDebug
+		}
+		r.logger.Log(context.Background(), level, "log trimmed",
 			"segments", removed, "start", r.log.Start().LSN, "bytes", r.log.Bytes())
 	}
-	if full {
+	if full || (r.prompt && before-r.log.Bytes() > 2*budget) { // such spares would exceed it too
 		return errors.Join(err, r.log.RemoveSpares())
 	}
 	return err

@@ -122,6 +122,7 @@ func Open(o Options) (_ *Store, err error) {
 	s.State.onReplaced = o.OnReplaced
 	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
 	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, every: o.Trim, logger: o.Logger}
+	s.retention.prompt = o.TrimPromptly
 	s.retention.oldestSnapshot, s.retention.freeBytes = s.oldestSnapshot, s.freeBytes
 	if err := s.openCheckpointRing(); err != nil {
 		return nil, err
@@ -184,8 +185,17 @@ func (s *Store) RunLogTrimmer(ctx context.Context) error {
 	}
 	t := s.o.Quiescence.Ticker(promptTrimInterval, quiesce.Interval)
 	defer t.Stop()
-	s.retention.logLevel = slog.LevelDebug
+	if err := s.Log.RemoveSpares(); err != nil { // they may have an earlier, larger size
+		s.o.Logger.Warn("failed to remove spare segments", "error", err)
+	}
 	return s.retention.run(ctx, t.C)
+}
+
+// NoteLogReader says that a client follows the log, as the change feed does.
+func (s *Store) NoteLogReader() {
+	if s.o.TrimPromptly {
+		s.retention.lastRead.Store(new(time.Now()))
+	}
 }
 
 // TrimOnce trims the log if it exceeds its budget or the disk is full.

@@ -37,3 +37,6 @@ func (s Scale) Sizes() map[string]int64 {
 	sizes["checkpoints.bytes"] = atLeast(4, data/2)
 	return sizes
 }
+
+// VolumeNeeded returns the disk space for the data at its limit, with compactions and saves.
+func (s Scale) VolumeNeeded() int64 { return 64*mebibyte + 6*min(s.MaxMemory, 1<<50) }

@@ -24,7 +24,7 @@ func (d Dir) aofParts() (names []string, err error) {
 	}
 	others := d.otherAOFs()
 	// Otherwise another manifest may mean that appendfilename is wrong.
-	mayShare := !d.AppendOnly || !d.isAbsent(d.manifest())
+	mayShare := !d.AppendOnly
 	for _, e := range entries {
 		name := filepath.Join(d.AOFDirName, e.Name())
 		if prefix, ok := strings.CutSuffix(name, manifestSuffix); ok && mayShare {
@@ -34,7 +34,11 @@ func (d Dir) aofParts() (names []string, err error) {
 			names = append(names, name)
 		}
 	}
+	manifest, err := os.ReadFile(d.join(d.manifest()))
 	return slices.DeleteFunc(names, func(name string) bool {
+		if _, isPart := partNumber(name, d.aofPrefix()); err == nil { // Redis reads no other file
+			return !isPart && !strings.Contains(string(manifest), "file "+manifestWord(name)+" ")
+		}
 		return slices.ContainsFunc(others, func(prefix string) bool {
 			_, isPart := partNumber(name, prefix)
 			return isPart && prefix != d.aofPrefix()

@@ -78,6 +78,10 @@ func (d Dir) Open(n Node) (*Files, error) {
 	case source != "":
 		return nil, fmt.Errorf("%s is to be loaded: start again", source)
 	}
+	if unowned && d.assumed && d.DumpName != DefaultDumpName {
+		n.Logger.Warn("this instance takes over data whose owner is unknown; if that is another "+
+			"one, stop both, and run: mkdir "+shellWord(d.separate().Data()), "data", d.Data())
+	}
 	f := &Files{d: d, minFree: n.MinFree, freeBytes: freeBytes, afterStep: func() {}}
 	if s.selected && s.ahead && s.inodesDiffer && s.record.lsn != notSaved && !d.Replicated {
 		n.Logger.Warn("the files of Redis were copied or touched. The data of the node is used, " +

@@ -76,17 +76,39 @@ func (d Dir) isUsed() bool {
 	return !d.isAbsent(filepath.Base(d.Data())) || !d.isAbsent(filepath.Base(d.marker()))
 }
 
-// otherAOFs returns the prefixes of the AOFs that other instances write.
-func (d Dir) otherAOFs() (prefixes []string) {
+// owners returns the owner of each data directory that is in use, by its path.
+func (d Dir) owners() map[string]instance {
+	all := map[string]instance{}
 	names, _ := fs.Glob(os.DirFS(d.Path), firstDataName+"*"+instanceSuffix) // a valid pattern
 	for _, name := range names {
 		other := Dir{Path: d.Path, dataName: strings.TrimSuffix(name, instanceSuffix)}
-		i, _ := readInstance(other.Data()) // its AOF then counts as changed
-		if i.aof != "" && other.Data() != d.Data() && other.isUsed() {
+		if i, err := readInstance(other.Data()); err == nil && other.isUsed() {
+			all[other.Data()] = i
+		}
+	}
+	return all
+}
+
+// otherAOFs returns the prefixes of the AOFs that other instances write.
+func (d Dir) otherAOFs() (prefixes []string) {
+	for data, i := range d.owners() {
+		if i.aof != "" && data != d.Data() {
 			prefixes = append(prefixes, i.aof)
 		}
 	}
 	return prefixes
+}
+
+// checkNotRenamed refuses a new instance at the address of a further one.
+func (d Dir) checkNotRenamed() error {
+	for data, i := range d.owners() {
+		if i.address == d.Address {
+			return fmt.Errorf("%s has the data of an instance at this address. To use it, set "+
+				"dbfilename %s. To give this instance its own data, run: mkdir %s",
+				data, i.dump, shellWord(d.Data()))
+		}
+	}
+	return nil
 }
 
 func (d Dir) separate() Dir {
@@ -114,6 +136,9 @@ func (d Dir) Locate() (Dir, error) {
 		return d, d.unknownOwner("it was last used with dbfilename " + owner.dump)
 	default:
 		d = d.separate()
+		if err := d.checkNotRenamed(); err != nil {
+			return d, err
+		}
 	}
 	return d, d.checkOwnAOF()
 }

@@ -91,3 +91,13 @@ func TestAOFOfAnotherRedisIsLeftAlone(t *testing.T) {
 	f.write("dump", "new")
 	f.start("move dump out of")
 }
+
+func TestRenamedFurtherInstanceIsRefused(t *testing.T) {
+	f := newFixture(t).claim()
+	f.serve(0)
+	f = f.sibling("cache").claim()
+	f.serve(0)
+	f.DumpName = "renamed"
+	_, err := f.Locate()
+	f.requireError(err, "set dbfilename cache")
+}

@@ -1,6 +1,10 @@
 package redisdir
 
-import "testing"
+import (
+	"testing"
+
+	"repld/test/support/testenv"
+)
 
 // content identifies what a file of Redis holds. Each value above noKeys is another set of keys.
 type content int8
@@ -175,7 +179,7 @@ func allEvents() []event {
 	for steps := 1; steps <= saveSteps; steps++ {
 		events = append(events, func(w *world) { w.save(steps) })
 	}
-	for c := noKeys; c <= lastContent; c++ {
+	for c := noKeys; c <= testenv.Size(lastContent-1, lastContent); c++ {
 		events = append(events, func(w *world) { // Redis runs
 			w.files[w.selected] = c
 			w.aofIsNewer = w.selected == aofFile

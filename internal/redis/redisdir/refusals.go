@@ -2,9 +2,7 @@ package redisdir
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"syscall"
@@ -49,7 +47,8 @@ func (d Dir) judge(s survey) (source string, err error) {
 			d.MoveAway(), d.loadAdvice(s))
 	case refuseRequest:
 		err = fmt.Errorf("%s has %s, but a load needs one request of the last hour, and its "+
-			"file: remove a request, touch it again, or add the file", d.Path, strings.Join(s.requests, " and "))
+			"file in one form: remove a request, touch it again, add the file, or keep only one "+
+			"of %s and %s", d.Path, strings.Join(s.requests, " and "), d.AOFName, d.manifest())
 	case refuseReplicatedRequest:
 		err = fmt.Errorf("a load would separate this node from its peers, token store or archive: "+
 			"remove %s, and %s. %s", d.join(s.requests[0]), d.MoveAway(), d.loadAdvice(s))
@@ -128,8 +127,16 @@ func (d Dir) withoutData(s survey) string {
 
 // Explain adds the step that loads the last save to an error of the node's recovery.
 func (d Dir) Explain(recovery error) error {
-	if errors.Is(recovery, fs.ErrPermission) || errors.Is(recovery, syscall.ENOSPC) {
-		return recovery
+	// Pebble's fatal errors have only the text of their cause.
+	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		if strings.Contains(recovery.Error(), cause.Error()) {
+			return fmt.Errorf("%w\nFree up disk space, and start again", recovery)
+		}
+	}
+	for _, cause := range []error{syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.EMFILE} {
+		if strings.Contains(recovery.Error(), cause.Error()) {
+			return recovery
+		}
 	}
 	s, err := d.survey()
 	if err != nil || d.Replicated || !(s.selected || s.other) {

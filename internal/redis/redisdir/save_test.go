@@ -267,3 +267,27 @@ func TestMissingOrOlderAOFIsOutdated(t *testing.T) {
 		f.must(files.Save(export(fmt.Sprint(appendOnly), 5)))
 	}
 }
+
+func TestOtherFilesBesideAOF(t *testing.T) {
+	f := newFixture(t)
+	f.AppendOnly = true
+	f.must(f.serve(5).Save(export("saved", 5)))
+	f.write("aofs/log.1.base.rdb.gz", "of a backup job")
+	f.must(f.serve(6).Save(export("saved", 6)))
+	f.write("log", "put back")
+	f.write("log.load", "")
+	f.start("keep only one")
+	f.must(os.RemoveAll(f.join("aofs")))
+	f.start("loads log")
+}
+
+func TestFailuresKeepTheData(t *testing.T) {
+	f := newFixture(t, "dump")
+	f.serve(5)
+	f.requireError(f.Explain(errors.New("flush: no space left on device")), "Free up disk space")
+	f.write("dump.load", "")
+	err := f.Prepare(loader(func(source string) { f.must(os.Remove(source)) }))
+	f.requireError(err, "remove "+f.join("dump.load"))
+	f.must(os.Remove(f.join("dump.load")))
+	f.serve(5)
+}

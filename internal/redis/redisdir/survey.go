@@ -75,7 +75,9 @@ func (d Dir) selectFile(s *survey) {
 	s.other = s.otherName != ""
 	s.requests = d.requests()
 	s.requested = len(s.requests) > 0
-	s.requestedName = aof
+	if aof == first(d.AOFName, d.manifest()) { // otherwise either form may be meant
+		s.requestedName = aof
+	}
 	if slices.Contains(s.requests, d.DumpName+requestSuffix) {
 		s.requestedName = dump
 	}

@@ -5,8 +5,8 @@ import (
 	"repld/internal/redis/saves"
 )
 
-// cmdShutdown implements SHUTDOWN. A clean stop loses no data, so only SAVE lets a failed save
-// prevent it.
+// cmdShutdown implements SHUTDOWN. As in Redis, a failed save prevents it. A member of a cluster
+// cannot save without the others, so there that needs the option SAVE.
 func cmdShutdown(c *call) error {
 	var save, nosave, force, abort bool
 	for i := 1; i < len(c.Args); i++ {
@@ -42,8 +42,10 @@ func cmdShutdown(c *call) error {
 		}
 		// A script copies the file once the connection is closed. The stop adds later writes.
 		if saver.SavesAtStop(mode) {
-			if err := saver.Save(c.s.srv.ctx); err != nil && save && !force {
-				return c.Fail("ERR Errors trying to SHUTDOWN. Check logs.")
+			required := !force && (save || c.s.srv.opts.Forward == nil)
+			if err := saver.Save(c.s.srv.ctx); err != nil && required {
+				return c.Fail("ERR Errors trying to SHUTDOWN. Check logs. " +
+					"The save has failed; SHUTDOWN NOSAVE loses no write.")
 			}
 		}
 		saver.SetStopMode(mode)

@@ -190,6 +190,7 @@ func (f *forwarder) relayReply(reply []byte) {
 // that has the client's connection. That happens once the active has executed the others.
 func concernsConnection(cmd *commands.Command) bool {
 	return strings.HasPrefix(cmd.Full, "client|") || strings.HasPrefix(cmd.Full, "cluster|") ||
+		cmd.Full == "bgsave" || cmd.Full == "bgrewriteaof" || cmd.Full == "lastsave" ||
 		cmd.Has(commands.PubSub) && !cmd.Has(commands.ActiveOnly)
 }
 
