@@ -71,8 +71,15 @@ func (f *failoverRun) runSlowRound(ctx context.Context, mode string, active int)
 		r.ratio = fmt.Sprintf("%.2f times shrink_after", r.gap.Seconds()/hungShrinkAfter.Seconds())
 	case slowActive:
 		time.Sleep(time.Minute)
-		r.ratio = fmt.Sprintf("%.2f of the healthy write rate", f.writeRate()/healthyRate)
+		rate := f.writeRate()
 		r.gap, _, r.errors, _ = f.writers.stats()
+		tracer.Kill()
+		control, err := f.tracedWriteRate(slow)
+		if err != nil {
+			return r, err
+		}
+		r.ratio = fmt.Sprintf("%.2f of the healthy write rate, and %.2f of that under strace",
+			rate/healthyRate, rate/control)
 	}
 	tracer.Kill()
 	if active, err = f.waitActive(ctx); err != nil {
@@ -88,4 +95,16 @@ func (f *failoverRun) writeRate() float64 {
 	time.Sleep(rateWindow)
 	_, after, _, _ := f.writers.stats()
 	return float64(after-before) / rateWindow.Seconds()
+}
+
+// tracedWriteRate is writeRate while a node is traced, but not delayed. strace stops a process at
+// each system call, which takes processor time from all nodes.
+func (f *failoverRun) tracedWriteRate(node int) (float64, error) {
+	time.Sleep(rateWindow) // it catches up
+	tracer, err := strace.DelaySyncs(f.servers[node].PID(), f.path("strace.log"), time.Microsecond)
+	if err != nil {
+		return 0, err
+	}
+	defer tracer.Kill()
+	return f.writeRate(), nil
 }
