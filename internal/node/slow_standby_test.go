@@ -98,12 +98,12 @@ func TestLagIsWhatActiveSees(t *testing.T) {
 		c.makeActive("a")
 		a := c.nodes["a"]
 		heal := disks.hang(t, "c", logFiles)
-		a.writeFor(2 * time.Second)
+		a.writeFor(1200 * time.Millisecond) // later, the refusal names the disk
 		check, _ := a.group.CheckStop(t.Context(), "b")
 		if !strings.Contains(fmt.Sprint(check.Why), "ms behind") {
 			t.Errorf("against a stop of b: %v", check.Why)
 		}
-		a.writeFor(4 * time.Second)
+		a.writeFor(4800 * time.Millisecond)
 		s := a.group.ClusterStatus(t.Context(), false)
 		for _, lag := range []admin.Lag{s.Nodes[2].Lag, c.nodes["c"].nodeStatus().Lag} {
 			if lag.Records < 50 || lag.Seconds < 5 {
