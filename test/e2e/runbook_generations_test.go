@@ -140,7 +140,7 @@ func restoreBesideSingleNode(s *site) {
 	p := s.host("p")
 	p.install("a")
 	p.startService()
-	p.find(p.expect(restore, 5), "192.0.2.11")
+	p.find(p.expect(restore, 5), "--take-over")
 
 	kill(a, p)
 	s.cluster = "shop"

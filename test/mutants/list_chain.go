@@ -2,6 +2,11 @@ package mutants
 
 // chainMutants break the rules for the generations of an archive, and for reading it.
 var chainMutants = []Mutant{
+	{Name: "chain-trusts-former-nodes", Rule: "R31",
+		File:    "internal/restore/survivors/rule.go",
+		Find:    "known = len(listed) > 0",
+		Replace: "known = len(listed)+len(former) > 0",
+		Layers:  layers(Layer{Name: "survivors", Package: "./internal/restore/survivors"})},
 	{Name: "chain-links-without-hash", Rule: "R23",
 		File:    "internal/archive/chain.go",
 		Find:    "if part.has(fork) {",

@@ -39,7 +39,8 @@ func TestWriters(t *testing.T) {
 		return rules.Takeover{Others: []rules.Writer{{Host: "127.0.0.1", Liveness: l}}}
 	}
 	expect("an archive of 0.5.0", Search{}, rules.Takeover{Unknown: true})
-	expect("with former nodes", Search{Former: map[string]string{"a": addr}}, writer(rules.Running))
+	expect("with former nodes", Search{Former: map[string]string{"a": addr}},
+		rules.Takeover{Unknown: true, Others: writer(rules.Running).Others})
 
 	must(ar.SetMachines(t.Context(), []archive.Machine{{Name: "a", Addr: addr}}))
 	expect("the same machine", Search{Members: []string{addr}}, rules.Takeover{})
@@ -52,12 +53,4 @@ func TestWriters(t *testing.T) {
 	expect("the same host name", Search{Members: []string{named}}, rules.Takeover{Unknown: true})
 	must(ar.SetMachines(t.Context(), []archive.Machine{{Name: "a", Host: "elsewhere:/data"}}))
 	expect("a single node", Search{Dir: "/data"}, rules.Takeover{Unknown: true})
-
-	ar, err = ar.BeginGeneration(t.Context(), "MOVED")
-	must(err)
-	_, err = ar.PutFrames(t.Context(), []*wal.Frame{f})
-	must(err)
-	unknown := writer(rules.Stopped)
-	unknown.Unknown = true
-	expect("former nodes after a restore", Search{Former: map[string]string{"a": addr}}, unknown)
 }
