@@ -17,6 +17,7 @@ const repeatWindow = time.Hour
 // findEarlierRun keeps a repeated command from giving up the writes since its first run.
 func (g *runningGroup) findEarlierRun(ctx context.Context) error {
 	last, err := g.ask(ctx, admin.InstallRequest{Step: admin.FindCommit})
+	g.lastRestored = last.History
 	if err != nil || last.Node == "" {
 		return err
 	}
@@ -26,13 +27,20 @@ func (g *runningGroup) findEarlierRun(ctx context.Context) error {
 			"finish that restore, use --to-time %s; to restore again, use --to-time %s",
 			now.Ago, was.ToTime.Format(time.RFC3339Nano), now.ToTime.Format(time.RFC3339Nano))
 	}
-	if !repeats(was, now) || slices.Contains(g.o.Discard, last.History) {
-		return nil
-	}
-	if g.o.isLatest() {
-		if reached, err := g.hasLatest(ctx, last); !reached {
+	r := repetition{was: was, now: now, discards: slices.Contains(g.o.Discard, last.History)}
+	if g.o.isLatest() && r.samePoint() {
+		if err := g.inspectSource(ctx, last, &r); err != nil {
 			return err
 		}
+	}
+	switch r.judge() {
+	case newRestore:
+		return nil
+	case needsDiscard:
+		return admin.RefusedErrorf("group %s was restored to this target at %s, although the source "+
+			"has grown or was named differently; to lose all writes since then, add --discard %s",
+			g.config.Group, last.Asked.UTC().Format(time.RFC3339), last.History)
+	case alreadyDone:
 	}
 	g.committed = true
 	g.result = g.newResult(builder.Result{
@@ -44,31 +52,73 @@ func (g *runningGroup) findEarlierRun(ctx context.Context) error {
 	return g.result.setBranch(last)
 }
 
-// repeats reports whether two commands have the same target.
-func repeats(was, now admin.RestoreTarget) bool {
-	was.Ago = now.Ago
-	was.KeyFile = now.KeyFile
-	if !now.ToTime.IsZero() && (was.Generation == 0 || now.Generation == 0) {
-		was.Generation = now.Generation // the time selects it
+// checkNoRunSince refuses a copy if another command has restored the group since findEarlierRun.
+// From the preview on, the node does that.
+func (g *runningGroup) checkNoRunSince(ctx context.Context) error {
+	if g.committed {
+		return nil
 	}
-	return was == now
+	last, err := g.ask(ctx, admin.InstallRequest{Step: admin.FindCommit})
+	if err == nil && last.History != "" && last.History != g.lastRestored {
+		return admin.RefusedErrorf("group %s has meanwhile been restored on %s; repeat the command",
+			g.config.Group, last.Node)
+	}
+	return err
 }
 
-// hasLatest reports whether an earlier --latest has left nothing to do. The group's own history may
-// have been lost since, and that of another cluster may have grown.
-func (g *runningGroup) hasLatest(ctx context.Context, last admin.Branch) (bool, error) {
-	if !g.o.namesArchive() {
-		return g.serves(ctx), nil
+// inspectSource adds to r what --latest would restore now.
+func (g *runningGroup) inspectSource(ctx context.Context, last admin.Branch, r *repetition) error {
+	r.serves = g.serves(ctx)
+	r.ownHistory = !g.o.namesArchive()
+	if r.ownHistory {
+		return nil
 	}
 	source, err := builder.OpenSource(ctx, g.copy, g.source)
 	if err != nil {
-		return false, err
+		return err
 	}
 	ends := map[string]wal.Position{}
 	histories, err := noteEnd(ctx, source, ends)
-	if slices.Contains(histories, last.History) {
-		return g.serves(ctx), nil
-	}
 	end := ends[cmp.Or(histories...)]
-	return err == nil && end.LSN <= last.Fork && end.Epoch < last.Epoch, err
+	r.ownHistory = slices.Contains(histories, last.History)
+	r.grown = end.LSN > last.Fork || end.Epoch >= last.Epoch
+	return err
+}
+
+// repetition compares a command with the one that began the group's history.
+type repetition struct {
+	was, now admin.RestoreTarget
+	discards bool // the operator has named that history with --discard
+
+	// These are set only for --latest.
+	serves     bool
+	ownHistory bool // the source has the group's history, so the restore would lose nothing
+	grown      bool // the source has records that the earlier command did not restore
+}
+
+type verdict int
+
+const (
+	newRestore verdict = iota
+	alreadyDone
+	needsDiscard
+)
+
+// judge is the only rule for repeated commands (R31): --force alone never gives up a history for
+// the target that it began with, however the source is named, and whatever it has gained since.
+func (r repetition) judge() verdict {
+	switch {
+	case r.discards, !r.samePoint(), r.ownHistory && !r.serves:
+		return newRestore
+	case r.ownHistory, !r.grown && r.was.From == r.now.From && r.was.Of == r.now.Of:
+		return alreadyDone
+	}
+	return needsDiscard
+}
+
+func (r repetition) samePoint() bool {
+	was, now := r.was, r.now
+	byTime := !now.ToTime.IsZero() && (was.Generation == 0 || now.Generation == 0)
+	return was.ToTime.Equal(now.ToTime) && was.ToLSN == now.ToLSN && was.Epoch == now.Epoch &&
+		(byTime || was.Generation == now.Generation)
 }

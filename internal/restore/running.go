@@ -34,6 +34,8 @@ type runningGroup struct {
 	coordinator string        // the node that receives the copy
 	result      GroupResult
 	committed   bool
+	// lastRestored is the history that a restore had given the group before this command, or "".
+	lastRestored string
 }
 
 // Running restores the selected groups of a running cluster. node is a client of the local node. No
@@ -47,6 +49,9 @@ func Running(ctx context.Context, o Options, node *admin.Client) (out Result, er
 	defer discardAll(ctx, groups)
 	for _, g := range groups {
 		if err := g.prepare(ctx); err != nil {
+			return out, g.withGroup(err)
+		}
+		if err := g.checkNoRunSince(ctx); err != nil {
 			return out, g.withGroup(err)
 		}
 	}

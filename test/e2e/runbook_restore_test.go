@@ -53,7 +53,7 @@ func undoFlush(s *site) {
 	a.redis("EXISTS kept unarchived", "2")
 	a.redis("EXISTS later", "0")
 	a.do(page.next("NAME", name))
-	a.must("rm /var/lib/repld/restore.json") // as after the loss of its disk
+	cluster.Must(s.t, os.Remove(a.hostPath(a.data+"/restore.json"))) // as on a new disk
 	discard := b.find(b.do(restore+" --generation 1"), `(?s)already restored.*( --discard \w+)`)
 	a.redis("EXISTS kept unarchived later", "3")
 	if !testing.Short() {
@@ -71,7 +71,7 @@ func restoreEmptyMachines(s *site) {
 	create := "replctl init shop a=192.0.2.11 b=192.0.2.12 c=" + hostAddresses["c"] +
 		" --shards 3 --copies 2" + archiveFlag
 	a, page := s.startShards(create, "abc"), s.section("Restore empty machines")
-	a.do("replctl user rotate report --password-file /tmp/password")
+	a.untilOK("replctl user rotate report --password-file /tmp/password")
 	a.do("replctl backup create")
 	kill(s.each("abc")...)
 	s.replaceDisks("abc")

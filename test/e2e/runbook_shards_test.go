@@ -57,7 +57,7 @@ func restoreShard(s *site) {
 	s.loseShard()
 	s.launch("abw")
 	a.until(s.section("A shard that is down").says("replctl slots status")+" -o json", "down_since")
-	a.do(page.next())
+	a.untilOK(page.next()) // once it has heard of the others
 	a.readKeys()
 
 	before := time.Now().UTC().Format(time.RFC3339Nano)

@@ -81,7 +81,7 @@ var restoreMutants = []Mutant{
 	{Name: "restored-member-keeps-former-copy", Rule: "R31", Critical: true,
 		File:    "internal/restore/rules/ledger.go",
 		Find:    "return slices.Contains(l.Replaced, history) || (",
-		Replace: "return (", Layers: layers(powerTests)},
+		Replace: "return (", Layers: layers(sealTests.only("TestRivalRestores"))},
 	{Name: "restored-member-forgets-half-move", Rule: "R31", Critical: true,
 		File:    "internal/restore/copies/move.go",
 		Find:    "case moving:",

@@ -70,8 +70,14 @@ func (s *Service) findCommit(ctx context.Context) (last admin.Branch, err error)
 	s.coordinating.Lock()
 	defer s.coordinating.Unlock()
 	v, err := s.askAll(ctx, question{Brief: true}, survey{})
+	held := map[string]bool{}
 	for _, m := range v.machines {
-		if b := m.Branch; b != nil && b.Epoch > last.Epoch && !s.isReplaced(b.History) {
+		for _, c := range m.Copies {
+			held[c.History] = held[c.History] || (c.HasData && !m.Witness && !s.isReplaced(c.History))
+		}
+	}
+	for _, m := range v.machines { // those that have the data may have got new disks since
+		if b := m.Branch; b != nil && b.Epoch > last.Epoch && held[b.History] {
 			last = *b
 		}
 	}

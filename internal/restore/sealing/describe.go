@@ -47,10 +47,13 @@ func (s *Service) briefAnswer(ctx context.Context) (a rules.Answer, _ error) {
 		record, _ := rules.ReadRecord(s.o.FS, dir) // a start reports damage
 		a.Branch = cmp.Or(a.Branch, record.Branch)
 	}
-	l, err := s.ledger()
 	g := s.open.Load()
-	seeded := g != nil && g.own(ctx).End.LSN > 0
-	if next := l.Successor; next != nil && next.History == history && seeded {
+	a.Copies[0].HasData = g != nil && g.own(ctx).End.LSN > 0
+	if a.Branch != nil {
+		a.Copies = append(a.Copies, rules.Copy{History: a.Branch.History, HasData: true})
+	}
+	l, err := s.ledger()
+	if next := l.Successor; next != nil {
 		a.Branch = cmp.Or(a.Branch, next.Branch)
 	}
 	return a, err

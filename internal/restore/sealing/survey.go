@@ -90,7 +90,6 @@ func (v survey) add(m sharding.Machine, result rules.Machine) {
 	}
 	if !m.Trusted {
 		result.Membership = rules.Membership{}
-		result.Branch = nil
 	}
 	other, seen := v.machines[result.Node]
 	if seen && other.Contact >= result.Contact {
