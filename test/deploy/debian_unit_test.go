@@ -20,9 +20,9 @@ func testDebianUnit(t *testing.T) {
 	const dropIns = "/etc/systemd/system/redis-server.service.d"
 	run(t, "testdata/podman.sh")
 	run(t, "podman", "import", os.Getenv("DEBIAN_BASE"), "localhost/debian")
-	// The unit's sandbox needs mount namespaces.
+	// The unit's sandbox needs mount namespaces, and to see the processes that it hides.
 	run(t, "podman", "run", "-d", "--name", "host", "--network", "none", "--systemd", "always",
-		"--cap-add", "sys_admin", "localhost/debian", "/lib/systemd/systemd")
+		"--cap-add", "sys_admin,sys_ptrace", "localhost/debian", "/lib/systemd/systemd")
 	onFailure(t, "podman logs host; podman exec host sh -c "+
 		"'journalctl -n 40 -u redis-server; tail -n 20 /var/log/redis/*'")
 	do := func(script string) {

@@ -120,7 +120,7 @@ func TestRestoreAfterMistake(t *testing.T) {
 		redis-cli FLUSHALL; cp backup dump.rdb
 		redis-cli SHUTDOWN SAVE | grep Errors; redis-cli INFO | grep rdb_last_bgsave_status:err
 		` + cluster.Binary(t, "replctl") + ` status | grep "not the file"`)
-	s.shell("redis-cli SHUTDOWN | grep NOSAVE")
+	s.shell("redis-cli CONFIG SET save '900 1'; redis-cli SHUTDOWN | grep NOSAVE")
 	runCommands(c, "SHUTDOWN NOSAVE")
 	cluster.Must(t, p.WaitSuccess(time.Minute))
 	s.requestLoad("", "was put back")
