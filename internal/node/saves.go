@@ -34,12 +34,16 @@ func (n *Node) openSaves() error {
 	size := group.NewBackend(g).Status().Size()
 	limit := int64(n.o.Limits.Size)
 	end := g.Log.End().LSN
+	stored := size.Limit.Bytes
+	// After a crash, the state may not have applied its limit yet.
+	certain := g.State.Applied().LSN == end
+	changed := stored != limit && (certain || (limit > 0 && g.State.Size() > limit))
 	files, err := r.Dir.Open(redisdir.Node{
-		End:               end,
-		SizeLimitChanged:  size.Limit.Bytes != limit,
-		SizeLimitExceeded: limit > 0 && max(size.Bytes, g.State.Size()) > limit,
-		MinFree:           int64(n.o.Disk.Reserve + 2*n.o.WAL.SegmentSize + 2*n.o.State.Memtable),
-		Logger:            n.logger,
+		End:              end,
+		SizeLimitChanged: stored != limit,
+		SizeLimitLowered: changed && limit > 0 && (stored == 0 || limit < stored),
+		MinFree:          int64(n.o.Disk.Reserve + 2*n.o.WAL.SegmentSize + 2*n.o.State.Memtable),
+		Logger:           n.logger,
 	})
 	if err != nil {
 		return err

@@ -56,6 +56,7 @@ func TestEvictionPolicy(t *testing.T) {
 func TestRecordOfSave(t *testing.T) {
 	d := redisdir.Dir{
 		Path: t.TempDir(), DumpName: "store.rdb", AppendOnly: true,
+		Purpose: "saves=true maxmemory= policy=",
 		AOFName: "appendonly.aof", AOFDirName: "appendonlydir",
 	}
 	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/saved")))

@@ -104,6 +104,7 @@ func TestPureCore(t *testing.T) {
 		"failover/detect.go": true, "failover/votes.go": true, "failover/detect_events.go": true, "failover/lease.go": true, "failover/takeover.go": true,
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
+		"internal/redis/redisdir/decide.go": true, "internal/redis/redisdir/decide_owner.go": true,
 		"internal/group/standbylease/rule/ledger.go": true,
 		"internal/group/standbylease/rule/stream.go": true,
 		"internal/restore/rules/decide.go":           true, "internal/restore/rules/ledger.go": true,

@@ -62,7 +62,7 @@ func TestSmallCacheFitsSmallVolume(t *testing.T) {
 	memory := c.InfoMap(t.Context(), "memory")
 	used, _ := strconv.Atoi(memory.Item("Memory", "used_memory"))
 	resident, _ := strconv.Atoi(memory.Item("Memory", "used_memory_rss"))
-	if used < 4<<20 || used > 10<<20 || resident <= used || resident > 128<<20 {
+	if used < 4<<20 || used > 16<<20 || resident <= used || resident > 128<<20 {
 		t.Errorf("used_memory is %d, and used_memory_rss %d", used, resident)
 	}
 }

@@ -63,6 +63,8 @@ func Translate(args []string, workDir string, stdin []byte) (*Config, error) {
 	t.access(users)
 	t.clients()
 	t.eviction()
+	t.Files.Purpose = fmt.Sprintf("saves=%t maxmemory=%s policy=%s",
+		len(t.Schedule) > 0, t.Settings["limits.size"].Text, t.Settings["evict.policy"].Text)
 	for _, name := range slices.Sorted(maps.Keys(t.pending)) {
 		t.ignoreOrRefuse(t.pending[name])
 	}

@@ -24,7 +24,8 @@ func (d Dir) aofParts() (names []string, err error) {
 	}
 	others := d.otherAOFs()
 	// Otherwise another manifest may mean that appendfilename is wrong.
-	mayShare := !d.AppendOnly
+	hasData, _ := d.HasData() // the survey reports an error
+	mayShare := !d.AppendOnly || hasData
 	for _, e := range entries {
 		name := filepath.Join(d.AOFDirName, e.Name())
 		if prefix, ok := strings.CutSuffix(name, manifestSuffix); ok && mayShare {

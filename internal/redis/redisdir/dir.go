@@ -21,6 +21,8 @@ type Dir struct {
 	Replicated bool
 	// Address is the port or socket of the instance.
 	Address string
+	// Purpose sums up the directives in which a store differs from a cache.
+	Purpose string
 	// Umask applies to the files of a save, which backup jobs may read as another user.
 	Umask fs.FileMode
 

@@ -19,5 +19,6 @@
 // A save adds its files to the record before it renames them, and removes the old entries
 // afterwards. After a crash at any step, each file is therefore complete and in the record.
 //
-// One pure rule, decide, says whether a start imports, serves or is refused.
+// One pure rule, decide, says whether a start imports, serves or is refused. Another, decideOwner,
+// says whether the data belongs to the instance.
 package redisdir

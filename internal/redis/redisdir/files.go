@@ -18,8 +18,8 @@ import (
 // Node describes a node that has recovered its data, and has written nothing since.
 type Node struct {
 	End wal.LSN // of its log
-	// The configured size limit differs from that of the data, or is below the size of the data.
-	SizeLimitChanged, SizeLimitExceeded bool
+	// The configured size limit differs from that of the data, or is stricter.
+	SizeLimitChanged, SizeLimitLowered bool
 
 	MinFree int64 // bytes of the disk that a save must leave for writes
 	Logger  *slog.Logger
@@ -52,18 +52,11 @@ type Saved struct {
 func (d Dir) Open(n Node) (*Files, error) {
 	owner, err := readInstance(d.Data())
 	unowned := owner.dump == "" && n.End > 0
-	switch {
-	case err != nil:
+	if err == nil {
+		err = d.checkOwner(owner, n)
+	}
+	if err != nil {
 		return nil, err
-	case d.isOtherInstanceThan(owner, n):
-		return nil, fmt.Errorf("%s was last used with another address, AOF or maxmemory. If this "+
-			"is another instance, set another dbfilename. If that is its data, run: %s",
-			d.Data(), d.takeOver())
-	case d.IsFurtherInstance():
-	case owner.dump != "" && owner.dump != d.DumpName:
-		return nil, fmt.Errorf("another instance has just taken %s: start again", d.Data())
-	case unowned && n.SizeLimitChanged && (d.DumpName != DefaultDumpName || n.SizeLimitExceeded):
-		return nil, d.unknownOwner("it has another maxmemory")
 	}
 	s, err := d.survey()
 	if err != nil {
@@ -164,21 +157,23 @@ func (f *Files) Stamp() error {
 	if err := durable.SyncDir(vfs.Default, f.d.Data()); err != nil {
 		return err
 	}
-	known := inodes{Stamped: true}
 	var files []file
 	for _, old := range f.last.files {
 		stamped, err := f.d.stamp(old)
 		if err != nil {
 			return err
 		}
-		known.Stamped = known.Stamped && stamped.Modified != old.Modified
 		files = append(files, stamped)
 	}
-	return f.d.writeInodes(files, known)
+	return f.d.writeInodes(files, inodes{Stamped: true})
 }
 
-// stamp leaves a file as it is if it is read-only or belongs to another user.
+// stamp leaves a file as it is if it is read-only, or if another instance may have recorded it.
 func (d Dir) stamp(f file) (file, error) {
+	_, notLink := os.Readlink(d.join(f.Name))
+	if notLink == nil || f.inode.Links > 1 || (f.Name != d.DumpName && !d.AppendOnly) {
+		return f, nil
+	}
 	in, err := os.Open(d.join(f.Name))
 	if err != nil {
 		return f, err

@@ -16,7 +16,7 @@ import (
 type inodes struct {
 	Record inode            `json:"record"`
 	Files  map[string]inode `json:"files"`
-	// Stamped means that no backup has the times of these files; see [Files.Stamp].
+	// Stamped means that [Files.Stamp] has run, so that change times need not be compared.
 	Stamped bool `json:"stamped,omitempty"`
 }
 

@@ -31,7 +31,8 @@ type instance struct {
 	aof  string // see Dir.aofPrefix; "" unless appendonly is yes
 	// address tells a renamed snapshot from another instance.
 	address string
-	assumed bool // the data is of release 0.5.0, and nothing showed its owner
+	purpose string // see Dir.Purpose
+	assumed bool   // the data is of release 0.5.0, and nothing showed its owner
 }
 
 const assumedMark = "assumed"
@@ -42,8 +43,9 @@ func readInstance(data string) (instance, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return instance{}, nil
 	}
-	lines := strings.Split(strings.ReplaceAll(string(textfile.ToUTF8(text)), "\r", "")+"\n\n\n", "\n")
-	i := instance{dump: lines[0], aof: lines[1], address: lines[2], assumed: lines[3] == assumedMark}
+	lines := strings.Split(strings.ReplaceAll(string(textfile.ToUTF8(text)), "\r", "")+"\n\n\n\n", "\n")
+	i := instance{dump: lines[0], aof: lines[1], address: lines[2], purpose: lines[3]}
+	i.assumed = lines[4] == assumedMark
 	if err == nil && (i.dump == "" || strings.ContainsRune(i.dump, 0)) {
 		err = fmt.Errorf("%s is damaged: write the dbfilename of the instance that owns %s into it",
 			data+instanceSuffix, data)
@@ -52,7 +54,7 @@ func readInstance(data string) (instance, error) {
 }
 
 func (d Dir) instance() instance {
-	own := instance{dump: d.DumpName, address: d.Address, assumed: d.assumed}
+	own := instance{dump: d.DumpName, address: d.Address, purpose: d.Purpose, assumed: d.assumed}
 	if d.AppendOnly {
 		own.aof = d.aofPrefix()
 	}
@@ -64,7 +66,7 @@ func (d Dir) writeInstance() error {
 	if stored, err := readInstance(d.Data()); err == nil && stored == own {
 		return nil
 	}
-	text := own.dump + "\n" + own.aof + "\n" + own.address + "\n"
+	text := own.dump + "\n" + own.aof + "\n" + own.address + "\n" + own.purpose + "\n"
 	if own.assumed {
 		text += assumedMark + "\n"
 	}
@@ -173,18 +175,23 @@ func (d Dir) takeOver() string {
 	return fmt.Sprintf("echo %s >%s", shellWord(d.DumpName), shellWord(d.Data()+instanceSuffix))
 }
 
-// isOtherInstanceThan finds instances that have the same dbfilename, because they never save.
-func (d Dir) isOtherInstanceThan(owner instance, n Node) bool {
-	own := d.instance()
-	switch {
-	case owner.dump != own.dump || owner.address == "":
-		return false
-	case owner.aof != "" && own.aof != "" && owner.aof != own.aof:
-		return true
-	case owner.address == own.address:
-		return false
+// checkOwner returns the refusal of [decideOwner].
+func (d Dir) checkOwner(owner instance, n Node) error {
+	switch decideOwner(owner, d.instance(), n) {
+	case takenByOther:
+		return fmt.Errorf("%s belongs to an instance with dbfilename %s: start again. If that is "+
+			"the data of this one, run: %s", d.Data(), owner.dump, d.takeOver())
+	case unlikeOwner:
+		return fmt.Errorf("%s was last used with another AOF, or at another address with another "+
+			"save or maxmemory. If this is another instance, set another dbfilename. If that is "+
+			"its data, run: %s", d.Data(), d.takeOver())
+	case ownerInDoubt:
+		return fmt.Errorf("%s has another maxmemory. If it belongs to another instance, start that "+
+			"first, and give this one another dbfilename. If that is its data, run: %s",
+			d.Data(), d.takeOver())
+	default:
+		return nil
 	}
-	return owner.aof != own.aof || (n.SizeLimitChanged && n.SizeLimitExceeded)
 }
 
 // Claim is like [Dir.Locate], and also reserves a new data directory, so that instances may start

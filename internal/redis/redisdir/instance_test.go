@@ -101,3 +101,17 @@ func TestRenamedFurtherInstanceIsRefused(t *testing.T) {
 	_, err := f.Locate()
 	f.requireError(err, "set dbfilename cache")
 }
+
+func TestInstanceWithoutAOFLeavesThatOfOthers(t *testing.T) {
+	first := newFixture(t, manifest, "dump", "second").claim()
+	first.serve(5)
+	second := first.sibling("second").claim()
+	second.serve(5)
+	first.must(first.serve(6).Stamp())
+	first.write("log.load", "")
+	second.start("starts")
+	second.serve(6)
+	second.AppendOnly, second.AOFName = true, "own"
+	second.must(second.serve(6).Save(export("saved", 6)))
+	first.requireText(manifest, "old")
+}

@@ -109,6 +109,9 @@ func (d Dir) loadAdvice(s survey) string {
 	if name == d.DumpName {
 		request = d.DumpName
 	}
+	if name != d.DumpName && !d.mayRequestAOF() {
+		name += " with --appendonly yes"
+	}
 	return fmt.Sprintf("To load %s at the next start, and move any data of the node aside, "+
 		"run: touch %s", name, shellWord(d.join(request+requestSuffix)))
 }

@@ -89,7 +89,10 @@ func (d Dir) requests() (names []string) {
 		names = append(names, name)
 	}
 	name := d.AOFName + requestSuffix
-	if !d.isAbsent(name) && !slices.Contains(d.otherAOFs(), d.aofPrefix()) {
+	if d.isAbsent(name) || slices.Contains(d.otherAOFs(), d.aofPrefix()) {
+		return names
+	}
+	if d.mayRequestAOF() {
 		names = append(names, name)
 	}
 	return names
@@ -100,3 +103,6 @@ func (d Dir) hasExpired(request string) bool {
 	info, err := os.Stat(d.join(request))
 	return err != nil || time.Since(info.ModTime()) > time.Hour
 }
+
+// mayRequestAOF is false if the request could be meant for another instance.
+func (d Dir) mayRequestAOF() bool { return d.AppendOnly || len(d.owners()) < 2 }
