@@ -9,7 +9,7 @@ import (
 	"repld/test/support/testenv"
 )
 
-// TestDebianUnit boots a Debian with Redis in a container, and follows the manual to repld and back.
+// TestDebianUnit boots Debian with Redis in a container, and follows the manual to repld and back.
 func TestDebianUnit(t *testing.T) {
 	testenv.OptIn(t, "DEBIAN_BASE", "test Debian's unit, as make test-redis-image does")
 	need(t, "podman", "runc", "iptables")

@@ -256,6 +256,12 @@ func TestListen(t *testing.T) {
 	if _, err := admin.Listen(path, 0o600); err == nil || !strings.Contains(err.Error(), "another process") {
 		t.Fatalf("live socket: %v", err)
 	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if l, err = net.Listen("unix", path); err != nil {
+		t.Fatal(err)
+	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
 	l.Close()
 	l, err = admin.Listen(path, 0o660)

@@ -49,7 +49,7 @@ type ExportRequest struct {
 
 	// Nodes before protocol version 7 ignore the following fields.
 
-	OldestVersion bool `json:"oldest,omitempty"`    // of RDB that holds the data, whatever FieldTTLs is
+	OldestVersion bool `json:"oldest,omitempty"`    // that holds the data; overrides FieldTTLs
 	FunctionsOnly bool `json:"functions,omitempty"` // leave the keys out
 	OnlyIfActive  bool `json:"active,omitempty"`    // a standby refuses
 }

@@ -224,7 +224,7 @@ func (t *translator) tls(plain Setting) Setting {
 	}
 	t.set("client.tls_cert", cert)
 	t.set("client.tls_key", key)
-	if _, err := certfiles.ReadCerts(ca.Text); err == nil { // it is optional without tls-auth-clients
+	if _, err := certfiles.ReadCerts(ca.Text); err == nil { // optional without tls-auth-clients
 		t.set("client.tls_issuers", ca)
 	}
 	return port

@@ -174,9 +174,9 @@ func (d Dir) stamp(f file) (file, error) {
 	if notLink == nil || f.inode.Links > 1 || (f.Name != d.DumpName && !d.AppendOnly) {
 		return f, nil
 	}
-	in, err := os.Open(d.join(f.Name))
+	in, err := os.OpenFile(d.join(f.Name), os.O_WRONLY, 0)
 	if err != nil {
-		return f, err
+		return f, nil
 	}
 	defer in.Close()
 	if os.Chtimes(in.Name(), time.Time{}, time.Unix(0, f.Modified).Add(time.Microsecond)) != nil {
