@@ -95,7 +95,7 @@ func (p directPoll) RoundTrip(r *http.Request) (*http.Response, error) {
 // First members that have lost their volumes know an added node only from its polls.
 func TestMovedGroupPreventsNewCluster(t *testing.T) {
 	a, d := NewDirectory(twoGroupOptions("a")), NewDirectory(twoGroupOptions("d"))
-	d.Transport(a.o.Self).RegisterProtocol("http", directPoll{d, a})
+	d.Transport(a.o.Self).(*http.Transport).RegisterProtocol("http", directPoll{d, a})
 	groups := []string{"g1", "g2"}
 	for _, name := range groups {
 		a.setLocal(name, activeReport(name, admin.SlotsUnclaimed, "a", "b"))

@@ -25,7 +25,7 @@ func historyReport(history string, epoch wal.Epoch, members ...string) *report {
 
 // pollInBackground lets from poll to until the test ends, and waits for the first answer.
 func pollInBackground(t *testing.T, from, to *Directory) {
-	from.transport(to.o.Self).RegisterProtocol("http", directPoll{from, to})
+	from.Transport(to.o.Self).(*http.Transport).RegisterProtocol("http", directPoll{from, to})
 	go from.poll(t.Context(), to.o.Self)
 	time.Sleep(time.Millisecond)
 }
