@@ -120,6 +120,9 @@ func (p *pair) restart() (restored bool, err error) {
 // checkKept requires a whole copy of the former history on a node.
 func (p *pair) checkKept(node string, end wal.LSN) error {
 	d := p.dirs(node)
+	if unfinished, err := d.Unfinished(); unfinished || err != nil {
+		return errors.Join(err, fmt.Errorf("%s has not completed a move", node))
+	}
 	aside, err := d.Aside()
 	for _, dir := range append(aside, d.Data) {
 		log, logErr := d.ReadLog(dir, nil)
