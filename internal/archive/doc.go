@@ -18,7 +18,7 @@
 //	  notes/reading-ID-NONCE         the same, for an hour after the note was last written
 //	  notes/expiring-ID-NONCE        for an hour, no reader begins: expiry may remove that backup
 //	  machines/N.json                the members of the group; the highest N counts
-//	  generations/N/                 this layout again, from N = 2, after each restore of the group
+//	  generations/N/                 this layout again, from N = 2, after a restore of the group
 //	                                 into its own cluster; begins with its history/ID
 //	  chain/parent-N-EPOCH-LSN-HASH-TIME
 //	                                 the log continues generation N after that position, and

@@ -57,7 +57,7 @@ func (a *renewalArray) after(lsn wal.LSN) ttlRenewals {
 	return list[sort.Search(len(list), func(i int) bool { return list[i].lsn > lsn }):]
 }
 
-// waitsOutStep decides whether the expiry clock, when it is ahead of the agreed time, stays where it
+// waitsOutStep decides whether the expiry clock, if it is ahead of the agreed time, stays where it
 // is (R19). That keeps expired keys from returning, but costs others up to that much of their TTL.
 //
 // With an [ExpiryKeeper] it waits out a minute. A larger step corrects a wrong clock, and must save
