@@ -8,6 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv"
 )
 
 // R19: key expiry uses the clock as corrected by the other nodes, for writes, reads and reported
@@ -15,7 +19,8 @@ import (
 func TestCorrectedClock(t *testing.T) {
 	var correct atomic.Int64
 	agreed := func(host time.Time) time.Time { return host.Add(time.Duration(correct.Load())) }
-	_, path := startServer(t, Options{Backend: newFake(t), AgreedTime: agreed})
+	state := kv.Options{FS: vfs.NewMem(), Now: func() time.Time { return agreed(time.Now()) }}
+	_, path := startServer(t, Options{Backend: newFakeWith(t, state), AgreedTime: agreed})
 	p := dial(t, path)
 	expect := func(line, want string) {
 		t.Helper()
