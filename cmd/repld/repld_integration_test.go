@@ -111,11 +111,15 @@ func TestStopWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	signals, ended := make(chan os.Signal, 2), make(chan error, 1)
-	signals <- syscall.SIGHUP
-	signals <- syscall.SIGTERM
 	go func() {
 		ended <- runDaemon(c, nil, signals)
 	}()
+	w, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns once the node reads
+	if err != nil {
+		t.Fatal(err)
+	}
+	signals <- syscall.SIGHUP
+	signals <- syscall.SIGTERM
 	select {
 	case err := <-ended:
 		if !errors.Is(err, daemon.ErrUnclean) {
@@ -124,8 +128,7 @@ func TestStopWhileStarting(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Error("does not stop")
 	}
-	w, err := os.OpenFile(pipe, os.O_WRONLY, 0)
-	if err = errors.Join(err, w.Close()); err != nil {
+	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
