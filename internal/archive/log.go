@@ -30,8 +30,8 @@ type Chunk struct {
 func (c Chunk) predecessor() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
 
 func (c Chunk) name() string {
-	c.End = cmp.Or(c.uncut, c.End)
-	return fmt.Sprintf("log/%020d-%020d-%010d-%s-%s", c.First, c.End.LSN, c.End.Epoch, c.Prev, c.End.Hash)
+	end := cmp.Or(c.uncut, c.End)
+	return fmt.Sprintf("log/%020d-%020d-%010d-%s-%s", c.First, end.LSN, end.Epoch, c.Prev, end.Hash)
 }
 
 func parseChunk(name string, size int64) (Chunk, error) {
