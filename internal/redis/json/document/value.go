@@ -1,0 +1,172 @@
+package document
+
+import (
+	"bytes"
+	"iter"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Document is normalized text, and the edits that have been planned for it. Its values keep showing
+// the original text.
+type Document struct {
+	text   []byte
+	budget *Budget
+	edits  []Edit
+}
+
+// New returns a document for normalized text, and raises the budget according to its size.
+func New(text []byte, b *Budget) *Document {
+	b.earned = min(b.earned+workPerByte*int64(len(text)), maxWork)
+	b.Spend(len(text))
+	return &Document{text: text, budget: b}
+}
+
+// Root returns the outermost value.
+func (d *Document) Root() Value { return Value{doc: d} }
+
+// Budget returns the budget that was passed to [New].
+func (d *Document) Budget() *Budget { return d.budget }
+
+// Kind is the type of a value, by the name that JSON.TYPE reports.
+type Kind string
+
+// The kinds. An Integer is written without a fraction or an exponent, and fits into 64 bits.
+const (
+	Null    Kind = "null"
+	Boolean Kind = "boolean"
+	Integer Kind = "integer"
+	Float   Kind = "number"
+	String  Kind = "string"
+	Array   Kind = "array"
+	Object  Kind = "object"
+)
+
+// Value is a value in a document. Its end is searched only when it is needed, so that a path reads
+// no further than its match.
+type Value struct {
+	doc   *Document
+	name  int // offset of its name in an object; otherwise start
+	start int
+	depth int // number of arrays and objects around it
+}
+
+// ValueBytes is the memory that a Value takes.
+const ValueBytes = 32
+
+// Kind returns the type of v.
+func (v Value) Kind() Kind {
+	switch v.doc.text[v.start] {
+	case '{':
+		return Object
+	case '[':
+		return Array
+	case '"':
+		return String
+	case 't', 'f':
+		return Boolean
+	case 'n':
+		return Null
+	}
+	if isInteger(v.Text()) {
+		return Integer
+	}
+	return Float
+}
+
+// IsNumber reports whether v is an Integer or a Float.
+func (v Value) IsNumber() bool { return startsNumber(v.doc.text[v.start]) }
+
+// HasChildren reports whether v is an array or an object, and not empty.
+func (v Value) HasChildren() bool {
+	return opens(v.doc.text[v.start]) && !closes(v.doc.text[v.start+1])
+}
+
+// Text returns v as JSON.
+func (v Value) Text() []byte { return v.doc.text[v.start:v.end()] }
+
+// Name returns the name of a member, as a String.
+func (v Value) Name() Value { return Value{doc: v.doc, name: v.name, start: v.name} }
+
+func (v Value) quotedName() []byte { return v.doc.text[v.name : v.start-1] }
+
+// Unquote returns the content of a String.
+func (v Value) Unquote() []byte {
+	text := v.Text()
+	if bytes.IndexByte(text, '\\') < 0 {
+		return text[1 : len(text)-1]
+	}
+	v.doc.budget.Hold(len(text))
+	content, _ := jsontext.AppendUnquote(make([]byte, 0, len(text)), text) // normalized text is valid
+	return content
+}
+
+// Children yields the elements of an array or the members of an object, with their indexes.
+func (v Value) Children() iter.Seq2[int, Value] {
+	return func(yield func(int, Value) bool) {
+		if !v.HasChildren() {
+			return
+		}
+		text := v.doc.text
+		for i, at := 0, v.start; !closes(text[at]); i++ {
+			child := Value{doc: v.doc, name: at + 1, start: at + 1, depth: v.depth + 1}
+			if text[v.start] == '{' {
+				child.start = endOfString(text, child.name) + 1
+			}
+			v.doc.budget.Spend(visitWork + child.start - child.name)
+			if !yield(i, child) {
+				return
+			}
+			at = child.end()
+		}
+	}
+}
+
+// Len returns the number of children.
+func (v Value) Len() (n int) {
+	for range v.Children() {
+		n++
+	}
+	return n
+}
+
+// Element returns the child with an index that is below v.Len().
+func (v Value) Element(index int) Value {
+	for i, child := range v.Children() {
+		if i == index {
+			return child
+		}
+	}
+	panic("document: index out of range")
+}
+
+// Member returns the member with a name, which is quoted as by [AppendString].
+func (v Value) Member(name []byte) (Value, bool) {
+	if v.doc.text[v.start] == '{' {
+		for _, child := range v.Children() {
+			if bytes.Equal(child.quotedName(), name) {
+				return child, true
+			}
+		}
+	}
+	return Value{}, false
+}
+
+// members returns the members of an object by their quoted names.
+func (v Value) members() map[string]Value {
+	byName := map[string]Value{}
+	for _, child := range v.Children() {
+		v.doc.budget.Hold(2*ValueBytes + len(child.quotedName()))
+		byName[string(child.quotedName())] = child
+	}
+	return byName
+}
+
+func (v Value) end() int {
+	if v.start == 0 {
+		return len(v.doc.text)
+	}
+	end := endOfValue(v.doc.text, v.start)
+	v.doc.budget.Spend(end - v.start)
+	return end
+}

@@ -1,0 +1,143 @@
+package jsonpath
+
+import (
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+
+	"repld/internal/redis/json/document"
+)
+
+// condition is a test in a filter. current is the value of "@".
+type condition interface {
+	holds(s *search, current document.Value) bool
+}
+
+type (
+	anyOf      []condition
+	allOf      []condition
+	not        struct{ condition }
+	exists     struct{ *operand }
+	comparison struct {
+		left, right *operand
+		comparator  string // not "!=", which is the negation of "=="
+	}
+)
+
+// operand is a literal, or else a query.
+type operand struct {
+	literal  []byte
+	relative bool // the query begins with "@"
+	segments []segment
+}
+
+func (c anyOf) holds(s *search, current document.Value) bool {
+	return slices.ContainsFunc(c, func(c condition) bool { return c.holds(s, current) })
+}
+
+func (c allOf) holds(s *search, current document.Value) bool {
+	return !slices.ContainsFunc(c, func(c condition) bool { return !c.holds(s, current) })
+}
+
+func (c not) holds(s *search, current document.Value) bool { return !c.condition.holds(s, current) }
+
+func (c exists) holds(s *search, current document.Value) bool {
+	return c.any(s, current, func(document.Value) bool { return true })
+}
+
+func (c comparison) holds(s *search, current document.Value) bool {
+	return c.left.any(s, current, func(a document.Value) bool {
+		return c.right.any(s, current, func(b document.Value) bool { return c.holdsFor(s, a, b) })
+	})
+}
+
+func (c comparison) holdsFor(s *search, a, b document.Value) bool {
+	if c.comparator == "=~" {
+		s.budget.Spend(stepWork)
+		return a.Kind() == document.String && b.Kind() == document.String && s.match(a.Unquote(), b.Unquote())
+	}
+	orEqual := len(c.comparator) == 2
+	switch order, ordered := document.Compare(a, b); {
+	case !ordered:
+		return orEqual && document.Equal(a, b)
+	case order < 0:
+		return c.comparator[0] == '<'
+	case order > 0:
+		return c.comparator[0] == '>'
+	}
+	return orEqual
+}
+
+// any reports whether test accepts a value of the operand.
+func (o *operand) any(s *search, current document.Value, test func(document.Value) bool) bool {
+	s.budget.Spend(stepWork + len(o.literal)/8)
+	if !o.relative {
+		return slices.ContainsFunc(s.constant(o), test)
+	}
+	found := false
+	s.walk(current, o.segments, func(v document.Value) { found = found || test(v) })
+	return found
+}
+
+func (s *search) constant(o *operand) []document.Value {
+	if values, ok := s.constants[o]; ok {
+		return values
+	}
+	from := s.root
+	if o.literal != nil {
+		from = document.New(o.literal, s.budget).Root()
+	}
+	values := s.collect(from, o.segments)
+	if s.constants == nil {
+		s.constants = map[*operand][]document.Value{}
+	}
+	s.constants[o] = values
+	return values
+}
+
+const (
+	maxPatternBytes  = 1024
+	instructionBytes = 256 // bounds the memory, and the work to compile
+)
+
+// pattern is a regular expression. A match takes at most its instructions for each byte.
+type pattern struct {
+	*regexp.Regexp
+	instructions int
+}
+
+func parsePattern(text string) (*syntax.Regexp, error) {
+	if len(text) > maxPatternBytes {
+		return nil, fmt.Errorf("a regular expression may have %d bytes", maxPatternBytes)
+	}
+	return syntax.Parse(text, syntax.Perl)
+}
+
+// compile returns the zero pattern for an invalid text, which can come from the document.
+func compile(text string) pattern {
+	parsed, err := parsePattern(text)
+	if err != nil {
+		return pattern{}
+	}
+	program, err := syntax.Compile(parsed.Simplify())
+	if err != nil {
+		return pattern{}
+	}
+	compiled, _ := regexp.Compile(text) // nil on an error
+	return pattern{Regexp: compiled, instructions: len(program.Inst)}
+}
+
+func (s *search) match(text, expression []byte) bool {
+	p, ok := s.patterns[string(expression)]
+	if !ok {
+		p = compile(string(expression))
+		s.budget.Hold(len(expression) + instructionBytes*(p.instructions+min(len(expression), maxPatternBytes)))
+		if s.patterns == nil {
+			s.patterns = map[string]pattern{}
+		}
+		s.patterns[string(expression)] = p
+	}
+	s.budget.Spend((len(text) + 1) * p.instructions)
+	return p.Regexp != nil && p.Match(text)
+}
