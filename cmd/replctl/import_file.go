@@ -16,7 +16,10 @@ import (
 	"repld/internal/base/plural"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/importfile"
+	"repld/internal/redis/rdb"
 )
 
 // importReport is the result of checking or importing a file.
@@ -26,9 +29,13 @@ type importReport struct {
 }
 
 func (a *app) importFile(ctx context.Context, o importOptions) error {
+	format := sync.OnceValue(func() *admin.FormatStatus { return a.formatOfActive(ctx) })
 	data, err := importfile.Open(ctx, o.name, importfile.Options{
 		Stdin: a.in, TempDir: o.tempDir, Now: a.now(),
-		RefusesLongMembers: sync.OnceValue(func() bool { return a.refusesLongMembers(ctx) }),
+		RefusesLongMembers: func() bool { return format() != nil && format().Version < layout.PositionVersion5 },
+		Enabled: func(m *commands.Module) bool {
+			return format() == nil || slices.Contains(format().Modules, m.ID.Name())
+		},
 		Progress: func(r io.Reader, size int64, verb string) io.Reader {
 			return a.newProgressReader(ctx, r, size, verb)
 		},
@@ -56,17 +63,20 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 	return &exitCodeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; " + advice)}
 }
 
-// refusesLongMembers reports whether the group's active has a state version below 5. It returns
-// false if no node answers, because a check needs none.
-func (a *app) refusesLongMembers(ctx context.Context) bool {
+// formatOfActive returns what the state of the group's active may hold. It returns nil if no node
+// answers, because a check needs none.
+func (a *app) formatOfActive(ctx context.Context) *admin.FormatStatus {
 	var st admin.ClusterStatus
 	err := a.withClient(ctx, func(ctx context.Context, c *admin.Client) (err error) {
 		st, err = c.Status(ctx, false)
 		return err
 	})
-	return err == nil && slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool {
-		return n.Format != nil && n.Format.Version < layout.PositionVersion5
-	})
+	for _, n := range st.Nodes {
+		if err == nil && n.Format != nil {
+			return n.Format
+		}
+	}
+	return nil
 }
 
 var hostPortPattern = regexp.MustCompile(`^[^/]+:\d+$`)
@@ -109,7 +119,14 @@ func (a *app) uploadDataset(ctx context.Context, data *importfile.Dataset, o imp
 		detail(out.Expired, "keys had expired")
 		detail(out.LeftOut, "keys were left out")
 		detail(data.Summary.Libraries-out.Libraries, "function libraries were left out")
+		warnOfSearchIndexes(w, data.Summary)
 	})
+}
+
+func warnOfSearchIndexes(w io.Writer, s importfile.Summary) {
+	if s.SearchIndexes {
+		fmt.Fprintln(w, "  warning: "+rdb.SearchIndexWarning)
+	}
 }
 
 func printImportSummary(w io.Writer, c importfile.Summary) {
@@ -130,11 +147,16 @@ func printImportSummary(w io.Writer, c importfile.Summary) {
 			fmt.Fprintf(w, "  database %d: %s\n", db, plural.Count(n, "key"))
 		}
 	}
-	for _, t := range []string{"string", "list", "set", "zset", "hash", "stream"} {
+	types := []string{"string", "list", "set", "zset", "hash", "stream"}
+	for _, m := range datatypes.Modules() {
+		types = append(types, m.ID.Name())
+	}
+	for _, t := range types {
 		if n := c.Types[t]; n > 0 {
 			fmt.Fprintf(w, "  %s: %d\n", t, n)
 		}
 	}
+	warnOfSearchIndexes(w, c)
 	if len(c.Rejected) == 0 {
 		fmt.Fprintln(w, "all of it can be imported")
 		return

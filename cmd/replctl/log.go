@@ -240,6 +240,8 @@ func keyEffectText(e inspect.KeyEffect, width int) string {
 	}
 	line := fmt.Sprintf("set %s %s%s", strconv.Quote(e.RawKey()), strconv.Quote(v), more)
 	switch {
+	case e.Bytes > 0 && e.Type != kv.TypeString.String():
+		line = fmt.Sprintf("set %s %s to %d bytes", e.Type, strconv.Quote(e.RawKey()), e.Bytes)
 	case e.Bytes > 0:
 		line = fmt.Sprintf("set %s to %d bytes stored in chunks", strconv.Quote(e.RawKey()), e.Bytes)
 	case e.Element != "":

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,9 @@ import (
 	"repld/internal/kv"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/importfile"
+	"repld/internal/redis/rdb"
 	"repld/internal/redis/redisconf"
 )
 
@@ -63,6 +66,15 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 			"lists. Delete that in Redis; or %s, start, and run replctl import --leave-out "+
 			"on a snapshot",
 			strings.Join(rejected[0].Examples, " "), rejected[0].Why, l.redis.Files.MoveAway())
+	}
+	for _, m := range datatypes.Modules() {
+		if data.Summary.Types[m.ID.Name()] > 0 && !slices.Contains(l.redis.Modules, m) {
+			return 0, fmt.Errorf("it has values of the module %s: start with --loadmodule %s.so, "+
+				"for which no file is needed", m.Name, strings.ToLower(m.Name))
+		}
+	}
+	if data.Summary.SearchIndexes {
+		log.Warn(rdb.SearchIndexWarning)
 	}
 	var done daemon.Imported
 	_, err = data.Send(l.ctx, func(file io.Reader) (err error) {

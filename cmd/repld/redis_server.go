@@ -142,7 +142,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 	pid := pidFile(r.PIDFile)
 	defer pid.remove()
 	r.Files.Umask = fs.FileMode(syscall.Umask(privateUmask))
-	a.redis = &daemon.Redis{Directives: r.Reported}
+	a.redis = &daemon.Redis{Directives: r.Reported, Modules: r.Modules}
 	a.redis.Dir = r.Files
 	a.redis.Schedule = r.Schedule
 	starting, started := context.WithCancel(context.Background())

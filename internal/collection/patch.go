@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -72,6 +73,9 @@ var errNeedsRewrite = errors.New("the collection has to be sent whole")
 // did not exist. The caller must own the memory of both entries. If rewritten is true, the key was
 // deleted and sent in full, so the copy has no TTL.
 func (p *Patch) SendCollection(key []byte, was, is kv.Entry) (rewritten bool, err error) {
+	if is.Type < kv.TypeList || is.Type > kv.TypeStream {
+		return false, fmt.Errorf("key %.100q holds no collection, but type %d", key, is.Type)
+	}
 	p.key = key
 	defer func(before, after kv.RowReader) { p.Before, p.After = before, after }(p.Before, p.After)
 	p.Before, p.After = LiveRows(p.Before, was), LiveRows(p.After, is)

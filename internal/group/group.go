@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
+	"repld/internal/base/striped"
 	"repld/internal/group/alarms"
 	"repld/internal/group/api"
 	"repld/internal/group/archiving"
@@ -27,6 +28,7 @@ import (
 	"repld/internal/group/switchover"
 	"repld/internal/group/writes"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
 	"repld/internal/operate/settings"
@@ -299,6 +301,17 @@ func (g *Group) Setting(name string) (value string, ok bool) {
 		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
 	}
 	return value, ok && err == nil
+}
+
+// Modules implements server.Options.Modules.
+func (g *Group) Modules() layout.ModuleSet {
+	stripe := striped.Here()
+	st, err := g.State.AcquireOn(stripe)
+	if err != nil {
+		return ""
+	}
+	defer g.State.ReleaseOn(stripe)
+	return st.Modules()
 }
 
 // AcquireState returns the applied state, which stays open until release is called.

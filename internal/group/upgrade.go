@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"repld/internal/group/conversion"
@@ -62,11 +63,12 @@ func (u *upgrader) Status() *admin.FormatStatus {
 		return nil
 	}
 	version := st.FormatVersion()
+	modules := strings.Fields(string(st.Modules()))
 	u.state.Release()
 	if version < layout.PositionVersion3 {
 		version = max(version, u.format.initialVersion())
 	}
-	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Converting: u.converter.Status()}
+	return &admin.FormatStatus{Version: version, Latest: kv.LatestVersion, Modules: modules, Converting: u.converter.Status()}
 }
 
 // CheckOlderActive implements [api.Upgrader].

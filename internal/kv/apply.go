@@ -46,6 +46,7 @@ type applyBatch struct {
 
 	dropsScripts, flushesScripts bool
 	changesUsers                 bool
+	modules                      *layout.ModuleSet // nil if unchanged
 }
 
 // Apply applies committed frames in order. It normally uses a single commit, but starts a new one
@@ -144,6 +145,7 @@ func (s *Store) addToBatch(g *applyBatch, f *wal.Frame) error {
 			}
 			g.formatV2 = g.formatV2 || p.FormatV2
 			g.version = max(g.version, p.Version)
+			g.modules = cmp.Or(p.Modules, g.modules)
 			g.changesUsers = g.changesUsers || p.Users
 			g.dropsScripts = g.dropsScripts || p.DroppedScripts > 0
 			// An eviction stores another script in the same record.
@@ -203,6 +205,9 @@ func (s *Store) commit(g *applyBatch) error {
 	s.version.Store(uint32(g.version))
 	if g.dropsScripts {
 		s.scriptsRemoved(end, g.flushesScripts)
+	}
+	if g.modules != nil {
+		s.modules.Store(g.modules)
 	}
 	if g.changesUsers {
 		s.usersChanged.Store(uint64(end.LSN))

@@ -207,5 +207,8 @@ func (a *pageApplier) changeShared(op copypage.Op) error {
 	if row.Kind == layout.KindDelete {
 		return a.t.deleteRaw(row.Key)
 	}
+	if string(row.Key) == layout.ModulesRow {
+		_ = a.t.requireVersion(layout.PositionVersion5, "a module") // errors are sticky
+	}
 	return a.t.setRaw(row.Key, row.Value)
 }

@@ -26,6 +26,7 @@ type Evaluator struct {
 	mayRaise        func() int // see RaiseFormatWhen
 	mayHaveRemoved  bool       // collections with removed ranges may exist
 	removedElements uint64     // see RemovedElements
+	moduleWrites    uint64     // see Txn.ModuleWrites
 	uploads         []*Upload  // uploads whose rows no key owns yet
 	txn             Txn
 	maxPointDeletes int64 // most keys that FlushDB deletes individually

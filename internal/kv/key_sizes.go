@@ -15,6 +15,7 @@ type KeySize struct {
 	Database int
 	Key      []byte // valid only during the call that receives it
 	Type     Type
+	Module   ModuleID // of a TypeModule
 	Bytes    int64
 	Expires  bool
 }
@@ -44,7 +45,7 @@ func (sn *Snapshot) WalkKeySizes(ctx context.Context, rate int64, prefix []byte,
 				return err
 			}
 			_, key := layout.SplitKeyRow(row)
-			fn(KeySize{db, key, e.Type, layout.RowSize(row, e.Value) + rows, e.ExpireAt != 0})
+			fn(KeySize{db, key, e.Type, e.Module(), layout.RowSize(row, e.Value) + rows, e.ExpireAt != 0})
 			return pace.count(row, value)
 		})
 		if err != nil && !errors.Is(err, errEndOfPrefix) {

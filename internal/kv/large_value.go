@@ -126,10 +126,15 @@ func (q *Evaluator) invalidateUploads() {
 	q.uploads = nil
 }
 
-// LargeStringLen returns the length of a large string, given its meta row.
-func LargeStringLen(body []byte) (int, error) {
-	c, err := layout.DecodeChunking(body)
-	return c.Len, err
+// ValueLen returns the length of a string or a module value, or that of the meta row of a
+// collection. It returns 0 for a damaged meta row, which a read of the value reports.
+func ValueLen(e Entry) int {
+	if e.Type == TypeModule {
+		m, _ := e.ModuleMeta()
+		return m.Len()
+	}
+	s, _ := OpenString(nil, e)
+	return s.Len()
 }
 
 // readLargeString assembles a large string for Get.

@@ -116,7 +116,11 @@ func metaDataBytes(row []byte, e Entry) int64 {
 	return layout.RowSize(row, e.Value)
 }
 
+// elementCount counts each byte of a module value as an element.
 func elementCount(e Entry) (n uint64) {
+	if e.Type == TypeModule {
+		return uint64(ValueLen(e))
+	}
 	if e.Type != TypeString && len(e.Value) > 0 {
 		n, _ = layout.SplitElementCount(e.Value)
 	}

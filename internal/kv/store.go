@@ -60,6 +60,7 @@ type Store struct {
 	next      atomic.Uint64                    // next collection ID (applied row 00 'i')
 	formatV2  atomic.Bool                      // a record of KindEffects2 was applied
 	version   atomic.Uint32                    // applied layout.VersionRow; 0 before version 3
+	modules   atomic.Pointer[layout.ModuleSet] // applied layout.ModulesRow
 	records   atomic.Uint64
 	commits   atomic.Uint64
 	changes   *changeTable
@@ -156,7 +157,7 @@ func (s *Store) loadSystemState() error {
 	s.next.Store(uint64(sys.next))
 	s.formatV2.Store(sys.formatV2)
 	s.version.Store(uint32(sys.version))
-	return nil
+	return s.loadModules()
 }
 
 // systemState holds the decoded system rows. In an empty state, next is 1, mapping is the default,

@@ -131,7 +131,7 @@ func (e *StringEditor) Save() (err error) {
 	}
 	id := e.old.id
 	if id == 0 {
-		if id, err = e.t.newStringID(e.key); err != nil {
+		if id, err = e.t.newChunkedID(e.key); err != nil {
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (t *Txn) setChunked(key, value []byte, expireAt int64) error {
 	if err := t.checkSizes(t.metaRow(key), value, expireAt); err != nil {
 		return err
 	}
-	id, err := t.newStringID(key)
+	id, err := t.newChunkedID(key)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (t *Txn) setChunked(key, value []byte, expireAt int64) error {
 	return t.PutCollection(key, TypeLargeString, chunks.Encode(id), expireAt)
 }
 
-func (t *Txn) newStringID(key []byte) (ID, error) {
+func (t *Txn) newChunkedID(key []byte) (ID, error) {
 	id, err := t.NewID()
 	if err != nil {
 		return 0, err

@@ -49,6 +49,9 @@ func (t *Txn) putMetaRow(row []byte, typ Type, value []byte, expireAt int64) err
 		if int(t.version) < e.MinVersion() {
 			return t.requireVersion(e.MinVersion(), "this "+typ.String())
 		}
+		if typ == TypeModule {
+			t.q.moduleWrites++
+		}
 	}
 	if was.Rows != e.Rows {
 		if err := t.MarkGarbage(was.Rows); err != nil {

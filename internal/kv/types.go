@@ -8,10 +8,11 @@ import (
 
 // These types are defined in package layout, together with their encoding.
 type (
-	Entry  = layout.Entry
-	ID     = layout.ID
-	Result = layout.Result
-	Type   = layout.Type
+	Entry    = layout.Entry
+	ID       = layout.ID
+	ModuleID = layout.ModuleID
+	Result   = layout.Result
+	Type     = layout.Type
 )
 
 // Types of values, and limits.
@@ -23,6 +24,7 @@ const (
 	TypeHash        = layout.TypeHash
 	TypeStream      = layout.TypeStream
 	TypeLargeString = layout.TypeLargeString
+	TypeModule      = layout.TypeModule
 
 	Databases     = layout.Databases
 	NoDatabase    = layout.NoDatabase
@@ -71,7 +73,7 @@ type View interface {
 type RangeOptions struct {
 	Lower, Upper []byte // nil means unbounded
 	Reverse      bool   // from the highest key to the lowest
-	KeysOnly     bool   // Entry.Value may be omitted
+	KeysOnly     bool   // Entry.Value of a string may be omitted
 }
 
 // Iterator iterates over user keys, skipping expired ones. It is initially positioned before the

@@ -56,7 +56,7 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 	}
 	return psyncclient.WithConn(ctx, *m.Source, func(c *psyncclient.Conn) error {
 		to := cmp.Or(reverseAddr, m.Source.Announce)
-		if err := checkCanReplicate(c, to); err != nil {
+		if err := tm.checkCanReplicate(c, to); err != nil {
 			return err
 		}
 		err := tm.cutOver(ctx, c, m, report)

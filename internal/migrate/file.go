@@ -186,6 +186,9 @@ func (l *fileLoader) addPart(p *rdb.Part) error {
 		return nil
 	}
 	admitted, why := l.scope.admitPart(p)
+	if disabled := rdbconv.DisabledReason(p, l.loader.Enabled); admitted && disabled != "" {
+		admitted, why = false, errors.New(disabled)
+	}
 	if why != nil {
 		if !l.req.LeaveOut || !p.First {
 			l.unsupported = true

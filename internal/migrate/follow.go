@@ -101,7 +101,7 @@ func (i *Importer) newLiveMark(ctx context.Context, s psyncclient.Source, id str
 				m.Sharded.ID = cmp.Or(id, m.Op)
 			}
 		default:
-			err = cmp.Or(checkSingleServer(info, scope), checkCanReplicate(c, s.Announce))
+			err = cmp.Or(checkSingleServer(info, scope), i.checkCanReplicate(c, s.Announce))
 		}
 		return err
 	})
@@ -189,6 +189,10 @@ func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 	if err := c.AnnounceAddr(m.Source.Announce); err != nil {
 		return err
 	}
+	source, err := producerOf(c)
+	if err != nil {
+		return err
+	}
 	from, whole, err := c.PSync(m.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
 	if err != nil {
 		return err
@@ -211,7 +215,7 @@ func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 	tm.state.linked.Store(true)
 	tm.clearProblem()
 	tm.o.Logger.Info("replicating from the import source", "source", m.Source.Addr, "offset", m.Offset)
-	return tm.applyCommands(ctx, c, m, s, s.position(m))
+	return tm.applyCommands(ctx, c, source, m, s, s.position(m))
 }
 
 func (i *Importer) clearProblem() {
@@ -220,9 +224,12 @@ func (i *Importer) clearProblem() {
 }
 
 // applyCommands executes the commands after the stored position from, until an error occurs.
-func (tm *activeTerm) applyCommands(ctx context.Context, c *psyncclient.Conn, m migrationMark, s stream, from streamPosition) error {
+func (tm *activeTerm) applyCommands(
+	ctx context.Context, c *psyncclient.Conn, source rdb.Producer, m migrationMark, s stream, from streamPosition,
+) error {
 	defer s.startAcks(ctx, c)()
 	f := &commandApplier{recordPipeline: tm.newPipeline(ctx, m), c: c, loader: tm.o.Loader(), stream: s, at: from, submitted: from, stored: from}
+	f.loader.Source = source
 	return errors.Join(f.run(), f.wait())
 }
 
@@ -301,6 +308,9 @@ func (tm *activeTerm) loadSnapshot(ctx context.Context, c *psyncclient.Conn, m m
 			err = &permanentError{err}
 		}
 		return nil, errors.Join(err, waited)
+	}
+	if f.SearchIndexes {
+		tm.o.Logger.Warn(rdb.SearchIndexWarning)
 	}
 	return l, c.StartCommandStream(f)
 }

@@ -14,10 +14,10 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// checkCanReplicate returns an error if Redis is too old to replicate from this cluster. Such a
-// version would drop its keys and then reject the RDB file. The check is skipped if the address to
-// is empty.
-func checkCanReplicate(c *psyncclient.Conn, to string) error {
+// checkCanReplicate returns an error if Redis is too old to replicate from this cluster, or lacks a
+// module. It would drop its keys and then reject the RDB file. The check is skipped if the address
+// to is empty.
+func (i *Importer) checkCanReplicate(c *psyncclient.Conn, to string) error {
 	if to == "" {
 		return nil
 	}
@@ -26,7 +26,10 @@ func checkCanReplicate(c *psyncclient.Conn, to string) error {
 	if n, _ := strconv.Atoi(major); err == nil && n < 7 {
 		err = fmt.Errorf("it runs Redis %s, but only 7.0 and later can replicate from this cluster; omit --way-back and --sentinel", r["redis_version"])
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return i.checkHasModules(c)
 }
 
 // CheckReplicasAllowed returns an error if no Redis may start replicating from this cluster. After
@@ -182,7 +185,8 @@ func (i *Importer) promoteRedis(ctx context.Context, c controlConn, m migrationM
 	if err := i.awaitRedisCaughtUp(ctx, m); err != nil {
 		return true, err
 	}
-	if err := errors.Join(checkReadOnly(c.Conn), checkNoReplicaErrors(c.Conn), i.compareKeyCounts(c.Conn)); err != nil {
+	err = errors.Join(i.checkHasModules(c.Conn), checkReadOnly(c.Conn), checkNoReplicaErrors(c.Conn), i.compareKeyCounts(c.Conn))
+	if err != nil {
 		return true, fmt.Errorf("%s: %w", m.Back, err)
 	}
 	report(fmt.Sprintf("this cluster now refuses writes, and %s has caught up", m.Back))

@@ -74,6 +74,10 @@ func (tm *activeTerm) followShard(ctx context.Context, m migrationMark, l *shard
 		return err
 	}
 	defer func() { _ = c.Close() }()
+	source, err := producerOf(c)
+	if err != nil {
+		return err
+	}
 	at := l.position(m)
 	from, whole, err := c.PSync(at.ReplOffset, tm.o.Dir, tm.o.CheckSpace)
 	if err != nil {
@@ -106,7 +110,7 @@ func (tm *activeTerm) followShard(ctx context.Context, m migrationMark, l *shard
 		tm.clearProblem()
 	}
 	tm.o.Logger.Info("replicating from the import source", "source", l.master.Addr, "offset", from.Offset)
-	return tm.applyCommands(ctx, c, m, l.stream, next)
+	return tm.applyCommands(ctx, c, source, m, l.stream, next)
 }
 
 // finishSnapshot is snapshot.finish for a shard. Its libraries have passed a dry run, but another

@@ -154,6 +154,8 @@ func (n *Node) newServers() (err error) {
 	}
 	opts.StandbyLease = n.group.StandbyLease()
 	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
+	opts.Modules = n.group.Modules
+	opts.SubmitInternal = n.group.Seq.Submit
 	opts.AgreedTime = n.group.Voter.Clocks.At
 	opts.Logger = n.logger
 	opts.Saves = n.saver

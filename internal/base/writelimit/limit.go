@@ -22,6 +22,9 @@ const (
 	DataSize
 	DiskSpace
 	StateVersion
+	DocumentSize
+	DocumentDepth
+	PathWork
 	limitCount
 )
 
@@ -41,6 +44,9 @@ var descriptions = [limitCount]struct{ name, remedy string }{
 	DataSize:         {"limits.size", "raise it, or delete keys"},
 	DiskSpace:        {"disk.reserve", "free up disk space"},
 	StateVersion:     {"state_version", "upgrade all nodes, then run replctl upgrade finalize"},
+	DocumentSize:     {"document_size", "split the document into several keys"},
+	DocumentDepth:    {"document_depth", "nest the document less deeply"},
+	PathWork:         {"path_work", "use a more specific path"},
 }
 
 // String returns the limit's setting, or a name without a dot if the limit is fixed. It is the

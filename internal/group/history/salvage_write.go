@@ -26,6 +26,7 @@ const (
 	reasonShortened  = "a large range of its elements was removed, which is not repeated"
 	reasonSweeping   = "the rows of a removed range are still being deleted: run salvage again"
 	reasonVersion    = "needs state version %d: run replctl upgrade finalize"
+	reasonModule     = "the type %s is not enabled: enable it with CONFIG SET, and run salvage again"
 	reasonUnselected = "not selected by --keys"
 	reasonDatabase   = "cluster mode has only database 0"
 	reasonSlot       = "its slot belongs to another group"
@@ -138,6 +139,8 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 		k.reason = reasonShortened
 	case t.FormatVersion() < k.entry.MinVersion():
 		k.reason = fmt.Sprintf(reasonVersion, k.entry.MinVersion())
+	case k.entry.Type == kv.TypeModule && !t.Modules().Has(k.entry.Module()):
+		k.reason = fmt.Sprintf(reasonModule, k.entry.TypeName())
 	default:
 		k.verdict = admin.SalvageApply
 	}
@@ -178,6 +181,7 @@ func (k *netEffect) lostWrite() bool {
 	})
 }
 
+// isCollection includes module values, whose writes also build on what the key held.
 func isCollection(typ kv.Type) bool {
 	return typ != 0 && typ != kv.TypeString && typ != kv.TypeLargeString
 }

@@ -45,7 +45,7 @@ func (r *Report) Add(k kv.KeySize) {
 	if n := len(r.open); n == 0 || len(r.open[n-1].prefix) != len(prefix) {
 		r.open = append(r.open, openPrefix{k.Database, bytes.Clone(prefix), sumsByType{}})
 	}
-	sum, typ := admin.UsageSum{Keys: 1, Bytes: k.Bytes}, k.Type.String()
+	sum, typ := admin.UsageSum{Keys: 1, Bytes: k.Bytes}, k.Type.Name(k.Module)
 	if k.Expires {
 		sum.ExpiringBytes = k.Bytes
 	}

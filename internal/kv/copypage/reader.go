@@ -53,7 +53,7 @@ func (d *decoder) next() Op {
 		op.Place.Database = int(d.byteIn(0, layout.Databases-1))
 	case Put:
 		op.Whole = d.byteIn(0, 1) == 1
-		op.Type = layout.Type(d.byteIn(byte(layout.TypeString), byte(layout.TypeLargeString)))
+		op.Type = layout.Type(d.byteIn(byte(layout.TypeString), byte(layout.MaxType)))
 		op.ExpireAt = d.number()
 	case Script:
 		op.Permanent = d.byteIn(0, 1) == 1

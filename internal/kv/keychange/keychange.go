@@ -55,7 +55,7 @@ type Key struct {
 	// another key.
 	Assigned bool
 	// Elements are the writes and deletions of elements of Entry.Rows, in the order of their rows.
-	// For a large string they are its chunks, except those of an upload.
+	// For a large string or a module value they are its chunks, except those of an upload.
 	Elements []layout.Effect
 	// RangeRemoved is true if the record also removes elements that Elements does not list.
 	RangeRemoved bool

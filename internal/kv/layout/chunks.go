@@ -83,7 +83,12 @@ func DecodeChunking(body []byte) (Chunking, error) {
 }
 
 // ChunkName returns the row name of chunk i.
-func ChunkName(i int) []byte { return binary.BigEndian.AppendUint32([]byte{NameChunk}, uint32(i)) }
+func ChunkName(i int) []byte { return AppendChunkName(nil, i) }
+
+// AppendChunkName appends the row name of chunk i.
+func AppendChunkName(b []byte, i int) []byte {
+	return binary.BigEndian.AppendUint32(append(b, NameChunk), uint32(i))
+}
 
 // ChunkIndex is the inverse of ChunkName. It returns -1 for any other name.
 func ChunkIndex(name []byte) int {

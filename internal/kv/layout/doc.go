@@ -62,6 +62,13 @@
 // and MOVE rewrite no elements. The second key byte is always 00, because all databases share one
 // ID space.
 //
+// A module value (TypeModule) is bytes in which ranges can be replaced. A large one is stored in
+// chunks of varying length, named 60 · number u32, so that an insertion moves no other chunk. A
+// record that changes a chunk also writes the meta row, which lists them in order:
+//
+//	inline    00 · uvarint 0 · ModuleID u64 · bytes
+//	FlagRows  01 · id · uvarint n · ModuleID u64 · n × (uvarint number · uvarint length)
+//
 // FlagTimes marks a hash with field TTLs. Its field count is followed by a time before which no
 // field expires. A class 12 row holds the same time, which lets the active find hashes with expired
 // fields (ExpiringHashes).
@@ -71,7 +78,8 @@
 // that writes row 07 'v'. Only from that record on may meta rows have the flags 10 to 80. Readers
 // go by these flags, so the forms of both versions can coexist. Version 4 is a later value of that
 // row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved. Version 5
-// admits FlagLongMembers and NoteMember. [Entry.MinVersion] gives the version that a key needs.
+// admits FlagLongMembers, NoteMember, TypeModule and ModulesSetting. [Entry.MinVersion] gives the
+// version that a key needs.
 //
 // # Effects
 //

@@ -81,6 +81,8 @@ type parsedEffects struct {
 	DroppedScripts, StoredScripts int  // script rows that are deleted and set
 	Users                         bool // a user row is set or deleted
 	Version                       byte // the value written to VersionRow, or 0
+
+	Modules *ModuleSet // nil if unchanged
 }
 
 // ParseEffects validates a KindEffects payload in one pass, so that its operations can be committed

@@ -116,6 +116,9 @@ func parseEffects2(payload []byte) (parsedEffects, error) {
 			if string(op.Key) == VersionRow {
 				p.Version = op.Value[0]
 			}
+			if string(op.Key) == ModulesRow {
+				p.Modules = new(ModuleSet(ScriptSource(op.Value)))
+			}
 			p.Users = p.Users || op.isUser()
 			last = op.Key
 		}

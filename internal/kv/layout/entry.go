@@ -18,6 +18,9 @@ func (e *Entry) ParseCollectionHeader(body []byte) (err error) {
 			return fmt.Errorf("meta row of a %s: %w: bad id", e.Type, ErrCorrupt)
 		}
 	}
+	if e.Type == TypeModule {
+		return checkModuleHeader(body[0], rest)
+	}
 	if body[0]&FlagTimes != 0 {
 		e.FieldExpireAt, err = decodeFieldExpiry(rest)
 	}
@@ -40,9 +43,22 @@ const (
 	// TypeLargeString is a string stored in chunk rows; see kv.Upload. Views return it as
 	// TypeString.
 	TypeLargeString Type = 7
+	// TypeModule is bytes that only the package of their [ModuleID] interprets (state version 5).
+	TypeModule Type = 8
+
+	// MaxType is the highest type that this program knows.
+	MaxType = TypeModule
 )
 
-// String returns the name that the Redis command TYPE uses.
+// Name returns the name that the Redis command TYPE uses. module matters only for TypeModule.
+func (t Type) Name(module ModuleID) string {
+	if t == TypeModule {
+		return module.Name()
+	}
+	return t.String()
+}
+
+// String is like [Type.Name], but does not tell modules apart.
 func (t Type) String() string {
 	switch t {
 	case TypeString, TypeLargeString:
@@ -57,6 +73,8 @@ func (t Type) String() string {
 		return "hash"
 	case TypeStream:
 		return "stream"
+	case TypeModule:
+		return "module value"
 	}
 	return "none"
 }
@@ -71,6 +89,9 @@ type Entry struct {
 	// No hash field expires before this time (Unix milliseconds); 0 if none has a TTL.
 	FieldExpireAt int64
 }
+
+// TypeName returns the name that the Redis command TYPE uses.
+func (e Entry) TypeName() string { return e.Type.Name(e.Module()) }
 
 // Expired reports whether the entry is hidden at now (unix milliseconds).
 func (e Entry) Expired(now int64) bool { return ExpiredAt(e.ExpireAt, now) }

@@ -75,7 +75,7 @@ const (
 	PositionVersion3 = 3
 	// PositionVersion4 adds removed ranges; see NameRemoved.
 	PositionVersion4 = 4
-	// PositionVersion5 adds long members; see MaxShortMember.
+	// PositionVersion5 adds long members and module values; see MaxShortMember and TypeModule.
 	PositionVersion5 = 5
 	// LatestVersion is the highest state version that this program knows.
 	LatestVersion = PositionVersion5
@@ -138,7 +138,7 @@ func DecodeMeta(b []byte) (Entry, error) {
 		return Entry{}, fmt.Errorf("meta row: %w: %d bytes", ErrCorrupt, len(b))
 	}
 	typ := Type(b[0])
-	if typ < TypeString || typ > TypeLargeString {
+	if typ < TypeString || typ > MaxType {
 		return Entry{}, fmt.Errorf("meta row: %w: head %02x", ErrVersion, b[0])
 	}
 	at, n := binary.Uvarint(b[1:])

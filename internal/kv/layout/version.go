@@ -12,7 +12,7 @@ func (e Entry) MinVersion() int {
 	switch {
 	case e.Type == TypeString || len(e.Value) == 0:
 		return 0
-	case e.Value[0]&FlagLongMembers != 0:
+	case e.Type == TypeModule, e.Value[0]&FlagLongMembers != 0:
 		return PositionVersion5
 	case e.Value[0]&FlagRemoved != 0:
 		return PositionVersion4

@@ -29,6 +29,7 @@ type elementChecker struct {
 	index     uint64 // hashes of the expected index rows minus those of the actual rows
 	counts    countChecker
 	removed   removedChecker
+	listed    map[uint64]uint64 // lengths of the chunks that a module value still lacks, by number
 }
 
 // Lengths of the parts of rows.
@@ -36,6 +37,7 @@ const (
 	positionBytes = 8
 	scoreBytes    = 8
 	entryIDBytes  = 16
+	moduleIDBytes = 8
 )
 
 func newElementChecker(e layout.Entry) elementChecker {
@@ -53,6 +55,8 @@ func newElementChecker(e layout.Entry) elementChecker {
 		c.low = binary.BigEndian.AppendUint64(nil, uint64(cmp.Or(e.FieldExpireAt, math.MaxInt64)))
 	case e.Type == layout.TypeLargeString:
 		c.chunks, _ = layout.DecodeChunking(e.Value) // if it is invalid, no chunk fits
+	case e.Type == layout.TypeModule:
+		c.listed = listedChunks(e)
 	}
 	return c
 }
@@ -102,10 +106,34 @@ func (c *elementChecker) addRow(name, value []byte) {
 		c.checkBounds(name[1:])
 	case layout.NameChunk:
 		c.length = c.chunks.Offset(name) + len(value)
-		if !c.chunks.Fits(layout.ChunkIndex(name), len(value)) {
+		if !c.chunkFits(layout.ChunkIndex(name), len(value)) {
 			c.misfits++
 		}
 	}
+}
+
+func (c *elementChecker) chunkFits(number, length int) bool {
+	if c.meta.Type != layout.TypeModule {
+		return c.chunks.Fits(number, length)
+	}
+	defer delete(c.listed, uint64(number))
+	return length > 0 && c.listed[uint64(number)] == uint64(length)
+}
+
+// listedChunks returns the lengths of the chunks that the meta row of a module value lists, or nil
+// if the list is invalid.
+func listedChunks(e layout.Entry) map[uint64]uint64 {
+	lengths := map[uint64]uint64{}
+	_, rest := layout.SplitElementCount(e.Value)
+	for r := bytes.NewReader(rest[moduleIDBytes:]); r.Len() > 0; {
+		number, err1 := binary.ReadUvarint(r)
+		length, err2 := binary.ReadUvarint(r)
+		if _, twice := lengths[number]; twice || err1 != nil || err2 != nil {
+			return nil
+		}
+		lengths[number] = length
+	}
+	return lengths
 }
 
 // indexHash returns the hash of an expiry or rank row.
@@ -157,6 +185,11 @@ func (c *elementChecker) problem() string {
 		if c.misfits > 0 {
 			return fmt.Sprintf("%d chunks of the string have a wrong length", c.misfits)
 		}
+	case c.meta.Type == layout.TypeModule:
+		if n != c.elements || c.misfits > 0 || len(c.listed) > 0 {
+			return fmt.Sprintf("the %s value lists %d chunks and stores %d, of which %d do not match the list",
+				c.meta.TypeName(), n, c.elements, c.misfits)
+		}
 	case c.removed.wrong || len(c.removed.ranges) > 0 && !c.meta.HasRemovedRanges():
 		return fmt.Sprintf("the removed ranges of the %s are invalid", c.meta.Type)
 	case c.damaged > 0:
@@ -181,6 +214,9 @@ func describeCountMismatch(typ layout.Type, counted, stored uint64) string {
 
 // packedProblem describes what is wrong with a packed collection, or returns "" if it is valid.
 func packedProblem(e layout.Entry) string {
+	if e.Type == layout.TypeModule {
+		return "" // it has no elements
+	}
 	n, b := layout.SplitElementCount(e.Value)
 	timed := e.Value[0]&layout.FlagTimes != 0
 	if timed {

@@ -238,6 +238,7 @@ func (d *daemon) notifyServiceManager(ctx context.Context) {
 	}
 	d.awaitSingleNodeActive(ctx)
 	if d.process.o.Redis != nil {
+		defer d.loadModules(ctx)()
 		d.data.BeginSaves()
 	}
 	if d.onRunning != nil {

@@ -74,6 +74,9 @@ func (p *Process) CreateFromRDB(
 	err = awaitStatus(ctx, n, newNodeTimeout, func(s admin.NodeStatus) bool {
 		return isActive(s) && (c.Limits.Size == 0 || (s.SizeLimit != nil && !s.SizeLimit.Counting))
 	})
+	if err == nil && p.o.Redis != nil {
+		_, err = n.EnableModules(ctx, p.o.Redis.Modules)
+	}
 	if err == nil {
 		done.Keys, err = n.LoadRDB(ctx, "the data of Redis", file)
 	}

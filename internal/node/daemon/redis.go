@@ -10,12 +10,14 @@ import (
 	"repld/internal/base/aligntick"
 	"repld/internal/node"
 	"repld/internal/operate/config"
+	"repld/internal/redis/commands"
 )
 
 // Redis describes the Redis whose place the node of a process takes.
 type Redis struct {
 	node.RedisOptions
-	Directives map[string]string // for CONFIG GET
+	Directives map[string]string  // for CONFIG GET
+	Modules    []*commands.Module // to enable
 }
 
 func (r *Redis) configure(o *node.Options, c *config.Config) {

@@ -16,7 +16,8 @@ type FinalizeResult struct {
 // FormatStatus describes the version of the state.
 type FormatStatus struct {
 	Version    int          `json:"version"`
-	Latest     int          `json:"latest"` // the version after replctl upgrade finalize
+	Latest     int          `json:"latest"`            // the version after replctl upgrade finalize
+	Modules    []string     `json:"modules,omitempty"` // the enabled types, such as ReJSON-RL
 	Converting []Conversion `json:"converting,omitempty"`
 }
 

@@ -4,6 +4,7 @@
 //	DIR/NODE/        data directory and sockets of a node
 //	DIR/NODE.log     its log messages
 //	DIR/active.pid   process id of the active, while there is one
+//	DIR/new          exists until the first start is complete
 package devcluster
 
 import (
@@ -61,12 +62,18 @@ func Run(ctx context.Context, o Options) error {
 
 	c := &cluster{o: o, nodes: newNodes(o)}
 	c.printf("Starting three nodes in %s ...\n", o.Dir)
+	if err := c.markIfNew(); err != nil {
+		return err
+	}
 	g, running := errgroup.WithContext(ctx)
 	for _, n := range c.nodes {
 		g.Go(func() error { return c.supervise(running, n) })
 	}
 	g.Go(func() error {
 		first, err := c.awaitReady(running)
+		if err == nil {
+			err = c.setUpIfNew(running)
+		}
 		if err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ type KeyEffect struct {
 	Value    string `json:"value,omitempty"`
 	ValueB64 []byte `json:"value_base64,omitempty"`
 	Elements int64  `json:"elements,omitempty"` // the number that remove-range removes
-	// Size of a large value, whose data is in separate rows.
+	// Size of a module value, or of a large string, whose data is in separate rows.
 	Bytes     int   `json:"bytes,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
 }
@@ -49,9 +49,10 @@ func keyEffectOf(e layout.Effect) KeyEffect {
 		element, _ := collection.DecodeElement(e.Name, e.Value)
 		out.Type, out.Element = element.Type.String(), string(element.Name)
 		out.Value, out.ValueB64 = TextOrBytes(element.Value)
-	case e.Op == layout.OpSet && e.Type == kv.TypeLargeString:
-		out.Type = e.Type.String()
-		out.Bytes, _ = kv.LargeStringLen(e.Value)
+	case e.Op == layout.OpSet && (e.Type == kv.TypeLargeString || e.Type == kv.TypeModule):
+		entry := kv.Entry{Type: e.Type, Value: e.Value}
+		out.Type = entry.TypeName()
+		out.Bytes = kv.ValueLen(entry)
 	case e.Op == layout.OpSet && e.Type != kv.TypeString:
 		out.Type = e.Type.String()
 		var words []string

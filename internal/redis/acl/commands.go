@@ -144,6 +144,7 @@ func cmdACLCat(c *commands.Call) error {
 	c.Shared.Table.Each(func(cmd *commands.Command) {
 		for _, cat := range cmd.Categories() {
 			switch {
+			case !c.Shared.Enabled(cmd.Module):
 			case len(c.Args) == 2 && !slices.Contains(out, cat[1:]):
 				out = append(out, cat[1:])
 			case len(c.Args) == 3 && c.ArgIs(2, cat[1:]):

@@ -11,6 +11,7 @@ import (
 	"repld/internal/base/striped"
 	"repld/internal/collection"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/resp"
 )
 
@@ -47,6 +48,8 @@ type Call struct {
 	// Granted is the memory that a restarted command has for its record and copies in advance.
 	Granted int
 	copied  int
+	// Preparation is the result of [Command.Prepare], if the Host has called it.
+	Preparation any
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash
@@ -54,6 +57,15 @@ type Call struct {
 	List   collection.List
 	zset   collection.ZSet
 	stream collection.Stream
+}
+
+// Prepared returns the result of [Command.Prepare], which must not be modified. Where possible, the
+// Host has computed it before taking the sequencer lock.
+func (c *Call) Prepared() any {
+	if c.Preparation != nil {
+		return c.Preparation
+	}
+	return c.Cmd.Prepare(c.Args)
 }
 
 // ReleaseCollections drops the collections that earlier commands have opened. Each keeps its
@@ -78,6 +90,8 @@ type Shared struct {
 	Version  resp.Version // that the server reports
 	// AgreedTime converts the host's time to that of the cluster. It is nil outside a server.
 	AgreedTime func(time.Time) time.Time
+	// Modules returns the enabled modules. It is nil outside a server, where all count as enabled.
+	Modules func() layout.ModuleSet
 }
 
 // Host is the session that a command was sent to.

@@ -216,7 +216,7 @@ func encodingOf(e kv.Entry) string {
 		o = new(collection.List)
 	case kv.TypeStream:
 		return "stream"
-	case kv.TypeLargeString:
+	case kv.TypeLargeString, kv.TypeModule:
 		return "raw"
 	default:
 		return stringEncoding(e.Value)

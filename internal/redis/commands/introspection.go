@@ -91,7 +91,7 @@ func (c *Call) writeCommandInfo(cmd *Command) {
 }
 
 func cmdCommand(c *Call) error {
-	list := c.Shared.Table.list
+	list := c.Shared.visibleCommands()
 	c.W.Array(len(list))
 	for _, cmd := range list {
 		c.writeCommandInfo(cmd)
@@ -100,7 +100,7 @@ func cmdCommand(c *Call) error {
 }
 
 func cmdCommandCount(c *Call) error {
-	c.W.Int(int64(len(c.Shared.Table.list)))
+	c.W.Int(int64(len(c.Shared.visibleCommands())))
 	return nil
 }
 
@@ -110,7 +110,7 @@ func cmdCommandInfo(c *Call) error {
 	}
 	c.W.Array(len(c.Args) - 2)
 	for _, name := range c.Args[2:] {
-		if cmd := c.Shared.Table.find(name); cmd != nil {
+		if cmd := c.Shared.visible(c.Shared.Table.find(name)); cmd != nil {
 			c.writeCommandInfo(cmd)
 		} else {
 			c.W.NullArray()
@@ -122,10 +122,10 @@ func cmdCommandInfo(c *Call) error {
 func cmdCommandDocs(c *Call) error {
 	var list []*Command
 	if len(c.Args) == 2 {
-		list = c.Shared.Table.list
+		list = c.Shared.visibleCommands()
 	}
 	for _, name := range c.Args[2:] {
-		if cmd := c.Shared.Table.find(name); cmd != nil {
+		if cmd := c.Shared.visible(c.Shared.Table.find(name)); cmd != nil {
 			list = append(list, cmd)
 		}
 	}
@@ -169,7 +169,7 @@ func cmdCommandList(c *Call) error {
 	switch {
 	case len(c.Args) == 2:
 	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "module"):
-		keep = func(*Command) bool { return false }
+		keep = func(cmd *Command) bool { return cmd.Module != nil && cmd.Module.Name == string(c.Args[4]) }
 	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "pattern"):
 		keep = func(cmd *Command) bool { return glob.Match(c.Args[4], []byte(cmd.Full), true) }
 	case len(c.Args) == 5 && c.ArgIs(2, "filterby") && c.ArgIs(3, "aclcat"):
@@ -186,7 +186,7 @@ func cmdCommandList(c *Call) error {
 	}
 	at, n := c.W.Len(), 0
 	add := func(cmd *Command) {
-		if keep(cmd) {
+		if keep(cmd) && c.Shared.Enabled(cmd.Module) {
 			c.W.BulkString(cmd.Full)
 			n++
 		}
@@ -201,7 +201,7 @@ func cmdCommandGetKeys(c *Call) error {
 	args, flags := c.Args[2:], c.Cmd.Name == "getkeysandflags"
 	cmd, _ := c.Shared.Table.Lookup(args)
 	switch {
-	case cmd == nil:
+	case c.Shared.visible(cmd) == nil:
 		return c.Fail("ERR Invalid command specified")
 	case len(cmd.specs) == 0:
 		return c.Fail("ERR The command has no key arguments")

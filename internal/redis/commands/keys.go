@@ -56,7 +56,7 @@ func cmdType(c *Call) error {
 		c.W.Simple("none")
 		return nil
 	}
-	c.W.Simple(e.Type.String())
+	c.W.Simple(e.TypeName())
 	return nil
 }
 
@@ -203,6 +203,6 @@ func (c *Call) DescribeObject(key []byte) error {
 	if !ok {
 		return c.Fail(ErrNoKey)
 	}
-	c.W.Simple("Value at:0x0 refcount:1 encoding:" + encodingOf(e) + " serializedlength:" + resp.FormatInt(int64(valueLen(e))) + " lru:0 lru_seconds_idle:0")
+	c.W.Simple("Value at:0x0 refcount:1 encoding:" + encodingOf(e) + " serializedlength:" + resp.FormatInt(int64(kv.ValueLen(e))) + " lru:0 lru_seconds_idle:0")
 	return nil
 }

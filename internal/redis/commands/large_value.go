@@ -11,7 +11,7 @@ import (
 
 // ReplyLargeValue replies with a large string that View.Lookup has found.
 func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
-	if valueLen(e) < kv.LargeStringBytes { // not worth a snapshot
+	if kv.ValueLen(e) < kv.LargeStringBytes { // not worth a snapshot
 		return c.ReplyEntry(c.View.Get(key))
 	}
 	if !c.InExec && c.Txn == nil { // otherwise the caller ensures one state
@@ -106,10 +106,4 @@ func (c *Call) SetRange(key []byte, s kv.String, offset int, part []byte) error 
 		return err
 	}
 	return edit.Save()
-}
-
-// valueLen returns the length of a string, or of the meta row of a collection.
-func valueLen(e kv.Entry) int {
-	s, _ := kv.OpenString(nil, e) // reading the value reports a damaged meta row
-	return s.Len()
 }

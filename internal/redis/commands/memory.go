@@ -35,8 +35,8 @@ func MemoryUsage(c *Call) error {
 		c.W.Null()
 		return nil
 	}
-	size := int64(len(c.Args[2]) + valueLen(e) + keyOverhead)
-	if e.Rows != 0 && e.Type != kv.TypeLargeString {
+	size := int64(len(c.Args[2]) + kv.ValueLen(e) + keyOverhead)
+	if e.Rows != 0 && e.Type != kv.TypeLargeString && e.Type != kv.TypeModule {
 		c.MultiRow = true
 		rows, err := collection.EstimateRowBytes(c.View, c.Args[2], e, samples)
 		if err != nil {

@@ -3,6 +3,7 @@ package commands
 import (
 	"bytes"
 	"math/rand/v2"
+	"strings"
 
 	"repld/internal/kv"
 	"repld/internal/redis/glob"
@@ -191,7 +192,7 @@ func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 			return false
 		}
 		count--
-		if (pattern == nil || glob.Match(pattern, key, false)) && (wantType == nil || EqualFold(wantType, it.Entry().Type.String())) {
+		if (pattern == nil || glob.Match(pattern, key, false)) && (wantType == nil || EqualFold(wantType, strings.ToLower(it.Entry().TypeName()))) {
 			c.W.Bulk(key)
 			found++
 		}

@@ -83,6 +83,8 @@ func (r *scriptRun) rejectReason(cmd *Command, args [][]byte) string {
 		return "ERR the script has failed before"
 	case cmd == nil:
 		return "ERR Unknown Redis command called from script"
+	case !r.outer.Shared.Enabled(cmd.Module):
+		return "ERR Unknown Redis command called from script (" + cmd.Module.HowToEnable() + ")"
 	case !cmd.ArityOK(len(args)):
 		return "ERR Wrong number of args calling Redis command from script"
 	case cmd.Has(NoScript|Blocking|ChangesConn|Control) || cmd.Has(Unbatched) && !cmd.Has(Read|Describes) || cmd.Do == nil:
@@ -103,6 +105,7 @@ func (r *scriptRun) SetProtocol(version int) { r.inner.W.SetProto(version) }
 // Allows implements script.Host.
 func (r *scriptRun) Allows(args [][]byte) (yes, known bool) {
 	cmd, _ := r.outer.Shared.Table.Lookup(args)
+	cmd = r.outer.Shared.visible(cmd)
 	return cmd != nil && r.outer.Host.Refuses(cmd, args) == "", cmd != nil
 }
 

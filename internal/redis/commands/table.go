@@ -2,6 +2,7 @@ package commands
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -66,6 +67,11 @@ type Command struct {
 	Doc           string
 	Subs          []*Command
 	Do            func(*Call) error
+	// Prepare, if set, does the work that needs only the arguments; see [Call.Prepared].
+	Prepare func(args [][]byte) any
+	// Module is nil unless the command belongs to one. Event is then its keyspace event, if any.
+	Module *Module
+	Event  string
 	// OnStandby, if set, replaces Do of a Write command on a standby that does not forward it.
 	OnStandby func(*Call) error
 	// Timeout is the index of the timeout argument of a WaitsForKey command. A negative index
@@ -110,8 +116,9 @@ func (c *Command) RunsScript() bool {
 
 // Table holds the commands of one server, both by lower-case name and in definition order.
 type Table struct {
-	ByName map[string]*Command
-	list   []*Command
+	ByName  map[string]*Command
+	list    []*Command
+	modules []*Module
 }
 
 // NewTable returns a table of the given commands, in order.
@@ -130,7 +137,11 @@ func (t *Table) Add(c *Command) {
 	c.Full, c.specs = c.Name, parseSpecs(c)
 	t.ByName[c.Name] = c
 	t.list = append(t.list, c)
+	if c.Module != nil && !slices.Contains(t.modules, c.Module) {
+		t.modules = append(t.modules, c.Module)
+	}
 	for _, sub := range c.Subs {
+		sub.Module = c.Module
 		sub.Full, sub.specs = c.Name+"|"+sub.Name, parseSpecs(sub)
 		sub.Group, sub.Since = cmp.Or(sub.Group, c.Group), cmp.Or(sub.Since, c.Since)
 	}

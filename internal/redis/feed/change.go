@@ -32,7 +32,8 @@ type Change struct {
 	With     int    // the other database of OpSwap
 	Key      []byte // nil if the change is not about a key
 	Type     kv.Type
-	Value    []byte // set for strings
+	Module   kv.ModuleID // of a kv.TypeModule
+	Value    []byte      // set for strings
 	Elements []Element
 	Omitted  string // the part that was left out: "value", "elements" or ""
 	ExpireAt int64  // unix milliseconds, 0 = never
@@ -114,6 +115,9 @@ func changeOf(k *keychange.Key) Change {
 		c.Op, c.ExpireAt, c.Expires = OpDel, k.OldExpireAt, k.OldExpireAt != 0
 	case e.Type == kv.TypeLargeString:
 		c.addChunks(k)
+	case e.Type == kv.TypeModule:
+		c.Module = e.Module()
+		c.Omitted = omittedValue
 	case e.Type == kv.TypeString && len(e.Value) >= maxReportedBytes:
 		c.Omitted = omittedValue
 	case e.Type == kv.TypeString:

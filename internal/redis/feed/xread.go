@@ -121,7 +121,7 @@ func writeChange(w *resp.Writer, c *Change) {
 		n += 2
 	}
 	if c.Type != 0 {
-		text("type", c.Type.String())
+		text("type", c.Type.Name(c.Module))
 	}
 	if c.HasValue() {
 		w.BulkString("value")

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
 )
@@ -27,6 +28,8 @@ type Summary struct {
 	Expired   int64            `json:"expired"`
 	Libraries int64            `json:"libraries"` // function libraries
 	Rejected  []Rejection      `json:"misfits"`
+	// SearchIndexes is set if the source has data of a search module, which is not imported.
+	SearchIndexes bool `json:"search_indexes,omitempty"`
 
 	rejectedKeys int64
 	needsRewrite bool // a node would fail on some rejected data instead of leaving it out
@@ -73,13 +76,14 @@ type checker struct {
 	nowMs int64
 	skip  bool // the current key has expired or was rejected
 
-	refusesLong func() bool // see Options.RefusesLongMembers
+	refusesLong func() bool                 // see Options.RefusesLongMembers
+	enabled     func(*commands.Module) bool // see Options.Enabled
 }
 
-func newChecker(nowMs int64, refusesLong func() bool) (*checker, error) {
+func newChecker(nowMs int64, o Options) (*checker, error) {
 	trial, err := openState(vfs.NewMem(), "state", nil)
 	empty := Summary{Databases: map[int]int64{}, Types: map[string]int64{}, Rejected: []Rejection{}}
-	return &checker{Summary: empty, trial: trial, nowMs: nowMs, refusesLong: refusesLong}, err
+	return &checker{Summary: empty, trial: trial, nowMs: nowMs, refusesLong: o.RefusesLongMembers, enabled: o.Enabled}, err
 }
 
 // accepts counts a part and reports whether it is to be imported.
@@ -94,13 +98,16 @@ func (c *checker) accepts(p *rdb.Part) bool {
 		return false
 	}
 	why := rdbconv.RejectReason(p)
+	if why == "" && c.enabled != nil {
+		why = rdbconv.DisabledReason(p, c.enabled)
+	}
 	nodeSkips := why != "" && p.First
 	if why == "" && c.refusesLong != nil && rdbconv.HasLongMember(p) && c.refusesLong() {
 		why = "field or member above 64 KiB: " + kv.ErrNotFinalized.Error()
 	}
 	if why == "" && p.Type != rdb.String {
 		if err := c.trial.tryLoad(*p); err != nil {
-			why = p.Type.String() + ": " + cause(err)
+			why = p.TypeName() + ": " + cause(err)
 		}
 	}
 	if c.skip = why != ""; c.skip {
@@ -115,7 +122,7 @@ func (c *checker) beginKey(p *rdb.Part) {
 	c.Keys++
 	c.Databases[p.DB]++
 	if p.Object != nil {
-		c.Types[p.Type.String()]++
+		c.Types[p.TypeName()]++
 	}
 	if p.ExpireAt != 0 {
 		c.Expiring++

@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/membudget"
 	"repld/internal/redis/aof"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
 )
 
@@ -32,6 +33,8 @@ type Options struct {
 	// RefusesLongMembers reports whether the target is known to be below state version 5. It is
 	// called only for data that needs that version, and may be nil.
 	RefusesLongMembers func() bool
+	// Enabled returns false if the target is known not to have enabled a module. It may be nil.
+	Enabled func(*commands.Module) bool
 }
 
 // Dataset is a checked source of an import.
@@ -96,6 +99,7 @@ func (d *Dataset) checkAOF(ctx context.Context) error {
 		err = d.scan()
 	}
 	d.Summary.Format, d.Summary.Commands = formatAOF, replayed.Commands
+	d.Summary.SearchIndexes = replayed.SearchIndexes
 	d.Summary.Rejected = append(d.Summary.Rejected, replayed.Rejected...)
 	return err
 }
@@ -165,7 +169,7 @@ func (d *Dataset) read(f file, verb string, fn func(io.Reader) error) error {
 
 // scan sets the summary from an RDB file.
 func (d *Dataset) scan() error {
-	c, err := newChecker(d.o.Now.UnixMilli(), d.o.RefusesLongMembers)
+	c, err := newChecker(d.o.Now.UnixMilli(), d.o)
 	if err != nil {
 		return err
 	}
@@ -175,6 +179,7 @@ func (d *Dataset) scan() error {
 			return err
 		}
 		c.Format = f.Format
+		defer func() { c.SearchIndexes = f.SearchIndexes }()
 		return f.EachOfDataset(func(p *rdb.Part) error { c.accepts(p); return nil })
 	})
 	d.Summary = c.Summary
@@ -187,9 +192,12 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 	if isAOF {
 		nowMs = 0 // no key counts as expired, because a later command may extend its TTL
 	}
-	c, err := newChecker(nowMs, d.o.RefusesLongMembers)
+	c, err := newChecker(nowMs, d.o)
 	if err != nil {
 		return Summary{}, err
+	}
+	if isAOF {
+		c.enabled = nil // only the values that remain matter, which scan finds
 	}
 	err = d.replaceFiles(ctx, "dump.rdb", func(w io.Writer) (err error) {
 		dir := filepath.Join(d.temp, "state")

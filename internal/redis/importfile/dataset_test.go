@@ -239,7 +239,7 @@ func FuzzReplay(f *testing.F) {
 	for _, example := range []string{text, gz, zst, arrayFile} {
 		seed.Add(f, example)
 	}
-	c, err := newChecker(0, nil)
+	c, err := newChecker(0, Options{})
 	if err != nil {
 		f.Fatal(err)
 	}

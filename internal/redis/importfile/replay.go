@@ -37,6 +37,8 @@ func (r *replayer) replay(file io.Reader) error {
 	if err := f.Each(r.load); err != nil || r.snapshotOnly {
 		return err
 	}
+	r.state.loader.Source = f.Producer
+	r.SearchIndexes = f.SearchIndexes
 	return aof.Each(f.Rest(), f.Position(), r.execute)
 }
 

@@ -11,15 +11,7 @@ import (
 	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/commands/bitmap"
-	"repld/internal/redis/commands/geo"
-	"repld/internal/redis/commands/hash"
-	"repld/internal/redis/commands/hyperloglog"
-	"repld/internal/redis/commands/list"
-	"repld/internal/redis/commands/set"
-	"repld/internal/redis/commands/str"
-	"repld/internal/redis/commands/stream"
-	"repld/internal/redis/commands/zset"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/rdbconv"
 	"repld/wal"
@@ -35,13 +27,7 @@ const (
 
 // CommandTable returns the commands that an AOF may contain.
 func CommandTable() *commands.Table {
-	return commands.NewTable(
-		str.Commands(), bitmap.Commands(), hyperloglog.Commands(), hash.Commands(), set.Commands(),
-		list.Commands(), list.BlockingCommands(), zset.Commands(), zset.BlockingCommands(),
-		geo.Commands(), stream.Commands(), rdbconv.Commands(),
-		commands.KeyCommands(), commands.ExpiryCommands(), commands.SortCommands(),
-		commands.ScriptCommands(), commands.FunctionCommands(),
-	)
+	return commands.NewTable(datatypes.Commands(), rdbconv.Commands(), commands.ScriptCommands(), commands.FunctionCommands())
 }
 
 // state is a temporary state without a log. No key expires in it.
@@ -73,7 +59,13 @@ func openState(fs vfs.FS, dir string, memory *membudget.Budget) (*state, error) 
 	})
 	seq := store.NewEvaluator()
 	seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
-	return &state{store: store, seq: seq, loader: loader, fatal: fatal}, nil
+	s := &state{store: store, seq: seq, loader: loader, fatal: fatal}
+	for _, m := range datatypes.Modules() {
+		if err := s.write(func(t *kv.Txn) error { return t.EnableModule(m.ID) }); err != nil {
+			return nil, errors.Join(err, s.close())
+		}
+	}
+	return s, nil
 }
 
 func (s *state) close() error { return s.store.Close() }

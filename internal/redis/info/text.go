@@ -213,7 +213,12 @@ func (t *replyBuilder) cpu() {
 	t.linef("used_cpu_user_children:%.6f", hooksUser.Seconds())
 }
 
-func (t *replyBuilder) modules() { t.linef("# Modules") }
+func (t *replyBuilder) modules() {
+	t.linef("# Modules")
+	for _, m := range t.c.Shared.EnabledModules() {
+		t.linef("module:name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", m.Name, m.Version)
+	}
+}
 
 func (t *replyBuilder) errorstats() {
 	t.linef("# Errorstats")

@@ -16,7 +16,7 @@ const (
 	Expired
 	Evicted
 	Stream
-	Module // never emitted: repld has no modules
+	Module // see commands.Command.Event
 	New
 	ByKey   // publish on __keyspace@0__:key
 	ByEvent // publish on __keyevent@0__:event

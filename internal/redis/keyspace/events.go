@@ -44,6 +44,9 @@ func (e *Events) WrapHandlers(t *commands.Table) {
 		do := cmd.Do
 		e.handlers[cmd.Full] = do
 		r := table[cmd.Full]
+		if cmd.Event != "" {
+			r = &rule{emit: (*execution).emitModuleEvent}
+		}
 		switch {
 		case r != nil:
 			cmd.Do = func(c *commands.Call) error {

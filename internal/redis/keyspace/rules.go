@@ -135,6 +135,14 @@ func (x *execution) emitMSet() {
 	}
 }
 
+func (x *execution) emitModuleEvent() {
+	if x.wrote {
+		for _, t := range x.keys {
+			x.emit(Module, x.c.Cmd.Event, t)
+		}
+	}
+}
+
 // emitSetBit emits the events of SETBIT and BITFIELD. The key is created even if every write
 // overflowed.
 func (x *execution) emitSetBit() {

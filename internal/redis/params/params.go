@@ -108,6 +108,9 @@ func KeyspaceEventsParam(want func(keyspace.Class)) Param {
 	return Param{kind: paramEvents, replicated: true, apply: func(v int64) { want(keyspace.Class(v)) }}
 }
 
+// GroupSwitchParam returns a parameter that is yes or no, and that only the group's state holds.
+func GroupSwitchParam() Param { return Param{kind: paramBool, replicated: true, value: "no"} }
+
 // New returns a table of the built-in parameters plus the server-specific ones in own. common
 // returns the group's value of a replicated parameter, as far as this node knows it.
 func New(own map[string]Param, common func(name string) (string, bool)) *Table {
@@ -377,7 +380,7 @@ func (cfg *Table) ApplyReplicated() {
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for name, p := range cfg.params {
-		if !p.replicated {
+		if !p.replicated || p.apply == nil {
 			continue
 		}
 		value, ok := cfg.groupValue(name)

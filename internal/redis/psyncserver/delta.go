@@ -3,11 +3,14 @@ package psyncserver
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
 )
 
 // delta generates the transaction that takes a replica from one state to a later one.
@@ -120,6 +123,13 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 		}
 	case is.Type == kv.TypeString, is.Type == kv.TypeLargeString:
 		return s.sendString(key, is)
+	case is.Type == kv.TypeModule:
+		o, err := rdbconv.ModuleObject(s.next, is)
+		if err != nil {
+			return fmt.Errorf("key %.100q of database %d: %w", key, s.db, err)
+		}
+		s.send([]byte("RESTORE"), key, formatInt(is.ExpireAt), rdb.Encode(o), []byte("REPLACE"), []byte("ABSTTL"))
+		return nil
 	default:
 		anew, err := s.patch.SendCollection(key, was, is)
 		if err != nil {

@@ -55,6 +55,10 @@ func (f *File) readAuxField() {
 	name := string(f.readString())
 	value := string(f.readString())
 	switch name {
+	case "redis-ver":
+		f.Producer.RedisVersion = value
+	case "valkey-ver":
+		f.Producer.ValkeyVersion = value
 	case "aof-base":
 		f.aofBase = value == "1"
 	case "repl-stream-db":

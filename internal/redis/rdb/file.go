@@ -56,6 +56,9 @@ type File struct {
 	// StreamDB is the database that is selected in the replication stream after the file. A replica
 	// relays its master's stream and does not repeat the SELECT. It is valid after Each.
 	StreamDB int
+	// These are also valid after Each, which skips the definitions of search indexes.
+	Producer      Producer
+	SearchIndexes bool
 
 	aofBase bool // the file is the base of a multi-part AOF
 
@@ -141,8 +144,7 @@ func (f *File) Each(fn func(*Part) error) error {
 		case opFrequency:
 			f.u8()
 		case opModule:
-			f.plainLength()
-			f.skipModule()
+			f.skipModuleData()
 		case typeLibrary:
 			if source := f.readString(); f.err == nil {
 				f.deliverPart(&Part{Library: source, First: true, Last: true})
@@ -193,11 +195,12 @@ func (f *File) readKey(kind byte) {
 	f.partStart = f.src.position()
 	switch kind {
 	case typeModule:
-		name := moduleName(f.plainLength())
-		if f.skipModule(); f.err == nil {
-			f.part.Unknown = "value of the module " + name
-			f.emitObject(nil, true)
+		o, ok := f.module()
+		if !ok {
+			f.part.Unknown = DescribeModuleValue(o.Module)
+			o = nil
 		}
+		f.emitObject(o, true)
 	case typeArray:
 		f.skipArray()
 		f.part.Unknown = "value of the type array"
@@ -256,26 +259,6 @@ func (r *reader) flushIfFull(o *Object) {
 	}
 }
 
-// skipModule skips module data: a sequence of opcodes with one value each, terminated by opcode 0.
-func (r *reader) skipModule() {
-	for r.err == nil {
-		switch r.plainLength() {
-		case 0:
-			return
-		case 1, 2:
-			r.plainLength()
-		case 3:
-			r.take(4)
-		case 4:
-			r.take(8)
-		case 5:
-			r.readString()
-		default:
-			r.fail()
-		}
-	}
-}
-
 // skipArray skips an array: its length, an optional insert position, and tagged elements.
 func (r *reader) skipArray() {
 	const text, integer, float, shortText = 0, 1, 2, 3
@@ -294,15 +277,4 @@ func (r *reader) skipArray() {
 			r.fail()
 		}
 	}
-}
-
-// moduleName decodes the name from a module type ID, which consists of nine 6-bit characters and a
-// version.
-func moduleName(id uint64) string {
-	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-	name := make([]byte, 9)
-	for i := range name {
-		name[i] = letters[id>>(58-6*i)&63]
-	}
-	return string(name)
 }

@@ -2,12 +2,14 @@ package rdb
 
 import (
 	"repld/internal/collection"
+	"repld/internal/kv/layout"
 )
 
 // Object is a value of any type.
 type Object struct {
 	Type   Type
-	Text   []byte    // the value of a string
+	Text   []byte // the value of a string or a module
+	Module layout.ModuleID
 	Items  [][]byte  // list elements, set members, or alternating hash fields and values
 	Scores []float64 // for a sorted set, one per item
 	// For a hash with field expiry, one per field in Unix milliseconds; 0 means none.
@@ -26,6 +28,7 @@ const (
 	ZSet
 	Hash
 	StreamType
+	Module // only one whose data is a single string
 )
 
 // Stream is a stream with its consumer groups.
@@ -59,7 +62,15 @@ type Consumer struct {
 	Active int64 // unix milliseconds, or -1; formats before Redis 7.2 repeat Seen
 }
 
-// String returns the name that the TYPE command reports.
+// TypeName returns the name that the TYPE command reports.
+func (o *Object) TypeName() string {
+	if o.Type == Module {
+		return o.Module.Name()
+	}
+	return o.Type.String()
+}
+
+// String is like [Object.TypeName], but does not tell modules apart.
 func (t Type) String() string {
-	return [...]string{String: "string", List: "list", Set: "set", ZSet: "zset", Hash: "hash", StreamType: "stream"}[t]
+	return [...]string{String: "string", List: "list", Set: "set", ZSet: "zset", Hash: "hash", StreamType: "stream", Module: "module"}[t]
 }

@@ -275,6 +275,10 @@ func (r *reader) object(kind byte) *Object {
 		if r.valkey {
 			return r.hashValkey()
 		}
+	case typeModule:
+		if o, ok := r.module(); ok {
+			return o
+		}
 	case typeListZip:
 		return &Object{Type: List, Items: r.listpackOrZiplist(false)}
 	case typeListQuick, typeListQuick2:

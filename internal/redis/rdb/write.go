@@ -76,6 +76,8 @@ func Encode(o *Object) []byte {
 		for i, item := range o.Items {
 			b = binary.LittleEndian.AppendUint64(appendText(b, item), math.Float64bits(o.Scores[i]))
 		}
+	case Module:
+		b = appendModule([]byte{typeModule}, o)
 	case StreamType:
 		known = versionRedis7
 		b = appendStream([]byte{typeStream2}, o.Stream)

@@ -109,10 +109,17 @@ func (c *call) dumpValue(key []byte, e kv.Entry) (*rdb.Object, error) {
 		var err error
 		o.Stream, err = c.dumpStream(&c.stream)
 		return o, err
+	case kv.TypeString:
+		o.Text = e.Value
+		return o, c.Reserve(len(o.Text))
+	case kv.TypeModule:
+		if err := c.Reserve(2 * kv.ValueLen(e)); err != nil { // the value and its payload
+			return nil, err
+		}
+		return ModuleObject(c.View, e)
 	default:
+		return nil, errUnknownType
 	}
-	o.Text = e.Value
-	return o, c.Reserve(len(o.Text))
 }
 
 // mayDump asks for the memory of an element's copy, and of its encoding in a buffer that grows.
@@ -236,7 +243,7 @@ func cmdRestore(c *call) error {
 		return err
 	case errors.Is(err, rdb.ErrChecksum):
 		return c.Fail("ERR DUMP payload version or checksum are wrong")
-	case err != nil || value.Type != rdb.String && value.Type != rdb.StreamType && len(value.Items) == 0:
+	case err != nil || value.Type != rdb.String && value.Type != rdb.StreamType && value.Type != rdb.Module && len(value.Items) == 0:
 		return errBadData
 	}
 	if _, err := c.Txn.Delete(key); err != nil {
@@ -278,6 +285,8 @@ func (c *call) restoreValue(p *rdb.Part, had kv.Entry) error {
 	switch o.Type {
 	case rdb.String:
 		return c.Txn.Set(key, o.Text, p.ExpireAt)
+	case rdb.Module:
+		return c.restoreModuleValue(p)
 	case rdb.StreamType:
 		return c.restoreStream(p, had)
 	case rdb.List:

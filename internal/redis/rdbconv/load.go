@@ -15,7 +15,12 @@ import (
 )
 
 // Loader writes the contents of an RDB file to the state. It is not safe for concurrent use.
-type Loader struct{ call call }
+type Loader struct {
+	// Source is the server whose commands ExecCommand repeats.
+	Source rdb.Producer
+
+	call call
+}
 
 // maxReplyBytes limits the replies that a Loader buffers. It reads only error replies.
 const maxReplyBytes = 64 << 10
@@ -24,7 +29,7 @@ const maxReplyBytes = 64 << 10
 func NewLoader(shared *commands.Shared) *Loader {
 	// Replies are unlimited, because a command such as LPOP stops writing when its reply overflows.
 	w := resp.NewWriter(math.MaxInt)
-	return &Loader{call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}, Replay: true}}}
+	return &Loader{call: call{Call: &commands.Call{W: w, Shared: shared, Host: loaderHost{}, Replay: true}}}
 }
 
 // loaderHost is the commands.Host of a Loader. It allows every command and never blocks.
@@ -55,6 +60,7 @@ func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
 	now := l.Now()
 	c.Txn, c.View, c.Now, c.NowMs = t, t, now, now.UnixMilli()
 	c.W.Reset(maxReplyBytes)
+	c.ReleaseCopies()
 	c.UseDB(db)
 	return c
 }
@@ -81,13 +87,13 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 func (l *Loader) ExecCommand(t *kv.Txn, db int, args [][]byte) error {
 	c := l.prepareCall(t, db)
 	cmd, _ := c.Shared.Table.Lookup(args)
-	if err := c.exec(cmd, args); err != nil {
+	if err := c.exec(cmd, args, l.Source); err != nil {
 		return newCommandError(cmd, db, args, err)
 	}
 	return nil
 }
 
-func (c *call) exec(cmd *commands.Command, args [][]byte) error {
+func (c *call) exec(cmd *commands.Command, args [][]byte, source rdb.Producer) error {
 	if cmd == nil || !cmd.Has(commands.Write) || cmd.Do == nil {
 		return errors.New("not a supported write command")
 	}
@@ -95,7 +101,11 @@ func (c *call) exec(cmd *commands.Command, args [][]byte) error {
 		return errors.New("wrong number of arguments")
 	}
 	c.Cmd, c.Args = cmd, args
-	if err := cmd.Do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
+	do := cmd.Do
+	if cmd.Module != nil {
+		do = func(c *commands.Call) error { return cmd.Module.Replay(c, source) }
+	}
+	if err := do(c.Call); err != nil && !errors.Is(err, commands.ErrReplied) {
 		return err
 	}
 	if b := c.W.Bytes(); len(b) > 0 && b[0] == '-' {
@@ -115,6 +125,8 @@ func RejectReason(p *rdb.Part) string {
 		return fmt.Sprintf("database %d: only %d databases exist", p.DB, kv.Databases)
 	case len(p.Key) > kv.MaxKeyBytes:
 		return fmt.Sprintf("key of %d bytes: the limit is %d", len(p.Key), kv.MaxKeyBytes)
+	case p.Type == rdb.Module && decoderOf(p.Module) == nil:
+		return rdb.DescribeModuleValue(p.Module)
 	case len(p.Text) > kv.MaxValueBytes:
 		return fmt.Sprintf("string of %d bytes: the limit is %d", len(p.Text), kv.MaxValueBytes)
 	}

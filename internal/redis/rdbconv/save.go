@@ -82,9 +82,17 @@ func (c *call) save(f *rdb.Writer, key []byte, e kv.Entry) error {
 		return c.saveHash(f, key, e)
 	case kv.TypeStream:
 		return c.saveStream(f, key, e)
-	default:
+	case kv.TypeString:
 		f.String(key, e.Value, e.ExpireAt)
 		return nil
+	case kv.TypeModule:
+		o, err := ModuleObject(c.View, e)
+		if err == nil {
+			f.WriteModuleValue(key, o, e.ExpireAt)
+		}
+		return err
+	default:
+		return errUnknownType
 	}
 }
 

@@ -37,7 +37,7 @@ var unsupported = []struct {
 		"set the number of synchronous standbys with sync.k"},
 	{"cluster-enabled", off, "create a sharded cluster with replctl init --shards"},
 	{"sentinel", nil, "each node of a cluster serves the Sentinel API at sentinel.listen"},
-	{"loadmodule enable-module-command", off, "remove it, because repld has no modules"},
+	{"loadmodule enable-module-command", off, "remove it, because repld has no modules other than JSON"},
 	{"rename-command", nil, "deny the command to the users in an aclfile"},
 	{"enable-protected-configs", off, "remove it, and change paths by a restart"},
 	{"acl-pubsub-default", []string{"resetchannels"}, "add allchannels to the users in the aclfile"},

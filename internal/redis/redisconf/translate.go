@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"repld/internal/base/certfiles"
 	"repld/internal/kv"
+	"repld/internal/redis/commands"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/redisdir"
 	"repld/internal/redis/saves"
 )
@@ -31,7 +34,8 @@ type Config struct {
 	PIDFile, LogFile string   // "" for none
 	Ignored          []string // the sorted names of the directives that have no effect
 	Schedule         saves.Schedule
-	Reported         map[string]string // the directives that CONFIG GET returns
+	Reported         map[string]string  // the directives that CONFIG GET returns
+	Modules          []*commands.Module // those that loadmodule names
 	Warnings         []string
 }
 
@@ -50,6 +54,8 @@ func Translate(args []string, workDir string, stdin []byte) (*Config, error) {
 		switch d.name {
 		case "user":
 			users = append(users, d)
+		case "loadmodule":
+			t.loadModule(d)
 		case "save":
 			points = append(points, d)
 		default:
@@ -254,6 +260,17 @@ func isImpliedUser(args []string, password string) bool {
 		return rule == "sanitize-payload" || rule == "alldbs"
 	})
 	return slices.Equal(rules, []string{"default", "on", login, "~*", "&*", "+@all"})
+}
+
+// loadModule takes the file of a module for the built-in one. The file need not exist.
+func (t *translator) loadModule(d directive) {
+	for _, m := range datatypes.Modules() {
+		if len(d.args) > 0 && matchesName(m.Files, strings.ToLower(filepath.Base(d.args[0]))) {
+			t.Modules = append(t.Modules, m)
+			return
+		}
+	}
+	t.pending[d.name] = d
 }
 
 func (t *translator) clients() {

@@ -13,6 +13,8 @@ import (
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
+	"repld/internal/redis/rdb"
+	"repld/internal/redis/rdbconv"
 	"repld/wal"
 )
 
@@ -30,6 +32,7 @@ type Report struct {
 var (
 	errMoved  = errors.New("a large value was renamed or moved, and its record does not hold the elements")
 	errChunks = errors.New("a long string was renamed or moved, or begun before the first record")
+	errEdited = errors.New("a large document was changed in part, and its record does not hold the rest")
 )
 
 // Write writes the commands in RESP. It calls records twice, first to find the keys to omit.
@@ -129,6 +132,10 @@ func (p *pass) replayKey(k *keychange.Key) error {
 		return nil
 	case e.Type == kv.TypeString:
 		p.writeCommand("SET", key, e.Value)
+	case e.Type == kv.TypeModule:
+		if err := p.replayModuleValue(k); err != nil {
+			return err
+		}
 	case e.Type != kv.TypeLargeString:
 		if err := p.replayCollection(k); err != nil {
 			return err
@@ -168,6 +175,23 @@ func (p *pass) replayChunks(k *keychange.Key) error {
 	for _, chunk := range written {
 		p.writeCommand("SETRANGE", key, formatInt(chunks.Offset(chunk.Name)), chunk.Value)
 	}
+	return nil
+}
+
+func (p *pass) replayModuleValue(k *keychange.Key) error {
+	meta, err := k.Entry.ModuleMeta()
+	if err != nil || (meta.Rows != 0 && len(k.Elements) == 0) { // only the expiry time has changed
+		return err
+	}
+	value, whole := meta.Join(k.Elements)
+	if !whole {
+		return errEdited
+	}
+	if err := rdbconv.CheckStoredModule(meta.Module); err != nil {
+		return err
+	}
+	payload := rdb.Encode(&rdb.Object{Type: rdb.Module, Module: meta.Module, Text: value})
+	p.writeCommand("RESTORE", []byte(k.Key), formatInt(0), payload, []byte("REPLACE"))
 	return nil
 }
 

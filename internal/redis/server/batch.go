@@ -30,6 +30,7 @@ type batchEntry struct {
 	overdue      bool   // is forwarded once more after its timeout: see prepareBlockingRetry
 	index        int    // position in its forwarded request
 	id           []byte // ID from an older standby; see executeOnce
+	prepared     any    // see prepareCommands
 }
 
 // batch is the commands that a session executes together, and those that it has parsed for later.
@@ -42,6 +43,7 @@ type batch struct {
 	needsSequencer bool // it must run under the sequencer lock
 	blocking       bool // it is one command that may wait
 	hasLargeData   bool // it has large arguments or replies
+	asksForModules bool // see [Session.askForModules]
 }
 
 // keepBatchLen is the most entries whose memory a connection keeps between batches.

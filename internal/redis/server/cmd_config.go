@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/params"
 	"repld/internal/redis/tracking"
 )
@@ -35,6 +36,9 @@ func (s *Server) serverParams() map[string]params.Param {
 	}
 	if o.Cluster != nil {
 		all["cluster-require-full-coverage"] = params.ReadOnlyParam("no")
+	}
+	for _, m := range datatypes.Modules() {
+		all[m.Param] = params.GroupSwitchParam()
 	}
 	for name, value := range o.Directives {
 		all[name] = params.ReadOnlyParam(value)

@@ -148,5 +148,5 @@ func (c *call) replyHello() {
 		w.BulkString("replica")
 	}
 	w.BulkString("modules")
-	w.Array(0)
+	c.WriteModules()
 }

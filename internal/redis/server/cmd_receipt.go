@@ -29,7 +29,7 @@ func cmdReceipt(c *call) error {
 	case !can:
 		return c.Fail("ERR this server does not support receipts")
 	case cmd == nil:
-		return c.Fail(unknownCommand(args))
+		return c.Fail(c.s.srv.unknownCommand(args))
 	case !cmd.ArityOK(len(args)):
 		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Unbatched|commands.Blocking|commands.WaitsForKey) || cmd.Do == nil || cmd.Name == "repld.receipt" || (cmd.Has(commands.NoMulti) && cmd.Name != "repld.once"):

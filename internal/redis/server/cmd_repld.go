@@ -79,7 +79,7 @@ func (c *call) onceCommand() (*commands.Command, [][]byte, error) {
 	cmd, _ := c.s.srv.shared.Table.Lookup(args)
 	switch {
 	case cmd == nil:
-		return nil, nil, c.Fail(unknownCommand(args))
+		return nil, nil, c.Fail(c.s.srv.unknownCommand(args))
 	case !cmd.ArityOK(len(args)):
 		return nil, nil, c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	case !cmd.Has(commands.Write) || cmd.Has(commands.Control|commands.Unbatched|commands.Blocking|commands.NoMulti) || cmd.Do == nil:

@@ -99,7 +99,9 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 		b.deferred = b.deferred[1:]
 		return e, true
 	}
-	return s.input.next()
+	e, ok := s.input.next()
+	s.hideDisabled(&e)
+	return e, ok
 }
 
 // resetBatch clears the previous batch and frees oversized buffers.

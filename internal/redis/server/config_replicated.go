@@ -1,11 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/wal"
@@ -16,6 +19,12 @@ import (
 
 // replicatedSetting returns the value of a replicated parameter, as far as this node knows it.
 func (s *Server) replicatedSetting(name string) (value string, ok bool) {
+	if m := moduleOfParam(name); m != nil {
+		if s.shared.Enabled(m) {
+			return "yes", true
+		}
+		return "no", true
+	}
 	if s.opts.Setting == nil {
 		return "", false
 	}
@@ -25,8 +34,10 @@ func (s *Server) replicatedSetting(name string) (value string, ok bool) {
 // Opened is called when this node is about to become the active.
 func (s *Server) Opened() { s.config.ApplyReplicated() }
 
-// IsReplicatedSetting reports whether a setting of the state is a replicated parameter.
-func (s *Server) IsReplicatedSetting(name string) bool { return s.config.IsReplicated(name) }
+// IsReplicatedSetting reports whether a setting of the state holds replicated parameters.
+func (s *Server) IsReplicatedSetting(name string) bool {
+	return name == layout.ModulesSetting || s.config.IsReplicated(name)
+}
 
 // setsReplicated reports whether e is a CONFIG SET of a replicated parameter, and so a write.
 func (s *Server) setsReplicated(e *batchEntry) bool {
@@ -56,7 +67,10 @@ func (s *Server) awaitSetting(ctx context.Context, name, value string) {
 // replicateSetting stores a parameter in the replicated state through the active.
 func (c *call) replicateSetting(name, value string) error {
 	s := c.s.srv
+	module := moduleOfParam(name)
 	switch {
+	case module != nil && c.ctx == nil, module != nil && c.Txn != nil:
+		return errors.New("it cannot be set inside a transaction")
 	case c.Txn != nil: // inside EXEC
 		return c.Txn.StoreSetting(name, value)
 	case c.ctx == nil:
@@ -73,24 +87,38 @@ func (c *call) replicateSetting(name, value string) error {
 			return err
 		})
 	}
-	if c.groupStatus().Role != backend.RoleActive {
+	switch {
+	case module != nil && value == "yes":
+		return s.EnableModule(ctx, module)
+	case module != nil:
+		return s.disableModule(c.ctx, module)
+	case c.groupStatus().Role != backend.RoleActive:
 		return nil // there is no active to forward to
 	}
+	return commitRecord(ctx, s.opts.Backend.Submit, func(t *kv.Txn) error {
+		if !t.CanStoreScripts() {
+			// Some node could not read the record, so the value stays local until the next restart.
+			return nil
+		}
+		return t.StoreSetting(name, value)
+	})
+}
+
+// SubmitFunc is the signature of [backend.Backend.Submit].
+type SubmitFunc func(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error))
+
+// commitRecord writes one record, and waits until it and all earlier ones are applied.
+func commitRecord(ctx context.Context, submit SubmitFunc, write func(*kv.Txn) error) error {
+	var refused error
 	done := make(chan error, 1)
-	s.opts.Backend.Submit(ctx, func(seq backend.Sequence) error {
-		return seq.Record(time.Now(), func(t *kv.Txn) error {
-			if !t.CanStoreScripts() {
-				// Some node could not read the record, so the value stays local until the next
-				// restart.
-				return nil
-			}
-			return t.StoreSetting(name, value)
-		})
+	submit(ctx, func(seq backend.Sequence) error {
+		refused = seq.Record(time.Now(), write)
+		return nil
 	}, func(_ wal.LSN, err error) { done <- err })
 	select {
 	case err := <-done:
-		return err
+		return cmp.Or(err, refused)
 	case <-ctx.Done():
-		return fmt.Errorf("%s was not committed in time: %w", name, context.Cause(ctx))
+		return fmt.Errorf("it was not committed in time: %w", context.Cause(ctx))
 	}
 }

@@ -143,7 +143,7 @@ func (s *Session) usageError(e *batchEntry) string {
 	case e.cmd == nil && e.container != nil:
 		return commands.SingleLine("ERR unknown subcommand '" + commands.TruncateArg(e.args[1]) + "'. Try " + strings.ToUpper(commands.CString(e.args[0])) + " HELP.")
 	case e.cmd == nil:
-		return unknownCommand(e.args)
+		return s.srv.unknownCommand(e.args)
 	case !e.cmd.ArityOK(len(e.args)):
 		return "ERR wrong number of arguments for '" + e.cmd.Full + "' command"
 	case !s.identity.authed && !e.cmd.Has(commands.NoAuth):
@@ -160,7 +160,7 @@ func (s *Session) usageError(e *batchEntry) string {
 
 // unknownCommand returns the error reply for an unknown command. It quotes about the first 128
 // bytes of the arguments.
-func unknownCommand(args [][]byte) string {
+func (s *Server) unknownCommand(args [][]byte) string {
 	var b strings.Builder
 	for _, a := range args[1:] {
 		if b.Len() >= commands.MaxEchoedArgLen {
@@ -169,6 +169,7 @@ func unknownCommand(args [][]byte) string {
 		text := commands.CString(a)
 		fmt.Fprintf(&b, "'%s' ", text[:min(len(text), commands.MaxEchoedArgLen-b.Len())])
 	}
+	b.WriteString(s.enableHint(args))
 	return commands.SingleLine("ERR unknown command '" + commands.TruncateArg(args[0]) + "', with args beginning with: " + b.String())
 }
 
@@ -191,7 +192,9 @@ func (s *Session) execute(e *batchEntry) {
 		e.local = true
 		err = cmdWatch(c)
 	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
+		c.Preparation, e.prepared = e.prepared, nil
 		err = s.submission.runAsRecord(e)
+		c.Preparation = nil
 	case e.cmd.OnStandby != nil && s.refusedAsStandby():
 		e.receipt = false
 		err = e.cmd.OnStandby(&c.Call)

@@ -23,6 +23,7 @@ const (
 	actAwaitAnswer     // to the request of actSendFromLoop
 	actDelayLogin      // after a wrong password
 	actAwaitLease      // for replicated users
+	actAskForModules   // that this standby does not know to be enabled
 	actAwaitMemory     // see [sessionMemory]
 	actAwaitRoute      // see [router]
 	actAwaitUnpause    // see CLIENT PAUSE
@@ -57,6 +58,8 @@ func (s *Session) nextAction() action {
 		return actClose
 	case lacksLease:
 		return actAwaitLease
+	case s.batch.asksForModules:
+		return actAskForModules
 	case len(s.batch.entries) == 0 && s.input.err != nil:
 		return actProtocolError
 	case len(s.batch.entries) == 0 && s.held.pending() && !s.held.mayReadAhead():

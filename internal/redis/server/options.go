@@ -8,6 +8,7 @@ import (
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/membudget"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
@@ -99,6 +100,12 @@ type Options struct {
 	// Setting returns a group-wide parameter set with CONFIG SET, as applied on this node. If it is
 	// nil, all parameters are local to this node.
 	Setting func(name string) (value string, ok bool)
+	// Modules returns the enabled modules, as applied on this node. It must not block. The default
+	// returns none.
+	Modules func() layout.ModuleSet
+	// SubmitInternal is like Backend.Submit, its default, but also works during an import, which
+	// may need a module to be enabled.
+	SubmitInternal SubmitFunc
 	// Events is the value of notify-keyspace-events until a client sets another. The default, "",
 	// publishes no events.
 	Events string
@@ -137,6 +144,12 @@ type Options struct {
 
 // EnsureDefaults fills in the fields that are zero.
 func (o *Options) EnsureDefaults() {
+	if o.Modules == nil {
+		o.Modules = func() layout.ModuleSet { return "" }
+	}
+	if o.SubmitInternal == nil && o.Backend != nil {
+		o.SubmitInternal = o.Backend.Submit
+	}
 	def := func(p *int, v int) {
 		if *p == 0 {
 			*p = v

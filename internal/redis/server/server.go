@@ -117,6 +117,7 @@ func New(o Options) (*Server, error) {
 	s.initKeyspaceEvents()
 	s.initTracking()
 	s.initFeed()
+	s.initModules()
 	s.initStandbyLease()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
 	s.replicas.Logger = o.Logger

@@ -253,6 +253,8 @@ func (s *Session) RunBlocking(ctx context.Context) {
 		s.sendDelayedAuthReply(ctx)
 	case actAwaitLease:
 		s.awaitLeaseOrRefuse()
+	case actAskForModules:
+		s.askForModules(ctx)
 	case actAwaitMemory:
 		s.memory.await()
 	case actAwaitRoute:

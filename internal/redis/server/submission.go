@@ -111,6 +111,7 @@ func (sub *submission) start(ctx context.Context) {
 	if busy := s.srv.shared.Scripts.BusyError(); busy != nil {
 		sub.result.done(0, busy)
 	} else {
+		s.prepareCommands()
 		sub.lookAhead()
 		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.result.done)
 		sub.lookahead.Reset()

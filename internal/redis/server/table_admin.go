@@ -3,15 +3,7 @@ package server
 import (
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
-	"repld/internal/redis/commands/bitmap"
-	"repld/internal/redis/commands/geo"
-	"repld/internal/redis/commands/hash"
-	"repld/internal/redis/commands/hyperloglog"
-	"repld/internal/redis/commands/list"
-	"repld/internal/redis/commands/set"
-	"repld/internal/redis/commands/str"
-	"repld/internal/redis/commands/stream"
-	"repld/internal/redis/commands/zset"
+	"repld/internal/redis/datatypes"
 	"repld/internal/redis/rdbconv"
 )
 
@@ -20,8 +12,8 @@ import (
 
 // allCommands builds a server's command table.
 func allCommands() *commands.Table {
-	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(), str.Commands(), commands.KeyCommands(), commands.ExpiryCommands(),
-		hash.Commands(), list.Commands(), set.Commands(), zset.Commands(), stream.Commands(), bitmap.Commands(), hyperloglog.Commands(), geo.Commands(), commands.SortCommands(), rdbconv.Commands(), replicaCommands(), list.BlockingCommands(), zset.BlockingCommands(), commands.ScriptCommands(), commands.FunctionCommands(),
+	return commands.NewTable(connectionCommands(), clientCommands(), transactionCommands(),
+		datatypes.Commands(), rdbconv.Commands(), replicaCommands(), commands.ScriptCommands(), commands.FunctionCommands(),
 		serverCommands(), saveCommands(), replicationCommands(), clusterCommands(),
 		diagnosticCommands(), acl.Commands(), pubSubCommands(), relayCommands(), repldCommands())
 }
@@ -74,7 +66,7 @@ func serverCommands() []*commands.Command {
 		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched | commands.Describes, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
 		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: withSession(cmdConfigGet)},
-			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events is persistent and applies to all nodes.", Do: withSession(cmdConfigSet)},
+			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events and json-enabled are persistent and apply to all nodes.", Do: withSession(cmdConfigSet)},
 			{Name: "resetstat", Arity: 2, Flags: admin | commands.Unbatched, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
 			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: cmdConfigRewrite},
 			commands.HelpSubcommand("server"),
@@ -107,8 +99,8 @@ func diagnosticCommands() []*commands.Command {
 	const special = tip + " " + nodes + " response_policy:special"
 	return commands.WithDocGroup("server", []*commands.Command{
 		{Name: "monitor", Arity: 1, Flags: admin | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "Shows the commands that this node executes for clients.", Do: withSession(cmdMonitor)},
-		{Name: "module", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Modules; there are none.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
-			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns no modules.", Do: commands.ReplyEmptyArray},
+		{Name: "module", Arity: -2, Flags: commands.NoCategories, Since: "4.0.0", Doc: "Built-in modules.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
+			{Name: "list", Arity: 2, Flags: commands.Admin | commands.NoScript, Tips: "nondeterministic_output_order", Doc: "Returns the modules that are enabled.", Do: cmdModuleList},
 			commands.HelpSubcommand("server"),
 		}},
 		{Name: "debug", Arity: -2, Flags: admin | commands.NoMulti | commands.Blocking | commands.Unbatched, Since: "1.0.0", Doc: "For tests. DEBUG HELP lists the supported subcommands.", Do: withSession(cmdDebug)},
