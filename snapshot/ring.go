@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -36,7 +37,8 @@ type Ring struct {
 	o        RingOptions
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
-	createMu chanmutex.Mutex // serializes Take
+	createMu chanmutex.Mutex // serializes createAndTrim
+	digestMu chanmutex.Mutex // serializes addDigest
 
 	mu struct {
 		sync.Mutex
@@ -67,7 +69,7 @@ func OpenRing(o RingOptions) (*Ring, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Ring{o: o, createMu: chanmutex.New()}
+	r := &Ring{o: o, createMu: chanmutex.New(), digestMu: chanmutex.New()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open checkpoints: %w", err)
@@ -89,8 +91,33 @@ func OpenRing(o RingOptions) (*Ring, error) {
 			return nil, fmt.Errorf("remove checkpoint %s: %w", dir, err)
 		}
 	}
+	r.mu.hashed = r.sharedFiles()
 	return r, nil
 }
+
+// sharedFiles returns the files of the newest checkpoint that are links to those of the state. A
+// name alone proves nothing, because the state may have been replaced.
+func (r *Ring) sharedFiles() map[string]File {
+	e, fs := r.newest(), r.o.FS
+	if e == nil {
+		return nil
+	}
+	shared := map[string]File{}
+	for _, f := range e.m.Files {
+		kept, err := fs.Stat(fs.PathJoin(e.dir, f.Name))
+		if err != nil || !isImmutable(f.Name) {
+			continue
+		}
+		if live, err := fs.Stat(fs.PathJoin(r.o.Live, f.Name)); err == nil && sameFile(kept, live) {
+			shared[f.Name] = f
+		}
+	}
+	return shared
+}
+
+// sameFile reports whether two names have the same inode, by comparing all that the system reports
+// about them. [os.SameFile] does not accept the results of vfs.
+func sameFile(a, b vfs.FileInfo) bool { return a.Sys() != nil && reflect.DeepEqual(a.Sys(), b.Sys()) }
 
 // loadManifest reads the manifest of a checkpoint and checks that its files exist with the right
 // sizes. Their contents are verified when they are used.
@@ -118,23 +145,39 @@ func checkpointDirName(m Manifest) string {
 	return fmt.Sprintf("%020d-%010d-%s", m.Position.LSN, m.Position.Epoch, m.ID)
 }
 
-// Take creates a checkpoint of the current state, unless the newest one has the same position, and
-// then trims the ring. The checkpoint is durable and usable as soon as its files are hashed; its
-// digest is added afterwards.
+// Create creates a checkpoint of the current state, unless the newest one has the same position,
+// and then trims the ring. It reads only the files that the previous checkpoint lacks.
+func (r *Ring) Create(ctx context.Context) (Checkpoint, error) {
+	return r.describe(r.createAndTrim(ctx))
+}
+
+// Take is like [Ring.Create], and then adds the checkpoint's digest, which reads all rows.
 func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
+	e, err := r.createAndTrim(ctx)
+	if err == nil {
+		err = r.addDigest(ctx, e)
+	}
+	return r.describe(e, err)
+}
+
+func (r *Ring) createAndTrim(ctx context.Context) (*ringEntry, error) {
 	r.createMu.Lock()
 	defer r.createMu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	if err := ctx.Err(); err != nil {
-		return Checkpoint{}, fmt.Errorf("make checkpoint: %w", err)
+		return nil, err
 	}
 	e, err := r.create(ctx)
 	if err == nil {
 		r.Trim(time.Now())
-		err = r.addDigest(ctx, e)
 	}
+	return e, err
+}
+
+// describe turns the result of a creation into that of Create or Take.
+func (r *Ring) describe(e *ringEntry, err error) (Checkpoint, error) {
 	if err != nil {
 		return Checkpoint{}, fmt.Errorf("make checkpoint: %w", err)
 	}
@@ -235,37 +278,6 @@ func (r *Ring) buildManifest(ctx context.Context, dir string, pos wal.Position, 
 // hard link.
 func isImmutable(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
-}
-
-// addDigest adds the digest of the rows to a manifest that has none.
-func (r *Ring) addDigest(ctx context.Context, e *ringEntry) error {
-	r.mu.Lock()
-	m := e.m
-	if e.dropped || r.o.Digest == nil || m.Digest != 0 {
-		r.mu.Unlock()
-		return nil
-	}
-	e.refs++
-	r.mu.Unlock()
-	defer r.release(e)
-	var err error
-	if m.Digest, m.Keys, err = r.o.Digest(ctx, e.dir); err != nil {
-		return err
-	}
-	fs := r.o.FS
-	if err := writeManifest(fs, e.dir, ManifestName+newManifestSuffix, m); err != nil {
-		return err
-	}
-	if err := fs.Rename(fs.PathJoin(e.dir, ManifestName+newManifestSuffix), fs.PathJoin(e.dir, ManifestName)); err != nil {
-		return err
-	}
-	if err := durable.SyncDir(fs, e.dir); err != nil {
-		return err
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e.m = m
-	return nil
 }
 
 func writeManifest(fs vfs.FS, dir, name string, m Manifest) error {
@@ -404,9 +416,11 @@ func (r *Ring) release(e *ringEntry) {
 	}
 }
 
-// Close cancels a running Take and waits for it. The checkpoints stay on disk.
+// Close cancels creations and digests, and waits for them. The checkpoints stay on disk.
 func (r *Ring) Close() {
 	r.cancel()
-	r.createMu.Lock() // wait for Take to return
+	r.createMu.Lock()
 	defer r.createMu.Unlock()
+	r.digestMu.Lock()
+	defer r.digestMu.Unlock()
 }

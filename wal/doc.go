@@ -80,6 +80,7 @@
 //	intent                      a truncation or reset is in progress; recovery redoes it
 //	doubt                       a truncated tail may have contained durable records
 //	epochs                      epoch boundaries in the trimmed part of the log
+//	epochs-full                 epoch boundaries up to the last full segment; optional
 //	*.tmp                       incomplete file
 //
 // # Recovery
@@ -90,7 +91,8 @@
 //     match its file name. The last files may have no header, because they were preallocated.
 //     Anything else fails with ErrCorrupt, ErrForeign or ErrVersion.
 //  3. The hash, chain, LSN and epoch of every frame are checked. A full segment must end where the
-//     next one begins.
+//     next one begins. For the segments before SkipBefore, this step is left to the first read or
+//     scrub. No frame is returned unless it is proven to belong to this history.
 //  4. The log ends cleanly if its last frame is followed by zeros and no valid frame is found
 //     further on.
 //  5. A valid frame further on that has a higher LSN and belongs to another write proves

@@ -234,6 +234,11 @@ func distributeJoinMarks(space int64, slots []int64) bool {
 	return space == 0
 }
 
+// saveDir returns the directory in parent for the data that is saved because of h.
+func (h Hole) saveDir(fs vfs.FS, parent string) string {
+	return fs.PathJoin(parent, fmt.Sprintf("%s%d-%v", damagedPrefix, h.From.LSN, h.From.Hash))
+}
+
 // saveHole copies the bytes in the hole, up to the next valid frame or the end of the file. It does
 // not overwrite the copy of an earlier attempt, which has the original bytes.
 func saveHole(fs vfs.FS, h Hole, saveDir string) error {
@@ -254,7 +259,7 @@ func saveHole(fs vfs.FS, h Hole, saveDir string) error {
 			return err
 		}
 	}
-	dir := fs.PathJoin(saveDir, fmt.Sprintf("%s%d-%v", damagedPrefix, h.From.LSN, h.From.Hash))
+	dir := h.saveDir(fs, saveDir)
 	if err := durable.MakeDir(fs, dir); err != nil {
 		return err
 	}

@@ -36,12 +36,16 @@ type Log struct {
 		chanmutex.Mutex
 		// leaving is a trimmed segment whose file may still exist. It must be removed before any
 		// later segment.
-		leaving *segment
+		leaving     *segment
+		epochsSaved Position // end of the history in fullEpochsFile
 	}
 
 	// fills serializes calls to Fill, which uses a staging file and waits for a peer before it
 	// acquires head.
 	fills chanmutex.Mutex
+	// verifying serializes verifySkipped. Only mu is taken while it is held.
+	verifying chanmutex.Mutex
+	saved     fullEpochs // as Open found it
 
 	// mu guards the state that readers see. It is only held briefly.
 	mu struct {
@@ -81,7 +85,7 @@ func Open(o Options) (*Log, Recovery, error) {
 	}
 	failpoint.Hit(failpoint.RecoverLog)
 	r := &recoverer{o: o, dir: dir}
-	l := &Log{o: o, dir: dir, fills: chanmutex.New()}
+	l := &Log{o: o, dir: dir, fills: chanmutex.New(), verifying: chanmutex.New()}
 	l.app.Mutex, l.head.Mutex = chanmutex.New(), chanmutex.New()
 	err = r.run()
 	if err == nil {
@@ -106,6 +110,10 @@ func (l *Log) start(r *recoverer) error {
 	if err := l.openEpochs(); err != nil {
 		return err
 	}
+	if l.mu.epochs.End.LSN < r.saved.Epochs.End.LSN {
+		l.mu.epochs = r.saved.Epochs
+	}
+	l.saved, l.head.epochsSaved = r.saved, r.saved.Epochs.End
 	l.prep = newPreallocator(l.dir, l.o.SegmentBytes, l.o.Logger)
 	l.prep.mu.ready, l.prep.mu.spares = r.next, r.spares
 	go l.prep.run()

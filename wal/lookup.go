@@ -55,6 +55,9 @@ func (l *Log) FrameAt(lsn LSN) (f *Frame, err error) {
 		if f, err = l.cachedFrame(lsn); f != nil || err != nil {
 			return f, err
 		}
+		if f = l.skippedFirstFrame(lsn); f != nil {
+			return f, nil
+		}
 		err = l.scan(lsn-1, func(_ *frameWalker, st peekedFrame) bool {
 			if st.found != foundFrame || st.head.Last() < lsn {
 				return false
@@ -126,6 +129,13 @@ func (l *Log) scan(lsn LSN, stop func(*frameWalker, peekedFrame) bool) error {
 			return errInMemory
 		}
 		s, cuts, filled := l.segmentOf(lsn+1), l.mu.cuts, l.mu.filled
+		if s.unproven(lsn + 1) {
+			l.mu.Unlock()
+			if err := l.verifySkipped(s, lsn+1); err != nil {
+				return err
+			}
+			continue
+		}
 		s.refs++
 		e, end := s.seek(lsn), s.end
 		l.mu.Unlock()

@@ -17,11 +17,13 @@ import (
 // checksum, followed by JSON. A marker is written under a temporary name, synced and renamed, so it
 // appears atomically.
 const (
-	markerMagic    = "repld-wal-note 1 "
-	cleanFile      = "clean"  // cleanMarker: the log was closed cleanly
-	intentFile     = "intent" // intentMarker: a truncation or reset is in progress
-	doubtFile      = "doubt"  // Cut: a truncated tail may have been durable
-	epochsFile     = "epochs" // Epochs: the history up to the log's current or an earlier start
+	markerMagic = "repld-wal-note 1 "
+	cleanFile   = "clean"  // cleanMarker: the log was closed cleanly
+	intentFile  = "intent" // intentMarker: a truncation or reset is in progress
+	doubtFile   = "doubt"  // Cut: a truncated tail may have been durable
+	epochsFile  = "epochs" // Epochs: the history up to the log's current or an earlier start
+
+	fullEpochsFile = "epochs-full"
 	maxMarkerBytes = 512 << 10
 )
 

@@ -105,7 +105,7 @@ func (r *Reader) Err() error {
 }
 
 // readOnce tries to read the next frame, first from memory and then from disk. again is true if the
-// log was truncated during the read.
+// log was truncated during the read, or a segment had to be verified first.
 func (r *Reader) readOnce() (f *Frame, again bool, err error) {
 	l := r.l
 	l.mu.Lock()
@@ -123,6 +123,12 @@ func (r *Reader) readOnce() (f *Frame, again bool, err error) {
 		r.pos = f.End()
 		l.mu.Unlock()
 		return f, false, nil
+	}
+	next := r.pos.LSN + 1
+	if s := l.segmentOf(next); s.unproven(next) {
+		l.mu.Unlock()
+		err := l.verifySkipped(s, next)
+		return nil, err == nil, err
 	}
 	open := r.disk.seekLocked(l, r.pos)
 	r.reading = true

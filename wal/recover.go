@@ -13,7 +13,8 @@ type Recovery struct {
 	Start    Position // just before the first frame
 	End      Position // end of the last frame; durable
 	Segments int      // number of segments in use
-	Bytes    int64    // bytes in use in all segments
+	Bytes    int64    // bytes in use in all segments; a skipped one counts as full
+	Skipped  LSN      // end of the last segment that was not read; see Options.SkipBefore
 	Clean    bool     // the clean-shutdown marker matched the end of the log
 	Cut      *Cut     // tail truncated now, or earlier and still in doubt; nil if none
 	// Doubt is true if Cut may have been durable, so the node must ask its peers before voting
@@ -40,6 +41,8 @@ type recoverer struct {
 	dir  *directory
 	mark *Position
 	rec  Recovery
+
+	saved fullEpochs
 
 	segs   []*segment
 	spares []uint64
@@ -69,6 +72,9 @@ func (r *recoverer) run() error {
 	}
 	if used == 0 {
 		return files[0].headerError(Position{}, "")
+	}
+	if err := r.readFullEpochs(files[:used]); err != nil {
+		return err
 	}
 	if err := r.recoverSegments(files, used); err != nil {
 		return err
@@ -150,7 +156,7 @@ func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, 
 	return s, errors.Join(err, f.Close())
 }
 
-// recoverSegments reads every frame of the segments in use and recovers the tail.
+// recoverSegments reads or skips each segment in use, and recovers the tail.
 func (r *recoverer) recoverSegments(files []segmentFile, used int) error {
 	pos := files[0].head.Prev
 	for i, s := range files[:used] {
@@ -159,9 +165,12 @@ func (r *recoverer) recoverSegments(files []segmentFile, used int) error {
 				Found: "one that follows " + s.head.Prev.String(), Good: pos, Advice: adviseRepair}
 		}
 		var err error
-		if i == used-1 {
+		switch {
+		case i == used-1:
 			err = r.recoverLastSegment(s, files[used:])
-		} else {
+		case r.maySkip(pos, files[i+1].head.Prev):
+			r.skipSegment(s, files[i+1].head.Prev)
+		default:
 			err = r.scanFullSegment(s, files[i+1])
 		}
 		if err != nil {

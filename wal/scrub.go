@@ -28,8 +28,10 @@ func (l *Log) ScrubTail(ctx context.Context, bytes int64, since LSN) (LSN, *Hole
 	s := l.mu.segs[len(l.mu.segs)-1]
 	seq, off := s.seq, s.end-bytes
 	l.mu.Unlock()
-	return l.scrubFrom(ctx, seq, off, since, func(context.Context, int) error { return nil })
+	return l.scrubFrom(ctx, seq, off, since, unpaced)
 }
+
+func unpaced(context.Context, int) error { return nil }
 
 // scrubFrom scrubs a segment and returns the LSN up to which it is intact. It starts at the last
 // indexed frame that begins at or before offset off, or at or before LSN since+1.
@@ -43,10 +45,16 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 			v.from = e
 		}
 	}
-	h, err := l.scrub(ctx, v, pace)
-	now, ok := l.viewSegment(seq)
-	if !ok || now.cuts != v.cuts || now.filled != v.filled {
+	read := &segment{last: v.from.prev}
+	h, err := l.scrub(ctx, v, read, pace)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.mu.segs, func(s *segment) bool { return s.seq == seq })
+	if i < 0 || l.mu.closed || l.mu.cuts != v.cuts || l.mu.filled != v.filled {
 		return 0, nil, ctx.Err() // the segment changed during the scrub
+	}
+	if s := l.mu.segs[i]; s.skipped && err == nil {
+		s.recordScrub(read, h)
 	}
 	if h != nil || err != nil {
 		return 0, h, err
@@ -75,7 +83,8 @@ func (l *Log) viewSegment(seq uint64) (segmentView, bool) {
 	return segmentView{}, false
 }
 
-func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Context, int) error) (*Hole, error) {
+// scrub returns the first hole in v, and adds the frames before it to read.
+func (l *Log) scrub(ctx context.Context, v segmentView, read *segment, pace func(context.Context, int) error) (*Hole, error) {
 	head, err := readSegmentFile(l.o.FS, l.o.Dir, v.seq)
 	if err != nil {
 		return nil, err
@@ -90,38 +99,55 @@ func (l *Log) scrub(ctx context.Context, v segmentView, pace func(context.Contex
 		return nil, fmt.Errorf("open segment %s: %w", v.path, err)
 	}
 	defer f.Close()
+	if read.size = head.size; v.skipped {
+		v.end = head.size // a repair may have extended the file
+	}
 	w := newFrameWalker(f, v.end, v.from.off, v.from.prev, MaxFrameBytes)
-	for w.off < v.end {
+	for w.pos.LSN < v.last.LSN {
 		st, err := w.peek()
 		if err != nil {
 			return nil, fmt.Errorf("read segment %s at offset %d: %w", v.path, w.off, err)
 		}
+		if st.unsupported != nil {
+			return nil, corruptFrameError(v.path, w, st, "")
+		}
 		if st.found != foundFrame {
 			return holeInOpenLog(v, w, st)
 		}
+		read.addFrame(st.head, w.off, w.off+st.size)
 		w.advance(st)
 		if err := pace(ctx, int(st.size)); err != nil {
 			return nil, err
 		}
 	}
+	if w.pos != v.last {
+		return v.holeFrom(v.from, "frames that lead to "+w.pos.String()), nil
+	}
 	return nil, nil
+}
+
+// holeFrom returns a hole that reaches to the end of the segment.
+func (v segmentView) holeFrom(at indexEntry, found string) *Hole {
+	h := &Hole{From: at.prev, Seq: v.seq, File: v.path, Found: found, off: at.off, last: v.last, cuts: v.cuts}
+	h.extendToSegmentEnd()
+	if !v.skipped {
+		h.cont, h.end = v.end, v.end
+		h.Proof = fmt.Sprintf("the log was written up to offset %d", v.end)
+	}
+	return h
 }
 
 // holeInOpenLog returns the hole at the walker's offset in an open log. It ends at the next valid
 // frame, or else at the known end of the segment.
 func holeInOpenLog(v segmentView, w *frameWalker, st peekedFrame) (*Hole, error) {
-	h := &Hole{From: w.pos, To: v.last, Seq: v.seq, File: v.path, Found: st.why, Proof: fmt.Sprintf("the log was written up to offset %d", v.end), off: w.off,
-		cont: v.end, last: v.last, end: v.end, cuts: v.cuts}
-	if st.found == foundZero {
-		h.Found = "zeros"
-	}
+	h := v.holeFrom(indexEntry{prev: w.pos, off: w.off}, st.why)
 	from := w.off
 	if st.headOK {
 		from = st.off + st.head.Size()
 	}
 	win := &fileWindow{f: w.win.f, limit: v.end}
 	l, err := findValidFrameAfter(win, v.path, from, w.pos.LSN+1)
-	if err != nil || l == nil {
+	if err != nil || l == nil || l.Last > v.last.LSN {
 		return h, err
 	}
 	return h, h.endAtFrame(win, l)
@@ -234,6 +260,6 @@ func (l *Log) invalidateIndex(h Hole) {
 				keep = append(keep, e)
 			}
 		}
-		s.index = keep
+		s.index, s.damage = keep, nil
 	}
 }

@@ -119,6 +119,10 @@ type segment struct {
 	size  int64    // lower bound on the file size
 	index []indexEntry
 	refs  int // number of readers; the file must not be recycled while there are any
+
+	skipped bool  // its frames are not verified yet, and end is an upper bound
+	damage  error // why the last scrub could not verify it
+	proven  LSN   // despite damage, the records up to here may be read
 }
 
 // addFrame records a frame that occupies [off, end), including its join mark.

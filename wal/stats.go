@@ -36,6 +36,7 @@ type SegmentInfo struct {
 	Bytes   int64     // bytes in use
 	Size    int64     // file size
 	Created time.Time // when the segment was started
+	Skipped bool      // not verified since Open, so Bytes is an upper bound
 }
 
 // Segments lists the segments, the oldest first.
@@ -44,7 +45,10 @@ func (l *Log) Segments() []SegmentInfo {
 	defer l.mu.Unlock()
 	out := make([]SegmentInfo, len(l.mu.segs))
 	for i, s := range l.mu.segs {
-		out[i] = SegmentInfo{Seq: s.seq, Path: s.path, First: s.prev.LSN + 1, Last: s.last.LSN, Bytes: s.end, Size: s.size, Created: s.created}
+		out[i] = SegmentInfo{
+			Seq: s.seq, Path: s.path, First: s.prev.LSN + 1, Last: s.last.LSN,
+			Bytes: s.end, Size: s.size, Created: s.created, Skipped: s.skipped,
+		}
 	}
 	return out
 }

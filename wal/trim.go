@@ -1,8 +1,14 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
 	"repld/internal/base/largevalue"
 )
 
@@ -34,6 +40,37 @@ func (l *Log) TruncateHead(keepAfter LSN) (removed int, err error) {
 		l.head.leaving = nil
 		removed++
 	}
+}
+
+// QuarantineHead is like [Log.TruncateHead] up to the segment of a hole that Scrub has found, but
+// keeps the files in saveDir. It returns ErrNoHole if that segment is the current one, or has
+// records after keepAfter.
+func (l *Log) QuarantineHead(h Hole, keepAfter LSN, saveDir string) error {
+	l.mu.Lock()
+	trimmable := l.mu.segs[:l.trimmableSegments(keepAfter)]
+	n := 1 + slices.IndexFunc(trimmable, func(s *segment) bool { return s.seq == h.Seq })
+	leaving, last := slices.Clone(trimmable[:n]), l.mu.segs[n].prev.LSN
+	for _, s := range leaving {
+		s.refs++ // never released: recycling would overwrite the saved link
+	}
+	l.mu.Unlock()
+	if n == 0 {
+		return ErrNoHole
+	}
+	fs, dir := l.o.FS, h.saveDir(l.o.FS, saveDir)
+	if err := durable.MakeDir(fs, dir); err != nil {
+		return err
+	}
+	for _, s := range leaving {
+		if err := vfs.LinkOrCopy(fs, s.path, fs.PathJoin(dir, segmentName(s.seq))); err != nil && !errors.Is(err, os.ErrExist) {
+			return fmt.Errorf("save segment %s: %w", s.path, err)
+		}
+	}
+	if err := durable.SyncDir(fs, dir); err != nil {
+		return err
+	}
+	_, err := l.TruncateHead(last)
+	return err
 }
 
 // RemoveSpares deletes the trimmed segments that are kept for reuse, to free their disk space.

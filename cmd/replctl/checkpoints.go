@@ -24,7 +24,9 @@ configuration sets their interval and number.
 
   REWIND  yes: the log still covers it, so a node that must discard records can rewind to it
           instead of being reseeded
-  DIGEST  hash of the data at that position, as in verify and backup; -: still being computed`,
+  DIGEST  hash of the data at that position, as in verify and backup; -: still being computed
+
+A digest reads all data, so a node computes it only after a checkpoint has been listed.`,
 		Example: "  replctl checkpoints b\n  replctl checkpoints --create",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -146,6 +146,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.Drills = g.newDrillRunner()
 	g.Scrub = repair.NewScrubber(repair.ScrubOptions{
 		Every:   o.Scrub.Every,
+		Wait:    o.WAL.RepairWait,
 		Rate:    int64(o.Scrub.Rate),
 		Store:   g.Store,
 		Peers:   g.Peers,

@@ -42,6 +42,8 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "scheduled backups", Run: g.Archiver.RunSchedule},
 		{Name: "archive comparison", Run: g.Comparer.Run},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
+		{Name: "checkpoint digests", Run: g.Store.RunDigests},
+		{Name: "state flushes", Run: func(ctx context.Context) error { return g.Store.BoundReplay(ctx, g.o.quiescence) }},
 		{Name: "drills", Run: g.Drills.Run},
 		{Name: "hooks", Run: g.hooks.Run},
 		{Name: "watchdog", Run: func(ctx context.Context) error {

@@ -51,6 +51,7 @@ func (h *Handlers) checkpoints(ctx context.Context, req admin.CheckpointsRequest
 			return admin.CheckpointsResult{}, err
 		}
 	}
+	h.Store.RequestDigests()
 	extra, err := h.Store.Ring.Extra()
 	out := admin.CheckpointsResult{Node: h.Settings.Node, Extra: extra, Checkpoints: []admin.Checkpoint{}}
 	start := h.Store.Log.Start().LSN

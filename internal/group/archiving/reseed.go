@@ -186,6 +186,9 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	if at, err = s.rollForward(ctx, ar, b, path, part); err != nil {
 		return at, err
 	}
+	if err := s.o.Store.Log.VerifySkipped(at.LSN); err != nil {
+		return at, err
+	}
 	before := s.o.Store.State.Applied()
 	err = s.o.Store.SwapState(part, func() error {
 		// A truncation lowers the committed LSN before it waits for this section, so either this

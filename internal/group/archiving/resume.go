@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -19,7 +20,7 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 		err = a.checkBranch(l)
 	}
 	if err != nil {
-		return wal.Position{}, l, err
+		return wal.Position{}, l, cmp.Or(a.o.Store.Log.SkippedDamage(), err)
 	}
 	a.recordBackups(l.backups...)
 	at, gap := a.resumePosition(l)
@@ -41,6 +42,10 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 }
 
 func (a *Archiver) writeNote(ctx context.Context, ar *archive.Archive, write func() error) error {
+	// Until it is repaired, a position that cannot be read looks like one of another history.
+	if err := a.o.Store.Log.SkippedDamage(); err != nil {
+		return err
+	}
 	if err := a.claimOwnership(ctx, ar); err != nil {
 		return err
 	}

@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +26,8 @@ type Scrubber struct {
 	o       ScrubOptions
 	limiter *ratelimit.Limiter
 	kick    chan struct{} // capacity 1: scrub now
+
+	refusedSince map[wal.Position]time.Time // by Hole.From; owned by Run
 
 	mu     sync.Mutex
 	status ScrubStatus
@@ -51,14 +52,17 @@ type ScrubStatus struct {
 
 const (
 	alarmScrub   = "scrub"
-	scrubRetry   = time.Minute     // delay before retrying damage that no peer could repair
+	scrubRetry   = time.Minute     // longest delay before retrying damage that no peer could repair
 	scrubTail    = 4 << 20         // bytes of the log tail that a candidate verifies
 	tailCheckTTL = 5 * time.Second // how long that result stays valid
+
+	firstScrubRetry = time.Second
 )
 
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
 	Every   time.Duration // scrub interval
+	Wait    time.Duration // how long all peers must have refused a hole before it is trimmed
 	Rate    int64         // bytes/s that are read; 0: unlimited
 	Store   *store.Store
 	Peers   *peers.Client
@@ -68,28 +72,46 @@ type ScrubOptions struct {
 }
 
 func NewScrubber(o ScrubOptions) *Scrubber {
-	return &Scrubber{o: o, limiter: ratelimit.New(o.Rate, 0), kick: make(chan struct{}, 1)}
+	return &Scrubber{
+		o: o, limiter: ratelimit.New(o.Rate, 0), kick: make(chan struct{}, 1),
+		refusedSince: map[wal.Position]time.Time{},
+	}
 }
 
-// Run scrubs until ctx ends.
+// Run scrubs until ctx ends. It begins with the part of the log that the start skipped (R8).
 func (s *Scrubber) Run(ctx context.Context) error {
-	wait := s.o.Every
-	for {
+	skipped := slices.DeleteFunc(s.o.Store.Log.Segments(), func(seg wal.SegmentInfo) bool { return !seg.Skipped })
+	damaged, err := s.scrubLog(ctx, skipped)
+	due := time.Now().Add(s.o.Every)
+	for retry := firstScrubRetry; ctx.Err() == nil; {
+		wait := time.Until(due)
+		if err == nil {
+			s.o.Alarms.Clear(alarmScrub)
+			retry = firstScrubRetry
+		} else {
+			s.o.Logger.Error("scrub found damage", "error", err)
+			s.o.Alarms.Raise(alarmScrub, fmt.Sprintf("scrub: %v", err))
+			wait = min(wait, retry)
+			retry = min(2*retry, scrubRetry)
+		}
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
 		case <-s.kick:
+			damaged = nil
 		case <-ctx.Done():
 			t.Stop()
 			return nil
 		}
 		t.Stop()
-		wait = s.o.Every
-		if err := s.scrubOnce(ctx); err != nil && ctx.Err() == nil {
-			s.o.Logger.Error("scrub found damage", "error", err)
-			wait = min(wait, scrubRetry)
+		if len(damaged) > 0 && time.Now().Before(due) {
+			damaged, err = s.scrubLog(ctx, damaged)
+		} else {
+			damaged, err = s.scrubOnce(ctx)
+			due = time.Now().Add(s.o.Every)
 		}
 	}
+	return nil
 }
 
 // Trigger requests an immediate scrub.
@@ -114,9 +136,13 @@ func (s *Scrubber) updateStatus(change func(*ScrubStatus)) {
 }
 
 // scrubOnce reads the log and the state once. The error describes any damage that remains.
-func (s *Scrubber) scrubOnce(ctx context.Context) error {
+// If that is only in the log, damaged lists its segments.
+func (s *Scrubber) scrubOnce(ctx context.Context) (damaged []wal.SegmentInfo, err error) {
 	s.updateStatus(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
-	err := errors.Join(s.scrubLog(ctx), s.ScrubState(ctx, s.throttle))
+	damaged, err = s.scrubLog(ctx, s.o.Store.Log.Segments())
+	if inState := s.ScrubState(ctx, s.throttle); inState != nil {
+		damaged, err = nil, errors.Join(err, inState)
+	}
 	s.updateStatus(func(st *ScrubStatus) {
 		st.Running = false
 		if ctx.Err() != nil {
@@ -127,78 +153,13 @@ func (s *Scrubber) scrubOnce(ctx context.Context) error {
 			st.Last = err.Error()
 		}
 	})
-	if err == nil {
-		s.o.Alarms.Clear(alarmScrub)
-	} else if ctx.Err() == nil {
-		s.o.Alarms.Raise(alarmScrub, fmt.Sprintf("scrub: %v", err))
-	}
-	return err
+	return damaged, err
 }
 
 // throttle counts n bytes as read and sleeps to enforce the rate limit.
 func (s *Scrubber) throttle(ctx context.Context, n int) error {
 	s.updateStatus(func(st *ScrubStatus) { st.Bytes += int64(n) })
 	return s.limiter.Wait(ctx, n)
-}
-
-// scrubLog scrubs all segments and repairs what it finds.
-func (s *Scrubber) scrubLog(ctx context.Context) error {
-	var errs []error
-	for _, seg := range s.o.Store.Log.Segments() {
-		for {
-			hole, err := s.o.Store.Log.Scrub(ctx, seg.Seq, s.throttle)
-			if err != nil {
-				return errors.Join(append(errs, err)...)
-			}
-			if hole == nil {
-				break
-			}
-			if err := s.fillHole(ctx, *hole); err != nil {
-				errs = append(errs, fmt.Errorf("log is damaged: %s: %w", hole, err))
-				break
-			}
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// fillHole repairs a hole of the open log from the peers.
-func (s *Scrubber) fillHole(ctx context.Context, hole wal.Hole) error {
-	s.updateStatus(func(st *ScrubStatus) { st.Found++ })
-	s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
-	err := errors.New("no peer is connected")
-	for _, p := range s.o.Peers.Mesh.Peers() {
-		if !p.Connected {
-			continue
-		}
-		if err = s.fillHoleFrom(ctx, hole, p.Name); err == nil {
-			s.updateStatus(func(st *ScrubStatus) { st.Repaired++ })
-			return nil
-		}
-	}
-	return err
-}
-
-func (s *Scrubber) fillHoleFrom(ctx context.Context, hole wal.Hole, peer string) error {
-	for {
-		in := io.NopCloser(strings.NewReader(""))
-		if !hole.Empty() {
-			var err error
-			if in, err = s.o.Peers.FetchFrames(ctx, peer, hole.From, hole.To.LSN); err != nil {
-				return err
-			}
-		}
-		err := errors.Join(s.o.Store.Log.Fill(hole, in, s.o.Store.Path(store.DivergedDir)), in.Close())
-		if errors.Is(err, wal.ErrRoom) {
-			if hole, err = s.o.Store.ExtendHole(hole); err == nil {
-				continue
-			}
-		}
-		if err == nil {
-			s.o.Counter.record(hole, peer)
-		}
-		return err
-	}
 }
 
 // ScrubState scrubs the tables. It holds a reference to the state only until the tables are listed.

@@ -53,7 +53,9 @@ func (s *Store) open() error {
 	}
 	at := s.State.Applied()
 	if s.Log == nil {
-		if s.Log, s.Recovery, err = o.Opener.Open(o.Log, at); err != nil {
+		skipping := o.Log
+		skipping.SkipBefore = at.LSN
+		if s.Log, s.Recovery, err = o.Opener.Open(skipping, at); err != nil {
 			return err
 		}
 	}
@@ -74,6 +76,9 @@ func (s *Store) checkStateMatchesLog(at wal.Position) error {
 	if reason == "" {
 		reason = fmt.Sprintf("state at %s does not match the log, which has %s at that LSN (%v): %s is damaged or comes from a different copy than the log",
 			at, have, err, s.Path(datadir.State))
+	}
+	if err := s.verifyLogForRebuild(); err != nil {
+		return err
 	}
 	return s.rebuildState(errors.New(reason))
 }

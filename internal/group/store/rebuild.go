@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -145,7 +144,7 @@ func (s *Store) MarkStateSuspect(why error) error {
 // and rebuilds it at the next start. Otherwise it keeps serving the readable data.
 func (s *Store) ReportDamage(err error) {
 	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v); check the disk", err))
-	if s.o.Alone && s.Log.Start().LSN > 0 {
+	if s.o.Alone && (s.Log.Start().LSN > 0 || s.Log.VerifySkipped(0) != nil) {
 		return
 	}
 	if noted := s.MarkStateSuspect(err); noted != nil {
@@ -186,16 +185,6 @@ func (s *Store) verifySuspectState() error {
 		return fmt.Errorf("remove %s: %w", marker, err)
 	}
 	return durable.SyncDir(fs, fs.PathDir(marker))
-}
-
-// logIsComplete reports whether the log, which is not open yet, starts at LSN 1.
-func (s *Store) logIsComplete() (whole bool) {
-	// Log damage is detected later, when the log is opened.
-	_, _ = wal.Verify(s.o.FS, s.Path(datadir.Log), wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
-		whole = f.First == 1
-		return io.EOF // only the first frame is needed
-	}})
-	return whole
 }
 
 // quarantineDir appends damagedSuffix to the name of a directory, replacing any earlier directory

@@ -59,6 +59,9 @@ func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) 
 // ReplaceState replaces the state with a received snapshot whose position is in the log. The log is
 // unchanged.
 func (s *Store) ReplaceState(m snapshot.Manifest, known wal.LSN) error {
+	if err := s.Log.VerifySkipped(m.Position.LSN); err != nil {
+		return err
+	}
 	valid := known
 	if s.State.MissingReason() != "" {
 		valid = 0 // All checkpoints, including one in progress, may share the state's damage.

@@ -51,7 +51,8 @@ func (s *Store) openCheckpointRing() (err error) {
 	}
 	start, end := s.Log.Start().LSN, s.Log.End().LSN
 	s.Ring.Keep(func(m snapshot.Manifest) bool {
-		return m.Position.LSN < start || (m.Position.LSN <= end && s.OnLocalLog(m.Position))
+		unread := m.Position.LSN < s.Recovery.Skipped // rewindState compares it before any use
+		return unread || m.Position.LSN < start || (m.Position.LSN <= end && s.OnLocalLog(m.Position))
 	})
 	return nil
 }
@@ -81,12 +82,35 @@ func (s *Store) RunCheckpoints(ctx context.Context) error {
 		// Skip the checkpoint if the state is missing or disk space is low. Both are reported
 		// elsewhere.
 		if s.State.MissingReason() == "" && !s.diskLow.Load() {
-			if _, err := s.Ring.Take(ctx); err != nil && ctx.Err() == nil {
+			if _, err := s.Ring.Create(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("failed to create a checkpoint", "error", err)
 			}
 		}
 		s.Ring.Trim(time.Now())
 		t.Reset(every)
+	}
+}
+
+// RequestDigests has [Store.RunDigests] add the digests that checkpoints lack. A digest reads all
+// rows, so scheduled checkpoints have none until someone lists them.
+func (s *Store) RequestDigests() {
+	select {
+	case s.digestsWanted <- struct{}{}:
+	default:
+	}
+}
+
+// RunDigests serves [Store.RequestDigests] until ctx is done.
+func (s *Store) RunDigests(ctx context.Context) error {
+	for {
+		select {
+		case <-s.digestsWanted:
+		case <-ctx.Done():
+			return nil
+		}
+		if err := s.Ring.AddDigests(ctx); err != nil && ctx.Err() == nil {
+			s.o.Logger.Warn("failed to compute the digest of a checkpoint", "error", err)
+		}
 	}
 }
 
@@ -138,6 +162,9 @@ var ErrRewind = errors.New("state replacement did not finish")
 func (s *Store) RestoreCheckpoint(held *snapshot.PinnedCheckpoint) error {
 	m, began := held.Manifest(), time.Now()
 	if err := held.Check(context.Background()); err != nil {
+		return err
+	}
+	if err := s.Log.VerifySkipped(m.Position.LSN); err != nil {
 		return err
 	}
 	fs, part := s.o.FS, s.Path(rewindStagingDir)

@@ -95,6 +95,8 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainLogFor
 	retention *retention
 
+	digestsWanted chan struct{} // capacity 1; see RequestDigests
+
 	// Held while the log is trimmed, or the state is replaced by a possibly older one.
 	truncateMu chanmutex.Mutex
 	diskLow    atomic.Bool // no checkpoints are taken while it is set
@@ -109,7 +111,7 @@ const DivergedDir = datadir.Diverged
 
 // Open opens the state and the log and makes them consistent. It applies nothing.
 func Open(o Options) (_ *Store, err error) {
-	s := &Store{o: o, truncateMu: chanmutex.New()}
+	s := &Store{o: o, truncateMu: chanmutex.New(), digestsWanted: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -247,6 +249,7 @@ func (s *Store) Close() error {
 		errs = append(errs, s.State.drainAndClose())
 	}
 	if s.Log != nil {
+		_ = s.Log.SaveEpochs() // it only shortens the next start
 		errs = append(errs, s.Log.Close())
 	}
 	return errors.Join(errs...)
