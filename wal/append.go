@@ -2,6 +2,7 @@ package wal
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -66,6 +67,11 @@ func (l *Log) writeFrames(frames []*Frame) error {
 		}
 		l.stats.writes.Add(1)
 		failpoint.Hit(failpoint.WALAfterWrite)
+		if slices.ContainsFunc(frames[:n], mayHoldFrame) {
+			l.mu.Lock()
+			l.app.seg.plain = false
+			l.mu.Unlock()
+		}
 		frames = frames[n:]
 	}
 	l.requestNextSegment()
@@ -217,6 +223,7 @@ func (l *Log) rotate() error {
 	if err := beginSegment(f, segmentHead{Identity: l.o.Identity, Seq: seq, Prev: end, Created: s.created}); err != nil {
 		return fmt.Errorf("segment %s: %w", path, err)
 	}
+	s.plain = true
 	l.app.seg = s
 	l.stats.rotations.Add(1)
 	l.mu.Lock()

@@ -115,7 +115,10 @@ func (l *Log) start(r *recoverer) error {
 	}
 	l.saved, l.head.epochsSaved = r.saved, r.saved.Epochs.End
 	l.prep = newPreallocator(l.dir, l.o.SegmentBytes, l.o.Logger)
-	l.prep.mu.ready, l.prep.mu.spares = r.next, r.spares
+	l.prep.mu.ready = r.next
+	for _, seq := range r.spares {
+		l.prep.addSpare(spareFile{seq: seq})
+	}
 	go l.prep.run()
 	l.requestNextSegment()
 	return nil

@@ -28,8 +28,14 @@ type preallocator struct {
 		busy   bool   // the file for want is being created
 		err    error  // why the last attempt failed
 		stop   bool
-		spares []uint64 // former sequence numbers of the recycled files
+		spares []spareFile
 	}
+}
+
+// spareFile is a recycled segment.
+type spareFile struct {
+	seq   uint64 // its former number; 0 stands for no file
+	plain bool   // see segment.plain
 }
 
 func newPreallocator(dir *directory, size int64, logger *slog.Logger) *preallocator {
@@ -56,19 +62,19 @@ func (p *preallocator) run() {
 
 // allocate creates the requested file. The caller must hold p.mu, which is released during I/O.
 func (p *preallocator) allocate() {
-	seq, spare := p.mu.want, uint64(0)
+	seq, spare := p.mu.want, spareFile{}
 	if n := len(p.mu.spares); n > 0 {
 		spare, p.mu.spares = p.mu.spares[n-1], p.mu.spares[:n-1]
 	}
 	p.mu.busy = true
 	p.mu.Unlock()
 	size := p.size
-	if spare == 0 {
+	if spare.seq == 0 {
 		size = p.affordableSize()
 	}
 	err := preallocateFile(p.dir, seq, spare, size)
 	for size /= 8; errors.Is(err, syscall.ENOSPC) && size >= p.minSize(); size /= 8 {
-		err = preallocateFile(p.dir, seq, 0, size)
+		err = preallocateFile(p.dir, seq, spareFile{}, size)
 	}
 	p.mu.Lock()
 	p.mu.busy, p.mu.want, p.mu.err = false, 0, err
@@ -156,10 +162,10 @@ func (p *preallocator) close() {
 }
 
 // addSpare makes a recycled file available for reuse.
-func (p *preallocator) addSpare(seq uint64) {
+func (p *preallocator) addSpare(spare spareFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.spares = append(p.mu.spares, seq)
+	p.mu.spares = append(p.mu.spares, spare)
 }
 
 // spareCount returns the number of recycled files available.
@@ -170,8 +176,8 @@ func (p *preallocator) spareCount() int {
 }
 
 // forgetSpares drops all recycled files from the list, so that none of them is reused. It returns
-// their numbers.
-func (p *preallocator) forgetSpares() []uint64 {
+// them.
+func (p *preallocator) forgetSpares() []spareFile {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	spares := p.mu.spares
@@ -179,12 +185,12 @@ func (p *preallocator) forgetSpares() []uint64 {
 	return spares
 }
 
-// preallocateFile durably creates NNN.seg with all blocks written and a zero header. spare is the
-// number of a recycled file to reuse, or 0.
-func preallocateFile(d *directory, seq, spare uint64, size int64) error {
+// preallocateFile durably creates NNN.seg with all blocks written and a zero header. It reuses
+// spare if it can.
+func preallocateFile(d *directory, seq uint64, spare spareFile, size int64) error {
 	from := d.join(segmentName(seq) + tmpSuffix)
-	if spare != 0 && clearSpare(d, spare, size) == nil {
-		from = d.join(spareName(spare))
+	if spare.seq != 0 && clearSpare(d, spare, size) == nil {
+		from = d.join(spareName(spare.seq))
 	} else if err := zeroFile(d, from, size); err != nil {
 		return err
 	}
@@ -196,9 +202,9 @@ func preallocateFile(d *directory, seq, spare uint64, size int64) error {
 
 // clearSpare durably zeroes the segment header and the first frame header of a recycled file. The
 // rest holds frames with lower LSNs, which recovery recognizes as stale. clearSpare reads the file
-// to make sure of that, which is cheaper than zeroing it. It removes a file that is unsuitable.
-func clearSpare(d *directory, spare uint64, size int64) error {
-	path := d.join(spareName(spare))
+// to make sure of that, unless it is known to be plain. It removes a file that is unsuitable.
+func clearSpare(d *directory, spare spareFile, size int64) error {
+	path := d.join(spareName(spare.seq))
 	f, err := d.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -207,7 +213,7 @@ func clearSpare(d *directory, spare uint64, size int64) error {
 	if err == nil && (have < size || have > 2*size) {
 		err = fmt.Errorf("spare %s has %d bytes: want %d", path, have, size)
 	}
-	if err == nil {
+	if err == nil && !spare.plain {
 		var inside bool
 		if inside, err = hasNestedFrame(&fileWindow{f: f, limit: have}); inside {
 			err = fmt.Errorf("spare %s has a frame inside a value", path)

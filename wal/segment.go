@@ -119,6 +119,8 @@ type segment struct {
 	size  int64    // lower bound on the file size
 	index []indexEntry
 	refs  int // number of readers; the file must not be recycled while there are any
+	// plain means that this process wrote all its frames, and none has the frame magic inside.
+	plain bool
 
 	skipped bool  // its frames are not verified yet, and end is an upper bound
 	damage  error // why the last scrub could not verify it

@@ -166,3 +166,22 @@ func TestTruncateIntoSkippedSegment(t *testing.T) {
 	}
 	sameFrames(t, readAll(t, l, 0), append(frames[:3], later...))
 }
+
+func TestOnlyPlainSegmentsAreRecycledUnread(t *testing.T) {
+	o := testOptions(vfs.NewMem())
+	o.SegmentBytes = 8 << 10
+	l, _ := testOpen(t, o)
+	inner := appendChain(t, l, 12, 900)[0]
+	outer, err := EncodeFrame(l.End(), FrameOptions{Epoch: 1, Codec: CodecNone, Time: inner.Time},
+		[]Record{{LSN: l.End().LSN + 1, Kind: KindEffects, Payload: inner.Bytes}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, outer)
+	appendChain(t, l, 20, 900)
+	for _, s := range l.mu.segs[1:] {
+		if holds := s == l.segmentOf(outer.First); s.plain == holds {
+			t.Errorf("segment %d: plain %v, holds a frame %v", s.seq, s.plain, holds)
+		}
+	}
+}

@@ -101,6 +101,12 @@ func hasNestedFrame(win *fileWindow) (bool, error) {
 	}
 }
 
+// mayHoldFrame reports whether f may make hasNestedFrame true. A large frame is not searched, since
+// its commit would wait for that.
+func mayHoldFrame(f *Frame) bool {
+	return len(f.Bytes) > 4*DefaultFrameBytes || bytes.Contains(f.Bytes[1:], []byte(frameMagic))
+}
+
 // sameWrite reports whether the frame at off was part of the same write as the record with LSN
 // expected.
 func sameWrite(win *fileWindow, off int64, first, expected LSN) (bool, error) {

@@ -78,8 +78,8 @@ func (l *Log) RemoveSpares() error {
 	l.head.Lock()
 	defer l.head.Unlock()
 	spares := l.prep.forgetSpares()
-	for i, seq := range spares {
-		if err := l.dir.remove(spareName(seq)); err != nil {
+	for i, spare := range spares {
+		if err := l.dir.remove(spareName(spare.seq)); err != nil {
 			for _, left := range spares[i+1:] {
 				l.prep.addSpare(left)
 			}
@@ -144,6 +144,6 @@ func (l *Log) recycleOrRemoveSegment(s *segment, busy bool) error {
 	if err := l.dir.sync(); err != nil {
 		return err
 	}
-	l.prep.addSpare(s.seq)
+	l.prep.addSpare(spareFile{seq: s.seq, plain: s.plain})
 	return nil
 }

@@ -78,6 +78,25 @@ func filesOf(t *testing.T, fs vfs.FS, dir, suffix string) (paths []string) {
 	return paths
 }
 
+// damageLastSegment changes the first frame of the last segment in use, which no start skips.
+func damageLastSegment(t *testing.T, fs vfs.FS) string {
+	t.Helper()
+	for _, path := range slices.Backward(filesOf(t, fs, walDir, ".seg")) {
+		inUse := false
+		editFile(t, fs, path, func(b []byte) []byte {
+			if inUse = b[0] != 0; inUse {
+				b[256+wal.HeaderSize] ^= 1
+			}
+			return b
+		})
+		if inUse {
+			return path
+		}
+	}
+	t.Fatal("no segment is in use")
+	return ""
+}
+
 const walDir, stateDir = "data/groups/default/wal", "data/groups/default/state"
 
 // expectSameState checks that all nodes have the same digest.
@@ -123,9 +142,12 @@ func TestRepairFromPeer(t *testing.T) {
 			if !voter || !g.Fence.Voter() {
 				t.Error("repaired, it does not count")
 			}
-			if g.Alarms.Get(repair.AlarmLog) == "" || g.Repairs.Count() == 0 {
-				t.Error("nothing says that the log was repaired")
-			}
+			until(t, func() error {
+				if g.Alarms.Get(repair.AlarmLog) == "" || g.Repairs.Count() == 0 {
+					return errors.New("nothing says that the log was repaired")
+				}
+				return nil
+			})
 			c.waitSettled("a")
 			c.expectSameState("a")
 		})
@@ -148,13 +170,12 @@ func testRepairWithoutPeers(t *testing.T) {
 	c.nodes["a"].fillKeys(0, 60)
 	c.waitSettled("a")
 	c.stop("b")
-	segments := filesOf(t, c.disks["b"], walDir, ".seg")
-	editFile(t, c.disks["b"], segments[1], func(b []byte) []byte { b[1000] ^= 1; return b })
+	damaged := damageLastSegment(t, c.disks["b"])
 	c.network.partition()
 	o := c.options("b")
 	o.WAL.RepairWait = 200 * time.Millisecond
 	_, err := Open(o)
-	if !errors.Is(err, wal.ErrCorrupt) || !strings.Contains(err.Error(), segments[1]) || !strings.Contains(err.Error(), "no peer could repair it") {
+	if !errors.Is(err, wal.ErrCorrupt) || !strings.Contains(err.Error(), damaged) || !strings.Contains(err.Error(), "no peer could repair it") {
 		t.Fatalf("%v", err)
 	}
 	opened := make(chan error, 1)
@@ -199,7 +220,7 @@ func testUnrepairableLogIsQuarantined(t *testing.T) {
 		}
 		return nil
 	})
-	editFile(t, c.disks["b"], filesOf(t, c.disks["b"], walDir, ".seg")[1], func(b []byte) []byte { clear(b[300:3000]); return b })
+	damageLastSegment(t, c.disks["b"])
 	n := c.open("b")
 	if n.isVoter() {
 		t.Errorf("a node that lost acked records counts: %s %v", c, n.alarmList())

@@ -189,7 +189,7 @@ func TestHistoryConflictKeepsDamagedLog(t *testing.T) {
 		c := promotedOldCopy(t)
 		disk := c.disks["a"]
 		segments := filesOf(t, disk, walDir, ".seg")
-		editFile(t, disk, segments[1], func(b []byte) []byte { clear(b[300:3000]); return b })
+		damageLastSegment(t, disk)
 		o := c.options("a")
 		o.WAL.RepairWait = 4 * time.Second
 		n, err := Open(o)

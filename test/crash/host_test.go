@@ -33,6 +33,7 @@ type host struct {
 	fs      vfs.FS
 	peers   []string // names of the others
 	k       int      // sync k
+	tune    func(*node.Options)
 	net     *pipeNetwork
 	node    *node.Node
 	cancel  context.CancelFunc
@@ -57,6 +58,9 @@ func (h *host) options() node.Options {
 	if len(h.peers) > 0 {
 		o.Listen = func() (net.Listener, error) { return h.net.listen(h.name), nil }
 		o.Dial = func(_ context.Context, addr string) (net.Conn, error) { return h.net.dial(addr) }
+	}
+	if h.tune != nil {
+		h.tune(&o)
 	}
 	return o
 }
