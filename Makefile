@@ -177,6 +177,17 @@ test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commande
 	REDIS8=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server VALKEY9=$(CURDIR)/bin/others/valkey-server@9.1/bin/valkey-server \
 		go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestCurrentServers
 
+# Version 3.37 needs Node.js 22.
+AZURITE := bin/tools/azurite@3.35.0/node_modules/.bin/azurite-blob
+
+$(AZURITE): bin/tools/%/node_modules/.bin/azurite-blob:
+	npm install --prefix bin/tools/$* --ignore-scripts --no-audit --no-fund $*
+
+.PHONY: test-azure
+test-azure: build $(AZURITE) ## the archive, a restore and log shipping on Azure's emulator, which npm installs below bin/
+	AZURITE=$(CURDIR)/$(AZURITE) REPLD_BIN=$(CURDIR)/bin go test $(ALL_TIERS) -vet=off -count 1 \
+		./internal/archive ./test/e2e -run 'TestAzure|TestStoreContract|TestStores|TestForeignNames'
+
 .PHONY: redis-suite
 redis-suite: build ## run Redis' own test suite against a node (UNITS='unit/type/list')
 	@go run ./test/redissuite -bin bin $(UNITS)

@@ -309,8 +309,8 @@ ship:
 
 # Backups and continuous log archiving. See docs/operating/backup-and-restore.md.
 archive:
-  # A directory, or s3://bucket/prefix?endpoint=host:port with AWS_ACCESS_KEY_ID and
-  # AWS_SECRET_ACCESS_KEY in the environment. Default: no archive.
+  # A directory, s3://bucket/prefix?endpoint=host:port or azure://account/container/prefix.
+  # Credentials are in the environment or in repld.env. Default: no archive.
   # url: file:///backup/repld
   # key_file: /etc/repld.key      # client-side encryption; see `replctl backup keygen`
   interval: 10s                   # maximum delay before a committed write is archived

@@ -20,8 +20,9 @@ import (
 )
 
 const archiveHelp = `Select the archive with --config or --socket, or with --from and --of (and --key-file).
-S3 credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the environment or in
-the file repld.env beside the node's configuration.`
+Credentials are read from the environment, or from the file repld.env beside the node's
+configuration: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for S3, and AZURE_STORAGE_KEY or
+AZURE_STORAGE_SAS_TOKEN for Azure.`
 
 const noArchiveMessage = "no archive specified: use --config or --socket of a node with archive.url, or --from URL and --of CLUSTER"
 
@@ -33,7 +34,7 @@ type archiveFlags struct {
 
 func (f *archiveFlags) register(cmd *cobra.Command) {
 	p := cmd.Flags()
-	p.StringVar(&f.url, "from", "", "archive `URL`: file:///path or s3://bucket/prefix?endpoint=host:port (default: archive.url of the local node)")
+	p.StringVar(&f.url, "from", "", "archive `URL`: "+archive.URLForms+" (default: archive.url of the local node)")
 	p.StringVar(&f.cluster, "of", "", "`cluster` that wrote the archive (default: that of the local node)")
 	p.StringVar(&f.keyFile, "key-file", "", "key `file` of an encrypted archive (default: archive.key_file of the local node)")
 	p.UintVar(&f.generation, "generation", 0, "if a group has been restored under its own name, the `number` of its history in the archive, from 1 (default: the one that served at --to-time, or the newest)")

@@ -76,6 +76,9 @@ password, users and archive, and joins the running cluster with replctl node add
 			for _, u := range users {
 				c.Users = append(c.Users, setup.ParseUser(u))
 			}
+			if err := checkRemoteArchive(c.Archive); err != nil {
+				return usageError("--archive: %v", err)
+			}
 			if encrypt {
 				key, _, err := archive.GenerateKey()
 				if err != nil {
@@ -107,7 +110,7 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.BoolVar(&c.NoClientCerts, "no-client-certs", false, "do not require certificates of TCP clients; they still need TLS and a password")
 	f.StringVar(&c.Address, "address", "", "virtual IP: an unused `address` in the nodes' network that moves with the active, with prefix length, like 192.0.2.50/24")
 	f.StringSliceVar(&c.ExtraNames, "also", nil, "additional host `names` of the active to include in the certificates")
-	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: file:///backup/repld, or s3://bucket/prefix?endpoint=host:port")
+	f.StringVar(&c.Archive, "archive", "", "`URL` that backups and the log go to: "+archive.URLForms)
 	f.BoolVar(&encrypt, "encrypt-archive", false,
 		"encrypt the archive with a key that is written to the folder of each data node")
 	f.IntVar(&c.Port, "port", setup.DefaultPort, "port for traffic between nodes")
@@ -234,9 +237,18 @@ func printWhatToKeep(w io.Writer, c *setup.Cluster) {
 		"a restore needs it.\n", c.Dir)
 }
 
+// checkRemoteArchive keeps a wrong URL, which may contain a secret, out of the nodes' files. Only a
+// node can judge a path, because init may run on another operating system.
+func checkRemoteArchive(url string) error {
+	if url == "" || strings.HasPrefix(url, "file:") {
+		return nil
+	}
+	return archive.CheckURL(url)
+}
+
 func printCredentialsAdvice(w io.Writer, url string) {
-	if strings.HasPrefix(url, "s3:") {
-		fmt.Fprintf(w, "Unless the machines have a role, add %s with AWS_ACCESS_KEY_ID and "+
-			"AWS_SECRET_ACCESS_KEY\nto the folder of each data node.\n", archive.EnvFile)
+	if variables := archive.SecretVariables(url); variables != "" {
+		fmt.Fprintf(w, "Unless the machines have a role, add %s with %s\nto the folder of each data node.\n",
+			archive.EnvFile, variables)
 	}
 }

@@ -43,7 +43,7 @@ the first record, the state is rebuilt from it in a temporary directory and comp
 changed. For a running node, only the log can be verified, not the state.
 
 DIR may also be a checkpoint or snapshot (checked against its manifest), a bare state, or an
-archive. URL is an archive (file:///path or s3://bucket/prefix?endpoint=host:port). All its backups
+archive. URL is an archive (file:///path, s3://bucket/prefix or azure://…). All its backups
 and log are read, for every cluster unless --of selects one.
 
 The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,

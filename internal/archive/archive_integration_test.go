@@ -5,42 +5,26 @@ package archive
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/johannesboyne/gofakes3"
-	"github.com/johannesboyne/gofakes3/backend/s3mem"
-
 	"repld/wal"
 )
 
-// forEachStore calls fn for a directory and for an S3 server, each with and without a key.
+// forEachStore calls fn for each kind of store, with and without a key.
 func forEachStore(t *testing.T, fn func(t *testing.T, o Options)) {
-	fake := gofakes3.New(s3mem.New())
-	srv := httptest.NewServer(fake.Server())
-	t.Cleanup(srv.Close)
-	t.Setenv("AWS_ACCESS_KEY_ID", "test")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
-	put := httptest.NewRequest("PUT", "/copies", nil)
-	fake.Server().ServeHTTP(httptest.NewRecorder(), put)
-	for _, keyed := range []bool{false, true} {
-		key := ""
-		if keyed {
-			key = filepath.Join(t.TempDir(), "key")
-			if _, err := NewKey(key); err != nil {
-				t.Fatal(err)
+	key := filepath.Join(t.TempDir(), "key")
+	_, err := NewKey(key)
+	must(t, err)
+	for kind, create := range emptyStores {
+		t.Run(kind, func(t *testing.T) {
+			url := create(t)
+			for cluster, key := range map[string]string{"plain": "", "encrypted": key} {
+				t.Run(cluster, func(t *testing.T) { fn(t, Options{URL: url, KeyFile: key, Cluster: cluster, Create: true}) })
 			}
-		}
-		s3 := fmt.Sprintf("s3://copies/at-%t?endpoint=%s&region=us-east-1&insecure=true", keyed, strings.TrimPrefix(srv.URL, "http://"))
-		for _, url := range []string{"file://" + t.TempDir(), s3} {
-			t.Run(fmt.Sprintf("%s key=%t", url[:4], keyed), func(t *testing.T) {
-				fn(t, Options{URL: url, KeyFile: key, Cluster: "shop", Create: true})
-			})
-		}
+		})
 	}
 }
 

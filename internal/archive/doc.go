@@ -1,5 +1,6 @@
 // Package archive stores a group's backups and its continuous log outside the cluster, in a
-// directory or an S3-compatible store, for point-in-time recovery and log shipping.
+// directory, an S3-compatible store or Azure Blob Storage, for point-in-time recovery and log
+// shipping.
 //
 //	PREFIX/CLUSTER/GROUP/
 //	  about.json                     format version and whether objects are encrypted

@@ -13,9 +13,8 @@ import (
 // EnvFile is beside a node's configuration. The systemd unit reads its variables.
 const EnvFile = "repld.env"
 
-// credentialVariables lists the variables that hold a key. Those that name a file or a URL are left
-// out, because they would let the owner of [EnvFile] make root run a command or send a file.
-func credentialVariables() []string {
+// s3Variables lists the variables that hold a key of S3.
+func s3Variables() []string {
 	return []string{
 		"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY",
 		"AWS_SECRET_KEY", "MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD", "MINIO_ACCESS_KEY",
@@ -23,30 +22,41 @@ func credentialVariables() []string {
 	}
 }
 
-// AdoptCredentials adds the S3 keys in the [EnvFile] beside a configuration file to the
+// AdoptCredentials adds the credentials in the [EnvFile] beside a configuration file to the
 // environment, for a process that systemd has not started. The user's own credentials prevail. A
 // file that cannot be read is named once a bucket refuses a request.
 func AdoptCredentials(configFile string) {
-	if configFile == "" || hasOwnCredentials() {
+	if configFile == "" {
 		return
 	}
+	adoptable := adoptableVariables()
 	text, _ := os.ReadFile(filepath.Join(filepath.Dir(configFile), EnvFile))
 	for line := range strings.Lines(string(textfile.ToUTF8(text))) {
 		name, value, _ := strings.Cut(line, "=")
 		name = strings.TrimSpace(name)
-		if slices.Contains(credentialVariables(), name) {
+		if slices.Contains(adoptable, name) {
 			_ = os.Setenv(name, unquote(strings.TrimSpace(value))) // fails only for a zero byte
 		}
 	}
 }
 
-func hasOwnCredentials() bool {
+// adoptableVariables lists the variables of each service for which the user has no credentials.
+// Those that name a file or a URL are left out, because they would let the owner of [EnvFile] make
+// root run a command or send a file.
+func adoptableVariables() (names []string) {
+	isSet := func(name string) bool { return os.Getenv(name) != "" }
 	home, _ := os.UserHomeDir() // without one, there is no shared file
 	shared := cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), home+"/.aws/credentials")
-	_, err := os.Stat(shared)
-	return err == nil || slices.ContainsFunc(credentialVariables(), func(name string) bool {
-		return os.Getenv(name) != ""
-	})
+	if _, err := os.Stat(shared); err != nil && !slices.ContainsFunc(s3Variables(), isSet) {
+		names = s3Variables()
+	}
+	if !isSet(azureKeyVariable) && !isSet(azureSASVariable) {
+		names = append(names, azureKeyVariable, azureSASVariable)
+	}
+	if !isSet(azureClientVariable) {
+		names = append(names, azureClientVariable)
+	}
+	return names
 }
 
 // unquote removes quotes and escapes as systemd does.

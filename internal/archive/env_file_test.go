@@ -14,7 +14,7 @@ func TestAdoptCredentials(t *testing.T) {
 		{id + "=i\n" + key + "=k\n", "own", "own "},
 	} {
 		dir := t.TempDir()
-		for _, name := range credentialVariables() {
+		for _, name := range s3Variables() {
 			t.Setenv(name, "")
 		}
 		t.Setenv(id, tc.own)

@@ -114,7 +114,7 @@ func (a *Archive) refreshMetadata(ctx context.Context) error {
 		return err
 	}
 	// A missing bucket fails, but an unmounted directory looks empty.
-	_, bucket := a.store.(*s3Store)
+	_, bucket := a.store.(*remoteStore)
 	there, leftErr := a.hasObjects(ctx)
 	if leftErr != nil {
 		return leftErr

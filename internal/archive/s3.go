@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,77 +16,46 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// partBytes is the size of one upload request. A part is buffered in memory, so that a throttled
-// request can be retried and its checksum is known in advance, as buckets with Object Lock require.
-const partBytes = 8 << 20
-
-// s3Store keeps objects in a bucket.
-type s3Store struct {
-	client    *minio.Client
-	transport *stallTransport
-	creds     *credentialChain
-	bucket    string
-	prefix    string    // empty, or ending in a slash
-	asOf      time.Time // if set, listings show the bucket as it was then
-	outage    outageWaiter
+// s3Service keeps objects in a bucket.
+type s3Service struct {
+	client *minio.Client
+	creds  *credentialChain
+	bucket string
+	prefix string    // see [keyPrefix]
+	asOf   time.Time // if set, listings show the bucket as it was then
 }
 
-func newS3(u *url.URL, l *credentialChain) (*s3Store, error) {
+func newS3(u *url.URL, creds *credentialChain) (*remoteStore, error) {
 	q := u.Query()
-	endpoint := q.Get("endpoint")
-	if endpoint == "" {
-		endpoint = "s3.amazonaws.com"
-	}
-	if strings.Contains(endpoint, "://") {
-		return nil, fmt.Errorf("archive url: endpoint=%s: want host:port, and insecure=true for http", endpoint)
-	}
-	insecure := false
-	if text := q.Get("insecure"); text != "" {
-		var err error
-		if insecure, err = strconv.ParseBool(text); err != nil {
-			return nil, fmt.Errorf("archive url: insecure=%q: want true or false", text)
-		}
+	at, err := parseEndpoint(q, "region", "as_of")
+	if err != nil {
+		return nil, err
 	}
 	asOf, err := parseAsOf(q)
 	if err != nil {
 		return nil, err
 	}
-	for name := range q {
-		if name != "endpoint" && name != "region" && name != "insecure" && name != "as_of" {
-			return nil, fmt.Errorf("archive url: unknown parameter %q", name)
-		}
-	}
 	if u.Host == "" {
 		return nil, errors.New("archive url: no bucket: want s3://bucket/prefix")
 	}
-	base, err := minio.DefaultTransport(!insecure)
+	store, err := newRemoteStore(at)
 	if err != nil {
-		return nil, fmt.Errorf("archive: %w", err)
+		return nil, err
 	}
-	base.ResponseHeaderTimeout = 0
-	transport := &stallTransport{next: base, timeout: stallTimeout}
-	c, err := minio.New(endpoint, &minio.Options{
-		Creds: credentials.New(l), Secure: !insecure, Region: q.Get("region"), Transport: transport,
+	client, err := minio.New(cmp.Or(at.address, "s3.amazonaws.com"), &minio.Options{
+		Creds: credentials.New(creds), Secure: !at.insecure, Region: q.Get("region"), Transport: store.transport,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("archive: %w", err)
 	}
-	prefix := strings.Trim(u.Path, "/")
-	if prefix != "" {
-		prefix += "/"
-	}
-	return &s3Store{
-		client: c, transport: transport, creds: l, bucket: u.Host, prefix: prefix, asOf: asOf,
-	}, nil
+	store.service = &s3Service{client: client, creds: creds, bucket: u.Host, prefix: keyPrefix(u.Path), asOf: asOf}
+	return store, nil
 }
 
-func (s *s3Store) wrapError(ctx context.Context, key string, err error) error {
-	if err == nil {
-		return nil
-	}
+func (s *s3Service) url(key string) string { return "s3://" + s.bucket + "/" + s.prefix + key }
+
+func (s *s3Service) translate(err error) error {
 	switch r := minio.ToErrorResponse(err); {
-	case context.Cause(ctx) == ErrStalled:
-		err = fmt.Errorf("%w: no progress for %s", ErrStalled, s.transport.timeout)
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		err = ErrNotFound
 	case r.Code == "InvalidObjectState":
@@ -101,13 +69,10 @@ func (s *s3Store) wrapError(ctx context.Context, key string, err error) error {
 		r.StatusCode == http.StatusMethodNotAllowed, r.Code == "InvalidRequest":
 		err = refusedError{err} // stores have no common answer for a locked object
 	}
-	return fmt.Errorf("s3://%s/%s%s: %w", s.bucket, s.prefix, key, err)
+	return err
 }
 
-// Put implements Store.
-func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) error {
-	ctx, end := beginCall(ctx)
-	defer end()
+func (s *s3Service) put(ctx context.Context, key string, r io.Reader, size int64) error {
 	// Not every server accepts chunked signing for parts. Send them unchunked and sign their MD5
 	// instead.
 	o := minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: size > partBytes}
@@ -118,33 +83,29 @@ func (s *s3Store) Put(ctx context.Context, key string, r io.Reader, size int64) 
 		o.SendContentMd5 = false // no multipart there, so the whole object would be buffered
 	}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, r, size, o)
-	return s.wrapError(ctx, key, err)
+	return err
 }
 
-// Renew implements Store by copying the object onto itself.
-func (s *s3Store) Renew(ctx context.Context, key string) error {
-	ctx, end := beginCall(ctx)
-	defer end()
+// renew copies the object onto itself.
+func (s *s3Service) renew(ctx context.Context, key string) error {
 	at := s.prefix + key
 	_, err := s.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: s.bucket, Object: at, ReplaceMetadata: true}, minio.CopySrcOptions{Bucket: s.bucket, Object: at})
-	return s.wrapError(ctx, key, err)
+	return err
 }
 
-// Stat implements Store.
-func (s *s3Store) Stat(ctx context.Context, key string) (i ObjectInfo, err error) {
-	err = s.outage.retry(ctx, func() (err error) {
-		i, err = s.stat(ctx, key)
-		return err
-	})
-	return i, err
+func (s *s3Service) get(ctx context.Context, key, version string, offset int64) (objectResponse, error) {
+	options := minio.GetObjectOptions{VersionID: version}
+	if offset > 0 {
+		options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
+	body, info, header, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+key, options)
+	return objectResponse{body: body, etag: info.ETag, contentRange: header.Get("Content-Range")}, err
 }
 
-func (s *s3Store) stat(ctx context.Context, key string) (ObjectInfo, error) {
-	ctx, end := beginCall(ctx)
-	defer end()
+func (s *s3Service) stat(ctx context.Context, key string) (ObjectInfo, error) {
 	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
 	if err != nil {
-		return ObjectInfo{}, s.wrapError(ctx, key, err)
+		return ObjectInfo{}, err
 	}
 	return describeObject(key, o), nil
 }
@@ -164,28 +125,7 @@ func describeObject(key string, o minio.ObjectInfo) ObjectInfo {
 	}
 }
 
-// List implements Store. If a response is cut, it continues after the last key.
-func (s *s3Store) List(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
-	var failing time.Time
-	for resumes := 0; ; resumes++ {
-		var stopped error
-		err := s.list(ctx, prefix, after, func(i ObjectInfo) error {
-			after = i.Key
-			resumes = 0
-			failing = time.Time{}
-			stopped = fn(i)
-			return stopped
-		})
-		atOnce := isCut(err) && resumes < maxResumes
-		if stopped != nil || (!atOnce && !s.outage.wait(ctx, &failing, err)) {
-			return err
-		}
-	}
-}
-
-func (s *s3Store) list(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
-	ctx, end := beginCall(ctx)
-	defer end()
+func (s *s3Service) list(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
 	options.WithVersions = !s.asOf.IsZero()
 	if after != "" && !options.WithVersions {
@@ -197,41 +137,33 @@ func (s *s3Store) list(ctx context.Context, prefix, after string, fn func(Object
 	}
 	for o := range objects {
 		if o.Err != nil {
-			return s.wrapError(ctx, prefix, o.Err)
+			return o.Err
 		}
 		key := strings.TrimPrefix(o.Key, s.prefix)
-		if key <= after {
-			continue // not every server supports StartAfter
-		}
 		if err := fn(describeObject(key, o)); err != nil {
 			return err
 		}
 	}
-	return s.wrapError(ctx, prefix, ctx.Err())
+	return ctx.Err()
 }
 
-// Delete implements Store.
-func (s *s3Store) Delete(ctx context.Context, key string) error {
-	ctx, end := beginCall(ctx)
-	defer end()
-	return s.wrapError(ctx, key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+func (s *s3Service) delete(ctx context.Context, key string) error {
+	return s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
 }
 
-// RemovePartialUploads implements Store. The parts of incomplete uploads use space but do not
+// removePartialUploads removes the parts of incomplete uploads, which use space but do not
 // appear in object listings.
-func (s *s3Store) RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error {
-	ctx, end := beginCall(ctx)
-	defer end()
+func (s *s3Service) removePartialUploads(ctx context.Context, prefix string, before time.Time) error {
 	for u := range s.client.ListIncompleteUploads(ctx, s.bucket, s.prefix+prefix, true) {
 		if u.Err != nil {
-			return s.wrapError(ctx, prefix, u.Err)
+			return u.Err
 		}
 		if !u.Initiated.Before(before) {
 			continue
 		}
 		if err := s.client.RemoveIncompleteUpload(ctx, s.bucket, u.Key); err != nil {
-			return s.wrapError(ctx, prefix, err)
+			return err
 		}
 	}
-	return s.wrapError(ctx, prefix, ctx.Err())
+	return ctx.Err()
 }

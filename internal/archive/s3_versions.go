@@ -13,9 +13,9 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// pastBucket reads a versioned bucket as it was at the time in [s3Store.asOf]. Object Lock protects
-// versions, but does not keep a deletion or an upload from hiding them.
-type pastBucket struct{ *s3Store }
+// pastBucket reads a versioned bucket as it was at the time in [s3Service.asOf]. Object Lock
+// protects versions, but does not keep a deletion or an upload from hiding them.
+type pastBucket struct{ *remoteStore }
 
 // Stat implements Store.
 func (s pastBucket) Stat(ctx context.Context, key string) (found ObjectInfo, err error) {

@@ -16,7 +16,7 @@ func TestHiddenVersionsAreRead(t *testing.T) {
 	o := Options{URL: serveBucket(t, c, nil), Cluster: "shop", Create: true}
 	store, err := OpenStore(o.URL)
 	must(t, err)
-	must(t, store.(*s3Store).client.EnableVersioning(ctx, "copies"))
+	must(t, store.(*remoteStore).service.(*s3Service).client.EnableVersioning(ctx, "copies"))
 	a, err := Open(ctx, o)
 	must(t, err)
 	b := mustBackUp(t, a, source(t, 4, "one", "four"))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -87,53 +86,6 @@ type Store interface {
 	// RemovePartialUploads removes the leftovers of interrupted Put calls under prefix that started
 	// before the given time.
 	RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error
-}
-
-// OpenStore opens the store that a URL names:
-//
-//	file:///backup/repld
-//	s3://bucket/prefix?endpoint=host:port&region=eu-west-1&insecure=true
-//
-// Credentials of S3 come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a shared
-// credentials file, or the machine's role. With the parameter as_of=TIME, a versioned bucket is
-// read as it was at that time.
-func OpenStore(text string) (Store, error) { return openStore(text, nil) }
-
-func openStore(text string, onWait func(message string)) (Store, error) {
-	u, err := url.Parse(text)
-	if err != nil {
-		return nil, fmt.Errorf("archive url: %w", err)
-	}
-	switch u.Scheme {
-	case "file":
-		if u.Host != "" || !filepath.IsAbs(u.Path) || u.RawQuery != "" {
-			return nil, fmt.Errorf("archive url %q: want file:///an/absolute/path", text)
-		}
-		return newFileStore(u.Path), nil
-	case "s3":
-		s, err := newS3(u, newCredentialChain(""))
-		if err != nil {
-			return nil, err
-		}
-		s.outage.report = onWait
-		if !s.asOf.IsZero() {
-			return readOnlyStore{pastBucket{s}}, nil
-		}
-		return s, nil
-	}
-	return nil, fmt.Errorf("archive url %q: want file:///path or s3://bucket/prefix?endpoint=host", text)
-}
-
-// CheckURL validates a URL without contacting the store.
-func CheckURL(text string) error {
-	if u, err := url.Parse(text); err == nil && u.User != nil {
-		return errors.New("archive url: a user in the URL is not supported: S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-	}
-	s, err := OpenStore(text)
-	if isReadOnly(s) {
-		return errors.New("archive url: a node cannot use as_of: give it to replctl with --from")
-	}
-	return err
 }
 
 // fileStore keeps objects as files below a folder.

@@ -242,7 +242,7 @@ func TestForeignNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		foreign := []string{"log/.nfs000000000001", "log/README", "backups/.nfs02", "backups/list.txt", "objects/x", "objects/ab/.nfs03"}
-		if s, ok := a.store.(*s3Store); ok {
+		if s, ok := a.store.(*remoteStore); ok {
 			// As tools make them.
 			for _, folder := range []string{"log/", "backups/", "objects/", "objects/ab/"} {
 				if err := s.Put(ctx, a.objectKey("")+"/"+folder, strings.NewReader("x"), 1); err != nil {

@@ -3,7 +3,6 @@ package archive
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -28,7 +27,7 @@ func CheckWritable(ctx context.Context, text, node string) error {
 	if err := s.Put(ctx, key, strings.NewReader(body), int64(len(body))); err != nil {
 		return err
 	}
-	if err := s.Delete(ctx, key); err != nil && !errors.Is(err, ErrNotFound) && !IsRefused(err) {
+	if err := s.Delete(ctx, key); err != nil && !IsRefused(err) {
 		return fmt.Errorf("%s was written but cannot be removed, so expiring backups would fail: %w", key, err)
 	}
 	return nil

@@ -62,6 +62,7 @@ func TestChartValues(t *testing.T) {
 		"kind: PodMonitor":                1,
 		"kind: Role\nmetadata":            1, // the updater's
 		"secretName: old-login":           1,
+		`identity/use: "true"`:            2,
 		"role-arn":                        1,
 		"key_file: /secret/archive-k":     1,
 		"name: db-forward":                1,

@@ -42,6 +42,7 @@ var untypedSections = map[string]string{
 	"promote.md#When a promotion is refused":   "explains messages, and links to the procedures",
 	"backup-and-restore.md#Monitor archiving":  "describes fields of the status",
 	"backup-and-restore.md#Restore":            "lists the procedures of the other sections",
+	"backup-and-restore.md#Azure Blob Storage": "needs the emulator; the tests of make test-azure use it",
 	"members.md#Add, replace and remove nodes": "introduces the page",
 	"members.md#Change peers by editing files": "edits files; TestPeersChangedNodeByNode in internal/node does that",
 	"reshard.md#Change the number of shards":   "introduces the page",

@@ -38,7 +38,7 @@ sharding:
 
 # Backups and log archiving. The credentials come from envFrom or the ServiceAccount's role.
 archive:
-  url: ""              # like s3://bucket/prefix?region=eu-west-1
+  url: ""              # like s3://bucket/prefix?region=eu-west-1 or azure://account/container/prefix
   backupEvery: 1d
   retain: 7d
   encrypted: false     # true: with the Secret's archive-key, from replctl backup keygen
@@ -72,6 +72,7 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
 
 disruptionBudget: true # evict at most one pod at a time
 activeService: true    # the Service RELEASE-active, for which the data nodes may patch their pods

@@ -9,6 +9,6 @@ import (
 // but must not pass them to the programs that it runs.
 func ChildEnv(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(kv string) bool {
-		return strings.HasPrefix(kv, "AWS_") || strings.HasPrefix(kv, "MINIO_")
+		return strings.HasPrefix(kv, "AWS_") || strings.HasPrefix(kv, "MINIO_") || strings.HasPrefix(kv, "AZURE_STORAGE_")
 	})
 }

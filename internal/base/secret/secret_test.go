@@ -42,6 +42,8 @@ func TestRedactURL(t *testing.T) {
 		"https://u:p@etcd:2379":                    "https://u:***@etcd:2379",
 		"https://etcd:2379":                        "https://etcd:2379",
 		"s3://bucket/p?endpoint=h:1&insecure=true": "s3://bucket/p?endpoint=h:1&insecure=true",
+		"azure://a/c?sv=1&sig=x%2F&sp=r":           "azure://a/c?sv=1&sig=***&sp=r",
+		"AccountName=a;AccountKey=x/==;b=c":        "AccountName=a;AccountKey=***;b=c",
 		"file:///srv/archive":                      "file:///srv/archive",
 		"file:///home/me@work":                     "file:///home/me@work",
 		"":                                         "",
@@ -54,7 +56,7 @@ func TestRedactURL(t *testing.T) {
 
 // Security: SEC16.
 func TestChildEnv(t *testing.T) {
-	got := ChildEnv([]string{"PATH=/bin", "AWS_SECRET_ACCESS_KEY=x", "HOME=/", "AWS_SESSION_TOKEN=y"})
+	got := ChildEnv([]string{"PATH=/bin", "AWS_SECRET_ACCESS_KEY=x", "HOME=/", "AWS_SESSION_TOKEN=y", "AZURE_STORAGE_KEY=z"})
 	if !slices.Equal(got, []string{"PATH=/bin", "HOME=/"}) {
 		t.Error(got)
 	}

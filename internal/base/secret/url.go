@@ -1,10 +1,17 @@
 package secret
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
-// RedactURL replaces the password in a URL with asterisks. It also works on text that does not
-// parse as a URL, because object store passwords may contain a slash.
+// azureSecret matches the signature of a SAS, and the key in a connection string.
+var azureSecret = regexp.MustCompile(`(?i)((?:[?&;#=]|%26|%3F)sig(?:=|%3D)|AccountKey=)[^&;]+`)
+
+// RedactURL replaces the password or signature in a URL with asterisks. It also works on text that
+// does not parse as a URL, because object store passwords may contain a slash.
 func RedactURL(text string) string {
+	text = azureSecret.ReplaceAllString(text, "$1***")
 	scheme, rest, ok := strings.Cut(text, "://")
 	user, _, with := strings.Cut(rest, ":")
 	at := strings.LastIndexByte(rest, '@')

@@ -31,9 +31,10 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 		}
 		if url := c.Archive.URL; url != "" {
 			o.Archives = append(o.Archives, host.Archive{
-				Key:        "archive.url",
-				URL:        url,
-				CheckWrite: func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) },
+				Key:             "archive.url",
+				URL:             url,
+				SecretVariables: archive.SecretVariables(url),
+				CheckWrite:      func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) },
 			})
 		}
 	}

@@ -22,7 +22,7 @@ type Options struct {
 
 // Verify checks whatever it finds at a path or URL:
 //
-//	file://… or s3://…            an archive: all backup objects and all archived log
+//	file://…, s3://…, azure://…   an archive: all backup objects and all archived log
 //	DIR/CLUSTER/GROUP/about.json  an archive, given by its directory
 //	DIR/snapshot.json             a checkpoint or snapshot: file hashes, then the state
 //	DIR/marker.manifest…          a bare state

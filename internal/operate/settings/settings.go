@@ -200,7 +200,7 @@ type Checkpoints struct {
 
 // Archive configures storage outside the cluster for backups and the log.
 type Archive struct {
-	URL      string        `key:"url" doc:"where backups and the log go: file:///path, or s3://bucket/prefix?endpoint=host:port&region=…&insecure=true with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: no archive)"`
+	URL      string        `key:"url" doc:"where backups and the log go: file:///path, s3://bucket/prefix?endpoint=host:port&region=…&insecure=true or azure://account/container/prefix, with credentials in repld.env (default: no archive)"`
 	KeyFile  string        `key:"key_file" kind:"path" doc:"key file for client-side encryption, created by replctl backup keygen"`
 	Interval time.Duration `key:"interval" default:"10s" doc:"maximum delay before a committed write is archived"`
 	Role     string        `key:"role" default:"active" oneof:"active standby any" doc:"which nodes archive the log"`

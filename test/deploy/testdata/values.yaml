@@ -12,6 +12,7 @@ antiAffinity: {required: false}
 nodeSelector: {disk: ssd}
 tolerations: [{key: database, operator: Exists}]
 priorityClassName: high
+podLabels: {azure.workload.identity/use: true}
 podAnnotations: {team: shop}
 disruptionBudget: false
 activeService: false

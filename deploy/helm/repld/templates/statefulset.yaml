@@ -28,6 +28,9 @@ spec:
         app: {{ $set.name }}
         app.kubernetes.io/name: repld
         app.kubernetes.io/instance: {{ include "repld.name" $ }}
+        {{- range $name, $value := omit ($values.podLabels | default dict) "app" "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+        {{ $name }}: {{ quote $value }}
+        {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: repld
         checksum/config: {{ include "repld.config" (dict "root" $ "role" $role) | sha256sum }}

@@ -40,8 +40,9 @@ type File struct{ Key, Path string }
 
 // Archive is an archive that the node writes to when it is the active.
 type Archive struct {
-	Key, URL   string
-	CheckWrite func(ctx context.Context) error // writes a small test object
+	Key, URL        string
+	SecretVariables string                          // the names of those with its credentials
+	CheckWrite      func(ctx context.Context) error // writes a small test object
 }
 
 // Check returns the findings and measurements for this host.
@@ -159,7 +160,7 @@ func (l *checker) checkArchive(ctx context.Context, a Archive) admin.Finding {
 	if err == nil {
 		return admin.Finding{}
 	}
-	fix := "grant its credentials permission to write objects there; repld reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+	fix := "grant its credentials permission to write objects there; repld reads " + a.SecretVariables
 	if dir, ok := strings.CutPrefix(a.URL, "file://"); ok {
 		fix = fmt.Sprintf("mount the shared storage at %s, owned by the user that runs repld; under systemd, add it to ReadWritePaths=", dir)
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

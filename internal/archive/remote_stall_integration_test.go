@@ -35,7 +35,7 @@ func TestStalledStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store.(*s3Store).transport.timeout = 100 * time.Millisecond
+	store.(*remoteStore).transport.timeout = 100 * time.Millisecond
 	ctx := t.Context()
 	get := func() error {
 		r, err := store.Get(ctx, "k")

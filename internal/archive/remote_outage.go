@@ -39,9 +39,13 @@ type outageWaiter struct {
 // isOutage reports whether err may end without a change of the settings.
 func (w *outageWaiter) isOutage(err error) bool {
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
-		status := response.StatusCode
-		return (status >= http.StatusInternalServerError && status != http.StatusNotImplemented) ||
-			status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
+		return isTemporary(response.StatusCode)
+	}
+	if response, ok := errors.AsType[azureError](err); ok {
+		return isTemporary(response.status)
+	}
+	if errors.Is(err, errNoToken) {
+		return w.reached.Load() // or else there is no identity
 	}
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
 		return w.reached.Load() // or else the name is misspelled
@@ -50,6 +54,12 @@ func (w *outageWaiter) isOutage(err error) bool {
 	request, sent := errors.AsType[net.Error](err)
 	return socket || (sent && (request.Timeout() || w.reached.Load())) ||
 		errors.Is(err, ErrStalled) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// isTemporary reports whether an HTTP status asks the client to try again.
+func isTemporary(status int) bool {
+	return (status >= http.StatusInternalServerError && status != http.StatusNotImplemented) ||
+		status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
 // wait reports whether a read that has ended with err is to be repeated, and pauses if so. since

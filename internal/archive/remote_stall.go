@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// stallTimeout is how long a request to S3 may make no progress (R12). A call as a whole has no
-// limit, because its size has none.
+// stallTimeout is how long a request to a store may make no progress (R12). A call as a whole has
+// no limit, because its size has none.
 const stallTimeout = time.Minute
 
 // ErrStalled means that a store has stopped sending or receiving in the middle of a call.
 var ErrStalled = errors.New("the store has stopped responding")
 
-// abortKey is the context key of the function that aborts a call of [s3Store].
+// abortKey is the context key of the function that aborts a call of [remoteStore].
 type abortKey struct{}
 
 // beginCall returns the context of one call, which may make many requests. A stalled request ends
-// the call, because the client library would repeat it ten times.
+// the call, because the client library would repeat it many times.
 func beginCall(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	return context.WithValue(ctx, abortKey{}, cancel), func() { cancel(nil) }

@@ -18,6 +18,7 @@ const failingContent = "0123456789"
 
 // failingBucket has one object. It sends half of it at a time, and is down after each response.
 type failingBucket struct {
+	url      string
 	outage   time.Duration
 	down     func(*http.Request) (*http.Response, error)
 	until    time.Time
@@ -36,6 +37,16 @@ func (b *failingBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 			"<ListBucketResult><Contents><Key>k</Key></Contents></ListBucketResult>")
 		return w.Result(), err
 	}
+	if r.URL.Query().Get("comp") == "list" {
+		_, err := w.WriteString(blobPage("", "k"))
+		return w.Result(), err
+	}
+	r = r.Clone(r.Context())
+	for name, values := range r.Header {
+		if strings.EqualFold(name, "X-Ms-Range") {
+			r.Header["Range"] = values
+		}
+	}
 	http.ServeContent(w, r, "k", time.Now(), strings.NewReader(failingContent))
 	response := w.Result()
 	if half := len(failingContent) / 2; w.Body.Len() > half {
@@ -48,13 +59,13 @@ func (b *failingBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // read lists, describes and downloads the object.
 func (b *failingBucket) read(ctx context.Context) (content []byte, err error) {
-	store, err := openStore("s3://copies?endpoint=bucket.invalid&region=r", func(string) {
+	store, err := openStore(b.url, func(string) {
 		b.messages++
 	})
 	if err != nil {
 		return nil, err
 	}
-	store.(*s3Store).transport.next = b
+	store.(*remoteStore).transport.next = b
 	if _, err := store.Stat(ctx, "k"); err != nil {
 		return nil, err
 	}
@@ -82,10 +93,19 @@ func answerWith(status int) func(*http.Request) (*http.Response, error) {
 func setTestKeys(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	t.Setenv(azureKeyVariable, testSecret)
 }
 
-func TestReadsOutlastOutage(t *testing.T) {
+// forEachService calls test with the URL of a store whose transport it must replace.
+func forEachService(t *testing.T, test func(t *testing.T, url string)) {
 	setTestKeys(t)
+	t.Run("s3", func(t *testing.T) { test(t, "s3://copies?endpoint=bucket.invalid&region=r") })
+	t.Run("azure", func(t *testing.T) { test(t, "azure://account/copies?endpoint=blob.invalid") })
+}
+
+func TestReadsOutlastOutage(t *testing.T) { forEachService(t, testReadsOutlastOutage) }
+
+func testReadsOutlastOutage(t *testing.T, url string) {
 	for name, down := range map[string]func(*http.Request) (*http.Response, error){
 		"unavailable": answerWith(http.StatusServiceUnavailable),
 		"throttled":   answerWith(http.StatusTooManyRequests),
@@ -101,7 +121,7 @@ func TestReadsOutlastOutage(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := &failingBucket{outage: 10 * time.Minute, down: down}
+			b := &failingBucket{url: url, outage: 10 * time.Minute, down: down}
 			content, err := b.read(t.Context())
 			if string(content) != failingContent || err != nil {
 				t.Errorf("%s: read %q: %v", name, content, err)
@@ -114,8 +134,9 @@ func TestReadsOutlastOutage(t *testing.T) {
 }
 
 // R12: the wait ends, and a refusal is no outage.
-func TestOutageWaitIsBounded(t *testing.T) {
-	setTestKeys(t)
+func TestOutageWaitIsBounded(t *testing.T) { forEachService(t, testOutageWaitIsBounded) }
+
+func testOutageWaitIsBounded(t *testing.T, url string) {
 	for _, tc := range []struct {
 		status      int
 		first, want time.Duration
@@ -126,7 +147,7 @@ func TestOutageWaitIsBounded(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			b := &failingBucket{outage: time.Hour, down: answerWith(tc.status), until: began.Add(tc.first)}
+			b := &failingBucket{url: url, outage: time.Hour, down: answerWith(tc.status), until: began.Add(tc.first)}
 			_, err := b.read(t.Context())
 			waited := time.Since(began).Truncate(time.Minute)
 			if err == nil || isLasting(err) || waited != tc.want {

@@ -9,8 +9,6 @@ import (
 	"net/url"
 	"strings"
 	"time"
-
-	"github.com/minio/minio-go/v7"
 )
 
 // maxResumes is how often in a row a download or listing is resumed without receiving anything.
@@ -25,22 +23,29 @@ func isCut(err error) bool {
 }
 
 // Get implements Store.
-func (s *s3Store) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (s *remoteStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return s.download(ctx, key, "")
 }
 
 // download opens a version of an object, by default the current one.
-func (s *s3Store) download(ctx context.Context, key, version string) (io.ReadCloser, error) {
-	d := &s3Download{store: s, ctx: ctx, key: key, version: version}
+func (s *remoteStore) download(ctx context.Context, key, version string) (io.ReadCloser, error) {
+	d := &download{store: s, ctx: ctx, key: key, version: version}
 	if err := s.outage.retry(ctx, d.request); err != nil {
 		return nil, err
 	}
 	return d, nil
 }
 
-// s3Download reads an object. If a response is cut or stalls, it requests the rest.
-type s3Download struct {
-	store   *s3Store
+// objectResponse is the response to a request for an object, or for its end.
+type objectResponse struct {
+	body         io.ReadCloser
+	etag         string
+	contentRange string // empty if body is the whole object
+}
+
+// download reads an object. If a response is cut or stalls, it requests the rest.
+type download struct {
+	store   *remoteStore
 	ctx     context.Context
 	key     string
 	version string
@@ -60,25 +65,20 @@ type s3Download struct {
 }
 
 // request opens the object at d.offset.
-func (d *s3Download) request() error {
-	options := minio.GetObjectOptions{VersionID: d.version}
-	if d.offset > 0 {
-		options.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
-	}
+func (d *download) request() error {
 	s := d.store
 	call, end := beginCall(d.ctx)
-	core := minio.Core{Client: s.client}
-	body, info, header, err := core.GetObject(call, s.bucket, s.prefix+d.key, options)
+	r, err := s.service.get(call, d.key, d.version, d.offset)
 	if err != nil {
 		defer end()
 		return s.wrapError(call, d.key, err)
 	}
-	d.body, d.call, d.end = body, call, end
+	d.body, d.call, d.end = r.body, call, end
 	d.skip = 0
-	switch part := header.Get("Content-Range"); {
+	switch part := r.contentRange; {
 	case d.offset == 0:
-		d.etag = info.ETag
-	case info.ETag != d.etag:
+		d.etag = r.etag
+	case r.etag != d.etag:
 		// Each upload is encrypted differently, so parts of two would look like damage.
 		return errors.New("the object was written again meanwhile")
 	case part == "":
@@ -90,7 +90,7 @@ func (d *s3Download) request() error {
 }
 
 // Read implements [io.Reader].
-func (d *s3Download) Read(p []byte) (int, error) {
+func (d *download) Read(p []byte) (int, error) {
 	for len(p) > 0 && (d.err == nil || d.resume()) {
 		n, err := d.body.Read(p)
 		if err != io.EOF {
@@ -113,7 +113,7 @@ func (d *s3Download) Read(p []byte) (int, error) {
 }
 
 // resume replaces a response that has failed, and reports whether reading can go on.
-func (d *s3Download) resume() bool {
+func (d *download) resume() bool {
 	if d.err == io.EOF || d.ctx.Err() != nil || d.failed {
 		return false
 	}
@@ -134,7 +134,7 @@ func (d *s3Download) resume() bool {
 }
 
 // Close implements [io.Closer].
-func (d *s3Download) Close() error {
+func (d *download) Close() error {
 	defer d.end()
 	return d.body.Close()
 }
