@@ -3,6 +3,7 @@ package replicate
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"repld/internal/base/failpoint"
@@ -15,6 +16,9 @@ func (st *senderStream) serve() error {
 	for err == nil {
 		if st.detectRollback(act) {
 			return st.refuse(CodeNotServing, st.s.reportRollback(st.peer.Node, st.hello.End).Error())
+		}
+		if act.Op == OpSnapshot && awaitsRepair(st.o.Log) {
+			return st.refuse(CodeNotServing, "its log is being repaired")
 		}
 		st.countTransfer(act.Op)
 		switch act.Op {
@@ -29,6 +33,17 @@ func (st *senderStream) serve() error {
 		}
 	}
 	return err
+}
+
+// repairGrace is how long a restarted node has to reach the peers that can repair its log.
+const repairGrace = 15 * time.Second
+
+// awaitsRepair reports whether damage has just been found in a segment that the start skipped. A
+// snapshot would be premature then, and would take from a lagged standby the chance of a rollback.
+func awaitsRepair(log *wal.Log) bool {
+	return slices.ContainsFunc(log.Segments(), func(s wal.SegmentInfo) bool {
+		return s.Skipped && time.Since(s.Damaged) < repairGrace
+	})
 }
 
 // applyProgressEvent applies an event to the Progress state machine.

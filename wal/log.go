@@ -45,7 +45,8 @@ type Log struct {
 	fills chanmutex.Mutex
 	// verifying serializes verifySkipped. Only mu is taken while it is held.
 	verifying chanmutex.Mutex
-	saved     fullEpochs // as Open found it
+	saved     fullEpochs    // as Open found it
+	damaged   chan struct{} // see NotifyDamage
 
 	// mu guards the state that readers see. It is only held briefly.
 	mu struct {
@@ -85,7 +86,7 @@ func Open(o Options) (*Log, Recovery, error) {
 	}
 	failpoint.Hit(failpoint.RecoverLog)
 	r := &recoverer{o: o, dir: dir}
-	l := &Log{o: o, dir: dir, fills: chanmutex.New(), verifying: chanmutex.New()}
+	l := &Log{o: o, dir: dir, fills: chanmutex.New(), verifying: chanmutex.New(), damaged: make(chan struct{}, 1)}
 	l.app.Mutex, l.head.Mutex = chanmutex.New(), chanmutex.New()
 	err = r.run()
 	if err == nil {

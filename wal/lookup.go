@@ -131,7 +131,7 @@ func (l *Log) scan(lsn LSN, stop func(*frameWalker, peekedFrame) bool) error {
 		s, cuts, filled := l.segmentOf(lsn+1), l.mu.cuts, l.mu.filled
 		if s.unproven(lsn + 1) {
 			l.mu.Unlock()
-			if err := l.verifySkipped(s, lsn+1); err != nil {
+			if err := l.verifySkipped(s, func() bool { return s.unproven(lsn + 1) }); err != nil {
 				return err
 			}
 			continue

@@ -127,7 +127,7 @@ func (r *Reader) readOnce() (f *Frame, again bool, err error) {
 	next := r.pos.LSN + 1
 	if s := l.segmentOf(next); s.unproven(next) {
 		l.mu.Unlock()
-		err := l.verifySkipped(s, next)
+		err := l.verifySkipped(s, func() bool { return s.unproven(next) })
 		return nil, err == nil, err
 	}
 	open := r.disk.seekLocked(l, r.pos)

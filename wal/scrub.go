@@ -47,14 +47,17 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 	}
 	read := &segment{last: v.from.prev}
 	h, err := l.scrub(ctx, v, read, pace)
+	if v.skipped && h != nil && err == nil {
+		read, err = l.scrubPastHoles(ctx, v, h)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.mu.segs, func(s *segment) bool { return s.seq == seq })
 	if i < 0 || l.mu.closed || l.mu.cuts != v.cuts || l.mu.filled != v.filled {
 		return 0, nil, ctx.Err() // the segment changed during the scrub
 	}
-	if s := l.mu.segs[i]; s.skipped && err == nil {
-		s.recordScrub(read, h)
+	if v.from.off == segmentHeaderSize && err == nil {
+		l.recordScrub(l.mu.segs[i], read, h)
 	}
 	if h != nil || err != nil {
 		return 0, h, err
@@ -260,6 +263,6 @@ func (l *Log) invalidateIndex(h Hole) {
 				keep = append(keep, e)
 			}
 		}
-		s.index, s.damage = keep, nil
+		s.index = keep
 	}
 }

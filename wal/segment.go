@@ -122,9 +122,8 @@ type segment struct {
 	// plain means that this process wrote all its frames, and none has the frame magic inside.
 	plain bool
 
-	skipped bool  // its frames are not verified yet, and end is an upper bound
-	damage  error // why the last scrub could not verify it
-	proven  LSN   // despite damage, the records up to here may be read
+	skipped bool           // its frames are not verified yet, and end is an upper bound
+	damage  *segmentDamage // what the last scrub found; nil if nothing
 }
 
 // addFrame records a frame that occupies [off, end), including its join mark.

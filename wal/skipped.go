@@ -2,7 +2,6 @@ package wal
 
 import (
 	"context"
-	"math"
 	"slices"
 )
 
@@ -26,18 +25,8 @@ func (r *recoverer) skipSegment(s segmentFile, last Position) {
 }
 
 // unproven reports whether record lsn of the segment must not be read yet.
-func (s *segment) unproven(lsn LSN) bool { return s.skipped && lsn > s.proven }
-
-// SkippedDamage returns the unrepaired damage that has been found in skipped segments, if any.
-func (l *Log) SkippedDamage() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.mu.segs {
-		if s.damage != nil {
-			return s.damage
-		}
-	}
-	return nil
+func (s *segment) unproven(lsn LSN) bool {
+	return s.skipped && (s.damage == nil || (s.damage.after < lsn && lsn <= s.damage.upTo))
 }
 
 // VerifySkipped verifies the segments that Open skipped and that have records after lsn. Readers do
@@ -47,22 +36,22 @@ func (l *Log) VerifySkipped(after LSN) error {
 	segments := slices.DeleteFunc(slices.Clone(l.mu.segs), func(s *segment) bool { return s.last.LSN <= after })
 	l.mu.Unlock()
 	for _, s := range segments {
-		if err := l.verifySkipped(s, math.MaxUint64); err != nil {
+		if err := l.verifySkipped(s, func() bool { return s.skipped }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// verifySkipped returns nil once record lsn of s may be read, or s is no longer in the log.
-// Concurrent callers read the segment once.
-func (l *Log) verifySkipped(s *segment, lsn LSN) error {
+// verifySkipped returns nil once s is no longer in the log, or needs, which is called with l.mu
+// held, is false. Concurrent callers read the segment once.
+func (l *Log) verifySkipped(s *segment, needs func() bool) error {
 	l.verifying.Lock()
 	defer l.verifying.Unlock()
 	for {
 		l.mu.Lock()
 		closed, damage := l.mu.closed, s.damage
-		pending := s.unproven(lsn) && slices.Contains(l.mu.segs, s)
+		pending := needs() && slices.Contains(l.mu.segs, s)
 		l.mu.Unlock()
 		switch {
 		case closed:
@@ -70,29 +59,10 @@ func (l *Log) verifySkipped(s *segment, lsn LSN) error {
 		case !pending:
 			return nil
 		case damage != nil:
-			return damage
+			return damage.err
 		}
 		if _, err := l.Scrub(context.Background(), s.seq, unpaced); err != nil {
 			return err
 		}
-	}
-}
-
-// recordScrub stores what the scrub of a skipped segment found: a hole, or else the offsets of its
-// frames in read. The caller must hold Log.mu.
-func (s *segment) recordScrub(read *segment, h *Hole) {
-	if h == nil {
-		s.end, s.size, s.index = read.end, read.size, read.index
-		s.skipped, s.damage = false, nil
-		return
-	}
-	// An epoch has one writer (R2), so frames that reach the epoch in which the segment ends are of
-	// this history. A peer with an earlier hole needs them.
-	if h.From.Epoch == s.last.Epoch {
-		s.proven = h.From.LSN
-	}
-	s.damage = &CorruptError{
-		File: s.path, Offset: h.off, Expected: "frames that lead to " + s.last.String(),
-		Found: h.Found, Good: s.prev, Proof: h.Proof, Advice: adviseRepair,
 	}
 }

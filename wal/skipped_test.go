@@ -185,3 +185,18 @@ func TestOnlyPlainSegmentsAreRecycledUnread(t *testing.T) {
 		}
 	}
 }
+
+func TestFramesAfterAHoleInASkippedSegmentAreRead(t *testing.T) {
+	fs, o, frames, segments := skippableLog(t)
+	file := readRaw(t, fs, segments[0].Path)
+	file[segmentHeaderSize+HeaderSize] ^= 1
+	writeRaw(t, fs, segments[0].Path, file)
+	l, _ := testOpen(t, o)
+	sameFrames(t, readAll(t, l, frames[0].Last()), frames[1:])
+	if at, err := l.PositionAt(frames[0].Last()); err != nil || at != frames[0].End() {
+		t.Errorf("position after the hole: %v, %v", at, err)
+	}
+	if len(l.NotifyDamage()) == 0 || l.Damage() == nil {
+		t.Error("the read did not report the hole")
+	}
+}

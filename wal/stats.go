@@ -37,6 +37,7 @@ type SegmentInfo struct {
 	Size    int64     // file size
 	Created time.Time // when the segment was started
 	Skipped bool      // not verified since Open, so Bytes is an upper bound
+	Damaged time.Time // since when scrubs have found a hole in it; zero if none
 }
 
 // Segments lists the segments, the oldest first.
@@ -48,6 +49,9 @@ func (l *Log) Segments() []SegmentInfo {
 		out[i] = SegmentInfo{
 			Seq: s.seq, Path: s.path, First: s.prev.LSN + 1, Last: s.last.LSN,
 			Bytes: s.end, Size: s.size, Created: s.created, Skipped: s.skipped,
+		}
+		if s.damage != nil {
+			out[i].Damaged = s.damage.since
 		}
 	}
 	return out

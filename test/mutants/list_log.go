@@ -53,7 +53,7 @@ var logMutants = []Mutant{
 		Find:    "Doubt: !t.NeverWhole",
 		Replace: "Doubt: false", Layers: layers(logQuick, logTests)},
 	{Name: "wal-skipped-frames-unproven", Rule: "R8", Critical: true, File: "wal/skipped.go",
-		Find:    "s.skipped && lsn > s.proven",
+		Find:    "s.damage.after < lsn && lsn <= s.damage.upTo",
 		Replace: "false", Layers: layers(logQuick, logTests)},
 	{Name: "wal-skips-needed-segment", Rule: "R8", Critical: true, File: "wal/skipped.go",
 		Find:    "last.LSN < r.o.SkipBefore",

@@ -110,7 +110,7 @@ var Entries = []Entry{
 	{OfGroup, Token, Directory, Refused, MovedAside,
 		"The files of the token store; `raft` has the token log"},
 	{OfGroup, Log, Directory, Repaired, Rebuilt,
-		"Segments, and the files `clean`, `intent`, `doubt` and `epochs`"},
+		"Segments, and the files `clean`, `intent`, `doubt`, `epochs` and `epochs-full`"},
 	{OfGroup, State, Directory, Repaired, Rebuilt,
 		"The Pebble database; it has a file `WRONG` once `verify` has found it wrong"},
 	{OfGroup, NewState, Directory, Repaired, MovedAside,

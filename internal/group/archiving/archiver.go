@@ -247,6 +247,9 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 	for size < archive.ChunkBytes {
 		if *next == nil {
 			f, err := r.TryNext()
+			if errors.Is(err, wal.ErrCorrupt) && len(frames) > 0 {
+				break // the frames before the damage are valid
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -319,6 +322,15 @@ func (a *Archiver) FirstNeededLSN() (wal.LSN, bool) {
 		return a.o.Store.Log.Start().LSN + 1, true
 	}
 	return a.mu.at.LSN + 1, true
+}
+
+// CanStillUse reports whether records up to lsn are yet to be archived, and it is not damage in the
+// log that prevents this.
+func (a *Archiver) CanStillUse(lsn wal.LSN) bool {
+	first, needed := a.FirstNeededLSN()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return needed && first <= lsn && !errors.Is(a.mu.failed, wal.ErrCorrupt)
 }
 
 // Status returns the archive status, or nil if no archive is configured.

@@ -1,7 +1,6 @@
 package archiving
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -20,7 +19,7 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 		err = a.checkBranch(l)
 	}
 	if err != nil {
-		return wal.Position{}, l, cmp.Or(a.o.Store.Log.SkippedDamage(), err)
+		return wal.Position{}, l, err
 	}
 	a.recordBackups(l.backups...)
 	at, gap := a.resumePosition(l)
@@ -43,7 +42,7 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 
 func (a *Archiver) writeNote(ctx context.Context, ar *archive.Archive, write func() error) error {
 	// Until it is repaired, a position that cannot be read looks like one of another history.
-	if err := a.o.Store.Log.SkippedDamage(); err != nil {
+	if err := a.o.Store.Log.Damage(); err != nil {
 		return err
 	}
 	if err := a.claimOwnership(ctx, ar); err != nil {

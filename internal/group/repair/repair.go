@@ -186,22 +186,17 @@ func (r *Repairer) fillFromPeers(ctx context.Context, o wal.Options, hole wal.Ho
 			continue
 		}
 		err := r.fillHole(o, hole, p.Name, func(h wal.Hole) (io.ReadCloser, error) { return r.peers.FetchFrames(ctx, p.Name, h.From, h.To.LSN) })
+		var refused *peers.Error
 		switch {
 		case err == nil:
 			return true
-		case lacksFrames(err):
+		case errors.As(err, &refused) && refused.Status == http.StatusConflict, errors.Is(err, wal.ErrDiverged):
 			refusals[p.Name] = err
 		default:
 			r.o.Logger.Warn("failed to fetch frames from a peer", "peer", p.Name, "error", err)
 		}
 	}
 	return false
-}
-
-// lacksFrames reports whether err means that a peer does not have the frames of a hole.
-func lacksFrames(err error) bool {
-	var refused *peers.Error
-	return (errors.As(err, &refused) && refused.Status == http.StatusConflict) || errors.Is(err, wal.ErrDiverged)
 }
 
 // fillHole fills a hole from a source. If the frame after the hole is not at its expected offset,

@@ -27,10 +27,11 @@ type Scrubber struct {
 	limiter *ratelimit.Limiter
 	kick    chan struct{} // capacity 1: scrub now
 
-	refusedSince map[wal.Position]time.Time // by Hole.From; owned by Run
+	counted map[wal.Position]bool // the holes in ScrubStatus.Found; owned by repairLog
 
-	mu     sync.Mutex
-	status ScrubStatus
+	mu       sync.Mutex
+	status   ScrubStatus
+	problems [2]error // by problemSource
 
 	tail struct {
 		sync.Mutex
@@ -56,14 +57,15 @@ const (
 	scrubTail    = 4 << 20         // bytes of the log tail that a candidate verifies
 	tailCheckTTL = 5 * time.Second // how long that result stays valid
 
-	firstScrubRetry = time.Second
+	firstScrubRetry = 100 * time.Millisecond
 )
 
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
-	Every   time.Duration // scrub interval
-	Wait    time.Duration // how long all peers must have refused a hole before it is trimmed
-	Rate    int64         // bytes/s that are read; 0: unlimited
+	Every   time.Duration      // scrub interval
+	Wait    time.Duration      // how long peers have to fill a hole before the log is trimmed past it
+	Needed  func(wal.LSN) bool // whether the archive can still use records up to an LSN
+	Rate    int64              // bytes/s that are read; 0: unlimited
 	Store   *store.Store
 	Peers   *peers.Client
 	Counter *Counter
@@ -74,44 +76,52 @@ type ScrubOptions struct {
 func NewScrubber(o ScrubOptions) *Scrubber {
 	return &Scrubber{
 		o: o, limiter: ratelimit.New(o.Rate, 0), kick: make(chan struct{}, 1),
-		refusedSince: map[wal.Position]time.Time{},
+		counted: map[wal.Position]bool{},
 	}
 }
 
 // Run scrubs until ctx ends. It begins with the part of the log that the start skipped (R8).
 func (s *Scrubber) Run(ctx context.Context) error {
+	var repairs sync.WaitGroup
+	defer repairs.Wait()
+	repairs.Go(func() { s.repairLog(ctx) })
 	skipped := slices.DeleteFunc(s.o.Store.Log.Segments(), func(seg wal.SegmentInfo) bool { return !seg.Skipped })
-	damaged, err := s.scrubLog(ctx, skipped)
-	due := time.Now().Add(s.o.Every)
-	for retry := firstScrubRetry; ctx.Err() == nil; {
-		wait := time.Until(due)
-		if err == nil {
-			s.o.Alarms.Clear(alarmScrub)
-			retry = firstScrubRetry
-		} else {
-			s.o.Logger.Error("scrub found damage", "error", err)
-			s.o.Alarms.Raise(alarmScrub, fmt.Sprintf("scrub: %v", err))
-			wait = min(wait, retry)
-			retry = min(2*retry, scrubRetry)
+	for err := s.scrubLog(ctx, skipped); ctx.Err() == nil; err = s.scrubOnce(ctx) {
+		s.report(inReading, err)
+		wait := s.o.Every
+		if err != nil {
+			wait = min(wait, scrubRetry)
 		}
-		t := time.NewTimer(wait)
 		select {
-		case <-t.C:
+		case <-time.After(wait):
 		case <-s.kick:
-			damaged = nil
 		case <-ctx.Done():
-			t.Stop()
 			return nil
-		}
-		t.Stop()
-		if len(damaged) > 0 && time.Now().Before(due) {
-			damaged, err = s.scrubLog(ctx, damaged)
-		} else {
-			damaged, err = s.scrubOnce(ctx)
-			due = time.Now().Add(s.o.Every)
 		}
 	}
 	return nil
+}
+
+// problemSource is one of the two goroutines that share the alarm.
+type problemSource int
+
+const (
+	inReading problemSource = iota
+	inRepairing
+)
+
+func (s *Scrubber) report(source problemSource, err error) {
+	if err != nil {
+		s.o.Logger.Error("scrub found damage", "error", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.problems[source] = err
+	if all := errors.Join(s.problems[:]...); all != nil {
+		s.o.Alarms.Raise(alarmScrub, fmt.Sprintf("scrub: %v", all))
+	} else {
+		s.o.Alarms.Clear(alarmScrub)
+	}
 }
 
 // Trigger requests an immediate scrub.
@@ -135,25 +145,22 @@ func (s *Scrubber) updateStatus(change func(*ScrubStatus)) {
 	change(&s.status)
 }
 
-// scrubOnce reads the log and the state once. The error describes any damage that remains.
-// If that is only in the log, damaged lists its segments.
-func (s *Scrubber) scrubOnce(ctx context.Context) (damaged []wal.SegmentInfo, err error) {
+// scrubOnce reads the log and the state once.
+func (s *Scrubber) scrubOnce(ctx context.Context) error {
 	s.updateStatus(func(st *ScrubStatus) { st.Running, st.Bytes = true, 0 })
-	damaged, err = s.scrubLog(ctx, s.o.Store.Log.Segments())
-	if inState := s.ScrubState(ctx, s.throttle); inState != nil {
-		damaged, err = nil, errors.Join(err, inState)
-	}
+	err := errors.Join(s.scrubLog(ctx, s.o.Store.Log.Segments()), s.ScrubState(ctx, s.throttle))
+	remains := errors.Join(err, s.o.Store.Log.Damage())
 	s.updateStatus(func(st *ScrubStatus) {
 		st.Running = false
 		if ctx.Err() != nil {
 			return
 		}
 		st.Rounds, st.Finished, st.Last = st.Rounds+1, time.Now(), "no damage"
-		if err != nil {
-			st.Last = err.Error()
+		if remains != nil {
+			st.Last = remains.Error()
 		}
 	})
-	return damaged, err
+	return err
 }
 
 // throttle counts n bytes as read and sleeps to enforce the rate limit.

@@ -13,79 +13,94 @@ import (
 	"repld/wal"
 )
 
-// scrubLog scrubs and repairs segments. It returns those in which damage remains.
-func (s *Scrubber) scrubLog(ctx context.Context, segments []wal.SegmentInfo) (damaged []wal.SegmentInfo, err error) {
+// scrubLog reads segments at the limited rate. The log passes their holes on to repairLog.
+func (s *Scrubber) scrubLog(ctx context.Context, segments []wal.SegmentInfo) (failed error) {
 	for _, seg := range segments {
 		if ctx.Err() != nil {
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
-		if remains := s.scrubSegment(ctx, seg.Seq); remains != nil {
-			damaged, err = append(damaged, seg), errors.Join(err, remains)
-		}
+		_, err := s.o.Store.Log.Scrub(ctx, seg.Seq, s.throttle)
+		failed = errors.Join(failed, err)
 	}
-	if err == nil {
-		clear(s.refusedSince)
-	}
-	return damaged, err
+	return failed
 }
 
-func (s *Scrubber) scrubSegment(ctx context.Context, seq uint64) error {
+// repairLog repairs the holes that a scrub or a reader finds, at once, until ctx ends.
+func (s *Scrubber) repairLog(ctx context.Context) {
+	var retry <-chan time.Time
+	for wait := firstScrubRetry; ; {
+		select {
+		case <-s.o.Store.Log.NotifyDamage():
+			wait = firstScrubRetry
+		case <-retry:
+			wait = min(wait*3/2, scrubRetry)
+		case <-ctx.Done():
+			return
+		}
+		var err error
+		for _, seg := range s.o.Store.Log.Segments() {
+			if !seg.Damaged.IsZero() {
+				err = errors.Join(err, s.repairSegment(ctx, seg))
+			}
+		}
+		if ctx.Err() == nil {
+			s.report(inRepairing, err)
+		}
+		if err != nil || s.o.Store.Log.Damage() != nil {
+			retry = time.After(wait)
+		} else {
+			clear(s.counted)
+		}
+	}
+}
+
+func (s *Scrubber) repairSegment(ctx context.Context, seg wal.SegmentInfo) error {
 	for {
-		hole, err := s.o.Store.Log.Scrub(ctx, seq, s.throttle)
+		hole, err := s.o.Store.Log.Scrub(ctx, seg.Seq, func(ctx context.Context, _ int) error { return ctx.Err() })
 		if hole == nil || err != nil {
 			return err
 		}
-		if err := s.repairHole(ctx, *hole); err != nil {
+		if !s.counted[hole.From] {
+			s.counted[hole.From] = true
+			s.updateStatus(func(st *ScrubStatus) { st.Found++ })
+			s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
+		}
+		err = s.fillHole(ctx, *hole)
+		if err != nil && ctx.Err() == nil && time.Since(seg.Damaged) >= s.o.Wait {
+			err = s.trimPast(seg, *hole)
+		}
+		if err != nil {
 			return fmt.Errorf("log is damaged: %s: %w", hole, err)
 		}
 	}
 }
 
-// repairHole fills a hole of the open log from a peer, or else trims the log past it.
-func (s *Scrubber) repairHole(ctx context.Context, hole wal.Hole) error {
-	s.updateStatus(func(st *ScrubStatus) { st.Found++ })
-	s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
+// fillHole repairs a hole of the open log from the peers.
+func (s *Scrubber) fillHole(ctx context.Context, hole wal.Hole) error {
 	if hole.Empty() && s.fillHoleFrom(ctx, hole, "") == nil {
 		return nil
 	}
-	var failure error
-	mayHave := slices.Clone(s.o.Peers.Data())
+	err := errors.New("no other data node is connected")
 	for _, p := range s.o.Peers.Mesh.Peers() {
-		i := slices.Index(mayHave, p.Name)
-		if i < 0 || !p.Connected {
-			continue
-		}
-		err := s.fillHoleFrom(ctx, hole, p.Name)
-		switch {
-		case err == nil:
-			return nil
-		case lacksFrames(err):
-			mayHave = slices.Delete(mayHave, i, i+1)
-		default:
-			failure = err
+		if p.Connected && slices.Contains(s.o.Peers.Data(), p.Name) {
+			if err = s.fillHoleFrom(ctx, hole, p.Name); err == nil {
+				break
+			}
 		}
 	}
-	if len(mayHave) > 0 {
-		delete(s.refusedSince, hole.From)
-		return errors.Join(fmt.Errorf("waiting for the frames from %s", strings.Join(mayHave, " or ")), failure)
-	}
-	return s.trimPast(hole)
+	return err
 }
 
-// trimPast gives up on a hole that all peers have refused for ScrubOptions.Wait, in which they may
-// repair their own logs. The archiver and a rejoining node cannot get past a hole.
-func (s *Scrubber) trimPast(hole wal.Hole) error {
-	if s.refusedSince[hole.From].IsZero() {
-		s.refusedSince[hole.From] = time.Now()
-	}
-	if time.Since(s.refusedSince[hole.From]) < s.o.Wait {
-		return errors.New("no peer has the frames")
+// trimPast gives up on a hole, because the archiver and a rejoining node cannot get past one.
+func (s *Scrubber) trimPast(seg wal.SegmentInfo, hole wal.Hole) error {
+	if s.o.Needed(seg.Last) {
+		return errors.New("no peer has sent the frames; the segment is removed once the intact records are archived")
 	}
 	if err := s.o.Store.TrimPastHole(hole); err != nil {
-		return fmt.Errorf("no peer has the frames: %w", err)
+		return fmt.Errorf("no peer has sent the frames: %w", err)
 	}
-	s.o.Counter.raiseAlarm(fmt.Sprintf("the log was damaged (%s) and now begins after LSN %d; no key is affected; check the disk",
-		hole, s.o.Store.Log.Start().LSN))
+	s.o.Counter.raiseAlarm(fmt.Sprintf("the log was damaged (%s); its records up to LSN %d, which the state has, were moved to %s; "+
+		"check the disk", hole, seg.Last, s.o.Store.Path(store.DivergedDir)))
 	return nil
 }
 

@@ -139,6 +139,10 @@ func (s *Store) rewindState(to wal.Position) (wal.Position, error) {
 			return s.State.Applied(), nil
 		}
 		err := s.RestoreCheckpoint(held)
+		if errors.Is(err, wal.ErrCorrupt) && s.Log.Damage() != nil {
+			held.Release()
+			return s.State.Applied(), nil // the checkpoint is good, but the log after it is not
+		}
 		if err != nil && !errors.Is(err, ErrHeld) {
 			s.o.Logger.Warn("failed to rewind to a checkpoint", "id", held.Manifest().ID, "error", err)
 			held.Drop()
