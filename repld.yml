@@ -192,7 +192,7 @@ limits:
   digest_rate: 0                  # bytes/s for `replctl verify`; 0: adapt to client load
   commit_timeout: 10s             # a write that is not committed in this time gets -UNKNOWN
   stall: 5s                       # the node exits if disk I/O stalls for longer
-  # Number of processors to use; 0 means half of them. Compactions and uncached reads may use all.
+  # Number of processors to use; 0 means half of them. Long work and uncached reads may use all.
   processors: 0
   memory: 0                       # memory budget of the process; 0: that of its cgroup or machine
   script: 10s                     # a longer script is aborted and its writes are discarded

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
+	"repld/internal/base/maxprocs"
 	"repld/internal/base/ratelimit"
 	"repld/internal/kv/layout"
 	"repld/wal"
@@ -117,6 +118,7 @@ const bytesPerIterator = 4 << 20
 // walkBounded is like walkRows, limited to the bounds in o. r must not change: it is a snapshot, or
 // a state without writers.
 func walkBounded(r pebble.Reader, o *pebble.IterOptions, fn func(key, value []byte) error) error {
+	defer maxprocs.BeginLong()()
 	var from []byte // start of the next iterator; nil after the last one
 	for begun := false; !begun || from != nil; begun = true {
 		it, err := r.NewIter(o)

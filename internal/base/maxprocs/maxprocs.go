@@ -8,6 +8,8 @@
 //
 // Go polls the network only every 10 ms while no processor is idle. If such work occupies all
 // processors, the node therefore adds one, and the kernel schedules its thread when input arrives.
+// Each long command or job also adds one, so that the kernel shares the cores between them and the
+// other clients. Go would let each run for 10 ms at a time.
 //
 // The setting is process-wide, so the state is global. Nothing changes until [SetLimit] is called.
 package maxprocs
@@ -22,10 +24,15 @@ import (
 // GOMAXPROCS stops the world for a few microseconds.
 const linger = 5 * time.Millisecond
 
+// maxPerCore limits the processors that long work adds.
+const maxPerCore = 8
+
 var usage struct {
 	sync.Mutex
 	calm, all int // GOMAXPROCS normally and while busy; calm is 0 before [SetLimit]
+	current   int // GOMAXPROCS now
 	busy      int // busy periods in progress
+	long      int // calls of BeginLong in progress
 	later     *time.Timer
 }
 
@@ -41,9 +48,7 @@ func SetLimit(n int) int {
 		n = usage.all / 2
 	}
 	usage.calm = min(max(1, n), usage.all)
-	if usage.busy == 0 {
-		set(usage.calm)
-	}
+	set(wantedLocked())
 	return usage.calm
 }
 
@@ -54,12 +59,36 @@ func BeginBusy() (end func()) {
 	if usage.calm == 0 || usage.calm == usage.all {
 		return func() {}
 	}
-	if usage.busy++; usage.busy == usage.all {
-		set(usage.all + 1)
-	} else if usage.busy == 1 {
-		set(max(usage.all, runtime.GOMAXPROCS(0)))
+	return beginLocked(&usage.busy)
+}
+
+// BeginLong is like [BeginBusy], for work that has no limit on its length or concurrency, such as a
+// client's large command. It gets a processor of its own, even if all cores are in use.
+func BeginLong() (end func()) {
+	usage.Lock()
+	defer usage.Unlock()
+	if usage.calm == 0 {
+		return func() {}
 	}
-	return sync.OnceFunc(endBusy)
+	return beginLocked(&usage.long)
+}
+
+// beginLocked counts a period in *periods until end is called.
+func beginLocked(periods *int) (end func()) {
+	*periods++
+	if n := wantedLocked(); n > usage.current {
+		set(n)
+	}
+	return sync.OnceFunc(func() { endPeriod(periods) })
+}
+
+// wantedLocked returns the number of processors for the work in progress.
+func wantedLocked() int {
+	occupied := min(usage.busy, usage.all) + usage.long
+	if occupied == 0 {
+		return usage.calm
+	}
+	return min(max(usage.all, occupied+1), maxPerCore*usage.all)
 }
 
 // Workers returns how many goroutines can be in busy periods and leave a processor idle, and at
@@ -73,28 +102,32 @@ func Workers() int {
 	return usage.all
 }
 
-// endBusy ends a busy period.
-func endBusy() {
+func endPeriod(periods *int) {
 	usage.Lock()
 	defer usage.Unlock()
-	if usage.busy--; usage.busy == 0 {
+	if *periods--; *periods == 0 {
 		if usage.later != nil {
 			usage.later.Stop()
 		}
-		usage.later = time.AfterFunc(linger, restoreLimit)
+		usage.later = time.AfterFunc(linger, removeUnused)
 	}
 }
 
-func restoreLimit() {
+// removeUnused lowers GOMAXPROCS. While work goes on, it keeps what short busy periods would add
+// again at once.
+func removeUnused() {
 	usage.Lock()
 	defer usage.Unlock()
-	if usage.busy == 0 {
-		set(usage.calm)
+	n := wantedLocked()
+	if usage.busy+usage.long > 0 {
+		n = usage.all + usage.long + 1
 	}
+	set(min(n, usage.current))
 }
 
 // set changes GOMAXPROCS only if it differs, to avoid stopping the world.
 func set(n int) {
+	usage.current = n
 	if runtime.GOMAXPROCS(0) != n {
 		runtime.GOMAXPROCS(n)
 	}

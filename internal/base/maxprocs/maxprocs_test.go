@@ -49,3 +49,29 @@ func testLimit(t *testing.T) {
 		t.Fatalf("%d processors for %d workers, want 5 for 4", got, Workers())
 	}
 }
+
+func TestLongWorkLeavesAProcessorIdle(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, cores := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			runtime.GOMAXPROCS(cores)
+			usage.calm, usage.later = 0, nil
+			SetLimit(0)
+			var ends []func()
+			for n := 1; n <= 20; n++ {
+				ends = append(ends, BeginLong())
+				if got, want := runtime.GOMAXPROCS(0), min(n+1, maxPerCore*cores); got != want {
+					t.Errorf("%d jobs on %d cores have %d processors, want %d", n, cores, got, want)
+				}
+			}
+			for _, end := range ends {
+				end()
+			}
+			time.Sleep(linger)
+			synctest.Wait()
+			if got := runtime.GOMAXPROCS(0); got != 1 {
+				t.Errorf("%d processors afterwards", got)
+			}
+		})
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/maxprocs"
 	"repld/internal/base/secret"
 	"repld/internal/group/store"
 	"repld/internal/kv"
@@ -44,6 +45,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err := a.claimOwnership(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
 	}
+	defer maxprocs.BeginLong()()
 	snap, err := a.o.Store.Snapshot(ctx)
 	if err != nil {
 		return admin.BackupResult{}, err
