@@ -33,19 +33,16 @@ func (p piece) count() int64 {
 }
 
 // onesCount returns the number of bits that are set in b.
-func onesCount(b []byte) (n int) {
-	for ; len(b) >= 64; b = b[64:] {
-		n += onesInWord(b[0:8]) + onesInWord(b[8:16]) + onesInWord(b[16:24]) + onesInWord(b[24:32])
-		n += onesInWord(b[32:40]) + onesInWord(b[40:48])
-		n += onesInWord(b[48:56]) + onesInWord(b[56:64])
+func onesCount(b []byte) int {
+	n, b := onesInBlocks(b)
+	for ; len(b) >= 8; b = b[8:] {
+		n += bits.OnesCount64(binary.LittleEndian.Uint64(b))
 	}
 	for _, c := range b {
 		n += bits.OnesCount8(c)
 	}
 	return n
 }
-
-func onesInWord(b []byte) int { return bits.OnesCount64(binary.LittleEndian.Uint64(b)) }
 
 // find returns the position in the string of the first bit with the given value, or -1.
 func (p piece) find(bit int64) int64 {
