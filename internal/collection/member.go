@@ -54,6 +54,20 @@ func (h *head) memberRowName(kind byte, member []byte) []byte {
 	return h.name
 }
 
+// ElementRowName returns the name of the row that holds a field of a hash, or a member of a set or
+// sorted set, if the collection is not packed.
+func ElementRowName(typ kv.Type, member []byte) []byte {
+	var h head
+	switch typ {
+	case kv.TypeHash:
+		return h.memberRowName(layout.NameField, member)
+	case kv.TypeSet:
+		return h.memberRowName(layout.NameMember, member)
+	default:
+		return h.memberRowName(layout.NameScore, member)
+	}
+}
+
 func appendShortName(b []byte, kind byte, member []byte) []byte {
 	b = binary.BigEndian.AppendUint32(append(b, kind), layout.MemberHash(member))
 	return append(b, member...)

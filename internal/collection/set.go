@@ -75,6 +75,9 @@ func (s *Set) Add(member []byte) (bool, error) {
 
 // trackEncoding tracks the encoding that Redis would use, for OBJECT ENCODING.
 func (s *Set) trackEncoding(added []byte) {
+	if s.n > 0 && s.flags&layout.FlagIntegers == 0 {
+		return
+	}
 	integer := isInteger(added)
 	switch {
 	case s.n == 0 && integer:

@@ -81,9 +81,12 @@ func decodeScore(b []byte) float64 {
 // decodeStoredScore decodes the data of an element row.
 func decodeStoredScore(b []byte) float64 { return math.Float64frombits(binary.BigEndian.Uint64(b)) }
 
-// less reports whether a sorts before b.
-func (a ScoredMember) less(b ScoredMember) bool {
-	return a.Score < b.Score || a.Score == b.Score && bytes.Compare(a.Member, b.Member) < 0
+// Compare orders elements by rank.
+func (a ScoredMember) Compare(b ScoredMember) int {
+	if a.Score != b.Score {
+		return cmp.Compare(a.Score, b.Score)
+	}
+	return bytes.Compare(a.Member, b.Member)
 }
 
 // decodeElement reads a packed element.
@@ -216,7 +219,7 @@ func (z *ZSet) insertPacked(e ScoredMember) {
 	at := len(z.rest)
 	for b := z.rest; len(b) > 0; {
 		other, rest := z.decodeElement(b)
-		if e.less(other) {
+		if e.Compare(other) < 0 {
 			at = len(z.rest) - len(b)
 			break
 		}

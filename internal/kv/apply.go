@@ -63,6 +63,7 @@ func (s *Store) Apply(frames []*wal.Frame) error {
 		return fmt.Errorf("apply: %w", err)
 	}
 	defer s.release()
+	defer s.beginLargeApply(frames)()
 	if err := s.lockApply(); err != nil {
 		return fmt.Errorf("apply: %w", err)
 	}

@@ -13,11 +13,12 @@ import (
 // state, and adds them to the cached result:
 //
 //	u64   version of the changeTable from before the rows were read
-//	u8    1 if the rows reach the end of the range
-//	rows  uvarint key length · uvarint value length · key · value
+//	u8    scanPartial, scanComplete or scanContinued
+//	rows  u16 key length · u16 value length · key · value
 //
 // A result is valid until its collection changes. The first scan stores one without rows, so rows
-// are only copied for a range that is read twice between two writes.
+// are only copied for a range that is read twice between two writes. A full result is continued by
+// that of the rest of the range.
 type cachedScan struct {
 	r      *stateReader
 	rows   rowRange
@@ -26,6 +27,7 @@ type cachedScan struct {
 	at     int // offset of the next row in result
 
 	rowKey, rowValue []byte
+	continuations    int
 
 	rest  *RowIterator // the rows after the cached ones; nil until they are needed
 	full  bool         // a row did not fit in result
@@ -33,10 +35,20 @@ type cachedScan struct {
 }
 
 const (
-	scanCompleteAt = 8
-	scanHeadBytes  = scanCompleteAt + 1
+	scanStateAt      = 8
+	scanHeadBytes    = scanStateAt + 1
+	scanRowHeadBytes = 4
 	// maxCachedScanBytes bounds what a scan copies, although it may need only the first row.
 	maxCachedScanBytes = 32 << 10
+	// maxContinuations bounds what one scan takes of the cache.
+	maxContinuations = 7
+)
+
+// What follows the rows of a result.
+const (
+	scanPartial   = iota // unknown
+	scanComplete         // the end of the range
+	scanContinued        // a row that did not fit
 )
 
 var cachedScanPool = sync.Pool{New: func() any { return new(cachedScan) }}
@@ -49,16 +61,23 @@ func (r *stateReader) openCachedScan(rows rowRange) (c *cachedScan, repeated boo
 		return nil, false
 	}
 	c = cachedScanPool.Get().(*cachedScan)
-	c.r, c.rows, c.at = r, rows, scanHeadBytes
+	c.r = r
+	return c, c.load(rows)
+}
+
+// load starts on the result for a range, and reports whether the cache had a valid one.
+func (c *cachedScan) load(rows rowRange) bool {
+	r, s := c.r, c.r.s
+	c.rows, c.at, c.rowKey = rows, scanHeadBytes, nil
 	c.key = appendScanKey(c.key[:0], rows)
 	var known bool
 	c.result, _, known = s.readCache.Get(c.key, c.result[:0])
 	if known && !s.changes.changed(rows.from, binary.LittleEndian.Uint64(c.result)) {
-		return c, true
+		return true
 	}
-	c.result = append(binary.LittleEndian.AppendUint64(c.result[:0], s.changes.version()), 0)
+	c.result = append(binary.LittleEndian.AppendUint64(c.result[:0], s.changes.version()), scanPartial)
 	c.grown = r.mayCache(rows.from)
-	return c, false
+	return false
 }
 
 func appendScanKey(b []byte, rows rowRange) []byte {
@@ -70,26 +89,41 @@ func appendScanKey(b []byte, rows rowRange) []byte {
 	return append(append(b, rows.from...), rows.to...)
 }
 
-func (c *cachedScan) next() bool {
-	if c.at < len(c.result) {
-		b := c.result[c.at:]
-		keyLen, n := binary.Uvarint(b)
-		valueLen, m := binary.Uvarint(b[n:])
-		b = b[n+m:]
-		c.rowKey = b[:keyLen:keyLen]
-		c.rowValue = b[keyLen:][:valueLen:valueLen]
-		c.at += n + m + int(keyLen+valueLen)
-		return true
-	}
-	if c.result[scanCompleteAt] == 1 {
+// nextCached advances to the next row of the result, if there is one.
+func (c *cachedScan) nextCached() bool {
+	b := c.result[c.at:]
+	if len(b) == 0 {
 		return false
 	}
-	if c.rest == nil {
-		c.resume()
+	keyLen, valueLen := int(binary.LittleEndian.Uint16(b)), int(binary.LittleEndian.Uint16(b[2:]))
+	b = b[scanRowHeadBytes:]
+	c.rowKey = b[:keyLen:keyLen]
+	c.rowValue = b[keyLen:][:valueLen:valueLen]
+	c.at += scanRowHeadBytes + keyLen + valueLen
+	return true
+}
+
+func (c *cachedScan) next() bool {
+	if c.nextCached() {
+		return true
+	}
+	switch state := c.result[scanStateAt]; {
+	case state == scanComplete:
+		return false
+	case c.rest != nil:
+	case state == scanContinued && c.continuations < maxContinuations:
+		c.continuations++
+		c.full = !c.load(c.remaining()) && !c.grown
+		c.r.validate(c.rows.from)
+		return c.next()
+	default:
+		c.full = c.full || state == scanContinued
+		c.rest = &RowIterator{reverse: c.rows.reverse}
+		c.rest.addState(c.r, c.remaining())
 	}
 	if !c.rest.Next() {
 		if c.rest.err == nil && !c.full {
-			c.result[scanCompleteAt], c.grown = 1, true
+			c.result[scanStateAt], c.grown = scanComplete, true
 		}
 		return false
 	}
@@ -98,9 +132,9 @@ func (c *cachedScan) next() bool {
 	return true
 }
 
-// resume opens the state after the last cached row. If the collection has changed meanwhile, a view
-// reports a conflict, and a Txn has the same changes in its overlay.
-func (c *cachedScan) resume() {
+// remaining returns the range after the last cached row. If the collection changes before that is
+// opened, a view reports a conflict, and a Txn has the same changes in its overlay.
+func (c *cachedScan) remaining() rowRange {
 	rows := c.rows
 	switch {
 	case c.rowKey == nil:
@@ -109,17 +143,21 @@ func (c *cachedScan) resume() {
 	default:
 		rows.from = slices.Concat(c.rowKey, []byte{0})
 	}
-	c.rest = &RowIterator{reverse: rows.reverse}
-	c.rest.addState(c.r, rows)
+	return rows
 }
 
 func (c *cachedScan) keepRow() {
-	c.full = c.full || len(c.result)+len(c.rowKey)+len(c.rowValue) > maxCachedScanBytes
 	if c.full {
 		return
 	}
-	b := binary.AppendUvarint(c.result, uint64(len(c.rowKey)))
-	b = binary.AppendUvarint(b, uint64(len(c.rowValue)))
+	if c.full = len(c.result)+len(c.rowKey)+len(c.rowValue) > maxCachedScanBytes; c.full {
+		if len(c.result) > scanHeadBytes {
+			c.result[scanStateAt], c.grown = scanContinued, true
+		}
+		return
+	}
+	b := binary.LittleEndian.AppendUint16(c.result, uint16(len(c.rowKey)))
+	b = binary.LittleEndian.AppendUint16(b, uint16(len(c.rowValue)))
 	c.result = append(append(b, c.rowKey...), c.rowValue...)
 	c.at, c.grown = len(c.result), true
 }

@@ -93,7 +93,7 @@ func TestCollectionsUseReadCache(t *testing.T) {
 		v.searched = false
 		it := v.ScanRows(1, memberName(0), memberName(members), false)
 		cached, _ := it.sources[0].rowSource.(*cachedScan)
-		complete := cached != nil && cached.result[scanCompleteAt] == 1
+		complete := cached != nil && cached.result[scanStateAt] == scanComplete
 		values := scanValues(t, it, members+1, func() {})
 		if round == 3 {
 			if err := v.Pin(); err != nil {
@@ -136,5 +136,28 @@ func TestSweptRowsLeaveCache(t *testing.T) {
 	}
 	if after := found(); before != 6 || after != 0 {
 		t.Errorf("%d reads found a row before the sweep, %d after it", before, after)
+	}
+}
+
+func TestLongScanIsCachedInParts(t *testing.T) {
+	const members = 30
+	l := newUploadFixture(t)
+	l.s = openTest(t, Options{CacheBytes: 64 << 20})
+	l.q = l.s.NewEvaluator()
+	l.setMembers(1, 0, members, make([]byte, 4<<10))
+	l.apply()
+	v := l.s.View(t0)
+	defer func() { _ = v.Close() }()
+	readsState := true
+	for range maxContinuations {
+		it := v.ScanRows(1, memberName(0), memberName(members), false)
+		cached, _ := it.sources[0].rowSource.(*cachedScan)
+		got := scanValues(t, it, members+1, func() { readsState = cached == nil || cached.rest != nil })
+		if len(got) != members {
+			t.Fatalf("%d rows", len(got))
+		}
+	}
+	if readsState {
+		t.Error("the last rows are not cached")
 	}
 }

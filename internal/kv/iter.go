@@ -53,7 +53,16 @@ func (b *baseIter) Next() bool {
 	if b.rows == nil || b.err != nil {
 		return false
 	}
-	for b.rows.next() {
+	for r := b.rows.r; b.rows.next(); {
+		if r.mustStop() {
+			b.err = r.miss
+			return false
+		}
+		if b.large.keysOnly && !r.readTables { // nothing has touched the value
+			r.effort.add(scanEffort, 0)
+		} else {
+			r.effort.add(scanEffort, len(b.rows.value))
+		}
 		var err error
 		if b.entry, err = layout.DecodeMeta(b.rows.value); err != nil {
 			b.err = fmt.Errorf("walk keys at %q: %w", b.Key(), err)

@@ -190,7 +190,7 @@ func (b *baseIter) scan(id ID, from, to []byte, reverse bool) *RowIterator {
 	if err != nil {
 		return &RowIterator{err: err}
 	}
-	rowIter := &RowIterator{reverse: reverse, prefixLen: head}
+	rowIter := &RowIterator{reverse: reverse, prefixLen: head, meter: b.rows.r}
 	rowIter.add(source)
 	return rowIter
 }

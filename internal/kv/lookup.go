@@ -42,6 +42,7 @@ func (f foundRow) close() error {
 // entry's value points into it.
 func (r *stateReader) lookup(row []byte, buf *[]byte, part lookupPart) (Entry, bool, error) {
 	found, err := r.read(row, buf, part)
+	r.effort.add(pointEffort, len(found.value))
 	if !found.present {
 		return Entry{}, false, err
 	}
@@ -65,6 +66,7 @@ func (r *stateReader) lookup(row []byte, buf *[]byte, part lookupPart) (Entry, b
 // readRow returns the value of a row other than a meta row, in the memory of buf.
 func (r *stateReader) readRow(row, buf []byte) (value []byte, ok bool, err error) {
 	found, err := r.read(row, &buf, withValue)
+	r.effort.add(pointEffort, len(found.value))
 	if !found.present {
 		return buf[:0], false, err
 	}
@@ -80,6 +82,9 @@ func (r *stateReader) readRow(row, buf []byte) (value []byte, ok bool, err error
 // read reads a row other than a system row. A pinned reader needs its snapshot only for the rows
 // that may have changed since.
 func (r *stateReader) read(row []byte, buf *[]byte, part lookupPart) (foundRow, error) {
+	if r.mustStop() {
+		return foundRow{}, r.miss
+	}
 	if r.snap == nil {
 		return r.readLatest(row, buf, part)
 	}
@@ -121,6 +126,7 @@ func (r *stateReader) readLatest(row []byte, buf *[]byte, part lookupPart) (foun
 		case tables.Absent, tables.Found:
 		}
 		r.searched = true
+		r.effort.add(searchEffort, 0)
 	}
 	if keep && err == nil {
 		s.readCache.Put(row, found.value, found.present, version)

@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -23,6 +24,8 @@ const (
 	speculateAfter = 2
 	// fetchParallelism limits the concurrent reads of one Fetch.
 	fetchParallelism = 16
+	// fetchWindow limits the reads that one Fetch has the kernel start at once.
+	fetchWindow = 128
 	// Fetch reads rangeGrowth times as many rows as a scan had read, so that the restarts of a scan
 	// are logarithmic in its length.
 	rangeGrowth = 8
@@ -32,9 +35,15 @@ const (
 // computed, calls Fetch where nobody else waits for it, and starts again. Fetch only fills caches
 // of immutable files, so the writes in between have nothing to invalidate.
 type Miss struct {
-	s     *Store
-	reads []missedRead
+	s        *Store
+	reads    []missedRead
+	elements map[string][][]byte // row names, by the meta row of their collection
+	long     bool
 }
+
+// IsLong reports whether a [LongHandler] has stopped the command, which then has nothing to fetch.
+// m may be nil.
+func (m *Miss) IsLong() bool { return m != nil && m.long }
 
 // missedRead is the first count rows of a range or, if count is 0, the row at rows.from.
 type missedRead struct {
@@ -71,12 +80,26 @@ func (m *Miss) AddKey(db int, key []byte) {
 		return
 	}
 	row := layout.AppendKeyRow(nil, mapping[db], key)
-	if m.s.tables.MayExist(row) && (len(m.reads) == 0 || !bytes.Equal(row, m.reads[0].rows.from)) {
+	isAt := func(i int) bool { return len(m.reads) > 0 && bytes.Equal(row, m.reads[i].rows.from) }
+	if !isAt(0) && !isAt(len(m.reads)-1) && m.s.tables.MayExist(row) {
 		_ = m.addRow(row)
 	}
 }
 
-// Len returns the number of reads that Fetch makes.
+// AddElement makes Fetch also read a row of the collection at key. It keeps name.
+func (m *Miss) AddElement(db int, key, name []byte) {
+	mapping := m.s.mapping.Load()
+	if mapping == nil || len(key) > MaxKeyBytes {
+		return
+	}
+	if m.elements == nil {
+		m.elements = map[string][][]byte{}
+	}
+	row := string(layout.AppendKeyRow(nil, mapping[db], key))
+	m.elements[row] = append(m.elements[row], name)
+}
+
+// Len returns the number of reads that Fetch makes, without the elements.
 func (m *Miss) Len() int { return len(m.reads) }
 
 // Fetch reads the missing data into memory, with several reads in flight. It returns false if a
@@ -85,17 +108,83 @@ func (m *Miss) Fetch() bool {
 	if m.s.o.OnFetch != nil {
 		m.s.o.OnFetch()
 	}
+	// The elements of a collection can be found only once its key is in memory.
+	return m.s.fetchAll(append(m.reads, m.takeElements()...)) && m.s.fetchAll(m.takeElements())
+}
+
+// takeElements removes and returns the elements whose keys can be read without waiting.
+func (m *Miss) takeElements() (reads []missedRead) {
+	if len(m.elements) == 0 || m.s.acquire() != nil {
+		return nil
+	}
+	defer m.s.release()
+	r := m.s.probingReader()
+	var buf []byte
+	for row, names := range m.elements {
+		e, present, err := r.lookup([]byte(row), &buf, withoutValue)
+		if err != nil {
+			continue
+		}
+		delete(m.elements, row)
+		if !present || e.Rows == 0 {
+			continue
+		}
+		for _, name := range names {
+			reads = append(reads, missedRead{rows: rowRange{from: layout.AppendRowKey(nil, e.Rows, name)}})
+		}
+	}
+	return reads
+}
+
+// probingReader returns a nonblocking reader whose misses are not counted.
+func (s *Store) probingReader() *stateReader {
+	return &stateReader{s: s, nonblocking: true, miss: new(Miss)}
+}
+
+func (s *Store) fetchAll(reads []missedRead) bool {
+	for window := range slices.Chunk(reads, fetchWindow) {
+		if len(window) > fetchParallelism && s.files.SeesPageCache() {
+			window = s.startReads(window)
+		}
+		if !s.fetchInParallel(window) {
+			return false
+		}
+	}
+	return true
+}
+
+// startReads tries each row without waiting, which makes the kernel read its block and occupies no
+// thread. It returns the reads that are not complete.
+func (s *Store) startReads(reads []missedRead) (pending []missedRead) {
+	if s.acquire() != nil {
+		return reads
+	}
+	defer s.release()
+	r := s.probingReader()
+	for _, read := range reads {
+		if read.count == 0 && !read.byPebble {
+			found, outcome := r.readTable(read.rows.from)
+			if found.close() == nil && outcome != tables.WouldBlock && outcome != tables.Unknown {
+				continue
+			}
+		}
+		pending = append(pending, read)
+	}
+	return pending
+}
+
+func (s *Store) fetchInParallel(reads []missedRead) bool {
 	var next atomic.Int64
 	var failed atomic.Bool
 	work := func() {
-		for i := next.Add(1); i <= int64(len(m.reads)) && !failed.Load(); i = next.Add(1) {
-			if m.s.fetch(m.reads[i-1]) != nil {
+		for i := next.Add(1); i <= int64(len(reads)) && !failed.Load(); i = next.Add(1) {
+			if s.fetch(reads[i-1]) != nil {
 				failed.Store(true)
 			}
 		}
 	}
 	var others sync.WaitGroup
-	for range min(len(m.reads), fetchParallelism) - 1 {
+	for range min(len(reads), fetchParallelism) - 1 {
 		others.Go(work)
 	}
 	work()
@@ -176,7 +265,7 @@ func (t *Txn) ForbidRestart() error {
 // returns nil for a miss, so that the row appears absent. The record is discarded in any case, but
 // it first reveals the other rows that it needs, and one Fetch reads them all.
 func (t *Txn) failRead(err error) error {
-	if t.q.speculative && errors.Is(err, ErrWouldBlock) {
+	if t.q.speculative && errors.Is(err, ErrWouldBlock) && !t.q.reader.miss.IsLong() {
 		return nil
 	}
 	return t.fail(err)

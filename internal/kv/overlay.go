@@ -13,7 +13,11 @@ type inflightRecord struct {
 	lsn  wal.LSN
 	buf  []byte   // the last block of its payload, which the overlay points into
 	keys int      // number of its entries in overlay.touched
-	rows [][]byte // collection rows that it changes
+	rows [][]byte // collection rows that it changes, unless adopted is set
+
+	// after is the LSN of the record before it. Unlike lsn, it is known during the evaluation.
+	after   wal.LSN
+	adopted bool // see adoptRows
 }
 
 // overlay holds the effects of records that are in the log but may not be applied yet. A key that
@@ -39,6 +43,7 @@ const (
 	maxFreeBytes   = 2 << 20 // limit for overlay.freeBytes
 	maxFreeEntries = 4096
 	initialPayload = 256
+	minAdoptedRows = 4096
 )
 
 func newOverlay() overlay {
@@ -68,12 +73,12 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 	if lsn <= o.last {
 		panic("kv: record committed to the overlay out of LSN order")
 	}
+	f := inflightRecord{lsn: lsn, after: o.last, buf: buf, keys: len(changes)}
 	o.last = lsn
 	if cleared {
 		o.clearKeys()
 		o.cleared = lsn
 	}
-	f := inflightRecord{lsn: lsn, buf: buf, keys: len(changes)}
 	for i := range changes {
 		c := &changes[i]
 		p := o.keys.get(c.row, c.hash)
@@ -85,16 +90,39 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 		p.lsn, p.change = lsn, *c
 		o.touched = append(o.touched, p)
 	}
-	if rows != nil && rows.Len() > 0 {
+	if rows != nil && rows.Len() > minAdoptedRows+2*o.rows.Len() {
+		o.adoptRows(rows)
+		f.adopted = true
+	} else if rows != nil && rows.Len() > 0 {
 		f.rows = make([][]byte, 0, rows.Len())
 		rows.AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
-			v.lsn = lsn
 			o.rows.ReplaceOrInsert(row, v)
 			f.rows = append(f.rows, row)
 			return true
 		})
 	}
 	o.inflight = append(o.inflight, f)
+}
+
+// adoptRows makes the tree of a large record that of the overlay, instead of copying its rows.
+func (o *overlay) adoptRows(rows *rowTree) {
+	for row, v := range o.rows.Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
+		if !rows.Has(row) {
+			rows.ReplaceOrInsert(row, v)
+		}
+	}
+	o.rows = rows
+}
+
+// keepRowsAfter removes all rows but those of the records after lsn.
+func (o *overlay) keepRowsAfter(lsn wal.LSN) {
+	kept := newRowTree()
+	for row, v := range o.rows.Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
+		if v.after >= lsn {
+			kept.ReplaceOrInsert(row, v)
+		}
+	}
+	o.rows = kept
 }
 
 func (o *overlay) newEntry() *pendingEntry {
@@ -133,8 +161,11 @@ func (o *overlay) dropUpTo(lsn wal.LSN) {
 				o.freeEntries = append(o.freeEntries, p)
 			}
 		}
+		if f.adopted {
+			o.keepRowsAfter(f.lsn)
+		}
 		for _, row := range f.rows {
-			if _, v, ok := o.rows.Get(row); ok && v.lsn == f.lsn {
+			if _, v, ok := o.rows.Get(row); ok && v.after == f.after {
 				o.rows.Delete(row)
 			}
 		}

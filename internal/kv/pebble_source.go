@@ -39,6 +39,7 @@ type pebbleSource struct {
 	segmentEnd []byte            // the upper bound of the current segment
 	started    bool              // the iterator has been positioned in the segment
 
+	prefetched bool
 	seeks      int
 	cost       int    // skipped rows and seeks, when they were last counted
 	watchUntil int    // the last call of next whose cost is counted singly
@@ -53,7 +54,11 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 		return nil, r.miss // a scan that is based on missing rows could be arbitrarily long
 	}
 	r.s.recordRead(compactions.RangeReadCost)
+	r.effort.add(searchEffort, 0)
 	s := &pebbleSource{r: r, rows: rows, learns: true, watchUntil: watchedSteps}
+	if rows.collection() != 0 && r.s.files.ExpectMiss() {
+		s.prefetch()
+	}
 	open := func(empty emptyranges.View) (err error) {
 		s.empty, s.rest = empty, emptyranges.Range{From: rows.from, To: rows.to}
 		o := s.takeSegment().iterOptions()
@@ -73,6 +78,17 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 		return nil, readError("walk rows", err)
 	}
 	return s, nil
+}
+
+// prefetch has the kernel read the first blocks of the range, from all tables at once. Pebble would
+// wait for one after the other.
+func (s *pebbleSource) prefetch() {
+	if !s.prefetched && s.r.s.files.SeesPageCache() {
+		s.prefetched = true
+		s.r.s.tables.Prefetch(tables.Scan{
+			Collection: s.rows.collection(), From: s.rows.from, To: s.rows.to, Reverse: s.rows.reverse,
+		})
+	}
 }
 
 // openWithEmptyRanges opens an iterator or a snapshot, with the ranges that are empty in its state.
@@ -140,6 +156,7 @@ func (s *pebbleSource) next() bool {
 		}
 		return ok
 	case errors.Is(s.err, ErrWouldBlock):
+		s.prefetch()
 		s.err = s.r.recordMiss().addRange(s.rows, s.calls)
 	default:
 		s.err = readError("walk rows", s.err)

@@ -30,6 +30,7 @@ type stateReader struct {
 	readTables   bool  // see ReadTables
 	miss         *Miss // what nonblocking reads could not read; nil if they all succeeded
 
+	effort  effortMeter
 	reserve func(bytes int) error // see LimitReads
 	loan    cacheLoan             // see BorrowCache
 }

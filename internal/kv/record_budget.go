@@ -54,6 +54,19 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 	return nil
 }
 
+// RoomForRows returns the number of rows that [Options.MaxRecordRows] still allows.
+func (t *Txn) RoomForRows() int { return t.q.s.o.MaxRecordRows - t.changedRowCount() }
+
+// admitRow must be called before a row of so many bytes is written or deleted.
+func (t *Txn) admitRow(bytes int) error {
+	r := &t.q.reader
+	if r.mustStop() {
+		return t.Missed()
+	}
+	r.effort.add(pointEffort, bytes)
+	return t.checkRoom(1, bytes)
+}
+
 // checkRoom enforces the memory budget of a record (R27). Until the record is applied, each of its
 // rows is in several trees and buffers, so its memory depends on both its rows and its bytes.
 func (t *Txn) checkRoom(rows, bytes int) error {
@@ -65,7 +78,7 @@ func (t *Txn) checkRoom(rows, bytes int) error {
 	case t.payload.Len()+bytes > o.MaxRecordBytes:
 		return t.fail(writelimit.RecordBytes.Mark(
 			fmt.Errorf("record of at least %d bytes: %w: limit %d", t.payload.Len()+bytes, ErrTooLarge, o.MaxRecordBytes)))
-	case t.unlimited || rows <= o.MaxRecordRows-t.changedRowCount():
+	case t.unlimited || rows <= t.RoomForRows():
 		return t.reserveMemory(rows, bytes)
 	}
 	advice := "split it, or raise limits.write_rows"

@@ -28,6 +28,7 @@ type RowIterator struct {
 	sources   []mergeInput // the newest first
 	sourceBuf [3]mergeInput
 	first     *cachedScan // notes a scan that the read cache has not seen; may be nil
+	cached    *cachedScan // the only source, whose rows need no merge; may be nil
 	reverse   bool
 	prefixLen int // bytes before the name
 	key       []byte
@@ -39,6 +40,7 @@ type RowIterator struct {
 	hidden    int            // rows skipped because a tree deletes them
 	buffered  int            // the part of hidden that the write buffer deletes
 	cost      *Cost
+	meter     *stateReader // counts the effort; may be nil
 
 	openReaders *int // see treeReaders; may be nil
 }
@@ -61,6 +63,12 @@ func (it *RowIterator) add(s rowSource) {
 
 // Next advances to the next row. It returns false at the end or after an error.
 func (it *RowIterator) Next() bool {
+	if c := it.cached; c != nil && it.err == nil && !it.meter.mustStop() && c.nextCached() {
+		it.key, it.value = c.rowKey, c.rowValue
+		it.meter.effort.add(scanEffort, len(c.rowKey)+len(c.rowValue))
+		it.cost.add(c.rowKey, c.rowValue)
+		return true
+	}
 	for it.err == nil {
 		best := it.nextSource()
 		if best < 0 {
@@ -68,6 +76,13 @@ func (it *RowIterator) Next() bool {
 		}
 		s := &it.sources[best]
 		s.positioned = false // advance on the next call, so that the row stays valid
+		if r := it.meter; r != nil {
+			if r.mustStop() {
+				it.err = r.miss
+				return false
+			}
+			r.effort.add(scanEffort, len(s.key)+len(s.value))
+		}
 		if !s.deleted {
 			it.key, it.value = s.key, s.value
 			it.cost.add(s.key, s.value)
@@ -129,7 +144,7 @@ func (it *RowIterator) Close() error {
 	if it.first != nil {
 		_ = it.first.close() // it has read nothing
 	}
-	it.sources, it.first = nil, nil
+	it.sources, it.first, it.cached = nil, nil, nil
 	if it.openReaders != nil {
 		*it.openReaders--
 		it.openReaders = nil
@@ -145,13 +160,16 @@ func (it *RowIterator) Close() error {
 // scan iterates over the applied state, overlaid with the trees in over (newest first). A
 // view can validate a range within one collection, or within one class other than keys.
 func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterator {
-	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
+	it := &RowIterator{reverse: rows.reverse, prefixLen: head, meter: r}
 	if it.err = r.s.health.err(); it.err != nil {
 		return it
 	}
 	it.addTrees(rows, over)
 	it.unapplied = len(it.sources)
 	if cached, repeated := r.openCachedScan(rows); repeated {
+		if it.unapplied == 0 {
+			it.cached = cached
+		}
 		it.add(cached)
 		r.validate(rows.from)
 	} else {

@@ -15,7 +15,7 @@ type rowTree = btreemap.BTreeMap[[]byte, rowValue]
 
 type rowValue struct {
 	value   []byte
-	lsn     wal.LSN // record that wrote this version; used only by the overlay
+	after   wal.LSN // inflightRecord.after of the record that wrote this version
 	deleted bool
 }
 

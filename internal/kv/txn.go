@@ -442,7 +442,10 @@ func (t *Txn) end() {
 	clear(t.changes)
 	clear(t.results)
 	t.uploads, t.lookahead = nil, nil
-	if t.rows != nil {
+	t.WatchEffort(nil)
+	if t.rows == t.q.overlay.rows { // see overlay.adoptRows
+		t.rows = nil
+	} else if t.rows != nil {
 		t.writableRows().Clear(true)
 	}
 	if cap(t.rowValue) > maxRetainedValue {

@@ -37,7 +37,7 @@ func (t *Txn) relocate(op layout.Operation) {
 			t.changes[i].pointTo(op.Key, op.Value)
 		}
 	case t.rows != nil && t.rows.Has(op.Key):
-		v := rowValue{value: op.Value, deleted: op.Kind == layout.KindDelete}
+		v := rowValue{value: op.Value, deleted: op.Kind == layout.KindDelete, after: t.q.overlay.last}
 		t.writableRows().ReplaceOrInsert(op.Key, v)
 	}
 }

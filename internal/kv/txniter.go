@@ -25,7 +25,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	}
 	cleared := t.cleared || t.q.overlay.cleared != 0
 	if !cleared { // the write buffer has no order for keys
-		if err := t.q.s.drainBuffer(); err != nil {
+		if err := t.q.reader.drainBuffer(); err != nil {
 			return nil, t.fail(err)
 		}
 	}
@@ -33,6 +33,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 	open := func(rows rowRange) *RowIterator {
 		merged := newTreeIterator(rows, head, unapplied)
 		merged.cost = t.cost
+		merged.meter = &t.q.reader
 		if !cleared {
 			merged.addState(&t.q.reader, rows)
 		}

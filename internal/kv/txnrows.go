@@ -46,10 +46,18 @@ func (t *Txn) NewID() (ID, error) {
 	return t.next - 1, nil
 }
 
+// isNew reports whether the record has allocated id, so that only the record has rows of it.
+func (t *Txn) isNew(id ID) bool { return t.q.next <= id && id < t.next }
+
 // Row implements Rows.
 func (t *Txn) Row(id ID, name []byte) (value []byte, ok bool, err error) {
 	t.row = layout.AppendRowKey(t.row[:0], id, name)
-	value, ok, err = t.getRaw(t.row)
+	if t.isNew(id) && t.err == nil && t.rows != nil {
+		_, v, found := t.rows.Get(t.row)
+		value, ok = v.value, found && !v.deleted
+	} else {
+		value, ok, err = t.getRaw(t.row)
+	}
 	t.cost.add(t.row, value)
 	return value, ok, err
 }
@@ -93,7 +101,7 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 		return &RowIterator{err: t.err}
 	}
 	rows, head := collectionRange(id, from, to, reverse)
-	layers := rowLayers{own: t.rows, cleared: t.cleared}
+	layers := rowLayers{own: t.rows, cleared: t.cleared || t.isNew(id)}
 	if !t.gaps.worthSkipping() {
 		return t.rowReaders.add(t.scanLayers(layers, rows, head))
 	}
@@ -105,7 +113,7 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 // rowLayers is what a record had done to the rows when a scan began.
 type rowLayers struct {
 	own     *rowTree
-	cleared bool
+	cleared bool // there are no other rows
 }
 
 func (t *Txn) scanLayers(l rowLayers, rows rowRange, head int) (it *RowIterator) {
@@ -123,6 +131,7 @@ func (t *Txn) scanLayers(l rowLayers, rows rowRange, head int) (it *RowIterator)
 
 // recordRow records v as the latest change of a row other than a meta row.
 func (t *Txn) recordRow(row []byte, v rowValue) {
+	v.after = t.q.overlay.last
 	if _, old, replaced := t.writableRows().ReplaceOrInsert(row, v); replaced {
 		t.superseded += len(row) + len(old.value)
 	}
@@ -218,7 +227,7 @@ func (t *Txn) changeRow(key []byte, id ID, name, value []byte) error {
 	if !t.hasOwner(id) {
 		t.owners = append(t.owners, collectionOwner{id: id, row: slices.Clone(t.metaRow(key))})
 	}
-	return t.checkRoom(1, len(name)+len(value))
+	return t.admitRow(len(name) + len(value))
 }
 
 // hasOwner reports whether t.owners has an entry for id.

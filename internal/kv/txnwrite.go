@@ -92,7 +92,7 @@ func (t *Txn) checkSizes(row, value []byte, expireAt int64) error {
 	case expireAt < 0:
 		return t.fail(errors.New("expiry is before 1970"))
 	}
-	return t.checkRoom(1, len(key)+len(value))
+	return t.admitRow(len(key) + len(value))
 }
 
 // Delete deletes key. An expired key is deleted too, but existed is then false.
@@ -136,7 +136,7 @@ func (t *Txn) DeleteMeta(key []byte) error {
 // deleteMetaRow deletes a meta row, whose current entry is e. The caller is responsible for any
 // collection rows, which may now belong to another key.
 func (t *Txn) deleteMetaRow(row []byte, e Entry) error {
-	if err := t.checkRoom(1, len(row)); err != nil {
+	if err := t.admitRow(len(row)); err != nil {
 		return err
 	}
 	s, _ := layout.SplitKeyRow(row)

@@ -75,7 +75,7 @@ func (v *ReadView) Pin() error {
 		return v.err
 	}
 	v.snapVersion = v.s.changes.version()
-	if err := v.s.drainBuffer(); err != nil {
+	if err := v.drainBuffer(); err != nil {
 		return err
 	}
 	_ = v.s.openWithEmptyRanges(func(empty emptyranges.View) error { // neither function fails
@@ -158,7 +158,7 @@ func (v *ReadView) Len() (int64, error) {
 func (v *ReadView) Iter(o RangeOptions) (Iterator, error) {
 	in, err := v.selectedKeyspace()
 	if err == nil && v.snap == nil {
-		err = v.s.drainBuffer()
+		err = v.drainBuffer()
 	}
 	if err != nil {
 		return nil, err
@@ -185,6 +185,7 @@ func (v *ReadView) Close() error {
 	}
 	v.open, v.nonblocking, v.readTables, v.miss = false, false, false, nil
 	v.reserve = nil
+	v.WatchEffort(nil)
 	var err error
 	if v.snap != nil {
 		err = v.snap.Close()

@@ -28,6 +28,8 @@ type writeBuffer struct {
 	nonEmpty atomic.Bool  // false if all visible effects are in Pebble
 	skipped  atomic.Int64 // deleted rows that scans have skipped since the last rotation
 
+	largeApply atomic.Bool // a drain may have to wait for a large record
+
 	mu struct {
 		sync.RWMutex // held only briefly
 		fills        *stage

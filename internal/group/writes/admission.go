@@ -16,11 +16,15 @@ func (s *Sequencer) admitAndLock(ctx context.Context, from source) error {
 				return admissionError(ctx, err)
 			}
 		}
-		if from == fromJob {
+		switch {
+		case from == fromJob:
 			s.lockFirst()
-		} else {
+		case !backend.IsOnLoop(ctx):
 			s.lockInTurn()
+		case !s.trySpinLock():
+			return backend.ErrLockBusy
 		}
+		s.heldLong.Store(false)
 		if s.mu.gate == gateOpen && s.replies.hasCapacity() {
 			return nil
 		}
@@ -49,7 +53,7 @@ func (s *Sequencer) Ready() bool {
 	if w := s.writer.Load(); w != nil && (w.Full() || s.ClientDelay() > 0 || s.expiryIsAhead()) {
 		return false
 	}
-	if !s.mu.TryLock() && !s.trySpinLock() {
+	if !s.trySpinLock() {
 		return false // probably held by a script
 	}
 	defer s.mu.Unlock()
@@ -57,17 +61,25 @@ func (s *Sequencer) Ready() bool {
 }
 
 // trySpinLock tries to lock s.mu for up to maxSpin. An event loop that serves many connections must
-// not block behind a long evaluation.
+// not block behind a long evaluation, nor spin for each of them.
 func (s *Sequencer) trySpinLock() bool {
-	began := time.Now()
-	for !s.mu.TryLock() {
-		if time.Since(began) > maxSpin {
-			return false
-		}
-		runtime.Gosched()
+	if s.tryLockInTurn() {
+		return true
 	}
-	return true
+	for began := time.Now(); !s.heldLong.Load(); {
+		runtime.Gosched()
+		if s.tryLockInTurn() {
+			return true
+		}
+		if time.Since(began) > maxSpin {
+			s.heldLong.Store(true)
+		}
+	}
+	return false
 }
+
+// tryLockInTurn is like lockInTurn, but does not wait.
+func (s *Sequencer) tryLockInTurn() bool { return !s.overtaken.Load() && s.mu.TryLock() }
 
 // maxSpin is longer than any evaluation except scripts and very large commands.
 const maxSpin = time.Millisecond

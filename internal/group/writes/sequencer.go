@@ -41,6 +41,7 @@ type Sequencer struct {
 
 	overtaking sync.RWMutex // held while lockFirst waits for mu
 	overtaken  atomic.Bool  // overtaking is held
+	heldLong   atomic.Bool  // trySpinLock has given up since the last submission began
 
 	mu struct {
 		sync.Mutex
@@ -201,7 +202,7 @@ func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequenc
 
 // LookAhead implements backend.Backend.
 func (s *Sequencer) LookAhead(l *kv.Lookahead) {
-	if !s.mu.TryLock() && !s.trySpinLock() {
+	if !s.trySpinLock() {
 		return
 	}
 	if s.mu.overlay != nil {

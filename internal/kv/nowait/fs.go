@@ -1,7 +1,6 @@
 package nowait
 
 import (
-	"errors"
 	"os"
 	"slices"
 	"sync"
@@ -15,10 +14,6 @@ import (
 // maxDiskReads limits the reads that wait for the disk at once, because each occupies a thread.
 const maxDiskReads = 256
 
-// scanReadahead is what the kernel is asked to read after a block that Pebble has missed. Most of
-// Pebble's reads belong to scans, which would otherwise be restarted for their next blocks too.
-const scanReadahead = 16 << 10
-
 // FS is a file system whose tables obey the mode of the goroutine that reads them.
 type FS struct {
 	vfs.FS
@@ -27,7 +22,8 @@ type FS struct {
 	slots   chan struct{} // semaphore of maxDiskReads
 	tables  sync.Map      // the open ones: path to *table
 	// seesPageCache is set by the first read that the page cache has served.
-	seesPageCache atomic.Bool
+	seesPageCache  atomic.Bool
+	expectedMisses atomic.Int32 // see ExpectMiss
 }
 
 // Wrap returns an FS that stores its files in fs.
@@ -67,7 +63,7 @@ func (fs *FS) ReadOpenTable(path string, b []byte, offset int64) error {
 	if !ok || !t.acquire() {
 		return os.ErrClosed
 	}
-	_, err := t.read(b, offset)
+	_, err := t.ReadAt(b, offset)
 	_ = t.release() // it was only read
 	return err
 }
@@ -78,6 +74,8 @@ type table struct {
 	fd    uintptr
 	path  string
 	users atomic.Int32 // Pebble, and the calls of ReadOpenTable; the last one closes the file
+
+	readahead deferredReadahead
 }
 
 func (t *table) acquire() bool {
@@ -104,14 +102,6 @@ func (t *table) Close() error {
 
 // ReadAt implements vfs.File.
 func (t *table) ReadAt(b []byte, offset int64) (int, error) {
-	n, err := t.read(b, offset)
-	if errors.Is(err, ErrWouldBlock) && t.fs.SeesPageCache() {
-		_ = t.Prefetch(offset+int64(len(b)), scanReadahead) // only a hint
-	}
-	return n, err
-}
-
-func (t *table) read(b []byte, offset int64) (int, error) {
 	t.fs.reads.Add(1)
 	if t.fd != vfs.InvalidFd && readCached(t.fd, b, offset) {
 		if !t.fs.SeesPageCache() {
@@ -119,6 +109,7 @@ func (t *table) read(b []byte, offset int64) (int, error) {
 		}
 		return len(b), nil
 	}
+	t.recordMiss(offset)
 	if isNonblocking() {
 		return 0, ErrWouldBlock
 	}

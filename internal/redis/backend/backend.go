@@ -24,6 +24,7 @@ type Backend interface {
 	//     that the submission depends on.
 	//   - *Error: the submission was refused. fn did not run, or none of its writes reached
 	//     the log.
+	//   - ErrLockBusy, if ctx is from OnLoop: fn did not run.
 	//   - any other error, usually ErrUnknown: the outcome is unknown (R13).
 	//
 	// The caller waits only for done, so done must be called within a bounded time (R12). done must
@@ -96,6 +97,9 @@ type View interface {
 	// called. That returns what they could not read, or nil.
 	BeginNonblocking()
 	EndNonblocking() *kv.Miss
+	// WatchEffort starts to measure a command, and Effort returns the result so far.
+	WatchEffort(onLong kv.LongHandler)
+	Effort() kv.Effort
 	// LimitReads makes the reads of large values ask for their memory; see kv.ReadView.
 	LimitReads(reserve func(bytes int) error)
 	// BorrowCache returns the part of the memory of copies that counts as working memory.

@@ -50,6 +50,9 @@ type Call struct {
 	copied  int
 	// Preparation is the result of [Command.Prepare], if the Host has called it.
 	Preparation any
+	// Precomputation lets a long write read without the sequencer lock.
+	Precomputation Precomputation
+	precomputing   *precomputationJob // set in the Call that does so
 
 	// Hash, Set and List are reused by each command that opens a key of that type.
 	Hash   collection.Hash

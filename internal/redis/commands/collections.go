@@ -162,6 +162,9 @@ func (c *Call) ReserveRows(n int) error {
 	if !c.Cmd.Has(Write) {
 		return c.reserveTotal(n * collectedRowBytes)
 	}
+	if c.precomputing != nil {
+		return c.precomputing.reserveRows(c, n)
+	}
 	return c.Txn.ReserveRows(n)
 }
 

@@ -221,21 +221,29 @@ func (o *sortArgs) compare(a, b sortItem) int {
 	return n
 }
 
+// sortedItems returns all elements in the order of the reply.
+func (o *sortArgs) sortedItems(c *Call) ([]sortItem, error) {
+	order := *o // loadSortItems adjusts it to the type of the key
+	list, err := c.loadSortItems(&order)
+	if err != nil || c.W.Overflow() || order.noSort {
+		return list, err
+	}
+	if err := c.loadWeights(&order, list); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(list, order.compare)
+	return list, nil
+}
+
 // cmdSort implements SORT and SORT_RO.
 func cmdSort(c *Call) error {
 	o, err := c.parseSortArgs()
 	if err != nil {
 		return err
 	}
-	list, err := c.loadSortItems(&o)
+	list, err := Precompute(c, o.sortedItems)
 	if err != nil || c.W.Overflow() {
 		return err
-	}
-	if !o.noSort {
-		if err := c.loadWeights(&o, list); err != nil {
-			return err
-		}
-		slices.SortStableFunc(list, o.compare)
 	}
 	list = list[min(max(o.offset, 0), int64(len(list))):]
 	if o.count >= 0 {

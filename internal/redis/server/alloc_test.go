@@ -137,3 +137,6 @@ func (*hotView) ReadTables() bool         { return false }
 
 func (*hotView) LimitReads(func(int) error) {}
 func (*hotView) BorrowCache(n int) int      { return n }
+
+func (*hotView) WatchEffort(kv.LongHandler) {}
+func (*hotView) Effort() kv.Effort          { return 0 }

@@ -22,6 +22,7 @@ type batchEntry struct {
 	timedOut     bool   // has blocked, and runs once more to find the stored result of its id
 	restarts     uint8  // discarded executions; see restartCommand
 	requeued     bool   // since the last restart; see RetryWithoutFetch
+	isolated     bool   // forms its own batch; see [longWork.isolateRead]
 	needsActive  bool   // a standby has tried it under its lease
 	waitedInVain bool   // for memory; see [sessionMemory]
 	prefetched   bool   // its keys were added to a kv.Miss

@@ -46,3 +46,6 @@ func (c *commandClock) endCommand() (took time.Duration, reread bool) {
 
 // excludeWait keeps the time until now out of the duration of the current command.
 func (c *commandClock) excludeWait() { c.mark = time.Since(c.srv.started) }
+
+// elapsed returns for how long the current command has run.
+func (c *commandClock) elapsed() time.Duration { return time.Since(c.srv.started) - c.mark }

@@ -24,7 +24,7 @@ func (s *Session) collectBatch() {
 		if !ok {
 			return
 		}
-		if e.cmd != nil && (e.mayBlock || e.cmd.Has(commands.Unbatched)) && (!open || e.cmd.Has(commands.Control)) {
+		if e.cmd != nil && (e.mayBlock || e.isolated || e.cmd.Has(commands.Unbatched)) && (!open || e.cmd.Has(commands.Control)) {
 			if len(s.batch.entries) > 0 {
 				s.batch.deferred = slices.Insert(s.batch.deferred, 0, e)
 				return
@@ -108,6 +108,9 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 func (s *Session) resetBatch() {
 	if len(s.batch.deferred) == 0 {
 		s.memory.wanted = nil // no restarted command is left
+	}
+	if len(s.batch.deferred) == 0 || s.batch.deferred[0].restarts == 0 {
+		s.call.Precomputation.Reset()
 	}
 	if len(s.batch.entries) > 0 && s.input.buffer.Oversized() && len(s.batch.deferred) == 0 {
 		s.batch.hasLargeData = true

@@ -12,6 +12,7 @@ type committedReader struct {
 	srv     *Server
 	call    *commands.Call // reads through the view while it is open
 	clock   *commandClock
+	long    *longWork
 	reserve func(bytes int) error // see [backend.View.LimitReads]
 
 	view    backend.View
@@ -63,10 +64,13 @@ func (r *committedReader) close() {
 
 // end replaces *err if a read since [Session.beginViewReads] has missed, or needs the active.
 func (r *committedReader) end(err *error) {
+	r.long.batchEffort += r.view.Effort()
 	r.misses.recordRead(r.view.ReadTables())
 	if miss := r.view.EndNonblocking(); miss != nil {
 		*err = miss
-		r.misses.recordDiskRead()
+		if !miss.IsLong() {
+			r.misses.recordDiskRead()
+		}
 	}
 	if r.leased != nil {
 		*err = r.confirmLeased(*err)

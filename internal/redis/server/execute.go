@@ -22,12 +22,15 @@ func (s *Session) runCommand(e *batchEntry) {
 	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
 	published := len(s.published.messages)
 	s.call.ScriptTime.BeginExecution(int(restarts))
+	s.long.beginCommand(e.cmd)
 	executed := s.processCommand(e)
+	s.long.endCommand(e.cmd)
 	if e.restarts != restarts {
 		s.batch.deferred[0].args, s.call.RandState, s.published.messages = args, random, s.published.messages[:published]
 		s.call.Counts.Discard()
 		return
 	}
+	s.call.Precomputation.Reset()
 	if s.blocker.stillBlocked() {
 		s.call.Counts.Discard()
 		s.pushes.release() // there is no reply yet that a message could overtake
@@ -282,7 +285,7 @@ func (s *Session) executeRead(e *batchEntry) (err error) {
 		return err
 	}
 	defer s.reads.end(&err)
-	s.beginViewReads()
+	s.beginViewReads(e)
 	return s.readConsistently(func() (bool, error) {
 		c.MultiRow = false
 		err := e.cmd.Do(c)

@@ -187,7 +187,9 @@ func laterNeed(size int) int { return 4 * size }
 func (m *sessionMemory) await() {
 	s, charge := m.s, m.wanted
 	m.wanted = nil
-	s.out.Shrink(keepOutput) // it may have grown for the reply that was discarded
+	s.long.endBatch()
+	s.call.Precomputation.Reset() // nobody is charged for its result
+	s.out.Shrink(keepOutput)      // it may have grown for the reply that was discarded
 	s.releaseSpareOutput()
 	var err error
 	switch {

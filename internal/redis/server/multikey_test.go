@@ -70,3 +70,6 @@ func (*changingView) EndNonblocking() *kv.Miss { return nil }
 func (*changingView) ReadTables() bool         { return false }
 
 func (*changingView) LimitReads(func(int) error) {}
+
+func (*changingView) WatchEffort(kv.LongHandler) {}
+func (*changingView) Effort() kv.Effort          { return 0 }

@@ -15,6 +15,7 @@ const (
 	actSendFromLoop // forward the batch without leaving the event loop
 	actAnswerAtGate // refuse or redirect what needs the group's data
 	actFetch        // read from the disk what a command has missed
+	actPrecompute   // do the reads of a long write; see [longWork]
 	actHold         // hold the batch in flight, and take more input; see [heldBatches]
 	actAwaitResult  // of the batches in flight
 
@@ -91,6 +92,8 @@ func (s *Session) nextAction() action {
 		return actFetch
 	case !s.batch.needsSequencer:
 		return actRead
+	case s.call.Precomputation.Pending():
+		return actPrecompute
 	case s.held.pending() && s.batch.mayBlockOnKey():
 		return actAwaitResult
 	case s.uploads.pending():

@@ -14,11 +14,11 @@ import (
 //
 //  1. Its effects and its reply are discarded. The batch ends before it and completes as usual.
 //  2. The connection moves to a dedicated goroutine, and the command begins the next batch.
-//  3. That goroutine fetches the missing data, together with the keys of the whole batch.
+//  3. That goroutine fetches the missing data, with the keys and elements that the batch names.
 //  4. The command runs again on the current state. Under the lock it may miss again.
 //
-// A script that exceeds its budget is restarted in the same way, without step 3. A single read
-// may first be tried again in the cold queue; see RetryWithoutFetch.
+// A long command or script is restarted in the same way, without step 3; see [longWork]. A single
+// read may first be tried again in the cold queue; see RetryWithoutFetch.
 
 // errNothingExecuted ends a submission whose first command is restarted. It has no replies, so it
 // need not wait for the records in flight.
@@ -35,6 +35,9 @@ func (s *Session) restartCommand(why error) {
 	s.abortStreamedReply()
 	s.miss, _ = errors.AsType[*kv.Miss](why)
 	e := &s.batch.entries[s.batch.next-1]
+	if s.miss.IsLong() {
+		s.miss = nil
+	}
 	e.restarts++
 	e.needsActive = errors.Is(why, backend.ErrNeedsActive)
 	e.requeued = e.needsActive // an event loop can forward it
@@ -65,14 +68,17 @@ func preserveArgs(cmd *commands.Command, args [][]byte) [][]byte {
 }
 
 // beginViewReads makes the reads of the open view nonblocking if they run on an event loop.
-func (s *Session) beginViewReads() {
-	if s.inLoop && s.mode == modeView {
+// Elsewhere it does so if a restart would fetch several elements at once.
+func (s *Session) beginViewReads(e *batchEntry) {
+	s.reads.view.WatchEffort(s.long.onLong)
+	if s.mode == modeView && (s.inLoop || s.gainsFromFetch(e)) {
 		s.reads.view.BeginNonblocking()
 	}
 }
 
 // beginTxnReads makes the reads of the current command nonblocking if it can be restarted.
 func (sub *submission) beginTxnReads(t *kv.Txn) {
+	t.WatchEffort(sub.s.long.onLong)
 	switch restarts := int(sub.current.restarts); {
 	case sub.s.call.Blocked: // it must be served before the next write
 	case restarts > 0 && len(sub.s.uploads.list) > 0: // each restart repeats the uploads
@@ -82,32 +88,39 @@ func (sub *submission) beginTxnReads(t *kv.Txn) {
 	}
 }
 
-// fetchMissing reads what the first command of the batch has missed, and the keys of all its
-// commands. It waits for the disk.
+// fetchMissing reads what the first command of the batch has missed, and the keys and elements of
+// all its commands. It waits for the disk.
 func (s *Session) fetchMissing() {
 	miss, db := s.miss, s.call.DB
 	s.miss = nil
-	add := func(db int, key []byte, _ bool) { miss.AddKey(db, key) }
+	elements := 0
+	add := func(q queuedCommand) {
+		elements += addElements(miss, db, q, maxFetchedElements-elements)
+		db = eachKey(q, db, func(db int, key []byte, _ bool) { miss.AddKey(db, key) })
+	}
 	if !s.batch.entries[0].prefetched {
 		for _, q := range s.tx.queued {
-			db = eachKey(q, db, add)
+			add(q)
 		}
 	}
 	for i := range s.batch.entries {
 		if e := &s.batch.entries[i]; !e.prefetched && s.mayPrefetch(e) {
 			e.prefetched = true
-			db = eachKey(queuedCommand{e.cmd, e.args}, db, add)
+			add(queuedCommand{e.cmd, e.args})
 		}
 	}
-	if !s.batch.needsSequencer && miss.Len() == 1 {
+	if !s.batch.needsSequencer && miss.Len() == 1 && elements <= 1 {
 		return // the command may block now, and there is nothing to read in parallel
 	}
 	if !miss.Fetch() {
 		s.batch.entries[0].restarts = kv.MaxRestarts
 	}
-	// The writes of a killed client must not run after those that followed CLIENT KILL.
-	s.closing = s.closing || s.info.CloseRequested.Load()
+	s.closeIfKilled()
 }
+
+// closeIfKilled is called after a wait. The writes of a killed client must not run after those that
+// followed CLIENT KILL.
+func (s *Session) closeIfKilled() { s.closing = s.closing || s.info.CloseRequested.Load() }
 
 func (s *Session) mayPrefetch(e *batchEntry) bool {
 	return e.cmd != nil && e.cmd.ArityOK(len(e.args))

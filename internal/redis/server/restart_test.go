@@ -142,6 +142,19 @@ func TestKeysOfBatchAreReadInParallel(t *testing.T) {
 	}
 }
 
+func TestElementsAreReadInParallel(t *testing.T) {
+	for _, lines := range []string{"HMGET h" + numbered(16, "#"), numbered(16, "HGET h #;") + "PING", numbered(16, "HSET h # v;") + "PING"} {
+		c := startCold(t, "HSET h a PAD"+numbered(40, "# PAD"))
+		p := dial(t, c.path)
+		p.do("HMGET h a 39") // fetches the key, the index and the filter into the caches
+		rule, release := c.blockReads(t)
+		replies := p.sendAll(lines)
+		eventually(t, "8 reads wait for "+lines, func() bool { return rule.Hits() >= 8 })
+		release()
+		replies()
+	}
+}
+
 // A restarted transaction sees the writes that were made while it waited.
 func TestWriteDuringRestart(t *testing.T) {
 	for lines, want := range map[string]string{

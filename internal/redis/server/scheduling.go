@@ -17,7 +17,7 @@ func (s *Session) mayStallLoop() bool {
 	switch first := &s.batch.entries[0]; {
 	case len(s.batch.entries) == 1 && first.cmd != nil && first.cmd.Has(commands.Unbatched), s.tx.unbatched:
 		return true
-	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch.entries):
+	case first.restarts > 0 && !first.requeued, s.srv.large.anyInBatch(s.batch.entries), s.long.expected():
 		return true
 	case s.batch.onlyReadsData():
 		return !s.srv.opts.Backend.ReadyToRead()
@@ -55,7 +55,10 @@ func (s *Session) IsCold() bool { return s.reads.misses >= coldScore }
 
 // RetryWithoutFetch implements [conn.Session].
 func (s *Session) RetryWithoutFetch(enqueue func() bool) bool {
-	if s.miss == nil || s.batch.needsSequencer || len(s.batch.entries) != 1 || s.batch.entries[0].restarts != 1 || !enqueue() {
+	if s.miss == nil || s.batch.needsSequencer || len(s.batch.entries) != 1 || s.batch.entries[0].restarts != 1 {
+		return false
+	}
+	if s.gainsFromFetch(&s.batch.entries[0]) || !enqueue() {
 		return false
 	}
 	s.miss, s.batch.entries[0].requeued = nil, true

@@ -72,9 +72,10 @@ type Server struct {
 	handshaking    subscribeQueue // new connections, whose next command may be one
 	handshakeWaits waitBudget
 
-	stop context.CancelFunc // cancels ctx, which ends all waits of sessions
-	ctx  context.Context
-	wg   sync.WaitGroup // sessions
+	stop    context.CancelFunc // cancels ctx, which ends all waits of sessions
+	ctx     context.Context
+	loopCtx context.Context // ctx, for the submissions of event loops
+	wg      sync.WaitGroup  // sessions
 
 	messages pubsub.Hub
 	relay    *forward.PubSubRelay
@@ -143,6 +144,7 @@ func New(o Options) (*Server, error) {
 	s.setQuotas(o.Memory)
 	s.maxClients.Store(int64(o.MaxClients))
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.loopCtx = backend.OnLoop(s.ctx)
 	s.conns = conn.NewScheduler(s.ctx, conn.Options{
 		IdleTimeout:       o.IdleTimeout,
 		PartialTimeout:    o.PartialTimeout,

@@ -101,6 +101,7 @@ type Session struct {
 	streamed  *commands.StreamedArray // the streamed reply in progress
 	published publications
 	clock     commandClock
+	long      longWork
 	call      call
 
 	// The ways to execute it.
@@ -137,12 +138,13 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.tracker = tracker{srv: srv, client: &s.info, pushes: &s.pushes, reads: &s.reads}
 	s.published = publications{srv: srv}
 	s.clock = commandClock{srv: srv, call: &s.call.Call}
-	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock}
+	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock, long: &s.long}
 	s.fwd = forwarder{s: s, links: srv.links.NewClient(), retry: srv.retries.NewWaiter()}
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
 	s.order.s = s
+	s.long = longWork{s: s, onLong: s.long.handle}
 	s.submission.init(s)
 	s.memory.init(s)
 	s.setAuthed(!s.identity.mustLogin())
@@ -227,6 +229,9 @@ func (s *Session) Step(ctx context.Context) conn.State {
 	case actFetch:
 		s.fetchMissing()
 		return conn.Flush
+	case actPrecompute:
+		s.long.precompute()
+		return conn.Flush
 	default:
 		return conn.Blocking
 	}
@@ -298,7 +303,7 @@ func (s *Session) runReadOnlyBatch() conn.State {
 	}
 	for opened := s.clock.wall; s.batch.unfinished() && !s.closing; {
 		s.runCommand(s.batch.advance())
-		if (s.out.Len() > commands.ChunkBytes || s.clock.wall != opened) && s.batch.unfinished() {
+		if (s.out.Len() > commands.ChunkBytes || s.clock.wall != opened || s.long.mustLeave) && s.batch.unfinished() {
 			// Do not hold the view while sending, because replacing the state waits for open views.
 			// With a new time, the next view may also show that this node is no longer the active.
 			s.reads.close() // the client may take its time
@@ -373,6 +378,7 @@ func (s *Session) AbandonSubmission() {
 // finishBatch ends the batch.
 func (s *Session) finishBatch() {
 	s.order.endBatch()
+	s.long.endBatch()
 	s.reads.close()
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
@@ -407,6 +413,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 // done.
 func (s *Session) Close() {
 	s.memory.account.Close()
+	s.long.endBatch()
 	s.router.retry.Done()
 	s.order.leaveQueues()
 	s.abortStreamedReply()

@@ -113,6 +113,9 @@ func (sub *submission) start(ctx context.Context) {
 	} else {
 		s.prepareCommands()
 		sub.lookAhead()
+		if s.inLoop {
+			ctx = s.srv.loopCtx
+		}
 		s.srv.opts.Backend.Submit(ctx, sub.evaluateFn, sub.result.done)
 		sub.lookahead.Reset()
 	}
@@ -175,7 +178,7 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 	s.clock.read()
 	for s.batch.unfinished() && !s.closing && sub.panicked == nil {
 		s.runCommand(s.batch.advance())
-		if sub.recordedBytes > recordBytes || s.out.Len()-sub.base > replyBytes {
+		if sub.recordedBytes > recordBytes || s.out.Len()-sub.base > replyBytes || s.long.batchIsLong() {
 			// The Backend checks capacity between batches, and replies are held until the whole
 			// batch is committed.
 			s.batch.deferRest()
@@ -237,6 +240,8 @@ func (sub *submission) executeInTxn(t *kv.Txn) (err error) {
 	} else {
 		err = sub.executeForwardedOnce(e)
 	}
+	s.long.batchEffort += t.Effort()
+	t.WatchEffort(nil) // a restart would cost more than what is left to do
 	if t.Missed() == nil {
 		s.memory.checkRoom(from, err)
 	}

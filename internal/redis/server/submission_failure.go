@@ -17,6 +17,9 @@ func (sub *submission) handleFailure(err error) bool {
 	s := sub.s
 	var refusal *resp.Error // escapes to the heap, so it is kept out of settle
 	switch {
+	case err == backend.ErrLockBusy:
+		s.long.mustLeave = true
+		return false
 	case err == backend.ErrFrozen && !sub.evaluated:
 		s.router.route.frozen = true
 		return false

@@ -220,7 +220,7 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 		}
 		defer func() { s.call.View = nil }()
 		defer s.reads.end(&err)
-		s.beginViewReads()
+		s.beginViewReads(e)
 		return tx.runReads()
 	default:
 		e.local = true

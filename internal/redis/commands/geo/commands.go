@@ -338,41 +338,55 @@ type match struct {
 // cmdGeoSearch implements GEOSEARCH, GEOSEARCHSTORE, GEORADIUS, GEORADIUSBYMEMBER and their
 // read-only variants.
 func cmdGeoSearch(c *commands.Call) error {
+	r, err := commands.Precompute(c, search)
+	if err != nil || c.W.Overflow() {
+		return err
+	}
+	if r.store != nil {
+		c.W.Int(int64(r.stored.Len()))
+		return r.stored.Store(c.Txn, r.store)
+	}
+	c.W.Array(len(r.matches))
+	for i := range r.matches {
+		replyMatch(c, &r.geoSearch, &r.matches[i])
+	}
+	return nil
+}
+
+type searchResult struct {
+	geoSearch
+	matches []match
+	stored  collection.ZSetContents // if the command stores the matches
+}
+
+func search(c *commands.Call) (r searchResult, err error) {
 	source := 1
 	if c.Cmd.Name == "geosearchstore" {
 		source = 2
 	}
 	z, err := c.OpenZSet(c.Args[source])
 	if err != nil {
-		return err
+		return r, err
 	}
-	o, err := parsePositionalArgs(c, z)
-	if err != nil {
-		return err
+	if r.geoSearch, err = parsePositionalArgs(c, z); err != nil {
+		return r, err
 	}
-	if err := parseSearchOptions(c, &o, z); err != nil {
-		return err
+	if err := parseSearchOptions(c, &r.geoSearch, z); err != nil || z.Len() == 0 {
+		return r, err
 	}
-	var list []match
-	if z.Len() > 0 {
-		if list, err = o.find(c, z); err != nil {
-			return err
-		}
+	if r.matches, err = r.find(c, z); err != nil {
+		return r, err
 	}
-	if o.order != 0 {
-		slices.SortStableFunc(list, func(a, b match) int { return o.order * cmp.Compare(a.distance, b.distance) })
+	if r.order != 0 {
+		slices.SortStableFunc(r.matches, func(a, b match) int { return r.order * cmp.Compare(a.distance, b.distance) })
 	}
-	if o.count > 0 && int64(len(list)) > o.count {
-		list = list[:o.count]
+	if r.count > 0 && int64(len(r.matches)) > r.count {
+		r.matches = r.matches[:r.count]
 	}
-	if o.store != nil {
-		return storeMatches(c, &o, list)
+	if r.store != nil {
+		r.stored = r.contentsOf(r.matches)
 	}
-	c.W.Array(len(list))
-	for i := range list {
-		replyMatch(c, &o, &list[i])
-	}
-	return nil
+	return r, nil
 }
 
 func (o *geoSearch) find(c *commands.Call, z *collection.ZSet) (list []match, err error) {
@@ -419,12 +433,12 @@ func replyMatch(c *commands.Call, o *geoSearch, f *match) {
 	}
 }
 
-func storeMatches(c *commands.Call, o *geoSearch, list []match) error {
+func (o *geoSearch) contentsOf(list []match) collection.ZSetContents {
 	scored := make([]collection.ScoredMember, len(list))
 	for i, f := range list {
 		if scored[i] = f.ScoredMember; o.storeDist {
 			scored[i].Score = f.distance / o.unit
 		}
 	}
-	return zset.StoreScoredAt(c, o.store, scored)
+	return collection.NewZSetContents(scored)
 }

@@ -301,58 +301,58 @@ func openSets(c *commands.Call, keys [][]byte) ([]*collection.Set, error) {
 	return list, nil
 }
 
-// runSetOperation replies with a union, intersection or difference. A write command stores it in
-// the key named by argument 1 instead. combine calls add for each member of the result.
-func runSetOperation(c *commands.Call, combine func(sets []*collection.Set, add func([]byte) bool) error) error {
-	keys, store := c.Args[1:], c.Cmd.Has(commands.Write)
-	if store {
-		keys = c.Args[2:]
+// operation calls add for each member of a union, intersection or difference.
+type operation func(c *commands.Call, sets []*collection.Set, add func([]byte) bool) error
+
+// runSetOperation replies with the result of combine. A write command stores it in the key named by
+// argument 1 instead.
+func runSetOperation(c *commands.Call, combine operation) error {
+	if c.Cmd.Has(commands.Write) {
+		result, err := commands.Precompute(c, combine.collect)
+		if err != nil || c.W.Overflow() {
+			return err
+		}
+		c.W.Int(int64(result.Len()))
+		return result.Store(c.Txn, c.Args[1])
 	}
-	sets, err := openSets(c, keys)
+	sets, err := openSets(c, c.Args[1:])
 	if err != nil {
 		return err
 	}
-	if !store {
-		at, n := c.W.Len(), 0
-		result := func(visit func([]byte) bool) error { return combine(sets, visit) }
-		err := eachInReplyOrder(result, func(m []byte) bool {
-			c.W.Bulk(m)
-			n++
-			return !c.W.Overflow()
-		})
-		c.W.InsertSet(at, n)
-		return err
+	at, n := c.W.Len(), 0
+	result := func(visit func([]byte) bool) error { return combine(c, sets, visit) }
+	err = eachInReplyOrder(result, func(m []byte) bool {
+		c.W.Bulk(m)
+		n++
+		return !c.W.Overflow()
+	})
+	c.W.InsertSet(at, n)
+	return err
+}
+
+// collect returns the result for the keys from argument 2 on.
+func (combine operation) collect(c *commands.Call) (collection.SetContents, error) {
+	sets, err := openSets(c, c.Args[2:])
+	if err != nil {
+		return collection.SetContents{}, err
 	}
-	var members [][]byte // the target may be one of the sources
-	if err := combine(sets, func(m []byte) bool {
+	var members [][]byte
+	if err := combine(c, sets, func(m []byte) bool {
 		if !c.MayKeep(m) {
 			return false
 		}
 		members = append(members, bytes.Clone(m))
 		return c.ReserveRows(len(members)) == nil // the error is sticky
 	}); err != nil {
-		return err
+		return collection.SetContents{}, err
 	}
-	if _, err := c.Txn.Delete(c.Args[1]); err != nil {
-		return err
-	}
-	var target collection.Set
-	if err := target.Open(c.Txn, c.Args[1], kv.Entry{}, false); err != nil {
-		return err
-	}
-	for _, m := range members {
-		if _, err := target.Add(m); err != nil {
-			return err
-		}
-	}
-	c.W.Int(int64(len(members)))
-	return target.Save()
+	return collection.NewSetContents(members), nil
 }
 
 func cmdSInter(c *commands.Call) error { return runSetOperation(c, intersect) }
 
 // intersect iterates over the smallest set and looks up each member in the others.
-func intersect(sets []*collection.Set, add func([]byte) bool) error {
+func intersect(_ *commands.Call, sets []*collection.Set, add func([]byte) bool) error {
 	slices.SortStableFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
 	return sets[0].EachInAll(sets[1:], add)
 }
@@ -371,13 +371,13 @@ func cmdSInterCard(c *commands.Call) error {
 		return err
 	}
 	n := int64(0)
-	err = intersect(sets, func([]byte) bool { n++; return n != limit })
+	err = intersect(c, sets, func([]byte) bool { n++; return n != limit })
 	c.W.Int(n)
 	return err
 }
 
 func cmdSUnion(c *commands.Call) error {
-	return runSetOperation(c, func(sets []*collection.Set, add func([]byte) bool) error {
+	return runSetOperation(c, func(c *commands.Call, sets []*collection.Set, add func([]byte) bool) error {
 		largest := slices.MaxFunc(sets, func(a, b *collection.Set) int { return a.Len() - b.Len() })
 		if err := c.ReserveRows(largest.Len()); err != nil {
 			return err
@@ -389,7 +389,7 @@ func cmdSUnion(c *commands.Call) error {
 				if i > 0 && seen[string(m)] {
 					return true
 				}
-				if len(sets) > 1 {
+				if i < len(sets)-1 {
 					if over = !c.MayKeep(m); over {
 						return false
 					}
@@ -406,7 +406,7 @@ func cmdSUnion(c *commands.Call) error {
 }
 
 func cmdSDiff(c *commands.Call) error {
-	return runSetOperation(c, func(sets []*collection.Set, add func([]byte) bool) error {
+	return runSetOperation(c, func(_ *commands.Call, sets []*collection.Set, add func([]byte) bool) error {
 		return sets[0].EachInNone(sets[1:], add)
 	})
 }

@@ -54,6 +54,10 @@ func cmdLCS(c *commands.Call) error {
 	case (len(a)+1)*(len(b)+1) > c.Shared.MaxString/4:
 		return c.Fail(errLCSTooLong)
 	}
+	const pairsPerEffort = 128
+	if err := c.ExpectEffort(kv.Effort(len(a) * len(b) / pairsPerEffort)); err != nil {
+		return err
+	}
 	// The search takes a bit for each pair of bytes, and one row of lengths.
 	if err := c.Reserve(len(a)*len(b)/8 + 4*len(b)); err != nil {
 		return err

@@ -10,29 +10,21 @@ import (
 	"repld/internal/redis/commands"
 )
 
-// storeScored stores list as a sorted set at the key named by argument 1 and replies with its size.
-func storeScored(c *commands.Call, list []collection.ScoredMember) error {
-	return StoreScoredAt(c, c.Args[1], list)
-}
-
-func StoreScoredAt(c *commands.Call, key []byte, list []collection.ScoredMember) error {
-	if err := reserveMembers(c, len(list)); err != nil {
-		return err
-	}
-	if _, err := c.Txn.Delete(key); err != nil {
-		return err
-	}
-	var target collection.ZSet
-	if err := target.Open(c.Txn, key, kv.Entry{}, false); err != nil {
-		return err
-	}
-	for _, e := range list {
-		if err := target.Set(e, 0, false); err != nil {
-			return err
+// storeResult replaces the key at argument 1 with the elements that collect returns, and replies
+// with their number. The rules of [commands.Precompute] apply to collect.
+func storeResult(c *commands.Call, collect func(*commands.Call) ([]collection.ScoredMember, error)) error {
+	result, err := commands.Precompute(c, func(c *commands.Call) (collection.ZSetContents, error) {
+		list, err := collect(c)
+		if err != nil {
+			return collection.ZSetContents{}, err
 		}
+		return collection.NewZSetContents(list), nil
+	})
+	if err != nil || c.W.Overflow() {
+		return err
 	}
-	c.W.Int(int64(len(list)))
-	return target.Save()
+	c.W.Int(int64(result.Len()))
+	return result.Store(c.Txn, c.Args[1])
 }
 
 // reserveMembers is [commands.Call.ReserveRows] for n members. Its error is sticky, so a callback
@@ -194,40 +186,23 @@ func parseSetOperation(c *commands.Call, from int) (list []*operand, scores bool
 	return list, scores, how, nil
 }
 
+// operation adds the elements of a union, intersection or difference to r, in any order.
+type operation func(r *result, list []*operand, how aggregate) error
+
 // runSetOperation replies with the result of combine. A write command stores it in the key named by
 // argument 1 instead.
-func runSetOperation(c *commands.Call, combine func(list []*operand, how aggregate) (map[string]float64, error)) error {
-	from := 1
+func runSetOperation(c *commands.Call, combine operation) error {
 	if c.Cmd.Has(commands.Write) {
-		from = 2
+		return storeResult(c, func(c *commands.Call) ([]collection.ScoredMember, error) {
+			elements, _, err := combine.collect(c, 2)
+			return elements, err
+		})
 	}
-	list, scores, how, err := parseSetOperation(c, from)
-	if err != nil {
-		return err
-	}
-	all, err := combine(list, how)
+	sorted, scores, err := combine.collect(c, 1)
 	if err != nil || c.W.Overflow() {
 		return err
 	}
-	sorted := make([]collection.ScoredMember, 0, len(all))
-	for member, score := range all {
-		if err := c.Reserve(len(member)); err != nil {
-			return err
-		}
-		sorted = append(sorted, collection.ScoredMember{Member: []byte(member), Score: score})
-	}
-	slices.SortFunc(sorted, func(a, b collection.ScoredMember) int {
-		switch {
-		case a.Score < b.Score:
-			return -1
-		case a.Score > b.Score:
-			return 1
-		}
-		return bytes.Compare(a.Member, b.Member)
-	})
-	if from == 2 {
-		return storeScored(c, sorted)
-	}
+	slices.SortFunc(sorted, collection.ScoredMember.Compare)
 	at, n := c.W.Len(), 0
 	for _, e := range sorted {
 		if n += replyScored(c, e, scores); c.W.Overflow() {
@@ -238,46 +213,64 @@ func runSetOperation(c *commands.Call, combine func(list []*operand, how aggrega
 	return nil
 }
 
-// addResult adds a new member to the result of an operation. It returns false if that has failed
-// the command.
-func addResult(c *commands.Call, all map[string]float64, e collection.ScoredMember) bool {
-	if !c.MayKeep(e.Member) {
-		return false
+// collect returns the result, and whether the client wants its scores. from is the index of numkeys.
+func (combine operation) collect(c *commands.Call, from int) (_ []collection.ScoredMember, scores bool, err error) {
+	list, scores, how, err := parseSetOperation(c, from)
+	if err != nil {
+		return nil, false, err
 	}
-	all[string(e.Member)] = e.Score
-	return reserveMembers(c, len(all)) == nil
+	r := result{c: c}
+	err = combine(&r, list, how)
+	return r.elements, scores, err
 }
 
-func cmdZUnion(c *commands.Call) error {
-	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
-		largest := slices.MaxFunc(list, func(a, b *operand) int { return a.len() - b.len() })
-		if err := reserveMembers(c, largest.len()); err != nil {
-			return nil, err
-		}
-		all := map[string]float64{}
-		for _, s := range list {
-			if err := s.each(func(e collection.ScoredMember) bool {
-				if old, ok := all[string(e.Member)]; ok {
-					e.Score = how(old, e.Score)
-					all[string(e.Member)] = e.Score
-					return true
-				}
-				return addResult(c, all, e)
-			}); err != nil {
-				return nil, err
+// result collects copies of elements, within the limits of a command.
+type result struct {
+	c        *commands.Call
+	elements []collection.ScoredMember
+}
+
+// add adds a new member. It returns false if that has failed the command.
+func (r *result) add(e collection.ScoredMember) bool {
+	if !r.c.MayKeep(e.Member) {
+		return false
+	}
+	e.Member = bytes.Clone(e.Member)
+	r.elements = append(r.elements, e)
+	return reserveMembers(r.c, len(r.elements)) == nil
+}
+
+func cmdZUnion(c *commands.Call) error { return runSetOperation(c, zunion) }
+
+func zunion(r *result, list []*operand, how aggregate) error {
+	largest := slices.MaxFunc(list, func(a, b *operand) int { return a.len() - b.len() })
+	if err := reserveMembers(r.c, largest.len()); err != nil {
+		return err
+	}
+	indexes := map[string]int{} // in r.elements
+	for i, s := range list {
+		if err := s.each(func(e collection.ScoredMember) bool {
+			if at, ok := indexes[string(e.Member)]; ok {
+				r.elements[at].Score = how(r.elements[at].Score, e.Score)
+				return true
 			}
+			if i < len(list)-1 {
+				if r.c.Reserve(len(e.Member)) != nil {
+					return false
+				}
+				indexes[string(e.Member)] = len(r.elements)
+			}
+			return r.add(e)
+		}); err != nil || r.c.W.Overflow() {
+			return err
 		}
-		return all, nil
-	})
+	}
+	return nil
 }
 
 func cmdZInter(c *commands.Call) error {
-	return runSetOperation(c, func(list []*operand, how aggregate) (map[string]float64, error) {
-		all := map[string]float64{}
-		err := zintersect(list, how, func(e collection.ScoredMember) bool {
-			return addResult(c, all, e)
-		})
-		return all, err
+	return runSetOperation(c, func(r *result, list []*operand, how aggregate) error {
+		return zintersect(list, how, r.add)
 	})
 }
 
@@ -324,8 +317,7 @@ func cmdZInterCard(c *commands.Call) error {
 }
 
 func cmdZDiff(c *commands.Call) error {
-	return runSetOperation(c, func(list []*operand, _ aggregate) (map[string]float64, error) {
-		all := map[string]float64{}
+	return runSetOperation(c, func(r *result, list []*operand, _ aggregate) error {
 		var failed error
 		err := list[0].each(func(e collection.ScoredMember) bool {
 			for _, other := range list[1:] {
@@ -334,11 +326,11 @@ func cmdZDiff(c *commands.Call) error {
 					return err == nil
 				}
 			}
-			return addResult(c, all, e)
+			return r.add(e)
 		})
 		if failed != nil {
 			err = failed
 		}
-		return all, err
+		return err
 	})
 }

@@ -229,17 +229,13 @@ func cmdZRange(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	z, err := c.OpenZSet(c.Args[key])
+	q := rangeQuery{zrange: r, zrangeOptions: o, key: key, low: low, high: high}
+	if key == 2 {
+		return storeResult(c, q.collect)
+	}
+	z, r, err := q.open(c)
 	if err != nil {
 		return err
-	}
-	if o.by == 'l' {
-		if r, err = lexRange(c, z, low, high); err != nil {
-			return err
-		}
-	}
-	if key == 2 {
-		return storeRange(c, z, &r, o)
 	}
 	c.CountHitOrMiss(z.Len() > 0)
 	at, n := c.W.Len(), 0
@@ -270,18 +266,30 @@ func replyScored(c *commands.Call, e collection.ScoredMember, scores bool) int {
 	return n
 }
 
-func storeRange(c *commands.Call, z *collection.ZSet, r *zrange, o zrangeOptions) error {
-	var list []collection.ScoredMember
-	if z.Len() > 0 {
-		if err := r.each(z, o.reverse, o.offset, o.count, func(e collection.ScoredMember) bool {
-			if !c.MayKeep(e.Member) {
-				return false
-			}
-			list = append(list, collection.ScoredMember{Member: append([]byte(nil), e.Member...), Score: e.Score})
-			return reserveMembers(c, len(list)) == nil
-		}); err != nil {
-			return err
-		}
+// rangeQuery is a parsed ZRANGE.
+type rangeQuery struct {
+	zrange
+	zrangeOptions
+	key, low, high int // indexes of arguments
+}
+
+// open returns the sorted set, and the range within it.
+func (q rangeQuery) open(c *commands.Call) (*collection.ZSet, zrange, error) {
+	z, err := c.OpenZSet(c.Args[q.key])
+	if err != nil || q.by != 'l' {
+		return z, q.zrange, err
 	}
-	return storeScored(c, list)
+	r, err := lexRange(c, z, q.low, q.high)
+	return z, r, err
+}
+
+// collect returns copies of the elements.
+func (q rangeQuery) collect(c *commands.Call) ([]collection.ScoredMember, error) {
+	z, r, err := q.open(c)
+	if err != nil || z.Len() == 0 {
+		return nil, err
+	}
+	found := result{c: c}
+	err = r.each(z, q.reverse, q.offset, q.count, found.add)
+	return found.elements, err
 }
