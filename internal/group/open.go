@@ -147,7 +147,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	g.Scrub = repair.NewScrubber(repair.ScrubOptions{
 		Every:   o.Scrub.Every,
 		Wait:    o.WAL.RepairWait,
-		Needed:  g.Archiver.CanStillUse,
+		Backlog: g.Archiver.Backlog,
 		Rate:    int64(o.Scrub.Rate),
 		Store:   g.Store,
 		Peers:   g.Peers,

@@ -324,15 +324,6 @@ func (a *Archiver) FirstNeededLSN() (wal.LSN, bool) {
 	return a.mu.at.LSN + 1, true
 }
 
-// CanStillUse reports whether records up to lsn are yet to be archived, and it is not damage in the
-// log that prevents this.
-func (a *Archiver) CanStillUse(lsn wal.LSN) bool {
-	first, needed := a.FirstNeededLSN()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return needed && first <= lsn && !errors.Is(a.mu.failed, wal.ErrCorrupt)
-}
-
 // Status returns the archive status, or nil if no archive is configured.
 func (a *Archiver) Status() *admin.ArchiveStatus {
 	if !a.o.Archive.Enabled() {

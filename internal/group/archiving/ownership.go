@@ -102,8 +102,8 @@ func (a *Archiver) checkSameHistory(ctx context.Context, ar *archive.Archive, l 
 	newest, epoch := newestPosition(l.positions()), a.o.Fence.Epoch()
 	active := a.o.Host.Active() || a.o.Host.Role() == failover.RoleActive
 	if foreign || active && (newest.Epoch > epoch || newest.Epoch == epoch && a.logLacks(newest)) {
-		if err := a.o.Store.Log.Damage(); err != nil {
-			return err // the position may only be unreadable
+		if err := a.checkReadable(l); err != nil {
+			return err
 		}
 		return fmt.Errorf("the archive holds another history of a cluster named %s, up to %s, while this cluster is in epoch %d; "+
 			"stop any copy of a node that writes there, and set a different archive.url or move the old archive away", a.o.Cluster, newest, epoch)
@@ -148,8 +148,8 @@ func (a *Archiver) checkBranch(l listing) error {
 	if h := a.o.History(); h.AllowedLossAfter(end.Epoch) || !a.logLacks(end) && !h.Omits(end.Epoch, end.LSN) {
 		return nil
 	}
-	if err := a.o.Store.Log.Damage(); err != nil {
-		return err // the position may only be unreadable
+	if err := a.checkReadable(l); err != nil {
+		return err
 	}
 	return fmt.Errorf("the archive ends at %s, which this node's log lacks: the node may run on a copy or an older snapshot of a disk. "+
 		"Give a copy another archive.url. To make restores follow this node and leave out those records, "+

@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -23,6 +24,11 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 	}
 	a.recordBackups(l.backups...)
 	at, gap := a.resumePosition(l)
+	if gap != 0 || a.leavesChunksBehind(l, at) {
+		if err := a.checkReadable(l); err != nil {
+			return at, l, err
+		}
+	}
 	if gap != 0 && !slices.Contains(l.notes.Gaps, gap) {
 		if err := a.writeNote(ctx, ar, func() error { return ar.NoteGap(ctx, gap) }); err != nil {
 			return at, l, err
@@ -41,10 +47,6 @@ func (a *Archiver) resume(ctx context.Context, ar *archive.Archive) (wal.Positio
 }
 
 func (a *Archiver) writeNote(ctx context.Context, ar *archive.Archive, write func() error) error {
-	// Until it is repaired, a position that cannot be read looks like one of another history.
-	if err := a.o.Store.Log.Damage(); err != nil {
-		return err
-	}
 	if err := a.claimOwnership(ctx, ar); err != nil {
 		return err
 	}
@@ -98,13 +100,16 @@ func (a *Archiver) openGap(notes archive.Notes, backups []archive.Backup) wal.LS
 }
 
 // newestBackup returns the position of the newest backup that may belong to this log's history.
-func (a *Archiver) newestBackup(all []archive.Backup) (at wal.Position) {
-	for _, b := range all {
-		if p := b.Position; p.LSN > at.LSN && (p.LSN < a.o.Store.Log.Start().LSN || a.o.Store.OnLocalLog(p)) {
-			at = p
+func (a *Archiver) newestBackup(all []archive.Backup) wal.Position {
+	positions := archivedPositions(nil, all)
+	// Newest first, because after a start each comparison may read a segment.
+	slices.SortFunc(positions, func(p, q wal.Position) int { return cmp.Compare(q.LSN, p.LSN) })
+	for _, p := range positions {
+		if !a.logLacks(p) {
+			return p
 		}
 	}
-	return at
+	return wal.Position{}
 }
 
 // lastArchived returns the newest archived position up to limit that is in this log, or zero if

@@ -33,7 +33,7 @@ func (s *Scrubber) repairLog(ctx context.Context) {
 		case <-s.o.Store.Log.NotifyDamage():
 			wait = firstScrubRetry
 		case <-retry:
-			wait = min(wait*3/2, scrubRetry)
+			wait = min(2*wait, scrubRetry)
 		case <-ctx.Done():
 			return
 		}
@@ -41,6 +41,9 @@ func (s *Scrubber) repairLog(ctx context.Context) {
 		for _, seg := range s.o.Store.Log.Segments() {
 			if !seg.Damaged.IsZero() {
 				err = errors.Join(err, s.repairSegment(ctx, seg))
+				if left := s.o.Wait - time.Since(seg.Damaged); left > 0 {
+					wait = max(firstScrubRetry, min(wait, left))
+				}
 			}
 		}
 		if ctx.Err() == nil {
@@ -66,8 +69,8 @@ func (s *Scrubber) repairSegment(ctx context.Context, seg wal.SegmentInfo) error
 			s.o.Logger.Error("log is damaged", "hole", hole.String(), "found", hole.Found)
 		}
 		err = s.fillHole(ctx, *hole)
-		if err != nil && ctx.Err() == nil && time.Since(seg.Damaged) >= s.o.Wait {
-			err = s.trimPast(seg, *hole)
+		if err != nil && ctx.Err() == nil {
+			err = s.trimPast(seg, *hole, err)
 		}
 		if err != nil {
 			return fmt.Errorf("log is damaged: %s: %w", hole, err)
@@ -91,10 +94,12 @@ func (s *Scrubber) fillHole(ctx context.Context, hole wal.Hole) error {
 	return err
 }
 
-// trimPast gives up on a hole, because the archiver and a rejoining node cannot get past one.
-func (s *Scrubber) trimPast(seg wal.SegmentInfo, hole wal.Hole) error {
-	if s.o.Needed(seg.Last) {
-		return errors.New("no peer has sent the frames; the segment is removed once the intact records are archived")
+// trimPast quarantines the log up to a hole that could not be filled, once that is due.
+func (s *Scrubber) trimPast(seg wal.SegmentInfo, hole wal.Hole, unfilled error) error {
+	h := unfilledHole{overdue: time.Since(seg.Damaged) >= s.o.Wait, last: seg.Last, applied: s.o.Store.State.Applied().LSN}
+	h.unarchived, h.archiveBlocked = s.o.Backlog()
+	if why := h.reasonToKeep(); why != "" {
+		return fmt.Errorf("%w; %s", unfilled, why)
 	}
 	if err := s.o.Store.TrimPastHole(hole); err != nil {
 		return fmt.Errorf("no peer has sent the frames: %w", err)

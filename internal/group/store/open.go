@@ -78,7 +78,7 @@ func (s *Store) checkStateMatchesLog(at wal.Position) error {
 			at, have, err, s.Path(datadir.State))
 	}
 	if err := s.verifyLogForRebuild(); err != nil {
-		return err
+		return fmt.Errorf("%s; the log cannot rebuild it: %w; without peers, restore a backup", reason, err)
 	}
 	return s.rebuildState(errors.New(reason))
 }
