@@ -2,6 +2,8 @@
 //
 // A new type is a package that returns a [commands.Module], and an entry in this package's list of
 // modules. Its values are then replicated, verified, salvaged, resharded, imported and exported.
+// Once state version 5 is released, a further module needs a new one: an older node would store its
+// values, but could not serve them.
 package datatypes
 
 import (
@@ -18,9 +20,12 @@ import (
 	"repld/internal/redis/commands/str"
 	"repld/internal/redis/commands/stream"
 	"repld/internal/redis/commands/zset"
+	"repld/internal/redis/json"
 )
 
-var modules = []*commands.Module{}
+var modules = []*commands.Module{
+	json.Module(),
+}
 
 // Modules returns all modules. The caller must not change them.
 func Modules() []*commands.Module { return modules }

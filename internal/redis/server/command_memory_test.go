@@ -127,6 +127,15 @@ var largestCalls = map[string]string{
 	"STREAMS stream 0":           "xread",
 	"GROUP g c STREAMS stream 0": "xreadgroup",
 
+	"doc": "json.get json.resp json.del",
+	"doc $..*": "json.get json.resp json.type json.strlen json.arrlen json.objlen json.objkeys json.del " +
+		"json.forget json.clear json.toggle json.arrpop json.debug|memory",
+	"doc $..* 1":          "json.set json.merge json.arrappend json.arrindex json.numincrby json.nummultby json.numpowby",
+	"doc $..* 0 1":        "json.arrinsert json.arrtrim",
+	`doc $..* "x"`:        "json.strappend",
+	"doc doc doc $":       "json.mget",
+	"doc $.b 1 doc $.c 1": "json.mset",
+
 	"return#redis.call('lrange','list',0,-1) 0": "eval eval_ro",
 }
 
@@ -137,7 +146,7 @@ const unmeasuredCommands = "evalsha evalsha_ro fcall fcall_ro script|load script
 
 const largeKeyBytes = 2 * mib
 
-var keyOfEachType = strings.Fields("str list hash set zset stream")
+var keyOfEachType = strings.Fields("str list hash set zset stream doc")
 
 // fillLargeKeys writes a key of each type, with elements of the given size.
 func fillLargeKeys(t *testing.T, p *peer, size int) {
@@ -157,6 +166,8 @@ func fillLargeKeys(t *testing.T, p *peer, size int) {
 	}
 	write("GEOADD", "zset", "1.001", "1", "m")
 	write("SET", "str", strings.Repeat("x", largeKeyBytes))
+	write("CONFIG", "SET", "json-enabled", "yes")
+	write("JSON.SET", "doc", "$", `{"a":[`+strings.Repeat(`1,"\n`+strings.Repeat("x", size)+`",`, largeKeyBytes/size)+"true]}")
 	write("SET", "text", strings.Repeat("x", 3000))
 	write("XGROUP", "CREATE", "stream", "g", "0")
 	write("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">")

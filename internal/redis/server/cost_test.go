@@ -99,7 +99,10 @@ func TestCommandCosts(t *testing.T) {
 		}
 	}
 	allCommands().Each(func(c *commands.Command) {
-		// Scripts and REPLD.ONCE cost what their commands cost.
+		// Scripts and REPLD.ONCE cost what their commands cost. A module reads its whole value.
+		if c.Module != nil {
+			return
+		}
 		if c.Has(commands.Read|commands.Write) && c.Group != "scripting" && c.Group != "repld" && c.Name != "help" && !measured[c.Full] {
 			t.Errorf("testdata/costs.txt has no line for %s", c.Full)
 		}

@@ -69,6 +69,7 @@ func TestAllCommandsAreCompared(t *testing.T) {
 		case len(c.Subs) > 0 || c.Name == "help" || c.Group == "repld":
 			// Containers are covered by their subcommands, help texts differ, and Redis has no
 			// REPLD.* commands.
+		case c.Module != nil: // the packages of Redis have no modules
 		case compared[c.Full] && excused[c.Full]:
 			t.Errorf("%s is compared: take it off the list", c.Full)
 		case !compared[c.Full] && !excused[c.Full]:

@@ -21,6 +21,9 @@ import (
 // startServer serves o, whose Backend must be set, on a unix socket and returns its path.
 func startServer(t testing.TB, o Options) (*Server, string) {
 	t.Helper()
+	if f, ok := o.Backend.(*fakeBackend); ok {
+		o.Modules = f.store.Modules
+	}
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ func TestImportHasAllWrites(t *testing.T) {
 	replayed := map[string]bool{}
 	importfile.CommandTable().Each(func(c *commands.Command) { replayed[c.Full] = true })
 	allCommands().Each(func(c *commands.Command) {
-		if c.Has(commands.Write) && !replayed[c.Full] && !strings.Contains(c.Full, ".") {
+		if c.Has(commands.Write) && !replayed[c.Full] && !strings.HasPrefix(c.Full, "repld.") {
 			t.Errorf("importfile.CommandTable lacks %s", c.Full)
 		}
 	})

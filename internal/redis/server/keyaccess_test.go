@@ -20,7 +20,7 @@ import (
 var accessFixture = []string{
 	"SET str 1", "SET get 2", "RPUSH list 1 2", "RPUSH by 3", "SADD set 1 2", "SADD limit 2",
 	"GEOADD zset 1 1 1", "GEOADD store 1 1 2", "ZADD storedist 1 1", "HSET hash 1 2", "PFADD hll 1",
-	"XADD stream 1 1 2", "XADD streams 1 1 3",
+	"XADD stream 1 1 2", "XADD streams 1 1 3", "JSON.SET doc $ [1,2]",
 }
 
 // accessPhrases are what random command lines are made of. K is any key.
@@ -33,6 +33,8 @@ var accessGrammars = map[string][]string{
 	"georadius":         {"K 1 1 9 km", "", "store K", "storedist K", "count 1", "asc"},
 	"georadiusbymember": {"K 1 9 km", "", "store K", "storedist K", "count 1", "asc"},
 	"geosearchstore":    {"K K fromlonlat 1 1 byradius 9 km", "", "storedist", "store K", "asc"},
+	"json.mget":         {"K", "$", "K"},
+	"json.mset":         {"", "", "K $ 1", "doc $ 1"},
 	"sort":              {"K", "", "store K", "by K", "get K", "limit 0 1", "alpha"},
 	"xread":             {"", "streams K 0", "count 1", "block 1"},
 	"xreadgroup":        {"", "streams K >", "group streams K", "count 1", "noack"},
@@ -96,6 +98,7 @@ func dryRun(t *testing.T, s *Session, now time.Time, args [][]byte, without []st
 func TestACLSeesEveryTouchedKey(t *testing.T) {
 	srv, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
+	p.do("CONFIG SET json-enabled yes")
 	var keys []string
 	for _, line := range accessFixture {
 		p.do(line)

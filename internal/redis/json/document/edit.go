@@ -55,6 +55,19 @@ func (d *Document) Edited() []byte {
 	return append(out, d.text[at:]...)
 }
 
+// EditsMayAffect reports whether a planned edit overlaps one of the matches of a path or, if it has
+// none, could give it one.
+func (d *Document) EditsMayAffect(matches []Value) bool {
+	if len(d.edits) == 0 {
+		return false
+	}
+	return len(matches) == 0 || slices.ContainsFunc(matches, func(v Value) bool {
+		d.budget.Spend(len(d.edits))
+		end := v.end()
+		return slices.ContainsFunc(d.edits, func(e Edit) bool { return e.Start < end && e.End > v.start })
+	})
+}
+
 // Emptied reports whether the edits remove all children of the root.
 func (d *Document) Emptied() bool { return len(d.Edits()) > 0 && d.editedLen() == len("[]") }
 

@@ -9,9 +9,6 @@ type Patch struct {
 // NewPatch returns l as a patch for documents with the budget b.
 func NewPatch(l Literal, b *Budget) Patch { return Patch{root: New(l.Text, b).Root(), depth: l.depth} }
 
-// Alone returns the result of merging p into a value that does not exist.
-func (p Patch) Alone() Literal { return Literal{Text: withoutNulls(p.root), depth: p.depth} }
-
 // Merge applies p to v. It edits only the members that p names.
 func (v Value) Merge(p Patch) {
 	v.admit(p.depth)

@@ -65,9 +65,18 @@ func AppendFloat(dst []byte, f float64, bits int) []byte {
 	return append(dst, bytes.TrimLeft(exponent, "+-0")...)
 }
 
+// Package strconv parses a subnormal number with arbitrary precision.
+const (
+	minNormalFloat = 0x1p-1022
+	subnormalWork  = 32 << 10
+)
+
 // Float64 returns a number, rounded if it is a large integer.
 func (v Value) Float64() float64 {
 	f, _ := strconv.ParseFloat(string(v.Text()), 64) // normalized text is in range
+	if f != 0 && math.Abs(f) < minNormalFloat {
+		v.doc.budget.Spend(subnormalWork)
+	}
 	return f
 }
 

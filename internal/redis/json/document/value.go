@@ -17,9 +17,15 @@ type Document struct {
 
 // New returns a document for normalized text, and raises the budget according to its size.
 func New(text []byte, b *Budget) *Document {
-	b.earned = min(b.earned+workPerByte*int64(len(text)), maxWork)
-	b.Spend(len(text))
-	return &Document{text: text, budget: b}
+	d := &Document{text: text, budget: b}
+	d.Renew()
+	return d
+}
+
+// Renew raises the budget for a further path that the command names.
+func (d *Document) Renew() {
+	d.budget.earned = min(d.budget.earned+workPerByte*int64(len(d.text)), maxWork)
+	d.budget.Spend(len(d.text))
 }
 
 // Root returns the outermost value.

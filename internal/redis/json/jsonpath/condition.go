@@ -99,12 +99,35 @@ func (s *search) constant(o *operand) []document.Value {
 const (
 	maxPatternBytes  = 1024
 	instructionBytes = 256 // bounds the memory, and the work to compile
+	runeBytes        = 16  // of a character class, of which each instruction may get a copy
+
+	classWork    = 128 << 10
+	rangeWork    = 6 << 20
+	maxParseWork = 48 << 20 // of all expressions in a path
 )
 
 // pattern is a regular expression. A match takes at most its instructions for each byte.
 type pattern struct {
 	*regexp.Regexp
 	instructions int
+}
+
+// The parts of a regular expression that are slow to parse. Ignoring case visits each character of
+// a range.
+var (
+	ignoresCase  = regexp.MustCompile(`\(\?[a-zU]*i`)
+	wideRange    = regexp.MustCompile(`-(\\x\{|[\x{800}-\x{10ffff}])`)
+	unicodeClass = regexp.MustCompile(`\\[pP]`)
+)
+
+// parseWork estimates the work of parsePattern beyond reading the text.
+func parseWork(text string) int {
+	text = text[:min(len(text), maxPatternBytes)]
+	work := classWork * len(unicodeClass.FindAllString(text, -1))
+	if ignoresCase.MatchString(text) {
+		work += rangeWork * len(wideRange.FindAllString(text, -1))
+	}
+	return work
 }
 
 func parsePattern(text string) (*syntax.Regexp, error) {
@@ -115,7 +138,9 @@ func parsePattern(text string) (*syntax.Regexp, error) {
 }
 
 // compile returns the zero pattern for an invalid text, which can come from the document.
-func compile(text string) pattern {
+func (s *search) compile(text string) pattern {
+	s.budget.Spend(parseWork(text))
+	s.budget.Hold(len(text) + instructionBytes*min(len(text), maxPatternBytes))
 	parsed, err := parsePattern(text)
 	if err != nil {
 		return pattern{}
@@ -124,6 +149,9 @@ func compile(text string) pattern {
 	if err != nil {
 		return pattern{}
 	}
+	for _, instruction := range program.Inst {
+		s.budget.Hold(instructionBytes + runeBytes*len(instruction.Rune))
+	}
 	compiled, _ := regexp.Compile(text) // nil on an error
 	return pattern{Regexp: compiled, instructions: len(program.Inst)}
 }
@@ -131,8 +159,7 @@ func compile(text string) pattern {
 func (s *search) match(text, expression []byte) bool {
 	p, ok := s.patterns[string(expression)]
 	if !ok {
-		p = compile(string(expression))
-		s.budget.Hold(len(expression) + instructionBytes*(p.instructions+min(len(expression), maxPatternBytes)))
+		p = s.compile(string(expression))
 		if s.patterns == nil {
 			s.patterns = map[string]pattern{}
 		}

@@ -13,15 +13,15 @@ import (
 
 // Limits of a path.
 const (
-	maxBytes   = 64 << 10
+	MaxBytes   = 64 << 10
 	maxNesting = 32 // of filters, parentheses and negations
 	maxIndex   = math.MaxInt32
 )
 
 // Parse parses a path of either dialect.
 func Parse[S ~string | ~[]byte](input S) (*Path, error) {
-	if len(input) > maxBytes {
-		return nil, fmt.Errorf("a path may have %d KiB", maxBytes>>10)
+	if len(input) > MaxBytes {
+		return nil, fmt.Errorf("a path may have %d KiB", MaxBytes>>10)
 	}
 	text := string(input)
 	if !utf8.ValidString(text) {
@@ -51,6 +51,7 @@ type parser struct {
 	rest    string
 	length  int
 	nesting int
+	work    int // of parsing regular expressions
 	err     error
 }
 

@@ -78,7 +78,10 @@ func (p *parser) operand() *operand {
 func (p *parser) pattern() *operand {
 	o := p.operand()
 	if text, err := jsontext.AppendUnquote(nil, o.literal); err == nil {
-		if _, err := parsePattern(string(text)); err != nil {
+		p.work += parseWork(string(text))
+		if p.work > maxParseWork {
+			p.fail("the regular expressions have too many Unicode classes and ranges")
+		} else if _, err := parsePattern(string(text)); err != nil {
 			p.fail(err.Error())
 		}
 	}

@@ -34,11 +34,6 @@ type (
 // IsRoot reports whether p selects the whole document.
 func (p *Path) IsRoot() bool { return len(p.segments) == 0 }
 
-// HasDescent reports whether p has a ".." outside its filters.
-func (p *Path) HasDescent() bool {
-	return slices.ContainsFunc(p.segments, func(s segment) bool { return s.descent })
-}
-
 // HasFilter reports whether p has a filter.
 func (p *Path) HasFilter() bool {
 	return slices.ContainsFunc(p.segments, func(s segment) bool { return slices.ContainsFunc(s.selectors, is[filter]) })
@@ -69,6 +64,14 @@ func (p *Path) Select(d *document.Document) []document.Value {
 	return s.collect(s.root, p.segments)
 }
 
+// IndexesBeforeStart reports whether p applies a negative index to an array that is too short for
+// it. Call it like Select.
+func (p *Path) IndexesBeforeStart(d *document.Document) bool {
+	s := &search{root: d.Root(), budget: d.Budget()}
+	s.walk(s.root, p.segments, func(document.Value) {})
+	return s.beforeStart
+}
+
 func (s *search) collect(from document.Value, segments []segment) (matches []document.Value) {
 	s.walk(from, segments, func(v document.Value) {
 		s.budget.Hold(2 * document.ValueBytes)
@@ -87,6 +90,8 @@ type search struct {
 
 	constants map[*operand][]document.Value // the values of operands that do not depend on "@"
 	patterns  map[string]pattern
+
+	beforeStart bool // see Path.IndexesBeforeStart
 }
 
 func (s *search) walk(v document.Value, segments []segment, yield func(document.Value)) {
@@ -124,6 +129,8 @@ func (wildcard) each(_ *search, parent document.Value, yield func(document.Value
 func (i index) each(s *search, parent document.Value, yield func(document.Value)) {
 	if at := fromStart(int(i), parent); at >= 0 {
 		slice{start: at, end: at + 1, step: 1}.each(s, parent, yield)
+	} else if parent.Kind() == document.Array {
+		s.beforeStart = true
 	}
 }
 

@@ -59,7 +59,8 @@ func TestInvalidPathsAreRefused(t *testing.T) {
 	for _, path := range []string{
 		``, `$.`, `$..`, `$...a`, `$[`, `$[]`, `$[a]`, `$[1x]`, `$['a]`, `$[::0]`, `$[::-1]`, `$.a b`, "$.\xff",
 		`$[?]`, `$[?1]`, `$[?(@.a]`, `$[?@.a=1]`, `$[?@=~"("]`, `$[?@==1e999]`,
-		`$[?` + strings.Repeat("!", maxNesting) + `@]`, strings.Repeat("a", maxBytes+1),
+		`$[?@=~"(?i)` + strings.Repeat("[B-\U0001e942]", 9) + `"]`,
+		`$[?` + strings.Repeat("!", maxNesting) + `@]`, strings.Repeat("a", MaxBytes+1),
 	} {
 		if _, err := Parse(path); err == nil {
 			t.Errorf("%.40q was accepted", path)
@@ -72,6 +73,18 @@ func TestExplodingPathsAreStopped(t *testing.T) {
 	for _, path := range []string{"$" + strings.Repeat("[0,0]", 60) + ".x", "$..*..*..*..*", `$..[?@=~"(a?){999}b"]`} {
 		if _, err := find(path, deep); !errors.Is(err, document.ErrWork) {
 			t.Errorf("%.20s: %v", path, err)
+		}
+	}
+}
+
+func TestSlowOperandsAreCharged(t *testing.T) {
+	for path, text := range map[string]string{
+		`$[?@>$[*]]`:   "[" + strings.Repeat("5e-324,", 300) + "0]",
+		`$[?"a"=~@]`:   `["` + strings.Repeat(`\\pL{990}`, 9) + `"]`,
+		`$[?(@ =~ @)]`: `["(?i)` + strings.Repeat("[B-\U0001e942]", 99) + `"]`,
+	} {
+		if _, err := find(path, text); !errors.Is(err, document.ErrWork) {
+			t.Errorf("%s: %v", path, err)
 		}
 	}
 }

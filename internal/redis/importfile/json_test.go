@@ -1,0 +1,86 @@
+package importfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"repld/internal/kv"
+	"repld/internal/redis/json"
+	"repld/internal/redis/rdb"
+)
+
+func moduleSnapshot(id kv.ModuleID, data string) string {
+	return snapshot(func(w *rdb.Writer) {
+		w.WriteModuleValue([]byte("doc"), &rdb.Object{Module: id, Text: []byte(data)}, 9e12)
+	})
+}
+
+func TestDocumentsOfBothEncodingsCanBeEdited(t *testing.T) {
+	for id, data := range map[kv.ModuleID]string{json.ID: `{ "n": 1 }`, json.ID + 1: "\xa1\x61n\x01"} {
+		requireSent(t, "-", moduleSnapshot(id, data)+encode("JSON.NUMINCRBY doc .n 9"), `0/doc={"n":10}@9000000000000`)
+	}
+}
+
+func TestUnreadableModuleValuesAreNamed(t *testing.T) {
+	for file, why := range map[string]string{
+		moduleSnapshot(json.ID, `{"n":`): "bad data format",
+		moduleSnapshot(json.ID+1, `{}`):  "CBOR",
+		moduleSnapshot(json.ID+2, `{}`):  "value of the module ReJSON-RL",
+		moduleSnapshot(3, `{}`):          "value of the module AAAAAAAAA",
+	} {
+		d, err := open(t, "-", file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(d.Summary.Rejected); !strings.Contains(got, why) || !strings.Contains(got, `"doc"`) {
+			t.Errorf("rejected %s, want %q", got, why)
+		}
+	}
+}
+
+func TestImportStopsWhereDialectsDiffer(t *testing.T) {
+	preamble := func(field, version string) string { // with one auxiliary field, and no checksum
+		return fmt.Sprintf("REDIS0011\xfa%c%s%c%s\xff%s", len(field), field, len(version), version, make([]byte, 8))
+	}
+	sources := map[string]string{
+		"8.8": preamble("redis-ver", "8.8.0"), "8.2": preamble("redis-ver", "8.2.0"), "8.0": preamble("redis-ver", "8.0.3"),
+		"valkey": preamble("valkey-ver", "9.1.0"), "unknown": "",
+	}
+	valkey := []string{"valkey", "unknown"}
+	before82 := append([]string{"8.0"}, valkey...)
+	before88 := append([]string{"8.2"}, before82...)
+	all := append([]string{"8.8"}, before88...)
+	for command, stopsAt := range map[string][]string{
+		"JSON.DEL doc $":                     nil,
+		"JSON.DEL doc $.a[-1]":               nil,
+		"JSON.CLEAR doc":                     nil,
+		"JSON.MSET doc $['..'] 1 doc b 2":    nil,
+		"JSON.NUMINCRBY doc $.a[0] 0.05":     nil,
+		"JSON.MSET doc $..a 2 doc $.b 1":     valkey,
+		"JSON.SET doc $.a[*] 1":              valkey,
+		"JSON.ARRTRIM doc $.a 0 -1":          valkey,
+		"JSON.CLEAR doc $.a[2]":              valkey,
+		"JSON.NUMMULTBY doc $.a[1] 1.5":      valkey,
+		`JSON.MERGE doc $ {"a":{"x":null}}`:  valkey,
+		"JSON.FORGET doc a":                  before82,
+		"JSON.DEL doc $.a[?(@>1)]":           before88,
+		"JSON.DEL doc $.a[-5]":               all,
+		"JSON.SET doc $.a [0.123] FPHA FP16": all,
+		"JSON.NUMINCRBY doc $.a[0,0] 1":      all,
+		"JSON.MERGE doc $..* {}":             all,
+		"JSON.SET doc $.x.y 1":               all,
+		"JSON.MSET doc $.x {} doc $.x.y 1":   all,
+	} {
+		for source, base := range sources {
+			d, err := open(t, "-", base+encode(`JSON.SET doc $ {"a":[1,2,true]}`, command))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if stopped := strings.Contains(fmt.Sprint(d.Summary.Rejected), `"doc"`); stopped != slices.Contains(stopsAt, source) {
+				t.Errorf("%s from %s: rejected %v", command, source, d.Summary.Rejected)
+			}
+		}
+	}
+}
