@@ -60,6 +60,11 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 	} else if o.check {
 		return exitSilently(exitRefused)
 	}
+	for _, m := range datatypes.Modules() {
+		if slices.ContainsFunc(s.Rejected, func(r importfile.Rejection) bool { return r.Why == m.HowToEnable() }) {
+			return &exitCodeError{exitRefused, fmt.Errorf("nothing was imported, because %s, and try again", m.HowToEnable())}
+		}
+	}
 	return &exitCodeError{exitRefused, errors.New("nothing was imported: the file contains unsupported data; " + advice)}
 }
 

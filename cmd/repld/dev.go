@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"os"
@@ -12,6 +13,8 @@ import (
 
 	"repld/internal/operate/config"
 	"repld/internal/operate/devcluster"
+	"repld/internal/redis/datatypes"
+	"repld/internal/redis/psyncclient"
 )
 
 func (a *app) devCmd() *cobra.Command {
@@ -41,12 +44,26 @@ data is kept for the next run. For production, use replctl init.`,
 			return nil
 		},
 	}
+	o.SetUp = enableAllModules
 	cmd.Flags().StringVar(&o.Dir, "data", config.DevDir,
 		"`directory` for the data and logs of all nodes")
 	cmd.Flags().IntVar(&o.Port, "port", 7379,
 		fmt.Sprintf("`port` for clients; the nodes use the next %d", devcluster.ExtraPorts))
 	hideInheritedFlags(cmd)
 	return cmd
+}
+
+// enableAllModules is only for a new cluster, because applications may store their data differently
+// once they find a module.
+func enableAllModules(ctx context.Context, addr string) error {
+	return psyncclient.WithConn(ctx, psyncclient.Source{Addr: addr}, func(c *psyncclient.Conn) error {
+		for _, m := range datatypes.Modules() {
+			if _, err := c.Do("CONFIG", "SET", m.Param, "yes"); err != nil {
+				return fmt.Errorf("enable %s: %w", m.Name, err)
+			}
+		}
+		return nil
+	})
 }
 
 // checkDevFlags rejects an invalid port, and the settings of a single node.

@@ -15,6 +15,7 @@ func (tm *term) updateAndDescribe(step string, edit change) (*protocol.GroupStat
 	var progress []protocol.Progress
 	m, refusal := tm.update(step, func(m *marks, t *kv.Txn) (err error) {
 		g.StateVersion = t.FormatVersion()
+		g.Modules = strings.Fields(string(t.Modules()))
 		// No transition but a discarded copy changes keys or progress, so these stay true.
 		if g.Keys, err = countKeys(t); err != nil {
 			return err

@@ -32,6 +32,8 @@ type Options struct {
 	Dir     string    // created if it is missing; its data is reused
 	Port    int       // port for clients; the nodes use the ExtraPorts after it
 	Out     io.Writer // receives the instructions and one line per event
+	// SetUp is called for a new cluster, with the address of its active, before it admits clients.
+	SetUp func(ctx context.Context, addr string) error
 }
 
 const (

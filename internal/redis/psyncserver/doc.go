@@ -21,4 +21,7 @@
 // would otherwise reject all of it. Such a server logs an unknown command, and receives HDEL when
 // the field expires. The rare stream without a portable RDB encoding
 // (rdb.IsNonPortableStreamString) is also sent after the file.
+//
+// A module value is sent whole, with RESTORE. The protocol cannot ask whether the replica has the
+// module, so package migrate does that for the way back.
 package psyncserver

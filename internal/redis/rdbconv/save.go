@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"repld/internal/base/maxprocs"
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
@@ -18,6 +19,7 @@ import (
 // expiry of hash fields and the streams without a portable encoding (see
 // rdb.IsNonPortableStreamString). Save calls deferKey for each omitted stream.
 func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
+	defer maxprocs.BeginLong()()
 	if err := SaveLibraries(v, f); err != nil {
 		return 0, err
 	}

@@ -33,23 +33,33 @@ var (
 	errMoved  = errors.New("a large value was renamed or moved, and its record does not hold the elements")
 	errChunks = errors.New("a long string was renamed or moved, or begun before the first record")
 	errEdited = errors.New("a large document was changed in part, and its record does not hold the rest")
+	errSource = errors.New("it may have been renamed to a key that is left out")
 )
 
 // Write writes the commands in RESP. It calls records twice, first to find the keys to omit.
 func Write(w io.Writer, records func(each func(wal.Record) error) error) (Report, error) {
 	report := Report{Omitted: map[string]error{}, Groups: map[string]bool{}}
-	for _, out := range []io.Writer{io.Discard, w} {
+	run := func(out io.Writer) (pass, error) {
 		report.Flushes = 0
-		p := pass{Report: &report, out: bufio.NewWriter(out), chunks: map[kv.ID][]layout.Effect{}}
+		p := pass{
+			Report: &report, out: bufio.NewWriter(out),
+			chunks: map[kv.ID][]layout.Effect{}, sources: map[string][][]string{},
+		}
 		if err := records(p.replayRecord); err != nil {
-			return report, err
+			return p, err
 		}
 		p.sendExpiries()
-		if err := p.out.Flush(); err != nil {
-			return report, err
-		}
+		return p, p.out.Flush()
 	}
-	return report, nil
+	first, err := run(io.Discard)
+	if err != nil {
+		return report, err
+	}
+	for _, key := range first.edited {
+		first.omitSourcesOf(key)
+	}
+	_, err = run(w)
+	return report, err
 }
 
 // pass holds the state of one pass over the records.
@@ -62,6 +72,9 @@ type pass struct {
 	// has passed, but that a later record extends, would delete elements that no later command
 	// restores.
 	expiries [kv.Databases]map[string]int64
+
+	edited  []string              // the keys that are omitted with errEdited
+	sources map[string][][]string // for each key and record, the keys that may have been renamed to it
 }
 
 func (p *pass) replayRecord(r wal.Record) error {
@@ -83,6 +96,7 @@ func (p *pass) replayRecord(r wal.Record) error {
 		}
 	}
 	p.omitMoves(changes.Keys)
+	p.noteSources(changes.Keys)
 	for _, k := range changes.Keys {
 		if p.Omitted[k.Key] == nil {
 			if err := p.replayKey(k); err != nil {
@@ -114,6 +128,31 @@ func (p *pass) omitMoves(keys []*keychange.Key) {
 	for _, k := range keys {
 		if reason != nil && k.Meta && (k.Assigned || k.Entry.Rows == 0) {
 			p.Omitted[k.Key] = reason
+		}
+	}
+}
+
+// noteSources takes each key that a record deletes for the source of each value that it sets.
+func (p *pass) noteSources(keys []*keychange.Key) {
+	var deleted []string
+	for _, k := range keys {
+		if k.Deleted {
+			deleted = append(deleted, k.Key)
+		}
+	}
+	for _, k := range keys {
+		if deleted != nil && !k.Deleted && k.HasFullValue() {
+			p.sources[k.Key] = append(p.sources[k.Key], deleted)
+		}
+	}
+}
+
+// omitSourcesOf keeps the values that were renamed to an omitted key from being deleted.
+func (p *pass) omitSourcesOf(key string) {
+	for _, source := range slices.Concat(p.sources[key]...) {
+		if p.Omitted[source] == nil {
+			p.Omitted[source] = errSource
+			p.omitSourcesOf(source)
 		}
 	}
 }
@@ -185,6 +224,7 @@ func (p *pass) replayModuleValue(k *keychange.Key) error {
 	}
 	value, whole := meta.Join(k.Elements)
 	if !whole {
+		p.edited = append(p.edited, k.Key)
 		return errEdited
 	}
 	if err := rdbconv.CheckStoredModule(meta.Module); err != nil {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -79,13 +79,14 @@ func (c *call) replicateSetting(name, value string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() {
-		return s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) error {
-			_, err := l.Call(ctx, "config", "set", name, value)
-			if err == nil && c.groupStatus().Mode != "lagged" {
-				s.awaitSetting(ctx, name, value)
-			}
-			return err
-		})
+		_, err := s.callActive(ctx, "config", "set", name, value)
+		if _, why, refused := strings.Cut(fmt.Sprint(err), "') - "); refused {
+			return errors.New(why) // without the words that this node adds again
+		}
+		if err == nil && c.groupStatus().Mode != "lagged" {
+			s.awaitSetting(ctx, name, value)
+		}
+		return err
 	}
 	switch {
 	case module != nil && value == "yes":

@@ -195,9 +195,12 @@ func (s *Session) execute(e *batchEntry) {
 		e.local = true
 		err = cmdWatch(c)
 	case e.cmd.Has(commands.Write|commands.Read|commands.Sequence) && s.mode == modeSubmit:
-		c.Preparation, e.prepared = e.prepared, nil
+		c.Preparation = e.prepared
 		err = s.submission.runAsRecord(e)
 		c.Preparation = nil
+		if !mustRestart(err) {
+			e.prepared = nil
+		}
 	case e.cmd.OnStandby != nil && s.refusedAsStandby():
 		e.receipt = false
 		err = e.cmd.OnStandby(&c.Call)

@@ -12,6 +12,7 @@ import (
 	"repld/internal/redis/commands"
 	"repld/internal/redis/datatypes"
 	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
 )
 
 // The commands of a [commands.Module] are unknown until the group enables it. Applications choose
@@ -72,25 +73,30 @@ func (s *Session) askForModules(ctx context.Context) {
 	s.batch.deferRest()
 }
 
-// enabledOnActive asks the active whether m is enabled. Without an answer, this node's state
-// decides.
+// enabledOnActive asks the active whether m is enabled. Without an answer, the last one stands.
 func (s *Server) enabledOnActive(ctx context.Context, m *commands.Module) bool {
+	if reply, err := s.callActive(ctx, "config", "get", m.Param); err == nil {
+		s.modulesOfActive.Store(m, len(reply) == 2 && string(reply[1]) == "yes")
+	}
+	answer, _ := s.modulesOfActive.Load(m)
+	return answer == true || s.shared.Enabled(m)
+}
+
+// callActive executes a command that may be repeated on the active, and waits for one until ctx
+// ends. It fails if this node becomes the active.
+func (s *Server) callActive(ctx context.Context, args ...string) (reply [][]byte, err error) {
 	retry := s.retries.NewWaiter()
 	defer retry.Done()
-	for !s.opts.Messages.Active() {
-		var reply [][]byte
-		err := s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) (err error) {
-			reply, err = l.Call(ctx, "config", "get", m.Param)
+	for {
+		err = s.relay.WithLink(ctx, func(ctx context.Context, l *forward.Link) error {
+			reply, err = l.Call(ctx, args...)
 			return err
 		})
-		if err == nil {
-			return len(reply) == 2 && string(reply[1]) == "yes"
-		}
-		if !retry.Wait(ctx, causeSetting{name: m.Param}, nil) {
-			break
+		answered := err == nil || errors.As(err, new(*resp.Error))
+		if answered || s.opts.Messages.Active() || !retry.Wait(ctx, causeCall{}, nil) {
+			return reply, err
 		}
 	}
-	return s.shared.Enabled(m)
 }
 
 // enableHint returns what the error for an unknown command adds if a module has that command.
@@ -118,6 +124,10 @@ func moduleOfParam(name string) *commands.Module {
 
 // EnableModule enables m for the group, whose active this node must be.
 func (s *Server) EnableModule(ctx context.Context, m *commands.Module) error {
+	if replicas := s.replicas.ReplicaStatuses(); len(replicas) > 0 && !s.shared.Enabled(m) {
+		return fmt.Errorf("a Redis replicates from this node (%s), and loses its data unless it has %s: "+
+			"stop that Redis, repeat this command, and let it replicate again only with the module", replicas[0].Addr, m.Name)
+	}
 	return commitRecord(ctx, s.opts.SubmitInternal, func(t *kv.Txn) error { return t.EnableModule(m.ID) })
 }
 

@@ -26,6 +26,8 @@ type (
 	causePausedLink struct{}
 	// causeUserChange: a change of users has found no active.
 	causeUserChange struct{}
+	// causeCall: [Server.callActive] has got no answer.
+	causeCall struct{}
 	// causeSetting: this standby has not applied a replicated parameter.
 	causeSetting struct{ name, value string }
 )

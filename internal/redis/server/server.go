@@ -72,6 +72,8 @@ type Server struct {
 	handshaking    subscribeQueue // new connections, whose next command may be one
 	handshakeWaits waitBudget
 
+	modulesOfActive sync.Map // the last answer for each module; see enabledOnActive
+
 	stop    context.CancelFunc // cancels ctx, which ends all waits of sessions
 	ctx     context.Context
 	loopCtx context.Context // ctx, for the submissions of event loops

@@ -24,7 +24,23 @@ func Assess(s *protocol.Status) {
 	s.Refusals = slices.Concat(
 		obstacles(from, s.Sources), obstacles(to, s.Targets), slotRefusals(from), slotRefusals(to),
 		otherDatabases(s), differentSharedRows(s), loginRefusals(s), spaceRefusals(s),
-		olderTargets(s))
+		olderTargets(s), lostModules(s))
+}
+
+// lostModules refuses the targets in which the settings of the sources would disable a module.
+func lostModules(s *protocol.Status) (refusals []string) {
+	for _, g := range s.Targets {
+		for _, name := range g.Modules {
+			lacks := func(source protocol.GroupState) bool {
+				return Answered(source) && !slices.Contains(source.Modules, name)
+			}
+			if slices.ContainsFunc(s.Sources, lacks) {
+				refusals = append(refusals, fmt.Sprintf("group %s of %s has enabled the type %s, which the copy would undo: "+
+					"enable it in %s too, or disable it until the cut-over", g.Group, s.Plan.To.Name, name, s.Plan.From.Name))
+			}
+		}
+	}
+	return refusals
 }
 
 // olderTargets refuses the targets that could not store what a source may hold.
@@ -111,7 +127,8 @@ func differentSharedRows(s *protocol.Status) (refusals []string) {
 	for _, g := range answered {
 		if g.Shared != answered[0].Shared {
 			refusals = append(refusals, fmt.Sprintf("groups %s and %s of %s differ in their functions, replicated "+
-				"users or CONFIG parameters: make them equal with FUNCTION LOAD, replctl user or CONFIG SET",
+				"users or CONFIG parameters (notify-keyspace-events, json-enabled): make them equal with FUNCTION LOAD, "+
+				"replctl user or CONFIG SET",
 				answered[0].Group, g.Group, s.Plan.From.Name))
 		}
 	}

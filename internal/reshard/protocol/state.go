@@ -30,6 +30,8 @@ type GroupState struct {
 
 	// StateVersion is 0 up to release 0.5.0, where only version 4 takes part in a reshard.
 	StateVersion int `json:"state_version,omitempty"`
+	// Modules are the enabled types of module values.
+	Modules []string `json:"modules,omitempty"`
 }
 
 // Logins says which users a node lets in. No reshard copies that.
