@@ -55,7 +55,7 @@ func TestGoldenCluster(t *testing.T) {
 // TestGoldenStates opens a node with every kind of row of a state version, and restores its
 // archive.
 func TestGoldenStates(t *testing.T) {
-	for _, version := range []string{"state3", "state4", "state5", "users"} {
+	for _, version := range []string{"state3", "state4", "state5", "json", "users"} {
 		g := unpackGolden(t, "../golden/"+version+"/")
 		g.replctl("verify a")
 		g.replctl("restore copy --config a.yml --as copy --latest")

@@ -21,6 +21,8 @@
 // state3/ to state5/ hold a node and its archive with the rows of that state version, for
 // TestGoldenStates.
 //
+// json/ holds the same with JSON documents, and the setting that enables them.
+//
 // users/ holds a node and its archive with the rows and records of replicated users, also for
 // TestGoldenStates.
 //
