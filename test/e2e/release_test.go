@@ -70,6 +70,7 @@ func testUpgradeFrom(t *testing.T, release string) {
 		t.Fatalf("SUBSCRIBE on a standby of an old active: %v", err)
 	}
 	_ = subscriber.Close()
+	wantInReply(t, first.Redis(), "ERR unknown command", "JSON.GET")
 	killed(now) // one old and one new node survive
 	for _, n := range c.Nodes() {
 		if n != active {
@@ -100,9 +101,14 @@ func testUpgradeFrom(t *testing.T, release string) {
 		!strings.Contains(err.Error(), "run replctl upgrade finalize") {
 		t.Fatalf("a long member before the upgrade is finalized: %v", err)
 	}
+	wantInReply(t, active.Redis(), "run replctl upgrade finalize", "CONFIG", "SET", "json-enabled", "yes")
 	expectReplctl(t, active, "now has version 5", "upgrade", "finalize")
+	wantInReply(t, active.Redis(), "ERR unknown command", "JSON.GET")
+	wantReply(t, active, "OK", "CONFIG", "SET", "json-enabled", "yes")
+	wantReply(t, active, "OK", "JSON.SET", "doc", "$", chunkedDocument)
 	cluster.Must(t, active.Redis().SAdd(t.Context(), "jobs", job).Err())
 	killed(now)
+	wantInReply(t, active.Redis(), chunkedDocument, "JSON.GET", "doc")
 	if got, err := active.Redis().SPop(t.Context(), "jobs").Result(); got != job {
 		t.Fatalf("the long member has %d bytes after a failover, %v", len(got), err)
 	}
