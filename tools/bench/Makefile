@@ -130,6 +130,10 @@ bench-large-operate: bench-tool ## 50 M keys: rates, memory, failover, restart, 
 bench-commands: bench-tool $(KVROCKS) bin/others/valkey-server@9.1 ## processor time of every command family, compared with Valkey and Kvrocks (BENCH='-commands sorted-set')
 	$(BENCHRUN) -commands . -systems repld,valkey9,kvrocks -keys 50000 -cache 160 -rounds 5 $(BENCH)
 
+.PHONY: bench-json
+bench-json: bench-tool $(KVROCKS) ## processor time of JSON commands on documents of 1 kB to 1 MB, compared with Kvrocks
+	$(BENCHRUN) -documents -systems repld,kvrocks -cache 160 -rounds 5 $(BENCH)
+
 .PHONY: bench-aging
 bench-aging: bench-tool $(KVROCKS) ## 20 minutes of queues, sessions and a cache, compared with Kvrocks (BENCH='-aging-time 1m', '-aging trim' or '-aging scripts')
 	$(BENCHRUN) -aging all -systems repld,kvrocks -keys 100000 -value 256 -plot bin/$@.svg $(BENCH)

@@ -85,6 +85,9 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.commands != "" {
 		return commandsRun(ctx, o)
 	}
+	if o.documents {
+		return documentsRun(ctx, o)
+	}
 	if o.verify {
 		return verifyRun(ctx, o)
 	}

@@ -37,6 +37,7 @@ type options struct {
 	agingTime time.Duration
 
 	commands   string
+	documents  bool
 	parts      bool
 	catchup    bool
 	seeding    bool
@@ -96,6 +97,7 @@ func parse(args []string) (options, error) {
 		"vary one parameter: clients (1 to 1,024), value (16 B to 1 MiB), keys (10,000 to -keys) or standbys (0 "+
 			"to 4)")
 	flags.IntVar(&o.jobs, "jobs", 0, "measure asynq and BullMQ instead of single requests, with this many jobs per round")
+	flags.BoolVar(&o.documents, "documents", false, "measure the processor time of JSON commands")
 	flags.StringVar(&o.commands, "commands", "",
 		"measure the processor time of the commands whose family or name matches this `pattern`; "+
 			"-systems may name repld, other, valkey9 and kvrocks")
