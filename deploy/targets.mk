@@ -21,7 +21,7 @@ $(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
 	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
 	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*
 
-.PHONY: image manifest release test-kubernetes test-pacemaker
+.PHONY: image manifest release test-kubernetes test-pacemaker test-vm
 
 image: packages ## the container image, built by Podman from the packages' binaries (IMAGE=name:tag)
 	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
@@ -53,6 +53,10 @@ test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest 
 test-pacemaker: packages ## the resource agent under Pacemaker on simulated hosts, with fencing (needs root)
 	TEST_PACEMAKER=1 $(DEPLOYTEST) TestPacemaker
 
+test-vm: packages ## failover on emulated virtual machines, and on DRBD (needs root; for one case: VM=Failover FAULT=pause)
+	test/support/qemu/image.sh bin/tools/guest bin/*.deb
+	TEST_VM=$(CURDIR)/bin/tools/guest $(DEPLOYTEST) TestVM$(VM)
+
 .PHONY: redis-image test-redis-image
 
 redis-image: packages ## the image that takes the place of a Redis image, and its tag unprotected (ENGINE=docker, BASE_IMAGE=debian:12)
@@ -60,7 +64,7 @@ redis-image: packages ## the image that takes the place of a Redis image, and it
 
 # A base for that image that needs no registry. It can also boot, with Debian's Redis.
 bin/tools/debian-redis.tar:
-	rm -rf $@.d
+	rm -rf $@.d && mkdir -p $(@D)
 	debootstrap --variant=minbase --include=redis-server,systemd bookworm $@.d
 	tar -C $@.d --exclude='*.deb' -cf $@.new . && mv $@.new $@ && rm -rf $@.d
 

@@ -62,6 +62,9 @@ func eventually(t *testing.T, name string, args ...string) (out string) {
 	return out
 }
 
+// patience limits [until]. An [isolated] test may raise it.
+var patience = 3 * time.Minute
+
 // until waits for f to succeed. The pauses grow with the time already spent.
 func until(t *testing.T, f func() error) {
 	t.Helper()
@@ -70,7 +73,7 @@ func until(t *testing.T, f func() error) {
 		if err == nil {
 			return
 		}
-		if time.Since(began) > 3*time.Minute {
+		if time.Since(began) > patience {
 			testenv.TimedOut(t, "%v", err)
 		}
 	}

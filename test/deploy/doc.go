@@ -3,5 +3,6 @@
 //
 // The tests use the static binaries of `make packages`, or those in the directory REPLD_BIN. A test
 // that starts system services runs in namespaces of its own, without a route to any other host.
-// Kubernetes and Pacemaker take minutes, so only `make test-kubernetes test-pacemaker` runs them.
+// Kubernetes, Pacemaker and virtual machines take minutes, so only
+// `make test-kubernetes test-pacemaker test-vm` runs them.
 package deploy

@@ -55,7 +55,7 @@ func TestPacemakerSharedStorage(t *testing.T) {
 		run(t, "losetup", "--detach", device)
 		shell(t, p.dir, "id repld || useradd --system repld; mount --mkdir "+device+` disk
 			install -d -o repld -m 700 disk/data; umount disk`)
-		p.test(strings.ReplaceAll(documented(t, "platforms.md", "One node on shared storage"), "/dev/drbd0", device))
+		p.test(strings.ReplaceAll(documented(t, "platforms.md", "One node on shared storage"), "/dev/mapper/shop", device))
 	})
 }
 

@@ -42,9 +42,10 @@ func appOptions(t *testing.T, dir string) *redis.UniversalOptions {
 
 // writer sets new keys until the test ends, and records which writes were acknowledged.
 type writer struct {
-	client  redis.UniversalClient
-	writing sync.Mutex // held during a write
-	mu      struct {
+	client    redis.UniversalClient
+	unsharded bool       // allows MGET, for which a confirmed read needs only one round trip
+	writing   sync.Mutex // held during a write
+	mu        struct {
 		sync.Mutex
 		acked   []string
 		lastErr error
@@ -104,6 +105,25 @@ func (w *writer) longestPause() (pause time.Duration) {
 	return pause
 }
 
+func (w *writer) get(ctx context.Context, keys []string) (values []any, err error) {
+	if w.unsharded {
+		return w.client.MGet(ctx, keys...).Result()
+	}
+	replies, err := w.client.Pipelined(ctx, func(p redis.Pipeliner) error {
+		for _, key := range keys {
+			p.Get(ctx, key)
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return nil, err
+	}
+	for _, reply := range replies {
+		values = append(values, reply.(*redis.StringCmd).Val())
+	}
+	return values, nil
+}
+
 // verify waits for new writes to succeed, then reads back every acknowledged write (R1).
 func (w *writer) verify(t *testing.T, after string) {
 	t.Helper()
@@ -117,22 +137,14 @@ func (w *writer) verify(t *testing.T, after string) {
 		return nil
 	})
 	for keys := range slices.Chunk(acked, 500) {
-		var values []redis.Cmder
-		until(t, func() (err error) { // not MGET, because the keys may be on several shards
-			values, err = w.client.Pipelined(t.Context(), func(p redis.Pipeliner) error {
-				for _, key := range keys {
-					p.Get(t.Context(), key)
-				}
-				return nil
-			})
-			if errors.Is(err, redis.Nil) {
-				return nil
-			}
+		var values []any
+		until(t, func() (err error) {
+			values, err = w.get(t.Context(), keys)
 			return err
 		})
 		for i, key := range keys {
-			if values[i].(*redis.StringCmd).Val() != key {
-				t.Fatalf("after %s, the acknowledged key %s is %v", after, key, values[i])
+			if values[i] != key {
+				t.Fatalf("after %s, the acknowledged key %s is %q", after, key, values[i])
 			}
 		}
 	}
