@@ -99,7 +99,9 @@ func (s *azureService) translate(err error) error {
 		return fmt.Errorf("%w: correct the URL, or run: az storage container create --account-name %s --name %s",
 			e, s.at.account, s.at.container)
 	case e.status == http.StatusUnauthorized, e.status == http.StatusForbidden:
-		return refusedError{fmt.Errorf("%w: check %s, and the account's network rules", e, s.login.check)}
+		return refusedError{fmt.Errorf("%w: %s", e, s.login.remedy())}
+	case e.code == bloberror.SnapshotsPresent:
+		return refusedError{fmt.Errorf("%w: delete the blob's snapshots", e)}
 	case e.status == http.StatusConflict, e.status == http.StatusPreconditionFailed:
 		return refusedError{e} // the blob is immutable, leased, or in the archive tier
 	case e.code == bloberror.InvalidBlockList:

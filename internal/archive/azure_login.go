@@ -33,8 +33,29 @@ var errNoToken = errors.New("no token for an Azure identity")
 
 // azureLogin is a client with credentials.
 type azureLogin struct {
-	client *container.Client
-	check  string // what an operator should check if Azure refuses them
+	client  *container.Client
+	check   string    // what an operator should check if Azure refuses them
+	expires time.Time // of a SAS; zero if unknown
+}
+
+// remedy says what to do after Azure has refused the credentials.
+func (l azureLogin) remedy() string {
+	const restart = "; a node reads new credentials only when it restarts"
+	if !l.expires.IsZero() && time.Now().After(l.expires) {
+		return "the SAS expired at " + l.expires.Format(time.RFC3339) + ": replace " + azureSASVariable + restart
+	}
+	return "check " + l.check + ", and the account's network rules" + restart
+}
+
+// CredentialsExpiry returns when the credentials for a URL expire, or zero if that is unknown.
+func CredentialsExpiry(url string) time.Time {
+	store, _ := OpenStore(url) // any use of the store reports the error
+	if remote, ok := store.(*remoteStore); ok {
+		if azure, ok := remote.service.(*azureService); ok {
+			return azure.login.expires
+		}
+	}
+	return time.Time{}
 }
 
 // newAzureLogin uses the first of these that the environment has: an account key, a shared access
@@ -56,19 +77,35 @@ func loginWithKey(at azureLocation, transport http.RoundTripper, key string) (az
 			"az storage account keys list --account-name %s", azureKeyVariable, at.account)
 	}
 	client, err := container.NewClientWithSharedKeyCredential(at.containerURL(), credential, azureOptions(transport))
-	return azureLogin{client, azureKeyVariable + ", this machine's clock"}, err
+	return azureLogin{client: client, check: azureKeyVariable + ", this machine's clock"}, err
 }
 
-// loginWithSAS accepts a token alone or at the end of a URL.
 func loginWithSAS(at azureLocation, transport http.RoundTripper, token string) (azureLogin, error) {
+	sas, err := parseSAS(token)
+	if err != nil {
+		return azureLogin{}, err
+	}
+	login := azureLogin{check: "that " + azureSASVariable + " is valid and has the permissions rwdl"}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
+		if end, err := time.Parse(layout, sas.Get("se")); err == nil {
+			login.expires = end
+		}
+	}
+	login.client, err = container.NewClientWithNoCredential(at.containerURL(), azureOptions(sasTransport{transport, sas}))
+	return login, err
+}
+
+// parseSAS accepts a token alone or at the end of a URL.
+func parseSAS(token string) (url.Values, error) {
 	token = token[strings.IndexByte(token, '?')+1:]
+	if strings.ContainsAny(token, `"'# `) {
+		return nil, errors.New(azureSASVariable + " contains a quote, a space or a comment: remove it")
+	}
 	sas, err := url.ParseQuery(strings.ReplaceAll(token, "+", "%2B"))
 	if err != nil || sas.Get("sig") == "" {
-		return azureLogin{}, fmt.Errorf("%s is not a whole token like sv=…&sig=…: in a shell, put it in quotes",
-			azureSASVariable)
+		return nil, errors.New(azureSASVariable + " is not a whole token like sv=…&sig=…: in a shell, put it in quotes")
 	}
-	client, err := container.NewClientWithNoCredential(at.containerURL(), azureOptions(sasTransport{transport, sas}))
-	return azureLogin{client, "that " + azureSASVariable + " has the permissions rwdl and has not expired"}, err
+	return sas, nil
 }
 
 // sasTransport adds a SAS to each request. The layers above it, whose errors quote URLs, never see
@@ -99,7 +136,7 @@ func loginWithIdentity(at azureLocation, transport http.RoundTripper) (azureLogi
 		return azureLogin{}, fmt.Errorf("%w: %w", errNoToken, err)
 	}
 	client, err := container.NewClient(at.containerURL(), explainedIdentity{identity}, azureOptions(transport))
-	return azureLogin{client, "that the identity has the role Storage Blob Data Contributor"}, err
+	return azureLogin{client: client, check: "that the identity has the role Storage Blob Data Contributor"}, err
 }
 
 // newAzureIdentity avoids the library's default chain, which also runs developers' tools.

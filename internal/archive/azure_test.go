@@ -134,19 +134,29 @@ func TestAzureErrorsQuoteNoSecret(t *testing.T) {
 	for _, form := range []string{
 		"azure://account/copies?sv=1&sig=%s", "azure://account:%s/x@copies", "azure://%s@account/copies",
 		"azure://account/copies?key=%s", "azure://account/copies&sig=%s", "https://blob.invalid/copies?sig=%s",
-		"AccountName=account;AccountKey=%s",
+		"AccountName=account;AccountKey=%s", "az://copies?AZURE_STORAGE_KEY=%s",
 	} {
 		check(CheckURL(fmt.Sprintf(form, testSecret)))
 	}
 	for _, name := range []string{azureKeyVariable, azureSASVariable} {
 		const url = "azure://account/copies?endpoint=blob.invalid"
-		setAzureEnv(t, map[string]string{name: testSecret + "%"})
+		setAzureEnv(t, map[string]string{name: "sig=" + testSecret + " # until May"})
 		must(t, CheckURL(url))
 		_, err := OpenStore(url)
 		check(err)
 	}
 	setAzureEnv(t, map[string]string{azureSASVariable: "sig=" + testSecret})
 	synctest.Test(t, func(t *testing.T) { check(openAzure(t, brokenTransport{}).Delete(t.Context(), "k")) })
+}
+
+func TestAzureNamesExpiryOfSAS(t *testing.T) {
+	for _, end := range []string{"2020-05-01", "2020-05-01T00%3A00Z", "2020-05-01T00:00:00Z"} {
+		setAzureEnv(t, map[string]string{azureSASVariable: "sig=x&se=" + end})
+		s := openAzure(t, handlerTransport(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+		if err := s.Delete(t.Context(), "k"); !strings.Contains(fmt.Sprint(err), "expired at 2020-05-01T00:00:00Z") {
+			t.Errorf("%s: %v", end, err)
+		}
+	}
 }
 
 type brokenTransport struct{}
@@ -207,7 +217,7 @@ func TestAzureIdentities(t *testing.T) {
 func TestAdoptAzureCredentials(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "of another service")
 	dir := t.TempDir()
-	text := azureSASVariable + "='sv=1&sig=x'\r\n" + azureTokenFileVariable + "=other"
+	text := "export " + azureSASVariable + "='sv=1&sig=x'\r\n" + azureTokenFileVariable + "=other"
 	must(t, os.WriteFile(filepath.Join(dir, EnvFile), []byte(text), 0o600))
 	for own, want := range map[string]string{"": "sv=1&sig=x", testSecret: ""} {
 		setAzureEnv(t, map[string]string{azureKeyVariable: own})

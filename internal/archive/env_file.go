@@ -33,7 +33,7 @@ func AdoptCredentials(configFile string) {
 	text, _ := os.ReadFile(filepath.Join(filepath.Dir(configFile), EnvFile))
 	for line := range strings.Lines(string(textfile.ToUTF8(text))) {
 		name, value, _ := strings.Cut(line, "=")
-		name = strings.TrimSpace(name)
+		name = strings.TrimSpace(strings.TrimPrefix(name, "export "))
 		if slices.Contains(adoptable, name) {
 			_ = os.Setenv(name, unquote(strings.TrimSpace(value))) // fails only for a zero byte
 		}

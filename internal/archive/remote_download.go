@@ -80,7 +80,7 @@ func (d *download) request() error {
 		d.etag = r.etag
 	case r.etag != d.etag:
 		// Each upload is encrypted differently, so parts of two would look like damage.
-		return errors.New("the object was written again meanwhile")
+		return errors.New("the object was written again or renewed meanwhile: try again")
 	case part == "":
 		d.skip = d.offset
 	case !strings.HasPrefix(part, fmt.Sprintf("bytes %d-", d.offset)):

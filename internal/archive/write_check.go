@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// CheckWritable checks that a node can write to the store by creating and deleting a small object.
-// A locked store keeps that object. It does not create a missing directory.
+// CheckWritable checks that a node can write to the store by creating, listing and deleting a small
+// object. A locked store keeps that object. It does not create a missing directory.
 func CheckWritable(ctx context.Context, text, node string) error {
 	s, err := OpenStore(text)
 	if err != nil {
@@ -27,8 +27,9 @@ func CheckWritable(ctx context.Context, text, node string) error {
 	if err := s.Put(ctx, key, strings.NewReader(body), int64(len(body))); err != nil {
 		return err
 	}
+	listErr := s.List(ctx, key, "", func(ObjectInfo) error { return nil })
 	if err := s.Delete(ctx, key); err != nil && !IsRefused(err) {
 		return fmt.Errorf("%s was written but cannot be removed, so expiring backups would fail: %w", key, err)
 	}
-	return nil
+	return listErr
 }

@@ -79,6 +79,7 @@ func TestAzureWholeClusterRestore(t *testing.T) {
 	for _, n := range c.Nodes() {
 		n.Kill()
 	}
+	c.server.UseSAS("rwdl") // for an hour
 	for _, n := range c.Nodes() {
 		cluster.Must(t, os.RemoveAll(n.Dir))
 		c.replctl(n, "restore "+n.Dir+" --whole-cluster --latest")
@@ -92,6 +93,9 @@ func TestAzureWholeClusterRestore(t *testing.T) {
 	c.writeAndArchive()
 	c.replctl(active, "backup create")
 	c.replctl(active, "backup check")
+	if out, _ := active.Replctl(t.Context(), "doctor"); !strings.Contains(out, "archive.url expire at") {
+		t.Errorf("doctor does not warn that the SAS expires:\n%s", out)
+	}
 }
 
 // The standby has only permission to read and list.

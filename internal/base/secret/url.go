@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// azureSecret matches the signature of a SAS, and the key in a connection string.
-var azureSecret = regexp.MustCompile(`(?i)((?:[?&;#=]|%26|%3F)sig(?:=|%3D)|AccountKey=)[^&;]+`)
+// azureSecret matches the signature of a SAS, and a key in a connection string or a parameter.
+var azureSecret = regexp.MustCompile(`(?i)((?:[?&;#=]|%26|%3F)sig(?:=|%3D)|(?:Account|_)Key=)[^&;]+`)
 
 // RedactURL replaces the password or signature in a URL with asterisks. It also works on text that
 // does not parse as a URL, because object store passwords may contain a slash.

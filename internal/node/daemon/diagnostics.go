@@ -34,6 +34,7 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 				Key:             "archive.url",
 				URL:             url,
 				SecretVariables: archive.SecretVariables(url),
+				SecretExpiry:    archive.CredentialsExpiry(url),
 				CheckWrite:      func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) },
 			})
 		}

@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"repld/internal/base/secret"
 	"repld/internal/base/textfile"
 )
 
@@ -146,7 +147,7 @@ func describeYAMLNode(n *yaml.Node) string {
 	case "!!null":
 		return "an empty value; use ~ for the default"
 	case "!!str":
-		return fmt.Sprintf("the text %q", n.Value)
+		return fmt.Sprintf("the text %q", secret.RedactURL(n.Value))
 	case "!!bool":
 		return "the boolean " + n.Value
 	}

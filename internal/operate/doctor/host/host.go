@@ -20,7 +20,7 @@ import (
 	"repld/internal/operate/certs"
 )
 
-// expiryWarning is how long before expiry a certificate should be renewed.
+// expiryWarning is how long before expiry a certificate or a signature should be renewed.
 const expiryWarning = 30 * 24 * time.Hour
 
 // Options lists the resources that a node depends on.
@@ -42,6 +42,7 @@ type File struct{ Key, Path string }
 type Archive struct {
 	Key, URL        string
 	SecretVariables string                          // the names of those with its credentials
+	SecretExpiry    time.Time                       // zero if unknown
 	CheckWrite      func(ctx context.Context) error // writes a small test object
 }
 
@@ -60,6 +61,7 @@ func Check(ctx context.Context, o Options) (c admin.Checkup) {
 	l.checkOpenFileLimit(&c)
 	l.checkPrograms()
 	l.checkCertificates()
+	l.checkArchiveExpiry()
 	wg.Wait()
 	for _, f := range found {
 		if f.Subject != "" {
@@ -155,12 +157,22 @@ func (l *checker) checkCertificates() {
 	}
 }
 
+// checkArchiveExpiry warns in advance. Afterwards, checkArchive reports the refusal.
+func (l *checker) checkArchiveExpiry() {
+	for _, a := range l.o.Archives {
+		if left := a.SecretExpiry.Sub(l.o.Now()); left > 0 && left < expiryWarning {
+			l.addFinding("archive", "replace them, and restart the node",
+				"the credentials for %s expire at %s", a.Key, a.SecretExpiry.UTC().Format(time.RFC3339))
+		}
+	}
+}
+
 func (l *checker) checkArchive(ctx context.Context, a Archive) admin.Finding {
 	err := a.CheckWrite(ctx)
 	if err == nil {
 		return admin.Finding{}
 	}
-	fix := "grant its credentials permission to write objects there; repld reads " + a.SecretVariables
+	fix := "grant its credentials permission to write objects there; repld reads " + a.SecretVariables + " when it starts"
 	if dir, ok := strings.CutPrefix(a.URL, "file://"); ok {
 		fix = fmt.Sprintf("mount the shared storage at %s, owned by the user that runs repld; under systemd, add it to ReadWritePaths=", dir)
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
