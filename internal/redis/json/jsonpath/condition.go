@@ -1,6 +1,7 @@
 package jsonpath
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
@@ -165,6 +166,26 @@ func (s *search) match(text, expression []byte) bool {
 		}
 		s.patterns[string(expression)] = p
 	}
+	if p.instructions > maxPrepaidInstructions {
+		return p.Regexp != nil && p.MatchReader(chargedReader{bytes.NewReader(text), s.budget, p.instructions})
+	}
 	s.budget.Spend((len(text) + 1) * p.instructions)
 	return p.Regexp != nil && p.Match(text)
+}
+
+// maxPrepaidInstructions is the size up to which a pattern is charged for the whole text. A larger
+// one, such as ^[0-9]{1,100}$, is charged for what it reads.
+const maxPrepaidInstructions = 24
+
+// chargedReader spends work for each character.
+type chargedReader struct {
+	text   *bytes.Reader
+	budget *document.Budget
+	work   int
+}
+
+// ReadRune implements io.RuneReader.
+func (r chargedReader) ReadRune() (c rune, size int, err error) {
+	r.budget.Spend(r.work)
+	return r.text.ReadRune()
 }

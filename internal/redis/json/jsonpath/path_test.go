@@ -77,6 +77,13 @@ func TestExplodingPathsAreStopped(t *testing.T) {
 	}
 }
 
+func TestPatternIsChargedForWhatItReads(t *testing.T) {
+	got, err := find(`$[?@=~"^[0-9]{1,100}$"]`, `["`+strings.Repeat("x", 1e6)+`","42"]`)
+	if err != nil || len(got) != 1 {
+		t.Errorf("%d matches, %v", len(got), err)
+	}
+}
+
 func TestSlowOperandsAreCharged(t *testing.T) {
 	for path, text := range map[string]string{
 		`$[?@>$[*]]`:   "[" + strings.Repeat("5e-324,", 300) + "0]",
