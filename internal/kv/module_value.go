@@ -20,7 +20,8 @@ const (
 	maxChunkBytes = 4 << 10
 )
 
-var errMissingModuleChunks = fmt.Errorf("%w: chunks of a module value are missing; set the key again or delete it", ErrInconsistent)
+var errMissingModuleChunks = fmt.Errorf(
+	"%w: chunks of a module value are missing; set the key again or delete it", ErrInconsistent)
 
 // AppendModuleValue appends the bytes of a module value to b. Its chunks change in place, so rows
 // must show the state that m comes from.

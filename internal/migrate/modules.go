@@ -29,7 +29,7 @@ func (i *Importer) checkHasModules(c *psyncclient.Conn) error {
 		if !layout.ModuleSet(enabled).Has(m.ID) {
 			continue
 		}
-		// Modules have different names in Redis and Valkey. Without its key, a command has no effect.
+		// The module has another name in Valkey. Without its key, a command has no effect.
 		_, err := c.Do(m.Commands()[0].Name)
 		refusal, answered := errors.AsType[psyncclient.Error](err)
 		if err != nil && !answered {

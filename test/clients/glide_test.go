@@ -41,6 +41,7 @@ func TestGlideOnDevCluster(t *testing.T) {
 		dev.activePID(t, killed)
 		progress("a kill of the active")
 	})
+	cluster.Must(t, reader.JSONSet(t.Context(), "doc", "$", "{}").Err()) // repld dev enables JSON
 }
 
 // TestGlideOnForwardListener runs valkey-glide on a standby's client.forward_listen, with the TLS

@@ -14,8 +14,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// TestJSONSuiteOfGoRedis runs the JSON tests of go-redis from the module cache. It leaves out the one
-// that needs search, and two that expect a deletion to move the last member into the gap.
+// TestJSONSuiteOfGoRedis runs the JSON tests of go-redis from the module cache. It leaves out the
+// one that needs search, and two that expect a deletion to move the last member into the gap.
 func TestJSONSuiteOfGoRedis(t *testing.T) {
 	testenv.Long(t)
 	a := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a"), Sentinel: true}).Node("a")

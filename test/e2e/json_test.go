@@ -93,8 +93,11 @@ func TestReshardCarriesDocuments(t *testing.T) {
 	t.Parallel()
 	old := sharded.Start(t, sharded.Spec{Suspect: cluster.LenientSuspect})
 	fresh := old.StartTarget(2)
-	socket := filepath.Join(filepath.Dir(fresh.Groups[0].Active().Socket), "g1.sock")
-	shard := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, ReadTimeout: waitLong})
+	n := fresh.Groups[0].Active()
+	shard := redis.NewClient(&redis.Options{
+		Network: "unix", Addr: filepath.Join(filepath.Dir(n.Socket), "g1.sock"),
+		Password: n.Redis().Options().Password, ReadTimeout: waitLong,
+	})
 	defer func() { _ = shard.Close() }()
 	wantInReply(t, shard, "OK", "CONFIG", "SET", "json-enabled", "yes")
 	expectReshard(t, fresh, "start", 5, "enable it in shop too")

@@ -192,7 +192,8 @@ func (c *Call) scan(cursor uint64, pattern, wantType []byte, count int) error {
 			return false
 		}
 		count--
-		if (pattern == nil || glob.Match(pattern, key, false)) && (wantType == nil || EqualFold(wantType, strings.ToLower(it.Entry().TypeName()))) {
+		matches := pattern == nil || glob.Match(pattern, key, false)
+		if matches && (wantType == nil || EqualFold(wantType, strings.ToLower(it.Entry().TypeName()))) {
 			c.W.Bulk(key)
 			found++
 		}

@@ -22,7 +22,7 @@ type dialect int
 const (
 	valkeyOrUnknown dialect = 0
 	redis82         dialect = 0x080200 // deletes a key whose document JSON.DEL leaves empty
-	redis88         dialect = 0x080800 // applies filters only to children, and to all values of an operand
+	redis88         dialect = 0x080800 // evaluates filters as repld does
 )
 
 func dialectOf(source rdb.Producer) dialect {

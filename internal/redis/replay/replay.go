@@ -74,7 +74,7 @@ type pass struct {
 	expiries [kv.Databases]map[string]int64
 
 	edited  []string              // the keys that are omitted with errEdited
-	sources map[string][][]string // for each key and record, the keys that may have been renamed to it
+	sources map[string][][]string // by key and record; see noteSources
 }
 
 func (p *pass) replayRecord(r wal.Record) error {

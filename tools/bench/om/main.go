@@ -36,7 +36,7 @@ func main() {
 	}
 }
 
-// addEntry reads through the client-side cache. A stale copy has an old version, which Save refuses.
+// addEntry reads through the client-side cache. Save refuses a stale copy by its version.
 func addEntry(ctx context.Context, repository om.Repository[ledger], id string) (entries int, err error) {
 	l, err := repository.FetchCache(ctx, id, time.Hour)
 	if om.IsRecordNotFound(err) {

@@ -103,7 +103,7 @@ func (v Value) Unquote() []byte {
 		return text[1 : len(text)-1]
 	}
 	v.doc.budget.Hold(len(text))
-	content, _ := jsontext.AppendUnquote(make([]byte, 0, len(text)), text) // normalized text is valid
+	content, _ := jsontext.AppendUnquote(make([]byte, 0, len(text)), text) // the text is valid
 	return content
 }
 
