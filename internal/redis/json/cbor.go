@@ -163,7 +163,7 @@ func (d *cborDecoder) simple(h cborHead) error {
 
 func (d *cborDecoder) float(f float64, p document.Precision) error {
 	f, err := p.Round(f)
-	d.out = document.AppendFloat(d.out, f, 64)
+	d.out = document.AppendFloat(d.out, f)
 	return err
 }
 
@@ -196,7 +196,7 @@ func (d *cborDecoder) typedArray(tag uint64) error {
 	})
 }
 
-// typedElement writes a number. A float gets as few digits as its width needs.
+// typedElement writes one number of an array.
 func (d *cborDecoder) typedElement(tag uint64, b []byte) error {
 	var bits uint64
 	for i, c := range b {

@@ -79,7 +79,10 @@ func (m *mset) plan(key []byte, path *jsonpath.Path, r setRequest) (applied bool
 		t.doc = document.New(t.doc.Edited(), &m.budget)
 		t.derived = true
 	}
-	if t.derived && !path.IsPlain() {
+	switch {
+	case t.derived && m.Replay:
+		return false, difference("paths that may depend on each other")
+	case t.derived && !path.IsPlain():
 		return false, errDependentPath
 	}
 	return r.plan(t.doc, path)

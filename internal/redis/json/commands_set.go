@@ -12,6 +12,7 @@ const (
 	errNotAtRoot refusal = "ERR new objects must be created at the root"
 	errNotPlain  refusal = "ERR wrong static path: only a path of single names and indexes can add a member"
 	errNoElement refusal = "ERR array index out of range"
+	errOverlap   refusal = "ERR the matches of the path repeat or contain each other: merge into one level at a time"
 )
 
 // setRequest holds the value and the options of JSON.SET.
@@ -158,8 +159,12 @@ func (c *call) merge(path *jsonpath.Path, patch document.Literal) (bool, error) 
 	if len(matches) == 0 {
 		return addMember(c.doc, path, patch)
 	}
+	outermost := document.Outermost(matches)
+	if len(outermost) < len(matches) && patch.Text[0] == '{' { // others replace the inner matches
+		return false, errOverlap
+	}
 	p := document.NewPatch(patch, &c.budget)
-	for _, v := range document.Outermost(matches) {
+	for _, v := range outermost {
 		v.Merge(p)
 	}
 	return true, nil

@@ -22,7 +22,6 @@ type dialect int
 const (
 	valkeyOrUnknown dialect = 0
 	redis82         dialect = 0x080200 // deletes a key whose document JSON.DEL leaves empty
-	redis88         dialect = 0x080800 // evaluates filters as repld does
 )
 
 func dialectOf(source rdb.Producer) dialect {
@@ -88,7 +87,7 @@ func (d dialect) checkPath(c *call, key int) error {
 		return err
 	case d == valkeyOrUnknown && !path.IsPlain():
 		return difference("a path that can have several matches")
-	case d < redis88 && path.HasFilter():
+	case path.HasFilter(): // their rules differ even between patch releases
 		return difference("a path with a filter")
 	}
 	if err := c.open(c.Args[key]); err != nil || c.doc == nil {
@@ -105,11 +104,7 @@ func (d dialect) checkMatches(event string, doc *document.Document, path *jsonpa
 	matches := path.Select(doc)
 	valkeyClears := func(v document.Value) bool { return v.Kind() == document.String || v.Kind() == document.Boolean }
 	switch event {
-	case "json.set":
-	case "json.mset": // Redis does not see what the earlier paths have added
-		if applies, _ := (setRequest{}).plan(doc, path); !applies {
-			return errNothingSet
-		}
+	case "json.set", "json.mset":
 	case "json.del":
 		if doc.Remove(matches...); d < redis82 && doc.Emptied() {
 			return difference("a deletion that empties the document")
@@ -126,15 +121,13 @@ func (d dialect) checkMatches(event string, doc *document.Document, path *jsonpa
 	return nil
 }
 
-const errNothingSet difference = "a path at which nothing can be set"
-
 var wholeFloat = regexp.MustCompile(`\.0\b|\de\d`)
 
 func (d dialect) checkReply(c *commands.Call) error {
 	switch c.Cmd.Name {
 	case "json.set", "json.mset", "json.merge": // a source passes them on only if they apply
 		if string(c.W.Bytes()) != "+OK\r\n" {
-			return errNothingSet
+			return difference("a path at which nothing can be set")
 		}
 	case "json.numincrby", "json.nummultby":
 		if d == valkeyOrUnknown && wholeFloat.Match(c.W.Bytes()) { // Valkey makes it an integer

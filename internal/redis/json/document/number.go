@@ -32,7 +32,7 @@ func appendNumber(dst, number []byte) ([]byte, error) {
 	if err != nil {
 		return nil, errRange
 	}
-	return AppendFloat(dst, f, 64), nil
+	return AppendFloat(dst, f), nil
 }
 
 func fits64Bits(integer []byte) bool {
@@ -43,12 +43,9 @@ func fits64Bits(integer []byte) bool {
 	return len(integer) < len(limit) || (len(integer) == len(limit) && string(integer) <= limit)
 }
 
-// AppendFloat appends the shortest text that identifies a finite float of 32 or 64 bits, and that
-// does not look like an integer: 1.5, 1000.0, 1e308.
-func AppendFloat(dst []byte, f float64, bits int) []byte {
-	if bits == 32 {
-		f, _ = Float32.Round(f)
-	}
+// AppendFloat appends the shortest text that identifies a finite float, and that does not look like
+// an integer: 1.5, 1000.0, 1e308.
+func AppendFloat(dst []byte, f float64) []byte {
 	var buffer [32]byte
 	if size := math.Abs(f); size == 0 || (1e-5 <= size && size < 1e16) {
 		text := strconv.AppendFloat(buffer[:0], f, 'f', -1, 64)
@@ -112,7 +109,7 @@ func (op Operator) Apply(a, b Value) (Literal, error) {
 	if math.IsInf(x, 0) || math.IsNaN(x) {
 		return Literal{}, errNotFinite
 	}
-	return Literal{Text: AppendFloat(nil, x, 64)}, nil
+	return Literal{Text: AppendFloat(nil, x)}, nil
 }
 
 func (op Operator) onIntegers(x, y *big.Int) (Literal, error) {

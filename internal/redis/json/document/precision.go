@@ -19,16 +19,17 @@ var (
 	Float64  = Precision{53, 1024}
 )
 
-// Round returns the number with the fewest decimal digits that equals f in this format.
+// Round returns the number with the fewest decimal digits that equals f in this format. It never
+// shortens a whole number, or one that 16 bits hold exactly: Redis packs those without being asked.
 func (p Precision) Round(f float64) (float64, error) {
 	want := p.nearest(f)
 	if _, exponent := math.Frexp(want); exponent > p.maxExponent || math.IsInf(want, 0) || math.IsNaN(want) {
 		return 0, errRange
 	}
-	switch p {
-	case Float64:
-		return f, nil
-	case Float32:
+	switch {
+	case want == math.Trunc(want), want == f && p != Float32:
+		return want, nil
+	case p == Float32:
 		return strconv.ParseFloat(strconv.FormatFloat(want, 'e', -1, 32), 64)
 	}
 	for digits := 0; ; digits++ {
@@ -77,7 +78,7 @@ func (p Precision) roundArrays(v Value) error {
 		if err != nil {
 			return err
 		}
-		text = append(AppendFloat(text, f, 64), ',')
+		text = append(AppendFloat(text, f), ',')
 	}
 	v.Set(Literal{Text: append(text[:len(text)-1], ']')})
 	return nil
