@@ -285,3 +285,8 @@ func TestRandomSkipsExpiredFields(t *testing.T) {
 	})
 	s.finish()
 }
+
+// less is the order of the tests' models.
+func (a ScoredMember) less(b ScoredMember) bool {
+	return a.Score < b.Score || (a.Score == b.Score && string(a.Member) < string(b.Member))
+}

@@ -68,6 +68,6 @@
 //
 // An event loop and the holder of the sequencer lock must not wait for the disk (R22). After
 // BeginNonblocking, a read whose data is not in memory fails with a [Miss]. So can the reads
-// and writes of a command whose [Effort] shows that it is long. A long write can then read committed
-// state without the lock, through a [ReadSet].
+// and writes of a command whose [Effort] shows that it is long. A long write can then read
+// committed state without the lock, through a [ReadSet].
 package kv

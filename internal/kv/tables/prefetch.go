@@ -87,7 +87,7 @@ func (c *cursor) firstBlocks(t *table, s Scan) (e extent) {
 	return e
 }
 
-// walkIndex calls visit for the entries that overlap a scan, in its order, until that returns false.
+// walkIndex calls visit for the entries that overlap a scan, in its order, until it returns false.
 // It reports whether the scan goes on beyond this index block.
 func (c *cursor) walkIndex(d *colblk.IndexBlockDecoder, s Scan, visit func(int, block.HandleWithProperties) bool) bool {
 	var it colblk.IndexIter

@@ -8,12 +8,12 @@ import (
 	"repld/internal/redis/resp"
 )
 
-// Precompute returns the result of compute, the part of a write command that only reads. If that turns
+// Precompute returns the result of compute, the part of a write that only reads. If that turns
 // out to be long, it runs without the sequencer lock:
 //
 //  1. The Host stops the command, and restarts it.
 //  2. Before that, it calls [Call.RunPrecomputation], which computes on committed state.
-//  3. Under the lock, Precompute returns that result if nothing that was read has changed. Otherwise
+//  3. Under the lock, Precompute returns that result if nothing that it read has changed. Otherwise
 //     it computes again, so the command is atomic and ends in either case.
 //
 // compute may depend only on the arguments, and on the View of the Call that it is given. It writes
@@ -46,8 +46,8 @@ func Precompute[T any](c *Call, compute func(*Call) (T, error)) (result T, err e
 // result was of no use. A collection that changes all the time is thus rarely read twice.
 const pauseAfterConflict = 8
 
-// Precomputation is a session's state of [Precompute]. Only the first long command of a transaction is
-// precomputed, and none of a script.
+// Precomputation is a session's state of [Precompute]. Only the first long command of a transaction
+// is precomputed, and none of a script.
 type Precomputation struct {
 	computing bool               // Precompute is computing under the lock
 	requested bool               // and is being stopped
@@ -95,8 +95,8 @@ func (p *Precomputation) discardResult() {
 	p.pause = pauseAfterConflict
 }
 
-// RunPrecomputation computes the pending result from c.View, which is nil if this node cannot read. It
-// ignores errors: the command meets them again under the lock, if they are real.
+// RunPrecomputation computes the pending result from c.View, which is nil if this node cannot read.
+// It ignores errors: the command meets them again under the lock, if they are real.
 func (c *Call) RunPrecomputation() {
 	job := c.Precomputation.job
 	compute := job.compute

@@ -241,7 +241,12 @@ func cmdSort(c *Call) error {
 	if err != nil {
 		return err
 	}
-	list, err := Precompute(c, o.sortedItems)
+	var list []sortItem
+	if o.by == nil || o.noSort {
+		list, err = Precompute(c, o.sortedItems)
+	} else { // checking each weight under the lock would take as long as reading it
+		list, err = o.sortedItems(c)
+	}
 	if err != nil || c.W.Overflow() {
 		return err
 	}

@@ -194,6 +194,5 @@ func (b *blocker) recordWait(w *backend.Waiter, timeout time.Duration) {
 	s := b.s
 	s.info.SetWait(info.Wait{Keys: w.Keys(), HasTimeout: timeout > 0, NeedsKey: s.call.Cmd.Name == "xreadgroup"})
 	s.memory.settle() // it may have waited for the memory of an element that is gone
-	s.long.endBatch()
 	s.recordUsage()
 }

@@ -48,6 +48,9 @@ func TestLargeRequestIsFreed(t *testing.T) {
 				<-s.ResultReady()
 				s.SettleBatch()
 			}
+			for s.batchInProgress() { // a batch of reads yields after a millisecond
+				s.Step(t.Context())
+			}
 		}
 		execute(encode("PING") + request)
 		buffer := weak.Make(&s.batch.entries[1].args[1][0])

@@ -119,6 +119,8 @@ func cmdClientKill(c *call) error {
 		killed++
 		if s == c.s {
 			s.closing = true
+		} else {
+			s.killed.Store(true)
 		}
 	}
 	switch {

@@ -33,6 +33,7 @@ func (s *Session) runCommand(e *batchEntry) {
 	s.call.Precomputation.Reset()
 	if s.blocker.stillBlocked() {
 		s.call.Counts.Discard()
+		s.long.endBatch()
 		s.pushes.release() // there is no reply yet that a message could overtake
 	}
 	s.call.Counts.Commit(&s.srv.shared)
@@ -61,6 +62,8 @@ func (s *Session) wantsReply(e *batchEntry) bool {
 // count as executed, and a blocked command counts when it is answered.
 func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 	took, reread := s.clock.endCommand()
+	took += s.long.precomputed
+	s.long.precomputed = 0
 	if reread && s.streamed == nil {
 		s.reads.close() // the view keeps the time at which it was opened
 	}

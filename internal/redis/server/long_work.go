@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"time"
 
 	"repld/internal/base/maxprocs"
 	"repld/internal/kv"
@@ -28,8 +29,9 @@ type longWork struct {
 	last        *commands.Command
 	current     bool // the command in progress is long
 	batchEffort kv.Effort
-	mustLeave   bool   // the next command must not run on an event loop
-	endLong     func() // nil unless the session has a processor
+	precomputed time.Duration // counts as time of the next command that completes
+	mustLeave   bool          // the next command must not run on an event loop
+	endLong     func()        // nil unless the session has a processor
 }
 
 // handle implements [kv.LongHandler].
@@ -110,5 +112,6 @@ func (w *longWork) precompute() {
 	s.memory.beginCommand(&s.batch.entries[0])
 	s.call.RunPrecomputation()
 	_ = s.memory.endCommand(s.out.Len(), nil) // the command asks for its memory again
+	w.precomputed += s.clock.elapsed()
 	s.closeIfKilled()
 }

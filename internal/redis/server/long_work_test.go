@@ -22,6 +22,14 @@ type pausingBackend struct {
 	pause atomic.Pointer[func()]
 }
 
+func (b *pausingBackend) pauseNextLongRead(t *testing.T) (release func()) {
+	released := make(chan struct{})
+	release = sync.OnceFunc(func() { close(released) })
+	t.Cleanup(release)
+	b.pause.Store(new(func() { <-released }))
+	return release
+}
+
 type pausingView struct {
 	backend.View
 	b *pausingBackend
@@ -65,10 +73,7 @@ func TestLongCommandDelaysNobodyElse(t *testing.T) {
 		{"ZUNIONSTORE d 1 z;ZSCORE d 7", "ZADD z 8 7", `:5000 "8"`},
 		{"ZRANGESTORE d z 0 -1;EXISTS d", "SWAPDB 0 1", ":0 :0"},
 	} {
-		released := make(chan struct{})
-		release := sync.OnceFunc(func() { close(released) })
-		t.Cleanup(release)
-		b.pause.Store(new(func() { <-released }))
+		release := b.pauseNextLongRead(t)
 		replies := dial(t, path).sendAll(c.lines)
 		eventually(t, c.lines+" has read", func() bool { return b.pause.Load() == nil })
 		for range 16 {
@@ -80,6 +85,21 @@ func TestLongCommandDelaysNobodyElse(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", c.lines, got, c.want)
 		}
 	}
+}
+
+func TestKillEndsThePipelineOfALongRead(t *testing.T) {
+	b := &pausingBackend{fakeBackend: newFake(t)}
+	srv, path := startServer(t, Options{Backend: b})
+	killed, other := dial(t, path), dial(t, path)
+	id := killed.do("CLIENT ID")[1:]
+	other.do("RPUSH l" + numbered(5000, "#"))
+	release := b.pauseNextLongRead(t)
+	killed.sendAll("SET k first;LPOS l absent;SET k late")
+	eventually(t, "LPOS has read", func() bool { return b.pause.Load() == nil })
+	expect(t, other.pipeline("CLIENT KILL ID "+id, "SET k new"), ":1", "+OK")
+	release()
+	eventually(t, "the client is gone", func() bool { return len(srv.sessions()) == 1 })
+	expect(t, other.pipeline("GET k"), `"new"`)
 }
 
 func TestLargeResultsAreStoredAsInRedis(t *testing.T) {

@@ -93,10 +93,13 @@ func (sub *submission) beginTxnReads(t *kv.Txn) {
 func (s *Session) fetchMissing() {
 	miss, db := s.miss, s.call.DB
 	s.miss = nil
-	elements := 0
+	missed, keys, elements := miss.Len(), 0, 0
 	add := func(q queuedCommand) {
 		elements += addElements(miss, db, q, maxFetchedElements-elements)
-		db = eachKey(q, db, func(db int, key []byte, _ bool) { miss.AddKey(db, key) })
+		db = eachKey(q, db, func(db int, key []byte, _ bool) {
+			keys++
+			miss.AddKey(db, key)
+		})
 	}
 	if !s.batch.entries[0].prefetched {
 		for _, q := range s.tx.queued {
@@ -109,7 +112,7 @@ func (s *Session) fetchMissing() {
 			add(queuedCommand{e.cmd, e.args})
 		}
 	}
-	if !s.batch.needsSequencer && miss.Len() == 1 && elements <= 1 {
+	if !s.batch.needsSequencer && (miss.Len() == 1 || (missed == 1 && keys == 1)) && elements <= 1 {
 		return // the command may block now, and there is nothing to read in parallel
 	}
 	if !miss.Fetch() {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/kv"
@@ -51,8 +52,8 @@ const (
 //
 // # Other goroutines
 //
-// They may use info, presence, pushes, and the methods of subscriptions, tracker and blocker that
-// say so. Everything else belongs to the goroutine that drives the session.
+// They may use info, presence, pushes, killed, and the methods of subscriptions, tracker and
+// blocker that say so. Everything else belongs to the goroutine that drives the session.
 type Session struct {
 	srv      *Server
 	info     info.Client
@@ -64,6 +65,7 @@ type Session struct {
 	hijack  func() net.Conn
 	inLoop  bool // Step runs on an event loop and must not block
 	closing bool
+	killed  atomic.Bool // by another client's CLIENT KILL
 
 	// Set if the session serves the commands that a standby forwards.
 	relayed bool

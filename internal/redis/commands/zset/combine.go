@@ -213,7 +213,7 @@ func runSetOperation(c *commands.Call, combine operation) error {
 	return nil
 }
 
-// collect returns the result, and whether the client wants its scores. from is the index of numkeys.
+// collect returns the result, and whether its scores are wanted. from is the index of numkeys.
 func (combine operation) collect(c *commands.Call, from int) (_ []collection.ScoredMember, scores bool, err error) {
 	list, scores, how, err := parseSetOperation(c, from)
 	if err != nil {
