@@ -15,7 +15,7 @@ build:
 # bench-report` builds the tables. BENCH is passed to each part.
 BENCHPIECES := tls forward writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
 
-bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## run all benchmarks of docs/performance.md against redis-server and others on the same disk (an hour); for one part: make bench-writes, …
+bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## run the throughput benchmarks against redis-server and others on the same disk (an hour); for one part: make bench-writes, …
 
 # The systems alternate in short runs, because on a noisy machine only adjacent runs are comparable.
 TURNS := -together -rounds 24 -seconds 0.4
@@ -125,6 +125,14 @@ bench-large-load: bench-tool
 
 bench-large-operate: bench-tool ## 50 M keys: rates, memory, failover, restart, seeding, backup, verify (BENCH='-load-time 5m')
 	$(BENCHRUN) -large operate -keys 50000000 -value 200 -cache 768 -seconds 8 $(BENCH)
+
+.PHONY: bench-waits
+bench-waits: bench-tool bin/others/valkey-server@9.1 ## waits of small commands beside large ones, compared with Valkey
+	$(BENCHRUN) -waits -systems repld,valkey9 -keys 100000 -cache 160 -rounds 7 $(BENCH)
+
+.PHONY: bench-slow-disk
+bench-slow-disk: bench-tool $(KVROCKS) ## cold reads on a model of a cloud disk, compared with Kvrocks (needs root)
+	$(BENCHRUN) -slow-disk 1ms -systems repld,kvrocks -keys 3000 -cache 16 -rounds 5 $(BENCH)
 
 .PHONY: bench-commands
 bench-commands: bench-tool $(KVROCKS) bin/others/valkey-server@9.1 ## processor time of every command family, compared with Valkey and Kvrocks (BENCH='-commands sorted-set')

@@ -25,6 +25,7 @@ const (
 type commandServer struct {
 	*deployment
 	id      string
+	synced  bool         // Kvrocks syncs its writes after the next restart
 	restart func() error // nil for a server that keeps its data in memory
 }
 
@@ -92,7 +93,7 @@ func (s *commandServer) start(ctx context.Context, o options) error {
 			return err
 		}
 		s.deployment = &single.deployment
-		s.restart = func() error { return single.restart(ctx, o, unix.SIGTERM, false) }
+		s.restart = func() error { return single.restart(ctx, o, unix.SIGTERM, s.synced) }
 		return s.restart()
 	}
 	o.redisProgram = "others/" + valkey9Program
@@ -123,12 +124,7 @@ func (s *commandServer) send(ctx context.Context, o options, t requestTemplate, 
 	rng := rand.New(rand.NewPCG(uint64(from), uint64(len(t))))
 	return withPipeline(s.socket, func(p *pipeline) error {
 		for i := range n {
-			for _, args := range t.expand(rng, from+i, o.keys) {
-				p.command(args[0], len(args)-1).words(args[1:]...)
-				if !slices.Contains(mayReturnZero, args[0]) {
-					p.required()
-				}
-			}
+			p.addRequest(t.expand(rng, from+i, o.keys))
 			if (i+1)%commandPipeline != 0 {
 				continue
 			}
@@ -138,6 +134,15 @@ func (s *commandServer) send(ctx context.Context, o options, t requestTemplate, 
 		}
 		return nil
 	})
+}
+
+func (p *pipeline) addRequest(commands [][]string) {
+	for _, args := range commands {
+		p.command(args[0], len(args)-1).words(args[1:]...)
+		if !slices.Contains(mayReturnZero, args[0]) {
+			p.required()
+		}
+	}
 }
 
 // mayReturnZero has the commands that do their work even if they reply with 0.

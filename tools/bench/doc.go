@@ -29,6 +29,8 @@
 //	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
 //	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements
 //	bench -commands .       processor time of the commands of every family
+//	bench -waits            waits of GET and SET beside another client's large command
+//	bench -slow-disk 1ms    cold reads on a model of a cloud disk, compared with Kvrocks
 //	bench -report FILE...   Markdown tables from files written by -json
 //
 // # Commands
@@ -101,7 +103,7 @@
 // # Fleet
 //
 // bench fleet (`make bench-fleet`) measures thousands of clients beside Valkey with Sentinel.
-// docs/performance.md describes its parts, and package clientfleet has the clients.
+// RESULTS.md describes its parts, and package clientfleet has the clients.
 //
 // # Backup
 //

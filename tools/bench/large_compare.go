@@ -127,13 +127,12 @@ func (r *largeReport) measureCold(ctx context.Context, o options, s *singleServe
 	if err != nil {
 		return err
 	}
-	drop := func(f *os.File) { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
-	eachTable(s.dir, drop)
+	eachTable(s.dir, dropFromPageCache)
 	dropping, stop := context.WithCancel(ctx)
 	var others sync.WaitGroup
 	others.Go(func() {
 		for ; dropping.Err() == nil; time.Sleep(100 * time.Millisecond) {
-			eachTable(s.dir, drop)
+			eachTable(s.dir, dropFromPageCache)
 		}
 	})
 	var beside time.Duration

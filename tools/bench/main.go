@@ -79,6 +79,12 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.large != "" {
 		return largeRun(ctx, o)
 	}
+	if o.waits {
+		return waitsRun(ctx, o)
+	}
+	if o.slowDisk > 0 {
+		return slowDiskRun(ctx, o)
+	}
 	if o.aging != "" {
 		return agingRun(ctx, o)
 	}

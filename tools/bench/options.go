@@ -33,6 +33,9 @@ type options struct {
 	writeSeconds         float64
 	loadTime, settleTime time.Duration
 
+	waits    bool
+	slowDisk time.Duration
+
 	aging     string
 	agingTime time.Duration
 
@@ -115,8 +118,12 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&o.large, "large", "",
 		"measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or "+
 			"operate (failover, seeding, backup, verify)")
+	flags.BoolVar(&o.waits, "waits", false,
+		"measure how long GET and SET wait beside commands on -keys elements; -systems as for -commands")
+	flags.DurationVar(&o.slowDisk, "slow-disk", 0,
+		"measure cold reads of -keys collections on a disk with this `delay`; needs root; -systems as for -large compare")
 	flags.IntVar(&o.cacheMiB, "cache", 40,
-		"with -large, -aging or -commands, the cache of each server in MiB")
+		"with -large, -aging, -commands, -waits or -slow-disk, the cache of each server in MiB")
 	flags.Float64Var(&o.writeSeconds, "write-seconds", 30,
 		"with -large, the duration of the SET workload, which should include compactions")
 	flags.DurationVar(&o.loadTime, "load-time", 40*time.Minute, "with -large, stop loading keys after this time")
