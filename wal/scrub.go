@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,13 +13,19 @@ import (
 )
 
 // Scrub checks a segment of an open log as recovery would, and returns the first hole in it. It
-// returns nil if the segment is intact or was concurrently trimmed, truncated or repaired. It reads
-// from the disk (or the page cache), never from the tail cache. pace is called periodically with
+// returns nil if the segment is intact or is no longer in the log. It reads from the disk
+// (or the page cache), never from the tail cache. pace is called periodically with
 // the number of bytes read, and may block. The error comes from the context, pace or I/O.
 func (l *Log) Scrub(ctx context.Context, seq uint64, pace func(context.Context, int) error) (*Hole, error) {
-	_, hole, err := l.scrubFrom(ctx, seq, 0, 0, pace)
-	return hole, err
+	for {
+		if _, hole, err := l.scrubFrom(ctx, seq, 0, 0, pace); err != errChanged {
+			return hole, err
+		}
+	}
 }
+
+// errChanged means that the log was truncated or repaired during a scrub, which so proves nothing.
+var errChanged = errors.New("the log changed during the scrub")
 
 // ScrubTail is like Scrub for roughly the last bytes durable bytes of the log, within the last
 // segment. It skips records at or before since. It returns the LSN up to which the log is intact,
@@ -28,7 +35,11 @@ func (l *Log) ScrubTail(ctx context.Context, bytes int64, since LSN) (LSN, *Hole
 	s := l.mu.segs[len(l.mu.segs)-1]
 	seq, off := s.seq, s.end-bytes
 	l.mu.Unlock()
-	return l.scrubFrom(ctx, seq, off, since, unpaced)
+	intact, hole, err := l.scrubFrom(ctx, seq, off, since, unpaced)
+	if err == errChanged {
+		err = nil
+	}
+	return intact, hole, err
 }
 
 func unpaced(context.Context, int) error { return nil }
@@ -54,7 +65,7 @@ func (l *Log) scrubFrom(ctx context.Context, seq uint64, off int64, since LSN, p
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.mu.segs, func(s *segment) bool { return s.seq == seq })
 	if i < 0 || l.mu.closed || l.mu.cuts != v.cuts || l.mu.filled != v.filled {
-		return 0, nil, ctx.Err() // the segment changed during the scrub
+		return 0, nil, cmp.Or(ctx.Err(), errChanged)
 	}
 	if v.from.off == segmentHeaderSize && err == nil {
 		l.recordScrub(l.mu.segs[i], read, h)

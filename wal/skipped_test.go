@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"errors"
 	"io"
 	"reflect"
@@ -198,5 +199,25 @@ func TestFramesAfterAHoleInASkippedSegmentAreRead(t *testing.T) {
 	}
 	if len(l.NotifyDamage()) == 0 || l.Damage() == nil {
 		t.Error("the read did not report the hole")
+	}
+}
+
+func TestScrubFindsAHoleWhileAnotherIsFilled(t *testing.T) {
+	fs, o, frames, segments := skippableLog(t)
+	for _, s := range segments[:2] {
+		file := readRaw(t, fs, s.Path)
+		file[s.Bytes-1] ^= 1
+		writeRaw(t, fs, s.Path, file)
+	}
+	l, _ := testOpen(t, o)
+	second, err := l.Scrub(t.Context(), segments[1].Seq, func(ctx context.Context, _ int) error {
+		first, err := l.Scrub(ctx, segments[0].Seq, unpaced)
+		if first == nil {
+			return err
+		}
+		return l.Fill(*first, peerFrames(frames, *first), "diverged")
+	})
+	if second == nil || err != nil {
+		t.Fatalf("found %v, %v", second, err)
 	}
 }
