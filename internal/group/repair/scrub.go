@@ -63,7 +63,7 @@ const (
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
 	Every   time.Duration          // scrub interval
-	Wait    time.Duration          // how long peers have to fill a hole before the log is trimmed past it
+	Wait    time.Duration          // how long peers have to fill a hole
 	Backlog func() (wal.LSN, bool) // see unfilledHole.unarchived and archiveBlocked
 	Rate    int64                  // bytes/s that are read; 0: unlimited
 	Store   *store.Store
