@@ -4,6 +4,7 @@ package migration
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,4 +54,22 @@ func TestWayBackNeedsJSONInRedis(t *testing.T) {
 	}
 	old.kill()
 	cluster.Until(t, time.Minute, enable)
+
+	// A Redis that connects afterwards keeps its data.
+	ctx, late := t.Context(), newServer(t)
+	host, port, _ := net.SplitHostPort(a.TCP)
+	cluster.Must(t, a.Redis().JSONSet(ctx, "doc", "$", "1").Err())
+	runCommands(late.Client, "SET kept 1\nCONFIG SET requirepass "+secret+"\nREPLICAOF "+host+" "+port)
+	awaitLog := func(text string) {
+		cluster.Until(t, time.Minute, func() error {
+			if log, _ := os.ReadFile(filepath.Join(late.dir, "log")); !strings.Contains(string(log), text) {
+				return fmt.Errorf("the log of Redis lacks %q:\n%s", text, log)
+			}
+			return nil
+		})
+	}
+	awaitLog("lacks the module ReJSON")
+	cluster.Must(t, late.Get(ctx, "kept").Err())
+	runCommands(a.Redis(), "DEL doc\nCONFIG SET json-enabled no")
+	awaitLog("Finished with success")
 }

@@ -22,6 +22,6 @@
 // the field expires. The rare stream without a portable RDB encoding
 // (rdb.IsNonPortableStreamString) is also sent after the file.
 //
-// A module value is sent whole, with RESTORE. The protocol cannot ask whether the replica has the
-// module, so package migrate does that for the way back.
+// A module value is sent whole, with RESTORE. A replica that is found to lack an enabled module
+// gets no full sync.
 package psyncserver

@@ -17,6 +17,7 @@ import (
 	"repld/internal/base/connlimit"
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/commands"
 	"repld/internal/redis/feed"
 	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
@@ -70,6 +71,8 @@ type Hub struct {
 	Logger     *slog.Logger
 	LogLimiter *connlimit.LogLimiter // for refusals, which a replica repeats every second
 	Syncs      atomic.Uint64         // number of full syncs started
+	// Modules returns the enabled modules. It may be nil.
+	Modules func() []*commands.Module
 
 	mu    sync.Mutex
 	links []*link
@@ -87,6 +90,12 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	}
 	if err := h.Source.CheckReplicasAllowed(); err != nil && !w.RDBOnly {
 		return err
+	}
+	if h.Modules != nil {
+		if err := w.checkModules(ctx, h.Modules()); err != nil {
+			h.LogLimiter.Log("modules", "Redis replica refused", slog.Any("error", err))
+			return err
+		}
 	}
 	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, out: newCommandWriter(conn), loaded: make(chan struct{})}
 	if !h.addLink(l) {

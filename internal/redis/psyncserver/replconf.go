@@ -7,6 +7,7 @@ import (
 // ReplConf holds the options that a replica has requested.
 type ReplConf struct {
 	Addr          string // remote address of the connection
+	Port          string // on which the replica says that it serves clients; may be ""
 	PSync         bool   // the replica sent PSYNC rather than SYNC, so it tracks offsets
 	EOFMark       bool   // the replica accepts an EOF mark instead of the file size
 	RDBOnly       bool   // send the RDB file but no later changes
@@ -27,7 +28,9 @@ func (w *ReplConf) Configure(c *commands.Call) error {
 			w.RDBOnly = !c.ArgIs(i+1, "0")
 		case "rdb-filter-only":
 			w.FunctionsOnly = true
-		case "listening-port", "ip-address", "version", "rdb-no-compress", "rdb-no-checksum":
+		case "listening-port":
+			w.Port = commands.TruncateArg(c.Args[i+1])
+		case "ip-address", "version", "rdb-no-compress", "rdb-no-checksum":
 		default:
 			return c.Fail("ERR Unrecognized REPLCONF option: " + commands.TruncateArg(c.Args[i]))
 		}

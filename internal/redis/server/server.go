@@ -123,6 +123,7 @@ func New(o Options) (*Server, error) {
 	s.initModules()
 	s.initStandbyLease()
 	s.replicas.Source, _ = o.Backend.(psyncserver.Source)
+	s.replicas.Modules = s.shared.EnabledModules
 	s.replicas.Logger = o.Logger
 	s.replicas.LogLimiter = o.LogLimiter
 	s.ttlStats.Count = s.countExpiring
