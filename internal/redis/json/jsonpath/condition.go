@@ -184,7 +184,7 @@ type chargedReader struct {
 	work   int
 }
 
-// ReadRune implements io.RuneReader.
+// ReadRune returns the next character.
 func (r chargedReader) ReadRune() (c rune, size int, err error) {
 	r.budget.Spend(r.work)
 	return r.text.ReadRune()
