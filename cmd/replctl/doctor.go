@@ -28,6 +28,8 @@ type diagnosis struct {
 	Successors []string        `json:"would_take_over,omitempty"`
 	Findings   []admin.Finding `json:"findings"`
 	Nodes      []admin.Checkup `json:"nodes,omitempty"`
+
+	format *admin.FormatStatus // nil without an active
 }
 
 func (a *app) doctorCmd() *cobra.Command {
@@ -89,6 +91,11 @@ func diagnoseCluster(ctx context.Context, c *admin.Client) (diagnosis, error) {
 	if st.Active != "" {
 		list, _ := admin.ListUsers.Call(ctx, c, admin.None{}, nil) // a witness cannot ask
 		d.Findings = append(d.Findings, doctor.HiddenUsers(list.Users, all)...)
+	}
+	for _, n := range st.Nodes {
+		if n.Format != nil {
+			d.format = n.Format
+		}
 	}
 	if st.TakeOver != nil {
 		d.Successors = st.TakeOver.Successors

@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
 	"repld/internal/operate/rebalance"
+	"repld/internal/redis/datatypes"
 )
 
 // diagnoseGroups checks all groups of a node at once. A group that fails does not stop the others.
@@ -27,6 +29,12 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 		}
 	}
 	users, _ := listUsers(ctx, c.ForGroups(shards)) // it compares those that answer
+	formats := map[string]*admin.FormatStatus{}
+	for i, name := range groups {
+		if all[i].format != nil && slices.Contains(shards, name) {
+			formats[name] = all[i].format
+		}
+	}
 	code, byGroup := exitOK, map[string]diagnosis{}
 	for i, name := range groups {
 		if g, _ := placement.FindGroup(name); errs[i] != nil && g.Down() {
@@ -43,6 +51,7 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 				Fix:     "see replctl user list, and repeat the last change of those users",
 			})
 		}
+		all[i].Findings = append(all[i].Findings, missingModules(name, formats)...)
 		if f, ok := advice[name]; ok {
 			all[i].Findings = append(all[i].Findings, f)
 		}
@@ -51,6 +60,21 @@ func (a *app) diagnoseGroups(ctx context.Context, c *admin.Client, groups []stri
 		}
 	}
 	return cmp.Or(a.emit(byGroup, func(w io.Writer) { groupDiagnosesText(w, groups, byGroup) }), exitSilently(code))
+}
+
+// missingModules reports the modules that other shards have enabled, but not this one.
+func missingModules(shard string, formats map[string]*admin.FormatStatus) (findings []admin.Finding) {
+	for _, m := range datatypes.Modules() {
+		enabled := func(f *admin.FormatStatus) bool { return slices.Contains(f.Modules, m.ID.Name()) }
+		if own := formats[shard]; own != nil && !enabled(own) && slices.ContainsFunc(slices.Collect(maps.Values(formats)), enabled) {
+			findings = append(findings, admin.Finding{
+				Subject: "modules",
+				Message: m.Name + " is enabled only on other shards, so its commands fail here",
+				Fix:     "run CONFIG SET " + m.Param + " yes on the socket of each shard",
+			})
+		}
+	}
+	return findings
 }
 
 // groupDiagnosesText prints each node, link and finding once.

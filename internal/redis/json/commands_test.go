@@ -14,6 +14,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/commands/str"
+	"repld/internal/redis/rdb"
 	"repld/internal/redis/resp"
 )
 
@@ -43,9 +44,14 @@ func newRunner(t *testing.T) func(line string) string {
 		if resp3 {
 			c.W.SetProto(3)
 		}
+		line, c.Replay = strings.CutPrefix(line, "IMPORT ")
 		c.Args = bytes.Fields([]byte(line))
 		c.Cmd, _ = table.Lookup(c.Args)
-		if err := c.Cmd.Do(c); err != nil && !errors.Is(err, commands.ErrReplied) {
+		do := c.Cmd.Do
+		if c.Replay {
+			do = func(c *commands.Call) error { return replay(c, rdb.Producer{RedisVersion: "8.8.0"}) }
+		}
+		if err := do(c); err != nil && !errors.Is(err, commands.ErrReplied) {
 			return "-" + err.Error()
 		}
 		reply := bulkHead.ReplaceAllString(string(c.W.Bytes()), "")

@@ -2,6 +2,7 @@ package json
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -56,12 +57,23 @@ func (d dialect) checkArguments(c *commands.Call) error {
 	case name == "json.set" && slices.ContainsFunc(c.Args[4:], isFPHA):
 		return difference("later edits of an array with FPHA") // Redis rounds those too
 	case d != valkeyOrUnknown:
+	case hasLongNumber(c):
+		return errLongNumber
 	case name == "json.arrtrim" && slices.ContainsFunc(c.Args[3:], isNegative):
 		return difference("a negative index")
 	case name == "json.merge" && bytes.Count(c.Args[3], []byte("{")) > 1 && bytes.Contains(c.Args[3], []byte("null")):
 		return difference("a nested patch with null")
 	}
 	return nil
+}
+
+func hasLongNumber(c *commands.Call) bool {
+	for i := 3; i < len(c.Args); i += max(1, c.Cmd.Keys.Step) {
+		if _, err := decodeText(c.Args[i]); errors.Is(err, errLongNumber) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkPaths tries the paths of a write on the documents before it, and saves no edit.

@@ -1,6 +1,8 @@
 package json
 
 import (
+	"errors"
+
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/json/document"
@@ -25,9 +27,20 @@ func Module() *commands.Module {
 		Files:    "*json*",
 		Commands: Commands,
 		Decoders: map[int]func([]byte) ([]byte, error){
-			textVersion: document.Normalize,
+			textVersion: decodeText,
 			cborVersion: decodeCBOR,
 		},
 		Replay: replay,
 	}
+}
+
+// errLongNumber concerns Valkey, which keeps all digits. Redis stores no such number.
+var errLongNumber = errors.New("a number has more digits than 64 bits hold: round it in the source, or store it as a string")
+
+func decodeText(input []byte) ([]byte, error) {
+	text, err := document.Normalize(input)
+	if err == nil && document.LosesDigits(input) {
+		return nil, errLongNumber
+	}
+	return text, err
 }

@@ -133,3 +133,23 @@ func (op Operator) onIntegers(x, y *big.Int) (Literal, error) {
 	}
 	return Literal{}, errOverflow
 }
+
+// LosesDigits reports whether valid JSON has a number with more digits than 64 bits can hold.
+func LosesDigits(text []byte) bool {
+	const floatDigits = 17
+	for i := 0; i < len(text); i++ {
+		if text[i] != '"' && !startsNumber(text[i]) {
+			continue
+		}
+		scalar := text[i:endOfScalar(text, i)]
+		i += len(scalar) - 1
+		if len(scalar) <= floatDigits || scalar[0] == '"' || (isInteger(scalar) && fits64Bits(scalar)) {
+			continue
+		}
+		digits, _, _ := bytes.Cut(bytes.ToLower(scalar), []byte("e"))
+		if digits = bytes.Trim(digits, "-0."); len(digits)-bytes.Count(digits, []byte(".")) > floatDigits {
+			return true
+		}
+	}
+	return false
+}
