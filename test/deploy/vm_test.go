@@ -148,7 +148,9 @@ func (c *guestCluster) awaitActive(old *qemu.Guest) (active *qemu.Guest) {
 
 // verify waits for a healthy cluster, checks all writes and reads, and compares the copies.
 func (c *guestCluster) verify(after string) {
-	c.awaitActive(nil).Await("replctl wait --nodes --timeout 1m")
+	for _, g := range c.guests {
+		g.Await("test -S /run/repld/admin.sock; replctl wait --timeout 1m")
+	}
 	c.writer.verify(c.t, after)
 	for _, g := range c.guests {
 		c.readers[g].verify(c.t, g.Name)

@@ -10,7 +10,7 @@ if [ ! -d "$root" ]; then
 	rm -rf --one-file-system "$root.new"
 	mkdir -p "$out"
 	mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
-		--include=linux-image-cloud-amd64,tiny-initramfs,systemd-sysv,iproute2,procps,e2fsprogs,socat \
+		--include=linux-image-cloud-amd64,tiny-initramfs,systemd-sysv,udev,iproute2,procps,e2fsprogs,socat \
 		--include=pacemaker,pacemaker-cli-utils,pcs,resource-agents,drbd-utils \
 		bookworm "$root.new"
 	mv "$root.new" "$root"
