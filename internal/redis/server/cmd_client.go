@@ -112,6 +112,7 @@ func cmdClientKill(c *call) error {
 		return err
 	}
 	killed := int64(0)
+	var requests []<-chan struct{}
 	for _, s := range c.s.srv.sessions() {
 		if !f.Match(&s.info, &c.s.info) || s != c.s && !s.info.Close() {
 			continue
@@ -119,10 +120,11 @@ func cmdClientKill(c *call) error {
 		killed++
 		if s == c.s {
 			s.closing = true
-		} else {
-			s.killed.Store(true)
+		} else if answered := s.fence.kill(); answered != nil {
+			requests = append(requests, answered)
 		}
 	}
+	c.s.awaitKilled(requests)
 	switch {
 	case len(c.Args) != 3:
 		c.W.Int(killed)

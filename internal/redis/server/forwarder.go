@@ -152,6 +152,8 @@ func (f *forwarder) abortExec(e *batchEntry) {
 // blocking command must be sent again.
 func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	s := f.s
+	_ = s.fence.beginForward() // a killed client is also closed, which the loop checks
+	defer s.fence.endForward()
 	limited, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 	defer cancel()
 	if f.wait == nil && s.memory.inputBytes() > smallRequest {

@@ -17,8 +17,16 @@ const maxLoopRequest = 32 << 10
 
 // trySend sends the whole batch if that needs no waiting, and reports whether it did. If so, the
 // session is signaled when the answer begins to arrive, or never will.
-func (f *forwarder) trySend() bool {
+func (f *forwarder) trySend() (sent bool) {
 	s := f.s
+	if !s.fence.beginForward() {
+		return false
+	}
+	defer func() {
+		if !sent {
+			s.fence.endForward()
+		}
+	}()
 	l := f.links.TryAcquire()
 	if l == nil {
 		return false
@@ -64,6 +72,7 @@ func (f *forwarder) tryRelay() {
 		f.inFlight.Store(nil)
 		refusal, err := f.receive(l, end)
 		f.endRequest(context.Background(), l, 0, end, refusal, err)
+		s.fence.endForward()
 		s.finishBatch()
 	}
 }

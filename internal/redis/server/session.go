@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"repld/internal/kv"
@@ -52,7 +51,7 @@ const (
 //
 // # Other goroutines
 //
-// They may use info, presence, pushes, killed, and the methods of subscriptions, tracker and
+// They may use info, presence, pushes, fence, and the methods of subscriptions, tracker and
 // blocker that say so. Everything else belongs to the goroutine that drives the session.
 type Session struct {
 	srv      *Server
@@ -65,7 +64,7 @@ type Session struct {
 	hijack  func() net.Conn
 	inLoop  bool // Step runs on an event loop and must not block
 	closing bool
-	killed  atomic.Bool // by another client's CLIENT KILL
+	fence   killFence
 
 	// Set if the session serves the commands that a standby forwards.
 	relayed bool
@@ -415,6 +414,7 @@ func (s *Session) stateOrClosing(st conn.State) conn.State {
 // done.
 func (s *Session) Close() {
 	s.memory.account.Close()
+	s.fence.endForward()
 	s.long.endBatch()
 	s.router.retry.Done()
 	s.order.leaveQueues()

@@ -165,8 +165,7 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 	if s.identity.revoked() {
 		return errUserChanged
 	}
-	// The writes of a killed client must not run after those that followed CLIENT KILL.
-	if s.killed.Load() || (s.batch.mayTakeFromKey() && s.presence.Left()) {
+	if s.fence.killed.Load() || (s.batch.mayTakeFromKey() && s.presence.Left()) {
 		return backend.ErrWaitCanceled
 	}
 	sub.seq, sub.epoch = seq, seq.Epoch()

@@ -39,7 +39,7 @@ func clientCommands() []*commands.Command {
 			{Name: "id", Arity: 2, Flags: base, Doc: "Returns the connection's ID.", Do: withSession(cmdClientID)},
 			{Name: "info", Arity: 2, Flags: base, Tips: "nondeterministic_output", Doc: "Describes the connection.", Do: withSession(cmdClientInfo)},
 			{Name: "list", Arity: -2, Flags: admin, Tips: "nondeterministic_output", Doc: "Describes all connections.", Do: withSession(cmdClientList)},
-			{Name: "kill", Arity: -3, Flags: admin, Doc: "Closes connections.", Do: withSession(cmdClientKill)},
+			{Name: "kill", Arity: -3, Flags: admin | commands.Unbatched, Doc: "Closes connections.", Do: withSession(cmdClientKill)},
 			{Name: "unblock", Arity: -3, Flags: admin, Doc: "Unblocks a blocked connection.", Do: withSession(cmdClientUnblock)},
 			{Name: "pause", Arity: -3, Flags: admin, Doc: "Suspends the writes or all commands of this node's clients for a number of milliseconds.", Do: withSession(cmdClientPause)},
 			{Name: "unpause", Arity: 2, Flags: admin, Doc: "Ends CLIENT PAUSE.", Do: withSession(cmdClientUnpause)},

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"testing"
+
+	"repld/test/support/bubble"
+)
+
+// In every order of events, no request begins after a kill, and a kill is complete exactly when no
+// request is in flight.
+func TestKillFenceInEveryOrder(t *testing.T) {
+	const steps, orders = 7, 3 * 3 * 3 * 3 * 3 * 3 * 3
+	for order := range orders {
+		var k killFence
+		var kills []<-chan struct{}
+		inFlight := false
+		for step, rest := 0, order; step < steps; step, rest = step+1, rest/3 {
+			switch rest % 3 {
+			case 0:
+				began := k.beginForward()
+				if began != (len(kills) == 0) {
+					t.Fatalf("order %d, step %d: began is %t", order, step, began)
+				}
+				inFlight = inFlight || began
+			case 1:
+				k.endForward()
+				inFlight = false
+			case 2:
+				kills = append(kills, k.kill())
+			}
+			for _, answered := range kills {
+				if complete := answered == nil || isClosed(answered); complete == inFlight {
+					t.Fatalf("order %d, step %d: complete is %t", order, step, complete)
+				}
+			}
+		}
+	}
+}
+
+func TestKillOnAStandbyWaitsForTheForwardedWrite(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		killed, killer, direct := p.connect(p.standby), p.connect(p.standby), p.connect(p.active)
+		id := killed.do("CLIENT ID")[1:]
+		killed.do("SET k first")
+		killed.send(encode("SET", "k", "late"))
+		passTime(simulatedLatency / 3)
+		expect(t, killer.pipeline("CLIENT KILL ID "+id), ":1")
+		direct.do("SET k new")
+		passTime(simulatedWait)
+		expect(t, direct.pipeline("GET k"), `"new"`)
+	})
+}
