@@ -210,6 +210,10 @@ func (s *Scrubber) CheckTail(ctx context.Context) error {
 		since = tail.well
 	}
 	well, hole, err := s.o.Store.Log.ScrubTail(ctx, scrubTail, since)
+	for retries := 3; retries > 0 && well == 0 && hole == nil && err == nil; retries-- {
+		// A repair may have interrupted it.
+		well, hole, err = s.o.Store.Log.ScrubTail(ctx, scrubTail, since)
+	}
 	tail.well, tail.at = well, time.Now()
 	if err != nil || hole == nil {
 		return err
