@@ -52,7 +52,7 @@ func TestMalformedPages(t *testing.T) {
 		"no key":              "03",
 		"group without a key": "0400",
 		"meta row of a group": "010000 0400 03",
-		"unknown type":        "010000 02 00 08 00 00",
+		"unknown type":        "010000 02 00 7f 00 00",
 		"time overflows":      "010000 02 00 01 ffffffffffffffffff01 00",
 		"invalid flag":        "08 02 00",
 	} {
