@@ -3,7 +3,9 @@
 package deploy
 
 import (
+	"crypto/tls"
 	"errors"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -172,6 +174,8 @@ func (c *guestCluster) pause(old *qemu.Guest) {
 	ctx := c.t.Context()
 	o := c.direct(old)
 	o.ReadTimeout = patience
+	// Unanswered keepalives would end the connection during the pause.
+	o.Dialer = (&tls.Dialer{NetDialer: &net.Dialer{KeepAlive: -1}, Config: o.TLSConfig}).DialContext
 	client := redis.NewUniversalClient(o)
 	defer client.Close()
 	until(c.t, func() error { return client.Set(ctx, "active", old.Name, 0).Err() })
