@@ -22,7 +22,8 @@ func TestEveryCommandFamilyHasARow(t *testing.T) {
 		covered := slices.ContainsFunc(commandRows, func(r commandRow) bool {
 			return r.family == family && slices.ContainsFunc(r.request.expand(rng, 0, 1), listed)
 		})
-		if !covered && family != "cluster" { // a single node refuses those commands
+		// A single node refuses the cluster commands. Valkey lacks JSON, which bench-json measures.
+		if !covered && family != "cluster" && family != "json" {
 			t.Errorf("no row measures a command of the family %s: add one to commandRows", family)
 		}
 	}
