@@ -25,7 +25,7 @@ type longWork struct {
 	onLong kv.LongHandler // handle, bound once
 
 	// last is the command that was long when it last ran. Clients repeat their commands, so it
-	// leaves the event loop before it has done work in vain.
+	// leaves the event loop before it has wasted any work.
 	last        *commands.Command
 	current     bool // the command in progress is long
 	batchEffort kv.Effort
