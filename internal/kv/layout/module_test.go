@@ -3,13 +3,15 @@ package layout
 import (
 	"reflect"
 	"testing"
+
+	"repld/test/support/seed"
 )
 
 func FuzzModuleMeta(f *testing.F) {
-	f.Add(ModuleMeta{Module: 7, Inline: []byte("{}")}.Append(nil))
+	seed.Add(f, ModuleMeta{Module: 7, Inline: []byte("{}")}.Append(nil))
 	chunked := ModuleMeta{Module: 7, Rows: 300, Chunks: []Chunk{{200, 3000}, {0, 1}}}.Append(nil)
 	for n := range len(chunked) + 1 {
-		f.Add(chunked[:n])
+		seed.Add(f, chunked[:n])
 	}
 	decode := func(body []byte) (ModuleMeta, error) {
 		e, err := DecodeMeta(AppendMeta(nil, TypeModule, body, 0))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"repld/internal/redis/json/document"
+	"repld/test/support/seed"
 )
 
 // cborCases maps hexadecimal CBOR to its document, or to "" if it is refused.
@@ -62,7 +63,7 @@ func TestDecodeCBOR(t *testing.T) {
 
 func FuzzDecodeCBOR(f *testing.F) {
 	for input := range cborCases {
-		f.Add(fromHex(f, input))
+		seed.Add(f, fromHex(f, input))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		text, err := decodeCBOR(data)
