@@ -439,7 +439,7 @@ func TestStuckReaderLosesSession(t *testing.T) {
 }
 
 // Streams beyond a peer's limit are closed immediately, and streams without a preface time out. The
-// session survives both (W12, docs/faults.md).
+// session survives both (W12, test/FAULTS.md).
 // Security: SEC15.
 // Faults: W12 (a flood of streams, streams without a preface)
 func TestStreamFlood(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
+	"repld/internal/inspect"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
-	"repld/internal/operate/inspect"
 )
 
 func (a *app) backupCheckCmd() *cobra.Command {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"repld/internal/archive"
+	"repld/internal/inspect"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 

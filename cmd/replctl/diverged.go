@@ -12,8 +12,8 @@ import (
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
+	"repld/internal/inspect"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/inspect"
 	"repld/internal/redis/replay"
 	"repld/wal"
 )

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/datadir"
+	"repld/internal/inspect"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/config"
 	"repld/internal/operate/escape"
-	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 

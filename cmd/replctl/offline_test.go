@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/inspect"
 	"repld/internal/kv"
-	"repld/internal/operate/inspect"
 	"repld/wal"
 )
 

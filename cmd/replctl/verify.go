@@ -11,8 +11,8 @@ import (
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
+	"repld/internal/inspect"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/inspect"
 	"repld/internal/operate/settings"
 )
 

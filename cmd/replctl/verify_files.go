@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"repld/internal/operate/inspect"
+	"repld/internal/inspect"
 )
 
 // verifyFiles verifies a directory or an archive, and prints the report.

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
-	"repld/internal/operate/inspect"
+	"repld/internal/inspect"
 	"repld/snapshot"
 	"repld/test/support/seed"
 	"repld/wal"

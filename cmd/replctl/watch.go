@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/unixsocket"
+	"repld/internal/inspect"
 	"repld/internal/operate/escape"
-	"repld/internal/operate/inspect"
 )
 
 // watchOptions holds the arguments of replctl watch.

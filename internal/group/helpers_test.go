@@ -12,11 +12,11 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/group/alarms"
 	"repld/internal/group/election"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/operate/settings"
-	"repld/internal/restore/rules"
 	"repld/replicate"
 	"repld/test/support/memnet"
 )

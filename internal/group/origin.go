@@ -12,9 +12,9 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
+	"repld/internal/group/restore/rules"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
-	"repld/internal/restore/rules"
 	"repld/replicate"
 	"repld/wal"
 )

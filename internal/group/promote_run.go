@@ -61,7 +61,7 @@ const (
 )
 
 // tryPromote promotes this node and retries if the fence phase is refused. That happens when
-// another node was promoted concurrently (docs/faults.md, H7) or a node failed after the survey;
+// another node was promoted concurrently (test/FAULTS.md, H7) or a node failed after the survey;
 // the next survey sees the new situation. It also retries while an automatic promotion of this node
 // is running, because that one may be refused where this one is allowed.
 func tryPromote(

@@ -10,10 +10,10 @@ import (
 	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/group"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/certs"
 	"repld/internal/redis/server"
 	"repld/internal/reshard/link"
-	"repld/internal/restore/rules"
 	"repld/internal/restore/sealing"
 )
 

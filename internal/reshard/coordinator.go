@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/kv"
 	"repld/internal/reshard/protocol"
 )
@@ -92,7 +93,7 @@ func (ps *peers) keepTelling(ctx context.Context, m protocol.CoordinatorMark) {
 				ps.noteReply(m, p, reply, err)
 				return err
 			}
-			for retry(ctx, tell) && sleep(ctx, repeatInterval, nil) {
+			for retry(ctx, tell) && sleep.For(ctx, repeatInterval) == nil {
 			}
 		})
 	}

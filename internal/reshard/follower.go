@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/kv"
 	"repld/internal/reshard/protocol"
 )
@@ -34,7 +35,7 @@ func (f *follower) run(ctx context.Context) {
 			continue
 		}
 		f.pairs.edit(f.source.Name, func(s *pairStatus) { s.problem = err.Error() })
-		sleep(ctx, pause.next(), nil)
+		_ = sleep.For(ctx, pause.next())
 	}
 }
 

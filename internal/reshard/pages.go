@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/base/slots"
 	"repld/internal/kv"
 	"repld/internal/reshard/protocol"
@@ -110,7 +111,7 @@ func (tm *term) pacePage(ctx context.Context, pull *protocol.Pull) bool {
 		tm.sleepUnlessSealed(ctx, gatherWrites)
 		committed := tm.o.Committed()
 		if tm.o.Log.End() == c.Log {
-			sleep(ctx, awaitWrite, committed)
+			sleep.AtMost(ctx, awaitWrite, committed)
 		}
 		if at, err := tm.appliedPosition(); err == nil && at == c.Log {
 			_ = tm.awaitApplied(ctx) // without it, the page is only empty

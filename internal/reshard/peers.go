@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/reshard/protocol"
 )
 
@@ -147,7 +148,7 @@ func (ps *peers) insist(ctx context.Context, with peer, do exchange) (state prot
 		if protocol.CodeOf(err) == protocol.CodePending {
 			answered = time.Now()
 		}
-		if protocol.CodeOf(err) == protocol.CodeRefused || !sleep(ctx, firstRetry, nil) {
+		if protocol.CodeOf(err) == protocol.CodeRefused || sleep.For(ctx, firstRetry) != nil {
 			break
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/pubsub"
 	"repld/internal/reshard/protocol"
@@ -47,7 +48,7 @@ func (ps *peers) keepRelaying(ctx context.Context, id string, source peer) {
 func (ps *peers) relay(ctx context.Context, id string, source peer) (err error) {
 	batch := protocol.Relay{Stream: rand.Text()}
 	_, at := ps.o.Published(ctx, pubsub.Cursor{})
-	for ; sleep(ctx, relayGather, nil); batch.Batch++ {
+	for ; sleep.For(ctx, relayGather) == nil; batch.Batch++ {
 		if batch.Users, err = ps.userDigests(); err != nil {
 			return err
 		}
@@ -118,7 +119,7 @@ func (ps *peers) requireNoSubscribers(ctx context.Context, id string) error {
 		if len(addrs) == 0 {
 			return nil
 		}
-		if time.Since(began) >= leaveTime || !sleep(ctx, leavePoll, nil) {
+		if time.Since(began) >= leaveTime || sleep.For(ctx, leavePoll) != nil {
 			return refusef("clients still subscribe at %s, such as %s. They would get no more "+
 				"messages, and some libraries report no error: restart them with the new "+
 				"addresses, or add --force", ps.plan.From.Name, strings.Join(addrs, ", "))

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"repld/internal/base/sleep"
 )
 
 // signal wakes all goroutines that wait for the next event. The zero value is ready for use.
@@ -40,18 +42,6 @@ func await(ctx context.Context, event <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// sleep is like await, but waits for at most d. event may be nil.
-func sleep(ctx context.Context, d time.Duration, event <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-event:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 const (
 	firstRetry = 50 * time.Millisecond
 	lastRetry  = time.Second
@@ -68,7 +58,7 @@ func (b *backoff) next() time.Duration {
 // retry calls fn until it succeeds. It returns false if ctx ends first.
 func retry(ctx context.Context, fn func() error) bool {
 	for pause := backoff(0); fn() != nil; {
-		if !sleep(ctx, pause.next(), nil) {
+		if sleep.For(ctx, pause.next()) != nil {
 			return false
 		}
 	}

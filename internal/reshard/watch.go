@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/wal"
 )
 
@@ -30,12 +31,12 @@ func (s *Service) watch(ctx context.Context) {
 		published := s.published.next()
 		alarm.update(tm)
 		if s.Unfinished() || s.Gate() != nil {
-			sleep(ctx, watchUnfinished, nil)
+			_ = sleep.For(ctx, watchUnfinished)
 			continue
 		}
-		sleep(ctx, watchBusy, published)
+		sleep.AtMost(ctx, watchBusy, published)
 		if !s.Unfinished() && (tm != nil || read.LSN >= s.o.Log.End().LSN) {
-			sleep(ctx, watchIdle, committed)
+			sleep.AtMost(ctx, watchIdle, committed)
 		}
 	}
 }

@@ -10,8 +10,8 @@
 //	install, set aside     copies             yes          on the other members
 //
 // With --as, the copy becomes a new cluster ([CopyPlan]). The other forms keep the cluster's name,
-// so the copy must replace a history. Package rules has that protocol, which is the same for every
-// group. They differ only in when it runs:
+// so the copy must replace a history. [repld/internal/group/restore/rules] has that protocol, which
+// is the same for every group. They differ only in when it runs:
 //
 //   - [Running] hands the copies to running nodes. From then on, the nodes complete or abort the
 //     restore without the command. A repeated command leaves out the groups that are done.

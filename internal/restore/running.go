@@ -12,11 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 )
 
 const (

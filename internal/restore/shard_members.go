@@ -3,9 +3,9 @@ package restore
 import (
 	"repld/failover"
 	"repld/internal/base/datadir"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
-	"repld/internal/restore/rules"
 )
 
 func (j *job) selection(p admin.Placement) rules.Selection {

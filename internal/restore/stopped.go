@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"repld/internal/base/platform"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 )
 
 // Scope says which copies a restore on a stopped node replaces.

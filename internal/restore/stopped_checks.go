@@ -13,9 +13,9 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
-	"repld/internal/restore/rules"
 	"repld/internal/restore/survivors"
 	"repld/wal"
 )

@@ -14,9 +14,9 @@ import (
 	"repld/internal/group"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
-	"repld/internal/restore/rules"
 )
 
 const (

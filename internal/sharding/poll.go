@@ -187,9 +187,7 @@ func (d *Directory) call(ctx context.Context, to Endpoint, method, path string, 
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		failure := peers.Error{Message: resp.Status} // unless the body says more
-		_ = json.NewDecoder(io.LimitReader(resp.Body, maxReportBytes)).Decode(&failure)
-		return nil, fmt.Errorf("node %s answered: %s", to.Node, failure.Message)
+		return nil, fmt.Errorf("node %s answered: %s", to.Node, peers.ReadError(to.Node, resp).Message)
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxReportBytes))
 }

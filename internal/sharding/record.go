@@ -6,8 +6,8 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/base/strictjson"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 )
 
 const (

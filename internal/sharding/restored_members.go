@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 )
 
 // restoredInterval is how often a restored node checks whether it can add a member.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/restore/rules"
+	"repld/internal/group/restore/rules"
 	"repld/test/support/cluster"
 	"repld/test/support/testenv"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
+	"repld/internal/group/restore/rules"
 	"repld/internal/restore/builder"
-	"repld/internal/restore/rules"
 )
 
 // TestRestoredCluster reads the record and both generations that a restore of a whole cluster left.

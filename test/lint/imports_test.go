@@ -16,9 +16,23 @@ import (
 // root is the repository's root, relative to this package.
 const root = "../.."
 
-// layers maps each layer of the repository to the layers and single packages that it may import. A
-// package belongs to the layer with the longest matching path prefix. Within a layer, Go's ban on
-// import cycles is the only rule.
+// levels orders the layers from the bottom up. A layer imports only layers of lower levels. A
+// package belongs to the layer whose directory contains it. Within a layer, Go's ban on import
+// cycles is the only rule.
+var levels = [][]string{
+	{"internal/base", "internal/lua", "client"},
+	{"wal", "examples"},
+	{"snapshot", "failover", "internal/kv", "internal/operate"},
+	{"replicate", "internal/collection", "internal/archive"},
+	{"internal/redis"},
+	{"internal/group", "internal/migrate", "internal/reshard"},
+	{"internal/sharding"},
+	{"internal/restore"},
+	{"internal/node", "internal/inspect", "test/torture"},
+	{"cmd"},
+}
+
+// layers narrows that order: it lists the layers and single packages that each layer may import.
 var layers = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
@@ -33,23 +47,23 @@ var layers = map[string][]string{
 	"internal/redis":      {"internal/lua", "internal/base", "wal", "internal/kv", "internal/collection"},
 	"internal/operate":    {"internal/base", "wal"},
 	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
-	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive", "internal/restore/rules"},
+	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
-	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group", "internal/restore/rules"},
+	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
 	"internal/restore": {
 		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
 		"internal/group", "internal/sharding", "internal/migrate", "internal/reshard/protocol",
 	},
-	"internal/operate/inspect": {
+	"internal/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group", "internal/reshard/protocol",
-		"internal/restore/rules", "internal/restore/builder",
+		"internal/restore/builder",
 	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
-		"internal/sharding", "internal/migrate", "internal/reshard", "internal/operate/inspect",
+		"internal/sharding", "internal/migrate", "internal/reshard", "internal/inspect",
 		"internal/restore", "test/torture"},
 }
 
@@ -69,6 +83,20 @@ func layerOf(pkg string) string {
 func mayImport(layer, pkg string) bool {
 	to := layerOf(pkg)
 	return to == layer || slices.Contains(layers[layer], to) || slices.Contains(layers[layer], pkg)
+}
+
+// TestLayersPointDown checks that layers grants no exception to the order of levels.
+func TestLayersPointDown(t *testing.T) {
+	level := func(pkg string) int {
+		return slices.IndexFunc(levels, func(names []string) bool { return slices.Contains(names, layerOf(pkg)) })
+	}
+	for layer, imports := range layers {
+		for _, pkg := range imports {
+			if level(pkg) < 0 || level(pkg) >= level(layer) {
+				t.Errorf("%s may import %s, which is not on a lower level", layer, pkg)
+			}
+		}
+	}
 }
 
 // TestImportDirection enforces the import rules in layers. Every package must belong to a layer.
@@ -107,7 +135,7 @@ func TestPureCore(t *testing.T) {
 		"internal/redis/redisdir/decide.go": true, "internal/redis/redisdir/decide_owner.go": true,
 		"internal/group/standbylease/rule/ledger.go": true,
 		"internal/group/standbylease/rule/stream.go": true,
-		"internal/restore/rules/decide.go":           true, "internal/restore/rules/ledger.go": true,
+		"internal/group/restore/rules/decide.go":     true, "internal/group/restore/rules/ledger.go": true,
 	}
 	forbidden := []string{"os", "net", "time", "sync", "context", "github.com/cockroachdb/pebble/v2/vfs"}
 	eachFile(t, func(path, pkg string, imports []string) {

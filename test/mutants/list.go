@@ -3,7 +3,7 @@ package mutants
 // Mutant is one deliberate bug.
 type Mutant struct {
 	Name     string
-	Rule     string // a rule in docs/architecture.md, a row in docs/faults.md, or "Redis"
+	Rule     string // a rule in docs/architecture.md, a row in test/FAULTS.md, or "Redis"
 	Critical bool
 	File     string // relative to the repository root
 	Find     string // exactly once in File

@@ -8,7 +8,7 @@
 // clients that record what they write and read (package history). It injects one fault per round
 // until its share of the time budget is used, checks the results, and adds a row to the report.
 //
-// Each scenario is defined in a scenario_NAME.go file and lists the rows of docs/faults.md that it
+// Each scenario is defined in a scenario_NAME.go file and lists the rows of test/FAULTS.md that it
 // covers. A scenario that the machine cannot run is reported as skipped, with the reason, and its
 // rows do not count as covered.
 //

@@ -22,7 +22,7 @@ type Report struct {
 	Took    time.Duration `json:"took_ns"`
 	Rows    []Row         `json:"scenarios"`
 	Total   Row           `json:"total"`
-	// Rows of docs/faults.md covered by a passed scenario.
+	// Rows of test/FAULTS.md covered by a passed scenario.
 	Covered []string `json:"covered"`
 	// Rows of scenarios that were skipped, failed, or did not reach them.
 	NotCovered []string `json:"not_covered"`
@@ -43,7 +43,7 @@ type Row struct {
 	Refused  int           `json:"refused"`
 	Lost     int           `json:"lost"`
 	Checked  int           `json:"checked"` // operations checked for ordering
-	FaultIDs []string      `json:"rows"`    // rows of docs/faults.md
+	FaultIDs []string      `json:"rows"`    // rows of test/FAULTS.md
 	Notes    []string      `json:"notes,omitempty"`
 	Took     time.Duration `json:"took_ns"`
 

@@ -50,7 +50,7 @@ func Names() (names []string) {
 	return names
 }
 
-// About returns each scenario's name, description and rows of docs/faults.md.
+// About returns each scenario's name, description and rows of test/FAULTS.md.
 func About() (lines [][3]string) {
 	for _, s := range scenarios() {
 		rows := ""

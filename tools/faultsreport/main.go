@@ -1,5 +1,5 @@
 // Command faultsreport generates the table in test/RESULTS.md. For each row of the fault catalogue
-// (docs/faults.md), it lists how the fault is injected, which tests cover it, and the result of
+// (test/FAULTS.md), it lists how the fault is injected, which tests cover it, and the result of
 // running those tests. `make faults-report` runs it.
 //
 // The doc comment of a test or fuzz target declares the rows that it covers and how it injects each

@@ -111,13 +111,13 @@ func TestReport(t *testing.T) {
 
 // TestManualListsCatalogue checks that the manual has every row of the catalogue.
 func TestManualListsCatalogue(t *testing.T) {
-	page, err := os.ReadFile("../../docs/faults.md")
+	page, err := os.ReadFile("../../test/FAULTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range catalogue {
 		if line := "| " + r.ID + " | " + r.Fault + " | " + r.Required + " |"; !strings.Contains(string(page), line) {
-			t.Errorf("docs/faults.md lacks the row %s", line)
+			t.Errorf("test/FAULTS.md lacks the row %s", line)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // BootClock is the lease clock. It reads CLOCK_BOOTTIME, which keeps running while the machine is
-// suspended and cannot be set (docs/faults.md, C1 and C3).
+// suspended and cannot be set (test/FAULTS.md, C1 and C3).
 //
 // Each write reads this clock several times. Unlike Go's clocks, CLOCK_BOOTTIME needs a system
 // call, so Boot extrapolates from the monotonic clock where it can. All clocks advance together

@@ -10,7 +10,7 @@ import (
 
 // PauseGuard detects process pauses (SIGSTOP, a frozen VM, a starved host) with a goroutine that
 // ticks frequently. After a pause, the active checks its peers' epochs before it acknowledges
-// anything, because another node may have been promoted (docs/faults.md, P3). With k ≥ 1 the commit
+// anything, because another node may have been promoted (test/FAULTS.md, P3). With k ≥ 1 the commit
 // rule alone ensures R1; the guard also keeps a stale active from acknowledging a write of a past
 // epoch.
 type PauseGuard struct {

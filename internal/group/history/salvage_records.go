@@ -9,11 +9,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/restore/rules"
+	"repld/internal/group/restore/rules"
 	"repld/replicate"
 	"repld/wal"
 )

@@ -100,6 +100,14 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Message) }
 
+// ReadError decodes the response that a peer sent with [WriteError]. If the body is anything else,
+// the message is the HTTP status.
+func ReadError(peer string, resp *http.Response) *Error {
+	e := &Error{Peer: peer, Status: resp.StatusCode, Message: resp.Status}
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e)
+	return e
+}
+
 // Client makes calls to other nodes.
 type Client struct {
 	Mesh     *replicate.Mesh
@@ -177,10 +185,7 @@ func (p *Client) do(ctx context.Context, method, peer, path string, body io.Read
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	e := &Error{Peer: peer, Status: resp.StatusCode, Message: resp.Status}
-	// On error, the HTTP status is the message.
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxPeerBody)).Decode(e)
-	return nil, e
+	return nil, ReadError(peer, resp)
 }
 
 // send is like http.Client.Do, but returns as soon as the request's context is done. Do waits for a

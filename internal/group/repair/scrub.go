@@ -18,7 +18,7 @@ import (
 )
 
 // Scrubber periodically reads the whole log and all tables of the state at a limited rate, to find
-// disk damage while a peer still has the data (docs/faults.md, D25). A hole in the log is filled
+// disk damage while a peer still has the data (test/FAULTS.md, D25). A hole in the log is filled
 // from a peer immediately, without interrupting service. A damaged table is handled as usual: an
 // alarm is raised and, if the state can be rebuilt, the node exits and rebuilds it at the next
 // start.

@@ -10,7 +10,7 @@ import (
 )
 
 // WatchLogStalls returns an error when a log write or sync has been running for longer than limit
-// (docs/faults.md, D16 and D17). The node then steps down, and nothing that completes later is
+// (test/FAULTS.md, D16 and D17). The node then steps down, and nothing that completes later is
 // acknowledged (R10).
 func WatchLogStalls(ctx context.Context, log *wal.Log, limit time.Duration, quiescence *quiesce.Signal) error {
 	every := limit / 10

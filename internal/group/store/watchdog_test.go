@@ -15,7 +15,7 @@ import (
 )
 
 // A write that the watchdog observed only once, because the process was paused for longer than
-// StallLimit, is not a stall. A write observed for StallLimit is one (R10; docs/faults.md, D16 and
+// StallLimit, is not a stall. A write observed for StallLimit is one (R10; test/FAULTS.md, D16 and
 // P3).
 func TestProcessPauseIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

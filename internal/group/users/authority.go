@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/sleep"
 	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -121,7 +122,7 @@ func (a *Authority) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if sleep(ctx, retryInterval) && a.o.Enabled { // the gate opens just after Opened
+		if sleep.For(ctx, retryInterval) == nil && a.o.Enabled { // the gate opens just after Opened
 			a.confirm(a.current()) // if this fails, the next grant or change does it
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/sleep"
 	"repld/internal/group/peers"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
@@ -205,7 +206,7 @@ func (a *Authority) installOn(ctx context.Context, node string, req installReque
 		if report, err := a.tryInstall(ctx, node, req, max(time.Duration(lease-a.o.Clock()), courtesyWait)); err == nil {
 			return report
 		}
-		if !sleep(ctx, retryInterval) {
+		if sleep.For(ctx, retryInterval) != nil {
 			break
 		}
 	}
@@ -227,7 +228,7 @@ func (a *Authority) tryInstall(ctx context.Context, node string, req installRequ
 
 // sleepUntil waits until the lease clock has reached t, or ctx ends.
 func (a *Authority) sleepUntil(ctx context.Context, t failover.Mono) {
-	for left := t - a.o.Clock(); left > 0 && sleep(ctx, time.Duration(left)); {
+	for left := t - a.o.Clock(); left > 0 && sleep.For(ctx, time.Duration(left)) == nil; {
 		left = t - a.o.Clock()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/sleep"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
@@ -128,7 +129,7 @@ func (h *Holder) renewWhileUsed(ctx context.Context) {
 			warned = true
 			h.o.Logger.Warn("replicated users must wait: the active has not confirmed them", "error", err)
 		}
-		sleep(ctx, max(pause, retryInterval))
+		_ = sleep.For(ctx, max(pause, retryInterval))
 	}
 }
 

@@ -78,18 +78,6 @@ type Node struct {
 // retryInterval is the pause before a call to another node is repeated.
 const retryInterval = 25 * time.Millisecond
 
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 func sortedUsers(rules map[string]string) []admin.User {
 	list := make([]admin.User, 0, len(rules))
 	for _, name := range slices.Sorted(maps.Keys(rules)) {

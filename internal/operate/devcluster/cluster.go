@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 )
 
@@ -111,7 +112,7 @@ func lockDir(dir string) (io.Closer, error) {
 func (c *cluster) awaitReady(ctx context.Context) (admin.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) == nil {
 		n, own := c.findActive(ctx)
 		if n == nil {
 			continue
@@ -137,7 +138,7 @@ func (c *cluster) findActive(ctx context.Context) (active *node, status admin.No
 
 // followActive reports each new active until ctx ends.
 func (c *cluster) followActive(ctx context.Context, last admin.NodeStatus) error {
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) == nil {
 		n, s := c.findActive(ctx)
 		if s.Epoch <= last.Epoch {
 			continue
@@ -178,14 +179,4 @@ func (c *cluster) printf(format string, args ...any) {
 	c.outMu.Lock()
 	defer c.outMu.Unlock()
 	_, _ = fmt.Fprintf(c.o.Out, format, args...)
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

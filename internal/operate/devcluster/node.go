@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"repld/internal/base/platform"
+	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 )
 
@@ -108,7 +109,7 @@ func (c *cluster) supervise(ctx context.Context, n *node) error {
 			_ = os.Remove(c.pidFile()) // another process may get the id
 		}
 		c.printf("%s has stopped and restarts in %v\n", n.name, restartDelay)
-		if !sleep(ctx, restartDelay) {
+		if sleep.For(ctx, restartDelay) != nil {
 			return nil
 		}
 		c.printf("%s is restarting\n", n.name)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 )
 
@@ -129,7 +130,7 @@ func (r *Request) runStep(ctx context.Context, c *admin.Client, p plan, progress
 	defer cancel()
 	request := *r
 	go func() { // a frozen active never answers, and a source that dies blocks the target's vote
-		for sleep(watched, time.Second) == nil {
+		for sleep.For(watched, time.Second) == nil {
 			now, err := request.currentPlan(watched, c)
 			if err == nil && (now.active != p.active || now.add.Replaces != "" && p.add.Replaces == "") {
 				cancel()
@@ -151,7 +152,7 @@ func (r *Request) runStep(ctx context.Context, c *admin.Client, p plan, progress
 	if err != nil && watched.Err() == nil {
 		return err
 	}
-	return sleep(ctx, pause) // also lets the placement catch up
+	return sleep.For(ctx, pause) // also lets the placement catch up
 }
 
 // deleteCopy deletes the source's copy once that node has closed it.
@@ -207,21 +208,12 @@ func Retry(ctx context.Context, patience time.Duration, progress func(admin.Even
 		if last == "" || time.Since(began) > patience && err != nil && err.Error() != last {
 			failingSince = time.Now() // a long transfer may meet several failovers
 		}
-		if err == nil || isFinal(err) || time.Since(failingSince) > patience || sleep(ctx, pollInterval) != nil {
+		if err == nil || isFinal(err) || time.Since(failingSince) > patience || sleep.For(ctx, pollInterval) != nil {
 			return err
 		}
 		if err.Error() != last {
 			last = err.Error()
 			progress(admin.Event{Message: "retrying: " + last})
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

@@ -129,7 +129,7 @@ func TestReaderRequestLimit(t *testing.T) {
 }
 
 // Faults: K2 (giant lengths before few bytes)
-func TestReaderHoldsNoMoreThanWasReceived(t *testing.T) { // docs/faults.md K2
+func TestReaderHoldsNoMoreThanWasReceived(t *testing.T) { // test/FAULTS.md K2
 	r := authenticated()
 	if _, err := read(r, "*1048576\r\n$536870912\r\n"); err != nil {
 		t.Fatal(err)

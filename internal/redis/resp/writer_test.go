@@ -46,7 +46,7 @@ func TestWriter(t *testing.T) {
 	}
 }
 
-func TestWriterLimit(t *testing.T) { // docs/faults.md K4
+func TestWriterLimit(t *testing.T) { // test/FAULTS.md K4
 	w := NewWriter(100)
 	w.BulkString(strings.Repeat("x", 50))
 	w.BulkString(strings.Repeat("x", 50))

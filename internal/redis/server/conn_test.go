@@ -70,7 +70,7 @@ func TestPanicClosesOneSession(t *testing.T) {
 
 // Security: SEC12.
 // Faults: K5 (more connections than allowed)
-func TestMaxClients(t *testing.T) { // docs/faults.md K5
+func TestMaxClients(t *testing.T) { // test/FAULTS.md K5
 	s, path := startServer(t, Options{Backend: newFake(t), MaxClients: 2})
 	a, b := dial(t, path), dial(t, path)
 	a.do("PING")
@@ -116,7 +116,7 @@ func TestBlockedTimeDoesNotCountForPartialRequest(t *testing.T) {
 
 // Security: SEC12.
 // Faults: K3 (half a request)
-func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md K3
+func TestPartialRequestTimeout(t *testing.T) { // test/FAULTS.md K3
 	s, path := startServer(t, Options{Backend: newFake(t), PartialTimeout: time.Second})
 	p := dial(t, path)
 	p.send(encode("PING") + "*1\r\n$4\r\nPI")
@@ -144,7 +144,7 @@ func TestPartialRequestTimeout(t *testing.T) { // docs/faults.md K3
 
 // Security: SEC12.
 // Faults: K4 (a client that does not read)
-func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md K4
+func TestClientThatDoesNotRead(t *testing.T) { // test/FAULTS.md K4
 	s, path := startServer(t, Options{Backend: newFake(t), WriteTimeout: 50 * time.Millisecond})
 	p := dial(t, path)
 	p.args("SET", "big", strings.Repeat("x", 1<<20))
@@ -154,7 +154,7 @@ func TestClientThatDoesNotRead(t *testing.T) { // docs/faults.md K4
 }
 
 // Faults: K1 (malformed requests)
-func TestProtocolErrorEndsConnection(t *testing.T) { // docs/faults.md K1
+func TestProtocolErrorEndsConnection(t *testing.T) { // test/FAULTS.md K1
 	s, path := startServer(t, Options{Backend: newFake(t)})
 	p := dial(t, path)
 	p.send(encode("SET", "a", "1") + encode("GET", "a") + "*x\r\n" + encode("PING"))

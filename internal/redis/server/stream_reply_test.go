@@ -14,7 +14,7 @@ import (
 // reply cannot be sent has no effect.
 // Security: SEC12.
 // Faults: K4 (replies that are not read)
-func TestReplyOverTheLimit(t *testing.T) { // docs/faults.md K4
+func TestReplyOverTheLimit(t *testing.T) { // test/FAULTS.md K4
 	o := Options{Backend: newFake(t), MaxOutputBytes: 600 << 10}
 	_, direct := startServer(t, o)
 	f, _, remote := standby(t, 30*time.Second)

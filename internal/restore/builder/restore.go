@@ -18,8 +18,8 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
 	"repld/internal/reshard/protocol"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 

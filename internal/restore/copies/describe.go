@@ -9,9 +9,9 @@ import (
 	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 

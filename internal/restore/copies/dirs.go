@@ -12,7 +12,7 @@ import (
 	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/restore/rules"
+	"repld/internal/group/restore/rules"
 )
 
 // Dirs locates the copies of a group.

@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 
@@ -66,7 +67,7 @@ func (s *Service) watchArchive(ctx context.Context) {
 	go func() {
 		look()
 		close(looked)
-		for sleep(ctx, archiveInterval) == nil {
+		for sleep.For(ctx, archiveInterval) == nil {
 			look()
 		}
 	}()

@@ -14,12 +14,12 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 	"repld/internal/restore/survivors"
 	"repld/wal"
 )

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"repld/internal/group/peers"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 	"repld/wal"
 )
@@ -135,9 +135,7 @@ func (s *Service) call(
 	case http.StatusNotFound:
 		return errors.New("it runs a release that cannot be sealed: upgrade it")
 	}
-	failure := peers.Error{Message: resp.Status} // unless the body says more
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxMessageBytes)).Decode(&failure)
-	return errors.New(failure.Message)
+	return errors.New(peers.ReadError(to.Node, resp).Message)
 }
 
 func (s *Service) callJSON(ctx context.Context, to sharding.Endpoint, name string, in, out any) error {

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
-	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 )
 

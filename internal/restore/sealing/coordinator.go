@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"repld/internal/base/durable"
+	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 )
 
 const (
@@ -58,7 +59,7 @@ func (s *Service) awaitHistory(ctx context.Context, history string) error {
 		return s.o.Directory.AwaitHistory(ctx, s.o.Group, history)
 	}
 	for s.o.History(s.o.Data) != history || s.open.Load() == nil {
-		if err := sleep(ctx, retryInterval); err != nil {
+		if err := sleep.For(ctx, retryInterval); err != nil {
 			return fmt.Errorf("the restored copy of %s has not been opened: %w", s.o.Group, err)
 		}
 	}
@@ -95,7 +96,7 @@ func whileBusy(ctx context.Context, try func() (admin.Branch, error)) (admin.Bra
 		if admin.ReasonOf(err) != rules.ReasonBusy || time.Since(began) > rivalPatience {
 			return b, err
 		}
-		if err := sleep(ctx, retryInterval+mathrand.N(time.Second)); err != nil {
+		if err := sleep.For(ctx, retryInterval+mathrand.N(time.Second)); err != nil {
 			return b, err
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
-	"repld/internal/restore/rules"
 	"repld/test/support/faultfs"
 	"repld/test/support/testenv"
 	"repld/wal"

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 )
 
 // question is the request of callAsk.

@@ -12,7 +12,8 @@ import (
 	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/restore/rules"
+	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/sharding"
 )
 
@@ -53,7 +54,7 @@ func (s *Service) Enter(ctx context.Context, closed func(why error)) (changed bo
 			s.o.Logger.Warn("group is not running", "error", why)
 			closed(why)
 		}
-		if err := sleep(ctx, retryInterval); err != nil {
+		if err := sleep.For(ctx, retryInterval); err != nil {
 			return false, err
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/group/restore/rules"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 	"repld/wal"
 )
 

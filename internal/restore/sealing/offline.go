@@ -10,8 +10,8 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 )
 
 // offlineRestore continues a restore whose copy was built in the group's directory while the node

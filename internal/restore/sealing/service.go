@@ -11,8 +11,8 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/group/restore/rules"
 	"repld/internal/restore/copies"
-	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 )
 
@@ -77,15 +77,6 @@ func (s *Service) notify() {
 
 // retryInterval is how often a node that waits checks again.
 const retryInterval = 100 * time.Millisecond
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
 
 func (s *Service) acquire(ctx context.Context) error {
 	select {

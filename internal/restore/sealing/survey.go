@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 )
 

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/rules"
 	"repld/internal/sharding"
 )
 
@@ -63,7 +64,7 @@ func (s *Service) Watch(ctx context.Context, g OpenGroup) error {
 }
 
 func (s *Service) learnWhenRefused(ctx context.Context, g *OpenGroup) {
-	for len(s.o.Configured) > 1 && sleep(ctx, peerInterval) == nil {
+	for len(s.o.Configured) > 1 && sleep.For(ctx, peerInterval) == nil {
 		if !g.Refused() {
 			continue
 		}
@@ -83,7 +84,7 @@ func (s *Service) startSuccessor(ctx context.Context, g *OpenGroup) {
 	if next.Promotes == s.self.Node && len(s.o.Configured) > 1 {
 		s.promote(ctx, g, next)
 	}
-	for len(next.Absent) > 0 && sleep(ctx, peerInterval) == nil {
+	for len(next.Absent) > 0 && sleep.For(ctx, peerInterval) == nil {
 		if s.addAbsent(ctx, g, next) {
 			s.forgetAbsent(next)
 			return
@@ -94,7 +95,7 @@ func (s *Service) startSuccessor(ctx context.Context, g *OpenGroup) {
 // promote asks for this node's promotion until the restored history has its first record.
 func (s *Service) promote(ctx context.Context, g *OpenGroup, next *rules.Successor) {
 	last := ""
-	for sleep(ctx, promoteInterval) == nil && g.own(ctx).End.Epoch < next.Epoch {
+	for sleep.For(ctx, promoteInterval) == nil && g.own(ctx).End.Epoch < next.Epoch {
 		_, err := admin.Promote.Run(ctx, g.API, admin.PromoteRequest{Reason: "restored"}, nil)
 		if err != nil && err.Error() != last {
 			last = err.Error()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/restore/rules"
+	"repld/internal/group/restore/rules"
 	"repld/wal"
 )
 

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"repld/internal/base/sleep"
 )
 
 // Kind is what a client does.
@@ -78,7 +80,7 @@ func (c *client) run(ctx context.Context) {
 		c.lastErr.Store(&err)
 		c.fleet.recordError(fmt.Errorf("%s over %s: %w", c.Kind, c.Route.Name, err))
 		c.retryDelay = min(max(2*c.retryDelay, minRetryDelay), maxRetryDelay)
-		sleep(ctx, rand.N(c.retryDelay))
+		_ = sleep.For(ctx, rand.N(c.retryDelay))
 	}
 }
 
@@ -195,14 +197,7 @@ func (c *client) readSlowly(ctx context.Context, conn *Conn) error {
 				return cmp.Or(err, fmt.Errorf("the large value does not have %d bytes", largeValueBytes))
 			}
 			c.markServed(round)
-			sleep(ctx, largeReadInterval)
+			_ = sleep.For(ctx, largeReadInterval)
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -16,9 +16,9 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/maintenancefile"
 	"repld/internal/group/origin"
+	"repld/internal/group/restore/rules"
 	"repld/internal/group/seenfile"
 	"repld/internal/reshard/protocol"
-	"repld/internal/restore/rules"
 )
 
 // verifyEntries reads the entries of dir whose damage keeps the group from serving, and checks

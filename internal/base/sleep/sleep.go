@@ -1,0 +1,24 @@
+// Package sleep provides pauses that a context can interrupt.
+package sleep
+
+import (
+	"context"
+	"time"
+)
+
+// For pauses for d. If ctx is done before the pause is over, For returns its cause at once.
+func For(ctx context.Context, d time.Duration) error {
+	AtMost(ctx, d, nil)
+	return context.Cause(ctx)
+}
+
+// AtMost pauses until d has passed, ctx is done or it receives from wake.
+func AtMost(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+}
