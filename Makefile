@@ -28,7 +28,7 @@ export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
 .PHONY: help build demo torture test race sim mutants lint fuzz bench faults-report clean
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) tools/bench/Makefile | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
+	@awk -f tools/help.awk $(MAKEFILE_LIST) tools/bench/Makefile
 
 build: ## bin/repld, bin/replctl, bin/repld-address and bin/repld-torture
 	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/repld ./cmd/replctl ./cmd/repld-address ./cmd/repld-torture
@@ -113,7 +113,7 @@ demo-timetravel: build ## undo an accidental DEL of 10,000 out of 1 M keys under
 .PHONY: demo-groups
 demo-groups: ## two groups active on two machines; one is killed, returns, and takes its group back
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/whole.test ./test/e2e
-	@cd test/e2e && ../../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../../bin/demo-groups.txt || { cat ../bin/demo-groups.txt; exit 1; }
+	@cd test/e2e && ../../bin/whole.test -test.run 'TestActiveActive$$' -test.v >../../bin/demo-groups.txt || { cat ../../bin/demo-groups.txt; exit 1; }
 	@sed -E '/^(=== |--- |PASS)/d; s/[a-z_]+\.go:[0-9]+: //' bin/demo-groups.txt
 
 .PHONY: demo-scale
@@ -278,7 +278,7 @@ torture-restore: build ## 30 rounds: all nodes wiped and restored to an LSN, a t
 references: ## regenerate the pages in docs/reference that come from the code
 	go test ./cmd/replctl ./internal/base/datadir ./internal/operate/config ./internal/operate/doctor ./internal/redis/server ./test/lint -vet=off -run 'Reference$$|TestCommandsDocument' -update
 
-faults-report: ## run every test that asserts a row of the fault catalogue; writes test/RESULTS.md
+faults-report: ## run every test that asserts a row of the fault catalog; writes bin/faults.md
 	go run ./tools/faultsreport
 
 clean: ## remove build output and temporary files

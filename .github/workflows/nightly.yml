@@ -27,6 +27,19 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bash .ci/run full
+  mutants:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150 # the last mutant may run until twice the time of -for
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/install
+      - run: make mutants MUTANTS='-for 60m'
   govulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

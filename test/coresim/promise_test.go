@@ -48,7 +48,7 @@ func falseDeathConfig(seed uint64) Config {
 }
 
 // TestForgottenPromise checks that a candidate still waits for the old active's lease (R14). A
-// DrawLeases run found this bug; see test/RESULTS.md.
+// DrawLeases run found this bug.
 func TestForgottenPromise(t *testing.T) {
 	read, promoted := 0, 0
 	for seed := range uint64(320) {

@@ -3,7 +3,7 @@
 //
 //	make mutants                         run all, and report which layer caught each
 //	make mutants MUTANTS='-run commit'   run those whose names match
-//	go run ./tools/mutants -for 80s      run a time-limited subset that changes daily (CI)
+//	go run ./tools/mutants -for 60m      run a sample that changes daily, as the nightly CI does
 //	go test ./test/mutants               check that every mutant still applies
 //
 // A mutant is a search and replace in one file. The modified copy lives in a temporary directory

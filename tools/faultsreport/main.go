@@ -1,6 +1,6 @@
-// Command faultsreport generates the table in test/RESULTS.md. For each row of the fault catalogue
-// (test/FAULTS.md), it lists how the fault is injected, which tests cover it, and the result of
-// running those tests. `make faults-report` runs it.
+// Command faultsreport writes bin/faults.md. For each row of the fault catalog (test/FAULTS.md), it
+// lists how the fault is injected, which tests cover it, and the result of running those tests.
+// `make faults-report` runs it.
 //
 // The doc comment of a test or fuzz target declares the rows that it covers and how it injects each
 // fault:
@@ -24,7 +24,7 @@ import (
 
 func main() {
 	root := flag.String("root", ".", "root directory of the module")
-	out := flag.String("o", "test/RESULTS.md", "file to update; text outside the report markers is kept")
+	out := flag.String("o", "bin/faults.md", "file to write, relative to the root")
 	list := flag.Bool("list", false, "list the tests for each fault without running them")
 	short := flag.Bool("short", false, "run the tests with -short")
 	packages := flag.String("packages", "", "run only the tests in directories that match this regular expression; the others keep their previous results")
@@ -42,12 +42,16 @@ func run(root, out, packages string, list, short bool, timeout time.Duration) er
 	if err != nil {
 		return err
 	}
-	claims, err := scan(root)
+	catalog, err := readCatalog(root)
+	if err != nil {
+		return err
+	}
+	claims, err := scan(root, catalog)
 	if err != nil {
 		return err
 	}
 	if list {
-		os.Stdout.WriteString(listing(claims))
+		os.Stdout.WriteString(listing(catalog, claims))
 		return nil
 	}
 	results := make(map[testID]result)
@@ -65,8 +69,8 @@ func run(root, out, packages string, list, short bool, timeout time.Duration) er
 			return err
 		}
 	}
-	rep := report{claims: claims, results: results, short: short}
-	if err := splice(filepath.Join(root, out), rep.markdown()); err != nil {
+	rep := report{catalog: catalog, claims: claims, results: results, short: short}
+	if err := rep.write(filepath.Join(root, out)); err != nil {
 		return err
 	}
 	fmt.Println(rep.summary())

@@ -1,22 +1,18 @@
 package main
 
 import (
-	"bytes"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// The generated report goes between these markers. The rest of the file is preserved.
-const (
-	beginMark = "<!-- report: begin. Written by make faults-report; do not edit. -->"
-	endMark   = "<!-- report: end -->"
-)
-
 // report holds the claims and the test results.
 type report struct {
+	catalog []row
 	claims  []claim
 	results map[testID]result
 	short   bool
@@ -60,20 +56,16 @@ func (r report) failed() int {
 
 // summary returns a one-line summary of the coverage.
 func (r report) summary() string {
-	covered, applies := 0, 0
+	covered := 0
 	var open []string
-	for _, row := range catalogue {
-		if notApplicable[row.ID] != "" {
-			continue
-		}
-		applies++
+	for _, row := range r.catalog {
 		if r.covered(row.ID) {
 			covered++
 		} else {
 			open = append(open, row.ID)
 		}
 	}
-	s := fmt.Sprintf("%d of %d rows covered", covered, applies)
+	s := fmt.Sprintf("%d of %d rows covered", covered, len(r.catalog))
 	if len(open) > 0 {
 		s += "; not covered: " + strings.Join(open, " ")
 	}
@@ -88,7 +80,7 @@ func (r report) markdown() string {
 		how = "with `-short`"
 	}
 	fmt.Fprintf(&b, "Last run %s: %s.\n\n| row | fault | required | injected by | test | result |\n|---|---|---|---|---|---|\n", how, r.summary())
-	for _, row := range catalogue {
+	for _, row := range r.catalog {
 		r.row(&b, row)
 	}
 	return b.String()
@@ -98,10 +90,7 @@ func (r report) markdown() string {
 func (r report) row(b *strings.Builder, row row) {
 	head := fmt.Sprintf("| %s | %s | %s |", row.ID, row.Fault, row.Required)
 	claims := claimsFor(r.claims, row.ID)
-	switch {
-	case notApplicable[row.ID] != "":
-		fmt.Fprintf(b, "%s | | | does not apply: %s |\n", head, notApplicable[row.ID])
-	case len(claims) == 0:
+	if len(claims) == 0 {
 		fmt.Fprintf(b, "%s | | | **NOT COVERED** |\n", head)
 	}
 	for _, c := range claims {
@@ -127,15 +116,15 @@ func (r result) String() string {
 func escape(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 
 // listing prints the claims without results.
-func listing(claims []claim) string {
+func listing(catalog []row, claims []claim) string {
 	var b strings.Builder
-	for _, row := range catalogue {
+	for _, row := range catalog {
 		fmt.Fprintf(&b, "%-4s %s\n", row.ID, row.Fault)
 		cs := claimsFor(claims, row.ID)
 		for _, c := range cs {
 			fmt.Fprintf(&b, "       %s %s (%s)\n", c.test.dir, c.test.name, c.how)
 		}
-		if len(cs) == 0 && notApplicable[row.ID] == "" {
+		if len(cs) == 0 {
 			b.WriteString("       NOT COVERED\n")
 		}
 	}
@@ -145,11 +134,11 @@ func listing(claims []claim) string {
 // resultPattern matches the last two cells of a report row: test and result.
 var resultPattern = regexp.MustCompile("\\| `([^`]+)` ([A-Za-z0-9_]+) \\| (.*) \\|$")
 
-// previousResults reads the test results from an existing report. Tests that were not run are
-// omitted.
+// previousResults reads the test results from the last report, if there is one. Tests that were not
+// run are omitted.
 func previousResults(path string) (map[testID]result, error) {
 	b, err := os.ReadFile(path)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	results := make(map[testID]result)
@@ -172,16 +161,10 @@ func previousResults(path string) (map[testID]result, error) {
 	return results, nil
 }
 
-// splice replaces the text between the markers in a file.
-func splice(path, text string) error {
-	old, err := os.ReadFile(path)
-	if err != nil {
+// write replaces the file at path with the report.
+func (r report) write(path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	head, rest, ok := bytes.Cut(old, []byte(beginMark))
-	_, tail, ok2 := bytes.Cut(rest, []byte(endMark))
-	if !ok || !ok2 {
-		return fmt.Errorf("%s: the lines %q and %q are missing", path, beginMark, endMark)
-	}
-	return os.WriteFile(path, slices.Concat(head, []byte(beginMark+"\n\n"+text+"\n"+endMark), tail), 0o644)
+	return os.WriteFile(path, []byte(r.markdown()), 0o644)
 }

@@ -5,7 +5,6 @@ package main
 import (
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -26,7 +25,7 @@ func TestA(t *testing.T) {}
 	if err != nil {
 		t.Fatal(err)
 	}
-	claims, err := scanFile(f, "x")
+	claims, err := scanFile(f, "x", catalog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +38,7 @@ func TestA(t *testing.T) {}
 		t.Errorf("got %s, want %s", s, want)
 	}
 	for _, bad := range []string{"", "D8 D9", "D99", "D8 (open", "bit rot"} {
-		if c, err := parse(bad); err == nil {
+		if c, err := parse(bad, catalog(t)); err == nil {
 			t.Errorf("parse(%q) = %v, want an error", bad, c)
 		}
 	}
@@ -48,7 +47,7 @@ func TestA(t *testing.T) {}
 // TestSources parses this module's annotations, so that a malformed one fails here instead of in
 // the nightly run.
 func TestSources(t *testing.T) {
-	claims, err := scan("../..")
+	claims, err := scan("../..", catalog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +66,7 @@ func TestReport(t *testing.T) {
 {"Action":"skip","Test":"TestB"}
 {"Action":"fail","Test":"TestC"}
 `
-	r := report{results: map[testID]result{}}
+	r := report{catalog: catalog(t), results: map[testID]result{}}
 	if err := readEvents(strings.NewReader(events), "x", r.results); err != nil {
 		t.Fatal(err)
 	}
@@ -79,24 +78,14 @@ func TestReport(t *testing.T) {
 		}
 	}
 	md := r.markdown()
-	for _, want := range []string{"| how | `x` TestA | passed |", "TestB | *skipped: no mount: needs root* |", "TestC | **FAILED** |", "TestGone | *not run* |", "| D5 |", "**NOT COVERED**"} {
+	for _, want := range []string{"| how | `x` TestA | passed |", "TestB | *skipped: no mount: needs root* |", "TestC | **FAILED** |", "TestGone | *not run* |", "| D7 | MANIFEST write error | FAIL through our Logger |", "**NOT COVERED**"} {
 		if !strings.Contains(md, want) {
 			t.Errorf("the report lacks %q:\n%s", want, md)
 		}
 	}
-	path := filepath.Join(t.TempDir(), "f.md")
-	if err := os.WriteFile(path, []byte("head\n"+beginMark+"\nformer text\n"+endMark+"\ntail\n"), 0o600); err != nil {
+	path := filepath.Join(t.TempDir(), "bin", "f.md")
+	if err := r.write(path); err != nil {
 		t.Fatal(err)
-	}
-	if err := splice(path, md); err != nil {
-		t.Fatal(err)
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s := string(b); !strings.HasPrefix(s, "head\n") || !strings.HasSuffix(s, "\ntail\n") || strings.Contains(s, "former text") {
-		t.Errorf("spliced file: %s", s)
 	}
 	old, err := previousResults(path)
 	if err != nil {
@@ -109,15 +98,12 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestManualListsCatalogue checks that the manual has every row of the catalogue.
-func TestManualListsCatalogue(t *testing.T) {
-	page, err := os.ReadFile("../../test/FAULTS.md")
+// catalog returns the repository's catalog.
+func catalog(t *testing.T) []row {
+	t.Helper()
+	rows, err := readCatalog("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range catalogue {
-		if line := "| " + r.ID + " | " + r.Fault + " | " + r.Required + " |"; !strings.Contains(string(page), line) {
-			t.Errorf("test/FAULTS.md lacks the row %s", line)
-		}
-	}
+	return rows
 }

@@ -25,7 +25,7 @@ type claim struct {
 }
 
 // scan collects the claims of all test files below root.
-func scan(root string) ([]claim, error) {
+func scan(root string, catalog []row) ([]claim, error) {
 	var out []claim
 	fset := token.NewFileSet()
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -45,7 +45,7 @@ func scan(root string) ([]claim, error) {
 		if err != nil {
 			return err
 		}
-		claims, err := scanFile(f, filepath.ToSlash(rel))
+		claims, err := scanFile(f, filepath.ToSlash(rel), catalog)
 		out = append(out, claims...)
 		return err
 	})
@@ -53,7 +53,7 @@ func scan(root string) ([]claim, error) {
 }
 
 // scanFile reads the doc comments of one file's tests.
-func scanFile(f *ast.File, dir string) ([]claim, error) {
+func scanFile(f *ast.File, dir string, catalog []row) ([]claim, error) {
 	var out []claim
 	for _, decl := range f.Decls {
 		fn, ok := decl.(*ast.FuncDecl)
@@ -65,7 +65,7 @@ func scanFile(f *ast.File, dir string) ([]claim, error) {
 			if !strings.HasPrefix(name, "Test") && !strings.HasPrefix(name, "Fuzz") {
 				return nil, fmt.Errorf("%s: %s claims faults but is no test", dir, name)
 			}
-			claims, err := parse(text)
+			claims, err := parse(text, catalog)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %s: %w", dir, name, err)
 			}
@@ -102,7 +102,7 @@ func annotations(doc string) []string {
 var claimPattern = regexp.MustCompile(`^\s*([A-Z][0-9]+(?:\s*,\s*[A-Z][0-9]+)*)\s*(?:\(((?:[^()]|\([^()]*\))*)\))?\s*\.?\s*(?:[;,]|$)`)
 
 // parse reads "D8, D9 (how); D3 (how)".
-func parse(text string) ([]claim, error) {
+func parse(text string, catalog []row) ([]claim, error) {
 	var out []claim
 	for rest := text; strings.TrimSpace(rest) != ""; {
 		m := claimPattern.FindStringSubmatch(rest)
@@ -112,8 +112,8 @@ func parse(text string) ([]claim, error) {
 		rest = rest[len(m[0]):]
 		for _, id := range strings.Split(m[1], ",") {
 			id = strings.TrimSpace(id)
-			if !slices.ContainsFunc(catalogue, func(r row) bool { return r.ID == id }) {
-				return nil, fmt.Errorf("the catalogue has no row %s", id)
+			if !slices.ContainsFunc(catalog, func(r row) bool { return r.ID == id }) {
+				return nil, fmt.Errorf("%s has no row %s", catalogPath, id)
 			}
 			out = append(out, claim{row: id, how: strings.TrimSpace(m[2])})
 		}

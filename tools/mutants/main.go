@@ -4,7 +4,7 @@
 //	mutants                     run all mutants
 //	mutants -run '^wal|commit'  run those whose names match
 //	mutants -part 2/5           run the second of five shards
-//	mutants -for 80s            run a daily random sample for that long, as CI does
+//	mutants -for 60m            run a daily random sample for that long, as the nightly CI does
 //	mutants -missed             run only those that the -o file does not list as caught
 //	mutants -o FILE             also update their rows in that file's table
 //
