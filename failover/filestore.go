@@ -57,7 +57,7 @@ func (o *FileStoreOptions) Validate() error {
 
 // FileStore stores each revision of the token in a file named after the revision. A caller claims a
 // revision by hard-linking a synced file to that name, which only one caller can do, even across
-// processes. It needs no lease and no lock file (docs/decisions/promotion.md).
+// processes. It needs no lease and no lock file (failover/DESIGN.md).
 //
 // FileStore suits a single node, a cluster with manual promotion, or shared storage with a coherent
 // namespace: link must be exclusive, and a listing must show all earlier links. If a directory is

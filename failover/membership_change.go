@@ -10,7 +10,7 @@ import (
 // This file implements online membership changes. The Roster, or else each node's configuration,
 // lists the nodes; Members.Leaving, Left and Joining record the exceptions. The active writes every
 // change. It changes one vote at a time, and only after the previous change has propagated
-// (Unspread), so that any later promotion reaches a node that knows it. docs/decisions/promotion.md
+// (Unspread), so that any later promotion reaches a node that knows it. failover/DESIGN.md
 // explains why that suffices.
 //
 //	Leave ─▶ out of the sync sets ─▶ vote removed ─▶ former voters informed

@@ -16,5 +16,5 @@
 // would still reject the lower holder (R3).
 //
 // The store uses no etcd lease. A deposed active is stopped by the fence and by the voters' read
-// lease (R14); see docs/decisions/promotion.md.
+// lease (R14); see failover/DESIGN.md.
 package etcdstore

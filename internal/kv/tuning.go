@@ -17,7 +17,7 @@ import (
 const stateFormat = pebble.FormatValueSeparation
 
 // pebbleOptions returns the options shared by all functions that open a state. See
-// docs/decisions/speed.md for the alternatives that were measured.
+// internal/kv/DESIGN.md for the alternatives that were measured.
 func pebbleOptions(o Options, h *health) *pebble.Options {
 	p := &pebble.Options{
 		FS:                 o.FS,

@@ -16,5 +16,5 @@
 //   - Recursion is reported with Thread.ChargeStack, because Go cannot recover from a stack
 //     overflow.
 //
-// docs/decisions/clients.md explains why repld has its own interpreter.
+// internal/redis/DESIGN.md explains why repld has its own interpreter.
 package lua

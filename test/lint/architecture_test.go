@@ -30,3 +30,25 @@ func TestArchitectureReferences(t *testing.T) {
 		}
 	}
 }
+
+// TestDesignPagesNameExistingPaths checks the source files and packages that the architecture and
+// the design notes name.
+func TestDesignPagesNameExistingPaths(t *testing.T) {
+	sourcePath := regexp.MustCompile("`((?:cmd|client|failover|internal|replicate|snapshot|test|tools|wal)/[\\w./-]*\\w)`")
+	for _, page := range filesNamed(t, "architecture.md", "DESIGN.md") {
+		for _, match := range sourcePath.FindAllStringSubmatch(source(t, page), -1) {
+			if err := checkTarget(repository, match[1], ""); err != nil {
+				t.Errorf("%s: %v", page, err)
+			}
+		}
+	}
+}
+
+func TestArchitectureLinksEveryDesignNote(t *testing.T) {
+	architecture := source(t, "docs/architecture.md")
+	for _, note := range filesNamed(t, "DESIGN.md") {
+		if !strings.Contains(architecture, "](../"+note+") |") {
+			t.Errorf("the table of design notes in docs/architecture.md lacks %s", note)
+		}
+	}
+}

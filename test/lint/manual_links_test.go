@@ -1,83 +1,145 @@
 package lint
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 var (
-	fencedBlock    = regexp.MustCompile("(?ms)^```.*?^```")
-	markdownLink   = regexp.MustCompile(`\]\(([^)\s:]+)\)`)
-	markdownTitle  = regexp.MustCompile(`(?m)^#+ (.*)`)
-	notInAnchor    = regexp.MustCompile(`[^\w\- ]`)
-	manualPagePath = regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
+	fencedBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	codeSpan      = regexp.MustCompile("`[^`]*`")
+	relativeLink  = regexp.MustCompile(`\]\(([^):]+)\)`)
+	markdownTitle = regexp.MustCompile(`(?m)^#+ (.*)`)
+	notInAnchor   = regexp.MustCompile(`[^\pL\pN_\- ]`)
+	citedPage     = regexp.MustCompile(`\b(docs/[a-z/-]+|([a-z]+/)+(DESIGN|FAULTS))\.md`)
 )
 
-// TestManualLinks checks that each relative link of the manual leads to a file and to exactly
-// one heading. Of several equal headings, as in the changelog, a link would reach only the first.
+// repository holds the files of the repository, by their paths from its root.
+var repository = os.DirFS(root)
+
+// TestManualLinks checks the relative links of every Markdown file in the repository.
 func TestManualLinks(t *testing.T) {
-	pages := []string{
-		root + "/README.md", root + "/CHANGELOG.md", root + "/CONTRIBUTING.md",
-		root + "/examples/README.md", root + "/tools/bench/RESULTS.md",
-	}
-	err := filepath.WalkDir(root+"/docs", func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".md") {
-			pages = append(pages, path)
+	for _, page := range filesNamed(t, "*.md") {
+		for _, err := range brokenLinks(repository, page, source(t, page)) {
+			t.Errorf("%s: %v", page, err)
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
-	for _, page := range pages {
-		for _, link := range markdownLink.FindAllStringSubmatch(pageProse(t, page), -1) {
-			file, anchor, _ := strings.Cut(link[1], "#")
-			target := page
-			if file != "" {
-				target = filepath.Join(filepath.Dir(page), file)
+}
+
+func TestBrokenLinksAreFound(t *testing.T) {
+	files := fstest.MapFS{
+		"guide/a.md": {Data: []byte("# Own\n")},
+		"b.md":       {Data: []byte("# The `init` command's files\r\n## Twice\n## Twice\n```sh\n# comment\n```\n")},
+	}
+	for text, want := range map[string]int{
+		"[x](../b.md#the-init-commands-files)":  0,
+		"[x](#own) [x](../guide/)":              0,
+		"[x](https://example.com/c.md)":         0,
+		"`f[1](x)`\n   ```\n   f[1](x)\n   ```": 0,
+		"[`x`](b.md) [x](../../b.md)":           2,
+		"[x](#other) [x](../b.md#comment)":      2,
+		"[x](../b.md#twice)":                    1,
+	} {
+		if got := brokenLinks(files, "guide/a.md", text); len(got) != want {
+			t.Errorf("%q: got %v, want %d errors", text, got, want)
+		}
+	}
+}
+
+// TestCitedPagesExist checks the pages that comments, messages and deployment files name.
+func TestCitedPagesExist(t *testing.T) {
+	for _, file := range filesNamed(t, "*.go", "*.yml", "*.yaml", "*.tpl", "*.service", "*.mk", "Makefile") {
+		if strings.Contains(file, "/testdata/") {
+			continue // it may be a file of an older release
+		}
+		for line := range strings.Lines(source(t, file)) {
+			if !strings.Contains(line, ".md") {
+				continue
 			}
-			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: %v", page, err)
-			} else if anchor != "" {
-				if n := countHeadings(pageProse(t, target), anchor); n != 1 {
-					t.Errorf("%s: %s matches %d headings, want 1", page, link[1], n)
+			for _, page := range citedPage.FindAllString(line, -1) {
+				if err := checkTarget(repository, page, ""); err != nil {
+					t.Errorf("%s: %v", file, err)
 				}
 			}
 		}
 	}
 }
 
-// TestCitedPagesExist checks the pages of the manual that comments and messages name.
-func TestCitedPagesExist(t *testing.T) {
-	walk(t, func(path string) {
-		for _, page := range manualPagePath.FindAllString(source(t, path), -1) {
-			if _, err := os.Stat(filepath.Join(root, page)); err != nil {
-				t.Errorf("%s: %v", path, err)
-			}
+// brokenLinks returns an error for each relative link in the text of a page that leads nowhere.
+func brokenLinks(files fs.FS, page, text string) (errs []error) {
+	text = codeSpan.ReplaceAllString(prose(text), "")
+	for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
+		file, anchor, _ := strings.Cut(link[1], "#")
+		target := page
+		if file != "" {
+			target = path.Join(path.Dir(page), file)
 		}
-	})
-}
-
-// pageProse returns a page without its code blocks.
-func pageProse(t *testing.T, page string) string {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
+		if err := checkTarget(files, target, anchor); err != nil {
+			errs = append(errs, err)
+		}
 	}
-	return fencedBlock.ReplaceAllString(string(text), "")
+	return errs
 }
 
-// countHeadings returns how many headings of the text have that anchor, as GitHub derives it.
-func countHeadings(text, anchor string) (n int) {
-	for _, title := range markdownTitle.FindAllStringSubmatch(text, -1) {
-		if strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title[1]), ""), " ", "-") == anchor {
+// checkTarget checks that a file exists and, unless anchor is empty, has exactly one such heading.
+// Of several equal headings, as in the changelog, a link would reach only the first.
+func checkTarget(files fs.FS, file, anchor string) error {
+	if anchor == "" {
+		_, err := fs.Stat(files, file)
+		return err
+	}
+	text, err := fs.ReadFile(files, file)
+	if err != nil {
+		return err
+	}
+	n := 0
+	for _, title := range markdownTitle.FindAllStringSubmatch(prose(string(text)), -1) {
+		if anchorOf(title[1]) == anchor {
 			n++
 		}
 	}
-	return n
+	if n != 1 {
+		return fmt.Errorf("%s#%s matches %d headings, want 1", file, anchor, n)
+	}
+	return nil
+}
+
+// anchorOf returns the anchor of a heading, as GitHub derives it.
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+}
+
+// prose returns the text of a page without its code blocks.
+func prose(text string) string { return fencedBlock.ReplaceAllString(text, "") }
+
+// filesNamed returns the paths of the files whose names match one of the patterns. It leaves out
+// what builds and tests create.
+func filesNamed(t *testing.T, patterns ...string) (files []string) {
+	t.Helper()
+	err := fs.WalkDir(repository, ".", func(file string, d fs.DirEntry, err error) error {
+		if err != nil || file == "." {
+			return err
+		}
+		name := d.Name()
+		hidden := strings.HasPrefix(name, ".") && name != ".github" && name != ".ci"
+		if d.IsDir() && (hidden || name == "bin" || name == "node_modules") {
+			return fs.SkipDir
+		}
+		for _, pattern := range patterns {
+			if ok, _ := path.Match(pattern, name); ok {
+				files = append(files, file)
+			}
+		}
+		return nil
+	})
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d files named %v: %v", len(files), patterns, err)
+	}
+	return files
 }

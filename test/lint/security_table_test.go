@@ -1,8 +1,6 @@
 package lint
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,11 +9,10 @@ import (
 var (
 	securityRow      = regexp.MustCompile(`(?m)^\| (SEC\d+) \|.*`)
 	securityCitation = regexp.MustCompile(`(?m)^// Security: (.*)\.\n(?://.*\n)*func (?:Test|Fuzz)`)
-	quotedPath       = regexp.MustCompile("`([\\w.-]+/[\\w./-]+)`")
 )
 
-// TestSecurityTable checks that a test cites each requirement in docs/decisions/security.md, that
-// no test cites an unknown one, and that the files in the table exist.
+// TestSecurityTable checks that a test cites each requirement in internal/node/DESIGN.md, and that
+// no test cites an unknown one.
 func TestSecurityTable(t *testing.T) {
 	citedIn := map[string]string{}
 	walk(t, func(path string) {
@@ -28,7 +25,7 @@ func TestSecurityTable(t *testing.T) {
 			}
 		}
 	})
-	rows := securityRow.FindAllStringSubmatch(pageProse(t, root+"/docs/decisions/security.md"), -1)
+	rows := securityRow.FindAllStringSubmatch(source(t, "internal/node/DESIGN.md"), -1)
 	if len(rows) == 0 {
 		t.Fatal("the table is gone")
 	}
@@ -38,11 +35,6 @@ func TestSecurityTable(t *testing.T) {
 			t.Errorf("no test cites %s", id)
 		}
 		delete(citedIn, id)
-		for _, path := range quotedPath.FindAllStringSubmatch(row[0], -1) {
-			if _, err := os.Stat(filepath.Join(root, path[1])); err != nil {
-				t.Errorf("%s: %v", id, err)
-			}
-		}
 	}
 	for id, path := range citedIn {
 		t.Errorf("%s cites %s, which is not in the table", path, id)

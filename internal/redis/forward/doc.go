@@ -42,7 +42,7 @@
 // does not exist. Actives of release 0.3.0 and earlier reply that the command is unknown.
 //
 // A request that may have written is never sent twice. If its answer is lost, the standby sends a
-// query on another link. docs/decisions/clients.md explains why that is safe (R21).
+// query on another link. internal/redis/DESIGN.md explains why that is safe (R21).
 //
 // [Client] is the standby's end of a link, and [ServedLink] the active's.
 //

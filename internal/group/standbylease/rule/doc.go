@@ -6,5 +6,5 @@
 // standby has not received. A [Ledger] grants leases, and tells who must wait for them. A [Stream]
 // holds the standby's lease, and knows which keys the received records change.
 //
-// docs/decisions/standby-leases.md has the conditions and the argument.
+// internal/group/standbylease/DESIGN.md has the conditions and the argument.
 package rule
