@@ -1,4 +1,4 @@
-# Three data nodes on one machine. See docs/operating/platforms.md: `replctl init` must first
+# Three data nodes on one machine. See docs/operating/containers.md: `replctl init` must first
 # create the directory shop next to this file. To restart or upgrade, do this for one node at a time:
 #
 #   docker-compose exec a replctl drain && docker-compose up -d --force-recreate a

@@ -38,7 +38,7 @@ func TestCompose(t *testing.T) {
 		}
 
 		run(t, "cp", "../../deploy/compose.yaml", dir)
-		shell(t, dir, documented(t, "platforms.md", "Compose"))
+		shell(t, dir, documented(t, "containers.md", "Compose"))
 
 		// Resolve names like a container of the same network.
 		dns := run(t, "podman", "network", "inspect", "test_default", "--format", "{{(index .Subnets 0).Gateway}}")
@@ -65,7 +65,7 @@ func TestCompose(t *testing.T) {
 		eventually(t, "podman", "exec", replacement, "replctl", "switchover", active)
 		w.verify(t, "a switchover to the new container")
 
-		shell(t, dir, documented(t, "platforms.md", "Restart or upgrade"))
+		shell(t, dir, documented(t, "containers.md", "Restart or upgrade"))
 		if container(active) == replacement {
 			t.Error("the rolling restart has kept a container")
 		}
@@ -79,7 +79,7 @@ func TestCompose(t *testing.T) {
 				if left := run(t, "podman", "volume", "ls", "-q"); strings.Contains(left, "test_") {
 					t.Fatalf("volumes are left: %s", left)
 				}
-				shell(t, dir, documented(t, "platforms.md", "Restore"))
+				shell(t, dir, documented(t, "containers.md", "Restore"))
 			})
 			w.verify(t, "a restore of all volumes")
 		})

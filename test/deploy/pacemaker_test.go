@@ -37,7 +37,7 @@ func TestPacemakerReplicated(t *testing.T) {
 			echo 'groups: [{name: default}, {name: orders}]' >>shop/d/repld.yml`)
 		p.ports = append(p.ports, "6380")
 		p.neverServe = []string{"a", "d"}
-		p.test(documented(t, "platforms.md", "A replicated cluster"))
+		p.test(documented(t, "pacemaker.md", "A replicated cluster"))
 	})
 }
 
@@ -55,7 +55,7 @@ func TestPacemakerSharedStorage(t *testing.T) {
 		run(t, "losetup", "--detach", device)
 		shell(t, p.dir, "id repld || useradd --system repld; mount --mkdir "+device+` disk
 			install -d -o repld -m 700 disk/data; umount disk`)
-		p.test(strings.ReplaceAll(documented(t, "platforms.md", "One node on shared storage"), "/dev/mapper/shop", device))
+		p.test(strings.ReplaceAll(documented(t, "pacemaker.md", "One node on shared storage"), "/dev/mapper/shop", device))
 	})
 }
 

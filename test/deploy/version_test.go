@@ -11,7 +11,7 @@ func TestVersionsAgree(t *testing.T) {
 	versions := regexp.MustCompile(`(?m)(?:^version: |^appVersion: |localhost/repld:)([\d.]+)`)
 	for _, path := range []string{
 		"deploy/helm/repld/Chart.yaml", "deploy/kubernetes.yaml", "deploy/compose.yaml",
-		"docs/operating/platforms.md",
+		"docs/operating/containers.md",
 	} {
 		found := versions.FindAllStringSubmatch(read(t, "../../"+path), -1)
 		if len(found) == 0 {
