@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -209,7 +208,7 @@ func (c *guestCluster) revert(active *qemu.Guest) {
 	c.awaitActive(active)
 	c.writer.verify(c.t, "the rollback of "+active.Name)
 	active.CorrectClock()
-	active.Run(strings.ReplaceAll(documented(c.t, "histories.md", "Reseed a refused node"), "DATA", "/var/lib/repld"))
+	active.Run(documented(c.t, "repair.md", "Start with an empty directory"))
 	for g, r := range c.readers {
 		c.t.Logf("%s has served %d stale reads", g.Name, r.stale.Swap(0))
 	}

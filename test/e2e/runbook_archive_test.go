@@ -113,25 +113,24 @@ var archiveRunbooks = []runbook{
 		z.redis("GET last", "1")
 		z.finish()
 	}},
-	{"rollback", in("time-travel.md", "Undo a mistake with a lagged standby", "Configure a lagged standby"), func(s *site) {
-		c, page := makeMistake(s), s.section("Undo a mistake with a lagged standby")
-		rollBack(c, page)
-		c.doRest(page, "NAME", c.find(c.do("replctl salvage list"), quarantinedName))
-		c.redis("EXISTS user:1 good", "2")
-		c.finish()
-	}},
-	{"rollback-in-steps", in("time-travel.md", "Configure a lagged standby", "1. Hold", "3. Promote", "4. Salvage the good writes", "Troubleshooting"), func(s *site) {
+	{"rollback", in("time-travel.md", "Configure a lagged standby", "1. Hold", "2. Choose the recovery target", "3. Promote",
+		"4. Salvage the good writes", "5. Switch back", "Read old values without a rollback", "Troubleshooting"), func(s *site) {
 		c, hold, salvage := makeMistake(s), s.section("1. Hold"), s.section("4. Salvage the good writes")
-		c.do(hold.says("replctl hold c"))
+		holdCommand := hold.next()
+		c.do(holdCommand)
 		c.find(c.expect(hold.says("replctl status"), 3), "c is held")
+		c.find(s.host("a").do(inAppFolder+s.section("Read old values without a rollback").next()), "^ann$")
 		c.do(hold.says("replctl release c"))
-		c.find(c.do(hold.next("LAGGED_SOCKET", "/run/repld/client.sock")), "^cart:1$")
-		rollBack(c, sections(s.t, "time-travel.md")[0])
+		c.do(holdCommand)
+		lsn := c.find(c.do(s.section("2. Choose the recovery target").next()), `ends? (?:at|with) LSN (\d+)`)
+		c.confirm(s.section("3. Promote").next(), lsn)
+		c.redis("EXISTS user:1 good", "1")
 		name := c.find(c.do(salvage.next()), quarantinedName)
 		c.doRest(salvage, "NAME", name)
 		c.redis("EXISTS user:1 good", "2")
 		c.do(s.section("Troubleshooting").says("replctl salvage apply NAME", "NAME", name))
 		c.redis("EXISTS user:1", "0")
+		c.doRest(s.section("5. Switch back"))
 		c.finish()
 	}},
 }
@@ -144,24 +143,16 @@ const quarantinedName = `\d+-\d+-[0-9a-f]{16}`
 func makeMistake(s *site) *host {
 	a, _ := s.start("abc")
 	c := s.host("c")
-	a.redis("MSET user:1 ann cart:1 figs", "OK")
+	a.redis("SET user:1 ann", "OK")
 	c.configure("client: {standby_reads: true, forward: off}")
 	c.do("systemctl stop repld")
 	c.startService()
 	c.until(clientCLI+"GET user:1", "ann")
 	c.do("systemctl stop repld")
-	c.configure(s.section("Configure a lagged standby").yaml)
+	c.configure(s.section("Configure a lagged standby").yaml, "client: {forward: on}")
 	c.startService()
 	a.redis("DEL user:1", "1")
 	a.redis("SET good 1", "OK")
 	a.awaitRedundancy()
 	return c
-}
-
-// rollBack types the first three commands of the page: the hold, the plan and the promotion.
-func rollBack(c *host, page *section) {
-	c.do(page.next())
-	lsn := c.find(c.do(page.next()), `ends? (?:at|with) LSN (\d+)`)
-	c.confirm(page.next(), lsn)
-	c.redis("EXISTS user:1 good", "1")
 }

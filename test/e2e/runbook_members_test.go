@@ -36,17 +36,18 @@ var memberRunbooks = []runbook{
 		a.do(page.next())
 		a.finish()
 	}},
-	{"rename", in("members.md", "Replace or rename a node", "Move to other machines"), func(s *site) {
+	{"rename", in("members.md", "Replace or rename a node"), func(s *site) {
 		a, b := s.start("abw")
-		a.do(s.section("Move to other machines").says("replctl switchover"))
+		page := s.section("Replace or rename a node")
+		a.do(page.says("replctl switchover"))
 		a.do("systemctl stop repld")
 		a.do("replctl init shop --add d=192.0.2.11")
 		a.must("mv /var/lib/repld /var/lib/repld.a")
 		a.install("d")
 		a.launch()
 		s.hosts["d"] = a
-		b.until(s.section("Replace or rename a node").says("replctl status"), "fewer synchronous standbys")
-		b.doRest(s.section("Replace or rename a node"))
+		b.until(page.says("replctl status"), "fewer synchronous standbys")
+		b.doRest(page, "192.0.2.15", hostAddresses["a"])
 		b.finish()
 	}},
 	{"change-address", in("members.md", "Change an address"), func(s *site) {

@@ -54,15 +54,13 @@ var promotionRunbooks = []runbook{
 		b.startService()
 		a.finish()
 	}},
-	{"promote", in("promote.md", "Manual failover", "Before you start", "Promote a standby"), func(s *site) {
+	{"promote", in("promote.md", "Manual failover"), func(s *site) {
 		a, b := s.start("abc", manualFailover)
-		page := s.section("Promote a standby")
+		page := s.section("Manual failover")
 		kill(a)
-		b.find(b.expect(s.section("Manual failover").says("replctl status"), 4), "active none")
-		b.find(b.expect(s.section("Before you start").says("replctl status"), 4), "data loss on failover")
+		b.find(b.expect(page.next(), 4), "active none(?s:.*)can be promoted without data loss")
 		b.do(page.next())
 		b.find(b.do(page.next()), "data loss: none")
-		b.expect(page.next(), 3)
 		b.mustServe()
 		a.startService()
 		b.finish()
@@ -84,29 +82,31 @@ var promotionRunbooks = []runbook{
 		s.startStopped()
 		b.finish()
 	}},
-	{"maintenance", in("promote.md", "Before a switchover", "Switch over", "Maintenance of a host", "Schedule a switchover"), func(s *site) {
+	{"maintenance", in("promote.md", "Switch over", "Schedule a switchover", "Maintenance of a host",
+		"Pause automatic failover"), func(s *site) {
 		a, b := s.start("abc")
-		before, steps, schedule := s.section("Before a switchover"), s.section("Maintenance of a host"), s.section("Schedule a switchover")
-		a.until(before.says("replctl status"), `(?m)^b .*stream +yes`)
-		a.do(before.says("replctl pause"))
-		a.doRest(s.section("Switch over"))
-		a.do(steps.says("replctl drain"))
-		a.do(steps.says("systemctl stop repld"))
-		b.mustServe()
-		a.startService()
-		a.do(steps.says("replctl wait"))
-		a.until(steps.says("replctl status"), `(?m)^a .*stream +yes`)
-		a.do(before.says("replctl resume"))
+		schedule, pause := s.section("Schedule a switchover"), s.section("Pause automatic failover")
 		// The time of day must not come while the test runs.
-		b.do(schedule.next("03:30", time.Now().UTC().Add(12*time.Hour).Format("15:04")))
-		b.find(b.expect(schedule.next(), 0, 3), "scheduled: b hands over to c")
-		b.find(b.do(schedule.next()), "cancelled")
-		b.until(schedule.says("replctl events --kind promotion"), "kernel")
+		a.do(schedule.next("03:30", time.Now().UTC().Add(12*time.Hour).Format("15:04")))
+		a.find(a.expect(schedule.says("replctl status"), 0, 3), "scheduled: a hands over to b")
+		a.find(a.do(schedule.says("replctl switchover --cancel")), "cancell?ed")
+		a.until(schedule.says("replctl events --kind promotion"), "kernel")
+
+		switchover, steps := s.section("Switch over"), s.section("Maintenance of a host")
+		a.until(switchover.says("replctl status"), `(?m)^b .*stream +yes`)
+		a.do(pause.says("replctl pause"))
+		a.doRest(switchover)
+		a.find(a.do(steps.next()), "a is drained and may stop")
+		a.do(steps.next())
+		b.mustServe()
+		a.doRest(steps)
+		a.until("replctl status", `(?m)^a .*stream +yes`)
+		a.do(pause.says("replctl resume"))
 		b.finish()
 	}},
-	{"maintenance-of-pair", in("promote.md", "Two nodes"), func(s *site) {
+	{"maintenance-of-pair", in("promote.md", "Maintenance of two nodes"), func(s *site) {
 		a, b := s.start("ab")
-		page := s.section("Two nodes")
+		page := s.section("Maintenance of two nodes")
 		a.do(page.next())
 		b.do(page.next())
 		a.do(page.next())

@@ -7,45 +7,49 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"repld/test/support/cluster"
 )
 
+const salvageReference = "../reference/salvage.md"
+
 var repairRunbooks = []runbook{
-	{"quarantined-records", in("repair.md", "The old active returns", "Quarantined records", "Reapply the writes"), func(s *site) {
+	{"quarantined-records", append(in("repair.md", "Quarantined records", "Reapply the writes"),
+		in(salvageReference, "Replay without checking for conflicts")...), func(s *site) {
 		a, b := diverge(s, func(a *host) { a.redis("MSET cart:3 figs cart:4 nuts", "OK") })
 		records, reapply := s.section("Quarantined records"), s.section("Reapply the writes")
-		b.do(s.section("The old active returns").says("replctl checkpoints a"))
 		name := a.find(a.do(records.next()), quarantinedName)
-		a.find(a.do(records.next("9-9-70ef9d2adb0b1cbf", name)), "figs")
-		b.doRest(reapply, "9-9-70ef9d2adb0b1cbf", name)
+		a.find(a.do(records.next("NAME", name)), "figs")
+		b.doRest(reapply, "NAME", name)
 		b.redis("DEL cart:3 cart:4", "2")
-		a.do(reapply.says("replctl diverged export NAME --format resp", "NAME", name) + " > /backup/repld/export.resp")
-		b.do("cat /backup/repld/export.resp | " + reapply.says(manualReplay, "SOCKET_OF_THE_ACTIVE", "/run/repld/client.sock"))
+		replay := s.section("Replay without checking for conflicts")
+		a.do(replay.next("NAME", name, "writes.resp", "/backup/repld/writes.resp"))
+		b.do(replay.next("writes.resp", "/backup/repld/writes.resp"))
 		b.redis("GET cart:3", "figs")
 		b.finish()
 	}},
-	{"quarantined-state", in("repair.md", "Read a quarantined state"), func(s *site) {
+	{"quarantined-state", in(salvageReference, "Read a quarantined state"), func(s *site) {
 		a, b := diverge(s, func(a *host) {
 			a.redis("SET cart:3 figs", "OK")
 			a.must(clientCLI + "-r 12 EVAL \"local t = {} for i = 1, 20000 do t[i] = math.random(1e9) .. redis.call('TIME')[2] end return redis.call('SET', 'filler', table.concat(t))\" 0")
 			a.until("replctl status --local -o json", `"start": *\{[^}]*"lsn": *[1-9]`)
 		}, "wal: {retain: 2MiB, codec: none}")
 		name := a.find(a.do("replctl diverged list"), quarantinedName)
-		a.doRest(s.section("Read a quarantined state"), "DATA", "/var/lib/repld", "NAME", name)
+		a.doRest(s.section("Read a quarantined state"), "NAME", name)
 		a.until("redis-cli -s /tmp/old/client.sock GET cart:3", "^figs$")
 		b.finish()
 	}},
-	{"reseed", in("repair.md", "Seed an empty node", "Reseed a standby"), func(s *site) {
+	{"reseed", in("repair.md", "Seed an empty node", "Reseed a standby", "Start with an empty directory"), func(s *site) {
 		a, _ := s.start("abc", quickArchive, s.section("Seed an empty node").yaml)
 		c, page := s.host("c"), s.section("Reseed a standby")
-		id := a.find(a.do("replctl backup create"), `\b[0-9a-f]{12}\b`)
-		for strings.HasPrefix(page.lines[0], "replctl ") {
+		a.do("replctl backup create")
+		for len(page.lines) > 0 {
 			a.awaitRedundancy()
-			a.do(page.next("3f9c0a1b77de", id))
+			a.do(page.next())
 		}
-		c.doRest(page)
+		a.awaitRedundancy()
+		a.do(page.says("replctl verify"))
+		c.doRest(s.section("Start with an empty directory"))
 		c.until(s.section("Seed an empty node").says("replctl status"), "seed: .*archive")
 		a.finish()
 	}},
@@ -58,8 +62,8 @@ var repairRunbooks = []runbook{
 		a.damage("wal/*", "victim")
 		b.expect(steps.says("replctl status"), 4)
 		b.do("replctl promote")
-		a.find(a.expect(steps.says("replctl verify DIR", "DIR", a.data), 6), "DAMAGED")
-		a.find(a.expect(steps.says("replctl log dump DIR", "DIR", a.data), 1, 6), "kept")
+		a.find(a.expect(steps.says("replctl verify /var/lib/repld"), 6), "DAMAGED")
+		a.find(a.expect(steps.says("replctl log dump /var/lib/repld"), 1, 6), "kept")
 		a.must("mv /var/lib/repld /var/lib/repld.damaged")
 		a.startService()
 		b.finish()
@@ -68,7 +72,7 @@ var repairRunbooks = []runbook{
 		a, _ := s.start("a")
 		a.do("systemctl stop repld")
 		a.damage("state/*.sst", "")
-		a.find(a.expect(s.section("Epoch file, identity, state").says("replctl verify DIR", "DIR", a.data), 6), `(?m)^log +ok`)
+		a.find(a.expect(s.section("Epoch file, identity, state").says("replctl verify /var/lib/repld"), 6), `(?m)^log +ok`)
 		a.must("mv /var/lib/repld/groups/default/state /var/lib/state.damaged")
 		a.startService()
 		a.finish()
@@ -87,15 +91,13 @@ var repairRunbooks = []runbook{
 			}
 		}
 		a.redis("GET kept", "1")
-		a.do(s.section("Full disk").says("replctl usage"))
+		a.do(s.section("Full disk").next())
 		a.redis("DEL unwanted", "1")
 		run(s.t, "sh", "-c", "rm "+filler+"*")
 		a.until(clientCLI+"SET probe 2", "OK")
 		b.finish()
 	}},
 }
-
-const manualReplay = "REDISCLI_AUTH=$(cat /etc/repld/password) redis-cli -s SOCKET_OF_THE_ACTIVE --pipe"
 
 // diverge promotes b, which has missed the writes of a. The other nodes then rejoin.
 func diverge(s *site, write func(a *host), settings ...string) (a, b *host) {

@@ -9,12 +9,16 @@ import (
 	"repld/test/support/testenv"
 )
 
+const reshardReference = "../reference/reshard.md"
+
 var reshardRunbooks = []runbook{
-	{"reshard", afterCopy("3. Cut over", "4. Retire the old cluster",
-		"A failover or a lost connection", "The new cluster goes back to earlier data"), completeReshard},
+	{"reshard", append(afterCopy("3. Cut over", "4. Retire the old cluster"),
+		in(reshardReference, "A failover or a lost connection", "The new cluster goes back to earlier data")...),
+		completeReshard},
 	{"reshard-back", afterCopy("Going back", "Failures"), undoReshard},
-	{"reshard-lost", afterCopy("A whole cluster is lost"), loseEachSideOfReshard},
-	{"reshard-in-doubt", afterCopy("The old cluster goes back to earlier data"), restoreOldCluster},
+	{"reshard-lost", append(afterCopy(), in(reshardReference, "A whole cluster is lost")...), loseEachSideOfReshard},
+	{"reshard-in-doubt", append(afterCopy(), in(reshardReference, "The old cluster goes back to earlier data")...),
+		restoreOldCluster},
 }
 
 func afterCopy(titles ...string) []string {
@@ -65,7 +69,7 @@ func completeReshard(s *site) {
 	target.do(restore + time.Now().UTC().Format(time.RFC3339Nano))
 	back := s.section("The new cluster goes back to earlier data")
 	target.untilOK(back.says("replctl reshard status"))
-	target.untilOK(retire.says("replctl reshard retire"))
+	target.untilOK(retire.next())
 	target.do(back.says("replctl reshard retire"))
 	kill(s.each("abw")...)
 	target.readKeys()

@@ -16,13 +16,14 @@ import (
 
 const (
 	shardPage         = "cluster-mode.md"
+	inAppFolder       = "cd shop/users/app && "
 	archiveFlag       = " --archive file:///backup/repld"
 	shardsWithWitness = "replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness" +
 		" --shards 3" + archiveFlag
 )
 
 var shardRunbooks = []runbook{
-	{"machines", in(shardPage, "Create a cluster", "Add a machine", "Rebalance", "Remove a machine"),
+	{"machines", in(shardPage, "Create a cluster", "Connect an application", "Add a machine", "Rebalance", "Remove a machine"),
 		changeMachines},
 	{"restore-shard", append(in(shardPage, "A shard that is down"), in(casesPage, "Restore a shard")...),
 		restoreShard},
@@ -36,6 +37,7 @@ func changeMachines(s *site) {
 	create, add := s.section("Create a cluster"), s.section("Add a machine")
 	a := s.startShards(create.next("192.0.2.13", hostAddresses["c"]), "abc")
 	a.doRest(create)
+	a.until(inAppFolder+s.section("Connect an application").next(), "^OK$")
 	a.do(add.next("192.0.2.14", hostAddresses["d"]))
 	s.startSpare()
 	a.doRest(add)
@@ -182,7 +184,7 @@ func (h *host) untilOK(line string) {
 // machine a, with the folder that the first replctl init has written for the application.
 func (h *host) asApplication(command, want string) {
 	h.t.Helper()
-	h.site.host("a").until("cd shop/users/app && REDISCLI_AUTH=$(cat password) redis-cli -c --tls "+
+	h.site.host("a").until(inAppFolder+"REDISCLI_AUTH=$(cat password) redis-cli -c --tls "+
 		"--cacert ca.crt --cert app.crt --key app.key --user app -h "+hostAddresses[h.Name]+" "+command,
 		"(?m)^"+want+"$")
 }

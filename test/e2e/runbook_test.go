@@ -28,7 +28,7 @@ func in(page string, titles ...string) (names []string) {
 var runbookPages = []string{
 	"restore.md",
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
-	"cluster-mode.md", "reshard.md", "generations.md", "rehearsal.md",
+	"cluster-mode.md", "reshard.md", reshardReference, salvageReference, "generations.md", "rehearsal.md",
 }
 
 var (
@@ -39,15 +39,14 @@ var (
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
-	"promote.md#When a promotion is refused":   "explains messages, and links to the procedures",
-	"backup-and-restore.md#Monitor archiving":  "describes fields of the status",
-	"backup-and-restore.md#Restore":            "lists the procedures of the other sections",
-	"backup-and-restore.md#Azure Blob Storage": "needs the emulator; the tests of make test-azure use it",
-	"members.md#Add, replace and remove nodes": "introduces the page",
-	"members.md#Change peers by editing files": "edits files; TestPeersChangedNodeByNode in internal/node does that",
-	"reshard.md#Change the number of shards":   "introduces the page",
-	"reshard.md#When to reshard":               "compares the procedures of other sections",
-	"repair.md#Repair a node":                  "lists the procedures of the other sections",
+	"promote.md#Lost majority with a shared folder or etcd": "edits files; survivor-folder types the promotion",
+	"backup-and-restore.md#Monitor archiving":               "describes fields of the status",
+	"backup-and-restore.md#Restore":                         "lists the procedures of the other sections",
+	"backup-and-restore.md#Azure Blob Storage":              "needs the emulator; the tests of make test-azure use it",
+	"members.md#Add, replace and remove nodes":              "introduces the page",
+	"members.md#Change peers by editing files":              "edits files; TestPeersChangedNodeByNode in internal/node does that",
+	salvageReference + "#Salvage":                           "introduces the page",
+	"repair.md#Repair a node":                               "lists the procedures of the other sections",
 }
 
 // TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at
