@@ -34,13 +34,16 @@ sed -i 's|=/run/repld/client.sock|=%s.%s.client|' shop/users/app/connection.env
 ln -s %q repld; cp -r repld/examples app; cd app; go mod init example.com/app
 app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].PID())}
 
-	var blocks []shellBlock
-	for _, b := range shellBlocks(t, "docs/applications.md") {
-		blocks = append(blocks, shellBlock{commands: b.commands + "cd $app\n"})
+	blocks := shellBlocks(t, "docs/applications.md")
+	for i, b := range blocks {
+		if strings.HasPrefix(b.commands, "go ") {
+			blocks[i].commands = "cd $app\n" + b.commands
+		}
 	}
+	here := strings.NewReplacer("~/shop", s.dir, "192.0.2.11:6379", s.hosts[active]+":"+s.ports["client-port"])
 	blocks = append(blocks, shellBlocks(t, "examples/README.md")...)
 	for i, b := range blocks {
-		blocks[i].commands = strings.ReplaceAll(b.commands, "~/shop", s.dir)
+		blocks[i].commands = here.Replace(b.commands)
 	}
 	// The submitter has 200 jobs to send when the active is killed, and gets 100 more afterwards.
 	out := shell.run(t, append(blocks, shellBlock{commands: `wait
@@ -56,7 +59,7 @@ diff <(seq 500) <(cli LRANGE jobs:done 0 -1 | cut -d' ' -f1 | sort -n)
 echo "unfinished: $(cli EXISTS jobs:pending jobs:running:worker-{1,2})"
 kill $first; kill $second # both are still running
 `}))
-	want := []string{"OK", "name shop ip " + s.hosts[active]}
+	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello"}
 	for n := range 8 {
 		want = append(want, fmt.Sprint("visits: ", n+1))
 	}

@@ -42,34 +42,13 @@ cat second.txt
 	}
 }
 
-// awaitNodes defines settled, which succeeds if all running nodes see each other and follow the
-// active.
-const awaitNodes = `
-settled() {
-  local n running=() status
-  for n in a b c; do kill -0 $(cat $n.pid) && running+=($n); done
-  for n in ${running[*]}; do
-    status=$(replctl --config $n.yml status)
-    [ $(grep -cE '^[abc] +(active|standby)' <<< $status) = ${#running[*]} ] || return
-    if [[ $status != *'active none'* ]]; then
-      [ $(grep -cE ' active +hot|stream +yes' <<< $status) = ${#running[*]} ] || return
-    fi
-  done
-}
-`
-
 // TestTour also compares the output: all replies of redis-cli, and the lines of replctl that depend
-// on neither time nor log positions.
+// on neither the election, the time nor log positions.
 func TestTour(t *testing.T) {
 	t.Parallel()
 	blocks := shellBlocks(t, "docs/tour.md")
-	for i, b := range blocks {
-		if strings.Contains(b.output, " is active at epoch ") {
-			blocks[i].commands += "poll settled\n" // the reader's pause
-		}
-	}
-	out := readerShell{dir: t.TempDir(), isolated: true, setup: awaitNodes}.run(t, blocks)
-	varies := regexp.MustCompile(`[0-9]|read lease|data loss on failover|can be promoted|missing:`)
+	out := readerShell{dir: t.TempDir(), isolated: true}.run(t, blocks)
+	varies := regexp.MustCompile(`[0-9…]|\b[abc]\b|read lease|data loss on failover`)
 	for i, b := range blocks {
 		want := strings.Split(b.output, "\n")
 		if !strings.Contains(b.commands, "redis-cli") {
@@ -77,28 +56,30 @@ func TestTour(t *testing.T) {
 		}
 		requireInOrder(t, out[i:i+1], want...)
 	}
-	requireInOrder(t, out, "all copies are equal", `set "visits" "1"`, `"value":"figs"`, "verify: ok")
+	requireInOrder(t, out, "would take over automatically", `set "visits" "2"`, "is active at epoch", "all copies are equal")
+	if strings.Contains(strings.Join(out, ""), `set "visits" "3"`) {
+		t.Error("the repeated write was executed twice")
+	}
 }
 
-// TestManualSetup runs the blocks of the installation guide after that of TestInstallGuide, with
-// the minimal configuration of that page.
+// TestManualSetup starts a cluster from the manual's handwritten configuration.
 func TestManualSetup(t *testing.T) {
 	t.Parallel()
-	const page = "docs/operating/install-and-configure.md"
+	const page = "docs/operating/configuration.md"
 	_, config, _ := strings.Cut(read(t, "../../"+page), "```yaml\n")
 	config, _, _ = strings.Cut(config, "```")
 	config = strings.NewReplacer("node: a", "node: $n", "/var/lib/repld", "$n", "/run/repld", "$n",
 		"192.0.2.", "127.0.0.", ":7680", ":$((7680 + 0x$n))").Replace(config)
-	blocks := shellBlocks(t, page)[1:]
+	blocks := shellBlocks(t, page)
 	for i, b := range blocks {
 		blocks[i].commands = strings.ReplaceAll(b.commands, "/etc/repld/repld.yml", "a.yml")
 	}
-	out := readerShell{dir: t.TempDir(), isolated: true, setup: awaitNodes + `
+	out := readerShell{dir: t.TempDir(), isolated: true, setup: `
 for n in a b c; do cat > $n.yml <<YML
 ` + config + `YML
-  repld --config $n.yml 2> $n.log & echo $! > $n.pid
-done; poll settled`}.run(t, blocks)
-	requireInOrder(t, out, "ok: node a of cluster shop", "active none", "a would become active", "a is active")
+  repld --config $n.yml 2> $n.log &
+done; export REPLD_CONFIG=a.yml`}.run(t, blocks)
+	requireInOrder(t, out, "ok: node a of cluster shop", "a is active")
 }
 
 func TestGettingStartedDoesNotSleep(t *testing.T) {
@@ -114,11 +95,14 @@ func TestGettingStartedDoesNotSleep(t *testing.T) {
 // TestGettingStartedIsCovered fails if another getting-started page gets a shell block.
 func TestGettingStartedIsCovered(t *testing.T) {
 	covered := []string{"tour.md", "operating/install-and-configure.md", "applications.md"}
+	for _, page := range runbookPages {
+		covered = append(covered, "operating/"+page)
+	}
 	_, section, _ := strings.Cut(read(t, "../../docs/README.md"), "## Getting started")
 	section, _, _ = strings.Cut(section, "\n## ")
 	links := regexp.MustCompile(`\]\(([^)]+\.md)\)`).FindAllStringSubmatch(section, -1)
-	if len(links) < len(covered) {
-		t.Fatalf("the manual lists %d getting-started pages", len(links))
+	if len(links) == 0 {
+		t.Fatal("the manual lists no getting-started page")
 	}
 	for _, link := range links {
 		if !slices.Contains(covered, link[1]) && len(shellBlocks(t, "docs/"+link[1])) > 0 {

@@ -99,74 +99,60 @@ func (m *machine) startUnit() {
 	m.node = m.start(ids[2]+":"+ids[3], unit["ExecStart"])
 }
 
-// installGuideCommands returns the commands in the installation guide, each with where to run it.
-func installGuideCommands(t *testing.T) (lines [][2]string) {
-	_, block, _ := strings.Cut(read(t, "../../docs/operating/install-and-configure.md"), "```sh\n")
-	block, _, _ = strings.Cut(block, "```")
-	for line := range strings.Lines(block) {
-		command, where, _ := strings.Cut(line, " # ")
-		lines = append(lines, [2]string{strings.TrimSpace(command), strings.TrimSpace(where)})
-	}
-	if len(lines) > 12 {
-		t.Errorf("the page has %d lines to type, want at most 12", len(lines))
-	}
-	return lines
-}
-
 // TestInstallGuide follows the installation guide on three fresh machines, from installing the
-// package to a failover and a restore from backup.
+// package to a failover. It then restores a backup.
 func TestInstallGuide(t *testing.T) {
 	deb := builtPackage(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
 	network, backup := cluster.Machines(t, "a", "b", "w"), t.TempDir()
-	a, b, w := newMachine(t, network.Host("a"), backup), newMachine(t, network.Host("b"), backup), newMachine(t, network.Host("w"), backup)
-	named := map[string]*machine{"a": a, "b": b}
-	places := map[string][]*machine{"a": {a}, "each machine": {a, b, w}, "a, for each node": {a, b, w}}
-	here := strings.NewReplacer("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", w.IP)
-	began, lines, restored := time.Now(), installGuideCommands(t), false
-	for _, x := range lines {
-		line, where := here.Replace(x[0]), x[1]
-		if places[where] == nil {
-			t.Fatalf("%s: where is %q?", line, where)
-		}
-		for _, m := range places[where] {
-			switch {
-			case line == "apt install ./repld_*.deb redis-tools":
-				run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
-				m.must("chown repld: /backup/repld") // a prerequisite in the guide
-			case line == "scp shop/NODE/* root@HOST:/etc/repld/":
-				run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.hostPath("shop/"+m.Name), m.hostPath("etc/repld")))
-			case strings.HasSuffix(line, " && systemctl enable --now repld"):
-				m.must(line[:strings.Index(line, " &&")])
-				m.startUnit()
-			case line == "systemctl kill --signal KILL repld":
-				if err := m.node.Signal(syscall.SIGKILL); err != nil {
-					t.Fatal(err)
-				}
-			case strings.HasSuffix(line, " && replctl doctor"):
-				// Findings about the test machine's disk are ignored.
-				who := m.until(line, `if ([ab]) failed now, ([ab]) would take over`)
-				places["the active"], places["the other"] = []*machine{named[who[1]]}, []*machine{named[who[2]]}
-			case strings.Contains(line, " SET "):
-				m.until(line, "^OK$")
-			case strings.Contains(line, " MGET "):
-				out, err := m.shell(line) // once, because the line itself must wait
-				if restored = err == nil && strings.HasSuffix(out, "hello\nagain"); !restored {
-					t.Logf("%s: %v\n%s", line, err, out)
-				}
-			case strings.HasSuffix(line, " &"):
-				m.start("0:0", strings.TrimSuffix(line, " &"))
-			default:
-				m.must(line)
-			}
+	fresh := func(name string) *machine { return newMachine(t, network.Host(name), backup) }
+	a, b, w := fresh("a"), fresh("b"), fresh("w")
+	all := []*machine{a, b, w}
+	page := &section{t: t, name: "install-and-configure.md"}
+	for _, step := range sections(t, page.name) {
+		page.lines = append(page.lines, step.lines...)
+	}
+	next := func() string { return page.next("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", w.IP) }
+	// The machines have neither apt, ssh nor systemd, so the test does their work.
+	inPlaceOf := func(want string) {
+		if got := next(); got != want {
+			t.Fatalf("the page says %q, want %q", got, want)
 		}
 	}
-	t.Logf("%d lines, %v", len(lines), time.Since(began))
-	if !restored {
-		t.Fatal("the page does not come to reading the restored copy")
+
+	inPlaceOf("apt install ./repld_*.deb redis-tools")
+	for _, m := range all {
+		run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
 	}
-	killed := places["the active"][0]
-	killed.startUnit() // Restart=on-failure
-	killed.until("replctl doctor", "failed now, "+killed.Name+" would take over")
-	killed.until("replctl status", "backup: the newest .* taken by "+places["the other"][0].Name)
+	a.must(next()) // chown
+	a.must(next()) // init
+	for _, m := range all {
+		inPlaceOf(fmt.Sprintf("scp shop/%s/* root@%s:/etc/repld/", m.Name, m.IP))
+		run(t, "sh", "-c", fmt.Sprintf("cp %s/* %s", a.hostPath("shop/"+m.Name), m.hostPath("etc/repld")))
+	}
+	chown := next()
+	inPlaceOf("systemctl enable --now repld")
+	for _, m := range all {
+		m.must(chown)
+		m.startUnit()
+	}
+	a.must(next() + " --timeout 2m")
+	// Findings about the test machine's disk are ignored.
+	if a.until(next(), `if ([ab]) failed now, [ab] would take over`)[1] == "b" {
+		a, b = b, a
+	}
+
+	a.until(next(), "^OK$")
+	inPlaceOf("systemctl kill --signal KILL repld")
+	cluster.Must(t, a.node.Signal(syscall.SIGKILL))
+	b.until(next(), "^hello$")
+	if len(page.lines) > 0 {
+		t.Errorf("not typed: %q", page.lines)
+	}
+
+	b.must("replctl backup create")
+	b.until("replctl restore /tmp/look --as look --latest", `\b1 key,`)
+	a.startUnit() // Restart=on-failure
+	a.until("replctl doctor", "failed now, "+a.Name+" would take over")
+	a.until("replctl status", "backup: the newest .* taken by "+b.Name)
 }

@@ -10,14 +10,14 @@ import (
 const quickArchive = "archive: {interval: 1s}"
 
 var archiveRunbooks = []runbook{
-	{"back-up", in("backup-and-restore.md", "Configure the archive", "Back up"), func(s *site) {
+	{"back-up", append(in("archive.md", "Configure the archive", "Retention"), in(restorePage, "Back up")...), func(s *site) {
 		configure, page := s.section("Configure the archive"), s.section("Back up")
 		s.initialize("ab", configure.yaml, quickArchive)
-		s.host("a").do(configure.says("repld check-config") + " --config a.yml")
 		a, b := s.startInitialized("ab")
 		a.awaitArchive()
-		id := a.find(a.do(page.next()), `\b[0-9a-f]{12}\b`)
-		a.doRest(page, "3f9c0a1b77de", id)
+		id := a.find(a.do(configure.next()), `\b[0-9a-f]{12}\b`)
+		a.doRest(page)
+		a.doRest(s.section("Retention"), "07e363cda131", id)
 		// The nodes must still be able to use what root has written to the archive.
 		a.do("replctl switchover b")
 		b.mustServe()
@@ -25,23 +25,24 @@ var archiveRunbooks = []runbook{
 		b.do("replctl backup create")
 		b.finish()
 	}},
-	{"restore-as", in("backup-and-restore.md", "Under another name"), func(s *site) {
+	{"restore-as", append(in(restorePage, "Under another name"), in(casesPage, "Clone a cluster")...), func(s *site) {
 		a, b := s.start("ab", quickArchive)
 		page := s.section("Under another name")
 		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)
 		before := time.Now().UTC().Format(time.RFC3339Nano)
+		a.redis("DEL kept", "1")
 		a.redis("SET later 1", "OK")
 		a.awaitArchive()
-		for _, h := range []*host{a, b} {
-			h.do(page.next("2026-11-24T14:01:00Z", before, "120033", lsn))
-			h.do("repld --cluster shop-look --node " + h.Name + " --data /tmp/look &")
-			h.until("redis-cli -s /tmp/look/client.sock EXISTS kept later", "^1$")
-			h.until("redis-cli -s /tmp/look/client.sock SET looked 1", "^OK$")
-		}
+		a.doRest(page, manualTarget, before, "cart:1", "kept")
+		a.redis("GET kept", "1")
+		a.until("redis-cli -s /tmp/look/client.sock SETNX later 2", "^1$")
+		b.find(b.do("replctl restore /tmp/look --as shop-look --to-lsn "+lsn), `\b1 key,`)
+		a.awaitArchive()
+
 		kill(a, b)
-		a.do(page.next())
-		a.do(page.says("chown -R repld: DIR", "DIR", "/var/lib/repld-2"))
-		page.says("replctl init")
+		clone := s.section("Clone a cluster")
+		a.doRest(clone)
+		clone.says("replctl init")
 		s.cluster = "shop-2"
 		s.initialize("abw", quickArchive)
 		a.configure("data: /var/lib/repld-2")
@@ -52,7 +53,7 @@ var archiveRunbooks = []runbook{
 		a.awaitArchive()
 		a.finish()
 	}},
-	{"encrypt-archive", in("backup-and-restore.md", "Encrypt the archive"), func(s *site) {
+	{"encrypt-archive", in("archive.md", "Encrypt the archive"), func(s *site) {
 		a, b := s.start("ab", quickArchive)
 		page := s.section("Encrypt the archive")
 		a.awaitArchive()
@@ -77,7 +78,7 @@ var archiveRunbooks = []runbook{
 		a.until("chown -v repld /tmp/other.key", "retained")
 		b.finish()
 	}},
-	{"snapshot-of-disk", in("backup-and-restore.md", "Copies of a node"), func(s *site) {
+	{"snapshot-of-disk", in("archive.md", "Copies of a node"), func(s *site) {
 		a, _ := s.start("a", quickArchive)
 		a.do("systemctl stop repld")
 		a.must("cp -a /var/lib/repld /var/lib/snapshot")
@@ -96,7 +97,7 @@ var archiveRunbooks = []runbook{
 		a.awaitArchive()
 		a.finish()
 	}},
-	{"log-shipping", in("backup-and-restore.md", "Set up the standby", "Promote the standby"), func(s *site) {
+	{"log-shipping", in("log-shipping.md", "Set up the standby", "Promote the standby"), func(s *site) {
 		a, _ := s.start("a", quickArchive)
 		z, setUp, steps := s.host("z"), s.section("Set up the standby"), s.section("Promote the standby")
 		a.do(setUp.says("replctl backup create"))
@@ -108,8 +109,8 @@ var archiveRunbooks = []runbook{
 		z.until(setUp.says("replctl status")+" && echo follows", `standby .*archive(?s:.*)follows`)
 		a.redis("SET last 1", "OK")
 		a.do("systemctl stop repld")
-		z.do(steps.says("replctl promote --plan"))
-		z.confirm(steps.says("replctl promote --allow-data-loss"), "shop-dr")
+		z.do(steps.next())
+		z.confirm(steps.next(), "shop-dr")
 		z.redis("GET last", "1")
 		z.finish()
 	}},

@@ -49,7 +49,7 @@ func (s *section) addBlock(language, text string) {
 	if language == "yaml" && s.yaml == "" {
 		s.yaml = text
 	}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
 		line = strings.TrimPrefix(trailingRemark.ReplaceAllString(strings.TrimSpace(line), ""), "$ ")
 		if language == "sh" || language == "" && strings.HasPrefix(line, "replctl ") {
 			s.lines = append(s.lines, line)

@@ -4,10 +4,12 @@ package e2e
 
 import (
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/testenv"
 )
 
 const manualFailover = "failover: {mode: manual}"
@@ -17,6 +19,8 @@ var promotionRunbooks = []runbook{
 		s.start("abc")
 		promoteSurvivor(s)
 	}},
+	{"lost-machines", in("emergency.md", "One node is down", "One node of three is left", "After a recovery",
+		"The cluster is slow or unstable", "Data is missing or wrong"), rebuildLostMachines},
 	{"survivor-folder", in("emergency.md", "One node of three is left"), func(s *site) {
 		s.initialize("abc", "token: {store: file, shared: true, path: /mnt/shared/repld}")
 		shared := s.t.TempDir()
@@ -27,24 +31,29 @@ var promotionRunbooks = []runbook{
 		s.startInitialized("abc")
 		promoteSurvivor(s)
 	}},
-	{"standby-of-pair", in("emergency.md", "The standby of a pair is dead"), func(s *site) {
+	{"standby-of-pair", in("emergency.md", "Two nodes without a witness"), func(s *site) {
 		a, b := s.start("ab")
-		page := s.section("The standby of a pair is dead")
+		page := s.section("Two nodes without a witness")
 		kill(b)
 		a.awaitLoss(b)
-		a.expect(page.next(), 5)
-		a.confirm(page.next(), "shop")
+		promote := page.next()
+		a.expect(strings.TrimSuffix(promote, " --allow-data-loss"), 5)
+		a.confirm(promote, "shop")
 		a.mustServe()
 		b.startService()
-		a.finish()
+		a.awaitRedundancy()
+		kill(a)
+		b.do(page.says("replctl promote b --sync 0"))
+		b.redis("GET served-by", "a")
+		b.mustServe()
 	}},
-	{"active-of-pair", slices.Concat(in("emergency.md", "Emergency procedures"), in("promote.md", "Two nodes and `--sync 0`")), func(s *site) {
+	{"active-of-pair", slices.Concat(in("emergency.md", "Emergencies"), in("promote.md", "Two nodes and `--sync 0`")), func(s *site) {
 		a, b := s.start("ab")
-		page := s.section("Emergency procedures")
+		page := s.section("Emergencies")
 		kill(a)
 		b.expect(page.next(), 4)
 		b.find(b.expect(page.next(), 3, 4), "no active node")
-		b.do(page.says("replctl promote b --sync 0"))
+		b.do("replctl promote b --sync 0")
 		b.mustServe()
 		a.startService()
 		b.awaitRedundancy()
@@ -125,6 +134,43 @@ func (h *host) awaitLoss(others ...*host) {
 	for _, lost := range others {
 		h.until("replctl status", h.Name+" receives no heartbeats from .*"+lost.Name+`\b`)
 	}
+}
+
+// rebuildLostMachines loses the witness, then the active, and then both at once.
+func rebuildLostMachines(s *site) {
+	testenv.Long(s.t)
+	_, b := s.start("abw")
+	wait := s.section("One node is down").next() + " --timeout 2m"
+	rebuild := func(names string) {
+		s.replaceDisks(names)
+		s.launch(names)
+		b.do(wait)
+		b.awaitRedundancy()
+	}
+	for _, h := range s.each("wa") {
+		kill(h)
+		b.until(clientCLI+"SET lost "+h.Name, "^OK$")
+		rebuild(h.Name)
+	}
+
+	b.do("replctl switchover a")
+	b.awaitRedundancy()
+	kill(s.each("aw")...)
+	b.until("replctl status", "to resume writes")
+	survivor := s.section("One node of three is left")
+	b.find(b.do(survivor.next()), "data loss: unknown beyond")
+	b.confirm(survivor.next(), "shop")
+	rebuild("aw")
+
+	slow, after := s.section("The cluster is slow or unstable"), s.section("After a recovery")
+	b.do(slow.says("replctl usage"))
+	b.do(slow.says("replctl events"))
+	b.find(b.do(s.section("Data is missing or wrong").says("replctl log grep KEY", "KEY", "lost")), `set "lost" "a"`)
+	for len(after.lines) > 1 {
+		b.do(after.next())
+	}
+	b.expect(after.next(), 0, 3) // doctor also judges the test's machine
+	b.finish()
 }
 
 func promoteSurvivor(s *site) {

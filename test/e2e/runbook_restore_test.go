@@ -17,21 +17,22 @@ const (
 	restorePage    = "backup-and-restore.md"
 	casesPage      = "restore.md"
 	stoppedSection = "With stopped nodes"
+	manualTarget   = "2026-12-31T22:09:14Z"
 )
 
 var restoreRunbooks = []runbook{
-	{"undo-flush", in(restorePage, "Undo a mistake"), undoFlush},
+	{"undo-flush", in(restorePage, "Find the time of the mistake", "Undo a mistake"), undoFlush},
 	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
 	{"without-member", in(casesPage, "Without a member"), restoreWithoutMember},
 	{"whole-cluster", withStoppedNodes(), restoreBesideSurvivor},
 	{"late-survivors", withStoppedNodes(), restoreBeforeSurvivorsArchive},
 	{"other-machines", withStoppedNodes("On other machines"), restoreOnOtherMachines},
 	{"without-folder", withStoppedNodes("Without the folder"), restoreWithoutFolder},
-	{"return-from-site", in(restorePage, stoppedSection, "Return to the original cluster"), returnFromSite},
+	{"return-from-site", append(withStoppedNodes(), "log-shipping.md#Return to the original cluster"), returnFromSite},
 }
 
 func withStoppedNodes(cases ...string) []string {
-	return append(in(restorePage, stoppedSection), in(casesPage, cases...)...)
+	return append(in(casesPage, stoppedSection), in(casesPage, cases...)...)
 }
 
 // R31: one command undoes a FLUSHALL, and a second salvages the later writes. Nothing here would
@@ -41,10 +42,11 @@ func undoFlush(s *site) {
 	page := s.section("Undo a mistake")
 	a.do("replctl backup create")
 	a.redis("SET unarchived 1", "OK")
-	target := []string{"2026-11-24T14:01:00Z", time.Now().UTC().Format(time.RFC3339Nano)}
+	target := []string{manualTarget, time.Now().UTC().Format(time.RFC3339Nano)}
 	a.redis("FLUSHALL", "OK")
 	a.redis("SET later 1", "OK")
 	a.redis("ACL SETUSER hired on '>secret'", "OK")
+	a.find(a.do(s.section("Find the time of the mistake").next("cart:1", "kept")), "clear: all keys")
 	a.find(a.do(page.next(target...)), `(?s)with 3 writes.*would end: hired.*needs --force`)
 	a.redis("DBSIZE", "1")
 
@@ -52,7 +54,7 @@ func undoFlush(s *site) {
 	name := a.find(a.do(restore), `salvage apply (\S+) --node a`)
 	a.redis("EXISTS kept unarchived", "2")
 	a.redis("EXISTS later", "0")
-	a.do(page.next("NAME", name))
+	a.do(page.next("105-109-3ba4d270d101ba08", name))
 	cluster.Must(s.t, os.Remove(a.hostPath(a.data+"/restore.json"))) // as on a new disk
 	discard := b.find(b.do(restore+" --generation 1"), `(?s)already restored.*( --discard \w+)`)
 	a.redis("EXISTS kept unarchived later", "3")
@@ -138,7 +140,7 @@ func restoreBesideSurvivor(s *site) {
 	b.must("mv /var/lib/repld /var/lib/restored && mv " + aside + " /var/lib/repld")
 	for _, url := range []string{"file:///backup/repld", "file:///tmp/unmounted"} {
 		b.configure("archive: {url: '" + url + "'}")
-		b.find(b.expect("repld --config a.yml", 1), "a restore of the cluster has replaced the data")
+		b.find(b.expect("repld --config "+configPath, 1), "a restore of the cluster has replaced the data")
 	}
 	b.find(b.expect("replctl verify /var/lib/repld", 6), "replaced this data")
 	b.configure("archive: {url: 'file:///backup/repld'}")

@@ -205,11 +205,10 @@ func (h *host) do(line string) string {
 	return ""
 }
 
-// expect types a command that must exit with one of the codes. The manual's a.yml is the
-// configuration of the machine.
+// expect types a command that must exit with one of the codes.
 func (h *host) expect(line string, codes ...int) string {
 	h.t.Helper()
-	out, err := h.shell(strings.ReplaceAll(line, "a.yml", configPath))
+	out, err := h.shell(line)
 	h.t.Logf("%s# %s\n%s", h.Name, line, out)
 	code := 0
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {

@@ -26,7 +26,7 @@ func in(page string, titles ...string) (names []string) {
 }
 
 var runbookPages = []string{
-	"restore.md",
+	"restore.md", "archive.md", "log-shipping.md",
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
 	"cluster-mode.md", "reshard.md", reshardReference, salvageReference, "generations.md", "rehearsal.md",
 }
@@ -40,9 +40,10 @@ var (
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
 	"promote.md#Lost majority with a shared folder or etcd": "edits files; survivor-folder types the promotion",
-	"backup-and-restore.md#Monitor archiving":               "describes fields of the status",
-	"backup-and-restore.md#Restore":                         "lists the procedures of the other sections",
-	"backup-and-restore.md#Azure Blob Storage":              "needs the emulator; the tests of make test-azure use it",
+	"backup-and-restore.md#Backup and restore":              "introduces the page",
+	"emergency.md#Data was deleted or overwritten":          "links to the procedures",
+	"archive.md#Monitor archiving":                          "describes lines of the status",
+	"archive.md#Azure Blob Storage":                         "needs the emulator; the tests of make test-azure use it",
 	"members.md#Add, replace and remove nodes":              "introduces the page",
 	"members.md#Change peers by editing files":              "edits files; TestPeersChangedNodeByNode in internal/node does that",
 	salvageReference + "#Salvage":                           "introduces the page",
