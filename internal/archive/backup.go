@@ -297,6 +297,9 @@ func (a *Archive) readNamedManifests(
 		case err == nil:
 			all = append(all, b)
 		case errors.Is(err, ErrDamaged), errors.Is(err, ErrCold):
+			if errors.Is(err, ErrCold) {
+				err = ErrCold // the store has added only the name
+			}
 			m := unreadableManifest{name: name, err: fmt.Errorf("%s: %w", name, err)}
 			_, _ = fmt.Sscanf(name, "backups/%d-%12s", &m.lsn, &m.id) // it matches backupPattern
 			damaged = append(damaged, m)

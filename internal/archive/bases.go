@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -67,7 +68,9 @@ func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) 
 		unread, base.Unreadable = errors.Join(unread, m.err), max(base.Unreadable, m.lsn)
 	}
 	if unread != nil {
-		o.Warn(fmt.Errorf("some backups cannot be read: %w", unread))
+		for manifest := range strings.SplitSeq(unread.Error(), "\n") { // as errors.Join lists them
+			o.Warn(errors.New("a backup cannot be read: " + manifest))
+		}
 	}
 	var err error
 	if base.History, err = a.MatchHistoryID(ctx, o.History, all...); err != nil {

@@ -242,6 +242,23 @@ func TestColdObjectsAreNotReused(t *testing.T) {
 	}
 }
 
+func TestEachColdManifestHasItsOwnWarning(t *testing.T) {
+	s := &ruledStore{coldAfter: 3 * day, coldOnly: "/backups/"}
+	withRules(t, s, func(t *testing.T, a *Archive, all []Backup) {
+		<-time.After(4 * day)
+		backUpAgain(t, a, all)
+		var got, want []string
+		o := BaseOptions{Warn: func(err error) { got = append(got, err.Error()) }}
+		must(t, a.TryBackups(t.Context(), o, func(Base) error { return nil }))
+		for _, b := range all {
+			want = append(want, "a backup cannot be read: "+b.manifestName()+": "+ErrCold.Error())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestExpireKeepsObjectsOfColdManifest(t *testing.T) {
 	s := &ruledStore{coldAfter: 3 * day, coldOnly: "/backups/"}
 	withRules(t, s, func(t *testing.T, a *Archive, all []Backup) {
