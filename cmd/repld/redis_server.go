@@ -110,6 +110,11 @@ func (a *app) printRedisVersion() error {
 }
 
 func (a *redisCommand) run() error {
+	// Invalid settings must not reserve the directory. Use a copy, as only a first load warns.
+	trial := *a
+	if _, _, err := trial.load(redisdir.Dir.Locate); err != nil {
+		return err
+	}
 	r, c, err := a.load(redisdir.Dir.Claim)
 	if err != nil {
 		return err

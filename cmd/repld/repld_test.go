@@ -74,6 +74,14 @@ func TestVerbs(t *testing.T) {
 	}
 }
 
+func TestInvalidRedisSettingsLeaveNoFile(t *testing.T) {
+	dir := t.TempDir()
+	_, errOut, code := run("redis-server", "--dir", dir, "--maxmemory", "5")
+	if left, err := os.ReadDir(dir); code != 2 || len(left) > 0 || err != nil {
+		t.Errorf("exit %d, and the files %v (%v)\n%s", code, left, err, errOut)
+	}
+}
+
 // systemd runs check-config before a start, with standard error connected to the journal. A
 // configuration that worked in the previous release must not keep the node down.
 func TestToJournal(t *testing.T) {
