@@ -71,6 +71,9 @@ func (a *app) runLiveImport(ctx context.Context, address string, o importOptions
 const caughtUpBytes = 1 << 20
 
 func liveImportProgress(r admin.FollowResult, now time.Time) admin.Event {
+	if !r.Loading && r.Behind < 0 {
+		return admin.Event{Message: "waiting for " + r.Source}
+	}
 	if !r.Loading {
 		return admin.Event{Message: fmt.Sprintf("replicating from %s, %s behind", r.Source, bytesize.Format(r.Behind))}
 	}

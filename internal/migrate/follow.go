@@ -85,6 +85,12 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source, id
 	return nil
 }
 
+// errSourceIsRepld refuses a source that reports no offset in its stream and cannot be made a
+// replica. A cut-over needs both.
+var errSourceIsRepld = errors.New("it is a repld, from which a live import cannot cut over. " +
+	"To copy its data, run replctl export FILE there and replctl import FILE here. " +
+	"To move it to other machines while it serves, see docs/operating/members.md")
+
 // newLiveMark checks a source and returns the mark for its import.
 func (i *Importer) newLiveMark(ctx context.Context, s psyncclient.Source, id string) (migrationMark, error) {
 	m := i.withNewOperationID(migrationMark{Source: &s})
@@ -96,6 +102,8 @@ func (i *Importer) newLiveMark(ctx context.Context, s psyncclient.Source, id str
 		info, err := c.Info("default")
 		switch {
 		case err != nil:
+		case info["repld_version"] != "":
+			err = errSourceIsRepld
 		case info["cluster_enabled"] == "1":
 			if m.Sharded, err = newShardedMark(ctx, s, scope); err == nil {
 				m.Sharded.ID = cmp.Or(id, m.Op)

@@ -98,13 +98,18 @@ func TestRoundTripOfDocuments(t *testing.T) {
 	active.runLines(documentsBefore)
 	mustReplctl(t, r.on("a", "backup", "create")...)
 
-	// A live import from repld gets what a Redis replica would.
+	// A live import refuses a repld. The subtest "export and import" follows its advice.
 	replica, onReplica := startEmpty(t)
 	out, notes, _ := replctl(t, "import", "redis://"+a.TCP, onReplica)
+	requireText(t, out+notes, "replctl export FILE")
+
+	// Through the proxy, the import gets what a Redis replica would.
+	source := "redis://" + proxyAsRedis(t, a.TCP)
+	out, notes, _ = replctl(t, "import", source, onReplica)
 	requireText(t, out+notes, enable)
 	replica.runLines(enable)
 	// The command keeps waiting, because this source does not report its offset.
-	proctest.Start(t, exec.Command(cluster.Binary(t, "replctl"), "import", "redis://"+a.TCP, onReplica))
+	proctest.Start(t, exec.Command(cluster.Binary(t, "replctl"), "import", source, onReplica))
 	replica.awaitDocuments(active, documentKeys)
 	position := text(active.do(0, "REPLD.POSITION"))
 	active.runLines(documentsAfter)
