@@ -101,6 +101,10 @@ func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LeaseLap
 
 // errNoLease returns the error for a read on an active that may have been deposed.
 func (l *leasePolicy) errNoLease() error {
-	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because too few "+
-		"voters confirmed it. Another node may be active now. (reads: linearizable)", l.fence.Epoch())
+	cause := "its lease has expired because too few voters confirmed it"
+	if l.o.Reads == settings.ReadsConfirmed {
+		cause = "too few voters confirmed its lease for this command"
+	}
+	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but %s. "+
+		"Another node may be active now. (reads: %s)", l.fence.Epoch(), cause, l.o.Reads)
 }

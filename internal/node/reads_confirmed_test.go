@@ -50,6 +50,8 @@ func testConfirmedReads(t *testing.T) {
 	}
 	if got := ask(t, client, "GET k"); !strings.HasPrefix(got, "-MASTERDOWN") {
 		t.Errorf("%s answers GET k after %s has acknowledged another value: %s", old, next, got)
+	} else if !strings.HasSuffix(got, "(reads: confirmed)") {
+		t.Errorf("the error does not name the read mode: %s", got)
 	}
 	still[old].Store(0)
 	f.heal()
