@@ -147,7 +147,7 @@ func (a *app) backupListCmd() *cobra.Command {
 	f := &archiveFlags{}
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the backups", Long: "List the backups in log order.\n\n" + archiveHelp, Args: cobra.NoArgs,
-		Example: "  replctl --config repld.yml backup list\n  replctl backup list --from file:///backup/repld --of shop",
+		Example: "  replctl backup list\n  replctl backup list --from file:///backup/repld --of shop",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ar, err := a.openArchive(cmd.Context(), f)
 			if err != nil {
@@ -205,7 +205,7 @@ func (a *app) backupProtectCmd() *cobra.Command {
 		Use: "protect ID", Short: "Keep a backup from expiring",
 		Long: "Keep a backup, and all log after it, from archive.retain and backup expire. A lifecycle rule of the\n" +
 			"store, and nodes of release 0.3.0 or earlier, still remove it.\n\n" + archiveHelp,
-		Example: "  replctl --config repld.yml backup protect 3f9c0a1b77de\n  replctl --config repld.yml backup protect 3f9c0a1b77de --remove",
+		Example: "  replctl backup protect 3f9c0a1b77de\n  replctl backup protect 3f9c0a1b77de --remove",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ar, err := a.openArchive(cmd.Context(), f)
@@ -236,7 +236,7 @@ func (a *app) backupExpireCmd() *cobra.Command {
 		Use: "expire", Short: "Delete old backups and the data that only they need",
 		Long: "Delete backups beyond --keep that are older than --older-than, objects that no backup refers to,\nand archived log from before the oldest remaining backup.\n" +
 			"The newest backup of the current history is read back first; if that fails, nothing is removed.\n\n" + archiveHelp,
-		Example: "  replctl --config repld.yml backup expire --keep 7 --plan\n  replctl --config repld.yml backup expire --keep 7 --older-than 720h",
+		Example: "  replctl backup expire --keep 7 --plan\n  replctl backup expire --keep 7 --older-than 720h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if p.Keep < 1 {

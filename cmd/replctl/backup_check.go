@@ -28,7 +28,7 @@ restored. All groups are checked, unless --group names one. If the local node is
 archive must also hold that cluster's current history.
 
 ` + archiveHelp,
-		Example: "  replctl --config repld.yml backup check\n  replctl backup check --quick --from file:///backup/repld --of shop",
+		Example: "  replctl backup check\n  replctl backup check --quick --from file:///backup/repld --of shop",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.checkBackups(cmd.Context(), *f, !quick) },
 	}

@@ -161,7 +161,8 @@ func findingText(w io.Writer, number int, f admin.Finding, suffix string) {
 	if f.Node != "" {
 		where = f.Node + ": "
 	}
-	fmt.Fprintf(w, "%d. %s%s%s\n   → %s\n", number, where, escape.Line(f.Message), suffix, escape.Line(f.Fix))
+	message := f.Message + suffix + alarmLabel(doctor.AlarmOf(f))
+	fmt.Fprintf(w, "%d. %s%s\n   → %s\n", number, where, escape.Line(message), escape.Line(f.Fix))
 }
 
 // measurementTables prints the measurements of nodes and links.

@@ -68,7 +68,7 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep showing new events until interrupted")
 	cmd.Flags().IntVar(&limit, "limit", 100, "the newest `n` events; 0: all that the node has")
-	cmd.Flags().StringSliceVar(&kinds, "kind", nil, "only events of these `kinds`")
+	cmd.Flags().StringSliceVar(&kinds, "kind", nil, "only events of these `kinds`, which docs/reference/events.md lists")
 	cmd.Flags().StringVar(&dir, "dir", "", "read the journal from this `directory` (DATA/events) instead of a running node")
 	return cmd
 }

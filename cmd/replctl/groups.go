@@ -101,6 +101,8 @@ func (a *app) otherGroups(ctx context.Context, c *admin.Client) []string {
 type groupStatus struct {
 	admin.ClusterStatus
 	Error string `json:"error,omitempty"` // why the status is unavailable
+
+	alarm string // the alarm that explains Error, if any
 }
 
 // printGroupsOverview prints one line per group and returns the worst exit code. In JSON and YAML,
@@ -130,6 +132,7 @@ func (a *app) printGroupsOverview(ctx context.Context, c *admin.Client, names []
 			p, _ := c.Placement(ctx) // empty without cluster mode
 			if shard, _ := p.FindGroup(g.Group); shard.Down() {
 				code, out.Groups[i].Error = max(code, exitNoActive), shardDownText(shard)+"; see replctl slots status"
+				out.Groups[i].alarm = "shard-down"
 			}
 			continue
 		}
@@ -145,7 +148,8 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 	var trouble, notes []string
 	for _, g := range groups {
 		if g.Error != "" {
-			rows, trouble = append(rows, []string{g.Group, "?", "?", "?", "?", "?"}), append(trouble, g.Error)
+			rows = append(rows, []string{g.Group, "?", "?", "?", "?", "?"})
+			trouble = append(trouble, g.Error+alarmLabel(g.alarm))
 			continue
 		}
 		g.ClusterStatus = statusForText(g.ClusterStatus, local)

@@ -47,7 +47,7 @@ func (a *app) dumpCmd() *cobra.Command {
 	q := &logQuery{}
 	cmd := &cobra.Command{
 		Use: "dump [DIR]", Short: "Print records", Long: "Print records of the log.\n\n" + logHelp,
-		Example: "  replctl log dump /var/lib/repld --from 1200 --to 1300\n  replctl --config repld.yml log dump --since 10m",
+		Example: "  replctl log dump /var/lib/repld --from 1200 --to 1300\n  replctl log dump --since 10m",
 		Args:    cobra.MaximumNArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.printLogRecords(cmd.Context(), args, q) },
 	}
@@ -62,7 +62,7 @@ func (a *app) grepCmd() *cobra.Command {
 		Use: "grep PATTERN [DIR]", Short: "Print the records that changed keys matching PATTERN",
 		Long: "Print the effects on keys matching PATTERN: * matches any text, ? any byte, [set] one byte of the\n" +
 			"set, and \\ escapes. A key also matches if it does with every [ taken literally.\n\n" + logHelp,
-		Example: "  replctl log grep 'cart:*' /var/lib/repld --since 1h\n  replctl --config repld.yml log grep user:17",
+		Example: "  replctl log grep 'cart:*' /var/lib/repld --since 1h\n  replctl log grep user:17",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.key = args[0]

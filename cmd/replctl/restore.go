@@ -70,8 +70,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
   replctl restore --in-place --latest
   replctl restore /var/lib/repld --whole-cluster --latest
   replctl restore /tmp/look --from file:///backup/repld --of shop --as shop-look --node a --latest
-  replctl restore /tmp/look --config repld.yml --as shop-look --to-time 2026-11-24T14:01:00Z
-  replctl restore /tmp/look --config repld.yml --as shop-look --to-lsn 120033
+  replctl restore /tmp/look --as shop-look --to-time 2026-11-24T14:01:00Z
+  replctl restore /tmp/look --as shop-look --to-lsn 120033
   replctl restore --in-place --group g1 --to-time 10m --force`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if o.InPlace {

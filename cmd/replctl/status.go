@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/doctor"
 	"repld/internal/operate/escape"
 )
 
@@ -33,6 +34,8 @@ group, or the details of GROUP.
   LAG        replication lag in records, bytes and seconds; then records received but not applied
   LINK       replication state: connecting, probe, stream, snapshot
   SYNC       yes: synchronous standby; no: in the sync set but not in sync; -: not in the sync set
+
+An ALARM line ends with the name under which docs/reference/alarms.md gives its cause and fix.
 
 The exit code is 0, 3 (degraded, including when automatic failover is blocked or the active cannot
 serve) or 4 (no active).
@@ -255,17 +258,34 @@ func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 	return "no"
 }
 
-func alarms(st admin.ClusterStatus) []string {
-	out := append([]string(nil), st.Alarms...)
+// alarms returns a line for each alarm of the group and of its nodes.
+func alarms(st admin.ClusterStatus) (lines []string) {
+	for i, text := range st.Alarms {
+		if i < len(st.NamedAlarms) { // an older release may send no names
+			text += alarmLabel(st.NamedAlarms[i].Name)
+		}
+		lines = append(lines, text)
+	}
 	for _, n := range st.Nodes {
-		for _, text := range n.Alarms {
-			out = append(out, n.Node+": "+text)
+		for i, text := range n.Alarms {
+			if i < len(n.AlarmNames) {
+				text += alarmLabel(n.AlarmNames[i])
+			}
+			lines = append(lines, n.Node+": "+text)
 		}
 		if n.Degraded != "" && !slices.Contains(n.Alarms, n.Degraded) {
-			out = append(out, n.Node+": "+n.Degraded)
+			lines = append(lines, n.Node+": "+n.Degraded+alarmLabel("degraded"))
 		}
 	}
-	return out
+	return lines
+}
+
+// alarmLabel returns the end of an alarm's line, which has its name in docs/reference/alarms.md.
+func alarmLabel(name string) string {
+	if name == "" {
+		return ""
+	}
+	return " [" + doctor.KindOf(name).Name() + "]"
 }
 
 // limitWarnings describes the writes that limits have refused lately. They are no alarms, because

@@ -17,7 +17,8 @@ then repld writes only what the previous release can read, so that you can downg
 Version 3 adds fast ranks and offsets in large collections, partial updates of large strings, and
 the size limit. Existing collections are converted in the background; replctl status shows the
 progress. With version 4, LTRIM, XTRIM and ZREMRANGEBY* remove large ranges in the background,
-and the group can store replicated users. Version 5 allows members and fields above 64 KiB.
+and the group can store replicated users. Version 5 allows JSON documents, and members and fields
+above 64 KiB.
 
 This cannot be undone: older releases refuse the data and all later backups. The command is refused
 unless every data node is connected and upgraded. It cannot check log-shipping standbys, so upgrade

@@ -76,8 +76,8 @@ func (n *singleNode) promoteAlone(ctx context.Context) error {
 	}
 	if others := n.members.Get().Others(n.o.Name, tenures...); len(others) > 0 {
 		err := fmt.Errorf("it belongs to a cluster with %s: put peers back into its configuration "+
-			"(--config or REPLD_CONFIG), or, if the other nodes are gone for good, run: "+
-			"replctl promote %s", strings.Join(others, ", "), n.o.Name)
+			"(--config or REPLD_CONFIG), or, if the other nodes are stopped for good, run: "+
+			"replctl promote %s --allow-data-loss", strings.Join(others, ", "), n.o.Name)
 		n.refuse(backend.Errorf("READONLY",
 			"You can't write against a read only replica. This node has no peers, but %v", err))
 		return err

@@ -310,6 +310,7 @@ func (w *Witness) advertisedProfile() peers.Profile {
 // status returns the witness's own row of the status table.
 func (w *Witness) status() admin.NodeStatus {
 	st := w.fence.State()
+	alarmNames, alarmTexts := w.alarms.Snapshot()
 	return admin.NodeStatus{
 		Node:              w.o.Name,
 		Role:              admin.RoleWitness,
@@ -320,8 +321,8 @@ func (w *Witness) status() admin.NodeStatus {
 		Epoch:             st.Epoch(),
 		Holder:            st.Holder(),
 		Sync:              st.Sync(),
-		Alarms:            w.alarms.List(),
-		AlarmNames:        w.alarms.Names(),
+		Alarms:            alarmTexts,
+		AlarmNames:        alarmNames,
 		CertificateExpiry: w.o.certificateExpiry(),
 		Token:             api.TokenStatus(w.raft),
 		Monitor:           alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0),

@@ -165,4 +165,4 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The certificate of {{ $labels.node }} expires in less than two weeks"
-          action: "replctl certs renew, then reload the node."
+          action: "Run replctl doctor, which names the file and says how to renew it."

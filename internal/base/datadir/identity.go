@@ -161,7 +161,8 @@ func decodeIdentity(raw []byte) (Identity, error) {
 		}
 		return id, nil
 	}
-	return Identity{}, fmt.Errorf("%w: both copies in the file are corrupt; restore the file from a backup, or empty the directory so that the node is seeded again", ErrIdentity)
+	return Identity{}, fmt.Errorf("%w: both copies in the file are corrupt; move the directory away, and "+
+		"start with an empty one, which a peer or replctl restore fills", ErrIdentity)
 }
 
 // WriteIdentity writes the identity file atomically and durably.

@@ -63,22 +63,27 @@ func (a *Registry) ClearPrefix(prefix string) {
 	}
 }
 
-// List returns the alarms of this node in order of their names.
-func (a *Registry) List() []string {
+// Snapshot returns the sorted names of this node's alarms, and the text of each.
+func (a *Registry) Snapshot() (names, texts []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var all []string
-	for _, name := range slices.Sorted(maps.Keys(a.texts)) {
-		all = append(all, a.texts[name])
+	names = slices.Sorted(maps.Keys(a.texts))
+	for _, name := range names {
+		texts = append(texts, a.texts[name])
 	}
-	return all
+	return names, texts
 }
 
-// Names returns the alarm names in the same order as List.
+// List returns the alarms of this node in order of their names.
+func (a *Registry) List() []string {
+	_, texts := a.Snapshot()
+	return texts
+}
+
+// Names returns the sorted names of this node's alarms.
 func (a *Registry) Names() []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Sorted(maps.Keys(a.texts))
+	names, _ := a.Snapshot()
+	return names
 }
 
 // AllNames returns the names of the local and the cluster-wide alarms, in no order.

@@ -104,6 +104,7 @@ func (rp *Reporter) ClusterStatus(ctx context.Context, local bool) admin.Cluster
 // NodeStatus returns this node's row of the status table.
 func (rp *Reporter) NodeStatus() admin.NodeStatus {
 	st := rp.Fence.State()
+	alarmNames, alarmTexts := rp.Alarms.Snapshot()
 	s := admin.NodeStatus{
 		Node:              rp.Settings.Node,
 		Role:              rp.Self.RoleInEpoch(st),
@@ -124,8 +125,8 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		Committed:         rp.Commit.LSN(),
 		LogBytes:          rp.Store.Log.Bytes(),
 		Degraded:          rp.Alarms.Get(syncset.AlarmDegraded),
-		Alarms:            rp.Alarms.List(),
-		AlarmNames:        rp.Alarms.Names(),
+		Alarms:            alarmTexts,
+		AlarmNames:        alarmNames,
 		CertificateExpiry: rp.CertificateExpiry(),
 		Eligibility:       rp.Eligibility(st),
 		StandbyLease:      rp.StandbyLease(),

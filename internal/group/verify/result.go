@@ -108,7 +108,7 @@ func (v *Verifier) recordResult(found admin.Verification) {
 	case found.HasMismatch():
 		level = slog.LevelError
 		if v.o.Group.Active() || slices.Contains(found.Mismatched, v.o.Node) {
-			v.o.Alarms.Raise(AlarmDiffers, found.Summary+"; "+describeVerdict(found.Wrong)+": see replctl verify --keys")
+			v.o.Alarms.Raise(AlarmDiffers, found.Summary+"; "+describeVerdict(found.Wrong)+": see replctl verify --keys 100")
 		}
 	case found.Inconsistent > 0:
 		level = slog.LevelError
@@ -123,7 +123,7 @@ func (v *Verifier) recordResult(found admin.Verification) {
 // as wrong.
 func AlarmIfWrong(registry *alarms.Registry, state *store.State, node string) {
 	if state.Wrong() {
-		registry.Raise(AlarmDiffers, describeVerdict([]string{node})+": see replctl verify --keys")
+		registry.Raise(AlarmDiffers, describeVerdict([]string{node})+": see replctl verify --keys 100")
 	}
 }
 

@@ -298,6 +298,24 @@ var alarmSubjects = map[string]string{
 	"clocks-differ":     "clock",
 }
 
+// AlarmOf returns the name of the alarm for the same problem as f, or "" if there is none.
+func AlarmOf(f admin.Finding) string {
+	if name, ok := strings.CutPrefix(f.Subject, "alarm "); ok {
+		return name
+	}
+	if slices.ContainsFunc(kinds, func(k AlarmKind) bool { return k.Name() == f.Subject }) {
+		return f.Subject
+	}
+	return subjectAlarms[f.Subject]
+}
+
+// subjectAlarms lists the subjects of findings whose alarm has another name.
+var subjectAlarms = map[string]string{
+	"silent":    "no-answer",
+	"take-over": "no-take-over",
+	"clock":     "clocks-differ",
+}
+
 func (e *diagnosis) reportAlarms() {
 	missing := slices.ContainsFunc(e.st.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" })
 	for _, n := range e.st.Nodes {

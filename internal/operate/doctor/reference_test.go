@@ -16,10 +16,15 @@ import (
 func TestAlarmsReference(t *testing.T) {
 	page := `# Alarms
 
-~replctl status~ shows the text of each raised alarm, which gives the details. Its name appears in
-the [events, the metrics and the hook](../operating/monitoring.md). A name may be followed by that
-of a node, a group or a job. A critical alarm means that clients are refused, that the next failure
-would stop the service, or that data is in doubt.
+~replctl status~ prints the details of each raised alarm, and then its name in brackets:
+
+~~~text
+ALARM b: does not answer [no-answer]
+~~~
+
+The [status page, the metrics, the events and the hook](../operating/monitoring.md) use the same
+names. The last two may append a node, a group or a job. A critical alarm means that clients are
+refused, that the next failure would stop the service, or that data is in doubt.
 
 | Name | Severity | Meaning | Cause | What to do |
 |---|---|---|---|---|
