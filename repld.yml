@@ -106,7 +106,7 @@ client:
   # tls_issuers: /etc/repld/tls/issuers.crt # completes the chain of tls_cert; default: none
   insecure: false                 # true allows plain-text TCP from other hosts
   # password_file: /etc/repld/password  # mode 0600, one line
-  # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/security.md.
+  # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/users.md.
   # acl_file: /etc/repld/users.acl
   replicated_users: false         # true: ACL SETUSER and replctl user store users in the group
   # System users, by name or id, that may use the socket. Default: all that its mode allows.
@@ -201,7 +201,7 @@ limits:
   size: 0                         # size of the data at which writes that add get -OOM; 0: no limit
 
 # Keys that may be evicted to stay below limits.size. A key must match every list that is set. By
-# default, no key is evicted.
+# default, no key is evicted. See docs/operating/eviction.md.
 evict:
   # allkeys-lru, volatile-lru, volatile-ttl or noeviction, as in Redis. Default: keys with a TTL,
   # and only if a list is set.
@@ -298,7 +298,7 @@ checkpoints:
   bytes: 0
 
 # A log-shipping standby replays another cluster's archive. It has its own cluster name and no
-# peers, and is promoted manually. See docs/operating/backup-and-restore.md.
+# peers, and is promoted manually. See docs/operating/log-shipping.md.
 ship:
   # url: s3://bucket/prefix?endpoint=host:port # source archive; default: none
   # of: shop                      # name of the source cluster
@@ -307,7 +307,7 @@ ship:
   every: 5s                       # polling interval
   rate: 0                         # bytes/s; 0: unlimited
 
-# Backups and continuous log archiving. See docs/operating/backup-and-restore.md.
+# Backups and continuous log archiving. See docs/operating/archive.md.
 archive:
   # A directory, s3://bucket/prefix?endpoint=host:port or azure://account/container/prefix.
   # Credentials are in the environment or in repld.env. Default: no archive.

@@ -1,24 +1,20 @@
 package lint
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-
-	"repld/test/support/generated"
 )
 
 const metricsIntroduction = `# Metrics
 
 Each node serves these on ~/metrics~ at its ~admin.http~ address, with the usual ~process_~ and ~go_~
-metrics. [Monitoring](../operating/monitoring.md#metrics) recommends alerts. A metric is absent
-while its feature is not in use.
+metrics. The recommended [alerts](alerts.md) are based on them. A metric is absent while its
+feature is not in use.
 
 All have the labels ~cluster~ and ~node~, and ~group~ if the node has several groups. Those of a
 standby, a role, a background job or a phase also have ~standby~, ~role~, ~task~ or ~phase~, and
@@ -54,11 +50,11 @@ func TestMetricsReference(t *testing.T) {
 			return true
 		})
 	})
-	page := strings.ReplaceAll(metricsIntroduction, "~", "`")
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		page += fmt.Sprintf("| `%s` | %s |\n", name, strings.ToUpper(all[name][:1])+all[name][1:])
+	var rows []string
+	for name, help := range all {
+		rows = append(rows, tableRow(name, capitalized(help)))
 	}
-	generated.Check(t, root+"/docs/reference/metrics.md", page)
+	checkReference(t, "metrics.md", metricsIntroduction, rows)
 }
 
 // declaredMetric returns the name and help text of a call such as gauge("name", "help", …), or of

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Job is one kind of background work.
+// Job is one kind of background work. The comment above each literal of this type describes the job
+// in docs/reference/background-jobs.md.
 type Job struct {
 	Name string // in the metric and the alarm
 	// Step writes at most one record, of scale times the usual size, and waits until it is applied.

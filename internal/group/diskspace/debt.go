@@ -27,5 +27,6 @@ func CompactionJob(state *store.State) background.Job {
 		}
 		return background.Progress{Behind: true, Pressure: 1 + excess*pressurePerSublevel}, nil
 	}
+	// Watches the compactions of the state, and delays writes while they are behind.
 	return background.Job{Name: "compaction", Step: step, AlarmAfter: 30 * time.Minute}
 }

@@ -90,7 +90,9 @@ func (e *Evictor) EvictedKeyCount() uint64 { return e.evicted.Load() }
 // Jobs returns the jobs for a background.Scheduler.
 func (e *Evictor) Jobs() []background.Job {
 	return []background.Job{
+		// Evicts keys when the data is near its size limit.
 		{Name: JobName, Step: e.step, AlarmAfter: alarmAfter},
+		// Measures the data that was written before the size limit was set.
 		{Name: "byte-count", Step: e.countStep, AlarmAfter: alarmAfterCount},
 	}
 }

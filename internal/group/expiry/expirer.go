@@ -75,11 +75,17 @@ func (e *Expirer) ExpiredFieldCount() uint64 { return e.expiredFields.Load() }
 // Jobs returns the jobs for a background.Scheduler. Call it once.
 func (e *Expirer) Jobs() []background.Job {
 	return []background.Job{
+		// Deletes expired keys, which reads already treat as absent.
 		{Name: "key-expiry", Step: e.followingClock(e.keys().step), AlarmAfter: alarmAfter},
+		// Deletes expired hash fields.
 		{Name: "field-expiry", Step: e.fields(), AlarmAfter: alarmAfter},
+		// Deletes expired results of idempotent writes.
 		{Name: "result-expiry", Step: e.idempotentResults().step, AlarmAfter: alarmAfter},
+		// Deletes the keys of a large FLUSHDB.
 		{Name: "flushed-keys", Step: e.abandonedKeys().step, AlarmAfter: alarmAfterFlush},
+		// Deletes the elements of deleted, expired and evicted keys.
 		{Name: "garbage", Step: e.garbage(), AlarmAfter: alarmAfter},
+		// Deletes the elements that a large LTRIM, XTRIM or ZREMRANGEBY* has removed.
 		{Name: "removed-ranges", Step: (&rangeSweeper{seq: e.o.Seq}).step, AlarmAfter: alarmAfterFlush},
 	}
 }

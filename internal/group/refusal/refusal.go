@@ -11,15 +11,31 @@ import (
 
 // The reasons for which a group refuses a promotion or switchover that package failover may allow.
 const (
-	ReasonHookRejected   failover.Reason = "hook-rejected"
-	ReasonFormerVoters   failover.Reason = "former-voters"
+	// ReasonHookRejected means that the `pre_promote` hook has failed or timed out. Resolve what
+	// the hook reports.
+	ReasonHookRejected failover.Reason = "hook-rejected"
+	// ReasonFormerVoters means that the node was started without peers, and its former voters could
+	// elect another active. Stop them permanently, then add `--allow-data-loss`.
+	ReasonFormerVoters failover.Reason = "former-voters"
+	// ReasonVoterReachable means that a voter that the promotion would exclude may be running. Try
+	// again in a moment, or stop that voter first.
 	ReasonVoterReachable failover.Reason = "voter-reachable"
-	ReasonLogShipping    failover.Reason = "log-shipping"
-	ReasonArchiveAhead   failover.Reason = "archive-ahead"
-	ReasonUnconfirmed    failover.Reason = "unconfirmed"
-	ReasonSyncChange     failover.Reason = "sync-change"
-	ReasonScheduled      failover.Reason = "scheduled"
-	ReasonBusy           failover.Reason = "busy"
+	// ReasonLogShipping means that the node is a log-shipping standby, which cannot fence its
+	// source cluster. Stop that cluster, then add `--allow-data-loss`.
+	ReasonLogShipping failover.Reason = "log-shipping"
+	// ReasonArchiveAhead means that the archive has writes that a missing node accepted alone.
+	// Start that node. If it is lost, the message says whether `--allow-data-loss` keeps those
+	// writes, or only a restore does.
+	ReasonArchiveAhead failover.Reason = "archive-ahead"
+	// ReasonUnconfirmed means that a rollback was not confirmed. Confirm it, or pass `--yes`.
+	ReasonUnconfirmed failover.Reason = "unconfirmed"
+	// ReasonSyncChange means that a standby cannot learn of the active's new `--sync`. Start it.
+	ReasonSyncChange failover.Reason = "sync-change"
+	// ReasonScheduled means that another switchover is scheduled. Cancel it with
+	// `replctl switchover --cancel`.
+	ReasonScheduled failover.Reason = "scheduled"
+	// ReasonBusy means that another promotion or switchover is running. Check `replctl status`.
+	ReasonBusy failover.Reason = "busy"
 )
 
 // New returns a refusal that no consent overrides.

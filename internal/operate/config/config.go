@@ -138,10 +138,10 @@ func (c *Config) SyncPolicy() string {
 
 // Token configures the store of the epoch token.
 type Token struct {
-	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd"`
+	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd; if unset, it is raft with three voters and either automatic failover or a witness"`
 	Path     string        `key:"path" kind:"path" doc:"for file: an existing directory for the token files (default: in DATA)"`
 	Shared   bool          `key:"shared" default:"false" doc:"for file: path is on storage that all nodes share"`
-	Election time.Duration `key:"election" default:"600ms" doc:"for raft: election timeout of the token store"`
+	Election time.Duration `key:"election" default:"600ms" doc:"for raft: election timeout of the token store; the default grows with heartbeat.suspect"`
 	Etcd     Etcd          `key:"etcd"`
 }
 
@@ -237,7 +237,7 @@ type Admin struct {
 	Mode   fs.FileMode `key:"socket_mode" default:"0600" doc:"permissions of the socket, octal; anyone who can open it can administer the node"`
 	Users  []string    `key:"users" doc:"system users, by name or id, that may connect to the socket (default: all that its permissions allow)"`
 	Groups []string    `key:"groups" doc:"system groups, by name or id, that may connect to the socket; only a process's primary group counts"`
-	HTTP   string      `key:"http" doc:"host:port for health checks and metrics (default: none)"`
+	HTTP   string      `key:"http" doc:"host:port for the status page, health checks and metrics, which need no password (default: none)"`
 }
 
 // Log configures diagnostic logging, not the write-ahead log.

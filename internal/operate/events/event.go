@@ -11,30 +11,29 @@ import (
 // Kind is the category of an event.
 type Kind string
 
-// Kinds of events.
+// Kinds of events. docs/reference/events.md is generated from their comments.
 const (
-	Start Kind = "start" // the node started; includes how its previous run ended
-	Stop  Kind = "stop"  // the node is stopping; includes the reason
-	Role  Kind = "role"  // this node's role changed
-	Epoch Kind = "epoch" // this node accepted a higher epoch
-	// A node is suspected to have failed (with the evidence), or no longer is.
-	Suspicion Kind = "suspicion"
-	Vote      Kind = "vote"          // this node supported or refused a candidate
+	Start     Kind = "start"         // the node started; includes how its previous run ended
+	Stop      Kind = "stop"          // the node is stopping; includes the reason
+	Role      Kind = "role"          // the node's role changed; includes reason and duration
+	Epoch     Kind = "epoch"         // the node accepted a higher epoch
+	Suspicion Kind = "suspicion"     // the node began or ceased to suspect that a peer has failed
+	Vote      Kind = "vote"          // the node supported or refused a candidate
 	Promotion Kind = "promotion"     // a promotion or switchover succeeded or failed
-	SyncSet   Kind = "sync-set"      // the set of standbys that count for a commit changed
-	Peer      Kind = "peer"          // a peer connected or disconnected
+	SyncSet   Kind = "sync-set"      // the set of synchronous standbys changed
+	Peer      Kind = "peer"          // a peer connected, disconnected or has not answered yet
 	Repair    Kind = "repair"        // damage was found or repaired
-	Diverged  Kind = "diverged"      // a diverged log suffix was quarantined
-	Refused   Kind = "refused"       // a peer or a request was refused for safety
+	Diverged  Kind = "diverged"      // records that the active lacks were quarantined
+	Refused   Kind = "refused"       // a peer or a request was refused; includes the reason
 	Alarm     Kind = "alarm"         // an alarm was raised
 	Cleared   Kind = "alarm-cleared" // an alarm was cleared
 	Snapshot  Kind = "snapshot"      // a snapshot was taken, sent or installed
-	Audit     Kind = "audit"         // an operator made a change through the admin socket
-	Hook      Kind = "hook"          // a hook ended, with its output
-	Security  Kind = "security"      // certificates, passwords, clients that were refused
+	Audit     Kind = "audit"         // an operator made a change
+	Hook      Kind = "hook"          // a hook ended; includes its result and output
+	Security  Kind = "security"      // certificates or logins were loaded, refused or reverted
 	Verified  Kind = "verified"      // a consistency check finished or found a mismatch
-	Drill     Kind = "drill"         // a failover drill ran on this node
-	Dropped   Kind = "dropped"       // events before this one are missing
+	Drill     Kind = "drill"         // a failover drill ran on the node
+	Dropped   Kind = "dropped"       // earlier events could not be written; includes their number
 )
 
 // Event is one entry of the journal.
