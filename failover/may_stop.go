@@ -97,7 +97,7 @@ func (p *StopInput) confirmActive() (active Answer, why *Refusal) {
 	superseded := p.Token.Epoch > p.Epoch || slices.ContainsFunc(p.Answers, func(a Answer) bool { return a.Epoch > p.Epoch })
 	switch {
 	case p.Active == "":
-		why = newRefusal(ReasonNoActive, "no reachable node is active", "see replctl status")
+		why = newRefusal(ReasonNoActive, "this node is not connected to an active", "see replctl status")
 	case !active.Reachable || active.Role != RoleActive || active.Epoch != p.Epoch || superseded:
 		why = briefRefusal(ReasonNoActive, "the active is changing", "try again")
 	case p.NotServing != "":

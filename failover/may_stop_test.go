@@ -96,7 +96,7 @@ func TestMayStop(t *testing.T) {
 		{"only a lagged successor", "a b w", status("b", func(s *FailoverStatus) { s.Lagged = true }), "b w", "would lose its delay"},
 		{"a held successor", "a b w", answer("b", func(a *Answer) { a.Held = true }), "b w", "b is held"},
 		{"asynchronous", "a b w", both(answer("a", func(a *Answer) { a.Sync.K = 0 }), status("a b", func(s *FailoverStatus) { s.Next.K = 0 })), "a b w", ""},
-		{"no active", "a b c", func(p *StopInput) { p.Active = "" }, "", "no reachable node is active"},
+		{"no active", "a b c", func(p *StopInput) { p.Active = "" }, "", "this node is not connected to an active"},
 		{"the active has failed since its status", "a b c", down("a"), "", "the active is changing"},
 		{"a newer epoch", "a b c", answer("c", func(a *Answer) { a.Epoch = 4 }), "", "the active is changing"},
 		{"a newer token", "a b c", func(p *StopInput) { p.Token.Epoch = 4 }, "", "the active is changing"},

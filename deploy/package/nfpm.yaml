@@ -32,6 +32,7 @@ contents:
   - {src: docs/reference/*.md, dst: /usr/share/doc/repld/reference/}
   - {src: docs/operating/*.md, dst: /usr/share/doc/repld/operating/}
   - {src: deploy/alert-rules.yml, dst: /usr/share/doc/repld/alert-rules.yml}
+  - {src: deploy/grafana.json, dst: /usr/share/doc/repld/grafana.json}
   - {src: deploy/redis-server.conf, dst: /usr/share/repld/redis-server.conf}
   - {src: deploy/hooks/point-here, dst: /usr/share/doc/repld/point-here}
 scripts:

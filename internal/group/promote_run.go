@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/plural"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
@@ -25,8 +26,8 @@ func (pr *promoter) takeOver(ctx context.Context, opts failover.PromoteOptions, 
 	}()
 	previous, applied := pr.fence.Epoch(), pr.state.Applied().LSN
 	if end := pr.log.Durable().LSN; end > applied {
-		lines <- fmt.Sprintf("replaying %d records from the local log will take about %.1f s", end-applied,
-			pr.store.ReplayTime(applied, end).Seconds())
+		lines <- fmt.Sprintf("replaying %s from the local log will take about %.1f s",
+			plural.Count(end-applied, "record"), pr.store.ReplayTime(applied, end).Seconds())
 	}
 	res, err := tryPromote(ctx, pr.runner, opts, func(line string) {
 		select {

@@ -64,7 +64,8 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 			if err := makeReplica(ctx, c, to); err != nil {
 				report(fmt.Sprintf("%s does not replicate from this cluster yet: %v", m.Source, err))
 			} else {
-				report(fmt.Sprintf("%s now replicates from this cluster. To switch back, run replctl import %[1]s --hand-back", m.Source))
+				report(fmt.Sprintf("%s now replicates from this cluster. To switch back, run %s",
+					m.Source, handBackCommand(*m.Source)))
 			}
 		}
 		return err

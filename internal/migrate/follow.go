@@ -79,6 +79,8 @@ func (i *Importer) StartLiveImport(ctx context.Context, s psyncclient.Source, id
 	if err := tm.beginImport(ctx, m); err != nil {
 		return err
 	}
+	i.state.read.Store(0)
+	i.state.size.Store(0)
 	i.state.broken.Store(false)
 	i.state.problem.Store(nil)
 	i.wake()

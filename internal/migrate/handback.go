@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -62,9 +63,25 @@ func makeReplica(ctx context.Context, c *psyncclient.Conn, to string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return fmt.Errorf("it cannot connect to %s and keeps retrying. Check its log, and its masterauth and tls-replication settings", to)
+			return fmt.Errorf("it cannot connect to %s and keeps retrying. Check its log, and its masterauth and tls-replication "+
+				"settings (docs/operating/move-from-redis.md, Prepare the way back)", to)
 		}
 	}
+}
+
+// handBackCommand returns the command for a hand-back to s, with the login of its import.
+func handBackCommand(s psyncclient.Source) string {
+	if s.User != "" {
+		s.Addr = url.User(s.User).String() + "@" + s.Addr
+	}
+	command := fmt.Sprintf("replctl import %s --hand-back", s)
+	if s.PasswordFile != "" {
+		command += fmt.Sprintf(" --password-file %q", s.PasswordFile)
+	}
+	if s.CA != "" {
+		command += fmt.Sprintf(" --ca %q", s.CA)
+	}
+	return command
 }
 
 // HandBack moves client writes to a Redis that replicates from this node. The steps are:

@@ -71,13 +71,17 @@ func effectText(e layout.Effect) (text string) {
 		}
 		return fmt.Sprintf("%s %.200q of %s %q (%d bytes)", e.Op, element.Name, element.Type, e.Key, len(element.Value))
 	}
-	switch e.Op {
-	case layout.OpSet:
+	switch {
+	case e.Op != layout.OpSet && e.Op != layout.OpDelete:
+		return e.Op.String()
+	case e.Row == layout.RowSystem:
+		return "update the key count"
+	case e.Row != layout.RowKey:
+		return fmt.Sprintf("%s an internal row (%s)", e.Op, e.Row)
+	case e.Op == layout.OpSet:
 		return fmt.Sprintf("set %q (%d bytes)", e.Key, len(e.Value))
-	case layout.OpDelete:
-		return fmt.Sprintf("del %q", e.Key)
 	}
-	return e.Op.String()
+	return fmt.Sprintf("del %q", e.Key)
 }
 
 func describeFrame(f *wal.Frame) (admin.LogFrame, error) {

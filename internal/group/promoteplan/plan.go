@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"repld/failover"
+	"repld/internal/base/plural"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -283,7 +284,8 @@ func (p *planner) checkCutAccepted() bool {
 	if p.Request.Plan || p.Request.AcceptCut {
 		return true
 	}
-	fact := fmt.Sprintf("%d records after LSN %d would be removed from the history", p.Target.Quarantined, p.Target.LSN)
+	fact := fmt.Sprintf("%s after LSN %d would be removed from the history",
+		plural.Count(p.Target.Quarantined, "record"), p.Target.LSN)
 	return p.refuse(refusal.New(refusal.ReasonUnconfirmed, fact+"; confirmation is required", "confirm it, or pass --yes"))
 }
 
