@@ -133,7 +133,7 @@ func testExpiry(t *testing.T) {
 	for _, f := range frames {
 		for _, r := range f.Records {
 			for _, e := range r.Effects {
-				if strings.HasPrefix(e, "del ") {
+				if strings.HasPrefix(e, `del "`) {
 					deleted[e] = true
 				}
 			}
