@@ -128,7 +128,7 @@ func (p *promotion) finishRollback(r *admin.PromoteResult) error {
 	}
 	p.changes = append(p.changes, "the hold is released")
 	r.Replay = uint64(p.target.LSN - min(p.target.Applied.LSN, p.target.LSN))
-	if len(p.o.Peers) > 0 {
+	if len(p.o.Peers) > 0 && r.Sync.K == 0 {
 		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are " +
 			"acknowledged without a synchronous standby")
 	}

@@ -66,7 +66,7 @@ func nodesToRepair(v admin.VerifyResult, node, active string) ([]string, error) 
 	case slices.Contains(v.Wrong, node):
 		return refused("the copy on %s was found to be wrong; repair from another node, or add --against-majority", node)
 	case from.Position != act.Position:
-		return refused("the log of %s differs from the active's; see docs/operating/repair.md", node)
+		return refused("the log of %s differs from the active's; see docs/operating/verify.md", node)
 	case !sameState(*from, *act):
 		return refused("%s differs from the active, %s. The active is never repaired: if %s is right, switch over to it, then repair %s from it", node, active, node, active)
 	}

@@ -226,7 +226,8 @@ func TestEveryAlarmIsExplained(t *testing.T) {
 		wide.RaiseAlarm(k.Prefix, secret)
 		for _, s := range []admin.ClusterStatus{local, wide} {
 			page := get(Options{Source: &staticSource{status: s}}, "GET", "localhost", "/").Body.String()
-			requireTexts(t, page, string(k.Severity)+" "+k.Message, "Cause "+strings.ReplaceAll(k.Cause, "`", ""), "Fix "+k.PlainFix())
+			requireTexts(t, page, string(k.Severity)+" "+k.Name()+" "+k.Message,
+				"Cause "+strings.ReplaceAll(k.Cause, "`", ""), "Fix "+k.PlainFix())
 		}
 	}
 }
