@@ -55,5 +55,5 @@
 //  3. The seal survives a failover, because a new active reads the mark before it admits clients.
 //     A promotion with data loss, a rollback or a restore does not lift it silently.
 //
-// docs/operating/reshard.md lists the losses that cannot be detected.
+// docs/reference/reshard.md lists the losses that cannot be detected.
 package reshard
