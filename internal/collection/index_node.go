@@ -25,6 +25,7 @@ type indexNode struct {
 	lastNumber uint64 // highest node number in use so far; set only in the root
 	entries    []byte // empty if the node is to be deleted
 	changed    bool
+	stored     []byte // the row that it was read from, if any
 }
 
 // indexEntry describes a child node, or at level 0 a range of rows.
@@ -58,7 +59,7 @@ func decodeNode(b []byte) *indexNode {
 	}
 	last, entries := cutUvarint(b[1:])
 	n := nodePool.Get().(*indexNode)
-	*n = indexNode{level: b[0], lastNumber: last, entries: append(n.entries[:0], entries...)}
+	*n = indexNode{level: b[0], lastNumber: last, entries: append(n.entries[:0], entries...), stored: append(n.stored[:0], b...)}
 	return n
 }
 

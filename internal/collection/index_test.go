@@ -290,3 +290,23 @@ func TestRandomSkipsExpiredFields(t *testing.T) {
 func (a ScoredMember) less(b ScoredMember) bool {
 	return a.Score < b.Score || (a.Score == b.Score && string(a.Member) < string(b.Member))
 }
+
+func TestMoveWithinARangeLogsNoIndexNode(t *testing.T) {
+	s, z := newStateWith(t, 1, kv.Options{}), new(ZSet)
+	s.write((*kv.Txn).RaiseFormat)
+	s.edit(z, 3000, func(i int) error { return z.Set(ScoredMember{fmt.Append(nil, i), float64(i)}, 0, false) })
+	logged := func(from, to float64) (size int) {
+		s.edit(z, 1, func(int) error {
+			err := errors.Join(z.Set(ScoredMember{[]byte("10"), to}, from, true), z.Save())
+			size = z.txn.Size()
+			return err
+		})
+		return size
+	}
+	if near, far := logged(10, 12), logged(12, 2000); near > far/2 {
+		t.Errorf("a move by 2 ranks logs %d bytes, and one by 2,000 logs %d", near, far)
+	}
+	if found := s.inconsistencies(); len(found) > 0 {
+		t.Error(found)
+	}
+}

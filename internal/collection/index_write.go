@@ -180,7 +180,9 @@ func (x *countIndex) writeNodes() error {
 			err = x.h.deleteRow(x.rowName(number))
 		default:
 			x.h.body = n.appendTo(x.h.body[:0])
-			err = x.h.setRow(x.rowName(number), x.h.body)
+			if !bytes.Equal(x.h.body, n.stored) { // a move within a subtree keeps its count
+				err = x.h.setRow(x.rowName(number), x.h.body)
+			}
 		}
 	}
 	x.releaseNodes()
