@@ -45,7 +45,7 @@ type Call struct {
 	Host       Host
 	// ReserveMemory is asked for all of the command's copies; see [Call.Reserve]. It may be nil.
 	ReserveMemory func(bytes int) error
-	// Granted is the memory that a restarted command has for its record and copies in advance.
+	// Granted is the memory that a restarted command has in advance for its record and its reply.
 	Granted int
 	copied  int
 	// Preparation is the result of [Command.Prepare], if the Host has called it.

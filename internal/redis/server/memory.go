@@ -133,9 +133,11 @@ func (m *sessionMemory) encodedCopy(queued int) int {
 func (m *sessionMemory) settleInput() { m.input.Set(m.inputBytes()) }
 
 // settleOutput is like settleInput.
-func (m *sessionMemory) settleOutput() {
+func (m *sessionMemory) settleOutput() { m.output.Set(m.outputBytes()) }
+
+func (m *sessionMemory) outputBytes() int {
 	s := m.s
-	m.output.Set(s.out.Cap() + cap(s.call.Scratch) + s.held.bytes + cap(s.held.settled))
+	return s.out.Cap() + cap(s.call.Scratch) + s.held.bytes + cap(s.held.settled)
 }
 
 // settle is called when the records of the batch are applied, discarded or held.
@@ -275,7 +277,7 @@ func (m *sessionMemory) reserveQueued(bytes int) error {
 func (m *sessionMemory) beginCommand(e *batchEntry) {
 	if e.cmd.Has(commands.Read|commands.Write) || (e.cmd.Name == "exec" && m.s.tx.open) {
 		m.command = e
-		m.s.call.Granted = max(m.records.Bytes()-m.unapplied, 0)
+		m.s.call.Granted = max(m.records.Bytes()-m.unapplied, 0) + max(m.output.Bytes()-m.outputBytes(), 0)
 	}
 }
 
