@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -83,7 +84,8 @@ func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.Remov
 		}
 		return o.Able, o.Why
 	}
-	before, _ := successors(p)
+	// A link between two running nodes that is down for a moment must not waive the consent.
+	before, _ := successors(withAllLinks(p))
 	gone := func(n string) bool { return n == req.Node }
 	p.Nodes, p.Witnesses = slices.DeleteFunc(slices.Clone(p.Nodes), gone), slices.DeleteFunc(slices.Clone(p.Witnesses), gone)
 	p.Answers = slices.DeleteFunc(slices.Clone(p.Answers), func(x failover.Answer) bool { return gone(x.Node) })
@@ -105,6 +107,16 @@ func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.Remov
 	if len(after) == 0 && len(before) > 0 && !req.WithoutFailover {
 		refuse("after the removal, no node could take over from %s (currently %s can): %s; to remove the node anyway, use --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
 	}
+}
+
+// withAllLinks returns p as if all nodes that answer also reached each other.
+func withAllLinks(p failover.TakeoverInput) failover.TakeoverInput {
+	p.Stands = maps.Clone(p.Stands)
+	for n, s := range p.Stands {
+		s.Unreached = nil
+		p.Stands[n] = s
+	}
+	return p
 }
 
 // withoutMember returns s without node, lowering k if necessary.
