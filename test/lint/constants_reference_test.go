@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"regexp"
 	"slices"
 	"strings"
@@ -72,7 +73,7 @@ func constantComments(t *testing.T, path, ofType string) map[string]string {
 	comments := map[string]string{}
 	for n := range ast.Preorder(parseWithComments(t, token.NewFileSet(), path)) {
 		spec, ok := n.(*ast.ValueSpec)
-		if !ok || spec.Type == nil || len(spec.Values) != 1 || typeName(spec.Type) != ofType {
+		if !ok || spec.Type == nil || len(spec.Values) != 1 || !strings.HasSuffix(types.ExprString(spec.Type), ofType) {
 			continue
 		}
 		comment := cmp.Or(spec.Doc, spec.Comment)
@@ -80,6 +81,9 @@ func constantComments(t *testing.T, path, ofType string) map[string]string {
 			t.Fatalf("%s: %s needs a comment for the manual", path, spec.Names[0])
 		}
 		comments[stringValue(spec.Values[0])] = unwrapped(comment)
+	}
+	if len(comments) == 0 {
+		t.Fatalf("%s has no constants of type %s", path, ofType)
 	}
 	return comments
 }
