@@ -9,27 +9,34 @@ import (
 // deployment file, with the heading that it quotes. Nodes of that release keep naming them after
 // the source has changed, so entries are only ever added.
 var releasedPages = []string{
+	"operating/archive.md",
 	"operating/automatic-failover.md#Recover from the loss of most voters' disks",
 	"operating/backup-and-restore.md",
 	"operating/cluster-mode.md",
 	"operating/containers.md",
 	"operating/emergency.md",
+	"operating/eviction.md",
 	"operating/groups.md",
 	"operating/histories.md",
 	"operating/kubernetes.md#Grow the volumes",
 	"operating/log-shipping.md",
 	"operating/members.md",
+	"operating/move-from-redis.md#Prepare the way back",
 	"operating/pacemaker.md",
 	"operating/platforms.md",
 	"operating/repair.md",
 	"operating/reshard.md",
+	"operating/restore.md",
 	"operating/security.md#Certificate rotation",
 	"operating/sizing.md",
 	"operating/standby-leases.md",
 	"operating/time-travel.md",
 	"operating/upgrade.md#Rolling upgrade",
+	"operating/users.md",
 	"operating/verify.md",
+	"reference/alarms.md",
 	"reference/change-feed.md",
+	"reference/events.md",
 }
 
 // movedPages are named by releases up to 0.3.0. The upgrade page says where they are.
