@@ -27,6 +27,7 @@ contents:
   - {src: bin/root/usr/share/fish/vendor_completions.d/*, dst: /usr/share/fish/vendor_completions.d/}
   - {src: deploy/package/needrestart.conf, dst: /etc/needrestart/conf.d/repld.conf, type: config|noreplace}
   - {src: LICENSE, dst: /usr/share/doc/repld/copyright}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/repld/CHANGELOG.md}
   - {src: repld.yml, dst: /usr/share/doc/repld/repld.yml}
   - {src: docs/*.md, dst: /usr/share/doc/repld/}
   - {src: docs/reference/*.md, dst: /usr/share/doc/repld/reference/}
