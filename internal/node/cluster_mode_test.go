@@ -3,11 +3,9 @@ package node
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"net"
 	"net/http/httptest"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
+	"repld/test/support/respclient"
 	"repld/test/support/testenv"
 )
 
@@ -57,26 +56,12 @@ func newClient(t *testing.T, conn net.Conn) *client { return &client{t, conn, bu
 
 // reply returns the next reply with its elements separated by spaces, or "closed".
 func (c *client) reply() string {
-	line, err := c.r.ReadString('\n')
-	if err != nil {
-		return "closed"
+	if _, err := c.r.Peek(1); err != nil {
+		return closed
 	}
-	line = strings.TrimSpace(line)
-	n, _ := strconv.Atoi(line[1:])
-	switch {
-	case line[0] == '$' && n >= 0:
-		b := make([]byte, n+2)
-		_, err := io.ReadFull(c.r, b)
-		requireNoError(c.t, err)
-		return string(b[:n])
-	case line[0] == '*':
-		var elements []string
-		for range n {
-			elements = append(elements, c.reply())
-		}
-		return strings.Join(elements, " ")
-	}
-	return line
+	r, err := respclient.Read(c.r)
+	requireNoError(c.t, err)
+	return r.Text()
 }
 
 // match expects a reply that contains the regular expression.

@@ -4,7 +4,6 @@ package node
 
 import (
 	"bufio"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -12,15 +11,12 @@ import (
 
 	"repld/internal/group/eviction"
 	"repld/test/support/difftest"
+	"repld/test/support/respclient"
 )
 
 func (c inlineClient) doArgs(args ...string) string {
 	c.t.Helper()
-	request := fmt.Sprintf("*%d\r\n", len(args))
-	for _, a := range args {
-		request += fmt.Sprintf("$%d\r\n%s\r\n", len(a), a)
-	}
-	c.send(request)
+	c.send(respclient.Encode(args...))
 	return c.reply()
 }
 

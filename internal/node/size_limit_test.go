@@ -3,8 +3,6 @@ package node
 import (
 	"bufio"
 	"fmt"
-	"io"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
+	"repld/test/support/respclient"
 	"repld/test/support/testenv"
 )
 
@@ -36,23 +35,9 @@ func (c inlineClient) do(format string, args ...any) string {
 // reply reads one reply. The elements of an array are joined by spaces.
 func (c inlineClient) reply() string {
 	c.t.Helper()
-	line, err := c.in.ReadString('\n')
+	r, err := respclient.Read(c.in)
 	requireNoError(c.t, err)
-	line = strings.TrimSpace(line)
-	switch n, _ := strconv.Atoi(line[1:]); {
-	case line[0] == '$' && n >= 0:
-		text := make([]byte, n+2)
-		_, err := io.ReadFull(c.in, text)
-		requireNoError(c.t, err)
-		return string(text[:n])
-	case line[0] == '*' && n >= 0:
-		elements := make([]string, n)
-		for i := range elements {
-			elements[i] = c.reply()
-		}
-		return strings.Join(elements, " ")
-	}
-	return line
+	return r.Text()
 }
 
 // require fails the test unless the reply contains want.

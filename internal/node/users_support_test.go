@@ -2,16 +2,17 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"repld/internal/operate/admin"
 	"repld/internal/redis/server"
+	"repld/test/support/respclient"
 )
 
 const (
@@ -70,29 +71,15 @@ func (c *userClient) do(command string) string {
 // read returns the next reply, with an array as its elements separated by spaces.
 func (c *userClient) read() string {
 	_ = c.conn.SetReadDeadline(time.Now().Add(2 * time.Minute))
-	line, err := c.in.ReadString('\n')
+	r, err := respclient.Read(c.in)
 	if timeout, ok := err.(net.Error); ok && timeout.Timeout() {
 		return "no reply"
+	} else if errors.Is(err, respclient.ErrMalformed) {
+		return err.Error()
 	} else if err != nil {
 		return closed
 	}
-	line = strings.TrimSpace(line)
-	n, _ := strconv.Atoi(line[1:])
-	switch {
-	case line[0] == '$' && n >= 0:
-		text := make([]byte, n+2)
-		if _, err := io.ReadFull(c.in, text); err != nil {
-			return closed
-		}
-		return string(text[:n])
-	case line[0] == '*' && n >= 0:
-		elements := make([]string, n)
-		for i := range elements {
-			elements[i] = c.read()
-		}
-		return strings.Join(elements, " ")
-	}
-	return line
+	return r.Text()
 }
 
 // expect checks that the reply to a command begins with want.

@@ -3,17 +3,16 @@ package node
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/test/support/bubble"
+	"repld/test/support/respclient"
 )
 
 // Each phase of a write shows in INFO and in the metrics.
@@ -33,19 +32,12 @@ func testPhasesOfWrites(t *testing.T) {
 		}
 	}
 	fmt.Fprint(conn, "INFO repld\r\n")
-	head, err := in.ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
-	size, _ := strconv.Atoi(strings.Trim(head, "$\r\n"))
-	info := make([]byte, size)
-	if _, err := io.ReadFull(in, info); err != nil {
-		t.Fatalf("INFO after %q: %v", head, err)
-	}
+	info, err := respclient.Read(in)
+	requireNoError(t, err)
 	w := httptest.NewRecorder()
 	c.nodes["a"].MonitoringHandler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	for _, name := range []string{"queue", "encode", "fsync", "replicate", "apply", "reply"} {
-		for where, text := range map[string]string{`write_` + name + `:count=(\d+),`: string(info), `repld_write_phase_seconds_count{.*phase="` + name + `".*} (\d+)`: w.Body.String()} {
+		for where, text := range map[string]string{`write_` + name + `:count=(\d+),`: info.Text(), `repld_write_phase_seconds_count{.*phase="` + name + `".*} (\d+)`: w.Body.String()} {
 			m := regexp.MustCompile(where).FindStringSubmatch(text)
 			if m == nil {
 				t.Errorf("no %s in:\n%s", where, text)

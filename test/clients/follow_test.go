@@ -18,7 +18,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
-	"repld/test/support/sharded"
 )
 
 // counter tracks the replies to one client's sequential increments.
@@ -28,7 +27,7 @@ type counter struct {
 	last   int64 // the newest answer
 	wrong  string
 	errors map[string]int
-	pauses sharded.PauseMeter
+	pauses cluster.PauseMeter
 }
 
 func (c *counter) ok(n int64) {

@@ -20,7 +20,6 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
-	"repld/test/support/sharded"
 	"repld/test/support/testenv"
 )
 
@@ -36,7 +35,7 @@ type jobQueue struct {
 	waiting   map[int]bool // acknowledged, not done
 	done      map[int]int  // number of runs per job
 	failed    map[string]int
-	pauses    sharded.PauseMeter // between completed jobs
+	pauses    cluster.PauseMeter // between completed jobs
 
 	withPayloads bool
 	sizes        map[int]int // of the payload, by job

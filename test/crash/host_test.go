@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http/httptest"
 	"os"
 	"slices"
@@ -22,6 +21,8 @@ import (
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/test/support/groupopts"
+	"repld/test/support/memnet"
+	"repld/test/support/respclient"
 )
 
 // waitTimeout bounds the wait for something that must happen.
@@ -34,13 +35,13 @@ type host struct {
 	peers   []string // names of the others
 	k       int      // sync k
 	tune    func(*node.Options)
-	net     *pipeNetwork
+	net     *memnet.Network
 	node    *node.Node
 	cancel  context.CancelFunc
 	ended   chan struct{} // closed once Run returned
 	result  error         // returned by Run
-	clients *pipeNetwork
-	client  *client
+	clients *memnet.Network
+	client  *respclient.Conn
 }
 
 func (h *host) options() node.Options {
@@ -56,8 +57,8 @@ func (h *host) options() node.Options {
 		o.Peers = append(o.Peers, group.Peer{Name: p, Addr: p})
 	}
 	if len(h.peers) > 0 {
-		o.Listen = func() (net.Listener, error) { return h.net.listen(h.name), nil }
-		o.Dial = func(_ context.Context, addr string) (net.Conn, error) { return h.net.dial(addr) }
+		port := h.net.Attach(h.name)
+		o.Listen, o.Dial = port.Listen, port.Dial
 	}
 	if h.tune != nil {
 		h.tune(&o)
@@ -81,25 +82,40 @@ func (h *host) run() error {
 		close(h.ended)
 	}()
 	<-n.Ready()
-	h.clients = newPipeNetwork()
-	l := h.clients.listen("service")
-	go func() { _ = n.ServeClients(l, false) }()
+	h.clients = memnet.NewNetwork(memnet.Options{})
+	l, err := h.clients.Attach("service").Listen()
+	if err != nil {
+		return err
+	}
+	go func() {
+		defer l.Close()
+		_ = n.ServeClients(l, false)
+	}()
 	return h.connect()
+}
+
+// dial connects to the node's port for clients.
+func (h *host) dial() (*respclient.Conn, error) {
+	conn, err := h.clients.Attach("client").Dial(context.Background(), "service")
+	if err != nil {
+		return nil, err
+	}
+	return respclient.New(conn, waitTimeout), nil
 }
 
 // connect gives the host a new client.
 func (h *host) connect() error {
-	conn, err := h.clients.dial("service")
+	conn, err := h.dial()
 	if err != nil {
 		return err
 	}
-	h.client = newClient(conn)
+	h.client = conn
 	return nil
 }
 
 // reconnect replaces the client with a new one.
 func (h *host) reconnect() error {
-	_ = h.client.conn.Close()
+	_ = h.client.Close()
 	return h.connect()
 }
 
@@ -118,7 +134,7 @@ func (h *host) stop() error {
 	h.cancel()
 	h.cancel = nil
 	if h.client != nil {
-		_ = h.client.conn.Close()
+		_ = h.client.Close()
 	}
 	<-h.ended
 	return h.result
@@ -138,7 +154,7 @@ func (h *host) waitActive() error {
 			return fmt.Errorf("node %s is %s in epoch %d: %v", h.name, s.Role, s.Epoch, s.Alarms)
 		}
 		// Probe with a write: the role changes just before writes are accepted.
-		_, err := h.client.do("DEL", "no such key")
+		_, err := h.client.Do("DEL", "no such key")
 		return err
 	})
 }

@@ -82,12 +82,12 @@ func (n *treeNode) edit(r *rand.Rand, path string) []string {
 func TestDocumentEqualsModelAfterPowerFailure(t *testing.T) {
 	s, r := newSolo(t), rand.New(rand.NewPCG(1, 2))
 	s.start()
-	_, err := s.host.client.do("CONFIG", "SET", "json-enabled", "yes")
+	_, err := s.host.client.Do("CONFIG", "SET", "json-enabled", "yes")
 	s.must(err)
 	texts, ackedAt := []string{""}, []int{s.disk.Clock().Now()}
 	tree := drawTree(r, 12)
 	for command := []string{"JSON.SET", "doc", "$", marshal(tree)}; len(texts) < 150; command = tree.edit(r, "$") {
-		_, err := s.host.client.do(command...)
+		_, err := s.host.client.Do(command...)
 		s.must(err)
 		texts = append(texts, marshal(tree))
 		ackedAt = append(ackedAt, s.disk.Clock().Now())
@@ -108,7 +108,7 @@ func TestDocumentEqualsModelAfterPowerFailure(t *testing.T) {
 }
 
 func (h *host) requireDocument(oneOf []string) error {
-	got, err := h.client.do("JSON.GET", "doc")
+	got, err := h.client.Do("JSON.GET", "doc")
 	if err == nil && !slices.Contains(oneOf, got[0]) {
 		err = &wrongDataError{fmt.Errorf("the document is %.300q, want one of %.300q", got[0], oneOf)}
 	}

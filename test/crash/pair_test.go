@@ -14,12 +14,14 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/faultfs"
+	"repld/test/support/memnet"
+	"repld/test/support/respclient"
 	"repld/wal"
 )
 
 // pair is two nodes whose disks share one operation counter.
 type pair struct {
-	net   *pipeNetwork
+	net   *memnet.Network
 	model *model
 	disks map[string]*faultfs.Disk // the recorded disks
 	hosts map[string]*host
@@ -38,11 +40,20 @@ var both = []string{"a", "b"}
 
 // newPair makes two hosts on these disks.
 func newPair(m *model, disks map[string]*faultfs.Disk) *pair {
-	p := &pair{net: newPipeNetwork(), model: m, disks: disks, hosts: map[string]*host{}}
+	p := &pair{net: memnet.NewNetwork(memnet.Options{}), model: m, disks: disks, hosts: map[string]*host{}}
 	for i, name := range both {
 		p.hosts[name] = &host{name: name, fs: disks[name], peers: []string{both[1-i]}, k: 1, net: p.net}
 	}
 	return p
+}
+
+// partition breaks the connections between the hosts and prevents new ones, or allows them again.
+func (p *pair) partition(on bool) {
+	p.net.Cut("a", "b", on)
+	p.net.Cut("b", "a", on)
+	if on {
+		p.net.Reset("a", "b")
+	}
 }
 
 // mark records the start of a phase and the epochs promised so far.
@@ -108,7 +119,7 @@ func (p *pair) runWorkload() error {
 			if worker, err = wait(a); err != nil {
 				return err
 			}
-			p.net.partition(true)
+			p.partition(true)
 			return p.sendUnacked(a, 3)
 		}},
 		{"the other one promoted", func() error {
@@ -116,7 +127,7 @@ func (p *pair) runWorkload() error {
 		}},
 		{"writes of the new epoch", func() error { return p.write(b, 6) }},
 		{"being fenced, divergence cut (R9, R15)", func() error {
-			p.net.partition(false)
+			p.partition(false)
 			if err := p.waitSettled("b"); err != nil {
 				return err
 			}
@@ -197,16 +208,18 @@ func (p *pair) write(h *host, n int) error {
 func (p *pair) sendUnacked(h *host, n int) error {
 	end := h.status().End
 	b := strings.Builder{}
-	b.WriteString(encode([]string{"RPUSH", jobs, strconv.Itoa(p.model.next(jobs))}))
+	b.WriteString(respclient.Encode("RPUSH", jobs, strconv.Itoa(p.model.next(jobs))))
 	for i := range n {
 		key := keyName(i)
-		b.WriteString(encode(command(key, p.model.next(key))))
+		b.WriteString(respclient.Encode(command(key, p.model.next(key))...))
 	}
 	for range period { // the collection outgrows its packed encoding
-		b.WriteString(encode(command(keyName(keys-4), p.model.next(keyName(keys-4)))))
+		b.WriteString(respclient.Encode(command(keyName(keys-4), p.model.next(keyName(keys-4)))...))
 	}
 	n += 1 + period + 1 // and the job is taken
-	go func() { _, _ = h.client.conn.Write([]byte(b.String())) }()
+	if err := h.client.Send(b.String()); err != nil {
+		return err
+	}
 	err := until(func() error {
 		if s := h.status(); s.Durable.LSN < end.LSN+wal.LSN(n) {
 			return fmt.Errorf("log ends at %s", s.Durable)

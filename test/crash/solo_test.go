@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -16,6 +15,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/faultfs"
+	"repld/test/support/respclient"
 )
 
 // solo is a recorded workload on a single node.
@@ -48,7 +48,7 @@ func (s *solo) write(n, from int) {
 // put writes the next version of a key and notes the ack.
 func put(h *host, m *model, key string) error {
 	v := m.next(key)
-	if _, err := h.client.do(command(key, v)...); err != nil {
+	if _, err := h.client.Do(command(key, v)...); err != nil {
 		return err
 	}
 	m.ack(key, v)
@@ -58,7 +58,7 @@ func put(h *host, m *model, key string) error {
 // enqueue adds a job and records the ack.
 func enqueue(h *host, m *model) error {
 	v := m.next(jobs)
-	if _, err := h.client.do("RPUSH", jobs, strconv.Itoa(v)); err != nil {
+	if _, err := h.client.Do("RPUSH", jobs, strconv.Itoa(v)); err != nil {
 		return err
 	}
 	m.ack(jobs, v)
@@ -73,16 +73,14 @@ func (s *solo) writePipelined(from, n int) {
 	for i := range n {
 		key := keyName((from + i) % keys)
 		versions[i] = s.model.next(key)
-		b.WriteString(encode(command(key, versions[i])))
+		b.WriteString(respclient.Encode(command(key, versions[i])...))
 	}
-	var sending sync.WaitGroup
-	sending.Go(func() { _, _ = s.host.client.conn.Write([]byte(b.String())) })
+	s.must(s.host.client.Send(b.String()))
 	for i := range n {
-		_, err := s.host.client.reply()
+		_, err := s.host.client.Result()
 		s.must(err)
 		s.model.ack(keyName((from+i)%keys), versions[i])
 	}
-	sending.Wait()
 }
 
 func (s *solo) start() {

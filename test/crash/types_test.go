@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
+	"repld/test/support/respclient"
 	"repld/test/torture/history"
 	"repld/wal"
 )
@@ -74,15 +75,15 @@ const (
 )
 
 // takeJob has a client wait for a job and take it.
-func takeJob(c *client) ([]string, error) {
-	return c.do("BLMOVE", jobs, takenJobs, "LEFT", "RIGHT", "0")
+func takeJob(c *respclient.Conn) ([]string, error) {
+	return c.Do("BLMOVE", jobs, takenJobs, "LEFT", "RIGHT", "0")
 }
 
 // readAll reads every key, and the jobs at the end.
 func (h *host) readAll() ([]string, error) {
 	var found, errs = []string{}, error(nil)
 	read := func(args ...string) []string {
-		texts, err := h.client.do(args...)
+		texts, err := h.client.Do(args...)
 		errs = errors.Join(errs, err)
 		return texts
 	}

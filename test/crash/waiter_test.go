@@ -20,13 +20,13 @@ type waiter struct {
 // wait blocks a client on h's empty job list. If the job arrives first, the client takes it without
 // blocking, which is equivalent.
 func wait(h *host) (*waiter, error) {
-	conn, err := h.clients.dial("service")
+	conn, err := h.dial()
 	if err != nil {
 		return nil, err
 	}
 	w := &waiter{answer: make(chan error, 1)}
 	go func() {
-		_, err := takeJob(newClient(conn))
+		_, err := takeJob(conn)
 		w.answer <- err
 	}()
 	return w, nil

@@ -49,7 +49,7 @@ type reshardLoad struct {
 type listWriter struct {
 	list   string
 	client *redis.ClusterClient
-	pauses sharded.PauseMeter
+	pauses cluster.PauseMeter
 	writes atomic.Int64
 
 	acked []string // other goroutines read it only after stopWriters

@@ -73,7 +73,7 @@ func TestCompose(t *testing.T) {
 
 		t.Run("restore", func(t *testing.T) {
 			testenv.Long(t)
-			w.pauseDuring(func() {
+			w.PauseDuring(func() {
 				awaitArchive(t, "podman", "exec", container("a"), "replctl")
 				shell(t, dir, "docker-compose kill; docker-compose down --volumes")
 				if left := run(t, "podman", "volume", "ls", "-q"); strings.Contains(left, "test_") {

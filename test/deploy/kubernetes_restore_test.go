@@ -26,7 +26,7 @@ func testRestore(t *testing.T) {
 	run(t, "kubectl", "exec", "db-0", "--", "replctl", "backup", "create")
 	w.verify(t, "a backup")
 
-	w.pauseDuring(func() {
+	w.PauseDuring(func() {
 		awaitArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
 		shell(t, dir, `helm get values db -o yaml >values.yaml; helm uninstall db
 			kubectl delete pods --all --now; kubectl delete pvc --all; kubectl delete secret db`)

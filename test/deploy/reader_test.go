@@ -25,7 +25,7 @@ func startReader(t *testing.T, client redis.UniversalClient, w *writer, interval
 	var running sync.WaitGroup
 	running.Go(func() {
 		for tick := time.Tick(interval); t.Context().Err() == nil; <-tick {
-			if acked, _ := w.progress(); len(acked) > 0 {
+			if acked := w.Progress().Acked; len(acked) > 0 {
 				r.check(t.Context(), acked[len(acked)-1])
 			}
 		}

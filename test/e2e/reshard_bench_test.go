@@ -145,7 +145,7 @@ type overwriters struct {
 
 type overwriter struct {
 	writes atomic.Int64
-	pauses sharded.PauseMeter
+	pauses cluster.PauseMeter
 }
 
 func startOverwriters(b *testing.B, c *sharded.Cluster, keys int) *overwriters {

@@ -1,7 +1,6 @@
 package golden
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha1"
@@ -29,6 +28,7 @@ import (
 	"repld/snapshot"
 	"repld/test/support/groupopts"
 	"repld/test/support/memnet"
+	"repld/test/support/respclient"
 	"repld/wal"
 )
 
@@ -79,17 +79,15 @@ func runWith(t *testing.T, o node.Options, do func(ask func(line string) string)
 				t.Fatal("the node accepts no connection")
 			}
 			defer c.Close()
-			in := bufio.NewReader(c)
-			if _, err := fmt.Fprintf(c, "%s\r\n", line); err != nil {
+			client := respclient.New(c, time.Minute)
+			if err := client.Send(line + "\r\n"); err != nil {
 				t.Fatal(err)
 			}
-			text, err := in.ReadString('\n')
-			if err == nil && strings.HasPrefix(text, "$") && text != "$-1\r\n" {
-				text, err = in.ReadString('\n')
-			}
+			reply, err := client.Receive()
 			if err != nil {
 				t.Fatal(err)
 			}
+			text := reply.Text()
 			if !strings.HasPrefix(text, "-READONLY") && !strings.HasPrefix(text, "-LOADING") && !strings.HasPrefix(text, "-MASTERDOWN") || time.Now().After(end) {
 				// Retry until it is active.
 				return strings.TrimSpace(text)

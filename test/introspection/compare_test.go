@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"repld/test/support/cluster"
+	"repld/test/support/respclient"
 )
 
 // fill writes the same data to any group, and waits until the replicas have it.
@@ -181,7 +182,7 @@ func TestDescriptions(t *testing.T) {
 		s.stop()
 	}
 	cluster.Until(t, patience, func() error {
-		if reply, refused := dial(t, repld.master.addr).call("DBSIZE").(errorReply); !refused {
+		if reply, refused := dial(t, repld.master.addr).call("DBSIZE").(respclient.Error); !refused {
 			return fmt.Errorf("the active still serves reads: %v", reply)
 		}
 		return nil

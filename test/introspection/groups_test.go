@@ -3,10 +3,8 @@
 package introspection
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -17,6 +15,7 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/difftest"
+	"repld/test/support/respclient"
 	"repld/test/support/testenv"
 )
 
@@ -88,12 +87,8 @@ func startRepld(t *testing.T, spec cluster.Spec) (*group, *cluster.Cluster) {
 // conn is a RESP2 connection that sends nothing but what the test asks for.
 type conn struct {
 	t *testing.T
-	net.Conn
-	r *bufio.Reader
+	*respclient.Conn
 }
-
-// errorReply is a reply that begins with "-".
-type errorReply string
 
 func dial(t *testing.T, addr string) *conn {
 	t.Helper()
@@ -102,52 +97,46 @@ func dial(t *testing.T, addr string) *conn {
 		testenv.SetupFailed(t, "connect to %s: %v", addr, err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	return &conn{t, c, bufio.NewReader(c)}
+	return &conn{t, respclient.New(c, patience)}
 }
 
 func (c *conn) send(args ...string) {
 	c.t.Helper()
-	text := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, a := range args {
-		text = fmt.Appendf(text, "$%d\r\n%s\r\n", len(a), a)
-	}
-	c.write(string(text))
+	c.write(respclient.Encode(args...))
 }
 
 func (c *conn) write(text string) {
 	c.t.Helper()
-	err := c.SetDeadline(time.Now().Add(patience))
-	if _, failed := io.WriteString(c, text); cmp.Or(err, failed) != nil {
-		c.t.Fatal(err, failed)
+	if err := c.Send(text); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
-// reply returns a string, an errorReply, a []any or nil. An integer is returned as a string.
+// reply returns the [replyValue] of the next reply.
 func (c *conn) reply() any {
 	c.t.Helper()
-	line, err := c.r.ReadString('\n')
+	r, err := c.Receive()
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	kind, text := line[0], strings.TrimSpace(line[1:])
-	n, _ := strconv.Atoi(text)
+	return replyValue(r)
+}
+
+// replyValue returns a string, a [respclient.Error], a []any or nil. An integer becomes a string.
+func replyValue(r respclient.Reply) any {
 	switch {
-	case kind == '-':
-		return errorReply(text)
-	case kind == '+' || kind == ':':
-		return text
-	case n < 0:
+	case r.Kind == '-':
+		return respclient.Error(r.Line)
+	case r.Null():
 		return nil
-	case kind == '$':
-		b := make([]byte, n+2)
-		if _, err := io.ReadFull(c.r, b); err != nil {
-			c.t.Fatal(err)
-		}
-		return string(b[:n])
+	case r.Bulk():
+		return r.Text()
+	case !r.Aggregate():
+		return r.Line
 	}
-	list := make([]any, n)
-	for i := range list {
-		list[i] = c.reply()
+	list := make([]any, len(r.Items))
+	for i, item := range r.Items {
+		list[i] = replyValue(item)
 	}
 	return list
 }
@@ -164,7 +153,7 @@ func (c *conn) do(lines string) (reply any) {
 	c.t.Helper()
 	for line := range strings.SplitSeq(lines, ";") {
 		reply = c.call(strings.Fields(line)...)
-		if text, failed := reply.(errorReply); failed {
+		if text, failed := reply.(respclient.Error); failed {
 			c.t.Fatalf("%.80s: %s", line, text)
 		}
 	}

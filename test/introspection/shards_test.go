@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +24,7 @@ import (
 	"repld/test/support/cluster/harness"
 	"repld/test/support/proc"
 	"repld/test/support/proc/proctest"
+	"repld/test/support/proc/redisproc"
 	"repld/test/support/testenv"
 )
 
@@ -161,13 +161,13 @@ func (c *redisShards) add(shard int) clusterNode {
 	t, addr := c.t, cluster.FreeAddr(c.t)
 	host, port, _ := net.SplitHostPort(addr)
 	_, bus, _ := net.SplitHostPort(cluster.FreeAddr(t))
-	dir := t.TempDir()
-	cmd := exec.Command(testenv.Program(t, cmp.Or(os.Getenv("NEWER"), "redis-server")), "--dir", dir, "--save", "",
-		"--bind", host, "--port", port, "--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1",
+	program := testenv.Program(t, cmp.Or(os.Getenv("NEWER"), "redis-server"))
+	p := proctest.RedisServer(t, program, redisproc.Server{Dir: t.TempDir(), Addr: addr, Options: []string{
+		"--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1",
 		"--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-announce-ip", host, "--cluster-node-timeout", "2000",
 		"--cluster-require-full-coverage", "no", "--cluster-allow-replica-migration", "no",
-		"--cluster-replica-no-failover", "yes")
-	p := proctest.Start(t, cmd)
+		"--cluster-replica-no-failover", "yes",
+	}})
 	n := connectNode(t, &redis.Options{Addr: addr})
 	for _, other := range slices.Concat(c.shardedCluster[:]...) {
 		other.must("CLUSTER MEET %s %s %s", host, port, bus)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc/redisproc"
 )
 
 // startCounter increments a counter until end is called, which returns the numbers of acked and
@@ -126,11 +126,9 @@ func TestOldSentinelCutsOver(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	addr, conf := cluster.FreeAddr(t), filepath.Join(t.TempDir(), "sentinel.conf")
-	bind, at, _ := net.SplitHostPort(addr)
-	if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport %s\nsentinel monitor old %s %s 1\n", bind, at, host, port), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	runInBackground(t, "redis-server", conf, "--sentinel")
+	args, err := redisproc.Sentinel{File: conf, Addr: addr, Name: "old", Master: old.addr, Quorum: 1}.Configure()
+	cluster.Must(t, err)
+	runInBackground(t, "redis-server", args...)
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: addr})
 	defer sentinel.Close()
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "old", SentinelAddrs: []string{addr}, MaxRetries: -1})

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 	"repld/test/support/cluster"
 	"repld/test/support/proc"
 	"repld/test/support/proc/proctest"
+	"repld/test/support/proc/redisproc"
 	"repld/test/support/testenv"
 )
 
@@ -66,15 +66,8 @@ func newServer(t testing.TB, args ...string) *server {
 
 func (s *server) start() {
 	s.t.Helper()
-	host, port, err := net.SplitHostPort(s.addr)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	args := []string{
-		"--bind", host, "--port", port, "--dir", s.dir, "--save", "", "--repl-diskless-sync-delay", "0",
-		"--logfile", filepath.Join(s.dir, "log"),
-	}
-	s.process = proctest.Start(s.t, exec.Command("redis-server", append(args, s.args...)...))
+	options := append([]string{"--repl-diskless-sync-delay", "0", "--logfile", filepath.Join(s.dir, "log")}, s.args...)
+	s.process = proctest.RedisServer(s.t, "redis-server", redisproc.Server{Dir: s.dir, Addr: s.addr, Options: options})
 	cluster.Until(s.t, time.Minute, func() error { return s.Ping(context.Background()).Err() })
 }
 

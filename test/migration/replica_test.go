@@ -23,6 +23,7 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/difftest"
+	"repld/test/support/respclient"
 	"repld/test/support/seed"
 )
 
@@ -156,10 +157,7 @@ func send(t testing.TB, n *cluster.Node, list [][]string) {
 	defer conn.Close()
 	var b bytes.Buffer
 	for _, words := range append(list, []string{"QUIT"}) {
-		fmt.Fprintf(&b, "*%d\r\n", len(words))
-		for _, w := range words {
-			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
-		}
+		b.WriteString(respclient.Encode(words...))
 	}
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	if _, err = b.WriteTo(conn); err == nil {

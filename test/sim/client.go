@@ -1,16 +1,14 @@
 package sim
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
+
+	"repld/test/support/respclient"
 )
 
 // replyTimeout is how long a client waits. Replies come much sooner unless the node is down or
@@ -26,14 +24,14 @@ type writer struct {
 	id     int
 	rng    *rand.Rand
 	target int
-	conns  []*session
+	conns  []*respclient.Conn
 	sent   int
 	keys   []string
 	acked  map[string]string // the value of each key that was acked last
 }
 
 func (w *writer) run() {
-	w.conns, w.acked = make([]*session, len(w.l.hosts)), map[string]string{}
+	w.conns, w.acked = make([]*respclient.Conn, len(w.l.hosts)), map[string]string{}
 	for i := range keysPerWriter {
 		w.keys = append(w.keys, fmt.Sprintf("w%d:%d", w.id, i))
 	}
@@ -67,7 +65,7 @@ func padding(r *rand.Rand, n int) string {
 }
 
 // session returns a connection to the target, or nil if it cannot connect.
-func (w *writer) session() *session {
+func (w *writer) session() *respclient.Conn {
 	if c := w.conns[w.target]; c != nil {
 		return c
 	}
@@ -115,16 +113,16 @@ func (w *writer) burst(all []command) (refused bool) {
 		var got []string
 		err := lost
 		if err == nil {
-			got, err = c.reply()
+			got, err = c.Result()
 		}
-		var said replyError
+		var said respclient.Error
 		if err != nil && !errors.As(err, &said) {
 			lost = err // also applies to the rest of the pipeline
 		}
 		if err == nil && again && x.value != "" {
 			w.l.facts.fail("R17", "%s executed %.20q, which was sent behind a command that it had told to send again", w.l.hosts[target].name, x.value)
 		}
-		again = again || said.retryable()
+		again = again || retryable(said)
 		r := w.recordOutcome(target, x, got, err)
 		refused, move = refused || r, move || err != nil
 		if lost != nil && i == len(all)-1 {
@@ -143,8 +141,8 @@ func (w *writer) burst(all []command) (refused bool) {
 
 // checkWait runs WAIT for the connection's last write and checks that the reported number of
 // standbys can really have it (R1). Lost disks cannot be checked.
-func (w *writer) checkWait(c *session, value string) {
-	got, err := c.do("WAIT", "1", "100")
+func (w *writer) checkWait(c *respclient.Conn, value string) {
+	got, err := c.Do("WAIT", "1", "100")
 	if err != nil {
 		_ = c.Close()
 		w.conns[w.target] = nil
@@ -167,7 +165,7 @@ func (w *writer) checkWait(c *session, value string) {
 // still execute. It must never return an uncommitted value (R7).
 func (w *writer) recordOutcome(target int, x command, got []string, err error) (refused bool) {
 	node := w.l.hosts[target].name
-	var said replyError
+	var said respclient.Error
 	switch {
 	case x.value == "" && err == nil:
 		w.l.count(func(s *Stats) { s.Read++ })
@@ -180,7 +178,7 @@ func (w *writer) recordOutcome(target int, x command, got []string, err error) (
 		w.acked[x.key] = x.value
 		w.l.facts.acked(node, x.value)
 		w.l.count(func(s *Stats) { s.Written++; s.Acked++ })
-	case errors.As(err, &said) && said.refusal():
+	case errors.As(err, &said) && refusal(said):
 		w.l.count(func(s *Stats) { s.Written++; s.Denied++ })
 		w.l.facts.refused(node, x.value)
 		return true
@@ -202,21 +200,9 @@ func (l *simulation) pickNode(rng *rand.Rand) int {
 	return target
 }
 
-// session speaks the Redis protocol.
-type session struct {
-	net.Conn
-	r *bufio.Reader
-}
-
-// replyError is an error that the node answered with.
-type replyError string
-
-func (e replyError) Error() string { return string(e) }
-
 // refusal reports whether the error guarantees that nothing was written.
-func (e replyError) refusal() bool {
-	code, _, _ := strings.Cut(string(e), " ")
-	switch code {
+func refusal(e respclient.Error) bool {
+	switch e.Code() {
 	case "READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "TRYAGAIN", "OOM":
 		return true
 	}
@@ -224,93 +210,29 @@ func (e replyError) refusal() bool {
 }
 
 // retryable reports whether client libraries resend the whole pipeline after this error.
-func (e replyError) retryable() bool {
-	code, _, _ := strings.Cut(string(e), " ")
+func retryable(e respclient.Error) bool {
+	code := e.Code()
 	return code == "READONLY" || code == "LOADING" || code == "MASTERDOWN" || code == "TRYAGAIN"
-}
-
-// do sends one command and returns its answer: a string, or a list of strings. An absent value is
-// "".
-func (s *session) do(args ...string) ([]string, error) {
-	if err := s.write(request(nil, args...)); err != nil {
-		return nil, err
-	}
-	return s.reply()
 }
 
 // send sends commands at once, or in two pieces: a large pipeline reaches the node as several
 // batches, and its role may change between them.
-func (w *writer) send(s *session, all []command) error {
-	var b []byte
+func (w *writer) send(s *respclient.Conn, all []command) error {
+	var b string
 	for _, x := range all {
 		if x.value == "" {
-			b = request(b, "GET", x.key)
+			b += respclient.Encode("GET", x.key)
 		} else {
-			b = request(b, "SET", x.key, x.value)
+			b += respclient.Encode("SET", x.key, x.value)
 		}
 	}
 	if w.rng.IntN(3) == 0 {
 		first := w.rng.IntN(len(b))
-		if err := s.write(b[:first]); err != nil {
+		if err := s.Send(b[:first]); err != nil {
 			return err
 		}
 		w.l.sleep(time.Duration(w.rng.IntN(400)) * time.Millisecond)
 		b = b[first:]
 	}
-	return s.write(b)
-}
-
-func (s *session) write(b []byte) error {
-	_ = s.SetDeadline(time.Now().Add(replyTimeout))
-	_, err := s.Conn.Write(b)
-	return err
-}
-
-func request(b []byte, args ...string) []byte {
-	b = append(strconv.AppendInt(append(b, '*'), int64(len(args)), 10), "\r\n"...)
-	for _, a := range args {
-		b = append(strconv.AppendInt(append(b, '$'), int64(len(a)), 10), "\r\n"...)
-		b = append(append(b, a...), "\r\n"...)
-	}
-	return b
-}
-
-func (s *session) reply() ([]string, error) {
-	line, err := s.r.ReadString('\n')
-	if err != nil {
-		return nil, err
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	kind, rest := line[0], line[1:]
-	switch kind {
-	case '+', ':':
-		return []string{rest}, nil
-	case '-':
-		return nil, replyError(rest)
-	case '_':
-		return []string{""}, nil
-	}
-	n, err := strconv.Atoi(rest)
-	if err != nil {
-		return nil, fmt.Errorf("answer %q: %w", line, err)
-	}
-	switch {
-	case n < 0:
-		return []string{""}, nil
-	case kind == '$':
-		b := make([]byte, n+2)
-		_, err := io.ReadFull(s.r, b)
-		return []string{string(b[:n])}, err
-	case kind != '*':
-		return nil, fmt.Errorf("answer %q", line)
-	}
-	var all []string
-	for range n {
-		one, err := s.reply()
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, one...)
-	}
-	return all, nil
+	return s.Send(b)
 }

@@ -23,7 +23,7 @@ func (l *simulation) clone(h *host, d time.Duration) {
 	h.mu.Lock()
 	disk := h.disk.Crash(h.disk.Clock().Now(), faultfs.Everything())
 	h.mu.Unlock()
-	p := &process{h: h, fs: faultfs.New(disk, 1), net: &endpoint{net: l.net, name: h.name + "'"}}
+	p := &process{h: h, fs: faultfs.New(disk, 1), net: l.net.Attach(h.name + "'")}
 	o := h.options(p)
 	o.Observer, o.Logger = cloneObserver{h}, o.Logger.With("clone", true)
 	var err error
@@ -41,7 +41,7 @@ func (l *simulation) clone(h *host, d time.Duration) {
 			break
 		}
 	}
-	p.net.close()
+	p.net.Close()
 }
 
 // cloneObserver fails the run if a clone commits or serves.

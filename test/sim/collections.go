@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/test/support/respclient"
 	"repld/test/torture/history"
 )
 
@@ -19,8 +20,8 @@ type caller struct {
 	l       *simulation
 	rng     *rand.Rand
 	target  int
-	conn    *session // connection to target, or nil
-	lastErr error    // error of the most recent failed command
+	conn    *respclient.Conn // connection to target, or nil
+	lastErr error            // error of the most recent failed command
 }
 
 // do implements history.Do.
@@ -33,13 +34,13 @@ func (c *caller) do(args ...string) (texts []string, out history.Outcome) {
 		}
 		c.conn = conn
 	}
-	texts, err := c.conn.do(args...)
+	texts, err := c.conn.Do(args...)
 	if err == nil {
 		return slices.DeleteFunc(texts, func(s string) bool { return s == "" }), history.OK
 	}
 	c.lastErr = fmt.Errorf("%s at %s: %w", args[0], c.l.hosts[c.target].name, err)
-	var said replyError
-	if errors.As(err, &said) && !said.refusal() {
+	var said respclient.Error
+	if errors.As(err, &said) && !refusal(said) {
 		return nil, history.Unknown // stay on this node
 	}
 	c.close()

@@ -56,9 +56,9 @@ type process struct {
 	h             *host
 	fs            *faultfs.FS
 	node          *node.Node
-	net           *endpoint
+	net           *memnet.Endpoint
 	probe         *probe
-	clients       *memnet.Listener
+	clients       *memnet.Endpoint
 	cancel        context.CancelFunc
 	released      chan struct{} // closed when slow operations must not wait any more
 	once          sync.Once
@@ -84,8 +84,8 @@ func (h *host) options(p *process) node.Options {
 	}
 	o := node.Options{
 		Options:  groupopts.New("shop", h.name, "data"),
-		Listen:   p.net.listen,
-		Dial:     p.net.dial,
+		Listen:   p.net.Listen,
+		Dial:     dialFrom(p.net),
 		Sentinel: node.SentinelOptions{Tick: time.Second},
 	}
 	o.FS, o.Observer = p.fs, p.probe
@@ -182,7 +182,7 @@ func (h *host) start() {
 	full := h.full > 0
 	h.mu.Unlock()
 	p := &process{h: h, fs: faultfs.New(disk, seed), released: make(chan struct{}), ended: make(chan struct{})}
-	p.net = &endpoint{net: h.l.net, name: h.name}
+	p.net = h.l.net.Attach(h.name)
 	p.probe = &probe{facts: h.l.facts, node: h.name}
 	p.slowSyncs(h.l.c.Slow)
 	p.exemptManifest(disk)
@@ -225,11 +225,10 @@ func (p *process) run() {
 	l := p.h.l
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	p.clients = memnet.Listen(addr(p.h.name + "/service"))
-	l.net.mu.Lock()
-	l.net.listeners[p.h.name+"/service"] = p.clients
-	l.net.mu.Unlock()
-	l.goroutines.Go(func() { _ = p.node.ServeClients(p.clients, false) })
+	clientPort := l.net.Attach(p.h.name + "/service")
+	service, _ := clientPort.Listen() // a new endpoint is not closed
+	p.clients = clientPort
+	l.goroutines.Go(func() { _ = p.node.ServeClients(service, false) })
 	l.goroutines.Go(func() {
 		p.result = p.node.Run(ctx)
 		close(p.ended)
@@ -269,17 +268,8 @@ func stalled(err error) bool {
 // cutOff takes a process off the network and from its clients.
 func (p *process) cutOff() {
 	p.probe.markDead()
-	p.net.close()
-	_ = p.clients.Close()
-	p.h.l.net.mu.Lock()
-	mine := p.h.l.net.listeners[p.h.name+"/service"] == p.clients
-	if mine {
-		delete(p.h.l.net.listeners, p.h.name+"/service")
-	}
-	p.h.l.net.mu.Unlock()
-	if mine {
-		p.h.l.net.reset(p.h.name+"/service", "")
-	}
+	p.net.Close()
+	p.clients.Close()
 	p.release()
 }
 

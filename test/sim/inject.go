@@ -65,11 +65,11 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 		l.tokens.reachable(h.name, false)
 		lasting(func() { l.tokens.reachable(h.name, true) })
 	case Reset:
-		l.net.reset(h.name, "")
+		l.net.Reset(h.name, "")
 		l.after(10*time.Millisecond, done)
 	case Noise:
 		l.net.noise(h.name, true)
-		l.net.reset(h.name, peer.name)
+		l.net.Reset(h.name, peer.name)
 		lasting(func() { l.net.noise(h.name, false) })
 	case SlowSync:
 		lasting(l.slow(h))
@@ -157,8 +157,8 @@ func (l *simulation) inject(e Event, r *rand.Rand) {
 
 // cut blocks the traffic in one direction.
 func (l *simulation) cut(from, to string) (undo func()) {
-	l.net.cut(from, to, true)
-	return func() { l.net.cut(from, to, false) }
+	l.net.Cut(from, to, true)
+	return func() { l.net.Cut(from, to, false) }
 }
 
 // cutClients blocks the traffic between a node and the clients.
@@ -198,16 +198,16 @@ func (l *simulation) peerNames(h *host) (names []string) {
 // isolate cuts a node off from all others, and from the token store.
 func (l *simulation) isolate(h *host, store bool) func() {
 	for _, o := range l.peerNames(h) {
-		l.net.cut(h.name, o, true)
-		l.net.cut(o, h.name, true)
+		l.net.Cut(h.name, o, true)
+		l.net.Cut(o, h.name, true)
 	}
 	if store {
 		l.tokens.reachable(h.name, false)
 	}
 	return func() {
 		for _, o := range l.peerNames(h) {
-			l.net.cut(h.name, o, false)
-			l.net.cut(o, h.name, false)
+			l.net.Cut(h.name, o, false)
+			l.net.Cut(o, h.name, false)
 		}
 		if store {
 			l.tokens.reachable(h.name, true)

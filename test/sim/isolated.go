@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"repld/test/support/respclient"
 	"repld/test/torture/history"
 )
 
@@ -44,16 +45,16 @@ type putRequest struct{ template, in, into, element string }
 func (g *collectionClient) burst(all []putRequest) {
 	began := int64(time.Since(g.l.began))
 	_, out := g.do("PING")
-	var b []byte
+	var b string
 	for _, x := range all {
-		b = request(b, history.Command(x.template, x.in, x.element)...)
+		b += respclient.Encode(history.Command(x.template, x.in, x.element)...)
 	}
-	if out == history.OK && g.conn.write(b) != nil {
+	if out == history.OK && g.conn.Send(b) != nil {
 		out = history.Unknown
 	}
 	for _, x := range all {
 		if out == history.OK {
-			if _, err := g.conn.reply(); err != nil {
+			if _, err := g.conn.Result(); err != nil {
 				out = history.Unknown // also applies to the rest of the pipeline
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"repld/test/support/respclient"
 	"repld/test/torture/history"
 )
 
@@ -74,27 +75,27 @@ func (p *pipeliner) draw(list *numberList) (steps []step) {
 }
 
 // exchange sends one pipeline and reads its replies. It reports whether c can still be used.
-func (p *pipeliner) exchange(c *session, list *numberList) bool {
+func (p *pipeliner) exchange(c *respclient.Conn, list *numberList) bool {
 	steps := p.draw(list)
-	var b []byte
+	var b string
 	for _, s := range steps {
-		b = request(b, s.args...)
+		b += respclient.Encode(s.args...)
 	}
-	broken, readLost := c.write(b), false
+	broken, readLost := c.Send(b), false
 	for _, s := range steps {
 		var got []string
 		err := broken
 		if err == nil {
-			got, err = c.reply()
+			got, err = c.Result()
 		}
 		outcome := history.Unknown
-		var said replyError
+		var said respclient.Error
 		switch {
 		case err == nil:
 			outcome = history.OK
 		case !errors.As(err, &said):
 			broken = err
-		case said.refusal():
+		case refusal(said):
 			outcome = history.Refused
 		}
 		switch {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +11,7 @@ import (
 
 	"repld/internal/operate/admin"
 	"repld/test/support/faultfs"
+	"repld/test/support/respclient"
 	"repld/test/torture/history"
 )
 
@@ -286,7 +286,7 @@ func (l *simulation) writeOnce(node, key string) error {
 	}
 	defer c.Close()
 	value := fmt.Sprintf("%s#%v", key, time.Since(l.began))
-	if _, err := c.do("SET", key, value); err != nil {
+	if _, err := c.Do("SET", key, value); err != nil {
 		return err
 	}
 	l.facts.acked(node, value)
@@ -314,7 +314,7 @@ func (l *simulation) compare(again bool) bool {
 		return true
 	}
 	defer c.Close()
-	got, err := c.do(append([]string{"MGET"}, keys...)...)
+	got, err := c.Do(append([]string{"MGET"}, keys...)...)
 	if again && err != nil && l.anyCorrupted() {
 		return false
 	}
@@ -340,15 +340,15 @@ func (l *simulation) compare(again bool) bool {
 }
 
 // dial connects a client to a node.
-func (l *simulation) dial(node string) (*session, error) {
+func (l *simulation) dial(node string) (*respclient.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	e := &endpoint{net: l.net, name: clients}
-	c, err := e.dial(ctx, node+"/service")
+	e := l.net.Attach(clients)
+	c, err := e.Dial(ctx, node+"/service")
 	if err != nil {
 		return nil, err
 	}
-	return &session{Conn: c, r: bufio.NewReader(c)}, nil
+	return respclient.New(c, replyTimeout), nil
 }
 
 // mayHave returns how many nodes besides the active can have a committed write on disk: those whose

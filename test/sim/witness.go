@@ -13,6 +13,7 @@ import (
 	"repld/internal/operate/settings"
 	"repld/test/support/faultfs"
 	"repld/test/support/groupopts"
+	"repld/test/support/memnet"
 )
 
 // witnessName is the witness' name in the network.
@@ -35,7 +36,7 @@ type witness struct {
 type witnessProcess struct {
 	node    *node.Witness
 	fs      *faultfs.FS
-	net     *endpoint
+	net     *memnet.Endpoint
 	probe   *probe
 	cancel  context.CancelFunc
 	ended   chan struct{}
@@ -47,8 +48,8 @@ func (w *witness) options(p *witnessProcess, fs *faultfs.FS) node.Options {
 	c := w.l.c
 	o := node.Options{
 		Options: groupopts.New("shop", witnessName, "data"),
-		Listen:  p.net.listen,
-		Dial:    p.net.dial,
+		Listen:  p.net.Listen,
+		Dial:    dialFrom(p.net),
 	}
 	o.FS, o.Clock = fs, w.l.clock(c.Nodes)
 	o.Logger = slog.New(slog.NewTextHandler(w.l.log, &slog.HandlerOptions{Level: slog.LevelInfo}))
@@ -75,7 +76,7 @@ func (w *witness) start() {
 	w.starting = true
 	fs := faultfs.New(w.disk, w.rng.Uint64())
 	w.mu.Unlock()
-	p := &witnessProcess{net: &endpoint{net: w.l.net, name: witnessName}, probe: &probe{facts: w.l.facts, node: witnessName}, ended: make(chan struct{})}
+	p := &witnessProcess{net: w.l.net.Attach(witnessName), probe: &probe{facts: w.l.facts, node: witnessName}, ended: make(chan struct{})}
 	p.fs = fs
 	var err error
 	p.node, err = node.OpenWitness(w.options(p, fs))
@@ -116,7 +117,7 @@ func (w *witness) exited(p *witnessProcess) {
 
 func (p *witnessProcess) cutOff() {
 	p.probe.markDead()
-	p.net.close()
+	p.net.Close()
 }
 
 // kill ends the process immediately. The policy decides which unsynced data survives.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -14,52 +13,49 @@ import (
 
 	"repld/test/support/etcd"
 	"repld/test/support/freeport"
+	"repld/test/support/proc/redisproc"
 )
-
-// sentinelConfig takes a sentinel's port, address, socket and directory, and the master's address
-// and port.
-const sentinelConfig = `port %d
-bind %s
-unixsocket %s
-protected-mode no
-dir %s
-sentinel monitor m %s %d 2
-sentinel down-after-milliseconds m 1000
-sentinel failover-timeout m 3000
-`
 
 // sentinelTarget is a Redis master, two replicas and three sentinels.
 type sentinelTarget struct{ *machines }
 
 func startSentinelTarget(o failoverOptions, m *machines) (failoverTarget, error) {
-	t, program, master := sentinelTarget{m}, o.program("redis-server"), m.cluster.Nodes[0].Host
+	t, program := sentinelTarget{m}, o.program("redis-server")
 	firstPort, err := freeport.Range(2 * machineCount)
 	if err != nil {
 		return nil, err
 	}
+	master := fmt.Sprint(m.cluster.Nodes[0].Host, ":", firstPort)
 	for i, n := range m.cluster.Nodes {
-		args := []string{
-			"--port", fmt.Sprint(firstPort + i), "--bind", n.Host, "--protected-mode", "no", "--unixsocket", n.Socket,
-			"--dir", m.cluster.Dir, "--dbfilename", fmt.Sprintf("r%d.rdb", i), "--save", "",
-			"--appendonly", "yes", "--appendfsync", "always", "--appenddirname", fmt.Sprint("aof", i),
+		addr := fmt.Sprint(n.Host, ":", firstPort+i)
+		server := redisproc.Server{Dir: m.cluster.Dir, Socket: n.Socket, Addr: addr, Durable: true}
+		server.Options = []string{
+			"--protected-mode", "no", "--dbfilename", fmt.Sprintf("r%d.rdb", i), "--appenddirname", fmt.Sprint("aof", i),
 		}
 		if i > 0 {
-			args = append(args, "--replicaof", master, fmt.Sprint(firstPort))
+			server.ReplicaOf = master
 		}
-		if m.servers[i], err = m.startOn(i, fmt.Sprint("redis", i), program, args...); err != nil {
+		if m.servers[i], err = m.startOn(i, fmt.Sprint("redis", i), program, server.Args()...); err != nil {
 			return nil, err
 		}
-		file := m.path(fmt.Sprintf("sentinel%d.conf", i))
-		text := fmt.Appendf(nil, sentinelConfig,
-			firstPort+machineCount+i, n.Host, t.sentinelSocket(i), m.cluster.Dir, master, firstPort)
-		if err := os.WriteFile(file, text, 0o600); err != nil {
+		timeouts := map[string]int{"down-after-milliseconds": 1000, "failover-timeout": 3000}
+		args, err := t.configureSentinel(i, fmt.Sprint(n.Host, ":", firstPort+machineCount+i), master, timeouts)
+		if err != nil {
 			return nil, err
 		}
-		if _, err := m.startOn(i, fmt.Sprint("sentinel", i), program, file, "--sentinel"); err != nil {
+		if _, err := m.startOn(i, fmt.Sprint("sentinel", i), program, args...); err != nil {
 			return nil, err
 		}
 	}
 	return t, nil
+}
+
+// configureSentinel returns the arguments of a machine's sentinel.
+func (t sentinelTarget) configureSentinel(machine int, addr, master string, settings map[string]int) ([]string, error) {
+	return redisproc.Sentinel{
+		File: t.path(fmt.Sprintf("sentinel%d.conf", machine)), Socket: t.sentinelSocket(machine), Addr: addr,
+		Name: "m", Master: master, Quorum: 2, Settings: settings,
+	}.Configure()
 }
 
 func (t sentinelTarget) redisSocket(machine int) string { return t.cluster.Nodes[machine].Socket }

@@ -110,14 +110,13 @@ func (v *fleetValkey) startServer(i, master int) (err error) {
 
 func (v *fleetValkey) startSentinel(i int) error {
 	name := fmt.Sprint("sentinel", i)
-	file := v.path(name + ".conf")
-	text := fmt.Appendf(nil, sentinelConfig, 0, valkeyHost, v.sentinelSocket(i), v.cluster.Dir, valkeyHost, v.firstPort)
-	// Thousands of clients need more time than sentinelConfig allows.
-	text = fmt.Appendf(text, "sentinel failover-timeout m 10000\nsentinel down-after-milliseconds m %d\n", patientMillis)
-	if err := os.WriteFile(file, text, 0o600); err != nil {
+	// Thousands of clients need more time than those of the failover benchmark.
+	timeouts := map[string]int{"down-after-milliseconds": patientMillis, "failover-timeout": 10000}
+	args, err := v.configureSentinel(i, valkeyHost+":0", fmt.Sprint(valkeyHost, ":", v.firstPort), timeouts)
+	if err != nil {
 		return err
 	}
-	p, err := v.startProcess(i, name, v.firstPort+machineCount+i, file, "--sentinel", "--tls-auth-clients", "no")
+	p, err := v.startProcess(i, name, v.firstPort+machineCount+i, append(args, "--tls-auth-clients", "no")...)
 	v.sentinels = append(v.sentinels, p)
 	return err
 }

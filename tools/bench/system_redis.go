@@ -12,13 +12,14 @@ import (
 
 	"repld/internal/operate/certs"
 	"repld/test/support/freeport"
+	"repld/test/support/proc/redisproc"
 )
 
 // redisArgs returns the arguments for every Redis server: the same durability as repld, and no
 // snapshots or AOF rewrites during a measurement.
 func redisArgs(dir, name, socket string, more ...string) []string {
-	return append([]string{"--unixsocket", socket, "--dir", filepath.Join(dir, name), "--appendonly", "yes", "--appendfsync", "always",
-		"--save", "", "--auto-aof-rewrite-percentage", "0", "--bind", "127.0.0.1", "--daemonize", "no"}, more...)
+	options := append([]string{"--auto-aof-rewrite-percentage", "0", "--bind", "127.0.0.1"}, more...)
+	return redisproc.Server{Dir: filepath.Join(dir, name), Socket: socket, Durable: true, Options: options}.Args()
 }
 
 func (r *deployment) redis(ctx context.Context, o options, dir, name string, more ...string) (string, error) {

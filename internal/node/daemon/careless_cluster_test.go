@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -43,10 +42,7 @@ type simCluster struct {
 	hosts []*simHost
 	group string    // "" for the default
 	store *simStore // replaces the URL of archive and ship
-
-	mu        sync.Mutex // also guards simProcess.silent and dead
-	listeners map[string]*simProcess
-	links     []simLink
+	net   *memnet.Network
 }
 
 type simHost struct {
@@ -60,13 +56,13 @@ type simHost struct {
 }
 
 type simProcess struct {
-	node           groupMember
-	admin          *admin.Client
-	peers, clients *memnet.Listener
-	shutdown       func()       // as after SIGTERM
-	closeToken     func() error // may be nil
-	errorLog       simLog
-	silent, dead   bool
+	node       groupMember
+	admin      *admin.Client
+	peers      *memnet.Endpoint // closed when the process is killed
+	clients    *memnet.Listener
+	shutdown   func()       // as after SIGTERM
+	closeToken func() error // may be nil
+	errorLog   simLog
 }
 
 // simLog collects log lines.
@@ -88,15 +84,20 @@ func (l *simLog) String() string {
 	return string(l.text)
 }
 
-type simLink struct {
-	processes [2]*simProcess
-	ends      [2]*memnet.Conn
-}
-
 func simAddr(name rune) string { return fmt.Sprintf("127.0.0.1:%d", 7000+name) }
 
+const simLatency = 200 * time.Microsecond
+
+func newSimNetwork() *memnet.Network {
+	return memnet.NewNetwork(memnet.Options{
+		Latency: func(_, _ string) time.Duration { return simLatency },
+		Kind:    func(string) string { return "tcp" },
+		Refused: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
+	})
+}
+
 func simPipe() (a, b *memnet.Conn) {
-	delay := func(int) time.Duration { return 200 * time.Microsecond }
+	delay := func(int) time.Duration { return simLatency }
 	addr := memnet.Addr{Kind: "tcp", Name: "127.0.0.1:1"}
 	return memnet.Pipe(addr, addr, delay, delay)
 }
@@ -162,7 +163,7 @@ func (c *simCluster) start(h *simHost) {
 		return
 	}
 	addr := memnet.Addr{Kind: "tcp", Name: settings.Listen}
-	p := &simProcess{peers: memnet.Listen(addr), clients: memnet.Listen(addr)}
+	p := &simProcess{peers: c.net.Attach(simAddr(rune(h.name[0]))), clients: memnet.Listen(addr)}
 	logger := slog.New(slog.NewTextHandler(&p.errorLog, &slog.HandlerOptions{Level: slog.LevelError}))
 	if os.Getenv("CARELESS_LOG") != "" {
 		logger = slog.New(slog.NewMultiHandler(logger.Handler(), slog.NewTextHandler(c.t.Output(), nil)))
@@ -179,15 +180,9 @@ func (c *simCluster) start(h *simHost) {
 	if o.Ship.Enabled() {
 		o.Ship.Store = c.storeOf(p)
 	}
-	o.Dial = func(ctx context.Context, to string) (net.Conn, error) { return c.dial(ctx, p, to) }
+	o.Dial = p.peers.Dial
 	if o.Listen != nil {
-		o.Listen = func() (net.Listener, error) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			p.peers = memnet.Listen(addr)
-			c.listeners[simAddr(rune(h.name[0]))] = p
-			return p.peers, nil
-		}
+		o.Listen = p.peers.Listen
 	}
 	var data *node.Node
 	if p.node, data, err = openNode(settings, o); err != nil {
@@ -217,53 +212,19 @@ func (c *simCluster) start(h *simHost) {
 	h.process = p
 }
 
-func (c *simCluster) dial(ctx context.Context, from *simProcess, addr string) (net.Conn, error) {
-	c.mu.Lock()
-	to := c.listeners[addr]
-	if from.silent || to != nil && to.silent && !to.dead {
-		c.mu.Unlock()
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	defer c.mu.Unlock()
-	near, far := simPipe()
-	if from.dead || to == nil || to.dead || !to.peers.Offer(far) {
-		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
-	}
-	c.links = append(c.links, simLink{[2]*simProcess{from, to}, [2]*memnet.Conn{near, far}})
-	return near, nil
-}
-
-// rewire changes the state of processes and applies it to their connections.
-func (c *simCluster) rewire(change func()) {
-	bubble.Settle()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	change()
-	c.links = slices.DeleteFunc(c.links, func(l simLink) bool {
-		a, b := l.processes[0], l.processes[1]
-		if a.dead || b.dead {
-			l.ends[0].Break()
-			return true
-		}
-		for _, end := range l.ends {
-			end.Hold(a.silent || b.silent)
-		}
-		return false
-	})
-}
-
 // silence holds back a host's peer traffic. To its peers it looks paused; clients still reach it.
 func (c *simCluster) silence(h *simHost, on bool) {
 	if h.process != nil {
-		c.rewire(func() { h.process.silent = on })
+		bubble.Settle()
+		h.process.peers.Silence(on)
 	}
 }
 
 // kill is a power failure: the disk keeps only what was synced.
 func (c *simCluster) kill(h *simHost) {
 	if p := h.process; p != nil {
-		c.rewire(func() { p.dead = true })
+		bubble.Settle()
+		p.peers.Close()
 		h.disk, h.process = h.copyDisk(), nil
 		if p.closeToken != nil {
 			_ = p.closeToken() // a killed process writes no token

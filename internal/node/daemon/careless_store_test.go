@@ -91,9 +91,7 @@ func (c *simCluster) storeOf(p *simProcess) archive.Store {
 			}
 			var fault storeFault
 			c.store.locked(func() { fault = c.store.fault })
-			c.mu.Lock()
-			dead := p.dead
-			c.mu.Unlock()
+			dead := p.peers.Closed()
 			if dead || fault == storeRefuses {
 				return errors.New("the store is unreachable")
 			} else if fault == storeWorks {

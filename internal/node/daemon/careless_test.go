@@ -87,7 +87,7 @@ type ack struct {
 
 func newOperator(t *testing.T, seed int) *operator {
 	o := &operator{
-		simCluster: &simCluster{t: t, dir: t.TempDir(), listeners: map[string]*simProcess{}},
+		simCluster: &simCluster{t: t, dir: t.TempDir(), net: newSimNetwork()},
 		rng:        rand.New(rand.NewPCG(uint64(seed), 0)),
 		correct:    carelessLayouts[seed%len(carelessLayouts)],
 		old:        map[*simHost]*crashmem.FS{},

@@ -16,16 +16,13 @@ import (
 
 	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
+	"repld/test/support/respclient"
 	"repld/test/support/seed"
 )
 
 func encode(lines ...string) (text string) {
 	for _, line := range lines {
-		words := strings.Fields(line)
-		text += fmt.Sprintf("*%d\r\n", len(words))
-		for _, w := range words {
-			text += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
-		}
+		text += respclient.Encode(strings.Fields(line)...)
 	}
 	return text
 }

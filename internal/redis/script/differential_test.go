@@ -3,12 +3,8 @@
 package script
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
-	"io"
-	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -16,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/resp"
 	"repld/test/support/difftest"
+	"repld/test/support/respclient"
 	"repld/test/support/testenv"
 )
 
@@ -62,15 +58,14 @@ func TestRecordedRepliesEqualRedis(t *testing.T) {
 type comparison struct {
 	t      *testing.T
 	engine *Engine
-	conn   net.Conn
-	reader *bufio.Reader
+	redis  *respclient.Conn
 }
 
 func newComparison(t *testing.T) *comparison {
 	t.Setenv("LC_ALL", "C") // Redis orders strings by its locale
 	conn := must(difftest.Start(t, testenv.Program(t, "redis-server"))())(t)
 	t.Cleanup(func() { _ = conn.Close() })
-	return &comparison{t, NewEngineFor(recordedVersion), conn, bufio.NewReader(conn)}
+	return &comparison{t, NewEngineFor(recordedVersion), respclient.New(conn, time.Minute)}
 }
 
 // shrink removes the statements that the difference does not depend on.
@@ -92,31 +87,9 @@ func (c *comparison) replies(program []string) (got, want string) {
 }
 
 func (c *comparison) evalInRedis(text string) string {
-	words := bytes.Fields([]byte(evalArguments))
-	request := resp.NewWriter(1 << 20)
-	request.Array(2 + len(words))
-	request.BulkString("EVAL")
-	request.BulkString(text)
-	for _, word := range words {
-		request.Bulk(word)
+	args := append([]string{"EVAL", text}, strings.Fields(evalArguments)...)
+	if err := c.redis.Send(respclient.Encode(args...)); err != nil {
+		c.t.Fatal(err)
 	}
-	must(c.conn.Write(request.Bytes()))(c.t)
-	return string(c.appendReply(nil))
-}
-
-// appendReply reads one RESP2 reply from Redis.
-func (c *comparison) appendReply(b []byte) []byte {
-	line := must(c.reader.ReadString('\n'))(c.t)
-	b = append(b, line...)
-	switch n, _ := strconv.Atoi(strings.TrimSpace(line[1:])); {
-	case line[0] == '$' && n >= 0:
-		body := make([]byte, n+2)
-		must(io.ReadFull(c.reader, body))(c.t)
-		b = append(b, body...)
-	case line[0] == '*':
-		for range n {
-			b = c.appendReply(b)
-		}
-	}
-	return b
+	return string(must(c.redis.Receive())(c.t).Raw)
 }

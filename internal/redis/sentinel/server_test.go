@@ -3,17 +3,17 @@
 package sentinel
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"repld/test/support/respclient"
 )
 
 // fakeView is a View whose topology the test sets.
@@ -92,8 +92,7 @@ func serveWith(t *testing.T, o Options, failover func(context.Context) error) (*
 // testClient is a connection that formats each reply as one line.
 type testClient struct {
 	t    *testing.T
-	conn net.Conn
-	r    *bufio.Reader
+	conn *respclient.Conn
 }
 
 func dial(t *testing.T, addr string) *testClient {
@@ -104,12 +103,12 @@ func dial(t *testing.T, addr string) *testClient {
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
-	return &testClient{t, c, bufio.NewReader(c)}
+	return &testClient{t, respclient.New(c, 30*time.Second)}
 }
 
 func (k *testClient) do(line string) string {
 	k.t.Helper()
-	if _, err := io.WriteString(k.conn, line+"\r\n"); err != nil { // an inline command
+	if err := k.conn.Send(line + "\r\n"); err != nil { // an inline command
 		k.t.Fatal(err)
 	}
 	return k.reply()
@@ -117,39 +116,24 @@ func (k *testClient) do(line string) string {
 
 func (k *testClient) reply() string {
 	k.t.Helper()
-	line, err := k.r.ReadString('\n')
+	r, err := k.conn.Receive()
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	line = strings.TrimRight(line, "\r\n")
-	n, _ := strconv.Atoi(line[1:])
-	switch line[0] {
-	case '$', '=':
-		if n < 0 {
-			return "nil"
-		}
-		b := make([]byte, n+2)
-		if _, err := io.ReadFull(k.r, b); err != nil {
-			k.t.Fatal(err)
-		}
-		return string(b[:n])
-	case '*', '>', '~':
-		if n < 0 {
-			return "*nil"
-		}
-		return k.items(string(line[0]), n)
-	case '%':
-		return k.items("%", 2*n)
-	}
-	return line
+	return withKinds(r)
 }
 
-func (k *testClient) items(kind string, n int) string {
-	parts := make([]string, n)
-	for i := range parts {
-		parts[i] = k.reply()
+// withKinds formats a reply so that the kinds of aggregates and nulls differ.
+func withKinds(r respclient.Reply) string {
+	switch {
+	case r.Aggregate():
+		return string(r.Kind) + "[" + r.Join(withKinds) + "]"
+	case r.Kind == '*':
+		return "*nil"
+	case r.Kind == '$' && r.Null():
+		return "nil"
 	}
-	return kind + "[" + strings.Join(parts, " ") + "]"
+	return r.Text()
 }
 
 // TestFailover checks when SENTINEL FAILOVER is allowed, and its reply if no standby can take over.

@@ -4,17 +4,16 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"repld/internal/base/unixsocket"
 	"repld/internal/redis/backend"
+	"repld/test/support/respclient"
 	"repld/test/support/testenv"
 )
 
@@ -123,54 +122,12 @@ func (p *peer) expectClosed() {
 	}
 }
 
-func encode(args ...string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	return b.String()
-}
+func encode(args ...string) string { return respclient.Encode(args...) }
 
 // render reads one reply and writes it on one line: +OK, -ERR …, :1, "bulk", nil, [a b], {k v}.
 func render(r *bufio.Reader) (string, error) {
-	line, err := r.ReadString('\n')
-	if err != nil {
-		return "", err
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	n, _ := strconv.Atoi(line[1:])
-	switch line[0] {
-	case '$', '=':
-		if n < 0 {
-			return "nil", nil
-		}
-		b := make([]byte, n+2)
-		if _, err := io.ReadFull(r, b); err != nil {
-			return "", err
-		}
-		return strconv.Quote(string(b[:n])), nil
-	case '*', '~', '>', '%':
-		if n < 0 {
-			return "nil", nil
-		}
-		open, end := "[", "]"
-		if line[0] == '%' {
-			open, end, n = "{", "}", 2*n
-		}
-		var parts []string
-		for range n {
-			part, err := render(r)
-			if err != nil {
-				return "", err
-			}
-			parts = append(parts, part)
-		}
-		return open + strings.Join(parts, " ") + end, nil
-	case '_':
-		return "nil", nil
-	}
-	return line, nil
+	reply, err := respclient.Read(r)
+	return reply.String(), err
 }
 
 // eventually waits until ok, and fails the test after a while.

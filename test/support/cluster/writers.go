@@ -24,7 +24,7 @@ type Writers struct {
 	moved   sync.Cond // signaled by Move and Stop
 	movedMu sync.Mutex
 	stopped atomic.Bool
-	all     []*writer
+	all     []*Writer
 	wg      sync.WaitGroup
 
 	refused, unknown atomic.Int64
@@ -38,26 +38,13 @@ type Writers struct {
 	}
 }
 
-// writer belongs to its goroutine until the Writers have stopped.
-type writer struct {
-	id    int64
-	acked []int // sequence numbers, rising
-	next  int
-}
-
-// writerIDs keeps the keys of all Writers apart.
-var writerIDs atomic.Int64
-
-// key returns the key of a write. It is also the value, so that one under a wrong key is detected.
-func (x *writer) key(n int) string { return fmt.Sprintf("w:%d:%d", x.id, n) }
-
 // StartWriters starts n writers on node target.
 func StartWriters(t testing.TB, c *Cluster, n int, target *Node) *Writers {
 	w := &Writers{t: t, c: c}
 	w.moved.L = &w.movedMu
 	w.target.Store(target)
 	for range n {
-		one := &writer{id: writerIDs.Add(1)}
+		one := NewWriter()
 		w.all = append(w.all, one)
 		w.wg.Go(func() { w.run(one) })
 	}
@@ -133,7 +120,7 @@ func (w *Writers) WaitAcked(more int, limit time.Duration) {
 	})
 }
 
-func (w *Writers) run(x *writer) {
+func (w *Writers) run(x *Writer) {
 	for !w.stopped.Load() {
 		node := w.target.Load()
 		client := redis.NewClient(&redis.Options{
@@ -147,15 +134,12 @@ func (w *Writers) run(x *writer) {
 }
 
 // writeTo writes to node until a write fails, the target changes or the writers stop.
-func (w *Writers) writeTo(x *writer, node *Node, client *redis.Client) {
+func (w *Writers) writeTo(x *Writer, node *Node, client *redis.Client) {
 	for !w.stopped.Load() && w.target.Load() == node {
-		n := x.next
-		x.next++
 		sent := time.Now()
-		err := client.Set(context.Background(), x.key(n), x.key(n), 0).Err()
+		err := x.Write(context.Background(), client)
 		switch failed, _ := errors.AsType[*net.OpError](err); {
 		case err == nil:
-			x.acked = append(x.acked, n)
 			w.recordAck(node, sent)
 		case Refused(err), failed != nil && failed.Op == "dial":
 			w.refused.Add(1)
@@ -211,29 +195,21 @@ func Refused(err error) bool {
 }
 
 // Missing reads every acked write on node, and returns the keys that are absent or have another
-// value. It may be called once the writers are stopped.
+// value.
 func (w *Writers) Missing(node *Node) (missing []string) {
 	w.t.Helper()
+	read := func(keys []string) (values []any) {
+		// Reads are refused while a lease has lapsed.
+		Until(w.t, time.Minute, func() (err error) {
+			if values, err = node.Redis().MGet(context.Background(), keys...).Result(); err != nil && !Refused(err) {
+				w.t.Fatalf("read back from %s: %v", node.Name, err)
+			}
+			return err
+		})
+		return values
+	}
 	for _, x := range w.all {
-		for batch := range slices.Chunk(x.acked, 500) {
-			keys := make([]string, len(batch))
-			for i, n := range batch {
-				keys[i] = x.key(n)
-			}
-			var values []any
-			// Reads are refused while a lease has lapsed.
-			Until(w.t, time.Minute, func() (err error) {
-				if values, err = node.Redis().MGet(context.Background(), keys...).Result(); err != nil && !Refused(err) {
-					w.t.Fatalf("read back from %s: %v", node.Name, err)
-				}
-				return err
-			})
-			for i, key := range keys {
-				if values[i] != key {
-					missing = append(missing, key)
-				}
-			}
-		}
+		missing = append(missing, x.Progress().Missing(read)...)
 	}
 	return missing
 }

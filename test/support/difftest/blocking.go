@@ -75,7 +75,7 @@ func newBlockingTrial(all connPairs, executor *client) (*blockingTrial, error) {
 		if err := errors.Join(err1, err2); err != nil {
 			return nil, err
 		}
-		r.waiters = append(r.waiters, waiter{pair: &all[i], subjectID: here.line, redisID: there.line})
+		r.waiters = append(r.waiters, waiter{pair: &all[i], subjectID: here.Line, redisID: there.Line})
 	}
 	return r, nil
 }
@@ -115,7 +115,7 @@ func (r *blockingTrial) begin(w *waiter, command []string) (*difference, error) 
 		}
 	}
 	got, err := w.subject.read()
-	return &difference{command: command, subject: string(got.raw), redis: "it waits"}, err
+	return &difference{command: command, subject: string(got.Raw), redis: "it waits"}, err
 }
 
 // waitsInSubject reports whether w is blocked, and its command has reached the node that executes
@@ -162,12 +162,12 @@ func (w *waiter) compareReplies() (*difference, error) {
 	}
 	got, err := w.subject.read()
 	if err != nil {
-		got.raw = []byte(err.Error())
+		got.Raw = []byte(err.Error())
 	}
-	if bytes.Equal(got.raw, want.raw) {
+	if bytes.Equal(got.Raw, want.Raw) {
 		return nil, nil
 	}
-	return &difference{command: command, subject: string(got.raw), redis: string(want.raw)}, nil
+	return &difference{command: command, subject: string(got.Raw), redis: string(want.Raw)}, nil
 }
 
 var blockedFlag = regexp.MustCompile(` flags=\w*b`)
@@ -175,7 +175,7 @@ var blockedFlag = regexp.MustCompile(` flags=\w*b`)
 // blocked asks a server whether the client with the given ID is blocked.
 func blocked(c *client, id string) (bool, error) {
 	line, err := c.ask("client", "list", "id", id)
-	return blockedFlag.Match(line.raw), err
+	return blockedFlag.Match(line.Raw), err
 }
 
 var blockedClients = regexp.MustCompile(`\nblocked_clients:(\d+)`)
@@ -183,9 +183,9 @@ var blockedClients = regexp.MustCompile(`\nblocked_clients:(\d+)`)
 // countBlocked asks a server how many clients are blocked.
 func countBlocked(c *client) (int, error) {
 	info, err := c.ask("info", "clients")
-	field := blockedClients.FindSubmatch(info.raw)
+	field := blockedClients.FindSubmatch(info.Raw)
 	if field == nil {
-		return 0, errors.Join(err, fmt.Errorf("INFO lacks blocked_clients: %q", info.raw))
+		return 0, errors.Join(err, fmt.Errorf("INFO lacks blocked_clients: %q", info.Raw))
 	}
 	return strconv.Atoi(string(field[1]))
 }

@@ -51,14 +51,14 @@ func readAllKeys(c *client) (s step, err error) {
 	if err != nil {
 		return s, err
 	}
-	for _, item := range keys.items {
+	for _, item := range keys.Items {
 		key := strings.TrimSuffix(text(item), "\r\n")
 		kind, err := c.ask("type", key)
 		if err != nil {
 			return s, err
 		}
 		s.commands = append(s.commands, []string{"type", key}, []string{"pexpiretime", key})
-		reader := readers[kind.line]
+		reader := readers[kind.Line]
 		if head, _ := c.ask("getrange", key, "0", "3"); text(head) == "HYLL\r\n" {
 			reader = []string{"getrange", "16", "-1"} // only Redis caches a count in the header
 		}

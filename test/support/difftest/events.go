@@ -67,7 +67,7 @@ func (e eventObserver) step(s step) (events []string, err error) {
 		return nil, err
 	}
 	for _, m := range heard[:len(heard)-1] {
-		event, key := strings.TrimSpace(text(m.items[2])), text(m.items[3])
+		event, key := strings.TrimSpace(text(m.Items[2])), text(m.Items[3])
 		if _, event, _ = strings.Cut(event, ":"); event != "expired" {
 			events = append(events, fmt.Sprintf("%s %q", event, strings.TrimSuffix(key, "\r\n")))
 		}

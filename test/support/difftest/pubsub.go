@@ -70,7 +70,7 @@ func (c *client) sendAndDrain(commands ...[]string) (list []reply, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if list = append(list, r); bytes.Contains(r.raw, []byte(mark)) {
+		if list = append(list, r); bytes.Contains(r.Raw, []byte(mark)) {
 			return list, nil
 		}
 	}
@@ -83,16 +83,16 @@ func normalizeReceived(command []string, list []reply) string {
 	var lines, loose []string
 	for _, r := range list {
 		switch {
-		case len(r.items) == 4 && text(r.items[0]) == "pmessage\r\n", r.kind == '>' && command[0] == "publish":
-			loose = append(loose, string(r.raw))
-		case len(r.items) == 3 && len(command) == 1:
-			lines, loose = append(lines, fmt.Sprintf("%c%s%s", r.kind, r.items[0].raw, r.items[2].raw)), append(loose, string(r.items[1].raw))
-		case len(r.items) > 0 && command[0] == "pubsub" && strings.HasSuffix(command[1], "channels"):
-			for _, item := range r.items {
-				loose = append(loose, string(item.raw))
+		case len(r.Items) == 4 && text(r.Items[0]) == "pmessage\r\n", r.Kind == '>' && command[0] == "publish":
+			loose = append(loose, string(r.Raw))
+		case len(r.Items) == 3 && len(command) == 1:
+			lines, loose = append(lines, fmt.Sprintf("%c%s%s", r.Kind, r.Items[0].Raw, r.Items[2].Raw)), append(loose, string(r.Items[1].Raw))
+		case len(r.Items) > 0 && command[0] == "pubsub" && strings.HasSuffix(command[1], "channels"):
+			for _, item := range r.Items {
+				loose = append(loose, string(item.Raw))
 			}
 		default:
-			lines = append(lines, string(r.raw))
+			lines = append(lines, string(r.Raw))
 		}
 	}
 	slices.Sort(loose)

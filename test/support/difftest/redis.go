@@ -49,7 +49,7 @@ func RedisCluster(t testing.TB) Dial {
 	}
 	if err := await(func() (bool, error) {
 		r, err := c.ask("get", "a")
-		return r.kind != '-', err
+		return r.Kind != '-', err
 	}); err != nil {
 		testenv.SetupFailed(t, "redis-server does not serve its slots: %v", err)
 	}

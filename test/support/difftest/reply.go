@@ -1,60 +1,16 @@
 package difftest
 
 import (
-	"bufio"
 	"bytes"
-	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
+
+	"repld/test/support/respclient"
 )
 
-// reply holds a reply in raw and parsed form.
-type reply struct {
-	raw   []byte
-	kind  byte
-	line  string // after the kind, without line end
-	items []reply
-}
-
-// readReply reads one reply. It does not validate lengths, because both servers are local and
-// trusted.
-func readReply(r *bufio.Reader) (reply, error) {
-	line, err := r.ReadBytes('\n')
-	if err != nil {
-		return reply{}, err
-	}
-	rep := reply{raw: line, kind: line[0], line: strings.TrimRight(string(line[1:]), "\r\n")}
-	n, _ := strconv.Atoi(rep.line)
-	switch rep.kind {
-	case '$', '=':
-		if n < 0 {
-			return rep, nil
-		}
-		body := make([]byte, n+2)
-		if _, err := io.ReadFull(r, body); err != nil {
-			return reply{}, err
-		}
-		rep.raw = append(rep.raw, body...)
-	case '%':
-		n *= 2
-		fallthrough
-	case '*', '~', '>':
-		for range n {
-			item, err := readReply(r)
-			if err != nil {
-				return reply{}, err
-			}
-			rep.items = append(rep.items, item)
-			rep.raw = append(rep.raw, item.raw...)
-		}
-	case '+', '-', ':', '_', '#', ',', '(':
-	default:
-		return reply{}, fmt.Errorf("reply of unknown kind: %q", line)
-	}
-	return rep, nil
-}
+// reply is short for the type that most functions here compare.
+type reply = respclient.Reply
 
 // equivalent reports whether two replies to a command match, ignoring expected differences.
 func equivalent(command string, a, b reply) bool {
@@ -64,7 +20,7 @@ func equivalent(command string, a, b reply) bool {
 	case "pttl", "pexpiretime":
 		return near(a, b, 2000)
 	case "randomkey", "hello":
-		return a.kind == b.kind && (a.line == "-1") == (b.line == "-1")
+		return a.Kind == b.Kind && (a.Line == "-1") == (b.Line == "-1")
 	case "object":
 		if isStringEncoding(text(a)) && isStringEncoding(text(b)) || isSortedSetEncoding(text(a)) && isSortedSetEncoding(text(b)) {
 			// ENCODING depends on how the value was built, and on SORT.
@@ -72,22 +28,22 @@ func equivalent(command string, a, b reply) bool {
 		}
 		// FREQ: the advice after this sentence differs, because repld has no policy to switch to.
 		const noLFU = "ERR An LFU maxmemory policy is not selected, access frequency not tracked."
-		if strings.HasPrefix(a.line, noLFU) && strings.HasPrefix(b.line, noLFU) {
-			return a.kind == b.kind
+		if strings.HasPrefix(a.Line, noLFU) && strings.HasPrefix(b.Line, noLFU) {
+			return a.Kind == b.Kind
 		}
 		return near(a, b, 100) // IDLETIME
 	case "client": // LIST and INFO describe connections
 		if strings.HasPrefix(text(a), "id=") && strings.HasPrefix(text(b), "id=") {
-			return a.kind == b.kind
+			return a.Kind == b.Kind
 		}
 	case "command": // each server lists its own commands
-		if len(a.items) > 50 && len(b.items) > 50 {
-			return a.kind == b.kind
+		if len(a.Items) > 50 && len(b.Items) > 50 {
+			return a.Kind == b.Kind
 		}
 	case "sort", "sort_ro":
 		// Redis may reject valid numbers after another command saw one that was out of range.
 		const refused = "ERR One or more scores can't be converted into double"
-		return bytes.Equal(a.raw, b.raw) || (a.kind == '*' || a.kind == ':') && b.line == refused
+		return bytes.Equal(a.Raw, b.Raw) || (a.Kind == '*' || a.Kind == ':') && b.Line == refused
 	case "xinfo":
 		return sameIgnoringTimes(a, b)
 	case "xpending":
@@ -95,33 +51,33 @@ func equivalent(command string, a, b reply) bool {
 	case "memory": // USAGE
 		return near(a, b, 1<<20)
 	case "wait": // the number of standbys
-		return a.kind == b.kind && (a.kind == ':' || bytes.Equal(a.raw, b.raw))
+		return a.Kind == b.Kind && (a.Kind == ':' || bytes.Equal(a.Raw, b.Raw))
 	case "role": // each has its own offset and standbys
-		if len(a.items) == 3 && len(b.items) == 3 {
-			return bytes.Equal(a.items[0].raw, b.items[0].raw) && a.items[1].kind == b.items[1].kind && a.items[2].kind == b.items[2].kind
+		if len(a.Items) == 3 && len(b.Items) == 3 {
+			return bytes.Equal(a.Items[0].Raw, b.Items[0].Raw) && a.Items[1].Kind == b.Items[1].Kind && a.Items[2].Kind == b.Items[2].Kind
 		}
 	case "keys", "hkeys", "hvals", "smembers", "sinter", "sunion", "sdiff", "spop":
-		return a.kind == b.kind && sameItems(a.items, b.items) && (len(a.items) > 0 || bytes.Equal(a.raw, b.raw))
+		return a.Kind == b.Kind && sameItems(a.Items, b.Items) && (len(a.Items) > 0 || bytes.Equal(a.Raw, b.Raw))
 	case "hgetall":
-		return a.kind == b.kind && sameItems(pairs(a.items), pairs(b.items)) && (len(a.items) > 0 || bytes.Equal(a.raw, b.raw))
+		return a.Kind == b.Kind && sameItems(pairs(a.Items), pairs(b.Items)) && (len(a.Items) > 0 || bytes.Equal(a.Raw, b.Raw))
 	case "srandmember", "hrandfield", "zrandmember":
-		return a.kind == b.kind && (a.kind != '$' && len(a.items) == len(b.items) || a.kind == '$' && (a.line == "-1") == (b.line == "-1") || bytes.Equal(a.raw, b.raw))
+		return a.Kind == b.Kind && (a.Kind != '$' && len(a.Items) == len(b.Items) || a.Kind == '$' && (a.Line == "-1") == (b.Line == "-1") || bytes.Equal(a.Raw, b.Raw))
 	case "hscan", "zscan":
-		if len(a.items) == 2 && len(b.items) == 2 {
-			return bytes.Equal(a.items[0].raw, b.items[0].raw) && sameItems(pairs(a.items[1].items), pairs(b.items[1].items))
+		if len(a.Items) == 2 && len(b.Items) == 2 {
+			return bytes.Equal(a.Items[0].Raw, b.Items[0].Raw) && sameItems(pairs(a.Items[1].Items), pairs(b.Items[1].Items))
 		}
 	case "scan", "sscan":
-		if len(a.items) != 2 || len(b.items) != 2 {
-			return bytes.Equal(a.raw, b.raw)
+		if len(a.Items) != 2 || len(b.Items) != 2 {
+			return bytes.Equal(a.Raw, b.Raw)
 		}
-		return bytes.Equal(a.items[0].raw, b.items[0].raw) && sameItems(a.items[1].items, b.items[1].items)
+		return bytes.Equal(a.Items[0].Raw, b.Items[0].Raw) && sameItems(a.Items[1].Items, b.Items[1].Items)
 	}
-	return bytes.Equal(a.raw, b.raw)
+	return bytes.Equal(a.Raw, b.Raw)
 }
 
 // text returns the content of a string reply.
 func text(r reply) string {
-	_, body, _ := bytes.Cut(r.raw, []byte("\r\n"))
+	_, body, _ := bytes.Cut(r.Raw, []byte("\r\n"))
 	return strings.TrimPrefix(string(body), "txt:")
 }
 
@@ -138,10 +94,10 @@ func isSortedSetEncoding(encoding string) bool {
 // near reports whether two integer replies are within the tolerance. Negative values have special
 // meanings and must match exactly.
 func near(a, b reply, tolerance int64) bool {
-	x, err1 := strconv.ParseInt(a.line, 10, 64)
-	y, err2 := strconv.ParseInt(b.line, 10, 64)
-	if a.kind != ':' || b.kind != ':' || err1 != nil || err2 != nil || x < 0 || y < 0 {
-		return bytes.Equal(a.raw, b.raw)
+	x, err1 := strconv.ParseInt(a.Line, 10, 64)
+	y, err2 := strconv.ParseInt(b.Line, 10, 64)
+	if a.Kind != ':' || b.Kind != ':' || err1 != nil || err2 != nil || x < 0 || y < 0 {
+		return bytes.Equal(a.Raw, b.Raw)
 	}
 	return x-y <= tolerance && y-x <= tolerance
 }
@@ -150,7 +106,7 @@ func near(a, b reply, tolerance int64) bool {
 func pairs(items []reply) []reply {
 	var list []reply
 	for i := 0; i+1 < len(items); i += 2 {
-		list = append(list, reply{raw: slices.Concat(items[i].raw, items[i+1].raw)})
+		list = append(list, reply{Raw: slices.Concat(items[i].Raw, items[i+1].Raw)})
 	}
 	return list
 }
@@ -159,7 +115,7 @@ func sameItems(a, b []reply) bool {
 	sorted := func(list []reply) []string {
 		var s []string
 		for _, r := range list {
-			s = append(s, string(r.raw))
+			s = append(s, string(r.Raw))
 		}
 		slices.Sort(s)
 		return s
@@ -169,11 +125,11 @@ func sameItems(a, b []reply) bool {
 
 // sameExec compares two EXEC replies element by element, given the queued command names.
 func sameExec(queued []string, a, b reply) bool {
-	if a.kind != '*' || b.kind != '*' || len(a.items) != len(b.items) || len(a.items) != len(queued) {
-		return bytes.Equal(a.raw, b.raw)
+	if a.Kind != '*' || b.Kind != '*' || len(a.Items) != len(b.Items) || len(a.Items) != len(queued) {
+		return bytes.Equal(a.Raw, b.Raw)
 	}
-	for i := range a.items {
-		if !equivalent(queued[i], a.items[i], b.items[i]) {
+	for i := range a.Items {
+		if !equivalent(queued[i], a.Items[i], b.Items[i]) {
 			return false
 		}
 	}

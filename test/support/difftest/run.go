@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"repld/test/support/respclient"
 )
 
 const (
@@ -223,7 +225,7 @@ func (c *client) read() (reply, error) {
 	if err := c.conn.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return reply{}, err
 	}
-	return readReply(c.r)
+	return respclient.Read(c.r)
 }
 
 func (c *client) write(s step) error {
@@ -233,10 +235,7 @@ func (c *client) write(s step) error {
 			b.WriteString(inline(args))
 			continue
 		}
-		fmt.Fprintf(&b, "*%d\r\n", len(args))
-		for _, a := range args {
-			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-		}
+		b.WriteString(respclient.Encode(args...))
 	}
 	if err := c.conn.SetWriteDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return err
@@ -336,7 +335,7 @@ func (p *pair) run(s step) (*difference, error) {
 	}
 	for i, args := range s.commands {
 		if name := strings.ToLower(args[0]); !p.same(name, got[i], want[i]) {
-			return &difference{command: args, subject: string(got[i].raw), redis: string(want[i].raw)}, nil
+			return &difference{command: args, subject: string(got[i].Raw), redis: string(want[i].Raw)}, nil
 		}
 	}
 	return nil, nil
@@ -345,9 +344,9 @@ func (p *pair) run(s step) (*difference, error) {
 // same compares two replies, and tracks the queued commands for comparing EXEC.
 func (p *pair) same(name string, got, want reply) bool {
 	switch {
-	case name == "multi" && want.line == "OK", name == "discard", name == "reset":
+	case name == "multi" && want.Line == "OK", name == "discard", name == "reset":
 		p.queued = nil
-	case want.kind == '+' && want.line == "QUEUED":
+	case want.Kind == '+' && want.Line == "QUEUED":
 		p.queued = append(p.queued, name)
 	case name == "exec":
 		queued := p.queued

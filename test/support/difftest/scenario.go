@@ -110,12 +110,12 @@ func formatReplies(list []reply) string {
 	var parts []string
 	for _, r := range list {
 		switch {
-		case len(r.items) > 0 && text(r.items[0]) == "server\r\n":
-			parts = append(parts, string(r.kind)+"hello")
-		case len(r.items) > 0:
-			parts = append(parts, fmt.Sprintf("%c[%s]", r.kind, formatReplies(r.items)))
+		case len(r.Items) > 0 && text(r.Items[0]) == "server\r\n":
+			parts = append(parts, string(r.Kind)+"hello")
+		case len(r.Items) > 0:
+			parts = append(parts, fmt.Sprintf("%c[%s]", r.Kind, formatReplies(r.Items)))
 		default:
-			parts = append(parts, strings.ReplaceAll(strings.TrimSuffix(string(r.raw), "\r\n"), "\r\n", ":"))
+			parts = append(parts, strings.ReplaceAll(strings.TrimSuffix(string(r.Raw), "\r\n"), "\r\n", ":"))
 		}
 	}
 	return strings.Join(parts, " ")
@@ -153,7 +153,7 @@ func (r *scenarioRun) actor(name string) (*actor, error) {
 		return nil, err
 	}
 	id, err := c.ask("client", "id")
-	r.actors[name] = &actor{client: c, id: id.line}
+	r.actors[name] = &actor{client: c, id: id.Line}
 	return r.actors[name], err
 }
 
@@ -181,7 +181,7 @@ func (r *scenarioRun) runLine(line string) ([]reply, error) {
 		return a.receive(n)
 	case "expect":
 		list, err := a.receive(1)
-		if err == nil && strings.Contains(string(list[0].raw), args) {
+		if err == nil && strings.Contains(string(list[0].Raw), args) {
 			return nil, nil
 		}
 		return list, err
@@ -232,7 +232,7 @@ func (a *actor) receive(n int) (list []reply, err error) {
 		next, err := a.read()
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 			a.left = true
-			return append(list, reply{raw: []byte("(closed)")}), nil
+			return append(list, reply{Raw: []byte("(closed)")}), nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("received %q: %w", formatReplies(list), err)
@@ -246,10 +246,10 @@ func (a *actor) repeatUntil(want string, command []string) error {
 	var last reply
 	err := await(func() (ok bool, err error) {
 		last, err = a.ask(command...)
-		return strings.Contains(string(last.raw), want), err
+		return strings.Contains(string(last.Raw), want), err
 	})
 	if err != nil {
-		return fmt.Errorf("last reply %q: %w", last.raw, err)
+		return fmt.Errorf("last reply %q: %w", last.Raw, err)
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (r *scenarioRun) awaitListed(a *actor, ok func(line []byte) bool) error {
 		var err1, err2 error
 		line, err1 = r.observer.ask("client", "list", "id", a.id)
 		count, err2 = countBlocked(executor)
-		return ok(line.raw) && count == want, errors.Join(err1, err2)
+		return ok(line.Raw) && count == want, errors.Join(err1, err2)
 	}); err != nil {
 		return fmt.Errorf("%d clients are blocked, want %d; CLIENT LIST has %q: %w", count, want, text(line), err)
 	}

@@ -84,22 +84,22 @@ func (g generator) streamCommand() []string {
 
 // sameIgnoringTimes compares XINFO replies, ignoring times and storage details.
 func sameIgnoringTimes(a, b reply) bool {
-	if a.kind != b.kind || len(a.items) != len(b.items) {
+	if a.Kind != b.Kind || len(a.Items) != len(b.Items) {
 		return false
 	}
-	if len(a.items) == 0 {
-		x, _ := strconv.ParseInt(a.line, 10, 64)
-		y, _ := strconv.ParseInt(b.line, 10, 64)
-		return bytes.Equal(a.raw, b.raw) || a.kind == ':' && x > 1e12 && y > 1e12
+	if len(a.Items) == 0 {
+		x, _ := strconv.ParseInt(a.Line, 10, 64)
+		y, _ := strconv.ParseInt(b.Line, 10, 64)
+		return bytes.Equal(a.Raw, b.Raw) || a.Kind == ':' && x > 1e12 && y > 1e12
 	}
-	for i := range a.items {
+	for i := range a.Items {
 		if i > 0 {
-			switch text(a.items[i-1]) {
+			switch text(a.Items[i-1]) {
 			case "idle\r\n", "radix-tree-keys\r\n", "radix-tree-nodes\r\n":
 				continue
 			}
 		}
-		if !sameIgnoringTimes(a.items[i], b.items[i]) {
+		if !sameIgnoringTimes(a.Items[i], b.Items[i]) {
 			return false
 		}
 	}
@@ -108,12 +108,12 @@ func sameIgnoringTimes(a, b reply) bool {
 
 // samePending compares XPENDING replies, ignoring idle times.
 func samePending(a, b reply) bool {
-	if a.kind != b.kind || len(a.items) != len(b.items) || len(a.items) == 0 || a.items[0].kind != '*' {
-		return bytes.Equal(a.raw, b.raw)
+	if a.Kind != b.Kind || len(a.Items) != len(b.Items) || len(a.Items) == 0 || a.Items[0].Kind != '*' {
+		return bytes.Equal(a.Raw, b.Raw)
 	}
-	for i := range a.items {
-		for j := range a.items[i].items {
-			if j != 2 && !bytes.Equal(a.items[i].items[j].raw, b.items[i].items[j].raw) {
+	for i := range a.Items {
+		for j := range a.Items[i].Items {
+			if j != 2 && !bytes.Equal(a.Items[i].Items[j].Raw, b.Items[i].Items[j].Raw) {
 				return false
 			}
 		}

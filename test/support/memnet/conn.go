@@ -1,5 +1,7 @@
 // Package memnet provides in-memory connections for nodes that run in simulated time (package
 // bubble). Simulated time does not advance while a goroutine blocks on a real socket.
+//
+// [Pipe] makes one connection. A [Network] connects nodes by name, and partitions them.
 package memnet
 
 import (
@@ -179,8 +181,8 @@ func (a Addr) String() string  { return a.Name }
 
 // Conn is one end of a connection.
 type Conn struct {
-	// OnBothClosed is called by Close if the other end is already closed. Set it before first use.
-	OnBothClosed func()
+	// onBothClosed is called by Close if the other end is already closed. Set it before first use.
+	onBothClosed func()
 
 	in, out       *halfConn
 	local, remote Addr
@@ -210,8 +212,8 @@ func (c *Conn) Close() error {
 	var both bool
 	c.out.change(func() { c.out.closed = true })
 	c.in.change(func() { c.in.broken, both = true, c.in.closed })
-	if both && c.OnBothClosed != nil {
-		c.OnBothClosed()
+	if both && c.onBothClosed != nil {
+		c.onBothClosed()
 	}
 	return nil
 }

@@ -9,8 +9,10 @@ import (
 type Listener struct {
 	name  Addr
 	conns chan net.Conn
-	once  sync.Once
 	done  chan struct{}
+
+	mu     sync.Mutex // orders Offer and Close
+	closed bool
 }
 
 // Listen returns a Listener.
@@ -20,10 +22,10 @@ func Listen(name Addr) *Listener {
 
 // Offer queues one end of a Pipe for Accept and reports whether it was queued.
 func (l *Listener) Offer(c net.Conn) bool {
-	select {
-	case <-l.done:
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
 		return false
-	default:
 	}
 	select {
 	case l.conns <- c:
@@ -43,10 +45,22 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
+// Close implements net.Listener. Like a kernel, it ends the connections that were not accepted.
 func (l *Listener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return nil
+	l.mu.Lock()
+	if !l.closed {
+		l.closed = true
+		close(l.done)
+	}
+	l.mu.Unlock()
+	for {
+		select {
+		case c := <-l.conns:
+			_ = c.Close()
+		default:
+			return nil
+		}
+	}
 }
 
 // Addr implements net.Listener.

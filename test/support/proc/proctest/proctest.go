@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/test/support/proc"
+	"repld/test/support/proc/redisproc"
 	"repld/test/support/testenv"
 )
 
@@ -55,13 +56,23 @@ func Redis(t testing.TB, program string, options ...string) (socket string) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	socket = filepath.Join(dir, "redis.sock")
-	args := append([]string{"--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir}, options...)
-	p := Start(t, exec.Command(program, args...))
+	RedisServer(t, program, redisproc.Server{Dir: dir, Socket: socket, Options: options})
+	return socket
+}
+
+// RedisServer starts a redis-server binary, and waits until it accepts connections.
+func RedisServer(t testing.TB, program string, s redisproc.Server) *proc.Process {
+	t.Helper()
+	network, addr := "unix", s.Socket
+	if addr == "" {
+		network, addr = "tcp", s.Addr
+	}
+	p := Start(t, exec.Command(program, s.Args()...))
 	for deadline := time.Now().Add(startLimit); ; {
-		conn, err := net.Dial("unix", socket)
+		conn, err := net.Dial(network, addr)
 		if err == nil {
 			_ = conn.Close()
-			return socket
+			return p
 		}
 		if p.Wait(time.Millisecond) == nil || time.Now().After(deadline) {
 			testenv.SetupFailed(t, "%s does not answer: %v", program, err)
