@@ -27,6 +27,9 @@ func (a *app) backupCheckCmd() *cobra.Command {
 restored. All groups are checked, unless --group names one. If the local node is running, the
 archive must also hold that cluster's current history.
 
+The range begins at the oldest usable backup. Earlier points can be restored only while the archive
+still has the whole log from its first record.
+
 ` + archiveHelp,
 		Example: "  replctl backup check\n  replctl backup check --quick --from file:///backup/repld --of shop",
 		Args:    cobra.NoArgs,
@@ -44,8 +47,8 @@ func (a *app) checkBackups(ctx context.Context, f archiveFlags, deep bool) error
 		return err
 	}
 	var out struct {
-		archive.CheckReport                       // of the default group, or else of the first
-		Groups              []inspect.BackupCheck `json:"groups"`
+		archive.CheckReport              // of the default group, or else of the first
+		Groups              []groupCheck `json:"groups"`
 	}
 	code := exitOK
 	for _, a.group = range groups {
@@ -118,8 +121,8 @@ func (a *app) configuredGroups(all []admin.Locations, f archiveFlags) (groups []
 }
 
 // checkGroupBackups checks the archive of the group a.group.
-func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (inspect.BackupCheck, error) {
-	g := inspect.BackupCheck{Group: a.group}
+func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) (groupCheck, error) {
+	g := groupCheck{BackupCheck: inspect.BackupCheck{Group: a.group}}
 	var before admin.ClusterStatus
 	if f.url == "" && f.cluster == "" {
 		before = a.statusIfRunning(ctx)
@@ -131,6 +134,7 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	if g.CheckReport, err = inspect.CheckArchive(ctx, ar, deep, a.archiveProgress()); err != nil {
 		return g, err
 	}
+	g.findTimes(ctx, ar)
 	if superseded, err := ar.Superseded(ctx); err == nil && superseded {
 		return g, nil // the nodes have a later history
 	}
@@ -167,12 +171,16 @@ func (a *app) statusIfRunning(ctx context.Context) (st admin.ClusterStatus) {
 	return st
 }
 
-func backupCheckText(g inspect.BackupCheck) string {
+func backupCheckText(g groupCheck) string {
 	s := fmt.Sprintf("%s with %s, %s; %s\n",
 		plural.Count(g.Backups, "backup"), plural.Count(g.Objects, "object"),
 		bytesize.Format(g.Bytes), plural.Count(g.Chunks, "log chunk"))
 	if len(g.Problems) == 0 {
 		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
+		if !g.FromTime.IsZero() && !g.ToTime.IsZero() {
+			s += fmt.Sprintf("  that is from %s to the last archived record at %s\n",
+				g.FromTime.Format(time.RFC3339Nano), g.ToTime.Format(time.RFC3339Nano))
+		}
 		for _, r := range g.Earlier {
 			s += fmt.Sprintf("so can LSN %d to LSN %d, where the readable log ends\n",
 				r.From.LSN, r.To.LSN)

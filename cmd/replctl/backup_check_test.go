@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"repld/internal/archive"
 	"repld/internal/inspect"
@@ -58,5 +59,32 @@ func TestBackupCheckComparesWithCluster(t *testing.T) {
 		if len(g.Problems) != tc.problems {
 			t.Errorf("%+v: problems %q, want %d", tc.status, g.Problems, tc.problems)
 		}
+	}
+}
+
+func TestBackupCheckPrintsThePeriod(t *testing.T) {
+	url := "file://" + t.TempDir()
+	ar, err := archive.Open(t.Context(), archive.Options{URL: url, Cluster: "shop", Group: "default", Create: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	src := archive.BackupSource{
+		Position: wal.Position{Epoch: 1, LSN: 4, Hash: 4},
+		Written:  time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC),
+	}
+	if _, err := ar.CreateBackup(t.Context(), src, nil); err != nil {
+		t.Fatal(err)
+	}
+	o := wal.FrameOptions{Epoch: 1, Codec: wal.CodecNone, Time: src.Written.Add(time.Hour)}
+	frame, err := wal.EncodeFrame(src.Position, o, []wal.Record{{Kind: wal.KindEffects, Payload: []byte("x")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ar.PutFrames(t.Context(), []*wal.Frame{frame}); err != nil {
+		t.Fatal(err)
+	}
+	out, said, _ := replctl(t, "backup", "check", "--from", url, "--of", "shop")
+	if !strings.Contains(out, "from 2026-01-02T03:00:00Z to the last archived record at 2026-01-02T04:00:00Z") {
+		t.Error(out, said)
 	}
 }
