@@ -152,7 +152,7 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 		return err
 	}
 	if a.format == formatTable {
-		fmt.Fprintln(a.out, "EPOCH  LSN  TIME  KIND  EFFECT")
+		fmt.Fprintf(a.out, logColumns+"EFFECT\n", "EPOCH", "LSN", "TIME", "KIND")
 	}
 	for _, g := range groups {
 		rep, err := wal.Verify(vfs.Default, filepath.Join(g, datadir.Log),
@@ -186,8 +186,11 @@ func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
 	})
 }
 
+// logColumns has fixed widths, because records are printed as they are read.
+const logColumns = "%-5v  %-9v  %-24v  %-11v  "
+
 func printRecord(w io.Writer, rec inspect.Record, width int) error {
-	head := fmt.Sprintf("%d  %d  %s  %s  ", rec.Epoch, rec.LSN, rec.Time.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Kind)
+	head := fmt.Sprintf(logColumns, rec.Epoch, rec.LSN, rec.Time.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Kind)
 	lines := []string{escape.Line(rec.Note)}
 	if len(rec.Effects) > 0 {
 		lines = lines[:0]

@@ -165,8 +165,8 @@ func (r restoreReport) writeNextStep(w io.Writer) {
 	needsForce := func(g restore.GroupResult) bool { return g.Branch.NeedsForce }
 	switch {
 	case r.o.Plan && slices.ContainsFunc(r.Groups, needsForce):
-		fmt.Fprintln(w, "nothing was changed; the restore needs --force, which also gives up the "+
-			"writes until then")
+		fmt.Fprintln(w, "nothing was changed; the restore needs --force, which also gives up "+
+			"writes that arrive meanwhile")
 	case r.o.Plan:
 		namesText(w, "before the restore, stop repld on %s", r.Running)
 		fmt.Fprintln(w, "nothing was changed")

@@ -316,7 +316,7 @@ func statusNotes(st admin.ClusterStatus) []string {
 			out = append(out, fmt.Sprintf("%s: %s; %s", n.Node, message, remedy))
 		}
 		if n.Diverged > 0 {
-			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover or rollback; on that node, run replctl diverged list", n.Node, plural.Count(uint64(n.Diverged), "log range")))
+			out = append(out, fmt.Sprintf("%s: %s quarantined after a failover, rollback or restore; on that node, run replctl diverged list", n.Node, plural.Count(uint64(n.Diverged), "log range")))
 		}
 	}
 	return out

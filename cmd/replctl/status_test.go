@@ -125,6 +125,9 @@ func TestAwaitedProblem(t *testing.T) {
 		{"c does not answer", "all", func(*admin.ClusterStatus) {}},
 		{"b is not in sync", "b", func(st *admin.ClusterStatus) { st.Nodes[0].Standbys = nil }},
 		{"b does not follow", "b", func(st *admin.ClusterStatus) { st.Nodes[1].Link = "snapshot" }},
+		{"c does not vote", "all", func(st *admin.ClusterStatus) {
+			st.Nodes[2] = admin.NodeStatus{Node: "c", Role: admin.RoleWitness, Token: &admin.TokenVoter{WaitingFor: "admission"}}
+		}},
 		{"joined the sync set", "all", func(st *admin.ClusterStatus) {
 			st.Nodes = st.Nodes[:2]
 			st.Nodes[0].Degraded = "degraded"

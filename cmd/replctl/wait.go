@@ -20,8 +20,8 @@ import (
 const waitHelp = `Wait until the local node answers, and each of its groups has an active and can rely on the node: it
 votes and, if it is a standby, has caught up. If --timeout passes first, the exit code is 3.
 
---nodes is for scripts that start a cluster. It waits until all nodes, or those named, answer and
-follow the active. With manual failover, it does not wait for an active.`
+--nodes is for scripts that start a cluster. It waits until all nodes, or those named, answer, vote
+and follow the active. With manual failover, it does not wait for an active.`
 
 // allNodes is the value of --nodes without names.
 const allNodes = "all"
@@ -126,6 +126,8 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
 		case slices.Contains(n.AlarmNames, admin.AlarmRestoredMembers):
 			return fmt.Errorf("%s is still adding the members of the restored group %s", n.Node, st.Group)
+		case st.Active != "" && admin.ValueOrZero(n.Token).WaitingFor != "":
+			return fmt.Errorf("%s does not vote yet", n.Node)
 		case st.Active == "" || n.Node == st.Active || n.Role == admin.RoleWitness:
 		case n.Link != "stream" || !n.Voter:
 			return fmt.Errorf("%s does not follow the active yet", n.Node)

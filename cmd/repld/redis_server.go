@@ -157,7 +157,11 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 			log.Warn("pidfile not written", "error", err)
 		}
 		started()
-		log.Info(readyText, "tcp", cmp.Or(c.Client.TCP, c.Client.ForwardListen))
+		where := []any{"tcp", cmp.Or(c.Client.TCP, c.Client.ForwardListen)}
+		if len(c.Client.Bind) > 0 {
+			where = append(where, "bind", strings.Join(c.Client.Bind, " "))
+		}
+		log.Info(readyText, where...)
 		announce(a.out, c.Log.Format, readyText+" "+transport(r))
 		s.report(startedReport)
 	}

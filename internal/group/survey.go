@@ -226,6 +226,9 @@ func (sv *surveyor) addForecast(ctx context.Context, c *admin.ClusterStatus) {
 	input := sv.takeoverInput(ctx, c.Active)
 	sv.noteArchivedData(ctx, input.Answers)
 	o := AddTakeoverForecast(c, input)
+	if sv.o.Archive.Enabled() {
+		c.Remedies = withRestore(c.Remedies, input)
+	}
 	if was := sv.forecast.Swap(&o); (failoverProblems(was) == "") != (failoverProblems(&o) == "") {
 		// The cluster monitor gets here every few seconds.
 		sv.o.quiescence.Wake() // so that the peers' role trackers poll again

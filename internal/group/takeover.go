@@ -117,7 +117,11 @@ func GatherTakeoverInput(
 // promoted.
 func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failover.TakeoverForecast {
 	if p.Unread != "" {
-		c.RaiseAlarm("no-token", "the token store does not answer, so no node can be promoted: "+p.Unread)
+		text := "the token store does not answer, so no node can be promoted: " + p.Unread
+		if p.Voted {
+			text = "no majority of the voters confirms the token (leader lock), so no node can be elected"
+		}
+		c.RaiseAlarm("no-token", text)
 	}
 	o := failover.TakeOver(p)
 	if why := newVotersProblem(*c); why != nil && p.Unread != "" && len(o.Why) > 0 {
@@ -144,6 +148,26 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 		c.RaiseAlarm("no-take-over", noSuccessorMessage(c.Active, o))
 	}
 	return o
+}
+
+// withRestore adds a restore to the remedies of a group whose data nodes have all lost their data.
+// [failover.Remedies] names it only once a majority votes.
+func withRestore(remedies []string, p failover.TakeoverInput) []string {
+	const restore = "replctl restore --in-place --latest"
+	blank, hadData := 0, false
+	for _, a := range p.Answers {
+		hadData = hadData || a.Earlier != ""
+		if a.Reachable && a.Blank && slices.Contains(p.Nodes, a.Node) {
+			blank++
+		}
+	}
+	named := slices.ContainsFunc(remedies, func(r string) bool { return strings.HasSuffix(r, restore) })
+	if named || !hadData || blank < len(p.Nodes) || len(remedies) == 0 {
+		return remedies
+	}
+	// The last remedy is the one that gives up the most.
+	return slices.Insert(remedies, max(len(remedies)-1, 1),
+		"if their data is lost for good, but archived: start all nodes, then run "+restore)
 }
 
 // refusesWrites reports whether the group has no active, or one that cannot serve or is full.

@@ -40,7 +40,8 @@ app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].PID())}
 			blocks[i].commands = "cd $app\n" + b.commands
 		}
 	}
-	here := strings.NewReplacer("~/shop", s.dir, "192.0.2.11:6379", s.hosts[active]+":"+s.ports["client-port"])
+	here := strings.NewReplacer("~/shop", s.dir, "~/app", s.dir+"/users/app",
+		"192.0.2.12:6379", s.hosts[active]+":"+s.ports["client-port"])
 	blocks = append(blocks, shellBlocks(t, "examples/README.md")...)
 	for i, b := range blocks {
 		blocks[i].commands = here.Replace(b.commands)

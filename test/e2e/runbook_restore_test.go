@@ -54,7 +54,11 @@ func undoFlush(s *site) {
 	name := a.find(a.do(restore), `salvage apply (\S+) --node a`)
 	a.redis("EXISTS kept unarchived", "2")
 	a.redis("EXISTS later", "0")
-	a.do(page.next("105-109-3ba4d270d101ba08", name))
+	// The machines have no grep.
+	undone := []string{"105-109-3ba4d270d101ba08", name, " | grep cart:7", ""}
+	a.find(a.do(page.next(undone...)), "would be reapplied")
+	a.do(page.next(undone...))
+	a.find(a.do(page.next(undone...)), `"key":"later".*"value":"1"`)
 	cluster.Must(s.t, os.Remove(a.hostPath(a.data+"/restore.json"))) // as on a new disk
 	discard := b.find(b.do(restore+" --generation 1"), `(?s)already restored.*( --discard \w+)`)
 	a.redis("EXISTS kept unarchived later", "3")
@@ -78,7 +82,7 @@ func restoreEmptyMachines(s *site) {
 	kill(s.each("abc")...)
 	s.replaceDisks("abc")
 	s.launch("abc")
-	a.until("replctl status", "replctl restore --in-place --latest")
+	a.until("replctl status", "archived: replctl restore --in-place --latest")
 	a.until("replctl slots status -o json", "down_since")
 	a.find(a.do(page.next()), `(?s)building group g\d on [bc].*instead of the ACL file: report`)
 	a.expect(page.next(), 0, 3) // it also judges the test's machine

@@ -104,7 +104,9 @@ func (l *checker) checkOpenFileLimit(c *admin.Checkup) {
 	}
 	c.MaxOpenFiles = limit.Cur
 	if need := l.o.Clients + l.o.Reserved; l.o.Clients > 0 && limit.Cur < uint64(need) {
-		l.addFinding("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, or client: {max_clients: %d}", max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
+		l.addFinding("descriptors", fmt.Sprintf("set LimitNOFILE=%d in the [Service] section of its unit, and raise the "+
+			"limit of its container, if any; or set client: {max_clients: %d}, which is maxclients under redis-server",
+			max(65536, need), max(int(limit.Cur)-l.o.Reserved, 1)),
 			"the open file limit is %d, but client.max_clients %d needs %d: excess clients will be rejected", limit.Cur, l.o.Clients, need)
 	}
 }
