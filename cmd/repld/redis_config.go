@@ -27,35 +27,46 @@ type redisCommand struct {
 	sizes map[string]int64 // set by the first load
 }
 
-// load translates the arguments, and loads the node's settings. locate finds the data directory.
-func (a *redisCommand) load(
-	locate func(redisdir.Dir) (redisdir.Dir, error),
-) (*redisconf.Config, *config.Config, error) {
-	workDir, err := os.Getwd()
+// load translates the arguments, and loads the node's settings.
+func (a *redisCommand) load() (*redisconf.Config, *config.Config, error) {
+	r, err := a.translate()
 	if err != nil {
 		return nil, nil, err
+	}
+	c, err := a.loadSettings(r, r.Files.Locate)
+	return r, c, err
+}
+
+// translate reads the arguments and their files. A start does so once, because they may be pipes.
+func (a *redisCommand) translate() (*redisconf.Config, error) {
+	workDir, err := os.Getwd()
+	if err != nil {
+		return nil, err
 	}
 	r, err := redisconf.Translate(a.args, workDir, a.stdin)
 	if err == nil && r.Password == "" {
 		err = usePasswordOfEnv(r)
 	}
-	if err == nil {
-		r.Files, err = locate(r.Files)
+	return r, err
+}
+
+// loadSettings loads the node's settings for r. locate finds the data directory.
+func (a *redisCommand) loadSettings(r *redisconf.Config, locate func() (redisdir.Dir, error)) (*config.Config, error) {
+	var err error
+	if r.Files, err = locate(); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		r.Settings["data"] = redisconf.Setting{Text: r.Files.Data()}
-		err = a.fitToOwnSettings(r)
-	}
-	if err != nil {
-		return nil, nil, err
+	r.Settings["data"] = redisconf.Setting{Text: r.Files.Data()}
+	if err := a.fitToOwnSettings(r); err != nil {
+		return nil, err
 	}
 	c, err := a.loadTranslated(r)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	r.Files.Replicated = isReplicated(c)
 	if a.sizes != nil {
-		return r, c, nil
+		return c, nil
 	}
 	scale := redisconf.Scale{
 		MaxMemory: int64(c.Limits.Size), Volume: volumeBytes(r.Files), Replicated: r.Files.Replicated,
@@ -65,8 +76,7 @@ func (a *redisCommand) load(
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the volume has %s, so saves and fast writes "+
 			"may fail: allow %s", bytesize.Format(scale.Volume), bytesize.Format(needed)))
 	}
-	c, err = a.loadTranslated(r)
-	return r, c, err
+	return a.loadTranslated(r)
 }
 
 // isReplicated is also true for a member of a cluster that was started without its settings.
@@ -166,7 +176,7 @@ func readPassword(path string) (password string, err error) {
 
 // printConfig prints the repld.yml that is equivalent to the arguments of redis-server.
 func (a *redisCommand) printConfig() error {
-	r, c, err := a.load(redisdir.Dir.Locate)
+	r, c, err := a.load()
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,6 @@ import (
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/redis/redisconf"
-	"repld/internal/redis/redisdir"
 	"repld/internal/redis/resp"
 )
 
@@ -110,12 +109,16 @@ func (a *app) printRedisVersion() error {
 }
 
 func (a *redisCommand) run() error {
-	// Invalid settings must not reserve the directory. Use a copy, as only a first load warns.
-	trial := *a
-	if _, _, err := trial.load(redisdir.Dir.Locate); err != nil {
+	r, err := a.translate()
+	if err != nil {
 		return err
 	}
-	r, c, err := a.load(redisdir.Dir.Claim)
+	// Invalid settings must not reserve the directory.
+	given := r.Files
+	if _, err := a.loadSettings(r, given.Locate); err != nil {
+		return err
+	}
+	c, err := a.loadSettings(r, given.Claim)
 	if err != nil {
 		return err
 	}
@@ -172,7 +175,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 			return err
 		}
 		return p.Run(ctx, c, func() (*config.Config, error) {
-			_, c, err := a.load(redisdir.Dir.Locate)
+			_, c, err := a.load()
 			return c, err
 		})
 	})
@@ -197,7 +200,7 @@ func logTranslation(log *slog.Logger, r *redisconf.Config) {
 	log.Info("started as redis-server; each write is on disk before its reply",
 		"data", r.Files.Data(), "save", r.Schedule.String())
 	if len(r.Ignored) > 0 {
-		log.Info("ignoring directives that only tune the internals of Redis",
+		log.Info("ignoring directives of Redis that repld does not use",
 			"directives", strings.Join(r.Ignored, " "))
 	}
 	for _, w := range r.Warnings {

@@ -82,6 +82,23 @@ func TestInvalidRedisSettingsLeaveNoFile(t *testing.T) {
 	}
 }
 
+func TestRedisConfigurationMayBeAPipe(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	dir := t.TempDir()
+	fmt.Fprintf(w, "logfile %s/missing/log\n", dir) // ends the start after all settings are loaded
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	_, errOut, _ := run("redis-server", fmt.Sprint("/dev/fd/", r.Fd()), "--dir", dir, "--port", "0")
+	if !strings.Contains(errOut, "missing/log") {
+		t.Errorf("the directive had no effect:\n%s", errOut)
+	}
+}
+
 // systemd runs check-config before a start, with standard error connected to the journal. A
 // configuration that worked in the previous release must not keep the node down.
 func TestToJournal(t *testing.T) {
