@@ -2,12 +2,21 @@ package archiving
 
 import (
 	"errors"
-	"fmt"
 
 	"repld/wal"
 )
 
-var errPositionUnreadable = errors.New("an archived position cannot be compared with the log")
+// unreadablePositionError says that an archived position cannot be compared with the log.
+type unreadablePositionError struct {
+	next  wal.LSN // the record after the position
+	cause error
+}
+
+func (e *unreadablePositionError) Error() string {
+	return "an archived position cannot be compared with the log: " + e.cause.Error()
+}
+
+func (e *unreadablePositionError) Unwrap() error { return e.cause }
 
 // checkReadable fails if a listed position lies in a damaged part of a segment that the start has
 // skipped. Until the scrub has dealt with that, the position looks like one of another history.
@@ -21,23 +30,27 @@ func (a *Archiver) checkReadable(l listing) error {
 				continue
 			}
 			if _, err := a.o.Store.Log.PositionAt(p.LSN); errors.Is(err, wal.ErrCorrupt) {
-				return fmt.Errorf("%w: %w", errPositionUnreadable, err)
+				return &unreadablePositionError{next: p.LSN + 1, cause: err}
 			}
 		}
 	}
 	return nil
 }
 
-// Backlog returns the first LSN that this node may have to archive, or 0, and whether damage in the
-// log keeps it from doing so.
-func (a *Archiver) Backlog() (first wal.LSN, blocked bool) {
+// Backlog returns the first LSN that this node may have to archive, and the LSN at which damage in
+// the log keeps it from doing so. Each is 0 if there is none.
+func (a *Archiver) Backlog() (first, blockedAt wal.LSN) {
 	first, needed := a.FirstNeededLSN()
 	a.mu.Lock()
-	known, blocked := a.mu.known, errors.Is(a.mu.failed, errPositionUnreadable)
+	known, failed := a.mu.known, a.mu.failed
 	a.mu.Unlock()
-	if needed && known && !blocked {
-		_, err := a.o.Store.Log.FrameAt(first)
-		blocked = errors.Is(err, wal.ErrCorrupt)
+	if unreadable, ok := errors.AsType[*unreadablePositionError](failed); ok {
+		return first, unreadable.next
 	}
-	return first, blocked
+	if needed && known {
+		if _, err := a.o.Store.Log.FrameAt(first); errors.Is(err, wal.ErrCorrupt) {
+			return first, first
+		}
+	}
+	return first, 0
 }

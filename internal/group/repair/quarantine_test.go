@@ -28,7 +28,10 @@ func (m logModel) successors(t *testing.T) (all []logModel) {
 		all = append(all, next)
 	}
 	for last := m.start + 2; last < modelRecords; last += 2 {
-		h := unfilledHole{last: last, applied: m.applied, unarchived: m.archived + 1, archiveBlocked: blocked}
+		h := unfilledHole{first: last - 1, last: last, applied: m.applied, unarchived: m.archived + 1}
+		if blocked {
+			h.blockedAt = m.archived + 1
+		}
 		if h.reasonToKeep() == "" {
 			t.Fatalf("%+v: the peers got no time", m)
 		}
@@ -36,7 +39,7 @@ func (m logModel) successors(t *testing.T) (all []logModel) {
 		if (!m.damaged(last-1) && !m.damaged(last)) || h.reasonToKeep() != "" {
 			continue
 		}
-		if m.applied < last || (m.archived < last && !blocked) {
+		if m.applied < last || m.archived < last-2 || (m.archived < last && !blocked) {
 			t.Fatalf("%+v: records up to %d are removed while they can be used", m, last)
 		}
 		all = append(all, logModel{holes: m.holes, start: last, applied: m.applied, archived: max(m.archived, last)})

@@ -62,10 +62,10 @@ const (
 
 // ScrubOptions configure a Scrubber.
 type ScrubOptions struct {
-	Every   time.Duration          // scrub interval
-	Wait    time.Duration          // how long peers have to fill a hole
-	Backlog func() (wal.LSN, bool) // see unfilledHole.unarchived and archiveBlocked
-	Rate    int64                  // bytes/s that are read; 0: unlimited
+	Every   time.Duration                          // scrub interval
+	Wait    time.Duration                          // how long peers have to fill a hole
+	Backlog func() (unarchived, blockedAt wal.LSN) // see unfilledHole
+	Rate    int64                                  // bytes/s that are read; 0: unlimited
 	Store   *store.Store
 	Peers   *peers.Client
 	Counter *Counter

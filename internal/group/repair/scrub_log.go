@@ -96,8 +96,9 @@ func (s *Scrubber) fillHole(ctx context.Context, hole wal.Hole) error {
 
 // trimPast quarantines the log up to a hole that could not be filled, once that is due.
 func (s *Scrubber) trimPast(seg wal.SegmentInfo, hole wal.Hole, unfilled error) error {
-	h := unfilledHole{overdue: time.Since(seg.Damaged) >= s.o.Wait, last: seg.Last, applied: s.o.Store.State.Applied().LSN}
-	h.unarchived, h.archiveBlocked = s.o.Backlog()
+	h := unfilledHole{first: seg.First, last: seg.Last, applied: s.o.Store.State.Applied().LSN}
+	h.overdue = time.Since(seg.Damaged) >= s.o.Wait
+	h.unarchived, h.blockedAt = s.o.Backlog()
 	if why := h.reasonToKeep(); why != "" {
 		return fmt.Errorf("%w; %s", unfilled, why)
 	}
