@@ -114,17 +114,22 @@ func cmdClientKill(c *call) error {
 	killed := int64(0)
 	var requests []<-chan struct{}
 	for _, s := range c.s.srv.sessions() {
-		if !f.Match(&s.info, &c.s.info) || s != c.s && !s.info.Close() {
+		if !f.Match(&s.info, &c.s.info) {
 			continue
 		}
-		killed++
+		// A session that is already closing does not count, but its commands may still be running.
+		if s == c.s || s.info.Close() {
+			killed++
+		}
 		if s == c.s {
 			s.closing = true
 		} else if answered := s.fence.kill(); answered != nil {
 			requests = append(requests, answered)
 		}
 	}
-	c.s.awaitKilled(requests)
+	if !c.s.awaitKilled(requests) {
+		return c.Fail("ERR The client is killed, but the active has not finished its commands. Repeat CLIENT KILL")
+	}
 	switch {
 	case len(c.Args) != 3:
 		c.W.Int(killed)

@@ -50,17 +50,19 @@ func (k *killFence) kill() <-chan struct{} {
 	return k.answered
 }
 
-// awaitKilled waits for the results of [killFence.kill], for at most Options.ForwardWait (R12).
-func (s *Session) awaitKilled(requests []<-chan struct{}) {
+// awaitKilled waits for the results of [killFence.kill], for at most Options.ForwardWait (R12). It
+// returns false if a request may still take effect.
+func (s *Session) awaitKilled(requests []<-chan struct{}) bool {
 	if s.submission.seq != nil {
-		return // this node has become the active, and its lock is held
+		return true // this node has become the active, and its lock is held
 	}
 	late := time.After(s.srv.opts.ForwardWait)
 	for _, answered := range requests {
 		select {
 		case <-answered:
 		case <-late:
-			return
+			return false
 		}
 	}
+	return true
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strings"
 	"testing"
 
 	"repld/test/support/bubble"
@@ -49,5 +50,24 @@ func TestKillOnAStandbyWaitsForTheForwardedWrite(t *testing.T) {
 		direct.do("SET k new")
 		passTime(simulatedWait)
 		expect(t, direct.pipeline("GET k"), `"new"`)
+	})
+}
+
+func TestKillSucceedsOnlyAfterTheForwardedRequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPair(t)
+		killed, killer := p.connect(p.standby), p.connect(p.standby)
+		kill := "CLIENT KILL ID " + killed.do("CLIENT ID")[1:]
+		killed.do("SET k first")
+		p.link.Hold(true)
+		killed.send(encode("SET", "k", "late"))
+		passTime(simulatedLatency)
+		for attempt := range 2 {
+			if reply := killer.do(kill); !strings.HasPrefix(reply, "-ERR The client is killed") {
+				t.Fatalf("attempt %d: %s", attempt, reply)
+			}
+		}
+		p.link.Hold(false)
+		expect(t, killer.pipeline(kill), ":0")
 	})
 }

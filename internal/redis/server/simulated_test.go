@@ -18,6 +18,7 @@ import (
 
 // simulatedPair is an active and a standby that forwards to it, in a bubble.
 type simulatedPair struct {
+	link            *memnet.Conn // the standby's end
 	t               *testing.T
 	state           *fakeBackend // of the active
 	active, standby *Server
@@ -46,6 +47,7 @@ func newSimulatedPairWith(t *testing.T, o pairOptions) *simulatedPair {
 	p := &simulatedPair{t: t, state: newFake(t)}
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
+	p.link = near
 	p.mux = forward.NewMux(near, forward.MuxOptions{Windows: !o.noWindows, Memory: o.standby})
 	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p, Memory: o.active})
 	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Memory: o.standby})
