@@ -92,7 +92,7 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 		return err
 	}
 	if h.Modules != nil {
-		if err := w.checkModules(ctx, h.Modules()); err != nil {
+		if err := h.checkModules(ctx, w); err != nil {
 			h.LogLimiter.Log("modules", "Redis replica refused", slog.Any("error", err))
 			return err
 		}
