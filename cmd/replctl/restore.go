@@ -234,7 +234,7 @@ func restoreText(w io.Writer, r builder.Result, latest bool) {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))
 	}
 	if !r.Ends.IsZero() {
-		fmt.Fprintf(w, "  WARNING: the archive ends at %s, before the target time; any later writes are missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
+		fmt.Fprintf(w, "  WARNING: the archive ends at %s; any writes between then and the target time are missing\n", r.Ends.UTC().Format(time.RFC3339Nano))
 	}
 	if latest {
 		_, _ = fmt.Fprintln(w, "  the archive ends there; a running cluster archives later writes within archive.interval")

@@ -119,7 +119,7 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 	if p.Unread != "" {
 		text := "the token store does not answer, so no node can be promoted: " + p.Unread
 		if p.Voted {
-			text = "no majority of the voters confirms the token (leader lock), so no node can be elected"
+			text = "no majority of the voters confirms the token (leader lock), so no node can be elected (" + p.Unread + ")"
 		}
 		c.RaiseAlarm("no-token", text)
 	}
