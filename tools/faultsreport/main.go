@@ -51,7 +51,7 @@ func run(root, out, packages string, list, short bool, timeout time.Duration) er
 		return err
 	}
 	if list {
-		os.Stdout.WriteString(listing(catalog, claims))
+		fmt.Print(listing(catalog, claims))
 		return nil
 	}
 	results := make(map[testID]result)
