@@ -93,7 +93,8 @@ func TestRedisConfigurationMayBeAPipe(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	_, errOut, _ := run("redis-server", fmt.Sprint("/dev/fd/", r.Fd()), "--dir", dir, "--port", "0")
+	_, errOut, _ := run("redis-server", fmt.Sprint("/dev/fd/", r.Fd()), "--dir", dir,
+		"--port", "0", "--unixsocket", dir+"/s")
 	if !strings.Contains(errOut, "missing/log") {
 		t.Errorf("the directive had no effect:\n%s", errOut)
 	}

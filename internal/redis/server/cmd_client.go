@@ -112,7 +112,7 @@ func cmdClientKill(c *call) error {
 		return err
 	}
 	killed := int64(0)
-	var requests []<-chan struct{}
+	requests := map[*killFence]<-chan struct{}{}
 	for _, s := range c.s.srv.sessions() {
 		if !f.Match(&s.info, &c.s.info) {
 			continue
@@ -124,11 +124,11 @@ func cmdClientKill(c *call) error {
 		if s == c.s {
 			s.closing = true
 		} else if answered := s.fence.kill(); answered != nil {
-			requests = append(requests, answered)
+			requests[&s.fence] = answered
 		}
 	}
 	if !c.s.awaitKilled(requests) {
-		return c.Fail("ERR The client is killed, but the active has not finished its commands. Repeat CLIENT KILL")
+		return c.Fail("ERR The client is killed, but the active has not answered its commands, which may still take effect")
 	}
 	switch {
 	case len(c.Args) != 3:

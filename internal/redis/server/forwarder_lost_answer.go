@@ -58,6 +58,7 @@ func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, first, e
 		cause = errors.Join(cause, err)
 	}
 	f.links.GiveUp(l)
+	s.fence.giveUp()
 	f.answerUnknown(end, cause)
 }
 

@@ -11,6 +11,7 @@ import (
 // was already forwarded, so the reply waits for its answer. A killFence is safe for concurrent use.
 type killFence struct {
 	killed atomic.Bool // checked under the sequencer lock
+	lost   atomic.Bool // since the kill, a request has ended with an unknown outcome
 
 	mu         sync.Mutex
 	forwarding bool
@@ -39,6 +40,9 @@ func (k *killFence) endForward() {
 	}
 }
 
+// giveUp is called before endForward if the request may still take effect.
+func (k *killFence) giveUp() { k.lost.Store(k.killed.Load()) }
+
 // kill returns a channel that is closed when the request in flight ends, or nil if there is none.
 func (k *killFence) kill() <-chan struct{} {
 	k.mu.Lock()
@@ -50,16 +54,19 @@ func (k *killFence) kill() <-chan struct{} {
 	return k.answered
 }
 
-// awaitKilled waits for the results of [killFence.kill], for at most Options.ForwardWait (R12). It
-// returns false if a request may still take effect.
-func (s *Session) awaitKilled(requests []<-chan struct{}) bool {
+// awaitKilled waits for the requests of killed sessions, for at most Options.ForwardWait (R12). It
+// returns false if one may still take effect.
+func (s *Session) awaitKilled(requests map[*killFence]<-chan struct{}) bool {
 	if s.submission.seq != nil {
 		return true // this node has become the active, and its lock is held
 	}
 	late := time.After(s.srv.opts.ForwardWait)
-	for _, answered := range requests {
+	for fence, ended := range requests {
 		select {
-		case <-answered:
+		case <-ended:
+			if fence.lost.Load() {
+				return false
+			}
 		case <-late:
 			return false
 		}

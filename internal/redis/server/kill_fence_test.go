@@ -62,12 +62,11 @@ func TestKillSucceedsOnlyAfterTheForwardedRequest(t *testing.T) {
 		p.link.Hold(true)
 		killed.send(encode("SET", "k", "late"))
 		passTime(simulatedLatency)
-		for attempt := range 2 {
-			if reply := killer.do(kill); !strings.HasPrefix(reply, "-ERR The client is killed") {
-				t.Fatalf("attempt %d: %s", attempt, reply)
-			}
+		p.connect(p.standby).send(encode(strings.Fields(kill)...))
+		passTime(simulatedLatency)
+		if reply := killer.do(kill); !strings.HasPrefix(reply, "-ERR The client is killed") {
+			t.Fatalf("a second kill: %s", reply)
 		}
 		p.link.Hold(false)
-		expect(t, killer.pipeline(kill), ":0")
 	})
 }
