@@ -44,7 +44,7 @@ const (
 )
 
 func runOverload(t *testing.T, limit time.Duration) {
-	f := newFabric()
+	f := newLAN()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Limits.QueueBytes, o.Limits.CommitTimeout = overloadQueue, limit
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)

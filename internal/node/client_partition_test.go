@@ -42,7 +42,7 @@ func (m *testNode) trackingClient(t *testing.T) *client {
 }
 
 // forwardingCluster starts three nodes that forward, and names the active and a standby.
-func forwardingCluster(t *testing.T) (c *cluster, f *fabric, active, standby string) {
+func forwardingCluster(t *testing.T) (c *cluster, f *lan, active, standby string) {
 	c, f = newAutoCluster(t, func(_ string, o *Options) {
 		o.Forward = true
 		useDefaultHeartbeats(o)
@@ -126,7 +126,7 @@ func testQuiescingKeepsCaches(t *testing.T) {
 	waitQuiesced(t, all...)
 	for _, g := range all {
 		g.isolate("b", "a", "w")
-		defer g.fabric.heal()
+		defer g.lan.heal()
 	}
 	requireNoError(t, clients[1].skipTo("invalidate", g.nodes["b"].o.Failover.Lease))
 }

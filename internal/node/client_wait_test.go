@@ -14,7 +14,7 @@ import (
 // Faults: K9 (the write is discarded with operator consent)
 func TestWaitAfterDiscardedWrite(t *testing.T) { bubble.Test(t, testWaitAfterDiscardedWrite) }
 func testWaitAfterDiscardedWrite(t *testing.T) {
-	f := newFabric()
+	f := newLAN()
 	c := newCluster(t, 0, func(name string, o *Options) {
 		o.Forward = true
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
@@ -50,7 +50,7 @@ func testWaitAfterDiscardedWrite(t *testing.T) {
 // Faults: K9 (the active is cut off during the write)
 func TestWaitAfterAnUnknownOutcome(t *testing.T) { bubble.Test(t, testWaitAfterAnUnknownOutcome) }
 func testWaitAfterAnUnknownOutcome(t *testing.T) {
-	f := newFabric()
+	f := newLAN()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Limits.CommitTimeout = 500 * time.Millisecond
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)

@@ -22,7 +22,7 @@ import (
 // These tests run one group in cluster mode, in simulated time. The key k is in slot 7629.
 
 // startClusterMode starts three nodes with automatic failover. It also returns their roles.
-func startClusterMode(t *testing.T, tune ...func(string, *Options)) (c *cluster, f *fabric, active string, standbys []string) {
+func startClusterMode(t *testing.T, tune ...func(string, *Options)) (c *cluster, f *lan, active string, standbys []string) {
 	c, f = newAutoCluster(t, func(name string, o *Options) {
 		o.Slots, o.AdvertisedAddr, o.StandbyReads = slots.All(), name+":6379", false
 		o.Client.ForwardWait = 2 * time.Second

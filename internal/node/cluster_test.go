@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"sync"
 	"testing"
 	"time"
 
@@ -33,7 +31,8 @@ type cluster struct {
 	tune    func(name string, o *Options) // changes the options of a node; may be nil
 	started func(*testNode)               // is called when a node has started; may be nil
 	nodes   map[string]*testNode          // running nodes
-	network testNetwork
+	network *lan                          // nil after realClocks
+	ports   kernelPorts                   // connects the nodes if network is nil
 }
 
 // testNode is a running node.
@@ -50,7 +49,9 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 		t.Fatal("a cluster lives in bubble.Test, or after realClocks")
 	}
 	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*testNode{}}
-	c.network.at = map[string]*socket{}
+	if bubble.Inside() {
+		c.network = newLAN()
+	}
 	for _, n := range names {
 		c.disks[n] = vfs.NewMem()
 	}
@@ -87,7 +88,10 @@ func (c *cluster) options(name string) Options {
 		}
 	}
 	if len(o.Peers) > 0 {
-		o.Listen, o.Dial = c.network.listen(name), c.network.dial
+		o.Listen, o.Dial = c.ports.listen(name), c.ports.dial
+		if c.network != nil {
+			o.Listen, o.Dial = c.network.listen(name), c.network.dialer(name)
+		}
 	}
 	c.tune(name, &o)
 	return o
@@ -306,70 +310,6 @@ func mustReceive[T any](t *testing.T, c <-chan T, what string) (v T) {
 		t.Fatalf("%s does not come", what)
 	}
 	return v
-}
-
-// testNetwork connects the nodes. They are dialed by name, so a restarted node may listen on
-// another port.
-type testNetwork struct {
-	mu    sync.Mutex
-	at    map[string]*socket // where a node listens
-	cut   bool
-	conns []net.Conn
-}
-
-func (w *testNetwork) listen(name string) func() (net.Listener, error) {
-	return func() (net.Listener, error) {
-		l, err := listenTCP()
-		if err == nil {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.at[name] = l
-		}
-		return l, err
-	}
-}
-
-func (w *testNetwork) dial(ctx context.Context, name string) (net.Conn, error) {
-	return w.dialOver(ctx, name, lanDelay)
-}
-
-// dialOver is dial over a link on which n bytes take delay(n).
-func (w *testNetwork) dialOver(ctx context.Context, name string, delay func(n int) time.Duration) (net.Conn, error) {
-	w.mu.Lock()
-	at, cut := w.at[name], w.cut
-	w.mu.Unlock()
-	if at == nil || cut {
-		return nil, errors.New("no route")
-	}
-	conn, err := at.dial(ctx, delay)
-	if err != nil {
-		return nil, err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.cut {
-		return nil, errors.Join(errors.New("no route"), conn.Close())
-	}
-	w.conns = append(w.conns, conn)
-	return conn, nil
-}
-
-// partition separates all nodes from each other.
-func (w *testNetwork) partition() {
-	bubble.Settle()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cut = true
-	for _, c := range w.conns {
-		_ = c.Close() // may be closed already
-	}
-	w.conns = nil
-}
-
-func (w *testNetwork) heal() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cut = false
 }
 
 // compareDigests makes all nodes compute a digest of their state at the same log position.

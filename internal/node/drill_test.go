@@ -137,7 +137,10 @@ func TestDrill(t *testing.T) {
 func TestDrillMisses(t *testing.T) {
 	realClocks(t)
 	rto := time.Nanosecond
-	c := startThreeNodes(t, func(_ string, o *Options) { o.Objectives.RTO = rto })
+	network := newLAN()
+	c := startThreeNodes(t, func(name string, o *Options) {
+		o.Listen, o.Dial, o.Objectives.RTO = network.listen(name), network.dialer(name), rto
+	})
 	c.nodes["a"].load(t, 200)
 	c.waitSettled("a")
 	b := c.nodes["b"]
@@ -153,14 +156,14 @@ func TestDrillMisses(t *testing.T) {
 	c.start("b")
 	c.waitSettled("a")
 	b = c.nodes["b"]
-	c.network.partition()
+	network.partition()
 	if r, err := b.runDrill(t); err != nil || r.OK || !slices.Contains(r.Missed, "RPO: not known") {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if b.alarm(drill.AlarmDrill) == "" {
 		t.Error("no alarm of what is not known")
 	}
-	c.network.heal()
+	network.heal()
 	b.runDrillUntilPassed(t)
 	if text := b.alarm(drill.AlarmDrill); text != "" {
 		t.Error(text)

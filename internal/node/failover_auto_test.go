@@ -18,14 +18,14 @@ import (
 )
 
 // newAutoCluster returns a cluster of a, b and c with automatic failover, on a simulated network.
-func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster, *fabric) {
+func newAutoCluster(t *testing.T, tune func(name string, o *Options)) (*cluster, *lan) {
 	t.Helper()
-	f := newFabric()
+	f := newLAN()
 	return newAutoClusterOn(t, f, tune, "a", "b", "c"), f
 }
 
 // newAutoClusterOn is like newAutoCluster, for given nodes on a network that may have others.
-func newAutoClusterOn(t *testing.T, f *fabric, tune func(name string, o *Options), names ...string) *cluster {
+func newAutoClusterOn(t *testing.T, f *lan, tune func(name string, o *Options), names ...string) *cluster {
 	t.Helper()
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("token", 0o700); err != nil {
@@ -314,7 +314,7 @@ func testConsentDuringMaintenance(t *testing.T) {
 // admitted only after it has expired (R14).
 func TestPromotionOutlastsTheOldLease(t *testing.T) { bubble.Test(t, testPromotionOutlastsTheOldLease) }
 func testPromotionOutlastsTheOldLease(t *testing.T) {
-	f := newFabric()
+	f := newLAN()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Listen, o.Dial = f.listen(name), f.dialer(name)
 		useManualFailover(o, 4*time.Second)

@@ -12,8 +12,8 @@ import (
 )
 
 // twoNetworks is like newAutoCluster, with separate networks for heartbeats and data.
-func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *fabric) {
-	beats := newFabric()
+func twoNetworks(t *testing.T, tune func(o *Options)) (c *cluster, data *lan) {
+	beats := newLAN()
 	c, data = newAutoCluster(t, func(name string, o *Options) {
 		for i := range o.Peers {
 			o.Peers[i].Heartbeat = "beats of " + o.Peers[i].Name

@@ -12,7 +12,7 @@ import (
 // R30: with heartbeat.suspect raised to match, a slow network elects an active and its successor.
 func TestSlowNetworkElects(t *testing.T) { bubble.Test(t, testSlowNetworkElects) }
 func testSlowNetworkElects(t *testing.T) {
-	f := newFabric()
+	f := newLAN()
 	f.delay = func(int) time.Duration { return 350 * time.Millisecond }
 	c := newAutoClusterOn(t, f, func(_ string, o *Options) {
 		useDefaultHeartbeats(o)

@@ -14,7 +14,7 @@ import (
 // The first side keeps its writes.
 func TestBothSidesForcedKeepWrites(t *testing.T) { bubble.Test(t, testBothSidesForcedKeepWrites) }
 func testBothSidesForcedKeepWrites(t *testing.T) {
-	network := newFabric()
+	network := newLAN()
 	c := newCluster(t, 1, func(name string, o *Options) {
 		o.Listen, o.Dial = network.listen(name), network.dialer(name)
 	}, "a", "b")

@@ -391,7 +391,7 @@ func TestHistoryInArchive(t *testing.T) {
 // R6: promote --sync 0 is interrupted while the standby is silent but not yet suspected.
 func TestInterruptedSyncChange(t *testing.T) {
 	isolated := func(t *testing.T) *testNode {
-		f := newFabric()
+		f := newLAN()
 		a := runningPair(t, func(name string, o *Options) {
 			o.Listen, o.Dial = f.listen(name), f.dialer(name)
 			// The set is then checked often, also before the silent connection times out.

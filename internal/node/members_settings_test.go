@@ -74,7 +74,7 @@ func testModeChangedNodeByNode(t *testing.T) {
 // Faults: H11 (the list of peers)
 func TestPeersChangedNodeByNode(t *testing.T) { bubble.Test(t, testPeersChangedNodeByNode) }
 func testPeersChangedNodeByNode(t *testing.T) {
-	f := newFabric()
+	f := newLAN()
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("token", 0o700); err != nil {
 		t.Fatal(err)

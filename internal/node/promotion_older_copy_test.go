@@ -156,9 +156,9 @@ func startWritingOverSlowLink(t *testing.T, k int, x, y string) (c *cluster) {
 	c = newCluster(t, k, func(name string, o *Options) {
 		o.Dial = func(ctx context.Context, to string) (net.Conn, error) {
 			if name == x && to == y || name == y && to == x {
-				return c.network.dialOver(ctx, to, func(int) time.Duration { return 60 * time.Millisecond })
+				return c.network.dial(ctx, name, to, func(int) time.Duration { return 60 * time.Millisecond })
 			}
-			return c.network.dial(ctx, to)
+			return c.network.dial(ctx, name, to, lanDelay)
 		}
 	}, "a", "b", "c")
 	c.start()

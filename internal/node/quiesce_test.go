@@ -28,7 +28,7 @@ const quiesceAfter = time.Second
 // timeouts.
 type idleGroup struct {
 	*cluster
-	*fabric
+	*lan
 	w       *Witness
 	address *resource
 	written *atomic.Int64 // messages written on dialed connections
@@ -49,7 +49,7 @@ func startIdleGroups(t *testing.T, n int, tune func(name string, o *Options)) (a
 	began := time.Now().Add(-time.Hour)
 	turns := map[string]*heartbeat.RoundRobin{"a": {}, "b": {}, "w": {}}
 	for i := range n {
-		g := idleGroup{fabric: newFabric(), address: &resource{has: map[string]bool{}}, written: new(atomic.Int64)}
+		g := idleGroup{lan: newLAN(), address: &resource{has: map[string]bool{}}, written: new(atomic.Int64)}
 		g.cluster = newWitnessCluster(t, 1, func(name string, o *Options) {
 			dial := g.dialer(name)
 			o.Listen, o.Dial = g.listen(name), func(ctx context.Context, to string) (net.Conn, error) {

@@ -177,7 +177,7 @@ func testSealedGroupDismissesListeners(t *testing.T) {
 	p.copy()
 	result := p.cutOverUntil(seal)
 	for _, name := range old.names {
-		p.fabric.isolate(name, p.new[0].names...)
+		p.lan.isolate(name, p.new[0].names...)
 	}
 	seal.end()
 	follower.expect("XREAD BLOCK 0 STREAMS repld:log $", "-TRYAGAIN this group is sealed")
@@ -185,7 +185,7 @@ func testSealedGroupDismissesListeners(t *testing.T) {
 	localSubscriber.expectNext(closed)
 	old.standby().connect().expect("INCR a", "-TRYAGAIN this group is sealed")
 	p.at(old).expect("PSYNC ? -1", "-NOMASTERLINK this group is sealed")
-	p.fabric.heal()
+	p.lan.heal()
 	_ = mustReceive(t, result, "the cut-over") // either outcome is right
 }
 

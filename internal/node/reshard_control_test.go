@@ -106,7 +106,7 @@ func testReshardWithoutOldCluster(t *testing.T) {
 		if status := p.mustControl(protocol.ControlRequest{Do: do, Force: true}); status.Phase != want {
 			t.Fatalf("after %s the phase is %s", do, status.Phase)
 		}
-		p.fabric.heal()
+		p.lan.heal()
 	}
 	p.copy()
 	p.separateClusters()
@@ -242,6 +242,6 @@ func testStalledCopyRaisesAlarm(t *testing.T) {
 	p.separateClusters()
 	time.Sleep(30 * time.Second)
 	p.new[0].awaitReshardAlarm("its copy of default of old has stopped")
-	p.fabric.heal()
+	p.lan.heal()
 	p.new[0].awaitReshardAlarm("")
 }

@@ -286,15 +286,8 @@ func (p *reshardPair) cutOff(node string) {
 
 // separate drops all traffic between two sets of nodes, on their peer and client ports.
 func (p *reshardPair) separate(some, others []string) {
-	ports := func(nodes []string) []string {
-		all := slices.Clone(nodes)
-		for _, node := range nodes {
-			all = append(all, clientAddr(node))
-		}
-		return all
-	}
-	for _, port := range ports(some) {
-		p.fabric.isolate(port, ports(others)...)
+	for _, node := range some {
+		p.lan.isolate(node, others...)
 	}
 }
 
@@ -313,7 +306,7 @@ func (p *reshardPair) crash(node string, resume func()) (restart func()) {
 	m.cancel()
 	return func() {
 		c.stopMember(node, m)
-		p.fabric.heal()
+		p.lan.heal()
 		c.start(node)
 	}
 }
@@ -333,7 +326,7 @@ func (r *faultyReshard) pause(node string, _ func()) {
 	r.cutOff(node)
 	r.groupOf(node).waitElected(r.node(node).epoch(), node)
 	r.outage()
-	r.fabric.heal()
+	r.lan.heal()
 }
 
 // delay holds up the step alone, for longer than an attempt may take.
@@ -343,7 +336,7 @@ func (r *faultyReshard) partition(_ string, resume func()) {
 	r.separateClusters()
 	resume()
 	r.outage()
-	r.fabric.heal()
+	r.lan.heal()
 }
 
 // partitionAndKillSource leaves the successor of a source alone with what its state says.

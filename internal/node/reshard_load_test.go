@@ -103,7 +103,7 @@ func (l *reshardLoad) pause(ctx context.Context, offset time.Duration) bool {
 func (l *reshardLoad) runClient(ctx context.Context, g *cluster, key string, reads bool, offset time.Duration) {
 	for turn := 0; l.pause(ctx, offset); turn++ {
 		dialing, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-		conn, err := l.p.fabric.dialer("load")(dialing, clientAddr(g.names[turn%len(g.names)]))
+		conn, err := l.p.lan.dialer("load")(dialing, clientAddr(g.names[turn%len(g.names)]))
 		if cancel(); err != nil {
 			continue
 		}

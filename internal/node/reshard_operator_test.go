@@ -149,7 +149,7 @@ func testSubscriberOfOldCluster(t *testing.T) {
 	p.separateClusters()
 	c.expectNext(closed)
 	p.at(p.old[0]).expect("SUBSCRIBE news", "-MOVED")
-	p.fabric.heal()
+	p.lan.heal()
 
 	c = subscribe()
 	p.new[0].active().SetPasswords("revoked", "")

@@ -161,7 +161,7 @@ func testRollbackOfSealedSource(t *testing.T) {
 	stall.end()
 	old.rollBack(lagged, before)
 	p.dial(lagged).expect("SET k 2", "-TRYAGAIN this group may have lost the seal")
-	p.fabric.heal()
+	p.lan.heal()
 	old.awaitReshardAlarm("")
 	p.dial(lagged).expect("SET k 2", "-ERR this cluster has moved")
 }
@@ -212,7 +212,7 @@ func TestRollbackOfMovedSource(t *testing.T) {
 			old.rollBack(lagged, before)
 			if !heard {
 				p.dial(lagged).expect("SET k 2", "+OK")
-				p.fabric.heal()
+				p.lan.heal()
 				old.awaitReshardAlarm("may have accepted writes that new lacks")
 				p.new[0].awaitReshardAlarm("may have accepted writes that new lacks")
 			}
@@ -224,7 +224,7 @@ func TestRollbackOfMovedSource(t *testing.T) {
 			requireRefusal(t, old.releaseReshard(false), "is moved")
 			requireNoError(t, old.releaseReshard(true))
 			p.dial(lagged).expect("SET k 4", "+OK")
-			p.fabric.heal()
+			p.lan.heal()
 			p.new[0].awaitReshardAlarm("may accept writes as well")
 			_, err := p.control(protocol.ControlRequest{Do: protocol.DoRetire, Force: true})
 			requireRefusal(t, err, "stop one of them")
@@ -317,7 +317,7 @@ func testUncommittedSealCloses(t *testing.T) {
 	result := p.cutOverUntil(seal)
 	active := p.old[0].active()
 	before := active.logEnd()
-	resume := p.fabric.stall()
+	resume := p.lan.stall()
 	seal.end()
 	until(t, func() error {
 		if active.logEnd() == before {

@@ -25,7 +25,7 @@ const reshardWait = 3 * time.Second
 type reshardPair struct {
 	t        *testing.T
 	old, new []*cluster
-	fabric   *fabric
+	lan      *lan
 	plan     protocol.Plan
 	tune     []func(name string, o *Options)
 }
@@ -34,7 +34,7 @@ type reshardPair struct {
 // for one group without cluster mode.
 func startReshard(t *testing.T, from, to int, tune ...func(name string, o *Options)) *reshardPair {
 	t.Helper()
-	p := &reshardPair{t: t, fabric: newFabric(), tune: tune}
+	p := &reshardPair{t: t, lan: newLAN(), tune: tune}
 	p.old, p.plan.From = p.startSide("old", from)
 	p.new, p.plan.To = p.startSide("new", to)
 	p.settle()
@@ -44,7 +44,7 @@ func startReshard(t *testing.T, from, to int, tune ...func(name string, o *Optio
 // next starts a third cluster, and returns the pair that moves the new cluster there.
 func (p *reshardPair) next(to int) *reshardPair {
 	p.t.Helper()
-	next := &reshardPair{t: p.t, fabric: p.fabric, tune: p.tune, old: p.new, plan: protocol.Plan{From: p.plan.To}}
+	next := &reshardPair{t: p.t, lan: p.lan, tune: p.tune, old: p.new, plan: protocol.Plan{From: p.plan.To}}
 	next.new, next.plan.To = next.startSide("next", to)
 	next.settle()
 	return next
@@ -72,10 +72,10 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 	for _, n := range g.Nodes {
 		names = append(names, n.Name)
 	}
-	c := newAutoClusterOn(p.t, p.fabric, func(name string, o *Options) {
+	c := newAutoClusterOn(p.t, p.lan, func(name string, o *Options) {
 		o.Cluster, o.Group, o.AdvertisedAddr = side.Name, g.Name, clientAddr(name)
 		o.StandbyReads, o.Forward, o.Client.ForwardWait = false, true, reshardWait
-		o.DialClient = p.fabric.dialer(name)
+		o.DialClient = p.lan.dialer(name)
 		if side.ClusterMode {
 			o.Slots = slots.NewSet(g.Slots...)
 			o.Dial = withoutGroupHeader(o.Dial)
@@ -85,7 +85,7 @@ func (p *reshardPair) startGroup(side protocol.Cluster, g protocol.Group) *clust
 		}
 	}, names...)
 	c.started = func(m *testNode) {
-		l, err := p.fabric.listen(clientAddr(m.o.Name))()
+		l, err := p.lan.listen(clientAddr(m.o.Name))()
 		requireNoError(p.t, err)
 		go func() { _ = m.ServeClients(l, false) }() // until the node stops
 	}
@@ -183,7 +183,7 @@ func (c *cluster) active() *testNode {
 // dial connects a client to the TCP port of a node. No partition separates the two.
 func (p *reshardPair) dial(node string) *userClient {
 	p.t.Helper()
-	conn, err := p.fabric.dialer("client")(p.t.Context(), clientAddr(node))
+	conn, err := p.lan.dialer("client")(p.t.Context(), clientAddr(node))
 	requireNoError(p.t, err)
 	p.t.Cleanup(func() { _ = conn.Close() })
 	return newUserClient(p.t, conn)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -30,7 +31,7 @@ func newMemAddr(kind string) memnet.Addr {
 	return memnet.Addr{Kind: kind, Name: fmt.Sprintf("127.0.0.1:%d", ends.Add(1))}
 }
 
-// listenTCP opens a port for peers.
+// listenTCP opens a port for clients.
 func listenTCP() (*socket, error) {
 	if bubble.Inside() {
 		return &socket{memnet.Listen(newMemAddr("tcp"))}, nil
@@ -61,6 +62,28 @@ func (s *socket) dial(ctx context.Context, delay memnet.Delay) (net.Conn, error)
 		return nil, syscall.ECONNREFUSED
 	}
 	return here, nil
+}
+
+// kernelPorts connects nodes over kernel sockets, without faults. They are dialed by name, so a
+// restarted node may listen on another port.
+type kernelPorts struct{ addrs sync.Map }
+
+func (p *kernelPorts) listen(name string) func() (net.Listener, error) {
+	return func() (net.Listener, error) {
+		l, err := freeport.Listen()
+		if err == nil {
+			p.addrs.Store(name, l.Addr().String())
+		}
+		return l, err
+	}
+}
+
+func (p *kernelPorts) dial(ctx context.Context, name string) (net.Conn, error) {
+	addr, ok := p.addrs.Load(name)
+	if !ok {
+		return nil, memnet.ErrNoRoute
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", addr.(string))
 }
 
 // serve lets clients reach a node through its own socket.

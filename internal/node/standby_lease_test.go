@@ -41,12 +41,12 @@ func withLongLease(_ string, o *Options) {
 // leaseCluster has the active a and the standby b, manual failover and a shared token store.
 type leaseCluster struct {
 	*cluster
-	network         *fabric
+	network         *lan
 	active, standby *userClient
 }
 
 func startLeaseCluster(t *testing.T, tune func(string, *Options), more ...string) *leaseCluster {
-	c := &leaseCluster{network: newFabric()}
+	c := &leaseCluster{network: newLAN()}
 	c.cluster = newAutoClusterOn(t, c.network, func(name string, o *Options) {
 		useManualFailover(o, 500*time.Millisecond)
 		withStandbyLease(name, o)

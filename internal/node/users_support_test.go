@@ -30,7 +30,7 @@ func withUsers(_ string, o *Options) {
 }
 
 // startUserCluster starts a, b and c with automatic failover, and returns the active first.
-func startUserCluster(t *testing.T) (c *cluster, f *fabric, nodes []string) {
+func startUserCluster(t *testing.T) (c *cluster, f *lan, nodes []string) {
 	c, f = newAutoCluster(t, withUsers)
 	c.start()
 	active := c.waitElected(0)

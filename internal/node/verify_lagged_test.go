@@ -12,7 +12,7 @@ import (
 
 func TestVerifyNamesLaggedStandby(t *testing.T) { bubble.Test(t, testVerifyNamesLaggedStandby) }
 func testVerifyNamesLaggedStandby(t *testing.T) {
-	c := newAutoClusterOn(t, newFabric(), func(name string, o *Options) {
+	c := newAutoClusterOn(t, newLAN(), func(name string, o *Options) {
 		if name == "c" {
 			o.Mode, o.ApplyDelay = settings.ModeLagged, 3*time.Second
 		}

@@ -42,6 +42,9 @@ type halfConn struct {
 	lastReadSent  time.Time // send time of the chunk read last
 	held          bool      // the link is cut in this direction
 	closed        bool      // closed by the writer; EOF follows the queued bytes
+	dropping      bool      // writes are discarded
+	lost          bool      // a write was discarded
+	readErr       error     // fails reads, unnoticed by the writer
 	broken        bool
 	readDeadline  time.Time
 	writeDeadline time.Time
@@ -81,6 +84,9 @@ func (h *halfConn) write(b []byte) (int, error) {
 	defer h.mu.Unlock()
 	now := time.Now()
 	switch {
+	case h.dropping:
+		h.lost = true
+		return len(b), nil
 	case h.broken:
 		return 0, ErrReset
 	case h.closed:
@@ -131,6 +137,8 @@ func (h *halfConn) read(b []byte) (int, error) {
 		now, until := time.Now(), h.readDeadline
 		n, err := 0, error(nil)
 		switch {
+		case h.readErr != nil:
+			err = h.readErr
 		case h.broken:
 			err = ErrReset
 		case h.ready(now):
@@ -209,13 +217,17 @@ func (c *Conn) Write(b []byte) (int, error) { return c.out.write(b) }
 
 // Close closes this end. The peer reads EOF after the remaining data.
 func (c *Conn) Close() error {
-	var both bool
-	c.out.change(func() { c.out.closed = true })
-	c.in.change(func() { c.in.broken, both = true, c.in.closed })
-	if both && c.onBothClosed != nil {
+	if c.shut() && c.onBothClosed != nil {
 		c.onBothClosed()
 	}
 	return nil
+}
+
+// shut closes this end, and reports whether the other end is closed too.
+func (c *Conn) shut() (both bool) {
+	c.out.change(func() { c.out.closed = true })
+	c.in.change(func() { c.in.broken, both = true, c.in.closed })
+	return both
 }
 
 // LocalAddr implements net.Conn.

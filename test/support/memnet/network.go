@@ -14,6 +14,9 @@ import (
 // redialInterval is how often a dial checks whether a partition has ended.
 const redialInterval = 100 * time.Millisecond
 
+// ErrNoRoute is a failure of a dial that says nothing about the peer.
+var ErrNoRoute = errors.New("no route")
+
 // Options describe a [Network].
 type Options struct {
 	// Latency returns how long the next write takes. The default is no time.
@@ -23,6 +26,8 @@ type Options struct {
 	// Refused is the error of a dial where nothing listens. A node takes syscall.ECONNREFUSED as
 	// evidence that its peer is down. The default gives no such evidence.
 	Refused error
+	// Unknown replaces Refused for a name that has never listened, or whose endpoint is closed.
+	Unknown error
 }
 
 // Network connects named endpoints. Each direction between two of them can be cut separately.
@@ -32,6 +37,9 @@ type Network struct {
 
 	mu        sync.Mutex
 	cuts      map[direction]int // how many faults cut this direction
+	dropped   map[direction]bool
+	rejected  map[direction]bool
+	down      bool
 	listening map[string]*Endpoint
 	links     map[*link]bool
 }
@@ -53,7 +61,11 @@ func NewNetwork(o Options) *Network {
 		o.Kind = func(string) string { return "sim" }
 	}
 	o.Refused = cmp.Or(o.Refused, errors.New("connection refused"))
-	return &Network{o: o, cuts: map[direction]int{}, listening: map[string]*Endpoint{}, links: map[*link]bool{}}
+	o.Unknown = cmp.Or(o.Unknown, o.Refused)
+	return &Network{
+		o: o, listening: map[string]*Endpoint{}, links: map[*link]bool{},
+		cuts: map[direction]int{}, dropped: map[direction]bool{}, rejected: map[direction]bool{},
+	}
 }
 
 // Cut adds or removes one cut of a direction. Data flows when all its cuts are removed.
@@ -158,13 +170,24 @@ func (e *Endpoint) Dial(ctx context.Context, to string) (net.Conn, error) {
 		if err := sleep.For(ctx, pause); err != nil {
 			return nil, err
 		}
-		if conn, err := e.connect(to); !errors.Is(err, errPartitioned) {
+		if conn, err := e.connect(to, e.net.delay(e.name, to), e.net.delay(to, e.name)); !errors.Is(err, errPartitioned) {
 			return conn, err
 		}
 	}
 }
 
-func (e *Endpoint) connect(to string) (net.Conn, error) {
+// DialOnce connects at once, over a link with its own delay. During a partition it does not try
+// again, and fails when ctx is done.
+func (e *Endpoint) DialOnce(ctx context.Context, to string, delay Delay) (net.Conn, error) {
+	conn, err := e.connect(to, delay, delay)
+	if errors.Is(err, errPartitioned) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return conn, err
+}
+
+func (e *Endpoint) connect(to string, there, back Delay) (net.Conn, error) {
 	n := e.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -172,13 +195,19 @@ func (e *Endpoint) connect(to string) (net.Conn, error) {
 	switch {
 	case e.closed:
 		return nil, ErrReset
+	case n.down:
+		return nil, ErrNoRoute
+	case n.rejected[direction{e.name, to}]:
+		return nil, n.o.Refused
 	case e.silent, peer != nil && peer.silent, n.cuts[direction{e.name, to}] > 0, n.cuts[direction{to, e.name}] > 0:
 		return nil, errPartitioned
 	case peer == nil:
-		return nil, n.o.Refused
+		return nil, n.o.Unknown
+	case n.dropped[direction{e.name, to}], n.dropped[direction{to, e.name}]:
+		return nil, errPartitioned
 	}
 	l := &link{a: e, b: peer}
-	l.ofA, l.ofB = Pipe(e.addr(), peer.addr(), n.delay(e.name, to), n.delay(to, e.name))
+	l.ofA, l.ofB = Pipe(e.addr(), peer.addr(), there, back)
 	forget := func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
