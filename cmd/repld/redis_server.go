@@ -113,6 +113,11 @@ func (a *redisCommand) run() error {
 	if err != nil {
 		return err
 	}
+	detach := r.Daemonize && mayDetach()
+	if detach && r.Pipe != "" {
+		return fmt.Errorf("daemonize: the background process cannot read %s again: "+
+			"pass the configuration on standard input, to repld redis-server -", r.Pipe)
+	}
 	// Invalid settings must not reserve the directory.
 	given := r.Files
 	if _, err := a.loadSettings(r, given.Locate); err != nil {
@@ -122,7 +127,7 @@ func (a *redisCommand) run() error {
 	if err != nil {
 		return err
 	}
-	if r.Daemonize && mayDetach() {
+	if detach {
 		return startDetached(append([]string{redisServer}, a.args...), a.stdin)
 	}
 	starter := starterPipe()

@@ -82,21 +82,30 @@ func TestInvalidRedisSettingsLeaveNoFile(t *testing.T) {
 	}
 }
 
-func TestRedisConfigurationMayBeAPipe(t *testing.T) {
+// pipe returns a path at which text can be read once.
+func pipe(t *testing.T, text string) string {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Close()
-	dir := t.TempDir()
-	fmt.Fprintf(w, "logfile %s/missing/log\n", dir) // ends the start after all settings are loaded
+	t.Cleanup(func() { _ = r.Close() })
+	fmt.Fprintln(w, text)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	_, errOut, _ := run("redis-server", fmt.Sprint("/dev/fd/", r.Fd()), "--dir", dir,
-		"--port", "0", "--unixsocket", dir+"/s")
-	if !strings.Contains(errOut, "missing/log") {
-		t.Errorf("the directive had no effect:\n%s", errOut)
+	return fmt.Sprint("/dev/fd/", r.Fd())
+}
+
+func TestRedisConfigurationInAPipeIsNeverLost(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", "")
+	dir := t.TempDir()
+	for daemonize, want := range map[string]string{"no": "missing/log", "yes": "repld redis-server -"} {
+		// This directive ends the start after all settings are loaded.
+		_, errOut, _ := run("redis-server", pipe(t, "logfile "+dir+"/missing/log"),
+			"--dir", dir, "--port", "0", "--unixsocket", dir+"/s", "--daemonize", daemonize)
+		if !strings.Contains(errOut, want) {
+			t.Errorf("daemonize %s: want %q in:\n%s", daemonize, want, errOut)
+		}
 	}
 }
 

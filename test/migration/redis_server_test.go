@@ -258,11 +258,16 @@ func TestDaemonizeReturnsOnceNodeServes(t *testing.T) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	})
-	if out, err := s.command(s.repld, "redis.conf").CombinedOutput(); err != nil {
+	start := s.command(s.repld, "redis.conf -")
+	start.Stdin = strings.NewReader("save 77 7")
+	if out, err := start.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c := s.connect(s.host, "127.0.0.1", "")
 	cluster.Must(t, c.Set(t.Context(), "a", "b", 0).Err())
+	if got := c.ConfigGet(t.Context(), "save").Val()["save"]; !strings.Contains(got, "77 7") {
+		t.Errorf("standard input has not reached the background process: save %q", got)
+	}
 	s.requireRefusal("redis.conf", "in use by another process")
 	if got := s.files("log", "pid"); got["pid"] == "" || !strings.Contains(got["log"], "Ready to") {
 		t.Error(got)

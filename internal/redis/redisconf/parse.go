@@ -37,6 +37,7 @@ type parser struct {
 	dir        string // absolute
 	directives []directive
 	depth      int
+	pipe       string // see Config.Pipe
 }
 
 // ReadsStdin reports whether the arguments ask for a configuration on standard input.
@@ -93,7 +94,17 @@ func (p *parser) parseFile(path string) error {
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
+	if len(text) > 0 && !canReadAgain(path) {
+		p.pipe = path
+	}
 	return p.parseText(path, text)
+}
+
+// canReadAgain reports whether another process would find the same text at path.
+func canReadAgain(path string) bool {
+	descriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/")
+	info, err := os.Stat(path)
+	return !descriptor && err == nil && info.Mode().IsRegular()
 }
 
 func (p *parser) parseText(path string, text []byte) error {

@@ -37,6 +37,7 @@ type Config struct {
 	Reported         map[string]string  // the directives that CONFIG GET returns
 	Modules          []*commands.Module // those that loadmodule names
 	Warnings         []string
+	Pipe             string // a file with directives that cannot be read again; "" for none
 }
 
 // Translate reads the arguments of redis-server and the files that they name. workDir is absolute.
@@ -47,6 +48,7 @@ func Translate(args []string, workDir string, stdin []byte) (*Config, error) {
 		return nil, err
 	}
 	t := translator{dir: p.dir, pending: map[string]directive{}}
+	t.Pipe = p.pipe
 	t.Settings = map[string]Setting{}
 	t.Reported = map[string]string{"dir": p.dir}
 	var users, points []directive
