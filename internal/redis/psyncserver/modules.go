@@ -36,7 +36,7 @@ func (h *Hub) checkModules(ctx context.Context, w ReplConf) error {
 				addr, m.Name, m.Param)
 		}
 		if !strings.HasPrefix(reply, "-ERR wrong number") {
-			h.LogLimiter.Log("modules", "Redis replica does not say whether it has a module; if it exits, load the module there",
+			h.LogLimiter.Log(host, "Redis replica does not say whether it has a module; if it exits, load the module there",
 				slog.String("replica", addr), slog.String("module", m.Name))
 		}
 	}

@@ -128,7 +128,8 @@ func cmdClientKill(c *call) error {
 		}
 	}
 	if !c.s.awaitKilled(requests) {
-		return c.Fail("ERR The client is killed, but the active has not answered its commands, which may still take effect")
+		return c.Fail("ERR The client is killed, but its commands may still take effect, even if you repeat this. " +
+			"To end them, run CLIENT KILL ADDR forwarded:NODE on the active, with the name of this node")
 	}
 	switch {
 	case len(c.Args) != 3:

@@ -67,6 +67,10 @@ func TestKillSucceedsOnlyAfterTheForwardedRequest(t *testing.T) {
 		if reply := killer.do(kill); !strings.HasPrefix(reply, "-ERR The client is killed") {
 			t.Fatalf("a second kill: %s", reply)
 		}
+		direct := p.connect(p.active)
+		expect(t, direct.pipeline("CLIENT KILL ADDR forwarded:b"), ":1")
 		p.link.Hold(false)
+		passTime(simulatedWait)
+		expect(t, direct.pipeline("GET k"), `"first"`)
 	})
 }
