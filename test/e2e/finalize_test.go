@@ -107,7 +107,7 @@ func TestVersionOfNewCluster(t *testing.T) {
 		awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == version })
 		a.Verify()
 	}
-	startsAt(4)
+	startsAt(5)
 	b.Kill()
 	b.Wipe()
 	b.Upgrade(old)

@@ -38,16 +38,22 @@ func TestStandbyLeaseBesideOlderRelease(t *testing.T) {
 			return err
 		})
 	}
-	a.MustPromote()
+	promoteWith := func(binary string) {
+		a.Kill()
+		a.Upgrade(binary)
+		a.Start()
+		c.WaitMeshed()
+		a.MustPromote()
+	}
+	promoteWith(old) // so that the cluster has a state version that this release can read
+	wantReply(t, a, "OK", "SET", "k", "first")
+
+	promoteWith(cluster.Binary(t, "repld"))
 	wantReply(t, a, "OK", "SET", "k", "new")
 	awaitState(admin.StandbyLeaseValid)
 	wantReply(t, b, "new", "GET", "k")
 
-	a.Kill()
-	a.Upgrade(old)
-	a.Start()
-	c.WaitMeshed()
-	a.MustPromote()
+	promoteWith(old)
 	wantReply(t, a, "OK", "SET", "k", "old")
 	wantReply(t, b, "old", "GET", "k")
 	awaitState("active-too-old")
