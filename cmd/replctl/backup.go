@@ -173,6 +173,9 @@ func (a *app) backupListCmd() *cobra.Command {
 				}
 				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
+			if len(listed) == 0 && bad == nil && a.format == formatTable {
+				fmt.Fprintln(a.err, "the archive has no backups; take one with replctl backup create")
+			}
 			return errors.Join(err, withDamageCode(bad))
 		},
 	}

@@ -127,7 +127,8 @@ func (r restoreReport) writeLosses(w io.Writer, g restore.GroupResult) {
 		if len(r.o.Process.Groups) > 0 {
 			flags += " --group " + g.Group
 		}
-		fmt.Fprintf(w, "  to reapply the later writes while %s is active: replctl salvage apply %s %s\n",
+		fmt.Fprintf(w, "  to preview the later writes: replctl salvage show %s %s\n", b.Saved, flags)
+		fmt.Fprintf(w, "  to reapply them while %s is active: replctl salvage apply %s %s\n",
 			g.Node, b.Saved, flags)
 	}
 }
@@ -154,7 +155,7 @@ func (r restoreReport) writeMembers(w io.Writer, g restore.GroupResult) {
 	default:
 		namesText(w, "  the group has the members %s", g.Members)
 	}
-	fmt.Fprintf(w, "  nodes that learn of the restore move their former copies to %s\n", g.Replaced)
+	fmt.Fprintf(w, "  nodes that learn of the restore move any former copies to %s\n", g.Replaced)
 	if r.stopped || len(g.Branch.GivenUp) > 0 {
 		fmt.Fprintln(w, "  stop the nodes that are given up: they are fenced only once they reach "+
 			"another node or the archive")

@@ -82,8 +82,11 @@ func (a *app) printStatus(ctx context.Context, c *admin.Client, local bool) (int
 }
 
 // statusForText removes from a local status the conclusions that need the active's answer. It
-// names the active if the node streams from it.
+// names the active if the node streams from it. A group of one node has no failover to assess.
 func statusForText(st admin.ClusterStatus, local bool) admin.ClusterStatus {
+	if !local && len(st.Nodes) == 1 && st.Nodes[0].Node == st.Active {
+		st.AtRisk.Statement = "does not apply to a single node"
+	}
 	if !local || !st.LacksActive() || len(st.Nodes) != 1 {
 		return st
 	}

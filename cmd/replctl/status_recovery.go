@@ -84,6 +84,10 @@ func highestCommitted(st admin.ClusterStatus) (lsn wal.LSN) {
 
 // archiveText describes a node's archiving progress in one line.
 func archiveText(node string, a admin.ArchiveStatus, committed wal.LSN) string {
+	if a.Archived.LSN == 0 && a.Error == "" && a.Gap == 0 && a.LagRecords == 0 {
+		// The archive need not be empty: a new archiver has yet to read its position.
+		return fmt.Sprintf("%s is starting to archive to %s", node, a.URL)
+	}
 	text := fmt.Sprintf("%s has archived up to LSN %d to %s", node, a.Archived.LSN, a.URL)
 	missing := uint64(committed - min(a.Archived.LSN, committed))
 	switch {

@@ -61,6 +61,44 @@ func TestStatusOfCutOffArchiver(t *testing.T) {
 	}
 }
 
+func TestStatusOfSingleNode(t *testing.T) {
+	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{{Node: "a"}}}
+	for _, local := range []bool{false, true} { // a local status leaves out the peers
+		text := statusForText(st, local).AtRisk.Statement
+		if strings.Contains(text, "single node") == local {
+			t.Errorf("local = %v: %q", local, text)
+		}
+	}
+}
+
+func TestStatusOfNewArchiver(t *testing.T) {
+	for want, a := range map[string]admin.ArchiveStatus{
+		"a is starting to archive": {},
+		"FAILING":                  {Error: "access denied"},
+		"104 rec, 3.0 s behind":    {LagRecords: 104, LagSeconds: 3},
+	} {
+		if text := archiveText("a", a, 104); !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	}
+}
+
+func TestStatusDuringUpgrade(t *testing.T) {
+	for standby, want := range map[string]string{
+		"0.5.0": "a runs 0.6.0, but b runs 0.5.0;",
+		"0.6.0": "finalize switches to version 5",
+	} {
+		var out strings.Builder
+		stateVersionText(&out, admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{
+			{Node: "a", Version: "0.6.0", Format: &admin.FormatStatus{Version: 4, Latest: 5}},
+			{Node: "b", Version: standby},
+		}})
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q lacks %q", &out, want)
+		}
+	}
+}
+
 func TestStatusOfDrainedNode(t *testing.T) {
 	st := admin.ClusterStatus{
 		Active: "a", Nodes: []admin.NodeStatus{{Node: "a", Role: admin.RoleActive}, {Node: "b", Role: admin.RoleStandby}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -73,11 +74,26 @@ func stateVersionText(w io.Writer, st admin.ClusterStatus) {
 		if f == nil || n.Node != st.Active {
 			continue
 		}
-		if f.Version < f.Latest {
+		switch others := otherVersions(st, n.Version); {
+		case f.Version >= f.Latest:
+		case len(others) > 0:
+			_, _ = fmt.Fprintf(w, "upgrade: %s runs %s, but %s; once all nodes are upgraded, run "+
+				"replctl upgrade finalize\n", n.Node, escape.Line(n.Version), strings.Join(others, ", "))
+		default:
 			_, _ = fmt.Fprintf(w, "upgrade: the state has version %d; replctl upgrade finalize switches to version %d and rules out a downgrade; its --help lists the gains\n", f.Version, f.Latest)
 		}
 		conversionText(w, f.Converting)
 	}
+}
+
+// otherVersions describes the nodes that report another version of repld than the given one.
+func otherVersions(st admin.ClusterStatus, version string) (others []string) {
+	for _, n := range st.Nodes {
+		if n.Version != "" && n.Version != version {
+			others = append(others, n.Node+" runs "+escape.Line(n.Version))
+		}
+	}
+	return others
 }
 
 func conversionText(w io.Writer, list []admin.Conversion) {

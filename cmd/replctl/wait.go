@@ -84,9 +84,18 @@ func (a *app) awaitNodes(ctx context.Context, names []string) error {
 		return err
 	}
 	defer c.Close()
-	return drain.Await(ctx, admin.CodeDegraded, a.showProgress, func() ([]string, error) {
+	waited := false
+	progress := func(e admin.Event) {
+		waited = true
+		a.showProgress(e)
+	}
+	err = drain.Await(ctx, admin.CodeDegraded, progress, func() ([]string, error) {
 		return asBlocker(a.checkAwaited(ctx, c, names))
 	})
+	if err == nil && waited { // or the last line would describe a problem
+		a.showProgress(admin.Event{Message: "the nodes are ready"})
+	}
+	return err
 }
 
 func (a *app) checkAwaited(ctx context.Context, node *admin.Client, names []string) error {

@@ -202,7 +202,7 @@ func (a *redisCommand) printConfig() error {
 		return err
 	}
 	if len(r.Ignored) > 0 {
-		fmt.Fprintln(a.err, "ignored, because they only tune Redis:", strings.Join(r.Ignored, " "))
+		fmt.Fprintln(a.err, "ignored, because repld does not use them:", strings.Join(r.Ignored, " "))
 	}
 	_, err = a.out.Write(text)
 	return err

@@ -32,7 +32,7 @@ const (
 const redisServerHelp = `Run one durable node from the arguments and the configuration file of redis-server. The program
 also does this if it is invoked as redis-server or valkey-server.
 
-Each directive is applied, ignored because it only tunes the internals of Redis, or refused with an
+Each directive is applied, ignored because repld has no such mechanism to tune, or refused with an
 alternative. The node keeps its data in DIR/repld, where DIR is the directive dir. The first start
 imports the AOF or snapshot that Redis would load. SAVE, BGSAVE and the directive save then
 replace those files. The argument - reads a configuration from standard input.

@@ -82,6 +82,7 @@ func restoreIntoFrame(t *testing.T, c *cluster.Cluster) {
 	}
 	moveActive()
 	out := replctl(fmt.Sprint("restore --in-place --force --to-lsn ", before.Committed+1))
+	replctl(regexp.MustCompile("salvage show .*").FindString(out))
 	expect("kept")
 	replctl(regexp.MustCompile("salvage apply .*").FindString(out))
 	moveActive()

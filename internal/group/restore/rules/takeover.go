@@ -64,8 +64,9 @@ func (t Takeover) Check(group string, req admin.RestoreRequest) (leftBehind []st
 		fact = "it would take over an archive whose cluster may still run"
 		remedy = takeOver
 	case silent != nil:
-		fact = "there is no answer from " + strings.Join(silent, ", ") + ", where it may still serve"
-		remedy = "make sure that it never does again, and lose the writes that it has not archived " +
+		fact = "it may still serve on its former machines, and there is no answer from " +
+			strings.Join(silent, ", ")
+		remedy = "make sure that they stay off, and lose their unarchived writes " +
 			"with --give-up " + strings.Join(slices.Concat(req.GiveUp, silent), ",")
 	default:
 		return leftBehind, nil
