@@ -11,8 +11,10 @@ func TestStoresChargeTheirCaches(t *testing.T) {
 	budget := membudget.New(membudget.Options{Total: 1 << 30, SetHeapLimit: func(n int64) { heap = n }})
 	o := Options{Memory: budget, CacheBytes: 12 << 20, MemTableBytes: 1 << 20}
 	const each = (12 + 3 + 2) << 20
-	openTest(t, o)
-	s := openTest(t, o)
+	other, s := openTest(t, o), openTest(t, o)
+	other.warm.Lock() // each store also divides its cache in the background
+	defer other.warm.Unlock()
+	s.warm.Lock()
 	s.warm.charges.malloc = false
 	s.warm.charges.divide(&o, 1, 0)
 	before := heap
@@ -26,6 +28,7 @@ func TestStoresChargeTheirCaches(t *testing.T) {
 	if got := budget.Usage().Caches; got != 2*each || heap != before-11<<20 {
 		t.Errorf("caches of %d bytes; with cgo, the heap limit moved by %d", got, heap-before)
 	}
+	s.warm.Unlock()
 	if err := s.Close(); err != nil || budget.Usage().Caches != each {
 		t.Errorf("after closing one: %v, %+v", err, budget.Usage())
 	}
