@@ -17,6 +17,8 @@ type predicate = func(*info.Client) bool
 
 // ClientFilter selects the connections that CLIENT LIST shows or CLIENT KILL closes.
 type ClientFilter struct {
+	IDs []int64 // those of the option ID
+
 	conditions map[string]predicate // by option; a repeated option replaces the earlier one
 	skipMe     bool
 }
@@ -56,6 +58,9 @@ func ParseFilter(c *commands.Call, a *acl.List) (ClientFilter, error) {
 			var ids []int64
 			ids, err = parseIDs(c, i+1)
 			i += len(ids) - 1
+			if !negated {
+				f.IDs = ids
+			}
 			holds = func(s *info.Client) bool { _, found := slices.BinarySearch(ids, s.ID); return found }
 		case "maxage":
 			holds, err = atLeast(c, i, (*info.Client).Age)

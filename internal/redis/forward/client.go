@@ -19,14 +19,15 @@ var errNoQueries = errors.New("the active runs an older version that does not su
 // One goroutine at a time uses a Client.
 type Client struct {
 	pool      *Pool
+	id        int64
 	link      *Link
 	watching  bool      // keys are watched on link
 	watchLost bool      // a link with watched keys was lost
 	unfenced  *Identity // a link whose lost request may still be executed
 }
 
-// NewClient returns a Client that takes its links from p.
-func (p *Pool) NewClient() Client { return Client{pool: p} }
+// NewClient returns a Client that takes its links from p. id identifies its connection.
+func (p *Pool) NewClient(id int64) Client { return Client{pool: p, id: id} }
 
 // Acquire returns the link that c holds, or else one from the pool.
 func (c *Client) Acquire(ctx context.Context) (l *Link, err error) {
@@ -134,6 +135,7 @@ func (c *Client) query(ctx context.Context, q OutcomeQuery) (Outcome, error) {
 // GiveUp records that the last request on l was reported as having an unknown outcome. It may still
 // be in transit.
 func (c *Client) GiveUp(l *Link) {
+	c.pool.lost.add(c.id, l.Identity)
 	if l.Version >= VersionOutcomes {
 		c.unfenced = &l.Identity
 	}
@@ -145,10 +147,26 @@ func (c *Client) FenceLostRequest(ctx context.Context) error {
 	if c.unfenced == nil {
 		return nil
 	}
-	_, err := c.query(ctx, OutcomeQuery{Link: *c.unfenced})
+	o, err := c.query(ctx, OutcomeQuery{Link: *c.unfenced})
 	if err != nil && !errors.Is(err, errNoQueries) { // an older active has another epoch
 		return err
 	}
 	c.unfenced = nil
+	c.pool.lost.fenced(c.id, o.Last.Epoch)
 	return nil
+}
+
+// FenceClient is like [Client.FenceLostRequest] for a connection that forwards nothing more, and
+// may have closed. It tries until ctx ends.
+func (p *Pool) FenceClient(ctx context.Context, id int64) error {
+	link, found := p.lost.get(id)
+	if !found {
+		return nil
+	}
+	c := p.NewClient(id)
+	o, err := c.AwaitOutcome(ctx, OutcomeQuery{Link: link})
+	if err == nil {
+		p.lost.fenced(id, o.Last.Epoch)
+	}
+	return err
 }

@@ -62,7 +62,7 @@
 //
 // Kinds marked ⁶ exist from peer protocol 6 on. Both ends take the version from the session that
 // carries the stream. A frame for a channel that the receiver has closed is dropped. Any other
-// frame ends the stream, and the end of the stream ends all links.
+// frame ends the stream, and the end of the stream ends and fences all links.
 //
 // # Windows and turns
 //

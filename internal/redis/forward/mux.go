@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"repld/internal/base/membudget"
 )
@@ -27,6 +28,7 @@ type Mux struct {
 	windows bool
 	memory  *membudget.Account
 	accept  func(*Channel) // nil on the standby
+	ended   atomic.Bool
 
 	channels struct {
 		sync.Mutex
@@ -184,6 +186,7 @@ func (m *Mux) stopWriting() {
 
 // end closes the stream. The channels can still read what has arrived.
 func (m *Mux) end() {
+	m.ended.Store(true)
 	m.stopWriting()
 	m.channels.Lock()
 	open := m.channels.byID

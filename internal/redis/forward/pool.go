@@ -18,6 +18,7 @@ const (
 type Pool struct {
 	opts    PoolOptions
 	opening chan struct{} // one token for each link that is being opened
+	lost    lostRequests
 
 	mu struct {
 		sync.Mutex

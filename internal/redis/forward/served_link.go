@@ -127,8 +127,11 @@ func (l *ServedLink) write(head AnswerHeader, replies []byte) error {
 // Fence makes sure that the link begins no further write. Any goroutine may call it.
 func (l *ServedLink) Fence() { l.fenced.Store(true) }
 
-// Fenced reports whether [ServedLink.Fence] was called.
-func (l *ServedLink) Fenced() bool { return l.fenced.Load() }
+// Fenced reports whether [ServedLink.Fence] was called, or the link's [Mux] has ended. A standby
+// that has restarted could not fence its former links.
+func (l *ServedLink) Fenced() bool {
+	return l.fenced.Load() || (l.channel != nil && l.channel.mux.ended.Load())
+}
 
 // MayWrite reports whether the link may write in epoch. The caller holds the sequencer lock.
 func (l *ServedLink) MayWrite(epoch wal.Epoch) bool {

@@ -112,8 +112,12 @@ func cmdClientKill(c *call) error {
 		return err
 	}
 	killed := int64(0)
-	requests := map[*killFence]<-chan struct{}{}
+	requests := map[int64]<-chan struct{}{}
+	for _, id := range f.IDs { // a connection that has closed may have left a request
+		requests[id] = nil
+	}
 	for _, s := range c.s.srv.sessions() {
+		delete(requests, s.info.ID)
 		if !f.Match(&s.info, &c.s.info) {
 			continue
 		}
@@ -123,13 +127,14 @@ func cmdClientKill(c *call) error {
 		}
 		if s == c.s {
 			s.closing = true
-		} else if answered := s.fence.kill(); answered != nil {
-			requests[&s.fence] = answered
+		} else {
+			requests[s.info.ID] = s.fence.kill()
 		}
 	}
 	if !c.s.awaitKilled(requests) {
-		return c.Fail("ERR The client is killed, but its commands may still take effect, even if you repeat this. " +
-			"To end them, run CLIENT KILL ADDR forwarded:NODE on the active, with the name of this node")
+		return c.Fail("ERR The client is killed, but its commands may still take effect. " +
+			"Repeat this with its ID, or run CLIENT KILL ADDR forwarded:NODE on the active, " +
+			"with the name of this node")
 	}
 	switch {
 	case len(c.Args) != 3:

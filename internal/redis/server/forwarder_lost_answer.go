@@ -58,7 +58,6 @@ func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, first, e
 		cause = errors.Join(cause, err)
 	}
 	f.links.GiveUp(l)
-	s.fence.giveUp()
 	f.answerUnknown(end, cause)
 }
 

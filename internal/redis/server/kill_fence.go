@@ -1,9 +1,9 @@
 package server
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // killFence keeps a client's writes from taking effect after the reply to its CLIENT KILL. From the
@@ -11,7 +11,6 @@ import (
 // was already forwarded, so the reply waits for its answer. A killFence is safe for concurrent use.
 type killFence struct {
 	killed atomic.Bool // checked under the sequencer lock
-	lost   atomic.Bool // since the kill, a request has ended with an unknown outcome
 
 	mu         sync.Mutex
 	forwarding bool
@@ -40,9 +39,6 @@ func (k *killFence) endForward() {
 	}
 }
 
-// giveUp is called before endForward if the request may still take effect.
-func (k *killFence) giveUp() { k.lost.Store(k.killed.Load()) }
-
 // kill returns a channel that is closed when the request in flight ends, or nil if there is none.
 func (k *killFence) kill() <-chan struct{} {
 	k.mu.Lock()
@@ -54,20 +50,23 @@ func (k *killFence) kill() <-chan struct{} {
 	return k.answered
 }
 
-// awaitKilled waits for the requests of killed sessions, for at most Options.ForwardWait (R12). It
-// returns false if one may still take effect.
-func (s *Session) awaitKilled(requests map[*killFence]<-chan struct{}) bool {
+// awaitKilled reports whether each request of the killed clients is answered or fenced within
+// Options.ForwardWait (R12). inFlight has the results of [killFence.kill], by client ID.
+func (s *Session) awaitKilled(inFlight map[int64]<-chan struct{}) bool {
 	if s.submission.seq != nil {
 		return true // this node has become the active, and its lock is held
 	}
-	late := time.After(s.srv.opts.ForwardWait)
-	for fence, ended := range requests {
-		select {
-		case <-ended:
-			if fence.lost.Load() {
+	ctx, cancel := context.WithTimeout(s.srv.ctx, s.srv.opts.ForwardWait)
+	defer cancel()
+	for id, ended := range inFlight {
+		if ended != nil {
+			select {
+			case <-ended:
+			case <-ctx.Done():
 				return false
 			}
-		case <-late:
+		}
+		if s.srv.links.FenceClient(ctx, id) != nil {
 			return false
 		}
 	}

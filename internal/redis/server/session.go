@@ -140,7 +140,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.published = publications{srv: srv}
 	s.clock = commandClock{srv: srv, call: &s.call.Call}
 	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock, long: &s.long}
-	s.fwd = forwarder{s: s, links: srv.links.NewClient(), retry: srv.retries.NewWaiter()}
+	s.fwd = forwarder{s: s, links: srv.links.NewClient(id), retry: srv.retries.NewWaiter()}
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
