@@ -118,7 +118,12 @@ func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 			steps = append(steps, s)
 			sent += len(s.commands)
 		}
+		began := time.Now()
 		d, err := try(protos, steps)
+		if err == nil && d != nil && d.isDelayWithin(time.Since(began)) {
+			t.Logf("round %d is repeated, because one server may have been late: %s", round, d)
+			d, err = try(protos, steps)
+		}
 		if err != nil {
 			t.Fatalf("REPLD_DIFF_SEED=%d round %d: %v", o.Seed, round, err)
 		}
@@ -136,6 +141,18 @@ type difference struct {
 	step           int
 	command        []string
 	subject, redis string
+}
+
+// isDelayWithin reports whether d is between two expiry times that are at most limit apart, as
+// when one server has executed EXPIRE that much later.
+func (d *difference) isDelayWithin(limit time.Duration) bool {
+	unit := map[string]time.Duration{
+		"ttl": time.Second, "expiretime": time.Second,
+		"pttl": time.Millisecond, "pexpiretime": time.Millisecond,
+	}[strings.ToLower(d.command[0])]
+	var a, b int64
+	_, err := fmt.Sscanf(d.subject+d.redis, ":%d\n:%d\n", &a, &b)
+	return unit != 0 && err == nil && min(a, b) >= 0 && max(a-b, b-a) <= int64(limit/unit)
 }
 
 func (d *difference) String() string {
