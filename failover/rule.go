@@ -42,8 +42,9 @@ func (q *ruleEval) decideBootstrap() {
 		remedy := "check that the data directory is the right one, or use --bootstrap to start with no data"
 		q.block(adviceRefusal(ReasonAllBlank, fact, remedy))
 	case earlier != "":
-		remedy := "mount the data volumes, or restore an archive with replctl restore --in-place " +
-			"--latest; replctl promote " + q.Candidate + " --bootstrap gives up all earlier data"
+		remedy := "mount the data volumes, or, with a readable archive, run replctl restore " +
+			"--in-place --latest; replctl promote " + q.Candidate +
+			" --bootstrap gives up all earlier data"
 		q.block(adviceRefusal(ReasonAllBlank, "every data node is blank, but "+earlier, remedy))
 	default:
 		p.Bootstrap = true

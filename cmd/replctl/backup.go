@@ -174,7 +174,8 @@ func (a *app) backupListCmd() *cobra.Command {
 				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
 			if len(listed) == 0 && bad == nil && a.format == formatTable {
-				fmt.Fprintln(a.err, "the archive has no backups; take one with replctl backup create")
+				fmt.Fprintln(a.err, "no backups in this generation of the archive; replctl backup "+
+					"check shows what can be restored, and replctl backup create takes one")
 			}
 			return errors.Join(err, withDamageCode(bad))
 		},

@@ -187,6 +187,9 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 		for _, text := range limitWarnings(g.ClusterStatus) {
 			fmt.Fprintf(w, "warning: %s: %s\n", g.Group, text)
 		}
+		if text := finalizeAdvice(g.ClusterStatus); text != "" {
+			fmt.Fprintf(w, "upgrade: %s: %s\n", g.Group, text)
+		}
 	}
 	slices.Sort(notes)
 	for _, note := range slices.Compact(notes) {

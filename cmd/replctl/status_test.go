@@ -86,15 +86,17 @@ func TestStatusOfNewArchiver(t *testing.T) {
 func TestStatusDuringUpgrade(t *testing.T) {
 	for standby, want := range map[string]string{
 		"0.5.0": "a runs 0.6.0, but b runs 0.5.0;",
-		"0.6.0": "finalize switches to version 5",
+		"0.6.0": "finalize --group g1 switches to version 5",
 	} {
-		var out strings.Builder
-		stateVersionText(&out, admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{
+		st := admin.ClusterStatus{Group: "g1", Active: "a", Nodes: []admin.NodeStatus{
 			{Node: "a", Version: "0.6.0", Format: &admin.FormatStatus{Version: 4, Latest: 5}},
 			{Node: "b", Version: standby},
-		}})
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q lacks %q", &out, want)
+		}}
+		var out strings.Builder
+		statusTable(&out, st)
+		overviewTable(&out, []groupStatus{{ClusterStatus: st}}, false)
+		if strings.Count(out.String(), want) != 2 {
+			t.Errorf("want %q for the group and in the overview:\n%s", want, &out)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 )
@@ -69,21 +70,35 @@ func finalizeText(w io.Writer, r admin.FinalizeResult) {
 
 // stateVersionText prints the status lines of an upgrade that is not finalized or still converting.
 func stateVersionText(w io.Writer, st admin.ClusterStatus) {
+	if text := finalizeAdvice(st); text != "" {
+		fmt.Fprintf(w, "upgrade: %s\n", text)
+	}
+	for _, n := range st.Nodes {
+		if n.Format != nil && n.Node == st.Active {
+			conversionText(w, n.Format.Converting)
+		}
+	}
+}
+
+// finalizeAdvice says how to complete the upgrade of a group, or returns "" if it is complete.
+func finalizeAdvice(st admin.ClusterStatus) string {
+	command := "replctl upgrade finalize"
+	if st.Group != "" && st.Group != datadir.DefaultGroup {
+		command += " --group " + st.Group
+	}
 	for _, n := range st.Nodes {
 		f := n.Format
-		if f == nil || n.Node != st.Active {
+		if f == nil || n.Node != st.Active || f.Version >= f.Latest {
 			continue
 		}
-		switch others := otherVersions(st, n.Version); {
-		case f.Version >= f.Latest:
-		case len(others) > 0:
-			_, _ = fmt.Fprintf(w, "upgrade: %s runs %s, but %s; once all nodes are upgraded, run "+
-				"replctl upgrade finalize\n", n.Node, escape.Line(n.Version), strings.Join(others, ", "))
-		default:
-			_, _ = fmt.Fprintf(w, "upgrade: the state has version %d; replctl upgrade finalize switches to version %d and rules out a downgrade; its --help lists the gains\n", f.Version, f.Latest)
+		if others := otherVersions(st, n.Version); len(others) > 0 {
+			return fmt.Sprintf("%s runs %s, but %s; once all nodes are upgraded, run %s",
+				n.Node, escape.Line(n.Version), strings.Join(others, ", "), command)
 		}
-		conversionText(w, f.Converting)
+		return fmt.Sprintf("the state has version %d; %s switches to version %d and rules out a "+
+			"downgrade; its --help lists the gains", f.Version, command, f.Latest)
 	}
+	return ""
 }
 
 // otherVersions describes the nodes that report another version of repld than the given one.
