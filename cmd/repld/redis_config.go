@@ -39,6 +39,10 @@ func (a *redisCommand) load() (*redisconf.Config, *config.Config, error) {
 
 // translate reads the arguments and their files. A start does so once, because they may be pipes.
 func (a *redisCommand) translate() (*redisconf.Config, error) {
+	if info, err := os.Stat(a.file); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return nil, fmt.Errorf("REPLD_CONFIG is read several times, but %s is a pipe: "+
+			"save the settings in a regular file", a.file)
+	}
 	workDir, err := os.Getwd()
 	if err != nil {
 		return nil, err
@@ -48,6 +52,19 @@ func (a *redisCommand) translate() (*redisconf.Config, error) {
 		err = usePasswordOfEnv(r)
 	}
 	return r, err
+}
+
+// checkDetachable fails if a background process would not find the same configuration.
+func (a *redisCommand) checkDetachable(r *redisconf.Config) error {
+	const cannot = "daemonize: the background process cannot read %s again: use a regular file"
+	if r.Pipe != "" {
+		return fmt.Errorf(cannot+", or pass directives on standard input, to repld redis-server -",
+			r.Pipe)
+	}
+	if _, err := os.Stat(a.file); err == nil && !redisconf.CanReadAgain(a.file) {
+		return fmt.Errorf(cannot, a.file)
+	}
+	return nil
 }
 
 // loadSettings loads the node's settings for r. locate finds the data directory.
@@ -155,6 +172,9 @@ func usePasswordOfEnv(r *redisconf.Config) (err error) {
 		r.Warnings = append(r.Warnings, "clients need the password in "+name+
 			", a variable that Redis ignores: unset it if they have none")
 		if strings.HasSuffix(name, "_FILE") {
+			if !redisconf.CanReadAgain(r.Password) {
+				r.Pipe = r.Password
+			}
 			r.Password, err = readPassword(r.Password)
 		}
 		break

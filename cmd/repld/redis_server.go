@@ -114,9 +114,10 @@ func (a *redisCommand) run() error {
 		return err
 	}
 	detach := r.Daemonize && mayDetach()
-	if detach && r.Pipe != "" {
-		return fmt.Errorf("daemonize: the background process cannot read %s again: "+
-			"pass the configuration on standard input, to repld redis-server -", r.Pipe)
+	if detach {
+		if err := a.checkDetachable(r); err != nil {
+			return err
+		}
 	}
 	// Invalid settings must not reserve the directory.
 	given := r.Files

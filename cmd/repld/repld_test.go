@@ -96,6 +96,35 @@ func pipe(t *testing.T, text string) string {
 	return fmt.Sprint("/dev/fd/", r.Fd())
 }
 
+func TestSettingsInAPipe(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", "")
+	dir := t.TempDir()
+	file, err := os.Create(dir + "/file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	fmt.Fprintln(file, "node: a")
+	if err := os.Symlink(fmt.Sprint("/dev/fd/", file.Fd()), dir+"/link"); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ variable, path, daemonize, want string }{
+		{"REPLD_CONFIG", pipe(t, "node: a"), "no", "regular file"},
+		{"REPLD_CONFIG", dir + "/link", "yes", "regular file"},
+		{"REDIS_PASSWORD_FILE", pipe(t, "secret"), "yes", "regular file"},
+		{"REPLD_CONFIG", file.Name(), "no", "missing/log"},
+	} {
+		t.Run(c.variable, func(t *testing.T) {
+			t.Setenv(c.variable, c.path)
+			_, errOut, _ := run("redis-server", "--logfile", dir+"/missing/log", "--dir", dir,
+				"--port", "0", "--unixsocket", dir+"/s", "--daemonize", c.daemonize)
+			if !strings.Contains(errOut, c.want) {
+				t.Errorf("%+v:\n%s", c, errOut)
+			}
+		})
+	}
+}
+
 func TestRedisConfigurationInAPipeIsNeverLost(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "")
 	dir := t.TempDir()

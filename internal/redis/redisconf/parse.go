@@ -15,6 +15,7 @@ import (
 const (
 	commandLine     = "command line"
 	maxIncludeDepth = 16
+	maxSymlinks     = 40
 )
 
 // directive is one line of a file, or one option with its arguments.
@@ -94,17 +95,29 @@ func (p *parser) parseFile(path string) error {
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
-	if len(text) > 0 && !canReadAgain(path) {
+	if len(text) > 0 && !CanReadAgain(path) {
 		p.pipe = path
 	}
 	return p.parseText(path, text)
 }
 
-// canReadAgain reports whether another process would find the same text at path.
-func canReadAgain(path string) bool {
-	descriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/")
-	info, err := os.Stat(path)
-	return !descriptor && err == nil && info.Mode().IsRegular()
+// CanReadAgain reports whether another process would find the same text at path.
+func CanReadAgain(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return path == os.DevNull
+	}
+	for range maxSymlinks {
+		if path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") ||
+			strings.HasPrefix(path, "/proc/self/") {
+			return false
+		}
+		target, err := os.Readlink(path)
+		if err != nil {
+			break
+		}
+		path = inDir(filepath.Dir(path), target)
+	}
+	return true
 }
 
 func (p *parser) parseText(path string, text []byte) error {
@@ -150,7 +163,11 @@ func (p *parser) include(pattern string) (err error) {
 	}
 	p.depth++
 	defer func() { p.depth-- }()
-	paths := []string{inDir(p.dir, pattern)}
+	dir := p.dir
+	if target, err := filepath.EvalSymlinks(dir); err == nil && strings.Contains(pattern, "..") {
+		dir = target // Redis has changed into it
+	}
+	paths := []string{inDir(dir, pattern)}
 	if strings.ContainsAny(pattern, "*?[") {
 		if paths, err = expand(paths[0]); err != nil {
 			return err

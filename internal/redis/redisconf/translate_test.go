@@ -113,6 +113,23 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+func TestIncludeAboveLinkedDirectory(t *testing.T) {
+	dir := t.TempDir()
+	for _, err := range []error{
+		os.MkdirAll(dir+"/releases/1", 0o700),
+		os.Symlink("releases/1", dir+"/current"),
+		os.WriteFile(dir+"/releases/a.conf", []byte("requirepass secret"), 0o600),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := Translate([]string{"--dir", "current", "--include", "../*.conf"}, dir, nil)
+	if err != nil || c.Password != "secret" {
+		t.Errorf("%+v, %v", c, err)
+	}
+}
+
 func TestSavePointsAddUp(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                            "3600 1 300 100 60 10000",
