@@ -39,4 +39,6 @@ func TestCorrectedClock(t *testing.T) {
 	if left, err := strconv.Atoi(strings.TrimPrefix(p.do("TTL k"), ":")); err != nil || left < 24*3600 {
 		t.Errorf("a day earlier k has %d s to live, %v", left, err)
 	}
+	correct.Store(int64(48 * time.Hour))
+	expect("SET k x NX", "+OK") // no read has seen the key expire
 }
