@@ -177,7 +177,8 @@ func (b *Runner) runLayer(ctx context.Context, m Mutant, l Layer, bin string) (h
 		return "", timedOut, nil
 	}
 	only := l.Run
-	if r.test != "" && r.test[0] != '(' {
+	selectsSubtests := strings.Contains(l.Run, "/") // the whole test may take much longer
+	if r.test != "" && r.test[0] != '(' && !selectsSubtests {
 		only = "^" + strings.Split(r.test, "/")[0] + "$"
 	}
 	if !r.ended {
