@@ -58,7 +58,10 @@ func keptOnFailure(t *testing.T) string {
 // runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each
 // a minute.
 func runShort(t *testing.T, name string, inShort bool) {
-	t.Parallel() // mostly waiting
+	// A scenario mostly waits. Beside clients at full speed, a node under strace stops answering.
+	if name != "half-broken" || os.Getenv("NIGHTLY") != "1" {
+		t.Parallel()
+	}
 	if testing.Short() && !inShort {
 		testenv.OptIn(t, "NIGHTLY", "run this scenario in spite of -short")
 	}
