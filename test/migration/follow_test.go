@@ -82,8 +82,14 @@ func (w *writers) end() {
 	w.wg.Wait()
 }
 
-// waitImportCaughtUp waits until the live import has nearly caught up with its source.
+// waitImportCaughtUp waits until the live import has caught up with its source.
 func waitImportCaughtUp(t testing.TB, c *cluster.Cluster) {
+	t.Helper()
+	waitImportWithin(t, c, 0)
+}
+
+// waitImportWithin is for a source under writes, where a lag of 0 bytes would take luck.
+func waitImportWithin(t testing.TB, c *cluster.Cluster, lagBytes int64) {
 	t.Helper()
 	cluster.Until(t, 2*time.Minute, func() error {
 		for _, n := range c.Nodes() {
@@ -93,7 +99,7 @@ func waitImportCaughtUp(t testing.TB, c *cluster.Cluster) {
 			a := n.Admin()
 			r, err := admin.Follow.Call(context.Background(), a, admin.FollowRequest{Do: admin.FollowStatus}, nil)
 			a.Close()
-			if err != nil || !r.Linked || r.Behind != 0 {
+			if err != nil || !r.Linked || r.Behind < 0 || r.Behind > lagBytes {
 				return fmt.Errorf("%+v, %w", r, errors.Join(err, errors.New("not close")))
 			}
 		}
@@ -137,7 +143,7 @@ func TestFollow(t *testing.T) {
 		}
 		t.Logf("round %d: %s is active, %d transactions were acknowledged", round, active.Name, w.acked.Load())
 		other.WaitCaughtUp(active, time.Minute)
-		waitImportCaughtUp(t, c)
+		waitImportWithin(t, c, 16<<10)
 	}
 	w.end()
 	waitImportCaughtUp(t, c)
@@ -180,7 +186,7 @@ func TestCutOverKilled(t *testing.T) {
 	ctx := t.Context()
 	taken := map[bool]int{}
 	for range 2 * rounds() {
-		waitImportCaughtUp(t, c)
+		waitImportWithin(t, c, 16<<10)
 		asked := make(chan error, 1)
 		go func() {
 			client := a.Admin()
