@@ -14,11 +14,14 @@ import (
 var errNoSavedReply = errors.New("the active has no saved reply")
 
 // wantsSavedReply reports whether the active should save the replies of a request that contains e.
-// Job queues are built from blocking pops, scripts and transactions, and treat an unknown outcome
-// as a failed job. Requests with only other writes avoid the cost.
+// Job queues are built from pushes, blocking pops, scripts and transactions, and do not retry after
+// an unknown outcome. Requests with only other writes avoid the cost.
 func (f *forwarder) wantsSavedReply(e *batchEntry) bool {
-	if e.cmd.Name == "exec" {
+	switch e.cmd.Name {
+	case "exec":
 		return f.s.tx.writes
+	case "lpush", "rpush", "zadd", "xadd": // a worker that moves a job has its only copy
+		return true
 	}
 	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
 }

@@ -109,6 +109,25 @@ func TestLostAnswerKeepsOrder(t *testing.T) {
 	expect(t, p.direct.pipeline("GET k"), `"2"`)
 }
 
+// R21: Sidekiq pops a scheduled job and pushes it to its queue, without a retry.
+func TestLostPushAddsJobOnce(t *testing.T) {
+	drop := func(net.Conn, []byte) {}
+	for _, fault := range []func(net.Conn, []byte){deliver, drop} {
+		for push, count := range map[string]string{
+			"LPUSH q ": "LLEN q", "RPUSH q ": "LLEN q", "ZADD q 1 ": "ZCARD q", "XADD q * f ": "XLEN q",
+		} {
+			for _, size := range []int{1, 2_000_000} {
+				p := newForwardingPair(t, Options{})
+				p.failFirstRequest(fault)
+				replies := p.client.pipeline("SADD queues q", push+strings.Repeat("j", size))
+				if got := p.direct.do(count); got != ":1" || strings.HasPrefix(replies[1], "-") {
+					t.Errorf("%sof %d bytes: %q, then %s jobs", push, size, replies, got)
+				}
+			}
+		}
+	}
+}
+
 // R21: a WATCH that was lost with its link aborts the transaction that is pipelined after it.
 func TestLostAnswerToWatch(t *testing.T) {
 	p := newForwardingPair(t, Options{})
