@@ -324,6 +324,18 @@ func blankCluster(n int, answers int) DecisionInput {
 	return s
 }
 
+// R12: a second promotion in a new group waits for the outcome of the first.
+func TestBootstrapAwaitsFirstCandidate(t *testing.T) {
+	s := blankCluster(3, 7)
+	s.Token.Epoch, s.Token.Holder, s.Answers[1].FirstEpoch = 1, "b", 1
+	for role, allowed := range map[Role]bool{RoleCandidate: false, RoleStandby: true} {
+		s.Answers[1].Role = role
+		if p := Decide(s); p.Allowed != allowed {
+			t.Errorf("the holder is %s: %+v", role, p)
+		}
+	}
+}
+
 // R11: a blank node becomes active only in a cluster that is new.
 func TestDecideBootstrap(t *testing.T) {
 	if p := Decide(blankCluster(1, 1)); !p.Allowed || !p.Bootstrap || p.Epoch != 1 || p.Next.Version != 1 {

@@ -46,6 +46,11 @@ func (q *ruleEval) decideBootstrap() {
 			"--in-place --latest; replctl promote " + q.Candidate +
 			" --bootstrap gives up all earlier data"
 		q.block(adviceRefusal(ReasonAllBlank, "every data node is blank, but "+earlier, remedy))
+	case q.Fenced == 0 && q.Token.Holder != q.Candidate &&
+		q.answers[q.Token.Holder].Role == RoleCandidate:
+		// If it writes before the fence, the token is left with a blank node, which proves nothing.
+		fact := fmt.Sprintf("%s is starting the group in epoch %d", q.Token.Holder, q.Token.Epoch)
+		q.block(newRefusal(ReasonEpochTaken, fact, "run replctl wait --nodes"))
 	default:
 		p.Bootstrap = true
 	}
