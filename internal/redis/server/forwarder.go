@@ -122,8 +122,7 @@ func (f *forwarder) requestEnd() int {
 		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
 			return true // reads are still allowed
 		}
-		// PUBLISH leaves no record, so no query could tell whether it was executed.
-		saves, publishes = saves || f.wantsSavedReply(e), publishes || e.cmd.Has(commands.NoRetry)
+		saves, publishes = saves || f.needsSavedReply(e), publishes || isUnrecorded(e)
 		return saves && publishes
 	}))
 }

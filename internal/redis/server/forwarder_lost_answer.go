@@ -13,18 +13,34 @@ import (
 
 var errNoSavedReply = errors.New("the active has no saved reply")
 
-// wantsSavedReply reports whether the active should save the replies of a request that contains e.
-// Job queues are built from pushes, blocking pops, scripts and transactions, and do not retry after
-// an unknown outcome. Requests with only other writes avoid the cost.
-func (f *forwarder) wantsSavedReply(e *batchEntry) bool {
-	switch e.cmd.Name {
-	case "exec":
+// savesReplies reports whether the active should save the replies of the commands up to end. Job
+// queues are built from pushes, blocking pops, scripts and transactions, and do not retry after an
+// unknown outcome. Requests with only other writes avoid the cost.
+func (f *forwarder) savesReplies(end int) bool {
+	has := func(match func(*batchEntry) bool) bool { return f.s.batch.find(end, match) < end }
+	return (has(isPush) || has(f.needsSavedReply)) && !has(isUnrecorded)
+}
+
+// needsSavedReply reports whether e is kept out of a request that cannot save its reply. A push is
+// not, because a pipeline that announces each element would then take one commit for each.
+func (f *forwarder) needsSavedReply(e *batchEntry) bool {
+	if e.cmd.Name == "exec" {
 		return f.s.tx.writes
-	case "lpush", "rpush", "zadd", "xadd": // a worker that moves a job has its only copy
-		return true
 	}
 	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
 }
+
+// isPush reports whether e can add a job to a queue. A worker that moves a job has its only copy.
+func isPush(e *batchEntry) bool {
+	switch e.cmd.Name {
+	case "lpush", "rpush", "zadd", "xadd":
+		return true
+	}
+	return false
+}
+
+// isUnrecorded reports whether e has an effect but no record, so no query can tell if it has run.
+func isUnrecorded(e *batchEntry) bool { return e.cmd.Has(commands.NoRetry) }
 
 // hasEffects reports whether e may write, publish or change anything else on the active.
 func (f *forwarder) hasEffects(e *batchEntry) bool {

@@ -125,7 +125,7 @@ func (f *forwarder) request(l *forward.Link, end int) forward.Request {
 	for i := s.batch.next; i < end; i++ {
 		r.Commands += f.wireCommandCount(&s.batch.entries[i])
 	}
-	if l.Version >= forward.VersionOutcomes && s.batch.find(end, f.wantsSavedReply) < end {
+	if l.Version >= forward.VersionOutcomes && f.savesReplies(end) {
 		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
 	}
 	return r

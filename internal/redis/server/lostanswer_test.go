@@ -128,6 +128,15 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 	}
 }
 
+// R21: pushes and their messages travel in one request, which is not sent again.
+func TestLostAnswerToAnnouncedPushes(t *testing.T) {
+	p := newForwardingPair(t, Options{})
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline("RPUSH q 1", "PUBLISH c 1", "RPUSH q 2", "PUBLISH c 2"),
+		"-"+unknownWrite, ":0", "-"+unknownWrite, ":0")
+	expect(t, p.direct.pipeline("LRANGE q 0 -1"), `["1" "2"]`)
+}
+
 // R21: a WATCH that was lost with its link aborts the transaction that is pipelined after it.
 func TestLostAnswerToWatch(t *testing.T) {
 	p := newForwardingPair(t, Options{})
