@@ -326,12 +326,15 @@ func blankCluster(n int, answers int) DecisionInput {
 
 // R12: a second promotion in a new group waits for the outcome of the first.
 func TestBootstrapAwaitsFirstCandidate(t *testing.T) {
-	s := blankCluster(3, 7)
-	s.Token.Epoch, s.Token.Holder, s.Answers[1].FirstEpoch = 1, "b", 1
-	for role, allowed := range map[Role]bool{RoleCandidate: false, RoleStandby: true} {
-		s.Answers[1].Role = role
-		if p := Decide(s); p.Allowed != allowed {
-			t.Errorf("the holder is %s: %+v", role, p)
+	taken, forced := blankCluster(3, 7), blankCluster(3, 7)
+	taken.Token.Epoch, taken.Token.Holder, taken.Answers[1].FirstEpoch = 1, "b", 1
+	forced.Bootstrap = true
+	for i, s := range []DecisionInput{blankCluster(3, 7), taken, forced} {
+		for role, allowed := range map[Role]bool{RoleCandidate: false, RoleStandby: true} {
+			s.Answers[0].Role, s.Answers[1].Role = RoleCandidate, role
+			if p := Decide(s); p.Allowed != allowed {
+				t.Errorf("case %d, b is %s: %+v", i, role, p)
+			}
 		}
 	}
 }

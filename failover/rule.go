@@ -28,7 +28,15 @@ func (q *ruleEval) decideBootstrap() {
 		known, earlier = max(known, a.Epoch), cmp.Or(earlier, a.Earlier)
 	}
 	known = max(known, q.answers[q.Token.Holder].FirstEpoch)
+	other := slices.IndexFunc(p.Have, func(n string) bool {
+		return n != q.Candidate && q.answers[n].Role == RoleCandidate
+	})
 	switch {
+	case q.Fenced == 0 && other >= 0:
+		// If it writes before the fence, the token is left with a blank node, which proves nothing.
+		// A node is a candidate before its survey, so at least one of two sees the other.
+		q.block(newRefusal(ReasonEpochTaken, p.Have[other]+" is being promoted too",
+			"run replctl wait --nodes, and promote one node if none is active then"))
 	case q.Bootstrap:
 		p.Bootstrap = true
 		if earlier != "" || q.Token.Epoch > known {
@@ -46,11 +54,6 @@ func (q *ruleEval) decideBootstrap() {
 			"--in-place --latest; replctl promote " + q.Candidate +
 			" --bootstrap gives up all earlier data"
 		q.block(adviceRefusal(ReasonAllBlank, "every data node is blank, but "+earlier, remedy))
-	case q.Fenced == 0 && q.Token.Holder != q.Candidate &&
-		q.answers[q.Token.Holder].Role == RoleCandidate:
-		// If it writes before the fence, the token is left with a blank node, which proves nothing.
-		fact := fmt.Sprintf("%s is starting the group in epoch %d", q.Token.Holder, q.Token.Epoch)
-		q.block(newRefusal(ReasonEpochTaken, fact, "run replctl wait --nodes"))
 	default:
 		p.Bootstrap = true
 	}

@@ -190,6 +190,15 @@ func TestAwaitedProblem(t *testing.T) {
 	}
 }
 
+func TestWaitOutlastsManualPromotion(t *testing.T) {
+	for role, ready := range map[string]bool{admin.RoleCandidate: false, admin.RoleStandby: true} {
+		st := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "a", Role: role}, {Node: "b"}}}
+		if err := awaitedProblem(st, []string{allNodes}); (err == nil) != ready {
+			t.Errorf("a is %s: %v", role, err)
+		}
+	}
+}
+
 // R30: a command that the overview names works as it is printed.
 func TestRemediesNameTheirGroup(t *testing.T) {
 	st := admin.ClusterStatus{Group: "g2", Remedies: []string{"start or reconnect a", "replctl promote b --sync 0"}}

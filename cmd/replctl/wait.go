@@ -131,6 +131,8 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		case !slices.Contains(names, n.Node) && !slices.Contains(names, allNodes):
 		case n.Error != "":
 			return fmt.Errorf("%s does not answer yet", n.Node)
+		case n.Role == admin.RoleCandidate:
+			return fmt.Errorf("%s is still being promoted", n.Node)
 		case n.NotServing != "":
 			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
 		case slices.Contains(n.AlarmNames, admin.AlarmRestoredMembers):
