@@ -39,7 +39,7 @@ func (a *redisCommand) load() (*redisconf.Config, *config.Config, error) {
 
 // translate reads the arguments and their files. A start does so once, because they may be pipes.
 func (a *redisCommand) translate() (*redisconf.Config, error) {
-	if info, err := os.Stat(a.file); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+	if isPipe(a.file) {
 		return nil, fmt.Errorf("REPLD_CONFIG is read several times, but %s is a pipe: "+
 			"save the settings in a regular file", a.file)
 	}

@@ -181,6 +181,9 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 			return err
 		}
 		return p.Run(ctx, c, func() (*config.Config, error) {
+			if r.Pipe != "" {
+				return nil, cannotReload(r.Pipe)
+			}
 			_, c, err := a.load()
 			return c, err
 		})

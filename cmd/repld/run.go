@@ -38,9 +38,25 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	piped := isPipe(a.file)
 	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
-		return p.Run(ctx, c, func() (*config.Config, error) { return a.loadConfig(cmd) })
+		return p.Run(ctx, c, func() (*config.Config, error) {
+			if piped {
+				return nil, cannotReload(a.file)
+			}
+			return a.loadConfig(cmd)
+		})
 	})
+}
+
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
+// cannotReload refuses a reload that would find a pipe empty, and so reset its settings.
+func cannotReload(pipe string) error {
+	return fmt.Errorf("%s cannot be read again: restart the node to change its settings", pipe)
 }
 
 // runProcess configures the process from c and runs work.

@@ -59,6 +59,24 @@ func TestAddedPasswordNeedsRestart(t *testing.T) {
 	s.awaitOutput(p, "settings=requirepass")
 }
 
+func TestReloadKeepsPipedDirectives(t *testing.T) {
+	s := newSite(t)
+	pipe := filepath.Join(s.dir, "pipe")
+	cluster.Must(t, syscall.Mkfifo(pipe, 0o600))
+	for _, limit := range []string{"50000000", "60000000"} { // a restart applies the second
+		written := make(chan error, 1)
+		go func() { written <- os.WriteFile(pipe, []byte("maxmemory "+limit), 0o600) }()
+		p, c := s.start(s.repld, "pipe")
+		cluster.Must(t, <-written)
+		cluster.Must(t, p.Signal(syscall.SIGHUP))
+		s.awaitOutput(p, "cannot be read again: restart the node")
+		if got := c.ConfigGet(t.Context(), "maxmemory").Val()["maxmemory"]; got != limit {
+			t.Errorf("maxmemory is %q, want %s", got, limit)
+		}
+		s.stop(p)
+	}
+}
+
 func TestUnusableDirectorySuggestsAnother(t *testing.T) {
 	s := newSite(t)
 	s.write("repld", "the program")
