@@ -23,7 +23,7 @@ import (
 type redisCommand struct {
 	*app
 	args  []string
-	stdin []byte
+	input redisconf.Input
 	sizes map[string]int64 // set by the first load
 }
 
@@ -37,7 +37,7 @@ func (a *redisCommand) load() (*redisconf.Config, *config.Config, error) {
 	return r, c, err
 }
 
-// translate reads the arguments and their files. A start does so once, because they may be pipes.
+// translate reads the arguments and their files.
 func (a *redisCommand) translate() (*redisconf.Config, error) {
 	if isPipe(a.file) {
 		return nil, fmt.Errorf("REPLD_CONFIG is read several times, but %s is a pipe: "+
@@ -47,9 +47,9 @@ func (a *redisCommand) translate() (*redisconf.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := redisconf.Translate(a.args, workDir, a.stdin)
+	r, err := redisconf.Translate(a.args, workDir, &a.input)
 	if err == nil && r.Password == "" {
-		err = usePasswordOfEnv(r)
+		err = a.usePasswordOfEnv(r)
 	}
 	return r, err
 }
@@ -162,7 +162,7 @@ func (a *app) fitToOwnSettings(r *redisconf.Config) error {
 func hasPeers(c *config.Config) bool { return len(c.Peers)+len(c.Join) > 0 }
 
 // usePasswordOfEnv sets the password that the environment gives, if any.
-func usePasswordOfEnv(r *redisconf.Config) (err error) {
+func (a *redisCommand) usePasswordOfEnv(r *redisconf.Config) (err error) {
 	for _, name := range []string{
 		"REDIS_PASSWORD", "VALKEY_PASSWORD", "REDIS_PASSWORD_FILE", "VALKEY_PASSWORD_FILE",
 	} {
@@ -175,15 +175,15 @@ func usePasswordOfEnv(r *redisconf.Config) (err error) {
 			if !redisconf.CanReadAgain(r.Password) {
 				r.Pipe = r.Password
 			}
-			r.Password, err = readPassword(r.Password)
+			r.Password, err = a.readPassword(r.Password)
 		}
 		break
 	}
 	return err
 }
 
-func readPassword(path string) (password string, err error) {
-	text, err := os.ReadFile(path) // Compose mounts a secret with mode 0444
+func (a *redisCommand) readPassword(path string) (password string, err error) {
+	text, err := a.input.ReadFile(path) // Compose mounts a secret with mode 0444
 	if err != nil {
 		return "", fmt.Errorf("read the password: %w", err)
 	}

@@ -77,7 +77,7 @@ func (a *app) redisServerCmd() *cobra.Command {
 			}
 			if redisconf.ReadsStdin(r.args) {
 				var err error
-				if r.stdin, err = io.ReadAll(cmd.InOrStdin()); err != nil {
+				if r.input.Stdin, err = io.ReadAll(cmd.InOrStdin()); err != nil {
 					return fmt.Errorf("read the configuration from standard input: %w", err)
 				}
 			}
@@ -129,7 +129,7 @@ func (a *redisCommand) run() error {
 		return err
 	}
 	if detach {
-		return startDetached(append([]string{redisServer}, a.args...), a.stdin)
+		return startDetached(append([]string{redisServer}, a.args...), a.input.Stdin)
 	}
 	starter := starterPipe()
 	err = a.serve(r, c, starter)
@@ -181,9 +181,6 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 			return err
 		}
 		return p.Run(ctx, c, func() (*config.Config, error) {
-			if r.Pipe != "" {
-				return nil, cannotReload(r.Pipe)
-			}
 			_, c, err := a.load()
 			return c, err
 		})

@@ -41,8 +41,8 @@ func (a *app) run(cmd *cobra.Command) error {
 	piped := isPipe(a.file)
 	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
 		return p.Run(ctx, c, func() (*config.Config, error) {
-			if piped {
-				return nil, cannotReload(a.file)
+			if piped { // it is empty now, which would reset its settings
+				return nil, fmt.Errorf("%s is a pipe: restart the node to change settings", a.file)
 			}
 			return a.loadConfig(cmd)
 		})
@@ -52,11 +52,6 @@ func (a *app) run(cmd *cobra.Command) error {
 func isPipe(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
-}
-
-// cannotReload refuses a reload that would find a pipe empty, and so reset its settings.
-func cannotReload(pipe string) error {
-	return fmt.Errorf("%s cannot be read again: restart the node to change its settings", pipe)
 }
 
 // runProcess configures the process from c and runs work.

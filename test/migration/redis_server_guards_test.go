@@ -5,6 +5,7 @@ package migration
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -13,6 +14,7 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/proc"
+	"repld/test/support/proc/proctest"
 )
 
 func (s *site) awaitOutput(p *proc.Process, want string) {
@@ -63,15 +65,34 @@ func TestReloadKeepsPipedDirectives(t *testing.T) {
 	s := newSite(t)
 	pipe := filepath.Join(s.dir, "pipe")
 	cluster.Must(t, syscall.Mkfifo(pipe, 0o600))
-	for _, limit := range []string{"50000000", "60000000"} { // a restart applies the second
-		written := make(chan error, 1)
-		go func() { written <- os.WriteFile(pipe, []byte("maxmemory "+limit), 0o600) }()
-		p, c := s.start(s.repld, "pipe")
-		cluster.Must(t, <-written)
+	written := make(chan error, 1)
+	go func() { written <- os.WriteFile(pipe, []byte("maxmemory 50000000"), 0o600) }()
+	s.write("redis.conf", "maxmemory 2mb")
+	p, c := s.start(s.repld, "redis.conf --include pipe")
+	cluster.Must(t, <-written)
+	s.write("redis.conf", "maxmemory 2mb\nmaxmemory-policy allkeys-lru")
+	cluster.Must(t, p.Signal(syscall.SIGHUP))
+	cluster.Until(t, 20*time.Second, func() error {
+		got := c.ConfigGet(t.Context(), "maxmemory*").Val()
+		if got["maxmemory"] != "50000000" || got["maxmemory-policy"] != "allkeys-lru" {
+			return fmt.Errorf("after the reload: %v", got)
+		}
+		return nil
+	})
+}
+
+func TestPipedSettingsChangeOnlyByRestart(t *testing.T) {
+	s := newSite(t)
+	for _, format := range []string{"text", "json"} {
+		cmd := exec.CommandContext(t.Context(), cluster.Binary(t, "repld"), "--config", "/dev/stdin")
+		cmd.Stdin = strings.NewReader(fmt.Sprintf(
+			"{cluster: c, node: a, data: %s/d, disk: {reserve: 0}, log: {format: %s}}", s.dir, format))
+		p := proctest.Start(t, cmd)
+		s.awaitOutput(p, "node is running")
 		cluster.Must(t, p.Signal(syscall.SIGHUP))
-		s.awaitOutput(p, "cannot be read again: restart the node")
-		if got := c.ConfigGet(t.Context(), "maxmemory").Val()["maxmemory"]; got != limit {
-			t.Errorf("maxmemory is %q, want %s", got, limit)
+		s.awaitOutput(p, "is a pipe: restart the node")
+		if strings.Contains(p.Output(), `"msg":`) != (format == "json") {
+			t.Errorf("the log is not %s:\n%s", format, p.Output())
 		}
 		s.stop(p)
 	}

@@ -288,7 +288,7 @@ func TestEveryParameterHasAnOutcome(t *testing.T) {
 		t.Fatal(all, err)
 	}
 	for name, value := range all {
-		_, err := redisconf.Translate([]string{"--" + name, value}, "/", nil)
+		_, err := redisconf.Translate([]string{"--" + name, value}, "/", new(redisconf.Input))
 		refused := name == "hide-user-data-from-log" &&
 			strings.Contains(fmt.Sprint(err), "supported")
 		if err != nil && !refused {

@@ -15,7 +15,6 @@ import (
 const (
 	commandLine     = "command line"
 	maxIncludeDepth = 16
-	maxSymlinks     = 40
 )
 
 // directive is one line of a file, or one option with its arguments.
@@ -35,6 +34,7 @@ func (d directive) String() string {
 
 // parser collects directives. It executes include and dir at once, as Redis does.
 type parser struct {
+	input      *Input
 	dir        string // absolute
 	directives []directive
 	depth      int
@@ -58,7 +58,7 @@ func withoutDash(args []string) []string {
 
 // parseArgs reads [FILE] [--NAME ARG...]... Standard input follows the file, and the options come
 // last, so they override both.
-func (p *parser) parseArgs(args []string, stdin []byte) error {
+func (p *parser) parseArgs(args []string) error {
 	args = withoutDash(args)
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		if err := p.parseFile(inDir(p.dir, args[0])); err != nil {
@@ -66,7 +66,7 @@ func (p *parser) parseArgs(args []string, stdin []byte) error {
 		}
 		args = args[1:]
 	}
-	if err := p.parseText("standard input", stdin); err != nil {
+	if err := p.parseText("standard input", p.input.Stdin); err != nil {
 		return err
 	}
 	for len(args) > 0 {
@@ -91,7 +91,7 @@ func (p *parser) parseArgs(args []string, stdin []byte) error {
 }
 
 func (p *parser) parseFile(path string) error {
-	text, err := os.ReadFile(path)
+	text, err := p.input.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
@@ -99,25 +99,6 @@ func (p *parser) parseFile(path string) error {
 		p.pipe = path
 	}
 	return p.parseText(path, text)
-}
-
-// CanReadAgain reports whether another process would find the same text at path.
-func CanReadAgain(path string) bool {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return path == os.DevNull
-	}
-	for range maxSymlinks {
-		if path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") ||
-			strings.HasPrefix(path, "/proc/self/") {
-			return false
-		}
-		target, err := os.Readlink(path)
-		if err != nil {
-			break
-		}
-		path = inDir(filepath.Dir(path), target)
-	}
-	return true
 }
 
 func (p *parser) parseText(path string, text []byte) error {

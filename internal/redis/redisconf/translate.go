@@ -37,14 +37,14 @@ type Config struct {
 	Reported         map[string]string  // the directives that CONFIG GET returns
 	Modules          []*commands.Module // those that loadmodule names
 	Warnings         []string
-	Pipe             string // a file of the configuration that cannot be read again; "" for none
+	Pipe             string // a file of the configuration that only this process can read; "" for none
 }
 
 // Translate reads the arguments of redis-server and the files that they name. workDir is absolute.
-// stdin is nil unless [ReadsStdin] is true. The error lists all refused directives.
-func Translate(args []string, workDir string, stdin []byte) (*Config, error) {
-	p := parser{dir: workDir}
-	if err := p.parseArgs(args, stdin); err != nil {
+// The error lists all refused directives.
+func Translate(args []string, workDir string, in *Input) (*Config, error) {
+	p := parser{input: in, dir: workDir}
+	if err := p.parseArgs(args); err != nil {
 		return nil, err
 	}
 	t := translator{dir: p.dir, pending: map[string]directive{}}

@@ -13,7 +13,7 @@ import (
 
 func translate(line, dir string) (*Config, error) {
 	args, _ := resp.SplitWords(line)
-	return Translate(args, dir, nil)
+	return Translate(args, dir, new(Input))
 }
 
 func TestDirectivesAreApplied(t *testing.T) {
@@ -124,7 +124,7 @@ func TestIncludeAboveLinkedDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c, err := Translate([]string{"--dir", "current", "--include", "../*.conf"}, dir, nil)
+	c, err := Translate([]string{"--dir", "current", "--include", "../*.conf"}, dir, new(Input))
 	if err != nil || c.Password != "secret" {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -153,7 +153,7 @@ func TestLFUIsAppliedAsLRU(t *testing.T) {
 func TestOptionsOverrideStandardInput(t *testing.T) {
 	for line, want := range map[string]string{"-": "1", "- --port 2": "2", "--port 2 -": "2"} {
 		args := strings.Fields(line)
-		c, err := Translate(args, "/w", []byte("\xef\xbb\xbfport 1\r\n"))
+		c, err := Translate(args, "/w", &Input{Stdin: []byte("\xef\xbb\xbfport 1\r\n")})
 		if err != nil || !ReadsStdin(args) || c.Reported["port"] != want {
 			t.Errorf("%s: %+v, %v", line, c, err)
 		}
