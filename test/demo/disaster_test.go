@@ -87,7 +87,7 @@ func (d *disaster) restore() {
 		d.replctl(n, "restore "+n.Dir+" --whole-cluster --latest")
 	}
 	for _, n := range d.cluster.Nodes {
-		n.Start()
+		cluster.Must(d.t, n.Launch()) // a restored node opens its copy only once the others answer
 	}
 	d.replctl(d.cluster.Nodes[0], "wait --nodes")
 	d.replctl(d.cluster.Nodes[0], "backup create")

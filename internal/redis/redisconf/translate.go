@@ -37,7 +37,7 @@ type Config struct {
 	Reported         map[string]string  // the directives that CONFIG GET returns
 	Modules          []*commands.Module // those that loadmodule names
 	Warnings         []string
-	Pipe             string // a file of the configuration that only this process can read; "" for none
+	Pipe             string // a file that only this process can read; "" for none
 }
 
 // Translate reads the arguments of redis-server and the files that they name. workDir is absolute.
