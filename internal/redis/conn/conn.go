@@ -139,7 +139,7 @@ func (c *Conn) serve(ctx context.Context, settle bool) (over bool) {
 	if settle {
 		c.session.SettleBatch()
 	}
-	for worked := false; ; {
+	for worked := settle; ; {
 		st := c.session.Step(ctx)
 		worked = worked || st != NeedInput
 		switch st {

@@ -179,6 +179,9 @@ func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
 		c.detachFromLoop(true)
 		return
 	}
+	if settle {
+		c.restartPartialTimer() // the batch may have been blocked for long
+	}
 	for reads := 0; ; {
 		st := c.session.Step(c.sched.ctx)
 		if st != NeedInput {

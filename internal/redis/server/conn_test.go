@@ -101,16 +101,22 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 func TestBlockedTimeDoesNotCountForPartialRequest(t *testing.T) {
-	_, dials := dialers(t, Options{Backend: newFake(t), PartialTimeout: 2 * time.Second, MinBytesPerSecond: 1 << 30})
+	_, dials := dialers(t, Options{Backend: newFake(t), PartialTimeout: 4 * time.Second, MinBytesPerSecond: 1 << 30})
 	large := encode("SET", "k", strings.Repeat("x", 300_000))
 	var clients []*peer
+	var other *peer
 	for _, dial := range dials {
 		p := dial()
-		clients = append(clients, p)
-		go func() { _, _ = io.WriteString(p.conn, large+encode("BLPOP", "none", "2.1")+large) }()
+		clients, other = append(clients, p), dial()
+		go func() { _, _ = io.WriteString(p.conn, large+encode("BLPOP", "none", "4.1")+large[:99]) }()
 	}
 	for _, p := range clients {
-		expect(t, []string{p.reply(), p.reply(), p.reply()}, "+OK", "nil", "+OK")
+		expect(t, []string{p.reply(), p.reply()}, "+OK", "nil")
+	}
+	other.do("BLPOP none 1.1") // an event loop checks its timeouts meanwhile
+	for _, p := range clients {
+		p.send(large[99:])
+		expect(t, []string{p.reply()}, "+OK")
 	}
 }
 
