@@ -152,6 +152,7 @@ func TestStartInPlaceOfRedis(t *testing.T) {
 			fill(t, c, 200)
 			want := content(t, c)
 			policy := c.ConfigGet(t.Context(), "maxmemory-policy").Val()
+			version := c.InfoMap(t.Context(), "server").Item("Server", "redis_version")
 			runCommands(c, "CONFIG REWRITE")
 			s.stop(p)
 			files := s.files("*.rdb", "appendonlydir/*")
@@ -160,6 +161,9 @@ func TestStartInPlaceOfRedis(t *testing.T) {
 			requireEqual(t, "policy", c.ConfigGet(t.Context(), "maxmemory-policy").Val(), policy)
 			requireEqual(t, "imported", content(t, c), want)
 			cluster.Must(t, c.Rename(t.Context(), "text", "renamed").Err())
+			if !strings.HasPrefix(version, "7.0") { // see rdb.IsNonPortableStreamString
+				runCommands(c, "DEL edges")
+			}
 			want = content(t, c)
 			p.Kill()
 			if strings.Contains(p.Output(), secret) {
