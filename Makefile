@@ -231,6 +231,7 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lin
 	go tool staticcheck $(ALL_TIERS) ./... && cd tools/bench && $$(cd ../.. && go tool -n staticcheck) $(ALL_TIERS) ./...
 	$(GOLANGCI_LINT) run && cd tools/bench && $(CURDIR)/$(GOLANGCI_LINT) run
 	$(ACTIONLINT) .github/workflows/*.yml
+	@! GOOS=windows go list -deps ./client ./cmd/replctl | grep -x golang.org/x/sys/unix || { echo 'Windows lacks this package: see make cross'; exit 1; }
 	go mod verify
 
 include deploy/targets.mk

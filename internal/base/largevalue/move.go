@@ -1,12 +1,5 @@
 package largevalue
 
-import (
-	"os"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
-)
-
 // Move is like [Append], but leaves the contents of from undefined. It returns the pages of a large
 // slice to the operating system as it copies them. The former copies of a growing buffer would
 // otherwise stay resident, and take twice as much as the buffer itself.
@@ -21,13 +14,4 @@ func Move(b, from []byte) []byte {
 		from = from[n:]
 	}
 	return b
-}
-
-// releasePages frees the pages that lie wholly within b. They stay mapped.
-func releasePages(b []byte) {
-	page := os.Getpagesize()
-	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(b))) & uintptr(page-1))
-	if n := (len(b) - skip) / page * page; n > 0 {
-		_ = unix.Madvise(b[skip:skip+n], unix.MADV_DONTNEED) // if not, the collector frees them
-	}
 }

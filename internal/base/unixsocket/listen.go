@@ -13,8 +13,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // ErrInUse means that another process listens at the path, or that the path is not a socket.
@@ -66,31 +64,7 @@ func makeSocketDir(dir string) error {
 }
 
 // maxSocketPath is the kernel's limit without the zero byte: 107 on Linux, and 103 on macOS.
-const maxSocketPath = len(unix.RawSockaddrUnix{}.Path) - 1
-
-func bindAndListen(path string, mode fs.FileMode) (net.Listener, error) {
-	syscall.ForkLock.RLock() // so that no child process inherits the descriptor
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
-	if err == nil {
-		unix.CloseOnExec(fd)
-	}
-	syscall.ForkLock.RUnlock()
-	if err != nil {
-		return nil, err
-	}
-	file := os.NewFile(uintptr(fd), path)
-	defer file.Close() // FileListener has a duplicate
-	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: path}); err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(path, mode.Perm()); err != nil {
-		return nil, err
-	}
-	if err := unix.Listen(fd, listenBacklog); err != nil {
-		return nil, err
-	}
-	return net.FileListener(file)
-}
+const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
 // removeStale removes a socket file on which no process is listening.
 func removeStale(path string) error {

@@ -1,10 +1,7 @@
 package redisdir
 
 import (
-	"io/fs"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/envelope"
@@ -34,17 +31,6 @@ type inode struct {
 }
 
 var inodesMagic = envelope.Magic{'R', 'R', 'I', '1'}
-
-func inodeOf(path string) (inode, error) {
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		return inode{}, &fs.PathError{Op: "stat", Path: path, Err: err}
-	}
-	return inode{
-		Number: st.Ino, Born: birthTime(path), Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(),
-		Size: st.Size, Mode: uint32(st.Mode), User: st.Uid, Group: st.Gid, Links: uint64(st.Nlink),
-	}, nil
-}
 
 // isSameFile ignores what chown, chmod and ln change.
 func (i inode) isSameFile(other inode) bool {

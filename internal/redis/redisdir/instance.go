@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -200,7 +199,7 @@ func (d Dir) Claim() (Dir, error) {
 	if lock, err := os.Open(d.Path); err == nil { // Pending explains an error
 		defer lock.Close()
 		// Where directories cannot be locked, the lock of the data refuses the second instance.
-		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+		_ = lockExclusively(lock)
 	}
 	d, err := d.Locate()
 	if err != nil || d.isUsed() {

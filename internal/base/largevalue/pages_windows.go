@@ -1,0 +1,4 @@
+package largevalue
+
+// releasePages leaves the pages to the collector.
+func releasePages([]byte) {}
