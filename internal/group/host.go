@@ -183,6 +183,9 @@ func (h *host) OpenClients(epoch wal.Epoch) {
 		return
 	}
 	overlay := h.format.newEvaluator(st, h.log)
+	if err := h.writer.expirer.ScheduleCatchUp(overlay); err != nil {
+		h.writer.logger.Warn("stored replies will expire late in this epoch", "error", err)
+	}
 	h.state.Release()
 	w := h.writer.current.Load()
 	if w == nil || h.fence.Epoch() != epoch || h.self.Holder() != h.o.Name {

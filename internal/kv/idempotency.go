@@ -154,3 +154,29 @@ func (q *Evaluator) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	}
 	return ids, err
 }
+
+// LastResultExpiry returns the earliest time, not before from, by which all applied results have
+// expired. It ignores the watermark of saved replies, which stays forever.
+func (q *Evaluator) LastResultExpiry(from time.Time) (time.Time, error) {
+	if err := q.s.acquire(); err != nil {
+		return time.Time{}, err
+	}
+	defer q.s.release()
+	if err := q.s.drainBuffer(); err != nil {
+		return time.Time{}, err
+	}
+	rows, err := q.reader.openSource(rowRange{
+		from:    layout.ResultExpiryRow(max(from.UnixMilli()+1, 0), nil),
+		to:      layout.ResultExpiryRow(watermarkExpiry, nil),
+		reverse: true,
+	})
+	if err != nil {
+		return time.Time{}, err
+	}
+	last := from
+	if rows.next() {
+		row, _, _ := rows.row()
+		last = time.UnixMilli(expiryTime(string(row)))
+	}
+	return last, rows.close()
+}

@@ -126,3 +126,26 @@ func TestResultLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestLastResultExpiry(t *testing.T) {
+	s := openTest(t, Options{FS: vfs.NewMem()})
+	q := &seq{t: t, s: s, q: s.NewEvaluator(), c: frameBuilder{t: t}}
+	expect := func(from, want time.Duration) {
+		t.Helper()
+		if got, err := q.q.LastResultExpiry(t0.Add(from)); err != nil || !got.Equal(t0.Add(want)) {
+			t.Errorf("from %v: %v, %v, want %v", from, got.Sub(t0), err, want)
+		}
+	}
+	expect(0, 0)
+	expiries := map[string]int64{"a": ms(time.Hour), "b": ms(time.Minute), watermarkID: watermarkExpiry}
+	q.record(t0, func(x *Txn) {
+		for id, at := range expiries {
+			if err := x.PutIdempotentResult([]byte(id), Result{ExpireAt: at}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	q.apply()
+	expect(0, time.Hour)
+	expect(2*time.Hour, 2*time.Hour)
+}

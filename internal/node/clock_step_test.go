@@ -98,3 +98,28 @@ func TestClocksSetBackReviveNothing(t *testing.T) {
 		})
 	}
 }
+
+// R13: downtime neither shortens the lifetime of older results nor extends that of later ones.
+func TestResultsExpireAfterDowntime(t *testing.T) { bubble.Test(t, testResultsExpireAfterDowntime) }
+func testResultsExpireAfterDowntime(t *testing.T) {
+	c := newCluster(t, 0, nil, "a")
+	c.start()
+	c.promote("a")
+	client := c.nodes["a"].inlineClient()
+	client.require(":1", "REPLD.ONCE short 1000 INCR short")
+	client.require(":1", "REPLD.ONCE old 30000 INCR old")
+	c.stop("a")
+	<-time.After(24 * time.Hour)
+	c.start("a")
+	c.promote("a")
+
+	client = c.nodes["a"].inlineClient()
+	client.require(":1", "REPLD.ONCE new 1000 INCR new")
+	client.require(":1", "REPLD.ONCE kept 60000 INCR kept")
+	<-time.After(25 * time.Second)
+	client.require(":1", "REPLD.ONCE old 30000 INCR old")
+	<-time.After(25 * time.Second)
+	client.require(":2", "REPLD.ONCE old 30000 INCR old")
+	client.require(":2", "REPLD.ONCE new 1000 INCR new")
+	client.require(":1", "REPLD.ONCE kept 60000 INCR kept")
+}

@@ -118,6 +118,18 @@ func TestResultExpiryClock(t *testing.T) {
 		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {
 			t.Errorf("a minute later results are dropped as of %s, not %s", got, frame.Add(time.Minute))
 		}
+		r.CatchUpAt, r.Lag = frame.Add(2*time.Minute), 24*time.Hour
+		if got := r.At(time.Now()); !got.Equal(frame.Add(time.Minute)) {
+			t.Errorf("the clock has caught up early, to %s", got)
+		}
+		<-time.After(2 * time.Minute)
+		if got := r.At(time.Now().Add(time.Hour)); !got.Equal(time.Now()) {
+			t.Errorf("after it has caught up, and a step of the wall clock: %s", got)
+		}
+		corrected := r.At(time.Now().Add(-time.Hour))
+		if got := r.At(time.Now()); !got.Equal(corrected) {
+			t.Errorf("after a step back and a step ahead: %s, want %s", got, corrected)
+		}
 		for _, r := range []*ResultExpiryClock{nil, {Began: time.Now()}, {From: time.Now().Add(time.Hour), Began: time.Now()}} {
 			if got := r.At(time.Now()); !got.Equal(time.Now()) {
 				t.Errorf("%+v: %s", r, got)

@@ -51,19 +51,30 @@ func (f *frameClock) Now() time.Time {
 // ResultExpiryClock is the clock that expires the results of idempotent writes. It starts at the
 // time of the last frame before this epoch and advances no faster than real time. A client that
 // retries soon after a failover therefore finds its result, however far this node's clock is ahead
-// of the previous active's (R13, R19). After a period without writes, results are kept that much
-// longer.
+// of the previous active's (R13, R19). A period without writes looks the same as such a lead, so
+// the clock catches up once the results of earlier epochs have expired.
 type ResultExpiryClock struct {
 	From  time.Time // time of that frame; zero if unknown
 	Began time.Time // start of the epoch, with a monotonic reading
+	// When the clock has passed CatchUpAt, it jumps ahead by Lag.
+	CatchUpAt time.Time
+	Lag       time.Duration
 }
 
-// At returns the clock's time when the wall time is now.
+// At returns the clock's time when the wall time is now. With a Lag, it is not safe for concurrent
+// use.
 func (r *ResultExpiryClock) At(now time.Time) time.Time {
 	if r == nil || r.From.IsZero() {
 		return now
 	}
-	if slow := r.From.Add(time.Since(r.Began)); slow.Before(now) {
+	slow := r.From.Add(time.Since(r.Began))
+	if lag := max(now.Sub(slow), 0); lag < r.Lag {
+		r.Lag = lag // the rest was an error of the wall clock, which may come back
+	}
+	if slow.After(r.CatchUpAt) {
+		slow = slow.Add(r.Lag)
+	}
+	if slow.Before(now) {
 		return slow
 	}
 	return now

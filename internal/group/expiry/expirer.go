@@ -34,6 +34,9 @@ const (
 	alarmAfterFlush = time.Hour
 )
 
+// toleratedLag is a delay in the expiry of results that costs too little space to matter.
+const toleratedLag = 10 * time.Second
+
 // Options hold the dependencies of an Expirer.
 type Options struct {
 	Seq       *writes.Sequencer
@@ -64,6 +67,25 @@ func New(o Options) *Expirer { return &Expirer{o: o} }
 // newest, the time of the log's last frame.
 func (e *Expirer) BeginEpoch(newest time.Time) {
 	e.results.Store(&clocks.ResultExpiryClock{From: newest, Began: time.Now()})
+}
+
+// ScheduleCatchUp keeps a period without writes before this epoch from delaying the expiry of
+// results for the whole epoch. It is called after BeginEpoch and before the first write, when q has
+// exactly the results of earlier epochs. After an error, results are only kept longer.
+func (e *Expirer) ScheduleCatchUp(q *kv.Evaluator) error {
+	now, current := e.o.Now(), e.results.Load()
+	lag := now.Sub(current.At(now))
+	if lag <= toleratedLag {
+		return nil // which spares a failover under load the read
+	}
+	last, err := q.LastResultExpiry(current.From)
+	if err != nil {
+		return err
+	}
+	next := *current
+	next.CatchUpAt, next.Lag = last, lag
+	e.results.Store(&next)
+	return nil
 }
 
 // ExpiredKeyCount returns the number of expired keys that were deleted.
