@@ -1,4 +1,7 @@
-//go:build integration
+//go:build integration && !race
+
+// With the race detector, Pebble copies the keys of randomly chosen iterators to check its
+// invariants, so these tests would measure its allocations.
 
 package server
 
