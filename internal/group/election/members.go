@@ -138,10 +138,14 @@ func (m *Members) changesWith(b failover.Beat) bool {
 	return m.merge(now, b.Node, b.Members) != now || takesOverName(now, b)
 }
 
+// takesOverName reports whether the name of a heartbeat's sender must be bound to its incarnation.
 func takesOverName(now *failover.Members, b failover.Beat) bool {
 	known := now.Incarnations[b.Node]
 	isNew := b.Inc != "" && b.Inc != known.Present && !slices.Contains(known.Replaced, b.Inc)
-	return isNew && (b.Voter || b.Role == failover.RoleWitness)
+	// A node with a new disk would number a new witness as the first of its name. The next merge
+	// could then mark it as replaced by its predecessor. A data voter always brings the record.
+	hasRecord := now.Epoch > 0 || known.Number > 0
+	return isNew && (b.Voter || b.Role == failover.RoleWitness && hasRecord)
 }
 
 // bindIncarnation assigns a node name to an incarnation, unless that incarnation has or had the
