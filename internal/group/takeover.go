@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/group/api"
 	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/group/refusal"
@@ -123,6 +124,7 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 		}
 		c.RaiseAlarm("no-token", text)
 	}
+	api.ApplyToken(c, p)
 	o := failover.TakeOver(p)
 	if why := newVotersProblem(*c); why != nil && p.Unread != "" && len(o.Why) > 0 {
 		// The forecast would advise to start nodes that run.

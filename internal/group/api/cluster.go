@@ -13,7 +13,6 @@ import (
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
-	"repld/wal"
 )
 
 // Cluster asks all nodes of a group on behalf of one, which may be a witness.
@@ -94,7 +93,7 @@ func summarizeCluster(c *admin.ClusterStatus) {
 	if c.LacksActive() {
 		c.RaiseAlarm("no-active", "no reachable node is active: writes are refused")
 	}
-	c.AtRisk = dataAtRisk(*c)
+	c.AtRisk = dataAtRisk(*c, false)
 }
 
 func isNamed(name string) func(admin.NodeStatus) bool {
@@ -129,76 +128,4 @@ func staleVoters(nodes []admin.NodeStatus) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// promotionUnfinished reports whether no log has reached the newest epoch, while some data node is
-// silent. The holder of that epoch may then lack what the previous active acknowledged.
-func promotionUnfinished(c admin.ClusterStatus) bool {
-	reached := slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Durable.Epoch == c.Epoch })
-	return !reached && slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Error != "" && n.Role != admin.RoleWitness })
-}
-
-// dataAtRisk returns the data that would be lost if the active and its disk failed now. It applies
-// R5 to the known positions.
-func dataAtRisk(c admin.ClusterStatus) admin.DataAtRisk {
-	var r admin.DataAtRisk
-	if of := c.ShipSource(); of != "" {
-		r.Statement = fmt.Sprintf("any writes that %s acknowledged after LSN %d, the last record received from the archive",
-			of, c.Nodes[0].Durable.LSN)
-		return r
-	}
-	var committed wal.LSN // highest committed LSN that any node reports
-	var best wal.LSN
-	voters, members, lastActive := 0, 0, ""
-	for _, n := range c.Nodes {
-		if n.Epoch == c.Epoch && n.Holder != "" {
-			lastActive = n.Holder
-		}
-		committed = max(committed, n.Committed)
-		r.Known = r.Known || n.Node == c.Active
-	}
-	for _, n := range c.Nodes {
-		if n.Node == c.Active || n.Error != "" || !n.Voter || n.Epoch != c.Epoch {
-			continue
-		}
-		voters++
-		best = max(best, n.Durable.LSN)
-		if c.Sync.Has(n.Node) {
-			members++
-		}
-		if n.Durable.LSN >= committed {
-			r.Lossless = append(r.Lossless, n.Node)
-		}
-	}
-	if committed > best {
-		r.Records = uint64(committed - best)
-	}
-	enough := c.Sync.K > 0 && members >= len(c.Sync.Members)-c.Sync.K+1
-	switch {
-	case c.Active == "" && len(r.Lossless) == 0:
-		r.Statement = "unknown (there is no active, and no reachable standby is known to have every acknowledged write)"
-	case c.Active == "" && c.Sync.K == 0 && lastActive != "" && !slices.Contains(r.Lossless, lastActive):
-		r.Statement = "unknown (there is no active, and " + lastActive + " may have acknowledged writes alone)"
-	case c.Active == "" && promotionUnfinished(c):
-		r.Statement = fmt.Sprintf("unknown (there is no active, and the promotion to epoch %d did not finish)", c.Epoch)
-	case c.Active == "" && c.Sync.K > 0 && !enough && !slices.Contains(r.Lossless, lastActive):
-		r.Statement = "unknown (there is no active, and too few members of its sync set are reachable)"
-	case c.Active == "":
-		r.Statement = "none known (there is no active; all writes known to be acknowledged are on " + strings.Join(r.Lossless, ", ") + ")"
-	case voters == 0:
-		r.Statement = "unknown (no in-sync standby is reachable)"
-	case c.Sync.K == 0:
-		r.Statement = fmt.Sprintf("writes that no standby has yet (now %d records); sync is 0, so writes are "+
-			"acknowledged without a synchronous standby", r.Records)
-	case !enough:
-		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d of %d "+
-			"required); a promotion would need --allow-data-loss",
-			members, len(c.Sync.Members)-c.Sync.K+1)
-	default:
-		r.Statement = "none"
-		if len(r.Lossless) == 0 {
-			r.Statement = "none (the reachable standbys together have every acknowledged write)"
-		}
-	}
-	return r
 }
