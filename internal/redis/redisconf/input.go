@@ -3,6 +3,7 @@ package redisconf
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -37,6 +38,24 @@ func (in *Input) ReadFile(path string) ([]byte, error) {
 	}
 	in.pipes[path] = text
 	return text, nil
+}
+
+// glob is [filepath.Glob], but it also finds the pipes that were deleted after they were read.
+func (in *Input) glob(pattern string) ([]string, error) {
+	paths, err := filepath.Glob(pattern)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for path := range in.pipes {
+		// Glob reports a malformed pattern.
+		matches, _ := filepath.Match(filepath.Clean(pattern), path)
+		if matches && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+	slices.SortFunc(paths, func(a, b string) int { // by directory, like Glob
+		return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
+	})
+	return paths, err
 }
 
 // CanReadAgain reports whether another process would find the same text at path.

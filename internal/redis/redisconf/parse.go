@@ -150,7 +150,7 @@ func (p *parser) include(pattern string) (err error) {
 	}
 	paths := []string{inDir(dir, pattern)}
 	if strings.ContainsAny(pattern, "*?[") {
-		if paths, err = expand(paths[0]); err != nil {
+		if paths, err = p.expand(paths[0]); err != nil {
 			return err
 		}
 	}
@@ -164,12 +164,12 @@ func (p *parser) include(pattern string) (err error) {
 
 // expand returns the files that match a pattern, without hidden ones, like glob(3). A directory
 // that cannot be read is an error, because it may hold the password.
-func expand(pattern string) (paths []string, err error) {
+func (p *parser) expand(pattern string) (paths []string, err error) {
 	if _, err := os.ReadDir(filepath.Dir(pattern)); errors.Is(err, os.ErrPermission) {
 		return nil, err
 	}
 	isHidden := func(path string) bool { return strings.HasPrefix(filepath.Base(path), ".") }
-	matches, err := filepath.Glob(pattern)
+	matches, err := p.input.glob(pattern)
 	for _, path := range matches {
 		if !isHidden(path) || isHidden(pattern) {
 			paths = append(paths, path)
