@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -59,6 +60,38 @@ func TestDataAtRiskNeedsQuorumOfSyncSet(t *testing.T) {
 		summarizeCluster(&c)
 		if !strings.HasPrefix(c.AtRisk.Statement, want) {
 			t.Errorf("k = %d: %s", k, c.AtRisk.Statement)
+		}
+	}
+}
+
+// stoppedAt returns a node that last saw a as the active, and LSN 2 as committed.
+func stoppedAt(name string, end wal.LSN) admin.NodeStatus {
+	return admin.NodeStatus{
+		Node: name, Role: admin.RoleStandby, Voter: true, Epoch: 1, Holder: "a", Committed: 2,
+		Durable: wal.Position{Epoch: 1, LSN: end},
+		Sync:    wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1},
+	}
+}
+
+func TestDataAtRiskNamesOnlyTheNewestLog(t *testing.T) {
+	c := admin.ClusterStatus{Nodes: []admin.NodeStatus{
+		{Node: "a", Error: "down"}, stoppedAt("b", 2), stoppedAt("c", 3),
+	}}
+	if summarizeCluster(&c); strings.Join(c.AtRisk.Lossless, " ") != "c" {
+		t.Errorf("%+v", c.AtRisk)
+	}
+}
+
+// Only a shared token tells a former active that nobody was promoted while it was down.
+func TestDataAtRiskOfFormerActiveAlone(t *testing.T) {
+	for shared, want := range map[bool]string{false: "unknown", true: "none known"} {
+		c := admin.ClusterStatus{Nodes: []admin.NodeStatus{
+			stoppedAt("a", 2), {Node: "b", Error: "down"}, {Node: "c", Error: "down"},
+		}}
+		summarizeCluster(&c)
+		ApplyToken(&c, failover.TakeoverInput{Shared: shared, Token: failover.Record{Epoch: 1}})
+		if !strings.HasPrefix(c.AtRisk.Statement, want) {
+			t.Errorf("shared %t: %s", shared, c.AtRisk.Statement)
 		}
 	}
 }

@@ -19,7 +19,31 @@ func ApplyToken(c *admin.ClusterStatus, p failover.TakeoverInput) {
 	if p.Unread == "" && p.Token.Epoch == c.Epoch && p.Token.Sync.Version > c.Sync.Version {
 		c.Sync = p.Token.Sync
 	}
-	c.AtRisk = dataAtRisk(*c, p.Unread != "" || p.Token.Epoch > c.Epoch)
+	members := 0
+	for _, n := range c.Nodes {
+		if n.Error == "" && n.Voter && c.Sync.Has(n.Node) {
+			members++
+		}
+	}
+	// Without a shared token, it takes k members to rule out a later promotion.
+	unproven := p.Unread != "" || !p.Shared && members < c.Sync.K
+	c.AtRisk = dataAtRisk(*c, unproven || p.Token.Epoch > c.Epoch)
+}
+
+// withNewestLog returns those of the named nodes whose log ends last. Their final records may have
+// been acknowledged, although no node knows that they are committed.
+func withNewestLog(c admin.ClusterStatus, names []string) (newest []string) {
+	var end wal.Position
+	for _, n := range c.Nodes {
+		if end.Ahead(n.Durable) || !slices.Contains(names, n.Node) {
+			continue
+		}
+		if n.Durable.Ahead(end) {
+			newest, end = nil, n.Durable
+		}
+		newest = append(newest, n.Node)
+	}
+	return newest
 }
 
 func hasSilentDataNode(c admin.ClusterStatus) bool {
@@ -36,7 +60,7 @@ func promotionUnfinished(c admin.ClusterStatus) bool {
 }
 
 // dataAtRisk returns the data that would be lost if the active and its disk failed now. It applies
-// R5 to the known positions. mayBeStale is set if the token may have a newer sync set than c.
+// R5 to the known positions. mayBeStale is set if c may lack the newest epoch or sync set.
 func dataAtRisk(c admin.ClusterStatus, mayBeStale bool) admin.DataAtRisk {
 	var r admin.DataAtRisk
 	if of := c.ShipSource(); of != "" {
@@ -85,6 +109,7 @@ func dataAtRisk(c admin.ClusterStatus, mayBeStale bool) admin.DataAtRisk {
 		case mayBeStale && hasSilentDataNode(c):
 			doubt = "a node that does not answer may have acknowledged later writes"
 		default:
+			r.Lossless = withNewestLog(c, r.Lossless)
 			r.Statement = "none known (there is no active; all writes known to be acknowledged " +
 				"are on " + strings.Join(r.Lossless, ", ") + ")"
 			return r
