@@ -5,7 +5,7 @@ var nodeMutants = []Mutant{
 		Find:    "a.mu.waiting[n].lsn <= lsn {",
 		Replace: "a.mu.waiting[n].lsn <= lsn+1 {", Layers: layers(groupLayer("writes").only("TestAnswer|TestLongEvaluationDoesNotDelayReplies"))},
 	{Name: "answer-before-commit", Rule: "R1", Critical: true, File: "internal/group/writes/reply_queue.go",
-		Find:    "len(a.mu.waiting) > 0 || w.lsn > a.applied() {",
+		Find:    "len(a.mu.waiting) > 0 || uint64(w.lsn) > a.finished.Load() {",
 		Replace: "w.lsn > a.applied()+1<<40 {", Layers: layers(groupLayer("writes").only("TestAnswer|TestLongEvaluationDoesNotDelayReplies"))},
 	{Name: "applied-stays-in-flight", Rule: "R12", Critical: false, File: "internal/group/writes/reply_queue.go",
 		Find:    "uint64(wrote.lsn) > a.finished.Load() {",

@@ -49,7 +49,8 @@ type waiter struct {
 
 // enqueue adds the records and the waiters of one evaluation, in LSN order. The applier runs
 // concurrently and may already have passed their LSNs, in which case it will not revisit them.
-// enqueue returns such waiters, and the caller must notify them.
+// enqueue returns such waiters, and the caller must notify them. A record that is merely applied
+// does not count as passed, because its events and invalidations may still be unsent.
 func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,7 +59,7 @@ func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter)
 		a.bytes.Add(wrote.bytes)
 	}
 	for _, w := range all {
-		if len(a.mu.waiting) > 0 || w.lsn > a.applied() {
+		if len(a.mu.waiting) > 0 || uint64(w.lsn) > a.finished.Load() {
 			w.since = a.mu.sweeps
 			a.mu.waiting = append(a.mu.waiting, w)
 		} else {

@@ -66,6 +66,20 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 	}
 }
 
+// The applier sends a record's keyspace events and invalidations between applying it and ReplyUpTo.
+// A reply must not overtake them.
+func TestAnswerWaitsForNotifications(t *testing.T) {
+	s := newTestSequencer(5)
+	s.replies.applied = func() wal.LSN { return 5 }
+	var o outcome
+	if s.Submit(t.Context(), noop, o.done); o.calls > 0 {
+		t.Fatal("answered before the notifications")
+	}
+	if s.ReplyUpTo(5); o.calls != 1 || o.err != nil {
+		t.Fatalf("told %+v", o)
+	}
+}
+
 // A script that holds the sequencer's lock does not delay the replies to earlier writes. The
 // applier passes the script's records meanwhile and does not revisit them.
 func TestLongEvaluationDoesNotDelayReplies(t *testing.T) {
