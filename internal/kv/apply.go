@@ -408,12 +408,12 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	if len(repr) >= int(s.o.MemTableBytes/largeDivisor) {
 		// Pebble may queue a large batch next to the memtables and flush them all before the batch
 		// is visible; see flush. The snapshot preserves the versions that are visible until then.
-		defer s.db.NewSnapshot().Close()
+		defer engineOf(s).db.NewSnapshot().Close()
 	}
-	defer s.tables.BeginCommit(repr[layout.BatchHeader:], g.end.LSN)()
+	defer engineOf(s).tables.BeginCommit(repr[layout.BatchHeader:], g.end.LSN)()
 	s.empty.BeginCommit(layout.SetKeys(repr[layout.BatchHeader:]))
 	t := s.health.startStallTimer("commit", s.o.StallLimit)
-	err := s.db.Apply(batch, pebble.NoSync)
+	err := engineOf(s).db.Apply(batch, pebble.NoSync)
 	s.empty.EndCommit()
 	t.Stop()
 	s.commits.Add(1)

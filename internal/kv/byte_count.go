@@ -142,7 +142,7 @@ func (b *byteCounter) measureChanges(count layout.ByteCount) (meta int64, collec
 	}
 	collections = map[ID]*collectionDelta{}
 	// Collection rows and garbage marks precede the scripts.
-	rows.AscendFunc(btreemap.Min[[]byte](), btreemap.LT([]byte{byte(layout.RowScript)}), func(row []byte, v rowValue) bool {
+	btreeOf(rows).AscendFunc(btreemap.Min[[]byte](), btreemap.LT([]byte{byte(layout.RowScript)}), func(row []byte, v rowValue) bool {
 		id, name, _ := layout.SplitRowKey(row)
 		d, existed := collections[id], id < t.q.next
 		if layout.RowClass(row[0]) == layout.RowCollection && !count.Covers(row) && layout.IsElement(name) {

@@ -70,7 +70,7 @@ func (t *Txn) CountNextRows(limit int) error {
 func (t *Txn) CountedBytes() int64 { return t.work.countedBytes }
 
 // metaRowsInFlight returns the meta rows that records in flight have changed.
-func (q *Evaluator) metaRowsInFlight() *rowTree {
+func (q *Evaluator) metaRowsInFlight() rowTree {
 	rows := newRowTree()
 	for p := range q.overlay.keys.all {
 		value := layout.AppendMeta(nil, p.entry.Type, p.entry.Value, p.entry.ExpireAt)

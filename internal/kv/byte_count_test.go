@@ -56,9 +56,9 @@ func (f sizeFixture) finishCount() {
 func (f sizeFixture) countProblem() string {
 	f.apply()
 	f.must(f.s.drainBuffer())
-	c, err := newKeyChecker(f.s.db)
+	c, err := newKeyChecker(engineOf(f.s).db)
 	f.must(err)
-	f.must(walkRows(f.s.db, c.Add))
+	f.must(walkRows(engineOf(f.s).db, c.Add))
 	for _, i := range c.End() {
 		if i.ByteCount {
 			return i.String()

@@ -88,7 +88,7 @@ func (c *cacheCharges) divide(o *Options, blockShares, metadata int64) {
 
 // warmState is the state of Store.Warm.
 type warmState struct {
-	sync.Mutex // guards Store.blocks and charges
+	sync.Mutex // guards engine.blocks and charges
 	charges    cacheCharges
 	current    atomic.Bool // no table was written since the last call
 }
@@ -118,10 +118,11 @@ func (s *Store) Warm() error {
 func (s *Store) divideCache(metadata int64) {
 	s.warm.Lock()
 	defer s.warm.Unlock()
-	shares := s.o.blockSharesFor(metadata, s.blocks.shares)
-	if shares != s.blocks.shares {
+	blocks := engineOf(s).blocks
+	shares := s.o.blockSharesFor(metadata, blocks.shares)
+	if shares != blocks.shares {
 		s.readCache.Resize(readCacheShares(shares) * s.o.cacheShare())
 	}
 	s.warm.charges.divide(&s.o, shares, metadata)
-	s.blocks.resize(shares, metadata)
+	blocks.resize(shares, metadata)
 }

@@ -83,8 +83,8 @@ func (s *Store) requestCompaction(from, to []byte) error {
 	if err := s.drainBufferLocked(); err != nil {
 		return err
 	}
-	s.compactions.Begin()
-	return s.db.Compact(notifyContext{s.manualCompactions.ctx, unlock}, from, to, false)
+	engineOf(s).compactions.Begin()
+	return engineOf(s).db.Compact(notifyContext{s.manualCompactions.ctx, unlock}, from, to, false)
 }
 
 // notifyContext is a context that calls onDone whenever its Done method is called.

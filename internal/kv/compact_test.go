@@ -21,9 +21,9 @@ func TestReclaimCanceled(t *testing.T) {
 		}
 		write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
 		permit := func(running int) {
-			s.compactions.Mu.Lock()
-			defer s.compactions.Mu.Unlock()
-			s.compactions.Mu.Running = running
+			engineOf(s).compactions.Mu.Lock()
+			defer engineOf(s).compactions.Mu.Unlock()
+			engineOf(s).compactions.Mu.Running = running
 		}
 		permit(1 << 20)
 		ctx, leave := context.WithCancel(t.Context())
@@ -33,7 +33,7 @@ func TestReclaimCanceled(t *testing.T) {
 		leave()
 		synctest.Wait()
 		permit(0)
-		s.compactions.GrantAsync()
+		engineOf(s).compactions.GrantAsync()
 		synctest.Wait()
 		if err := <-ended; err != nil {
 			t.Errorf("Reclaim: %v", err)
@@ -55,9 +55,9 @@ func TestReclaimOnFullDisk(t *testing.T) {
 		}
 		c := &frameBuilder{t: t}
 		write(t, s, c, setKeys(10, 10))
-		s.compactions.Mu.Lock()
-		s.compactions.Mu.Running = 1 << 20
-		s.compactions.Mu.Unlock()
+		engineOf(s).compactions.Mu.Lock()
+		engineOf(s).compactions.Mu.Running = 1 << 20
+		engineOf(s).compactions.Mu.Unlock()
 		for range 2 { // the second call finds the first request still pending
 			ended := make(chan error, 1)
 			go func() { ended <- s.CompactAll(t.Context(), 1<<20, nil) }()

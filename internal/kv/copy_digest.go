@@ -20,7 +20,7 @@ import (
 // The hash of a key is the xxhash64 of the operations that copy it whole; see package copypage. It
 // therefore covers the encoding of the value, but no ID, keyspace, expiry index or byte count.
 func (sn *Snapshot) SlotDigests(ctx context.Context, limiter *ratelimit.Limiter, f CopyFilter) ([]SlotDigest, error) {
-	source, err := sn.newCopySource(f)
+	source, err := newCopySource(sn, f)
 	if err != nil {
 		return nil, fmt.Errorf("digests of slots: %w", err)
 	}

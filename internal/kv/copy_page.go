@@ -53,7 +53,7 @@ func (sn *Snapshot) copyPage(log *wal.Log, from CopyCursor, f CopyFilter, limits
 	} else if err := from.check(log, sn.pos); err != nil {
 		return CopyPage{}, err
 	}
-	source, err := sn.newCopySource(f)
+	source, err := newCopySource(sn, f)
 	if err != nil {
 		return CopyPage{}, err
 	}

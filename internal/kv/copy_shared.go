@@ -41,7 +41,7 @@ func (s *Store) SharedDigest(setting func(name string) bool) (sum wal.Hash, err 
 	defer func() { err = errors.Join(err, sn.Close()) }()
 	d := newDigester(context.Background(), 0, nil)
 	for _, section := range sharedSections {
-		err := fixedRows{sn.sn}.walkRange(scriptSectionRange(section), func(row, value []byte) error {
+		err := fixedRows{snapshotOf(sn.sn)}.walkRange(scriptSectionRange(section), func(row, value []byte) error {
 			if !isSharedRow(row, setting) {
 				return nil
 			}

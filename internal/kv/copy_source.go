@@ -20,7 +20,7 @@ type copySource struct {
 	keyspaces []layout.KeyspaceID
 }
 
-func (sn *Snapshot) newCopySource(f CopyFilter) (*copySource, error) {
+func newCopySource(sn *Snapshot, f CopyFilter) (*copySource, error) {
 	if sn.sn == nil {
 		return nil, ErrClosed
 	}
@@ -28,7 +28,7 @@ func (sn *Snapshot) newCopySource(f CopyFilter) (*copySource, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &copySource{rows: fixedRows{sn.sn}, filter: f, mapping: sys.mapping}
+	s := &copySource{rows: fixedRows{snapshotOf(sn.sn)}, filter: f, mapping: sys.mapping}
 	for keyspace := range layout.KeyspaceID(layout.Keyspaces) {
 		if sys.keys[keyspace] > 0 && s.selectsDatabase(s.mapping.Database(keyspace)) {
 			s.keyspaces = append(s.keyspaces, keyspace)

@@ -21,7 +21,7 @@ import (
 // Old versions of rows stay on disk until it is closed.
 type Snapshot struct {
 	s    *Store
-	sn   *pebble.Snapshot
+	sn   pinnedState
 	pos  wal.Position
 	busy func() bool // see ThrottleWhile
 
@@ -45,7 +45,7 @@ func (s *Store) snapshot() (*Snapshot, error) {
 	if err := s.acquire(); err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
-	sn := s.db.NewSnapshot()
+	sn := engineOf(s).db.NewSnapshot()
 	sys, err := readSystemState(sn)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("snapshot: %w", err), sn.Close())
@@ -99,7 +99,7 @@ func (sn *Snapshot) Digest(ctx context.Context, rate int64) (Digest, error) {
 		return Digest{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d := newDigester(ctx, rate, sn.busy)
-	if err := walkRows(sn.sn, d.add); err != nil {
+	if err := walkRows(snapshotOf(sn.sn), d.add); err != nil {
 		return Digest{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
 	return d.sum(sn.pos), nil

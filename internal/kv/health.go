@@ -257,7 +257,7 @@ func (h *health) close() {
 	}
 }
 
-func (h *health) eventListener() *pebble.EventListener {
+func newEventListener(h *health) *pebble.EventListener {
 	flushed := func() {} // a flush begins and ends on one goroutine, and there is one at a time
 	return &pebble.EventListener{
 		BackgroundError: h.backgroundError,

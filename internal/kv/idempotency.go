@@ -165,7 +165,7 @@ func (q *Evaluator) LastResultExpiry(from time.Time) (time.Time, error) {
 	if err := q.s.drainBuffer(); err != nil {
 		return time.Time{}, err
 	}
-	rows, err := q.reader.openSource(rowRange{
+	rows, err := openSource(&q.reader, rowRange{
 		from:    layout.ResultExpiryRow(max(from.UnixMilli()+1, 0), nil),
 		to:      layout.ResultExpiryRow(watermarkExpiry, nil),
 		reverse: true,

@@ -40,7 +40,7 @@ func newBaseIter(r *stateReader, in layout.KeyspaceID, o RangeOptions, now int64
 		return nil, err
 	}
 	var err error
-	if b.rows, err = r.openSource(rowRange{from: lower, to: upper, reverse: o.Reverse}); err != nil {
+	if b.rows, err = openSource(r, rowRange{from: lower, to: upper, reverse: o.Reverse}); err != nil {
 		r.s.release()
 		return nil, err
 	}

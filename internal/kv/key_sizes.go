@@ -32,7 +32,7 @@ func (sn *Snapshot) WalkKeySizes(ctx context.Context, rate int64, prefix []byte,
 	pace := newDigester(ctx, rate, sn.busy)
 	for db, keyspace := range mapping {
 		first := layout.AppendKeyRow(nil, keyspace, prefix)
-		err := walkBounded(sn.sn, &pebble.IterOptions{LowerBound: first}, func(row, value []byte) error {
+		err := walkBounded(snapshotOf(sn.sn), &pebble.IterOptions{LowerBound: first}, func(row, value []byte) error {
 			if !bytes.HasPrefix(row, first) {
 				return errEndOfPrefix
 			}
@@ -58,7 +58,7 @@ func (sn *Snapshot) WalkKeySizes(ctx context.Context, rate int64, prefix []byte,
 // measureRows returns the size of the rows of a collection and of its consumer groups.
 func (sn *Snapshot) measureRows(id ID, pace *digester) (total int64, err error) {
 	from, to := layout.AppendRowKey(nil, id, []byte{0}), layout.AppendRowKey(nil, id+1, nil)
-	err = walkBounded(sn.sn, &pebble.IterOptions{LowerBound: from, UpperBound: to}, func(row, value []byte) error {
+	err = walkBounded(snapshotOf(sn.sn), &pebble.IterOptions{LowerBound: from, UpperBound: to}, func(row, value []byte) error {
 		switch row[len(from)-1] {
 		case layout.NameBytes:
 			return nil

@@ -219,7 +219,7 @@ func TestReclaimDeletedCollection(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, want := range map[ID]int{ids[0] - 1: maxSweepPointDeletes + 1, ids[0]: 0} {
-		bytes, err := s.db.EstimateDiskUsage(layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
+		bytes, err := engineOf(s).db.EstimateDiskUsage(layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
 		if err != nil || (bytes > 0) != (want > 0) {
 			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
 		}

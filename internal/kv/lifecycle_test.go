@@ -359,9 +359,9 @@ func TestCompactionOnFullDisk(t *testing.T) {
 		defer s.Close()
 		c := &frameBuilder{t: t}
 		occupy := func(slots int) {
-			s.compactions.Mu.Lock()
-			defer s.compactions.Mu.Unlock()
-			s.compactions.Mu.Running = slots
+			engineOf(s).compactions.Mu.Lock()
+			defer engineOf(s).compactions.Mu.Unlock()
+			engineOf(s).compactions.Mu.Running = slots
 		}
 		occupy(1 << 20)
 		for range 3 * compactions.Sublevels {
@@ -372,14 +372,14 @@ func TestCompactionOnFullDisk(t *testing.T) {
 		}
 		full.Store(true)
 		occupy(0)
-		s.compactions.GrantAsync()
+		engineOf(s).compactions.GrantAsync()
 		time.Sleep(time.Minute)
 		if tries := s.health.errorCount(); tries == 0 || tries > 60 {
 			t.Errorf("%d compactions have failed in a minute", tries)
 		}
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if n := s.db.Metrics().Levels[0].Sublevels; n >= compactions.Sublevels {
+		if n := engineOf(s).db.Metrics().Levels[0].Sublevels; n >= compactions.Sublevels {
 			t.Errorf("%d sublevels are left when there is room again", n)
 		}
 	})

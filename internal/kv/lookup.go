@@ -144,7 +144,7 @@ func (r *stateReader) readTable(row []byte) (found foundRow, outcome tables.Outc
 	before := r.s.files.Reads()
 	nowait.Set(r.nonblocking)
 	defer nowait.Set(false)
-	found.value, found.closer, outcome = r.s.tables.Get(row)
+	found.value, found.closer, outcome = engineOf(r.s).tables.Get(row)
 	found.present = outcome == tables.Found
 	if outcome == tables.WouldBlock && !r.s.files.SeesPageCache() {
 		outcome = tables.Unknown // only the block cache can serve nonblocking reads

@@ -40,7 +40,7 @@ func (s *Store) Metrics() Metrics {
 		return m
 	}
 	defer s.release()
-	p := s.db.Metrics()
+	p := engineOf(s).db.Metrics()
 	m.DiskBytes, m.TableBytes = p.DiskSpaceUsage(), p.Total().TablesSize
 	m.MemTableBytes = p.MemTable.Size
 	m.CacheBytes, m.CacheHits, m.CacheMisses = p.BlockCache.Size, p.BlockCache.Hits, p.BlockCache.Misses

@@ -81,7 +81,7 @@ func (m *Miss) AddKey(db int, key []byte) {
 	}
 	row := layout.AppendKeyRow(nil, mapping[db], key)
 	isAt := func(i int) bool { return len(m.reads) > 0 && bytes.Equal(row, m.reads[i].rows.from) }
-	if !isAt(0) && !isAt(len(m.reads)-1) && m.s.tables.MayExist(row) {
+	if !isAt(0) && !isAt(len(m.reads)-1) && engineOf(m.s).tables.MayExist(row) {
 		_ = m.addRow(row)
 	}
 }
@@ -200,7 +200,7 @@ func (s *Store) fetch(read missedRead) error {
 	if read.count == 0 {
 		return s.fetchRow(read)
 	}
-	rows, err := s.blockingReader().openSource(read.rows)
+	rows, err := openSource(s.blockingReader(), read.rows)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (s *Store) fetchRow(read missedRead) error {
 			return found.close()
 		}
 	}
-	_, closer, err := seekRow(s.db, read.rows.from) // reads every block that Get reads
+	_, closer, err := seekRow(engineOf(s).db, read.rows.from) // reads every block that Get reads
 	if err != nil {
 		return ignoreNotFound(err)
 	}

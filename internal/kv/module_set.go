@@ -19,7 +19,7 @@ var (
 func (s *Store) Modules() layout.ModuleSet { return *s.modules.Load() }
 
 func (s *Store) loadModules() error {
-	value, _, err := fixedRows{s.db}.Setting(layout.ModulesSetting)
+	value, _, err := fixedRows{engineOf(s).db}.Setting(layout.ModulesSetting)
 	s.modules.Store(new(layout.ModuleSet(value)))
 	return err
 }
@@ -27,7 +27,7 @@ func (s *Store) loadModules() error {
 // Modules is like [Store.Modules], but also sees changes that are not applied yet.
 func (t *Txn) Modules() layout.ModuleSet {
 	t.row = append(t.row[:0], layout.ModulesRow...)
-	for _, rows := range [...]*rowTree{t.rows, t.q.overlay.rows} {
+	for _, rows := range [...]rowTree{t.rows, t.q.overlay.rows} {
 		if rows == nil {
 			continue
 		}

@@ -25,7 +25,7 @@ type inflightRecord struct {
 // not exist.
 type overlay struct {
 	keys        pendingIndex
-	rows        *rowTree         // collection rows
+	rows        rowTree          // collection rows
 	inflight    []inflightRecord // in LSN order, starting at head
 	head        int
 	touched     []*pendingEntry // keys changed by each record, starting at touchedHead
@@ -69,7 +69,7 @@ func (o *overlay) recycleBuffer(buf []byte) {
 
 // add adds a record's changes to the overlay. LSNs must increase; otherwise reads would return
 // stale values.
-func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, rows *rowTree) {
+func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, rows rowTree) {
 	if lsn <= o.last {
 		panic("kv: record committed to the overlay out of LSN order")
 	}
@@ -95,7 +95,7 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 		f.adopted = true
 	} else if rows != nil && rows.Len() > 0 {
 		f.rows = make([][]byte, 0, rows.Len())
-		rows.AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
+		btreeOf(rows).AscendFunc(btreemap.Min[[]byte](), btreemap.Max[[]byte](), func(row []byte, v rowValue) bool {
 			o.rows.ReplaceOrInsert(row, v)
 			f.rows = append(f.rows, row)
 			return true
@@ -105,8 +105,8 @@ func (o *overlay) add(lsn wal.LSN, buf []byte, cleared bool, changes []change, r
 }
 
 // adoptRows makes the tree of a large record that of the overlay, instead of copying its rows.
-func (o *overlay) adoptRows(rows *rowTree) {
-	for row, v := range o.rows.Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
+func (o *overlay) adoptRows(rows rowTree) {
+	for row, v := range btreeOf(o.rows).Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
 		if !rows.Has(row) {
 			rows.ReplaceOrInsert(row, v)
 		}
@@ -117,7 +117,7 @@ func (o *overlay) adoptRows(rows *rowTree) {
 // keepRowsAfter removes all rows but those of the records after lsn.
 func (o *overlay) keepRowsAfter(lsn wal.LSN) {
 	kept := newRowTree()
-	for row, v := range o.rows.Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
+	for row, v := range btreeOf(o.rows).Ascend(btreemap.Min[[]byte](), btreemap.Max[[]byte]()) {
 		if v.after >= lsn {
 			kept.ReplaceOrInsert(row, v)
 		}

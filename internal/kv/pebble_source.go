@@ -49,7 +49,7 @@ type pebbleSource struct {
 
 // openSource returns a source for a range of Pebble's rows. The caller must hold a reference to the
 // store until it closes the source.
-func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
+func openSource(r *stateReader, rows rowRange) (*pebbleSource, error) {
 	if r.miss != nil {
 		return nil, r.miss // a scan that is based on missing rows could be arbitrarily long
 	}
@@ -61,11 +61,11 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 	}
 	open := func(empty emptyranges.View) (err error) {
 		s.empty, s.rest = empty, emptyranges.Range{From: rows.from, To: rows.to}
-		o := s.takeSegment().iterOptions()
+		o := iterOptions(s.takeSegment())
 		if id := rows.collection(); id != 0 {
 			o.PointKeyFilters = s.filter.Select(id)
 		}
-		s.it, err = r.source().NewIterWithContext(nowait.Context(), o)
+		s.it, err = sourceOf(r).NewIterWithContext(nowait.Context(), o)
 		return err
 	}
 	var err error
@@ -85,7 +85,7 @@ func (r *stateReader) openSource(rows rowRange) (*pebbleSource, error) {
 func (s *pebbleSource) prefetch() {
 	if !s.prefetched && s.r.s.files.SeesPageCache() {
 		s.prefetched = true
-		s.r.s.tables.Prefetch(tables.Scan{
+		engineOf(s.r.s).tables.Prefetch(tables.Scan{
 			Collection: s.rows.collection(), From: s.rows.from, To: s.rows.to, Reverse: s.rows.reverse,
 		})
 	}
@@ -110,14 +110,14 @@ func (s *Store) openWithEmptyRanges(open func(emptyranges.View) error, discard f
 
 // clone returns a source for another range of the state that s reads.
 func (s *pebbleSource) clone(rows rowRange) (*pebbleSource, error) {
-	it, err := s.it.CloneWithContext(nowait.Context(), pebble.CloneOptions{IterOptions: rows.iterOptions()})
+	it, err := s.it.CloneWithContext(nowait.Context(), pebble.CloneOptions{IterOptions: iterOptions(rows)})
 	if err != nil {
 		return nil, readError("walk rows", err)
 	}
 	return &pebbleSource{r: s.r, it: it, rows: rows}, nil
 }
 
-func (r rowRange) iterOptions() *pebble.IterOptions {
+func iterOptions(r rowRange) *pebble.IterOptions {
 	return &pebble.IterOptions{LowerBound: r.from, UpperBound: r.to}
 }
 

@@ -23,7 +23,7 @@ func (s *Store) DurablyApplied() (wal.Position, error) {
 		return pos, fmt.Errorf("durably applied position: %w", err)
 	}
 	defer s.release()
-	it, err := s.db.NewIter(&pebble.IterOptions{
+	it, err := engineOf(s).db.NewIter(&pebble.IterOptions{
 		OnlyReadGuaranteedDurable: true,
 		LowerBound:                []byte(layout.PositionRow),
 		UpperBound:                []byte(layout.PositionRow + "\x00"),
@@ -73,7 +73,7 @@ func (s *Store) flush() error {
 	err := s.drainBufferLocked()
 	var flushed <-chan struct{}
 	if err == nil {
-		flushed, err = s.db.AsyncFlush()
+		flushed, err = engineOf(s).db.AsyncFlush()
 	}
 	s.apply.Unlock()
 	if err != nil {
@@ -103,7 +103,7 @@ func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 	if err := s.flush(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	if err := s.db.Checkpoint(dir); err != nil {
+	if err := engineOf(s).db.Checkpoint(dir); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	pos, err := ReadPosition(s.o.FS, dir)

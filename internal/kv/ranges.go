@@ -228,11 +228,11 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(nil, nil)
-	checker, err := newKeyChecker(sn.sn)
+	checker, err := newKeyChecker(snapshotOf(sn.sn))
 	if err != nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
-	err = walkRows(sn.sn, func(key, value []byte) error {
+	err = walkRows(snapshotOf(sn.sn), func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
@@ -262,7 +262,7 @@ func (sn *Snapshot) DigestSubranges(ctx context.Context, rate int64, from, to []
 		o.UpperBound = to
 	}
 	d, r := newDigester(ctx, rate, sn.busy), newRangeSplitter(from, to)
-	err := walkBounded(sn.sn, &o, func(key, value []byte) error {
+	err := walkBounded(snapshotOf(sn.sn), &o, func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}

@@ -158,7 +158,7 @@ func TestSnapshotRanges(t *testing.T) {
 	}
 	CompareRanges(r, all, func(d RangeDiff) { t.Errorf("a snapshot differs from itself at %q", d.From) })
 	// Change one row directly in Pebble.
-	if err := s.db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("injected"), pebble.NoSync); err != nil {
+	if err := engineOf(s).db.Set(append([]byte{byte(layout.RowKey)}, "aaa"...), []byte("injected"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	injected, err := s.Snapshot()

@@ -120,9 +120,9 @@ func (t *Txn) WouldRead(r *ReadSet) (bool, error) {
 }
 
 // hasRowIn reports whether tree, which may be nil, changes a row in [from, to).
-func hasRowIn(tree *rowTree, from, to []byte) bool {
+func hasRowIn(tree rowTree, from, to []byte) bool {
 	if tree != nil {
-		for range tree.Ascend(btreemap.GE(from), btreemap.LT(to)) {
+		for range btreeOf(tree).Ascend(btreemap.GE(from), btreemap.LT(to)) {
 			return true
 		}
 	}

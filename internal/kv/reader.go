@@ -15,7 +15,7 @@ import (
 // pass through Get and openSource, so every kind of row can be read without blocking (R22).
 type stateReader struct {
 	s           *Store
-	snap        *pebble.Snapshot // nil for the latest state
+	snap        pinnedState      // nil for the latest state
 	snapEmpty   emptyranges.View // the ranges that are empty in snap
 	snapVersion uint64           // of the changeTable, before snap was taken
 
@@ -43,11 +43,12 @@ type pointReader interface {
 // blockingReader returns a reader of the latest state, for work that nobody else waits for.
 func (s *Store) blockingReader() *stateReader { return &stateReader{s: s} }
 
-func (r *stateReader) source() pebble.Reader {
+// sourceOf returns what r reads: its snapshot, or the latest state.
+func sourceOf(r *stateReader) pebble.Reader {
 	if r.snap != nil {
-		return r.snap
+		return snapshotOf(r.snap)
 	}
-	return r.s.db
+	return engineOf(r.s).db
 }
 
 // Get implements pointReader. It does not look at the write buffer.
@@ -55,13 +56,13 @@ func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error
 	r.s.recordRead(1)
 	defer r.recordTableReads(r.s.files.Reads())
 	if !r.nonblocking {
-		return r.source().Get(row)
+		return sourceOf(r).Get(row)
 	}
 	nowait.Set(true)
 	defer nowait.Set(false)
 	if r.s.files.Waiting() {
-		value, closer, err = seekRow(r.source(), row)
-	} else if value, closer, err = r.source().Get(row); err == nil && len(value) == 0 {
+		value, closer, err = seekRow(sourceOf(r), row)
+	} else if value, closer, err = sourceOf(r).Get(row); err == nil && len(value) == 0 {
 		// If Pebble finds the key but cannot load its value, only Close reports that.
 		closer, err = nopCloser{}, closer.Close()
 	}

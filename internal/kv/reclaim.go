@@ -22,7 +22,7 @@ func (s *Store) recordRead(cost int64) {
 func (s *Store) ExcessSublevels() int {
 	excess := s.pacer.ExcessSublevels(s.Sublevels())
 	if excess > 0 {
-		s.compactions.Begin()
+		engineOf(s).compactions.Begin()
 	}
 	return excess
 }
@@ -63,7 +63,7 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	}
 	defer s.release()
 	round, ok := s.waste.BeginRound(s.Sublevels(), func(r compactions.Range) int64 {
-		n, _ := s.db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
+		n, _ := engineOf(s).db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
 		return int64(n)
 	})
 	for ok && ctx.Err() == nil {
@@ -89,7 +89,7 @@ func (s *Store) Reclaim(ctx context.Context) error {
 
 // listTables opens all tables.
 func (s *Store) listTables() (list []compactions.Table, err error) {
-	levels, err := s.db.SSTables(pebble.WithProperties())
+	levels, err := engineOf(s).db.SSTables(pebble.WithProperties())
 	if err != nil {
 		return nil, readError("list tables", err)
 	}

@@ -159,7 +159,7 @@ func (it *RowIterator) Close() error {
 
 // scan iterates over the applied state, overlaid with the trees in over (newest first). A
 // view can validate a range within one collection, or within one class other than keys.
-func (r *stateReader) scan(rows rowRange, head int, over ...*rowTree) *RowIterator {
+func (r *stateReader) scan(rows rowRange, head int, over ...rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, prefixLen: head, meter: r}
 	if it.err = r.s.health.err(); it.err != nil {
 		return it
@@ -190,13 +190,13 @@ func (it *RowIterator) addState(r *stateReader, rows rowRange) {
 		it.addTrees(rows, r.s.buffer.rowSnapshots())
 	}
 	var base *pebbleSource
-	if base, it.err = r.openSource(rows); it.err == nil {
+	if base, it.err = openSource(r, rows); it.err == nil {
 		it.add(base)
 	}
 	r.validate(rows.from)
 }
 
-func (it *RowIterator) addTrees(rows rowRange, trees []*rowTree) {
+func (it *RowIterator) addTrees(rows rowRange, trees []rowTree) {
 	for _, tree := range trees {
 		if tree != nil && tree.Len() > 0 {
 			it.add(newTreeSource(tree, rows))

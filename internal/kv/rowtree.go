@@ -10,8 +10,20 @@ import (
 )
 
 // rowTree is an ordered map of the latest versions of rows. It includes tombstones, which hide
-// older versions.
-type rowTree = btreemap.BTreeMap[[]byte, rowValue]
+// older versions. It is an interface to hide the generic type (see [engine]); btreeOf gives access
+// to the other methods.
+type rowTree interface {
+	Len() int
+	Has(row []byte) bool
+	Get(row []byte) (key []byte, v rowValue, found bool)
+	ReplaceOrInsert(row []byte, v rowValue) (oldKey []byte, old rowValue, replaced bool)
+	Delete(row []byte) (key []byte, v rowValue, found bool)
+	Clear(reuseNodes bool)
+}
+
+func btreeOf(t rowTree) *btreemap.BTreeMap[[]byte, rowValue] {
+	return t.(*btreemap.BTreeMap[[]byte, rowValue])
+}
 
 type rowValue struct {
 	value   []byte
@@ -19,7 +31,7 @@ type rowValue struct {
 	deleted bool
 }
 
-func newRowTree() *rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
+func newRowTree() rowTree { return btreemap.New[[]byte, rowValue](16, bytes.Compare) }
 
 // treeReaders counts the open iterators over a tree. Cloning it for each of them would make the
 // next write copy a path of nodes, although most iterators are closed by then.
@@ -36,18 +48,18 @@ func (r *treeReaders) add(it *RowIterator) *RowIterator {
 }
 
 // writable returns *tree, after replacing it with a clone if an iterator still reads it.
-func (r *treeReaders) writable(tree **rowTree) *rowTree {
+func (r *treeReaders) writable(tree *rowTree) rowTree {
 	if r.open != nil && *r.open > 0 {
 		r.open = nil
-		*tree = (*tree).Clone()
+		*tree = btreeOf(*tree).Clone()
 	}
 	return *tree
 }
 
 // clearUserRows removes all rows except scripts, which survive a Clear.
-func clearUserRows(t *rowTree) {
+func clearUserRows(t rowTree) {
 	var scripts []treeRow
-	t.AscendFunc(btreemap.GE([]byte{byte(layout.RowScript)}), btreemap.LT([]byte{byte(layout.RowScript) + 1}), func(key []byte, v rowValue) bool {
+	btreeOf(t).AscendFunc(btreemap.GE([]byte{byte(layout.RowScript)}), btreemap.LT([]byte{byte(layout.RowScript) + 1}), func(key []byte, v rowValue) bool {
 		scripts = append(scripts, treeRow{key, v})
 		return true
 	})
@@ -86,7 +98,7 @@ type rowSource interface {
 // treeSource is a rowSource that reads a tree, which must not change meanwhile. It fetches rows in
 // batches to amortize the cost of seeking.
 type treeSource struct {
-	tree       *rowTree
+	tree       rowTree
 	rows       rowRange
 	batch      []treeRow
 	firstBatch [2]treeRow // most scans need only the first row or two
@@ -101,7 +113,7 @@ type treeRow struct {
 
 const treeBatchSize = 32
 
-func newTreeSource(tree *rowTree, r rowRange) *treeSource { return &treeSource{tree: tree, rows: r} }
+func newTreeSource(tree rowTree, r rowRange) *treeSource { return &treeSource{tree: tree, rows: r} }
 
 func (s *treeSource) next() bool {
 	if s.at++; s.at < len(s.batch) {
@@ -121,9 +133,9 @@ func (s *treeSource) next() bool {
 		return len(s.batch) < cap(s.batch)
 	}
 	if s.batch = s.batch[:0]; s.rows.reverse {
-		s.tree.DescendFunc(btreemap.LT(s.rows.to), btreemap.GE(s.rows.from), take)
+		btreeOf(s.tree).DescendFunc(btreemap.LT(s.rows.to), btreemap.GE(s.rows.from), take)
 	} else {
-		s.tree.AscendFunc(btreemap.GE(s.rows.from), btreemap.LT(s.rows.to), take)
+		btreeOf(s.tree).AscendFunc(btreemap.GE(s.rows.from), btreemap.LT(s.rows.to), take)
 	}
 	s.at = 0
 	if s.exhausted = len(s.batch) < cap(s.batch); s.exhausted {

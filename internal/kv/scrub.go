@@ -15,7 +15,7 @@ func (s *Store) Scrub(ctx context.Context, pace func(context.Context, int) error
 	if err := s.acquire(); err != nil {
 		return fmt.Errorf("scrub: %w", err)
 	}
-	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: s.db}
+	v := verifier{ctx: ctx, fs: s.o.FS, dir: s.o.Dir, db: engineOf(s).db}
 	tables, err := v.listTables()
 	s.release() // the files are read directly, so a long scrub blocks nothing
 	if err != nil {

@@ -15,7 +15,7 @@ func (sn *Snapshot) Setting(name string) (value string, ok bool, err error) {
 	if sn.sn == nil {
 		return "", false, ErrClosed
 	}
-	return fixedRows{sn.sn}.Setting(name)
+	return fixedRows{snapshotOf(sn.sn)}.Setting(name)
 }
 
 func (f fixedRows) Setting(name string) (value string, ok bool, err error) {

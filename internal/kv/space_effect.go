@@ -82,7 +82,7 @@ func (t *Txn) measureData(writesKey bool) (d dataDelta) {
 		return d
 	}
 	first, end := []byte{byte(layout.RowCollection)}, []byte{byte(layout.RowCollection) + 1}
-	rows.AscendFunc(btreemap.GE(first), btreemap.LT(end), func(row []byte, v rowValue) bool {
+	btreeOf(rows).AscendFunc(btreemap.GE(first), btreemap.LT(end), func(row []byte, v rowValue) bool {
 		id, name, _ := layout.SplitRowKey(row)
 		if name[0] != layout.NameCounts && name[0] != layout.NameRemoved && name[0] != layout.NameBytes {
 			d.addRow(v, t.size.rowGrowth(row, v, id < t.q.next))

@@ -45,12 +45,11 @@ import (
 // later call returns that error (R10).
 type Store struct {
 	o      Options
-	db     *pebble.DB
+	engine any // an *engine; see engineOf
 	files  *nowait.FS
 	refs   *striped.Refs // users of Pebble, which panics if it is used after Close
 	health *health
 
-	compactions       *compactions.Scheduler
 	manualCompactions *compactionQueue
 	diskChecks        io.Closer // stops the disk health checks
 
@@ -68,8 +67,6 @@ type Store struct {
 	recency   atomic.Pointer[cache.Recency] // see TrackRecency
 	views     sync.Pool                     // of *ReadView
 
-	blocks          *blockCache
-	tables          *tableReader
 	warm            warmState
 	misses          atomic.Uint64 // see Metrics
 	blockingRecords atomic.Uint64
@@ -110,20 +107,21 @@ func Open(o Options) (*Store, error) {
 	c, orders := compactions.New(h.dead), newCompactionQueue()
 	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
 	disk, watch := h.withDiskChecks(o.FS)
+	e := &engine{blocks: newBlockCache(o), compactions: c}
 	s := &Store{
 		clock: expiryClock{now: o.Now},
-		o:     o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, compactions: c, manualCompactions: orders,
-		blocks: newBlockCache(o), readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()),
+		o:     o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, manualCompactions: orders,
+		engine: e, readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()),
 		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}
-	defer s.blocks.Unref() // Pebble takes its own reference
-	db, err := s.openPebble()
+	defer e.blocks.Unref() // Pebble takes its own reference
+	db, err := openPebble(s)
 	if err != nil {
 		_ = watch.Close() // never fails
 		h.close()
 		return nil, openError(o.FS, o.Dir, err)
 	}
-	s.db = db
+	e.db = db
 	s.views.New = func() any { return &ReadView{stateReader: stateReader{s: s}} }
 	s.apply.Mutex = chanmutex.New()
 	if err := s.loadSystemState(); err != nil {
@@ -143,7 +141,7 @@ func Open(o Options) (*Store, error) {
 // loadSystemState reads the system rows into memory: the applied position, the key counts and the
 // database mapping.
 func (s *Store) loadSystemState() error {
-	sys, err := readSystemState(s.db)
+	sys, err := readSystemState(engineOf(s).db)
 	if err != nil {
 		return err
 	}
@@ -225,16 +223,16 @@ func readSystemRow(r pointReader, row string, decode func([]byte) error) error {
 
 // openPebble opens Pebble. If a failed MANIFEST write or directory sync parks Pebble, it returns
 // the reason and leaves Pebble blocked. The process should then exit.
-func (s *Store) openPebble() (*pebble.DB, error) {
-	o, h := s.o, s.health
+func openPebble(s *Store) (*pebble.DB, error) {
+	o, h, e := s.o, s.health, engineOf(s)
 	type opened struct {
 		db  *pebble.DB
 		err error
 	}
 	done := make(chan opened, 1)
 	p := pebbleOptions(o, h)
-	s.tables = s.newTableReader()
-	p.Cache, p.Experimental.CompactionScheduler = s.blocks.Cache, s.compactions
+	e.tables = newTableReader(s)
+	p.Cache, p.Experimental.CompactionScheduler = e.blocks.Cache, e.compactions
 	p.Experimental.SpanPolicyFunc = func(from []byte) (pebble.SpanPolicy, []byte, error) {
 		return pebble.SpanPolicy{}, s.boundaries.After(from), nil
 	}
@@ -242,15 +240,15 @@ func (s *Store) openPebble() (*pebble.DB, error) {
 	p.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		ended(i)
 		if i.Err == nil {
-			s.compactions.Resume()
+			e.compactions.Resume()
 			s.waste.RecordFlush()
-			s.tables.wantRefresh()
+			e.tables.wantRefresh()
 			s.tablesChanged()
 		}
 	}
 	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
 	// Pebble reports the end of a compaction before it lists the new tables.
-	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { s.tables.wantRefresh() }
+	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { e.tables.wantRefresh() }
 	p.FS = fatalSyncFS{FS: s.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
 		return s.pacer.Pause(worked, s.Sublevels)
 	}}
@@ -312,7 +310,7 @@ func (s *Store) Close() error {
 	if s.health.err() != nil {
 		limit = s.o.StallLimit
 	}
-	s.tables.stop()
+	engineOf(s).tables.stop()
 	s.refs.Close()
 	if n := s.refs.Wait(limit); n > 0 {
 		return errors.Join(fmt.Errorf("close state: %w: %d users", ErrBusy, n), s.health.err())
@@ -332,10 +330,10 @@ func (s *Store) Close() error {
 func (s *Store) closePebble() error {
 	t := s.health.startStallTimer("close", 4*s.o.StallLimit)
 	defer t.Stop()
-	s.compactions.Unregister()
+	engineOf(s).compactions.Unregister()
 	s.health.closing.Store(true)
 	s.manualCompactions.stop()
-	if err := s.db.Close(); err != nil {
+	if err := engineOf(s).db.Close(); err != nil {
 		return fmt.Errorf("close state: %w", err)
 	}
 	return nil

@@ -16,7 +16,7 @@ type tableReader struct {
 	stop       context.CancelFunc // called when Close begins
 }
 
-func (s *Store) newTableReader() *tableReader {
+func newTableReader(s *Store) *tableReader {
 	r := &tableReader{refreshing: chanmutex.New(), wanted: make(chan struct{}, 1)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	p := pebbleOptions(s.o, s.health)
@@ -41,13 +41,14 @@ func (r *tableReader) wantRefresh() {
 
 // keepTablesFresh runs until the store closes or fails. Reads are right without it, but slower.
 func (s *Store) keepTablesFresh() {
+	reader := engineOf(s).tables
 	for {
 		if err := s.refreshTables(); err != nil {
 			s.o.Logger.Debug("failed to load the tables", "error", err) // Warm tries again
 		}
 		select {
-		case <-s.tables.wanted:
-		case <-s.tables.ctx.Done():
+		case <-reader.wanted:
+		case <-reader.ctx.Done():
 			return
 		case <-s.health.dead:
 			return
@@ -60,15 +61,16 @@ func (s *Store) refreshTables() error {
 		return err
 	}
 	defer s.release()
-	s.tables.refreshing.Lock()
-	defer s.tables.refreshing.Unlock()
+	e := engineOf(s)
+	e.tables.refreshing.Lock()
+	defer e.tables.refreshing.Unlock()
 	flushed, err := s.DurablyApplied()
 	if err != nil {
 		return err
 	}
-	if err := s.tables.Refresh(s.tables.ctx, s.db, flushed.LSN); err != nil {
+	if err := e.tables.Refresh(e.tables.ctx, e.db, flushed.LSN); err != nil {
 		return err
 	}
-	s.divideCache(s.tables.Bytes())
+	s.divideCache(e.tables.Bytes())
 	return nil
 }

@@ -24,7 +24,7 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		DisableWAL:         true, // the group's log is the source of truth
 		FormatMajorVersion: stateFormat,
 		Logger:             pebbleLogger{h},
-		EventListener:      h.eventListener(),
+		EventListener:      newEventListener(h),
 		CacheSize:          o.cacheShare() + 2*o.MemTableBytes, // a Store has its own blockCache
 		MemTableSize:       uint64(o.MemTableBytes),
 		// Block writers before queued memtables exhaust memory.

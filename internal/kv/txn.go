@@ -58,7 +58,7 @@ type Txn struct {
 
 	formatV2  bool              // the record needs KindEffects2
 	next      ID                // next collection ID
-	rows      *rowTree          // changed collection and garbage rows; allocated lazily
+	rows      rowTree           // changed collection and garbage rows; allocated lazily
 	owners    []collectionOwner // keys of the collections in rows
 	ownerIDs  map[ID]struct{}   // the IDs in owners, once these are many
 	removals  []removal         // ranges that the record removes
@@ -66,9 +66,9 @@ type Txn struct {
 	dbChanges []dbChange        // changes to whole databases
 
 	encoder     layout.Encoder
-	superseded  int      // bytes of the payload that later operations have replaced
-	compacted   int      // bytes that compactIfWasteful has dropped
-	orderedKeys *rowTree // see unappliedKeys
+	superseded  int     // bytes of the payload that later operations have replaced
+	compacted   int     // bytes that compactIfWasteful has dropped
+	orderedKeys rowTree // see unappliedKeys
 	gaps        txnGaps
 
 	rowReaders, keyReaders treeReaders // of rows and orderedKeys

@@ -50,7 +50,7 @@ func (t *Txn) iter(o RangeOptions, now int64) (Iterator, error) {
 
 // unappliedKeys returns the meta rows that this record or a record in flight has changed. Few
 // records need their order, so the first call builds the tree, and recordChange then maintains it.
-func (t *Txn) unappliedKeys() *rowTree {
+func (t *Txn) unappliedKeys() rowTree {
 	if t.orderedKeys != nil {
 		return t.orderedKeys
 	}

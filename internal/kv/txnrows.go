@@ -112,7 +112,7 @@ func (t *Txn) ScanRows(id ID, from, to []byte, reverse bool) *RowIterator {
 
 // rowLayers is what a record had done to the rows when a scan began.
 type rowLayers struct {
-	own     *rowTree
+	own     rowTree
 	cleared bool // there are no other rows
 }
 
@@ -139,7 +139,7 @@ func (t *Txn) recordRow(row []byte, v rowValue) {
 }
 
 // writableRows returns t.rows for a change that open iterators do not see.
-func (t *Txn) writableRows() *rowTree { return t.rowReaders.writable(&t.rows) }
+func (t *Txn) writableRows() rowTree { return t.rowReaders.writable(&t.rows) }
 
 // scanRaw iterates over rows of a class that Clear does not affect.
 func (t *Txn) scanRaw(rows rowRange) *RowIterator {
@@ -172,7 +172,7 @@ func (t *Txn) deleteRaw(row []byte) error {
 	return nil
 }
 
-func newTreeIterator(rows rowRange, head int, trees ...*rowTree) *RowIterator {
+func newTreeIterator(rows rowRange, head int, trees ...rowTree) *RowIterator {
 	it := &RowIterator{reverse: rows.reverse, prefixLen: head}
 	it.addTrees(rows, trees)
 	it.unapplied = len(it.sources)

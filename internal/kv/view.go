@@ -79,7 +79,7 @@ func (v *ReadView) Pin() error {
 		return err
 	}
 	_ = v.s.openWithEmptyRanges(func(empty emptyranges.View) error { // neither function fails
-		v.snap, v.snapEmpty = v.s.db.NewSnapshot(), empty
+		v.snap, v.snapEmpty = engineOf(v.s).db.NewSnapshot(), empty
 		return nil
 	}, func() error { return v.snap.Close() })
 	at, err := readDBMapping(&v.stateReader)

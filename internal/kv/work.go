@@ -182,7 +182,7 @@ func (c *rowCursor) scan(q *Evaluator, stop, to []byte, limit int, take func(row
 	if err := q.s.drainBuffer(); err != nil {
 		return nil, err
 	}
-	rows, err := q.reader.openSource(rowRange{from: []byte(c.from), to: to})
+	rows, err := openSource(&q.reader, rowRange{from: []byte(c.from), to: to})
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 // tombstonesAt returns how many deleted rows a scan from the cursor steps over first.
 func (f sizeFixture) tombstonesAt(c *rowCursor) int {
 	f.must(f.s.drainBuffer())
-	it, err := f.s.db.NewIter(&pebble.IterOptions{LowerBound: []byte(c.from), UpperBound: []byte{c.from[0] + 1}})
+	it, err := engineOf(f.s).db.NewIter(&pebble.IterOptions{LowerBound: []byte(c.from), UpperBound: []byte{c.from[0] + 1}})
 	f.must(err)
 	it.First()
 	defer func() { f.must(it.Close()) }()

@@ -58,7 +58,7 @@ type stage struct {
 	buf    []byte // space for the batch header, then operations in LSN order
 	index  []uint64
 	after  applyBatch  // the state after the operations; protected by Store.apply
-	rows   *rowTree    // collection rows in key order; nil if there are none
+	rows   rowTree     // collection rows in key order; nil if there are none
 	sorted int         // length of the part of buf that rows reflects
 	swept  map[ID]bool // the collections that it deletes as a range
 }
@@ -153,20 +153,20 @@ func (st *stage) addToTree(op layout.Operation) {
 }
 
 // rowSnapshots returns immutable copies of the buffered collection rows, newest first.
-func (g *writeBuffer) rowSnapshots() []*rowTree {
+func (g *writeBuffer) rowSnapshots() []rowTree {
 	if !g.nonEmpty.Load() {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.scanned = true
-	var trees []*rowTree
+	var trees []rowTree
 	for _, st := range [...]*stage{g.mu.fills, g.mu.drains} {
 		if st != nil {
 			g.updateTree(st)
 		}
 		if st != nil && st.rows != nil {
-			trees = append(trees, st.rows.Clone())
+			trees = append(trees, btreeOf(st.rows).Clone())
 		}
 	}
 	return trees

@@ -63,7 +63,7 @@ func TestWalkReleasesMemtables(t *testing.T) {
 	defer sn.Close()
 	const recycled = 1 // Pebble keeps one memtable for reuse
 	rows, last := 0, ""
-	err = walkRows(sn.sn, func(key, value []byte) error {
+	err = walkRows(snapshotOf(sn.sn), func(key, value []byte) error {
 		if string(key) <= last {
 			t.Errorf("%q after %q", key, last)
 		}
@@ -73,14 +73,14 @@ func TestWalkReleasesMemtables(t *testing.T) {
 		}
 		if rows++; rows == 1 {
 			write(t, s, c, setKeys(keys, size+1))
-			if err := errors.Join(s.drainBuffer(), s.db.Flush()); err != nil {
+			if err := errors.Join(s.drainBuffer(), engineOf(s).db.Flush()); err != nil {
 				return err
 			}
-			if s.db.Metrics().MemTable.ZombieCount <= recycled {
+			if engineOf(s).db.Metrics().MemTable.ZombieCount <= recycled {
 				t.Error("no memtable is kept by a reader: this test proves nothing")
 			}
 		}
-		if n := s.db.Metrics().MemTable.ZombieCount; rows == keys && n > recycled {
+		if n := engineOf(s).db.Metrics().MemTable.ZombieCount; rows == keys && n > recycled {
 			t.Errorf("%d memtables are kept to the end", n)
 		}
 		return nil

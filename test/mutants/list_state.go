@@ -53,7 +53,7 @@ var stateMutants = []Mutant{
 		Replace: "case f.First < at.LSN+1:", Layers: layers(stateTests)},
 	{Name: "state-position-not-atomic", Rule: "R7", Critical: true, File: "internal/kv/apply.go",
 		Find:    "repr, n = appendSystemRowOp(repr, layout.PositionRow, layout.AppendPosition(nil, g.end, version)), n+1",
-		Replace: "defer func() { _ = s.db.Set([]byte(layout.PositionRow), layout.AppendPosition(nil, g.end, version), pebble.NoSync) }()", Layers: layers(stateTests, crashTests)},
+		Replace: "defer func() { _ = engineOf(s).db.Set([]byte(layout.PositionRow), layout.AppendPosition(nil, g.end, version), pebble.NoSync) }()", Layers: layers(stateTests, crashTests)},
 	{Name: "state-close-waits-for-compactions", Rule: "R12", Critical: false, File: "internal/kv/dirsync.go",
 		Find:    "if f.h.closing.Load() {",
 		Replace: "if false {", Layers: layers(stateTests.only("TestClose"))},

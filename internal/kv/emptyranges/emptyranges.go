@@ -24,8 +24,14 @@ func (r Range) Empty() bool { return bytes.Compare(r.From, r.To) >= 0 }
 
 // Set is a set of disjoint ranges. That of a [View] never changes.
 type Set struct {
-	tree  *btreemap.BTreeMap[[]byte, entry] // by the end of the range
+	tree  any // see treeOf
 	bytes int
+}
+
+// treeOf returns the ranges of s by their end. The field has no static type, and this is no method,
+// because each package that can reach a generic type compiles its methods again.
+func treeOf(s *Set) *btreemap.BTreeMap[[]byte, entry] {
+	return s.tree.(*btreemap.BTreeMap[[]byte, entry])
 }
 
 type entry struct {
@@ -37,11 +43,11 @@ type entry struct {
 func NewSet() *Set { return &Set{tree: btreemap.New[[]byte, entry](8, bytes.Compare)} }
 
 // Clone returns an independent copy in constant time.
-func (s *Set) Clone() *Set { return &Set{s.tree.Clone(), s.bytes} }
+func (s *Set) Clone() *Set { return &Set{treeOf(s).Clone(), s.bytes} }
 
 // First returns the first range that overlaps r, or the last one if reverse is set.
 func (s *Set) First(r Range, reverse bool) (found Range, ok bool) {
-	if s.tree.Len() == 0 {
+	if treeOf(s).Len() == 0 {
 		return Range{}, false
 	}
 	if !reverse {
@@ -52,7 +58,7 @@ func (s *Set) First(r Range, reverse bool) (found Range, ok bool) {
 		return found, true
 	}
 	ok = false
-	s.tree.DescendFunc(btreemap.LE(r.To), btreemap.GT(r.From), func(to []byte, e entry) bool {
+	treeOf(s).DescendFunc(btreemap.LE(r.To), btreemap.GT(r.From), func(to []byte, e entry) bool {
 		found, ok = Range{e.from, to}, true
 		return false
 	})
@@ -91,7 +97,7 @@ func (s *Set) Exclude(key []byte) {
 
 // after returns the first range that ends after key.
 func (s *Set) after(key []byte) (r Range, since uint64, ok bool) {
-	s.tree.AscendFunc(btreemap.GT(key), btreemap.Max[[]byte](), func(to []byte, e entry) bool {
+	treeOf(s).AscendFunc(btreemap.GT(key), btreemap.Max[[]byte](), func(to []byte, e entry) bool {
 		r, since, ok = Range{e.from, to}, e.since, true
 		return false
 	})
@@ -106,13 +112,13 @@ func (s *Set) contains(key []byte) bool {
 // put adds a range that overlaps no other.
 func (s *Set) put(r Range, since uint64) {
 	if !r.Empty() {
-		s.tree.ReplaceOrInsert(r.To, entry{r.From, since})
+		treeOf(s).ReplaceOrInsert(r.To, entry{r.From, since})
 		s.bytes += entryOverhead + len(r.From) + len(r.To)
 	}
 }
 
 func (s *Set) drop(r Range) {
-	s.tree.Delete(r.To)
+	treeOf(s).Delete(r.To)
 	s.bytes -= entryOverhead + len(r.From) + len(r.To)
 }
 
@@ -135,7 +141,7 @@ func (s *Set) cut(r Range, removed func(part Range, since uint64)) {
 // Add adds the keys of r, and joins it with the ranges that it touches.
 func (s *Set) Add(r Range) {
 	s.cut(r, nil)
-	if _, e, ok := s.tree.Get(r.From); ok {
+	if _, e, ok := treeOf(s).Get(r.From); ok {
 		s.drop(Range{e.from, r.From})
 		r.From = e.from
 	}
@@ -208,7 +214,7 @@ func (v View) WithoutRanges() View { return View{noRanges, v.version} }
 func (c *Cache) BeginCommit(keys iter.Seq[[]byte]) {
 	c.mu.Lock()
 	c.version.Add(1)
-	idle := c.current.Load().tree.Len()+c.proposed.tree.Len() == 0
+	idle := treeOf(c.current.Load()).Len()+treeOf(c.proposed).Len() == 0
 	c.mu.Unlock()
 	if idle {
 		return
