@@ -40,20 +40,26 @@ func readEvents(r io.Reader, on func(Event)) (last []byte, err error) {
 // decodeResult returns the result under field in the last event, together with the call's failure
 // err. from names the sender in errors.
 func decodeResult[Res any](from, field string, last []byte, err error) (res Res, _ error) {
+	err = decodeResultInto(&res, from, field, last, err)
+	return res, err
+}
+
+// decodeResultInto is like decodeResult, and stores the result in the value that res points to.
+func decodeResultInto(res any, from, field string, last []byte, err error) error {
 	if field == "" || last == nil {
-		return res, err
+		return err
 	}
 	var fields map[string]json.RawMessage
 	invalid := json.Unmarshal(last, &fields)
 	if text := fields[field]; text != nil && string(text) != "null" {
-		invalid = json.Unmarshal(text, &res)
+		invalid = json.Unmarshal(text, res)
 	} else if invalid == nil && err == nil {
-		return res, &Error{Code: CodeFailed, Message: from + " returned no result"}
+		return &Error{Code: CodeFailed, Message: from + " returned no result"}
 	}
 	if invalid != nil {
-		return res, &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", invalid)}
+		return &Error{Code: CodeFailed, Message: fmt.Sprintf("the node sent an invalid event: %v", invalid)}
 	}
-	return res, err
+	return err
 }
 
 func eventError(e Event) error {
