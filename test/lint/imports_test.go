@@ -133,6 +133,7 @@ func TestPureCore(t *testing.T) {
 		"replicate/progress.go": true, "replicate/commit.go": true, "wal/decide.go": true,
 		"internal/group/promoteplan/plan.go": true, "internal/group/promoteplan/archive.go": true,
 		"internal/redis/redisdir/decide.go": true, "internal/redis/redisdir/decide_owner.go": true,
+		"internal/redis/ending/reason.go":            true,
 		"internal/group/standbylease/rule/ledger.go": true,
 		"internal/group/standbylease/rule/stream.go": true,
 		"internal/group/restore/rules/decide.go":     true, "internal/group/restore/rules/ledger.go": true,

@@ -4,7 +4,7 @@ package mutants
 // events, scripts on standbys, replica lists and the wake-up order.
 
 var trapMutants = []Mutant{
-	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forwarder.go",
+	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forwarder_delivery.go",
 		Find:    "\t\tf.recoverAnswer(ctx, l, first, end, err)\n",
 		Replace: "", Layers: layers(trapTests.only("TestLost"))},
 	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/consumer_group.go",

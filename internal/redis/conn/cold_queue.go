@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/base/maxprocs"
 	"repld/internal/base/sockio"
+	"repld/internal/redis/ending"
 )
 
 // A read that misses the caches takes several times the CPU time of a cached one, even if its
@@ -101,8 +102,8 @@ func (c *Conn) afterColdQueue(out *ioBatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.recoverPanic()
-	if c.client.CloseRequested.Load() {
-		c.closeConnAndSession() // its requests must not run after those that followed CLIENT KILL
+	if !c.end.Allows(ending.Start) {
+		c.closeConnAndSession()
 		return
 	}
 	c.runUntilWait(false, out)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"repld/internal/redis/ending"
 )
 
 // queued returns a connection whose request waits in the cold queue until release is called.
@@ -33,7 +35,7 @@ func (f *fixture) setBacklog(n int) {
 	for range n {
 		nc, _ := net.Pipe()
 		session := newEchoSession()
-		c := f.sched.NewConn(nc, session, &session.client)
+		c := f.sched.NewConn(nc, session, &session.client, newEnding(f.t, func() {}))
 		c.onClose = func() {}
 		f.sched.cold.conns <- c
 	}
@@ -52,7 +54,7 @@ func TestColdQueueKeepsLaterInput(t *testing.T) {
 func TestColdQueueKeepsHangup(t *testing.T) {
 	f, release := queued(t, "a\r\n")
 	_ = f.peer.Close()
-	f.await("the hangup is reported", f.presence.left.Load)
+	f.await("the hangup is reported", func() bool { return f.end.Reason().Has(ending.InputClosed) })
 	release()
 	f.awaitPhase("the connection ends", phaseClosed)
 	if len(f.session.executed) != 1 {
@@ -82,7 +84,7 @@ func TestColdQueueKeepsUnblockCheck(t *testing.T) {
 // The queued write of a killed client must not replace what was written after the kill.
 func TestColdQueueDropsKilledClient(t *testing.T) {
 	f, release := queued(t, "a\r\n")
-	f.client.Close()
+	f.end.Record(ending.Killed)
 	release()
 	f.awaitPhase("the connection ends", phaseClosed)
 	if len(f.session.executed) > 0 {
@@ -92,7 +94,7 @@ func TestColdQueueDropsKilledClient(t *testing.T) {
 
 func TestColdQueueDuringClose(t *testing.T) {
 	f, release := queued(t, "a\r\n")
-	f.client.Close()
+	f.end.Record(ending.Killed)
 	f.shutdown()
 	f.ForceClose()
 	release()
@@ -119,7 +121,7 @@ func TestColdRetryKeepsEarlierReplies(t *testing.T) {
 	f, release := queued(t, "a\r\nMISS\r\n")
 	f.setBacklog(minRetryBacklog)
 	f.afterColdQueue(nil)
-	f.client.Close()
+	f.end.Record(ending.Killed)
 	release()
 	f.expect("a")
 }

@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/connlimit"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 	"repld/internal/redis/outbox"
 )
@@ -28,11 +28,10 @@ type Conn struct {
 	session   Session
 	client    *info.Client
 	conn      net.Conn
+	end       *ending.State
 	presence  *Presence
 	onClose   func() // called once, when the connection has ended
 	loopState        // used if the connection is on an event loop
-
-	outputLost atomic.Bool // see loseOutput
 
 	sent              int           // bytes of the session's output that were sent
 	outQueue          *outbox.Queue // output that the client has not read; nil until needed
@@ -53,7 +52,7 @@ func (c *Conn) Start(onClose func()) {
 	c.loop.add(c, onClose)
 }
 
-// Presence returns the state of the connection's client.
+// Presence returns what watches the connection's client.
 func (c *Conn) Presence() *Presence { return c.presence }
 
 // ResultArrived tells an event loop that [Session.ResultReady] has been signaled. It does not
@@ -71,6 +70,14 @@ func (c *Conn) notify() {
 		return
 	}
 	c.interruptRead()
+}
+
+// interrupt wakes a connection that waits for input, because it is to be closed.
+func (c *Conn) interrupt() {
+	if c.loop != nil {
+		c.interruptRead() // it may be on a dedicated goroutine
+	}
+	c.notify()
 }
 
 func (c *Conn) interruptRead() {
@@ -255,7 +262,7 @@ func (c *Conn) ensureOutQueue() {
 	if c.outQueue == nil {
 		o := &c.sched.opts
 		onSent := func(n int) {
-			if !c.outputLost.Load() {
+			if c.end.Allows(ending.Reply) {
 				o.Stats.NetOutput.Add(uint64(n))
 			}
 		}
@@ -284,7 +291,7 @@ func (c *Conn) queueOutput() {
 // dropOutput discards the output of a connection that the server has closed. The session goes on,
 // because it must settle its submissions.
 func (c *Conn) dropOutput() {
-	c.presence.Leave()
+	c.end.Record(ending.SocketClosed)
 	c.session.ClearOutput()
 	c.sent = 0
 }
@@ -307,9 +314,8 @@ func (c *Conn) read() bool {
 	if !c.setReadDeadline() {
 		return false
 	}
-	// Check after setting the deadline, which may have overwritten the one that Close set to wake
-	// us.
-	if c.client.CloseRequested.Load() {
+	// Check after setting the deadline, which may have overwritten the one that ends the wait.
+	if !c.end.Allows(ending.Start) {
 		return false
 	}
 	if c.session.HasPushRequest() {
@@ -323,10 +329,10 @@ func (c *Conn) read() bool {
 		in.Advance(n)
 		c.recordRead(n)
 	}
-	if err == nil || n > 0 && !c.client.CloseRequested.Load() {
+	if err == nil || (n > 0 && c.end.Allows(ending.Start)) {
 		return true
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && !c.client.CloseRequested.Load() {
+	if errors.Is(err, os.ErrDeadlineExceeded) && c.end.Allows(ending.Start) {
 		if c.session.HasPushRequest() {
 			return c.clearWakeDeadline()
 		}
@@ -411,6 +417,7 @@ func (c *Conn) partialRequestDeadline() time.Time {
 }
 
 func (c *Conn) reportTimeout() {
+	c.end.Record(ending.OverLimit)
 	if c.partialSince.IsZero() {
 		c.sched.opts.Stats.Idle.Add(1)
 		c.sched.opts.Logger.Debug("client disconnected: idle timeout", "client", c.client.ID)

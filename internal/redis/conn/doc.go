@@ -15,8 +15,8 @@
 //
 // # Guarantees
 //
-//   - Every kind of connection has a [Presence], which tells the session that its client has left,
-//     in whichever way it closed and whatever it sent before (R25).
+//   - Every kind of connection has a [Presence], which records that its client has left, in
+//     whichever way it closed and whatever it sent before (R25). Package ending says what follows.
 //   - Input that has arrived is executed even if its replies cannot be sent.
 //   - An idle connection frees the buffers that have grown.
 //   - Timeouts close connections that are idle, leave a request incomplete or do not read.

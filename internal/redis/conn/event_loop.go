@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/base/aligntick"
 	"repld/internal/base/sockio"
+	"repld/internal/redis/ending"
 )
 
 // eventLoop serves many connections with two goroutines. One reads and executes requests, and
@@ -29,7 +30,8 @@ func (l *eventLoop) add(c *Conn, onClose func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.onClose = onClose
-	if c.phase = phaseIdle; c.client.CloseRequested.Load() {
+	c.phase = phaseIdle
+	if !c.end.Allows(ending.Start) {
 		c.closeConnAndSession()
 		return
 	}

@@ -16,6 +16,7 @@ import (
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/membudget"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/test/support/testenv"
@@ -70,7 +71,6 @@ func (s *echoSession) RetryWithoutFetch(enqueue func() bool) bool {
 }
 
 func (s *echoSession) SetOnLoop(bool)          {}
-func (s *echoSession) ClientLeft()             {}
 func (s *echoSession) Close()                  {}
 func (s *echoSession) Input() *resp.Reader     { return s.in }
 func (s *echoSession) Output() []byte          { return s.out }
@@ -114,17 +114,24 @@ func newFixture(t *testing.T) *fixture {
 	})
 	peer, near := socketPair(t, "unix", filepath.Join(t.TempDir(), "s"))
 	f := &fixture{t: t, session: newEchoSession(), peer: peer, replies: bufio.NewReader(peer), shutdown: cancel}
-	f.Conn = sched.NewConn(near, f.session, &f.session.client)
+	f.Conn = sched.NewConn(near, f.session, &f.session.client, newEnding(t, func() {}))
 	var closed sync.WaitGroup
 	closed.Add(1)
 	f.Start(closed.Done)
 	t.Cleanup(func() {
-		f.client.Close()
+		f.end.Record(ending.Drained)
 		closed.Wait()
 		cancel()
 		sched.Stop()
 	})
 	return f
+}
+
+// newEnding returns the state of an open connection.
+func newEnding(t *testing.T, endWait func()) *ending.State {
+	end := new(ending.State)
+	end.Init(t.Context(), endWait)
+	return end
 }
 
 func socketPair(t *testing.T, network, addr string) (client, server net.Conn) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"repld/internal/base/sockio"
+	"repld/internal/redis/ending"
 )
 
 // ioBatch is a set of connections that are read or written with a single system call (see
@@ -41,7 +42,7 @@ func (b *ioBatch) addWrite(c *Conn) bool {
 	if b == nil || c.forceClosed { // a closed descriptor may have been reused
 		return false
 	}
-	if c.outputLost.Load() {
+	if !c.end.Allows(ending.Reply) {
 		return false
 	}
 	if n := len(c.session.Output()) - c.sent; n == 0 || n > maxIOBatchBytes || b.full() {

@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/base/sockio"
 	"repld/internal/base/tlsio"
+	"repld/internal/redis/ending"
 )
 
 // connPhase identifies the current owner of a connection on an event loop. It is guarded by
@@ -77,7 +78,7 @@ func (c *Conn) attachToLoop(l *eventLoop, raw syscall.RawConn) {
 // in.
 func (c *Conn) onReadable(hangup bool, in *ioBatch) {
 	if hangup {
-		c.presence.Leave()
+		c.end.Record(ending.InputClosed)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +107,7 @@ func (c *Conn) onPosted(out *ioBatch) {
 		default:
 		}
 	case phaseIdle:
-		if c.client.CloseRequested.Load() {
+		if !c.end.Allows(ending.Start) {
 			c.closeConnAndSession()
 			return
 		}
@@ -278,7 +279,7 @@ func (c *Conn) afterTryWrite(err error) bool {
 // tryWrite writes as much of the session's output as the socket accepts without blocking. It
 // returns unix.EAGAIN if output remains. Output that the client can no longer get counts as sent.
 func (c *Conn) tryWrite() error {
-	if !c.outputLost.Load() {
+	if c.end.Allows(ending.Reply) {
 		if err := c.writeSocket(); err == nil || err == unix.EAGAIN || !c.loseOutput(err) {
 			return err
 		}
@@ -317,7 +318,7 @@ func (c *Conn) recordWrite() {
 
 // prepareRead reports whether input may be available. If not, the connection is now idle or closed.
 func (c *Conn) prepareRead() bool {
-	if c.client.CloseRequested.Load() {
+	if !c.end.Allows(ending.Start) {
 		c.closeConnAndSession()
 		return false
 	}

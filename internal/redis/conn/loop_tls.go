@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"repld/internal/base/tlsio"
+	"repld/internal/redis/ending"
 )
 
 // An event loop reads and writes the records of a TLS connection as it does the bytes of a plain
@@ -38,7 +39,7 @@ func (c *Conn) decrypt(into tlsio.Buffer) (n int, ended bool) {
 	n, err := c.tls.Decrypt(c.buf[:received], into)
 	if ended = ended || err != nil; ended {
 		c.ready = true
-		c.presence.Leave()
+		c.end.Record(ending.InputClosed)
 	}
 	recordBuffers.Put((*recordBuffer)(c.buf))
 	c.buf = nil

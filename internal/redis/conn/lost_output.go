@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"repld/internal/base/sockio"
+	"repld/internal/redis/ending"
 )
 
 // A client may send commands and close without reading the replies. A failed write therefore does
@@ -14,19 +15,19 @@ import (
 // and the end of the input closes the connection (R25).
 
 // loseOutput is called, on any goroutine, with the error of a write. It returns false if the server
-// has closed the connection itself, which then executes nothing more.
+// closes the connection anyway.
 func (c *Conn) loseOutput(err error) (goesOn bool) {
-	c.presence.Leave()
+	if errors.Is(err, net.ErrClosed) {
+		c.end.Record(ending.SocketClosed)
+	} else {
+		c.end.Record(ending.OutputFailed)
+	}
 	if socket := c.presence.socket; socket != nil {
 		// After an error such as ENOBUFS, the client is still there. It must get no reply behind
 		// the gap, and a read must not wait for it. This fails only if the connection has ended.
 		_ = socket.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
 	}
-	if errors.Is(err, net.ErrClosed) || c.client.CloseRequested.Load() {
-		return false
-	}
-	c.outputLost.Store(true)
-	return true
+	return c.end.Allows(ending.Start)
 }
 
 // queueTarget is the connection as its output queue sees it. The queue would close it after a
@@ -38,7 +39,7 @@ type queueTarget struct {
 
 // Write implements [net.Conn].
 func (t queueTarget) Write(b []byte) (int, error) {
-	if !t.c.outputLost.Load() {
+	if t.c.end.Allows(ending.Reply) {
 		if n, err := t.Conn.Write(b); err != nil && !t.c.loseOutput(err) {
 			return n, err
 		}

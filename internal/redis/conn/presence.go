@@ -9,24 +9,21 @@ import (
 	"time"
 
 	"repld/internal/base/sockio"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
-// Presence is the state "the client has left" of one connection. A client has left once it has
-// closed its sending side in any way, or the server has decided to close the connection. The state
-// never reverts. Every wait of a session ends with it, and nothing is taken from a key for such a
-// client (R25).
+// Presence finds out that a client has closed its sending side, in whichever way, and records that
+// as [ending.InputClosed].
 //
 // A close arrives behind all earlier input, and with TLS it can be an encrypted record. So unless
 // an event loop reports it, the connection is read ahead while the session waits. All other reads
 // must therefore go through [Presence.Read].
 type Presence struct {
-	left    atomic.Bool
-	gone    chan struct{} // closed when left is set
-	onLeave func()
-	conn    net.Conn        // nil if there is none
-	polled  bool            // an event loop reports the close
-	socket  syscall.RawConn // nil if the connection has none
+	end    *ending.State
+	conn   net.Conn        // nil if there is none
+	polled bool            // an event loop reports the close
+	socket syscall.RawConn // nil if the connection has none
 
 	stopping atomic.Bool // tells readAhead to return
 
@@ -49,7 +46,7 @@ func (b *pendingInput) Space() []byte {
 func (b *pendingInput) Advance(n int) { *b = (*b)[:len(*b)+n] }
 
 // maxReadAhead limits the input that is read during a wait. Behind more input than this, only
-// [Presence.Left] notices a close.
+// [Presence.Poll] notices a close.
 const maxReadAhead = 64 << 10
 
 // keepReadAhead is the largest buffer for that input that a connection on an event loop keeps.
@@ -58,10 +55,9 @@ const keepReadAhead = 4 << 10
 // expiredDeadline is a deadline in the past. Setting it interrupts a blocked read.
 var expiredDeadline = time.Unix(1, 0)
 
-// NewPresence returns the Presence of the client of c, which may be nil. When the client leaves,
-// onLeave is called on a goroutine of its own.
-func NewPresence(c net.Conn, onLeave func()) *Presence {
-	return &Presence{conn: c, socket: socketOf(c), onLeave: onLeave, gone: make(chan struct{})}
+// NewPresence returns the Presence of the client of c, which may be nil.
+func NewPresence(c net.Conn, end *ending.State) *Presence {
+	return &Presence{conn: c, socket: socketOf(c), end: end}
 }
 
 // socketOf returns the socket below any layers of c, or nil.
@@ -77,24 +73,29 @@ func socketOf(c net.Conn) syscall.RawConn {
 	return nil
 }
 
-// Leave records that the client has left.
-func (p *Presence) Leave() {
-	if !p.left.Swap(true) {
-		close(p.gone)
-		go p.onLeave()
-	}
-}
-
-// Left reports whether the client has left. It also asks the kernel, so it notices a close that no
-// goroutine has handled yet. It does not block, and any goroutine may call it.
-func (p *Presence) Left() bool {
-	if !p.left.Load() && p.socket != nil {
+// Poll returns why the connection ends, if it does. It also asks the kernel, so it notices a close
+// that no goroutine has handled yet. It does not block, and any goroutine may call it.
+func (p *Presence) Poll() ending.Reason {
+	if p.end.Reason() == 0 && p.socket != nil {
 		closed := false
-		if err := p.socket.Control(func(fd uintptr) { closed = sockio.PeerClosed(fd) }); err != nil || closed {
-			p.Leave()
+		switch err := p.socket.Control(func(fd uintptr) { closed = sockio.PeerClosed(fd) }); {
+		case err != nil:
+			p.end.Record(ending.SocketClosed)
+		case closed:
+			p.end.Record(ending.InputClosed)
 		}
 	}
-	return p.left.Load()
+	return p.end.Reason()
+}
+
+// Left reports whether the client's commands must stop waiting, according to [Presence.Poll].
+func (p *Presence) Left() bool { return !p.Poll().Allows(ending.Wait) }
+
+// WatchLeft is [Presence.Watch] followed by [Presence.Left], for a wait that is usually too short
+// for watching to pay. It may be called only while the goroutine that drives the session waits.
+func (p *Presence) WatchLeft() bool {
+	p.Watch()
+	return p.Left()
 }
 
 // Queues returns what the kernel holds for the connection. Any goroutine may call it.
@@ -105,16 +106,10 @@ func (p *Presence) Queues() (q sockio.Queues) {
 	return q
 }
 
-// KnownToHaveLeft is like [Presence.Left], but does not ask the kernel.
-func (p *Presence) KnownToHaveLeft() bool { return p.left.Load() }
-
-// Gone returns a channel that is closed once [Presence.KnownToHaveLeft] is true.
-func (p *Presence) Gone() <-chan struct{} { return p.gone }
-
 // Watch makes sure that a close is noticed until the next [Presence.StopWatching]. The goroutine
 // that drives the session calls it before a wait.
 func (p *Presence) Watch() {
-	if p.conn != nil && !p.polled && p.watching == nil && !p.left.Load() {
+	if p.conn != nil && !p.polled && p.watching == nil && p.end.Allows(ending.Wait) {
 		p.watching = make(chan struct{})
 		p.stopping.Store(false)
 		go p.readAhead()
@@ -132,7 +127,7 @@ func (p *Presence) readAhead() {
 		n, err := p.conn.Read(p.ahead.Space())
 		if p.ahead.Advance(n); err != nil && !isTimeout(err) {
 			p.err = err
-			p.Leave()
+			p.end.Record(ending.InputClosed)
 			return
 		}
 	}
@@ -179,7 +174,7 @@ func (p *Presence) Read(b []byte) (int, error) {
 	}
 	n, err := p.conn.Read(b)
 	if err != nil && !isTimeout(err) {
-		p.Leave() // TLS can return the last input together with the close
+		p.end.Record(ending.InputClosed) // TLS can return the last input together with the close
 	}
 	return n, err
 }

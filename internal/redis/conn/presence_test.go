@@ -42,7 +42,7 @@ func TestPresenceSeesEveryClose(t *testing.T) {
 			t.Run(tls.VersionName(version)+"/"+name, func(t *testing.T) {
 				client, server := tlsPair(t, version)
 				var ended atomic.Bool
-				p := NewPresence(server, func() { ended.Store(true) })
+				p := NewPresence(server, newEnding(t, func() { ended.Store(true) }))
 				p.Watch()
 				if _, err := io.WriteString(client, "QUIT\r\n"); err != nil || p.Left() {
 					t.Fatalf("before the close: error %v, left %v", err, p.Left())
@@ -63,7 +63,7 @@ func TestPresenceSeesEveryClose(t *testing.T) {
 // Left needs no goroutine, and looks behind unread input.
 func TestPresenceAsksTheKernel(t *testing.T) {
 	client, server := tlsPair(t, tls.VersionTLS13)
-	p := NewPresence(server, func() {})
+	p := NewPresence(server, newEnding(t, func() {}))
 	if _, err := io.WriteString(client, "QUIT\r\n"); err != nil || p.Left() {
 		t.Fatalf("before the close: error %v, left %v", err, p.Left())
 	}
@@ -74,7 +74,7 @@ func TestPresenceAsksTheKernel(t *testing.T) {
 // Deadlines do not end a wait, and input beyond the limit of reading ahead arrives in order.
 func TestPresenceKeepsInput(t *testing.T) {
 	client, server := net.Pipe()
-	p := NewPresence(server, func() {})
+	p := NewPresence(server, newEnding(t, func() {}))
 	p.Watch()
 	_ = server.SetReadDeadline(time.Unix(1, 0))
 	want := strings.Repeat("0123456789", maxReadAhead/2)

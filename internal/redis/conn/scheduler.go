@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/sockio"
 	"repld/internal/base/tlsio"
 	"repld/internal/base/workers"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 )
 
@@ -65,21 +66,15 @@ func (s *Scheduler) SetIdleTimeout(d time.Duration) { s.idleTimeout.Store(int64(
 func (s *Scheduler) idleLimit() time.Duration { return time.Duration(s.idleTimeout.Load()) }
 
 // NewConn returns the Conn that serves nc with session once it is started. It sets the functions of
-// client through which other goroutines signal the connection. The caller must eventually call
-// client.Close, which releases its context.
-func (s *Scheduler) NewConn(nc net.Conn, session Session, client *info.Client) *Conn {
-	closed, cancel := context.WithCancel(s.ctx)
-	c := &Conn{sched: s, session: session, client: client, conn: nc, presence: NewPresence(nc, session.ClientLeft)}
+// client and end through which other goroutines signal the connection.
+func (s *Scheduler) NewConn(
+	nc net.Conn, session Session, client *info.Client, end *ending.State,
+) *Conn {
+	c := &Conn{sched: s, session: session, client: client, conn: nc, end: end}
+	c.presence = NewPresence(nc, end)
 	s.assignLoop(c)
-	client.CloseCtx, client.Notify = closed, c.notify
-	client.Interrupt = func() {
-		cancel()
-		c.presence.Leave()
-		if c.loop != nil {
-			c.interruptRead() // it may be on a dedicated goroutine
-		}
-		c.notify()
-	}
+	client.Notify = c.notify
+	end.Interrupt = c.interrupt
 	return c
 }
 

@@ -37,8 +37,6 @@ type Session interface {
 	RunBlocking(ctx context.Context)
 	// SetOnLoop sets whether Step runs on an event loop, and therefore must not block.
 	SetOnLoop(yes bool)
-	// ClientLeft ends the wait in progress, if any. It is called on any goroutine; see [Presence].
-	ClientLeft()
 	// Close releases the session's resources.
 	Close()
 

@@ -2,7 +2,6 @@ package info
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -39,13 +38,8 @@ type Client struct {
 		name, LibName, LibVer, user string
 	}
 
-	// Used by other goroutines to signal the session.
-	CloseRequested atomic.Bool // close when the running batch is done
-	// Makes the session recheck its state; set before the session is registered.
+	// Notify makes the session recheck its state. It is set before the session is registered.
 	Notify func()
-	// Interrupts a read and cancels CloseCtx; set before the session is registered.
-	Interrupt func()
-	CloseCtx  context.Context // canceled on close, which ends a blocking command
 }
 
 func (c *Client) Init(id int64, addr, laddr string) {
@@ -58,7 +52,6 @@ func (c *Client) Init(id int64, addr, laddr string) {
 	c.Blocked = func() bool { return false }
 	c.TrackingInfo = func() (string, int64) { return "", -1 }
 	c.Notify = func() {}
-	c.Interrupt, c.CloseCtx = func() {}, context.Background()
 }
 
 func (c *Client) SetLastCommand(cmd *commands.Command) {
@@ -78,14 +71,6 @@ func (c *Client) SetDB(db int) {
 func (c *Client) RecordActivity(now time.Time, queued int) {
 	c.LastActive.Store(now.UnixNano())
 	c.multi.Store(int64(queued))
-}
-
-// Close asks the session to end after its current batch. It returns false if that was already
-// requested.
-func (c *Client) Close() bool {
-	first := !c.CloseRequested.Swap(true)
-	c.Interrupt()
-	return first
 }
 
 func (c *Client) SetName(name string) {

@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 )
 
 const errWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
@@ -15,7 +16,7 @@ const errWrongPass = "WRONGPASS invalid username-password pair or user is disabl
 func (c *call) login(name, password []byte) error {
 	s := c.s
 	if s.srv.mayBeReplicated(name) && !s.srv.opts.Users.Leased() {
-		s.closing = true // the lease has ended since the batch began
+		s.end.Record(ending.LoginInvalid) // the lease has ended since the batch began
 		return errNoUserLease
 	}
 	secret, file := s.srv.password(), s.srv.users.file.Load()
@@ -26,7 +27,8 @@ func (c *call) login(name, password []byte) error {
 	s.setLogin(l)
 	s.setAuthed(true)
 	if _, valid := s.identity.currentLogin(); !valid || s.srv.users.file.Load() != file || s.srv.password() != secret {
-		s.closing = true // a concurrent change may have missed this session, so force a reconnect
+		// A concurrent change may have missed this session, so force a reconnect.
+		s.end.Record(ending.LoginInvalid)
 	}
 	return nil
 }
@@ -66,7 +68,7 @@ func (s *Session) sendDelayedAuthReply(ctx context.Context) {
 	select {
 	case <-t.C:
 	case <-ctx.Done():
-	case <-s.info.CloseCtx.Done():
+	case <-s.end.Context().Done():
 	}
 	if !s.identity.delayedReply.quiet {
 		s.out.Error(errWrongPass)
@@ -78,13 +80,13 @@ func (s *Session) sendDelayedAuthReply(ctx context.Context) {
 func (s *Server) password() Secret { return *s.secret.Load() }
 
 // SetPassword applies a reloaded password. If it has changed, connections of "default" that had to
-// authenticate are closed after their current batch. It returns their number.
+// authenticate are closed. It returns their number.
 func (s *Server) SetPassword(next Secret) (closed int) {
 	if old := s.secret.Swap(&next); *old == next {
 		return 0
 	}
 	for _, session := range s.sessions() {
-		if session.identity.required && session.info.User() == "default" && session.info.Close() {
+		if session.identity.required && session.info.User() == "default" && session.end.Record(ending.LoginInvalid) {
 			closed++
 		}
 	}

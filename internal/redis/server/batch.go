@@ -24,7 +24,7 @@ type batchEntry struct {
 	requeued     bool   // since the last restart; see RetryWithoutFetch
 	isolated     bool   // forms its own batch; see [longWork.isolateRead]
 	needsActive  bool   // a standby has tried it under its lease
-	waitedInVain bool   // for memory; see [sessionMemory]
+	memoryDenied bool   // the wait for memory failed; see [sessionMemory]
 	prefetched   bool   // its keys were added to a kv.Miss
 	scriptError  bool   // an error reply is that of the script itself; see blockWrites
 	changesConn  bool   // a failure closes the connection, because its state cannot be restored

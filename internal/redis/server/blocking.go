@@ -9,6 +9,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 )
 
@@ -137,7 +138,7 @@ func (b *blocker) finish(err error) (over bool) {
 	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):
 		// Close without a reply. The workers of some job queues exit on an error reply, but none
 		// exit on a closed connection.
-		s.closing = true
+		s.end.Record(ending.Abandoned)
 	default:
 		return false
 	}

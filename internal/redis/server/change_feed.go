@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/feed"
 	"repld/wal"
 )
@@ -51,7 +52,7 @@ func cmdReadFeed(c *call) error {
 		return c.readRestOfFeed(name, q)
 	}
 	c.s.srv.watchIsolation()
-	ctx := c.s.info.CloseCtx
+	ctx := c.s.end.Context()
 	if q.Block {
 		w, waiting, cancel := c.s.blocker.newWait(waitForFeed)
 		defer cancel()
@@ -84,7 +85,7 @@ func cmdReadFeed(c *call) error {
 func (c *call) readRestOfFeed(name []byte, q feed.Query) error {
 	gate := c.s.srv.gate() // first, so that the read sees all changes that precede it
 	q.Block, q.OnStart = false, nil
-	changes, err := c.s.srv.feed.Read(c.s.info.CloseCtx, q)
+	changes, err := c.s.srv.feed.Read(c.s.end.Context(), q)
 	switch {
 	case len(changes) > 0 || err != nil || gate == nil:
 		return c.replyChanges(name, changes, err)
@@ -98,14 +99,14 @@ func (c *call) replyChanges(name []byte, changes []feed.Change, err error) error
 	var lost *feed.ChangesLostError
 	switch {
 	case len(changes) > 0 && !c.s.identity.awaitConfirmed():
-		c.s.closing = true
+		c.s.end.Record(ending.LoginInvalid)
 		return errNoUserLease
 	case errors.As(err, &lost):
 		return c.Fail(lost.Error())
 	case errors.Is(err, feed.ErrLoading):
 		return backend.LoadingError()
 	case errors.Is(err, context.Canceled): // the client disconnected or is being disconnected
-		c.s.closing = true
+		c.s.end.Record(ending.Abandoned)
 		return c.Fail("ERR this connection is closed. Continue from the last id, here or on another node")
 	case err != nil:
 		return err

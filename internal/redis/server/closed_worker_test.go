@@ -18,15 +18,15 @@ func TestClosedWorkerTakesNoJob(t *testing.T) {
 				worker := kinds[kind]()
 				worker.send("BLPOP jobs 0\r\n")
 				f.awaitBlocked(1)
-				presence := s.sessions()[0].presence
+				session := s.sessions()[0]
 				worker.send(strings.Repeat("PING\r\n", pings))
 				if err := worker.conn.Close(); err != nil {
 					t.Fatal(err)
 				}
 				if pings > 1 {
-					eventually(t, "the kernel reports the close", presence.Left)
+					eventually(t, "the kernel reports the close", session.presence.Left)
 				}
-				eventually(t, "the server notices the close", presence.KnownToHaveLeft)
+				eventually(t, "the server notices the close", func() bool { return isClosed(session.end.Gone()) })
 				p := kinds[kind]()
 				expect(t, []string{p.do("RPUSH jobs a"), p.do("LLEN jobs")}, ":1", ":1")
 			})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
+	"repld/internal/redis/ending"
 )
 
 const movedToActive = "-MOVED 3300 b:7000"
@@ -235,7 +236,7 @@ func TestStopDeliversReplies(t *testing.T) {
 	go func() { stopped <- s.Shutdown(context.Background()) }()
 	eventually(t, "the session is closed", func() bool {
 		all := s.sessions()
-		return len(all) == 0 || all[0].info.CloseRequested.Load()
+		return len(all) == 0 || !all[0].end.Allows(ending.Start)
 	})
 	p.send(encode("PING"))
 	if got := p.reply(); len(got) < len(job) {

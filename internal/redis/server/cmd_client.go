@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
+	"repld/internal/redis/ending"
 )
 
 const errBadName = "ERR Client names cannot contain spaces, newlines or special characters."
@@ -122,16 +123,15 @@ func cmdClientKill(c *call) error {
 			continue
 		}
 		// A session that is already closing does not count, but its commands may still be running.
-		if s == c.s || s.info.Close() {
+		if s.end.Record(ending.Killed) || s == c.s {
 			killed++
 		}
-		if s == c.s {
-			s.closing = true
-		} else {
-			requests[s.info.ID] = s.fence.kill()
+		if s != c.s {
+			requests[s.info.ID] = s.fwd.request.done()
 		}
 	}
-	if !c.s.awaitKilled(requests) {
+	underLock := c.s.submission.seq != nil // this node is the active, so no request can follow
+	if !underLock && !c.s.srv.awaitKilled(requests) {
 		return c.Fail("ERR The client is killed, but its commands may still take effect. " +
 			"Repeat this with its ID, or run CLIENT KILL ADDR forwarded:NODE on the active, " +
 			"with the name of this node")

@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 )
 
@@ -33,8 +34,7 @@ func cmdEcho(c *call) error {
 
 func cmdQuit(c *call) error {
 	c.W.OK()
-	c.s.closing = true
-	c.s.tracker.quit.Store(true) // the session is unregistered only after its client has the reply
+	c.s.end.Record(ending.Quit)
 	return nil
 }
 

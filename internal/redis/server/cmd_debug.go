@@ -66,7 +66,7 @@ func debugSleep(c *call) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.s.info.CloseCtx.Done():
+	case <-c.s.end.Context().Done():
 	}
 	c.W.OK()
 	return nil

@@ -9,6 +9,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/control"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 	"repld/wal"
 )
@@ -84,7 +85,7 @@ func (c *call) replyAcked(want int, timeout time.Duration) error {
 		case why == errUnblocked:
 			return c.Fail(unblockedReply)
 		case why == backend.ErrWaitCanceled && !s.relayed:
-			s.closing = true
+			s.end.Record(ending.Abandoned)
 			return nil // a count would say that the timeout has passed
 		}
 	}

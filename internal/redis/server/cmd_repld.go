@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
@@ -24,7 +25,7 @@ func cmdEpoch(c *call) error {
 			return err
 		}
 		if seen > int64(st.Epoch) {
-			c.s.closing = true
+			c.s.end.Record(ending.Refused)
 			return c.Fail("STALE node " + st.Node + " knows epoch " + resp.FormatInt(int64(st.Epoch)) + ", the client has seen " + resp.FormatInt(seen))
 		}
 	}

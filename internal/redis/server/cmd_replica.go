@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/psyncserver"
 	"repld/internal/redis/rdbconv"
 )
@@ -51,8 +52,10 @@ func cmdSync(c *call) error {
 	}
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
-	err := s.srv.replicas.Serve(s.info.CloseCtx, leasedConn{s.hijack(), &s.identity}, s.replConf)
-	s.closing = err == nil
+	err := s.srv.replicas.Serve(s.end.Context(), leasedConn{s.hijack(), &s.identity}, s.replConf)
+	if err == nil {
+		s.end.Record(ending.Quit)
+	}
 	return err
 }
 

@@ -17,7 +17,7 @@ func cmdReshard(c *call) error {
 	case s.identity.user != nil && !s.identity.user.MayUseAllKeys():
 		return c.Fail("NOPERM a reshard reads and replaces all keys, so its user needs ~*")
 	}
-	reply, data := s.srv.opts.Reshard.Handle(s.info.CloseCtx, c.Args[1])
+	reply, data := s.srv.opts.Reshard.Handle(s.end.Context(), c.Args[1])
 	s.clock.excludeWait()
 	// A page holds at least one value, however large. An error would stop the copy for good.
 	defer c.W.SetLimit(c.W.Limit())

@@ -40,7 +40,7 @@ func saveCommands() []*commands.Command {
 
 func cmdSave(c *call) error {
 	if saver := c.s.srv.opts.Saves; saver != nil {
-		if err := saver.Save(c.s.info.CloseCtx); err != nil {
+		if err := saver.Save(c.s.end.Context()); err != nil {
 			return c.Fail("ERR the save has failed: " + commands.SingleLine(err.Error()))
 		}
 	}

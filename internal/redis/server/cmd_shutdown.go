@@ -2,6 +2,7 @@ package server
 
 import (
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/saves"
 )
 
@@ -52,6 +53,6 @@ func cmdShutdown(c *call) error {
 	}
 	c.s.srv.opts.Logger.Info("shutdown requested by a client", "client", c.s.info.ID, "addr", c.s.info.Addr)
 	go c.s.srv.opts.OnShutdown()
-	c.s.closing = true
+	c.s.end.Record(ending.Quit)
 	return nil
 }

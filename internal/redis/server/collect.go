@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
@@ -87,7 +88,7 @@ func (s *Session) protocolError() conn.State {
 		s.reportRefusedRequest(s.input.err)
 		s.out.Error("ERR " + s.input.err.Error())
 	}
-	s.closing = true
+	s.end.Record(ending.ProtocolError)
 	return conn.Closing
 }
 
@@ -98,6 +99,9 @@ func (s *Session) nextEntry() (batchEntry, bool) {
 		e := b.deferred[0]
 		b.deferred = b.deferred[1:]
 		return e, true
+	}
+	if !s.end.Allows(ending.Start) {
+		return batchEntry{}, false
 	}
 	e, ok := s.input.next()
 	s.hideDisabled(&e)

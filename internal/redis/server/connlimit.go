@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/connlimit"
+	"repld/internal/redis/ending"
 )
 
 // connLimiters holds a server's connection limiters. The unix socket has its own, so that TCP
@@ -95,7 +96,7 @@ func (s *Server) refuseConn(conn net.Conn, why error) {
 func (s *Server) admitConn(nc net.Conn, session *Session, cut func()) error {
 	limiter := s.limiters.forConn(nc)
 	err := limiter.Admit(s.ctx, nc, func() {
-		session.info.Close()
+		session.end.Record(ending.OverLimit)
 		go cut() // may block on a client that does not read its replies
 	})
 	if err != nil {

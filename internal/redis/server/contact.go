@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
 )
@@ -89,7 +90,7 @@ func (s *Server) invalidateCaches() {
 			session.pushes.pushBeforeReply(all)
 		}
 		if target := s.session(t.redirectID.Load()); target != nil && target.pushes.awaitsLease() {
-			target.info.Close() // which also makes the client drop its cache
+			target.end.Record(ending.MessagesLost) // which also makes the client drop its cache
 		}
 	}
 }
@@ -105,7 +106,7 @@ func (s *Server) endFeedReads(why error) {
 func (s *Server) closeSubscribers() {
 	closed := 0
 	for _, session := range s.sessions() {
-		if session.info.Subscribed() && session.info.Close() {
+		if session.info.Subscribed() && session.end.Record(ending.MessagesLost) {
 			closed++
 		}
 	}

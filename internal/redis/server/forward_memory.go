@@ -103,7 +103,7 @@ func (m *sessionMemory) checkRoom(from int, err error) {
 	case m.canRestart():
 		r.answer = out.Len()
 		m.restartFor(&m.output, m.output.Bytes())
-	case m.command.waitedInVain && out.Len() > neverRefused:
+	case m.command.memoryDenied && out.Len() > neverRefused:
 		m.denied = errNoRoom
 	}
 }
@@ -168,7 +168,7 @@ func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
 	f.room.moveTo(nil)
 	s.releaseSpareOutput()
 	c := m.account.NewCharge(membudget.Output)
-	watch := func() {} // the link does so; see [forwarder.watchClient]
+	watch := func() {} // the link does so; see [forwarder.roundTrip]
 	room = most
 	err := m.obtain(&c, f.answerNeed(room), watch)
 	if errors.Is(err, membudget.ErrOversized) {
@@ -214,7 +214,7 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	f.room.moveTo(&m.output)
 	err := m.reserveMessage(&m.output, message{size: size, effects: f.anyEffects(end), windowed: l.HasWindow()}, n, s.presence.Watch)
 	// A session that is being closed still finishes its message.
-	ok := err == nil || s.info.CloseCtx.Err() != nil
+	ok := err == nil || s.end.Context().Err() != nil
 	if ok && size <= s.srv.opts.MaxOutputBytes {
 		s.out.Grow(size) // at once, and charged in any case
 	}
@@ -245,7 +245,7 @@ func (f *forwarder) receiveReply(l *forward.Link, lengths []uint32, admitted boo
 func (f *forwarder) send(l *forward.Link, end int) error {
 	s, m := f.s, &f.s.memory
 	defer m.settleInput()
-	err := l.Send(f.request(l, end), func(b []byte) []byte {
+	err := l.Send(f.header(l, end), func(b []byte) []byte {
 		b = f.appendCommands(b, end)
 		m.input.Set(m.inputBytes() - m.encodedCopy(s.tx.bytes) + len(b))
 		if len(b) > forward.SmallMessage && l.HasWindow() {

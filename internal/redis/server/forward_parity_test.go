@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"testing"
 
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 	"repld/test/support/bubble"
 )
@@ -14,7 +15,7 @@ func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 		p := newSimulatedPairWith(t, pairOptions{noWindows: true})
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\nPING\r\nGET k\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
-		p.standby.sessions()[0].presence.Leave()
+		p.standby.sessions()[0].end.Record(ending.InputClosed)
 		c.expectPrefixes("+OK", "+PONG", "nil", "+OK", "+QUEUED", "[:1]")
 	})
 }
@@ -49,7 +50,7 @@ func TestHalfCloseKeepsWatchAcrossAnyCommand(t *testing.T) {
 			c := p.connect(p.standby)
 			c.pipeline("XADD s * f v", "RPUSH jobs a")
 			c.send("WATCH k\r\n" + line + "\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
-			p.standby.sessions()[0].presence.Leave()
+			p.standby.sessions()[0].end.Record(ending.InputClosed)
 			c.expectPrefixes("+OK", want[0], "+OK", "+QUEUED", want[1])
 			bubble.Settle()
 			p.checks.Store(0)

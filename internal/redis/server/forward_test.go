@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"repld/internal/redis/backend"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/wal"
 )
@@ -354,30 +355,27 @@ func TestForwardedRequestLimits(t *testing.T) {
 // A link that closes during a request must not report that nothing was executed, because the
 // standby would send the write again.
 func TestNoFinalRefusalAfterExecution(t *testing.T) {
-	s, _ := startServer(t, Options{Backend: newFake(t)})
-	near, far := net.Pipe()
-	done := make(chan error, 1)
-	go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain); _ = far.Close() }()
-	eventually(t, "a session", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, session := range s.mu.sessions {
-			session.info.CloseRequested.Store(true) // it is noticed after the request
+	for _, reason := range []ending.Reason{ending.InputClosed, ending.Unanswered} {
+		f := newFake(t)
+		s, _ := startServer(t, Options{Backend: f})
+		f.onApplied(func([]*wal.Frame) { s.sessions()[0].end.Record(reason) })
+		near, far := net.Pipe()
+		done := make(chan error, 1)
+		go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain); _ = far.Close() }()
+		body := encode("SET", "k", strings.Repeat("x", 128<<10)) + encode("GET", "k")
+		// count, one too many, and size: 4 and 8 bytes.
+		head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32))
+		head = binary.BigEndian.AppendUint32(head, uint32(len(body)))
+		if _, err := io.WriteString(near, string(head)+body); err != nil {
+			t.Fatal(err)
 		}
-		return len(s.mu.sessions) == 1
-	})
-	body := encode("SET", "k", strings.Repeat("x", 128<<10)) + encode("GET", "k")
-	// count, one too many, and size: 4 and 8 bytes.
-	head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32))
-	head = binary.BigEndian.AppendUint32(head, uint32(len(body)))
-	if _, err := io.WriteString(near, string(head)+body); err != nil {
-		t.Fatal(err)
+		said, err := io.ReadAll(near)
+		findsWrongCount := reason == ending.InputClosed
+		if ended := <-done; err != nil || len(said) > 0 || (ended != nil) != findsWrongCount {
+			t.Fatalf("%v: said %q, %v; ended with %v", reason, said, err, ended)
+		}
+		_ = near.Close()
 	}
-	said, err := io.ReadAll(near)
-	if ended := <-done; err != nil || len(said) > 0 || ended == nil {
-		t.Fatalf("said %q, %v; ended with %v", said, err, ended)
-	}
-	_ = near.Close()
 }
 
 // If a link ends before its first request, or reaches a closed server, the standby gets a

@@ -1,11 +1,9 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/backend"
@@ -27,6 +25,8 @@ type forwarder struct {
 	mode  forwardMode
 	links forward.Client
 	retry forward.Waiter
+	// Other goroutines may wait for the end of a request.
+	request pendingRequest
 
 	reported  bool    // REPLD.EPOCH told the client that its commands are forwarded
 	written   wal.LSN // Written of the last answer
@@ -67,7 +67,7 @@ func (f *forwarder) run(ctx context.Context) {
 			f.wait, f.waitCtx = nil, nil
 		}()
 	}
-	for s.batch.unfinished() && !s.closing {
+	for f.inFlight.Load() != nil || s.mayRunNext() {
 		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
 		switch {
 		case f.inFlight.Load() != nil: // the client's rights may have changed since
@@ -143,174 +143,6 @@ func (f *forwarder) runLocal(e *batchEntry) {
 func (f *forwarder) abortExec(e *batchEntry) {
 	f.answer(e, f.s.out.NullArray)
 	f.s.tx.discard()
-}
-
-// forwardCommands forwards the commands up to end, all of which must run on the active, and writes
-// their replies. It returns true if this node has become the active; s.batch.next is then the first
-// unanswered command. It returns early after a full answer, if much output is pending, or if a
-// blocking command must be sent again.
-func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
-	s := f.s
-	_ = s.fence.beginForward() // a killed client is also closed, which the loop checks
-	defer s.fence.endForward()
-	limited, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
-	defer cancel()
-	if f.wait == nil && s.memory.inputBytes() > smallRequest {
-		s.srv.opts.Memory.AddForwarding(1)
-		defer s.srv.opts.Memory.AddForwarding(-1)
-	}
-	began := time.Now()
-	var last *resp.Error
-	for f.inFlight.Load() != nil || s.batch.next < end && s.out.Len() <= commands.ChunkBytes && !f.answerIfInterrupted() {
-		changed := s.srv.active.Changed()
-		var refusal *resp.Error
-		var err error
-		first, l := s.batch.next, f.inFlight.Load()
-		switch {
-		case l != nil:
-		case s.srv.active.Active():
-			return true
-		case s.info.CloseRequested.Load() && f.wait == nil:
-			f.refuseRest(end, last)
-			return false
-		case !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(limited) || s.identity.revoked()):
-			f.refuseRest(end, errNoUserLease)
-			s.closing = true
-			return false
-		default:
-			f.sent = f.sent && f.wait != nil
-			l, err = f.linkFor(limited, end)
-		}
-		if err == nil {
-			by, refused := f.retry.Cause().(causeRefused)
-			if !refused || by.epoch != l.Identity.Epoch {
-				f.retry.Done() // now, because the command may block
-			}
-			var ok bool
-			if refusal, ok = f.try(ctx, l, end); ok || s.batch.next == end {
-				f.retry.Done()
-				return false
-			}
-			last = cmp.Or(refusal, last)
-		}
-		f.tried = true
-		if e := &s.batch.entries[s.batch.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
-			s.batch.next++
-			f.abortExec(e) // no part of the transaction was executed
-			return false
-		}
-		if err == nil && s.batch.mayBlockOnKey() {
-			f.prepareBlockingRetry(ctx, began, retryCause(l, refusal), last != nil)
-			return false
-		}
-		// A client that has left may send its commands again elsewhere. They are tried again only
-		// if that is harmless, or if they have merely met a link that was already closed.
-		held := s.batch.next == first && (err != nil || refusal != nil || f.sent && f.anyEffects(end))
-		if !f.awaitRetry(limited, retryCause(l, refusal), changed, held) {
-			if !f.answerIfInterrupted() {
-				f.refuseRest(end, last)
-			}
-		}
-	}
-	return false
-}
-
-// retryCause returns why an attempt has failed. l is its link, if it got one.
-func retryCause(l *forward.Link, refusal *resp.Error) any {
-	switch {
-	case l == nil:
-		return causeNoLink{}
-	case refusal == nil:
-		return causeLinkLost{}
-	}
-	return causeRefused{l.Identity.Epoch, refusal.Code}
-}
-
-// awaitRetry waits until the next attempt is due or the command is interrupted. changed is closed
-// if roles have changed since the last one began. It returns false if ctx ends, or if the commands
-// are held and their client has left.
-func (f *forwarder) awaitRetry(
-	ctx context.Context, cause any, changed <-chan struct{}, held bool,
-) bool {
-	s := f.s
-	s.presence.Watch()
-	switch {
-	case isClosed(changed):
-	case f.wait != nil:
-		f.retry.Wait(ctx, cause, f.waitCtx.Done())
-	case held:
-		f.retry.Wait(ctx, cause, s.presence.Gone())
-	default:
-		f.retry.Wait(ctx, cause, s.info.CloseCtx.Done())
-	}
-	abandoned := held && f.wait == nil && s.presence.Left()
-	return ctx.Err() == nil && !abandoned
-}
-
-// linkFor returns a link on which the commands up to end can be sent.
-func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error) {
-	if ctx.Err() == nil {
-		if l := f.links.TryAcquire(); l != nil {
-			return l, nil
-		}
-	}
-	f.s.presence.Watch()
-	if f.anyEffects(end) {
-		if err := f.links.FenceLostRequest(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return f.links.Acquire(ctx)
-}
-
-// try sends one request with some of the commands up to end, and releases l. Commands that it
-// leaves unanswered had no effect. ok is false if the active refused or did not answer.
-func (f *forwarder) try(ctx context.Context, l *forward.Link, end int) (refusal *resp.Error, ok bool) {
-	s, first := f.s, f.s.batch.next
-	if f.inFlight.Load() != nil {
-		refusal, err := f.roundTrip(ctx, l, end)
-		return refusal, f.endRequest(ctx, l, first, end, refusal, err)
-	}
-	if s.writeBlock != nil && !f.onlyReads(end) {
-		f.links.Release()
-		f.failCommands(end, s.writeBlock.Error(), s.writeBlock.Error())
-		s.closing = true
-		return nil, true
-	}
-	if text := f.unsupportedByActive(l, &s.batch.entries[first]); text != "" {
-		f.links.Release()
-		f.failCommands(first+1, text, text)
-		return nil, true
-	}
-	if f.resolveLastIDs(ctx, l) != nil {
-		f.links.CloseFailedLink(ctx)
-		return nil, false
-	}
-	if f.answerIfInterrupted() { // opening the link took time
-		f.links.Release()
-		return nil, true
-	}
-	end = s.batch.find(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
-	refusal, err := f.roundTrip(ctx, l, end)
-	return refusal, f.endRequest(ctx, l, first, end, refusal, err)
-}
-
-// endRequest releases l after a request with the commands from first to end, and recovers an answer
-// that was lost. It reports whether the active answered without a refusal.
-func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, first, end int, refusal *resp.Error, err error) bool {
-	switch {
-	case l.SendClosed():
-		f.links.CloseLink()
-	case err != nil || refusal != nil:
-		f.links.CloseFailedLink(ctx)
-	default:
-		f.links.Release()
-	}
-	if err != nil && !errors.Is(err, forward.ErrNotSent) {
-		f.s.presence.Watch()
-		f.recoverAnswer(ctx, l, first, end, err)
-	}
-	return err == nil && refusal == nil
 }
 
 func (f *forwarder) onlyReads(end int) bool {

@@ -10,6 +10,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/commands/stream"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -34,7 +35,7 @@ func (f *forwarder) answerIfInterrupted() bool {
 	case why == errBlockTimeout:
 		f.answer(e, s.out.NullArray)
 	default:
-		s.closing = true
+		s.end.Record(ending.Abandoned)
 	}
 	s.batch.next++
 	return true
@@ -65,7 +66,8 @@ func (f *forwarder) prepareBlockingRetry(
 	e := &s.batch.entries[s.batch.next]
 	if _, ids := lastIDArgs(e); f.sent && len(ids) > 0 {
 		// The next active would resolve "$" again, and skip the entries added meanwhile.
-		s.batch.next, s.closing = s.batch.next+1, true
+		s.batch.next++
+		s.end.Record(ending.Abandoned)
 		return
 	}
 	var over bool

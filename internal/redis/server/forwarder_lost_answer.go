@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 )
 
@@ -110,11 +111,12 @@ func (f *forwarder) answerUnknown(end int, why error) {
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
 	if s.batch.mayBlockOnKey() {
-		s.batch.next, s.closing = end, true
+		s.batch.next = end
+		s.end.Record(ending.Unanswered)
 		return
 	}
 	if _, selects := s.tx.selectedDB(); selects || s.tx.local > 0 {
-		s.closing = true // the state of the connection is now unknown
+		s.end.Record(ending.StateUnknown)
 	}
 	f.failCommands(end, unknownWrite, unknownRead)
 }

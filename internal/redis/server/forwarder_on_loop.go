@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 )
 
@@ -19,28 +20,29 @@ const maxLoopRequest = 32 << 10
 // session is signaled when the answer begins to arrive, or never will.
 func (f *forwarder) trySend() (sent bool) {
 	s := f.s
-	if !s.fence.beginForward() {
-		return false
-	}
+	f.request.begin()
 	defer func() {
 		if !sent {
-			s.fence.endForward()
+			f.request.end()
 		}
 	}()
+	if !s.end.Allows(ending.Wait) {
+		return false // forwardCommands decides what becomes of the batch
+	}
 	l := f.links.TryAcquire()
 	if l == nil {
 		return false
 	}
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
-	if end := len(s.batch.entries); !l.TrySend(f.request(l, end), func(b []byte) []byte { return f.appendCommands(b, end) }) {
+	if end := len(s.batch.entries); !l.TrySend(f.header(l, end), func(b []byte) []byte { return f.appendCommands(b, end) }) {
 		f.links.Release()
 		return false
 	}
 	f.sent = true
 	f.inFlight.Store(l)
 	f.beginWait(l, len(s.batch.entries), forward.Wait{Left: s.presence.Left})
-	if s.presence.KnownToHaveLeft() { // ClientLeft may have found no request
+	if !s.end.Allows(ending.Wait) { // endWait may have found no request
 		l.CheckClient()
 	}
 	l.NotifyAnswer(s.submission.signalFn)
@@ -52,7 +54,7 @@ func (f *forwarder) trySend() (sent bool) {
 func (f *forwarder) isSimpleRequest() bool {
 	s := f.s
 	if s.batch.next > 0 || s.batch.blocking || s.writeBlock != nil || s.tracker.subscriber != nil || s.tx.open ||
-		s.info.CloseRequested.Load() || s.presence.KnownToHaveLeft() || s.srv.active.Active() {
+		s.srv.active.Active() {
 		return false
 	}
 	size := s.out.Len() // earlier replies wait for the answer, and must not delay reading it
@@ -72,13 +74,7 @@ func (f *forwarder) tryRelay() {
 		f.inFlight.Store(nil)
 		refusal, err := f.receive(l, end)
 		f.endRequest(context.Background(), l, 0, end, refusal, err)
-		s.fence.endForward()
+		f.request.end()
 		s.finishBatch()
 	}
-}
-
-// abandonRequest gives up the request of [forwarder.trySend], because the server is closing.
-func (f *forwarder) abandonRequest(l *forward.Link) {
-	l.Abort()
-	<-f.s.ResultReady()
 }

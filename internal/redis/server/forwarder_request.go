@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
@@ -31,16 +32,16 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 		f.beginWait(l, end, forward.Wait{Left: func() bool { return w.ended() != nil }})
 		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
 	} else {
-		f.beginWait(l, end, forward.Wait{Left: f.watchClient, CheckIfLate: true})
+		f.beginWait(l, end, forward.Wait{Left: f.s.presence.WatchLeft, CheckIfLate: true})
 	}
 	return f.receive(l, end)
 }
 
-// beginWait lets [Session.ClientLeft] reach l until the commands up to end are answered.
+// beginWait lets [Session.endWait] reach l until the commands up to end are answered.
 func (f *forwarder) beginWait(l *forward.Link, end int, w forward.Wait) {
 	if f.links.Watching() || f.s.batch.has(commands.Sequence) {
 		// Closing the link would abort the EXEC that may follow a half-close.
-		w.KeepOpen = func() bool { return f.s.presence.KnownToHaveLeft() && !f.s.info.CloseRequested.Load() }
+		w.KeepOpen = func() bool { return !f.s.end.Allows(ending.Wait) && f.s.end.Allows(ending.Start) }
 		w.Harmless = f.wait == nil && !f.anyEffects(end)
 	}
 	w.Grace = f.s.srv.opts.ForwardWait
@@ -109,16 +110,8 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	return &resp.Error{Code: code, Message: text}, nil
 }
 
-// watchClient reports whether the client has left while an answer is late. Most answers come too
-// soon for watching the client to pay, so the watching begins only here. The link calls it only
-// while the goroutine that drives the session waits in roundTrip.
-func (f *forwarder) watchClient() bool {
-	f.s.presence.Watch()
-	return f.s.presence.Left()
-}
-
-// request returns the header of a request on l with the commands from s.batch.next to end.
-func (f *forwarder) request(l *forward.Link, end int) forward.Request {
+// header returns the header of a request on l with the commands from s.batch.next to end.
+func (f *forwarder) header(l *forward.Link, end int) forward.Request {
 	s := f.s
 	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
 	r.Effects = f.anyEffects(end)
@@ -278,7 +271,7 @@ func (f *forwarder) awaitOwnInvalidations(lsn wal.LSN) {
 		return // it was applied before this process started
 	}
 	if s.srv.tracking.Invalidated(f.unapplied) {
-		ctx, cancel := context.WithTimeout(s.info.CloseCtx, maxApplyWait)
+		ctx, cancel := context.WithTimeout(s.end.Context(), maxApplyWait)
 		defer cancel()
 		if s.srv.tracking.AwaitInvalidated(ctx, lsn) {
 			return

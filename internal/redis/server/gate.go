@@ -12,6 +12,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 )
 
 // During and after a reshard, a [backend.Gate] keeps clients from the group's data. The router
@@ -105,16 +106,19 @@ func subscribes(cmd *commands.Command) bool {
 func (s *Session) answerAtGate() conn.State {
 	s.mode, s.refusal, s.miss = modeRefused, backend.ErrFrozen, nil
 	s.clock.read()
-	if g := s.router.route.gate; s.relayed && g.Held && s.router.lacksDestination() {
-		// Only a refusal of the request makes the standby block its client's writes (R17).
-		s.refused, s.batch.next = backend.Errorf("TRYAGAIN", "%s", g.Message), len(s.batch.entries)
+	if g := s.router.route.gate; s.relayed && g.Held {
+		if missing, _ := s.router.missingDestination(); missing != accepted {
+			// Only a refusal of the request makes the standby block its client's writes (R17).
+			s.refused = backend.Errorf("TRYAGAIN", "%s", g.Message)
+			s.batch.next = len(s.batch.entries)
+		}
 	}
-	for s.batch.unfinished() && !s.closing {
+	for s.mayRunNext() {
 		s.runCommand(s.batch.advance())
 	}
 	s.refusal = nil
 	s.finishBatch()
-	return s.stateOrClosing(conn.Flush)
+	return conn.Flush
 }
 
 // gateWatch dismisses the clients that wait for updates once another cluster may be making them.
@@ -129,7 +133,7 @@ type gateWatch struct {
 // dismissSubscriber closes the session after a refused subscription. Some clients ignore the error
 // and wait for messages. After a close they look again.
 func (s *Session) dismissSubscriber(why rejection) {
-	s.closing = true
+	s.end.Record(ending.Refused)
 	if why.code != rejectMoved {
 		return
 	}
@@ -192,7 +196,7 @@ func (s *Server) dismissListeners() {
 	for _, session := range s.sessions() {
 		c := &session.info
 		listens := c.Subscribed() || c.Monitoring.Load() || c.Replica.Load() || session.tracker.visibleMode.Load() != 0
-		if listens && c.Close() {
+		if listens && session.end.Record(ending.MessagesLost) {
 			closed++
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/wal"
 )
@@ -28,9 +29,7 @@ type heldBatches struct {
 	queue       []heldBatch // oldest first
 	bytes       int         // length of their output
 	recordBytes int         // memory of their records
-	// Input has been read early. If it had stayed in the socket, a close would have discarded it.
-	tookInput bool
-	ahead     bool // the session's submission was made behind them, and is not settled
+	ahead       bool        // the session's submission was made behind them, and is not settled
 	// Results that were signaled and are not settled. A refusal can overtake earlier results.
 	signals int
 	settled []byte    // replies that the client gets before the session's output
@@ -60,7 +59,6 @@ func (s *Session) HoldBatch() bool {
 	switch s.nextAction() {
 	case actHold:
 		s.held.holdSubmission()
-		s.held.tookInput = true
 		return true
 	case actNeedInput:
 		return true // the last input had no complete command
@@ -72,7 +70,7 @@ func (s *Session) HoldBatch() bool {
 // mayReadAhead reports whether the session may take input before its results have arrived.
 func (h *heldBatches) mayReadAhead() bool {
 	s := h.s
-	return !s.info.CloseRequested.Load() && !s.HasPushRequest() && !s.srv.opts.Memory.Pressed()
+	return s.end.Allows(ending.Start) && !s.HasPushRequest() && !s.srv.opts.Memory.Pressed()
 }
 
 // canHold reports whether the submission in flight can join the queue.
@@ -81,7 +79,7 @@ func (h *heldBatches) canHold() bool {
 	switch {
 	case s.batch.mayBlockOnKey(): // the sequencer may own the session
 		return false
-	case s.closing || len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil:
+	case len(s.batch.deferred) > 0 || s.batch.unfinished() || s.input.err != nil:
 		return false
 	case len(h.queue) == maxHeldBatches || h.bytes+s.out.Len() > maxHeldBytes:
 		return false

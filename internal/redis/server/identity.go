@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 )
 
@@ -19,6 +20,7 @@ import (
 type identity struct {
 	srv    *Server
 	client *info.Client
+	end    *ending.State
 
 	required          bool      // the listener requires authentication
 	authed            bool      // the client has authenticated, or need not

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/tracking"
 )
 
@@ -33,14 +34,14 @@ func TestNothingIsTakenAfterLeaving(t *testing.T) {
 	run(blocked, "BLPOP jobs 0")
 	live.send(encode("BLPOP", "jobs", "0"))
 	f.awaitBlocked(2)
-	blocked.blocker.markUnblocked() // hides the wait from ClientLeft
-	blocked.presence.Leave()
+	blocked.blocker.markUnblocked() // hides the wait from endWait
+	blocked.end.Record(ending.InputClosed)
 	expect(t, []string{p.do("RPUSH jobs a b"), live.reply(), p.do("LLEN jobs")}, ":2", `["jobs" "a"]`, ":1")
 
 	for line, length := range map[string]string{"BLPOP q 0": ":1", "REPLD.ONCE id 100 BLPOP q 0": ":1", "RPUSH q b": ":2"} {
 		p.pipeline("DEL q", "RPUSH q a")
 		session := newSession(s, 101, "here", "there", false)
-		session.presence.Leave()
+		session.end.Record(ending.InputClosed)
 		if run(session, line) == conn.Waiting {
 			<-session.ResultReady()
 			session.SettleBatch()
@@ -140,7 +141,6 @@ func TestIdleTimeCountsFromTheReply(t *testing.T) {
 func TestRedirectBreaksAtQuit(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	target, reader := newSession(s, 100, "here", "there", false), newSession(s, 101, "here", "there", false)
-	target.info.CloseCtx, target.info.Interrupt = t.Context(), func() {}
 	s.register(target, func() {})
 	defer s.unregister(target)
 	target.Input().Feed([]byte("QUIT\r\n"))

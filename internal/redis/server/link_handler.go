@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -20,23 +22,18 @@ import (
 func (s *Server) ServeForwarded(nc net.Conn, peer string, version forward.Version) error {
 	session := newSession(s, s.lastID.Add(1), "forwarded:"+peer, "forwarded", false)
 	session.relayed, session.peer, session.identity.users = true, peer, &s.users.replicated
+	session.order.relayed = true
 	session.setAuthed(true) // the standby has authenticated the client
-	closed, cancel := context.WithCancel(s.ctx)
-	defer cancel()
-	session.presence = conn.NewPresence(nc, session.ClientLeft)
+	defer session.end.Record(ending.SocketClosed)
+	session.presence = conn.NewPresence(nc, &session.end)
 	session.served = forward.NewServedLink(session.presence, nc, version, s.opts.Backend.Status().Epoch)
 	session.input.link = session.served
 	h := &linkHandler{s: session, conn: nc, link: session.served}
 	if c, ok := nc.(*forward.Channel); ok {
 		h.channel = c
-		c.OnLeave(session.presence.Leave)
+		c.OnLeave(func() { session.end.Record(ending.InputClosed) })
 	}
-	session.info.CloseCtx = closed
-	session.info.Interrupt = func() {
-		cancel()
-		session.presence.Leave()
-		h.wake()
-	}
+	session.end.Interrupt = h.wake
 	if !s.register(session, func() { _ = nc.Close() }) {
 		// Nothing else would close this link; fails only if already closed.
 		_ = nc.SetWriteDeadline(time.Now().Add(s.grace))
@@ -73,7 +70,7 @@ func (s *Server) DrainLinks(ctx context.Context, peer string) (resume func()) {
 		for _, session := range s.sessions() {
 			if session.peer == peer {
 				open = true
-				session.info.Close()
+				session.end.Record(ending.Drained)
 			}
 		}
 		open = open && forward.AwaitRetry(ctx, nil)
@@ -115,7 +112,7 @@ func (h *linkHandler) serve(ctx context.Context) error {
 	for err == nil {
 		err = h.serveMessage(ctx)
 	}
-	if h.s.info.CloseRequested.Load() && !h.mayHaveExecuted {
+	if !h.s.end.Allows(ending.Start) && !h.mayHaveExecuted {
 		h.sendFinalRefusal()
 		return nil
 	}
@@ -133,7 +130,7 @@ func (h *linkHandler) flush() {
 	}
 }
 
-// wake interrupts the wait for a request. A request that is being executed is answered first.
+// wake interrupts the wait for a request. What has been executed is answered first.
 func (h *linkHandler) wake() {
 	_ = h.conn.SetReadDeadline(time.Unix(1, 0)) // fails only if closed, which also wakes the reader
 }
@@ -141,7 +138,7 @@ func (h *linkHandler) wake() {
 // setReadDeadline sets the deadline for the next message, without undoing [linkHandler.wake].
 func (h *linkHandler) setReadDeadline(t time.Time) {
 	_ = h.conn.SetReadDeadline(t) // fails only if closed, and then so does the read
-	if h.s.info.CloseRequested.Load() {
+	if !h.s.end.Allows(ending.Start) {
 		h.wake()
 	}
 }
@@ -236,13 +233,13 @@ func (h *linkHandler) awaitLease() bool {
 	if group == nil || group.Leased() {
 		return group != nil
 	}
-	ctx, cancel := context.WithTimeout(h.s.info.CloseCtx, shortLeaseWait)
+	ctx, cancel := context.WithTimeout(h.s.end.Context(), shortLeaseWait)
 	defer cancel()
 	return group.AwaitLease(ctx)
 }
 
 func (h *linkHandler) serveQuery(q forward.OutcomeQuery) error {
-	o, err := h.s.srv.forwardedOutcome(h.s.info.CloseCtx, q)
+	o, err := h.s.srv.forwardedOutcome(h.s.end.Context(), q)
 	if err == nil {
 		return h.link.AnswerQuery(o)
 	}
@@ -277,9 +274,15 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 			s.RunBlocking(ctx)
 		case conn.NeedInput:
 			return errors.New("forwarded request has fewer commands than it says")
-		case conn.Flush, conn.Deliver, conn.Closing:
+		case conn.Closing:
+			if s.action == actProtocolError {
+				return fmt.Errorf("forwarded request: %w", s.input.err)
+			}
+			h.refusal = errLinkClosed.Error()
+			return nil
+		case conn.Flush, conn.Deliver:
 		}
-		if s.closing && s.refused == nil && (s.batchInProgress() || s.submission.closesIfUnknown()) {
+		if s.end.Reason().Has(ending.Unanswered) {
 			return io.EOF // without an answer
 		}
 		h.cutReadsIfFull()
@@ -301,9 +304,6 @@ func (h *linkHandler) execute(ctx context.Context, count int) error {
 		s.published.send() // not earlier, because the standby resends a refused batch
 		for i := range s.batch.entries {
 			h.lengths = append(h.lengths, uint32(s.batch.entries[i].to-s.batch.entries[i].from))
-		}
-		if s.closing && len(h.lengths) < count {
-			return errors.New("forwarded session ended")
 		}
 	}
 	return nil
@@ -348,7 +348,7 @@ func (h *linkHandler) awaitBackend(ctx context.Context) {
 		case <-progress:
 			if h.link.SendProgress(h.s.srv.opts.Backend.Status().Committed) != nil {
 				_ = h.conn.Close() // no answer may follow a partly written message
-				h.s.presence.Leave()
+				h.s.end.Record(ending.SocketClosed)
 			}
 		}
 	}

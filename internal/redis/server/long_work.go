@@ -113,5 +113,4 @@ func (w *longWork) precompute() {
 	s.call.RunPrecomputation()
 	_ = s.memory.endCommand(s.out.Len(), nil) // the command asks for its memory again
 	w.precomputed += s.clock.elapsed()
-	s.closeIfKilled()
 }

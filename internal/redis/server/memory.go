@@ -13,6 +13,7 @@ import (
 	"repld/internal/base/sockio"
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -107,7 +108,7 @@ func (m *sessionMemory) Evict(held int64) {
 	}
 	srv.opts.LogLimiter.Log("memory", "client disconnected: it holds the most memory; make it read its replies, or raise limits.memory",
 		slog.Int64("client", client.ID), slog.String("addr", client.Addr), slog.Int64("bytes", held))
-	client.Close()
+	m.s.end.Record(ending.OverLimit)
 	cut()
 }
 
@@ -205,14 +206,11 @@ func (m *sessionMemory) await() {
 	switch {
 	case err == nil:
 	case !errors.Is(err, membudget.ErrExhausted):
-		s.closing = true
-		if s.relayed {
-			s.refused, s.batch.next = errLinkClosed, len(s.batch.entries)
-		}
+		s.end.Record(ending.Abandoned)
 	case !s.batch.unfinished():
 		m.refuseRequest()
 	default:
-		s.batch.entries[s.batch.next].waitedInVain = true
+		s.batch.entries[s.batch.next].memoryDenied = true
 	}
 }
 
@@ -222,12 +220,12 @@ func (m *sessionMemory) await() {
 func (m *sessionMemory) obtain(c *membudget.Charge, n membudget.Need, watch func()) error {
 	s := m.s
 	if c.TryGrow(n) {
-		return s.info.CloseCtx.Err()
+		return s.end.Context().Err()
 	}
 	watch()
 	m.stall.waiting.Store(true)
 	defer m.stall.waiting.Store(false)
-	err := c.Await(s.info.CloseCtx, s.presence.Gone(), n)
+	err := c.Await(s.end.Context(), s.end.Gone(), n)
 	if !errors.Is(err, membudget.ErrOversized) && s.presence.Left() {
 		return membudget.ErrLeft
 	}
@@ -408,7 +406,7 @@ func (m *sessionMemory) obtainForRestart(c *membudget.Charge) error {
 func (m *sessionMemory) canRestart() bool {
 	s, e := m.s, m.command
 	switch {
-	case e.waitedInVain || e.restarts >= maxMemoryRestarts:
+	case e.memoryDenied || e.restarts >= maxMemoryRestarts:
 		return false
 	case s.mode == modeRefused || s.batch.blocking || s.blocker.onKeys != nil:
 		return false

@@ -1,5 +1,7 @@
 package server
 
+import "repld/internal/redis/ending"
+
 // action is what a session does next.
 type action uint8
 
@@ -17,21 +19,21 @@ const (
 	actFetch        // read from the disk what a command has missed
 	actPrecompute   // do the reads of a long write; see [longWork]
 	actHold         // hold the batch in flight, and take more input; see [heldBatches]
-	actAwaitResult  // of the batches in flight
+	actAwaitResult  // wait for the results of the batches in flight
 
 	// These may wait. Step returns conn.Blocking, and RunBlocking does them.
-	actLeaveLoop       // nothing but a move to a dedicated goroutine
-	actAwaitAnswer     // to the request of actSendFromLoop
-	actDelayLogin      // after a wrong password
-	actAwaitLease      // for replicated users
-	actAskForModules   // that this standby does not know to be enabled
-	actAwaitMemory     // see [sessionMemory]
-	actAwaitRoute      // see [router]
-	actAwaitUnpause    // see CLIENT PAUSE
-	actAwaitSubscribes // see [subscribeQueue]
-	actForward
-	actForwardReads // actRead has found that this node serves no reads
-	actRunAlone     // execute a command that may wait, such as WAIT
+	actLeaveLoop       // only move to a dedicated goroutine
+	actAwaitAnswer     // receive the answer to the request of actSendFromLoop
+	actDelayLogin      // delay the reply to a wrong password
+	actAwaitLease      // wait until the replicated users are confirmed
+	actAskForModules   // ask the active whether a module is enabled
+	actAwaitMemory     // wait for memory; see [sessionMemory]
+	actAwaitRoute      // wait for an active or at a gate; see [router]
+	actAwaitUnpause    // wait for the end of CLIENT PAUSE
+	actAwaitSubscribes // wait for earlier subscriptions; see [subscribeQueue]
+	actForward         // forward the batch to the active
+	actForwardReads    // forward reads, after actRead has found that this node serves none
+	actRunAlone        // execute a command that may wait, such as WAIT
 )
 
 // nextAction decides what the session does next, and collects a batch if the last one is finished.
@@ -53,9 +55,9 @@ func (s *Session) nextAction() action {
 	}
 	s.prepareBatch()
 	s.reads.underLease = false
-	lacksLease := s.batch.unfinished() && s.mustAwaitLease() // may set closing
-	switch {
-	case s.closing:
+	lacksLease := s.batch.unfinished() && s.mustAwaitLease() // may end the connection
+	switch end := s.end.Reason(); {
+	case !end.Allows(ending.Execute), len(s.batch.entries) == 0 && !end.Allows(ending.Start):
 		return actClose
 	case lacksLease:
 		return actAwaitLease
@@ -102,17 +104,13 @@ func (s *Session) nextAction() action {
 	return actSubmit
 }
 
-// prepareBatch collects a batch if there is none, and takes note of a promotion or a CLIENT KILL.
+// prepareBatch collects a batch if there is none, and takes note of a promotion.
 func (s *Session) prepareBatch() {
-	if !s.batch.unfinished() && !s.closing {
+	if !s.batch.unfinished() && s.end.Allows(ending.Execute) {
 		s.collectBatch()
 		s.order.beginBatch()
 	}
 	if s.fwd.links.Watching() && s.srv.active.Active() {
 		s.fwd.links.CloseLink() // keys watched on the link count as changed
-	}
-	if s.held.tookInput && s.batch.next == 0 && s.info.CloseRequested.Load() {
-		// The writes of a killed client must not run after those that followed CLIENT KILL.
-		s.closing = true
 	}
 }

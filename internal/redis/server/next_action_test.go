@@ -7,19 +7,22 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/ending"
 )
 
 func TestNextAction(t *testing.T) {
 	conditions := map[string]func(*Session, *simulatedPair){
 		"loop":    func(s *Session, _ *simulatedPair) { s.inLoop = true },
 		"standby": func(s *Session, _ *simulatedPair) { s.fwd.mode = forwardAlways },
-		"closing": func(s *Session, _ *simulatedPair) { s.closing = true },
+		"closing": func(s *Session, _ *simulatedPair) { s.end.Record(ending.Quit) },
 		"replies": func(s *Session, _ *simulatedPair) { s.out.OK() },
 		"miss":    func(s *Session, _ *simulatedPair) { s.miss = new(kv.Miss) },
 		"guessed": func(s *Session, _ *simulatedPair) { s.identity.delayedReply.wait = time.Second },
 		"sealed":  func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{Held: true}) },
 		"moved":   func(_ *Session, p *simulatedPair) { p.gate.Store(&backend.Gate{}) },
-		"killed":  func(s *Session, _ *simulatedPair) { s.info.CloseRequested.Store(true) },
+		"killed":  func(s *Session, _ *simulatedPair) { s.end.Record(ending.Killed) },
+		"drained": func(s *Session, _ *simulatedPair) { s.end.Record(ending.Drained) },
+		"hung-up": func(s *Session, _ *simulatedPair) { s.end.Record(ending.InputClosed) },
 		"held":    func(s *Session, _ *simulatedPair) { s.held.queue = make([]heldBatch, 1) },
 		"begun":   func(s *Session, _ *simulatedPair) { s.submission.inFlight = true },
 		"done":    func(s *Session, _ *simulatedPair) { s.submission.evaluated = true },
@@ -36,6 +39,8 @@ func TestNextAction(t *testing.T) {
 		{"", "", actNeedInput},
 		{"*x", "", actProtocolError},
 		{"GET k", "closing", actClose},
+		{"GET k", "drained", actClose},
+		{"INCR n", "hung-up", actSubmit},
 		{"GET k", "guessed", actDelayLogin},
 		{"GET k", "loop", actRead},
 		{"GET k", "miss", actFetch},
@@ -54,7 +59,7 @@ func TestNextAction(t *testing.T) {
 		{"INCR n", "begun done killed", actAwaitResult},
 		{"INCR n", "held", actSubmit},
 		{"", "held", actNeedInput},
-		{"", "held killed", actAwaitResult},
+		{"", "held killed", actClose},
 		{"BLPOP q 0", "held", actAwaitResult},
 		{"PING", "standby", actRead},
 		{"BLPOP q 0", "loop", actSubmit},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 )
 
 func cmdClientPause(c *call) error { return c.s.srv.paused.Begin(&c.Call) }
@@ -70,7 +71,7 @@ func (s *Session) waitForPause() {
 		case <-ctx.Done():
 		}
 	}
-	if s.closing = s.presence.Left(); s.closing && s.relayed {
-		s.refused, s.batch.next = errLinkClosed, len(s.batch.entries)
+	if s.presence.Left() {
+		s.end.Record(ending.Abandoned)
 	}
 }

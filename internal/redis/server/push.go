@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 )
 
@@ -13,6 +14,7 @@ import (
 // source, a dedicated goroutine serves the connection and all output goes through its queue.
 type pushQueue struct {
 	client   *info.Client
+	end      *ending.State
 	identity *identity
 	stall    *stallDetector
 	open     func() func(b []byte) // see [conn.Conn.Pusher]; nil on a forwarding link
@@ -61,7 +63,7 @@ func (q *pushQueue) push(b []byte) {
 // releaseWhenConfirmed sends the messages that wait for the lease, or closes the connection.
 func (q *pushQueue) releaseWhenConfirmed() {
 	if !q.identity.awaitConfirmed() {
-		q.client.Close()
+		q.end.Record(ending.LoginInvalid)
 		return
 	}
 	q.mu.Lock()
@@ -113,7 +115,7 @@ func (q *pushQueue) takePending() (b []byte) {
 	defer q.mu.Unlock()
 	if q.unconfirmed && !q.identity.confirmed() {
 		q.pending = nil
-		q.client.Close()
+		q.end.Record(ending.LoginInvalid)
 	}
 	b, q.pending = q.pending, nil
 	return b
@@ -152,7 +154,7 @@ func (q *pushQueue) pushOrClose(b []byte) {
 }
 
 func (q *pushQueue) closeOverLimit() {
-	if q.client.Close() {
+	if q.end.Record(ending.OverLimit) {
 		q.identity.srv.stats.WriteTimeouts.Add(1)
 		q.identity.logLimit("client disconnected: too many messages are held for it", slog.Int("limit", maxPendingPushBytes))
 	}

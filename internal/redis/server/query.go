@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/backend"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/wal"
 )
@@ -51,7 +52,7 @@ func (s *Server) fenceLink(id forward.LinkID) {
 		return
 	}
 	session.served.Fence()
-	session.info.Close() // ends the wait of a blocked command
+	session.end.Record(ending.Killed) // ends the wait of a blocked command
 }
 
 // recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the

@@ -32,7 +32,7 @@ func cmdPollMessages(c *call) error {
 	if !c.s.relayed || !ok || next < 0 {
 		return c.Fail(errStandbysOnly)
 	}
-	ctx, cancel := context.WithTimeout(c.s.info.CloseCtx, relayPollTimeout)
+	ctx, cancel := context.WithTimeout(c.s.end.Context(), relayPollTimeout)
 	defer cancel()
 	list, place := c.s.srv.messages.WaitMessagesAfter(ctx, c.s.relayLink(), c.s.srv.tenure(), pubsub.Cursor{Name: string(c.Args[1]), Next: uint64(next)})
 	// A link that polls carries nothing else. An error would make the standby ask again forever.
@@ -91,7 +91,7 @@ func (s *Session) relayLink() pubsub.Link { return pubsub.Link(s.info.ID) }
 
 // awaitRelay starts the relay and waits for it, before the session subscribes.
 func (s *Session) awaitRelay() {
-	ctx, cancel := context.WithTimeout(s.info.CloseCtx, s.srv.opts.ForwardWait)
+	ctx, cancel := context.WithTimeout(s.end.Context(), s.srv.opts.ForwardWait)
 	defer cancel()
 	if s.submission.seq != nil {
 		cancel() // this node is the active, and must not wait under the sequencer lock
@@ -106,7 +106,7 @@ func (s *Session) changeSubscriptions(change func()) {
 		change() // a session on an event loop has no subscriptions
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.info.CloseCtx, s.srv.opts.ForwardWait)
+	ctx, cancel := context.WithTimeout(s.end.Context(), s.srv.opts.ForwardWait)
 	defer cancel()
 	s.srv.relay.Sync(ctx)
 	change()

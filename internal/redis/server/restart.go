@@ -118,12 +118,7 @@ func (s *Session) fetchMissing() {
 	if !miss.Fetch() {
 		s.batch.entries[0].restarts = kv.MaxRestarts
 	}
-	s.closeIfKilled()
 }
-
-// closeIfKilled is called after a wait. The writes of a killed client must not run after those that
-// followed CLIENT KILL.
-func (s *Session) closeIfKilled() { s.closing = s.closing || s.info.CloseRequested.Load() }
 
 func (s *Session) mayPrefetch(e *batchEntry) bool {
 	return e.cmd != nil && e.cmd.ArityOK(len(e.args))

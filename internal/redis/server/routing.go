@@ -12,6 +12,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -125,10 +126,14 @@ func (rt *router) mayHold() bool {
 	if r.heldSince.IsZero() {
 		r.heldSince = time.Now()
 	}
-	// A node that stops answers what it holds, but see [blocker.finish].
-	stops := s.info.CloseRequested.Load() && !s.batch.mayBlockOnKey()
 	rt.holdExpired = rt.holdExpired || time.Since(r.heldSince) >= s.srv.opts.ForwardWait
-	return !rt.holdExpired && !stops
+	return !rt.holdExpired && !rt.answersAtClose()
+}
+
+// answersAtClose reports whether the server closes the connection, and a batch without a
+// destination gets an error first. A blocking command gets none; see [blocker.finish].
+func (rt *router) answersAtClose() bool {
+	return !rt.s.end.Allows(ending.Start) && !rt.s.batch.mayBlockOnKey()
 }
 
 // findActive sets where the route redirects the group's own slots. If no active is known, it may
@@ -162,12 +167,6 @@ func (rt *router) missingDestination() (code rejectCode, group string) {
 	return accepted, ""
 }
 
-// lacksDestination reports whether the route has no destination for a command of the batch.
-func (rt *router) lacksDestination() bool {
-	code, _ := rt.missingDestination()
-	return code != accepted
-}
-
 // otherOwner returns the group that owns the slot of e, or "" if that is this group or none.
 func (rt *router) otherOwner(e *batchEntry) string {
 	cluster := rt.s.srv.opts.Cluster
@@ -185,16 +184,13 @@ func (rt *router) otherOwner(e *batchEntry) string {
 // wait waits until the route of a held batch should be checked again.
 func (rt *router) wait(ctx context.Context) {
 	s := rt.s
-	if s.info.CloseRequested.Load() && s.batch.mayBlockOnKey() {
-		s.closing = true
-		return
-	}
 	limited, cancel := context.WithDeadline(ctx, rt.route.heldSince.Add(s.srv.opts.ForwardWait))
 	defer cancel()
 	s.presence.Watch()
-	rt.retry.Wait(limited, rt.route.cause, s.presence.Gone())
-	left := ctx.Err() != nil || s.presence.Left()
-	s.closing = left && !s.info.CloseRequested.Load()
+	rt.retry.Wait(limited, rt.route.cause, s.end.Gone())
+	if s.presence.Left() && !rt.answersAtClose() {
+		s.end.Record(ending.Abandoned)
+	}
 }
 
 // readsOnStandby reports whether this standby serves the batch from its own state.

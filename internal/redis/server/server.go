@@ -24,6 +24,7 @@ import (
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
 	"repld/internal/redis/control"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/feed"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
@@ -261,15 +262,15 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	case s.opts.Cluster != nil:
 		session.fwd.mode = forwardOrRedirect
 	}
-	c := s.conns.NewConn(nc, session, client)
+	c := s.conns.NewConn(nc, session, client, &session.end)
 	session.presence, session.pushes.open, session.hijack, session.submission.onResult = c.Presence(), c.Pusher, c.Hijack, c.ResultArrived
 	if err := s.admitConn(nc, session, c.ForceClose); err != nil {
-		client.Close()
+		session.end.Record(ending.SocketClosed)
 		s.refuseConn(nc, err)
 		return
 	}
 	release := func() {
-		client.Close()
+		session.end.Record(ending.SocketClosed)
 		s.limiters.forConn(nc).Release(nc)
 	}
 	if !s.register(session, c.ForceClose) {
@@ -280,6 +281,7 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	session.memory.chargeConnection(nc)
 	session.order.expectSubscribe()
 	c.Start(func() {
+		s.opts.Logger.Debug("connection closed", "client", id, "reason", session.end.Reason())
 		release()
 		s.unregister(session)
 	})
@@ -340,7 +342,7 @@ func (s *Server) reportPanic(client int64, v any) {
 func (s *Server) DisconnectClients(reason string) int {
 	n := 0
 	for _, session := range s.sessions() {
-		if !session.fwd.enabled() && session.info.Close() {
+		if !session.fwd.enabled() && session.end.Record(ending.Drained) {
 			n++
 		}
 	}
@@ -366,7 +368,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.closeListeners()
 	s.conns.BeginDrain()
 	for _, session := range s.sessions() {
-		session.info.Close()
+		session.end.Record(ending.Drained)
 	}
 	done := make(chan struct{})
 	go func() {
@@ -394,7 +396,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) Close() error {
 	s.closeListeners()
 	for _, session := range s.sessions() {
-		session.info.Close()
+		session.end.Record(ending.Drained)
 	}
 	s.stop()
 	done := make(chan struct{})

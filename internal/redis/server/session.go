@@ -11,6 +11,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/info"
 	"repld/internal/redis/psyncserver"
@@ -49,22 +50,28 @@ const (
 // on is committed and applied. On an event loop Step never waits: a command that would is restarted
 // on a dedicated goroutine (R22).
 //
+// # The end of the connection
+//
+// Whoever finds a reason to end the connection only records it in end. Every wait returns to
+// [Session.nextAction], which asks what that reason still allows; see package ending. The same
+// question is asked again only where no step lies in between: under the sequencer lock, between the
+// commands of a batch, and before a request to the active.
+//
 // # Other goroutines
 //
-// They may use info, presence, pushes, fence, and the methods of subscriptions, tracker and
-// blocker that say so. Everything else belongs to the goroutine that drives the session.
+// They may use info, end, presence, pushes, and the parts of subscriptions, tracker, blocker and
+// forwarder that say so. Everything else belongs to the goroutine that drives the session.
 type Session struct {
 	srv      *Server
 	info     info.Client
-	presence *conn.Presence // whether the client has left
+	end      ending.State   // why the connection ends, if it does
+	presence *conn.Presence // notices that the client has left
 	input    commandReader
 	out      *resp.Writer
 	memory   sessionMemory
 	// Returns the connection to a command that uses it directly; nil on a forwarding link.
-	hijack  func() net.Conn
-	inLoop  bool // Step runs on an event loop and must not block
-	closing bool
-	fence   killFence
+	hijack func() net.Conn
+	inLoop bool // Step runs on an event loop and must not block
 
 	// Set if the session serves the commands that a standby forwards.
 	relayed bool
@@ -128,13 +135,17 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s := &Session{srv: srv, out: resp.NewWriter(srv.opts.MaxOutputBytes)}
 	s.info.Init(id, addr, laddr)
 	s.info.Blocked = s.blocker.blocked
-	s.presence = conn.NewPresence(nil, s.ClientLeft) // until a connection is attached
+	s.end.Init(srv.ctx, s.endWait)
+	s.presence = conn.NewPresence(nil, &s.end) // until a connection is attached
 	s.input = commandReader{srv: srv, buffer: resp.NewReader(srv.opts.Limits)}
 	s.call = call{s: s, Call: commands.Call{W: s.out, Shared: &srv.shared, Host: commandHost{s}}}
 	s.call.RandState.Seed(rand.Uint64(), rand.Uint64())
 
-	s.identity = identity{srv: srv, client: &s.info, users: &srv.users.admitted, required: auth, markAuthenticated: func() {}}
-	s.pushes = pushQueue{client: &s.info, identity: &s.identity, stall: &s.memory.stall}
+	s.identity = identity{
+		srv: srv, client: &s.info, end: &s.end, users: &srv.users.admitted,
+		required: auth, markAuthenticated: func() {},
+	}
+	s.pushes = pushQueue{client: &s.info, end: &s.end, identity: &s.identity, stall: &s.memory.stall}
 	s.subscriptions = subscriptions{srv: srv, client: &s.info, pushes: &s.pushes}
 	s.tracker = tracker{srv: srv, client: &s.info, pushes: &s.pushes, reads: &s.reads}
 	s.published = publications{srv: srv}
@@ -144,7 +155,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
-	s.order.s = s
+	s.order = subscribeOrder{srv: srv, batch: &s.batch, identity: &s.identity}
 	s.long = longWork{s: s, onLong: s.long.handle}
 	s.submission.init(s)
 	s.memory.init(s)
@@ -244,7 +255,6 @@ func (s *Session) needInput() conn.State {
 	if (rt.redirectedTo != "" || rt.holdExpired) && !s.input.buffer.HasPartialRequest() {
 		rt.redirectedTo, rt.holdExpired = "", false
 	}
-	s.held.tookInput = false
 	s.recordUsage()
 	return conn.NeedInput
 }
@@ -302,19 +312,19 @@ func (s *Session) runReadOnlyBatch() conn.State {
 		s.action = actForwardReads
 		return conn.Blocking
 	}
-	for opened := s.clock.wall; s.batch.unfinished() && !s.closing; {
+	for opened := s.clock.wall; s.mayRunNext(); {
 		s.runCommand(s.batch.advance())
 		if (s.out.Len() > commands.ChunkBytes || s.clock.wall != opened || s.long.mustLeave) && s.batch.unfinished() {
 			// Do not hold the view while sending, because replacing the state waits for open views.
 			// With a new time, the next view may also show that this node is no longer the active.
 			s.reads.close() // the client may take its time
-			return s.stateOrClosing(conn.Flush)
+			return conn.Flush
 		}
 	}
 	if s.streamed == nil { // a streamed reply still needs the view
 		s.finishBatch()
 	}
-	return s.stateOrClosing(conn.Flush)
+	return conn.Flush
 }
 
 // SettleBatch processes the result of a submission. It keeps the replies on success and rewrites
@@ -345,6 +355,15 @@ func (s *Session) TrySettleBatch() bool {
 	return true
 }
 
+// mayRunNext reports whether the batch has a command that has not started, and may start it. If it
+// may not, the batch ends before that command.
+func (s *Session) mayRunNext() bool {
+	if !s.end.Allows(ending.Execute) {
+		s.batch.deferRest()
+	}
+	return s.batch.unfinished()
+}
+
 // batchInProgress reports whether the batch is unfinished.
 func (s *Session) batchInProgress() bool { return s.batch.unfinished() || s.streamed != nil }
 
@@ -353,25 +372,26 @@ func (s *Session) batchInProgress() bool { return s.batch.unfinished() || s.stre
 // call to done is ignored.
 func (s *Session) AbandonSubmission() {
 	if l := s.fwd.inFlight.Load(); l != nil {
-		s.fwd.abandonRequest(l)
+		l.Abort() // the forwarder then finds the answer lost
+		<-s.ResultReady()
 		return
 	}
-	s.submission.inFlight = false
+	sub := &s.submission
+	sub.inFlight = false
+	s.end.Record(ending.StateUnknown)
 	defer s.held.takeOutput()
 	if s.held.pending() && !s.held.abandon() {
-		s.closing = true
 		return
 	}
 	if k := s.blocker.onKeys; k != nil { // first take the session back from the sequencer
 		s.srv.opts.Backend.EndWait(&k.waiter, backend.ErrWaitCanceled)
 	}
-	s.closing = true
-	switch {
-	case s.submission.closesIfUnknown():
-		s.out.Truncate(s.submission.base)
-	case s.submission.evaluated && s.submission.panicked == nil:
+	if sub.closesIfUnknown() || !sub.evaluated || sub.panicked != nil {
+		s.out.Truncate(sub.base)
+		s.end.Record(ending.Unanswered)
+	} else {
 		s.srv.stats.Unknown.Add(1)
-		s.submission.rewriteUnknown()
+		sub.rewriteUnknown()
 	}
 	s.finishBatch()
 }
@@ -402,19 +422,11 @@ func (s *Session) recordActivity() {
 	s.info.RecordActivity(s.clock.now, queued)
 }
 
-// stateOrClosing returns Closing if the session is closing, and st otherwise.
-func (s *Session) stateOrClosing(st conn.State) conn.State {
-	if s.closing {
-		return conn.Closing
-	}
-	return st
-}
-
 // Close releases the session's resources in the Backend. A submission in flight may still call
 // done.
 func (s *Session) Close() {
 	s.memory.account.Close()
-	s.fence.endForward()
+	s.fwd.request.end()
 	s.long.endBatch()
 	s.router.retry.Done()
 	s.order.leaveQueues()

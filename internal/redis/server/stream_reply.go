@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 )
 
 // beginStreamedReply makes l the rest of the current reply. Later commands wait until it is
@@ -40,11 +41,11 @@ func (s *Session) writeNextChunk() conn.State {
 	s.streamed = nil
 	if err := l.End(); err != nil || l.Remaining > 0 {
 		s.srv.opts.Logger.Error("client disconnected: failed to read the data for the rest of its reply", "client", s.info.ID, "missing", l.Remaining, "error", err)
-		s.closing = true
+		s.end.Record(ending.Unanswered)
 	}
 	s.batch.entries[len(s.batch.entries)-1].to = s.out.Len()
 	s.finishBatch()
-	return s.stateOrClosing(conn.Flush)
+	return conn.Flush
 }
 
 // abortStreamedReply discards the streamed reply in progress, if any.

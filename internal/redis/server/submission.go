@@ -11,6 +11,7 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/wal"
 )
@@ -145,7 +146,7 @@ func (sub *submission) settleIfDone() conn.State {
 	select {
 	case <-sub.doneCh:
 		sub.settle(false)
-		return sub.s.stateOrClosing(conn.Flush)
+		return conn.Flush
 	default:
 		return conn.Waiting
 	}
@@ -165,7 +166,10 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 	if s.identity.revoked() {
 		return errUserChanged
 	}
-	if s.fence.killed.Load() || (s.batch.mayTakeFromKey() && s.presence.Left()) {
+	if !s.end.Allows(ending.Execute) {
+		return backend.ErrWaitCanceled // a kill has overtaken the check in nextAction
+	}
+	if s.batch.mayTakeFromKey() && !s.presence.Poll().Allows(ending.Take) {
 		return backend.ErrWaitCanceled
 	}
 	sub.seq, sub.epoch = seq, seq.Epoch()
@@ -176,7 +180,7 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 		}
 	}()
 	s.clock.read()
-	for s.batch.unfinished() && !s.closing && sub.panicked == nil {
+	for sub.panicked == nil && s.mayRunNext() {
 		s.runCommand(s.batch.advance())
 		if sub.recordedBytes > recordBytes || s.out.Len()-sub.base > replyBytes || s.long.batchIsLong() {
 			// The Backend checks capacity between batches, and replies are held until the whole

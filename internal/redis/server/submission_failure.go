@@ -5,6 +5,7 @@ import (
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 	"repld/internal/redis/resp"
 )
@@ -28,14 +29,16 @@ func (sub *submission) handleFailure(err error) bool {
 	case errors.As(err, &refusal):
 		s.refused = refusal
 		sub.rewriteRefused(refusal)
-		s.closing = s.closing || refusal == s.writeBlock
+		if refusal == s.writeBlock {
+			s.end.Record(ending.Refused)
+		}
 		sub.closeIfWritesRepeat()
 	case !sub.evaluated: // nothing ran, so nothing is unknown
 		sub.rewriteRefused(resp.Errorf("ERR", "%v", err))
 	case sub.closesIfUnknown():
 		s.srv.stats.Unknown.Add(1)
 		s.out.Truncate(sub.base)
-		s.closing = true
+		s.end.Record(ending.Unanswered)
 	default:
 		s.lastWrite = forward.LastWritePos{Epoch: sub.epoch, LSN: sub.result.LSN}
 		s.srv.stats.Unknown.Add(1)
@@ -128,13 +131,15 @@ func (sub *submission) rewriteReplies(again func(*batchEntry)) {
 		default:
 			e.scriptError = false
 			again(e)
-			s.closing = s.closing || e.changesConn
+			if e.changesConn {
+				s.end.Record(ending.StateUnknown)
+			}
 		}
 		e.from, e.to = from, s.out.Len()
 		s.blockWrites(e)
 	}
 	s.call.DB = db
-	for s.batch.next = evaluated; s.batch.unfinished() && !s.closing; {
+	for s.batch.next = evaluated; s.mayRunNext(); {
 		s.runCommand(s.batch.advance())
 		if s.out.Len()-sub.base > replyBytes {
 			s.batch.deferRest()

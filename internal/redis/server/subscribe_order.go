@@ -102,7 +102,10 @@ func (q *subscribeQueue) empty() bool { return q.newest.Load() == nil }
 
 // subscribeOrder orders the batches of one session with the subscriptions of the others.
 type subscribeOrder struct {
-	s *Session
+	srv      *Server
+	batch    *batch
+	identity *identity
+	relayed  bool // the batches have been ordered by the standby that forwards them
 
 	subscribe     *pendingSubscribe // in Server.subscribing, while the batch subscribes
 	handshake     *pendingSubscribe // in Server.handshaking, until the next batch
@@ -115,16 +118,15 @@ type subscribeOrder struct {
 // mustWait reports whether the batch needs a call of await.
 func (o *subscribeOrder) mustWait() bool { return o.afterSubscribes || o.afterStandbys }
 
-// beginBatch is called when a batch has been collected. A forwarded one has been ordered by its
-// standby.
+// beginBatch is called when a batch has been collected.
 func (o *subscribeOrder) beginBatch() {
-	s, srv, entries := o.s, o.s.srv, o.s.batch.entries
+	srv, entries := o.srv, o.batch.entries
 	o.afterStandbys = srv.messages.Congested() && slices.ContainsFunc(entries, isPublish)
-	if len(entries) == 0 || s.relayed {
+	if len(entries) == 0 || o.relayed {
 		return
 	}
 	first := &entries[0]
-	if s.batch.blocking && subscribes(first.cmd) && s.identity.refuses(first.cmd, first.args) == "" {
+	if o.batch.blocking && subscribes(first.cmd) && o.identity.refuses(first.cmd, first.args) == "" {
 		o.subscribe = srv.subscribing.begin(maxSubscribeDelay)
 	}
 	if !o.pastHandshake {
@@ -141,23 +143,20 @@ func (o *subscribeOrder) beginBatch() {
 
 // await waits for the subscriptions that precede the batch, and for standbys that fall behind.
 func (o *subscribeOrder) await(ctx context.Context) {
-	s := o.s
 	if o.afterStandbys {
-		s.srv.messages.AwaitStandbys(ctx)
+		o.srv.messages.AwaitStandbys(ctx)
 	}
 	start := time.Now()
 	if o.afterHandshakes {
-		s.srv.handshaking.await(ctx)
+		o.srv.handshaking.await(ctx)
 	}
 	if o.afterSubscribes {
-		s.srv.subscribing.await(ctx)
+		o.srv.subscribing.await(ctx)
 	}
-	if o.afterHandshakes && slices.ContainsFunc(s.batch.entries, o.reachesNobody) {
-		s.srv.handshakeWaits.spend(time.Since(start))
+	if o.afterHandshakes && slices.ContainsFunc(o.batch.entries, o.reachesNobody) {
+		o.srv.handshakeWaits.spend(time.Since(start))
 	}
 	o.afterSubscribes, o.afterHandshakes, o.afterStandbys = false, false, false
-	// The writes of a killed client must not run after those that followed CLIENT KILL.
-	s.closing = s.closing || s.info.CloseRequested.Load()
 }
 
 // endBatch is called when the batch has been executed, before its replies are sent.
@@ -168,14 +167,14 @@ func (o *subscribeOrder) endBatch() {
 
 // expectSubscribe lets publishers wait for the next command, if the connection is still new.
 func (o *subscribeOrder) expectSubscribe() {
-	if s := o.s; !o.pastHandshake && s.identity.authed && !s.relayed {
-		o.handshake = s.srv.handshaking.begin(maxHandshakeDelay)
+	if !o.pastHandshake && o.identity.authed && !o.relayed {
+		o.handshake = o.srv.handshaking.begin(maxHandshakeDelay)
 	}
 }
 
 func (o *subscribeOrder) leaveQueues() {
-	o.s.srv.subscribing.end(o.subscribe)
-	o.s.srv.handshaking.end(o.handshake)
+	o.srv.subscribing.end(o.subscribe)
+	o.srv.handshaking.end(o.handshake)
 	o.subscribe, o.handshake = nil, nil
 }
 
@@ -185,7 +184,7 @@ func (o *subscribeOrder) reachesNobody(e batchEntry) bool {
 		return false
 	}
 	m := pubsub.Message{Kind: subscriptionKind(e.cmd.Name), Channel: e.args[1]}
-	return o.s.srv.messages.CountReceivers(&m) == 0
+	return o.srv.messages.CountReceivers(&m) == 0
 }
 
 func isPublish(e batchEntry) bool { return e.cmd != nil && publishes(e.cmd) }

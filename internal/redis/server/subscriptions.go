@@ -2,6 +2,7 @@ package server
 
 import (
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 	"repld/internal/redis/pubsub"
 )
@@ -21,7 +22,7 @@ func (su *subscriptions) Message(m *pubsub.Message, pattern *string) {
 }
 
 // MessagesLost implements pubsub.Subscriber.
-func (su *subscriptions) MessagesLost() { su.client.Close() }
+func (su *subscriptions) MessagesLost() { su.pushes.end.Record(ending.MessagesLost) }
 
 // add adds a subscription to a channel or pattern.
 func (su *subscriptions) add(kind pubsub.Kind, name []byte) {

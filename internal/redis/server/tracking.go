@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
@@ -28,7 +29,6 @@ type tracker struct {
 	cachingOverride bool
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
-	quit            atomic.Bool  // this client has sent QUIT, so redirects to it are broken
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
 }
 
@@ -141,7 +141,8 @@ func (t *tracker) Invalidate(n *tracking.Invalidation) {
 	target, id := t, t.redirectID.Load()
 	if id != 0 {
 		other := t.srv.session(id)
-		if other == nil || other.tracker.quit.Load() {
+		// A session is unregistered only after its client has the reply to QUIT.
+		if other == nil || !other.end.Allows(ending.Start) {
 			t.redirectBroken.Store(true)
 			t.notifyRedirectBroken(id)
 			return

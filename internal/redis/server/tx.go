@@ -8,6 +8,7 @@ import (
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
@@ -209,7 +210,9 @@ func (tx *transaction) exec(e *batchEntry) (err error) {
 	case s.mode == modeSubmit:
 		e.changesConn = tx.local > 0
 		err := s.submission.runAsRecord(e)
-		s.closing = s.closing || e.changesConn && err != nil && !mustRestart(err)
+		if e.changesConn && err != nil && !mustRestart(err) {
+			s.end.Record(ending.StateUnknown)
+		}
 		return err
 	case s.mode == modeRefused && (tx.writes || tx.watching):
 		s.out.Error(s.refusal.Error())

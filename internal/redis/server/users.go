@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/redis/acl"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
 )
 
@@ -39,8 +40,8 @@ type userLists struct {
 func ParseACL(text string) (*acl.List, error) { return acl.Parse(allCommands(), text) }
 
 // SetACL applies a reloaded ACL file; the server must already have one. Connections whose login is
-// no longer valid (see [acl.Login.ValidIn]) are closed after their current batch. It returns their
-// number.
+// no longer valid (see [acl.Login.ValidIn]) execute nothing more, and are closed. It returns
+// their number.
 func (s *Server) SetACL(next *acl.List) (closed int) {
 	if s.opts.ReplicatedUsers {
 		// A replicated user may take the place of one that the file no longer has. If the lease
@@ -78,15 +79,15 @@ func (s *Server) changeUsers(store func()) (closed int) {
 	defaultChanged := hadDefault != (admitted.Get("default") != nil)
 	for _, session := range s.sessions() {
 		l, valid := session.identity.currentLogin()
-		if (!valid || l == nil && defaultChanged) && session.info.Close() {
+		if (!valid || l == nil && defaultChanged) && session.end.Record(ending.LoginInvalid) {
 			closed++
 		}
 	}
 	return closed
 }
 
-// disconnectGrace is how long a connection whose login has become invalid may take to finish its
-// batch and send the replies.
+// disconnectGrace is how long a connection whose login has become invalid may take to send its
+// last replies.
 const disconnectGrace = 500 * time.Millisecond
 
 // AwaitDisconnected waits until the connections whose replicated login is no longer valid have
@@ -133,7 +134,7 @@ func (s *Server) CountLogins(names []string) map[string]map[string]int {
 	counts := map[string]map[string]int{}
 	for _, session := range s.sessions() {
 		l := session.identity.login.Load()
-		if l == nil || session.relayed || session.info.CloseRequested.Load() || !slices.Contains(names, l.User.Name) {
+		if l == nil || session.relayed || !session.end.Allows(ending.Start) || !slices.Contains(names, l.User.Name) {
 			continue
 		}
 		if counts[l.User.Name] == nil {

@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
@@ -64,7 +65,7 @@ func (id *identity) confirmed() bool {
 
 // awaitLease waits for the lease for up to Options.ForwardWait, unless the connection is closed.
 func (id *identity) awaitLease() bool {
-	ctx, cancel := context.WithTimeout(id.client.CloseCtx, id.srv.opts.ForwardWait)
+	ctx, cancel := context.WithTimeout(id.end.Context(), id.srv.opts.ForwardWait)
 	defer cancel()
 	return id.srv.opts.Users.AwaitLease(ctx)
 }
@@ -77,8 +78,8 @@ func (s *Server) mayBeReplicated(name []byte) bool {
 	return s.opts.ReplicatedUsers && string(name) != "default" && s.users.file.Load().Get(string(name)) == nil
 }
 
-// mustAwaitLease reports whether the rest of the batch needs a lease that the node lacks. It marks
-// the session as closing if its login is revoked. The active checks the user of a forwarded request
+// mustAwaitLease reports whether the rest of the batch needs a lease that the node lacks. It ends
+// the connection if its login is revoked. The active checks the user of a forwarded request
 // in [linkHandler.loadUser] instead.
 func (s *Session) mustAwaitLease() bool {
 	if !s.srv.opts.ReplicatedUsers || s.relayed {
@@ -86,7 +87,7 @@ func (s *Session) mustAwaitLease() bool {
 	}
 	confirmed := s.identity.confirmed()
 	if !confirmed && s.identity.revoked() {
-		s.closing = true
+		s.end.Record(ending.LoginInvalid)
 		return false
 	}
 	const special = commands.NoAuth | commands.Admin
@@ -123,7 +124,8 @@ func (s *Session) awaitLeaseOrRefuse() {
 	if s.identity.awaitLease() {
 		return
 	}
-	s.mode, s.miss, s.closing = modeView, nil, true
+	s.end.Record(ending.LoginInvalid)
+	s.mode, s.miss = modeView, nil
 	s.clock.read()
 	text := s.clientRefusal(errNoUserLease).Error()
 	for s.batch.unfinished() {

@@ -46,7 +46,7 @@ const unblockedReply = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
 // newWait returns a wait, and a context that ends with it. The caller must call cancel.
 func (b *blocker) newWait(kind waitKind) (w *wait, ctx context.Context, cancel func()) {
-	ctx, end := context.WithCancelCause(b.s.info.CloseCtx)
+	ctx, end := context.WithCancelCause(b.s.end.Context())
 	return &wait{kind: kind, presence: b.s.presence, onEnd: end}, ctx, func() { end(nil) }
 }
 
@@ -65,15 +65,16 @@ func (b *blocker) beginWait(kind waitKind) (w *wait, ctx context.Context, end fu
 func (b *blocker) markBlocked(w *wait) {
 	b.s.presence.Watch()
 	b.wait.Store(w)
-	if b.s.presence.Left() { // ClientLeft may have found no wait
+	if b.s.presence.Left() { // endWait may have found no wait
 		w.interrupt(backend.ErrWaitCanceled)
 	}
 }
 
 func (b *blocker) markUnblocked() { b.wait.Store(nil) }
 
-// ClientLeft implements [conn.Session].
-func (s *Session) ClientLeft() {
+// endWait ends the wait in progress, if any, because the connection ends. Any goroutine may call
+// it.
+func (s *Session) endWait() {
 	if l := s.fwd.awaited.Load(); l != nil {
 		l.CheckClient()
 	}

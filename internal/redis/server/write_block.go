@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
 
@@ -52,9 +53,13 @@ func (sub *submission) closeIfWritesRepeat() {
 	refused := slices.ContainsFunc(s.batch.entries[:s.batch.next], func(e batchEntry) bool {
 		return !e.scriptError && bytes.HasPrefix(s.out.Bytes()[e.from:e.to], []byte("-READONLY "))
 	})
-	if refused && !s.info.Unix && !s.relayed {
-		s.closing, s.writeRefused = s.closing || s.writeRefused, true
+	if !refused || s.info.Unix || s.relayed {
+		return
 	}
+	if s.writeRefused {
+		s.end.Record(ending.Refused)
+	}
+	s.writeRefused = true
 }
 
 // WritesBlocked implements [conn.Session].

@@ -7,31 +7,30 @@ import (
 	"repld/test/support/bubble"
 )
 
-// In every order of events, no request begins after a kill, and a kill is complete exactly when no
-// request is in flight.
-func TestKillFenceInEveryOrder(t *testing.T) {
+// In every order of events, a kill is complete exactly when the request that it found has ended.
+func TestPendingRequestInEveryOrder(t *testing.T) {
 	const steps, orders = 7, 3 * 3 * 3 * 3 * 3 * 3 * 3
 	for order := range orders {
-		var k killFence
+		var k pendingRequest
 		var kills []<-chan struct{}
-		inFlight := false
+		inFlight, complete := false, 0
 		for step, rest := 0, order; step < steps; step, rest = step+1, rest/3 {
 			switch rest % 3 {
 			case 0:
-				began := k.beginForward()
-				if began != (len(kills) == 0) {
-					t.Fatalf("order %d, step %d: began is %t", order, step, began)
-				}
-				inFlight = inFlight || began
+				k.begin()
+				inFlight = true
 			case 1:
-				k.endForward()
-				inFlight = false
+				k.end()
+				inFlight, complete = false, len(kills)
 			case 2:
-				kills = append(kills, k.kill())
+				kills = append(kills, k.done())
+				if !inFlight {
+					complete = len(kills)
+				}
 			}
-			for _, answered := range kills {
-				if complete := answered == nil || isClosed(answered); complete == inFlight {
-					t.Fatalf("order %d, step %d: complete is %t", order, step, complete)
+			for i, ended := range kills {
+				if got := ended == nil || isClosed(ended); got != (i < complete) {
+					t.Fatalf("order %d, step %d: kill %d is complete: %t", order, step, i, got)
 				}
 			}
 		}

@@ -1,0 +1,229 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"repld/internal/redis/commands"
+	"repld/internal/redis/ending"
+	"repld/internal/redis/forward"
+	"repld/internal/redis/resp"
+)
+
+// This file gets a group of commands to an active, in as many attempts as that takes.
+
+// delivery is the state that the attempts to forward the same commands share.
+type delivery struct {
+	end         int             // index of the first entry behind the commands
+	began       time.Time       // start of the first attempt
+	deadline    context.Context // ends Options.ForwardWait after that
+	lastRefusal *resp.Error     // nil if no active has refused them
+}
+
+// attempt is one try to forward commands. Those that it leaves unanswered had no effect.
+type attempt struct {
+	first        int             // index of its first entry
+	link         *forward.Link   // nil if it got none
+	refusal      *resp.Error     // nil if no answer has arrived
+	rolesChanged <-chan struct{} // closed if roles have changed since it began
+}
+
+// cause returns why the attempt has failed, for a [forward.Waiter].
+func (a attempt) cause() any {
+	switch {
+	case a.link == nil:
+		return causeNoLink{}
+	case a.refusal == nil:
+		return causeLinkLost{}
+	}
+	return causeRefused{a.link.Identity.Epoch, a.refusal.Code}
+}
+
+// forwardCommands forwards the commands up to end, all of which must run on the active, and writes
+// their replies. It returns true if this node has become the active; s.batch.next is then the first
+// unanswered command. It returns early after a full answer, if much output is pending, or if a
+// blocking command must be sent again.
+func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
+	s := f.s
+	f.request.begin()
+	defer f.request.end()
+	deadline, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
+	defer cancel()
+	if f.wait == nil && s.memory.inputBytes() > smallRequest {
+		s.srv.opts.Memory.AddForwarding(1)
+		defer s.srv.opts.Memory.AddForwarding(-1)
+	}
+	d := delivery{end: end, began: time.Now(), deadline: deadline}
+	for f.maySend(&d) {
+		a := attempt{first: s.batch.next, rolesChanged: s.srv.active.Changed()}
+		if f.inFlight.Load() == nil && s.srv.active.Active() {
+			return true
+		}
+		if f.makeAttempt(ctx, &d, &a) || !f.prepareRetry(ctx, &d, a) {
+			break
+		}
+	}
+	return false
+}
+
+// maySend reports whether the commands of d may still go to the active. If their client has left
+// or lost its rights, it answers them or ends the connection.
+func (f *forwarder) maySend(d *delivery) bool {
+	s := f.s
+	switch {
+	case f.inFlight.Load() != nil: // they were sent, and their answer must be read in any case
+		return true
+	case s.out.Len() > commands.ChunkBytes: // the client gets these replies first
+	case f.answerIfInterrupted():
+	case !s.end.Allows(ending.Forward) && f.wait != nil: // see [blocker.finish]
+		s.end.Record(ending.Abandoned)
+	case !s.end.Allows(ending.Forward):
+		f.refuseRest(d.end, d.lastRefusal)
+	case !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(d.deadline) || s.identity.revoked()):
+		f.refuseRest(d.end, errNoUserLease)
+		s.end.Record(ending.LoginInvalid)
+	default:
+		return true
+	}
+	return false
+}
+
+// makeAttempt gets a link and sends one request, or completes that of [forwarder.trySend]. It
+// reports whether no retry is needed, and otherwise fills in a.
+func (f *forwarder) makeAttempt(ctx context.Context, d *delivery, a *attempt) (done bool) {
+	l := f.inFlight.Load()
+	if l == nil {
+		f.sent = f.sent && f.wait != nil
+		var err error
+		if l, err = f.linkFor(d.deadline, d.end); err != nil {
+			return false
+		}
+	}
+	if by, refused := f.retry.Cause().(causeRefused); !refused || by.epoch != l.Identity.Epoch {
+		f.retry.Done() // now, because the command may block
+	}
+	refusal, ok := f.try(ctx, l, d)
+	if ok || f.s.batch.next == d.end {
+		f.retry.Done()
+		return true
+	}
+	a.link, a.refusal = l, refusal
+	d.lastRefusal = cmp.Or(refusal, d.lastRefusal)
+	return false
+}
+
+// prepareRetry waits until the next attempt is due, and reports whether the caller should make it.
+// If the commands are given up, it answers them.
+func (f *forwarder) prepareRetry(ctx context.Context, d *delivery, a attempt) bool {
+	s := f.s
+	f.tried = true
+	if e := &s.batch.entries[s.batch.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
+		s.batch.next++
+		f.abortExec(e) // no part of the transaction was executed
+		return false
+	}
+	if a.link != nil && s.batch.mayBlockOnKey() {
+		f.prepareBlockingRetry(ctx, d.began, a.cause(), d.lastRefusal != nil)
+		return false
+	}
+	// A client that has left may send its commands again elsewhere. They are tried again only if
+	// that is harmless, or if they have merely met a link that was already closed.
+	mayHaveArrived := f.sent && f.anyEffects(d.end)
+	held := s.batch.next == a.first && (a.link == nil || a.refusal != nil || mayHaveArrived)
+	if f.awaitRetry(d.deadline, a.cause(), a.rolesChanged, held) {
+		return true
+	}
+	if !f.answerIfInterrupted() {
+		f.refuseRest(d.end, d.lastRefusal)
+	}
+	return false
+}
+
+// awaitRetry waits until the next attempt is due or the command is interrupted. changed is closed
+// if roles have changed since the last one began. It returns false if ctx ends, or if the commands
+// are held and their client has left.
+func (f *forwarder) awaitRetry(
+	ctx context.Context, cause any, changed <-chan struct{}, held bool,
+) bool {
+	s := f.s
+	s.presence.Watch()
+	switch {
+	case isClosed(changed):
+	case f.wait != nil:
+		f.retry.Wait(ctx, cause, f.waitCtx.Done())
+	case held:
+		f.retry.Wait(ctx, cause, s.end.Gone())
+	default:
+		f.retry.Wait(ctx, cause, s.end.Context().Done())
+	}
+	abandoned := held && f.wait == nil && s.presence.Left()
+	return ctx.Err() == nil && !abandoned
+}
+
+// linkFor returns a link on which the commands up to end can be sent.
+func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error) {
+	if ctx.Err() == nil {
+		if l := f.links.TryAcquire(); l != nil {
+			return l, nil
+		}
+	}
+	f.s.presence.Watch()
+	if f.anyEffects(end) {
+		if err := f.links.FenceLostRequest(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return f.links.Acquire(ctx)
+}
+
+// try sends one request with some of the commands of d, and releases l. Commands that it leaves
+// unanswered had no effect. ok is false if the active refused or did not answer.
+func (f *forwarder) try(ctx context.Context, l *forward.Link, d *delivery) (refusal *resp.Error, ok bool) {
+	s, first, end := f.s, f.s.batch.next, d.end
+	if f.inFlight.Load() != nil {
+		refusal, err := f.roundTrip(ctx, l, end)
+		return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+	}
+	if s.writeBlock != nil && !f.onlyReads(end) {
+		f.links.Release()
+		f.failCommands(end, s.writeBlock.Error(), s.writeBlock.Error())
+		s.end.Record(ending.Refused)
+		return nil, true
+	}
+	if text := f.unsupportedByActive(l, &s.batch.entries[first]); text != "" {
+		f.links.Release()
+		f.failCommands(first+1, text, text)
+		return nil, true
+	}
+	if f.resolveLastIDs(ctx, l) != nil {
+		f.links.CloseFailedLink(ctx)
+		return nil, false
+	}
+	if !f.maySend(d) { // opening the link took time
+		f.links.Release()
+		return nil, true
+	}
+	end = s.batch.find(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
+	refusal, err := f.roundTrip(ctx, l, end)
+	return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+}
+
+// endRequest releases l after a request with the commands from first to end, and recovers an answer
+// that was lost. It reports whether the active answered without a refusal.
+func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, first, end int, refusal *resp.Error, err error) bool {
+	switch {
+	case l.SendClosed():
+		f.links.CloseLink()
+	case err != nil || refusal != nil:
+		f.links.CloseFailedLink(ctx)
+	default:
+		f.links.Release()
+	}
+	if err != nil && !errors.Is(err, forward.ErrNotSent) {
+		f.s.presence.Watch()
+		f.recoverAnswer(ctx, l, first, end, err)
+	}
+	return err == nil && refusal == nil
+}
