@@ -52,3 +52,18 @@ func TestArchitectureLinksEveryDesignNote(t *testing.T) {
 		}
 	}
 }
+
+func TestArchitectureListsPackagesByJob(t *testing.T) {
+	architecture := source(t, "docs/architecture.md")
+	for _, parent := range []string{"internal/redis", "internal/operate"} {
+		entries, err := os.ReadDir(filepath.Join(root, parent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range entries {
+			if e.IsDir() && !strings.Contains(architecture, "`"+e.Name()+"`") {
+				t.Errorf("docs/architecture.md does not give the job of %s/%s", parent, e.Name())
+			}
+		}
+	}
+}
