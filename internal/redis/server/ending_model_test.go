@@ -58,6 +58,9 @@ func TestConnectionEndsAtEveryPoint(t *testing.T) {
 }
 
 func (m *endingModel) checkScenario(c endingScenario, probe string) {
+	if strings.HasPrefix(c.input, "PUBLISH") {
+		m.subscribe()
+	}
 	if c.setup != nil {
 		c.setup(m)
 	}
@@ -118,6 +121,7 @@ type endingRun struct {
 
 func (m *endingModel) run(c endingPlan) *endingRun {
 	r := &endingRun{endingPlan: c, m: m, actions: map[action]bool{}}
+	m.messages.Store(0)
 	m.write(func(p *peer) { p.pipeline("DEL n q late", "RPUSH q job") })
 	if c.standby {
 		m.connect(m.standby).do("GET n") // leaves an idle link
@@ -296,6 +300,8 @@ func (r *endingRun) fault() string {
 	switch {
 	case effect != answered:
 		return fmt.Sprintf("the probe has an effect: %t, and its reply: %t", effect, answered)
+	case strings.HasPrefix(r.input, "PUBLISH") && strings.HasPrefix(r.replies, ":1") != (r.m.messages.Load() == 1):
+		return "a message was answered and not delivered, or the reverse"
 	case late && atOnce:
 		return "a command has run after the connection was closed"
 	case late && r.probe == probePop:

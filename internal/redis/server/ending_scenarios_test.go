@@ -40,6 +40,10 @@ type endingScenario struct {
 var endingScenarios = []endingScenario{
 	{name: "plain", action: actSubmit},
 	{name: "read first", action: actRead, input: "GET n\r\nKEYS none\r\n"},
+	{
+		name: "reads in several steps", action: actRead, input: "PUBLISH c m\r\nGET large\r\nGET n\r\n",
+		onlyPop: true, setup: (*endingModel).addLargeValue,
+	},
 	{name: "replies first", action: actDeliver, input: "PING\r\n", onlyPop: true},
 	{name: "protocol error", action: actProtocolError, input: "*x\r\n", refused: true},
 	{name: "held batch", action: actHold, input: "SET k v\r\n", probeFollows: true},
@@ -65,7 +69,7 @@ var endingScenarios = []endingScenario{
 	{name: "modules", action: actAskForModules, standby: true, input: "JSON.GET k\r\n"},
 	{
 		name: "memory", action: actAwaitMemory, holds: true, input: "GET large\r\n",
-		setup: func(m *endingModel) { m.direct.args("SET", "large", strings.Repeat(value100k, 3)) },
+		setup: (*endingModel).addLargeValue,
 		obstruct: func(m *endingModel) func() {
 			others := occupy(m.active.opts.Memory, endingBudget)
 			return func() { others.Set(0) }
@@ -110,6 +114,8 @@ var endingScenarios = []endingScenario{
 type endingModel struct {
 	*simulatedPair
 	direct *peer // a client of the active
+	// messages counts what a subscriber of the channel c has received.
+	messages atomic.Int64
 
 	beforeSubmit, afterCommand atomic.Pointer[func()]
 	leaseWithheld              atomic.Pointer[chan struct{}]
@@ -129,6 +135,18 @@ func newEndingModel(t *testing.T) *endingModel {
 	m.standby = newUnlistenedServer(t, Options{Backend: demotedBackend{newFake(t), m}, Forward: m, Messages: m})
 	m.direct = m.connect(m.active)
 	return m
+}
+
+// subscribe counts the messages of the channel c from now on.
+func (m *endingModel) subscribe() {
+	subscriber := m.connect(m.active)
+	subscriber.do("SUBSCRIBE c")
+	_ = subscriber.conn.SetDeadline(time.Time{})
+	go func() {
+		for _, err := render(subscriber.r); err == nil; _, err = render(subscriber.r) {
+			m.messages.Add(1)
+		}
+	}()
 }
 
 func (m *endingModel) pause() (release func()) {
@@ -154,6 +172,8 @@ func (m *endingModel) write(commands func(*peer)) {
 	m.gate.Store(gate)
 	m.beforeSubmit.Store(hook)
 }
+
+func (m *endingModel) addLargeValue() { m.direct.args("SET", "large", strings.Repeat(value100k, 3)) }
 
 func (m *endingModel) addLongKeys() {
 	for i := range 10 {

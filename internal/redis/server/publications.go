@@ -23,7 +23,7 @@ func (p *publications) add(kind pubsub.Kind, channel, payload []byte) int {
 	return p.srv.messages.CountReceivers(m)
 }
 
-// send sends the queued messages. It is called at the end of a batch.
+// send sends the queued messages. It is called before their replies can leave.
 func (p *publications) send() {
 	if len(p.messages) == 0 {
 		return

@@ -312,6 +312,9 @@ func (s *Session) runReadOnlyBatch() conn.State {
 		s.action = actForwardReads
 		return conn.Blocking
 	}
+	if !s.relayed {
+		defer s.published.send() // their replies leave now, and the batch may never finish
+	}
 	for opened := s.clock.wall; s.mayRunNext(); {
 		s.runCommand(s.batch.advance())
 		if (s.out.Len() > commands.ChunkBytes || s.clock.wall != opened || s.long.mustLeave) && s.batch.unfinished() {
