@@ -4,6 +4,7 @@ package sockio
 type Queues struct {
 	Unread         int // received from the peer
 	Unacknowledged int // written, and not known to have reached the peer
+	Unsent         int // the part of Unacknowledged for which a TCP peer has had no room yet
 }
 
 // DrainedSince reports whether the peer has read since an earlier observation. A write shows that

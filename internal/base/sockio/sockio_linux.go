@@ -58,6 +58,7 @@ func QueuesOf(fd uintptr) (q Queues) {
 	}
 	q.Unread, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) // 0 after an error
 	q.Unacknowledged, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+	q.Unsent, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD)
 	return q
 }
 

@@ -100,7 +100,7 @@ func (c *Conn) closeConnAndSession() {
 	}
 	c.phase = phaseClosed
 	c.session.Close()
-	if c.sched.draining.Load() && c.unacknowledged() > 0 {
+	if c.mustLinger() {
 		go func() {
 			c.linger()
 			c.release()

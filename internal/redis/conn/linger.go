@@ -1,10 +1,14 @@
 package conn
 
-import "time"
+import (
+	"time"
+
+	"repld/internal/redis/ending"
+)
 
 // The kernel resets a TCP connection that is closed with unread input, or that receives input
-// afterwards, and discards what it has not sent. A node that stops therefore closes a connection
-// only once its replies have arrived. They may carry what was popped for the client.
+// afterwards, and discards what it has not sent. The server therefore closes a connection only once
+// its replies have arrived. They may carry what was popped for the client.
 
 const (
 	lingerInterval = 5 * time.Millisecond
@@ -12,15 +16,19 @@ const (
 	lingerPatience = 2 * time.Second
 )
 
-// BeginDrain makes the connections that close from now on deliver their replies first.
+// BeginDrain makes the connections that close from now on also wait for the acknowledgement of
+// replies that have been sent.
 func (s *Scheduler) BeginDrain() { s.draining.Store(true) }
 
-// unacknowledged returns the number of bytes that a closed connection could lose.
-func (c *Conn) unacknowledged() int {
-	if c.client.Unix {
-		return 0
+// mustLinger reports whether closing the socket now could discard replies. Those that are on their
+// way count only when the node stops, because a client's kernel delays its acknowledgement, and the
+// client should learn of other closes at once.
+func (c *Conn) mustLinger() bool {
+	if c.client.Unix || c.end.Allows(ending.Start) || !c.end.Allows(ending.Reply) {
+		return false
 	}
-	return c.presence.Queues().Unacknowledged
+	q := c.presence.Queues()
+	return q.Unsent > 0 || (q.Unacknowledged > 0 && c.sched.draining.Load())
 }
 
 // linger waits until the client has received all replies or stops receiving.
@@ -28,7 +36,7 @@ func (c *Conn) linger() {
 	tick := time.NewTicker(lingerInterval)
 	defer tick.Stop()
 	for last, progress := 0, time.Now(); time.Since(progress) < lingerPatience; {
-		switch n := c.unacknowledged(); {
+		switch n := c.presence.Queues().Unacknowledged; {
 		case n == 0:
 			return
 		case n != last:

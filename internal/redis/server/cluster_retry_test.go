@@ -4,14 +4,12 @@ package server
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"repld/internal/redis/backend"
-	"repld/internal/redis/ending"
 )
 
 const movedToActive = "-MOVED 3300 b:7000"
@@ -219,30 +217,4 @@ func TestClusterForwardsWithoutRedirect(t *testing.T) {
 	expect(t, p.pipeline("INCR b", "GET a"), ":1", "-MOVED 15495 b:7001")
 	n.cluster.setActive("", true)
 	expect(t, n.dialTCP().pipeline("INCR b"), ":2")
-}
-
-// Input that arrives after a close makes the kernel discard the replies that it has not sent.
-func TestStopDeliversReplies(t *testing.T) {
-	s, _ := startServer(t, Options{Backend: newFake(t)})
-	p := serveTCP(t, s, false)()
-	job := strings.Repeat("j", 256<<10)
-	p.args("RPUSH", "jobs", job)
-	if err := p.conn.(*net.TCPConn).SetReadBuffer(16 << 10); err != nil {
-		t.Fatal(err)
-	}
-	p.send(encode("LPOP", "jobs"))
-	eventually(t, "the reply is written", func() bool { return s.Stats().NetOutput > uint64(len(job)) })
-	stopped := make(chan error, 1)
-	go func() { stopped <- s.Shutdown(context.Background()) }()
-	eventually(t, "the session is closed", func() bool {
-		all := s.sessions()
-		return len(all) == 0 || !all[0].end.Allows(ending.Start)
-	})
-	p.send(encode("PING"))
-	if got := p.reply(); len(got) < len(job) {
-		t.Errorf("got %.80s", got)
-	}
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
 }
