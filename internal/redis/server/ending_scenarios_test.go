@@ -118,7 +118,7 @@ type endingModel struct {
 	messages atomic.Int64
 
 	beforeSubmit, afterCommand atomic.Pointer[func()]
-	leaseWithheld              atomic.Pointer[chan struct{}]
+	leaseWithheld, roles       atomic.Pointer[chan struct{}]
 	standbyIsActive            atomic.Bool // until its next read
 }
 
@@ -131,8 +131,13 @@ func newEndingModel(t *testing.T) *endingModel {
 		Memory:          membudget.New(membudget.Options{Total: endingBudget}),
 		ReplicatedUsers: true, Users: m,
 	})
-	m.active.SetReplicatedUsers(map[string]string{"u": "on nopass ~* &* +@all"})
-	m.standby = newUnlistenedServer(t, Options{Backend: demotedBackend{newFake(t), m}, Forward: m, Messages: m})
+	m.changeRoles()
+	m.standby = newUnlistenedServer(t, Options{
+		Backend: demotedBackend{newFake(t), m}, Forward: m, Messages: m, ReplicatedUsers: true, Users: m,
+	})
+	for _, s := range []*Server{m.active, m.standby} {
+		s.SetReplicatedUsers(map[string]string{"u": "on >p ~* &* +@all"})
+	}
 	m.direct = m.connect(m.active)
 	return m
 }
@@ -228,6 +233,15 @@ func (*endingModel) Change(context.Context, string, *acl.User, []string, []strin
 func (m *endingModel) demoteAtNextRead(*Session) { m.standbyIsActive.Store(true) }
 
 func (m *endingModel) Active() bool { return m.standbyIsActive.Load() }
+
+func (m *endingModel) Changed() <-chan struct{} { return *m.roles.Load() }
+
+func (m *endingModel) changeRoles() {
+	next := make(chan struct{})
+	if former := m.roles.Swap(&next); former != nil {
+		close(*former)
+	}
+}
 
 // demotedBackend is the standby's backend, which serves no reads.
 type demotedBackend struct {

@@ -76,12 +76,13 @@ func (f *forwarder) maySend(d *delivery) bool {
 	case f.inFlight.Load() != nil: // they were sent, and their answer must be read in any case
 		return true
 	case s.out.Len() > commands.ChunkBytes: // the client gets these replies first
+	case !s.identity.confirmed() && !s.awaitLeaseOrRefuse(): // first, because the others may change
 	case f.answerIfInterrupted():
 	case !s.end.Allows(ending.Forward) && f.wait != nil: // see [blocker.finish]
 		s.end.Record(ending.Abandoned)
 	case !s.end.Allows(ending.Forward):
 		f.refuseRest(d.end, d.lastRefusal)
-	case !s.identity.confirmed() && (!s.srv.opts.Users.AwaitLease(d.deadline) || s.identity.revoked()):
+	case s.identity.revoked():
 		f.refuseRest(d.end, errNoUserLease)
 		s.end.Record(ending.LoginInvalid)
 	default:

@@ -268,7 +268,9 @@ func (s *Session) RunBlocking(ctx context.Context) {
 	case actDelayLogin:
 		s.sendDelayedAuthReply(ctx)
 	case actAwaitLease:
-		s.awaitLeaseOrRefuse()
+		if !s.awaitLeaseOrRefuse() {
+			s.finishBatch()
+		}
 	case actAskForModules:
 		s.askForModules(ctx)
 	case actAwaitMemory:

@@ -7,6 +7,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/conn"
 	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
@@ -63,15 +64,16 @@ func (id *identity) confirmed() bool {
 	return id.srv.opts.Users.Leased() && !id.revoked()
 }
 
-// awaitLease waits for the lease for up to Options.ForwardWait, unless the connection is closed.
-func (id *identity) awaitLease() bool {
+// awaitConfirmed is like confirmed, but waits for the lease for up to Options.ForwardWait, unless
+// the connection is closed.
+func (id *identity) awaitConfirmed() bool {
+	if id.confirmed() {
+		return true
+	}
 	ctx, cancel := context.WithTimeout(id.end.Context(), id.srv.opts.ForwardWait)
 	defer cancel()
-	return id.srv.opts.Users.AwaitLease(ctx)
+	return id.srv.opts.Users.AwaitLease(ctx) && !id.revoked()
 }
-
-// awaitConfirmed is like confirmed, but waits for the lease.
-func (id *identity) awaitConfirmed() bool { return id.confirmed() || id.awaitLease() && !id.revoked() }
 
 // mayBeReplicated reports whether a login with this name depends on the replicated users.
 func (s *Server) mayBeReplicated(name []byte) bool {
@@ -118,20 +120,51 @@ func (s *Session) consultsReplicatedUsers(e *batchEntry) bool {
 	return s.identity.authed && acl.ReadsUsers(e.cmd)
 }
 
-// awaitLeaseOrRefuse waits for the lease. If it does not come, the batch is refused and the
-// connection closed, so that no later command runs without the login or the MULTI before it (R17).
-func (s *Session) awaitLeaseOrRefuse() {
-	if s.identity.awaitLease() {
-		return
+// awaitLeaseOrRefuse waits for the lease, and reports whether the batch may go on. If not, the rest
+// of the batch is refused and the connection closed, so that no later command runs without the
+// login or the MULTI before it (R17).
+func (s *Session) awaitLeaseOrRefuse() bool {
+	if s.srv.awaitLease(&s.end, s.presence) {
+		return true
 	}
+	silent := s.batch.mayBlockOnKey() && s.presence.Left() // see [blocker.finish]
 	s.end.Record(ending.LoginInvalid)
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
 	text := s.clientRefusal(errNoUserLease).Error()
-	for s.batch.unfinished() {
+	for s.batch.unfinished() && !silent {
 		s.fwd.answer(s.batch.advance(), func() { s.out.Error(text) })
 	}
-	s.finishBatch()
+	return false
+}
+
+// awaitLease reports whether the lease comes within Options.ForwardWait, for a client whose
+// commands may then run.
+//
+// An idle node lets its lease lapse, so a short wait is normal, and a client that sends a write and
+// hangs up sits it out. A longer wait, or one in which the roles change, is a wait for an active.
+// A client that leaves during that may send its commands again elsewhere (R25).
+func (s *Server) awaitLease(end *ending.State, presence *conn.Presence) bool {
+	ctx, cancel := context.WithTimeout(end.Context(), s.opts.ForwardWait)
+	defer cancel()
+	var rolesChanged <-chan struct{}
+	if s.active != nil {
+		rolesChanged = s.active.Changed()
+	}
+	short, cancelShort := context.WithTimeout(ctx, shortLeaseWait)
+	defer cancelShort()
+	presence.Watch()
+	if s.opts.Users.AwaitLease(short) && !isClosed(rolesChanged) {
+		return true
+	}
+	go func() {
+		select {
+		case <-end.Gone():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return s.opts.Users.AwaitLease(ctx) && !presence.Left()
 }
 
 // leasedConn is a connection that sends data only while its user is confirmed.
