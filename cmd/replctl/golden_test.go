@@ -120,9 +120,9 @@ func (s *fakeCluster) server() *admin.Server {
 }
 
 // answerLocally returns op without its forwarding, so that one fake stands for all nodes.
-func answerLocally[Req, Res any](op admin.Op[Req, Res]) admin.Op[Req, Res] {
+func answerLocally[Req, Res any](op admin.Op[Req, Res]) *admin.Op[Req, Res] {
 	op.RunsOn = admin.ReceivingNode
-	return op
+	return &op
 }
 
 func (s *fakeCluster) Status(context.Context, admin.Scope) (admin.ClusterStatus, error) {

@@ -408,7 +408,8 @@ func (s *Store) writeToPebble(b []byte, g *applyBatch) ([]byte, error) {
 	if len(repr) >= int(s.o.MemTableBytes/largeDivisor) {
 		// Pebble may queue a large batch next to the memtables and flush them all before the batch
 		// is visible; see flush. The snapshot preserves the versions that are visible until then.
-		defer engineOf(s).db.NewSnapshot().Close()
+		snapshot := engineOf(s).db.NewSnapshot()
+		defer snapshot.Close()
 	}
 	defer engineOf(s).tables.BeginCommit(repr[layout.BatchHeader:], g.end.LSN)()
 	s.empty.BeginCommit(layout.SetKeys(repr[layout.BatchHeader:]))

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/compactions"
+	"repld/internal/kv/nowait"
 )
 
 // engine holds the parts of a [Store] that have Pebble's types.
@@ -13,10 +14,11 @@ import (
 // Go compiles the methods of a generic type again in each package that can reach the type, even
 // through unexported fields and the signatures of unexported methods. Pebble and the B-tree have
 // many such types, so no exported type of this package may lead to them. Their values are kept in
-// interfaces and read with engineOf, snapshotOf and btreeOf, which must not be methods.
-// TestStateHidesGenericTypes in test/lint checks this.
+// interfaces and read with functions such as engineOf, which must not be methods. An exported
+// function that calls one must not be inlined. The tests in test/lint check both.
 type engine struct {
 	db          *pebble.DB
+	files       *nowait.FS
 	blocks      *blockCache
 	tables      *tableReader
 	compactions *compactions.Scheduler

@@ -141,12 +141,12 @@ func (r *stateReader) mayCache(row []byte) bool {
 
 // readTable reads a row through [tables.Reader].
 func (r *stateReader) readTable(row []byte) (found foundRow, outcome tables.Outcome) {
-	before := r.s.files.Reads()
+	before := engineOf(r.s).files.Reads()
 	nowait.Set(r.nonblocking)
 	defer nowait.Set(false)
 	found.value, found.closer, outcome = engineOf(r.s).tables.Get(row)
 	found.present = outcome == tables.Found
-	if outcome == tables.WouldBlock && !r.s.files.SeesPageCache() {
+	if outcome == tables.WouldBlock && !engineOf(r.s).files.SeesPageCache() {
 		outcome = tables.Unknown // only the block cache can serve nonblocking reads
 	}
 	if outcome != tables.RuledOut && outcome != tables.Unknown {

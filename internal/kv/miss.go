@@ -143,7 +143,7 @@ func (s *Store) probingReader() *stateReader {
 
 func (s *Store) fetchAll(reads []missedRead) bool {
 	for window := range slices.Chunk(reads, fetchWindow) {
-		if len(window) > fetchParallelism && s.files.SeesPageCache() {
+		if len(window) > fetchParallelism && engineOf(s).files.SeesPageCache() {
 			window = s.startReads(window)
 		}
 		if !s.fetchInParallel(window) {
@@ -210,7 +210,7 @@ func (s *Store) fetch(read missedRead) error {
 }
 
 func (s *Store) fetchRow(read missedRead) error {
-	if !read.byPebble && s.files.SeesPageCache() {
+	if !read.byPebble && engineOf(s).files.SeesPageCache() {
 		if found, outcome := s.blockingReader().readTable(read.rows.from); outcome != tables.Unknown {
 			return found.close()
 		}

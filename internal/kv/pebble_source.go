@@ -56,7 +56,7 @@ func openSource(r *stateReader, rows rowRange) (*pebbleSource, error) {
 	r.s.recordRead(compactions.RangeReadCost)
 	r.effort.add(searchEffort, 0)
 	s := &pebbleSource{r: r, rows: rows, learns: true, watchUntil: watchedSteps}
-	if rows.collection() != 0 && r.s.files.ExpectMiss() {
+	if rows.collection() != 0 && engineOf(r.s).files.ExpectMiss() {
 		s.prefetch()
 	}
 	open := func(empty emptyranges.View) (err error) {
@@ -83,7 +83,7 @@ func openSource(r *stateReader, rows rowRange) (*pebbleSource, error) {
 // prefetch has the kernel read the first blocks of the range, from all tables at once. Pebble would
 // wait for one after the other.
 func (s *pebbleSource) prefetch() {
-	if !s.prefetched && s.r.s.files.SeesPageCache() {
+	if !s.prefetched && engineOf(s.r.s).files.SeesPageCache() {
 		s.prefetched = true
 		engineOf(s.r.s).tables.Prefetch(tables.Scan{
 			Collection: s.rows.collection(), From: s.rows.from, To: s.rows.to, Reverse: s.rows.reverse,
@@ -137,7 +137,7 @@ func (s *pebbleSource) next() bool {
 	}
 	nowait.Set(s.r.nonblocking)
 	defer nowait.Set(false)
-	defer s.r.recordTableReads(s.r.s.files.Reads())
+	defer s.r.recordTableReads(engineOf(s.r.s).files.Reads())
 	s.calls++
 	ok := s.step()
 	if ok {

@@ -54,13 +54,14 @@ func sourceOf(r *stateReader) pebble.Reader {
 // Get implements pointReader. It does not look at the write buffer.
 func (r *stateReader) Get(row []byte) (value []byte, closer io.Closer, err error) {
 	r.s.recordRead(1)
-	defer r.recordTableReads(r.s.files.Reads())
+	files := engineOf(r.s).files
+	defer r.recordTableReads(files.Reads())
 	if !r.nonblocking {
 		return sourceOf(r).Get(row)
 	}
 	nowait.Set(true)
 	defer nowait.Set(false)
-	if r.s.files.Waiting() {
+	if files.Waiting() {
 		value, closer, err = seekRow(sourceOf(r), row)
 	} else if value, closer, err = sourceOf(r).Get(row); err == nil && len(value) == 0 {
 		// If Pebble finds the key but cannot load its value, only Close reports that.
@@ -92,7 +93,7 @@ func seekRow(r pebble.Reader, row []byte) (value []byte, closer io.Closer, err e
 
 // recordTableReads is called after a call into Pebble, with the count of reads before it.
 func (r *stateReader) recordTableReads(before uint64) {
-	r.readTables = r.readTables || r.s.files.Reads() != before
+	r.readTables = r.readTables || engineOf(r.s).files.Reads() != before
 }
 
 // recordMiss returns the Miss to which a read adds what it could not read.

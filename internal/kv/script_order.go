@@ -34,6 +34,9 @@ type scriptOrder struct {
 	unsettled []scriptName // guarded by the sequencer lock
 }
 
+// scriptOrderOf returns the order of s. Its field hides the generic map; see [engine].
+func scriptOrderOf(s *Store) *scriptOrder { return s.scriptOrder.(*scriptOrder) }
+
 // locked calls fn with the lock held.
 func (o *scriptOrder) locked(fn func()) {
 	o.mu.Lock()
@@ -104,10 +107,10 @@ func (o *scriptOrder) nextRenewal() (sha scriptName, ok bool) {
 }
 
 // settledScriptOrder returns the order as of this record. Call it before changing a script row.
-func (t *Txn) settledScriptOrder() (*scriptOrder, error) {
-	o, loaded := &t.q.s.scriptOrder, false
+func settledScriptOrder(t *Txn) (*scriptOrder, error) {
+	o, loaded := scriptOrderOf(t.q.s), false
 	if o.locked(func() { loaded = o.mu.loaded }); !loaded {
-		return o, t.loadScriptOrder(o)
+		return o, loadScriptOrder(t, o)
 	}
 	for len(o.unsettled) > 0 {
 		sha := o.unsettled[len(o.unsettled)-1]
@@ -145,7 +148,7 @@ func isPermanentScript(value []byte) bool {
 	return number == 0
 }
 
-func (t *Txn) loadScriptOrder(o *scriptOrder) error {
+func loadScriptOrder(t *Txn, o *scriptOrder) error {
 	type numbered struct {
 		sha    scriptName
 		number uint64

@@ -43,7 +43,7 @@ func (t *Txn) CanStoreScripts() bool {
 
 // StoreScript stores a script in the state until all scripts are dropped.
 func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte) error {
-	order, err := t.settledScriptOrder()
+	order, err := settledScriptOrder(t)
 	if err != nil {
 		return err
 	}
@@ -54,11 +54,11 @@ func (t *Txn) StoreScript(sha [layout.SHABytes]byte, source []byte) error {
 // StoreEvictableScript stores a new script subject to MaxEvictableScripts. It calls evicted for
 // each script that makes room for it.
 func (t *Txn) StoreEvictableScript(sha [layout.SHABytes]byte, source []byte, evicted func([layout.SHABytes]byte)) error {
-	order, err := t.settledScriptOrder()
+	order, err := settledScriptOrder(t)
 	if err != nil {
 		return err
 	}
-	if err := t.renewScript(order); err != nil {
+	if err := renewScript(t, order); err != nil {
 		return err
 	}
 	order.add(sha)
@@ -72,7 +72,7 @@ func (t *Txn) StoreEvictableScript(sha [layout.SHABytes]byte, source []byte, evi
 }
 
 // renewScript gives the newest number to one script that is in use and has an old one.
-func (t *Txn) renewScript(order *scriptOrder) error {
+func renewScript(t *Txn, order *scriptOrder) error {
 	sha, ok := order.nextRenewal()
 	if !ok {
 		return nil
@@ -98,7 +98,7 @@ func (t *Txn) setScript(sha scriptName, number ID, source []byte) error {
 
 // DropScripts deletes all scripts.
 func (t *Txn) DropScripts() error {
-	order, err := t.settledScriptOrder()
+	order, err := settledScriptOrder(t)
 	if err != nil {
 		return err
 	}
@@ -107,10 +107,10 @@ func (t *Txn) DropScripts() error {
 }
 
 // UseScript implements View.
-func (v *ReadView) UseScript(sha [layout.SHABytes]byte) { v.s.scriptOrder.use(sha) }
+func (v *ReadView) UseScript(sha [layout.SHABytes]byte) { scriptOrderOf(v.s).use(sha) }
 
 // UseScript implements View.
-func (t *Txn) UseScript(sha [layout.SHABytes]byte) { t.q.s.scriptOrder.use(sha) }
+func (t *Txn) UseScript(sha [layout.SHABytes]byte) { scriptOrderOf(t.q.s).use(sha) }
 
 // ScriptsVersion tells whether scripts may have been removed, here or by another active.
 type ScriptsVersion struct {
@@ -121,7 +121,7 @@ type ScriptsVersion struct {
 // resetScripts is called when the state at pos may have other scripts than before.
 func (s *Store) resetScripts(pos wal.Position) {
 	s.scripts.Store(&ScriptsVersion{pos, pos})
-	s.scriptOrder.reset()
+	scriptOrderOf(s).reset()
 }
 
 // scriptsRemoved is called when records up to pos that remove scripts have been applied.

@@ -45,8 +45,7 @@ import (
 // later call returns that error (R10).
 type Store struct {
 	o      Options
-	engine any // an *engine; see engineOf
-	files  *nowait.FS
+	engine any           // an *engine; see engineOf
 	refs   *striped.Refs // users of Pebble, which panics if it is used after Close
 	health *health
 
@@ -81,7 +80,7 @@ type Store struct {
 	clock        expiryClock
 	scripts      atomic.Pointer[ScriptsVersion]
 	usersChanged atomic.Uint64 // see UsersChanged
-	scriptOrder  scriptOrder
+	scriptOrder  any           // a *scriptOrder; see scriptOrderOf
 
 	apply struct { // held to write to Pebble or to start a drain
 		chanmutex.Mutex
@@ -107,10 +106,10 @@ func Open(o Options) (*Store, error) {
 	c, orders := compactions.New(h.dead), newCompactionQueue()
 	h.onNoSpace = func() { c.Pause(); orders.notifyNoSpace() }
 	disk, watch := h.withDiskChecks(o.FS)
-	e := &engine{blocks: newBlockCache(o), compactions: c}
+	e := &engine{files: nowait.Wrap(disk), blocks: newBlockCache(o), compactions: c}
 	s := &Store{
 		clock: expiryClock{now: o.Now},
-		o:     o, files: nowait.Wrap(disk), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, manualCompactions: orders,
+		o:     o, scriptOrder: new(scriptOrder), refs: striped.NewRefs(), changes: newChangeTable(), health: h, diskChecks: watch, manualCompactions: orders,
 		engine: e, readCache: cache.NewReadCache(readCacheShares(1) * o.cacheShare()),
 		empty: emptyranges.New(), buffer: newWriteBuffer(int(o.MemTableBytes / splitDivisor)),
 	}
@@ -249,7 +248,7 @@ func openPebble(s *Store) (*pebble.DB, error) {
 	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
 	// Pebble reports the end of a compaction before it lists the new tables.
 	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { e.tables.wantRefresh() }
-	p.FS = fatalSyncFS{FS: s.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
+	p.FS = fatalSyncFS{FS: e.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
 		return s.pacer.Pause(worked, s.Sublevels)
 	}}
 	go func() {

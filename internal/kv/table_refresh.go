@@ -22,7 +22,7 @@ func newTableReader(s *Store) *tableReader {
 	p := pebbleOptions(s.o, s.health)
 	p.EnsureDefaults()
 	r.Reader = tables.NewReader(tables.Options{
-		Files:       s.files,
+		Files:       engineOf(s).files,
 		Dir:         s.o.Dir,
 		Pebble:      p,
 		MaxBytes:    maxMetadataShares * s.o.cacheShare(),

@@ -79,13 +79,15 @@ func (s symbol) String() string { return packageName(s.pkg) + "." + s.name }
 
 func packageName(importPath string) string { return path.Base(strings.TrimSuffix(importPath, "/v2")) }
 
-// isCostly reports whether s belongs to the B-tree or to Pebble, except for its file system.
+// isCostly reports whether s is, or may lead to, a generic type with many methods. Pebble's file
+// system has none.
 func (s symbol) isCostly() bool {
 	const pebble = "github.com/cockroachdb/pebble/v2"
 	if strings.HasPrefix(s.pkg, pebble) {
 		return !strings.HasPrefix(s.pkg, pebble+"/vfs")
 	}
-	return s.pkg == "github.com/RaduBerinde/btreemap"
+	return s.pkg == "github.com/RaduBerinde/btreemap" || s.pkg == "repld/internal/base/lru" ||
+		s == symbol{"sync", "Map"}
 }
 
 // typeGraph has the symbols that each declaration mentions outside of function bodies. A method

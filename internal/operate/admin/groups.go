@@ -58,16 +58,20 @@ func (c *Client) AllGroups(ctx context.Context) ([]Group, error) {
 // results and errors in the order of the groups.
 func Visit[Res any](groups []Group, fn func(Group) (Res, error)) ([]Res, []error) {
 	results, errs := make([]Res, len(groups)), make([]error, len(groups))
-	var calls sync.WaitGroup
-	for i, g := range groups {
-		calls.Go(func() { results[i], errs[i] = fn(g) })
-	}
-	calls.Wait()
+	forEachAtOnce(groups, func(i int) { results[i], errs[i] = fn(groups[i]) })
 	return results, errs
 }
 
+func forEachAtOnce(groups []Group, fn func(i int)) {
+	var calls sync.WaitGroup
+	for i := range groups {
+		calls.Go(func() { fn(i) })
+	}
+	calls.Wait()
+}
+
 // CallGroups is [Visit] with one request.
-func (op Op[Req, Res]) CallGroups(ctx context.Context, groups []Group, req Req) ([]Res, []error) {
+func (op *Op[Req, Res]) CallGroups(ctx context.Context, groups []Group, req Req) ([]Res, []error) {
 	return Visit(groups, func(g Group) (Res, error) { return op.Call(ctx, g.Client, req, nil) })
 }
 

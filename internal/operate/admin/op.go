@@ -78,70 +78,69 @@ const (
 )
 
 // Each package that uses an Op compiles all of the following methods again, so they only convert
-// types. The logic belongs in [opCore].
+// types. The logic belongs in [opCore]. Value receivers or inlining would multiply their code.
 
 // Handle makes s serve the operation. do runs on the node that RunsOn selects.
-func (op Op[Req, Res]) Handle(s *Server, do Func[Req, Res]) {
-	op.core().handle(s, do.untyped)
+func (op *Op[Req, Res]) Handle(s *Server, do Func[Req, Res]) {
+	op.core().handle(s, untyped(do))
 }
 
 // Intercept puts around in front of an operation that s handles. around runs on every node that the
 // request passes, and calls next to have it forwarded or executed.
-func (op Op[Req, Res]) Intercept(s *Server, around func(next Func[Req, Res]) Func[Req, Res]) {
+func (op *Op[Req, Res]) Intercept(s *Server, around func(next Func[Req, Res]) Func[Req, Res]) {
 	run := s.routes[op.Path].run.(untypedFunc)
 	next := func(ctx context.Context, req Req, emit func(Event)) (Res, error) {
 		return typed[Res](run(ctx, req, emit))
 	}
-	op.core().serve(s, around(next).untyped)
+	op.core().serve(s, untyped(around(next)))
 }
 
 // Handler serves an operation that belongs to no [Server], and that is never forwarded. It uses
 // only the Audit and the Logger of o.
-func (op Op[Req, Res]) Handler(o Options, do func(context.Context, Req) error) http.Handler {
+func (op *Op[Req, Res]) Handler(o Options, do func(context.Context, Req) error) http.Handler {
 	return op.core().handlerWithoutResult(&o, func(ctx context.Context, req any) error {
 		return do(ctx, req.(Req))
 	})
 }
 
 // ResultHandler is like [Op.Handler], for an operation with a result.
-func (op Op[Req, Res]) ResultHandler(o Options, do Func[Req, Res]) http.Handler {
-	return op.core().handler(&o, do.untyped)
+func (op *Op[Req, Res]) ResultHandler(o Options, do Func[Req, Res]) http.Handler {
+	return op.core().handler(&o, untyped(do))
 }
 
 // Run runs the operation as if s had received it. emit may be nil.
-func (op Op[Req, Res]) Run(ctx context.Context, s *Server, req Req, emit func(Event)) (Res, error) {
+func (op *Op[Req, Res]) Run(ctx context.Context, s *Server, req Req, emit func(Event)) (Res, error) {
 	return typed[Res](op.core().run(ctx, s, req, emit))
 }
 
 // RunFor is like Run for a caller that is not an admin client, and writes an audit entry. While the
 // operation fails, it is repeated if again returns true.
-func (op Op[Req, Res]) RunFor(ctx context.Context, s *Server, who Caller, req Req, again func(error) bool) (Res, error) {
+func (op *Op[Req, Res]) RunFor(ctx context.Context, s *Server, who Caller, req Req, again func(error) bool) (Res, error) {
 	return typed[Res](op.core().runFor(ctx, s, who, req, again))
 }
 
 // Call sends the request through c, and passes each progress event to on, which may be nil. A
 // failure that the node reports is an [*Error], and may come with a result.
-func (op Op[Req, Res]) Call(ctx context.Context, c *Client, req Req, on func(Event)) (Res, error) {
+func (op *Op[Req, Res]) Call(ctx context.Context, c *Client, req Req, on func(Event)) (Res, error) {
 	return typed[Res](op.core().call(ctx, c, req, on))
 }
 
 // Forward sends the request from s to another node, and relays its progress to emit. Only a handler
 // that chooses the node itself needs to call it.
-func (op Op[Req, Res]) Forward(ctx context.Context, s *Server, node string, req Req, emit func(Event)) (Res, error) {
+func (op *Op[Req, Res]) Forward(ctx context.Context, s *Server, node string, req Req, emit func(Event)) (Res, error) {
 	return typed[Res](op.core().forward(ctx, s, node, req, emit))
 }
 
-func (op Op[Req, Res]) serveOnWitness(s *Server) { op.core().serveOnWitness(s) }
+func (op *Op[Req, Res]) serveOnWitness(s *Server) { op.core().serveOnWitness(s) }
 
-func (op Op[Req, Res]) proxiedAt(path string) bool {
+func (op *Op[Req, Res]) proxiedAt(path string) bool {
 	return op.OnWitness == WitnessProxies && op.Path == path
 }
 
-// core returns the declaration without its type parameters. Inlining would copy it into each
-// method.
+// core returns the declaration without its type parameters.
 //
 //go:noinline
-func (op Op[Req, Res]) core() *opCore {
+func (op *Op[Req, Res]) core() *opCore {
 	readOnly := op.ReadOnly
 	return &opCore{
 		request:     reflect.TypeFor[Req](),
@@ -160,11 +159,16 @@ func (op Op[Req, Res]) core() *opCore {
 	}
 }
 
-func (do Func[Req, Res]) untyped(ctx context.Context, req any, emit func(Event)) (any, error) {
-	return do(ctx, req.(Req), emit)
+//go:noinline
+func untyped[Req, Res any](do Func[Req, Res]) untypedFunc {
+	return func(ctx context.Context, req any, emit func(Event)) (any, error) {
+		return do(ctx, req.(Req), emit)
+	}
 }
 
 // typed converts the outcome of an [untypedFunc].
+//
+//go:noinline
 func typed[Res any](result any, err error) (res Res, _ error) {
 	if result != nil {
 		res = result.(Res)

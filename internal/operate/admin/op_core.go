@@ -32,6 +32,7 @@ type opCore struct {
 // untypedFunc is a [Func] without type parameters. A nil result stands for the zero value.
 type untypedFunc func(ctx context.Context, req any, emit func(Event)) (res any, err error)
 
+//go:noinline
 func (op *opCore) handle(s *Server, do untypedFunc) {
 	op.serve(s, func(ctx context.Context, req any, emit func(Event)) (any, error) {
 		node, req, err := op.remoteNode(&s.o, req)
@@ -167,6 +168,9 @@ func (op *opCore) nodeForWitness(o *Options, req any) (node string, passed any, 
 }
 
 // streamHandler returns the handler that decodes a request, audits it and streams its events.
+// Inlining would copy it into the methods of [Op].
+//
+//go:noinline
 func (op *opCore) streamHandler(o *Options, run untypedFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !requireMethod(w, r, http.MethodPost) {

@@ -220,8 +220,11 @@ type declaration interface {
 // declarations lists the operations of a group. It is constant once the package is initialized.
 var declarations []declaration
 
-func declare[D declaration](d D) D {
-	declarations = append(declarations, d)
+func declare[D any, P interface {
+	*D
+	declaration
+}](d D) D {
+	declarations = append(declarations, P(&d))
 	return d
 }
 

@@ -36,12 +36,12 @@ func send(s *Server, method, path, body string) string {
 }
 
 // wire is what other releases rely on for an operation.
-func (op Op[Req, Res]) wire() string {
+func (op *Op[Req, Res]) wire() string {
 	return fmt.Sprintf("%s %s detached=%t", op.Path, op.Field, op.Detached)
 }
 
 // check returns a mistake in the declaration that the compiler cannot find.
-func (op Op[Req, Res]) check() error {
+func (op *Op[Req, Res]) check() error {
 	field, named := reflect.TypeFor[Req]().FieldByName("Node")
 	switch {
 	case op.RunsOn == NamedNode && (!named || field.Type.Kind() != reflect.String):
@@ -67,7 +67,7 @@ func TestDeclarations(t *testing.T) {
 	}
 	paths := map[string]bool{}
 	for _, d := range declarations {
-		path := reflect.ValueOf(d).FieldByName("Path").String()
+		path := reflect.ValueOf(d).Elem().FieldByName("Path").String()
 		if paths[path] {
 			t.Errorf("%s is declared twice", path)
 		}
