@@ -38,6 +38,9 @@
 // e595d583/ holds the same from that release, with standby leases, a size limit with LRU eviction,
 // and members and fields of the greatest length that it accepts.
 //
+// a0e0f634/ holds the same from that release, with JSON documents, members above 64 KiB, saved
+// replies of several parts, and archives that list their generations and machines.
+//
 // intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
