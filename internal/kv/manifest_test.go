@@ -41,7 +41,7 @@ func TestManifestFlip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	outcomes := map[string]int{}
+	refused, opened := 0, 0
 	for _, n := range names {
 		if !strings.HasPrefix(n, "MANIFEST") {
 			continue
@@ -58,9 +58,9 @@ func TestManifestFlip(t *testing.T) {
 			flip(t, fs, "state/"+n, at)
 			s, err := Open(Options{FS: fs, Dir: "state"})
 			if err != nil {
-				outcomes["refused"]++
+				refused++
 				if !errors.Is(err, ErrCorrupt) {
-					outcomes["refused without ErrCorrupt: "+err.Error()]++
+					t.Errorf("%s flipped at %d: the error is not ErrCorrupt: %v", n, at, err)
 				}
 				continue
 			}
@@ -68,10 +68,16 @@ func TestManifestFlip(t *testing.T) {
 			if want, ok := history[s.Applied()]; !ok || !maps.Equal(content(t, v), want) {
 				t.Errorf("%s flipped at %d: state at %s is %v, want %v", n, at, s.Applied(), content(t, v), want)
 			}
-			outcomes[fmt.Sprint("opened at ", s.Applied().LSN)]++
+			opened++
 			_ = v.Close()
 			_ = s.Close()
 		}
 	}
-	t.Log(outcomes)
+	// Pebble takes some damage for a torn write, and opens an earlier state.
+	if opened == 0 || refused <= opened {
+		t.Errorf("%d flips were refused and %d opened, want both, and mostly refusals", refused, opened)
+	}
+	if s := openTest(t, Options{FS: base}); s.Applied() != c.end {
+		t.Errorf("without a flip, the state opens at %s, want %s", s.Applied(), c.end)
+	}
 }
