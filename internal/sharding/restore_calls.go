@@ -138,8 +138,10 @@ func (d *Directory) isSealed(group string) bool {
 	return d.mu.sealed[group]
 }
 
-// ReplacedBy returns the replaced histories of a group as a node knows them that has opened the
-// given history, or as this node does if that history is one of them. Otherwise it returns false.
+// ReplacedBy returns the histories of a group that restores have replaced, once the given history
+// is known to have served. For example, if a restore has replaced H1 with H2, ReplacedBy(group, H2)
+// returns [H1] when a polled node reports that H2 is open. If another restore has replaced H2 too,
+// it returns this node's own list, [H1, H2]. Without either evidence, known is false.
 func (d *Directory) ReplacedBy(group, history string) (replaced []string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

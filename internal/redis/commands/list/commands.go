@@ -11,17 +11,17 @@ import (
 // Commands returns the list commands.
 func Commands() []*commands.Command {
 	const add = commands.Write | commands.DenyOOM | commands.Fast
-	push := func(name, since, doc string) *commands.Command {
-		return &commands.Command{Name: name, Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW insert", Since: since, Doc: doc, Do: cmdPush}
+	push := func(name string, mode pushMode, since, doc string) *commands.Command {
+		return &commands.Command{Name: name, Arity: -3, Flags: add, Keys: commands.Key1, Specs: "RW insert", Since: since, Doc: doc, Do: mode.push}
 	}
 	pop := func(name, doc string) *commands.Command {
 		return &commands.Command{Name: name, Arity: -2, Flags: commands.Write | commands.Fast, Keys: commands.Key1, Specs: "RW access delete", Since: "1.0.0", Doc: doc, Do: cmdPop}
 	}
 	return commands.WithDocGroup("list", []*commands.Command{
-		push("rpush", "1.0.0", "Appends elements to a list."),
-		push("lpush", "1.0.0", "Prepends elements to a list."),
-		push("rpushx", "2.2.0", "Appends elements to a list if it exists."),
-		push("lpushx", "2.2.0", "Prepends elements to a list if it exists."),
+		push("rpush", pushMode{}, "1.0.0", "Appends elements to a list."),
+		push("lpush", pushMode{front: true}, "1.0.0", "Prepends elements to a list."),
+		push("rpushx", pushMode{onlyIfExists: true}, "2.2.0", "Appends elements to a list if it exists."),
+		push("lpushx", pushMode{front: true, onlyIfExists: true}, "2.2.0", "Prepends elements to a list if it exists."),
 		{Name: "linsert", Arity: 5, Flags: commands.Write | commands.DenyOOM, Keys: commands.Key1, Specs: "RW insert", Since: "2.2.0", Doc: "Inserts an element before or after another element.", Do: cmdLInsert},
 		pop("rpop", "Removes the last elements and returns them."),
 		pop("lpop", "Removes the first elements and returns them."),
@@ -38,18 +38,20 @@ func Commands() []*commands.Command {
 	})
 }
 
-// cmdPush implements LPUSH, RPUSH, LPUSHX and RPUSHX.
-func cmdPush(c *commands.Call) error {
+// pushMode distinguishes LPUSH, RPUSH, LPUSHX and RPUSHX.
+type pushMode struct{ front, onlyIfExists bool }
+
+func (m pushMode) push(c *commands.Call) error {
 	l, err := c.OpenList(c.Args[1])
 	if err != nil {
 		return err
 	}
-	if l.Len() == 0 && len(c.Cmd.Name) == len("lpushx") {
+	if l.Len() == 0 && m.onlyIfExists {
 		c.W.Int(0)
 		return nil
 	}
 	for _, e := range c.Args[2:] {
-		if err := l.Push(e, c.Cmd.Name[0] == 'l'); err != nil {
+		if err := l.Push(e, m.front); err != nil {
 			return err
 		}
 	}
