@@ -31,6 +31,22 @@ jobs:
         with:
           fetch-depth: 0 # the compatibility checks build the released commits
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - id: cache
+        uses: ./.github/actions/restore-go-cache
+        with:
+          target: ${{ matrix.target }}
       - if: startsWith(matrix.target, 'test-')
         run: bash .ci/install
       - run: make ${{ matrix.target }} SHORT=1
+      # Only main saves the cache, which pull requests share. Go renews the time of a file that it
+      # uses once an hour, so a file that is older than that plus the job's timeout was not used.
+      - id: trim
+        if: ${{ !cancelled() && github.ref == 'refs/heads/main' && steps.cache.outcome == 'success' }}
+        run: find "$GOCACHE" -mindepth 2 -maxdepth 2 -mmin +120 -exec rm -rf {} +
+      - if: ${{ !cancelled() && steps.trim.outcome == 'success' }}
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            /go/build-cache
+            /go/pkg/mod
+          key: ${{ steps.cache.outputs.key }}

@@ -26,6 +26,9 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/restore-go-cache
+        with:
+          target: test-e2e
       - run: bash .ci/run full
   mutants:
     runs-on: ubuntu-24.04
@@ -38,6 +41,9 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/restore-go-cache
+        with:
+          target: test-integration
       - run: bash .ci/install
       - run: make mutants MUTANTS='-for 60m'
   govulncheck:
