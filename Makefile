@@ -142,24 +142,52 @@ LIST_TESTED := go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{
 RACE_CORE := ./internal/kv ./internal/redis/server ./wal ./replicate ./snapshot ./failover ./client \
   ./internal/operate/events $(addprefix ./internal/redis/,resp conn pubsub sentinel)
 
+# PKG and RUN select tests of a tier, and leave out its other steps. Only the command line sets them.
+# RUN is a regular expression, so make must not expand it.
+PKG :=
+RUN :=
+unexport PKG RUN
+SELECTED = tools/test-selected.sh '$(subst ','\'',$(value RUN))' '$(PKG)'
+
+INTEGRATION_FLAGS := -timeout $(if $(NIGHTLY),4h,20m)
+E2E_FLAGS         := -p 3 -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
+RACE_FLAGS        := -race -short -timeout 20m
+
 .PHONY: test-integration test-e2e
-test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (TESTFLAGS=-count=1)
+ifneq ($(PKG)$(value RUN),)
+
+test:
+	@GOGC=400 $(SELECTED) -short -timeout 30m $(TESTFLAGS)
+
+test-integration:
+	@$(SELECTED) -tags $(TAGS),integration $(INTEGRATION_FLAGS) $(TESTFLAGS)
+
+test-e2e: build
+	@REPLD_BIN=$(or $(REPLD_BIN),$(CURDIR)/bin) $(SELECTED) -tags $(TAGS),e2e $(E2E_FLAGS) $(TESTFLAGS)
+
+race:
+	@CGO_ENABLED=1 $(SELECTED) -tags $(TAGS),integration $(RACE_FLAGS) $(TESTFLAGS)
+
+else
+
+test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (in each tier: PKG=./wal RUN=TestX)
 	GOGC=400 go test -short -vet=off -timeout 30m $(TESTFLAGS) ./internal/node $$($(LIST_TESTED))
 
 test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
-	$(TESTRUN) -tier integration $(if $(SHORT),,-long) -times bin/times-integration.tsv -alone repld/internal/node ./... -- -timeout $(if $(NIGHTLY),4h,20m)
+	$(TESTRUN) -tier integration $(if $(SHORT),,-long) -times bin/times-integration.tsv -alone repld/internal/node ./... -- $(INTEGRATION_FLAGS)
 	$(TESTRUN),integration -C tools/bench ./...
 	$(if $(SHORT),,$(MAKE) race RACE='$(RACE_CORE)')
 	$(MAKE) fuzz-seeded
 
 # The tests run the binaries that the packages contain.
 test-e2e: packages ## tier 3: processes, real clients, packages, Redis' own suite, short torture
-	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -times bin/times-e2e.tsv -alone repld/test/torture ./test/e2e ./... -- \
-	  -p 3 -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
+	REPLD_BIN=$(CURDIR)/bin/root/usr/bin $(TESTRUN) -tier e2e -times bin/times-e2e.tsv -alone repld/test/torture ./test/e2e ./... -- $(E2E_FLAGS)
 	$(MAKE) -j1 demo redis-suite $(if $(SHORT),,demo-reshard demo-disaster torture)
 
 race: ## tiers 1 and 2 with the race detector, long tests shortened (RACE='./wal ./replicate' for some)
-	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- -race -short -timeout 20m
+	CGO_ENABLED=1 $(TESTRUN),integration $(RACE) -- $(RACE_FLAGS)
+
+endif
 
 OTHER_SERVERS := $(addprefix $(CURDIR)/bin/others/,redis-server@6.2 redis-server@7.4 redis-server@8.8 valkey-server@9.1)
 
@@ -256,7 +284,7 @@ fuzz: ## every fuzz target for FUZZTIME (30s), guided by coverage: new inputs ea
 	  go test $(ALL_TIERS) -c -fuzz=Fuzz -o bin/fuzz.test ./$$dir; \
 	  for f in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$dir/*_test.go | sed 's/func //'); do \
 	    echo "== $$dir $$f"; (cd $$dir && $(CURDIR)/bin/fuzz.test -test.run '^$$' -test.fuzz "^$$f\$$" -test.fuzztime $(FUZZTIME) -test.fuzzcachedir $(CURDIR)/bin/fuzzcache) >bin/fuzz.log 2>&1 || \
-	      grep -qx ' *context deadline exceeded' bin/fuzz.log || { cat bin/fuzz.log; exit 1; }; \
+	      grep -qx ' *context deadline exceeded' bin/fuzz.log || { sed "s|go test -run=|make test-integration PKG=./$$dir RUN=|" bin/fuzz.log; exit 1; }; \
 	    grep execs: bin/fuzz.log | tail -1; \
 	  done; \
 	done

@@ -45,7 +45,9 @@ release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums 
 	cp bin/*.deb bin/*.rpm deploy/kubernetes.yaml deploy/compose.yaml bin/release/
 	cd bin/release && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .
 
-test-e2e test-kubernetes: $(HELM)
+test-kubernetes: $(HELM)
+# Only the tests of test/deploy use Helm.
+test-e2e: $(if $(findstring deploy,$(or $(PKG),./test/deploy)),$(HELM))
 test-e2e test-kubernetes: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
 
 test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest and the chart on Kubernetes with three kubelets (needs root)

@@ -3,9 +3,7 @@ package wal
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -168,21 +166,8 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// seededRand returns a seed that a failing test prints; WAL_SEED replays one.
-func seededRand(t testing.TB) *rand.Rand {
-	s := seed.Seed(t)
-	if v := os.Getenv("WAL_SEED"); v != "" {
-		if _, err := fmt.Sscan(v, &s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("replay with WAL_SEED=%d go test -run '%s' ./wal", s, t.Name())
-		}
-	})
-	return rand.New(rand.NewPCG(s, 1))
-}
+// seededRand returns a generator whose seed a failing test prints.
+func seededRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(seed.Seed(t), 1)) }
 
 // readRaw and writeRaw change bytes of a stopped log.
 func readRaw(t testing.TB, fs vfs.FS, path string) []byte {

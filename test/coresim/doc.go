@@ -3,11 +3,11 @@
 // real clock and no I/O, so a seed reproduces a run exactly.
 //
 //	# A few seconds of runs, the mutants and a determinism check:
-//	go test -tags integration ./test/coresim
+//	make test-integration PKG=./test/coresim
 //	# 100,000 runs, and the mutants without their known seeds:
-//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/coresim
+//	NIGHTLY=1 make test-integration PKG=./test/coresim
 //	# One seed:
-//	REPLD_SEED=17 go test -tags integration ./test/coresim -run 'TestSeed$' -v
+//	REPLD_SEED=17 make test-integration PKG=./test/coresim RUN='TestSeed$'
 //
 // A run starts with a fault phase, in which operators also promote, switch over and demote nodes,
 // sometimes concurrently and sometimes allowing data loss. Then the faults stop, and the cluster

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"repld/test/support/testenv"
 	"repld/test/torture/invariant"
 )
 
@@ -99,7 +100,7 @@ func (s *Sim) byName(name string) *node { return s.nodes[name[0]-'a'] }
 func (r Result) Report() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n%v\n", r.Err, r.Config)
-	fmt.Fprintf(&b, "replay: REPLD_SEED=%d go test -tags integration ./test/coresim -run TestSeed -v\n", r.Config.Seed)
+	fmt.Fprintf(&b, "replay: %s\n", testenv.Replay("TestSeed", fmt.Sprint("REPLD_SEED=", r.Config.Seed)))
 	fmt.Fprintf(&b, "events:\n%slast lines:\n", formatEvents(r.Config.Events))
 	for _, l := range r.Trace {
 		b.WriteString("  " + l + "\n")

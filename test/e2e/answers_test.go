@@ -32,7 +32,7 @@ const answersDoc = "testdata/answers.md"
 const answersHead = `# Access by listener
 
 This table shows how each listener of a running node responds to each kind of client.
-` + "`go test -tags e2e ./test/e2e -run TestAnswers -update`" + ` generates it.
+` + "`make test-e2e PKG=./test/e2e RUN=TestAnswers TESTFLAGS=-update`" + ` generates it.
 [Security](../../../docs/operating/security.md) explains the settings.
 
 The cluster has TLS between its nodes and for clients over TCP, an ACL file with the user
@@ -145,7 +145,7 @@ func TestAnswers(t *testing.T) {
 		return
 	}
 	if !*updateAnswers {
-		t.Fatalf("%s is out of date: go test -tags e2e ./test/e2e -run TestAnswers -update; now it is\n%s", answersDoc, page.Bytes())
+		t.Fatalf("%s is out of date: make test-e2e PKG=./test/e2e RUN=TestAnswers TESTFLAGS=-update; now it is\n%s", answersDoc, page.Bytes())
 	}
 	if err := os.WriteFile(answersDoc, page.Bytes(), 0o644); err != nil {
 		t.Fatal(err)

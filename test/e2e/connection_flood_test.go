@@ -30,7 +30,7 @@ var (
 // working, no failover may occur, and memory and log output must stay bounded. The figures in
 // tools/bench/RESULTS.md come from:
 //
-//	go test -tags e2e ./test/e2e -run TestConnectionFlood -v -flood 10000 -flood-for 10s
+//	make test-e2e PKG=./test/e2e RUN=TestConnectionFlood TESTFLAGS='-flood 10000 -flood-for 10s'
 //
 // Security: SEC3.
 // Faults: K3 (slow and half-open connections), K5 (a flood of connections)

@@ -3,8 +3,8 @@
 //
 //	make mutants                         run all, and report which layer caught each
 //	make mutants MUTANTS='-run commit'   run those whose names match
-//	go run ./tools/mutants -for 60m      run a sample that changes daily, as the nightly CI does
-//	go test ./test/mutants               check that every mutant still applies
+//	make mutants MUTANTS='-for 60m'      run a sample that changes daily, as the nightly CI does
+//	make test PKG=./test/mutants         check that every mutant still applies
 //
 // A mutant is a search and replace in one file. The modified copy lives in a temporary directory
 // and reaches the compiler through `go test -overlay`. It is never in the source tree and has no

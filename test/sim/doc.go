@@ -3,11 +3,11 @@
 // in-memory network. Nothing waits for a real clock, so a simulated minute takes a fraction of a
 // second.
 //
-//	go test -tags integration ./test/sim                        # a fixed number of seeds
-//	make sim SEEDS=2000                                         # in two processes
-//	NIGHTLY=1 go test -tags integration -timeout 2h ./test/sim  # 2,000 seeds
+//	make test-integration PKG=./test/sim            # a fixed number of seeds
+//	make sim SEEDS=2000                             # in two processes
+//	NIGHTLY=1 make test-integration PKG=./test/sim  # 2,000 seeds
 //	REPLD_SEED=17 REPLD_TIMES=20 REPLD_LOG=1 \
-//	    go test -tags integration ./test/sim -run 'TestSeed$' -v
+//	    make test-integration PKG=./test/sim RUN='TestSeed$'
 //
 // Each seed generates its own cluster (swarm testing): the number of nodes, k, policies, sizes,
 // delays, and the kinds and frequency of faults. A run starts with a fault phase, in which

@@ -3,12 +3,14 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"runtime"
 	"testing"
 	"time"
 
 	"repld/test/support/bubble"
+	"repld/test/support/testenv"
 )
 
 // TestOutages judges progress and forecasts (R18, R19, R30) on a fixed number of seeds, or on
@@ -30,7 +32,8 @@ func TestOutages(t *testing.T) {
 		for _, r := range runOutage(t, seed) {
 			all.add(r.Stats)
 			if r.Err != nil {
-				t.Errorf("REPLD_FROM=%d REPLD_SEEDS=1 repeats it with this test:\n%s", seed, r.Report())
+				replay := testenv.Replay(t.Name(), fmt.Sprint("REPLD_FROM=", seed), "REPLD_SEEDS=1")
+				t.Errorf("replay with this test: %s\n%s", replay, r.Report())
 			}
 		}
 	}

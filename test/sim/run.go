@@ -12,6 +12,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/test/support/faultfs"
 	"repld/test/support/respclient"
+	"repld/test/support/testenv"
 	"repld/test/torture/history"
 )
 
@@ -80,7 +81,7 @@ type Result struct {
 
 // Report describes a failure: the error, configuration, replay command, events and log.
 func (r Result) Report() string {
-	replay := fmt.Sprintf("REPLD_SEED=%d REPLD_TIMES=20 go test -tags integration ./test/sim -run 'TestSeed$' -v", r.Config.Seed)
+	replay := testenv.Replay("TestSeed", fmt.Sprint("REPLD_SEED=", r.Config.Seed), "REPLD_TIMES=20")
 	if r.Config.Outage != nil {
 		replay = "REPLD_OUTAGE=1 " + replay
 	}

@@ -35,7 +35,7 @@ func TestAgainstRedis(t *testing.T) {
 			p.interrupt = c.restart
 		}
 		if err := c.run(steps, p); err != nil {
-			t.Errorf("REPLD_SEED=%d: %v", seed, err)
+			t.Errorf("%v\nreplay: %s", err, testenv.Replay(t.Name(), fmt.Sprint("REPLD_SEED=", seed)))
 			steps, err = c.shrink(steps, p, err)
 			for _, s := range steps {
 				t.Log(s)

@@ -26,6 +26,7 @@ func TestRoundTrip(t *testing.T) {
 	testenv.Long(t)
 	eachSeed(t, 2, func(seed uint64) {
 		t.Run(fmt.Sprint("REPLD_SEED=", seed), func(t *testing.T) {
+			testenv.Notef(t, "replay: %s", testenv.Replay(t.Name(), fmt.Sprint("REPLD_SEED=", seed)))
 			r := newTrip(t, seed)
 			t.Run("feed", r.checkFeed)
 			t.Run("Redis replica", func(t *testing.T) { (&server{t, r.replica.client}).awaitContents(r.want) })

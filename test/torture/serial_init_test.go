@@ -81,7 +81,7 @@ type groupLoad struct {
 func runSerialInit(t *testing.T, topology initTopology, bin string, budget time.Duration, seed uint64) {
 	deadline := time.Now().Add(budget)
 	seed = cmp.Or(seed, rand.Uint64())
-	t.Logf("REPLD_SEED=%d", seed)
+	t.Log("replay:", replayCommand(t, seed))
 	r := &initRun{initTopology: topology, t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
 	if i := slices.IndexFunc(r.faults, func(f initFault) bool { return f.name == os.Getenv("REPLD_SERIAL_FAULT") }); i > 0 {
 		r.faults = slices.Concat(r.faults[i:], r.faults[:i])

@@ -44,7 +44,7 @@ func TestSerial(t *testing.T) {
 				t.Fatal(err)
 			}
 			report.Table(&table)
-			t.Logf("REPLD_SEED=%d\n%s", report.Seed, table.String())
+			t.Logf("replay: %s\n%s", replayCommand(t, report.Seed), table.String())
 			switch row := report.Rows[0]; {
 			case row.Result != Passed:
 				t.Errorf("%s, after these steps:\n%s", row.Result, log.String())

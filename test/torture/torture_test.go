@@ -55,6 +55,10 @@ func keptOnFailure(t *testing.T) string {
 	return dir
 }
 
+func replayCommand(t *testing.T, seed uint64) string {
+	return testenv.Replay(t.Name(), "REPLD_SEED="+strconv.FormatUint(seed, 10))
+}
+
 // runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each
 // a minute.
 func runShort(t *testing.T, name string, inShort bool) {
@@ -93,7 +97,7 @@ func runShort(t *testing.T, name string, inShort bool) {
 	}
 	var table bytes.Buffer
 	r.Table(&table)
-	t.Logf("again with REPLD_SEED=%d go test -tags e2e ./test/torture -run '^%s$'\n%s", r.Seed, t.Name(), table.String())
+	t.Logf("replay: %s\n%s", replayCommand(t, r.Seed), table.String())
 	switch row := r.Rows[0]; {
 	case row.Result == Skipped:
 		testenv.Missing(t, "scenario-"+name, "%s", row.Why)

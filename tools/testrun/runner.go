@@ -150,7 +150,7 @@ func (r *runner) printSkipped(results []*result) {
 	}
 }
 
-// printFailures prints one line for each test, so that the end of a long log names the causes.
+// printFailures prints the cause and the replay command of each test, for the end of a long log.
 func (r *runner) printFailures(label string, tests []*result) {
 	for _, t := range tests {
 		cause, first := testenv.Crash.FindString(t.failure()), t
@@ -158,5 +158,16 @@ func (r *runner) printFailures(label string, tests []*result) {
 			first = first.failedChildren()[0]
 		}
 		fmt.Fprintf(r.out, "%s %s: %.300s\n", label, first, cmp.Or(cause, first.lastMessage()))
+		fmt.Fprintf(r.out, "  replay: %s\n", r.invocation(first).Command())
+	}
+}
+
+func (r *runner) invocation(t *result) testenv.Invocation {
+	return testenv.Invocation{
+		Package: t.pkg,
+		Test:    t.test,
+		Tags:    strings.Split(r.allTags(), ","),
+		Race:    slices.Contains(r.flags, "-race"),
+		Short:   slices.Contains(r.flags, "-short"),
 	}
 }

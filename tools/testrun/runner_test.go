@@ -52,6 +52,10 @@ func TestOnlyMarkedFailuresAreRetried(t *testing.T) {
 			if !strings.Contains(got, want) || errors.Is(err, errFailed) != strings.HasPrefix(want, "FAILED") {
 				t.Errorf("got %v, want %q in:\n%s", err, want, got)
 			}
+			replay := "make test-integration PKG=./tools/testrun/testdata/sample RUN='^TestSample$"
+			if errors.Is(err, errFailed) && !strings.Contains(got, replay) {
+				t.Errorf("want %q in:\n%s", replay, got)
+			}
 		})
 	}
 }

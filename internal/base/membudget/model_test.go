@@ -139,7 +139,7 @@ func (m *model) check() {
 	}
 }
 
-// runModel runs test for many seeds. A seed is replayed with -run 'Name/seed=N$'.
+// runModel runs test for many seeds. A seed is replayed with RUN='Name/seed=N$'.
 func runModel(t *testing.T, test func(*model)) {
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

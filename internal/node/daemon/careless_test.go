@@ -18,6 +18,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/crashmem"
+	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -51,12 +52,12 @@ func TestCarelessOperator(t *testing.T) {
 	end := time.Now().Add(duration)
 	for seed := first; seed < first+count || time.Now().Before(end); seed++ {
 		bubble.Run(t, fmt.Sprint("seed-", seed), func(t *testing.T) {
-			t.Logf("repeat with CARELESS_SEED=%d", seed)
+			t.Log("replay:", testenv.Replay(t.Name(), fmt.Sprint("CARELESS_SEED=", seed)))
 			newOperator(t, seed).run()
 		})
 		if err == nil || duration > 0 || slices.Contains(archiveSeeds, seed) {
 			bubble.Run(t, fmt.Sprint("archive-", seed), func(t *testing.T) {
-				t.Logf("repeat with CARELESS_SEED=%d", seed)
+				t.Log("replay:", testenv.Replay(t.Name(), fmt.Sprint("CARELESS_SEED=", seed)))
 				runWithArchive(t, seed)
 			})
 		}

@@ -5,6 +5,7 @@ package script
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -37,8 +38,9 @@ func TestGeneratedProgramsEqualRedis(t *testing.T) {
 		if different++; different <= maxReports {
 			program = c.shrink(program)
 			got, want = c.replies(program)
-			t.Errorf("REPLD_LUA_SEED=%d REPLD_LUA_PROGRAMS=1, after testdata/prelude.lua:\n%s\n"+
-				"repld: %q\nredis: %q", seed, strings.Join(program, "\n"), got, want)
+			replay := testenv.Replay(t.Name(), fmt.Sprint("REPLD_LUA_SEED=", seed), "REPLD_LUA_PROGRAMS=1")
+			t.Errorf("after testdata/prelude.lua:\n%s\nrepld: %q\nredis: %q\nreplay: %s",
+				strings.Join(program, "\n"), got, want, replay)
 		}
 	}
 	t.Logf("%d programs, %d differ, %.1f%% end in an error",

@@ -16,7 +16,7 @@ var update = cmdline.Bool("update", false, "rewrite the table in docs/reference/
 const (
 	commandsDoc      = "../../../docs/reference/commands.md"
 	compatibilityDoc = "../../../docs/reference/compatibility.md"
-	tableBegin       = "<!-- table: go test ./internal/redis/server -run TestCommandsDocument -update -->\n"
+	tableBegin       = "<!-- table: make references -->\n"
 	tableEnd         = "<!-- end of table -->\n"
 )
 
@@ -36,7 +36,7 @@ func TestCommandsDocument(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s is out of date: go test ./internal/redis/server -run TestCommandsDocument -update", commandsDoc)
+		t.Fatalf("%s is out of date: run make references", commandsDoc)
 	}
 	if err := os.WriteFile(commandsDoc, want, 0o644); err != nil {
 		t.Fatal(err)

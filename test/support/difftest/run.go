@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"repld/test/support/respclient"
+	"repld/test/support/testenv"
 )
 
 const (
@@ -108,6 +109,7 @@ func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 	t.Helper()
 	o.fromEnvironment(t)
 	end := time.Now().Add(o.Time)
+	replay := testenv.Replay(t.Name(), fmt.Sprint("REPLD_DIFF_SEED=", o.Seed))
 	sent := 0
 	for round := uint64(0); sent < o.Commands && time.Now().Before(end); round++ {
 		g := generator{rand.New(rand.NewPCG(o.Seed, round))}
@@ -125,13 +127,13 @@ func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 			d, err = try(protos, steps)
 		}
 		if err != nil {
-			t.Fatalf("REPLD_DIFF_SEED=%d round %d: %v", o.Seed, round, err)
+			t.Fatalf("round %d: %v\nreplay: %s", round, err, replay)
 		}
 		if d == nil {
 			continue
 		}
 		steps, d = shrink(try, protos, steps[:d.step+1], d)
-		t.Fatalf("replies differ; REPLD_DIFF_SEED=%d round %d, protocols %v\n%s%s", o.Seed, round, protos, transcript(steps), d)
+		t.Fatalf("replies differ in round %d, protocols %v\nreplay: %s\n%s%s", round, protos, replay, transcript(steps), d)
 	}
 	t.Logf("%d commands compared, seed %d", sent, o.Seed)
 }

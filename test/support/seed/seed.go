@@ -2,6 +2,7 @@
 package seed
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -22,6 +23,6 @@ func Seed(t testing.TB) uint64 {
 	} else if os.Getenv("NIGHTLY") == "" {
 		seed = 1
 	}
-	testenv.Notef(t, "repeat with REPLD_SEED=%d", seed)
+	testenv.Notef(t, "replay: %s", testenv.Replay(t.Name(), fmt.Sprint("REPLD_SEED=", seed)))
 	return seed
 }

@@ -4,6 +4,8 @@
 // developer's machine and fails in CI. Long and Size shorten a run with -short. No other package
 // may skip a test.
 //
+// Replay returns the command that runs a test again.
+//
 // SetupFailed and TimedOut mark the two kinds of failure that a busy machine can cause. The test
 // runner (tools/testrun) repeats a test once if all of its failures are marked.
 package testenv
