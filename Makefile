@@ -16,14 +16,15 @@ MUTANTS  ?=
 
 # Three settings shorten the build and cost nothing at run time. pebblegozstd leaves out Pebble's C
 # zstd, which the state does not use. DWARF is only for debuggers, not for stack traces or profiles:
-# DEBUG=1 includes it. GOGC lets the compiler collect garbage less often.
+# DEBUG=1 includes it. The compiler and the linker collect garbage only near their memory limit.
 TAGS      := pebblegozstd
 ALL_TIERS := -tags $(TAGS),integration,e2e
 NO_DWARF  := $(if $(DEBUG),,-gcflags=all=-dwarf=false -ldflags=-w)
-BUILD     := GOGC=400 go build
+RARE_GC   := '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+BUILD     := go build
 # Static binaries, as in the packages. cgo makes them no faster.
 export CGO_ENABLED ?= 0
-export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF)
+export GOFLAGS := -trimpath -buildvcs=false -tags=$(TAGS) $(NO_DWARF) $(RARE_GC)
 
 .PHONY: help build demo torture test race sim mutants lint fuzz bench faults-report clean
 
@@ -87,7 +88,7 @@ packages: ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units,
 
 # A demonstration is a test that prints its steps. Its summary stays the last line of the output.
 define run_demo
-@GOGC=400 go test $(ALL_TIERS) -vet=off -c -o bin/demo.test ./test/demo
+@go test $(ALL_TIERS) -vet=off -c -o bin/demo.test ./test/demo
 @DEMO=1 REPLD_BIN=bin bash -o pipefail -c 'bin/demo.test -test.run $(1) -test.timeout 5m | grep --line-buffered -vx PASS'
 endef
 
