@@ -99,7 +99,6 @@ func (c *Conn) closeConnAndSession() {
 		return
 	}
 	c.phase = phaseClosed
-	c.session.Close()
 	if c.mustLinger() {
 		go func() {
 			c.linger()
@@ -111,6 +110,7 @@ func (c *Conn) closeConnAndSession() {
 }
 
 func (c *Conn) release() {
+	c.session.Close() // not before lingering, because this returns the memory of its buffers
 	_ = c.conn.Close()
 	c.presence.StopWatching()
 	if c.loop != nil {

@@ -3,6 +3,7 @@ package conn
 import (
 	"time"
 
+	"repld/internal/base/sockio"
 	"repld/internal/redis/ending"
 )
 
@@ -12,8 +13,10 @@ import (
 
 const (
 	lingerInterval = 5 * time.Millisecond
-	// lingerPatience is how long the client may receive nothing before the close.
+	// lingerPatience is how long the client may receive and send nothing before the close.
 	lingerPatience = 2 * time.Second
+	// lingerLimit ends the wait even for a client that makes progress (R12).
+	lingerLimit = 30 * time.Second
 )
 
 // BeginDrain makes the connections that close from now on also wait for the acknowledgement of
@@ -31,16 +34,19 @@ func (c *Conn) mustLinger() bool {
 	return q.Unsent > 0 || (q.Unacknowledged > 0 && c.sched.draining.Load())
 }
 
-// linger waits until the client has received all replies or stops receiving.
+// linger waits until the client has received all replies or stops making progress. Its input counts
+// as progress, because its kernel makes room for more replies only after it has read many.
 func (c *Conn) linger() {
 	tick := time.NewTicker(lingerInterval)
 	defer tick.Stop()
-	for last, progress := 0, time.Now(); time.Since(progress) < lingerPatience; {
-		switch n := c.presence.Queues().Unacknowledged; {
-		case n == 0:
+	began := time.Now()
+	last, progress := sockio.Queues{}, began
+	for time.Since(progress) < lingerPatience && time.Since(began) < lingerLimit {
+		switch q := c.presence.Queues(); {
+		case q.Unacknowledged == 0:
 			return
-		case n != last:
-			last, progress = n, time.Now()
+		case q != last:
+			last, progress = q, time.Now()
 		}
 		select {
 		case <-tick.C:
