@@ -314,7 +314,7 @@ func (r *endingRun) fault() string {
 		return "the write of a client that has hung up was dropped"
 	case !byClient && (r.lastState != conn.Closing || r.m.exists("late")):
 		return "the session has gone on with new input"
-	case r.probe == probePop && r.holds && strings.HasPrefix(r.replies, "-"):
+	case r.probe == probePop && r.holds && r.input == "" && strings.HasPrefix(r.replies, "-"):
 		return "a blocking command has got an error, on which some workers exit"
 	}
 	return ""

@@ -102,6 +102,20 @@ var endingScenarios = []endingScenario{
 			return func() { m.unreachable.Store(false) }
 		},
 	},
+	{
+		name: "behind a lost read", action: actForward, standby: true, holds: true, input: "KEYS none\r\n",
+		obstruct: func(m *endingModel) func() {
+			m.link.Hold(true)
+			return func() {
+				m.cutLinks()
+				m.link.Hold(false)
+			}
+		},
+	},
+	{
+		name: "behind a recovered push", action: actForward, standby: true, holds: true,
+		input: "RPUSH other a\r\nAUTH u p\r\n", obstruct: (*endingModel).loseNextAnswer,
+	},
 	{name: "pause of the active", action: actForward, standby: true, holds: true, obstruct: (*endingModel).pause},
 	{name: "gate of the active", action: actForward, standby: true, holds: true, obstruct: (*endingModel).holdGate},
 	{
@@ -162,6 +176,29 @@ func (m *endingModel) pause() (release func()) {
 func (m *endingModel) holdGate() (release func()) {
 	m.gate.Store(&backend.Gate{Held: true})
 	return func() { m.gate.Store(nil) }
+}
+
+// cutLinks closes the active's end of each link.
+func (m *endingModel) cutLinks() {
+	m.active.mu.Lock()
+	defer m.active.mu.Unlock()
+	for _, s := range m.active.mu.served {
+		m.active.mu.cuts[s.info.ID]()
+	}
+}
+
+// loseNextAnswer makes the active unreachable as soon as it has executed a command.
+func (m *endingModel) loseNextAnswer() (release func()) {
+	hook := func() {
+		m.afterCommand.Store(nil)
+		m.unreachable.Store(true)
+		m.cutLinks()
+	}
+	m.afterCommand.Store(&hook)
+	return func() {
+		m.afterCommand.Store(nil)
+		m.unreachable.Store(false)
+	}
 }
 
 func (m *endingModel) emptyList() (release func()) {

@@ -24,8 +24,8 @@ type delivery struct {
 
 // attempt is one try to forward commands. Those that it leaves unanswered had no effect.
 type attempt struct {
-	first        int             // index of its first entry
 	link         *forward.Link   // nil if it got none
+	sent         bool            // an active may have received its request
 	refusal      *resp.Error     // nil if no answer has arrived
 	rolesChanged <-chan struct{} // closed if roles have changed since it began
 }
@@ -40,6 +40,11 @@ func (a attempt) cause() any {
 	}
 	return causeRefused{a.link.Identity.Epoch, a.refusal.Code}
 }
+
+// waitedForActive reports whether a failed attempt counts as a wait for an active. Every one does,
+// unless it has merely met a link that was already closed. A client that has left by the end of
+// such a wait may have sent its commands again elsewhere, so none of them runs any more (R25).
+func (a attempt) waitedForActive() bool { return a.link == nil || a.sent }
 
 // forwardCommands forwards the commands up to end, all of which must run on the active, and writes
 // their replies. It returns true if this node has become the active; s.batch.next is then the first
@@ -57,7 +62,7 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	}
 	d := delivery{end: end, began: time.Now(), deadline: deadline}
 	for f.maySend(&d) {
-		a := attempt{first: s.batch.next, rolesChanged: s.srv.active.Changed()}
+		a := attempt{rolesChanged: s.srv.active.Changed()}
 		if f.inFlight.Load() == nil && s.srv.active.Active() {
 			return true
 		}
@@ -76,7 +81,8 @@ func (f *forwarder) maySend(d *delivery) bool {
 	case f.inFlight.Load() != nil: // they were sent, and their answer must be read in any case
 		return true
 	case s.out.Len() > commands.ChunkBytes: // the client gets these replies first
-	case !s.identity.confirmed() && !s.awaitLeaseOrRefuse(): // first, because the others may change
+	case !s.identity.confirmed() && !s.awaitLeaseOrRefuse(d.deadline):
+		// This comes first, because the other conditions may change during the wait.
 	case f.answerIfInterrupted():
 	case !s.end.Allows(ending.Forward) && f.wait != nil: // see [blocker.finish]
 		s.end.Record(ending.Abandoned)
@@ -92,7 +98,7 @@ func (f *forwarder) maySend(d *delivery) bool {
 }
 
 // makeAttempt gets a link and sends one request, or completes that of [forwarder.trySend]. It
-// reports whether no retry is needed, and otherwise fills in a.
+// fills in a, and reports whether no retry is needed.
 func (f *forwarder) makeAttempt(ctx context.Context, d *delivery, a *attempt) (done bool) {
 	l := f.inFlight.Load()
 	if l == nil {
@@ -106,11 +112,14 @@ func (f *forwarder) makeAttempt(ctx context.Context, d *delivery, a *attempt) (d
 		f.retry.Done() // now, because the command may block
 	}
 	refusal, ok := f.try(ctx, l, d)
+	a.link, a.sent, a.refusal = l, f.sent, refusal
 	if ok || f.s.batch.next == d.end {
 		f.retry.Done()
+		if !ok && a.waitedForActive() && f.s.presence.Left() {
+			f.s.end.Record(ending.Abandoned) // the answer was recovered, but more may follow
+		}
 		return true
 	}
-	a.link, a.refusal = l, refusal
 	d.lastRefusal = cmp.Or(refusal, d.lastRefusal)
 	return false
 }
@@ -129,11 +138,7 @@ func (f *forwarder) prepareRetry(ctx context.Context, d *delivery, a attempt) bo
 		f.prepareBlockingRetry(ctx, d.began, a.cause(), d.lastRefusal != nil)
 		return false
 	}
-	// A client that has left may send its commands again elsewhere. They are tried again only if
-	// that is harmless, or if they have merely met a link that was already closed.
-	mayHaveArrived := f.sent && f.anyEffects(d.end)
-	held := s.batch.next == a.first && (a.link == nil || a.refusal != nil || mayHaveArrived)
-	if f.awaitRetry(d.deadline, a.cause(), a.rolesChanged, held) {
+	if f.awaitRetry(d.deadline, a.cause(), a.rolesChanged, a.waitedForActive()) {
 		return true
 	}
 	if !f.answerIfInterrupted() {

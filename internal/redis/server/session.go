@@ -268,7 +268,7 @@ func (s *Session) RunBlocking(ctx context.Context) {
 	case actDelayLogin:
 		s.sendDelayedAuthReply(ctx)
 	case actAwaitLease:
-		if !s.awaitLeaseOrRefuse() {
+		if !s.awaitLeaseOrRefuse(ctx) {
 			s.finishBatch()
 		}
 	case actAskForModules:

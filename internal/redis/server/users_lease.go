@@ -123,8 +123,8 @@ func (s *Session) consultsReplicatedUsers(e *batchEntry) bool {
 // awaitLeaseOrRefuse waits for the lease, and reports whether the batch may go on. If not, the rest
 // of the batch is refused and the connection closed, so that no later command runs without the
 // login or the MULTI before it (R17).
-func (s *Session) awaitLeaseOrRefuse() bool {
-	if s.srv.awaitLease(&s.end, s.presence) {
+func (s *Session) awaitLeaseOrRefuse(ctx context.Context) bool {
+	if s.srv.awaitLease(ctx, &s.end, s.presence) {
 		return true
 	}
 	silent := s.batch.mayBlockOnKey() && s.presence.Left() // see [blocker.finish]
@@ -138,15 +138,16 @@ func (s *Session) awaitLeaseOrRefuse() bool {
 	return false
 }
 
-// awaitLease reports whether the lease comes within Options.ForwardWait, for a client whose
-// commands may then run.
+// awaitLease reports whether the lease comes within Options.ForwardWait and before ctx ends, for a
+// client whose commands may then run.
 //
 // An idle node lets its lease lapse, so a short wait is normal, and a client that sends a write and
 // hangs up sits it out. A longer wait, or one in which the roles change, is a wait for an active.
 // A client that leaves during that may send its commands again elsewhere (R25).
-func (s *Server) awaitLease(end *ending.State, presence *conn.Presence) bool {
-	ctx, cancel := context.WithTimeout(end.Context(), s.opts.ForwardWait)
+func (s *Server) awaitLease(ctx context.Context, end *ending.State, presence *conn.Presence) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.opts.ForwardWait)
 	defer cancel()
+	defer context.AfterFunc(end.Context(), cancel)()
 	var rolesChanged <-chan struct{}
 	if s.active != nil {
 		rolesChanged = s.active.Changed()
