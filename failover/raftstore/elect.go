@@ -56,6 +56,8 @@ func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 	}
 	var err error
 	if first := order[0]; first != s.o.Node {
+		// Raft's own timer must not split the vote while that voter is still storing its candidacy.
+		s.trans.Load().yieldUntil.Store(new(time.Now().Add(s.electionTimeOf(first))))
 		var a rpcResponse
 		if a, err = s.callVoter(ctx, first, rpcRequest{Op: opElect, ID: g.Voter, Proof: g.Proof}); err == nil {
 			err = a.err(first)

@@ -57,6 +57,30 @@ func TestElectionWaitsForSlowVoter(t *testing.T) {
 	})
 }
 
+func TestSlowVotersDoNotSplitVote(t *testing.T) {
+	for range 5 { // Raft's timers are random
+		bubble.Test(t, func(t *testing.T) {
+			c := startDiskCluster(t)
+			old := c.leader()
+			term := c.get(old).raft.Load().CurrentTerm()
+			for _, name := range c.names {
+				c.slowDown(name)
+			}
+			c.kill(old)
+			for _, name := range c.names {
+				if v := c.get(name); v != nil {
+					v.LeaderGone(Gone{Voter: old, Proof: true})
+				}
+			}
+			next := c.leader()
+			c.waitAllLoad(c.set(next, "y"))
+			if now := c.get(next).raft.Load().CurrentTerm(); now != term+1 {
+				t.Errorf("%s leads after %d elections", next, now-term)
+			}
+		})
+	}
+}
+
 func TestSlowLeaderResigns(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startDiskCluster(t)

@@ -39,6 +39,8 @@ type transport struct {
 
 	diskTime atomic.Int64 // nanoseconds added to timeout; see Store.adaptTimeouts
 
+	yieldUntil atomic.Pointer[time.Time] // delays pre-votes; see Store.replaceLeader
+
 	acks     ackTracker
 	progress progressTracker
 }
@@ -155,6 +157,12 @@ func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *ra
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if until := t.yieldUntil.Load(); until != nil {
+		select {
+		case <-time.After(time.Until(*until)):
+		case <-t.closed:
+		}
+	}
 	return t.roundTrip(to, kindPreVote, args, nil, resp)
 }
 
