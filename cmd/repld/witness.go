@@ -18,7 +18,8 @@ its own data directory, port and certificates.
 
 A witness that is misconfigured or fails is logged and retried without affecting the others. SIGHUP
 starts witnesses for new files, stops those whose files are gone, reloads the others, and retries
-those that were removed from their clusters.`,
+those that were removed from their clusters. If a witness cannot be closed, the process exits once
+that disk works again, so run it under a service manager.`,
 		Example: "  repld witness /etc/repld/clusters\n  replctl --config /etc/repld/clusters/shop.yml status",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := daemon.WitnessFiles(args[0])
@@ -34,10 +35,9 @@ those that were removed from their clusters.`,
 				return err
 			}
 			return a.runProcess(own, func(ctx context.Context, p *daemon.Process) error {
-				p.RunWitnesses(ctx, args[0], files, func(file string) (*config.Config, error) {
+				return p.RunWitnesses(ctx, args[0], files, func(file string) (*config.Config, error) {
 					return config.Load(config.LoadOptions{File: file, Flags: cmd.Flags()})
 				})
-				return nil
 			})
 		},
 	}

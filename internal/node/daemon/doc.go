@@ -9,7 +9,8 @@
 //	      └─ daemon    one for each run of each group
 //
 // A group, or one of the witnesses of [Process.RunWitnesses], that fails is opened again without
-// affecting the others; see [Process.supervise]. A sharded group runs only while this node is one
+// affecting the others; see [Process.supervise]. If it could not be closed, the process exits once
+// its disk works again. A sharded group runs only while this node is one
 // of its members (placement.go). A restore closes any group and opens it again (restored.go,
 // unsharded.go), while the admin socket stays open (single_group.go).
 package daemon

@@ -76,7 +76,7 @@ func (g *groupSupervisor) LogLimiter() *connlimit.LogLimiter { return g.logLimit
 // Ready returns a channel that is closed once every group has started or failed.
 func (g *groupSupervisor) Ready() <-chan struct{} { return g.ready }
 
-// Run runs the groups until ctx ends or none of them can run any more.
+// Run runs the groups until ctx ends, none of them can run any more, or one needs a restart.
 func (g *groupSupervisor) Run(ctx context.Context) error {
 	defer g.logLimiter.Close()
 	names := g.parent.config.GroupNames()
@@ -102,7 +102,14 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	var all, tried sync.WaitGroup
 	for i, name := range names {
 		tried.Add(1)
-		all.Go(func() { errs[i] = g.superviseGroup(ctx, name, sync.OnceFunc(tried.Done), addStopped) })
+		all.Go(func() {
+			errs[i] = g.superviseGroup(ctx, name, sync.OnceFunc(tried.Done), addStopped)
+			c, _ := g.parent.config.ForGroup(name) // cannot fail, as in superviseGroup
+			if g.parent.process.awaitRestart(ctx, errs[i], vfs.Default, c.Data) {
+				g.parent.logger.Error("stopping all groups, so that a restart reopens one", "group", name)
+				end()
+			}
+		})
 	}
 	tried.Wait()
 	close(g.ready)

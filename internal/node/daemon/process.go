@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"repld/internal/base/connlimit"
 	"repld/internal/base/maxprocs"
@@ -41,6 +42,7 @@ type Options struct {
 // descriptors, the number of processors, and requests to reload. It is safe for concurrent use.
 type Process struct {
 	o          Options
+	started    time.Time
 	files      *connlimit.FDBudget
 	memory     *membudget.Budget
 	handshakes *certs.Handshakes
@@ -53,6 +55,7 @@ type Process struct {
 func NewProcess(o Options, c *config.Config) *Process {
 	connections, _ := connlimit.SplitFDLimit()
 	p := &Process{o: o, files: connlimit.NewFDBudget(connections), memory: newMemoryBudget(o, c)}
+	p.started = time.Now()
 	p.reloadRequest.Store(new(make(chan struct{})))
 	o.LogLevel.Set(levelOf(c.Log.Level))
 	p.limitProcessors(c)

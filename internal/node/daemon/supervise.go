@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/base/durable"
+	"repld/internal/base/sleep"
 	"repld/internal/node"
 )
 
 // supervise acts as a service manager for one part of the process. When run fails, it passes the
 // error to down and retries with exponential backoff. A removed node is retried only on SIGHUP,
 // because an operator must empty its directory first. A node that may still be writing is never
-// retried. A value on retry, which may be nil, ends the backoff.
+// retried; see [Process.awaitRestart]. A value on retry, which may be nil, ends the backoff.
 func (p *Process) supervise(ctx context.Context, retry <-chan struct{}, run func() error, down func(error)) error {
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		began := time.Now()
@@ -21,7 +25,7 @@ func (p *Process) supervise(ctx context.Context, retry <-chan struct{}, run func
 			return err
 		}
 		if mayStillWrite(err) {
-			down(fmt.Errorf("%w; restart repld to reopen it", err))
+			down(fmt.Errorf("%w; repld exits to reopen it once its disk accepts writes", err))
 			return err
 		}
 		if time.Since(began) > time.Minute {
@@ -46,6 +50,31 @@ func (p *Process) supervise(ctx context.Context, retry <-chan struct{}, run func
 			return nil
 		}
 	}
+}
+
+// minUptime keeps a part that fails after each start from interrupting the others continuously.
+const minUptime = 30 * time.Second
+
+// awaitRestart reports whether the process must exit for a part that has ended with err, because
+// only a new one can reopen it (R36). It first waits until the part's directory accepts writes.
+// Before that, a restart would only interrupt the other parts.
+func (p *Process) awaitRestart(ctx context.Context, err error, fs vfs.FS, dir string) bool {
+	probe := fs.PathJoin(dir, "probe.new")
+	pause := minUptime - time.Since(p.started)
+	for ; mayStillWrite(err) && sleep.For(ctx, pause) == nil; pause = time.Second {
+		written := make(chan error, 1)
+		go func() { // it may hang
+			written <- errors.Join(durable.WriteFile(fs, probe, make([]byte, 1<<20)), fs.Remove(probe))
+		}()
+		select {
+		case err := <-written:
+			if err == nil {
+				return true
+			}
+		case <-ctx.Done():
+		}
+	}
+	return false
 }
 
 func mayStillWrite(err error) bool {

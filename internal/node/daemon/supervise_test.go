@@ -4,12 +4,16 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/node"
 	"repld/internal/operate/config"
+	"repld/test/support/faultfs"
 )
 
 // supervised is a part of a process whose runs end with the errors that a test sends.
@@ -93,6 +97,36 @@ func TestSuperviseNeverReopensWhatMayWrite(t *testing.T) {
 			s.wantRuns(t, time.Hour, 1)
 			if err := <-s.ended; !errors.Is(err, cause) {
 				t.Errorf("ended with %v, want %v", err, cause)
+			}
+		})
+	}
+}
+
+// R36
+func TestProcessExitsOnceDiskOfUnclosedPartWorks(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		fault       faultfs.Fault
+		lasts, want time.Duration
+	}{
+		{"a sync hangs", faultfs.Slow(time.Hour - minUptime), time.Minute, time.Hour},
+		{"syncs fail", faultfs.Fail(syscall.EIO), time.Hour - time.Millisecond, time.Hour},
+		{"the process has just started", faultfs.Fail(syscall.EIO), 0, minUptime},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := startSupervised(t).process, time.Now()
+			disk := faultfs.New(vfs.NewMem(), 1)
+			rule := disk.Add(faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Fault: c.fault})
+			time.AfterFunc(c.lasts, rule.Stop)
+			if p.awaitRestart(t.Context(), node.ErrRemoved, disk, "") {
+				t.Error("the process exits for a part that was closed")
+			}
+			exits := p.awaitRestart(t.Context(), node.ErrShutdownIncomplete, disk, "")
+			if took := time.Since(began); !exits || took != c.want {
+				t.Errorf("%s: exits %t after %v", c.name, exits, took)
+			}
+			if left, err := disk.List(""); len(left) > 0 || err != nil {
+				t.Errorf("%s: files %v, %v", c.name, left, err)
 			}
 		})
 	}

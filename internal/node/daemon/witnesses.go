@@ -8,14 +8,21 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/base/aligntick"
 	"repld/internal/base/workers"
 	"repld/internal/operate/config"
 )
 
 // RunWitnesses runs a witness for each configuration file in dir until ctx ends. It starts with
-// files, the result of [WitnessFiles], and lists dir again at each [Process.Reload].
-func (p *Process) RunWitnesses(ctx context.Context, dir string, files []string, load func(file string) (*config.Config, error)) {
+// files, the result of [WitnessFiles], and lists dir again at each [Process.Reload]. It returns an
+// error if one of them needs a restart of the process.
+func (p *Process) RunWitnesses(
+	ctx context.Context, dir string, files []string, load func(file string) (*config.Config, error),
+) error {
+	ctx, restart := context.WithCancelCause(ctx)
+	defer restart(nil)
 	aligntick.Enable()
 	p.notifier().send("READY=1")
 	workers.RunPerKey(ctx, func() ([]string, <-chan struct{}) {
@@ -27,8 +34,13 @@ func (p *Process) RunWitnesses(ctx context.Context, dir string, files []string, 
 		}
 		return files, again
 	}, func(ctx context.Context, file string) {
-		p.superviseWitness(ctx, p.o.Logger.With("file", filepath.Base(file)), func() (*config.Config, error) { return load(file) })
+		loadOwn := func() (*config.Config, error) { return load(file) }
+		p.superviseWitness(ctx, p.o.Logger.With("file", filepath.Base(file)), loadOwn, restart)
 	})
+	if cause := context.Cause(ctx); mayStillWrite(cause) {
+		return cause
+	}
+	return nil
 }
 
 // WitnessFiles returns the configuration files in dir.
@@ -43,7 +55,10 @@ func WitnessFiles(dir string) (files []string, err error) {
 }
 
 // superviseWitness keeps the witness of one configuration file running until ctx ends.
-func (p *Process) superviseWitness(ctx context.Context, logger *slog.Logger, load func() (*config.Config, error)) {
+func (p *Process) superviseWitness(
+	ctx context.Context, logger *slog.Logger, load func() (*config.Config, error), restart func(error),
+) {
+	var data string
 	err := p.supervise(ctx, nil, func() error {
 		c, err := load()
 		if err != nil {
@@ -52,8 +67,12 @@ func (p *Process) superviseWitness(ctx context.Context, logger *slog.Logger, loa
 		if c.Role != config.RoleWitness {
 			return errors.New("the file does not set role: witness")
 		}
+		data = c.Data
 		logConfigWarnings(logger, c)
 		return (&daemon{process: p, config: c, load: load, logger: logger}).runConfigured(ctx)
 	}, func(why error) { logger.Error("witness is not running", "error", why) })
 	logger.Info("witness ended", "error", err)
+	if p.awaitRestart(ctx, err, vfs.Default, data) {
+		restart(err)
+	}
 }
