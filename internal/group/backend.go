@@ -137,6 +137,9 @@ func (b *Backend) checkReadable() error {
 	if !b.o.StandbyReads {
 		return backend.NoStandbyReadsError(b.fence.Epoch(), b.self.RemoteEpochHolder())
 	}
+	if !b.store.Complete() {
+		return backend.LoadingError()
+	}
 	return nil
 }
 
@@ -246,7 +249,7 @@ func (b *Backend) Status() backend.Status {
 		Cluster: b.o.Cluster, Group: b.o.Group, Node: b.o.Name, Incarnation: b.incarnation, Version: b.o.Version,
 		Role: backend.RoleStandby, Mode: string(b.o.Mode), Epoch: st.Epoch(), Active: b.self.Holder(),
 		Durable: b.log.Durable().LSN, Committed: b.commit.LSN(), Applied: b.state.Applied().LSN, Sync: st.Sync(),
-		ReadsAllowed: b.o.StandbyReads, LogBytes: b.log.Bytes(), DiskBytes: b.store.StateDiskBytes(),
+		ReadsAllowed: b.self.answersStandbyReads(), LogBytes: b.log.Bytes(), DiskBytes: b.store.StateDiskBytes(),
 		Phases: b.phases.Stats, Size: b.sizeStatus, Local: b,
 	}
 	lease := b.standbyLeaseStatus()

@@ -33,9 +33,10 @@ func (b *Backend) Details() backend.Details {
 		},
 	}
 	v, err := b.openView(time.Now())
-	if d.Loading = err != nil; err == nil {
+	if err == nil {
 		_ = v.Close() // it holds no snapshot
 	}
+	d.Loading = err != nil || (b.o.StandbyReads && !b.store.Complete())
 	if history, err := b.log.Epochs(); err == nil && len(history.List) > 0 {
 		last := history.List[len(history.List)-1]
 		d.PreviousEpoch, d.EpochStart = last.After.Epoch, last.After.LSN+1

@@ -273,6 +273,10 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 		return err
 	}
 	g.Log, g.State = g.Store.Log, g.Store.State
+	// A node without peers has no active that would make it a data voter.
+	if g.Store.Blank() || (!g.Fence.Voter() && len(o.Peers) > 0) {
+		g.Store.SetLogComplete(false)
+	}
 	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
 		g.logger.Warn("damaged log tail was truncated; this node's log does not count in commits or promotions "+
 			"until a peer confirms that nothing is missing", "end", g.Log.End())

@@ -25,7 +25,10 @@ func (g *builder) bindParts() {
 
 // bindRole leaves out the runner and the receiver, which do not exist yet.
 func (g *builder) bindRole() {
-	*g.Self = nodeRole{o: g.o, log: g.Log, hold: g.Hold, gate: g.Gate, fence: g.Fence, fail: g.node.Fail}
+	*g.Self = nodeRole{
+		o: g.o, log: g.Log, store: g.Store, hold: g.Hold, gate: g.Gate, fence: g.Fence,
+		fail: g.node.Fail,
+	}
 }
 
 func (g *builder) bindLineage() {

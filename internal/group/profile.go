@@ -36,7 +36,7 @@ func (p *profiler) profile() peers.Profile {
 		Sentinel:    p.o.Announce,
 		Mode:        string(p.o.Mode),
 		Voter:       st.Voter,
-		Reads:       p.o.StandbyReads,
+		Reads:       p.self.answersStandbyReads(),
 		Held:        p.hold.Info() != nil,
 		Durable:     p.log.Durable().LSN,
 		Applied:     p.state.Applied().LSN,

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"repld/failover"
+	"repld/internal/group/store"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -14,6 +15,7 @@ import (
 type nodeRole struct {
 	o        *Options
 	log      *wal.Log
+	store    *store.Store
 	hold     *applyHold
 	gate     *writeGate
 	receiver *replicate.Receiver
@@ -76,8 +78,12 @@ func (r *nodeRole) SetDataVoter(v bool) error {
 			return err
 		}
 	}
+	r.store.SetLogComplete(v)
 	return r.fence.SetVoter(v)
 }
+
+// answersStandbyReads reports whether this node, as a standby, answers reads from its own copy.
+func (r *nodeRole) answersStandbyReads() bool { return r.o.StandbyReads && r.store.Complete() }
 
 // onVMRollback stops an active that has lost records of its own epoch, as after a VM rollback. Its
 // newer writes may extend past the lost records, so the node also ceases to be a data voter (R11).

@@ -270,10 +270,11 @@ func (m *testNode) get(key string) string {
 
 func read(t *testing.T, n *Node, key string) string {
 	t.Helper()
-	v, err := group.NewBackend(n.group).View(time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	var v backend.View
+	until(t, func() (err error) { // a standby may still be loading
+		v, err = group.NewBackend(n.group).View(time.Now())
+		return err
+	})
 	defer v.Close()
 	e, _, err := v.Get([]byte(key))
 	if err != nil {

@@ -20,14 +20,14 @@ func testStateGate(t *testing.T) {
 	n := c.open("a")
 	defer n.Close()
 	b := group.NewBackend(n.group)
-	slow, err := b.View(time.Now())
+	slow, err := b.LocalView(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	replaced := make(chan error, 1)
 	go func() { replaced <- n.group.State.Replace("no snapshot: the same state is opened again", nil) }()
 	until(t, func() error {
-		v, err := b.View(time.Now())
+		v, err := b.LocalView(time.Now())
 		if err == nil {
 			return errors.Join(errors.New("the state still takes readers"), v.Close())
 		}
@@ -57,7 +57,7 @@ func testStateGate(t *testing.T) {
 	if err := mustReceive(t, replaced, "the new state"); err != nil {
 		t.Fatal(err)
 	}
-	v, err := b.View(time.Now())
+	v, err := b.LocalView(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestInstallBlockedByReader(t *testing.T) { bubble.Test(t, testInstallBlocke
 func testInstallBlockedByReader(t *testing.T) {
 	c := newCluster(t, 1, func(_ string, o *Options) { o.Limits.CommitTimeout = 50 * time.Millisecond }, "a", "b")
 	n := c.open("a")
-	v, err := group.NewBackend(n.group).View(time.Now())
+	v, err := group.NewBackend(n.group).LocalView(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -243,7 +243,11 @@ func (s *Shipper) appendNewFrames(ctx context.Context, ar *archive.Archive, over
 		overdue.reset()
 		return batches.Add(f)
 	})
-	return errors.Join(err, batches.Flush()) // frames read before an error are valid
+	err = errors.Join(err, batches.Flush()) // frames read before an error are valid
+	if err == nil && !s.o.Store.Blank() {
+		s.o.Store.SetLogComplete(true)
+	}
+	return err
 }
 
 // pathFrom returns the archived log after from, which is the end of this node's log.
@@ -285,7 +289,11 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive, overdue *ov
 		if err := r.Complete(s.o.Store.Path(datadir.NewState)); err != nil {
 			return err
 		}
-		return s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0)
+		if err := s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0); err != nil {
+			return err
+		}
+		s.o.Store.SetLogComplete(true) // a backup is a whole copy, even if a gap follows it
+		return nil
 	})
 }
 

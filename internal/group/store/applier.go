@@ -30,6 +30,7 @@ type Applier struct {
 	skipDelay    atomic.Bool     // ignore the delay
 	held         atomic.Bool     // apply nothing unless skipDelay is set
 	stateSwapped atomic.Bool     // the state was replaced, so the reader must be reopened
+	completeAt   atomic.Uint64   // the LSN from which the state is complete; see complete.go
 	kicked       chan struct{}   // capacity 1: limit or skipDelay changed, or frames arrived
 
 	reader   *wal.Reader
@@ -174,6 +175,7 @@ func (a *Applier) dueFrames(frames []*wal.Frame) ([]*wal.Frame, time.Duration, e
 		a.closeReader()
 	}
 	if a.held.Load() && !a.skipDelay.Load() {
+		a.acceptAsComplete()
 		return frames, 0, nil
 	}
 	late := a.delay > 0 && !a.skipDelay.Load()
@@ -187,6 +189,9 @@ func (a *Applier) dueFrames(frames []*wal.Frame) ([]*wal.Frame, time.Duration, e
 		}
 		if late {
 			if d := a.delay - a.arrivals.age(f); d > 0 {
+				if len(frames) == 0 {
+					a.acceptAsComplete()
+				}
 				return frames, min(d, a.arrivals.interval), nil
 			}
 		}

@@ -121,6 +121,7 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	s.Applier = newApplier(s.Log, s.State, o.ApplyDelay, o.Now)
+	s.Applier.completeAt.Store(uint64(s.KnownCommitted()))
 	s.State.onReplaced = o.OnReplaced
 	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
 	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, every: o.Trim, logger: o.Logger}

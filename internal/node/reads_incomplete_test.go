@@ -1,0 +1,76 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/group"
+	"repld/internal/operate/settings"
+	"repld/test/support/bubble"
+	"repld/test/support/faultfs"
+)
+
+// R11: a standby that is given the log piece by piece refuses reads until it has every key.
+func TestIncompleteCopyAnswersNoRead(t *testing.T) {
+	for _, way := range []string{"lagged", "restarted"} {
+		bubble.Run(t, way, func(t *testing.T) {
+			disks := slowDisks{}
+			c := startThreeNodes(t, func(name string, o *Options) {
+				disks.install(name, o)
+				if name == "c" && way == "lagged" {
+					o.Mode, o.ApplyDelay = settings.ModeLagged, 2*time.Second
+				}
+			})
+			a := c.nodes["a"]
+			c.stop("c")
+			for i := range 48 { // more than a standby appends at once
+				requireNoError(t, a.set(fmt.Sprint(i), incompressible(250_000, uint64(i))))
+			}
+			a.mustSet("last")
+			a.writeFor(3 * time.Second)
+			c.disks["c"] = vfs.NewMem()
+			c.start("c")
+			disks.onSync("c", logFiles, faultfs.Slow(20*time.Millisecond))
+			partial := false
+			until(t, func() error {
+				g := c.nodes["c"].group
+				backend := group.NewBackend(g)
+				announced := backend.Status().ReadsAllowed
+				value, err := c.nodes["c"].view("last")
+				if err == nil {
+					if value != "last" {
+						t.Fatalf("c answers %q at %v", value, g.State.Applied())
+					}
+					return nil
+				}
+				if !strings.Contains(err.Error(), "LOADING") || announced {
+					t.Fatalf("announced %t, with the error %v", announced, err)
+				}
+				if !partial && g.State.Applied().LSN > 0 {
+					partial = true
+					if way == "restarted" {
+						c.stop("c")
+						c.start("c")
+					}
+				}
+				return errors.New("c does not answer")
+			})
+			if !partial {
+				t.Error("c never had a part of the data")
+			}
+			c.stop("b")
+			c.stop("a")
+			c.stop("c")
+			c.start("c")
+			until(t, func() error { // a complete copy needs no active
+				_, err := c.nodes["c"].view("last")
+				return err
+			})
+		})
+	}
+}
