@@ -89,7 +89,7 @@ type peerView struct {
 	unseen    bool // Suspected was emitted with Unseen set
 	deferrals int  // late ticks that have not ended the present silence; see deferSuspicion
 
-	noFailbackUntil Mono // see slowFailbackPause
+	slowActiveUntil Mono // see slowActiveMemory
 }
 
 // election is the state of this node's candidacy.

@@ -14,8 +14,8 @@ func (d *Detector) actAsActive() {
 		d.leaseLostAt = d.now
 	} else if limit := d.stepDownAfter(); d.now-d.leaseLostAt >= limit {
 		d.leaseLostAt = d.now // repeat after another StepDown if still active
-		why := fmt.Sprintf("no majority of the voters has responded for %d ms", limit.Milliseconds())
-		d.emit(GiveUp{Reason: why})
+		why := "the sync set or a majority of the voters has not answered in time for %d ms"
+		d.emit(GiveUp{Reason: fmt.Sprintf(why, limit.Milliseconds())})
 		return
 	}
 	d.stepDownIfIsolated()

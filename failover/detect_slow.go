@@ -36,12 +36,30 @@ func (d *Detector) wouldCommitFaster(p *peerView) bool {
 
 func (d *Detector) observeSlowness() {
 	faster := func(n string) bool { return d.wouldCommitFaster(d.peers[n]) }
-	switch {
+	switch former := d.SlowPredecessor(); {
+	case former != "":
+		d.slowSince = 0
+		d.peers[former].slowActiveUntil = d.now + slowActiveMemory
 	case d.o.SlowAfter == 0, d.self.Role != RoleActive, !slices.ContainsFunc(d.o.Nodes, faster):
 		d.slowSince = 0
 	case d.slowSince == 0:
 		d.slowSince = d.now
 	}
+}
+
+// SlowPredecessor returns a node that was slow only while it was the active, if this node is now
+// the active and slow too. Otherwise it returns "". The load is then the cause, and another
+// switchover would not help either (R36).
+func (d *Detector) SlowPredecessor() string {
+	if d.self.Role != RoleActive || !d.self.Condition().Slow() {
+		return ""
+	}
+	for _, n := range d.o.Nodes {
+		if p := d.peers[n]; p != nil && d.now < p.slowActiveUntil && !p.beat.Condition().Slow() {
+			return n
+		}
+	}
+	return ""
 }
 
 // reasonToLeaveSlowDisk returns why this active should hand its role to p, or "".
@@ -54,24 +72,24 @@ func (d *Detector) reasonToLeaveSlowDisk(p *peerView) string {
 		own.Milliseconds(), d.o.Node, theirs.Milliseconds(), p.beat.Node)
 }
 
-// slowFailbackPause is how long there is no failback to a node that was far slower when it was last
-// the active. Its disk may be slow only under that load.
-const slowFailbackPause Mono = 3600e9
+// slowActiveMemory is how long a node is remembered to have been far slower when it was last the
+// active. Its disk may be slow only under that load, so there is no failback to it meanwhile.
+const slowActiveMemory Mono = 3600e9
 
 // observeActiveSpeed is called for each heartbeat of p.
 func (d *Detector) observeActiveSpeed(p *peerView) {
 	switch {
 	case d.o.SlowAfter == 0, p.beat.Role != RoleActive:
 	case p.beat.Condition().farSlowerThan(d.self.Condition()):
-		p.noFailbackUntil = d.now + slowFailbackPause
-	default:
-		p.noFailbackUntil = 0
+		p.slowActiveUntil = d.now + slowActiveMemory
+	case !p.beat.Condition().Slow():
+		p.slowActiveUntil = 0
 	}
 }
 
 // isFastEnoughForFailback reports whether a failback to p would keep the speed of commits.
 func (d *Detector) isFastEnoughForFailback(p *peerView) bool {
-	return d.now >= p.noFailbackUntil && !p.beat.Condition().slowerThan(d.self.Condition())
+	return d.now >= p.slowActiveUntil && !p.beat.Condition().slowerThan(d.self.Condition())
 }
 
 // syncsPerLease covers what a voter may have to persist before the active has a lease again: an

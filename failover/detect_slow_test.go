@@ -7,7 +7,7 @@ import (
 	"repld/wal"
 )
 
-// R34
+// R34, R36
 func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 	nodes := []string{"a", "b", "c"}
 	prefersB := func(o *DetectorOptions) { o.Preferred, o.TakeBack = "b", 1e9 }
@@ -33,6 +33,7 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 		{name: "no failback to a slower disk", ms: [3]Mono{2, 150, 2}, tune: prefersB},
 		{name: "commits need a drained node", ms: [3]Mono{1000, 2, 2}, drained: "b"},
 		{name: "no failback to a slow active", ms: [3]Mono{2, 2, 2}, tune: prefersB, wasSlow: true},
+		{name: "slow like its predecessor", ms: [3]Mono{1000, 2, 2}, wasSlow: true},
 		{name: "failback among equals", ms: [3]Mono{300, 300, 300}, tune: prefersB, want: "b"},
 	} {
 		o := DetectorOptions{
@@ -59,7 +60,7 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 					continue
 				}
 				b.Role = RoleActive
-				if c.recovers && second%15 == 0 {
+				if (c.recovers && second%15 == 0) || (c.wasSlow && second == 0) {
 					b.SetCondition(Condition{SyncTime: 1e6})
 				}
 				events = append(events, SelfChanged{Self{Beat: b}})
@@ -74,6 +75,45 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: hands over to %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// R36: the role stays for as long as the slowness lasts, but a later one is judged anew.
+func TestLoadIsBlamedUntilActiveHasBeenFast(t *testing.T) {
+	const hour = slowActiveMemory
+	d := NewDetector(DetectorOptions{
+		Node: "a", Nodes: []string{"a", "b"}, Interval: hour, SlowAfter: 1,
+	})
+	report := func(node string, role Role, syncTime Mono) {
+		b := Beat{Node: node, Role: role}
+		b.SetCondition(Condition{SyncTime: syncTime})
+		if node == "a" {
+			d.Step(SelfChanged{Self{Beat: b}})
+		} else {
+			d.Step(BeatHeard{b})
+		}
+	}
+	report("a", RoleStandby, 1e6)
+	report("b", RoleActive, 1e9)
+	now := Mono(1)
+	d.Step(Clock{now})
+	for i, step := range []struct {
+		a, b, lasts Mono
+		want        string
+	}{
+		{1e9, 1e9, 1, ""}, // the disk of b is slow without the load too
+		{1e9, 1e6, hour / 2, "b"},
+		{1e9, 1e6, hour * 3 / 4, "b"},
+		{1e6, 1e6, hour, ""},
+		{1e9, 1e6, 1, ""},
+	} {
+		report("b", RoleStandby, step.b)
+		report("a", RoleActive, step.a)
+		now += step.lasts
+		d.Step(Clock{now})
+		if got := d.SlowPredecessor(); got != step.want {
+			t.Errorf("step %d: the predecessor is %q, want %q", i, got, step.want)
 		}
 	}
 }

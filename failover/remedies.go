@@ -33,9 +33,9 @@ func Remedies(p TakeoverInput) []string {
 		return append(repairs, "make the token store available")
 	case active != "" && !q.condition(active).Full && !q.Shared:
 		// The standbys cannot learn of the change, so it needs consent.
-		return append(repairs, "to go on without them, if they will not be promoted: "+q.promoteCommand(active)+" --allow-data-loss")
+		return append(repairs, "to go on without them, if they will not be promoted: "+q.lowerSyncCommand(active)+" --allow-data-loss")
 	case active != "" && !q.condition(active).Full:
-		return append(repairs, q.promoteCommand(active))
+		return append(repairs, q.lowerSyncCommand(active))
 	case able == "" && len(q.healthRepairs()) > 0: // no data has to be given up for those
 		return append(repairs, q.releases()...)
 	case able == "":
@@ -167,6 +167,15 @@ func (q *takeoverEval) promoteCommand(node string) string {
 		return fmt.Sprintf("replctl promote %s --sync %d", node, k)
 	}
 	return "replctl promote " + node
+}
+
+// lowerSyncCommand returns the command that lets an active go on with fewer standbys. One that has
+// answered the survey may still be too late for the lease.
+func (q *takeoverEval) lowerSyncCommand(active string) string {
+	if command := q.promoteCommand(active); strings.Contains(command, " --sync ") {
+		return command
+	}
+	return fmt.Sprintf("replctl promote %s --sync %d", active, max(q.Stands[active].Next.K-1, 0))
 }
 
 // lossyPromotion returns the promotion that gives up what only other nodes have, if one is

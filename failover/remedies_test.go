@@ -100,6 +100,7 @@ func TestRemedies(t *testing.T) {
 		{"a new cluster", []change{noToken, unused("a"), unused("b"), unused("w")}, nil},
 		{"a new cluster without its witness", []change{noToken, unused("a"), unused("b"), down("w")}, []string{"start or reconnect w"}},
 		{"a new manual cluster", []change{manual, noToken, unused("a"), unused("b"), unused("w")}, []string{"replctl promote a"}},
+		{"the standby is too late for the lease", []change{active, block}, []string{"replctl promote a --sync 0"}},
 		{"the active has no standby", []change{active, block, down("b")}, []string{"start or reconnect b", "replctl promote a --sync 0"}},
 		{"the active is full", []change{active, block, is("a", Condition{Full: true})},
 			[]string{"free disk space on a", "replctl promote b --sync 0"}},

@@ -43,7 +43,7 @@ func (o *Options) DiskHealthTask(
 	return Task{Name: "disk health", Run: func(ctx context.Context) error {
 		return disk.Run(ctx, diskhealth.Options{
 			Log: log, Stall: o.Limits.Stall, Peers: voter.EachLastHeartbeat,
-			Quiescence: o.quiescence, Alarms: registry,
+			SlowPredecessor: voter.SlowPredecessor, Quiescence: o.quiescence, Alarms: registry,
 		})
 	}}
 }

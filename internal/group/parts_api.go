@@ -74,6 +74,7 @@ func (g *builder) bindReporter() {
 		Schedule:          g.Schedule,
 		Quiescence:        g.o.quiescence,
 		LeaseOptional:     g.leases.leaseOptional,
+		MajorityAlive:     g.Voter.MajorityAlive,
 		ShrinkDeferred:    g.Voter.ShrinkDeferred,
 		LeaseHealthy:      g.leases.healthy,
 		Eligibility:       g.Survey.eligibility,

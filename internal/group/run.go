@@ -75,9 +75,6 @@ func (g *builder) listTasks() (role, services []Task) {
 	return role, append(services, []Task{
 		{Name: "chain heads", Run: g.verifier.WatchPeerLogHashes},
 		{Name: "self-verification", Run: g.verifier.Run},
-		{Name: "return from a full disk", Run: func(ctx context.Context) error {
-			return g.seeder.ReseedWhenDataFits(ctx, disk.Shortfall, int64(g.o.WAL.SegmentSize))
-		}},
 		{Name: "sync set", Run: g.syncSet.Run},
 		{Name: "peers", Run: func(ctx context.Context) error { return g.o.SyncMeshPeers(ctx, g.Peers.Mesh) }},
 		{Name: "membership changes", Run: g.membership.Run},

@@ -27,6 +27,7 @@ import (
 func (g *builder) newDiskWatcher() *diskspace.Watcher {
 	return diskspace.New(diskspace.Options{
 		FS:         g.o.FS,
+		Node:       g.o.Name,
 		Dir:        g.o.Dir,
 		Reserve:    int64(g.o.Disk.Reserve),
 		Lazy:       g.o.SmallFootprint,
@@ -81,12 +82,14 @@ func (g *builder) newSyncSet() *syncset.Manager {
 		Active:        g.Self.Active,
 		MajorityLease: g.policy.leaseNeedsMajority,
 		Suspected:     g.Voter.Suspected,
-		Unsteady:      g.Voter.Unsteady,
+		Condition:     g.monitor.conditionOf,
+		RoundTrip:     g.Voter.RoundTrip,
 		ProvenDead:    g.Voter.ProvenDead,
 		Configured:    g.policy.nextEpochSyncSet,
 		Alarms:        g.Alarms,
 		Events:        g.events,
 		Logger:        g.logger,
+		Late:          func(node string) bool { return !g.leases.leaseOptional() && g.Voter.Late(node) },
 		DiskBlocked: func(node string) bool {
 			b, _ := g.Voter.LastHeartbeat(node)
 			return b.Full && !b.Condition().CanAcknowledge(failover.Condition{Full: g.Seq.DiskFull()})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/group/diskspace"
+	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/test/support/bubble"
@@ -47,13 +48,13 @@ func (c *cluster) fillDisk(name string) {
 	})
 }
 
-// R23, R30: the data has filled the disk of the standby, and is then deleted.
+// R23, R30, R36: the data has filled the disk of the standby, and is then deleted.
 func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
-	for _, way := range []string{"automatically", "replctl reseed", "--discard-copy", "emptied"} {
+	for _, way := range []string{"replctl reseed", "--discard-copy", "emptied"} {
 		bubble.Run(t, way, func(t *testing.T) {
 			c, _ := startShrinkingPair(t, func(name string, o *Options) {
 				o.Disk.Reserve, o.State.Memtable = 2<<20, 256<<10
-				if name == "b" && way != "automatically" {
+				if name == "b" && way == "replctl reseed" {
 					o.Mode, o.ApplyDelay = settings.ModeLagged, time.Second
 				}
 			})
@@ -85,13 +86,16 @@ func TestFullStandbyReturnsWhenDataFits(t *testing.T) {
 				write(0, 30)
 			}
 			a.writeFor(8 * time.Second)
-			named := way != "automatically" && way != "emptied"
-			if named && !strings.Contains(b.alarm(diskspace.Alarm), way) {
-				t.Fatalf("the lagged standby does not wait for the operator: %s", c)
+			if !strings.Contains(b.alarm(diskspace.Alarm), "replctl reseed b --discard-copy") ||
+				!strings.Contains(a.alarm(syncset.AlarmDegraded), "until its disk has space") {
+				t.Fatalf("no alarm names the way back: %s", c)
 			}
 			switch way {
 			case "replctl reseed":
-				b.reseed(t, admin.ReseedRequest{})
+				if b.reseed(t, admin.ReseedRequest{DiscardCopy: true, Plan: true}).Discards {
+					t.Fatal("the copy would be given up although a second one fits")
+				}
+				b.reseed(t, discard)
 			case "emptied": // the data fits, but the log does not
 				c.stop("b")
 				disk = faultfs.NewDisk()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/faultfs"
@@ -57,6 +58,7 @@ func (m *testNode) writeFor(span time.Duration) {
 	}
 }
 
+// R36
 func TestHungStandbyLeavesSyncSetUntilItKeepsUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const shrinkAfter = 2 * time.Second
@@ -73,17 +75,35 @@ func TestHungStandbyLeavesSyncSetUntilItKeepsUp(t *testing.T) {
 		if took := time.Since(began); took < shrinkAfter || took > shrinkAfter*12/10 {
 			t.Errorf("the write took %v of simulated time", took)
 		}
-		for range 3 {
-			heal()
-			a.writeFor(shrinkAfter / 2)
-			if set := a.nodeStatus().Sync; set.K != 0 {
-				t.Fatalf("the set has grown to %v between two stalls", set)
-			}
-			heal = disks.hang(t, "b", logFiles)
-			a.writeFor(shrinkAfter / 2)
+		a.writeFor(shrinkAfter)
+		if text := a.alarm(syncset.AlarmDegraded); !strings.Contains(text, "b is out until it") {
+			t.Errorf("the alarm is %q", text)
 		}
 		heal()
-		c.waitSyncRestored("a", 1)
+		a.writeFor(shrinkAfter / 5)
+		if set := a.nodeStatus().Sync; set.K != 1 {
+			t.Errorf("b has caught up, and the set is %v", set)
+		}
+	})
+}
+
+// R36: under load, a standby with a slow disk never has the latest record.
+func TestSlowStandbyReturnsUnderLoad(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c, _ := startShrinkingPair(t, func(name string, o *Options) {
+			disks.install(name, o)
+			o.Sync.ShrinkAfter = 2 * time.Second
+		})
+		a := c.nodes["a"]
+		heal := disks.hang(t, "b", logFiles)
+		requireNoError(t, a.set("alone", "1"))
+		disks.onSync("b", logFiles, faultfs.Slow(300*time.Millisecond))
+		heal()
+		a.writeFor(4 * time.Second)
+		if set := a.nodeStatus().Sync; set.K != 1 {
+			t.Errorf("the set is %v: %s", set, a.alarm(syncset.AlarmDegraded))
+		}
 	})
 }
 

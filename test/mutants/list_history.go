@@ -32,7 +32,7 @@ var historyMutants = []Mutant{
 	{Name: "history-missing-volume-is-new", Rule: "R11", Critical: true, File: "internal/group/survey.go",
 		Find:    "own.Blank && own.Earlier == \"\"",
 		Replace: "own.Blank && own.Earlier != \"\"", Layers: layers(nodeTests.only("TestHistoryInArchive"))},
-	{Name: "history-set-grows-to-silent-standby", Rule: "R12", File: "internal/group/syncset/manager.go",
+	{Name: "history-set-grows-to-silent-standby", Rule: "R12", File: "internal/group/syncset/absence.go",
 		Find:    "silent = !r.Knows(standby)",
 		Replace: "silent = false", Layers: layers(nodeTests.only("TestInterruptedSyncChange"))},
 }

@@ -64,6 +64,7 @@ type Reporter struct {
 	Quiescence     *quiesce.Signal // nil if the group never quiesces
 	LeaseOptional  func() bool     // reports whether the active serves without a lease
 	LeaseHealthy   func() bool     // reports whether it has one, or lacks it only by quiescing
+	MajorityAlive  func() bool     // reports whether most voters answer in time for the lease
 	ShrinkDeferred func() bool     // reports whether the next command would reduce the sync set
 	Eligibility    func(failover.State) *admin.Eligibility
 	StandbyLease   func() admin.StandbyLeaseStatus
@@ -193,11 +194,14 @@ func (rp *Reporter) servingProblem(s admin.NodeStatus) string {
 	case !leased && !rp.Settings.HasPeers:
 		return fmt.Sprintf("it waits for its former voters; if they are stopped for good, run replctl promote %s "+
 			"--allow-data-loss", rp.Settings.Node)
-	case !leased:
+	case !leased && !rp.MajorityAlive():
 		return "too few voters confirm its lease; start or reconnect the other nodes"
 	case inSync < s.Sync.K && !rp.ShrinkDeferred():
 		return fmt.Sprintf("writes need %d synchronous standbys, and %d are in sync; bring one back, or run replctl "+
 			"promote %s --sync %[2]d", s.Sync.K, inSync, rp.Settings.Node)
+	case !leased:
+		return "too few synchronous standbys confirm its lease in time; check them and the network, " +
+			"or raise failover.lease and heartbeat.suspect"
 	}
 	return ""
 }

@@ -38,6 +38,8 @@ type Options struct {
 	Peers      func(yield func(failover.Beat)) // yields the last heartbeat of each
 	Quiescence *quiesce.Signal
 	Alarms     *alarms.Registry
+	// SlowPredecessor is [failover.Detector.SlowPredecessor].
+	SlowPredecessor func() string
 }
 
 // Monitor observes one disk. Its zero value is ready, and is safe for concurrent use.
@@ -111,8 +113,7 @@ func (m *Monitor) addSampleLocked(took time.Duration) {
 	m.mu.samples = [2]time.Duration{m.mu.samples[1], max(took, time.Millisecond)}
 }
 
-// Run observes the disk until ctx ends. On a witness, it returns an error when a probe has taken
-// Stall for each sync, as the watchdog of the log does on a data node (R12).
+// Run observes the disk until ctx ends.
 func (m *Monitor) Run(ctx context.Context, o Options) error {
 	m.mu.Lock()
 	m.mu.witness = o.Log == nil
@@ -132,9 +133,6 @@ func (m *Monitor) Run(ctx context.Context, o Options) error {
 			o.Quiescence.Wake()
 		}
 		m.updateAlarms(o, own)
-		if o.Log == nil && m.probeBusy/syncsPerProbe >= o.Stall {
-			return fmt.Errorf("a write to the data directory has been running for %s", m.probeBusy)
-		}
 	}
 }
 
@@ -211,7 +209,12 @@ func (m *Monitor) updateAlarms(o Options, own failover.Condition) {
 				times = append(times, fmt.Sprintf("%d ms on %s", took.Milliseconds(), b.Node))
 			}
 		})
+		advice := "check the disk and what else uses it"
+		if former := o.SlowPredecessor(); former != "" {
+			advice = "the load is the cause, since " + former + " was slow only while it was the " +
+				"active, so the role stays here; reduce the writes, or use faster disks"
+		}
 		o.Alarms.Raise(AlarmSlow, "the disk is slow: a sync takes "+strings.Join(times, ", ")+
-			"; check the disk and what else uses it")
+			"; "+advice)
 	}
 }

@@ -34,15 +34,27 @@ func TestOneSlowProbeIsCheckedAgain(t *testing.T) {
 	})
 }
 
-// R12
-func TestHungProbeEndsWitness(t *testing.T) {
+// R12, R36
+func TestWitnessOutlastsHungProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m Monitor
 		o := Options{Stall: 10 * time.Second, Alarms: alarms.New(nil)}
 		o.Peers = func(func(failover.Beat)) {}
-		err := m.Probe(func() error { return m.Run(t.Context(), o) })
-		if err == nil || o.Alarms.Get(AlarmFault) == "" {
-			t.Errorf("%v, with the alarms %v", err, o.Alarms.List())
+		o.SlowPredecessor = func() string { return "" }
+		ended := make(chan error, 1)
+		go func() { ended <- m.Run(t.Context(), o) }()
+		for _, took := range []time.Duration{time.Hour + time.Millisecond, 0} {
+			err := m.Probe(func() error {
+				<-time.After(took)
+				return nil
+			})
+			if took == 0 {
+				<-time.After(time.Second) // for the next sample
+			}
+			fault := o.Alarms.Get(AlarmFault)
+			if err != nil || len(ended) > 0 || (fault != "") != (took > 0) {
+				t.Errorf("after a probe of %v: %v, ended %d, alarm %q", took, err, len(ended), fault)
+			}
 		}
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +26,7 @@ import (
 
 // Options configure a Watcher.
 type Options struct {
+	Node    string
 	FS      vfs.FS
 	Dir     string // the data directory
 	Reserve int64  // size of the reserve file; 0 disables the Watcher
@@ -53,8 +53,6 @@ type Watcher struct {
 	low bool // space is low; like reclaimed, owned by the Run goroutine
 
 	reserved int64 // the size of the last reserve file; owned by the Run goroutine
-
-	shortfall atomic.Int64 // see Shortfall
 
 	reclaimed wal.LSN       // space has been reclaimed for deletions up to this LSN
 	work      chan struct{} // capacity 1; a semaphore held while space is reclaimed
@@ -103,9 +101,6 @@ func (w *Watcher) reserveSize(free int64) int64 {
 	}
 	return min(w.o.Reserve, lazyReserve)
 }
-
-// Shortfall returns how many more bytes a full disk needs, or 0.
-func (w *Watcher) Shortfall() int64 { return w.shortfall.Load() }
 
 func (w *Watcher) reservePath() string { return w.o.FS.PathJoin(w.o.Dir, datadir.Reserve) }
 
@@ -202,8 +197,8 @@ func (w *Watcher) blockWrites(free int64, inodes uint64) error {
 
 // standbyAlarm is the text for a node that deletions do not reach.
 const standbyAlarm = "the disk is nearly full (%s), so this standby does not replicate; free up " +
-	"disk space, or delete keys until the data fits and run replctl reseed; if it fits only " +
-	"once, add --discard-copy, which deletes this node's copy first"
+	"disk space, or delete keys until the data fits and run replctl reseed %s --discard-copy, " +
+	"which deletes this node's copy first if a second one does not fit"
 
 // reportLowSpace updates the alarm and the error that clients receive.
 func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
@@ -215,7 +210,7 @@ func (w *Watcher) reportLowSpace(free int64, inodes uint64) {
 		"free up disk space, and writes resume automatically; if deleting keys frees too little, remove other files or enlarge the volume", what)
 	alarm := text
 	if w.o.Follows() && !w.o.ActiveFull() {
-		alarm = fmt.Sprintf(standbyAlarm, what)
+		alarm = fmt.Sprintf(standbyAlarm, what, w.o.Node)
 	}
 	if w.o.Alarms.Get(Alarm) != alarm {
 		w.o.Alarms.Raise(Alarm, alarm)
@@ -234,7 +229,6 @@ func (w *Watcher) reclaim(ctx context.Context, free int64) {
 	room := w.roomAt(free)
 	w.o.Seq.SetDiskRoom(room)
 	w.o.HoldStream(room.Bytes < 0 || !(w.o.ActiveFull() || w.o.Reseeding()))
-	w.shortfall.Store(max(w.requiredFree()-free, 0))
 	applied := w.o.Store.State.Applied().LSN
 	if applied == w.reclaimed {
 		return
@@ -263,7 +257,6 @@ func (w *Watcher) unblockWrites() error {
 		w.o.Logger.Info("disk space recovered; writes resume")
 	}
 	w.low = false
-	w.shortfall.Store(0)
 	w.o.Alarms.Clear(Alarm)
 	return nil
 }

@@ -89,8 +89,8 @@ func (v *Voter) LeaseLapseExpected() bool {
 	return (v.o.Quiescence != nil || v.shrinkDeferred.Load()) && v.majorityAnswered(v.lastAnswer)
 }
 
-// SetShrinkDeferred says whether the sync set keeps a dead member until a command needs the lease.
-// A lapse is then expected, as in a quiesced group.
+// SetShrinkDeferred says whether the sync set keeps a dead member until a command needs the lease,
+// or is being reduced. A lapse is then expected, as in a quiesced group.
 func (v *Voter) SetShrinkDeferred(deferred bool) { v.shrinkDeferred.Store(deferred) }
 
 // ShrinkDeferred returns the value of the last [Voter.SetShrinkDeferred].

@@ -107,7 +107,8 @@ type Voter struct {
 	waitReason   atomic.Pointer[string] // why no failover has happened; may be ""
 	work         sync.WaitGroup
 
-	shrinkDeferred atomic.Bool // see SetShrinkDeferred
+	shrinkDeferred  atomic.Bool // see SetShrinkDeferred
+	slowPredecessor atomic.Pointer[string]
 
 	promise struct {
 		sync.Mutex
@@ -130,6 +131,7 @@ func New(o Options) (v *Voter, err error) {
 	v.suspects.Store(new([]string))
 	v.deadRuns.Store(new([]string))
 	v.waitReason.Store(new(string))
+	v.slowPredecessor.Store(new(string))
 	if o.Candidate == nil {
 		v.o.Candidate = noCandidate{}
 	}
@@ -228,6 +230,9 @@ func (v *Voter) Run(ctx context.Context) error {
 		if runs := d.DeadRuns(); !slices.Equal(runs, *v.deadRuns.Load()) {
 			v.deadRuns.Store(new(runs))
 			v.agent.SendNow() // writes may be waiting for a standby's lease
+		}
+		if former := d.SlowPredecessor(); former != v.SlowPredecessor() {
+			v.slowPredecessor.Store(new(former))
 		}
 		z.update()
 	}
@@ -443,7 +448,7 @@ func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.
 	if v.disconnectIfForeign(r.Beat) {
 		return
 	}
-	v.peerStates.of(peer).answered.Store(int64(sent))
+	v.recordAnswer(peer, r.Ack, sent)
 	v.Clocks.Observe(peer, r.Beat.At, sent)
 	if _, saved := v.receive(r.Beat); !saved {
 		return // the ack counts as lost
@@ -523,6 +528,9 @@ func (v *Voter) Go(f func()) { v.work.Go(f) }
 
 // WaitReason returns why no failover has happened, or "" if there is no reason to report.
 func (v *Voter) WaitReason() string { return *v.waitReason.Load() }
+
+// SlowPredecessor returns the last result of [failover.Detector.SlowPredecessor].
+func (v *Voter) SlowPredecessor() string { return *v.slowPredecessor.Load() }
 
 // VoteRounds returns how many times this node has requested votes.
 func (v *Voter) VoteRounds() uint64 { return v.rounds.Load() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/failover"
@@ -53,11 +54,13 @@ type Options struct {
 	MajorityLease func() bool // reports whether the lease needs a majority of the voters
 	Shrinks       func() bool // reports whether the policy is "shrink" and the token is shared
 	Suspected     func(node string) bool
-	Unsteady      func(node string) bool
+	Late          func(node string) bool // reports whether it answers too late for the lease
+	RoundTrip     func(node string) (took, limit time.Duration)
+	Condition     func(node string) failover.Condition
 	ProvenDead    func(node string) bool
 	DiskBlocked   func(node string) bool // reports whether a full disk keeps it from acknowledging
 	MajorityAlive func() bool
-	SetDeferred   func(bool)         // is told whether a reduction waits for a command
+	SetDeferred   func(bool)         // is told whether a reduction will restore the lease
 	Configured    func() wal.SyncSet // returns the configured set
 
 	Alarms *alarms.Registry
@@ -72,17 +75,13 @@ type Manager struct {
 	lost     chan struct{}   // capacity 1; see NodeLost
 
 	// Owned by the goroutine of Run.
-	stuckAt   wal.LSN   // committed LSN at which the stall was first seen
-	since     time.Time // when it was first seen
-	deferred  bool      // the set would be reduced if a command needed that
-	probation probation
+	since    time.Time // when too few members were first found; zero while there are enough
+	deferred bool      // the set would be reduced if a command needed that
 }
 
 // New returns a Manager. Call Run to start it.
 func New(o Options) *Manager {
-	return &Manager{
-		o: o, changing: chanmutex.New(), lost: make(chan struct{}, 1), probation: probation{},
-	}
+	return &Manager{o: o, changing: chanmutex.New(), lost: make(chan struct{}, 1)}
 }
 
 // NodeLost tells the Manager that a node is proven dead or has a full disk. It does not block.
@@ -93,15 +92,14 @@ func (s *Manager) NodeLost() {
 	}
 }
 
+func (s *Manager) checkInterval() time.Duration { return min(s.o.ShrinkAfter/10, time.Second) }
+
 // Run manages the sync set while this node is active.
 func (s *Manager) Run(ctx context.Context) error {
-	t := s.o.Quiescence.Ticker(min(s.o.ShrinkAfter/10, time.Second), quiesce.Interval)
+	t := s.o.Quiescence.Ticker(s.checkInterval(), quiesce.Interval)
 	defer t.Stop()
+	var recheck <-chan time.Time
 	for {
-		var recheck <-chan time.Time
-		if s.deferred {
-			recheck = time.After(demandInterval)
-		}
 		select {
 		case <-t.C:
 		case <-recheck:
@@ -109,14 +107,17 @@ func (s *Manager) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		s.deferred = false
+		s.deferred, recheck = false, nil
 		if !s.o.Active() {
 			s.since = time.Time{}
-			clear(s.probation)
 			s.o.Alarms.Clear(AlarmDegraded)
 			s.o.Alarms.Clear(AlarmToken)
 		} else if err := s.reconcile(ctx); err != nil {
 			s.o.Logger.Warn("failed to change the sync set", "error", err)
+		} else if s.deferred {
+			recheck = time.After(demandInterval)
+		} else if s.o.Alarms.Get(AlarmDegraded) != "" { // every write meanwhile has too few copies
+			recheck = time.After(catchUpWindow)
 		}
 		s.o.SetDeferred(s.deferred)
 	}
@@ -136,11 +137,10 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	}
 	full := s.o.Configured()
 	whole := s.updateAlarm(current)
-	s.reviewProbation()
 	memberLeaving := slices.ContainsFunc(current.Members, s.o.Members.Get().Leaves)
 	if !whole || memberLeaving {
 		s.o.Quiescence.Wake()
-		if s.caughtUp(ctx, full) {
+		if len(full.Members)-len(s.absences(full.Members)) >= full.K {
 			full.Version = current.Version + 1
 			return s.changeSet(ctx, full, (*replicate.CommitRule).Recorded)
 		}
@@ -151,20 +151,16 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	}
 	// Lower k only to the number of members that can still acknowledge.
 	here := s.presentMembers(current)
-	tooFew := len(here) < current.K
-	if !s.o.Shrinks() {
+	if len(here) >= current.K || !s.o.Shrinks() {
+		s.since = time.Time{}
 		return nil
 	}
-	stalled := s.commitsStalled(tooFew) || (tooFew && s.overdueLSN() != 0)
-	if !stalled && !(tooFew && s.othersAreLost(current, here)) {
+	stalled := s.waitedEnough()
+	if !stalled && !s.othersAreLost(current, here) {
 		return nil
 	}
 	if !stalled && s.canDefer() {
 		s.deferred = true
-		return nil
-	}
-	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: min(current.K, len(here))}
-	if sameSet(next, current) {
 		return nil
 	}
 	if _, err := s.o.Token.Load(ctx); err != nil {
@@ -174,8 +170,9 @@ func (s *Manager) reconcile(ctx context.Context) error {
 	if !slices.Equal(here, s.presentMembers(current)) || !stalled && !s.othersAreLost(current, here) {
 		return nil // a member has returned, and may have restored the token's quorum
 	}
-	removed := slices.DeleteFunc(current.Members, next.Has)
-	s.probation.begin(slices.DeleteFunc(removed, s.isLost))
+	s.since = time.Time{}
+	s.o.SetDeferred(true) // stepping down now would waste the change, which a distant token delays
+	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: len(here)}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
 }
 
@@ -196,25 +193,37 @@ func (s *Manager) updateAlarm(set wal.SyncSet) (whole bool) {
 		s.o.Alarms.Clear(AlarmDegraded)
 		return true
 	}
-	s.o.Alarms.Raise(AlarmDegraded, fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s); "+
-		"start or reconnect the missing standbys", set, full))
+	fact := fmt.Sprintf("degraded: fewer synchronous standbys than configured (now %s, configured %s)",
+		set, full)
+	prospect := fmt.Sprintf("a standby that has caught up returns within %s", s.checkInterval())
+	sentences := slices.Concat([]string{fact}, s.absences(full.Members), []string{prospect})
+	s.o.Alarms.Raise(AlarmDegraded, strings.Join(sentences, "; "))
 	return false
 }
 
-// presentMembers returns the members of set that can still acknowledge. One that is connected but
-// lacks an overdue record cannot (R34).
+// presentMembers returns the members of set that are in time, for commits and for the lease alike.
+// One that is connected but lacks a record that has waited for ShrinkAfter is not (R34).
 func (s *Manager) presentMembers(set wal.SyncSet) []string {
-	return slices.DeleteFunc(s.ackingMembers(set.Members, s.overdueLSN()), s.o.Suspected)
+	var overdue wal.LSN
+	if at := s.o.Commit.LSN(); s.commitWait(at) >= s.o.ShrinkAfter {
+		overdue = at + 1
+	}
+	return slices.DeleteFunc(s.ackingMembers(set.Members, overdue), s.isLate)
 }
 
-// overdueLSN returns the oldest record that only the standbys keep from being committed, if it has
-// waited for ShrinkAfter. Otherwise it returns 0.
-func (s *Manager) overdueLSN() wal.LSN {
-	at := s.o.Commit.LSN()
-	if at >= s.o.Log.Durable().LSN || s.o.Sender.AgeAfter(at) < s.o.ShrinkAfter {
+// isLate reports whether the lease cannot rest on a node. If a majority is late, the fault is with
+// this node, and a smaller set would only keep the others from taking over.
+func (s *Manager) isLate(node string) bool {
+	return s.o.Suspected(node) || (s.o.Late(node) && (!s.o.MajorityLease() || s.o.MajorityAlive()))
+}
+
+// commitWait returns the age of the record after committed, if only the standbys keep it from being
+// committed. Otherwise it returns 0.
+func (s *Manager) commitWait(committed wal.LSN) time.Duration {
+	if committed >= s.o.Log.Durable().LSN {
 		return 0
 	}
-	return at + 1
+	return s.o.Sender.AgeAfter(committed)
 }
 
 // othersAreLost reports whether there is no point in waiting for the members of set that are not in
@@ -228,56 +237,18 @@ func (s *Manager) othersAreLost(set wal.SyncSet, here []string) bool {
 // isLost reports whether a node is known not to acknowledge records, and is not merely silent.
 func (s *Manager) isLost(node string) bool { return s.o.ProvenDead(node) || s.o.DiskBlocked(node) }
 
-// catchUpWindow is the maximum lag at which members count as caught up. It bounds how long writes
-// wait when the set grows.
-const catchUpWindow = 100 * time.Millisecond
-
-// caughtUp reports whether k members reach the current committed LSN within catchUpWindow. Under
-// load no standby ever has the very latest commit, and waiting for that would keep the group
-// degraded for seconds longer.
-func (s *Manager) caughtUp(ctx context.Context, full wal.SyncSet) bool {
-	ctx, cancel := context.WithTimeout(ctx, catchUpWindow)
-	defer cancel()
-	at := s.o.Commit.LSN()
-	for {
-		changed := s.o.Commit.Changed()
-		ready := slices.DeleteFunc(s.ackingMembers(full.Members, at), s.silentSinceChange)
-		if len(slices.DeleteFunc(ready, s.probation.has)) >= full.K {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
-}
-
-// silentSinceChange reports whether a standby has not acknowledged the set in force. In an idle
-// group it still has every record, but growing the set back to it would block the next write.
-func (s *Manager) silentSinceChange(standby string) (silent bool) {
-	s.o.Commit.InspectRule(func(r *replicate.CommitRule) { silent = !r.Knows(standby) })
-	return silent
-}
-
-// commitsStalled reports whether the committed LSN has not advanced for ShrinkAfter although the
-// log has more records. If tooFew members remain, no pending record is required, because reads wait
-// for the members too. With automatic failover, the set must then also shrink before the active
-// would step down for lack of a lease.
-func (s *Manager) commitsStalled(tooFew bool) bool {
-	at, limit := s.o.Commit.LSN(), s.o.ShrinkAfter
-	if tooFew && s.o.MajorityLease() {
+// waitedEnough is called while too few members are present. It reports whether that, or the wait of
+// a commit, has lasted for ShrinkAfter. With automatic failover, the set must also shrink before
+// the active would step down for lack of a lease.
+func (s *Manager) waitedEnough() bool {
+	limit := s.o.ShrinkAfter
+	if s.o.MajorityLease() {
 		limit = min(limit, s.o.StepDown/2)
 	}
-	if at >= s.o.Log.Durable().LSN && !tooFew {
-		s.since = time.Time{}
-		return false
+	if s.since.IsZero() {
+		s.since = time.Now()
 	}
-	if s.since.IsZero() || s.stuckAt != at {
-		s.stuckAt, s.since = at, time.Now()
-		return false
-	}
-	return time.Since(s.since) >= limit
+	return max(time.Since(s.since), s.commitWait(s.o.Commit.LSN())) >= limit
 }
 
 // changeSet performs the steps of R6 in order: tighten the commit rule, record the set, loosen the
@@ -446,11 +417,4 @@ func (s *Manager) ackingMembers(members []string, lsn wal.LSN) []string {
 	}
 	slices.Sort(here)
 	return here
-}
-
-func sameSet(a, b wal.SyncSet) bool {
-	x, y := slices.Clone(a.Members), slices.Clone(b.Members)
-	slices.Sort(x)
-	slices.Sort(y)
-	return a.K == b.K && slices.Equal(x, y)
 }
