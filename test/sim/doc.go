@@ -36,6 +36,10 @@
 // (remedies.go). It then asks what a failure, a stop, a promotion or a switchover would do, and
 // compares that with the event (forecasts.go).
 //
+// TestBadDays checks R36. It measures a cluster with the default timeouts under a pattern of faults
+// (bad_days.go), and prints the figures with -v. To judge an automatic action, compare them with
+// those of a build that lacks it.
+//
 // # Differences from a real cluster
 //
 // A simulated process cannot be killed. Instead it is disconnected from the network, its clients

@@ -90,7 +90,7 @@ func (o *outage) disturbSyncs(node string, kind Kind) (repair func()) {
 	m := o.machine(node)
 	fs := m.expectDiskFailure()
 	var undo []func()
-	for _, files := range []string{"wal/*.seg", "raft/*.journal", "seen.new"} {
+	for _, files := range []string{"wal/*.seg", "raft/*.journal*", "seen.new"} {
 		rule := faultfs.Rule{Ops: []faultfs.Kind{faultfs.OpSync}, Path: files, Fault: fault}
 		undo = append(undo, fs.Add(rule).Stop)
 	}

@@ -139,6 +139,7 @@ func (h *host) options(p *process) node.Options {
 			o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 		}
 	}
+	c.useDefaultTimeouts(&o)
 	h.l.allowDozing(&o)
 	return o
 }

@@ -19,6 +19,9 @@ type network struct {
 	mu    sync.Mutex
 	rng   *rand.Rand
 	noisy map[string]int // how many faults make this node's links noisy
+
+	distant string        // a node whose links have a detour
+	detour  time.Duration // in each direction
 }
 
 func newNetwork(c Config) *network {
@@ -32,6 +35,9 @@ func (n *network) latency(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := n.delay
+	if from == n.distant || to == n.distant {
+		d += n.detour
+	}
 	if n.jitter > 0 {
 		d += time.Duration(n.rng.Int64N(int64(n.jitter)))
 	}
@@ -53,6 +59,13 @@ func (n *network) noise(node string, on bool) {
 	} else {
 		n.noisy[node]--
 	}
+}
+
+// setDetour adds to the latency of one node's links.
+func (n *network) setDetour(node string, detour time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distant, n.detour = node, max(detour, 0)
 }
 
 // dialFrom implements node.Options.Dial.

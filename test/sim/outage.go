@@ -21,6 +21,8 @@ type Outage struct {
 	Lasting map[string]Kind
 	// HalfBroken, if it has a fault, takes the place of the random forecast event.
 	HalfBroken HalfBroken
+	// BadDay, unless it is nil, takes that place too.
+	BadDay *BadDay
 }
 
 // Faults that occur only in an [Outage].
@@ -146,6 +148,8 @@ func (l *simulation) runOutage() {
 	l.awaitEndOfFaults()
 	if plan := l.c.Outage.HalfBroken; plan.Fault != "" {
 		o.runHalfBroken(plan)
+	} else if day := l.c.Outage.BadDay; day != nil {
+		o.runBadDay(*day)
 	} else if o.judgeProgress() {
 		o.checkForecast()
 		o.judgeProgress()

@@ -69,6 +69,8 @@ type Stats struct {
 	Remedied      int           // remedies executed
 	Forecasts     int           // forecasts compared with the event
 	LongestOutage time.Duration // longest time until writes resumed without a further remedy
+
+	Service Service // on a bad day
 }
 
 // Result is the outcome of a run.
@@ -143,7 +145,9 @@ func Run(c Config, verbose func(string)) Result {
 		w := &writer{l: l, id: i, rng: rand.New(rand.NewPCG(c.Seed, uint64(100+i)))}
 		writers.Go(w.run)
 	}
-	writers.Go(l.startCollectionClients())
+	if !c.isBadDay() { // it has its own client
+		writers.Go(l.startCollectionClients())
+	}
 	if c.Pipelines {
 		for i, h := range l.hosts {
 			p := &pipeliner{l: l, node: h.name, rng: rand.New(rand.NewPCG(c.Seed, uint64(400+i)))}
@@ -157,7 +161,7 @@ func Run(c Config, verbose func(string)) Result {
 	}
 	watcher := &operator{l: l, gracePeriod: patience}
 	l.goroutines.Go(watcher.run)
-	if c.Outage != nil {
+	if c.Outage != nil && !c.isBadDay() {
 		writers.Go(l.contendForLock)
 	}
 	l.runFaultPhase()

@@ -62,6 +62,7 @@ func (w *witness) options(p *witnessProcess, fs *faultfs.FS) node.Options {
 	for i := range c.Nodes - c.LateNodes {
 		o.Peers = append(o.Peers, group.Peer{Name: name(i), Addr: name(i)})
 	}
+	c.useDefaultTimeouts(&o)
 	w.l.allowDozing(&o)
 	return o
 }

@@ -1,0 +1,97 @@
+//go:build integration
+
+package sim
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"repld/test/support/testenv"
+)
+
+// measure runs a bad day with REPLD_SEED. REPLD_LOG=1 streams its log.
+func measure(t *testing.T, day BadDay) Service {
+	t.Helper()
+	var verbose func(string)
+	if os.Getenv("REPLD_LOG") != "" {
+		verbose = func(line string) { fmt.Println(line) }
+	}
+	r := runInBubble(t, day.Config(envNumber(t, "REPLD_SEED", 1)), verbose)
+	if r.Err != nil {
+		t.Fatalf("%v\n%s", r.Err, r.Log)
+	}
+	t.Logf("%+v", r.Stats.Service)
+	return r.Stats.Service
+}
+
+// R36: the limits lie between the figures with and without the automatic action that would apply.
+func TestBadDays(t *testing.T) {
+	const length = 2 * time.Minute
+	for _, c := range []struct {
+		name    string
+		nodes   int
+		harm    func(*badDay)
+		short   bool // it also runs with -short
+		acked   int  // at least
+		oneCopy time.Duration
+		epochs  int
+		alarm   string
+	}{
+		{name: "flapping link", nodes: 2, harm: flappingLink, acked: 600, oneCopy: length / 3},
+		{name: "lossy link", nodes: 2, harm: lossyLink, acked: 100, oneCopy: length / 3, epochs: 3},
+		{name: "pausing standby", nodes: 2, harm: pausingStandby, acked: 900, oneCopy: 4 * time.Second},
+		{name: "bursts on the standby", nodes: 2, harm: burstsOnStandby, acked: 400,
+			oneCopy: length / 3},
+		{name: "bursts on the active", nodes: 3, harm: burstsOnFirstActive, acked: 800, epochs: 1},
+		{name: "slow active", nodes: 3, harm: slowFirstActive, acked: 900, epochs: 1},
+		{name: "slowness follows the role", nodes: 3, harm: slownessFollowsRole, short: true, acked: 200,
+			epochs: 1, alarm: "the load is the cause"},
+		{name: "hanging witness", nodes: 2, harm: hangingWitness, acked: 1150},
+		{name: "full standby, half deleted", nodes: 2, harm: fullStandby(60), acked: 1150,
+			oneCopy: length, alarm: "until its disk has space"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if !c.short {
+				testenv.Long(t)
+			}
+			s := measure(t, BadDay{Nodes: c.nodes, Length: length, harm: c.harm})
+			if s.Acked < c.acked || s.OneCopy > c.oneCopy || s.Epochs > c.epochs {
+				t.Errorf("want %d writes, one copy for at most %v, and at most %d epochs",
+					c.acked, c.oneCopy, c.epochs)
+			}
+			if !strings.Contains(s.Alarms, c.alarm) {
+				t.Errorf("no alarm says %q", c.alarm)
+			}
+		})
+	}
+}
+
+// R14, R30: a standby is either in time for the lease or outside the sync set.
+func TestWritesContinueAtEveryRoundTrip(t *testing.T) {
+	const maxRoundTrip = 400 * time.Millisecond
+	all := []time.Duration{0, 200, 350, 399, 401, 445, 451, 465, 499, 520, 590, 650, 990, 1100, 2000}
+	for _, ms := range testenv.Size([]time.Duration{465}, all) {
+		roundTrip := ms * time.Millisecond
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			s := measure(t, BadDay{Nodes: 2, Length: 25 * time.Second, harm: distantStandby(roundTrip)})
+			if s.LongestPause > 9*time.Second || s.Epochs > 0 {
+				t.Error("writes did not continue")
+			}
+			out := strings.Contains(s.Alarms, "is out until it answers")
+			if out != (roundTrip > maxRoundTrip) {
+				t.Errorf("the standby is out: %t", out)
+			}
+		})
+	}
+}
+
+// R36: under load, a distant standby never has the latest record.
+func TestDistantStandbyReturns(t *testing.T) {
+	day := BadDay{Nodes: 2, Length: 15 * time.Second, harm: returningStandby(250 * time.Millisecond)}
+	if s := measure(t, day); s.OneCopy == 0 || s.OneCopy > 4*time.Second {
+		t.Error("the standby was never out, or did not return")
+	}
+}
