@@ -277,6 +277,11 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 	if g.Store.Blank() || (!g.Fence.Voter() && len(o.Peers) > 0) {
 		g.Store.SetLogComplete(false)
 	}
+	if g.Store.Blank() && len(o.Peers) > 0 && g.Fence.Voter() {
+		// A crash has cost it the first record of its own first epoch. A blank log never counts, and
+		// the copy is complete only when the node becomes a data voter again (R11).
+		return g.Fence.SetVoter(false)
+	}
 	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
 		g.logger.Warn("damaged log tail was truncated; this node's log does not count in commits or promotions "+
 			"until a peer confirms that nothing is missing", "end", g.Log.End())

@@ -74,3 +74,20 @@ func TestIncompleteCopyAnswersNoRead(t *testing.T) {
 		})
 	}
 }
+
+// A node becomes a data voter before it writes the first record of a new group. If a crash loses
+// that record, its copy must still count as complete once it has followed another active.
+func TestBlankVoterAnswersReadsAfterCatchingUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil, "a", "b", "c")
+		crashed := c.open("c")
+		requireNoError(t, errors.Join(crashed.group.Fence.SetVoter(true), crashed.Close()))
+		c.start()
+		c.promote("a")
+		c.nodes["a"].mustSet("k")
+		c.waitSettled("a")
+		if got := c.nodes["c"].get("k"); got != "k" {
+			t.Errorf("c answers %q", got)
+		}
+	})
+}
