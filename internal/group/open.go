@@ -278,8 +278,8 @@ func (g *builder) openStore(id datadir.Identity) (err error) {
 		g.Store.SetLogComplete(false)
 	}
 	if g.Store.Blank() && len(o.Peers) > 0 && g.Fence.Voter() {
-		// A crash has cost it the first record of its own first epoch. A blank log never counts, and
-		// the copy is complete only when the node becomes a data voter again (R11).
+		// A crash has cost it the first record of its own first epoch. A blank log never counts,
+		// and the copy is complete only when the node becomes a data voter again (R11).
 		return g.Fence.SetVoter(false)
 	}
 	if g.Store.Recovery.Doubt && len(o.Peers) > 0 && g.Fence.Voter() {
