@@ -64,7 +64,8 @@ func restoreShard(s *site) {
 
 	before := time.Now().UTC().Format(time.RFC3339Nano)
 	a.asApplication("DEL b", "1")
-	a.do(a.find(a.do(page.next("10m", before)), `(?s)would give up.*\n  (replctl restore [^\n]*)`))
+	a.find(a.do(page.next("10m", before)), "would give up")
+	a.do(page.next("10m", before))
 	a.readKeys()
 
 	a.do("replctl init shop --add d=" + hostAddresses["d"])

@@ -26,7 +26,11 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 	if len(s.libraries) == 0 || s.req.Keys != "*" {
 		return nil
 	}
-	seen := s.newConflictScanner(nil)
+	seen, err := s.newConflictScanner(nil)
+	if err != nil {
+		return err
+	}
+	defer seen.reader.Close()
 	seen.libraries = s.libraries
 	for _, name := range slices.Sorted(maps.Keys(s.libraries)) {
 		if err := s.salvageLibrary(ctx, seen, s.libraries[name]); err != nil {
@@ -46,7 +50,7 @@ func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *
 		return err
 	})
 	if err == nil {
-		err = seen.scanTo(ctx, at)
+		err = seen.scanTo(at)
 	}
 	if err != nil {
 		return err
