@@ -79,7 +79,7 @@ func TestOnlyFarSlowerActiveHandsOver(t *testing.T) {
 	}
 }
 
-// R36: the role stays for as long as the slowness lasts, but a later one is judged anew.
+// R36: the role stays for as long as the slowness lasts, but a later one is judged again.
 func TestLoadIsBlamedUntilActiveHasBeenFast(t *testing.T) {
 	const hour = slowActiveMemory
 	d := NewDetector(DetectorOptions{

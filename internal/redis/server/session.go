@@ -52,7 +52,7 @@ const (
 //
 // # The end of the connection
 //
-// Whoever finds a reason to end the connection only records it in end. Every wait returns to
+// Code that finds a reason to end the connection only records it in end. Every wait returns to
 // [Session.nextAction], which asks what that reason still allows; see package ending. The same
 // question is asked again only where no step lies in between: under the sequencer lock, between the
 // commands of a batch, and before a request to the active.
