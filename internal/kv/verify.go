@@ -58,12 +58,18 @@ func VerifyIncremental(ctx context.Context, fs vfs.FS, dir string, checked func(
 }
 
 func verifyDir(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool, progress func(done, total int64)) (VerifyReport, error) {
-	db, closeDB, err := openReadOnly(fs, dir)
+	v := verifier{ctx: ctx, fs: fs, dir: dir, checked: checked, progress: progress}
+	return v.verify(v.run)
+}
+
+// verify opens the state, runs the checks and turns their findings into an error.
+func (v *verifier) verify(checks func() error) (VerifyReport, error) {
+	db, closeDB, err := openReadOnly(v.fs, v.dir)
 	if err != nil {
-		return VerifyReport{}, fmt.Errorf("verify: %w", err)
+		return VerifyReport{}, fmt.Errorf("verify: %w", v.explainOpenError(err))
 	}
-	v := verifier{ctx: ctx, fs: fs, dir: dir, db: db, checked: checked, progress: progress}
-	err = v.run()
+	v.db = db
+	err = checks()
 	if err == nil && len(v.report.Problems) > 0 {
 		err = fmt.Errorf("%w: %s", ErrCorrupt, v.report.Problems[0])
 	}
@@ -74,7 +80,7 @@ func verifyDir(ctx context.Context, fs vfs.FS, dir string, checked func(file str
 		err = fmt.Errorf("%w: %s", ErrInconsistent, v.inconsistent[0])
 	}
 	if err = errors.Join(err, closeDB()); err != nil {
-		return v.report, fmt.Errorf("verify state %s: %w", dir, err)
+		return v.report, fmt.Errorf("verify state %s: %w", v.dir, err)
 	}
 	return v.report, nil
 }
@@ -106,31 +112,14 @@ func (v *verifier) addProgress(n int64) {
 }
 
 func (v *verifier) run() error {
-	if err := v.checkNonTableFiles(); err != nil {
+	if err := v.checkFiles(2); err != nil {
 		return err
 	}
 	tables, err := v.listTables()
 	if err != nil {
 		return err
 	}
-	known := 0
-	for _, t := range tables {
-		if err := v.ctx.Err(); err != nil {
-			return err
-		}
-		if v.checked != nil && v.checked(t.name) {
-			known++
-			v.addProgress(t.size)
-			continue
-		}
-		if err := v.checkTable(t.name); err != nil {
-			v.reportProblem("file %s: %v", t.name, err)
-		}
-		v.report.Tables++
-		v.report.TableBytes += t.size
-		v.addProgress(t.size)
-	}
-	if known == 0 { // CheckLevels reads every file again
+	if len(tables) == v.report.Tables { // CheckLevels reads every file again
 		if err := v.db.CheckLevels(nil); err != nil {
 			v.reportProblem("order of the files: %v", err)
 		}
@@ -164,7 +153,6 @@ func (v *verifier) listTables() ([]tableFile, error) {
 				size = info.Size()
 			}
 			list = append(list, tableFile{name, size})
-			v.total += 2 * size
 		}
 	}
 	return list, nil
@@ -205,13 +193,19 @@ func (v *verifier) checkTable(name string) error {
 	return verify.Table(v.ctx, v.fs, v.fs.PathJoin(v.dir, name), readerOptions(v.fs, v.dir))
 }
 
-// checkRows reads and checks every row through the normal read path.
-func (v *verifier) checkRows() error {
+// checkSystemRows reads the system rows and reports the position.
+func (v *verifier) checkSystemRows() systemState {
 	sys, err := readSystemState(v.db)
 	if err != nil {
 		v.reportProblem("system rows: %v", err)
 	}
 	v.report.Position = sys.pos
+	return sys
+}
+
+// checkRows reads and checks every row through the normal read path.
+func (v *verifier) checkRows() error {
+	sys := v.checkSystemRows()
 	keys, err := newKeyChecker(v.db)
 	if err != nil {
 		v.reportProblem("%v", err)

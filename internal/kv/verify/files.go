@@ -75,6 +75,13 @@ func Manifest(fs vfs.FS, path string) error {
 
 // Table checks every block of a table, including blocks that no read would touch.
 func Table(ctx context.Context, fs vfs.FS, path string, o sstable.ReaderOptions) error {
+	return withTable(ctx, fs, path, o, func(_ vfs.File, r *sstable.Reader) error { return r.ValidateBlockChecksums() })
+}
+
+// withTable opens a table for the duration of fn.
+func withTable(
+	ctx context.Context, fs vfs.FS, path string, o sstable.ReaderOptions, fn func(vfs.File, *sstable.Reader) error,
+) error {
 	f, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return err
@@ -87,5 +94,5 @@ func Table(ctx context.Context, fs vfs.FS, path string, o sstable.ReaderOptions)
 	if err != nil {
 		return errors.Join(err, readable.Close())
 	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+	return errors.Join(fn(f, r), r.Close())
 }

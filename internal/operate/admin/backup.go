@@ -42,6 +42,9 @@ type ArchiveStatus struct {
 	Error      string     `json:"error,omitempty"`
 	Since      time.Time  `json:"since,omitzero"` // when Error first occurred
 	Backup     LastBackup `json:"backup,omitzero"`
+	// Inherited is set while a restored history has no backup of its own, but can already be
+	// restored from a backup of an earlier generation.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // LastBackup is the newest backup that a node has made, or has seen in the archive.
