@@ -90,6 +90,7 @@ type peerView struct {
 	deferrals int  // late ticks that have not ended the present silence; see deferSuspicion
 
 	slowActiveUntil Mono // see slowActiveMemory
+	slowAsStandby   bool // it stayed slow after that, so its own disk was the cause
 }
 
 // election is the state of this node's candidacy.

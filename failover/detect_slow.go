@@ -57,7 +57,7 @@ func (d *Detector) SlowPredecessor() string {
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
 		recent := p != nil && d.now+slowActiveMemory-helpedAfter < p.slowActiveUntil
-		if recent && !p.beat.Condition().Slow() {
+		if recent && !p.slowAsStandby && !p.beat.Condition().Slow() {
 			return n
 		}
 	}
@@ -81,11 +81,19 @@ const slowActiveMemory Mono = 3600e9
 // helpedAfter is how long an active must be fast for a later slowness to be blamed on its own disk.
 const helpedAfter Mono = 300e9
 
+// settleTime is how long a former active may still be slow because of the load that it had.
+const settleTime Mono = 20e9
+
 // observeActiveSpeed is called for each heartbeat of p.
 func (d *Detector) observeActiveSpeed(p *peerView) {
+	farSlower := p.beat.Condition().farSlowerThan(d.self.Condition())
 	switch {
-	case d.o.SlowAfter == 0, p.beat.Role != RoleActive:
-	case p.beat.Condition().farSlowerThan(d.self.Condition()):
+	case d.o.SlowAfter == 0:
+	case p.beat.Role != RoleActive:
+		settled := d.now+slowActiveMemory-settleTime >= p.slowActiveUntil
+		p.slowAsStandby = p.slowAsStandby || (settled && farSlower)
+	case farSlower:
+		p.slowAsStandby = false
 		p.slowActiveUntil = d.now + slowActiveMemory
 	case !p.beat.Condition().Slow():
 		p.slowActiveUntil = 0

@@ -115,6 +115,19 @@ func TestLoadIsBlamedUntilActiveHasBeenFast(t *testing.T) {
 			t.Errorf("step %d: the predecessor is %q, want %q", i, got, step.want)
 		}
 	}
+	for stayedSlow, want := range map[Mono]string{settleTime / 2: "b", settleTime: ""} {
+		report("a", RoleStandby, 1e6)
+		report("b", RoleActive, 1e9)
+		report("a", RoleActive, 1e6)
+		now += stayedSlow
+		d.Step(Clock{now})
+		report("b", RoleStandby, 1e9)
+		report("b", RoleStandby, 1e6)
+		report("a", RoleActive, 1e9)
+		if got := d.SlowPredecessor(); got != want {
+			t.Errorf("b stayed slow for %d ms: the predecessor is %q", stayedSlow.Milliseconds(), got)
+		}
+	}
 }
 
 // R34
