@@ -110,37 +110,60 @@ func (a *app) backupCmd() *cobra.Command {
 
 func (a *app) backupCreateCmd() *cobra.Command {
 	var req admin.BackupRequest
+	var digest bool
 	cmd := &cobra.Command{
 		Use: "create [NODE]", Short: "Back up a node's state to its archive without stopping writes",
 		Long: `Copy a checkpoint of the state of NODE (default: the local node) to its archive. Choose a standby to
 keep the load off the active. Files already in the archive are not uploaded again, so you can resume
 an interrupted backup by repeating the command. In a sharded cluster, all groups are backed up in
-turn, unless --group selects one.`,
+turn, unless --group selects one.
+
+Without --digest, the node checks the rows of a large backup after the command has ended. The backup
+can be restored at once, but has no digest and does not count for expiry until then.`,
 		Example: "  replctl backup create b --note 'before the release'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
+			if !cmd.Flags().Changed("digest") {
+				digest = a.format != formatTable
+			}
+			req.NoDigest = !digest
 			return a.forEachShard(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
-				out, err := admin.Backup.Call(ctx, c, req, a.showProgress)
+				out, err := a.createBackup(ctx, c, req)
 				if err != nil {
 					return err
 				}
 				return a.emit(out, func(w io.Writer) {
-					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %s, digest %s\n",
+					rows := "digest " + out.Digest.String()
+					if out.Unchecked {
+						rows = "which the node now checks; replctl backup list then shows the digest"
+					}
+					fmt.Fprintf(w, "backup %s of %s at LSN %d (epoch %d): %d files, %s, of which %s were sent, in %.1f s\n  %s, %s\n",
 						out.ID, out.Node, out.Position.LSN, out.Position.Epoch,
 						out.Files, bytesize.Format(out.Bytes), bytesize.Format(out.Sent), out.Seconds,
-						plural.Count(out.Keys, "key"), out.Digest)
+						plural.Count(out.Keys, "key"), rows)
 				})
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&digest, "digest", false, "wait for the check of all rows, and print their digest (default: only with JSON or YAML output)")
 	cmd.Flags().StringVar(&req.Note, "note", "", "label to identify the backup")
 	cmd.Flags().BoolVar(&req.Protect, "protect", false, "keep the backup, and the log after it, until replctl backup protect --remove")
 	cmd.Flags().BoolVar(&req.AllowDataLoss, "allow-data-loss", false,
 		"make restores follow this node, although it lacks archived records or a sound copy")
 	return cmd
+}
+
+// createBackup repeats the request without NoDigest if the node's release does not know that.
+func (a *app) createBackup(ctx context.Context, c *admin.Client, req admin.BackupRequest) (admin.BackupResult, error) {
+	out, err := admin.Backup.Call(ctx, c, req, a.showProgress)
+	if err != nil && req.NoDigest && strings.Contains(err.Error(), "unknown field") {
+		req.NoDigest = false
+		return admin.Backup.Call(ctx, c, req, a.showProgress)
+	}
+	return out, err
 }
 
 func (a *app) backupListCmd() *cobra.Command {
@@ -160,7 +183,7 @@ func (a *app) backupListCmd() *cobra.Command {
 			bad = cmp.Or(bad, err)
 			var listed []listedBackup
 			for _, b := range all {
-				damaged := slices.ContainsFunc(b.Files, func(f archive.File) bool {
+				damaged := b.IsRejected() || slices.ContainsFunc(b.Files, func(f archive.File) bool {
 					return objects[f.Object]
 				})
 				listed = append(listed, listedBackup{b, notes.Protected[b.ID], damaged})
@@ -169,7 +192,7 @@ func (a *app) backupListCmd() *cobra.Command {
 				rows := [][]string{}
 				for _, b := range listed {
 					rows = append(rows, []string{b.ID, b.Created.Format(time.RFC3339), b.Node, fmt.Sprint(b.Position.Epoch), fmt.Sprint(b.Position.LSN), fmt.Sprint(b.Keys), bytesize.Format(b.TotalSize()), bytesize.Format(b.Sent),
-						b.Digest.String(), b.noteText()})
+						b.digestText(), b.noteText()})
 				}
 				writeTable(w, []string{"ID", "CREATED", "NODE", ">EPOCH", ">LSN", ">KEYS", ">BYTES", ">SENT", "DIGEST", "NOTE"}, rows)
 			})
@@ -189,6 +212,16 @@ type listedBackup struct {
 	archive.Backup
 	Protected bool `json:"protected,omitempty"`
 	Damaged   bool `json:"damaged,omitempty"` // as found by the last check
+}
+
+func (b listedBackup) digestText() string {
+	switch {
+	case b.Unchecked:
+		return "unchecked"
+	case b.IsRejected():
+		return "-"
+	}
+	return b.Digest.String()
 }
 
 func (b listedBackup) noteText() string {
@@ -250,6 +283,7 @@ func (a *app) backupExpireCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			p.Progress = a.archiveProgress()
 			out, err := ar.Expire(cmd.Context(), p)
 			if err != nil {
 				return withDamageCode(err)
@@ -266,6 +300,10 @@ func (a *app) backupExpireCmd() *cobra.Command {
 				if !out.SalvageUntil.IsZero() {
 					fmt.Fprintf(w, "the log is kept until %s, for a salvage after the last restore or rollback; "+
 						"to remove it now, add --keep-for-salvage 0\n", out.SalvageUntil.Format(time.RFC3339))
+				}
+				for _, id := range out.Unproven {
+					fmt.Fprintf(w, "backup %s does not count, because its rows have not passed their check; "+
+						"replctl backup create --digest takes one that counts at once\n", id)
 				}
 				for _, name := range out.Damaged {
 					fmt.Fprintf(w, "WARNING: the manifest %s is damaged; it expires once it is older than every backup that is kept\n", name)

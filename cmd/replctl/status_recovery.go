@@ -24,7 +24,11 @@ func recoveryText(w io.Writer, st admin.ClusterStatus) {
 		}
 	}
 	if b := st.LastBackup(); !b.Created.IsZero() {
-		fmt.Fprintf(w, "backup: the newest is at LSN %d, taken by %s at %s\n", b.LSN, escape.Line(b.Node), b.Created.UTC().Format(time.RFC3339))
+		why := ""
+		if b.Early {
+			why = ", early because of heavy writes"
+		}
+		fmt.Fprintf(w, "backup: the newest is at LSN %d, taken by %s at %s%s\n", b.LSN, escape.Line(b.Node), b.Created.UTC().Format(time.RFC3339), why)
 	}
 	for _, n := range st.Nodes {
 		if s := n.Seed; s != nil {

@@ -242,5 +242,5 @@ func isArchiveObject(name string) bool {
 	return err == nil || backupPattern.MatchString(name) || objectPattern.MatchString(name) ||
 		labelPattern.MatchString(name) || notePattern.MatchString(name) ||
 		copyPattern.MatchString(name) || chainPattern.MatchString(name) ||
-		machinesPattern.MatchString(name)
+		machinesPattern.MatchString(name) || checkPattern.MatchString(name)
 }

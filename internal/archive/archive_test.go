@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/wal"
@@ -26,7 +27,7 @@ func source(t *testing.T, lsn wal.LSN, contents ...string) BackupSource {
 		if err := os.WriteFile(filepath.Join(s.Dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s.Files = append(s.Files, File{Name: name, Size: int64(len(text)), Hash: wal.Hash(len(text))})
+		s.Files = append(s.Files, File{Name: name, Size: int64(len(text)), Hash: wal.Hash(xxhash.Sum64String(text))})
 	}
 	return s
 }

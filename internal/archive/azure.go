@@ -234,6 +234,17 @@ func (s *azureService) renew(ctx context.Context, key string) error {
 	return err
 }
 
+// copy aborts a copy that Azure does not complete at once, because it promises no time for that. A
+// SAS is not added to the source, whose URL becomes a property that readers of the blob can see.
+func (s *azureService) copy(ctx context.Context, from, to string) error {
+	r, err := s.blob(to).StartCopyFromURL(ctx, s.blob(from).URL(), nil)
+	if err != nil || orZero(r.CopyStatus) == blob.CopyStatusTypeSuccess {
+		return err
+	}
+	_, err = s.blob(to).AbortCopyFromURL(ctx, orZero(r.CopyID), nil)
+	return errors.Join(errors.New("the copy was not completed at once"), err)
+}
+
 func (s *azureService) delete(ctx context.Context, key string) error {
 	_, err := s.blob(key).Delete(ctx, nil)
 	return err

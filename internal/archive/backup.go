@@ -16,8 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sync/errgroup"
 
 	"repld/internal/base/durable"
 	"repld/wal"
@@ -41,6 +41,9 @@ type Backup struct {
 	Note    string    `json:"note,omitempty"`
 	Files   []File    `json:"files"`
 	Sent    int64     `json:"sent"` // bytes that were not in the store before
+	// Unchecked means that the rows have not been decoded, so that Digest is zero; see [RowCheck].
+	Unchecked bool   `json:"unchecked,omitempty"`
+	Problem   string `json:"problem,omitempty"` // see [RowCheck]
 
 	generation int // that stores it, if it is inherited
 }
@@ -49,7 +52,7 @@ type Backup struct {
 type File struct {
 	Name   string   `json:"name"`
 	Size   int64    `json:"size"`
-	Hash   wal.Hash `json:"hash"`   // xxhash64, as in the snapshot's manifest
+	Hash   wal.Hash `json:"hash"`   // xxhash64, as in the snapshot's manifest; 0 if unknown
 	Object string   `json:"object"` // 64 hex digits
 }
 
@@ -83,6 +86,10 @@ type BackupSource struct {
 	Note     string
 	Protect  bool   // see [Archive.SetProtected]
 	Files    []File // Object is not set
+
+	Unchecked bool // see Backup
+	// CheckFile, if set, is called concurrently for each file that the backup is about to read.
+	CheckFile func(ctx context.Context, name string) error
 }
 
 // Progress reports how far a backup, fetch or check has come.
@@ -104,10 +111,8 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 	}
 	b := Backup{Format: Format, ID: hex.EncodeToString(id), Cluster: a.o.Cluster, Group: a.o.Group, Node: src.Node, Position: src.Position, Digest: src.Digest, Keys: src.Keys,
 		History: src.History, Written: src.Written, Created: time.Now().UTC(), Note: src.Note, Files: slices.Clone(src.Files)}
-	known, err := a.knownObjects(ctx)
-	if err != nil {
-		return b, err
-	}
+	b.Unchecked = src.Unchecked
+	known := a.knownFiles(ctx)
 	if err := a.recordReplaced(ctx, src.History); err != nil {
 		return b, err
 	}
@@ -117,9 +122,10 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 		}
 	}
 	for i, f := range b.Files {
-		b.Files[i].Object = known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}]
+		b.Files[i].Object = known.objects[f.identity()]
 	}
-	if b.Sent, err = a.uploadAll(ctx, src, b, progress); err != nil {
+	var err error
+	if b.Sent, err = a.uploadAll(ctx, src, b, known.earlier, progress); err != nil {
 		return b, err
 	}
 	if err := a.putManifest(ctx, b); err != nil {
@@ -127,7 +133,7 @@ func (a *Archive) CreateBackup(ctx context.Context, src BackupSource, progress f
 	}
 	// Until the manifest was written, a concurrent Expire could delete objects reused from an
 	// earlier attempt or an old backup. Upload any that are missing now.
-	_, err = a.uploadAll(ctx, src, b, nil)
+	_, err = a.uploadAll(ctx, src, b, nil, nil)
 	return b, err
 }
 
@@ -141,30 +147,24 @@ func (a *Archive) putManifest(ctx context.Context, b Backup) error {
 
 // uploadAll ensures that every file's object exists and is not known to be damaged, sets
 // File.Object, and returns the number of bytes uploaded.
-func (a *Archive) uploadAll(ctx context.Context, src BackupSource, b Backup, progress func(Progress)) (int64, error) {
+func (a *Archive) uploadAll(
+	ctx context.Context, src BackupSource, b Backup, earlier map[string]int, progress func(Progress),
+) (int64, error) {
 	notes, err := a.Notes(ctx)
 	if err != nil {
 		return 0, err
 	}
-	u := &uploader{Archive: a, fs: src.FS, damaged: notes.Damaged}
+	u := &uploader{Archive: a, fs: src.FS, checkFile: src.CheckFile, damaged: notes.Damaged, earlier: earlier}
 	var sent atomic.Int64
-	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxParallelTransfers)
-	for i := range b.Files {
-		f := &b.Files[i]
-		g.Go(func() error {
-			path := src.FS.PathJoin(src.Dir, f.Name)
-			n, err := u.upload(gctx, path, f)
-			if err != nil {
-				return fmt.Errorf("back up %s: %w", path, err)
-			}
-			sent.Add(n)
-			report(f.Size)
-			return nil
-		})
-	}
-	err = g.Wait()
+	err = forEachFile(ctx, b.Files, progress, func(ctx context.Context, f *File) (int64, error) {
+		path := src.FS.PathJoin(src.Dir, f.Name)
+		n, err := u.upload(ctx, path, f)
+		if err != nil {
+			return 0, fmt.Errorf("back up %s: %w", path, err)
+		}
+		sent.Add(n)
+		return n, nil
+	})
 	return sent.Load(), err
 }
 
@@ -172,40 +172,19 @@ func (b Backup) manifestName() string {
 	return fmt.Sprintf("backups/%020d-%s.json", b.Position.LSN, b.ID)
 }
 
-// BackedUpFilter returns a function that reports whether the newest backup has a file with the same
-// name, size and hash. A new backup does not upload such a file again.
-func (a *Archive) BackedUpFilter(ctx context.Context) (func(File) bool, error) {
-	known, err := a.knownObjects(ctx)
-	return func(f File) bool { return known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] != "" }, err
-}
-
-// knownObjects maps the name, size and hash of each file of the newest backup to its object, so
-// that unchanged files need not be read again.
-func (a *Archive) knownObjects(ctx context.Context) (map[File]string, error) {
-	known := map[File]string{}
-	all, err := a.Backups(ctx)
-	if (err != nil && !SkipsBackups(err)) || len(all) == 0 {
-		return known, nil // a damaged backup must not prevent a new one
-	}
-	for _, f := range all[len(all)-1].Files {
-		known[File{Name: f.Name, Size: f.Size, Hash: f.Hash}] = f.Object
-	}
-	return known, nil
-}
-
-func sizeError(got, want int64) error {
-	if got == want {
-		return nil
-	}
-	return fmt.Errorf("%d bytes, want %d", got, want)
+// BackedUpFilter returns a function that reports whether the archive is known to have a file with
+// the same name, size and hash. A new backup does not read such a file.
+func (a *Archive) BackedUpFilter(ctx context.Context) func(File) bool {
+	known := a.knownFiles(ctx)
+	return func(f File) bool { return known.objects[f.identity()] != "" }
 }
 
 func copyLocalFile(ctx context.Context, fs vfs.FS, path string, into io.Writer) (int64, error) {
-	r, err := fs.Open(path)
+	r, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return 0, err
 	}
-	n, err := io.Copy(into, ctxReader{ctx, r})
+	n, err := copyContent(ctx, into, r)
 	return n, errors.Join(err, r.Close())
 }
 
@@ -336,30 +315,24 @@ func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error)
 			return b, fmt.Errorf("%w: file %q, object %q", ErrDamaged, f.Name, f.Object)
 		}
 	}
-	return b, nil
+	err = a.addRowCheck(ctx, &b)
+	return b, err
 }
 
 // FetchBackup downloads the files of a backup into an empty directory, and verifies and syncs them.
+// It notes a damaged object, if it may write to the archive.
 func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progress func(Progress)) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	var sent atomic.Int64
-	report := newProgressReporter(len(b.Files), b.TotalSize(), &sent, progress)
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxParallelTransfers)
 	owner := a.generation(b.generation)
-	for _, f := range b.Files {
-		g.Go(func() error {
-			if err := owner.fetchFile(gctx, f, filepath.Join(dir, f.Name)); err != nil {
-				return fmt.Errorf("fetch %s: %w", f.Name, err)
-			}
-			sent.Add(f.Size)
-			report(f.Size)
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err := forEachFile(ctx, b.Files, progress, func(ctx context.Context, f *File) (int64, error) {
+		if err := owner.fetchFile(ctx, *f, filepath.Join(dir, f.Name)); err != nil {
+			return 0, fmt.Errorf("fetch %s: %w", f.Name, err)
+		}
+		return f.Size, nil
+	})
+	if err != nil {
 		return err
 	}
 	return durable.SyncDir(vfs.Default, dir)
@@ -371,7 +344,7 @@ func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {
 		if err != nil {
 			return err
 		}
-		err = a.checkObject(ctx, f, id, out)
+		err = a.readObject(ctx, f, id, &writeBackFile{file: out})
 		return errors.Join(err, out.Sync(), out.Close())
 	})
 }
@@ -384,29 +357,44 @@ func (a *Archive) CopyFileTo(ctx context.Context, f File, w io.Writer) error {
 		if chosen = id; id == f.Object { // the last one
 			return nil
 		}
-		return a.checkObject(ctx, f, id, io.Discard)
+		return a.readObject(ctx, f, id, io.Discard)
 	})
 	if err != nil {
 		return err
 	}
-	return a.checkObject(ctx, f, chosen, w)
+	return a.readObject(ctx, f, chosen, w)
 }
 
-// checkObject copies a file's object to w and verifies its hash and size.
+// readObject is like checkObject, and tries to note damage, so that no backup reuses the object.
+func (a *Archive) readObject(ctx context.Context, f File, id string, w io.Writer) error {
+	err := a.checkObject(ctx, f, id, w)
+	if errors.Is(err, ErrDamaged) {
+		// The failure of another file may have ended ctx. A reader may lack the right to write.
+		_ = a.putEmpty(context.WithoutCancel(ctx), damagedNote(id))
+	}
+	return err
+}
+
+// checkObject copies a file's object to w and verifies its hashes and size.
 func (a *Archive) checkObject(ctx context.Context, f File, id string, w io.Writer) error {
 	r, err := a.get(ctx, objectName(id))
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	h := a.hasher()
-	n, err := io.Copy(io.MultiWriter(h, w), r) // hash first: a vfs.File may modify the buffer
+	h, sum := a.hasher(), xxhash.New()
+	// Hash first: a vfs.File may modify the buffer.
+	n, err := copyContent(ctx, io.MultiWriter(h, sum, w), r)
 	if err != nil {
 		return fmt.Errorf("%s: %w", id, err)
 	}
 	if got := hexSum(h); got != f.Object || n != f.Size {
 		return fmt.Errorf("%w: object %s has %d bytes with hash %s, want %d bytes",
 			ErrDamaged, id, n, got, f.Size)
+	}
+	if got := wal.Hash(sum.Sum64()); f.Hash != 0 && got != f.Hash {
+		return fmt.Errorf("%w: object %s has the checksum %s, but %s had %s on the node",
+			ErrDamaged, id, got, f.Name, f.Hash)
 	}
 	return nil
 }

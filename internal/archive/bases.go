@@ -109,6 +109,9 @@ func (s *baseSearch) try(ctx context.Context, all []Backup) (done bool, err erro
 	for _, base.Backup = range slices.Backward(candidates) {
 		owner := s.generation(base.generation)
 		err := owner.whileReading(ctx, base.Backup, s.options.Warn, func() error {
+			if base.IsRejected() && s.options.ID == "" {
+				return fmt.Errorf("%w; to use it anyway, name it with --backup", base.rejection())
+			}
 			return s.use(*base)
 		})
 		if err == nil || ctx.Err() != nil || !isLasting(err) {

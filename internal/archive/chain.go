@@ -253,6 +253,9 @@ func (a *Archive) inherit(ctx context.Context, without int) (all inheritance, er
 func (a *Archive) baseOf(ctx context.Context, c contents, fork wal.Position) (Backup, bool, error) {
 	candidates := slices.Concat([]Backup{{ID: EmptyBackupID}}, c.backups)
 	for _, b := range slices.Backward(candidates) {
+		if b.IsRejected() {
+			continue
+		}
 		path, err := a.VerifiedReplayPath(ctx, c.chunks, b.Position, 0, 0)
 		if err != nil && !isLasting(err) {
 			return b, false, err

@@ -179,8 +179,11 @@ func (a *Archive) check(ctx context.Context, deep bool, progress func(Progress))
 		problem(err)
 	}
 	all, chunks = left.backups, left.chunks
+	if n := len(all); n > 0 && all[n-1].IsRejected() {
+		problem(fmt.Errorf("%w; run replctl backup create --digest for another node", all[n-1].rejection()))
+	}
 	// A restore would not use these.
-	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) })
+	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) || b.IsRejected() })
 	ranges := rangeCheck{Archive: a, chunks: chunks, unreadable: unreadable, problem: problem}
 	ranges.run(ctx, &r, all)
 	for _, m := range unread {

@@ -10,6 +10,8 @@
 //	                                 object; N has 8 digits, and readers try the highest first
 //	  backups/LSN-ID.json            backup manifest (position, digest, files); written
 //	                                 last, so a backup is either complete or absent
+//	  checks/LSN-ID.json             the digest or the problem of a backup whose rows were
+//	                                 checked after its manifest was written
 //	  log/FIRST-LAST-EPOCH-PREV-END  frames, exactly as on disk and on the wire; PREV and
 //	                                 END are chain hashes
 //	  notes/damaged-OBJECT           an object or a copy is wrong; a backup uploads it again
@@ -41,6 +43,7 @@
 // until it has a backup and its log after the fork has expired. Until then, expiry in the parent
 // keeps a backup and the log that lead to the fork. Only [Archive.DeleteGeneration] removes a
 // generation. One that was restored from another archive has no parent, and needs a backup.
+// The first backup of a generation has the store copy the objects that earlier ones have.
 //
 // A [Log] is the path of one history through the generations, and a [Reader] continues it with the
 // log of a node. What lies off the path of the current history has been [Undone].

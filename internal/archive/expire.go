@@ -8,6 +8,7 @@ import (
 	"io"
 	"path"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"repld/wal"
@@ -31,6 +32,8 @@ type RetentionPolicy struct {
 	// default is 24 h.
 	Grace time.Duration
 	Plan  bool // dry run
+	// Progress, if set, is told how far a backup, and then the log after it, has been read back.
+	Progress func(Progress)
 }
 
 // isOld reports whether p keeps b only if it is among the newest.
@@ -48,6 +51,8 @@ type ExpireResult struct {
 	Left    string   `json:"left,omitempty"` // why incomplete uploads could not be cleaned up
 	// Damaged names the manifests that cannot be read, whether or not they were removed.
 	Damaged []string `json:"damaged,omitempty"`
+	// Unproven has the ids of the kept backups that do not count; see [Backup.IsProven].
+	Unproven []string `json:"unproven,omitempty"`
 	// SalvageUntil is set if the log was kept because of [RetentionPolicy.Salvage].
 	SalvageUntil time.Time `json:"salvage_until,omitzero"`
 }
@@ -69,7 +74,7 @@ func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, 
 	if err := e.plan(ctx); err != nil {
 		return e.out, fmt.Errorf("expire: nothing was removed: %w", err)
 	}
-	for _, step := range []func(context.Context) error{e.removeManifests, e.removeObjects, e.removeLog} {
+	for _, step := range []func(context.Context) error{e.removeManifests, e.removeObjects, e.removeLog, e.removeRowChecks} {
 		if err := step(ctx); err != nil {
 			return e.out, err
 		}
@@ -155,7 +160,10 @@ func (e *expiry) keepFork(ctx context.Context, fork wal.Position) error {
 	}
 	for _, b := range slices.Backward(part.backups) {
 		e.inherited = append(e.inherited, b.ID)
-		if err := e.verifyRestorable(ctx, b, part.chunks); !isLasting(err) {
+		if !b.IsProven() {
+			continue
+		}
+		if err := e.verifyRestorable(ctx, b, part.chunks, e.policy.Progress); !isLasting(err) {
 			return err
 		}
 	}
@@ -396,8 +404,8 @@ func (a *Archive) checkConcurrentBackups(ctx context.Context, gone map[string]bo
 }
 
 // partition divides the backups, which are ordered by position, into those that the policy keeps
-// and those that expire. Backups of discarded records do not count towards its Keep. Before
-// anything expires, the one that a restore would use is read back (R23).
+// and those that expire. Backups that are unproven or hold discarded records do not count towards
+// its Keep. Before anything expires, the one that a restore would use is read back (R23).
 func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) error {
 	p := e.policy
 	if _, err := e.HistoryID(ctx, all...); err != nil {
@@ -416,15 +424,32 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 		if err != nil {
 			return err
 		}
-		if !discarded {
+		switch {
+		case discarded:
+		case b.IsProven():
 			current = append(current, b)
+		default:
+			e.out.Unproven = append(e.out.Unproven, b.ID)
 		}
+	}
+	if len(e.kept) > 0 && len(current) < p.Keep && !e.kept[len(e.kept)-1].IsProven() {
+		e.keepLog = true // the oldest backup cannot take the place of the log before it
+	}
+	if len(current) == 0 && len(e.out.Unproven) > 0 {
+		return nil
 	}
 	if len(all) > 0 && len(current) == 0 {
 		return errors.New("every backup holds records that a promotion discarded: run replctl backup create")
 	}
 	if len(e.expired)+len(e.damaged) > 0 {
-		if err := e.verifyRestorable(ctx, current[0], chunks); err != nil {
+		err := e.verifyRestorable(ctx, current[0], chunks, p.Progress)
+		if errors.Is(err, ErrGap) && all[len(all)-1].Unchecked {
+			// That backup may have closed the gap, but does not count yet.
+			e.kept, e.expired = all, nil
+			e.keepLog = true
+			return nil
+		}
+		if err != nil {
 			return fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)
 		}
 	}
@@ -449,17 +474,30 @@ func (a *Archive) hasDiscardedRecords(ctx context.Context, b Backup, later []Bac
 }
 
 // verifyRestorable verifies every byte that a restore from b to the end of the log reads.
-func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk) error {
+func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk, progress func(Progress)) error {
 	path, err := a.VerifiedReplayPath(ctx, chunks, b.Position, 0, 0)
 	if err != nil {
 		return err
 	}
-	for _, f := range b.Files {
-		if err := a.generation(b.generation).auditObject(ctx, f); err != nil {
-			return err
-		}
+	owner := a.generation(b.generation)
+	err = forEachFile(ctx, b.Files, progress, func(ctx context.Context, f *File) (int64, error) {
+		return f.Size, owner.auditObject(ctx, *f)
+	})
+	if err != nil {
+		return err
 	}
-	return a.WalkFrames(ctx, path, b.Position, func(*wal.Frame) error { return nil })
+	var total int64
+	for _, step := range path {
+		total += step.Size
+	}
+	report := newProgressReporter(len(path), total, new(atomic.Int64), progress)
+	left := path
+	return a.WalkFrames(ctx, path, b.Position, func(f *wal.Frame) error {
+		for ; len(left) > 0 && f.Last() >= left[0].To; left = left[1:] {
+			report(left[0].Size)
+		}
+		return nil
+	})
 }
 
 // precedes reports whether c ends at or before every backup. The LSN alone does not tell: after a

@@ -12,6 +12,8 @@ var (
 	ErrNeeded = errors.New("the generation is still needed")
 	// ErrDeleted means that an operator has deleted a generation.
 	ErrDeleted = errors.New("it has been deleted")
+
+	errUnproven = fmt.Errorf("%w: its rows have not passed their check", ErrUnusable)
 )
 
 // Deletion describes the effect of [Archive.DeleteGeneration].
@@ -52,6 +54,9 @@ func (a *Archive) PlanDeletion(ctx context.Context) (d Deletion, err error) {
 			remedy = fmt.Sprint("first run replctl backup delete --generation ", n)
 		}
 		err = later.verifyWithout(ctx, a.Generation())
+		if n == newest && errors.Is(err, errUnproven) {
+			remedy = "run replctl backup create --digest"
+		}
 		if isLasting(err) {
 			return d, fmt.Errorf("%w: generation %d cannot be restored without it (%v); %s",
 				ErrNeeded, n, err, remedy)
@@ -72,10 +77,10 @@ func (a *Archive) needsForFork(ctx context.Context, ancestor int) (bool, error) 
 		return false, err
 	}
 	other, err := a.inheritedBase(ctx, ancestor)
-	if err != nil || len(other.backups) == 0 {
+	if err != nil || len(other.backups) == 0 || !other.backups[0].IsProven() {
 		return true, err
 	}
-	if err = a.verifyRestorable(ctx, other.backups[0], other.chunks); isLasting(err) {
+	if err = a.verifyRestorable(ctx, other.backups[0], other.chunks, nil); isLasting(err) {
 		return true, nil
 	}
 	return false, err
@@ -96,11 +101,15 @@ func (a *Archive) verifyWithout(ctx context.Context, deleted int) (err error) {
 	if len(base.backups) == 0 {
 		return fmt.Errorf("%w: it has no backup", ErrNotFound)
 	}
+	base.backups = slices.DeleteFunc(base.backups, func(b Backup) bool { return !b.IsProven() })
+	if len(base.backups) == 0 {
+		return errUnproven
+	}
 	own, err := a.Chunks(ctx)
 	if err != nil {
 		return err
 	}
-	return a.verifyRestorable(ctx, base.backups[len(base.backups)-1], append(base.chunks, own...))
+	return a.verifyRestorable(ctx, base.backups[len(base.backups)-1], append(base.chunks, own...), nil)
 }
 
 // checkUnused returns [ErrNeeded] if a backup is protected or being read.

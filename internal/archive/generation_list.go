@@ -19,7 +19,7 @@ type GenerationInfo struct {
 }
 
 // dataFolders hold the backups and the log. An object refers only to later folders.
-func dataFolders() []string { return []string{"backups", "log", "objects", copiesFolder} }
+func dataFolders() []string { return []string{"backups", "log", "objects", copiesFolder, checksFolder} }
 
 // Generations describes all generations of the group, the oldest first.
 func (a *Archive) Generations(ctx context.Context) (all []GenerationInfo, err error) {

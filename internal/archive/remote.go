@@ -29,6 +29,7 @@ type service interface {
 	// list may ignore after.
 	list(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error
 	renew(ctx context.Context, key string) error
+	copy(ctx context.Context, from, to string) error
 	delete(ctx context.Context, key string) error
 	removePartialUploads(ctx context.Context, prefix string, before time.Time) error
 
@@ -117,6 +118,11 @@ func (s *remoteStore) List(ctx context.Context, prefix, after string, fn func(Ob
 // Renew implements Store.
 func (s *remoteStore) Renew(ctx context.Context, key string) error {
 	return s.call(ctx, key, func(ctx context.Context) error { return s.service.renew(ctx, key) })
+}
+
+// Copy implements copier.
+func (s *remoteStore) Copy(ctx context.Context, from, to string) error {
+	return s.call(ctx, to, func(ctx context.Context) error { return s.service.copy(ctx, from, to) })
 }
 
 // Delete implements Store. Azure and Google report a missing object, while Amazon does not.

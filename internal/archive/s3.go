@@ -88,8 +88,13 @@ func (s *s3Service) put(ctx context.Context, key string, r io.Reader, size int64
 
 // renew copies the object onto itself.
 func (s *s3Service) renew(ctx context.Context, key string) error {
-	at := s.prefix + key
-	_, err := s.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: s.bucket, Object: at, ReplaceMetadata: true}, minio.CopySrcOptions{Bucket: s.bucket, Object: at})
+	return s.copy(ctx, key, key)
+}
+
+func (s *s3Service) copy(ctx context.Context, from, to string) error {
+	_, err := s.client.CopyObject(ctx,
+		minio.CopyDestOptions{Bucket: s.bucket, Object: s.prefix + to, ReplaceMetadata: true},
+		minio.CopySrcOptions{Bucket: s.bucket, Object: s.prefix + from})
 	return err
 }
 

@@ -88,6 +88,12 @@ type Store interface {
 	RemovePartialUploads(ctx context.Context, prefix string, before time.Time) error
 }
 
+// copier is a [Store] that can copy an object without transferring it.
+type copier interface {
+	// Copy durably creates the object to, modified now. If it fails, the object must be uploaded.
+	Copy(ctx context.Context, from, to string) error
+}
+
 // fileStore keeps objects as files below a folder.
 type fileStore struct{ dir string }
 
@@ -113,7 +119,7 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
-	_, err = io.Copy(f, ctxReader{ctx, r})
+	_, err = copyContent(ctx, &writeBackFile{file: f}, r)
 	err = errors.Join(err, f.Sync(), f.Close())
 	platform.InheritOwner(f.Name())
 	if err == nil {
@@ -124,6 +130,22 @@ func (s *fileStore) Put(ctx context.Context, key string, r io.Reader, _ int64) (
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return durable.SyncDir(vfs.Default, filepath.Dir(path))
+}
+
+// Copy implements copier with a hard link. Put replaces a file, so it never changes the other name.
+func (s *fileStore) Copy(ctx context.Context, from, to string) error {
+	if err := s.Renew(ctx, from); err != nil {
+		return err
+	}
+	dir := filepath.Dir(s.path(to))
+	if err := mkdirAllSynced(dir, s.dir); err != nil {
+		return err
+	}
+	// Two files of a backup may have the same content.
+	if err := os.Link(s.path(from), s.path(to)); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return durable.SyncDir(vfs.Default, dir)
 }
 
 // mkdirAllSynced creates the directories from base down to dir and syncs each parent.

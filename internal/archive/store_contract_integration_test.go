@@ -36,6 +36,7 @@ func checkContract(t *testing.T, url string) {
 		"failed upload": checkFailedUpload,
 		"listing":       checkListing,
 		"renewal":       checkRenewal,
+		"copy":          checkCopy,
 		"deletion":      checkDeletion,
 	} {
 		t.Run(name, func(t *testing.T) { check(t, s) })
@@ -67,6 +68,17 @@ func checkContent(t *testing.T, s Store) {
 	for _, size := range []int{0, partBytes + 1, partBytes, 1} {
 		putString(t, s, "content/k", text[:size])
 		wantContent(t, s, "content/k", text[:size])
+	}
+}
+
+func checkCopy(t *testing.T, s Store) {
+	putString(t, s, "copy/from", "first")
+	must(t, s.(copier).Copy(t.Context(), "copy/from", "copy/new/to"))
+	putString(t, s, "copy/from", "second")
+	must(t, s.Delete(t.Context(), "copy/from"))
+	wantContent(t, s, "copy/new/to", "first")
+	if s.(copier).Copy(t.Context(), "copy/from", "copy/other") == nil {
+		t.Error("a missing object was copied")
 	}
 }
 

@@ -105,6 +105,17 @@ func (a *Archive) End(ctx context.Context) (end wal.Position, err error) {
 	return end, err
 }
 
+// LogBytesAfter returns the stored size of the chunks that begin after a position.
+func (a *Archive) LogBytesAfter(ctx context.Context, at wal.Position) (n int64, err error) {
+	chunks, err := a.chunksBetween(ctx, at.LSN+1, math.MaxUint64)
+	for _, c := range chunks {
+		if c.End.Ahead(at) { // not on a discarded branch
+			n += c.Size
+		}
+	}
+	return n, err
+}
+
 // chunksBetween lists the chunks whose first LSN is at least from and less than below.
 func (a *Archive) chunksBetween(ctx context.Context, from, below wal.LSN) ([]Chunk, error) {
 	after := ""

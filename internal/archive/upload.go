@@ -10,7 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/wal"
 )
 
 var errFileChanged = fmt.Errorf(
@@ -19,8 +22,12 @@ var errFileChanged = fmt.Errorf(
 // uploader stores the files of one backup. It is safe for concurrent use.
 type uploader struct {
 	*Archive
-	fs      vfs.FS
-	damaged map[string]bool // see [Notes]
+	fs        vfs.FS
+	damaged   map[string]bool                     // see [Notes]
+	earlier   map[string]int                      // see [knownFiles]
+	checkFile func(context.Context, string) error // see [BackupSource]
+	// copyFailed is set if the store has failed to copy an object, so that it is not asked again.
+	copyFailed atomic.Bool
 	// locked is set by the first refusal, so that not every file is sent twice.
 	locked atomic.Bool
 }
@@ -28,12 +35,11 @@ type uploader struct {
 // upload ensures that a file has an object that a restore can read, and sets f.Object. It returns
 // the number of bytes uploaded.
 func (u *uploader) upload(ctx context.Context, path string, f *File) (int64, error) {
-	if f.Object == "" {
-		h := u.hasher()
-		if n, err := copyLocalFile(ctx, u.fs, path, h); err != nil || n != f.Size {
-			return 0, errors.Join(err, sizeError(n, f.Size))
+	known := f.Object != ""
+	if !known {
+		if err := u.identify(ctx, path, f); err != nil {
+			return 0, err
 		}
-		f.Object = hexSum(h)
 	}
 	ids, next, err := u.locate(ctx, f.Object)
 	if err != nil {
@@ -44,8 +50,37 @@ func (u *uploader) upload(ctx context.Context, path string, f *File) (int64, err
 		if reused, err := u.reuse(ctx, id, f.Size); reused || err != nil {
 			return 0, err
 		}
+		if id == f.Object && u.copyEarlier(ctx, *f) {
+			return 0, nil
+		}
+	}
+	if known {
+		if err := u.identify(ctx, path, f); err != nil {
+			return 0, err
+		}
 	}
 	return f.Size, u.replace(ctx, path, *f, id, next)
+}
+
+// identify checks a file and sets both of its hashes, which must match those that it has. They come
+// from the same read, so the upload needs to verify only the cheap one.
+func (u *uploader) identify(ctx context.Context, path string, f *File) error {
+	if u.checkFile != nil {
+		if err := u.checkFile(ctx, f.Name); err != nil {
+			return err
+		}
+	}
+	h, sum := u.hasher(), xxhash.New()
+	n, err := copyLocalFile(ctx, u.fs, path, io.MultiWriter(h, sum))
+	if err != nil {
+		return err
+	}
+	object, checksum := hexSum(h), wal.Hash(sum.Sum64())
+	if n != f.Size || (f.Object != "" && f.Object != object) || (f.Hash != 0 && f.Hash != checksum) {
+		return errFileChanged
+	}
+	f.Object, f.Hash = object, checksum
+	return nil
 }
 
 // replace uploads a file as id, which earlier releases may need, or else as the copy next.
@@ -97,7 +132,7 @@ func (u *uploader) putObject(ctx context.Context, path string, f File, id string
 		return err
 	}
 	defer r.Close()
-	content := &verifyingReader{r: r, hash: u.hasher(), want: f.Object, left: f.Size}
+	content := &verifyingReader{r: r, hash: xxhash.New(), want: f.Hash, left: f.Size}
 	err = u.put(ctx, objectName(id), content, f.Size)
 	switch {
 	case err == nil && u.damaged[id]:
@@ -115,8 +150,8 @@ func (u *uploader) putObject(ctx context.Context, path string, f File, id string
 // fails, instead of leaving a wrong object that the store may not allow to delete.
 type verifyingReader struct {
 	r    io.Reader
-	hash hash.Hash
-	want string
+	hash hash.Hash64
+	want wal.Hash
 	left int64 // bytes
 	err  error
 }
@@ -129,7 +164,7 @@ func (v *verifyingReader) Read(p []byte) (int, error) {
 	n, err := v.r.Read(p[:min(int64(len(p)), v.left)])
 	v.hash.Write(p[:n])
 	v.left -= int64(n)
-	if (v.left == 0 || err == io.EOF) && hexSum(v.hash) != v.want {
+	if (v.left == 0 || err == io.EOF) && wal.Hash(v.hash.Sum64()) != v.want {
 		v.err = errFileChanged
 		return 0, v.err
 	}

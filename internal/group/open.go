@@ -335,6 +335,7 @@ func (g *builder) openArchiving() (err error) {
 		HistoryID:  func() string { return g.Members.Get().HistoryID() },
 		History:    func() origin.History { return g.node.Origin.History(g.Log) },
 		Members:    g.currentMembers,
+		Busy:       g.Load.Busy,
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Comparer = archiving.NewComparer(o)

@@ -90,6 +90,9 @@ func TestVerifyFindsEveryByte(t *testing.T) {
 			if rep, err := VerifyDir(t.Context(), fs, "state", nil); err == nil {
 				t.Errorf("%s: bit %d of byte %d of %d is not found: %+v", n, i%8, i, len(b), rep)
 			}
+			if _, err := VerifyFiles(t.Context(), fs, "state", nil, nil); !errors.Is(err, ErrCorrupt) {
+				t.Errorf("%s: VerifyFiles with byte %d of %d flipped: %v", n, i, len(b), err)
+			}
 			checked++
 		}
 		writeAll(t, fs, path, b)
@@ -146,7 +149,7 @@ func TestVerifyFindsFlipsInLargeState(t *testing.T) {
 		i, bit := rnd.IntN(len(b)), rnd.IntN(8)
 		flipped[i] ^= 1 << bit
 		writeAll(t, fs, path, flipped)
-		if _, err := VerifyDir(t.Context(), fs, "state", nil); err == nil {
+		if _, err := VerifyFiles(t.Context(), fs, "state", nil, nil); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("seed %d: %s: bit %d of byte %d of %d is not found", seed, n, bit, i, len(b))
 		}
 		writeAll(t, fs, path, b)

@@ -25,6 +25,7 @@ type Snapshot struct {
 	pos  wal.Position
 	busy func() bool // see ThrottleWhile
 
+	reportShare  func(float64) // may be nil
 	inconsistent []Inconsistency
 }
 

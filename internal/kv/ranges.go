@@ -232,12 +232,12 @@ func (sn *Snapshot) DigestRanges(ctx context.Context, rate int64) (Digest, Range
 	if err != nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
-	err = walkRows(snapshotOf(sn.sn), func(key, value []byte) error {
+	err = walkRows(snapshotOf(sn.sn), withRowProgress(engineOf(sn.s).db, sn.reportShare, func(key, value []byte) error {
 		if string(key) != layout.PositionRow {
 			r.add(key, value)
 		}
 		return cmp.Or(checker.Add(key, value), d.add(key, value))
-	})
+	}))
 	if err != nil {
 		return Digest{}, RangeDigests{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}

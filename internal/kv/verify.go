@@ -40,36 +40,48 @@ const maxProblems = 20
 
 // VerifyDir checks a state that is not open, without modifying it. It verifies the checksum of
 // every block, decodes every row, and compares the key counts and expiry indexes with the keys. If
-// progress is not nil, it receives the bytes done and the total after each file, and once more
-// after the rows.
+// progress is not nil, it receives the bytes done and the total from time to time.
 //
 // If there are Problems, VerifyDir returns ErrCorrupt and a report that may be partial. If the only
 // problems are inconsistent keys, it returns ErrInconsistent and a complete report. It may also
 // return ErrInUse, ErrNotExist or the context's error.
 func VerifyDir(ctx context.Context, fs vfs.FS, dir string, progress func(done, total int64)) (VerifyReport, error) {
-	return verifyDir(ctx, fs, dir, nil, progress)
+	v := verifier{ctx: ctx, fs: fs, dir: dir, progress: progress}
+	return v.verify(func() error {
+		if err := v.checkFiles(2); err != nil {
+			return err
+		}
+		files := v.done
+		defer func() { v.addProgress(v.total - v.done) }()
+		return v.checkRows(RowOptions{FileOrder: true, Progress: func(share float64) {
+			v.addProgress(files + int64(share*float64(files)) - v.done)
+		}})
+	})
 }
 
-// VerifyIncremental is like VerifyDir for a state of which an older copy was verified. It reads all
-// rows, but skips the block checks of files for which checked returns true. This is much faster if
-// few files are new.
-func VerifyIncremental(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool) (VerifyReport, error) {
-	return verifyDir(ctx, fs, dir, checked, nil)
+// RowOptions configure [VerifyRows]. All are optional.
+type RowOptions struct {
+	// FileOrder also checks the order of the rows' versions across files, which takes another pass.
+	FileOrder bool
+	Busy      func() bool         // see [Snapshot.ThrottleWhile]
+	Progress  func(share float64) // an estimate, from 0 to 1
 }
 
-func verifyDir(ctx context.Context, fs vfs.FS, dir string, checked func(file string) bool, progress func(done, total int64)) (VerifyReport, error) {
-	v := verifier{ctx: ctx, fs: fs, dir: dir, checked: checked, progress: progress}
-	return v.verify(v.run)
+// VerifyRows makes the checks of [VerifyDir] that [VerifyFiles] leaves out, with the same errors.
+func VerifyRows(ctx context.Context, fs vfs.FS, dir string, o RowOptions) (VerifyReport, error) {
+	v := verifier{ctx: ctx, fs: fs, dir: dir}
+	return v.verify(func() error { return v.checkRows(o) })
 }
 
 // verify opens the state, runs the checks and turns their findings into an error.
 func (v *verifier) verify(checks func() error) (VerifyReport, error) {
-	db, closeDB, err := openReadOnly(v.fs, v.dir)
+	db, closeDB, err := openReadOnly(cancelableFS{v.fs, v.ctx}, v.dir)
 	if err != nil {
-		return VerifyReport{}, fmt.Errorf("verify: %w", v.explainOpenError(err))
+		return VerifyReport{}, fmt.Errorf("verify: %w", cmp.Or(v.ctx.Err(), v.explainOpenError(err)))
 	}
 	v.db = db
 	err = checks()
+	err = cmp.Or(v.ctx.Err(), err) // a canceled read is no damage
 	if err == nil && len(v.report.Problems) > 0 {
 		err = fmt.Errorf("%w: %s", ErrCorrupt, v.report.Problems[0])
 	}
@@ -109,22 +121,6 @@ func (v *verifier) addProgress(n int64) {
 	if v.progress != nil {
 		v.progress(v.done, v.total)
 	}
-}
-
-func (v *verifier) run() error {
-	if err := v.checkFiles(2); err != nil {
-		return err
-	}
-	tables, err := v.listTables()
-	if err != nil {
-		return err
-	}
-	if len(tables) == v.report.Tables { // CheckLevels reads every file again
-		if err := v.db.CheckLevels(nil); err != nil {
-			v.reportProblem("order of the files: %v", err)
-		}
-	}
-	return v.checkRows()
 }
 
 type tableFile struct {
@@ -204,22 +200,26 @@ func (v *verifier) checkSystemRows() systemState {
 }
 
 // checkRows reads and checks every row through the normal read path.
-func (v *verifier) checkRows() error {
+func (v *verifier) checkRows(o RowOptions) error {
 	sys := v.checkSystemRows()
 	keys, err := newKeyChecker(v.db)
 	if err != nil {
 		v.reportProblem("%v", err)
 	}
-	indexes, d := verify.IndexChecker{Report: v.reportProblem}, newDigester(v.ctx, 0, nil)
-	err = walkRows(v.db, func(key, value []byte) error {
+	indexes, d := verify.IndexChecker{Report: v.reportProblem}, newDigester(v.ctx, 0, o.Busy)
+	err = walkRows(v.db, withRowProgress(v.db, o.Progress, func(key, value []byte) error {
 		indexes.Add(key, value)
 		return cmp.Or(keys.Add(key, value), d.add(key, value))
-	})
+	}))
+	if err == nil && o.FileOrder {
+		if err := v.db.CheckLevels(nil); err != nil {
+			v.reportProblem("order of the files: %v", err)
+		}
+	}
 	v.report.Keys, v.report.Expiring = indexes.Keys, indexes.Expiring
 	if ctxErr := v.ctx.Err(); ctxErr != nil {
 		return ctxErr
 	}
-	v.addProgress(v.total - v.done)
 	if err != nil {
 		v.reportProblem("%v", err)
 		return nil // the checks below would only report the same damage
@@ -275,4 +275,33 @@ func (f fixedRows) walkRange(r rowRange, fn func(row, value []byte) error) error
 		return nil
 	}
 	return walkBounded(f.r, &pebble.IterOptions{LowerBound: r.from, UpperBound: r.to}, fn)
+}
+
+// cancelableFS reads no table once its context has ended. That is the only way to interrupt
+// [pebble.DB.CheckLevels].
+type cancelableFS struct {
+	vfs.FS
+	ctx context.Context
+}
+
+// Open implements [vfs.FS].
+func (c cancelableFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	f, err := c.FS.Open(name, options...)
+	if err != nil {
+		return nil, err
+	}
+	return cancelableFile{f, c.ctx}, nil
+}
+
+type cancelableFile struct {
+	vfs.File
+	ctx context.Context
+}
+
+// ReadAt implements [io.ReaderAt].
+func (c cancelableFile) ReadAt(b []byte, offset int64) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.File.ReadAt(b, offset)
 }

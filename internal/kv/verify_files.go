@@ -38,6 +38,18 @@ func VerifyFiles(
 	})
 }
 
+// IsTable reports whether a file of a state holds rows.
+func IsTable(name string) bool { return strings.HasSuffix(name, ".sst") }
+
+// VerifyTable checks one table as [VerifyFiles] does, for a caller that is about to read it anyway.
+func VerifyTable(ctx context.Context, fs vfs.FS, dir, name string) error {
+	err := verify.Checksums(ctx, fs, fs.PathJoin(dir, name), readerOptions(fs, dir))
+	if err == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("%w: file %s: %w", ErrCorrupt, name, err)
+}
+
 // explainOpenError adds ErrCorrupt to an error for damage that Pebble does not mark as such.
 func (v *verifier) explainOpenError(err error) error {
 	switch {

@@ -136,9 +136,7 @@ func TestDigestCancelledAndLimited(t *testing.T) {
 	}
 }
 
-// The blocks of previously checked files are skipped. All rows are still read and yield the same
-// digest.
-func TestVerifyIncremental(t *testing.T) {
+func TestVerifyFilesAndRowsAgreeWithVerifyDir(t *testing.T) {
 	t.Parallel()
 	fs := closedState(t)
 	whole, err := VerifyDir(t.Context(), fs, "state", nil)
@@ -146,9 +144,24 @@ func TestVerifyIncremental(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, checked := range []bool{false, true} {
-		rep, err := VerifyIncremental(t.Context(), fs, "state", func(string) bool { return checked })
-		if err != nil || rep.Digest != whole.Digest || rep.Keys != whole.Keys || (rep.Tables == 0) != checked {
+		rep, err := VerifyFiles(t.Context(), fs, "state", func(string) bool { return checked }, nil)
+		if err != nil || rep.Position != whole.Position || rep.Keys != whole.Keys || (rep.Tables == 0) != checked {
 			t.Errorf("checked before: %t: %+v, want %+v: %v", checked, rep, whole, err)
+		}
+	}
+	if rep, err := VerifyRows(t.Context(), fs, "state", RowOptions{}); err != nil || rep.Digest != whole.Digest {
+		t.Errorf("rows: %+v, want %+v: %v", rep, whole, err)
+	}
+}
+
+func TestVerifyFilesFindsWrongSize(t *testing.T) {
+	fs := closedState(t)
+	name, _ := table(t, fs)
+	whole := wholeFile(t, fs, name)
+	for _, content := range []string{"", string(whole[:len(whole)-1]), string(whole) + "\x00"} {
+		writeAll(t, fs, name, []byte(content))
+		if _, err := VerifyFiles(t.Context(), fs, "state", IsTable, nil); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%d of %d bytes: %v", len(content), len(whole), err)
 		}
 	}
 }

@@ -30,6 +30,9 @@ type ArchiveOptions struct {
 	// FinishTimeout limits the upload of the rest of the log at a shutdown. It must not exceed
 	// [MaxFinishTimeout].
 	FinishTimeout time.Duration
+	// DeferAbove is the size in bytes up to which a backup always checks its rows first, because
+	// that takes no time worth saving. The default is 64 MiB.
+	DeferAbove int64
 }
 
 // Enabled reports whether an archive is configured.
@@ -37,7 +40,7 @@ func (o ArchiveOptions) Enabled() bool { return o.URL != "" || o.Store != nil }
 
 // NewArchiver returns an Archiver that does nothing until it is run.
 func NewArchiver(o Options) *Archiver {
-	return &Archiver{o: o, backupDue: make(chan struct{}, 1), verifying: make(chan struct{}, 1)}
+	return &Archiver{o: o, backupDue: make(chan struct{}, 1), checks: make(chan deferredCheck, maxDeferredChecks)}
 }
 
 // AlarmArchive is raised while the archive cannot be written or has a gap.
@@ -52,15 +55,23 @@ const AlarmArchive = "archive"
 // before they are archived leave a gap, which is reported until a backup closes it.
 type Archiver struct {
 	o         Options
-	owned     atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
-	backupDue chan struct{} // capacity 1
-	// verifying is held while a backup has its checkpoint open. Backups at the same position share
-	// one checkpoint, which Pebble locks.
-	verifying chan struct{}
+	owned     atomic.Bool      // the archive is known to belong to this history; see listAndCheckOwner
+	backupDue chan struct{}    // capacity 1
 	overdue   *overdueTimer    // owned by Run
 	recorded  recordedMachines // owned by Run
 
-	firstBackupDue atomic.Bool // see setFirstBackupDue
+	firstBackupDue atomic.Bool  // see setFirstBackupDue
+	inherited      atomic.Bool  // see checkInherited
+	uncheckedFork  wal.Position // see checkInherited; owned by Run
+
+	checkpoints atomic.Int64 // numbers the directories of linkCheckpoint
+	deferred    atomic.Int64 // checks that are reserved, queued or running
+	checks      chan deferredCheck
+
+	alarm struct { // the causes of AlarmBackup
+		sync.Mutex
+		schedule, check string
+	}
 
 	mu struct {
 		sync.Mutex
@@ -191,6 +202,9 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.inherited.Store(false)
+	a.uncheckedFork = listed.inherited
+	a.checkInherited(ctx, ar, at)
 	a.recorded = recordedMachines{} // another node may have archived meanwhile
 	if err := a.recordMachines(ctx); err != nil {
 		return err
@@ -224,6 +238,7 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 		}
 		a.setPosition(c.End)
 		a.recordResult(nil)
+		a.checkInherited(ctx, ar, c.End)
 	}
 	return ctx.Err()
 }
@@ -263,6 +278,9 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 			continue
 		}
 		if len(frames) > 0 && max(time.Since(frames[0].Time), time.Since(began)) >= a.o.Archive.Interval {
+			break
+		}
+		if len(frames) > 0 && a.uncheckedFork.LSN != 0 { // a restore waits for these
 			break
 		}
 		if current, _ := a.duty(); !current {
@@ -334,6 +352,7 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 	if a.mu.failed != nil {
 		s.Error, s.Since = a.mu.failed.Error(), a.mu.since
 	}
+	s.Inherited = a.inherited.Load() && a.firstBackupDue.Load() && s.Archives && s.Gap == 0 && s.Error == ""
 	known := a.mu.known
 	a.mu.Unlock()
 	if committed := a.o.Committed.LSN(); s.Archives && known && committed > s.Archived.LSN {
@@ -393,7 +412,7 @@ func (a *Archiver) recordBackups(all ...archive.Backup) {
 	for _, b := range all {
 		last := a.mu.last.Created
 		if b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {
-			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created}
+			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created, Early: b.Note == earlyBackupNote}
 		}
 	}
 }

@@ -1,8 +1,8 @@
 package archiving
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,6 +15,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/snapshot"
 )
 
 // Backup uploads a checkpoint of this node's state to the archive without blocking writes.
@@ -59,45 +60,7 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	// An operator who backs up a wrong copy has accepted it.
 	m.Files = slices.DeleteFunc(slices.Clone(m.Files), store.IsWrongMark)
 	emit(admin.Event{Message: fmt.Sprintf("checkpoint at LSN %d: %d files, %d bytes", m.Position.LSN, len(m.Files), m.Bytes())})
-	// Reading the checkpoint verifies it before the upload, and yields the digest that a restore
-	// must reproduce.
-	known, err := ar.BackedUpFilter(ctx)
-	if err != nil {
-		return admin.BackupResult{}, err
-	}
-	files := map[string]archive.File{}
-	for _, f := range m.Files {
-		files[f.Name] = archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash}
-	}
-	select {
-	case a.verifying <- struct{}{}:
-	case <-ctx.Done():
-		return admin.BackupResult{}, context.Cause(ctx)
-	}
-	rep, err := kv.VerifyIncremental(ctx, a.o.FS, snap.Dir(), func(file string) bool { return known(files[file]) })
-	<-a.verifying
-	if errors.Is(err, kv.ErrInconsistent) {
-		// One inconsistent key must not prevent a backup of the others.
-		emit(admin.Event{Message: "warning: the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0]})
-	} else if err != nil {
-		return admin.BackupResult{}, fmt.Errorf("checkpoint: %w", err)
-	}
-	src := archive.BackupSource{FS: a.o.FS, Dir: snap.Dir(), History: a.o.HistoryID(), Node: a.o.Node, Position: m.Position, Digest: rep.Digest.Hash, Keys: rep.Keys, Note: req.Note, Protect: req.Protect}
-	if t, err := a.o.Store.Log.TimeOf(m.Position.LSN); err == nil {
-		// Fails if the log starts at this position.
-		src.Written = t.UTC()
-	}
-	for _, f := range m.Files {
-		src.Files = append(src.Files, files[f.Name])
-	}
-	last := time.Now()
-	b, err := ar.CreateBackup(ctx, src, func(p archive.Progress) {
-		if time.Since(last) < 200*time.Millisecond && p.Files < p.FilesTotal {
-			return
-		}
-		last = time.Now()
-		emit(admin.Event{Message: fmt.Sprintf("file %d of %d, %d bytes sent", p.Files, p.FilesTotal, p.Sent), Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1))})
-	})
+	b, err := a.backUpFiles(ctx, ar, snap.Dir(), m, req, emit)
 	if err != nil {
 		return admin.BackupResult{}, err
 	}
@@ -105,5 +68,80 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	a.closeGap(b.Position)
 	a.o.Logger.Info("backup made", "id", b.ID, "position", b.Position, "files", len(b.Files), "bytes", b.TotalSize(), "sent", b.Sent, "duration", time.Since(began))
 	return admin.BackupResult{ID: b.ID, Node: a.o.Node, URL: secret.RedactURL(a.o.Archive.URL), Position: b.Position, Digest: b.Digest, Keys: b.Keys, Files: len(b.Files), Bytes: b.TotalSize(), Sent: b.Sent,
-		Seconds: time.Since(began).Seconds()}, nil
+		Unchecked: b.Unchecked, Seconds: time.Since(began).Seconds()}, nil
+}
+
+// backUpFiles checks and uploads a snapshot. It checks the rows first, or queues that check.
+func (a *Archiver) backUpFiles(
+	ctx context.Context, ar *archive.Archive, dir string, m snapshot.Manifest, req admin.BackupRequest, emit func(admin.Event),
+) (b archive.Backup, err error) {
+	c, err := a.linkCheckpoint(dir, m)
+	if err != nil {
+		return b, fmt.Errorf("checkpoint: %w", err)
+	}
+	src := a.backupSource(c, req)
+	src.Unchecked = req.NoDigest && m.Bytes() > cmp.Or(a.o.Archive.DeferAbove, defaultDeferAbove) && a.reserveCheck()
+	defer func() {
+		switch {
+		case src.Unchecked && err == nil:
+			a.checks <- deferredCheck{c, ar, b}
+			return
+		case src.Unchecked:
+			a.deferred.Add(-1)
+		case err == nil:
+			a.setBackupAlarm(&a.alarm.check, "")
+		}
+		a.removeCheckpoint(c)
+	}()
+	known := ar.BackedUpFilter(ctx)
+	c.allNew = !slices.ContainsFunc(src.Files, func(f archive.File) bool { return kv.IsTable(f.Name) && known(f) })
+
+	progress := throttleProgress(emit)
+	rep, err := kv.VerifyFiles(ctx, a.o.FS, c.dir, kv.IsTable, nil) // src checks the tables
+	if err == nil && !src.Unchecked {
+		o := kv.RowOptions{Progress: func(share float64) { progress("checking the rows", share) }}
+		rep, err = a.checkRows(ctx, c, o, func(problem string) { emit(admin.Event{Message: "warning: " + problem}) })
+	}
+	if err != nil {
+		return b, fmt.Errorf("checkpoint: %w", err)
+	}
+	src.Digest, src.Keys = rep.Digest.Hash, rep.Keys
+	return ar.CreateBackup(ctx, src, func(p archive.Progress) {
+		if p.Bytes < p.Total || p.Files == p.FilesTotal { // the last files are empty
+			progress(fmt.Sprintf("file %d of %d, %d bytes sent", p.Files, p.FilesTotal, p.Sent), float64(p.Bytes)/float64(max(p.Total, 1)))
+		}
+	})
+}
+
+// backupSource describes a checkpoint. Each new table is checked just before it is hashed and sent,
+// so that the disk has to deliver it only once for all three.
+func (a *Archiver) backupSource(c checkpoint, req admin.BackupRequest) archive.BackupSource {
+	src := archive.BackupSource{
+		FS: a.o.FS, Dir: c.dir, History: a.o.HistoryID(), Node: a.o.Node, Position: c.Position, Note: req.Note, Protect: req.Protect,
+		CheckFile: func(ctx context.Context, name string) error {
+			if !kv.IsTable(name) {
+				return nil
+			}
+			return kv.VerifyTable(ctx, a.o.FS, c.dir, name)
+		},
+	}
+	if t, err := a.o.Store.Log.TimeOf(c.Position.LSN); err == nil {
+		// Fails if the log starts at this position.
+		src.Written = t.UTC()
+	}
+	for _, f := range c.Files {
+		src.Files = append(src.Files, archive.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
+	}
+	return src
+}
+
+// throttleProgress returns a function that emits progress once a second, and at the end of a phase.
+func throttleProgress(emit func(admin.Event)) func(message string, share float64) {
+	last := time.Now()
+	return func(message string, share float64) {
+		if time.Since(last) >= time.Second || share >= 1 {
+			last = time.Now()
+			emit(admin.Event{Message: message, Percent: 100 * share})
+		}
+	}
 }

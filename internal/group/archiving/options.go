@@ -33,6 +33,8 @@ type Options struct {
 	History func() origin.History
 	// Members returns the nodes of the group, including this one.
 	Members func() failover.Roster
+	// Busy reports whether background work should give way to clients.
+	Busy func() bool
 
 	ApplyDelay time.Duration // of this node
 	Store      *store.Store

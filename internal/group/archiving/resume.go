@@ -101,7 +101,7 @@ func (a *Archiver) openGap(notes archive.Notes, backups []archive.Backup) wal.LS
 
 // newestBackup returns the position of the newest backup that may belong to this log's history.
 func (a *Archiver) newestBackup(all []archive.Backup) wal.Position {
-	positions := archivedPositions(nil, all)
+	positions := archivedPositions(nil, slices.DeleteFunc(slices.Clone(all), archive.Backup.IsRejected))
 	// Newest first, because after a start each comparison may read a segment.
 	slices.SortFunc(positions, func(p, q wal.Position) int { return cmp.Compare(q.LSN, p.LSN) })
 	for _, p := range positions {

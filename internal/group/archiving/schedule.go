@@ -6,14 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"repld/internal/archive"
 	"repld/internal/operate/admin"
 )
 
-// AlarmBackup is raised while scheduled backups or their expiry fail.
+// AlarmBackup is raised while scheduled backups or their expiry fail, or the last deferred check
+// has failed.
 const AlarmBackup = "backup"
+
+// setBackupAlarm sets or clears a field of a.alarm, and updates [AlarmBackup].
+func (a *Archiver) setBackupAlarm(cause *string, text string) {
+	a.alarm.Lock()
+	defer a.alarm.Unlock()
+	*cause = text
+	if text = cmp.Or(a.alarm.schedule, a.alarm.check); text != "" {
+		a.o.Alarms.Raise(AlarmBackup, text)
+	} else {
+		a.o.Alarms.Clear(AlarmBackup)
+	}
+}
 
 // backupRetryInterval is the longest delay after a failed attempt.
 const backupRetryInterval = 10 * time.Minute
@@ -24,24 +38,26 @@ const gapBackupNote = "after a gap in the log"
 // RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
 // next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
 // neither delay nor repeat it. A gap in the archived log is closed at once, also without a
-// schedule, and a new generation gets its first backup.
+// schedule, and a new generation gets its first backup. Heavy writes bring a backup forward; see
+// [isDueEarly]. On every node, RunSchedule also runs the deferred checks of its backups.
 func (a *Archiver) RunSchedule(ctx context.Context) error {
 	o := a.o.Archive
 	if !o.Enabled() {
 		<-ctx.Done()
 		return nil
 	}
+	var checker sync.WaitGroup
+	defer checker.Wait()
+	checker.Go(func() { a.runDeferredChecks(ctx) })
 	every := cmp.Or(o.BackupEvery, backupRetryInterval)
 	overdue := startOverdueTimer(2*max(every, time.Hour), func(limit time.Duration) {
-		a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("no backup has ended for %s: the store hangs or is too slow", limit))
+		a.setBackupAlarm(&a.alarm.schedule, fmt.Sprintf("no backup has made progress for %s: the store hangs or is too slow", limit))
 	})
 	defer overdue.stop()
+	failed := false
 	for wait := min(o.Interval, every); ; overdue.reset() {
-		select {
-		case <-ctx.Done():
+		if a.awaitBackup(ctx, min(wait, every), !failed); ctx.Err() != nil {
 			return nil
-		case <-time.After(min(wait, every)):
-		case <-a.backupDue:
 		}
 		var err error
 		switch s := a.Status(); {
@@ -50,41 +66,50 @@ func (a *Archiver) RunSchedule(ctx context.Context) error {
 		case !s.Archives || s.Archived.LSN == 0:
 			wait = o.Interval
 		default:
-			wait, err = a.maintainBackups(ctx, s.Gap != 0)
+			wait, err = a.maintainBackups(ctx, s.Gap != 0, overdue)
 		}
+		failed = err != nil && !errors.Is(err, archive.ErrRetained)
 		if errors.Is(err, archive.ErrRetained) {
 			// An early retry would read the newest backup back again, and be refused again.
-			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("backups are taken, but %v; "+
+			a.setBackupAlarm(&a.alarm.schedule, fmt.Sprintf("backups are taken, but %v; "+
 				"make archive.retain longer than the store's lock, allow deletion, "+
 				"or remove archive.retain", err))
 			continue
 		}
 		if err != nil && ctx.Err() == nil {
 			wait = backupRetryInterval
-			a.o.Alarms.Raise(AlarmBackup, fmt.Sprintf("%v; run replctl backup check", err))
+			a.setBackupAlarm(&a.alarm.schedule, fmt.Sprintf("%v; run replctl backup check", err))
 			continue
 		}
-		a.o.Alarms.Clear(AlarmBackup)
+		a.setBackupAlarm(&a.alarm.schedule, "")
 	}
 }
 
 // maintainBackups takes a backup if one is due or there is a gap, and expires old ones. It returns
 // the time until the next one is due.
-func (a *Archiver) maintainBackups(ctx context.Context, gap bool) (time.Duration, error) {
+func (a *Archiver) maintainBackups(ctx context.Context, gap bool, overdue *overdueTimer) (time.Duration, error) {
 	ar, all, err := a.listOwnBackups(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("the scheduled backup failed: %w", err)
 	}
 	o, now := a.o.Archive, time.Now()
 	due, policy := nextBackup(all, o.BackupEvery, now), retention(all, o.BackupEvery, o.Retain, now)
-	if gap || !due.After(now) {
-		req := admin.BackupRequest{Note: "scheduled"}
-		if gap {
-			req.Note = gapBackupNote
-		} else if a.firstBackupDue.Load() {
-			req.Note = "after a restore"
-		}
-		if _, err := a.Backup(ctx, req, func(admin.Event) {}); err != nil {
+	policy.Progress = func(archive.Progress) { overdue.reset() }
+	var req admin.BackupRequest
+	switch {
+	case gap:
+		req.Note = gapBackupNote
+		// Nothing can be restored until it ends. After a rejection, that would repeat for ever.
+		req.NoDigest = !slices.ContainsFunc(all, archive.Backup.IsRejected)
+	case !due.After(now) && a.firstBackupDue.Load():
+		req = admin.BackupRequest{Note: "after a restore", NoDigest: true}
+	case !due.After(now):
+		req.Note = "scheduled"
+	case a.needsEarlyBackup(ctx):
+		req.Note = earlyBackupNote
+	}
+	if req.Note != "" {
+		if _, err := a.Backup(ctx, req, func(admin.Event) { overdue.reset() }); err != nil {
 			return 0, fmt.Errorf("the scheduled backup failed: %w", err)
 		}
 		due = time.Now().Add(cmp.Or(o.BackupEvery, backupRetryInterval))
@@ -121,20 +146,29 @@ func (a *Archiver) listOwnBackups(ctx context.Context) (*archive.Archive, []arch
 	return ar, l.backups, err
 }
 
-// nextBackup returns when a backup is due. It ignores backups that a wrong clock has dated far in
-// the future, which would suspend the schedule (R19).
+// nextBackup returns when a backup is due.
 func nextBackup(all []archive.Backup, every time.Duration, now time.Time) (due time.Time) {
-	for _, b := range all {
-		if next := b.Created.Add(every); next.After(due) && b.Created.Sub(now) < every {
-			due = next
-		}
+	if last, found := lastBackup(all, every, now); found {
+		due = last.Created.Add(every)
 	}
 	return due
+}
+
+// lastBackup returns the backup from which the schedule counts. It ignores those that a wrong clock
+// has dated far in the future, which would suspend the schedule (R19).
+func lastBackup(all []archive.Backup, every time.Duration, now time.Time) (last archive.Backup, found bool) {
+	for _, b := range all {
+		if b.Created.After(last.Created) && b.Created.Sub(now) < every && !b.IsRejected() {
+			last, found = b, true
+		}
+	}
+	return last, found
 }
 
 // retention returns the policy under which each point of the last period can be restored. It keeps
 // the backups of that period and the one before them, or, until there is one, the whole log.
 func retention(all []archive.Backup, every, period time.Duration, now time.Time) archive.RetentionPolicy {
+	all = slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return !b.IsProven() })
 	since, covered := oldestNeeded(all, every, period, now)
 	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: since, FromStart: !covered}
 	p.Salvage = period

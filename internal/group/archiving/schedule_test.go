@@ -15,3 +15,35 @@ func TestNextBackupIgnoresFutureDates(t *testing.T) {
 		t.Errorf("the next backup is due in %v, want 23h", got)
 	}
 }
+
+// R36: heavy writes bring a backup forward, within a bound.
+func TestBackupIsDueEarlyOnceLogOutweighsIt(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for _, tc := range []struct {
+		size, log int64
+		age       time.Duration
+		want      bool
+	}{
+		{1 << 30, 1<<30 + 1, time.Hour, true},
+		{1 << 30, 1 << 30, 23 * time.Hour, false},
+		{1 << 30, 1 << 40, 59 * time.Minute, false},
+		{1, minEarlyLogBytes, time.Hour, false},
+	} {
+		last := archive.Backup{Created: now.Add(-tc.age), Files: []archive.File{{Size: tc.size}}}
+		if got := isDueEarly(last, tc.log, 24*time.Hour, now); got != tc.want {
+			t.Errorf("%+v: got %t", tc, got)
+		}
+	}
+}
+
+// Neither early backups nor an unchecked one at its start shorten the period.
+func TestRetentionCoversPeriodWithEarlyBackups(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	var all []archive.Backup
+	for age := range 100 {
+		all = append(all, archive.Backup{Created: now.Add(-time.Duration(age) * time.Hour), Unchecked: age == 48})
+	}
+	if got := now.Sub(retention(all, 24*time.Hour, 48*time.Hour, now).Since); got != 49*time.Hour {
+		t.Errorf("the oldest kept backup is %v old, want 49h", got)
+	}
+}

@@ -14,6 +14,9 @@ type BackupRequest struct {
 	Protect bool `json:"protect,omitempty"`
 	// AllowDataLoss makes restores follow this node, although its log lacks the end of the archive.
 	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
+	// NoDigest lets the node check the rows, and compute their digest, after it has answered.
+	// Release 0.6.0 and earlier reject it.
+	NoDigest bool `json:"no_digest,omitempty"`
 }
 
 // BackupResult describes a completed backup.
@@ -28,6 +31,8 @@ type BackupResult struct {
 	Bytes    int64        `json:"bytes"`
 	Sent     int64        `json:"sent"` // bytes uploaded; the archive already had the rest
 	Seconds  float64      `json:"seconds"`
+	// Unchecked means that Digest is not known yet; see [BackupRequest.NoDigest].
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // ArchiveStatus reports the progress of log archiving.
@@ -52,6 +57,7 @@ type LastBackup struct {
 	Node    string    `json:"node"` // the node that took the backup
 	LSN     wal.LSN   `json:"lsn"`
 	Created time.Time `json:"created"`
+	Early   bool      `json:"early,omitempty"` // heavy writes have brought it forward
 }
 
 // LastBackup returns the newest backup known to any node, or the zero value if there is none.

@@ -36,7 +36,7 @@ var kinds = []AlarmKind{
 		"Clients write faster than the job cleans up, its records cannot be committed, or a key is inconsistent.",
 		"Reduce the writes, or use a faster disk. " +
 			"If the job skips data, run `replctl verify --repair-keys` on the active."},
-	{"backup", Warning, "Scheduled backups or their expiry are failing.",
+	{"backup", Warning, "Scheduled backups, their expiry or the check of a backup are failing.",
 		"The archive refuses writes or deletions, or is too slow.",
 		"Run `replctl backup check`, correct what it reports, and run `replctl backup create`. " +
 			"If deletions are refused, raise or remove archive.retain."},
