@@ -148,14 +148,18 @@ func (a *app) checkGroupBackups(ctx context.Context, f archiveFlags, deep bool) 
 	return g, nil
 }
 
-// archiveProgress returns a function that shows the progress of an archive check once a second.
+// archiveProgress returns a function that shows the progress of a check once a second.
 func (a *app) archiveProgress() func(archive.Progress) {
 	last := a.now()
 	return func(p archive.Progress) {
 		if now := a.now(); now.Sub(last) > time.Second {
 			last = now
+			message := "checking the state"
+			if p.FilesTotal > 0 {
+				message = fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal)
+			}
 			a.showProgress(admin.Event{
-				Message: fmt.Sprintf("%d of %d objects", p.Files, p.FilesTotal),
+				Message: message,
 				Percent: 100 * float64(p.Bytes) / float64(max(p.Total, 1)),
 			})
 		}

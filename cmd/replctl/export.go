@@ -74,7 +74,9 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 		_ = file.Close() // already closed, or about to be removed
 		_ = os.Remove(file.Name())
 	}()
-	out, err := c.Export(ctx, req, &progressWriter{a: a, w: file, last: a.now()})
+	written := &progressWriter{a: a, w: file, last: a.now()}
+	req.Progress = func(percent float64) { written.percent = percent }
+	out, err := c.Export(ctx, req, written)
 	if err != nil {
 		return fmt.Errorf("%w. No file was written", err)
 	}
@@ -95,10 +97,11 @@ func (a *app) export(ctx context.Context, c *admin.Client, name string, req admi
 
 // progressWriter reports the number of bytes written, once a second.
 type progressWriter struct {
-	a    *app
-	w    io.Writer
-	done int64
-	last time.Time
+	a       *app
+	w       io.Writer
+	done    int64
+	percent float64 // 0 if the node does not report it
+	last    time.Time
 }
 
 // Write implements io.Writer.
@@ -107,7 +110,7 @@ func (g *progressWriter) Write(b []byte) (int, error) {
 	g.done += int64(n)
 	if now := g.a.now(); now.Sub(g.last) >= time.Second {
 		g.last = now
-		g.a.showProgress(admin.Event{Message: bytesize.Format(g.done) + " written"})
+		g.a.showProgress(admin.Event{Message: bytesize.Format(g.done) + " written", Percent: g.percent})
 	}
 	return n, err
 }

@@ -205,8 +205,7 @@ func (m *progressReader) Read(b []byte) (int, error) {
 			return n, err
 		}
 		rate := float64(m.done) / now.Sub(m.began).Seconds()
-		left := time.Duration(float64(m.size-m.done) / rate * float64(time.Second))
-		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s, %v left", bytesize.Format(m.done), bytesize.Format(m.size), m.verb, bytesize.Format(int64(rate)), left.Round(time.Second)),
+		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s", bytesize.Format(m.done), bytesize.Format(m.size), m.verb, bytesize.Format(int64(rate))),
 			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
 	}
 	return n, err

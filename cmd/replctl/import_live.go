@@ -81,8 +81,7 @@ func liveImportProgress(r admin.FollowResult, now time.Time) admin.Event {
 	if r.Size == 0 || rate == 0 {
 		return admin.Event{Message: fmt.Sprintf("%s loaded, %s/s", bytesize.Format(r.Read), bytesize.Format(int64(rate)))}
 	}
-	left := time.Duration(float64(r.Size-r.Read) / rate * float64(time.Second)).Round(time.Second)
-	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s, %v left", bytesize.Format(r.Read), bytesize.Format(r.Size), bytesize.Format(int64(rate)), left), Percent: 100 * float64(r.Read) / float64(r.Size)}
+	return admin.Event{Message: fmt.Sprintf("%s of %s loaded, %s/s", bytesize.Format(r.Read), bytesize.Format(r.Size), bytesize.Format(int64(rate))), Percent: 100 * float64(r.Read) / float64(r.Size)}
 }
 
 // emitLiveImport prints the status of a live import, and fails if the import has a problem.

@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/term"
 
@@ -14,23 +16,54 @@ import (
 
 // showProgress shows the progress of a long-running operation: as a redrawn bar on a terminal, or
 // else as one line per event. It writes to standard error, so that standard output holds only
-// results.
+// results. It adds the time left to each event that has a percentage.
 func (a *app) showProgress(e admin.Event) {
 	a.progress.Lock()
 	defer a.progress.Unlock()
 	e.Message = escape.Line(e.Message)
+	left := ""
+	if e.Percent > 0 {
+		left = a.phase.timeLeft(e.Percent, a.now())
+	}
 	switch {
 	case e.Percent <= 0:
 		a.endProgressBar()
 		fmt.Fprintf(a.terminal, "  %s\n", e.Message)
 	case terminalWidth(a.terminal) == 0:
-		fmt.Fprintf(a.terminal, "  %s (%.0f %%)\n", e.Message, e.Percent)
+		if left != "" {
+			left = ", " + left
+		}
+		fmt.Fprintf(a.terminal, "  %s (%.0f %%%s)\n", e.Message, e.Percent, left)
 	default:
+		if left != "" {
+			e.Message = left + "  " + e.Message // a narrow terminal cuts the end off
+		}
 		fmt.Fprint(a.terminal, "\r"+formatProgressBar(e.Message, e.Percent, terminalWidth(a.terminal))+"\x1b[K")
 		if a.bar = true; e.Percent >= 100 {
 			a.endProgressBar()
 		}
 	}
+}
+
+// progressPhase is a series of events whose percentage does not fall.
+type progressPhase struct {
+	began       time.Time
+	first, last float64 // percent; 0 before the first event
+}
+
+// timeLeft records an event, and extrapolates the phase's average speed. It returns "" in the first
+// second, and at the end.
+func (p *progressPhase) timeLeft(percent float64, now time.Time) string {
+	if p.last == 0 || percent < p.last {
+		*p = progressPhase{began: now, first: percent}
+	}
+	p.last = percent
+	elapsed := now.Sub(p.began)
+	if elapsed < time.Second || percent == p.first || percent >= 100 {
+		return ""
+	}
+	seconds := math.Ceil(elapsed.Seconds() * (100 - percent) / (percent - p.first))
+	return (time.Duration(min(seconds, math.MaxInt32)) * time.Second).String() + " left"
 }
 
 // endProgressBar begins a new line below a bar.

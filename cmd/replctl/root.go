@@ -45,6 +45,7 @@ type app struct {
 	parsed   bool       // the command line was parsed successfully
 	bar      bool       // the cursor is at the end of a progress bar
 	progress sync.Mutex // held by showProgress
+	phase    progressPhase
 }
 
 // execute runs one command line and returns the exit code.

@@ -38,7 +38,7 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 		return Report{}, err
 	}
 	for _, path := range groups {
-		g := verifyGroup(ctx, path, !o.NoReplay)
+		g := verifyGroup(ctx, path, o)
 		if path != dir {
 			home := filepath.Join(path, "..", "..")
 			verifyIdentity(&g, home)
@@ -116,12 +116,12 @@ func GroupDirs(dir, only string) ([]string, error) {
 	return nil, errors.New(strings.TrimSpace(dir + " holds no group " + only))
 }
 
-func verifyGroup(ctx context.Context, dir string, replay bool) GroupReport {
+func verifyGroup(ctx context.Context, dir string, o Options) GroupReport {
 	g := GroupReport{Group: filepath.Base(dir)}
 	verifyEpochFile(&g, dir)
 	verifyEntries(&g, dir, datadir.OfGroup)
-	state, haveState := verifyState(ctx, &g, dir)
-	verifyLog(ctx, &g, dir, state, haveState, replay)
+	state, haveState := verifyState(ctx, &g, dir, o.reportBytes)
+	verifyLog(ctx, &g, dir, state, haveState, !o.NoReplay)
 	verifyMissingState(&g, dir)
 	verifyIncomingState(&g, dir)
 	verifyDiverged(&g, dir)
@@ -180,13 +180,13 @@ func verifyEpochFile(g *GroupReport, dir string) {
 	g.addCheck("epoch", VerdictOK, "epoch %d held by %s, sync set %s, voter %v", s.Epoch(), cmp.Or(s.Holder(), "-"), s.Sync(), s.Voter)
 }
 
-func verifyState(ctx context.Context, g *GroupReport, dir string) (kv.Digest, bool) {
+func verifyState(ctx context.Context, g *GroupReport, dir string, progress func(done, total int64)) (kv.Digest, bool) {
 	path := filepath.Join(dir, datadir.State)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return kv.Digest{}, false // see verifyMissingState
 	}
 	start := time.Now()
-	rep, err := kv.VerifyDir(ctx, vfs.Default, path, nil)
+	rep, err := kv.VerifyDir(ctx, vfs.Default, path, progress)
 	g.State = rep.Position
 	for _, p := range rep.Problems {
 		g.addCheck("state", VerdictDamaged, "%s", p)

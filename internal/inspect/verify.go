@@ -56,3 +56,10 @@ func VerifyStateCopy(ctx context.Context, dir string) Report {
 	verifyStateCopy(ctx, &g, dir)
 	return newReport(dir, g)
 }
+
+// reportBytes reports the progress of the check of a state.
+func (o Options) reportBytes(done, total int64) {
+	if o.Progress != nil {
+		o.Progress(archive.Progress{Bytes: done, Total: total})
+	}
+}

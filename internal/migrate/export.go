@@ -36,7 +36,7 @@ func Export(
 	if req.FunctionsOnly {
 		err = rdbconv.SaveLibraries(v, f)
 	} else {
-		out.Keys, err = rdbconv.Save(v, f, nil)
+		out.Keys, err = rdbconv.SaveWithProgress(v, f, req.Progress)
 	}
 	if errors.Is(err, rdbconv.ErrFieldTTL) {
 		err = fmt.Errorf("%w: add --for 7.4 or, for Valkey, remove the TTLs with HPERSIST", err)

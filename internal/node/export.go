@@ -88,7 +88,7 @@ func (e exporter) current(
 	if err != nil {
 		return out, fmt.Errorf("export from the active: %w; see replctl status", err)
 	}
-	return admin.ReadExport(resp, active, file)
+	return admin.ReadExport(resp, active, file, req.Progress)
 }
 
 // ExportOfActive implements psyncserver.Source.

@@ -30,6 +30,7 @@ type Digests struct {
 		sync.Mutex
 		installs uint64             // number of calls to Cancel
 		stop     context.CancelFunc // cancels the latest digest
+		percent  float64            // of the running digest
 		order    []string
 		results  map[string]admin.NodeDigest
 		ranges   map[string]kv.RangeDigests
@@ -142,6 +143,8 @@ func (d *Digests) digest(ctx context.Context, m queuedMark) {
 		d.fail(m.DigestMark, reasonReplaced)
 		return
 	}
+	m.Snapshot.ReportShare(d.setShare)
+	defer d.setShare(0)
 	r := admin.NodeDigest{Node: d.node, Position: m.Position}
 	m.Snapshot.ThrottleWhile(d.Busy)
 	sum, ranges, err := m.Snapshot.DigestRanges(ctx, digestReadRate(m.ID, d.rate))
@@ -158,6 +161,19 @@ func (d *Digests) digest(ctx context.Context, m queuedMark) {
 		d.retainSnapshot(m, ranges)
 	}
 	d.storeResult(m.ID, r)
+}
+
+func (d *Digests) setShare(share float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.percent = 100 * share
+}
+
+// percent returns how far the running digest has come, or 0.
+func (d *Digests) percent() float64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.percent
 }
 
 // rateSeparator separates the name of a mark from the read rate of its digests, in bytes per

@@ -168,7 +168,10 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 			mu.Lock()
 			defer mu.Unlock()
 			if len(waiting) > 0 {
-				emit(admin.Event{Message: fmt.Sprintf("after %s: %s still reading", time.Since(began).Round(time.Second), strings.Join(waiting, ", "))})
+				emit(admin.Event{
+					Message: fmt.Sprintf("after %s: %s still reading", time.Since(began).Round(time.Second), strings.Join(waiting, ", ")),
+					Percent: v.o.Digests.percent(), // all nodes read the same rows
+				})
 			}
 		})
 	})

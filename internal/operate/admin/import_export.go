@@ -52,6 +52,9 @@ type ExportRequest struct {
 	OldestVersion bool `json:"oldest,omitempty"`    // that holds the data; overrides FieldTTLs
 	FunctionsOnly bool `json:"functions,omitempty"` // leave the keys out
 	OnlyIfActive  bool `json:"active,omitempty"`    // a standby refuses
+
+	// Progress, if set, is told the percentage of keys done, by the goroutine that writes the file.
+	Progress func(percent float64) `json:"-"`
 }
 
 func (r *ExportRequest) parameters() map[string]*bool {
@@ -68,6 +71,9 @@ func (r ExportRequest) URL() string {
 		if *value {
 			q.Set(name, "1")
 		}
+	}
+	if r.Progress != nil {
+		q.Set(progressParam, "1")
 	}
 	return (&url.URL{Path: PathExport, RawQuery: q.Encode()}).String()
 }
@@ -203,7 +209,14 @@ func HandleExport(s *Server, save func(context.Context, ExportRequest, io.Writer
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Trailer", trailerExport)
-		out, err := save(r.Context(), req, w)
+		file := io.Writer(w)
+		if r.URL.Query().Get(progressParam) == "1" {
+			pieces := &pieceWriter{to: w}
+			file = pieces
+			req.Progress = func(percent float64) { pieces.percent = percent }
+			_, _ = io.WriteString(w, progressMagic) // the next write fails too
+		}
+		out, err := save(r.Context(), req, file)
 		if err != nil {
 			out.Error = err.Error()
 		}
@@ -258,13 +271,13 @@ func (c *Client) Export(ctx context.Context, req ExportRequest, file io.Writer) 
 	if err != nil {
 		return out, err
 	}
-	return ReadExport(resp, c.name, file)
+	return ReadExport(resp, c.name, file, req.Progress)
 }
 
 // ReadExport copies the response of a node to an [ExportRequest] into file, and closes it.
-func ReadExport(resp *http.Response, node string, file io.Writer) (out ExportResult, err error) {
+func ReadExport(resp *http.Response, node string, file io.Writer, progress func(float64)) (out ExportResult, err error) {
 	defer resp.Body.Close()
-	if _, err := io.Copy(file, resp.Body); err != nil {
+	if err := copyExport(file, resp.Body, progress); err != nil {
 		return out, fmt.Errorf("the exported file is incomplete: %w", err)
 	}
 	text, err := url.QueryUnescape(resp.Trailer.Get(trailerExport))

@@ -19,6 +19,27 @@ import (
 // expiry of hash fields and the streams without a portable encoding (see
 // rdb.IsNonPortableStreamString). Save calls deferKey for each omitted stream.
 func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int64, err error) {
+	return saveKeys(v, f, deferKey, func(int64) {})
+}
+
+// SaveWithProgress is like [Save], and reports the percentage of keys done. progress may be nil.
+func SaveWithProgress(v kv.View, f *rdb.Writer, progress func(percent float64)) (keys int64, err error) {
+	if progress == nil {
+		return Save(v, f, nil)
+	}
+	var total int64
+	for db := range kv.Databases {
+		v.SelectDB(db)
+		n, err := v.Len()
+		if err != nil {
+			return 0, err
+		}
+		total += n
+	}
+	return saveKeys(v, f, nil, func(done int64) { progress(100 * float64(done) / float64(max(total, 1))) })
+}
+
+func saveKeys(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte), onKey func(done int64)) (keys int64, err error) {
 	defer maxprocs.BeginLong()()
 	if err := SaveLibraries(v, f); err != nil {
 		return 0, err
@@ -40,6 +61,7 @@ func Save(v kv.View, f *rdb.Writer, deferKey func(db int, key []byte)) (keys int
 			return 0, err
 		}
 		for err == nil && f.Err() == nil && it.Next() {
+			onKey(keys)
 			keys++
 			if err = c.save(f, it.Key(), it.Entry()); err != nil {
 				err = fmt.Errorf("key %.100q of database %d: %w", it.Key(), db, err)
