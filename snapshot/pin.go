@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"repld/internal/base/durable"
@@ -53,13 +55,27 @@ func (h *PinnedCheckpoint) Check(ctx context.Context) error {
 // Immutable files are hard-linked and the others are copied. On return, everything is durable
 // except dir's entry in its parent directory.
 func (h *PinnedCheckpoint) Fork(dir string) error {
-	fs := h.ring.o.FS
+	return forkFiles(h.ring.o.FS, h.e.dir, dir, h.m.Files)
+}
+
+// Fork is like [PinnedCheckpoint.Fork] for the closed state or the checkpoint in source. If that is
+// being deleted, the result may be incomplete.
+func Fork(fs vfs.FS, source, dir string) error {
+	files, _, err := listFiles(fs, source)
+	if err != nil {
+		return err
+	}
+	isManifest := func(f File) bool { return strings.HasPrefix(f.Name, ManifestName) }
+	return forkFiles(fs, source, dir, slices.DeleteFunc(files, isManifest))
+}
+
+func forkFiles(fs vfs.FS, source, dir string, files []File) error {
 	err := fs.MkdirAll(dir, 0o700)
-	for _, f := range h.m.Files {
+	for _, f := range files {
 		if err != nil {
 			break
 		}
-		from, to := fs.PathJoin(h.e.dir, f.Name), fs.PathJoin(dir, f.Name)
+		from, to := fs.PathJoin(source, f.Name), fs.PathJoin(dir, f.Name)
 		if isImmutable(f.Name) {
 			err = vfs.LinkOrCopy(fs, from, to)
 		} else {
@@ -70,7 +86,7 @@ func (h *PinnedCheckpoint) Fork(dir string) error {
 		err = durable.SyncDir(fs, dir)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("fork checkpoint %s: %w", h.m.ID, err), fs.RemoveAll(dir))
+		return errors.Join(fmt.Errorf("fork checkpoint %s: %w", source, err), fs.RemoveAll(dir))
 	}
 	return nil
 }

@@ -15,6 +15,10 @@ type VerifyOptions struct {
 	// OnFrame, if set, is called in order for every valid frame, except those that a running daemon
 	// trims first. An error aborts Verify.
 	OnFrame func(f *Frame) error
+	// After, if set, skips the segments that have no later record, except for their headers and the
+	// last segment. The report omits them. Other frames without a later record are checked only by
+	// their hashes, and are not passed to OnFrame.
+	After LSN
 }
 
 // Report is the result of Verify.
@@ -128,6 +132,11 @@ func (v *verifier) verifySegments(files []segmentFile, used int) (trimmed bool, 
 	v.rep.Identity, v.rep.End = files[0].head.Identity, files[0].head.Prev
 	v.rep.Start = v.rep.End
 	for i := 0; i < used; i++ {
+		if v.o.After != 0 && i+1 < used && files[i+1].head.Prev.LSN <= v.o.After {
+			v.rep.End = files[i+1].head.Prev
+			v.total -= files[i].size
+			continue
+		}
 		if err := v.verifySegment(files[i], files, used, i); err != nil {
 			return false, err
 		}

@@ -35,13 +35,24 @@ func (v *verifier) walk(w *frameWalker, s segmentFile, row *SegmentReport, files
 	}
 }
 
-// verifyFrame checks the records of a valid frame and advances past it.
-func (v *verifier) verifyFrame(w *frameWalker, st peekedFrame, row *SegmentReport) error {
+// verifyRecords checks the records of a valid frame, and passes it on.
+func (v *verifier) verifyRecords(w *frameWalker, st peekedFrame, row *SegmentReport) error {
+	if st.head.Last() <= v.o.After {
+		return nil
+	}
 	f := st.copyFrame(nil)
 	if err := f.Each(func(Record) error { return nil }); err != nil {
 		v.addProblem(&CorruptError{File: row.File, Offset: st.off, Expected: fmt.Sprintf("the records %d to %d", f.First, f.Last()), Found: err.Error(), Good: w.pos, Advice: adviseRepair})
 		row.State = stateDamaged
-	} else if err := v.o.OnFrame(f); err != nil {
+		return nil
+	}
+	return v.o.OnFrame(f)
+}
+
+// verifyFrame checks a valid frame and advances past it.
+func (v *verifier) verifyFrame(w *frameWalker, st peekedFrame, row *SegmentReport) error {
+	f := st.head
+	if err := v.verifyRecords(w, st, row); err != nil {
 		return err
 	}
 	if err := v.verifyJoinMark(w, st, row); err != nil {

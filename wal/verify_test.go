@@ -64,6 +64,27 @@ func TestVerify(t *testing.T) {
 	}
 }
 
+func TestVerifySkipsOnlySegmentsWithoutLaterRecords(t *testing.T) {
+	o := testOptions(vfs.NewMem())
+	l, _ := testOpen(t, o)
+	defer l.Close()
+	for range 5 {
+		mustAppend(t, l, chain(t, l.End(), 10, 2, 400, FrameOptions{Epoch: 1})...)
+	}
+	for after := range l.End().LSN + 2 {
+		var first LSN
+		for _, s := range l.Segments() {
+			if s.First <= after+1 {
+				first = s.First
+			}
+		}
+		r, err := Verify(o.FS, o.Dir, VerifyOptions{After: after})
+		if err != nil || r.Start != l.Start() || r.End != l.End() || LSN(r.Records) != r.End.LSN-first+1 {
+			t.Fatalf("after LSN %d: %+v, %v", after, r, err)
+		}
+	}
+}
+
 // TestVerifyFinds checks that corruption is reported with its file and offset, and that the other
 // segments are still verified.
 func TestVerifyFinds(t *testing.T) {

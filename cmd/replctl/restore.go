@@ -34,7 +34,7 @@ func (a *app) restoreCmd() *cobra.Command {
 	var at, since string
 	var after groupLSNs
 	var own restore.Options
-	var latest, whole bool
+	var latest, whole, digest bool
 	cmd := &cobra.Command{
 		Use:   "restore [DIR]",
 		Short: "Restore the cluster, or a copy of it, from an archive to a point in time",
@@ -43,13 +43,14 @@ target. All groups are restored, or the one in --group. --to-lsn, --epoch and --
 group. The output names any group that is left out.
 
 With --in-place and without DIR, one command on a data node restores the running cluster, even if
-all its machines have started empty. Clients keep their settings, and no node restarts. Once every
-copy is built and checked, each group is sealed on every machine, completed from the best log, and
-replaced. The nodes keep their former copies in DATA/replaced.
+all its machines have started empty. Clients keep their settings, and no node restarts. Each data
+node first builds and checks its copy, from a local checkpoint if it has one before the target. Each
+group is then sealed on every machine, completed from the best log, and replaced. The nodes keep
+their former copies in DATA/replaced.
 
 A group that has records after the target needs --force. It then LOSES ALL WRITES after the target,
 including those that it acknowledges while the copy is built; replctl salvage can reapply them.
---plan takes all steps before the seal, and shows which writes and logins would be lost. It ends
+--plan builds the copy on this node only, and shows which writes and logins would be lost. It ends
 with the command that restores exactly that state. If a plan of the last day had the same relative
 time, a run that would restore later writes is refused.
 
@@ -124,6 +125,10 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if _, err := time.ParseDuration(cmp.Or(at, since)); err == nil {
 				own.Ago = cmp.Or(at, since)
 			}
+			if !cmd.Flags().Changed("digest") {
+				digest = a.format != formatTable || o.Cluster != ""
+			}
+			o.NoDigest = !digest
 			if whole || o.InPlace {
 				return a.restoreOwnName(cmd, *f, o, own)
 			}
@@ -161,6 +166,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"STOP ANY OTHER CLUSTER that writes the archive, and lose its unarchived writes")
 	p.StringSliceVar(&own.Discard, "discard", nil,
 		"with --in-place, restore to the same target again, and LOSE ALL WRITES of these `histories`")
+	p.BoolVar(&digest, "digest", false,
+		"read all rows to print their digest (default: with --as, or with -o json)")
 	p.BoolVar(&whole, "whole-cluster", false,
 		"restore this machine's part of a stopped cluster, under the cluster's own name")
 	for _, other := range []string{"in-place", "as", "node", "members", "alone", "discard"} {
@@ -282,9 +289,15 @@ func restoreText(w io.Writer, r builder.Result, latest bool) {
 	base := "no backup"
 	if r.Backup != "" {
 		base = fmt.Sprintf("backup %s at LSN %d", r.Backup, r.From.LSN)
+	} else if r.Local != "" {
+		base = fmt.Sprintf("%s at LSN %d", r.Local, r.From.LSN)
 	}
 	fmt.Fprintf(w, "\n  %s, %s replayed at %.0f per second, %.1f s in total\n", base, plural.Count(r.Replayed, "record"), r.Rate, r.Seconds)
-	fmt.Fprintf(w, "  %s, digest %s\n", plural.Count(r.Keys, "key"), r.Digest.Hash)
+	contents := plural.Count(r.Keys, "key")
+	if r.Digest != (kv.Digest{}) {
+		contents += ", digest " + r.Digest.Hash.String()
+	}
+	fmt.Fprintf(w, "  %s\n", contents)
 	if r.Generation > 0 {
 		fmt.Fprintf(w, "  the target is in generation %d of the archive; "+
 			"see replctl backup generations\n", r.Generation)

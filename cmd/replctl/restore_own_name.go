@@ -32,6 +32,7 @@ func (a *app) restoreOwnName(
 			"replctl init wrote, or use --config FILE")
 	}
 	o.Force = target.Force
+	o.NoDigest = target.NoDigest
 	o.RestoreTarget = admin.RestoreTarget{
 		Group: a.group, From: f.url, Of: f.cluster, KeyFile: f.keyFile, Generation: int(f.generation),
 		ToLSN: target.ToLSN, ToTime: target.ToTime, Ago: o.Ago, Epoch: target.Epoch,

@@ -102,6 +102,9 @@ func (r restoreReport) writeCopy(w io.Writer, g restore.GroupResult) {
 		if !g.Ends.IsZero() {
 			fmt.Fprintln(w, "  WARNING: the archive ends before the target time")
 		}
+		if g.Kept != "" {
+			fmt.Fprintf(w, "  %s keeps that state for a day, unless its disk fills, in %s\n", g.Node, g.Kept)
+		}
 	default:
 		restoreText(w, g.Result, false)
 	}

@@ -159,10 +159,8 @@ type Frames func(from wal.Position, fn func(*wal.Frame) error) error
 func FramesInDir(files vfs.FS, dir string) Frames {
 	return func(from wal.Position, fn func(*wal.Frame) error) error {
 		trimmed := func() error { return fmt.Errorf("%w: LSN %d", wal.ErrTrimmed, from.LSN+1) }
-		report, err := wal.Verify(files, dir, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+		report, err := wal.Verify(files, dir, wal.VerifyOptions{After: from.LSN, OnFrame: func(f *wal.Frame) error {
 			switch {
-			case f.Last() <= from.LSN:
-				return nil
 			case f.First > from.LSN+1:
 				return trimmed()
 			case f.Prev != from.Hash:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -93,6 +94,18 @@ func (u Unarchived) walk(end wal.LSN, fn func(wal.Position, []*wal.Frame) error)
 		}
 	}
 	return err
+}
+
+// Each calls fn with the intact frames, in order.
+func (u Unarchived) Each(fn func(*wal.Frame) error) error {
+	return u.walk(math.MaxUint64, func(_ wal.Position, frames []*wal.Frame) error {
+		for _, f := range frames {
+			if err := fn(f); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // Start returns the position from which the frames lead to end. If they are missing or damaged,

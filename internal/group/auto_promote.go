@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/election"
+	"repld/internal/group/restore/rules"
 	"repld/wal"
 )
 
@@ -18,6 +19,8 @@ import (
 type autoPromoter struct {
 	o         *Options
 	mayShrink func() bool // reports whether an epoch may start with a reduced sync set
+	lineage   rules.Lineage
+	opened    time.Time
 	hook      *prePromoteHook
 	runner    *failover.Runner
 	voter     *election.Voter
@@ -39,7 +42,8 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 		return errors.New("a manual promotion of this node is in progress")
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.mayShrink()}
+	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true}
+	opts.Shrink = a.mayShrink() && !a.awaitsPreparedStandby()
 	if err := a.runPrePromoteHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}
@@ -67,6 +71,16 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 	}
 	_, err = tryPromote(ctx, a.runner, opts, say)
 	return err
+}
+
+// preparedPatience is how long a standby may take to open the state that a restore has prepared.
+const preparedPatience = 10 * time.Second
+
+// awaitsPreparedStandby reports whether the first epoch of a restored history should wait for a
+// standby. That looks blank, but needs no seeding, so no write need have a single copy.
+func (a *autoPromoter) awaitsPreparedStandby() bool {
+	first := a.log.End().Epoch < a.lineage.Epoch
+	return a.lineage.Prepared && first && time.Since(a.opened) < preparedPatience
 }
 
 // checkMaxLoss describes the data loss that plan p may cause and reports whether it is within

@@ -125,6 +125,8 @@ func (sr *stateReplacer) onSnapshotInstalled(m snapshot.Manifest) {
 	from := archiving.SeedArchive
 	if r := sr.receiver.Status(); r.Running {
 		from = r.Source
+	} else if m.ID == archiving.SeedRestore {
+		from = archiving.SeedRestore
 	}
 	sr.seeder.RecordInstall(admin.SeedStatus{From: from, Snapshot: m.ID, Position: m.Position, At: time.Now()})
 	sr.events.Record(events.Snapshot, "snapshot installed", slog.String("from", from), slog.Any("position", m.Position),

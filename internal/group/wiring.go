@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"slices"
+	"time"
 
 	"repld/failover"
 	"repld/internal/base/chanmutex"
@@ -274,6 +275,8 @@ func (g *builder) initFailover(mesh *replicate.Mesh) error {
 	g.autoPromoter = &autoPromoter{
 		o:         o,
 		mayShrink: g.policy.mayStartWithSmallerSyncSet,
+		lineage:   g.node.Origin.Lineage(),
+		opened:    time.Now(),
 		hook:      g.prePromote,
 		runner:    g.Runner,
 		voter:     v,

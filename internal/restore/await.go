@@ -42,7 +42,8 @@ func awaitAll(ctx context.Context, groups []*runningGroup) error {
 	return cmp.Or(errs...)
 }
 
-// await waits until the group has its members and a backup. The nodes do both without a caller.
+// await waits until the group has its members, and the archive can restore its new history. The
+// nodes do both without a caller.
 func (g *runningGroup) await(ctx context.Context) error {
 	for progressAt, last := time.Now(), ""; ; {
 		lacks, err := g.shortfall(ctx)
@@ -51,18 +52,25 @@ func (g *runningGroup) await(ctx context.Context) error {
 			return g.incomplete(cmp.Or(last, "the command has not waited for its members"))
 		case err != nil || lacks.text == "":
 			return err
-		case lacks.text != last:
+		case withoutCause(lacks.text) != withoutCause(last):
 			g.o.Progress("waiting for group "+g.config.Group+": "+lacks.text, 0)
 			last, progressAt = lacks.text, time.Now()
 		case lacks.advancing:
 			progressAt = time.Now()
 		case time.Since(progressAt) > memberPatience:
-			return g.incomplete(last)
+			return g.incomplete(lacks.text)
 		}
 		if awaitNextPoll(ctx) != nil {
 			return g.incomplete(last)
 		}
 	}
+}
+
+// withoutCause removes the error from the text of a shortfall. That may differ at each attempt,
+// which is no progress.
+func withoutCause(text string) string {
+	fact, _, _ := strings.Cut(text, ": ")
+	return fact
 }
 
 func (g *runningGroup) incomplete(lacks string) error {
@@ -185,7 +193,7 @@ func backupShortfall(st admin.ClusterStatus) shortfall {
 		case a == nil || !a.Archives:
 		case a.Error != "":
 			return shortfall{text: "it cannot archive: " + a.Error}
-		case a.Backup.Created.IsZero():
+		case a.Backup.Created.IsZero() && !a.Inherited:
 			return shortfall{"its new history has no backup yet", !slices.Contains(n.AlarmNames, "backup")}
 		}
 	}

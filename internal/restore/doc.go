@@ -5,6 +5,7 @@
 //	build each copy        builder     yes    yes          yes
 //	check it               rules              by its node  by the command
 //	    --plan ends here, and no group has changed
+//	prepare the standbys   sealing            yes
 //	move it into DIR       builder     yes                 yes
 //	seal, decide, commit   sealing            yes          when the node starts
 //	install, set aside     copies             yes          on the other members

@@ -53,11 +53,12 @@ func (o *Options) newJob(c *config.Config) *job {
 	j.source.Cluster = cmp.Or(o.Of, c.Cluster)
 	j.source.Generation = o.Generation
 	j.source.ReadOnly = j.source.ReadOnly || o.Plan
-	j.record = rules.Record{Alone: o.Alone, PlanOnly: o.Plan}
+	j.record = rules.Record{Alone: o.Alone, PlanOnly: o.Plan, NoDigest: o.NoDigest}
 	j.copy = builder.Options{
 		FS: o.FS, Dir: c.Data, Cluster: c.Cluster, Node: c.Node, Group: c.Group, Of: j.source.Cluster,
 		ToLSN: o.ToLSN, ToTime: o.ToTime, Epoch: o.Epoch, Backup: o.Backup, Force: o.Force,
 		InPlace: true, Files: map[string][]byte{}, HasPartialImport: j.inspect, Progress: o.Progress,
+		NoDigest: o.NoDigest,
 	}
 	return j
 }

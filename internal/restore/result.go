@@ -23,10 +23,12 @@ type GroupResult struct {
 	Replaced string `json:"replaced,omitempty"` // where the members keep their former copies
 
 	// Only [Running] sets the other fields.
-	Mistake   *Mistake            `json:"mistake,omitempty"`
-	Bytes     int64               `json:"bytes,omitempty"`      // of the copy
-	DataNodes []admin.RestoreNode `json:"data_nodes,omitempty"` // the members that have answered
-	Shortages []SpaceShortage     `json:"shortages,omitempty"`
+	Mistake   *Mistake                `json:"mistake,omitempty"`
+	Bytes     int64                   `json:"bytes,omitempty"`      // of the copy
+	DataNodes []admin.RestoreNode     `json:"data_nodes,omitempty"` // the members that have answered
+	Shortages []SpaceShortage         `json:"shortages,omitempty"`
+	Standbys  []admin.PreparedStandby `json:"standbys,omitempty"`
+	Kept      string                  `json:"kept,omitempty"` // where a plan leaves its state for the run
 
 	witnesses []string // of a shard
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
+	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -67,6 +68,9 @@ func (o *Options) runRunning(ctx context.Context, node *admin.Client) (out Resul
 		return out, err
 	}
 	err = checkSpace(groups)
+	if !o.Plan && err == nil {
+		err = prepareStandbys(ctx, groups)
+	}
 	if !o.Plan && err == nil {
 		err = commitAll(ctx, groups)
 	}
@@ -248,13 +252,19 @@ func (g *runningGroup) prepare(ctx context.Context) error {
 	if g.coordinator == g.config.Node {
 		return g.prepareLocally(ctx)
 	}
-	progress := func(e admin.Event) { g.o.Progress(e.Message, e.Percent) }
-	text, err := admin.BuildRestored.Call(ctx, g.client(), g.o.RestoreCommand, progress)
+	command := g.o.RestoreCommand
+	text, err := admin.BuildRestored.Call(ctx, g.client(), command, g.relayProgress)
+	if admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), `"no_digest"`) {
+		command.NoDigest = false // release 0.6.0
+		text, err = admin.BuildRestored.Call(ctx, g.client(), command, g.relayProgress)
+	}
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(text, &g.result)
 }
+
+func (g *runningGroup) relayProgress(e admin.Event) { g.o.Progress(e.Message, e.Percent) }
 
 // ServeBuild implements [admin.BuildRestored] for a group of a process.
 func ServeBuild(
@@ -308,12 +318,19 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 		return err
 	}
 	g.copy.Reserve = max(1, int64(g.o.Process.Disk.Reserve))
+	g.copy.Local = g.dirs.LocalStates()
+	if g.o.Plan {
+		g.copy.Plan = g.dirs.Planning()
+	}
 	built, err := g.build(ctx, g.dirs.Restoring())
 	if err != nil {
 		return g.mistake.Explain(err)
 	}
 	g.result = g.newResult(built)
 	g.result.Mistake = g.mistake
+	if kept, _ := durable.Exists(g.o.FS, g.dirs.Planning()); kept {
+		g.result.Kept = g.dirs.Planned()
+	}
 	if err := g.check(ctx); err != nil {
 		_ = copies.Discard(g.o.FS, g.dirs.Restoring()) // or the next command does
 		return err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 )
 
@@ -22,7 +23,7 @@ func (s SpaceShortage) String() string {
 		bytesize.Format(s.Needed), bytesize.Format(s.Free))
 }
 
-// standbys returns the data nodes that will be seeded from the copy.
+// standbys returns the data nodes that need a copy of their own.
 func (r *GroupResult) standbys() []admin.RestoreNode {
 	return slices.DeleteFunc(slices.Clone(r.DataNodes), func(n admin.RestoreNode) bool {
 		return n.Node == r.Node
@@ -42,7 +43,7 @@ func findShortages(groups []*runningGroup) {
 	for _, g := range groups {
 		for _, n := range g.result.DataNodes {
 			d := diskOf(g, n.Node)
-			if n.Node != g.result.Node {
+			if n.Node != g.result.Node && !n.HasCheckpoint {
 				needed[d] += g.result.Bytes
 			}
 			if n.FreeBytes != nil { // the last answer counts the most copies that were built there
@@ -53,7 +54,7 @@ func findShortages(groups []*runningGroup) {
 	for _, g := range groups {
 		for _, n := range g.result.standbys() {
 			d := diskOf(g, n.Node)
-			if room, known := free[d]; known && room < needed[d] {
+			if room, known := free[d]; known && room < needed[d] && !n.HasCheckpoint {
 				g.result.Shortages = append(g.result.Shortages, SpaceShortage{n.Node, needed[d], room})
 			}
 		}
@@ -73,13 +74,9 @@ func checkSpace(groups []*runningGroup) error {
 			facts = append(facts, s.String())
 			nodes = append(nodes, s.Node)
 		}
-		alone := "stop repld there and add --give-up " + strings.Join(nodes, ",") + " --alone"
-		if g.config.Sharded() {
-			alone = "add --alone"
-		}
 		return admin.RefusedErrorf("group %s is not restored, because it would have no standby: %s; "+
-			"free space there, or, to serve with a single copy of writes, %s",
-			g.config.Group, strings.Join(facts, ", and "), alone)
+			"free space there, or, %s",
+			g.config.Group, strings.Join(facts, ", and "), rules.RemedyAlone(g.config.Sharded(), nodes))
 	}
 	return nil
 }

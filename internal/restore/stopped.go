@@ -160,7 +160,7 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 func (r *stoppedRun) describe(g *stoppedGroup) error {
 	req := g.record.Request
 	// Opening the group, or the check of the local copy, reports damage.
-	local, _ := g.dirs.Describe(g.dirs.Data, copies.QueryFor(*req))
+	local, _ := g.dirs.Describe(g.dirs.Data, copies.Scan{Query: copies.QueryFor(*req)})
 	undone := rules.Append(req.Archived, local.Undone)
 	path := ACLFileOf(r.Process, g.config)
 	file, err := copies.ReadACLFile(path)

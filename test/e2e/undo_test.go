@@ -294,3 +294,33 @@ func TestAlarmAfterLateMountAdvisesRestore(t *testing.T) {
 	c.shell(n, c.find(c.shell(n, plan, 0), printedRestore), 0)
 	c.expect("1", "EXISTS", "kept")
 }
+
+// R35: a standby has its copy before the seal, so no write has fewer copies than usual. One that
+// cannot prepare it is named before anything changes.
+func TestRestorePreparesTheStandby(t *testing.T) {
+	t.Parallel()
+	c := newUndoCluster(t, harness.Spec{Nodes: append(harness.Hot("a", "b"), harness.Witness("w"))}, nil)
+	n := c.active()
+	standby := c.Others(n.Name)[0]
+	c.do("SET", "user:1", 1)
+	c.awaitArchived(n.Node)
+	c.shell(n, "replctl checkpoints --create", 0)
+	c.do("FLUSHALL")
+	const undo = "replctl restore --in-place --before CLEAR --force"
+	obstacle := filepath.Join(standby.Dir, "restoring-default.standby")
+	cluster.Must(t, os.WriteFile(obstacle, nil, 0o600))
+	c.find(c.shell(n, undo, 5), standby.Name+" cannot prepare its copy.*--give-up "+standby.Name+" --alone")
+	c.expect("0", "EXISTS", "user:1")
+
+	cluster.Must(t, os.Remove(obstacle))
+	c.find(c.shell(n, undo, 0), `checkpoint \w+ at LSN \d+, \d+ records? replayed`)
+	c.expect("1", "EXISTS", "user:1")
+	if s, err := standby.Node.Status(t.Context()); admin.ValueOrZero(s.Seed).From != "restore" {
+		t.Errorf("the standby has its state from %+v: %v", s.Seed, err)
+	}
+	log, err := os.ReadFile(n.Log)
+	_, restored, found := strings.Cut(string(log), "installed the restored copy")
+	if !found || strings.Contains(restored, "sync set changed") {
+		t.Errorf("the restored history began without its standby: %v\n%s", err, restored)
+	}
+}

@@ -53,8 +53,8 @@ var layers = map[string][]string{
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
 	"internal/restore": {
-		"internal/base", "wal", "failover", "internal/kv", "internal/operate", "internal/archive",
-		"internal/group", "internal/sharding", "internal/migrate", "internal/reshard/protocol",
+		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/operate",
+		"internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard/protocol",
 	},
 	"internal/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/operate/admin"
 	"repld/test/support/freeport"
 	"repld/test/support/proc"
 	"repld/wal"
@@ -22,6 +23,8 @@ type restoreResult struct {
 	Digest   struct {
 		Hash wal.Hash `json:"hash"`
 	} `json:"digest"`
+	Local    string                  `json:"local"`
+	Standbys []admin.PreparedStandby `json:"standbys"`
 }
 
 // notEmpty is part of the error that replctl restore prints if the directory has data.

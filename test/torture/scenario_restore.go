@@ -19,7 +19,7 @@ import (
 func restoreScenario() scenario {
 	return scenario{
 		name: "restore", share: 3, kills: true, faultIDs: []string{"P1", "P2", "D23"},
-		about: "kill nodes and the object store during backups, wipe all nodes, then restore to an LSN, a time and the latest state while killing the restore",
+		about: "restore in place with faulty checkpoints, kill nodes and the object store during backups, wipe all nodes, then restore to an LSN, a time and the latest state while killing the restore",
 		skipReason: func(o Options) string {
 			if _, err := os.Stat(siblingBinary(o, "replctl")); err != nil {
 				return "requires replctl in the same directory as repld"
@@ -43,7 +43,7 @@ type restoreRun struct {
 	took           time.Duration // duration of an uninterrupted restore
 	writer         *writer
 
-	backupKills, storeKills, restoreKills, restores int
+	backupKills, storeKills, restoreKills, restores, undos int
 }
 
 // recoveryPoint is a moment without writes, and the digest of the active's state at that moment.
@@ -74,6 +74,7 @@ func runRestore(_ context.Context, p *scenarioRun) error {
 	}
 	p.note("kills: %d of nodes during a backup, %d of the object store (%s), %d of restore processes; %d restores matched the expected digest", c.backupKills, c.storeKills, c.store.kind(), c.restoreKills,
 		c.restores)
+	p.note("%d restores in place, each with faults in the checkpoints of two nodes", c.undos)
 	return nil
 }
 
@@ -89,6 +90,7 @@ func (c *restoreRun) runCluster(data string) error {
 		"cluster":           c.cluster,
 		"archive":           harness.Settings{"url": c.store.url, "interval": "200ms", "role": "any"},
 		"checkpoints.every": "2s",
+		"checkpoints.count": 100,
 	}
 	dir := filepath.Join(c.dir, c.cluster)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -101,13 +103,18 @@ func (c *restoreRun) runCluster(data string) error {
 	if err != nil {
 		return err
 	}
-	c.recoveryPoints = nil
 	if err := c.write(1500); err != nil {
 		return err
 	}
 	if err := c.backup(false); err != nil {
 		return err
 	}
+	if c.round%2 == 1 {
+		if err := c.undoTwice(); err != nil {
+			return err
+		}
+	}
+	c.recoveryPoints = nil
 	if err := c.addRecoveryPoint(); err != nil {
 		return err
 	}
@@ -122,15 +129,7 @@ func (c *restoreRun) runCluster(data string) error {
 			return err
 		}
 	}
-	last := c.recoveryPoints[len(c.recoveryPoints)-1].at.LSN
-	err = c.until(90*time.Second, "the log is archived", func() error {
-		s, err := c.active.Status(c.ctx)
-		if err == nil && (s.Archive == nil || s.Archive.Archived.LSN < last) {
-			err = fmt.Errorf("want LSN %d, have %+v", last, s.Archive)
-		}
-		return err
-	})
-	if err != nil {
+	if err := c.awaitArchived(); err != nil {
 		return err
 	}
 	for _, n := range c.fleet.nodes {
@@ -145,6 +144,18 @@ func (c *restoreRun) runCluster(data string) error {
 		}
 	}
 	return nil
+}
+
+// awaitArchived waits until the archive has the last recovery point.
+func (c *restoreRun) awaitArchived() error {
+	last := c.recoveryPoints[len(c.recoveryPoints)-1].at.LSN
+	return c.until(90*time.Second, "the log is archived", func() error {
+		s, err := c.active.Status(c.ctx)
+		if err == nil && (s.Archive == nil || s.Archive.Archived.LSN < last) {
+			err = fmt.Errorf("want LSN %d, have %+v", last, s.Archive)
+		}
+		return err
+	})
 }
 
 // write writes until the active has acked n writes. Failed writes may also have executed.

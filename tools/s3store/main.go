@@ -11,6 +11,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"flag"
@@ -70,7 +71,8 @@ const tempSuffix = ".part"
 
 // path returns the file that stores the request's object.
 func (s *server) path(r *http.Request) string {
-	return filepath.Join(s.dir, hex.EncodeToString([]byte(r.URL.Path)))
+	sum := sha256.Sum256([]byte(r.URL.Path)) // a key may be too long for a file name
+	return filepath.Join(s.dir, hex.EncodeToString(sum[:]))
 }
 
 // load replays the persisted requests.

@@ -167,7 +167,7 @@ var Entries = []Entry{
 	{OfShards, Removed, Directory, Ignored, Kept,
 		"The copies of shards that have left this node"},
 	{OfShards, RestoringPrefix + "*", Directory, Ignored, Kept,
-		"A group that is being restored in place"},
+		"A group that is being restored in place, or the state that a plan keeps for a day"},
 	{OfShards, RestoredPrefix + "*", Directory, Nested, Kept,
 		"That group, once its restore is committed"},
 	{OfShards, JoiningPrefix + "*", Directory, Ignored, Kept,

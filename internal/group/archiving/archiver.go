@@ -23,6 +23,8 @@ type ArchiveOptions struct {
 	Replaced func(history string) bool
 	// Restored is set if the node has taken part in the restore of its whole cluster.
 	Restored bool
+	// Prepared is the directory in which a restore leaves states, by the id of their history.
+	Prepared string
 
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive.

@@ -78,6 +78,9 @@ var (
 // BeforeStream runs before each log stream and seeds the node if necessary. It returns nil if the
 // stream may start.
 func (s *Seeder) BeforeStream(ctx context.Context, active string) error {
+	if err := s.installPrepared(); err != nil {
+		s.o.Logger.Warn("could not use the state that the restore has prepared", "error", err)
+	}
 	if !s.shouldSeed() {
 		return nil
 	}

@@ -55,6 +55,9 @@ func NewGuard(o Options) *Guard {
 	return g
 }
 
+// Lineage returns what the node knows about its restores.
+func (g *Guard) Lineage() rules.Lineage { return g.o.Lineage }
+
 // Recover reads the Record and notes a change of the token store since the last start.
 func (g *Guard) Recover(local LocalState) error {
 	record, found, err := readRecord(g.o.FS, g.o.Dir)

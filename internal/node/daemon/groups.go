@@ -149,6 +149,9 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		g.MarkDown(name, why)
 		tried()
 	}
+	if c.Sharded() {
+		defer g.restores[name].Load().StartExpiry()()
+	}
 	var member *unsharded
 	defer func() {
 		if member != nil {

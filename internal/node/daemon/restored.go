@@ -33,7 +33,7 @@ func (p *Process) restoreOptions(process, c *config.Config, logger *slog.Logger)
 		Dirs: restore.DirsOf(vfs.Default, c), Cluster: c.Cluster,
 		DiskReserve: int64(process.Disk.Reserve), Logger: logger, Wake: func() {},
 		CopyOverhead: diskspace.Headroom(int64(process.Disk.Reserve)) + int64(c.WAL.SegmentSize),
-		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay,
+		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay, BulkRate: int64(c.Limits.BulkRate),
 		DisableUsers: func(names []string) error {
 			p.editingACL.Lock()
 			defer p.editingACL.Unlock()
@@ -109,16 +109,27 @@ func (g *groupSupervisor) withShardRestores(next http.Handler) http.Handler {
 	return mux
 }
 
-// handleInstall serves [admin.InstallRestored] for a group.
+// handleInstall serves [admin.InstallRestored] and [admin.PrepareRestored] for a group.
 func handleInstall(mux *http.ServeMux, group string, get func() *sealing.Service, log *slog.Logger) {
+	absent := admin.RefusedErrorf("group %s does not run here; see replctl status", group)
 	install := func(
 		ctx context.Context, req admin.InstallRequest, _ func(admin.Event),
 	) (admin.Branch, error) {
 		if service := get(); service != nil {
 			return service.Install(ctx, req)
 		}
-		return admin.Branch{}, admin.RefusedErrorf("group %s does not run here; see replctl status", group)
+		return admin.Branch{}, absent
 	}
+	prepare := func(
+		ctx context.Context, req admin.PrepareRequest, emit func(admin.Event),
+	) ([]admin.PreparedStandby, error) {
+		if service := get(); service != nil {
+			return service.Prepare(ctx, req, emit)
+		}
+		return nil, absent
+	}
+	mux.Handle(admin.GroupPrefix+group+admin.PrepareRestored.Path,
+		admin.PrepareRestored.ResultHandler(admin.Options{Logger: log}, prepare))
 	mux.Handle(admin.GroupPrefix+group+admin.InstallRestored.Path,
 		admin.InstallRestored.ResultHandler(admin.Options{Logger: log}, install))
 }
@@ -129,6 +140,7 @@ func (d *daemon) bindToRestores(o *node.Options) (err error) {
 		o.Listen = func() (net.Listener, error) { return d.host.port.Listen("", open) }
 	}
 	o.Restores = d.restores
+	o.Archive.Prepared = d.restores.Dirs().Prepared()
 	if o.MovedFile, err = d.restores.Dirs().MovedFile(); err != nil || d.config.Sharded() {
 		return datadir.ExplainPermissionError(err, d.config.Data)
 	}

@@ -66,9 +66,11 @@ func newUnsharded(c *config.Config, o sealing.Options, port *node.SharedPort) (*
 	calls := port.Route(restoreRoute + c.Group)
 	var server sync.WaitGroup
 	server.Go(func() { _ = network.Serve(ctx, calls, u.restores) }) // only ctx ends it
+	stopExpiry := u.restores.StartExpiry()
 	u.stop = func() {
 		cancel()
 		server.Wait()
+		stopExpiry()
 		u.releasePort()
 	}
 	return u, nil

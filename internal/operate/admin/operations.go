@@ -194,6 +194,11 @@ var (
 	InstallRestored = Op[InstallRequest, Branch]{
 		Path: "/v1/restored/install", Field: "branch", Detached: true,
 	}
+	// PrepareRestored gives the future standbys the state of that copy. The group serves meanwhile.
+	PrepareRestored = Op[PrepareRequest, []PreparedStandby]{
+		Path: "/v1/restored/prepare", Field: "standbys", OmitFailed: true,
+		ReadOnly: func(PrepareRequest) bool { return true },
+	}
 	// BuildRestored makes the node build and check the copy of a shard, for a command on a machine
 	// that has none of its data. Package restore defines the result.
 	BuildRestored = Op[RestoreCommand, json.RawMessage]{

@@ -39,7 +39,7 @@ type ReseedResult struct {
 
 // SeedStatus describes a running seed, or the last one since the process started.
 type SeedStatus struct {
-	// "archive", or the name of the node that sent it.
+	// "archive", "restore", or the name of the node that sent it.
 	From     string       `json:"from"`
 	Snapshot string       `json:"snapshot,omitempty"` // id of the backup or snapshot
 	Position wal.Position `json:"position"`           // position of the seeded state

@@ -17,6 +17,8 @@ type RestoreCommand struct {
 	Members  []string `json:"members,omitempty"` // as NAME or NAME:witness
 	Alone    bool     `json:"alone,omitempty"`
 	Plan     bool     `json:"plan,omitempty"`
+	// NoDigest leaves the digest out of the result. It would read all rows.
+	NoDigest bool `json:"no_digest,omitempty"`
 	// Former has the peer addresses of the machines on which the cluster has run before, by host.
 	Former map[string]string `json:"former,omitempty"`
 }
@@ -60,6 +62,25 @@ type RestoreNode struct {
 	ApplyDelay time.Duration `json:"apply_delay,omitempty"`
 	// Quarantined names the ranges in its diverged directory.
 	Quarantined []string `json:"quarantined,omitempty"`
+	// HasCheckpoint is set if it has one from before the target, whose files a copy can share.
+	HasCheckpoint bool `json:"has_checkpoint,omitempty"`
+}
+
+// PrepareRequest is the request of [PrepareRestored].
+type PrepareRequest struct {
+	History string   `json:"history"` // of the copy
+	Nodes   []string `json:"nodes"`
+}
+
+// PreparedStandby says whether a future standby has the restored state. A node that has not is
+// seeded after the commit.
+type PreparedStandby struct {
+	Node string `json:"node"`
+	// From is "checkpoint ID", or "node NAME". It is "" if the node does not have the state.
+	From    string `json:"from,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Unsupported is set if it runs release 0.6.0 or earlier.
+	Unsupported bool `json:"unsupported,omitempty"`
 }
 
 // CountedLog says which history [RestoreRequest.Archived] describes, if not the restored one.

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sync/errgroup"
 
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
+	"repld/internal/restore/copies"
 	"repld/wal"
 )
 
@@ -62,6 +62,14 @@ type Options struct {
 	Files map[string][]byte
 	// Reserve, if positive, is the disk space that must remain free after the backup is fetched.
 	Reserve int64
+
+	// Local lists states that are tried in place of a download, the best first.
+	Local []copies.LocalState
+	// Plan, if set, makes the copy one that is only inspected, so its tables are not checked. What
+	// has been read from the archive is left as a state in this directory, for Local.
+	Plan string
+	// NoDigest leaves Result.Digest zero, which saves reading all rows.
+	NoDigest bool
 }
 
 // Result describes a completed restore.
@@ -70,16 +78,18 @@ type Result struct {
 	Node     string       `json:"node"`
 	Dir      string       `json:"dir"`
 	Group    string       `json:"group"`
-	Backup   string       `json:"backup"`   // "" if the log was replayed from its first record
-	From     wal.Position `json:"from"`     // position of the backup
+	Backup   string       `json:"backup"`   // "" if none was read
+	From     wal.Position `json:"from"`     // position of the backup, or of Local
 	Position wal.Position `json:"position"` // position of the restored state
 	Time     time.Time    `json:"time"`     // time of the last replayed frame; zero if none
 	Replayed uint64       `json:"replayed"` // records
 	Rate     float64      `json:"rate"`     // records replayed per second
-	Digest   kv.Digest    `json:"digest"`
+	Digest   kv.Digest    `json:"digest,omitzero"`
 	Keys     int64        `json:"keys"`
 	Seconds  float64      `json:"seconds"`
 	Aside    string       `json:"aside,omitempty"` // where Force moved the existing data
+	// Local names the local state with which the copy began, if any.
+	Local string `json:"local,omitempty"`
 	// Ends is the time of the last archived record if that is before the target time. Later writes
 	// are missing.
 	Ends time.Time `json:"ends,omitzero"`
@@ -89,7 +99,7 @@ type Result struct {
 	PartialImport bool `json:"partial_import,omitempty"`
 	// Users names the replicated users that the restored state has, as they were at the target.
 	Users []string `json:"users,omitempty"`
-	// Warnings name the backups that could not be used.
+	// Warnings name the backups and checkpoints that could not be used.
 	Warnings []string `json:"warnings,omitempty"`
 	// Generation is that of the archive, if the group has been restored into its cluster before.
 	Generation int `json:"generation,omitempty"`
@@ -122,6 +132,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if n := r.Archive.Generation(); n > 1 || superseded {
 		r.result.Generation = n
 	}
+	if r.id, err = datadir.NewIdentity(r.Cluster, r.Node, r.began); err != nil {
+		return r.result, err
+	}
 	lock, err := r.lockAndPrepareDir()
 	if err != nil {
 		return r.result, err
@@ -136,6 +149,7 @@ type restorer struct {
 	Options
 	result       Result
 	began        time.Time
+	id           datadir.Identity
 	dir          string // the group's directory under datadir.Staging
 	store        *kv.Store
 	partialFrame *wal.Frame // frame that extends beyond the target LSN
@@ -158,22 +172,22 @@ func (r *restorer) run(ctx context.Context) error {
 			}
 			return slices.DeleteFunc(all, r.isAfterTarget)
 		},
-		Warn: func(err error) {
-			r.result.Warnings = append(r.result.Warnings, err.Error())
-			r.Progress("warning: "+err.Error(), 0)
-		},
+		Warn: r.warn,
 	}
 	tried := false
 	var replayErr error // another backup would need the same log
 	err := r.Archive.TryBackups(ctx, base, func(b archive.Base) error {
 		tried = true
-		path, err := r.fetchBase(ctx, b)
-		if errors.Is(err, ErrChecked) {
-			replayErr = err
-			return nil
-		}
-		if err == nil {
-			replayErr = r.rollForward(ctx, path)
+		path, err := r.pathFrom(ctx, b)
+		switch {
+		case err != nil:
+		case r.CheckOnly && !b.IsEmpty():
+			replayErr = ErrChecked
+		case r.buildFromLocal(ctx, b, path):
+		default:
+			if err = r.fetchBase(ctx, b); err == nil {
+				replayErr = r.rollForward(ctx, path, b.Files)
+			}
 		}
 		return err
 	})
@@ -189,25 +203,49 @@ func (r *restorer) run(ctx context.Context) error {
 		}
 		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}
-	return cmp.Or(err, replayErr)
-}
-
-// rollForward replays path onto the fetched state, and installs the result.
-func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) error {
-	id, err := datadir.NewIdentity(r.Cluster, r.Node, r.began)
-	if err != nil {
+	if err := cmp.Or(err, replayErr); err != nil {
 		return err
 	}
+	return r.finish(ctx)
+}
+
+func (r *restorer) warn(err error) {
+	r.result.Warnings = append(r.result.Warnings, err.Error())
+	r.Progress("warning: "+err.Error(), 0)
+}
+
+// rollForward replays path onto the state, and checks its files, except for the fetched ones.
+func (r *restorer) rollForward(
+	ctx context.Context, path []archive.ReplayStep, fetched []archive.File,
+) error {
 	if err := r.openState(); err != nil {
 		return err
 	}
-	err = r.replay(ctx, path)
-	if err == nil {
-		err = r.initLog(id)
+	err := r.replay(ctx, path)
+	// After a warning, the run has to find the same damage.
+	if err == nil && r.Plan != "" && r.result.Local == "" && r.result.Warnings == nil {
+		_, err = r.store.Checkpoint(r.Plan)
 	}
 	if err == nil {
-		err = r.describeState(ctx)
+		err = r.initLog(r.id)
 	}
+	if err = errors.Join(err, r.store.Close()); err != nil || r.Plan != "" {
+		return err
+	}
+	checked := map[string]bool{}
+	for _, f := range fetched {
+		checked[f.Name] = true
+	}
+	_, err = CheckFiles(ctx, r.fs(), r.stateDir(), checked, r.Progress)
+	return err
+}
+
+// finish describes the complete state, and installs it with a new history.
+func (r *restorer) finish(ctx context.Context) error {
+	if err := r.openState(); err != nil {
+		return err
+	}
+	err := r.describeState(ctx)
 	if err == nil {
 		err = r.beginHistory(ctx)
 	}
@@ -220,15 +258,16 @@ func (r *restorer) rollForward(ctx context.Context, path []archive.ReplayStep) e
 			return err
 		}
 	}
-	return r.install(id, r.path(datadir.Staging))
+	return r.install(r.id, r.path(datadir.Staging))
 }
+
+func (r *restorer) stateDir() string { return filepath.Join(r.dir, datadir.State) }
 
 func (r *restorer) openState() (err error) {
 	r.store, err = kv.Open(kv.Options{
 		FS:  r.FS,
-		Dir: filepath.Join(r.dir, datadir.State), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
+		Dir: r.stateDir(), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
 		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
-		OnFatal: func(err error) { panic(err) },
 	})
 	return err
 }
@@ -242,8 +281,8 @@ func (r *restorer) listUsers() error {
 	return err
 }
 
-// fetchBase downloads a backup if the log leads from it to the target, and returns that log.
-func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
+// pathFrom returns the log that leads from a backup to the target.
+func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
 	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, r.ToLSN, r.Epoch)
 	if r.ToLSN != 0 && r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
 		err = nil // no log after the backup is needed
@@ -251,26 +290,34 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) ([]archive.Rep
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkEnd(b, path); err != nil {
-		return nil, err
+	return path, r.checkEnd(b, path)
+}
+
+// beginAt discards an earlier attempt. The next one begins with the state at a position.
+func (r *restorer) beginAt(from wal.Position, written time.Time) error {
+	r.result = Result{
+		Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group, From: from,
+		Generation: r.result.Generation, Warnings: r.result.Warnings,
 	}
-	if r.CheckOnly && !b.IsEmpty() {
-		return nil, ErrChecked
+	r.backupTime = written
+	r.partialFrame = nil
+	r.passedTarget = false
+	return errors.Join(r.fs().RemoveAll(r.stateDir()), r.fs().RemoveAll(filepath.Join(r.dir, datadir.Log)))
+}
+
+// fetchBase downloads a backup.
+func (r *restorer) fetchBase(ctx context.Context, b archive.Base) error {
+	if err := r.beginAt(b.Position, b.RecoveryTime()); err != nil || b.IsEmpty() {
+		return err
 	}
-	r.result.Backup, r.result.From, r.backupTime = b.ID, b.Position, b.RecoveryTime()
-	state := filepath.Join(r.dir, datadir.State)
-	// An earlier attempt may have left files.
-	if err := r.fs().RemoveAll(state); err != nil || b.IsEmpty() {
-		r.result.Backup = ""
-		return path, err
-	}
+	r.result.Backup = b.ID
 	if err := r.checkSpace("the backup", b.TotalSize()); err != nil {
-		return nil, err
+		return err
 	}
 	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
 		b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
 	last := time.Now()
-	return path, r.Archive.FetchBackup(ctx, b.Backup, state, func(p archive.Progress) {
+	return r.Archive.FetchBackup(ctx, b.Backup, r.stateDir(), func(p archive.Progress) {
 		if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
 			last = time.Now()
 			r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
@@ -365,129 +412,22 @@ const firstSegment = 64 << 10
 // waiting.
 const RestoreStall = 2 * time.Minute
 
-// These limit the size of a replay batch.
-const (
-	RestoreBatch  = 4 << 20
-	RestoreFrames = 1024
-)
-
-// replay applies the archived log up to the target. It fetches the next batch while one is being
-// applied.
-func (r *restorer) replay(ctx context.Context, path []archive.ReplayStep) error {
-	from := r.store.Applied()
-	if from != r.result.From {
-		return fmt.Errorf("%w: the files of backup %s hold %s, not %s", archive.ErrDamaged, r.result.Backup, from, r.result.From)
-	}
-	began := time.Now()
-	target := r.ToLSN
-	if target == 0 {
-		target = archive.PathEnd(path, from)
-	}
-	g, gctx := errgroup.WithContext(ctx)
-	batches := make(chan []*wal.Frame, 1)
-	g.Go(func() error {
-		defer close(batches)
-		return r.readFrameBatches(gctx, path, from, batches)
-	})
-	g.Go(func() error {
-		last := time.Now()
-		for frames := range batches {
-			size := int64(0)
-			for _, f := range frames {
-				size += int64(len(f.Bytes))
-			}
-			if err := r.checkSpace("the next part of the log", size); err != nil {
-				return err
-			}
-			if err := r.store.Apply(frames); err != nil {
-				return err
-			}
-			r.result.Time = frames[len(frames)-1].Time
-			if at := r.store.Applied().LSN; time.Since(last) > 500*time.Millisecond {
-				last = time.Now()
-				r.Progress(fmt.Sprintf("replay: lsn %d of %d, %.0f records/s", at, target, float64(at-from.LSN)/time.Since(began).Seconds()), 100*float64(at-from.LSN)/float64(max(target-from.LSN, 1)))
-			}
-		}
+func (r *restorer) addDigest(ctx context.Context) error {
+	if r.NoDigest {
 		return nil
-	})
-	if err := g.Wait(); err != nil {
-		return err
 	}
-	if r.store.Applied().LSN == 0 && r.partialFrame == nil && r.result.Backup == "" {
-		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s", ErrNothingArchived, r.Of)
-	}
-	if !r.ToTime.IsZero() && !r.passedTarget {
-		r.result.Ends = r.result.Time
-		if r.result.Ends.IsZero() {
-			r.result.Ends = r.backupTime // nothing was replayed
-		}
-	}
-	r.result.Replayed = uint64(r.store.Applied().LSN - from.LSN)
-	if s := time.Since(began).Seconds(); s > 0 {
-		r.result.Rate = float64(r.result.Replayed) / s
-	}
-	return nil
-}
-
-// readFrameBatches sends the frames up to the target to out in batches.
-func (r *restorer) readFrameBatches(ctx context.Context, path []archive.ReplayStep, from wal.Position, out chan<- []*wal.Frame) error {
-	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames, Take: func(b []*wal.Frame) error {
-		select {
-		case out <- b:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}}
-	err := r.upToTime(ctx, r.archivedLog(ctx, path))(from, func(f *wal.Frame) error {
-		switch {
-		case r.ToLSN != 0 && f.First > r.ToLSN:
-			r.passedTarget = true
-			return archive.ErrStop
-		case r.ToLSN != 0 && f.Last() > r.ToLSN:
-			r.partialFrame = f
-			return archive.ErrStop
-		}
-		return batches.Add(f)
-	})
-	if err != nil {
-		return err
-	}
-	return batches.Flush()
-}
-
-// initLog starts a new log at the state's position, appends the needed records of a partial frame,
-// and makes the state durable.
-func (r *restorer) initLog(id datadir.Identity) error {
-	at := r.store.Applied()
-	if r.partialFrame != nil {
-		at.Epoch = cmp.Or(at.Epoch, r.partialFrame.Epoch) // if it is the first frame of the log
-	}
-	log, _, err := wal.Open(wal.Options{FS: r.FS, Dir: filepath.Join(r.dir, datadir.Log),
-		Identity:     wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
-		SegmentBytes: firstSegment, Logger: r.Logger})
-	if err != nil {
-		return err
-	}
-	err = log.Reset(r.store.Applied(), wal.SaveOptions{})
-	if err == nil && r.partialFrame != nil {
-		err = r.applyPartialFrame(log, at)
-	}
-	if err = errors.Join(err, log.Close()); err != nil {
-		return err
-	}
-	return r.store.Flush()
-}
-
-// describeState adds the facts about the restored state to the result.
-func (r *restorer) describeState(ctx context.Context) error {
 	r.Progress("computing the digest of the restored state", 0)
 	sn, err := r.store.Snapshot()
 	if err != nil {
 		return err
 	}
 	r.result.Digest, err = sn.Digest(ctx, 0)
-	if err = errors.Join(err, sn.Close()); err != nil {
+	return errors.Join(err, sn.Close())
+}
+
+// describeState adds the facts about the restored state to the result.
+func (r *restorer) describeState(ctx context.Context) error {
+	if err := r.addDigest(ctx); err != nil {
 		return err
 	}
 	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
@@ -526,36 +466,4 @@ func (r *restorer) beginHistory(ctx context.Context) error {
 		Cluster: failover.ClusterID{ID: id, Final: true}, Moved: true,
 		Roster: r.Roster, Left: slices.Sorted(slices.Values(r.Roster.Without(r.Node).Names())),
 	})
-}
-
-// applyPartialFrame appends the records of partialFrame up to the target to the new log, and
-// applies them.
-func (r *restorer) applyPartialFrame(log *wal.Log, at wal.Position) error {
-	w, err := log.NewWriter(wal.WriterOptions{Epoch: at.Epoch, Now: func() time.Time { return r.partialFrame.Time }})
-	if err != nil {
-		return err
-	}
-	err = r.partialFrame.Each(func(rec wal.Record) error {
-		if rec.LSN > r.ToLSN {
-			return nil
-		}
-		_, err := w.Append(rec.Kind, rec.Payload)
-		return err
-	})
-	if err = errors.Join(err, w.Close()); err != nil {
-		return err
-	}
-	for lsn := at.LSN + 1; lsn <= r.ToLSN; {
-		f, err := log.FrameAt(lsn)
-		if err != nil {
-			return err
-		}
-		if err := r.store.Apply([]*wal.Frame{f}); err != nil {
-			return err
-		}
-		lsn = f.Last() + 1
-		r.result.Replayed += uint64(f.Count)
-	}
-	r.result.Time = r.partialFrame.Time
-	return nil
 }

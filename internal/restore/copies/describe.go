@@ -2,12 +2,14 @@ package copies
 
 import (
 	"bytes"
+	"errors"
+	"maps"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
 	"repld/failover"
-	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
@@ -25,13 +27,16 @@ type Query struct {
 	// Records of the histories in Counted count as undone if they follow CountedTo.
 	Counted   []string `json:"counted,omitempty"`
 	CountedTo wal.LSN  `json:"counted_to,omitempty"`
+	// Skip is an LSN up to which the log of the source need not be read, because the copy has those
+	// records, or will take them from the archive.
+	Skip wal.LSN `json:"skip,omitempty"`
 	// Consent is set for the request of a stopped node.
 	Consent *rules.Consent `json:"consent,omitempty"`
 }
 
 // QueryFor returns the query for the changes that a request gives up beyond the archived ones.
 func QueryFor(req admin.RestoreRequest) Query {
-	q := Query{Source: req.Source, AfterTime: req.ToTime}
+	q := Query{Source: req.Source, AfterTime: req.ToTime.UTC()}
 	if req.ToLSN != 0 {
 		q = Query{Source: req.Source, After: max(req.ToLSN, req.Archived.End.LSN)}
 	}
@@ -48,43 +53,113 @@ func (q Query) isSource(history string) bool {
 
 // ReadLog verifies the log of the copy dir, which may be open or have none. fn may be nil.
 func (d Dirs) ReadLog(dir string, fn func(*wal.Frame) error) (wal.Report, error) {
+	return d.ReadLogAfter(dir, 0, fn)
+}
+
+// ReadLogAfter is like [Dirs.ReadLog] for the frames that end after an LSN.
+func (d Dirs) ReadLogAfter(dir string, lsn wal.LSN, fn func(*wal.Frame) error) (wal.Report, error) {
 	if found, err := durable.Exists(d.FS, d.Log(dir)); !found {
 		return wal.Report{}, err
 	}
-	return wal.Verify(d.FS, d.Log(dir), wal.VerifyOptions{OnFrame: fn})
+	return wal.Verify(d.FS, d.Log(dir), wal.VerifyOptions{After: lsn, OnFrame: fn})
+}
+
+// Description is a result of [Dirs.Describe], with its query.
+type Description struct {
+	Query Query
+	Copy  rules.Copy
+}
+
+// Scan has the options of [Dirs.Describe].
+type Scan struct {
+	Query
+	// Earlier, if set, describes the same directory. The part of the log that it has answered for
+	// is not read again, so that a seal does not last longer with a long log (R35).
+	Earlier *Description
+	OnFrame func() // reports progress; may be nil
+}
+
+// resume returns what is known without reading the log, and the LSN up to which that suffices.
+func (s Scan) resume(history string) (known rules.Copy, upTo wal.LSN) {
+	e := s.Earlier
+	switch {
+	case s.Consent != nil:
+	case e != nil && e.Copy.History == history && reflect.DeepEqual(e.Query, s.Query):
+		known = e.Copy
+		known.Undone.Users = maps.Clone(known.Undone.Users)
+		known.Undone.Settings = slices.Clone(known.Undone.Settings)
+		return known, known.End.LSN
+	case slices.Contains(s.Counted, history):
+		upTo = s.CountedTo
+	case slices.Contains(s.Source, history):
+		upTo = max(s.After, s.Skip)
+	}
+	return rules.Copy{History: history}, upTo
 }
 
 // Describe describes the copy dir by its log. The group may be open.
-func (d Dirs) Describe(dir string, q Query) (rules.Copy, error) {
-	c := rules.Copy{History: d.History(dir)}
+func (d Dirs) Describe(dir string, s Scan) (rules.Copy, error) {
+	c, upTo := s.resume(d.History(dir))
 	if dir != d.Data && dir != d.Restored() {
 		c.Aside = dir
 	}
 	now := time.Now()
 	first := true
-	log, err := d.ReadLog(dir, func(f *wal.Frame) error {
-		c.HasData = c.HasData || d.showsData(f, slices.Contains(q.Source, c.History))
-		if q.Consent != nil && !c.Uncovered && !q.Consent.Covers(c, f.End(), now.Sub(f.Time)) {
-			trimmed := first && f.First > q.Consent.Seen[c.History].LSN+1
+	continued := c.End.LSN == 0
+	log, err := d.ReadLogAfter(dir, upTo, func(f *wal.Frame) error {
+		if s.OnFrame != nil {
+			s.OnFrame()
+		}
+		continued = continued || (f.First == c.End.LSN+1 && f.Prev == c.End.Hash)
+		c.HasData = c.HasData || d.showsData(f, slices.Contains(s.Source, c.History))
+		if s.Consent != nil && !c.Uncovered && !s.Consent.Covers(c, f.End(), now.Sub(f.Time)) {
+			trimmed := first && f.First > s.Consent.Seen[c.History].LSN+1
 			c.Uncovered = trimmed || HasWrite(f)
 		}
 		first = false
-		switch {
-		case slices.Contains(q.Counted, c.History):
-			return AddChanges(&c.Undone, f, q.CountedTo)
-		case !q.isSource(c.History):
-			return AddChanges(&c.Undone, f, 0)
-		case q.After != 0 || (!q.AfterTime.IsZero() && f.Time.After(q.AfterTime)):
-			return AddChanges(&c.Undone, f, q.After)
-		}
-		return nil
+		return s.addUndone(&c, f)
 	})
 	if err != nil {
 		return rules.Copy{History: c.History, Aside: c.Aside}, err
 	}
+	if !continued && log.End != c.End { // it has been truncated or replaced
+		s.Earlier = nil
+		return d.Describe(dir, s)
+	}
 	c.Start, c.End = log.Start, log.End
 	c.HasData = c.HasData || log.Start.LSN > 0
-	return c, nil
+	if !c.HasData && upTo > 0 {
+		c.HasData, err = d.hasData(dir, slices.Contains(s.Source, c.History))
+	}
+	return c, err
+}
+
+// hasData reads the log up to the first frame that shows data.
+func (d Dirs) hasData(dir string, ofSource bool) (bool, error) {
+	found := errors.New("found")
+	_, err := d.ReadLog(dir, func(f *wal.Frame) error {
+		if d.showsData(f, ofSource) {
+			return found
+		}
+		return nil
+	})
+	if errors.Is(err, found) {
+		return true, nil
+	}
+	return false, err
+}
+
+// addUndone adds the records of a frame to c if the restore would undo them.
+func (q Query) addUndone(c *rules.Copy, f *wal.Frame) error {
+	switch {
+	case slices.Contains(q.Counted, c.History):
+		return AddChanges(&c.Undone, f, q.CountedTo)
+	case !q.isSource(c.History):
+		return AddChanges(&c.Undone, f, 0)
+	case q.After != 0 || (!q.AfterTime.IsZero() && f.Time.After(q.AfterTime)):
+		return AddChanges(&c.Undone, f, q.After)
+	}
+	return nil
 }
 
 // showsData reports whether a copy with the frame may have data. A shard accepts no key before it
@@ -101,12 +176,12 @@ func (d Dirs) showsData(f *wal.Frame, ofSource bool) (found bool) {
 }
 
 // DescribeClosed is like [Dirs.Describe], but also reads the state, which may outlive the log.
-func (d Dirs) DescribeClosed(dir string, q Query) (rules.Copy, error) {
-	c, err := d.Describe(dir, q)
+func (d Dirs) DescribeClosed(dir string, s Scan) (rules.Copy, error) {
+	c, err := d.Describe(dir, s)
 	if err != nil {
 		return c, err
 	}
-	applied, hasData, err := d.readState(filepath.Join(d.Files(dir), datadir.State))
+	applied, hasData, err := d.readState(d.State(dir))
 	// The state is built from the log, so a damaged one hides no later record.
 	if err != nil && c.End.LSN == 0 {
 		return c, err
@@ -141,7 +216,7 @@ func (d Dirs) Epoch(dir string) wal.Epoch {
 
 // StateBytes returns the size of the files of the state in the closed copy dir.
 func (d Dirs) StateBytes(dir string) (total int64, _ error) {
-	state := filepath.Join(d.Files(dir), datadir.State)
+	state := d.State(dir)
 	names, err := d.FS.List(state)
 	for _, name := range names {
 		info, err := d.FS.Stat(filepath.Join(state, name))

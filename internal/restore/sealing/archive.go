@@ -153,3 +153,22 @@ func (s *Service) archivedEnd(ctx context.Context, histories []string) wal.Posit
 	}
 	return facts.End
 }
+
+// archivedBefore returns an LSN up to which the source was archived before a time, or at all if
+// that is zero. It returns 0 if the group's own archive does not tell.
+func (a *attempt) archivedBefore(ctx context.Context, t time.Time) wal.LSN {
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	facts, own := a.readArchive(ctx, nil)
+	switch {
+	case own == nil || !slices.Contains(a.facts.Source, cmp.Or(facts.Histories...)):
+		return 0
+	case t.IsZero():
+		return facts.End.LSN
+	}
+	log, err := own.Log(ctx)
+	if err != nil {
+		return 0
+	}
+	return log.Seek(ctx, 0, t).LSN
+}

@@ -88,7 +88,7 @@ func (a *attempt) check(ctx context.Context) (b admin.Branch, err error) {
 	_, refusal := rules.Decide(unforced)
 	b.NeedsForce = refusal != nil
 	b.Completed = completed
-	b.Nodes = a.asked.dataNodes()
+	b.Nodes = a.asked.dataNodes(a.logStart.LSN)
 	if undoesRecords(b) {
 		if _, err := a.locateUndone(ctx, b); err != nil {
 			b.NotSaved = err.Error()
@@ -130,6 +130,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 	if err := a.o.InheritDiverged(a.dir, a.logStart.LSN); err != nil {
 		a.o.Logger.Warn("quarantined records stay only in the replaced copy", "error", err)
 	}
+	a.extendStandbys(ctx)
 	return b, a.commit(b)
 }
 
@@ -175,7 +176,7 @@ func (a *attempt) resetFacts(history string) {
 func (a *attempt) readEnd() error {
 	log, err := a.o.ReadLog(a.dir, nil)
 	if err != nil && a.facts.ToLSN == 0 {
-		log.End, err = kv.ReadPosition(a.o.FS, filepath.Join(a.o.Files(a.dir), datadir.State))
+		log.End, err = kv.ReadPosition(a.o.FS, a.o.State(a.dir))
 	}
 	a.logStart = log.Start
 	a.facts.End = log.End
@@ -184,6 +185,7 @@ func (a *attempt) readEnd() error {
 
 func (a *attempt) query() copies.Query {
 	q := copies.QueryFor(a.facts.RestoreRequest)
+	q.Skip = a.logStart.LSN
 	if a.facts.Stopped {
 		q.Consent = &rules.Consent{Age: time.Since(a.facts.Asked), Seen: a.facts.Seen}
 	}
@@ -203,7 +205,11 @@ func (a *attempt) gather(ctx context.Context) (err error) {
 	if err := a.o.Peers.AwaitCallers(ctx); err != nil {
 		return err
 	}
-	if a.asked, err = a.askAll(ctx, question{Query: a.query()}, survey{}); err != nil {
+	q := question{Query: a.query()}
+	if a.facts.History == "" && q.After == 0 {
+		q.Skip = a.archivedBefore(ctx, q.AfterTime)
+	}
+	if a.asked, err = a.askAll(ctx, q, survey{}); err != nil {
 		return err
 	}
 	f := &a.facts
@@ -251,7 +257,7 @@ func (a *attempt) complete(ctx context.Context, log archive.Frames) (json.RawMes
 	}
 	c, err := builder.Complete(ctx, builder.Options{
 		FS: a.o.FS, Cluster: a.o.Cluster, Group: a.o.Group, Dir: a.dir,
-		ToTime: a.facts.ToTime, Logger: a.o.Logger,
+		ToTime: a.facts.ToTime, Logger: a.o.Logger, NoDigest: a.record.NoDigest,
 		HasPartialImport: func(v *kv.ReadView) (bool, error) { return migrate.HasPartialImport(v) },
 	}, a.record.RecoveryPoint, a.archivedLog(ctx), log)
 	if err != nil {

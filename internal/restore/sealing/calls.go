@@ -22,12 +22,17 @@ const (
 	callAsk     = "ask"
 	callOutcome = "outcome"
 	callFrames  = "frames"
+	callPrepare = "prepare"
+	callState   = "state"
+	callDiscard = "discard"
 
 	maxMessageBytes = 1 << 20
 	// headerTimeout is how long a node may be silent before it counts as unreachable.
 	headerTimeout = 5 * time.Second
-	// callTimeout is how long it may take to close the group and to read its log.
+	// callTimeout is how long it may take to close the group, or to send more of a response.
 	callTimeout = 2 * time.Minute
+	// progressInterval is the least time between two reports of progress.
+	progressInterval = time.Second
 )
 
 // askResponse is the response of callAsk.
@@ -48,6 +53,12 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = s.serveOutcome(w, body)
 	case callFrames:
 		err = s.serveFrames(w, from, body)
+	case callPrepare:
+		err = s.servePrepare(r.Context(), w, from, body)
+	case callState:
+		err = s.serveState(w, from, body)
+	case callDiscard:
+		err = s.serveDiscard(r.Context(), from, body)
 	default:
 		http.NotFound(w, r)
 	}
@@ -67,6 +78,14 @@ func (s *Service) serveAsk(ctx context.Context, w http.ResponseWriter, from stri
 	_ = http.NewResponseController(w).Flush() // fails only if the caller has left
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	reported := time.Now()
+	q.onProgress = func() {
+		if time.Since(reported) > progressInterval {
+			reported = time.Now()
+			_, _ = io.WriteString(w, " ")
+			_ = http.NewResponseController(w).Flush()
+		}
+	}
 	answer, err := s.answer(ctx, q)
 	response := askResponse{Answer: answer}
 	if err != nil {
@@ -106,11 +125,29 @@ func (s *Service) serveFrames(w http.ResponseWriter, from string, body *json.Dec
 // errUnreachable marks a call to which a node has not begun to respond.
 var errUnreachable = errors.New("it cannot be reached")
 
+// errUnknownCall is the response of an earlier release.
+var errUnknownCall = errors.New("it runs a release that cannot be sealed: upgrade it")
+
+// watchedReader lets a timer run during each read.
+type watchedReader struct {
+	r       io.Reader
+	silence *time.Timer
+}
+
+func (w watchedReader) Read(p []byte) (int, error) {
+	w.silence.Reset(callTimeout)
+	n, err := w.r.Read(p)
+	if !w.silence.Stop() {
+		return n, fmt.Errorf("it has made no progress for %s", callTimeout)
+	}
+	return n, err
+}
+
 // call sends a request to a node, and passes the body of the response to read.
 func (s *Service) call(
 	ctx context.Context, to sharding.Endpoint, name string, request any, read func(io.Reader) error,
 ) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	text, _ := json.Marshal(request) // strings and numbers cannot fail
 	url := "http://repld" + sharding.PathRestore + s.o.Group + "/" + name
@@ -131,10 +168,12 @@ func (s *Service) call(
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return read(resp.Body)
+		return read(watchedReader{resp.Body, silence})
 	case http.StatusNotFound:
-		return errors.New("it runs a release that cannot be sealed: upgrade it")
+		return errUnknownCall
 	}
+	silence.Reset(headerTimeout)
+	defer silence.Stop()
 	return errors.New(peers.ReadError(to.Node, resp).Message)
 }
 

@@ -10,7 +10,6 @@ import (
 	"repld/internal/base/sleep"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/restore/copies"
 )
 
 const (
@@ -33,11 +32,12 @@ func (s *Service) Install(ctx context.Context, req admin.InstallRequest) (b admi
 		if b, err = a.runPatiently(ctx, a.decideAndCommit); err != nil {
 			return b, err
 		}
+		defer s.deleteState(s.o.Planned())
 		return b, s.awaitHistory(ctx, b.History)
 	case req.Step == admin.CheckCopy:
 		return a.runPatiently(ctx, a.check)
 	case req.Step == admin.DiscardCopy && s.o.History(a.dir) == req.History:
-		return b, copies.Discard(s.o.FS, a.dir)
+		return b, s.discardCopy(ctx)
 	case req.Step == admin.DiscardCopy:
 		return b, nil
 	case req.Step == admin.FindCommit:

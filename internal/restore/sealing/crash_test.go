@@ -16,8 +16,9 @@ import (
 	"repld/wal"
 )
 
-// R9, R28, R31: after a power failure at any operation of seal, commit and install, both nodes open
-// the former history or the restored one, and no record is gone.
+// R9, R28, R31: after a power failure at any operation of prepare, seal, commit and install, both
+// nodes open the former history or the restored one, and no record is gone. A prepared state is
+// whole or absent, and present after a commit (R35).
 func TestPowerFailureAtEachOperation(t *testing.T) {
 	for _, shard := range []bool{false, true} {
 		for _, stopped := range []bool{false, true} {
@@ -42,7 +43,9 @@ func (p *pair) eachCrash(work func(), check func(crashed *pair, operation int) e
 		policies := []faultfs.Policy{faultfs.Nothing(), faultfs.Everything(), faultfs.Random(uint64(n))}
 		for _, policy := range policies {
 			// Pebble relies on the order of changes in its directory.
-			policy = policy.InOrder(func(dir string) bool { return filepath.Base(dir) == datadir.State })
+			policy = policy.InOrder(func(dir string) bool {
+				return filepath.Base(dir) == datadir.State || filepath.Base(dir) == unfinishedName
+			})
 			if err := check(p.crash(n, policy), n); err != nil {
 				p.t.Fatalf("before operation %d of %d, %s: %v", n-first, clock.Now()-first, policy, err)
 			}
@@ -55,18 +58,20 @@ func crashRunningRestore(p *pair) {
 	p.build(p.dirs("a").Restoring(), p.request())
 	var reported, aborts int
 	p.eachCrash(func() {
+		p.prepare() // before the copy is complete, so the seal extends it
 		p.commit()
 		reported = p.disks["a"].Clock().Now()
 		p.must(errors.Join(p.enter("b"), p.enter("a")))
 	}, func(p *pair, operation int) error {
 		restored, err := p.restart()
 		if err != nil || restored {
-			return cmp.Or(err, p.checkMovedFiles())
+			return cmp.Or(err, p.checkMovedFiles(), p.checkPrepared(p.dirs("a").Data))
 		}
 		if aborts++; operation >= reported {
 			return errors.New("a reported commit is undone")
 		}
-		return nil
+		_, err = p.prepared(p.dirs("a").Restoring())
+		return err
 	})
 	if aborts == 0 {
 		p.t.Error("no crash has aborted the restore")

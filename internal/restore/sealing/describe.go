@@ -18,6 +18,8 @@ type question struct {
 	// Brief asks only for the history and its branch.
 	Brief bool `json:"brief,omitempty"`
 	copies.Query
+
+	onProgress func() // may be nil
 }
 
 // answer describes the group on this node. With a seal, the description holds until that is lifted.
@@ -86,6 +88,9 @@ func (s *Service) describe(a *rules.Answer, q question) error {
 	if usage, err := s.o.FS.GetDiskUsage(s.o.Home()); err == nil {
 		a.FreeBytes = new(max(0, int64(usage.AvailBytes)-s.o.CopyOverhead))
 	}
+	if all := s.o.Checkpoints(); all != nil && slices.Contains(q.Source, s.o.History(s.o.Data)) {
+		a.Checkpoint = all[0].Position.LSN
+	}
 	a.Seals = l.Seals
 	a.Attempts = l.Attempts()
 	a.Members = s.o.Peers.LastMembers(s.o.Group)
@@ -105,10 +110,6 @@ func (s *Service) describe(a *rules.Answer, q question) error {
 
 // readCopies adds the group's copy to a, and those of the source that have been moved aside.
 func (s *Service) readCopies(a *rules.Answer, q question, givenUp []string) error {
-	describe := s.o.Describe
-	if q.Seal != nil {
-		describe = s.o.DescribeClosed
-	}
 	aside, failure := s.o.Aside()
 	for _, dir := range append([]string{s.o.Data, s.o.Restored()}, aside...) {
 		c := rules.Copy{History: s.o.History(dir)}
@@ -122,11 +123,25 @@ func (s *Service) readCopies(a *rules.Answer, q question, givenUp []string) erro
 			continue
 		}
 		if hasServed {
-			c, err = describe(dir, q.Query)
+			c, err = s.describeCopy(dir, q)
 			failure = errors.Join(failure, err)
 		}
 		a.Epoch = max(a.Epoch, c.End.Epoch)
 		a.Copies = append(a.Copies, c)
 	}
 	return failure
+}
+
+func (s *Service) describeCopy(dir string, q question) (rules.Copy, error) {
+	scan := copies.Scan{Query: q.Query, OnFrame: q.onProgress}
+	previewed, _ := s.described.LoadAndDelete(dir)
+	if q.Seal != nil {
+		scan.Earlier, _ = previewed.(*copies.Description)
+		return s.o.DescribeClosed(dir, scan)
+	}
+	c, err := s.o.Describe(dir, scan)
+	if err == nil {
+		s.described.Store(dir, &copies.Description{Query: q.Query, Copy: c})
+	}
+	return c, err
 }

@@ -9,6 +9,11 @@
 //	ask       describe the group; with a seal, close it first
 //	outcome   say whether an attempt has finished, and which histories are replaced
 //	frames    send the frames of a log after a position, as they are stored
+//	prepare   build the restored state on a future standby; the response has a line for each
+//	          report of progress, and one for the result
+//	state     send the files of the restored state, as a tar archive
+//	discard   delete what prepare has built
 //
-// A node sends the response's header at once, so that a slow disk is not taken for silence.
+// A node sends the response's header at once, so that a slow disk is not taken for silence. A call
+// lasts as long as its response advances (R35).
 package sealing

@@ -139,6 +139,7 @@ func (s *Service) Lineage() (lineage rules.Lineage, err error) {
 	}
 	if next := l.Successor; next != nil && next.History == history {
 		lineage = rules.Lineage{Restored: true, Replaced: l.Replaced, Epoch: next.Epoch}
+		lineage.Prepared = len(record.Prepared) > 0
 	}
 	return lineage, cmp.Or(ledgerErr, err)
 }

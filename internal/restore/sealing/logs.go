@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 
 	"repld/internal/archive"
+	"repld/internal/base/datadir"
 	"repld/internal/group/restore/rules"
 	"repld/wal"
 )
@@ -19,11 +21,17 @@ type framesRequest struct {
 	Seal  rules.Seal `json:"seal"`
 	Aside string     `json:"aside,omitempty"` // see [rules.Copy]
 	After wal.LSN    `json:"after"`
+	// Restored, if set, is the history of an uncommitted copy. It selects the frames with which
+	// that was completed.
+	Restored string `json:"restored,omitempty"`
 }
 
 // readLog calls fn with the requested frames of a log on this node. Without a seal, they may not be
 // committed.
 func (s *Service) readLog(req framesRequest, fn func(*wal.Frame) error) error {
+	if req.Restored != "" {
+		return s.readCompletion(req, fn)
+	}
 	l, ledgerErr := s.ledger()
 	aside, err := s.o.Aside()
 	if err := errors.Join(ledgerErr, err); err != nil {
@@ -33,13 +41,21 @@ func (s *Service) readLog(req framesRequest, fn func(*wal.Frame) error) error {
 	if lifted || !slices.Contains(append(aside, ""), req.Aside) {
 		return errors.New("the caller has not sealed that copy")
 	}
-	_, err = s.o.ReadLog(cmp.Or(req.Aside, s.o.Data), func(f *wal.Frame) error {
+	_, err = s.o.ReadLogAfter(cmp.Or(req.Aside, s.o.Data), req.After, fn)
+	return err
+}
+
+func (s *Service) readCompletion(req framesRequest, fn func(*wal.Frame) error) error {
+	if err := s.checkRestoring(req.Restored); err != nil {
+		return err
+	}
+	dir := filepath.Join(s.o.Files(s.o.Restoring()), datadir.Unarchived)
+	return archive.Unarchived{FS: s.o.FS, Dir: dir}.Each(func(f *wal.Frame) error {
 		if f.Last() <= req.After {
 			return nil
 		}
 		return fn(f)
 	})
-	return err
 }
 
 // archivedLog returns the frames in the group's own archive, if that has the restored history.
@@ -78,34 +94,40 @@ func (a *attempt) logOf(ctx context.Context, node string, c rules.Copy) archive.
 			return nil
 		}
 		req := framesRequest{Seal: a.seal, Aside: c.Aside, After: at.LSN}
-		err := a.fetchFrames(ctx, node, req, func(r io.Reader) error {
-			for at != c.End {
-				f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
-				if err != nil {
-					return err
-				}
-				if f.First != at.LSN+1 || f.Prev != at.Hash {
-					return errors.New("it has been trimmed, or has other records")
-				}
-				if err := fn(f); err != nil {
-					return err
-				}
-				at = f.End()
-			}
-			return nil
-		})
-		if err == nil || errors.Is(err, archive.ErrStop) {
+		err := a.fetchFrames(ctx, node, req, func(r io.Reader) error { return readFrames(r, at, c.End, fn) })
+		if err != nil {
+			return fmt.Errorf("the log of %s: %w", node, err)
+		}
+		return nil
+	}
+}
+
+// readFrames calls fn with the frames in r, which must lead from at to end.
+func readFrames(r io.Reader, at, end wal.Position, fn func(*wal.Frame) error) error {
+	for r = bufio.NewReader(r); at != end; {
+		f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
+		if err == nil && (f.First != at.LSN+1 || f.Prev != at.Hash) {
+			err = errors.New("it has been trimmed, or has other records")
+		}
+		if err == nil {
+			err = fn(f)
+		}
+		if errors.Is(err, archive.ErrStop) {
 			return nil
 		}
-		return fmt.Errorf("the log of %s after LSN %d: %w", node, at.LSN, err)
+		if err != nil {
+			return fmt.Errorf("after LSN %d: %w", at.LSN, err)
+		}
+		at = f.End()
 	}
+	return nil
 }
 
 func (a *attempt) fetchFrames(
 	ctx context.Context, node string, req framesRequest, read func(io.Reader) error,
 ) error {
 	if to, ok := a.asked.trusted[node]; ok {
-		return a.call(ctx, to, callFrames, req, func(r io.Reader) error { return read(bufio.NewReader(r)) })
+		return a.call(ctx, to, callFrames, req, read)
 	}
 	if node != a.self.Node {
 		return errors.New("it is not a known data node")

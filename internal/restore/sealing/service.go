@@ -26,6 +26,7 @@ type Options struct {
 	// CopyOverhead is the disk space that a standby needs beyond the files of its copy, in bytes.
 	CopyOverhead int64
 	ApplyDelay   time.Duration // of this node
+	BulkRate     int64         // for receiving a state, in bytes per second; 0 is unlimited
 
 	// Configured and FixedMembers are those of [rules.Facts].
 	Configured   failover.Roster
@@ -59,6 +60,12 @@ type Service struct {
 	coordinating sync.Mutex
 	// ledgerMu serializes the use of the ledger's file. It is locked after coordinating.
 	ledgerMu sync.Mutex
+	// preparing holds a value while a prepared state is built or deleted.
+	preparing chan struct{}
+	// stateKept holds a value after a state has been kept for later.
+	stateKept chan struct{}
+	// described has the last *[copies.Description] of each directory.
+	described sync.Map
 
 	// LostEpoch is the epoch in which this node was the active when a restore closed the group.
 	// It is 0 once the reopened group has reported that change of role.
@@ -69,15 +76,18 @@ type Service struct {
 func New(o Options) *Service {
 	return &Service{
 		o: o, self: o.Peers.Self(), inUse: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		preparing: make(chan struct{}, 1), stateKept: make(chan struct{}, 1),
 	}
 }
 
 // Dirs returns the directories of the group.
 func (s *Service) Dirs() copies.Dirs { return s.o.Dirs }
 
-func (s *Service) notify() {
+func (s *Service) notify() { signal(s.changed) }
+
+func signal(c chan<- struct{}) {
 	select {
-	case s.changed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -85,9 +95,12 @@ func (s *Service) notify() {
 // retryInterval is how often a node that waits checks again.
 const retryInterval = 100 * time.Millisecond
 
-func (s *Service) acquire(ctx context.Context) error {
+func (s *Service) acquire(ctx context.Context) error { return occupy(ctx, s.inUse) }
+
+// occupy waits until it can put a value into slot.
+func occupy(ctx context.Context, slot chan<- struct{}) error {
 	select {
-	case s.inUse <- struct{}{}:
+	case slot <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

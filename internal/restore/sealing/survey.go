@@ -12,6 +12,7 @@ import (
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/sharding"
+	"repld/wal"
 )
 
 // survey holds the answers of all machines to one question.
@@ -29,11 +30,12 @@ func (v survey) sorted() []rules.Machine {
 	})
 }
 
-func (v survey) dataNodes() (nodes []admin.RestoreNode) {
+func (v survey) dataNodes(target wal.LSN) (nodes []admin.RestoreNode) {
 	for _, m := range v.sorted() {
 		if m.Contact == rules.Answered && !m.Witness {
 			nodes = append(nodes, admin.RestoreNode{
 				Node: m.Node, FreeBytes: m.FreeBytes, ApplyDelay: m.ApplyDelay, Quarantined: m.Quarantined,
+				HasCheckpoint: m.Checkpoint != 0 && m.Checkpoint <= target,
 			})
 		}
 	}

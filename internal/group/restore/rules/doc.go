@@ -49,7 +49,13 @@
 //
 // A restored shard starts with one member and invites the others, because it can move between
 // machines. In any other group, each member stores the [Successor] with the outcome, sets its copy
-// aside, and starts blank in the new history. The coordinator is promoted, and seeds them.
+// aside, and starts blank in the new history. The coordinator is promoted.
+//
+// Before step 1, a running command has each future standby prepare the state of the copy, so that
+// clients wait for no seeding (R35). If step 4 appends records, the standbys apply them too. Such a
+// state is not a copy in the sense of this protocol: it has no log, no decision depends on it, and
+// it may be lost at any time. A blank member of its history installs it like a snapshot. The member
+// counts only after the active has compared LSN and chain hash (R11), and is otherwise seeded.
 //
 // # Machines that were not sealed
 //

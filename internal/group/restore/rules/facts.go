@@ -51,6 +51,7 @@ type Answer struct {
 	ApplyDelay  time.Duration       `json:"apply_delay,omitempty"`
 	Quarantined []string            `json:"quarantined,omitempty"`
 	Plans       []admin.RestorePlan `json:"plans,omitempty"`
+	Checkpoint  wal.LSN             `json:"checkpoint,omitempty"` // its oldest of the source
 }
 
 // Contact is the result of a call to a machine. A better one is greater.

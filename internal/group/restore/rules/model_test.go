@@ -28,6 +28,8 @@ type modelNode struct {
 	restored string  // the history that it has installed
 	blank    string  // the history for which it has set its copies aside, unless it is a shard
 	ledger   Ledger
+	prepared string // the history for which it has prepared a state
+	promised string // the same, if it had that state when the seal arrived
 }
 
 type modelWrite struct {
@@ -95,6 +97,9 @@ func (m *model) build(at int, history string, req admin.RestoreRequest) {
 		Alone: true,
 	}
 	m.restores[at] = modelRestore{phase: built, facts: facts}
+	standby := &m.nodes[(at+1)%len(names)]
+	standby.prepared = history
+	standby.promised = ""
 }
 
 func (m *model) answer(i int) Machine {
@@ -145,6 +150,9 @@ func (m *model) begin(at int) {
 func (m *model) deliver(at, to int) {
 	r := &m.restores[at]
 	m.nodes[to].ledger = m.nodes[to].ledger.Seal(r.seal())
+	if m.nodes[to].prepared == r.facts.History {
+		m.nodes[to].promised = r.facts.History
+	}
 	r.delivered[to] = true
 	r.answers[to] = m.answer(to)
 }
@@ -247,6 +255,8 @@ func (m *model) steps(maxWrites int) (all []func(*model)) {
 		add(mayWrite && m.serves(i, n.restored), func(m *model) { m.write(n.restored, i) })
 		add(!m.wiped && r.phase != built, func(m *model) { m.wipe(i) })
 		add(m.unsharded, func(m *model) { m.reopen(i, next) })
+		expires := n.prepared != "" && !n.ledger.KeepsPrepared(n.prepared, time.Minute, true)
+		add(expires, func(m *model) { m.nodes[i].prepared = "" })
 		add(r.phase == previewed, func(m *model) { m.begin(i) })
 		add(r.phase == sealing, func(m *model) { m.decide(i, true) })
 		add(r.phase == sealing, func(m *model) { m.decide(i, false) })
@@ -266,6 +276,9 @@ func (m *model) steps(maxWrites int) (all []func(*model)) {
 func (m *model) check() error {
 	for _, r := range m.restores {
 		b, req := r.branch, r.facts
+		if err := m.checkPrepared(b.History); err != nil {
+			return err
+		}
 		for _, w := range m.writes {
 			kept := w.history == old && (w.lsn <= b.Fork || req.ToLSN != 0)
 			kept = kept && !req.Stopped // any write voids that request
@@ -285,6 +298,18 @@ func (m *model) check() error {
 			if slices.Contains(b.Replaces, o.History) && slices.Contains(o.Replaces, b.History) {
 				return fmt.Errorf("%s and %s replace each other", b.History, o.History)
 			}
+		}
+	}
+	return nil
+}
+
+// checkPrepared requires that a full disk does not make a sealed member wait for a seeding (R35).
+func (m *model) checkPrepared(committed string) error {
+	for i, n := range m.nodes {
+		next := n.ledger.Successor
+		superseded := slices.Contains(n.ledger.Replaced, committed) || (next != nil && next.History != committed)
+		if committed != "" && n.promised == committed && n.prepared == "" && !superseded {
+			return fmt.Errorf("%s has deleted its state of %s", names[i], committed)
 		}
 	}
 	return nil

@@ -34,6 +34,11 @@ type Record struct {
 	Alone bool `json:"alone,omitempty"`
 	// PlanOnly keeps the copy from being committed.
 	PlanOnly bool `json:"plan_only,omitempty"`
+	// NoDigest is that of the [admin.RestoreCommand].
+	NoDigest bool `json:"no_digest,omitempty"`
+	// Prepared names the standbys that have the state at PreparedAt.
+	Prepared   []string     `json:"prepared,omitempty"`
+	PreparedAt wal.Position `json:"prepared_at,omitzero"`
 
 	// Refused is set once a copy that was built on a stopped node may never be opened. Refusal says
 	// why.

@@ -56,6 +56,7 @@ type Lineage struct {
 	Restored bool
 	Replaced []string  // histories whose archive and token it may take over
 	Epoch    wal.Epoch // all lower ones belong to those
+	Prepared bool      // this node has coordinated the restore, and a standby has its state
 }
 
 // Successor returns what follows from a branch that [Decide] has returned for f.

@@ -1,0 +1,68 @@
+package copies
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+
+	"repld/internal/base/datadir"
+	"repld/internal/group/store"
+	"repld/internal/kv"
+	"repld/snapshot"
+	"repld/wal"
+)
+
+// LocalState is a closed state on this machine, with which a copy can begin. It may be damaged, of
+// another history, or deleted at any time.
+type LocalState struct {
+	Name     string // for messages
+	Dir      string
+	Position wal.Position
+}
+
+// State returns the directory of the state in the copy dir.
+func (d Dirs) State(dir string) string { return filepath.Join(d.Files(dir), datadir.State) }
+
+// Prepared returns the directory that has the restored state of a future standby, under the id of
+// its history.
+func (d Dirs) Prepared() string { return d.Restoring() + ".standby" }
+
+// Planning returns the directory in [Dirs.Restoring] in which a plan leaves its state.
+func (d Dirs) Planning() string {
+	return filepath.Join(d.Restoring(), datadir.RestoringPrefix+"plan")
+}
+
+// Planned returns the name that [Dirs.Planning] gets when the copy of the plan is discarded.
+func (d Dirs) Planned() string { return d.Restoring() + ".plan" }
+
+// LocalStates returns the state of the last plan and the checkpoints, the most advanced first.
+func (d Dirs) LocalStates() []LocalState {
+	all := d.Checkpoints()
+	if at, err := kv.ReadPosition(d.FS, d.Planned()); err == nil && at.LSN > 0 {
+		all = append(all, LocalState{"the state of the plan", d.Planned(), at})
+	}
+	slices.SortStableFunc(all, func(x, y LocalState) int {
+		return cmp.Compare(y.Position.LSN, x.Position.LSN)
+	})
+	return all
+}
+
+// Checkpoints returns the checkpoints of the group, the oldest first. There are none while its
+// state is quarantined or known to be wrong, because they may share the fault.
+func (d Dirs) Checkpoints() (all []LocalState) {
+	files, err := d.FS.List(d.State(d.Data))
+	isMark := func(name string) bool { return store.IsWrongMark(snapshot.File{Name: name}) }
+	if err != nil || slices.ContainsFunc(files, isMark) {
+		return nil
+	}
+	ring := filepath.Join(d.Files(d.Data), datadir.Ring)
+	names, _ := d.FS.List(ring) // the archive has the same data
+	slices.Sort(names)
+	for _, name := range names {
+		dir := filepath.Join(ring, name)
+		if m, err := snapshot.ReadManifest(d.FS, dir); err == nil && m.Position.LSN > 0 {
+			all = append(all, LocalState{"checkpoint " + m.ID, dir, m.Position})
+		}
+	}
+	return all
+}

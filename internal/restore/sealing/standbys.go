@@ -1,0 +1,128 @@
+package sealing
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"sync"
+
+	"repld/internal/group/restore/rules"
+	"repld/internal/operate/admin"
+)
+
+// Prepare implements [admin.PrepareRestored].
+func (s *Service) Prepare(
+	ctx context.Context, req admin.PrepareRequest, emit func(admin.Event),
+) (standbys []admin.PreparedStandby, _ error) {
+	a := &attempt{Service: s, dir: s.o.Restoring(), history: req.History}
+	_, err := a.run(ctx, func(ctx context.Context) (none admin.Branch, err error) {
+		if a.asked, err = a.askAll(ctx, question{Brief: true}, survey{}); err != nil {
+			return none, err
+		}
+		standbys = a.prepareAll(ctx, req.Nodes, emit)
+		a.record.Prepared = nil
+		a.record.PreparedAt = a.logStart
+		for _, standby := range standbys {
+			if standby.From != "" {
+				a.record.Prepared = append(a.record.Prepared, standby.Node)
+			}
+		}
+		return none, errors.Join(rules.WriteRecord(a.o.FS, a.dir, a.record), context.Cause(ctx))
+	})
+	return standbys, err
+}
+
+// extendStandbys gives the standbys the records that the copy has gained under the seal.
+func (a *attempt) extendStandbys(ctx context.Context) {
+	if a.logStart == a.record.PreparedAt {
+		return
+	}
+	for _, standby := range a.prepareAll(ctx, a.record.Prepared, func(admin.Event) {}) {
+		if standby.From == "" {
+			a.o.Logger.Warn("a standby of the restored group has to be seeded",
+				"peer", standby.Node, "error", standby.Problem)
+		}
+	}
+}
+
+func (a *attempt) prepareAll(
+	ctx context.Context, nodes []string, emit func(admin.Event),
+) []admin.PreparedStandby {
+	req := prepareRequest{
+		History: a.facts.History, Addr: a.self.Addr, Start: a.logStart, End: a.facts.End,
+		Extend: a.seal.Attempt != "",
+	}
+	req.Bytes, _ = a.o.StateBytes(a.dir) // a transfer reports a state that cannot be read
+	standbys := make([]admin.PreparedStandby, len(nodes))
+	progress := slowestProgress{emit: emit, percent: map[string]float64{}}
+	var calls sync.WaitGroup
+	for i, node := range nodes {
+		calls.Go(func() {
+			defer progress.end(node)
+			from, err := a.prepareOne(ctx, node, req, &progress)
+			standbys[i] = admin.PreparedStandby{Node: node, From: from}
+			if errors.Is(err, errUnknownCall) {
+				standbys[i].Unsupported = true
+				err = errors.New("it runs an earlier release")
+			}
+			if err != nil {
+				standbys[i].Problem = err.Error()
+			}
+		})
+	}
+	calls.Wait()
+	return standbys
+}
+
+func (a *attempt) prepareOne(
+	ctx context.Context, node string, req prepareRequest, progress *slowestProgress,
+) (from string, _ error) {
+	to, answered := a.asked.trusted[node]
+	if !answered {
+		return "", errUnreachable
+	}
+	err := a.call(ctx, to, callPrepare, req, func(r io.Reader) error {
+		limited := &io.LimitedReader{R: r}
+		for lines := json.NewDecoder(limited); from == ""; {
+			var report prepareReport
+			limited.N = maxMessageBytes
+			if err := lines.Decode(&report); err != nil {
+				return err
+			}
+			if report.Error != "" {
+				return errors.New(report.Error)
+			}
+			if from = report.From; from == "" {
+				progress.report(node, report)
+			}
+		}
+		return nil
+	})
+	return from, err
+}
+
+// slowestProgress passes on the reports of the node that has done the least.
+type slowestProgress struct {
+	mu      sync.Mutex
+	emit    func(admin.Event)
+	percent map[string]float64 // by node
+}
+
+func (p *slowestProgress) report(node string, r prepareReport) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.percent[node] = r.Percent
+	for _, other := range p.percent {
+		if other < r.Percent {
+			return
+		}
+	}
+	p.emit(admin.Event{Message: node + ": " + r.Message, Percent: r.Percent})
+}
+
+func (p *slowestProgress) end(node string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.percent, node)
+}
