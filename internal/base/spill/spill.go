@@ -1,5 +1,5 @@
 // Package spill keeps many append-only streams in one temporary file, so that a job can partition
-// more data than fits into memory.
+// more data than fits into memory. A [Sorter] sorts such data.
 //
 // The file has no name, and so disappears when it is closed or the process ends. It consists of
 // blocks. Each points to the previous block of its stream, so that no index grows with the data:
@@ -41,13 +41,9 @@ type File struct {
 
 // Create returns a file with n empty streams. mayGrow is asked before it reaches a size.
 func Create(fs vfs.FS, dir string, n int, mayGrow func(size int64) error) (*File, error) {
-	path := fs.PathJoin(dir, "spill-"+rand.Text()+".tmp")
-	file, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	file, err := createUnnamed(fs, dir)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrWrite, err)
-	}
-	if err := fs.Remove(path); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrWrite, errors.Join(err, file.Close()))
+		return nil, err
 	}
 	f := &File{file: file, mayGrow: mayGrow, streams: make([]Stream, n)}
 	f.blockSize = min(max(bufferBytes/n, minBlockSize), maxBlockSize)
@@ -56,6 +52,18 @@ func Create(fs vfs.FS, dir string, n int, mayGrow func(size int64) error) (*File
 		f.streams[i].file = f
 	}
 	return f, nil
+}
+
+func createUnnamed(fs vfs.FS, dir string) (vfs.File, error) {
+	path := fs.PathJoin(dir, "spill-"+rand.Text()+".tmp")
+	file, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrWrite, err)
+	}
+	if err := fs.Remove(path); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrWrite, errors.Join(err, file.Close()))
+	}
+	return file, nil
 }
 
 // Close frees the disk space.
