@@ -248,7 +248,8 @@ func openPebble(s *Store) (*pebble.DB, error) {
 	p.EventListener.CompactionEnd = func(pebble.CompactionInfo) { s.tablesChanged() }
 	// Pebble reports the end of a compaction before it lists the new tables.
 	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { e.tables.wantRefresh() }
-	p.FS = fatalSyncFS{FS: e.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
+	// An ingestion compares file systems, which panics for a struct with a function.
+	p.FS = &fatalSyncFS{FS: e.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
 		return s.pacer.Pause(worked, s.Sublevels)
 	}}
 	go func() {
