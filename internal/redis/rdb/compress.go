@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"slices"
 )
 
@@ -14,14 +15,14 @@ const (
 
 	minCompressedBytes = 21 // as in Redis
 	matchBytes         = 4  // of the shortest match that is looked for
-	hashBits           = 13
+	hashBits           = 12
 )
 
 // compressor writes what [reader.decompressLZF] reads.
 type compressor struct {
 	// seen has the last offset for each hash of matchBytes. It is not cleared between strings,
 	// because each candidate is compared.
-	seen [1 << hashBits]uint32
+	seen [1 << hashBits]struct{ word, offset uint32 }
 }
 
 // appendText is like the function appendText, but compresses s if that saves space. A nil
@@ -46,21 +47,34 @@ func (c *compressor) appendLZF(b, s []byte) []byte {
 	for at := 0; at+matchBytes <= len(s); {
 		word := binary.LittleEndian.Uint32(s[at:])
 		seen := &c.seen[(word*0x9e3779b1)>>(32-hashBits)]
-		from := int(*seen)
-		*seen = uint32(at)
-		if from >= at || at-from > lzfMaxDistance || binary.LittleEndian.Uint32(s[from:]) != word {
+		seenWord, from := seen.word, int(seen.offset)
+		seen.word, seen.offset = word, uint32(at)
+		// The words are compared first, because the processor cannot predict whether an offset from
+		// an earlier string precedes at.
+		if seenWord != word || from >= at || at-from > lzfMaxDistance ||
+			binary.LittleEndian.Uint32(s[from:]) != word {
 			at += 1 + min((at-done)/64, 32) // faster through data without matches
 			continue
 		}
-		n := matchBytes
-		for limit := min(lzfMaxMatch, len(s)-at); n < limit && s[from+n] == s[at+n]; {
-			n++
-		}
+		n := commonPrefix(s[at:min(at+lzfMaxMatch, len(s))], s[from:])
 		b = appendBackReference(appendLiterals(b, s[done:at]), at-from, n)
 		at += n
 		done = at
 	}
 	return appendLiterals(b, s[done:])
+}
+
+// commonPrefix returns the number of bytes with which both begin. b must not be shorter than a.
+func commonPrefix(a, b []byte) (n int) {
+	for ; n+8 <= len(a); n += 8 {
+		if diff := binary.LittleEndian.Uint64(a[n:]) ^ binary.LittleEndian.Uint64(b[n:]); diff != 0 {
+			return n + bits.TrailingZeros64(diff)/8
+		}
+	}
+	for n < len(a) && a[n] == b[n] {
+		n++
+	}
+	return n
 }
 
 func appendLiterals(b, s []byte) []byte {

@@ -47,6 +47,9 @@ type Part struct {
 	Library []byte // source code of a function library
 }
 
+// Parts calls fn for each part of a dataset, like [File.Each].
+type Parts func(fn func(*Part) error) error
+
 // File reads an RDB file of Redis or Valkey one Part at a time, so a large collection is never
 // fully in memory. A string, including a collection encoded as one string, is read whole.
 type File struct {

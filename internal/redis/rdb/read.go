@@ -48,6 +48,16 @@ func (r *reader) take(n uint64) []byte {
 	return b
 }
 
+// borrow is like take, but the result is valid only until the next read.
+func (r *reader) borrow(n uint64) []byte {
+	s := r.src
+	if s == nil || r.err != nil || n > uint64(s.end-s.at) {
+		return r.take(n)
+	}
+	s.at += int(n)
+	return s.buf[s.at-int(n) : s.at]
+}
+
 func (r *reader) u8() byte {
 	if r.src != nil && r.err == nil && r.src.at < r.src.end { // avoids an allocation
 		r.src.at++
@@ -133,7 +143,7 @@ func (r *reader) readString() []byte {
 		}
 	case 3:
 		packed, size := r.plainLength(), r.plainLength()
-		return r.decompressLZF(r.take(packed), size)
+		return r.decompressLZF(r.borrow(packed), size)
 	default:
 		r.fail()
 	}
@@ -181,9 +191,8 @@ func (r *reader) decompressLZF(b []byte, size uint64) []byte {
 			r.fail()
 			return nil
 		}
-		for range n + 2 {
-			out = append(out, out[from])
-			from++
+		for end := len(out) + n + 2; len(out) < end; { // the source may overlap its copy
+			out = append(out, out[from:min(len(out), from+end-len(out))]...)
 		}
 	}
 	if uint64(len(out)) != size {
