@@ -36,9 +36,7 @@ func (a *app) importFile(ctx context.Context, o importOptions) error {
 		Enabled: func(m *commands.Module) bool {
 			return format() == nil || slices.Contains(format().Modules, m.ID.Name())
 		},
-		Progress: func(r io.Reader, size int64, verb string) io.Reader {
-			return a.newProgressReader(ctx, r, size, verb)
-		},
+		Progress: a.passProgress,
 	})
 	if err != nil {
 		return importSourceError(o.name, err)
@@ -176,37 +174,25 @@ func printImportSummary(w io.Writer, c importfile.Summary) {
 	writeTable(w, []string{">COUNT", "WHY", "EXAMPLES"}, rows)
 }
 
-// newProgressReader wraps r, which has size bytes, and reports the progress of reading it.
-func (a *app) newProgressReader(ctx context.Context, r io.Reader, size int64, verb string) io.Reader {
-	now := a.now()
-	return &progressReader{a: a, ctx: ctx, r: r, size: size, verb: verb, began: now, last: now}
-}
-
-type progressReader struct {
-	a           *app
-	ctx         context.Context
-	r           io.Reader
-	size, done  int64
-	verb        string
-	began, last time.Time
-}
-
-// Read implements io.Reader.
-func (m *progressReader) Read(b []byte) (int, error) {
-	if m.ctx.Err() != nil {
-		return 0, context.Cause(m.ctx)
-	}
-	n, err := m.r.Read(b)
-	m.done += int64(n)
-	if now := m.a.now(); now.Sub(m.last) >= time.Second {
-		m.last = now
-		if m.size == 0 { // a pipe
-			m.a.showProgress(admin.Event{Message: bytesize.Format(m.done) + " " + m.verb})
-			return n, err
+// passProgress implements importfile.Options.Progress.
+func (a *app) passProgress(verb string) func(done, total int64) {
+	var began, last time.Time
+	return func(done, total int64) {
+		now := a.now()
+		if began.IsZero() {
+			began, last = now, now
 		}
-		rate := float64(m.done) / now.Sub(m.began).Seconds()
-		m.a.showProgress(admin.Event{Message: fmt.Sprintf("%s of %s %s, %s/s", bytesize.Format(m.done), bytesize.Format(m.size), m.verb, bytesize.Format(int64(rate))),
-			Percent: 100 * float64(m.done) / float64(max(m.size, 1))})
+		if now.Sub(last) < time.Second {
+			return
+		}
+		last = now
+		if total == 0 {
+			a.showProgress(admin.Event{Message: bytesize.Format(done) + " " + verb})
+			return
+		}
+		rate := float64(done) / now.Sub(began).Seconds()
+		text := fmt.Sprintf("%s of %s %s, %s/s", bytesize.Format(done),
+			bytesize.Format(total), verb, bytesize.Format(int64(rate)))
+		a.showProgress(admin.Event{Message: text, Percent: 100 * float64(done) / float64(total)})
 	}
-	return n, err
 }

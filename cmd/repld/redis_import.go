@@ -2,16 +2,20 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"repld/internal/base/bytesize"
+	"repld/internal/base/maxprocs"
 	"repld/internal/kv"
+	"repld/internal/node"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/redis/datatypes"
@@ -56,7 +60,19 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 	}
 	log := l.process.Logger()
 	log.Info("importing the data of Redis", "file", source)
-	data, err := l.open(source, temp)
+	defer maxprocs.BeginLong()() // sorting, writing and hashing run beside the reading
+	var done node.Loaded
+	data, err := l.open(source, temp, func(parts rdb.Parts) (err error) {
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+		from := node.BulkSource{Parts: parts, Progress: l.progress("stored")}
+		done, err = l.process.CreateFromRDB(l.ctx, l.config, dir, from)
+		return err
+	})
+	if errors.Is(err, syscall.ENOSPC) {
+		return 0, fmt.Errorf("%w. Nothing was imported: free up disk space, and start again", err)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -79,13 +95,8 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 	if data.Summary.SearchIndexes {
 		log.Warn(rdb.SearchIndexWarning)
 	}
-	var done daemon.Imported
-	_, err = data.Send(l.ctx, func(file io.Reader) (err error) {
-		done, err = l.process.CreateFromRDB(l.ctx, l.config, dir, file)
-		return err
-	})
-	if err != nil {
-		return 0, err
+	if data.LoadError != nil {
+		return 0, data.LoadError
 	}
 	l.loaded = true
 	log.Info("read the data of Redis", "keys", done.Keys)
@@ -97,7 +108,7 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 
 // IsEmpty implements redisdir.Loader.
 func (l *redisLoader) IsEmpty(path, temp string) bool {
-	data, err := l.open(path, temp)
+	data, err := l.open(path, temp, nil)
 	if err != nil {
 		return false
 	}
@@ -120,14 +131,14 @@ func checkFits(bytes, limit int64) error {
 		bytesize.Format(bytes), bytesize.Format(limit), withRoom)
 }
 
-func (l *redisLoader) open(path, temp string) (*importfile.Dataset, error) {
+func (l *redisLoader) open(
+	path, temp string, load func(rdb.Parts) error,
+) (*importfile.Dataset, error) {
 	log := l.process.Logger()
 	isAOF := filepath.Base(path) != l.redis.Files.DumpName
-	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: isAOF}
+	o := importfile.Options{TempDir: temp, Now: time.Now(), IsAOF: isAOF, Load: load}
 	o.Memory = l.process.Memory()
-	o.Progress = func(file io.Reader, size int64, verb string) io.Reader {
-		return &importProgress{ctx: l.ctx, file: file, log: log.With("of", size, "pass", verb)}
-	}
+	o.Progress = l.progress
 	if l.redis.LoadTruncated {
 		o.OnTruncated = func(bytes int64) {
 			log.Warn("the AOF ends with an incomplete write, which is left out", "bytes", bytes)
@@ -136,26 +147,33 @@ func (l *redisLoader) open(path, temp string) (*importfile.Dataset, error) {
 	return importfile.Open(l.ctx, path, o)
 }
 
-// progressBytes is how much of a file is read between two lines of the log.
-const progressBytes = 128 << 20
-
-// importProgress reads a file until ctx ends, and logs how far it is.
-type importProgress struct {
-	ctx  context.Context
-	file io.Reader
-	log  *slog.Logger
-	done int64
+func (l *redisLoader) progress(verb string) func(done, total int64) {
+	p := &importProgress{log: l.process.Logger().With("pass", verb)}
+	return p.report
 }
 
-// Read implements io.Reader.
-func (p *importProgress) Read(b []byte) (int, error) {
-	if err := p.ctx.Err(); err != nil {
-		return 0, err
+// progressInterval is the time between two lines of the log.
+const progressInterval = 5 * time.Second
+
+// importProgress logs how far one pass over the data is.
+type importProgress struct {
+	log           *slog.Logger
+	began, logged time.Time
+}
+
+func (p *importProgress) report(done, total int64) {
+	now := time.Now()
+	if p.began.IsZero() {
+		p.began, p.logged = now, now
 	}
-	n, err := p.file.Read(b)
-	p.done += int64(n)
-	if p.done%progressBytes < int64(n) {
-		p.log.Info("importing the data of Redis", "bytes", p.done)
+	if now.Sub(p.logged) < progressInterval || done == 0 {
+		return
 	}
-	return n, err
+	p.logged = now
+	attrs := []any{"bytes", done}
+	if total > 0 {
+		left := float64(now.Sub(p.began)) * float64(total-done) / float64(done)
+		attrs = append(attrs, "of", total, "left", time.Duration(left).Round(time.Second))
+	}
+	p.log.Info("importing the data of Redis", attrs...)
 }

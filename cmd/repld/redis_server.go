@@ -159,7 +159,6 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 	pid := pidFile(r.PIDFile)
 	defer pid.remove()
 	a.redis = &daemon.Redis{Directives: r.Reported, Modules: r.Modules}
-	a.redis.Dir = r.Files
 	a.redis.Schedule = r.Schedule
 	starting, started := context.WithCancel(context.Background())
 	defer started()
@@ -182,6 +181,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 		if a.redis.Imported, err = importOnce(ctx, p, r, c); err != nil {
 			return err
 		}
+		a.redis.Dir = r.Files
 		return p.Run(ctx, c, func() (*config.Config, error) {
 			_, c, err := a.load()
 			return c, err

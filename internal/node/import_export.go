@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 
 	"repld/internal/base/slots"
@@ -19,12 +18,6 @@ func (n *Node) serveImportExport() {
 	admin.HandleExport(n.group.API(), exporter{n}.serve)
 	h := migrate.Handler{Importer: n.importer}
 	h.Register(n.group.API())
-}
-
-// LoadRDB imports an RDB file into the empty state of an active, and returns the number of keys.
-func (n *Node) LoadRDB(ctx context.Context, name string, file io.Reader) (keys int64, err error) {
-	done, err := n.importer.LoadRDB(ctx, file, migrate.FileOptions{Name: name})
-	return done.Keys, err
 }
 
 // alarmImport is raised while a live import cannot replicate from its Redis source.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -32,12 +31,6 @@ func CheckClientAddresses(c *config.Config) error {
 	return err
 }
 
-// Imported describes the data that [Process.CreateFromRDB] has stored.
-type Imported struct {
-	Keys  int64
-	Bytes int64 // as limits.size counts them; 0 without that setting
-}
-
 // countingLimit is a size limit that no import reaches. A node counts bytes only under a limit.
 const countingLimit = 1 << 50
 
@@ -45,8 +38,8 @@ const countingLimit = 1 << 50
 // RDB file. It runs a node without listeners, hooks, archive and eviction, so nothing outside dir
 // learns of an attempt that fails.
 func (p *Process) CreateFromRDB(
-	ctx context.Context, c *config.Config, dir string, file io.Reader,
-) (done Imported, err error) {
+	ctx context.Context, c *config.Config, dir string, from node.BulkSource,
+) (node.Loaded, error) {
 	defer freeMemory() // an idle node would not collect the garbage for minutes
 	o := node.Options{Options: group.DefaultOptions()}
 	o.Cluster, o.Name, o.Group = c.Cluster, c.Node, c.Group
@@ -61,9 +54,17 @@ func (p *Process) CreateFromRDB(
 	if c.Limits.Size > 0 {
 		o.Limits.Size = countingLimit
 	}
+	if err := p.createEmpty(ctx, o); err != nil {
+		return node.Loaded{}, err
+	}
+	return node.BulkLoad(ctx, o, from)
+}
+
+// createEmpty runs a new node until it has its first epoch, its size limit and its modules.
+func (p *Process) createEmpty(ctx context.Context, o node.Options) error {
 	n, err := node.Open(o)
 	if err != nil {
-		return done, err
+		return err
 	}
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
@@ -72,23 +73,13 @@ func (p *Process) CreateFromRDB(
 		ended <- n.Run(ctx)
 	}()
 	err = awaitStatus(ctx, n, newNodeTimeout, func(s admin.NodeStatus) bool {
-		return isActive(s) && (c.Limits.Size == 0 || (s.SizeLimit != nil && !s.SizeLimit.Counting))
+		return isActive(s) && (o.Limits.Size == 0 || (s.SizeLimit != nil && !s.SizeLimit.Counting))
 	})
 	if err == nil && p.o.Redis != nil {
 		_, err = n.EnableModules(ctx, p.o.Redis.Modules)
 	}
-	if err == nil {
-		done.Keys, err = n.LoadRDB(ctx, "the data of Redis", file)
-	}
-	if err == nil {
-		for _, s := range n.Status(ctx, true).Nodes {
-			if s.SizeLimit != nil {
-				done.Bytes = s.SizeLimit.Used
-			}
-		}
-	}
 	stop()
-	return done, errors.Join(err, <-ended)
+	return errors.Join(err, <-ended)
 }
 
 // newNodeTimeout is how long a single node without data may take to promote itself.

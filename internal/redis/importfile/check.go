@@ -93,6 +93,8 @@ type checker struct {
 	trial *state // in memory; keeps only the libraries
 	nowMs int64
 	skip  bool // the current key has expired or was rejected
+	// loading means that the caller loads each accepted key, which makes a trial unnecessary.
+	loading bool
 
 	refusesLong func() bool                 // see Options.RefusesLongMembers
 	enabled     func(*commands.Module) bool // see Options.Enabled
@@ -123,7 +125,7 @@ func (c *checker) accepts(p *rdb.Part) bool {
 	if why == "" && c.refusesLong != nil && rdbconv.HasLongMember(p) && c.refusesLong() {
 		why = "field or member above 64 KiB: " + kv.ErrNotFinalized.Error()
 	}
-	if why == "" && p.Type != rdb.String {
+	if why == "" && p.Type != rdb.String && !c.loading {
 		if err := c.trial.tryLoad(*p); err != nil {
 			why = p.TypeName() + ": " + cause(err)
 		}
@@ -134,6 +136,21 @@ func (c *checker) accepts(p *rdb.Part) bool {
 		c.needsRewrite = c.needsRewrite || !nodeSkips
 	}
 	return !c.skip
+}
+
+// acceptedParts leaves out the expired keys of f, and fails at the first rejection.
+func (c *checker) acceptedParts(f *rdb.File) rdb.Parts {
+	return func(fn func(*rdb.Part) error) error {
+		return f.EachOfDataset(func(p *rdb.Part) error {
+			switch {
+			case c.accepts(p):
+				return fn(p)
+			case len(c.Rejected) > 0:
+				return errRejected
+			}
+			return nil
+		})
+	}
 }
 
 func (c *checker) beginKey(p *rdb.Part) {

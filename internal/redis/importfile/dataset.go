@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/membudget"
+	"repld/internal/kv"
 	"repld/internal/redis/aof"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/rdb"
@@ -26,8 +28,9 @@ type Options struct {
 	// OnTruncated, if set, accepts an uncompressed AOF whose last file ends inside a command or a
 	// transaction, like Redis' aof-load-truncated. It gets the number of bytes that are left out.
 	OnTruncated func(bytes int64)
-	// Progress wraps the reader of each pass over a file. size is 0 if it is unknown. Required.
-	Progress func(r io.Reader, size int64, verb string) io.Reader
+	// Progress returns the function to which a pass over the data reports its bytes. total is 0 if
+	// it is unknown. Required.
+	Progress func(verb string) func(done, total int64)
 	// Memory is charged with the caches of the temporary state, which shrink to fit. It may be nil.
 	Memory *membudget.Budget
 	// RefusesLongMembers reports whether the target is known to be below state version 5. It is
@@ -35,11 +38,17 @@ type Options struct {
 	RefusesLongMembers func() bool
 	// Enabled returns false if the target is known not to have enabled a module. It may be nil.
 	Enabled func(*commands.Module) bool
+	// Load, if set, gets the accepted parts during the check, which saves a pass over the data.
+	// Each call must discard the result of the one before. See [Dataset.LoadError].
+	Load func(rdb.Parts) error
 }
 
 // Dataset is a checked source of an import.
 type Dataset struct {
 	Summary Summary
+	// LoadError is nil if the last call of [Options.Load] has stored all data. Otherwise Summary
+	// may have the cause.
+	LoadError error
 
 	o     Options
 	files []file     // the current form of the data
@@ -76,7 +85,7 @@ func (d *Dataset) check(ctx context.Context, name string) error {
 	}
 	isAOF := multiPart || d.o.IsAOF
 	if !isAOF {
-		err = d.scan()
+		err = d.scanAndLoad(ctx)
 	}
 	if isAOF || errors.Is(err, rdb.ErrAppendOnly) {
 		err = d.checkAOF(ctx)
@@ -95,8 +104,13 @@ func (d *Dataset) checkAOF(ctx context.Context) error {
 			replayed, err = d.rewrite(ctx) // from the start, to drop a part of a transaction
 		}
 	}
-	if err == nil {
-		err = d.scan()
+	switch {
+	case err != nil:
+	case len(replayed.Rejected) > 0:
+		d.LoadError = errRejected
+		err = d.scan(ctx, nil)
+	default:
+		err = d.scanAndLoad(ctx)
 	}
 	d.Summary.Format, d.Summary.Commands = formatAOF, replayed.Commands
 	d.Summary.SearchIndexes = replayed.SearchIndexes
@@ -139,7 +153,7 @@ func (d *Dataset) openFiles(ctx context.Context, name string) (multiPart bool, e
 // spool copies a pipe to a file, because the data is read more than once.
 func (d *Dataset) spool(ctx context.Context, r io.Reader) error {
 	return d.replaceFiles(ctx, "input", func(w io.Writer) error {
-		_, err := io.Copy(w, d.o.Progress(cancelableReader(ctx, r), 0, "read"))
+		_, err := io.Copy(w, d.watch(ctx, cancelableReader(ctx, r), 0, "read"))
 		return err
 	})
 }
@@ -148,7 +162,7 @@ func (d *Dataset) spool(ctx context.Context, r io.Reader) error {
 func (d *Dataset) replaceFiles(ctx context.Context, name string, write func(io.Writer) error) (err error) {
 	if d.temp == "" {
 		if d.temp, err = os.MkdirTemp(d.o.TempDir, "replctl-import-"); err != nil {
-			return fmt.Errorf("%w; choose another directory with --temp-dir", err)
+			return d.explainTemp(err)
 		}
 	}
 	f, err := os.Create(filepath.Join(d.temp, name))
@@ -165,24 +179,53 @@ func (d *Dataset) replaceFiles(ctx context.Context, name string, write func(io.W
 	return err
 }
 
-func (d *Dataset) read(f file, verb string, fn func(io.Reader) error) error {
-	return decompress(d.o.Progress(io.NewSectionReader(f, 0, f.size), f.size, verb), fn)
+// explainTemp adds the remedy of replctl import to an error of a temporary file.
+func (d *Dataset) explainTemp(err error) error {
+	if d.o.Load != nil { // a node has no such flag
+		return err
+	}
+	return fmt.Errorf("%w; choose another directory with --temp-dir", err)
 }
 
-// scan sets the summary from an RDB file.
-func (d *Dataset) scan() error {
+func (d *Dataset) read(ctx context.Context, f file, verb string, fn func(io.Reader) error) error {
+	return decompress(d.watch(ctx, io.NewSectionReader(f, 0, f.size), f.size, verb), fn)
+}
+
+var errRejected = errors.New("it has unsupported data")
+
+// scanAndLoad sets the summary from an RDB file, and calls [Options.Load].
+func (d *Dataset) scanAndLoad(ctx context.Context) error {
+	if d.o.Load != nil {
+		err := d.scan(ctx, d.o.Load)
+		d.LoadError = err
+		if err == nil || errors.Is(err, rdb.ErrAppendOnly) || errors.Is(err, syscall.ENOSPC) {
+			return err
+		}
+	}
+	return d.scan(ctx, nil)
+}
+
+// scan sets the summary from an RDB file. If load is not nil, it ends at the first rejection.
+func (d *Dataset) scan(ctx context.Context, load func(rdb.Parts) error) error {
 	c, err := newChecker(d.o.Now.UnixMilli(), d.o)
 	if err != nil {
 		return err
 	}
-	err = d.read(d.files[0], "checked", func(r io.Reader) error {
+	verb := "checked"
+	if c.loading = load != nil; c.loading {
+		verb = "imported"
+	}
+	err = d.read(ctx, d.files[0], verb, func(r io.Reader) error {
 		f, err := rdb.Open(r)
 		if err != nil {
 			return err
 		}
 		c.Format = f.Format
 		defer func() { c.SearchIndexes, c.ByRepld = f.SearchIndexes, f.ByRepld }()
-		return f.EachOfDataset(func(p *rdb.Part) error { c.accepts(p); return nil })
+		if load == nil {
+			return f.EachOfDataset(func(p *rdb.Part) error { c.accepts(p); return nil })
+		}
+		return load(c.acceptedParts(f))
 	})
 	d.Summary = c.Summary
 	return errors.Join(err, c.trial.close())
@@ -208,15 +251,21 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 			return err
 		}
 		defer func() { err = errors.Join(err, s.close(), os.RemoveAll(dir)) }()
-		for _, f := range d.files {
+		for i, f := range d.files {
 			d.replaying = f.File
 			r := replayer{checker: c, state: s, now: d.o.Now, snapshotOnly: !isAOF}
-			if err := d.read(f, "replayed", r.replay); err != nil {
+			r.first = i == 0
+			r.progress = d.o.Progress("sorted")
+			err := d.read(ctx, f, "replayed", func(in io.Reader) error { return r.replay(ctx, in) })
+			if err != nil {
 				return fmt.Errorf("replay %s: %w", filepath.Base(f.Name()), err)
 			}
 		}
-		return s.save(w)
+		return s.save(&progressWriter{to: w, report: d.o.Progress("rewritten")})
 	})
+	if errors.Is(err, kv.ErrFailed) || errors.Is(err, syscall.ENOSPC) {
+		err = d.explainTemp(fmt.Errorf("temporary state: %w", err))
+	}
 	return c.Summary, errors.Join(err, c.trial.close())
 }
 
@@ -234,7 +283,7 @@ func (d *Dataset) Send(ctx context.Context, upload func(io.Reader) error) (Omitt
 		}
 		omitted = Omitted{Expired: s.Expired, LeftOut: s.rejectedKeys}
 	}
-	return omitted, d.read(d.files[0], "imported", upload)
+	return omitted, d.read(ctx, d.files[0], "imported", upload)
 }
 
 // Close closes the files and removes the temporary ones.

@@ -48,11 +48,13 @@ func compressed(text string) (gz, zst string) {
 	return a.String(), b.String()
 }
 
+func noProgress(string) func(done, total int64) { return func(_, _ int64) {} }
+
 func open(t *testing.T, name, stdin string) (*Dataset, error) {
 	temp := t.TempDir()
 	d, err := Open(t.Context(), name, Options{
 		Stdin: strings.NewReader(stdin), TempDir: temp, Now: time.Unix(1000, 0),
-		Progress: func(r io.Reader, _ int64, _ string) io.Reader { return r },
+		Progress: noProgress,
 
 		RefusesLongMembers: func() bool { return true },
 	})
@@ -243,7 +245,7 @@ func FuzzReplay(f *testing.F) {
 	f.Cleanup(func() { _ = c.trial.close() })
 	f.Fuzz(func(t *testing.T, input string) {
 		r := replayer{checker: c, state: c.trial, now: time.Unix(1000, 0)}
-		_ = decompress(strings.NewReader(input), r.replay)
+		_ = decompress(strings.NewReader(input), func(in io.Reader) error { return r.replay(t.Context(), in) })
 		saved := r.state.save(io.Discard)
 		if err := errors.Join(saved, r.state.execute(0, [][]byte{[]byte("flushall")})); err != nil {
 			t.Fatal(err)

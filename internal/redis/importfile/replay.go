@@ -2,6 +2,7 @@ package importfile
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -21,11 +22,12 @@ type replayer struct {
 	state        *state
 	now          time.Time
 	db           int
-	snapshotOnly bool // the file is known to have no commands
-	partial      bool // the state holds the first parts of the current key
+	snapshotOnly bool                    // the file is known to have no commands
+	first        bool                    // the state is still empty
+	progress     func(done, total int64) // of sorting the snapshot
 }
 
-func (r *replayer) replay(file io.Reader) error {
+func (r *replayer) replay(ctx context.Context, file io.Reader) error {
 	in := bufio.NewReader(file)
 	if !hasPrefix(in, "REDIS") && !hasPrefix(in, "VALKEY") {
 		return aof.Each(in, 0, r.execute)
@@ -34,7 +36,7 @@ func (r *replayer) replay(file io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if err := f.Each(r.load); err != nil || r.snapshotOnly {
+	if err := r.loadSnapshot(ctx, f); err != nil || r.snapshotOnly {
 		return err
 	}
 	r.state.loader.Source = f.Producer
@@ -43,16 +45,23 @@ func (r *replayer) replay(file io.Reader) error {
 	return aof.Each(f.Rest(), f.Position(), r.execute)
 }
 
-func (r *replayer) load(p *rdb.Part) error {
-	switch {
-	case r.accepts(p):
-		r.partial = !p.Last
-		return r.state.load(p)
-	case r.partial:
-		r.partial = false
-		return r.state.execute(p.DB, [][]byte{[]byte("del"), p.Key})
+func (r *replayer) loadSnapshot(ctx context.Context, f *rdb.File) error {
+	if !r.first { // Redis writes no such AOF, but loads it
+		return f.Each(func(p *rdb.Part) error {
+			if !r.accepts(p) {
+				return nil // all of an AOF is refused then
+			}
+			return r.state.load(p)
+		})
 	}
-	return nil
+	return r.state.bulkLoad(ctx, func(b *rdbconv.BulkLoad) error {
+		return f.Each(func(p *rdb.Part) error {
+			if !r.accepts(p) {
+				return b.DropKey()
+			}
+			return b.Add(p)
+		})
+	}, r.progress)
 }
 
 func (r *replayer) execute(args [][]byte) (err error) {

@@ -57,8 +57,7 @@ func (l *Loader) Now() time.Time {
 func (l *Loader) prepareCall(t *kv.Txn, db int) *call {
 	t.LiftRowLimit()
 	c := &l.call
-	now := l.Now()
-	c.Txn, c.View, c.Now, c.NowMs = t, t, now, now.UnixMilli()
+	c.Txn, c.View = t, t
 	c.W.Reset(maxReplyBytes)
 	c.ReleaseCopies()
 	c.UseDB(db)
@@ -86,6 +85,8 @@ func (l *Loader) Load(t *kv.Txn, p *rdb.Part) error {
 // ExecCommand executes a write command. Any failure, also an error reply, is a *CommandError.
 func (l *Loader) ExecCommand(t *kv.Txn, db int, args [][]byte) error {
 	c := l.prepareCall(t, db)
+	now := l.Now()
+	c.Now, c.NowMs = now, now.UnixMilli()
 	cmd, _ := c.Shared.Table.Lookup(args)
 	if err := c.exec(cmd, args, l.Source); err != nil {
 		return newCommandError(cmd, db, args, err)

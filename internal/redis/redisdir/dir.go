@@ -27,6 +27,8 @@ type Dir struct {
 
 	dataName string // set by Locate
 	assumed  bool   // set by Open; see instance
+
+	imported *record // of [Dir.Prepare], whose hashes save Open from reading the files again
 }
 
 func (d Dir) join(name string) string { return filepath.Join(d.Path, name) }

@@ -1,11 +1,13 @@
 package redisdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,6 +35,7 @@ type Files struct {
 	recovered bool // the node had data at its start
 	last      survey
 	err       error // of the last survey
+	wroteAt   atomic.Pointer[time.Time]
 
 	// For tests.
 	freeBytes func(dir string) (int64, error)
@@ -100,6 +103,10 @@ func (f *Files) accept(s survey) error {
 	}
 	return nil
 }
+
+// LastWrite returns when a save has last written to a file, which includes a copy of the imported
+// ones. Any goroutine may call it.
+func (f *Files) LastWrite() time.Time { return *cmp.Or(f.wroteAt.Load(), new(time.Time)) }
 
 // Saved describes the files as of the last call of another method.
 func (f *Files) Saved() Saved {

@@ -1,6 +1,7 @@
 package redisdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,7 +27,7 @@ type Loader interface {
 
 // Prepare runs the pending import, if there is one. Once it returns nil, the node may recover its
 // data, and must then call [Dir.Open].
-func (d Dir) Prepare(l Loader) error {
+func (d *Dir) Prepare(l Loader) error {
 	source, err := d.Pending()
 	if err != nil {
 		return err
@@ -63,7 +64,7 @@ func (d Dir) Prepare(l Loader) error {
 
 func (d Dir) work() string { return filepath.Join(d.staging(), "work") }
 
-func (d Dir) runImport(s survey, l Loader) (err error) {
+func (d *Dir) runImport(s survey, l Loader) (err error) {
 	if s.hasData {
 		lock, err := datadir.Lock(vfs.Default, d.Data())
 		if err != nil {
@@ -83,13 +84,12 @@ func (d Dir) runImport(s survey, l Loader) (err error) {
 		source = d.join(s.requestedName)
 		r.Source = ""
 	}
-	for i, f := range r.Files {
-		if r.Files[i].SHA256, err = d.hash(f.Name); err != nil {
-			return err
-		}
-	}
 	data := filepath.Join(d.work(), "data")
-	keys, err := l.Load(source, data, d.work())
+	var keys int64
+	err = d.hashDuring(r.Files, func() (err error) {
+		keys, err = l.Load(source, data, d.work())
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("import %s: %w", source, err)
 	}
@@ -111,7 +111,28 @@ func (d Dir) runImport(s survey, l Loader) (err error) {
 			return err
 		}
 	}
+	d.imported = &r
 	return os.Rename(data, d.Data())
+}
+
+// hashDuring gives files their hashes while load runs.
+func (d Dir) hashDuring(files []file, load func() error) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	hashed := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < len(files) && err == nil; i++ {
+			files[i].SHA256, err = d.hashUntil(ctx, files[i].Name)
+		}
+		hashed <- err
+	}()
+	if err := load(); err != nil {
+		cancel()
+		<-hashed
+		return err
+	}
+	return <-hashed
 }
 
 func isUnmodified(a, b file) bool {

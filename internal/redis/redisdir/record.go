@@ -2,6 +2,7 @@ package redisdir
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -120,7 +121,7 @@ func (d Dir) compare(s *survey) (err error) {
 		}
 		s.inodesDiffer = true
 		if slices.ContainsFunc(s.record.Files, func(old file) bool { return old.Size == f.Size }) {
-			if f.SHA256, err = d.hash(f.Name); err != nil {
+			if f.SHA256, err = d.currentHash(*f); err != nil {
 				return err
 			}
 		}
@@ -138,12 +139,24 @@ func (d Dir) compare(s *survey) (err error) {
 	return nil
 }
 
-func (d Dir) hash(name string) (string, error) {
+func (d Dir) currentHash(f file) (string, error) {
+	if d.imported != nil {
+		if old, listed := find(d.imported.Files, f.Name); listed && old.inode == f.inode {
+			return old.SHA256, nil
+		}
+	}
+	return d.hash(f.Name)
+}
+
+func (d Dir) hash(name string) (string, error) { return d.hashUntil(context.Background(), name) }
+
+func (d Dir) hashUntil(ctx context.Context, name string) (string, error) {
 	f, err := os.Open(d.join(name))
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
+	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // makes the copy fail
 	h := sha256.New()
 	_, err = io.Copy(h, f)
 	return hex.EncodeToString(h.Sum(nil)), err

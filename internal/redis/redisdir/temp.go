@@ -1,6 +1,7 @@
 package redisdir
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -9,12 +10,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/bytesize"
 	"repld/internal/base/durable"
+	"repld/internal/base/maxprocs"
+	"repld/internal/base/writebehind"
 )
 
 const (
@@ -22,6 +27,8 @@ const (
 	tempSuffix = ".repld"
 	// syncBytes bounds the data behind which a sync of the log may have to wait.
 	syncBytes = 4 << 20
+	// bufferBytes is the size of the two buffers of a save.
+	bufferBytes = 1 << 20
 )
 
 // tempName returns the name under which a file is written, in the same directory.
@@ -88,7 +95,7 @@ func (f *Files) writeTemps(names []string, write func(io.Writer) error) ([]file,
 		temps = append(temps, out)
 		writers = append(writers, &spaceGuard{files: f, out: out})
 	}
-	if err := write(io.MultiWriter(writers...)); err != nil {
+	if err := writeBehind(io.MultiWriter(writers...), write); err != nil {
 		return nil, err
 	}
 	var written []file
@@ -106,6 +113,41 @@ func (f *Files) writeTemps(names []string, write func(io.Writer) error) ([]file,
 	}
 	f.afterStep()
 	return written, nil
+}
+
+// writeBehind lets write continue while its earlier output is hashed, written and synced.
+func writeBehind(to io.Writer, write func(io.Writer) error) error {
+	defer maxprocs.BeginLong()()
+	w := &backgroundWriter{to: to}
+	if err := write(w); err != nil {
+		return cmp.Or(w.buffers.Wait(), err)
+	}
+	return w.buffers.Flush(w.writeBuffer)
+}
+
+type backgroundWriter struct {
+	to      io.Writer
+	buffers writebehind.Buffers[[]byte]
+}
+
+// Write implements io.Writer.
+func (w *backgroundWriter) Write(b []byte) (written int, err error) {
+	for part := range slices.Chunk(b, bufferBytes) {
+		if len(w.buffers.Current)+len(part) > bufferBytes {
+			if err := w.buffers.Swap(w.writeBuffer); err != nil {
+				return written, err
+			}
+		}
+		w.buffers.Current = append(w.buffers.Current, part...)
+		written += len(part)
+	}
+	return written, nil
+}
+
+func (w *backgroundWriter) writeBuffer(b *[]byte) error {
+	_, err := w.to.Write(*b)
+	*b = (*b)[:0]
+	return err
 }
 
 // spaceGuard writes a file while that leaves enough of the disk to the node.
@@ -130,6 +172,7 @@ func (g *spaceGuard) Write(b []byte) (int, error) {
 	}
 	n, err := g.out.Write(b)
 	g.written += size
+	g.files.wroteAt.Store(new(time.Now()))
 	if err == nil && g.written%syncBytes < size {
 		err = g.out.Sync()
 	}

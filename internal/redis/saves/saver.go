@@ -23,6 +23,7 @@ type Files interface {
 	Saved() redisdir.Saved
 	SetAppendOnly(on bool) error
 	Stamp() error
+	LastWrite() time.Time
 }
 
 // Options configure a [Saver]. All functions are required.
@@ -162,6 +163,9 @@ func (s *Saver) LastProgress() time.Time {
 	defer s.mu.Unlock()
 	if s.mu.scanning {
 		return time.Now()
+	}
+	if at := s.o.Files.LastWrite(); at.After(s.mu.wroteAt) {
+		return at
 	}
 	return s.mu.wroteAt
 }

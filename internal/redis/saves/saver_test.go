@@ -16,6 +16,7 @@ import (
 
 // node has files whose saves take a fixed time.
 type node struct {
+	copiedAt time.Time // see Files.LastWrite
 	*Saver
 	stop                     func() error
 	aof                      atomic.Uint64
@@ -179,6 +180,18 @@ func TestSaveThatStopsWritingMakesNoProgress(t *testing.T) {
 			if idle := time.Since(n.LastProgress()).Round(time.Hour); idle != want {
 				t.Errorf("no progress for %v, want %v", idle, want)
 			}
+		}
+	})
+}
+
+func (f files) LastWrite() time.Time { return f.n.copiedAt }
+
+// R35
+func TestCopyOfImportedFilesIsProgress(t *testing.T) {
+	withNode(t, nil, time.Second, func(t *testing.T, n *node) {
+		n.copiedAt = time.Now()
+		if got := n.LastProgress(); !got.Equal(n.copiedAt) {
+			t.Errorf("the last progress was at %v", got)
 		}
 	})
 }
