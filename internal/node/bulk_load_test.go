@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/redis/rdb"
 	"repld/test/support/bubble"
@@ -60,11 +61,18 @@ func TestArchiveAfterBulkLoadBeginsWithBackup(t *testing.T) {
 		c.start()
 		until(t, func() error {
 			s := c.nodes["a"].Status(t.Context(), true).Nodes[0].Archive
-			if s == nil || s.Gap != 0 || s.Backup == nil || s.Backup.Keys != 1 {
+			if s == nil || s.Gap != 0 || s.Backup.LSN == 0 {
 				return fmt.Errorf("the archive: %+v", s)
 			}
 			return nil
 		})
+		ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if all, err := ar.Backups(t.Context()); err != nil || all[0].Keys != 1 {
+			t.Errorf("the backups: %+v, %v", all, err)
+		}
 	})
 }
 
