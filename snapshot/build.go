@@ -5,9 +5,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/wal"
@@ -93,10 +95,15 @@ func (m *Manager) buildManifest(id, dir string, pos wal.Position, created time.T
 		return nil, err
 	}
 	p := Progress{ID: id, Total: total}
+	known := map[string]File{}
+	if m.o.Ring != nil {
+		known = m.o.Ring.sharedFiles(dir)
+	}
+	maps.Copy(known, m.hashed)
 	hashed := map[string]File{}
 	for i := range files {
 		f := &files[i]
-		if old, ok := m.hashed[f.Name]; ok && old.Size == f.Size {
+		if old, ok := known[f.Name]; ok && old.Size == f.Size {
 			*f, hashed[f.Name] = old, old
 			p.Done += f.Size
 			continue
@@ -162,11 +169,16 @@ func (s *Snapshot) Open(name string) (vfs.File, error) {
 	if s.done {
 		return nil, fmt.Errorf("snapshot file %q: %w", name, ErrClosed)
 	}
-	if _, err := s.stored.m.file(name); err != nil {
+	want, err := s.stored.m.file(name)
+	if err != nil {
 		return nil, err
 	}
 	fs := s.manager.o.FS
-	return fs.Open(fs.PathJoin(s.stored.dir, name), vfs.SequentialReadsOption)
+	f, err := fs.Open(fs.PathJoin(s.stored.dir, name), vfs.SequentialReadsOption)
+	if err != nil {
+		return nil, err
+	}
+	return &hashingFile{File: f, manager: s.manager, want: want, hash: xxhash.New()}, nil
 }
 
 // Release drops the reference. The snapshot is kept for a while, so that a receiver can resume.

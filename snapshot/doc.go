@@ -40,6 +40,8 @@
 //
 // OpenRing removes making/ and gone-…/ directories left by a crash. Files that a checkpoint shares
 // with the state use no additional space. The number, age and size of checkpoints are limited.
+// Later checkpoints and snapshots reuse the hashes of its tables, so a sender reads those once,
+// and the receiver detects any damage since they were hashed.
 //
 // The Manager's staging directory must be on the same file system as the state, and the incoming
 // and target directories must share a file system. Manager and Receiver do not limit their rate;

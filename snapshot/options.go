@@ -36,6 +36,9 @@ type ManagerOptions struct {
 	Cluster, Group string
 	// Source makes the checkpoints.
 	Source Source
+	// Ring, if set, has checkpoints of the same state. The tables that a snapshot shares with the
+	// newest of them are not hashed again.
+	Ring *Ring
 	// LogStart returns the LSN just before the first record of the log. Older snapshots are no
 	// longer returned, because a receiver could not continue from them by streaming. If it is nil,
 	// all snapshots are usable.

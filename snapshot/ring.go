@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -29,6 +29,10 @@ const (
 	newManifestSuffix = ".new" // a manifest that is about to replace the one without a digest
 )
 
+const maxLSN = ^wal.LSN(0)
+
+var errDropped = fmt.Errorf("%w: it was dropped during its creation", ErrClosed)
+
 // Ring keeps the most recent checkpoints of a state on disk, each with its manifest. They are used
 // for drills, and to rewind a node that has applied writes outside the current history (R15). They
 // survive restarts; OpenRing removes those that a crash left incomplete. A checkpoint consists of
@@ -39,13 +43,14 @@ type Ring struct {
 	cancel   context.CancelFunc
 	createMu chanmutex.Mutex // serializes createAndTrim
 	digestMu chanmutex.Mutex // serializes addDigest
+	unpaced  atomic.Int32    // see LiftRate
 
 	mu struct {
 		sync.Mutex
-		kept    []*ringEntry    // oldest first
-		hashed  map[string]File // known hashes of immutable files; cleared by Forget
-		forgets int
-		above   wal.LSN // argument of the last Forget
+		kept      []*ringEntry    // oldest first
+		hashed    map[string]File // known hashes of immutable files; cleared by Forget
+		forgets   int
+		forgotten wal.LSN // lowest LSN that was forgotten since the last creation began
 	}
 }
 
@@ -91,33 +96,9 @@ func OpenRing(o RingOptions) (*Ring, error) {
 			return nil, fmt.Errorf("remove checkpoint %s: %w", dir, err)
 		}
 	}
-	r.mu.hashed = r.sharedFiles()
+	r.mu.hashed = r.sharedFiles(o.Live)
 	return r, nil
 }
-
-// sharedFiles returns the files of the newest checkpoint that are links to those of the state. A
-// name alone proves nothing, because the state may have been replaced.
-func (r *Ring) sharedFiles() map[string]File {
-	e, fs := r.newest(), r.o.FS
-	if e == nil {
-		return nil
-	}
-	shared := map[string]File{}
-	for _, f := range e.m.Files {
-		kept, err := fs.Stat(fs.PathJoin(e.dir, f.Name))
-		if err != nil || !isImmutable(f.Name) {
-			continue
-		}
-		if live, err := fs.Stat(fs.PathJoin(r.o.Live, f.Name)); err == nil && sameFile(kept, live) {
-			shared[f.Name] = f
-		}
-	}
-	return shared
-}
-
-// sameFile reports whether two names have the same inode, by comparing all that the system reports
-// about them. [os.SameFile] does not accept the results of vfs.
-func sameFile(a, b vfs.FileInfo) bool { return a.Sys() != nil && reflect.DeepEqual(a.Sys(), b.Sys()) }
 
 // loadManifest reads the manifest of a checkpoint and checks that its files exist with the right
 // sizes. Their contents are verified when they are used.
@@ -160,6 +141,13 @@ func (r *Ring) Take(ctx context.Context) (Checkpoint, error) {
 	return r.describe(e, err)
 }
 
+// LiftRate suspends [RingOptions.Rate] until restore is called, also for a creation that is already
+// running, because the next one waits for it.
+func (r *Ring) LiftRate() (restore func()) {
+	r.unpaced.Add(1)
+	return func() { r.unpaced.Add(-1) }
+}
+
 func (r *Ring) createAndTrim(ctx context.Context) (*ringEntry, error) {
 	r.createMu.Lock()
 	defer r.createMu.Unlock()
@@ -184,7 +172,7 @@ func (r *Ring) describe(e *ringEntry, err error) (Checkpoint, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e.dropped {
-		return Checkpoint{}, fmt.Errorf("make checkpoint: %w: it was dropped during its creation", ErrClosed)
+		return Checkpoint{}, fmt.Errorf("make checkpoint: %w", errDropped)
 	}
 	return Checkpoint{e.m, e.dir}, nil
 }
@@ -194,6 +182,7 @@ func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
 	fs, dir, start := r.o.FS, r.o.FS.PathJoin(r.o.Dir, makingDir), time.Now()
 	r.mu.Lock()
 	forgets, hashed := r.mu.forgets, r.mu.hashed
+	r.mu.forgotten = maxLSN
 	r.mu.Unlock()
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, err
@@ -214,7 +203,7 @@ func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
 	}
 	e := &ringEntry{m: m, dir: fs.PathJoin(r.o.Dir, checkpointDirName(m))}
 	if err == nil {
-		err = fs.Rename(dir, e.dir)
+		err = r.renameUnlessForgotten(dir, e)
 	}
 	if err != nil {
 		return nil, errors.Join(err, fs.RemoveAll(dir))
@@ -232,12 +221,22 @@ func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
 				r.mu.hashed[f.Name] = f
 			}
 		}
-	case pos.LSN > r.mu.above:
+	case pos.LSN >= r.mu.forgotten:
 		r.dropLocked(e)
 	}
 	r.mu.Unlock()
 	r.o.Logger.Info("checkpoint created", "id", m.ID, "position", pos.String(), "files", len(m.Files), "bytes", m.Bytes(), "duration", time.Since(start))
 	return e, nil
+}
+
+// renameUnlessForgotten gives a new checkpoint the name under which it survives a crash.
+func (r *Ring) renameUnlessForgotten(dir string, e *ringEntry) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e.m.Position.LSN >= r.mu.forgotten {
+		return errDropped
+	}
+	return r.o.FS.Rename(dir, e.dir)
 }
 
 func (r *Ring) newest() *ringEntry {
@@ -261,7 +260,11 @@ func (r *Ring) buildManifest(ctx context.Context, dir string, pos wal.Position, 
 		return Manifest{}, err
 	}
 	limiter := ratelimit.New(r.o.Rate, ratelimit.NoBurstLimit)
-	pace := func(n int) { _ = limiter.Wait(ctx, n) } // hashFile checks ctx
+	pace := func(n int) {
+		if r.unpaced.Load() == 0 {
+			_ = limiter.Wait(ctx, n) // hashFile checks ctx
+		}
+	}
 	for i := range files {
 		f := &files[i]
 		if old, ok := hashed[f.Name]; ok && old.Size == f.Size {
@@ -358,11 +361,43 @@ func (r *Ring) Trim(now time.Time) {
 // file hashes. It is used when the state is replaced and the records after lsn belong to a
 // different history. Call it before the replacement, in case of a crash, and again afterwards, for
 // checkpoints created in between.
-func (r *Ring) Forget(lsn wal.LSN) {
+func (r *Ring) Forget(lsn wal.LSN) { r.forgetFrom(min(lsn, maxLSN-1) + 1) }
+
+func (r *Ring) forgetFrom(lsn wal.LSN) {
 	r.mu.Lock()
-	r.mu.forgets, r.mu.above, r.mu.hashed = r.mu.forgets+1, lsn, nil
+	r.mu.forgets++
+	r.mu.forgotten = min(r.mu.forgotten, lsn)
+	r.mu.hashed = nil
 	r.mu.Unlock()
-	r.dropMatching(func(m Manifest) bool { return m.Position.LSN > lsn })
+	r.dropMatching(func(m Manifest) bool { return m.Position.LSN >= lsn })
+}
+
+// ForgetAll is like [Ring.Forget] for all checkpoints, when the state cannot be trusted. If it
+// succeeds, none of them returns after a crash, even if it is still pinned.
+func (r *Ring) ForgetAll() error {
+	r.forgetFrom(0)
+	fs := r.o.FS
+	names, err := fs.List(r.o.Dir)
+	if isNotExist(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("drop checkpoints: %w", err)
+	}
+	for _, name := range names {
+		if name == makingDir {
+			continue
+		}
+		dir := fs.PathJoin(r.o.Dir, name)
+		err := fs.Remove(fs.PathJoin(dir, ManifestName))
+		if err == nil {
+			err = durable.SyncDir(fs, dir)
+		}
+		if err != nil && !isNotExist(err) {
+			return fmt.Errorf("drop checkpoint %s: %w", name, err)
+		}
+	}
+	return durable.SyncDir(fs, r.o.Dir)
 }
 
 // Keep drops the checkpoints for which ok is false.

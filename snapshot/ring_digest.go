@@ -46,14 +46,23 @@ func (r *Ring) addDigest(ctx context.Context, e *ringEntry) error {
 	if err := writeManifest(fs, e.dir, ManifestName+newManifestSuffix, m); err != nil {
 		return err
 	}
-	if err := fs.Rename(fs.PathJoin(e.dir, ManifestName+newManifestSuffix), fs.PathJoin(e.dir, ManifestName)); err != nil {
+	if err := r.replaceManifest(e, m); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(fs, e.dir); err != nil {
-		return err
-	}
+	return durable.SyncDir(fs, e.dir)
+}
+
+// replaceManifest puts the new manifest in place, unless that would undo [Ring.ForgetAll].
+func (r *Ring) replaceManifest(e *ringEntry, m Manifest) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if e.dropped {
+		return nil
+	}
+	path := r.o.FS.PathJoin(e.dir, ManifestName)
+	if err := r.o.FS.Rename(path+newManifestSuffix, path); err != nil {
+		return err
+	}
 	e.m = m
 	return nil
 }
