@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"repld/snapshot"
 	"repld/wal"
@@ -37,7 +38,7 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	defer st.setSeedLogHold(m, false)
 	var a response
 	if err = st.sendSnapshot(snap, m); err == nil {
-		a, err = st.awaitResponse(st.o.InstallTimeout, msgResumed)
+		a, err = st.awaitResponse(st.installTimeout(m), msgResumed)
 	}
 	if err == nil || lacksSpace(err) { // nothing is left to resume, and a later one may be smaller
 		st.s.forgetSnapshotID(st.peer.Node)
@@ -51,6 +52,15 @@ func (st *senderStream) seedStandby(from wal.LSN, reason string) (Action, error)
 	}
 	st.log.Info("standby installed a snapshot", "snapshot", m.ID, "position", r.End.String())
 	return st.applyProgressEvent(func(p *Progress) (Action, error) { return p.Join(r.Start, r.End) })
+}
+
+// slowestDiskRate is the rate, in bytes per second, at which any standby can read its files.
+const slowestDiskRate = 4 << 20
+
+// installTimeout returns how long a standby may take to check or install the files of m. It sends
+// nothing meanwhile, and after a timeout it would have to check them all again (R35).
+func (st *senderStream) installTimeout(m snapshot.Manifest) time.Duration {
+	return st.o.InstallTimeout + time.Duration(m.Bytes()/slowestDiskRate)*time.Second
 }
 
 // lacksSpace reports whether err is the refusal of a standby whose disk is too small.
@@ -129,7 +139,7 @@ func (st *senderStream) sendSnapshot(snap *snapshot.Snapshot, m snapshot.Manifes
 	if err := st.w.flush(); err != nil {
 		return err
 	}
-	a, err := st.awaitResponse(st.o.InstallTimeout, msgWant) // the standby checks the files it has
+	a, err := st.awaitResponse(st.installTimeout(m), msgWant) // the standby checks the files it has
 	if err != nil {
 		return err
 	}

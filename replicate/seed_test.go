@@ -299,3 +299,11 @@ func TestSeedIsRefusedWithoutSnapshots(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 }
+
+// R35: the time that a standby has to check and install a snapshot grows with its size.
+func TestInstallTimeoutGrowsWithSnapshot(t *testing.T) {
+	_, a, b := snapshotPair(t, 5, slowestDiskRate, func(s *SenderOptions) { s.InstallTimeout = time.Nanosecond })
+	trim(t, a)
+	b.keepFollowing("a", nil)
+	b.waitDurable(a.log.Durable().LSN)
+}

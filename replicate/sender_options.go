@@ -59,7 +59,7 @@ type SenderOptions struct {
 	// that long loses its session.
 	WriteTimeout time.Duration
 	// AnswerTimeout limits the wait for a standby's response (default 30 s). InstallTimeout applies
-	// instead while it installs a snapshot (default 30 min).
+	// instead while it installs a snapshot (default 30 min), plus a second for each 4 MiB of it.
 	AnswerTimeout, InstallTimeout time.Duration
 	// BatchBytes is how much is coalesced into one write (default 256 KiB).
 	BatchBytes int

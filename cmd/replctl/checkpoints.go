@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 
 func (a *app) checkpointsCmd() *cobra.Command {
 	var req admin.CheckpointsRequest
+	var digest bool
 	cmd := &cobra.Command{
 		Use:   "checkpoints [NODE]",
 		Short: "List a node's local checkpoints",
@@ -24,17 +26,26 @@ configuration sets their interval and number.
 
   REWIND  yes: the log still covers it, so a node that must discard records can rewind to it
           instead of being reseeded
-  DIGEST  hash of the data at that position, as in verify and backup; -: still being computed
+  DIGEST  hash of the data at that position, as in verify and backup; -: not computed yet
 
-A digest reads all data, so a node computes it only after a checkpoint has been listed.`,
+A digest reads all data, so a node computes it only for --create --digest, or in the background
+after a listing without --create. A checkpoint can be used without it.`,
 		Example: "  replctl checkpoints b\n  replctl checkpoints --create",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
+			if !cmd.Flags().Changed("digest") {
+				digest = !req.Create || a.format != formatTable
+			}
+			req.NoDigest = !digest
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
 				out, err := admin.Checkpoints.Call(ctx, c, req, a.showProgress)
+				if admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), "unknown field") {
+					req.NoDigest = false // an older node always computes it
+					out, err = admin.Checkpoints.Call(ctx, c, req, a.showProgress)
+				}
 				if err != nil {
 					return err
 				}
@@ -43,6 +54,8 @@ A digest reads all data, so a node computes it only after a checkpoint has been 
 		},
 	}
 	cmd.Flags().BoolVar(&req.Create, "create", false, "create a checkpoint now, unless the newest one is up to date")
+	cmd.Flags().BoolVar(&digest, "digest", false,
+		"with --create, also compute the digest, which reads all data (default: only with -o json or yaml)")
 	return cmd
 }
 

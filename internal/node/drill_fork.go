@@ -24,6 +24,9 @@ func openDrillFork(from *group.Options, s drill.Sandbox) (drill.ForkedNode, erro
 	return Open(Options{Options: o})
 }
 
+// AppliedLSN implements drill.ForkedNode.
+func (n *Node) AppliedLSN() wal.LSN { return n.group.State.Applied().LSN }
+
 // DrillStats implements drill.ForkedNode.
 func (n *Node) DrillStats() (epoch wal.Epoch, keys int64, replay time.Duration) {
 	return n.group.PromotionStats()

@@ -177,7 +177,12 @@ func TestShippedCopyAnswersNoReadBeforeItsLog(t *testing.T) {
 		dr := newShippingCluster(t, dir, func(o *Options) { o.Ship.Rate = 64 << 10 })
 		for range 2 {
 			dr.start()
-			requireNoError(t, dr.nodes["z"].group.Store.AwaitState(t.Context()))
+			until(t, func() error {
+				if dr.nodes["z"].group.State.Applied().LSN == 0 {
+					return errors.New("z has no state")
+				}
+				return nil
+			})
 			dr.nodes["z"].mustBeLoading()
 			dr.stop("z")
 		}

@@ -3,8 +3,10 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
+	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 )
 
@@ -45,12 +47,21 @@ func (h *Handlers) backup(ctx context.Context, req admin.BackupRequest, emit fun
 // checkpoints serves [admin.Checkpoints]. It lists this node's checkpoints, after creating
 // one if requested.
 func (h *Handlers) checkpoints(ctx context.Context, req admin.CheckpointsRequest, _ func(admin.Event)) (admin.CheckpointsResult, error) {
-	if req.Create {
-		if _, err := h.Store.Ring.Take(ctx); err != nil {
-			return admin.CheckpointsResult{}, err
-		}
+	var err error
+	switch {
+	case req.Create && req.NoDigest:
+		err = h.Store.CreateCheckpoint(ctx)
+	case req.Create:
+		err = h.Store.CreateCheckpointWithDigest(ctx)
+	case !req.NoDigest:
+		h.Store.RequestDigests()
 	}
-	h.Store.RequestDigests()
+	if errors.Is(err, store.ErrWrong) {
+		err = &admin.Error{Code: admin.CodeRefused, Message: err.Error()}
+	}
+	if err != nil {
+		return admin.CheckpointsResult{}, err
+	}
 	extra, err := h.Store.Ring.Extra()
 	out := admin.CheckpointsResult{Node: h.Settings.Node, Extra: extra, Checkpoints: []admin.Checkpoint{}}
 	start := h.Store.Log.Start().LSN

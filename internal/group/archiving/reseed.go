@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/base/stall"
 	"repld/internal/group/origin"
 	"repld/internal/group/store"
 	"repld/internal/kv"
@@ -87,10 +88,16 @@ func (s *Seeder) Reseed(ctx context.Context, req admin.ReseedRequest, emit func(
 	return out, err
 }
 
+// replayStallLimit is how long a reseed waits for the next record to be applied.
+const replayStallLimit = 5 * time.Minute
+
 // awaitApplied waits until the new state reaches the LSN that was committed when it was installed.
 // It does not wait on a lagged standby.
 func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout, fmt.Errorf("log replay did not finish within %s", store.ReplaceTimeout))
+	stalled := fmt.Errorf("no record was applied for %s: see replctl status", replayStallLimit)
+	ctx, cancel := stall.Watch(ctx, replayStallLimit, stalled, func(context.Context) int64 {
+		return int64(s.o.Store.State.Applied().LSN)
+	})
 	defer cancel()
 	end := s.o.Committed.LSN()
 	if s.o.ApplyDelay > 0 {
@@ -190,7 +197,7 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 		return at, err
 	}
 	before := s.o.Store.State.Applied()
-	err = s.o.Store.SwapState(part, func() error {
+	err = s.o.Store.AdoptState(part, func() error {
 		// A truncation lowers the committed LSN before it waits for this section, so either this
 		// check or the truncation notices a state beyond the new end of the log.
 		switch {
@@ -204,7 +211,6 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	if err != nil {
 		return at, err
 	}
-	s.o.Store.Ring.Forget(0) // checkpoints of an untrusted state are not trusted either
 	s.o.Alarms.Clear(store.AlarmState)
 	s.RecordInstall(admin.SeedStatus{From: SeedArchive, Snapshot: b.ID, Position: at, At: time.Now()})
 	s.o.Logger.Info("state replaced by one from the archive", "backup", b.ID, "position", at.String(), "before", before.String())

@@ -56,7 +56,6 @@ func (s *Seeder) pendingRequest() *snapshotRequest {
 // completeRequest is called after the state was replaced.
 func (s *Seeder) completeRequest() {
 	if r := s.request.Swap(nil); r != nil {
-		s.o.Store.Ring.Forget(0) // checkpoints may share the faults of the old state
 		close(r.installed)
 	}
 }
@@ -133,8 +132,7 @@ func (s *Seeder) stateFromActive(
 		s.o.Host.RestartStream()
 	}
 	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; %s", active, fate)})
-	ctx, cancel := context.WithTimeoutCause(ctx, store.ReplaceTimeout,
-		fmt.Errorf("the snapshot is still in transfer after %s: repeat replctl reseed to wait for it", store.ReplaceTimeout))
+	ctx, cancel := store.WhileReceiving(ctx, func(context.Context) int64 { return s.o.Store.IncomingBytes() })
 	defer cancel()
 	err = s.awaitSnapshot(ctx, active, r)
 	if err == nil || ctx.Err() != nil {

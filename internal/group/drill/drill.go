@@ -17,6 +17,7 @@ import (
 	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/stall"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -28,8 +29,8 @@ import (
 const (
 	AlarmDrill = "drill"
 
-	// drillTimeout bounds a drill.
-	drillTimeout = 30 * time.Minute
+	// stallLimit is how long a drill may make no progress.
+	stallLimit = 30 * time.Minute
 	// drillBatch is how much of the log is copied at once.
 	drillBatch = 4 << 20
 )
@@ -81,6 +82,8 @@ type ForkedNode interface {
 	Run(ctx context.Context) error
 	Ready() <-chan struct{}
 	ServeClients(l net.Listener, auth bool) error
+	// AppliedLSN returns how far the fork has replayed its log.
+	AppliedLSN() wal.LSN
 	// DrillStats returns the fork's epoch, its number of keys, and the time that its log replay
 	// took.
 	DrillStats() (epoch wal.Epoch, keys int64, replay time.Duration)
@@ -105,7 +108,21 @@ type drill struct {
 	out admin.DrillResult
 
 	failoverBlocker string // why a real failover would not happen even if the fork serves
+
+	copiedBatches atomic.Int64
+	fork          atomic.Pointer[ForkedNode] // nil until it is open
 }
+
+// progress grows while the drill hashes tables, copies the log or replays it.
+func (d *drill) progress(context.Context) int64 {
+	if fork := d.fork.Load(); fork != nil {
+		return replayBegun + int64((*fork).AppliedLSN())
+	}
+	return d.o.Store.HashSteps() + d.copiedBatches.Load()
+}
+
+// replayBegun exceeds any progress of the steps before the replay.
+const replayBegun = 1 << 62
 
 // RemoveSandbox removes the files left by a drill. The directory belongs to this node and is used
 // for nothing else.
@@ -136,9 +153,9 @@ func (g *Runner) Drill(ctx context.Context, scheduled bool, emit func(string)) (
 		return admin.DrillResult{}, errDrillRunning
 	}
 	defer g.running.Unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, drillTimeout, fmt.Errorf("the drill took longer than %s", drillTimeout))
-	defer cancel()
 	d := &drill{o: &g.o, fs: linkedFS{g.o.FS}, dir: g.o.FS.PathJoin(g.o.Dir, datadir.Drill)}
+	ctx, stop := stall.Watch(ctx, stallLimit, fmt.Errorf("the drill made no progress for %s", stallLimit), d.progress)
+	defer stop()
 	d.out = admin.DrillResult{Node: g.o.Node, Scheduled: scheduled, At: time.Now(), ObjectiveRTO: g.o.RTO.Seconds(), ObjectiveRPO: g.o.RPO.Seconds()}
 	err := RemoveSandbox(g.o.FS, g.o.Dir)
 	if err == nil {
@@ -290,6 +307,7 @@ func (d *drill) copyFrames(ctx context.Context, log *wal.Log, at wal.Position) e
 	}
 	defer r.Close()
 	batches := wal.Batches{MaxBytes: drillBatch, Take: func(b []*wal.Frame) error {
+		d.copiedBatches.Add(1)
 		_, err := log.AppendFrames(b)
 		return err
 	}}
@@ -315,6 +333,7 @@ func (d *drill) runAndProbeFork(ctx context.Context, emit func(string)) (err err
 	if err != nil {
 		return fmt.Errorf("open the fork: %w", err)
 	}
+	d.fork.Store(&n)
 	d.out.OpenSeconds = time.Since(opened).Seconds()
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var why error // result of Run

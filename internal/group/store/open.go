@@ -35,6 +35,9 @@ func (s *Store) open() error {
 	o.Log.FS, o.Log.Dir = logFS(o.FS), s.Path(datadir.Log)
 	o.Log.Identity = wal.Identity{Cluster: o.Cluster, Group: o.Group, Incarnation: o.Incarnation}
 	o.Log.Logger = o.Logger
+	if err := s.dropCheckpointsIfReplacing(); err != nil {
+		return err
+	}
 	if err := s.finishRewind(); err != nil {
 		return err
 	}

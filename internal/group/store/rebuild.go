@@ -66,8 +66,12 @@ func isStateDamaged(err error) bool {
 // dropState durably quarantines the state.
 func (s *Store) dropState(why error) error {
 	s.o.Logger.Error("state is damaged", "error", why)
-	if s.Ring != nil {
-		s.Ring.Clear() // the checkpoints may share the damage
+	// The checkpoints may share the damage. Without peers they may also be the last copy, so
+	// a start leaves the decision to rebuildState.
+	if !s.o.Alone || s.Ring != nil {
+		if err := s.DropCheckpoints(); err != nil {
+			return errors.Join(why, err)
+		}
 	}
 	if found, err := durable.Exists(s.o.FS, s.Path(datadir.State)); err != nil {
 		return errors.Join(why, err)
@@ -94,6 +98,9 @@ func (s *Store) rebuildState(why error) error {
 			err = fmt.Errorf("%w, and keep %s until then: it holds the damaged state, which may be the only remaining copy", err, damaged)
 		}
 		return err
+	}
+	if err := s.DropCheckpoints(); err != nil {
+		return errors.Join(why, err)
 	}
 	if s.State.MissingReason() == "" {
 		if err := s.State.drainAndClose(); err != nil {
@@ -180,6 +187,9 @@ func (s *Store) verifySuspectState() error {
 			s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
 			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v) and cannot be rebuilt from the log or a peer; restore the data directory from a backup, and check the disk", err))
 		default:
+			if err := s.DropCheckpoints(); err != nil {
+				return err
+			}
 			if err := quarantineDir(fs, s.Path(datadir.State)); err != nil {
 				return err
 			}

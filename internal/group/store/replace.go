@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/stall"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -32,7 +33,7 @@ func (s *Store) Rewind(to wal.Position) (wal.Position, error) {
 }
 
 // InstallSnapshot replaces the log and the state with the complete snapshot in dir. Log records
-// after known are quarantined.
+// after known are quarantined, and the checkpoints are dropped.
 func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) error {
 	s.o.Logger.Info("installing snapshot", "position", m.Position, "bytes", m.Bytes())
 	defer s.PauseApplier()() // until the log and the state match again
@@ -42,9 +43,8 @@ func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) 
 		return errors.Join(err, s.discardStaged(dir))
 	}
 	s.o.Marks.Cancel() // marks hold snapshots of the state
-	s.Ring.Forget(known)
 	s.Applier.completeAt.Store(unknownEnd)
-	err := s.markIncomplete()
+	err := errors.Join(s.DropCheckpoints(), s.markIncomplete())
 	if err == nil {
 		err = s.State.Replace(dir, func(at wal.Position) error { return s.resetLog(at, known) })
 	}
@@ -53,7 +53,7 @@ func (s *Store) InstallSnapshot(m snapshot.Manifest, dir string, known wal.LSN) 
 		s.o.Fatal(err) // opening the node again finishes the install
 		return err
 	}
-	s.Ring.Forget(known)
+	s.Ring.Forget(0) // one may have begun meanwhile
 	s.removeDamagedStates()
 	s.o.Committed.Reset(m.Position.LSN)
 	s.resetSnapshots()
@@ -67,13 +67,7 @@ func (s *Store) ReplaceState(m snapshot.Manifest, known wal.LSN) error {
 	if err := s.Log.VerifySkipped(m.Position.LSN); err != nil {
 		return err
 	}
-	valid := known
-	if s.State.MissingReason() != "" {
-		valid = 0 // All checkpoints, including one in progress, may share the state's damage.
-	}
-	s.Ring.Forget(valid)
-	defer s.Ring.Forget(valid)
-	return s.SwapState(s.Path(SeedStagingDir), func() error {
+	return s.AdoptState(s.Path(SeedStagingDir), func() error {
 		s.o.Committed.Rewind(known)
 		return s.checkOnLocalLog(m.Position)
 	})
@@ -90,8 +84,9 @@ func (s *Store) resetSnapshots() {
 	}
 	s.snapshots.m = snapshot.NewManager(snapshot.ManagerOptions{
 		FS: s.o.FS, Dir: s.Path(datadir.Checkpoints), Cluster: s.o.Cluster, Group: s.o.Group,
-		Source:   markingCheckpointer{checkpointer{s.State}},
-		LogStart: func() wal.LSN { return s.Log.Start().LSN }, Logger: s.o.Logger,
+		Source: markingCheckpointer{checkpointer{s.State}}, Ring: s.Ring,
+		OnProgress: func(snapshot.Progress) { s.hashSteps.Add(1) },
+		LogStart:   func() wal.LSN { return s.Log.Start().LSN }, Logger: s.o.Logger,
 	})
 }
 
@@ -132,6 +127,9 @@ func (s *Store) Snapshot(ctx context.Context) (*snapshot.Snapshot, error) {
 	s.snapshots.Unlock()
 	return m.AcquireNew(ctx)
 }
+
+// HashSteps returns a counter that grows while a snapshot is being made.
+func (s *Store) HashSteps() int64 { return s.hashSteps.Load() }
 
 // AcquireID implements replicate.SnapshotSource. It does not reuse a snapshot from before the state
 // was marked as wrong, or before that mark was removed. Except to resume a transfer, it does not
@@ -212,25 +210,17 @@ func (s *Store) TruncateAt(to wal.Position, save wal.SaveOptions) (wal.Diverged,
 	return s.Log.TruncateTail(to, save)
 }
 
-// ReplaceTimeout limits the wait for a new state. The transfer itself continues, subject to the log
-// stream's timeouts.
-const ReplaceTimeout = time.Hour
+// IncomingBytes returns how much of a peer's snapshot is on this node's disk.
+func (s *Store) IncomingBytes() int64 { return s.dirBytes(datadir.Incoming) }
 
-// AwaitState waits up to ReplaceTimeout until this node has a state.
-func (s *Store) AwaitState(ctx context.Context) error {
-	return AwaitPeerState(ctx, func(context.Context) bool { return s.State.Applied().LSN > 0 })
-}
+// transferStallLimit allows for the steps in which nothing arrives: the sender hashes its tables, a
+// receiver that resumes checks its files, and a failed attempt is followed by a pause.
+const transferStallLimit = time.Hour
 
-// AwaitPeerState is like AwaitState for another node, whose state ready checks.
-func AwaitPeerState(ctx context.Context, ready func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, ReplaceTimeout, fmt.Errorf("no new state was installed within %s", ReplaceTimeout))
-	defer cancel()
-	for !ready(ctx) {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for the new state: %w", context.Cause(ctx))
-		}
-	}
-	return nil
+// WhileReceiving returns a context that ends when a node's [Store.IncomingBytes] have stopped
+// growing. The transfer itself continues, subject to the log stream's timeouts.
+func WhileReceiving(ctx context.Context, incoming func(context.Context) int64) (_ context.Context, stop func()) {
+	cause := fmt.Errorf("the transfer of the snapshot has made no progress for %s: "+
+		"see replctl status, then run replctl reseed on the receiving node to wait for it", transferStallLimit)
+	return stall.Watch(ctx, transferStallLimit, cause, incoming)
 }

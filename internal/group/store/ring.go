@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 
 	"repld/internal/base/datadir"
@@ -29,7 +30,7 @@ const (
 )
 
 // checkpointRate is the default read rate, in bytes per second, for the digests and hashes of
-// checkpoints.
+// checkpoints that nobody waits for.
 const checkpointRate = 32 << 20
 
 // openCheckpointRing opens the checkpoint ring. It drops checkpoints that are not in the log's
@@ -39,9 +40,13 @@ func (s *Store) openCheckpointRing() (err error) {
 	c := s.o.Checkpoints
 	s.Ring, err = snapshot.OpenRing(snapshot.RingOptions{
 		FS: s.o.FS, Dir: s.Path(ringName), Live: s.Path(datadir.State),
-		Cluster: s.o.Cluster, Group: s.o.Group, Source: checkpointer{s.State},
+		Cluster: s.o.Cluster, Group: s.o.Group, Source: refusingCheckpointer{checkpointer{s.State}},
 		Count: c.Count, Age: c.Age, Bytes: int64(c.Bytes), Rate: rate, Logger: s.o.Logger,
 		Digest: func(ctx context.Context, dir string) (wal.Hash, int64, error) {
+			rate := rate
+			if s.awaitedDigests.Load() > 0 {
+				rate = s.o.DigestRate
+			}
 			d, keys, err := kv.DigestDir(ctx, s.o.FS, dir, rate)
 			return d.Hash, keys, err
 		},
@@ -49,12 +54,75 @@ func (s *Store) openCheckpointRing() (err error) {
 	if err != nil {
 		return err
 	}
+	if s.State.Wrong() {
+		return s.DropCheckpoints()
+	}
 	start, end := s.Log.Start().LSN, s.Log.End().LSN
 	s.Ring.Keep(func(m snapshot.Manifest) bool {
 		unread := m.Position.LSN < s.Recovery.Skipped // rewindState compares it before any use
 		return unread || m.Position.LSN < start || (m.Position.LSN <= end && s.OnLocalLog(m.Position))
 	})
 	return nil
+}
+
+// DropCheckpoints durably removes all checkpoints. Rewinds and restores trust them, so they must go
+// before the evidence that their state was wrong or damaged does.
+func (s *Store) DropCheckpoints() error {
+	if s.Ring != nil {
+		return s.Ring.ForgetAll()
+	}
+	fs, dir := s.o.FS, s.Path(ringName) // it stays, because it may be a mount point
+	names, err := fs.List(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	for _, name := range names {
+		err = errors.Join(err, fs.RemoveAll(fs.PathJoin(dir, name)))
+	}
+	if err != nil {
+		return fmt.Errorf("drop checkpoints: %w", err)
+	}
+	return durable.SyncDir(fs, dir)
+}
+
+// dropCheckpointsIfReplacing drops the checkpoints if a crash has interrupted a replacement of the
+// state, because the reason for that replacement is no longer known.
+func (s *Store) dropCheckpointsIfReplacing() error {
+	for _, name := range []string{datadir.NewState, replacementDir} {
+		found, err := durable.Exists(s.o.FS, s.Path(name))
+		if err != nil {
+			return err
+		}
+		if found {
+			return s.DropCheckpoints()
+		}
+	}
+	return nil
+}
+
+// CreateCheckpoint creates a checkpoint for a caller who waits. Only a configured rate slows it.
+func (s *Store) CreateCheckpoint(ctx context.Context) error {
+	if s.o.DigestRate == 0 {
+		defer s.Ring.LiftRate()()
+	}
+	_, err := s.Ring.Create(ctx)
+	return err
+}
+
+// CreateCheckpointWithDigest is like [Store.CreateCheckpoint], and also waits for the digest. It
+// interrupts the digests that run in the background, and requests them again.
+func (s *Store) CreateCheckpointWithDigest(ctx context.Context) error {
+	if s.o.DigestRate == 0 {
+		defer s.Ring.LiftRate()()
+	}
+	defer s.RequestDigests()
+	s.awaitedDigests.Add(1)
+	defer s.awaitedDigests.Add(-1)
+	if stop := s.stopDigests.Load(); stop != nil {
+		(*stop)()
+	}
+	_, err := s.Ring.Take(ctx)
+	return err
 }
 
 // OnLocalLog reports whether this node's log contains position p.
@@ -79,9 +147,9 @@ func (s *Store) RunCheckpoints(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		// Skip the checkpoint if the state is missing or disk space is low. Both are reported
-		// elsewhere.
-		if s.State.MissingReason() == "" && !s.diskLow.Load() {
+		// Skip the checkpoint if the state is missing or wrong, or disk space is low. Each is
+		// reported elsewhere.
+		if s.State.MissingReason() == "" && !s.State.Wrong() && !s.diskLow.Load() {
 			if _, err := s.Ring.Create(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Warn("failed to create a checkpoint", "error", err)
 			}
@@ -108,9 +176,12 @@ func (s *Store) RunDigests(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := s.Ring.AddDigests(ctx); err != nil && ctx.Err() == nil {
+		round, stop := context.WithCancel(ctx)
+		s.stopDigests.Store(&stop)
+		if err := s.Ring.AddDigests(round); err != nil && round.Err() == nil {
 			s.o.Logger.Warn("failed to compute the digest of a checkpoint", "error", err)
 		}
+		stop()
 	}
 }
 
@@ -239,6 +310,21 @@ func (s *Store) SwapState(part string, validate func() error) error {
 	s.removeDamagedStates()
 	s.resetSnapshots()
 	return nil
+}
+
+// AdoptState is like [Store.SwapState] for a state from a peer or the archive. It drops the
+// checkpoints, which may share the fault for which the state is replaced.
+func (s *Store) AdoptState(part string, validate func() error) error {
+	err := s.SwapState(part, func() error {
+		if err := validate(); err != nil {
+			return err
+		}
+		return s.DropCheckpoints()
+	})
+	if err == nil {
+		s.Ring.Forget(0) // one may have begun meanwhile
+	}
+	return err
 }
 
 // finishRewind completes a state replacement that a crash interrupted. A damaged replacement is

@@ -97,7 +97,10 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainLogFor
 	retention *retention
 
-	digestsWanted chan struct{} // capacity 1; see RequestDigests
+	digestsWanted  chan struct{}                      // capacity 1; see RequestDigests
+	stopDigests    atomic.Pointer[context.CancelFunc] // interrupts the work of RunDigests
+	awaitedDigests atomic.Int32                       // calls of CreateCheckpointWithDigest
+	hashSteps      atomic.Int64                       // see HashSteps
 
 	// Held while the log is trimmed, or the state is replaced by a possibly older one.
 	truncateMu chanmutex.Mutex

@@ -34,6 +34,16 @@ func (s *State) SetWrong(wrong bool) error {
 	return nil
 }
 
+// SetWrong is like [State.SetWrong], and drops the checkpoints of a wrong state. They would stay
+// wrong when the state is repaired, or its wrong rows are overwritten.
+func (s *Store) SetWrong(wrong bool) error {
+	err := s.State.SetWrong(wrong)
+	if wrong {
+		err = errors.Join(err, s.DropCheckpoints())
+	}
+	return err
+}
+
 // loadWrong reads the verdict on the state that is being opened.
 func (s *State) loadWrong() error {
 	_, err := s.options.FS.Stat(s.wrongPath())
@@ -72,4 +82,18 @@ func (c markingCheckpointer) Checkpoint(dir string) (wal.Position, error) {
 		return at, err
 	}
 	return at, c.state.copyWrongTo(dir)
+}
+
+// ErrWrong refuses a checkpoint of a wrong state.
+var ErrWrong = errors.New("a verification found this copy to be wrong: replace it with replctl reseed")
+
+// refusingCheckpointer is a checkpointer that makes no checkpoint of a wrong state.
+type refusingCheckpointer struct{ checkpointer }
+
+// Checkpoint implements snapshot.Source.
+func (c refusingCheckpointer) Checkpoint(dir string) (wal.Position, error) {
+	if c.state.Wrong() {
+		return wal.Position{}, ErrWrong
+	}
+	return c.checkpointer.Checkpoint(dir)
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // keepSnapshotsAlive makes all nodes retain the snapshot of a mark while the verification waits for
-// the slowest one.
+// the slowest one, and while it locates differences.
 func (v *Verifier) keepSnapshotsAlive(ctx context.Context, id string) {
 	t := time.NewTicker(snapshotTTL / 4)
 	defer t.Stop()
@@ -50,7 +50,7 @@ func (v *Verifier) fetchRangeDigests(ctx context.Context, node string, r rangesR
 	if node == v.o.Node {
 		return v.handleRanges(ctx, r)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, verifySlack, fmt.Errorf("%s returned no range digests within %s", node, verifySlack))
+	ctx, cancel := v.whileDigesting(ctx, node, verifySlack, fmt.Errorf("%s returned no range digests within %s", node, verifySlack))
 	defer cancel()
 	if err := v.o.Peers.Call(ctx, node, peerRanges, r, &out); err != nil {
 		return out, err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/group/peers"
@@ -24,7 +25,8 @@ type Digests struct {
 	Busy   func() bool // reports whether to yield the CPU to clients; may be nil
 	logger *slog.Logger
 
-	work chan queuedMark
+	work  chan queuedMark
+	steps atomic.Int64 // see stepCounter
 
 	mu struct {
 		sync.Mutex
@@ -147,7 +149,7 @@ func (d *Digests) digest(ctx context.Context, m queuedMark) {
 	defer d.setShare(0)
 	r := admin.NodeDigest{Node: d.node, Position: m.Position}
 	m.Snapshot.ThrottleWhile(d.Busy)
-	sum, ranges, err := m.Snapshot.DigestRanges(ctx, digestReadRate(m.ID, d.rate))
+	sum, ranges, err := m.Snapshot.DigestRanges(stepCounter{ctx, &d.steps}, digestReadRate(m.ID, d.rate))
 	if err != nil {
 		_ = m.Snapshot.Close() // the result is discarded anyway
 		r.Error = fmt.Sprintf("digest state: %v", err)

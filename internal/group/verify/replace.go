@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
@@ -111,11 +113,23 @@ func (v *Verifier) repairStates(ctx context.Context, from string, found admin.Ve
 
 // awaitState waits until a node has a state.
 func (v *Verifier) awaitState(ctx context.Context, node string) error {
-	if node == v.o.Node {
-		return v.o.Store.AwaitState(ctx)
-	}
-	return store.AwaitPeerState(ctx, func(ctx context.Context) bool {
-		s := v.o.Peers.Status(ctx, node)
-		return s.Error == "" && s.Applied.LSN > 0
+	ctx, stop := store.WhileReceiving(ctx, func(ctx context.Context) int64 {
+		return v.progressOf(ctx, node).IncomingBytes
 	})
+	defer stop()
+	for began := time.Now(); !v.hasState(ctx, node); {
+		pause := min(50*time.Millisecond+time.Since(began)/20, progressInterval)
+		if err := sleep.For(ctx, pause); err != nil {
+			return fmt.Errorf("waiting for the new state: %w", err)
+		}
+	}
+	return nil
+}
+
+func (v *Verifier) hasState(ctx context.Context, node string) bool {
+	if node == v.o.Node {
+		return v.o.Store.State.Applied().LSN > 0
+	}
+	s := v.o.Peers.Status(ctx, node)
+	return s.Error == "" && s.Applied.LSN > 0
 }

@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"repld/internal/group/alarms"
-	"repld/internal/group/peers"
 	"repld/internal/group/store"
-	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/wal"
@@ -96,7 +94,7 @@ func (v *Verifier) recordResult(found admin.Verification) {
 	}
 	v.verified.Store(&found)
 	if wrong, known := verdictOn(found, v.o.Node); known {
-		if err := v.o.Store.State.SetWrong(wrong); err != nil {
+		if err := v.o.Store.SetWrong(wrong); err != nil {
 			v.o.Logger.Error("failed to store the result of the verification", "wrong", wrong, "error", err)
 		}
 	}
@@ -154,7 +152,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 		if time.Now().Before(due) {
 			continue
 		}
-		req := admin.VerifyRequest{BytesPerSec: o.Rate, WaitSeconds: v.periodicVerifyTimeout(o.Rate).Seconds()}
+		req := admin.VerifyRequest{BytesPerSec: o.Rate}
 		if _, err := v.verifyOnce(ctx, req, true, func(admin.Event) {}); err != nil && ctx.Err() == nil {
 			v.o.Logger.Warn("periodic verification failed", "error", err)
 		}
@@ -170,20 +168,4 @@ func (v *Verifier) firstRunTime(now time.Time, every time.Duration) time.Time {
 		return now.Add(min(every, last.At.Add(every).Sub(now))) // another node's clock may be ahead
 	}
 	return soon
-}
-
-// periodicVerifyTimeout returns how long a periodic verification waits for a node: the longest
-// apply delay plus twice the time to read the state at the given rate.
-func (v *Verifier) periodicVerifyTimeout(rate int64) time.Duration {
-	wait := verifySlack + v.o.ApplyDelay
-	for _, peer := range v.o.Others() {
-		ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)
-		delay, _ := v.replayOf(ctx, peer)
-		wait = max(wait, verifySlack+delay)
-		cancel()
-	}
-	if rate <= 0 {
-		rate = kv.YieldFloor
-	}
-	return wait + 2*time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
 }

@@ -146,5 +146,5 @@ func (d *Digests) rangeDigests(ctx context.Context, r rangesRequest) (kv.RangeDi
 		return kv.RangeDigests{}, err
 	}
 	defer done()
-	return sn.DigestSubranges(ctx, digestReadRate(r.ID, d.rate), r.From, r.To)
+	return sn.DigestSubranges(stepCounter{ctx, &d.steps}, digestReadRate(r.ID, d.rate), r.From, r.To)
 }

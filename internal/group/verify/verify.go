@@ -80,6 +80,7 @@ func (v *Verifier) LastResult() *admin.Verification { return v.verified.Load() }
 func (v *Verifier) RegisterHandlers(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+peers.PathDigest, peers.JSONHandler(v.handleDigest))
 	mux.HandleFunc("POST "+peerRanges, peers.JSONHandler(v.handleRanges))
+	mux.HandleFunc("POST "+peerProgress, peers.JSONHandler(v.handleProgress))
 	mux.HandleFunc("POST "+peerVerified, peers.JSONHandler(v.handleResult))
 }
 
@@ -176,8 +177,6 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 		})
 	})
 	all.Wait()
-	done()
-	keeping.Wait()
 	out := compareDigests(results, active)
 	trusted := ""
 	if req.AgainstMajority {
@@ -188,6 +187,8 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 		out.Notes = append(out.Notes, describeVerdict(out.Wrong))
 	}
 	v.bisect(ctx, id, req.Keys, &out)
+	done()
+	keeping.Wait()
 	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
 	return out, nil
 }
@@ -237,11 +238,15 @@ func runPeriodically(ctx context.Context, every time.Duration, fn func()) {
 // verifySlack is how long a node may take beyond its delay.
 const verifySlack = 30 * time.Second
 
-// nodeDigest polls a node for its digest. By default, the timeout covers the node's apply delay and
-// the time to read its state, but an unreachable node gets only verifySlack.
+// nodeDigest polls a node for its digest, for wait seconds. By default, it waits while the node
+// reads. It then allows for the node's apply delay and for the time to read its state, because an
+// older node reports no progress. An unreachable node gets only verifySlack.
 func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64) admin.NodeDigest {
 	limit, silence := time.Duration(wait*float64(time.Second)), time.Duration(0)
-	if limit <= 0 {
+	var cancel func()
+	if limit > 0 {
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("no digest within %s", limit))
+	} else {
 		rate := digestReadRate(id, v.o.DigestRate)
 		rate = cmp.Or(rate, kv.YieldFloor)
 		delay, held := v.replayOf(ctx, node)
@@ -249,11 +254,11 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 			return admin.NodeDigest{Node: node, Error: "it is held and does not reach the marker; see replctl release"}
 		}
 		silence = verifySlack
-		limit = verifySlack + delay + time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+		limit = verifySlack + delay + 2*time.Duration(float64(v.o.Store.State.Size())/float64(rate)*float64(time.Second))
+		ctx, cancel = v.whileDigesting(ctx, node, limit, fmt.Errorf("no digest, and no progress for %s", limit))
 	}
-	heard := time.Now()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no digest within %s", limit))
 	defer cancel()
+	heard := time.Now()
 	for {
 		var d admin.NodeDigest
 		var err error

@@ -11,6 +11,8 @@ import (
 type CheckpointsRequest struct {
 	Node   string `json:"node,omitempty"`
 	Create bool   `json:"create,omitempty"`
+	// NoDigest keeps the node from computing digests, which read all data.
+	NoDigest bool `json:"no_digest,omitempty"`
 }
 
 // CheckpointsResult lists checkpoints, the newest first.

@@ -1,0 +1,44 @@
+//go:build integration
+
+package main
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The node is one that does not know no_digest, so the command must repeat such a request.
+func TestCheckpointDigestFlag(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	declined := make(chan struct{}, 8)
+	mux := http.NewServeMux()
+	mux.HandleFunc("/v1/checkpoints", func(w http.ResponseWriter, r *http.Request) {
+		answer := `{"done":true,"checkpoints":{"node":"a"}}`
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "no_digest") {
+			declined <- struct{}{}
+			w.WriteHeader(http.StatusBadRequest)
+			answer = `{"code":"usage","error":"decode request: json: unknown field \"no_digest\""}`
+		}
+		_, _ = io.WriteString(w, answer+"\n")
+	})
+	server := &http.Server{Handler: mux}
+	go func() { _ = server.Serve(l) }()
+	defer server.Close()
+	for flags, digest := range map[string]bool{
+		"": false, "--digest": true, "-o json": true, "-o yaml": true, "-o json --digest=false": false,
+	} {
+		before := len(declined)
+		_, said, code := replctl(t, append([]string{"--socket", socket, "checkpoints", "--create"}, strings.Fields(flags)...)...)
+		if asked := len(declined) == before; code != 0 || asked != digest {
+			t.Errorf("%q: digest %t, exit code %d: %s", flags, asked, code, said)
+		}
+	}
+}
