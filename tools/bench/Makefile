@@ -101,6 +101,10 @@ bench-report:
 bench-copies: bench-tool ## measure incremental backup, restore replay and memory use (COPIES='-mib 2048')
 	@bin/bench backup -bin bin $(COPIES)
 
+.PHONY: bench-recovery
+bench-recovery: bench-tool ## seconds for each GB of backup, seeding, verify, export, restore and import (GB=1; NODES=3 for three data nodes)
+	@bin/bench recovery -bin bin $(GB:%=-gb %) $(NODES:%=-nodes %) $(BENCH)
+
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -rows queue:64,sadd:64,hset:64,xadd:64,lock:64,zadd:64,hsetlarge:64 -together -rounds 8 -seconds 0.5 -keys 100000 $(BENCH)
 

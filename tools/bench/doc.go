@@ -1,6 +1,6 @@
-// Command bench compares repld with other systems in one run on one disk. It has four subcommands:
-// throughput, which is the default, failover, fleet and backup. docs/performance.md has the main
-// results, and RESULTS.md the others.
+// Command bench compares repld with other systems in one run on one disk. It has five subcommands:
+// throughput, which is the default, failover, fleet, backup and recovery. docs/performance.md has
+// the main results, and RESULTS.md the others.
 //
 // # Throughput
 //
@@ -104,6 +104,13 @@
 //
 // bench fleet (`make bench-fleet`) measures thousands of clients beside Valkey with Sentinel.
 // RESULTS.md describes its parts, and package clientfleet has the clients.
+//
+// # Recovery
+//
+// bench recovery (`make bench-recovery GB=8`) times the jobs that involve all data, on a cluster of
+// replctl init with an archive in a directory, and prints the table of docs/operating/sizing.md.
+// A GB is a million values of 1,000 bytes, half of which compress. Each job starts when the nodes
+// are idle, and with no file in the page cache. It needs about five times the data in disk space.
 //
 // # Backup
 //

@@ -17,7 +17,7 @@ func (r *largeReport) measureLoad(ctx context.Context, o options, run *deploymen
 	began, cpu := time.Now(), run.cpuSeconds()
 	var rates []float64
 	for _, to := range []int{(o.keys + 4) / 5, o.keys} {
-		if loaded, err = loadKeys(ctx, o, run.socket, loaded, to, began.Add(o.loadTime)); err != nil {
+		if loaded, err = loadKeys(ctx, o, run, loaded, to, began.Add(o.loadTime)); err != nil {
 			return 0, errors.Join(fmt.Errorf("load: %w", err), run.exitErrors())
 		}
 		rates = append(rates, float64(loaded)/time.Since(began).Seconds())

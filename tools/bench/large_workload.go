@@ -116,11 +116,11 @@ func cachedLatency(ctx context.Context, address string, seconds float64) (time.D
 
 // loadKeys writes the keys in positions [from, to) in pipelines. It stops early at the deadline,
 // and returns the position before which all keys exist.
-func loadKeys(ctx context.Context, o options, address string, from, to int, deadline time.Time) (int, error) {
+func loadKeys(ctx context.Context, o options, run *deployment, from, to int, deadline time.Time) (int, error) {
 	var next atomic.Int64
 	next.Store(int64(from))
 	client := func(w *generator) error {
-		conn, err := dialResp(address)
+		conn, err := run.connect(ctx)
 		if err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ var subcommands = map[string]func(ctx context.Context, args []string) error{
 	"failover":   failoverMain,
 	"fleet":      fleetMain,
 	"backup":     backupMain,
+	"recovery":   recoveryMain,
 }
 
 // exitError is an error with an exit code other than 1.

@@ -56,7 +56,7 @@ type options struct {
 func parse(args []string) (options, error) {
 	flags := flag.NewFlagSet("bench", flag.ExitOnError)
 	flags.Usage = func() {
-		fmt.Fprintln(flags.Output(), "usage: bench [throughput] [flags], bench failover -help, bench backup -help")
+		fmt.Fprintln(flags.Output(), "usage: bench [throughput] [flags], bench failover|fleet|backup|recovery -help")
 		flags.PrintDefaults()
 	}
 	var o options
