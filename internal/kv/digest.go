@@ -100,7 +100,8 @@ func (sn *Snapshot) Digest(ctx context.Context, rate int64) (Digest, error) {
 		return Digest{}, fmt.Errorf("digest: %w", ErrClosed)
 	}
 	d := newDigester(ctx, rate, sn.busy)
-	if err := walkRows(snapshotOf(sn.sn), d.add); err != nil {
+	add := withRowProgress(engineOf(sn.s).db, sn.reportShare, d.add)
+	if err := walkRows(snapshotOf(sn.sn), add); err != nil {
 		return Digest{}, fmt.Errorf("digest at %s: %w", sn.pos, err)
 	}
 	return d.sum(sn.pos), nil

@@ -29,6 +29,6 @@ func withRowProgress(
 	}
 }
 
-// ReportShare makes [Snapshot.DigestRanges] report an estimate of how much it has read, from 0 to
-// 1.
+// ReportShare makes [Snapshot.Digest] and [Snapshot.DigestRanges] report an estimate of how much
+// they have read, from 0 to 1.
 func (sn *Snapshot) ReportShare(report func(share float64)) { sn.reportShare = report }

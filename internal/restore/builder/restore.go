@@ -421,6 +421,13 @@ func (r *restorer) addDigest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	reported := time.Now()
+	sn.ReportShare(func(share float64) {
+		if time.Since(reported) > time.Second {
+			reported = time.Now()
+			r.Progress("computing the digest", 100*share)
+		}
+	})
 	r.result.Digest, err = sn.Digest(ctx, 0)
 	return errors.Join(err, sn.Close())
 }
