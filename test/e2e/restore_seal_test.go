@@ -58,7 +58,7 @@ func TestRestoreAfterLostCoordinator(t *testing.T) {
 	s.await("a", 5, "restore --in-place --group g1 --latest --plan --config "+s.file("a", "repld.yml"),
 		"--give-up a") // until a has heard of the others
 	s.restoreG1("a", 5, "--latest --force", "--give-up a")
-	s.restoreG1("a", 0, "--latest --give-up a", "1 key,")
+	s.restoreG1("a", 0, "--latest --give-up a", "1 key\n")
 	s.checkKeys("b")
 }
 
