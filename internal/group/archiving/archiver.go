@@ -57,10 +57,11 @@ const AlarmArchive = "archive"
 // before they are archived leave a gap, which is reported until a backup closes it.
 type Archiver struct {
 	o         Options
-	owned     atomic.Bool      // the archive is known to belong to this history; see listAndCheckOwner
-	backupDue chan struct{}    // capacity 1
-	overdue   *overdueTimer    // owned by Run
-	recorded  recordedMachines // owned by Run
+	owned     atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
+	backupDue chan struct{} // capacity 1
+
+	overdue  *overdueTimer    // owned by Run
+	recorded recordedMachines // owned by Run
 
 	firstBackupDue atomic.Bool  // see setFirstBackupDue
 	inherited      atomic.Bool  // see checkInherited
