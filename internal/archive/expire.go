@@ -443,11 +443,12 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 	}
 	if len(e.expired)+len(e.damaged) > 0 {
 		err := e.verifyRestorable(ctx, current[0], chunks, p.Progress)
-		if errors.Is(err, ErrGap) && all[len(all)-1].Unchecked {
-			// That backup may have closed the gap, but does not count yet.
+		if newest := all[len(all)-1]; isLasting(err) && newest.Unchecked {
+			// That backup may have replaced what is damaged or missing, but does not count yet.
 			e.kept, e.expired = all, nil
 			e.keepLog = true
-			return nil
+			current[0] = newest
+			err = e.verifyRestorable(ctx, newest, chunks, p.Progress)
 		}
 		if err != nil {
 			return fmt.Errorf("the newest backup, %s, cannot be restored (see replctl backup check): %w", current[0].ID, err)

@@ -65,7 +65,8 @@ func (a *Archive) notedDamage(ctx context.Context) (notedDamage, error) {
 }
 
 // copyEarlier has the store copy a file's object from an earlier generation, and reports whether
-// this generation then has it.
+// this generation then has it. It reads the object first, because a restore from a checkpoint has
+// not, and the new history must not begin with old damage.
 func (u *uploader) copyEarlier(ctx context.Context, f File) bool {
 	store, canCopy := u.store.(copier)
 	n, found := u.earlier[f.Object]
@@ -73,7 +74,7 @@ func (u *uploader) copyEarlier(ctx context.Context, f File) bool {
 		return false
 	}
 	from, err := u.generation(n).statObject(ctx, f)
-	if err != nil || from.Cold {
+	if err != nil || from.Cold || u.generation(n).auditObject(ctx, f) != nil {
 		return false
 	}
 	if err := store.Copy(ctx, from.Key, u.objectKey(objectName(f.Object))); err != nil {

@@ -36,9 +36,6 @@ func TestFirstBackupTakesSoundObjectsOfEarlierGenerations(t *testing.T) {
 				must(t, os.Remove(object))
 			case "damaged":
 				must(t, os.WriteFile(object, []byte("0ne"), 0o600))
-				if err := parent.FetchBackup(ctx, old, t.TempDir(), nil); !errors.Is(err, ErrDamaged) {
-					t.Fatalf("fetch: %v", err)
-				}
 			}
 			child, err := parent.BeginGeneration(ctx, "B")
 			must(t, err)

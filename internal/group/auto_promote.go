@@ -42,8 +42,10 @@ func (a *autoPromoter) promote(ctx context.Context, m failover.Promote) error {
 		return errors.New("a manual promotion of this node is in progress")
 	}
 	say := func(text string) { a.logger.Info("promotion", "progress", text) }
-	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true}
-	opts.Shrink = a.mayShrink() && !a.awaitsPreparedStandby()
+	opts := failover.PromoteOptions{Reason: m.Reason, Vacant: true, Shrink: a.mayShrink()}
+	if a.awaitsPreparedStandby() {
+		opts.Shrink = false
+	}
 	if err := a.runPrePromoteHook(ctx, m.Vacant, opts, say); err != nil {
 		return err
 	}

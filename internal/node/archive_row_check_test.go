@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
 	"repld/test/support/bubble"
 )
 
@@ -63,6 +66,20 @@ func testRowsOfBackupAreCheckedAfterwards(t *testing.T) {
 		t.Errorf("a wrong row has passed the deferred check: %+v", b)
 	}
 	c.nodes["a"].awaitAlarm(archiving.AlarmBackup, "--digest")
+	c.stop("a")
+	c.start()
+	c.nodes["a"].awaitAlarm(archiving.AlarmBackup, "--digest")
+
+	// The same backup, if a stop had ended its check.
+	requireNoError(t, os.RemoveAll(filepath.Join(dir, "shop", "default", "checks")))
+	for noDigest, warning := range map[bool]string{false: "rows are wrong", true: "not been checked"} {
+		restored, err := builder.Run(ctx, builder.Options{
+			Archive: c.openArchive(t, dir, ""), Dir: t.TempDir(), Cluster: "copy", Node: "a", NoDigest: noDigest,
+		})
+		if err != nil || !strings.Contains(fmt.Sprint(restored.Warnings), warning) {
+			t.Errorf("want the warning %q: %+v, %v", warning, restored, err)
+		}
+	}
 }
 
 // heavyLogStore lists each chunk of the log as 1 GiB.

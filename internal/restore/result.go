@@ -25,10 +25,10 @@ type GroupResult struct {
 	// Only [Running] sets the other fields.
 	Mistake   *Mistake                `json:"mistake,omitempty"`
 	Bytes     int64                   `json:"bytes,omitempty"`      // of the copy
-	DataNodes []admin.RestoreNode     `json:"data_nodes,omitempty"` // the members that have answered
+	DataNodes []admin.RestoreNode     `json:"data_nodes,omitempty"` // those that have answered
 	Shortages []SpaceShortage         `json:"shortages,omitempty"`
 	Standbys  []admin.PreparedStandby `json:"standbys,omitempty"`
-	Kept      string                  `json:"kept,omitempty"` // where a plan leaves its state for the run
+	Kept      string                  `json:"kept,omitempty"` // the state that a plan leaves
 
 	witnesses []string // of a shard
 }

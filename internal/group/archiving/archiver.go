@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,8 @@ type Archiver struct {
 	o         Options
 	owned     atomic.Bool   // the archive is known to belong to this history; see listAndCheckOwner
 	backupDue chan struct{} // capacity 1
+
+	expiredAt time.Time // owned by RunSchedule
 
 	overdue  *overdueTimer    // owned by Run
 	recorded recordedMachines // owned by Run
@@ -405,6 +408,11 @@ const maxBackupClockSkew = time.Hour
 
 // recordBackups records the time of a poll and the newest backup, for the status.
 func (a *Archiver) recordBackups(all ...archive.Backup) {
+	if n := len(all); n > 0 && all[n-1].IsRejected() {
+		a.alarmOfCheck(all[n-1], all[n-1].Problem)
+	} else if n > 0 && all[n-1].IsProven() {
+		a.setBackupAlarm(&a.alarm.check, "")
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.looked = time.Now()
@@ -412,9 +420,13 @@ func (a *Archiver) recordBackups(all ...archive.Backup) {
 	if len(all) > 0 {
 		a.firstBackupDue.Store(false)
 	}
+	isRejectedLast := func(b archive.Backup) bool { return b.IsRejected() && b.Created.Equal(a.mu.last.Created) }
+	if slices.ContainsFunc(all, isRejectedLast) {
+		a.mu.last = admin.LastBackup{}
+	}
 	for _, b := range all {
 		last := a.mu.last.Created
-		if b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {
+		if !b.IsRejected() && b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {
 			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created, Early: b.Note == earlyBackupNote}
 		}
 	}

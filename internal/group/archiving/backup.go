@@ -88,8 +88,6 @@ func (a *Archiver) backUpFiles(
 			return
 		case src.Unchecked:
 			a.deferred.Add(-1)
-		case err == nil:
-			a.setBackupAlarm(&a.alarm.check, "")
 		}
 		a.removeCheckpoint(c)
 	}()

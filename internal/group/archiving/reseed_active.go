@@ -134,7 +134,7 @@ func (s *Seeder) stateFromActive(
 	emit(admin.Event{Message: fmt.Sprintf("receiving a snapshot from %s; %s", active, fate)})
 	ctx, cancel := store.WhileReceiving(ctx, func(context.Context) int64 { return s.o.Store.IncomingBytes() })
 	defer cancel()
-	err = s.awaitSnapshot(ctx, active, r)
+	err = s.awaitSnapshot(ctx, active, r, emit)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -157,7 +157,9 @@ func (s *Seeder) requestSnapshot(reason string) *snapshotRequest {
 }
 
 // awaitSnapshot waits until r is installed or can no longer succeed.
-func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRequest) error {
+func (s *Seeder) awaitSnapshot(
+	ctx context.Context, active string, r *snapshotRequest, emit func(admin.Event),
+) error {
 	answered := time.Now()
 	for {
 		select {
@@ -178,8 +180,11 @@ func (s *Seeder) awaitSnapshot(ctx context.Context, active string, r *snapshotRe
 		if conflict := s.o.Alarms.Get(origin.AlarmConflict); conflict != "" {
 			return errors.New(conflict)
 		}
-		if _, err := s.checkActive(ctx, active); err == nil {
+		if st, err := s.checkActive(ctx, active); err == nil {
 			answered = time.Now()
+			if got := s.o.Store.IncomingBytes(); got > 0 && got < st.StateBytes {
+				emit(admin.Event{Message: "receiving the tables", Percent: 100 * float64(got) / float64(st.StateBytes)})
+			}
 		} else if time.Since(answered) >= activeSilenceLimit {
 			return err
 		}

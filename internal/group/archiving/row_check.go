@@ -95,8 +95,7 @@ func (a *Archiver) runDeferredChecks(ctx context.Context) {
 		case <-ctx.Done():
 		case d := <-a.checks:
 			if err := a.runDeferredCheck(ctx, d); err != nil && ctx.Err() == nil {
-				a.setBackupAlarm(&a.alarm.check, fmt.Sprintf("the check of backup %s failed: %v; "+
-					"run replctl verify, and then replctl backup create %s --digest", d.backup.ID, err, a.o.Node))
+				a.alarmOfCheck(d.backup, err.Error())
 			}
 			a.removeCheckpoint(d.checkpoint)
 			a.deferred.Add(-1)
@@ -134,4 +133,9 @@ func (a *Archiver) runDeferredCheck(ctx context.Context, d deferredCheck) error 
 	a.setBackupAlarm(&a.alarm.check, "")
 	a.o.Logger.Info("backup checked", "id", d.backup.ID, "digest", rep.Digest.Hash, "duration", time.Since(began))
 	return nil
+}
+
+func (a *Archiver) alarmOfCheck(b archive.Backup, problem string) {
+	a.setBackupAlarm(&a.alarm.check, fmt.Sprintf("the check of backup %s failed: %s; "+
+		"run replctl verify, and then replctl backup create %s --digest", b.ID, problem, b.Node))
 }

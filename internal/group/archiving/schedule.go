@@ -115,7 +115,10 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool, overdue *overd
 		due = time.Now().Add(cmp.Or(o.BackupEvery, backupRetryInterval))
 		policy.Keep++
 	}
-	if o.Retain > 0 && o.BackupEvery > 0 {
+	// Expiry reads a whole backup, so early ones do not make it more frequent.
+	expiredLately := req.Note == earlyBackupNote && time.Since(a.expiredAt) < o.BackupEvery
+	if o.Retain > 0 && o.BackupEvery > 0 && !expiredLately {
+		a.expiredAt = now
 		expired, err := ar.Expire(ctx, policy)
 		if errors.Is(err, archive.ErrRetained) {
 			return time.Until(due), err
@@ -146,12 +149,23 @@ func (a *Archiver) listOwnBackups(ctx context.Context) (*archive.Archive, []arch
 	return ar, l.backups, err
 }
 
+// uncheckedGrace is how long an unchecked backup postpones the schedule. A stop of its node may
+// have ended the check.
+const uncheckedGrace = time.Hour
+
 // nextBackup returns when a backup is due.
 func nextBackup(all []archive.Backup, every time.Duration, now time.Time) (due time.Time) {
 	if last, found := lastBackup(all, every, now); found {
+		due = last.Created.Add(min(every, uncheckedGrace))
+	}
+	if last, found := lastBackup(proven(all), every, now); found && last.Created.Add(every).After(due) {
 		due = last.Created.Add(every)
 	}
 	return due
+}
+
+func proven(all []archive.Backup) []archive.Backup {
+	return slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return !b.IsProven() })
 }
 
 // lastBackup returns the backup from which the schedule counts. It ignores those that a wrong clock
@@ -168,7 +182,7 @@ func lastBackup(all []archive.Backup, every time.Duration, now time.Time) (last 
 // retention returns the policy under which each point of the last period can be restored. It keeps
 // the backups of that period and the one before them, or, until there is one, the whole log.
 func retention(all []archive.Backup, every, period time.Duration, now time.Time) archive.RetentionPolicy {
-	all = slices.DeleteFunc(slices.Clone(all), func(b archive.Backup) bool { return !b.IsProven() })
+	all = proven(all)
 	since, covered := oldestNeeded(all, every, period, now)
 	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: since, FromStart: !covered}
 	p.Salvage = period

@@ -47,3 +47,14 @@ func TestRetentionCoversPeriodWithEarlyBackups(t *testing.T) {
 		t.Errorf("the oldest kept backup is %v old, want 49h", got)
 	}
 }
+
+func TestUncheckedBackupPostponesTheScheduleOnlyBriefly(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Now()
+	for age, want := range map[time.Duration]time.Duration{day: uncheckedGrace, day / 2: day / 2} {
+		all := []archive.Backup{{Created: now.Add(-age)}, {Created: now, Unchecked: true}}
+		if got := nextBackup(all, day, now).Sub(now); got != want {
+			t.Errorf("%s after a checked backup, the next is due in %s, want %s", age, got, want)
+		}
+	}
+}

@@ -65,15 +65,23 @@ func CheckFiles(
 	ctx context.Context, files vfs.FS, dir string, checked map[string]bool,
 	progress func(message string, percent float64),
 ) (wal.Position, error) {
-	reported := time.Now()
+	onShare := everySecond(progress, "checking the tables")
 	isChecked := func(name string) bool { return checked[name] }
 	report, err := kv.VerifyFiles(ctx, files, dir, isChecked, func(done, total int64) {
-		if time.Since(reported) > time.Second {
-			reported = time.Now()
-			progress("checking the tables", 100*float64(done)/float64(max(total, 1)))
-		}
+		onShare(float64(done) / float64(max(total, 1)))
 	})
 	return report.Position, err
+}
+
+// everySecond returns a function that reports a share from 0 to 1, at most once a second.
+func everySecond(progress func(message string, percent float64), message string) func(float64) {
+	reported := time.Now()
+	return func(share float64) {
+		if time.Since(reported) > time.Second {
+			reported = time.Now()
+			progress(message, 100*share)
+		}
+	}
 }
 
 // advanceMemory is the size of the cache and of each memtable in [Advance], which runs in a node.

@@ -155,6 +155,7 @@ type restorer struct {
 	partialFrame *wal.Frame // frame that extends beyond the target LSN
 	backupTime   time.Time  // recovery time of the base backup
 	backupEpoch  wal.Epoch  // the highest of any backup
+	passedOver   bool       // a backup is unusable, which the run after a plan has to find too
 	passedTarget bool       // the archive continues after the target
 }
 
@@ -172,7 +173,10 @@ func (r *restorer) run(ctx context.Context) error {
 			}
 			return slices.DeleteFunc(all, r.isAfterTarget)
 		},
-		Warn: r.warn,
+		Warn: func(err error) {
+			r.passedOver = true
+			r.warn(err)
+		},
 	}
 	tried := false
 	var replayErr error // another backup would need the same log
@@ -186,6 +190,9 @@ func (r *restorer) run(ctx context.Context) error {
 		case r.buildFromLocal(ctx, b, path):
 		default:
 			if err = r.fetchBase(ctx, b); err == nil {
+				err = r.checkRows(ctx, b)
+			}
+			if err == nil {
 				replayErr = r.rollForward(ctx, path, b.Files)
 			}
 		}
@@ -222,8 +229,7 @@ func (r *restorer) rollForward(
 		return err
 	}
 	err := r.replay(ctx, path)
-	// After a warning, the run has to find the same damage.
-	if err == nil && r.Plan != "" && r.result.Local == "" && r.result.Warnings == nil {
+	if err == nil && r.Plan != "" && r.result.Local == "" && !r.passedOver {
 		_, err = r.store.Checkpoint(r.Plan)
 	}
 	if err == nil {
@@ -325,6 +331,28 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) error {
 	})
 }
 
+// checkRows makes up for a check that the node of a fetched backup has not completed. Without a
+// digest, it leaves that to the first backup of the restored group.
+func (r *restorer) checkRows(ctx context.Context, b archive.Base) error {
+	switch {
+	case !b.Unchecked:
+		return nil
+	case r.NoDigest || r.Backup != "":
+		r.warn(fmt.Errorf("the rows of backup %s have not been checked; run replctl verify", b.ID))
+		return nil
+	}
+	progress := everySecond(r.Progress, "checking the rows")
+	_, err := kv.VerifyRows(ctx, r.fs(), r.stateDir(), kv.RowOptions{Progress: progress})
+	switch {
+	case errors.Is(err, kv.ErrInconsistent): // as in a backup, one key does not cost the others
+		r.warn(err)
+		return nil
+	case errors.Is(err, kv.ErrCorrupt):
+		return fmt.Errorf("%w: its rows are wrong: %w", archive.ErrDamaged, err)
+	}
+	return err
+}
+
 // checkSpace refuses data that would take the reserve of a node that runs on the same disk.
 func (r *restorer) checkSpace(what string, size int64) error {
 	usage, err := r.fs().GetDiskUsage(r.dir)
@@ -421,13 +449,7 @@ func (r *restorer) addDigest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reported := time.Now()
-	sn.ReportShare(func(share float64) {
-		if time.Since(reported) > time.Second {
-			reported = time.Now()
-			r.Progress("computing the digest", 100*share)
-		}
-	})
+	sn.ReportShare(everySecond(r.Progress, "computing the digest"))
 	r.result.Digest, err = sn.Digest(ctx, 0)
 	return errors.Join(err, sn.Close())
 }
