@@ -55,6 +55,9 @@ func seedText(node string, s admin.SeedStatus) string {
 		text = fmt.Sprintf("%s received its state at LSN %d (%s) and the log up to LSN %d from the archive", node, s.Position.LSN, s.Snapshot, s.Archived)
 	default:
 		text = fmt.Sprintf("%s received its state at LSN %d (%s) from %s", node, s.Position.LSN, s.Snapshot, seedSourceText(s.From))
+		if s.From == s.Snapshot {
+			text = fmt.Sprintf("%s received its state at LSN %d from a %s", node, s.Position.LSN, s.From)
+		}
 	}
 	if s.Note != "" {
 		text += "; " + s.Note

@@ -87,7 +87,7 @@ func (u *uploader) copyEarlier(ctx context.Context, f File) bool {
 
 // RestorableFromAncestors reports whether this generation can be restored up to its own first epoch
 // and beyond, without a backup of its own. Each object and chunk that this takes must exist, and be
-// neither cold nor noted as damaged. Their content is not read.
+// neither cold nor noted as damaged. The log is read, but the objects are left to the first backup.
 func (a *Archive) RestorableFromAncestors(ctx context.Context) (bool, error) {
 	err := a.checkAncestors(ctx)
 	if isLasting(err) {
@@ -122,6 +122,9 @@ func (a *Archive) checkAncestors(ctx context.Context) error {
 		if c.cold || slices.Contains(damage.gaps, c.End.LSN) || slices.Contains(damage.gaps, c.uncut.LSN) {
 			return ErrGap
 		}
+	}
+	if err := a.WalkFrames(ctx, path, base.Position, func(*wal.Frame) error { return nil }); err != nil {
+		return err
 	}
 	owner := a.generation(base.generation)
 	return forEachFile(ctx, base.Files, nil, func(ctx context.Context, f *File) (int64, error) {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -65,6 +66,13 @@ func TestRestorableFromAncestors(t *testing.T) {
 		"no own log":     func(_, c *testHistory) { c.removeAll("log") },
 		"no earlier log": func(p, _ *testHistory) { p.removeAll("log") },
 		"damaged log":    func(p, _ *testHistory) { must(p.t, p.NoteGap(p.t.Context(), 6)) },
+		"rotten log": func(p, _ *testHistory) {
+			for key, content := range p.mem.objects {
+				if strings.HasPrefix(key, p.objectKey("log")) {
+					content[len(content)/8] ^= 1
+				}
+			}
+		},
 		"cold log":       func(_, c *testHistory) { coolDown(c, "log") },
 		"cold object":    func(_, c *testHistory) { coolDown(c, "objects") },
 		"no object":      func(p, _ *testHistory) { p.removeAll("objects") },

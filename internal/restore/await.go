@@ -202,13 +202,20 @@ func backupShortfall(st admin.ClusterStatus) shortfall {
 
 // awaitArchivedTarget waits until a serving group has archived the record of --to-lsn. Unlike a
 // time, it cannot be reached from a node's log. The build reports an archive that still lacks it.
+// For a time, it waits for the last checkpoint before that, so that the build can use it.
 func (g *runningGroup) awaitArchivedTarget(ctx context.Context) error {
-	if g.o.ToLSN == 0 || g.o.namesArchive() {
+	needed := g.o.ToLSN
+	for _, c := range g.dirs.Checkpoints() {
+		if c.Created.Before(g.o.ToTime) {
+			needed = c.Position.LSN
+		}
+	}
+	if needed == 0 || g.o.namesArchive() {
 		return nil
 	}
 	pending := func(n admin.NodeStatus) bool {
 		a := admin.ValueOrZero(n.Archive)
-		return a.Archives && a.Error == "" && a.Archived.LSN < g.o.ToLSN && g.o.ToLSN <= n.Committed
+		return a.Archives && a.Error == "" && a.Archived.LSN < needed && needed <= n.Committed
 	}
 	announce := sync.OnceFunc(func() { g.o.Progress("waiting until the target is archived", 0) })
 	for began := time.Now(); time.Since(began) < archivePatience; {
@@ -216,6 +223,7 @@ func (g *runningGroup) awaitArchivedTarget(ctx context.Context) error {
 			break
 		}
 		announce()
+		_, _ = g.ask(ctx, admin.InstallRequest{Step: admin.ArchiveLog}) // it only shortens the wait
 		if err := awaitNextPoll(ctx); err != nil {
 			return err
 		}

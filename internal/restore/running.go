@@ -319,6 +319,7 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 	}
 	g.copy.Reserve = max(1, int64(g.o.Process.Disk.Reserve))
 	g.copy.Local = g.dirs.LocalStates()
+	g.copy.Planned = g.dirs.Planned()
 	if g.o.Plan {
 		g.copy.Plan = g.dirs.Planning()
 	}
@@ -361,7 +362,7 @@ func (g *runningGroup) check(ctx context.Context) error {
 	if err := builder.InheritOwner(dir); err != nil {
 		return err
 	}
-	g.result.Bytes, _ = g.dirs.StateBytes(dir) // the node reports a copy that cannot be read
+	g.result.Bytes, _ = g.dirs.Bytes(g.dirs.State(dir)) // the node reports a copy that cannot be read
 	b, err := g.ask(ctx, admin.InstallRequest{Step: admin.CheckCopy, History: g.dirs.History(dir)})
 	if err == nil {
 		err = g.result.setBranch(b)

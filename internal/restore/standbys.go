@@ -24,13 +24,13 @@ func (g *runningGroup) prepareStandbys(ctx context.Context) (err error) {
 	for _, n := range g.result.standbys() { // a coordinator of release 0.6.0 lists none
 		nodes = append(nodes, n.Node)
 	}
-	if g.committed || nodes == nil {
+	if g.committed || g.o.Alone || nodes == nil {
 		return nil
 	}
 	g.o.Progress(fmt.Sprintf("building group %s on %s", g.config.Group, strings.Join(nodes, " and ")), 0)
 	req := admin.PrepareRequest{History: g.result.Branch.History, Nodes: nodes}
 	g.result.Standbys, err = admin.PrepareRestored.Call(ctx, g.client(), req, g.relayProgress)
-	if err == nil && !g.o.Alone {
+	if err == nil {
 		err = rules.CheckStandbys(g.config.Group, g.config.Sharded(), g.result.Standbys)
 	}
 	if err != nil {

@@ -26,6 +26,8 @@ type ArchiveOptions struct {
 	Restored bool
 	// Prepared is the directory in which a restore leaves states, by the id of their history.
 	Prepared string
+	// Awaited reports whether a restore is waiting for the end of the log. It may be nil.
+	Awaited func() bool
 
 	// CandidateWait is how long a blank node waits for a candidate to become active. After that, it
 	// replicates from the candidate instead of seeding from the archive.
@@ -66,8 +68,9 @@ type Archiver struct {
 	overdue  *overdueTimer    // owned by Run
 	recorded recordedMachines // owned by Run
 
-	firstBackupDue atomic.Bool  // see setFirstBackupDue
-	inherited      atomic.Bool  // see checkInherited
+	firstBackupDue atomic.Bool // see setFirstBackupDue
+	inherited      atomic.Bool // see checkInherited
+	inheritedCheck sync.WaitGroup
 	uncheckedFork  wal.Position // see checkInherited; owned by Run
 
 	checkpoints atomic.Int64 // numbers the directories of linkCheckpoint
@@ -208,6 +211,9 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer a.inheritedCheck.Wait()
+	defer cancel()
 	a.inherited.Store(false)
 	a.uncheckedFork = listed.inherited
 	a.checkInherited(ctx, ar, at)
@@ -263,7 +269,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 	// The start of collecting is tracked too, because the clock may have been set back since the
 	// frames were stamped.
 	var began time.Time
-	t := time.NewTicker(max(a.o.Archive.Interval/10, 10*time.Millisecond))
+	t := time.NewTicker(min(max(a.o.Archive.Interval/10, 10*time.Millisecond), time.Second))
 	defer t.Stop()
 	for size < archive.ChunkBytes {
 		if *next == nil {
@@ -286,7 +292,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		if len(frames) > 0 && max(time.Since(frames[0].Time), time.Since(began)) >= a.o.Archive.Interval {
 			break
 		}
-		if len(frames) > 0 && a.uncheckedFork.LSN != 0 { // a restore waits for these
+		if len(frames) > 0 && a.isAwaited() {
 			break
 		}
 		if current, _ := a.duty(); !current {
@@ -309,6 +315,11 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		return nil, err
 	}
 	return frames, nil
+}
+
+// isAwaited reports whether a restore is waiting for the next chunk.
+func (a *Archiver) isAwaited() bool {
+	return a.uncheckedFork.LSN != 0 || (a.o.Archive.Awaited != nil && a.o.Archive.Awaited())
 }
 
 // SetGap records that the archive lacks the records up to lsn, until a backup closes the gap. Zero

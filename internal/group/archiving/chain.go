@@ -99,15 +99,17 @@ func (a *Archiver) setFirstBackupDue(due bool) {
 
 // checkInherited finds out whether a restored history can be restored before its first backup. It
 // does so once, when the archive has reached an epoch after the fork. A restore otherwise waits for
-// that backup.
+// that backup. The check reads the inherited log, so archiving goes on beside it.
 func (a *Archiver) checkInherited(ctx context.Context, ar *archive.Archive, archived wal.Position) {
 	if a.uncheckedFork.LSN == 0 || archived.Epoch <= a.uncheckedFork.Epoch {
 		return
 	}
 	a.uncheckedFork = wal.Position{}
-	restorable, err := ar.RestorableFromAncestors(ctx)
-	if err != nil {
-		a.o.Logger.Info("failed to check the earlier generations", "error", err)
-	}
-	a.inherited.Store(restorable)
+	a.inheritedCheck.Go(func() {
+		restorable, err := ar.RestorableFromAncestors(ctx)
+		if err != nil {
+			a.o.Logger.Info("failed to check the earlier generations", "error", err)
+		}
+		a.inherited.Store(restorable)
+	})
 }

@@ -21,6 +21,9 @@ const AlarmBackup = "backup"
 func (a *Archiver) setBackupAlarm(cause *string, text string) {
 	a.alarm.Lock()
 	defer a.alarm.Unlock()
+	if *cause == text {
+		return
+	}
 	*cause = text
 	if text = cmp.Or(a.alarm.schedule, a.alarm.check); text != "" {
 		a.o.Alarms.Raise(AlarmBackup, text)

@@ -33,7 +33,7 @@ func (p *Process) restoreOptions(process, c *config.Config, logger *slog.Logger)
 		Dirs: restore.DirsOf(vfs.Default, c), Cluster: c.Cluster,
 		DiskReserve: int64(process.Disk.Reserve), Logger: logger, Wake: func() {},
 		CopyOverhead: diskspace.Headroom(int64(process.Disk.Reserve)) + int64(c.WAL.SegmentSize),
-		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay, BulkRate: int64(c.Limits.BulkRate),
+		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay,
 		DisableUsers: func(names []string) error {
 			p.editingACL.Lock()
 			defer p.editingACL.Unlock()
@@ -141,6 +141,7 @@ func (d *daemon) bindToRestores(o *node.Options) (err error) {
 	}
 	o.Restores = d.restores
 	o.Archive.Prepared = d.restores.Dirs().Prepared()
+	o.Archive.Awaited = d.restores.AwaitsArchive
 	if o.MovedFile, err = d.restores.Dirs().MovedFile(); err != nil || d.config.Sharded() {
 		return datadir.ExplainPermissionError(err, d.config.Data)
 	}

@@ -107,6 +107,7 @@ const (
 	CheckCopy   CopyStep = "check"   // take all steps that need no seal
 	DiscardCopy CopyStep = "discard" // delete it, unless it is committed
 	FindCommit  CopyStep = "find"    // return the branch of the group's history, if it has one
+	ArchiveLog  CopyStep = "archive" // have the group archive its log without delay
 )
 
 // RestoreRequest is the recovery target of a restore in place, and the operator's consent.

@@ -68,6 +68,8 @@ type Options struct {
 	// Plan, if set, makes the copy one that is only inspected, so its tables are not checked. What
 	// has been read from the archive is left as a state in this directory, for Local.
 	Plan string
+	// Planned, if set, is the state of an earlier plan. It is deleted before a download.
+	Planned string
 	// NoDigest leaves Result.Digest zero, which saves reading all rows.
 	NoDigest bool
 }
@@ -229,7 +231,7 @@ func (r *restorer) rollForward(
 		return err
 	}
 	err := r.replay(ctx, path)
-	if err == nil && r.Plan != "" && r.result.Local == "" && !r.passedOver {
+	if err == nil && r.Plan != "" && r.result.Local == "" && r.Backup == "" && !r.passedOver {
 		_, err = r.store.Checkpoint(r.Plan)
 	}
 	if err == nil {
@@ -313,6 +315,11 @@ func (r *restorer) beginAt(from wal.Position, written time.Time) error {
 
 // fetchBase downloads a backup.
 func (r *restorer) fetchBase(ctx context.Context, b archive.Base) error {
+	if r.Planned != "" {
+		if err := r.fs().RemoveAll(r.Planned); err != nil {
+			return err
+		}
+	}
 	if err := r.beginAt(b.Position, b.RecoveryTime()); err != nil || b.IsEmpty() {
 		return err
 	}

@@ -214,9 +214,8 @@ func (d Dirs) Epoch(dir string) wal.Epoch {
 	return slots.State().Epoch()
 }
 
-// StateBytes returns the size of the files of the state in the closed copy dir.
-func (d Dirs) StateBytes(dir string) (total int64, _ error) {
-	state := d.State(dir)
+// Bytes returns the size of the files of a closed state.
+func (d Dirs) Bytes(state string) (total int64, _ error) {
 	names, err := d.FS.List(state)
 	for _, name := range names {
 		info, err := d.FS.Stat(filepath.Join(state, name))

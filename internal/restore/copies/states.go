@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"repld/internal/base/datadir"
 	"repld/internal/group/store"
@@ -18,6 +19,7 @@ type LocalState struct {
 	Name     string // for messages
 	Dir      string
 	Position wal.Position
+	Created  time.Time // of a checkpoint
 }
 
 // State returns the directory of the state in the copy dir.
@@ -39,7 +41,7 @@ func (d Dirs) Planned() string { return d.Restoring() + ".plan" }
 func (d Dirs) LocalStates() []LocalState {
 	all := d.Checkpoints()
 	if at, err := kv.ReadPosition(d.FS, d.Planned()); err == nil && at.LSN > 0 {
-		all = append(all, LocalState{"the state of the plan", d.Planned(), at})
+		all = append(all, LocalState{Name: "the state of the plan", Dir: d.Planned(), Position: at})
 	}
 	slices.SortStableFunc(all, func(x, y LocalState) int {
 		return cmp.Compare(y.Position.LSN, x.Position.LSN)
@@ -61,7 +63,7 @@ func (d Dirs) Checkpoints() (all []LocalState) {
 	for _, name := range names {
 		dir := filepath.Join(ring, name)
 		if m, err := snapshot.ReadManifest(d.FS, dir); err == nil && m.Position.LSN > 0 {
-			all = append(all, LocalState{"checkpoint " + m.ID, dir, m.Position})
+			all = append(all, LocalState{"checkpoint " + m.ID, dir, m.Position, m.Created})
 		}
 	}
 	return all

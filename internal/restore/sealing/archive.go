@@ -30,6 +30,12 @@ const (
 // SetArchive gives the group's own archive. Its URL is empty if there is none.
 func (s *Service) SetArchive(o archive.Options) { s.archive.Store(&o) }
 
+// AwaitsArchive reports whether a restore has just asked that the log be archived without delay.
+func (s *Service) AwaitsArchive() bool {
+	asked := s.archiveAwaited.Load()
+	return asked != nil && time.Since(*asked) < archivePatience
+}
+
 func (s *Service) openArchive(ctx context.Context) (*archive.Archive, error) {
 	o := s.archive.Load()
 	if o == nil || o.URL == "" {

@@ -109,6 +109,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 		return b, err
 	}
 	a.facts.Previewed = previewed.Replaces
+	sealedAt := time.Now()
 	if err := a.sealAll(ctx); err != nil {
 		return b, err
 	}
@@ -130,7 +131,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 	if err := a.o.InheritDiverged(a.dir, a.logStart.LSN); err != nil {
 		a.o.Logger.Warn("quarantined records stay only in the replaced copy", "error", err)
 	}
-	a.extendStandbys(ctx)
+	a.extendStandbys(ctx, sealedAt)
 	return b, a.commit(b)
 }
 

@@ -56,7 +56,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case callPrepare:
 		err = s.servePrepare(r.Context(), w, from, body)
 	case callState:
-		err = s.serveState(w, from, body)
+		err = s.serveState(r.Context(), w, from, body)
 	case callDiscard:
 		err = s.serveDiscard(r.Context(), from, body)
 	default:

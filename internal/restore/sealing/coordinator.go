@@ -36,12 +36,13 @@ func (s *Service) Install(ctx context.Context, req admin.InstallRequest) (b admi
 		return b, s.awaitHistory(ctx, b.History)
 	case req.Step == admin.CheckCopy:
 		return a.runPatiently(ctx, a.check)
-	case req.Step == admin.DiscardCopy && s.o.History(a.dir) == req.History:
-		return b, s.discardCopy(ctx)
 	case req.Step == admin.DiscardCopy:
-		return b, nil
+		return b, s.discardCopy(ctx, req.History)
 	case req.Step == admin.FindCommit:
 		return s.findCommit(ctx)
+	case req.Step == admin.ArchiveLog:
+		_, err := s.askAll(ctx, question{Brief: true, Archive: true}, survey{})
+		return b, err
 	case req.Restore == nil:
 		return b, errOldCopy
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
@@ -17,6 +18,8 @@ type question struct {
 	Seal *rules.Seal `json:"seal,omitempty"` // nil in a preview
 	// Brief asks only for the history and its branch.
 	Brief bool `json:"brief,omitempty"`
+	// Archive asks that the log be archived without delay.
+	Archive bool `json:"archive,omitempty"`
 	copies.Query
 
 	onProgress func() // may be nil
@@ -24,6 +27,9 @@ type question struct {
 
 // answer describes the group on this node. With a seal, the description holds until that is lifted.
 func (s *Service) answer(ctx context.Context, q question) (a rules.Answer, err error) {
+	if q.Archive {
+		s.archiveAwaited.Store(new(time.Now()))
+	}
 	switch {
 	case q.Brief:
 		return s.briefAnswer(ctx)
@@ -86,7 +92,7 @@ func (s *Service) describe(a *rules.Answer, q question) error {
 	a.ApplyDelay = s.o.ApplyDelay
 	a.Quarantined = s.o.Quarantined()
 	if usage, err := s.o.FS.GetDiskUsage(s.o.Home()); err == nil {
-		a.FreeBytes = new(max(0, int64(usage.AvailBytes)-s.o.CopyOverhead))
+		a.FreeBytes = new(max(0, int64(usage.AvailBytes)+s.plannedBytes()-s.o.CopyOverhead))
 	}
 	if all := s.o.Checkpoints(); all != nil && slices.Contains(q.Source, s.o.History(s.o.Data)) {
 		a.Checkpoint = all[0].Position.LSN

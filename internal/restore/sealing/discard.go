@@ -21,9 +21,14 @@ const expiryInterval = 2 * time.Second
 
 // discardCopy deletes the uncommitted copy and what the standbys have prepared for it. It keeps the
 // state of a plan for the run.
-func (s *Service) discardCopy(ctx context.Context) error {
+func (s *Service) discardCopy(ctx context.Context, history string) error {
+	s.coordinating.Lock() // an interrupted preparation may still be ending
+	defer s.coordinating.Unlock()
 	dir := s.o.Restoring()
-	req := prepareRequest{History: s.o.History(dir)}
+	if s.o.History(dir) != history {
+		return nil
+	}
+	req := prepareRequest{History: history}
 	record, _ := rules.ReadRecord(s.o.FS, dir) // otherwise the standbys let their states expire
 	if planned, _ := durable.Exists(s.o.FS, s.o.Planning()); planned {
 		s.deleteState(s.o.Planned())
@@ -74,6 +79,12 @@ func (s *Service) deletePrepared(matches func(history string) bool) error {
 	}
 	_ = files.Remove(dir) // if it is empty
 	return err
+}
+
+// plannedBytes returns the size of the state of a plan, which gives way to any other.
+func (s *Service) plannedBytes() int64 {
+	bytes, _ := s.o.Bytes(s.o.Planned()) // there may be none
+	return bytes
 }
 
 func (s *Service) deleteState(dir string) {

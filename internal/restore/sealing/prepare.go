@@ -132,7 +132,7 @@ func (p *preparation) build(ctx context.Context) (source string, _ error) {
 	if err := p.deletePrepared(func(string) bool { return true }); err != nil {
 		return "", err
 	}
-	if err := durable.MakeDir(p.o.FS, p.o.Prepared()); err != nil {
+	if err := errors.Join(p.checkSpace(0), durable.MakeDir(p.o.FS, p.o.Prepared())); err != nil {
 		return "", err
 	}
 	for _, local := range p.o.LocalStates() {
@@ -149,6 +149,7 @@ func (p *preparation) build(ctx context.Context) (source string, _ error) {
 			return "", err
 		}
 	}
+	p.deleteState(p.o.Planned())
 	if err := p.receiveState(ctx); err != nil {
 		return "", err
 	}

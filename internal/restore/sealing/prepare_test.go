@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
@@ -133,7 +135,7 @@ func (p *pair) buildOnB(local []copies.LocalState, plan string) builder.Result {
 		FS: d.FS, Archive: p.openArchive(), Of: "shop", Cluster: "shop", Node: "b", Group: "g",
 		Dir: d.Restoring(), InPlace: true, ToTime: p.target, Local: local, Plan: plan,
 	})
-	p.must(errors.Join(err, p.nodes["b"].discardCopy(p.t.Context())))
+	p.must(errors.Join(err, p.nodes["b"].discardCopy(p.t.Context(), d.History(d.Restoring()))))
 	return built
 }
 
@@ -172,11 +174,34 @@ func TestPlanKeepsItsStateForADay(t *testing.T) {
 	}
 }
 
+// fullDisk has one free byte.
+type fullDisk struct{ vfs.FS }
+
+func (fullDisk) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{AvailBytes: 1}, nil }
+
+// A checkpoint at the target takes no space, but the log of the new history does.
+func TestStandbyWithCheckpointNeedsRoomForItsLog(t *testing.T) {
+	p := newPair(t, false)
+	p.checkpoint(p.frames()[:1])
+	p.build(p.dirs("a").Restoring(), p.request())
+	p.nodes["b"].o.FS = fullDisk{p.disks["b"]}
+	p.nodes["b"].o.CopyOverhead = 2
+	standbys, err := p.nodes["a"].Prepare(t.Context(), admin.PrepareRequest{Nodes: []string{"b"}}, nil)
+	if err != nil || !strings.Contains(standbys[0].Problem, "disk space") {
+		t.Errorf("%+v, %v", standbys, err)
+	}
+	checked, err := p.nodes["a"].Install(t.Context(), admin.InstallRequest{Plan: true, Step: admin.CheckCopy})
+	if err != nil || checked.Nodes[1].HasCheckpoint {
+		t.Errorf("the plan counts on the checkpoint: %+v, %v", checked.Nodes, err)
+	}
+}
+
 func TestDiscardingACopyDeletesThePreparedStates(t *testing.T) {
 	p := newPair(t, false)
 	p.build(p.dirs("a").Restoring(), p.request())
 	p.prepare()
-	p.must(p.nodes["a"].discardCopy(t.Context()))
+	d := p.dirs("a")
+	p.must(p.nodes["a"].discardCopy(t.Context(), d.History(d.Restoring())))
 	if p.nodes["b"].hasKeptState() {
 		t.Error("b still has its state")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/base/ratelimit"
 	"repld/internal/group/restore/rules"
 	"repld/internal/restore/copies"
 	"repld/internal/sharding"
@@ -26,7 +27,6 @@ type Options struct {
 	// CopyOverhead is the disk space that a standby needs beyond the files of its copy, in bytes.
 	CopyOverhead int64
 	ApplyDelay   time.Duration // of this node
-	BulkRate     int64         // for receiving a state, in bytes per second; 0 is unlimited
 
 	// Configured and FixedMembers are those of [rules.Facts].
 	Configured   failover.Roster
@@ -64,6 +64,10 @@ type Service struct {
 	preparing chan struct{}
 	// stateKept holds a value after a state has been kept for later.
 	stateKept chan struct{}
+	// archiveAwaited is when a restore has last asked for the end of the log.
+	archiveAwaited atomic.Pointer[time.Time]
+	// bulk limits the states that this node sends.
+	bulk *ratelimit.Limiter
 	// described has the last *[copies.Description] of each directory.
 	described sync.Map
 
@@ -77,6 +81,7 @@ func New(o Options) *Service {
 	return &Service{
 		o: o, self: o.Peers.Self(), inUse: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		preparing: make(chan struct{}, 1), stateKept: make(chan struct{}, 1),
+		bulk: ratelimit.New(0, transferBuffer),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
@@ -33,11 +34,14 @@ func (s *Service) Prepare(
 	return standbys, err
 }
 
-// extendStandbys gives the standbys the records that the copy has gained under the seal.
-func (a *attempt) extendStandbys(ctx context.Context) {
+// extendStandbys gives the standbys the records that the copy has gained under the seal. Clients
+// wait meanwhile, so a standby may take little longer than the seal has lasted so far.
+func (a *attempt) extendStandbys(ctx context.Context, sealedAt time.Time) {
 	if a.logStart == a.record.PreparedAt {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, headerTimeout+time.Since(sealedAt))
+	defer cancel()
 	for _, standby := range a.prepareAll(ctx, a.record.Prepared, func(admin.Event) {}) {
 		if standby.From == "" {
 			a.o.Logger.Warn("a standby of the restored group has to be seeded",
@@ -53,7 +57,7 @@ func (a *attempt) prepareAll(
 		History: a.facts.History, Addr: a.self.Addr, Start: a.logStart, End: a.facts.End,
 		Extend: a.seal.Attempt != "",
 	}
-	req.Bytes, _ = a.o.StateBytes(a.dir) // a transfer reports a state that cannot be read
+	req.Bytes, _ = a.o.Bytes(a.o.State(a.dir)) // a transfer reports a state that cannot be read
 	standbys := make([]admin.PreparedStandby, len(nodes))
 	progress := slowestProgress{emit: emit, percent: map[string]float64{}}
 	var calls sync.WaitGroup

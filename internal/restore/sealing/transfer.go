@@ -15,7 +15,6 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/base/maxprocs"
-	"repld/internal/base/ratelimit"
 )
 
 const (
@@ -35,7 +34,9 @@ func (s *Service) checkRestoring(history string) error {
 }
 
 // serveState takes no lock. The caller works for [Service.Prepare], which holds that of the copy.
-func (s *Service) serveState(w http.ResponseWriter, from string, body *json.Decoder) error {
+func (s *Service) serveState(
+	ctx context.Context, w http.ResponseWriter, from string, body *json.Decoder,
+) error {
 	req, err := s.decodePrepare(from, body)
 	if err != nil {
 		return err
@@ -50,7 +51,7 @@ func (s *Service) serveState(w http.ResponseWriter, from string, body *json.Deco
 	out := tar.NewWriter(w)
 	buffer := make([]byte, transferBuffer)
 	for _, name := range names {
-		if err := s.sendFile(out, filepath.Join(dir, name), buffer); err != nil {
+		if err := s.sendFile(ctx, out, filepath.Join(dir, name), buffer); err != nil {
 			s.o.Logger.Warn("did not send all of the restored state", "peer", from, "error", err)
 			return nil // the caller detects that files are missing
 		}
@@ -59,7 +60,7 @@ func (s *Service) serveState(w http.ResponseWriter, from string, body *json.Deco
 	return nil
 }
 
-func (s *Service) sendFile(out *tar.Writer, path string, buffer []byte) error {
+func (s *Service) sendFile(ctx context.Context, out *tar.Writer, path string, buffer []byte) error {
 	f, err := s.o.FS.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return err
@@ -72,7 +73,10 @@ func (s *Service) sendFile(out *tar.Writer, path string, buffer []byte) error {
 	if err := out.WriteHeader(&tar.Header{Name: filepath.Base(path), Size: info.Size()}); err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(out, io.LimitReader(f, info.Size()), buffer)
+	if g := s.open.Load(); g != nil { // the setting may have been reloaded
+		s.bulk.Set(g.own(ctx).BulkRate, transferBuffer)
+	}
+	_, err = io.CopyBuffer(out, s.bulk.Reader(ctx, io.LimitReader(f, info.Size())), buffer)
 	return err
 }
 
@@ -84,7 +88,7 @@ func (p *preparation) receiveState(ctx context.Context) error {
 	t := transfer{preparation: p, buffer: make([]byte, transferBuffer)}
 	t.syncs.SetLimit(maxSyncs)
 	err := p.call(ctx, p.coordinator, callState, p.req, func(r io.Reader) error {
-		return t.receiveAll(tar.NewReader(ratelimit.New(p.o.BulkRate, transferBuffer).Reader(ctx, r)))
+		return t.receiveAll(tar.NewReader(r))
 	})
 	if err := errors.Join(err, t.syncs.Wait()); err != nil {
 		return fmt.Errorf("copy the state of %s: %w", p.coordinator.Node, err)
