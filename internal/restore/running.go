@@ -318,11 +318,8 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 		return err
 	}
 	g.copy.Reserve = max(1, int64(g.o.Process.Disk.Reserve))
-	g.copy.Local = g.dirs.LocalStates()
-	g.copy.Planned = g.dirs.Planned()
-	if g.o.Plan {
-		g.copy.Plan = g.dirs.Planning()
-	}
+	st, _ := g.status(ctx) // a group that is closed has no alarms
+	g.chooseLocalStates(st.Nodes)
 	built, err := g.build(ctx, g.dirs.Restoring())
 	if err != nil {
 		return g.mistake.Explain(err)

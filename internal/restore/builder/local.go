@@ -20,7 +20,7 @@ import (
 // end.
 func (r *restorer) buildFromLocal(ctx context.Context, b archive.Base, path []archive.ReplayStep) bool {
 	for _, local := range r.Local {
-		if r.Backup != "" || r.isAfterTarget(archive.Backup{Position: local.Position}) {
+		if r.isAfterTarget(archive.Backup{Position: local.Position}) {
 			continue
 		}
 		short, written, err := r.Archive.Shortcut(ctx, b, path, local.Position, r.ToLSN, r.Epoch)

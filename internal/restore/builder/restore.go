@@ -157,7 +157,6 @@ type restorer struct {
 	partialFrame *wal.Frame // frame that extends beyond the target LSN
 	backupTime   time.Time  // recovery time of the base backup
 	backupEpoch  wal.Epoch  // the highest of any backup
-	passedOver   bool       // a backup is unusable, which the run after a plan has to find too
 	passedTarget bool       // the archive continues after the target
 }
 
@@ -175,10 +174,7 @@ func (r *restorer) run(ctx context.Context) error {
 			}
 			return slices.DeleteFunc(all, r.isAfterTarget)
 		},
-		Warn: func(err error) {
-			r.passedOver = true
-			r.warn(err)
-		},
+		Warn: r.warn,
 	}
 	tried := false
 	var replayErr error // another backup would need the same log
@@ -231,7 +227,8 @@ func (r *restorer) rollForward(
 		return err
 	}
 	err := r.replay(ctx, path)
-	if err == nil && r.Plan != "" && r.result.Local == "" && r.Backup == "" && !r.passedOver {
+	// After a warning, the run has to find the same problem.
+	if err == nil && r.Plan != "" && r.result.Local == "" && r.result.Warnings == nil {
 		_, err = r.store.Checkpoint(r.Plan)
 	}
 	if err == nil {
@@ -341,10 +338,10 @@ func (r *restorer) fetchBase(ctx context.Context, b archive.Base) error {
 // checkRows makes up for a check that the node of a fetched backup has not completed. Without a
 // digest, it leaves that to the first backup of the restored group.
 func (r *restorer) checkRows(ctx context.Context, b archive.Base) error {
-	switch {
-	case !b.Unchecked:
+	if !b.Unchecked {
 		return nil
-	case r.NoDigest || r.Backup != "":
+	}
+	if r.NoDigest || r.Backup != "" {
 		r.warn(fmt.Errorf("the rows of backup %s have not been checked; run replctl verify", b.ID))
 		return nil
 	}

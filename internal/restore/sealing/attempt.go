@@ -88,7 +88,11 @@ func (a *attempt) check(ctx context.Context) (b admin.Branch, err error) {
 	_, refusal := rules.Decide(unforced)
 	b.NeedsForce = refusal != nil
 	b.Completed = completed
-	b.Nodes = a.asked.dataNodes(a.logStart.LSN)
+	lastCheckpoint := a.logStart.LSN
+	if a.record.NoLocal || a.record.Alone { // the standbys get whole copies
+		lastCheckpoint = 0
+	}
+	b.Nodes = a.asked.dataNodes(lastCheckpoint)
 	if undoesRecords(b) {
 		if _, err := a.locateUndone(ctx, b); err != nil {
 			b.NotSaved = err.Error()

@@ -27,9 +27,10 @@ type prepareRequest struct {
 	Addr    string `json:"addr"` // of the coordinator
 	// Start and End are those of the copy's log, and its state is at End. They differ if the target
 	// is inside a frame. Then only Start is in the former history.
-	Start wal.Position `json:"start"`
-	End   wal.Position `json:"end"`
-	Bytes int64        `json:"bytes"` // of the state
+	Start   wal.Position `json:"start"`
+	End     wal.Position `json:"end"`
+	Bytes   int64        `json:"bytes"` // of the state
+	NoLocal bool         `json:"no_local,omitempty"`
 	// Extend is set under the seal. The node then only continues the state that it has.
 	Extend bool `json:"extend,omitempty"`
 }
@@ -136,7 +137,7 @@ func (p *preparation) build(ctx context.Context) (source string, _ error) {
 		return "", err
 	}
 	for _, local := range p.o.LocalStates() {
-		if local.Position.LSN > p.req.Start.LSN || local.Position.Ahead(p.req.Start) {
+		if p.req.NoLocal || local.Position.LSN > p.req.Start.LSN || local.Position.Ahead(p.req.Start) {
 			continue
 		}
 		err := p.buildFrom(ctx, local)

@@ -124,6 +124,12 @@ func TestStandbyUsesOnlyACheckpointThatLeadsToTheCopy(t *testing.T) {
 				t.Errorf("the state is from %s", from)
 			}
 			p.must(p.checkPrepared(p.dirs("a").Restoring()))
+			doubting := p.request()
+			doubting.NoLocal = true
+			p.must(rules.WriteRecord(p.disks["a"], p.dirs("a").Restoring(), doubting))
+			if from := p.prepare(); from != "node a" {
+				t.Errorf("despite a doubt, the state is from %s", from)
+			}
 		})
 	}
 }

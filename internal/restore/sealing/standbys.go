@@ -55,7 +55,7 @@ func (a *attempt) prepareAll(
 ) []admin.PreparedStandby {
 	req := prepareRequest{
 		History: a.facts.History, Addr: a.self.Addr, Start: a.logStart, End: a.facts.End,
-		Extend: a.seal.Attempt != "",
+		NoLocal: a.record.NoLocal, Extend: a.seal.Attempt != "",
 	}
 	req.Bytes, _ = a.o.Bytes(a.o.State(a.dir)) // a transfer reports a state that cannot be read
 	standbys := make([]admin.PreparedStandby, len(nodes))

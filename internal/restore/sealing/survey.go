@@ -30,13 +30,13 @@ func (v survey) sorted() []rules.Machine {
 	})
 }
 
-func (v survey) dataNodes(target wal.LSN) (nodes []admin.RestoreNode) {
+func (v survey) dataNodes(lastCheckpoint wal.LSN) (nodes []admin.RestoreNode) {
 	for _, m := range v.sorted() {
 		if m.Contact == rules.Answered && !m.Witness {
 			hasRoom := m.FreeBytes == nil || *m.FreeBytes > 0 // for a new log
 			nodes = append(nodes, admin.RestoreNode{
 				Node: m.Node, FreeBytes: m.FreeBytes, ApplyDelay: m.ApplyDelay, Quarantined: m.Quarantined,
-				HasCheckpoint: hasRoom && m.Checkpoint != 0 && m.Checkpoint <= target,
+				HasCheckpoint: hasRoom && m.Checkpoint != 0 && m.Checkpoint <= lastCheckpoint,
 			})
 		}
 	}

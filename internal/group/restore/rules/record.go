@@ -36,6 +36,8 @@ type Record struct {
 	PlanOnly bool `json:"plan_only,omitempty"`
 	// NoDigest is that of the [admin.RestoreCommand].
 	NoDigest bool `json:"no_digest,omitempty"`
+	// NoLocal keeps the standbys from using their checkpoints.
+	NoLocal bool `json:"no_local,omitempty"`
 	// Prepared names the standbys that have the state at PreparedAt.
 	Prepared   []string     `json:"prepared,omitempty"`
 	PreparedAt wal.Position `json:"prepared_at,omitzero"`

@@ -1,0 +1,42 @@
+package restore
+
+import (
+	"slices"
+
+	"repld/internal/group/archiving"
+	"repld/internal/group/verify"
+	"repld/internal/operate/admin"
+)
+
+// doubtingAlarms say that some node's rows may be wrong, but not always whose.
+var doubtingAlarms = []string{verify.AlarmDiffers, verify.AlarmInconsistent, archiving.AlarmBackup}
+
+// doubtOfCheckpoints returns why no node may begin its copy with a local state, or "". Checksums do
+// not show wrong rows, so any doubt about one node counts for all.
+func doubtOfCheckpoints(nodes []admin.NodeStatus) string {
+	for _, n := range nodes {
+		for _, alarm := range doubtingAlarms {
+			if slices.Contains(n.AlarmNames, alarm) {
+				return n.Node + " has the alarm " + alarm
+			}
+		}
+	}
+	return ""
+}
+
+// chooseLocalStates decides with which states the copies may begin. With --backup, all are made
+// from that.
+func (g *runningGroup) chooseLocalStates(nodes []admin.NodeStatus) {
+	doubt := doubtOfCheckpoints(nodes)
+	if doubt != "" {
+		g.o.Progress("not using checkpoints, because "+doubt, 0)
+	}
+	g.record.NoLocal = doubt != "" || g.o.Backup != ""
+	g.copy.Planned = g.dirs.Planned()
+	if !g.record.NoLocal {
+		g.copy.Local = g.dirs.LocalStates()
+	}
+	if !g.record.NoLocal && g.o.Plan {
+		g.copy.Plan = g.dirs.Planning()
+	}
+}
