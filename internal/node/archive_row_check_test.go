@@ -62,6 +62,7 @@ func testRowsOfBackupAreCheckedAfterwards(t *testing.T) {
 	if _, err := backUp(admin.BackupRequest{}); err == nil {
 		t.Error("a wrong row has passed the check before the upload")
 	}
+	c.nodes["a"].awaitAlarm(archiving.AlarmBackup, "damaged rows")
 	if b := deferred(); !b.IsRejected() {
 		t.Errorf("a wrong row has passed the deferred check: %+v", b)
 	}

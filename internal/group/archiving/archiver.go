@@ -79,7 +79,7 @@ type Archiver struct {
 
 	alarm struct { // the causes of AlarmBackup
 		sync.Mutex
-		schedule, check string
+		schedule, check, rows string
 	}
 
 	mu struct {

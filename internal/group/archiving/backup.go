@@ -3,6 +3,7 @@ package archiving
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -99,6 +100,10 @@ func (a *Archiver) backUpFiles(
 	if err == nil && !src.Unchecked {
 		o := kv.RowOptions{Progress: func(share float64) { progress("checking the rows", share) }}
 		rep, err = a.checkRows(ctx, c, o, func(problem string) { emit(admin.Event{Message: "warning: " + problem}) })
+		if errors.Is(err, kv.ErrCorrupt) { // a restore must not use this node's checkpoints either
+			a.setBackupAlarm(&a.alarm.rows, fmt.Sprintf("a backup has found damaged rows: %v; "+
+				"run replctl reseed %s, and then replctl backup create %[2]s --digest", err, a.o.Node))
+		}
 	}
 	if err != nil {
 		return b, fmt.Errorf("checkpoint: %w", err)

@@ -66,7 +66,10 @@ func (a *Archiver) checkRows(ctx context.Context, c checkpoint, o kv.RowOptions,
 	rep, err := kv.VerifyRows(ctx, a.o.FS, c.dir, o)
 	if errors.Is(err, kv.ErrInconsistent) {
 		warn("the backup contains inconsistent keys; run replctl verify: " + rep.Problems[0])
-		return rep, nil
+		err = nil
+	}
+	if err == nil {
+		a.setBackupAlarm(&a.alarm.rows, "")
 	}
 	return rep, err
 }

@@ -13,8 +13,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// AlarmBackup is raised while scheduled backups or their expiry fail, or the last deferred check
-// has failed.
+// AlarmBackup is raised while scheduled backups or their expiry fail, or the last check of the
+// rows has failed.
 const AlarmBackup = "backup"
 
 // setBackupAlarm sets or clears a field of a.alarm, and updates [AlarmBackup].
@@ -25,7 +25,7 @@ func (a *Archiver) setBackupAlarm(cause *string, text string) {
 		return
 	}
 	*cause = text
-	if text = cmp.Or(a.alarm.schedule, a.alarm.check); text != "" {
+	if text = cmp.Or(a.alarm.schedule, a.alarm.check, a.alarm.rows); text != "" {
 		a.o.Alarms.Raise(AlarmBackup, text)
 	} else {
 		a.o.Alarms.Clear(AlarmBackup)

@@ -342,7 +342,8 @@ func (r *restorer) checkRows(ctx context.Context, b archive.Base) error {
 		return nil
 	}
 	if r.NoDigest || r.Backup != "" {
-		r.warn(fmt.Errorf("the rows of backup %s have not been checked; run replctl verify", b.ID))
+		r.warn(fmt.Errorf("the rows of backup %s have not been checked; "+
+			"replctl backup create --digest checks the restored ones", b.ID))
 		return nil
 	}
 	progress := everySecond(r.Progress, "checking the rows")
