@@ -3,18 +3,20 @@ package restore
 import (
 	"slices"
 
-	"repld/internal/group/archiving"
 	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 )
 
 // doubtingAlarms say that some node's rows may be wrong, but not always whose.
-var doubtingAlarms = []string{verify.AlarmDiffers, verify.AlarmInconsistent, archiving.AlarmBackup}
+var doubtingAlarms = []string{verify.AlarmDiffers, verify.AlarmInconsistent}
 
 // doubtOfCheckpoints returns why no node may begin its copy with a local state, or "". Checksums do
 // not show wrong rows, so any doubt about one node counts for all.
 func doubtOfCheckpoints(nodes []admin.NodeStatus) string {
 	for _, n := range nodes {
+		if admin.ValueOrZero(n.Archive).CheckFailed {
+			return n.Node + " reports a backup whose rows have failed their check"
+		}
 		for _, alarm := range doubtingAlarms {
 			if slices.Contains(n.AlarmNames, alarm) {
 				return n.Node + " has the alarm " + alarm

@@ -9,7 +9,7 @@ import (
 // R23: every assignment of alarms to three nodes.
 func TestDoubtAboutAnyNodeExcludesAllCheckpoints(t *testing.T) {
 	doubts := map[string]bool{
-		"": false, "degraded": false, "copies-differ": true, "keys-inconsistent": true, "backup": true,
+		"backup": false, "copies-differ": true, "keys-inconsistent": true, "rows": true,
 	}
 	var explore func(nodes []admin.NodeStatus, want bool)
 	explore = func(nodes []admin.NodeStatus, want bool) {
@@ -18,7 +18,9 @@ func TestDoubtAboutAnyNodeExcludesAllCheckpoints(t *testing.T) {
 		}
 		for alarm, doubting := range doubts {
 			if len(nodes) < 3 {
-				explore(append(nodes, admin.NodeStatus{AlarmNames: []string{alarm}}), want || doubting)
+				n := admin.NodeStatus{AlarmNames: []string{alarm}}
+				n.Archive = &admin.ArchiveStatus{CheckFailed: alarm == "rows"}
+				explore(append(nodes, n), want || doubting)
 			}
 		}
 	}

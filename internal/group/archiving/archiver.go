@@ -372,6 +372,9 @@ func (a *Archiver) Status() *admin.ArchiveStatus {
 	s.Inherited = a.inherited.Load() && a.firstBackupDue.Load() && s.Archives && s.Gap == 0 && s.Error == ""
 	known := a.mu.known
 	a.mu.Unlock()
+	a.alarm.Lock()
+	s.CheckFailed = a.alarm.check != "" || a.alarm.rows != ""
+	a.alarm.Unlock()
 	if committed := a.o.Committed.LSN(); s.Archives && known && committed > s.Archived.LSN {
 		s.LagRecords = uint64(committed - s.Archived.LSN)
 		s.LagSeconds = a.o.Store.FrameAgeSeconds(s.Archived.LSN + 1)

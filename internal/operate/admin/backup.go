@@ -50,6 +50,8 @@ type ArchiveStatus struct {
 	// Inherited is set while a restored history has no backup of its own, but can already be
 	// restored from a backup of an earlier generation.
 	Inherited bool `json:"inherited,omitempty"`
+	// CheckFailed is set if the last check of the rows of a backup has failed.
+	CheckFailed bool `json:"check_failed,omitempty"`
 }
 
 // LastBackup is the newest backup that a node has made, or has seen in the archive.
