@@ -21,7 +21,8 @@ import (
 //	5  the node can read state version 4, and has further admin calls
 //	6  forwarded commands have flow control, and standbys can hold leases
 //	7  the node can read state version 5
-const ProtocolVersion = 7
+//	8  the node can read state version 6
+const ProtocolVersion = 8
 
 // MaxProtocolVersion is version 4 of the peer protocol. It keeps its value for existing callers;
 // the default of a Mesh is ProtocolVersion.

@@ -20,7 +20,7 @@ Version 3 adds fast ranks and offsets in large collections, partial updates of l
 the size limit. Existing collections are converted in the background; replctl status shows the
 progress. With version 4, LTRIM, XTRIM and ZREMRANGEBY* remove large ranges in the background,
 and the group can store replicated users. Version 5 allows JSON documents, and members and fields
-above 64 KiB.
+above 64 KiB. Version 6 makes the pushes, pops and scripts that a standby forwards cheaper.
 
 This cannot be undone: older releases refuse the data and all later backups. The command is refused
 unless every data node is connected and upgraded. It cannot check log-shipping standbys, so upgrade

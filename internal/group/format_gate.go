@@ -23,6 +23,7 @@ func protocolFor(stateVersion int) int {
 		layout.PositionVersion3: 4,
 		layout.PositionVersion4: 5,
 		layout.PositionVersion5: 7,
+		layout.PositionVersion6: 8,
 	}[stateVersion]
 }
 

@@ -261,7 +261,7 @@ func TestRowsOfOneGroupAreNeitherCopiedNorDropped(t *testing.T) {
 	fillWithAllRows(source)
 	for name, g := range map[string]*testGroup{"source": source, "target": target} {
 		g.write(func(x *kv.Txn) error {
-			return errors.Join(x.StoreSetting("own", name), x.SaveReply("own", []byte(name), 1, time.Minute))
+			return errors.Join(x.StoreSetting("own", name), x.SaveReply(kv.ReplyID{Request: 1}, []byte(name), 1, time.Minute))
 		})
 	}
 	target.copyFrom(source, kv.CopyCursor{})
@@ -277,7 +277,7 @@ func TestRowsOfOneGroupAreNeitherCopiedNorDropped(t *testing.T) {
 	}
 	target.inspect(func(x *kv.Txn) {
 		setting, _, _ := x.Setting("own")
-		if reply, _, err := x.SavedReply("own"); err != nil || setting != "target" || string(reply) != "target" {
+		if reply, _, err := x.SavedReply(kv.ReplyID{Request: 1}); err != nil || setting != "target" || string(reply) != "target" {
 			t.Errorf("setting %q, reply %q: %v", setting, reply, err)
 		}
 	})

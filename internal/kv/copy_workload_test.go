@@ -209,7 +209,7 @@ func (w *workload) changeKeylessRow(x *kv.Txn) error {
 		func() error {
 			return x.PutIdempotentResult(own, kv.Result{ExpireAt: w.g.now.UnixMilli(), Reply: []byte(value)})
 		},
-		func() error { return x.SaveReply(name, []byte(value), 1, time.Minute) },
+		func() error { return x.SaveReply(kv.ReplyID{Request: 1}, []byte(value), 1, time.Minute) },
 		func() error { return x.StoreScript(sha1.Sum(own), own) },
 		func() error { return x.StoreSetting("own"+name, value) },
 	}

@@ -16,6 +16,7 @@ type txnResult struct {
 	id      string
 	result  Result
 	deleted bool
+	created bool // there was no result for id
 }
 
 // pendingResult is the latest in-flight change to the result for one ID.
@@ -29,6 +30,7 @@ type pendingResult struct {
 type resultOverlay struct {
 	byID     map[string]pendingResult
 	inflight []inflightResult // in LSN order
+	slots    slotExpiries     // also of applied records
 }
 
 type inflightResult struct {
@@ -40,6 +42,7 @@ func (o *resultOverlay) add(lsn wal.LSN, list []txnResult) {
 	for _, x := range list {
 		o.byID[x.id] = pendingResult{x, lsn}
 		o.inflight = append(o.inflight, inflightResult{lsn, x.id})
+		o.slots.update(&x)
 	}
 }
 
@@ -62,10 +65,8 @@ func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 	if t.err != nil {
 		return Result{}, false, t.err
 	}
-	for i := len(t.results) - 1; i >= 0; i-- {
-		if t.results[i].id == string(id) {
-			return t.results[i].result, !t.results[i].deleted, nil
-		}
+	if own := t.ownResult(id); own != nil {
+		return own.result, !own.deleted, nil
 	}
 	if p, ok := t.q.overlay.results.byID[string(id)]; ok {
 		return p.result, !p.deleted, nil
@@ -99,22 +100,48 @@ func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 	return r, true, nil
 }
 
+// ownResult returns the record's last change to the result for id, or nil.
+func (t *Txn) ownResult(id []byte) *txnResult {
+	for i := len(t.results) - 1; i >= 0; i-- {
+		if t.results[i].id == string(id) {
+			return &t.results[i]
+		}
+	}
+	return nil
+}
+
+// resultExpiry returns the expiry time of the result for id, if there is one.
+func (t *Txn) resultExpiry(id []byte) (at int64, present bool, err error) {
+	if at, cached := t.q.overlay.results.slots[string(id)]; cached && t.ownResult(id) == nil {
+		return at, true, t.err
+	}
+	r, present, err := t.IdempotentResult(id)
+	return r.ExpireAt, present, err
+}
+
 // PutIdempotentResult stores r as the result for id.
 func (t *Txn) PutIdempotentResult(id []byte, r Result) error {
 	if len(id) == 0 || len(id) > MaxIDBytes || len(r.Reply) > MaxReplyBytes || r.ExpireAt <= 0 {
 		return t.fail(fmt.Errorf("result of id %q with %d bytes until %d: %w", id, len(r.Reply), r.ExpireAt, ErrTooLarge))
 	}
-	old, present, err := t.IdempotentResult(id)
+	if r.Request != 0 {
+		_ = t.requireVersion(layout.PositionVersion6, "a reply slot") // errors are sticky
+	}
+	old, present, err := t.resultExpiry(id)
 	if err != nil {
 		return err
 	}
-	if present {
-		t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(old.ExpireAt, id), nil)
+	indexed := present && old == r.ExpireAt
+	if present && !indexed {
+		t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(old, id), nil)
 	}
-	t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(id), layout.AppendResult(nil, r))
-	t.payload.AppendResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
-	r.Reply = append([]byte(nil), r.Reply...)
-	t.results = append(t.results, txnResult{id: string(id), result: r})
+	value := layout.AppendResult(nil, r)
+	t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(id), value)
+	if !indexed {
+		t.payload.AppendResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
+	}
+	r.Reply = value[len(value)-len(r.Reply):]
+	t.results = append(t.results, txnResult{id: string(id), result: r, created: !present})
 	return nil
 }
 

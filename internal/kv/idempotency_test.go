@@ -117,6 +117,7 @@ func TestResultLimits(t *testing.T) {
 		{Kind: layout.KindSet, Key: []byte("\x04"), Value: layout.AppendResult(nil, Result{ExpireAt: 1})},
 		{Kind: layout.KindSet, Key: []byte("\x04id"), Value: []byte("\x01short")},
 		{Kind: layout.KindSet, Key: []byte("\x04id"), Value: append([]byte{2}, make([]byte, 16)...)},
+		{Kind: layout.KindSet, Key: []byte("\x04id"), Value: append([]byte{3}, make([]byte, 24)...)},
 		{Kind: layout.KindSet, Key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01"), Value: nil},
 		{Kind: layout.KindSet, Key: []byte("\x05\x00\x00\x00\x00\x00\x00\x00\x01id"), Value: []byte("x")},
 		{Kind: layout.KindDelete, Key: []byte("\x06id")},

@@ -47,7 +47,8 @@ const (
 )
 
 func newOverlay() overlay {
-	return overlay{keys: newPendingIndex(), rows: newRowTree(), results: resultOverlay{byID: make(map[string]pendingResult)}}
+	results := resultOverlay{byID: map[string]pendingResult{}, slots: slotExpiries{}}
+	return overlay{keys: newPendingIndex(), rows: newRowTree(), results: results}
 }
 
 func (o *overlay) takeBuffer() []byte {

@@ -2,44 +2,137 @@ package kv
 
 import (
 	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
 
-// The saved replies of forwarded commands are results with reserved ids, so older programs read,
-// verify and expire them like any other. Result.Hash holds a stamp. The watermark is one more such
-// result, whose Hash is above the stamp of every saved reply that has expired.
+// The saved replies of forwarded commands are results with reserved ids, so they are verified and
+// expired like any other. Result.Hash holds a stamp. After reservedPrefix, the ids are:
+//
+//	's' link [16] · uvarint index   a slot, from state version 6 on
+//	'r' link '.' request '.' index  in hexadecimal; before that version
+//	'w'                             the watermark
+//
+// A link's later requests overwrite a slot, and Result.Request says whose reply it holds. The Hash
+// of the watermark is above the stamp of every saved reply that has expired.
+//
+// A reply above MaxReplyBytes, such as a large job, is saved in several results of one record:
+//
+//	ID               empty, which alone means "executed, but the reply is lost"
+//	ID+0, ID+1, ...  parts of MaxReplyBytes; a shorter or empty one is the last
+//
+// Releases up to 0.5.0 read only ID, and expire the parts like any other result.
 const (
 	reservedPrefix  = "\x00repld:"
+	slotPrefix      = reservedPrefix + "s"
 	replyPrefix     = reservedPrefix + "r"
 	watermarkID     = reservedPrefix + "w"
 	watermarkExpiry = 253402128000000 // 9999-12-30: tools can still print it as a date
 )
 
+const (
+	// slotExpiryStep is the number of milliseconds to which the expiry of a slot is rounded up. Its
+	// row in the expiry index changes only that often.
+	slotExpiryStep = 10_000
+	// maxCachedSlots limits a [slotExpiries] to a few megabytes.
+	maxCachedSlots = 1 << 16
+)
+
 // IsReservedResultID reports whether a client must not use id for a result.
 func IsReservedResultID(id []byte) bool { return bytes.HasPrefix(id, []byte(reservedPrefix)) }
 
-// SaveReply records that the command called name was executed, for at least keep. A reply longer
-// than MaxReplyBytes is saved as empty.
-func (t *Txn) SaveReply(name string, reply []byte, stamp wal.LSN, keep time.Duration) error {
-	if len(reply) > MaxReplyBytes {
-		reply = nil
-	}
+// ReplyID identifies a forwarded command.
+type ReplyID struct {
+	Link    [16]byte
+	Request uint64 // increases on a link, and is never 0
+	Index   int    // position in the request
+}
+
+func (c ReplyID) slot() []byte {
+	id := append(make([]byte, 0, 32), slotPrefix...)
+	return binary.AppendUvarint(append(id, c.Link[:]...), uint64(c.Index))
+}
+
+// unique returns the id of the reply before state version 6.
+func (c ReplyID) unique() []byte {
+	return fmt.Appendf(nil, "%s%x.%x.%x", replyPrefix, string(c.Link[:]), c.Request, c.Index)
+}
+
+func partID(id []byte, i int) []byte {
+	return strconv.AppendInt(append(slices.Clip(id), '+'), int64(i), 10)
+}
+
+// SaveReply records that a command was executed. The reply stays for at least keep, or until a
+// later request of the link saves one.
+func (t *Txn) SaveReply(c ReplyID, reply []byte, stamp wal.LSN, keep time.Duration) error {
 	r := Result{ExpireAt: t.nowMs + keep.Milliseconds(), Hash: uint64(stamp), Reply: reply}
-	return t.PutIdempotentResult([]byte(replyPrefix+name), r)
+	if t.version < layout.PositionVersion6 {
+		return t.putReply(c.unique(), r)
+	}
+	r.Request = c.Request
+	phase := int64(binary.BigEndian.Uint16(c.Link[:])) // so that links do not all expire at once
+	r.ExpireAt += slotExpiryStep - (r.ExpireAt+phase)%slotExpiryStep
+	return t.putReply(c.slot(), r)
 }
 
-// SavedReply returns a copy of what SaveReply has saved.
-func (t *Txn) SavedReply(name string) (reply []byte, ok bool, err error) {
-	r, ok, err := t.IdempotentResult([]byte(replyPrefix + name))
-	return bytes.Clone(r.Reply), ok, err
+// putReply stores r, in parts if necessary.
+func (t *Txn) putReply(id []byte, r Result) error {
+	if reply := r.Reply; len(reply) > MaxReplyBytes {
+		for i := range len(reply)/MaxReplyBytes + 1 {
+			r.Reply = reply[i*MaxReplyBytes : min((i+1)*MaxReplyBytes, len(reply))]
+			if err := t.PutIdempotentResult(partID(id, i), r); err != nil {
+				return err
+			}
+		}
+		r.Reply = nil
+	}
+	return t.PutIdempotentResult(id, r)
 }
 
-// RepliesKeptSince reports whether every reply that was saved with this stamp or a higher one is
-// still there. Only then does a missing reply prove that none was saved. The answer is right for
-// any choice of stamps; a recently committed LSN makes it true for as long as replies are kept.
+// SavedReply returns a copy of what [Txn.SaveReply] has saved for a command of a link's last
+// request. The reply is empty if any part is missing. It looks for both forms, because the state
+// version can rise in the middle of a request.
+func (t *Txn) SavedReply(c ReplyID) (reply []byte, ok bool, err error) {
+	reply, ok, err = t.loadReply(c.slot(), c.Request)
+	if ok || err != nil {
+		return reply, ok, err
+	}
+	return t.loadReply(c.unique(), 0)
+}
+
+// loadReply returns what putReply has stored with the given Result.Request.
+func (t *Txn) loadReply(id []byte, request uint64) (reply []byte, ok bool, err error) {
+	head, ok, err := t.IdempotentResult(id)
+	switch {
+	case err != nil || !ok || head.Request < request:
+		return nil, false, err
+	case head.Request > request:
+		return nil, true, nil // it may have been overwritten, so the command must not run again
+	case len(head.Reply) > 0:
+		return bytes.Clone(head.Reply), true, nil
+	}
+	for i := 0; ; i++ {
+		part, found, err := t.IdempotentResult(partID(id, i))
+		if err != nil || !found || part.Request != request {
+			return nil, true, err
+		}
+		reply = append(reply, part.Reply...)
+		if len(part.Reply) < MaxReplyBytes {
+			return reply, true, nil
+		}
+	}
+}
+
+// RepliesKeptSince reports whether no reply that was saved with this stamp or a higher one has
+// expired. Only then does a missing reply prove that none was saved. The answer is right for any
+// choice of stamps; a recently committed LSN makes it true for as long as replies are kept.
 func (t *Txn) RepliesKeptSince(stamp wal.LSN) (bool, error) {
 	watermark, _, err := t.IdempotentResult([]byte(watermarkID))
 	return watermark.Hash <= uint64(stamp), err
@@ -47,20 +140,31 @@ func (t *Txn) RepliesKeptSince(stamp wal.LSN) (bool, error) {
 
 // raiseReplyWatermark is called when the result of id expires.
 func (t *Txn) raiseReplyWatermark(id []byte, expired Result) error {
-	if !bytes.HasPrefix(id, []byte(replyPrefix)) {
+	if !bytes.HasPrefix(id, []byte(slotPrefix)) && !bytes.HasPrefix(id, []byte(replyPrefix)) {
 		return nil
 	}
-	old, present, err := t.IdempotentResult([]byte(watermarkID))
+	old, _, err := t.IdempotentResult([]byte(watermarkID))
 	if err != nil || old.Hash > expired.Hash {
 		return err
 	}
 	next := Result{ExpireAt: watermarkExpiry, Hash: expired.Hash + 1}
-	if !present || old.ExpireAt != next.ExpireAt {
-		return t.PutIdempotentResult([]byte(watermarkID), next)
+	return t.PutIdempotentResult([]byte(watermarkID), next)
+}
+
+// slotExpiries caches the expiry times of the slots that an [Evaluator] has written, by id. That is
+// all that it needs to know to overwrite one.
+type slotExpiries map[string]int64
+
+// update is called for each result of a record that is appended.
+func (s slotExpiries) update(r *txnResult) {
+	switch {
+	case !strings.HasPrefix(r.id, slotPrefix):
+	case r.deleted:
+		delete(s, r.id)
+	default:
+		if len(s) >= maxCachedSlots {
+			clear(s) // many may belong to closed links
+		}
+		s[r.id] = r.result.ExpireAt
 	}
-	// The row in the expiry index stays as it is.
-	row := layout.ResultRow([]byte(watermarkID))
-	t.payload.AppendResultOp(layout.KindSet, row, layout.AppendResult(nil, next))
-	t.results = append(t.results, txnResult{id: watermarkID, result: next})
-	return nil
 }

@@ -151,7 +151,9 @@ func (t *Txn) commitWork() {
 	for i := range t.results {
 		if r := &t.results[i]; !r.deleted {
 			w.trackResult(r)
-			w.added[WorkResults]++
+			if r.created {
+				w.added[WorkResults]++
+			}
 		}
 	}
 	if t.cleared {

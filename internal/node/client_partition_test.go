@@ -171,7 +171,7 @@ func testLongPopSurvivesFailover(t *testing.T) {
 	for _, want := range []string{":1", ":2", ":3"} {
 		other.ask(`EVAL "return redis.call('incr', 'n')" 0`, want)
 	}
-	time.Sleep(75 * time.Second)
+	time.Sleep(85 * time.Second)
 	if result, err := c.nodes[active].compareDigests(t.Context()); err != nil || !result.OK {
 		t.Errorf("verify with a watermark: %+v, %v", result, err)
 	}

@@ -268,6 +268,45 @@ func TestJobQueues(t *testing.T) {
 	apps.drain(t)
 }
 
+// TestJobQueuesWithLastRelease is like TestJobQueues while either the applications' node or the two
+// others run the last release. Those two are then upgraded, and the upgrade is finalized.
+func TestJobQueuesWithLastRelease(t *testing.T) {
+	testenv.Long(t)
+	old := cluster.Released(t, cluster.Releases[len(cluster.Releases)-1])
+	current := cluster.Binary(t, "repld")
+	t.Run("old standby", func(t *testing.T) { testMixedJobQueues(t, old, current) })
+	t.Run("old active", func(t *testing.T) { testMixedJobQueues(t, current, old) })
+}
+
+func testMixedJobQueues(t *testing.T, atHome, elsewhere string) {
+	libraries := queueLibraries(t)
+	nodes := cluster.Hot("a", "b", "c")
+	nodes[0].Repld, nodes[1].Repld, nodes[2].Repld = atHome, elsewhere, elsewhere
+	c := cluster.Processes(t, cluster.Spec{
+		Nodes: nodes, K: 1, Automatic: true, Forward: true, Failover: "  backoff: 0s\n",
+	})
+	home := c.Node("a")
+	c.WaitActive(0, limit)
+	apps := startProducers(t, libraries, c.Dir, home.Socket)
+	apps.addPayloads()
+	apps.startWorkers(home.Socket)
+	overFailovers(t, c, home, apps.goOn)
+	if atHome == cluster.Binary(t, "repld") {
+		for _, n := range c.Others(home.Name) {
+			active := makeStandby(t, c, n)
+			n.Stop()
+			n.Upgrade(atHome)
+			n.Start()
+			n.WaitCaughtUp(active, limit)
+		}
+		c.WaitMeshed()
+		_, err := makeStandby(t, c, home).Node.Replctl(t.Context(), "upgrade", "finalize")
+		cluster.Must(t, err)
+		overFailovers(t, c, home, apps.goOn)
+	}
+	apps.drain(t)
+}
+
 // TestJobQueuesOnInitCluster is like TestJobQueues on a cluster as replctl init writes it, as its
 // user app. The workers shut down while they wait for a job, and those that follow connect in
 // another way. Jobs that are added in between must not be lost (R25). REPLD_QUEUES_TIME repeats

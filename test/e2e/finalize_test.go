@@ -56,7 +56,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	a.Start()
 	a.WaitCaughtUp(b, waitLong)
 
-	expectReplctl(t, a, "now has version 5", "upgrade", "finalize")
+	expectReplctl(t, a, "now has version 6", "upgrade", "finalize")
 	awaitFormat(t, b, func(f admin.FormatStatus) bool {
 		if len(f.Converting) > 0 && f.Converting[0].Percent > 0 {
 			return true
@@ -72,7 +72,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	c.WaitMeshed()
 	a.MustPromote()
 	awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == 5 && len(f.Converting) == 0 })
-	expectReplctl(t, a, "already has version 5", "upgrade", "finalize")
+	expectReplctl(t, a, "already has version 6", "upgrade", "finalize")
 	for i := range boards {
 		wantReply(t, a, fmt.Sprint(37*i), "ZRANK", fmt.Sprint("board", i), 37*i+1)
 	}
@@ -87,7 +87,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	if err := b.TryStart(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLogLine(t, c, b, "unknown state format: version 5")
+	awaitLogLine(t, c, b, "unknown state format: version 6")
 	waitExited(t, b)
 	b.Upgrade(current)
 	b.Start()
@@ -148,7 +148,7 @@ func TestFinalizeUpgradeFromVersion3(t *testing.T) {
 	wantReply(t, a, "0", "ZRANK", "z", 5001)
 	a.MustSwitchover("b")
 	upgrade(a, b)
-	expectReplctl(t, a, "now has version 5", "upgrade", "finalize")
+	expectReplctl(t, a, "now has version 6", "upgrade", "finalize")
 
 	wantReply(t, b, "30000", "ZREMRANGEBYSCORE", "z", 6001, 36000)
 	wantReply(t, b, "1", "ZADD", "z", 30000, 30000)

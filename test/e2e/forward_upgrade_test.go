@@ -82,8 +82,13 @@ func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
 	restrictedScriptFails(t, second, "no permissions")
 	switchTo(last) // a step back: the old version takes over a state with saved replies
 	switchTo(first)
+	finalizeIsRefused(t, active, "node "+last.Name+" runs an older version")
 	replace(last, current)
 	awaitOldStandbyAlarm(t, active, false)
+	whileCounting(t, c.Nodes(), func() {
+		expectReplctl(t, active, "now has version 6", "upgrade", "finalize")
+	})
+	switchTo(second)
 	active.Verify()
 }
 

@@ -55,10 +55,14 @@ func TestGoldenCluster(t *testing.T) {
 // TestGoldenStates opens a node with every kind of row of a state version, and restores its
 // archive.
 func TestGoldenStates(t *testing.T) {
-	for _, version := range []string{"state3", "state4", "state5", "json", "users"} {
+	for _, version := range []string{"state3", "state4", "state5", "state6", "json", "users"} {
 		g := unpackGolden(t, "../golden/"+version+"/")
 		g.replctl("verify a")
 		g.replctl("restore copy --config a.yml --as copy --latest")
+		if version == "state6" { // only a standby has its replies saved
+			g.start("b")
+			g.start("w")
+		}
 		for _, name := range []string{"a", "copy"} {
 			g.start(name)
 			g.checkReplies("default", name+"/client.sock")

@@ -98,16 +98,14 @@ func testUpgradeFrom(t *testing.T, release string) {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
 	job := strings.Repeat("j", 70_000)
-	if slices.Index(cluster.Releases, release) >= slices.Index(cluster.Releases, "a0e0f634") {
-		expectReplctl(t, active, "already has version 5", "upgrade", "finalize")
-	} else {
+	if slices.Index(cluster.Releases, release) < slices.Index(cluster.Releases, "a0e0f634") {
 		if err := active.Redis().SAdd(t.Context(), "jobs", job).Err(); err == nil ||
 			!strings.Contains(err.Error(), "run replctl upgrade finalize") {
 			t.Fatalf("a long member before the upgrade is finalized: %v", err)
 		}
 		wantInReply(t, active.Redis(), "run replctl upgrade finalize", "CONFIG", "SET", "json-enabled", "yes")
-		expectReplctl(t, active, "now has version 5", "upgrade", "finalize")
 	}
+	expectReplctl(t, active, "now has version 6", "upgrade", "finalize")
 	wantInReply(t, active.Redis(), "ERR unknown command", "JSON.GET")
 	wantReply(t, active, "OK", "CONFIG", "SET", "json-enabled", "yes")
 	wantReply(t, active, "OK", "JSON.SET", "doc", "$", chunkedDocument)

@@ -36,7 +36,7 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 	if err := os.WriteFile(stripped, []byte(unknown.ReplaceAllString(read(t, original), "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for file, want := range map[string]string{original: "slot_space", stripped: "unknown state format: version 5"} {
+	for file, want := range map[string]string{original: "slot_space", stripped: "unknown state format: version 6"} {
 		runUntilLogged(t, want, old, "--config", file, "--admin-socket", s.socket("a"), "--admin-http", "")
 	}
 

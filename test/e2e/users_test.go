@@ -214,7 +214,7 @@ func TestUsersDuringUpgrade(t *testing.T) {
 	a.MustSwitchover("b")
 	refuses(b, "replctl upgrade finalize", setUser...)
 	upgrade(a, b)
-	expectReplctl(t, a, "now has version 5", "upgrade", "finalize")
+	expectReplctl(t, a, "now has version 6", "upgrade", "finalize")
 	wantReply(t, a, "OK", setUser...)
 	wantReply(t, b, "OK", "AUTH", "shop", "s")
 
@@ -223,7 +223,7 @@ func TestUsersDuringUpgrade(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, old, "--config", b.Config()).CombinedOutput()
-	if !errors.As(err, new(*exec.ExitError)) || ctx.Err() != nil || !strings.Contains(string(out), "version 5") {
+	if !errors.As(err, new(*exec.ExitError)) || ctx.Err() != nil || !strings.Contains(string(out), "version 6") {
 		t.Fatalf("6c6602c3 does not refuse the state because of its version: %v\n%s", err, out)
 	}
 }

@@ -21,7 +21,9 @@
 // state3/ to state5/ hold a node and its archive with the rows of that state version, for
 // TestGoldenStates.
 //
-// json/ holds the same with JSON documents, and the setting that enables them.
+// state6/ holds the same with two more nodes, and saved replies in slots.
+//
+// json/ holds a node and its archive with JSON documents, and the setting that enables them.
 //
 // users/ holds a node and its archive with the rows and records of replicated users, also for
 // TestGoldenStates.

@@ -2,6 +2,8 @@ package mutants
 
 var endingTests = sessionTests.only("EndsAtEveryPoint")
 
+var replyModel = Layer{Name: "forward", Package: "./internal/redis/forward", Run: "TestSavedRepliesModel"}
+
 // forwardMutants break forwarding, ACL checks, and what a node that is cut off tells its clients.
 var forwardMutants = []Mutant{
 	{Name: "reply-without-effect-not-saved", Rule: "R21", Critical: true, File: "internal/redis/forward/saved_replies.go",
@@ -16,6 +18,24 @@ var forwardMutants = []Mutant{
 	{Name: "expiry-leaves-the-watermark", Rule: "R21", Critical: true, File: "internal/kv/idempotency.go",
 		Find:    "t.raiseReplyWatermark(id, r)",
 		Replace: "nil", Layers: layers(sessionTests.only("TestLostAnswerWithoutSavedReply"))},
+	{Name: "slot-before-finalize", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    "t.version < layout.PositionVersion6",
+		Replace: "t.version < layout.PositionVersion5", Layers: layers(stateTests.only("TestSavedReply"))},
+	{Name: "slot-of-earlier-request", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    " || head.Request < request",
+		Replace: "", Layers: layers(stateTests.only("TestSavedReply"))},
+	{Name: "part-of-earlier-request", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    " || part.Request != request",
+		Replace: "", Layers: layers(stateTests.only("TestSavedReply"))},
+	{Name: "finalize-hides-saved-replies", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    "if ok || err != nil {",
+		Replace: "if ok || err != nil || t.version >= layout.PositionVersion6 {", Layers: layers(replyModel)},
+	{Name: "expired-slot-stays-cached", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    "delete(s, r.id)",
+		Replace: "", Layers: layers(replyModel)},
+	{Name: "slot-expires-without-a-trace", Rule: "R21", Critical: true, File: "internal/kv/replies.go",
+		Find:    "!bytes.HasPrefix(id, []byte(slotPrefix)) && ",
+		Replace: "", Layers: layers(replyModel)},
 	{Name: "publishing-script-not-saved", Rule: "R21", Critical: true, File: "internal/redis/server/link_handler.go",
 		Find:    "t.Changed() || published",
 		Replace: "t.Changed()", Layers: layers(sessionTests.only("TestLostAnswerPublishesOnce"))},

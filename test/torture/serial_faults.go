@@ -15,7 +15,7 @@ const (
 	// replyLossTime lets requests reach the active, and is below heartbeat.suspect.
 	replyLossTime = 300 * time.Millisecond
 	// replyExpiryTime exceeds the time for which an active saves replies to forwarded commands.
-	replyExpiryTime = 75 * time.Second
+	replyExpiryTime = 85 * time.Second
 	maxQuietSpell   = 10 * time.Second
 	// watcherCount exceeds the 128 links to which earlier releases limit a standby.
 	watcherCount = 140

@@ -16,7 +16,7 @@
 //	02 00 id name              see package collection              collection row
 //	03 expireAt(8) userkey     empty                               expiry index
 //	04 writeID                 version u8 · expireAt u64 ·         idempotent write result
-//	                             hash u64 · reply
+//	                             hash u64 · [request u64] · reply
 //	05 expireAt(8) writeID     empty                               result expiry index
 //	06 00 id                   empty                               unreferenced collection
 //	07 's' sha1(20)            uvarint number · source             script
@@ -34,6 +34,7 @@
 //	head      version (0) in the high four bits, Type in the low four
 //	expireAt  Unix milliseconds; 0 means never
 //	id        length u8 · big-endian bytes without leading zeros
+//	request   only in a result of version 2
 //	number    eviction order of a script, lowest first; 0 means permanent
 //
 // User keys are not escaped, so they iterate in byte order. Each group has its own directory and
@@ -78,8 +79,8 @@
 // that writes row 07 'v'. Only from that record on may meta rows have the flags 10 to 80. Readers
 // go by these flags, so the forms of both versions can coexist. Version 4 is a later value of that
 // row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved. Version 5
-// admits FlagLongMembers, NoteMember, TypeModule and ModulesSetting. [Entry.MinVersion] gives the
-// version that a key needs.
+// admits FlagLongMembers, NoteMember, TypeModule and ModulesSetting. Version 6 admits results with
+// a request. [Entry.MinVersion] gives the version that a key needs.
 //
 // # Effects
 //

@@ -3,6 +3,7 @@ package layout
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // Result is the stored reply of an idempotent write. A retry with the same ID receives this reply
@@ -11,6 +12,7 @@ import (
 type Result struct {
 	ExpireAt int64  // when it may be dropped, in Unix milliseconds; never 0
 	Hash     uint64 // hash of the command, to detect reuse of the ID for another command
+	Request  uint64 // number of the forwarded request, or 0; needs state version 6
 	Reply    []byte
 }
 
@@ -22,6 +24,10 @@ const (
 
 	resultVersion = 1
 	resultHead    = 1 + 8 + 8
+
+	// A result with a Request has its own encoding.
+	requestResultVersion = 2
+	requestResultHead    = resultHead + 8
 )
 
 // AppendResultOp appends one operation on a result row. value must be nil for a kind that has no
@@ -43,21 +49,42 @@ func ResultExpiryRow(expireAt int64, id []byte) []byte {
 }
 
 func AppendResult(b []byte, r Result) []byte {
-	b = append(b, resultVersion)
+	version := byte(resultVersion)
+	if r.Request != 0 {
+		version = requestResultVersion
+	}
+	b = append(slices.Grow(b, requestResultHead+len(r.Reply)), version)
 	b = binary.BigEndian.AppendUint64(b, uint64(r.ExpireAt))
 	b = binary.BigEndian.AppendUint64(b, r.Hash)
+	if r.Request != 0 {
+		b = binary.BigEndian.AppendUint64(b, r.Request)
+	}
 	return append(b, r.Reply...)
 }
 
 // DecodeResult decodes the value of a RowResult row. Reply aliases b.
 func DecodeResult(b []byte) (Result, error) {
+	head := resultHead
 	switch {
-	case len(b) > 0 && b[0] != resultVersion:
-		return Result{}, fmt.Errorf("result of an idempotent write: %w: version %d, known %d", ErrVersion, b[0], resultVersion)
-	case len(b) < resultHead || len(b) > resultHead+MaxReplyBytes || b[1]&0x80 != 0:
+	case len(b) == 0 || b[0] == resultVersion:
+	case b[0] == requestResultVersion:
+		head = requestResultHead
+	default:
+		return Result{}, fmt.Errorf("result of an idempotent write: %w: version %d, known %d",
+			ErrVersion, b[0], requestResultVersion)
+	}
+	if len(b) < head || len(b) > head+MaxReplyBytes || b[1]&0x80 != 0 {
 		return Result{}, fmt.Errorf("result of an idempotent write: %w: %d bytes", ErrCorrupt, len(b))
 	}
-	return Result{ExpireAt: int64(binary.BigEndian.Uint64(b[1:])), Hash: binary.BigEndian.Uint64(b[9:]), Reply: b[resultHead:]}, nil
+	r := Result{
+		ExpireAt: int64(binary.BigEndian.Uint64(b[1:])),
+		Hash:     binary.BigEndian.Uint64(b[9:]),
+		Reply:    b[head:],
+	}
+	if head == requestResultHead {
+		r.Request = binary.BigEndian.Uint64(b[resultHead:])
+	}
+	return r, nil
 }
 
 // CheckResult validates an operation on a stored result or on the result expiry index.

@@ -77,8 +77,10 @@ const (
 	PositionVersion4 = 4
 	// PositionVersion5 adds long members and module values; see MaxShortMember and TypeModule.
 	PositionVersion5 = 5
+	// PositionVersion6 adds saved replies that a link overwrites; see Result.Request.
+	PositionVersion6 = 6
 	// LatestVersion is the highest state version that this program knows.
-	LatestVersion = PositionVersion5
+	LatestVersion = PositionVersion6
 
 	PositionLen = 1 + 3*8
 	countLen    = 8

@@ -2,7 +2,7 @@
 //
 // A new type is a package that returns a [commands.Module], and an entry in this package's list of
 // modules. Its values are then replicated, verified, salvaged, resharded, imported and exported.
-// Once state version 5 is released, a further module needs a new one: an older node would store its
+// A further module needs a state version that is not yet released: an older node would store its
 // values, but could not serve them.
 package datatypes
 

@@ -33,7 +33,8 @@ type Request struct {
 	// room first. It is sent only on a link with a window.
 	Effects bool
 
-	// Number is unique on the link. If it is not 0, the active saves the replies to writes.
+	// Number increases on the link. If it is not 0, the active saves the replies to writes, and may
+	// overwrite those of earlier requests.
 	Number uint64
 	// Stamp is stored with each saved reply: see kv.Txn.RepliesKeptSince.
 	Stamp wal.LSN

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"bytes"
-	"fmt"
 	"sync"
 	"time"
 
@@ -11,6 +10,9 @@ import (
 )
 
 const (
+	// MaxSavedReply is the length above which a reply is not saved. It is small, because its copies
+	// take their memory without waiting for it.
+	MaxSavedReply = 8 << 20
 	// replyMargin is how much longer than the standby's wait for an active a saved reply is kept.
 	// It covers the time until the standby notices that an answer is lost.
 	replyMargin = time.Minute
@@ -114,18 +116,15 @@ func (l *ServedLink) SaveReply(t *kv.Txn, w ExecutedWrite, wait time.Duration) e
 	}
 	stamp := q.useStamp()
 	for _, r := range append(q.unsaved, indexedReply{w.Index, w.Reply}) {
-		name := savedReplyName(l.Identity.ID, q.number, r.index)
-		if err := saveInParts(t, name, r.reply, stamp, wait+replyMargin); err != nil {
+		id := kv.ReplyID{Link: l.Identity.ID, Request: q.number, Index: r.index}
+		if err := t.SaveReply(id, r.reply, stamp, wait+replyMargin); err != nil {
 			return err
 		}
 	}
-	t.OnAppend(func(wal.LSN) { q.unsaved = nil })
+	if len(q.unsaved) > 0 {
+		t.OnAppend(func(wal.LSN) { q.unsaved = nil })
+	}
 	return nil
-}
-
-// savedReplyName is the name under which the reply to a command of a request is saved.
-func savedReplyName(id LinkID, number uint64, index int) string {
-	return fmt.Sprintf("%x.%x.%x", id[:], number, index)
 }
 
 // SavedReplies computes [Outcome.Replies]. continuous tells whether the current epoch is that of
@@ -133,7 +132,8 @@ func savedReplyName(id LinkID, number uint64, index int) string {
 func SavedReplies(t *kv.Txn, q OutcomeQuery, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {
-		reply, ok, err := loadParts(t, savedReplyName(q.Link.ID, q.Number, q.First+i))
+		id := kv.ReplyID{Link: q.Link.ID, Request: q.Number, Index: q.First + i}
+		reply, ok, err := t.SavedReply(id)
 		if err != nil {
 			return nil, err
 		}

@@ -85,6 +85,7 @@ type NodeSpec struct {
 	// Witness makes the node a witness (processes only). Methods such as MustPromote do not apply
 	// to it.
 	Witness bool
+	Repld   string // the binary, if not that of this version (processes only)
 }
 
 // Witness declares a node without data.
@@ -201,6 +202,7 @@ func (c *Cluster) declare(s NodeSpec) *Node {
 	mustSetUp(c.t, err)
 	n := c.wrap(core)
 	n.spec, n.Group = s, c.Spec.Group
+	n.Repld = cmp.Or(s.Repld, n.Repld)
 	if c.Spec.ForwardListener {
 		n.ForwardAddr = FreeAddr(c.t)
 	}
