@@ -258,6 +258,7 @@ func TestSalvageRecordsOfEarlierRelease(t *testing.T) {
 	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a"), Repld: released}, nil)
 	n := c.active()
 	c.do("SET", "kept", 1)
+	c.awaitArchived(n.Node)
 	target := timeTarget(time.Now())
 	c.do("SET", "undone", 1)
 	salvage := c.find(c.shell(n, "replctl restore --in-place --force"+target, 0), printedSalvage)
