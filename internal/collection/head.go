@@ -16,8 +16,6 @@ const (
 	maxPackedBytes    = 1 << 10
 	maxPackedElements = 128
 	maxPackedSingle   = 16 << 10 // size limit if there is only one element
-	repackElements    = 8        // an unpacked collection is packed again at this many elements,
-	repackBytes       = 256      // provided that they fit into this many bytes
 )
 
 // MaxName is the maximum length of the name of a consumer group or consumer.
@@ -88,12 +86,6 @@ func (h *head) Flags() byte { return h.flags }
 
 func (h *head) hasRemoved() bool { return h.flags&layout.FlagRemoved != 0 }
 
-// mayRepack reports whether a changed collection has few enough rows to be packed again.
-func (h *head) mayRepack() bool {
-	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved() &&
-		!h.MayHaveLongMembers() // each write would read one to find out
-}
-
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
 	switch {
@@ -159,15 +151,6 @@ func (h *head) switchToUnpacked() error {
 	}
 	h.id, h.flags, h.changed = id, h.flags|layout.FlagRows, true
 	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
-}
-
-// switchToPacked switches to the packed encoding. The caller must have deleted all rows except the
-// owner row.
-func (h *head) switchToPacked() error {
-	err := h.deleteRow([]byte{layout.NameOwner})
-	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
-	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
-	return err
 }
 
 func (h *head) setRow(name, value []byte) error {

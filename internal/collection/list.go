@@ -353,11 +353,6 @@ func (l *List) Save() error {
 	if err := l.index.save(); err != nil {
 		return err
 	}
-	if l.mayRepack() {
-		if err := l.repack(); err != nil {
-			return err
-		}
-	}
 	var bounds []byte
 	if l.id != 0 {
 		bounds = binary.BigEndian.AppendUint64(make([]byte, 0, 26), l.first)
@@ -365,32 +360,6 @@ func (l *List) Save() error {
 		bounds = binary.AppendUvarint(bounds, l.fractional)
 	}
 	return l.save(bounds)
-}
-
-func (l *List) repack() error {
-	var packed []byte
-	var names [][]byte
-	it := l.iterRows(false)
-	for it.Next() && len(packed) <= repackBytes {
-		packed = appendString(packed, it.Value())
-		names = append(names, bytes.Clone(it.Name()))
-	}
-	if err := it.Close(); err != nil || len(packed) > repackBytes {
-		return err
-	}
-	if len(names) != l.n {
-		return l.countMismatchError()
-	}
-	for _, name := range names {
-		if err := l.deleteRow(name); err != nil {
-			return err
-		}
-	}
-	if err := l.switchToPacked(); err != nil {
-		return err
-	}
-	l.splicePacked(0, 0, packed)
-	return nil
 }
 
 // Encoding returns the reply to OBJECT ENCODING.

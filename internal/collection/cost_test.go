@@ -1,0 +1,53 @@
+package collection
+
+import (
+	"errors"
+	"testing"
+
+	"repld/internal/kv"
+)
+
+// cost is like edit, but returns what the record reads and writes.
+func (s *state) cost(c editable, fn func() error) (cost kv.Cost) {
+	s.Helper()
+	s.apply()
+	s.write(func(x *kv.Txn) (err error) {
+		cost = x.Measure(func() {
+			e, ok := entry(s.T, x)
+			err = errors.Join(c.Open(x, key, e, ok), fn(), c.Save())
+		})
+		return err
+	})
+	return cost
+}
+
+// growable is a collection of any type that can be packed.
+type growable struct {
+	editable
+	add func(element []byte) error
+}
+
+func growables() map[string]growable {
+	l, h, set, z := new(List), new(Hash), new(Set), new(ZSet)
+	return map[string]growable{
+		"list": {l, func(e []byte) error { return l.Push(e, false) }},
+		"hash": {h, func(e []byte) error { _, err := h.Set(formatInt(h.n), e); return err }},
+		"set":  {set, func(e []byte) error { _, err := set.Add(e); return err }},
+		"zset": {z, func(e []byte) error { return z.Set(ScoredMember{e, float64(z.n)}, 0, false) }},
+	}
+}
+
+// R22: a write to a collection of few elements does not read the others.
+func TestSmallWriteBesideLargeElement(t *testing.T) {
+	for name, c := range growables() {
+		t.Run(name, func(t *testing.T) {
+			s := newState(t, 1)
+			s.write((*kv.Txn).RaiseFormat)
+			s.edit(c, 1, func(int) error { return c.add(make([]byte, 50_000)) })
+			if cost := s.cost(c, func() error { return c.add([]byte("small")) }); cost.Bytes > 500 {
+				t.Errorf("adding 5 bytes costs %+v", cost)
+			}
+			s.finish()
+		})
+	}
+}
