@@ -51,3 +51,30 @@ func TestSmallWriteBesideLargeElement(t *testing.T) {
 		})
 	}
 }
+
+// position returns the position of the element with index i.
+func (s *state) position(l *List, i int, reverse bool) (at ListPos) {
+	s.Helper()
+	if err := l.Each(i, reverse, func(p ListPos, _ []byte) bool { at = p.Clone(); return false }); err != nil {
+		s.Fatal(err)
+	}
+	return at
+}
+
+// A list of running jobs is never empty, and they end out of order. Its scans must not cover the
+// deleted rows of all earlier jobs.
+func TestListBoundsFollowRemovals(t *testing.T) {
+	for _, left := range []bool{false, true} {
+		s := newState(t, 1)
+		var l List
+		s.edit(&l, 4, func(int) error { return l.Push(make([]byte, maxPackedSingle), left) })
+		s.edit(&l, 1000, func(int) error {
+			at := s.position(&l, s.IntN(l.n), left)
+			return errors.Join(l.Remove([]ListPos{at}), l.Push(nil, left))
+		})
+		if rows := l.last - l.first + 1; rows > 50 {
+			t.Errorf("left %t: a scan of 4 elements covers %d rows", left, rows)
+		}
+		s.finish()
+	}
+}

@@ -208,19 +208,10 @@ func (l *List) Replace(at ListPos, element []byte) error {
 		l.splicePacked(at.from, at.to, l.body)
 		return nil
 	}
-	index := l.indexOf(at)
 	if err := l.unpack(); err != nil {
 		return err
 	}
-	return l.setRow(l.rowName(l.first+uint64(index)), element)
-}
-
-func (l *List) indexOf(at ListPos) int {
-	i := 0
-	for b := l.rest; len(l.rest)-len(b) < at.from; i++ {
-		_, b = cutString(b)
-	}
-	return i
+	return l.setRow(l.rowName(l.first+uint64(at.index)), element)
 }
 
 // Remove removes the elements at the given positions, which must be in list order.
@@ -232,11 +223,11 @@ func (l *List) Remove(positions []ListPos) error {
 		}
 		return nil
 	}
-	for _, p := range positions {
+	for removed, p := range positions {
 		var err error
-		switch pos := binary.BigEndian.Uint64(p.name[1:]); {
-		case l.fractional == 0 && (pos == l.first || pos == l.last):
-			err = l.removeEnd(p.name, pos == l.first)
+		switch index := p.index - removed; {
+		case index == 0 || index == l.n-1:
+			err = l.removeEnd(p.name, index == 0)
 		case l.hasDensePositions():
 			l.index.startDense()
 			fallthrough

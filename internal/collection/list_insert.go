@@ -22,11 +22,10 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 			l.n++
 			return nil
 		}
-		index := l.indexOf(at)
 		if err := l.unpack(); err != nil {
 			return err
 		}
-		at.name = bytes.Clone(l.rowName(l.first + uint64(index)))
+		at.name = bytes.Clone(l.rowName(l.first + uint64(at.index)))
 	}
 	neighbour, err := l.neighbor(at.name, before)
 	if err != nil {
