@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
@@ -76,5 +77,43 @@ func TestListBoundsFollowRemovals(t *testing.T) {
 			t.Errorf("left %t: a scan of 4 elements covers %d rows", left, rows)
 		}
 		s.finish()
+	}
+}
+
+// R22: insertions next to one element do not move the others.
+func TestInsertionsAtOnePlace(t *testing.T) {
+	for _, before := range []bool{false, true} {
+		s := newState(t, 1)
+		s.write((*kv.Txn).RaiseFormat)
+		var l List
+		s.edit(&l, 1000, func(i int) error { return l.Push(formatInt(i), false) })
+		pivot := 5
+		for i := range 600 {
+			cost := s.cost(&l, func() error { return l.Insert(s.position(&l, pivot, false), nil, before) })
+			if cost.Rows > 500 {
+				t.Fatalf("before %t: insertion %d costs %+v", before, i, cost)
+			}
+			if before {
+				pivot++
+			}
+		}
+		s.finish()
+	}
+}
+
+// Names stay ordered and short in long series, also where one begins inside another.
+func TestNamesOfInsertionSeries(t *testing.T) {
+	var l List
+	low := bytes.Clone(l.rowName(7))
+	high := bytes.Clone(l.rowName(8))
+	for series, moving := range []*[]byte{&low, &high, &low, &high} {
+		for range 70_000 {
+			m := rowNameBetween(low, high)
+			ordered := bytes.Compare(low, m) < 0 && bytes.Compare(m, high) < 0
+			if !ordered || m[len(m)-1] == 0 || len(m) > wholeNameLen+8*(series+1) {
+				t.Fatalf("between %x and %x: %x", low, high, m)
+			}
+			*moving = m
+		}
 	}
 }
