@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"testing"
 
 	"repld/internal/kv"
@@ -114,6 +115,25 @@ func TestNamesOfInsertionSeries(t *testing.T) {
 				t.Fatalf("between %x and %x: %x", low, high, m)
 			}
 			*moving = m
+		}
+	}
+}
+
+// A list or sorted set of IDs takes one row. A write to any other collection above 1 KiB logs only
+// its own element.
+func TestPackingLimits(t *testing.T) {
+	const uuidBytes, jobBytes = 36, 200
+	for name, c := range growables() {
+		for size, n := range map[int]int{uuidBytes: maxPackedElements, jobBytes: 8} {
+			s := newState(t, 1)
+			add := func(i int) error { return c.add(fmt.Appendf(nil, "%0*d", size, i)) }
+			s.edit(c, n-1, add)
+			cost := s.cost(c, func() error { return add(n) })
+			packed := size == uuidBytes && (name == "list" || name == "zset")
+			if (packed && cost.Rows > 2) || (!packed && cost.Bytes > 1500) {
+				t.Errorf("%s: element %d of %d bytes costs %+v", name, n, size, cost)
+			}
+			s.finish()
 		}
 	}
 }

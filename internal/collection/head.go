@@ -16,6 +16,7 @@ const (
 	maxPackedBytes    = 1 << 10
 	maxPackedElements = 128
 	maxPackedSingle   = 16 << 10 // size limit if there is only one element
+	packedIDBytes     = 40       // room for a UUID and its length; see packedLimit
 )
 
 // MaxName is the maximum length of the name of a consumer group or consumer.
@@ -134,12 +135,28 @@ func (h *head) splicePacked(from, to int, b []byte) {
 
 // fitsPacked reports whether the collection stays packed with one more element of size bytes.
 func (h *head) fitsPacked(size int) bool {
-	return h.n == 0 && size <= maxPackedSingle || h.n < maxPackedElements && len(h.rest)+size <= maxPackedBytes
+	return h.n < maxPackedElements && len(h.rest)+size <= h.packedLimit(h.n+1)
 }
 
 // staysPacked reports whether the collection can stay packed if its elements total size bytes.
 func (h *head) staysPacked(size int) bool {
-	return size <= maxPackedBytes || h.n == 1 && size <= maxPackedSingle
+	return size <= h.packedLimit(h.n)
+}
+
+// packedLimit returns the size up to which n elements are packed. Each change logs all of them.
+// Above maxPackedBytes, that pays only for lists and sorted sets of IDs, whose rows job queues and
+// rate limiters would otherwise scan. internal/kv/DESIGN.md has the measurements.
+func (h *head) packedLimit(n int) int {
+	const scoreBytes = 8
+	switch {
+	case n == 1:
+		return maxPackedSingle
+	case h.typ == kv.TypeList:
+		return max(maxPackedBytes, n*packedIDBytes)
+	case h.typ == kv.TypeZSet:
+		return max(maxPackedBytes, n*(scoreBytes+packedIDBytes))
+	}
+	return maxPackedBytes
 }
 
 // switchToUnpacked allocates an ID and switches to one row per element. The caller must write those
