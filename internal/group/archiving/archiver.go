@@ -65,8 +65,8 @@ type Archiver struct {
 
 	expiredAt time.Time // owned by RunSchedule
 
-	overdue  *overdueTimer    // owned by Run
-	recorded recordedMachines // owned by Run
+	overdue  *overdueTimer // owned by Run
+	recorded atomic.Pointer[recordedMachines]
 
 	firstBackupDue atomic.Bool // see setFirstBackupDue
 	inherited      atomic.Bool // see checkInherited
@@ -217,7 +217,7 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	a.inherited.Store(false)
 	a.uncheckedFork = listed.inherited
 	a.checkInherited(ctx, ar, at)
-	a.recorded = recordedMachines{} // another node may have archived meanwhile
+	a.recorded.Store(nil) // another node may have archived meanwhile
 	if err := a.recordMachines(ctx); err != nil {
 		return err
 	}

@@ -51,6 +51,9 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 	if err := a.claimOwnership(ctx, ar); err != nil {
 		return admin.BackupResult{}, err
 	}
+	if a.shouldArchive() {
+		_ = a.recordMachines(ctx) // a restore of this backup needs them; Run reports a failure
+	}
 	defer maxprocs.BeginLong()()
 	snap, err := a.o.Store.Snapshot(ctx)
 	if err != nil {

@@ -43,12 +43,13 @@ func (a *Archiver) recordMachines(ctx context.Context) error {
 		return nil
 	}
 	list := a.machines()
-	if slices.Equal(list, a.recorded.list) && time.Since(a.recorded.at) < machinesInterval {
+	last := a.recorded.Load()
+	if last != nil && slices.Equal(list, last.list) && time.Since(last.at) < machinesInterval {
 		return nil
 	}
 	err := a.writeNote(ctx, ar, func() error { return ar.SetMachines(ctx, list) })
 	if err == nil {
-		a.recorded = recordedMachines{list, time.Now()}
+		a.recorded.Store(&recordedMachines{list, time.Now()})
 	}
 	return err
 }
