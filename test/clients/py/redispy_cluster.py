@@ -33,8 +33,9 @@ while True:
         n = client.incr(key)
         client.set(f"spread:{n % 64}", key)
         print("ok", n, flush=True)
-    except (RedisError, RedisClusterException) as e:
+    except (RedisError, RedisClusterException, IndexError) as e:
         print("err", str(e).replace("\n", " "), flush=True)
-        # Version 4.3 cannot reload the slots once the first node in its list has failed.
-        if isinstance(e, RedisClusterException):
+        # Version 4.3 cannot reload the slots once the first node in its list has failed. It
+        # also keeps old roles, and raises IndexError if that leaves it without a primary.
+        if not isinstance(e, RedisError):
             client = None
