@@ -15,7 +15,11 @@ func TestArchitectureReferences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := regexp.MustCompile("(?m)^\\| \\d+\\. .* \\| `([^`]+)` \\| `([^`]+)` \\|$").FindAllStringSubmatch(string(text), -1)
+	design, err := os.ReadFile(root + "/internal/redis/DESIGN.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := regexp.MustCompile("(?m)^\\| \\d+\\. .* \\| `([^`]+)` \\| `([^`]+)` \\|$").FindAllStringSubmatch(string(text)+string(design), -1)
 	if len(steps) < 20 {
 		t.Fatalf("%d steps", len(steps))
 	}
