@@ -157,6 +157,7 @@ func (n *Node) newServers() (err error) {
 	opts.Modules = n.group.Modules
 	opts.SubmitInternal = n.group.Seq.Submit
 	opts.AgreedTime = n.group.Voter.Clocks.At
+	opts.StateVersion = n.group.Store.State.FormatVersion
 	opts.Logger = n.logger
 	opts.Saves = n.saver
 	opts.Memory = n.o.Memory

@@ -101,6 +101,16 @@ func (s *State) Use(ctx context.Context, fn func(context.Context, *kv.Store) err
 	return cmp.Or(fn(ctx, st), context.Cause(ctx))
 }
 
+// FormatVersion returns the version of the state, or 0 while it is closed.
+func (s *State) FormatVersion() int {
+	st, err := s.Acquire()
+	if err != nil {
+		return 0
+	}
+	defer s.Release()
+	return st.FormatVersion()
+}
+
 // Applied returns the applied position, without waiting for anything.
 func (s *State) Applied() wal.Position {
 	if st := s.current.Load(); st != nil {

@@ -127,8 +127,7 @@ func (l *ServedLink) SaveReply(t *kv.Txn, w ExecutedWrite, wait time.Duration) e
 	return nil
 }
 
-// SavedReplies computes [Outcome.Replies]. continuous tells whether the current epoch is that of
-// the link, or follows it directly and without data loss.
+// SavedReplies computes [Outcome.Replies]. continuous is the result of [EpochChain.Connects].
 func SavedReplies(t *kv.Txn, q OutcomeQuery, continuous bool) ([][]byte, error) {
 	replies, executed := make([][]byte, q.Count), 0
 	for i := range replies {

@@ -38,17 +38,19 @@ type modelRecord struct {
 // replyModel runs links against a real state. Its log says which commands have been executed.
 type replyModel struct {
 	*rand.Rand
-	t         *testing.T
-	fs        vfs.FS
-	store     *kv.Store
-	evaluator *kv.Evaluator
-	now       time.Time
-	log       []modelRecord // those that are not applied can be lost in a failover
-	epoch     wal.Epoch
-	lostData  bool // the epoch began with a rollback
-	open      [3]*modelRequest
-	lost      []*modelRequest // their links are fenced
-	seen      map[string]int  // the kinds of outcomes
+	t            *testing.T
+	fs           vfs.FS
+	store        *kv.Store
+	evaluator    *kv.Evaluator
+	now          time.Time
+	log          []modelRecord // those that are not applied can be lost in a failover
+	epoch        wal.Epoch
+	chain        EpochChain
+	certainFrom  wal.Epoch // the oldest epoch whose links must get a definite answer
+	startVersion int       // of the state when the epoch began
+	open         [3]*modelRequest
+	lost         []*modelRequest // their links are fenced
+	seen         map[string]int  // the kinds of outcomes
 }
 
 // R21: whenever and wherever a standby asks, it repeats no command that was executed, and gets no
@@ -125,6 +127,8 @@ func (m *replyModel) openState() {
 	m.must(err)
 	m.evaluator = m.store.NewEvaluator()
 	m.apply(len(m.log))
+	m.chain = EpochChain{} // it is only in memory
+	m.certainFrom = m.epoch
 	m.failOver()
 }
 
@@ -150,8 +154,18 @@ func (m *replyModel) failOver() {
 	m.log = m.log[:m.applied()+m.IntN(len(m.log)-m.applied()+1)]
 	m.apply(len(m.log))
 	m.evaluator = m.store.NewEvaluator()
+	if m.startVersion < layout.PositionVersion6 {
+		m.certainFrom = m.epoch
+	}
+	m.beginEpoch(wal.EpochStart{})
+}
+
+func (m *replyModel) beginEpoch(start wal.EpochStart) {
+	start.Previous.Epoch = m.epoch
 	m.epoch++
-	m.lostData = false
+	start.Epoch = m.epoch
+	m.startVersion = m.store.FormatVersion()
+	m.chain = m.chain.With(start, m.startVersion)
 	for client := range m.open {
 		m.disconnect(client)
 	}
@@ -163,7 +177,8 @@ func (m *replyModel) rollBack() {
 	m.fs = vfs.NewMem()
 	m.log = m.log[:1+m.IntN(len(m.log))]
 	m.openState()
-	m.lostData = true
+	m.beginEpoch(wal.EpochStart{CutAt: wal.LSN(len(m.log))})
+	m.certainFrom = m.epoch
 }
 
 func (m *replyModel) disconnect(client int) {
@@ -255,8 +270,7 @@ func (m *replyModel) execute(r *modelRequest) {
 // check compares the answer to the query for r with the log.
 func (m *replyModel) check(r *modelRequest) {
 	q := r.query
-	continuous := m.epoch == q.Link.Epoch || (m.epoch == q.Link.Epoch+1 && !m.lostData)
-	certain := continuous
+	certain := q.Link.Epoch >= m.certainFrom
 	var want [][]byte
 	for _, record := range m.log {
 		if record.request == r {
@@ -268,7 +282,7 @@ func (m *replyModel) check(r *modelRequest) {
 	}
 	x := m.evaluator.Begin(m.now)
 	defer x.Abort()
-	got, err := SavedReplies(x, q, continuous)
+	got, err := SavedReplies(x, q, m.chain.Connects(q.Link.Epoch, m.epoch))
 	m.must(err)
 	ok := len(got) >= len(want) && (!certain || slices.EqualFunc(got, want, bytes.Equal))
 	for i, reply := range got {

@@ -44,7 +44,7 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 // Applied is called in log order with the frames that have become visible, before any client that
 // waits for them gets its reply.
 func (s *Server) Applied(frames []*wal.Frame) {
-	s.recordEpochStart(frames)
+	s.epochs.record(frames, s.opts.StateVersion())
 	s.tracking.Applied(frames)
 	s.events.PublishUpTo(frames[len(frames)-1].Last())
 	if s.feed != nil {

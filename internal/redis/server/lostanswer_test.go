@@ -280,7 +280,7 @@ func TestLinkIsBoundToItsEpoch(t *testing.T) {
 	expect(t, []string{p.direct.reply()}, `["message" "c" "next"]`)
 }
 
-// R21: a missing reply proves something only to the link's own epoch and its direct successor.
+// R21: a missing reply proves something only in an epoch that is known to continue the link's.
 func TestQueryAcrossEpochs(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)}) // epoch 7
 	after5 := wal.Position{Epoch: 5}
@@ -295,7 +295,7 @@ func TestQueryAcrossEpochs(t *testing.T) {
 		"data loss":        {5, wal.EpochStart{Epoch: 7, Previous: after5, LostFrom: 3}, 1},
 		"rollback":         {5, wal.EpochStart{Epoch: 7, Previous: after5, CutAt: 3}, 1},
 	} {
-		s.epochStart.Store(&x.start)
+		s.epochs.chain = forward.EpochChain{}.With(x.start, 0)
 		o, err := s.forwardedOutcome(t.Context(), forward.OutcomeQuery{Link: forward.Identity{Epoch: x.link}, Count: 1})
 		if err != nil || len(o.Replies) != x.unknown {
 			t.Errorf("%s: %d unknown, %v; want %d", name, len(o.Replies), err, x.unknown)

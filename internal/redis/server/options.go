@@ -86,6 +86,8 @@ type Options struct {
 	// AgreedTime converts a reading of this host's clock to the time on which the nodes agree,
 	// which decides key expiry. Default: the reading itself.
 	AgreedTime func(time.Time) time.Time
+	// StateVersion returns the version of the applied state. Default: 0, for an unknown one.
+	StateVersion func() int
 	// Forward connects to the active. While this node is a standby, sessions on unix sockets
 	// forward their commands through it. If it is nil, commands that need the active are refused.
 	Forward forward.Forwarder
@@ -161,6 +163,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.AgreedTime == nil {
 		o.AgreedTime = func(host time.Time) time.Time { return host }
+	}
+	if o.StateVersion == nil {
+		o.StateVersion = func() int { return 0 }
 	}
 	if o.SocketMode == 0 {
 		o.SocketMode = 0o660

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"sync"
 	"time"
 
 	"repld/internal/kv"
@@ -23,7 +24,7 @@ func (s *Server) forwardedOutcome(ctx context.Context, q forward.OutcomeQuery) (
 			return backend.ReadOnlyError(q.Link.Epoch, "")
 		}
 		return seq.Record(s.opts.AgreedTime(time.Now()), func(t *kv.Txn) (err error) {
-			o.Replies, err = forward.SavedReplies(t, q, s.epochsContinuous(seq.Epoch(), q.Link.Epoch))
+			o.Replies, err = forward.SavedReplies(t, q, s.epochs.connect(q.Link.Epoch, seq.Epoch()))
 			return err
 		})
 	}, func(lsn wal.LSN, err error) {
@@ -55,35 +56,43 @@ func (s *Server) fenceLink(id forward.LinkID) {
 	session.end.Record(ending.Killed) // ends the wait of a blocked command
 }
 
-// recordEpochStart stores the epoch-start record of the newest epoch in the applied frames. If the
-// record cannot be read, epochsContinuous does not link that epoch to an earlier one.
-func (s *Server) recordEpochStart(frames []*wal.Frame) {
-	for _, f := range frames {
-		if known := s.epochStart.Load(); known != nil && known.Epoch == f.Epoch {
-			continue
-		}
-		start := wal.EpochStart{Epoch: f.Epoch}
-		err := f.EachIn(new([]byte), func(r wal.Record) error {
-			if r.Kind != wal.KindEpochStart || r.LSN != f.First {
-				return nil
-			}
-			return json.Unmarshal(r.Payload, &start)
-		})
-		if err != nil {
-			start = wal.EpochStart{Epoch: f.Epoch}
-		}
-		s.epochStart.Store(&start)
-	}
+// appliedEpochs follows the epochs of the applied log. It is safe for concurrent use.
+type appliedEpochs struct {
+	mu      sync.Mutex
+	chain   forward.EpochChain
+	version int // of the state before the next frames
 }
 
-// epochsContinuous reports whether the current epoch is the earlier one, or follows it directly and
-// without data loss. An epoch in between may have had an active of an older version, which lets
-// saved replies expire without a trace.
-func (s *Server) epochsContinuous(current, earlier wal.Epoch) bool {
-	if current == earlier {
-		return true
+// record is called with frames that were applied, and the state version after them.
+func (a *appliedEpochs) record(frames []*wal.Frame, version int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, f := range frames {
+		if a.chain.Last() != f.Epoch {
+			a.chain = a.chain.With(epochStartOf(f), a.version)
+		}
 	}
-	start := s.epochStart.Load()
-	return start != nil && start.Epoch == current && start.Previous.Epoch == earlier &&
-		start.LostFrom == 0 && start.CutAt == 0
+	a.version = version
+}
+
+func (a *appliedEpochs) connect(link, current wal.Epoch) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.chain.Connects(link, current)
+}
+
+// epochStartOf returns the record with which f begins its epoch. If there is none or it cannot be
+// read, the result has no predecessor.
+func epochStartOf(f *wal.Frame) wal.EpochStart {
+	start := wal.EpochStart{Epoch: f.Epoch}
+	err := f.EachIn(new([]byte), func(r wal.Record) error {
+		if r.Kind != wal.KindEpochStart || r.LSN != f.First {
+			return nil
+		}
+		return json.Unmarshal(r.Payload, &start)
+	})
+	if err != nil {
+		return wal.EpochStart{Epoch: f.Epoch}
+	}
+	return start
 }

@@ -34,7 +34,6 @@ import (
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
-	"repld/wal"
 )
 
 // Server accepts connections and runs a session on each.
@@ -58,8 +57,8 @@ type Server struct {
 	links        *forward.Pool
 	retries      *forward.Retries
 	aclLog       acl.Log
-	rights       acl.RightsCache                // of the users of forwarded commands
-	epochStart   atomic.Pointer[wal.EpochStart] // of the latest applied epoch
+	rights       acl.RightsCache // of the users of forwarded commands
+	epochs       appliedEpochs
 	contact      isolationWatch
 	gateWatch    gateWatch
 	secret       atomic.Pointer[Secret]
