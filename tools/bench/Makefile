@@ -150,10 +150,15 @@ bench-json: bench-tool $(KVROCKS) ## processor time of JSON commands on document
 bench-aging: bench-tool $(KVROCKS) ## 20 minutes of queues, sessions and a cache, compared with Kvrocks (BENCH='-aging-time 1m', '-aging trim' or '-aging scripts')
 	$(BENCHRUN) -aging all -systems repld,kvrocks -keys 100000 -value 256 -plot bin/$@.svg $(BENCH)
 
-.PHONY: bench-jobs
-bench-jobs: bench-tool ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
+.PHONY: bench-libraries bench-queues bench-jobs
+bench-libraries:
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients
 	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
+
+bench-queues: bench-tool bench-libraries bin/others/valkey-server@9.1 ## processor time of jobs, sessions and locks on either node's socket, compared with Valkey
+	$(BENCHRUN) -queues -systems socket,standby,valkey9-1 -rounds 5 -keys 1000 $(BENCH)
+
+bench-jobs: bench-tool bench-libraries ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)
 
 .PHONY: bench-quick

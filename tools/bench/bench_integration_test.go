@@ -87,3 +87,15 @@ func TestCommandRowsFindTheirData(t *testing.T) {
 		}
 	}
 }
+
+func TestQueueRowsFinishTheirJobs(t *testing.T) {
+	run := startServer(t)
+	for _, r := range queueRows {
+		if err := r.send(t.Context(), run, 0, 100); err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
+	}
+	if left, err := sendInline(run.socket, "EXISTS queue tasks unacked lock:99"); err != nil || left != ":0\r\n" {
+		t.Errorf("%q keys are left, %v", left, err)
+	}
+}

@@ -25,6 +25,7 @@ type deployment struct {
 	// For systems that use the Redis protocol: the socket, and whether WAIT 1 follows each SET.
 	socket string
 	wait   bool
+	user   harness.User // zero if the socket needs no login
 	// connector opens the connections of the load, if that takes more than dialing the socket.
 	connector func(context.Context) (net.Conn, error)
 	// waitReplicated waits until all replicas have caught up.

@@ -29,6 +29,7 @@
 //	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
 //	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements
 //	bench -commands .       processor time of the commands of every family
+//	bench -queues           processor time of a job, session or lock, with its deferred work
 //	bench -waits            waits of GET and SET beside another client's large command
 //	bench -slow-disk 1ms    cold reads on a model of a cloud disk, compared with Kvrocks
 //	bench -report FILE...   Markdown tables from files written by -json

@@ -24,8 +24,9 @@ var queues = []struct {
 }
 
 const (
-	jobClients = 64
-	jobBytes   = 100
+	jobClients  = 64
+	jobBytes    = 100
+	jobsTimeout = 5 * time.Minute
 )
 
 // jobs runs each job queue against each system in turn.
@@ -62,19 +63,26 @@ func (r *results) jobs(ctx context.Context, o options) error {
 	return nil
 }
 
-func (run *deployment) doJobs(ctx context.Context, o options, argv []string) (sample, error) {
-	if text, err := sendInline(run.socket, "FLUSHALL"); err != nil || !strings.HasPrefix(text, "+OK") {
-		return sample{}, fmt.Errorf("FLUSHALL: %q, %w", text, err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
+// queueCommand returns the command that runs a program of [queues].
+func (run *deployment) queueCommand(ctx context.Context, o options, argv []string) *exec.Cmd {
 	argv = append(argv, run.socket, fmt.Sprint(o.jobs))
 	if run.wait {
 		argv = append(argv, "wait")
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Env = append(os.Environ(), "REDIS_USERNAME="+run.user.Name, "REDIS_PASSWORD="+run.user.Password)
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
+
+func (run *deployment) doJobs(ctx context.Context, o options, argv []string) (sample, error) {
+	if text, err := sendInline(run.socket, "FLUSHALL"); err != nil || !strings.HasPrefix(text, "+OK") {
+		return sample{}, fmt.Errorf("FLUSHALL: %q, %w", text, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, jobsTimeout)
+	defer cancel()
+	cmd := run.queueCommand(ctx, o, argv)
 	before := usageOf(run, o.dir)
 	out, err := cmd.Output()
 	if err != nil {

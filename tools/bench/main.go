@@ -80,6 +80,9 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.large != "" {
 		return largeRun(ctx, o)
 	}
+	if o.queues {
+		return queuesRun(ctx, o)
+	}
 	if o.waits {
 		return waitsRun(ctx, o)
 	}

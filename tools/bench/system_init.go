@@ -38,6 +38,7 @@ func initSystems() (all []system) {
 			user, err := run.cluster.User("app")
 			endpoint := way.endpoint(active, standby, user)
 			run.socket = endpoint.Addr
+			run.user = user
 			run.connector = func(ctx context.Context) (net.Conn, error) { return logIn(ctx, endpoint) }
 			return run, err
 		}

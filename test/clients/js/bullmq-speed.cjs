@@ -6,7 +6,8 @@ const jobs = Number(count);
 const parallel = 64;
 
 const connection = () => {
-  const client = new Redis({ path, maxRetriesPerRequest: null });
+  const { REDIS_USERNAME: username, REDIS_PASSWORD: password } = process.env;
+  const client = new Redis({ path, username, password, maxRetriesPerRequest: null });
   const send = client.sendCommand.bind(client);
   let confirmed; // one WAIT for all that is sent at once: they are on one connection
   const confirm = () => {

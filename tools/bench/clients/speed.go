@@ -17,7 +17,10 @@ import (
 // phase took.
 func asynqSpeed(socket string, jobs int, wait bool) error {
 	const workers = 64
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket, PoolSize: 2 * workers})
+	node := asynqNode(socket)
+	client := redis.NewClient(&redis.Options{
+		Network: "unix", Addr: socket, Username: node.Username, Password: node.Password, PoolSize: 2 * workers,
+	})
 	if wait {
 		client.AddHook(waitHook{client})
 	}
