@@ -245,6 +245,9 @@ func (b *Backend) Switchover(ctx context.Context, to string) error {
 	return err
 }
 
+// Committed implements [backend.Backend].
+func (b *Backend) Committed() wal.LSN { return b.commit.LSN() }
+
 // Status implements [backend.Backend].
 func (b *Backend) Status() backend.Status {
 	st := b.fence.State()

@@ -70,6 +70,9 @@ type Backend interface {
 	// Active reports whether Status would return RoleActive, at a fraction of the cost.
 	Active() bool
 
+	// Committed returns that field of Status, at a fraction of the cost.
+	Committed() wal.LSN
+
 	// Status returns the group's current status for ROLE, INFO, HELLO and READONLY replies. It must
 	// be cheap and must not take the sequencer lock.
 	Status() Status

@@ -51,7 +51,7 @@ func (l *Link) Send(r Request, appendCommands func([]byte) []byte) error {
 	buf := l.encode(r, appendCommands)
 	_, err := l.Conn.Write(*buf)
 	if err == nil { // a yamux stream that has failed may still read it
-		recycleRequest(buf)
+		recycleMessage(buf)
 	}
 	return err
 }
@@ -63,22 +63,22 @@ func (l *Link) TrySend(r Request, appendCommands func([]byte) []byte) bool {
 		return false
 	}
 	buf := l.encode(r, appendCommands)
-	defer recycleRequest(buf)
+	defer recycleMessage(buf)
 	return l.channel.tryWrite(*buf)
 }
 
-// requestBuffers has the buffers in which requests are encoded, so that an idle link holds none.
-var requestBuffers = sync.Pool{New: func() any { return new([]byte) }}
+// messageBuffers has the buffers in which messages are encoded, so that an idle link holds none.
+var messageBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func recycleRequest(buf *[]byte) {
+func recycleMessage(buf *[]byte) {
 	if cap(*buf) <= maxFrame {
-		requestBuffers.Put(buf)
+		messageBuffers.Put(buf)
 	}
 }
 
 // encode returns the bytes of a request, which becomes the last one of the link.
 func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
-	buf := requestBuffers.Get().(*[]byte)
+	buf := messageBuffers.Get().(*[]byte)
 	l.grantsRoom = r.Effects && l.HasWindow()
 	if l.grantsRoom {
 		r.Proto |= effectsFlag

@@ -113,12 +113,18 @@ func (l *ServedLink) AnswerQuery(o Outcome) error {
 func (l *ServedLink) Refuse(why string) error { return l.write(AnswerHeader{Refusal: why}, nil) }
 
 func (l *ServedLink) write(head AnswerHeader, replies []byte) error {
-	b := head.Append(make([]byte, 0, 64), l.Version)
+	buf := messageBuffers.Get().(*[]byte)
+	b := head.Append((*buf)[:0], l.Version)
 	if len(replies) < outbox.NoCopyThreshold { // longer ones are not copied
 		b, replies = append(b, replies...), nil
 	}
 	_, err := l.w.Write(b)
-	if err == nil && replies != nil {
+	if err != nil {
+		return err // a yamux stream that has failed may still read b
+	}
+	*buf = b
+	recycleMessage(buf)
+	if replies != nil {
 		_, err = l.w.Write(replies)
 	}
 	return err

@@ -84,7 +84,8 @@ var endingScenarios = []endingScenario{
 	{name: "empty list", action: actSubmit, holds: true, onlyPop: true, obstruct: (*endingModel).emptyList},
 
 	{name: "forwarded", action: actForward, standby: true, input: "WAIT 0 0\r\n"},
-	{name: "sent from the loop", action: actSendFromLoop, standby: true, onlyWrite: true},
+	{name: "sent from the loop", action: actSendFromLoop, standby: true},
+	{name: "queued on the loop", action: actQueueOnLoop, standby: true, input: "MULTI\r\nGET n\r\nEXEC\r\nAUTH u p\r\n"},
 	{
 		name: "answered off the loop", action: actAwaitAnswer, standby: true, onlyWrite: true,
 		input: "GET large\r\n",

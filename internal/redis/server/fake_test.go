@@ -204,6 +204,8 @@ func (f *fakeBackend) applyLocked() error {
 func (f *fakeBackend) ConfirmActive() bool { return !f.stale.Load() }
 
 // TryConfirmActive implements backend.Backend.
+func (f *fakeBackend) Committed() wal.LSN { return f.Status().Committed }
+
 func (f *fakeBackend) TryConfirmActive() bool { return f.ConfirmActive() }
 
 // Ready implements Backend.

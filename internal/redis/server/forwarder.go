@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"repld/internal/base/writelimit"
 	"repld/internal/redis/backend"
@@ -41,6 +42,7 @@ type forwarder struct {
 	sent bool // an active may have received the last request, or any for a blocking command
 	// The link on which trySend has sent the batch, until its answer is read.
 	inFlight atomic.Pointer[forward.Link]
+	sentAt   time.Time // when trySend has sent a command that may block
 	// The link whose answer the session waits for, on an event loop or not. Other goroutines may
 	// load it.
 	awaited atomic.Pointer[forward.Link]
@@ -48,7 +50,8 @@ type forwarder struct {
 	// Set while the batch is one command that may block on the active.
 	wait    *wait
 	waitCtx context.Context // ends with wait
-	tried   bool            // an attempt to forward that command has failed
+	endWait func()
+	tried   bool // an attempt to forward that command has failed
 }
 
 // run executes the batch, forwarding commands to the active as needed. It returns early if this
@@ -59,14 +62,12 @@ func (f *forwarder) run(ctx context.Context) {
 	defer f.retry.Done()
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
-	if first := &s.batch.entries[s.batch.next]; (s.batch.mayBlockOnKey() || first.cmd != nil && first.cmd.IsWait()) && f.runsOnActive(first) {
-		w, waitCtx, end := s.blocker.beginWait(waitForData)
-		f.wait, f.waitCtx, f.tried, f.sent = w, waitCtx, false, false
-		defer func() {
-			end()
-			f.wait, f.waitCtx = nil, nil
-		}()
+	first := &s.batch.entries[s.batch.next]
+	mayBlock := s.batch.mayBlockOnKey() || (first.cmd != nil && first.cmd.IsWait())
+	if mayBlock && f.wait == nil && f.runsOnActive(first) {
+		f.beginBlocking()
 	}
+	defer f.endBlocking()
 	for f.inFlight.Load() != nil || s.mayRunNext() {
 		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
 		switch {

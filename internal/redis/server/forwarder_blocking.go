@@ -17,6 +17,19 @@ import (
 
 // This file handles forwarded commands that block on the active, and outlive it.
 
+// beginBlocking marks the session as blocked until [forwarder.endBlocking].
+func (f *forwarder) beginBlocking() {
+	f.wait, f.waitCtx, f.endWait = f.s.blocker.beginWait(waitForData)
+	f.tried, f.sent = false, false
+}
+
+func (f *forwarder) endBlocking() {
+	if f.wait != nil {
+		f.endWait()
+		f.wait, f.waitCtx, f.endWait = nil, nil, nil
+	}
+}
+
 // answerIfInterrupted ends a blocking command that had no effect, if its client has left or was
 // unblocked. It reports whether it did. A command that takes nothing is tried once in any case.
 func (f *forwarder) answerIfInterrupted() bool {

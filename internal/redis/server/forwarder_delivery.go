@@ -61,6 +61,9 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 		defer s.srv.opts.Memory.AddForwarding(-1)
 	}
 	d := delivery{end: end, began: time.Now(), deadline: deadline}
+	if f.wait != nil && f.inFlight.Load() != nil {
+		d.began = f.sentAt
+	}
 	for f.maySend(&d) {
 		a := attempt{rolesChanged: s.srv.active.Changed()}
 		if f.inFlight.Load() == nil && s.srv.active.Active() {

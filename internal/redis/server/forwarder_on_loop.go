@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"repld/internal/redis/commands"
 	"repld/internal/redis/ending"
@@ -16,6 +17,18 @@ import (
 // session's unsent replies.
 const maxLoopRequest = 32 << 10
 
+// chooseAction returns how the session goes on with a batch that must be forwarded.
+func (f *forwarder) chooseAction() action {
+	switch {
+	case !f.s.inLoop || f.s.batch.next > 0:
+	case f.queuesTransaction():
+		return actQueueOnLoop
+	case f.isSimpleRequest():
+		return actSendFromLoop
+	}
+	return actForward
+}
+
 // trySend sends the whole batch if that needs no waiting, and reports whether it did. If so, the
 // session is signaled when the answer begins to arrive, or never will.
 func (f *forwarder) trySend() (sent bool) {
@@ -26,7 +39,7 @@ func (f *forwarder) trySend() (sent bool) {
 			f.request.end()
 		}
 	}()
-	if !s.end.Allows(ending.Wait) {
+	if !s.end.Allows(ending.Wait) || (s.batch.mayBlockOnKey() && s.presence.Left()) {
 		return false // forwardCommands decides what becomes of the batch
 	}
 	l := f.links.TryAcquire()
@@ -39,9 +52,13 @@ func (f *forwarder) trySend() (sent bool) {
 		f.links.Release()
 		return false
 	}
-	f.sent = true
 	f.inFlight.Store(l)
-	f.beginWait(l, len(s.batch.entries), forward.Wait{Left: s.presence.Left})
+	if s.batch.mayBlockOnKey() {
+		f.blockOnLoop(l)
+	} else {
+		f.beginWait(l, len(s.batch.entries), forward.Wait{Left: s.presence.Left})
+	}
+	f.sent = true
 	if !s.end.Allows(ending.Wait) { // endWait may have found no request
 		l.CheckClient()
 	}
@@ -49,13 +66,66 @@ func (f *forwarder) trySend() (sent bool) {
 	return true
 }
 
-// isSimpleRequest reports whether the batch is one small request of commands that neither wait on
-// the active nor need more than their replies here.
+// blockOnLoop begins the wait of a blocking pop that was sent on l.
+func (f *forwarder) blockOnLoop(l *forward.Link) {
+	f.sentAt = time.Now()
+	f.beginBlocking()
+	stop := f.beginBlockedWait(l, 1)
+	end := f.endWait
+	f.endWait = func() {
+		stop()
+		end()
+	}
+}
+
+// queuesTransaction reports whether the batch only opens a transaction and adds commands to it,
+// except that it may end with its EXEC.
+func (f *forwarder) queuesTransaction() bool {
+	s := f.s
+	for i := range s.batch.entries {
+		switch cmd := s.batch.entries[i].cmd; {
+		case cmd == nil || cmd.Has(commands.Unbatched):
+			return false
+		case i == 0 && !s.tx.open:
+			if cmd.Name != "multi" {
+				return false
+			}
+		case cmd.Has(commands.Control):
+			return cmd.Name == "exec" && i > 0 && i == len(s.batch.entries)-1
+		}
+	}
+	return true
+}
+
+// queueOnLoop executes such a batch. It leaves EXEC to the next one, as if that had arrived later,
+// and likewise whatever follows a MULTI that was refused.
+func (f *forwarder) queueOnLoop() {
+	s := f.s
+	s.mode, s.miss = modeView, nil
+	s.clock.read()
+	for s.mayRunNext() && s.batch.entries[s.batch.next].cmd.Name != "exec" {
+		s.runCommand(s.batch.advance())
+		if !s.tx.open {
+			break
+		}
+	}
+	s.batch.deferRest()
+	s.finishBatch()
+}
+
+// isSimpleRequest reports whether the batch is one small request of commands that need nothing but
+// their replies here.
 func (f *forwarder) isSimpleRequest() bool {
 	s := f.s
-	if s.batch.next > 0 || s.batch.blocking || s.writeBlock != nil || s.tracker.subscriber != nil || s.tx.open ||
-		s.srv.active.Active() {
+	first := &s.batch.entries[0]
+	switch {
+	case s.batch.blocking, s.writeBlock != nil, s.tracker.subscriber != nil, s.srv.active.Active():
 		return false
+	case s.tx.open: // only EXEC runs on the active
+		return len(s.batch.entries) == 1 && s.tx.local == 0 && f.runsOnActive(first) &&
+			s.out.Len()+s.tx.bytes <= maxLoopRequest
+	case s.batch.mayTakeFromKey(): // no earlier reply may wait with it
+		return s.out.Len() == 0 && first.size <= maxLoopRequest && f.runsOnActive(first)
 	}
 	size := s.out.Len() // earlier replies wait for the answer, and must not delay reading it
 	for i := range s.batch.entries {
@@ -70,11 +140,12 @@ func (f *forwarder) isSimpleRequest() bool {
 // tryRelay completes the batch of [forwarder.trySend] if all of its replies have arrived.
 func (f *forwarder) tryRelay() {
 	s, l := f.s, f.inFlight.Load()
-	if end := len(s.batch.entries); l.HasFullAnswer(end) {
+	if end := len(s.batch.entries); l.HasFullAnswer(f.requestCommandCount(end)) {
 		f.inFlight.Store(nil)
 		refusal, err := f.receive(l, end)
 		f.endRequest(context.Background(), l, 0, end, refusal, err)
 		f.request.end()
 		s.finishBatch()
+		f.endBlocking()
 	}
 }

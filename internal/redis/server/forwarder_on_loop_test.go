@@ -19,6 +19,7 @@ type loopForwarding struct {
 	standby, active *Server
 	backend         *fakeBackend // of the active
 	direct          *peer        // a client of the active
+	other           *peer        // a second client of the standby
 	stream          net.Conn
 }
 
@@ -31,7 +32,8 @@ func newLoopForwarding(t *testing.T) *loopForwarding {
 	local := newFake(t)
 	makeStandby(local)
 	l.standby, path = startServer(t, Options{Backend: local, Forward: l.forwarder, ForwardWait: 30 * time.Second})
-	expect(t, dial(t, path).pipeline("RPUSH jobs a"), ":1") // leaves an idle link
+	l.other = dial(t, path)
+	expect(t, l.other.pipeline("RPUSH jobs a"), ":1") // leaves an idle link
 	l.peer = dial(t, path)
 	return l
 }
@@ -100,4 +102,49 @@ func TestCloseAnswersLoopRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, []string{l.reply()}, "-"+unknownWrite)
+}
+
+// R25: a pop that an event loop has sent ends like any other, and takes nothing afterwards.
+func TestLoopPopEnds(t *testing.T) {
+	unblock := func(l *loopForwarding, id string) {
+		expect(t, []string{l.other.do("CLIENT UNBLOCK " + id + " ERROR")}, ":1")
+	}
+	for want, end := range map[string]func(l *loopForwarding, id string){
+		`["q" "x"]`:          func(l *loopForwarding, _ string) { l.direct.do("RPUSH q x") },
+		"-" + unblockedReply: unblock,
+		"":                   func(l *loopForwarding, _ string) { _ = l.conn.Close() },
+	} {
+		l := newLoopForwarding(t)
+		blockedOn := func(s *Server) bool {
+			return slices.ContainsFunc(s.sessions(), func(s *Session) bool { return s.blocker.blocked() })
+		}
+		id := l.do("CLIENT ID")[1:]
+		l.sendFromLoop("BLPOP", "q", "0")
+		eventually(t, "it blocks", func() bool { return blockedOn(l.active) && blockedOn(l.standby) })
+		end(l, id)
+		if want != "" {
+			expect(t, []string{l.reply()}, want)
+		}
+		eventually(t, "it has ended", func() bool { return !blockedOn(l.active) && !blockedOn(l.standby) })
+		expect(t, []string{l.direct.do("RPUSH q y"), l.direct.do("LLEN q")}, ":1", ":1")
+	}
+}
+
+func TestLoopTransactionKeepsItsWatch(t *testing.T) {
+	l := newLoopForwarding(t)
+	l.do("WATCH n")
+	l.direct.do("INCR n")
+	l.pipeline("MULTI", "INCR n", "EXEC")
+	expect(t, []string{l.do("GET n")}, `"1"`)
+
+	expect(t, l.pipeline("MULTI", "INCR n"), "+OK", "+QUEUED")
+	release := l.backend.holdResults(t)
+	l.sendFromLoop("EXEC")
+	release()
+	expect(t, []string{l.reply()}, "[:2]")
+}
+
+func TestLoopForwardsWhatFollowsRefusedMulti(t *testing.T) {
+	l := newLoopForwarding(t)
+	expect(t, l.pipeline("MULTI now", "INCR n", "EXEC")[1:], ":1", "-ERR EXEC without MULTI")
 }

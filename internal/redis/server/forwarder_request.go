@@ -28,13 +28,20 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 			return nil, err
 		}
 	}
-	if w := f.wait; w != nil {
-		f.beginWait(l, end, forward.Wait{Left: func() bool { return w.ended() != nil }})
-		defer context.AfterFunc(f.waitCtx, l.CheckClient)()
+	if f.wait != nil {
+		defer f.beginBlockedWait(l, end)()
 	} else {
 		f.beginWait(l, end, forward.Wait{Left: f.s.presence.WatchLeft, CheckIfLate: true})
 	}
 	return f.receive(l, end)
+}
+
+// beginBlockedWait is [forwarder.beginWait] for a command that may block. Until stop is called, it
+// also tells the active if that is interrupted.
+func (f *forwarder) beginBlockedWait(l *forward.Link, end int) (stop func() bool) {
+	w := f.wait
+	f.beginWait(l, end, forward.Wait{Left: func() bool { return w.ended() != nil }})
+	return context.AfterFunc(f.waitCtx, l.CheckClient)
 }
 
 // beginWait lets [Session.endWait] reach l until the commands up to end are answered.
@@ -115,11 +122,9 @@ func (f *forwarder) header(l *forward.Link, end int) forward.Request {
 	s := f.s
 	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
 	r.Effects = f.anyEffects(end)
-	for i := s.batch.next; i < end; i++ {
-		r.Commands += f.wireCommandCount(&s.batch.entries[i])
-	}
+	r.Commands = f.requestCommandCount(end)
 	if l.Version >= forward.VersionOutcomes && f.savesReplies(end) {
-		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Status().Committed
+		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Committed()
 	}
 	return r
 }
@@ -140,6 +145,14 @@ func (f *forwarder) appendCommands(b []byte, end int) []byte {
 		b = forward.AppendCommand(b, e.args)
 	}
 	return b
+}
+
+// requestCommandCount returns the number of commands in a request from s.batch.next to end.
+func (f *forwarder) requestCommandCount(end int) (n int) {
+	for i := f.s.batch.next; i < end; i++ {
+		n += f.wireCommandCount(&f.s.batch.entries[i])
+	}
+	return n
 }
 
 // wireCommandCount returns the number of commands that are sent over the link for e.

@@ -346,7 +346,7 @@ func (h *linkHandler) awaitBackend(ctx context.Context) {
 			h.s.AbandonSubmission()
 			return
 		case <-progress:
-			if h.link.SendProgress(h.s.srv.opts.Backend.Status().Committed) != nil {
+			if h.link.SendProgress(h.s.srv.opts.Backend.Committed()) != nil {
 				_ = h.conn.Close() // no answer may follow a partly written message
 				h.s.end.Record(ending.SocketClosed)
 			}

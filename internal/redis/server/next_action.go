@@ -15,6 +15,7 @@ const (
 	actSubmit       // give the batch to the sequencer
 	actUpload       // give it the next chunk of a large string
 	actSendFromLoop // forward the batch without leaving the event loop
+	actQueueOnLoop  // queue the commands of a transaction that will be forwarded
 	actAnswerAtGate // refuse or redirect what needs the group's data
 	actFetch        // read from the disk what a command has missed
 	actPrecompute   // do the reads of a long write; see [longWork]
@@ -80,10 +81,7 @@ func (s *Session) nextAction() action {
 	case s.inLoop && s.mayStallLoop():
 		return actLeaveLoop
 	case s.fwd.mustForward() && !s.tryUnderLease():
-		if s.inLoop && s.fwd.isSimpleRequest() {
-			return actSendFromLoop
-		}
-		return actForward
+		return s.fwd.chooseAction()
 	case s.batch.blocking:
 		return actRunAlone
 	case s.router.route.gate != nil:

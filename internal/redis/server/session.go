@@ -236,6 +236,9 @@ func (s *Session) Step(ctx context.Context) conn.State {
 			return conn.Waiting
 		}
 		return conn.Blocking
+	case actQueueOnLoop:
+		s.fwd.queueOnLoop()
+		return conn.Flush
 	case actAnswerAtGate:
 		return s.answerAtGate()
 	case actFetch:
