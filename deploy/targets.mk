@@ -36,7 +36,7 @@ manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart, and 
 release: PLATFORM = linux-$(shell go env GOARCH)
 release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums for this architecture
 	$(if $(DIRTY),$(error a release needs a clean checkout: commit the changes that git status lists))
-	rm -rf bin/release && mkdir bin/release
+	rm -rf bin/release && mkdir -p bin/release
 	$(MAKE) image VERSION=$(RELEASE)
 	tar -czf bin/release/repld-$(RELEASE)-$(PLATFORM).tar.gz --owner=0 --group=0 \
 	  --transform 's,^,repld-$(RELEASE)/,' LICENSE -C bin/root/usr bin share

@@ -1,0 +1,67 @@
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - name: Compare the tag with the changelog
+        run: |
+          version=$(sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' CHANGELOG.md | head -n 1)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "the changelog's newest version is $version: tag v$version, or add a section"
+            exit 1
+          fi
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+      - run: sudo apt-get update && sudo apt-get install --yes podman
+      - run: make test
+      - run: make release
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.runner }}
+          path: bin/release
+          if-no-files-found: error
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          path: built
+      # Both builds have the chart and the manifests, so the checksums are written again.
+      - name: Merge the files
+        run: |
+          mkdir release
+          for build in built/*; do
+            (cd "$build" && sha256sum --check SHA256SUMS && rm SHA256SUMS)
+            cp "$build"/* release/
+          done
+          (cd release && sha256sum -- *) >SHA256SUMS
+      - name: Attach them to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+          CHANGELOG: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/CHANGELOG.md
+        run: |
+          gh release view "$GITHUB_REF_NAME" ||
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See the [changelog]($CHANGELOG)."
+          gh release upload "$GITHUB_REF_NAME" --clobber release/* SHA256SUMS
+          gh release edit "$GITHUB_REF_NAME" --draft=false
