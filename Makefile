@@ -61,6 +61,10 @@ test-portable: ## run the code for macOS on Linux: clients that block and close,
 	  -run 'FailoverDemo|QuickStart|ClosedWorker|CloseNotify|WithItsClient|AfterLeaving|Presence|PipelineIsSent' \
 	  ./test/demo ./test/e2e ./internal/redis/server ./internal/redis/conn
 
+.PHONY: test-arm64
+test-arm64: ## tier 1, the demo and the golden data on an emulated arm64 machine (needs root and QEMU; PKG=./wal for some)
+	TAGS=$(TAGS) test/arm64/run.sh bin/tools/arm64 $(PKG)
+
 PREFIX ?= /usr/local
 
 .PHONY: install

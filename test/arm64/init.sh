@@ -1,0 +1,41 @@
+#!/bin/busybox sh
+# The first process of the arm64 guest: see run.sh. If it exits, the machine stops.
+set -e
+/bin/busybox --install -s /bin
+mkdir -p /dev /proc /sys /etc /src /tmp
+mount -t devtmpfs dev /dev
+mount -t proc proc /proc
+mount -t sysfs sys /sys
+depmod
+modprobe -a virtio_pci virtio_blk
+mount -t ext4 /dev/vda /src
+mkdir /src/.tmp
+mount -o bind /src/.tmp /tmp
+ip link set lo up
+hostname guest
+echo '127.0.0.1 localhost guest' >/etc/hosts
+echo 'root:x:0:0::/tmp:/bin/sh' >/etc/passwd
+export PATH=/bin HOME=/tmp CI=true REPLD_BIN=/src/bin
+uname -srm
+
+# check DIR COMMAND... runs a test program in its package's directory.
+check() {
+	cd "/src/$1"
+	name=$1 began=$(date +%s) result=ok
+	shift
+	"$@" -test.timeout 2h >/output 2>&1 || { result=FAIL failed=1 && cat /output; }
+	echo "$result $name $(($(date +%s) - began)) s"
+}
+
+failed=
+if [ -d /src/bin ]; then
+	check test/demo env DEMO=1 /src/bin/demo.test -test.run TestFailoverDemo
+	tail -n 4 /output
+	# The golden data of all formats was written on amd64.
+	check test/e2e /src/bin/e2e.test -test.parallel 1 -test.run 'TestGolden(Cluster|States)$'
+fi
+while read -r package; do
+	check "$package" env GOGC=400 ./arm64.test -test.short </dev/null
+done </src/packages
+[ -n "$failed" ] || echo 'all tests have passed'
+poweroff -f
