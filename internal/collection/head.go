@@ -16,8 +16,7 @@ const (
 	maxPackedBytes    = 1 << 10
 	maxPackedElements = 128
 	maxPackedSingle   = 16 << 10 // size limit if there is only one element
-	repackElements    = 8        // an unpacked collection is packed again at this many elements,
-	repackBytes       = 256      // provided that they fit into this many bytes
+	packedIDBytes     = 40       // room for a UUID and its length; see packedLimit
 )
 
 // MaxName is the maximum length of the name of a consumer group or consumer.
@@ -88,12 +87,6 @@ func (h *head) Flags() byte { return h.flags }
 
 func (h *head) hasRemoved() bool { return h.flags&layout.FlagRemoved != 0 }
 
-// mayRepack reports whether a changed collection has few enough rows to be packed again.
-func (h *head) mayRepack() bool {
-	return h.id != 0 && h.changed && h.n > 0 && h.n <= repackElements && !h.hasRemoved() &&
-		!h.MayHaveLongMembers() // each write would read one to find out
-}
-
 // save writes the meta row, or deletes the key if the collection is empty.
 func (h *head) save(bounds []byte) error {
 	switch {
@@ -142,12 +135,28 @@ func (h *head) splicePacked(from, to int, b []byte) {
 
 // fitsPacked reports whether the collection stays packed with one more element of size bytes.
 func (h *head) fitsPacked(size int) bool {
-	return h.n == 0 && size <= maxPackedSingle || h.n < maxPackedElements && len(h.rest)+size <= maxPackedBytes
+	return h.n < maxPackedElements && len(h.rest)+size <= h.packedLimit(h.n+1)
 }
 
 // staysPacked reports whether the collection can stay packed if its elements total size bytes.
 func (h *head) staysPacked(size int) bool {
-	return size <= maxPackedBytes || h.n == 1 && size <= maxPackedSingle
+	return size <= h.packedLimit(h.n)
+}
+
+// packedLimit returns the size up to which n elements are packed. Each change logs all of them.
+// Above maxPackedBytes, that pays only for lists and sorted sets of IDs, whose rows job queues and
+// rate limiters would otherwise scan. internal/kv/DESIGN.md has the measurements.
+func (h *head) packedLimit(n int) int {
+	const scoreBytes = 8
+	switch {
+	case n == 1:
+		return maxPackedSingle
+	case h.typ == kv.TypeList:
+		return max(maxPackedBytes, n*packedIDBytes)
+	case h.typ == kv.TypeZSet:
+		return max(maxPackedBytes, n*(scoreBytes+packedIDBytes))
+	}
+	return maxPackedBytes
 }
 
 // switchToUnpacked allocates an ID and switches to one row per element. The caller must write those
@@ -159,15 +168,6 @@ func (h *head) switchToUnpacked() error {
 	}
 	h.id, h.flags, h.changed = id, h.flags|layout.FlagRows, true
 	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
-}
-
-// switchToPacked switches to the packed encoding. The caller must have deleted all rows except the
-// owner row.
-func (h *head) switchToPacked() error {
-	err := h.deleteRow([]byte{layout.NameOwner})
-	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
-	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
-	return err
 }
 
 func (h *head) setRow(name, value []byte) error {

@@ -227,12 +227,10 @@ func TestListIndex(t *testing.T) {
 		s.edit(&l, 300, func(i int) error { return l.Push(formatInt(i), false) })
 		for range 5 {
 			s.edit(&l, 100, func(int) error {
-				var at ListPos
-				err := l.Each(150, false, func(p ListPos, _ []byte) bool { at = p.Clone(); return false })
-				return errors.Join(err, l.Insert(at, nil, false))
+				return l.Insert(s.position(&l, l.n/2, false), nil, false) // between the two latest
 			})
 		}
-		if l.fractional >= 500 {
+		if l.fractional >= 400 {
 			t.Error("the list was not renumbered")
 		}
 		s.finish()

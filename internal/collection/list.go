@@ -208,19 +208,10 @@ func (l *List) Replace(at ListPos, element []byte) error {
 		l.splicePacked(at.from, at.to, l.body)
 		return nil
 	}
-	index := l.indexOf(at)
 	if err := l.unpack(); err != nil {
 		return err
 	}
-	return l.setRow(l.rowName(l.first+uint64(index)), element)
-}
-
-func (l *List) indexOf(at ListPos) int {
-	i := 0
-	for b := l.rest; len(l.rest)-len(b) < at.from; i++ {
-		_, b = cutString(b)
-	}
-	return i
+	return l.setRow(l.rowName(l.first+uint64(at.index)), element)
 }
 
 // Remove removes the elements at the given positions, which must be in list order.
@@ -232,11 +223,11 @@ func (l *List) Remove(positions []ListPos) error {
 		}
 		return nil
 	}
-	for _, p := range positions {
+	for removed, p := range positions {
 		var err error
-		switch pos := binary.BigEndian.Uint64(p.name[1:]); {
-		case l.fractional == 0 && (pos == l.first || pos == l.last):
-			err = l.removeEnd(p.name, pos == l.first)
+		switch index := p.index - removed; {
+		case index == 0 || index == l.n-1:
+			err = l.removeEnd(p.name, index == 0)
 		case l.hasDensePositions():
 			l.index.startDense()
 			fallthrough
@@ -353,11 +344,6 @@ func (l *List) Save() error {
 	if err := l.index.save(); err != nil {
 		return err
 	}
-	if l.mayRepack() {
-		if err := l.repack(); err != nil {
-			return err
-		}
-	}
 	var bounds []byte
 	if l.id != 0 {
 		bounds = binary.BigEndian.AppendUint64(make([]byte, 0, 26), l.first)
@@ -365,32 +351,6 @@ func (l *List) Save() error {
 		bounds = binary.AppendUvarint(bounds, l.fractional)
 	}
 	return l.save(bounds)
-}
-
-func (l *List) repack() error {
-	var packed []byte
-	var names [][]byte
-	it := l.iterRows(false)
-	for it.Next() && len(packed) <= repackBytes {
-		packed = appendString(packed, it.Value())
-		names = append(names, bytes.Clone(it.Name()))
-	}
-	if err := it.Close(); err != nil || len(packed) > repackBytes {
-		return err
-	}
-	if len(names) != l.n {
-		return l.countMismatchError()
-	}
-	for _, name := range names {
-		if err := l.deleteRow(name); err != nil {
-			return err
-		}
-	}
-	if err := l.switchToPacked(); err != nil {
-		return err
-	}
-	l.splicePacked(0, 0, packed)
-	return nil
 }
 
 // Encoding returns the reply to OBJECT ENCODING.

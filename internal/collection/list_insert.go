@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 
 	"repld/internal/kv"
-	"repld/internal/kv/layout"
 )
 
 // Insert inserts an element before or after a position.
@@ -22,11 +21,10 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 			l.n++
 			return nil
 		}
-		index := l.indexOf(at)
 		if err := l.unpack(); err != nil {
 			return err
 		}
-		at.name = bytes.Clone(l.rowName(l.first + uint64(index)))
+		at.name = bytes.Clone(l.rowName(l.first + uint64(at.index)))
 	}
 	neighbour, err := l.neighbor(at.name, before)
 	if err != nil {
@@ -61,17 +59,17 @@ func (l *List) Insert(at ListPos, element []byte, before bool) error {
 // wholeNameLen is the length of the row name for a position without a fraction.
 const wholeNameLen = 1 + 8
 
-// maxNameLen is the maximum length of an element's row name. A few hundred insertions at the same
-// point reach it, and the list is then renumbered.
+// maxNameLen is the maximum length of an element's row name. A few hundred insertions reach it if
+// each falls between the two latest, and the list is then renumbered.
 const maxNameLen = wholeNameLen + 48
 
 // neighbor returns the name of the preceding or following row, or nil if there is none.
 func (l *List) neighbor(name []byte, before bool) ([]byte, error) {
 	var it *kv.RowIterator
 	if before {
-		it = l.rows.ScanRows(l.id, []byte{layout.NameElement}, name, true)
+		it = l.scanKeys(nil, name[1:], true)
 	} else {
-		it = l.rows.ScanRows(l.id, append(bytes.Clone(name), 0), []byte{layout.NameElement + 1}, false)
+		it = l.scanKeys(append(bytes.Clone(name[1:]), 0), nil, false)
 	}
 	var found []byte
 	if it.Next() {
@@ -92,25 +90,66 @@ func rowNameBetween(low, high []byte) []byte {
 	if n >= wholeNameLen && n < len(low) && n < len(high) && high[n]-low[n] > 1 {
 		return append(name[:n], low[n]+(high[n]-low[n])/2)
 	}
-	if n == len(low) { // low is a prefix of high: append a smaller suffix
-		for ; n < len(high) && high[n] == 0; n++ {
-			name = append(name, 0)
-		}
-		if n == len(high) {
-			return nil
-		}
-		if high[n] > 1 {
-			return append(name, high[n]/2)
-		}
-		return append(name, 0, 0x80)
+	if n == len(low) { // low is a prefix of high
+		return appendFractionBelow(name, high[n:])
 	}
 	// high is larger in an earlier byte, so increasing a later byte of low stays below it.
-	for i := max(n+1, wholeNameLen); i < len(low); i++ {
-		if low[i] < 0xff {
-			return append(name[:i], byte((int(low[i])+0x100)/2))
-		}
+	n = max(n+1, wholeNameLen)
+	return appendFractionAbove(name[:n], low[n:])
+}
+
+// appendFractionAbove appends a fraction that is greater than f.
+//
+// Halving the gap suits scattered insertions, but a series in one direction would add a bit each
+// time. Such a series leads to fractions that begin with 0xff. After k such bytes, the next k are
+// therefore a counter, and the length grows with the logarithm of the number of insertions.
+func appendFractionAbove(name, f []byte) []byte {
+	k := countLeading(f, 0xff)
+	switch {
+	case len(f) == 0:
+		return append(name, 0x80)
+	case k == 0:
+		return append(name, byte((int(f[0])+0x100)/2))
 	}
-	return append(name, 0x80)
+	next := make([]byte, 2*k)
+	copy(next, f)
+	i := len(next) - 1
+	for next[i] == 0xff {
+		i--
+	}
+	next[i]++
+	return append(name, next[:i+1]...)
+}
+
+// appendFractionBelow is the counterpart of [appendFractionAbove], and counts down after zero
+// bytes. It returns nil if f has no other bytes.
+func appendFractionBelow(name, f []byte) []byte {
+	switch k := countLeading(f, 0); k {
+	case len(f):
+		return nil
+	case 0:
+		name = append(name, f[0]/2)
+	default:
+		previous := make([]byte, 2*k)
+		copy(previous, f)
+		i := len(previous) - 1
+		for ; previous[i] == 0; i-- {
+			previous[i] = 0xff
+		}
+		previous[i]--
+		name = append(name, previous...)
+	}
+	if name[len(name)-1] == 0 {
+		return append(name, 0x80)
+	}
+	return name
+}
+
+func countLeading(b []byte, c byte) (n int) {
+	for n < len(b) && b[n] == c {
+		n++
+	}
+	return n
 }
 
 // renumber moves all elements to whole positions, leaving one free before or after at. It stores

@@ -51,7 +51,9 @@ func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) 
 	}
 	var low, high []byte
 	skip := from
+	step := 1
 	if reverse {
+		step = -1
 		skip = l.n - 1 - from
 	}
 	if l.hasDensePositions() || skip > maxSkippedRows {
@@ -66,16 +68,21 @@ func (l *List) each(from int, reverse bool, fn func(at ListPos, element []byte) 
 		}
 	}
 	it := l.scanKeys(low, high, reverse)
-	for it.Next() {
-		if skip--; skip < 0 && !fn(ListPos{name: it.Name()}, it.Value()) {
+	for index := from; it.Next(); {
+		if skip--; skip >= 0 {
+			continue
+		}
+		if !fn(ListPos{name: it.Name(), index: index}, it.Value()) {
 			break
 		}
+		index += step
 	}
 	return it.Close()
 }
 
 // ListPos is the position of a list element. It is valid until the list changes.
 type ListPos struct {
+	index    int
 	name     []byte // row name in an unpacked list
 	from, to int    // byte range in a packed list
 }
@@ -91,7 +98,7 @@ func (l *List) eachPacked(from int, reverse bool, fn func(ListPos, []byte) bool)
 	i := 0
 	for b := l.rest; len(b) > 0; i++ {
 		e, next := cutString(b)
-		p := ListPos{from: len(l.rest) - len(b), to: len(l.rest) - len(next)}
+		p := ListPos{index: i, from: len(l.rest) - len(b), to: len(l.rest) - len(next)}
 		b = next
 		if reverse {
 			if i > from {
@@ -104,9 +111,9 @@ func (l *List) eachPacked(from int, reverse bool, fn func(ListPos, []byte) bool)
 			return nil
 		}
 	}
-	for _, start := range slices.Backward(starts) {
+	for i, start := range slices.Backward(starts) {
 		e, next := cutString(l.rest[start:])
-		if !fn(ListPos{from: start, to: len(l.rest) - len(next)}, e) {
+		if !fn(ListPos{index: i, from: start, to: len(l.rest) - len(next)}, e) {
 			return nil
 		}
 	}

@@ -164,28 +164,6 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 
 // Save writes the meta row.
 func (s *Set) Save() error {
-	if s.mayRepack() {
-		var packed []byte
-		if err := s.Each(func(m []byte) bool {
-			packed = appendString(packed, m)
-			return len(packed) <= repackBytes
-		}); err != nil {
-			return err
-		}
-		if len(packed) <= repackBytes {
-			for b := packed; len(b) > 0; {
-				var m []byte
-				m, b = cutString(b)
-				if err := s.deleteRow(s.memberRowName(layout.NameMember, m)); err != nil {
-					return err
-				}
-			}
-			if err := s.switchToPacked(); err != nil {
-				return err
-			}
-			s.splicePacked(0, 0, packed)
-		}
-	}
 	return s.save(nil)
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // The longest strings that state version 3 stores in the meta row. One row is the fastest to read
-// and to replace, so the limit is lower for a string that is changed in part.
+// and to replace, so the limit is lower for a string that is changed in part or whose TTL changes.
 const (
 	maxInlineBytes       = 512 << 10
 	maxEditedInlineBytes = 16 << 10

@@ -164,11 +164,21 @@ func (t *Txn) SetExpire(key []byte, expireAt int64) (bool, error) {
 	if e.ExpireAt == expireAt {
 		return true, nil
 	}
-	// Set splits a long string from state version 2. That adds bytes, so it needs room.
-	if e.Type == TypeString && !t.q.size.Full() {
-		return true, t.Set(key, e.Value, expireAt)
+	// Chunks add bytes, so they need room.
+	if expiryChunksString(e) && t.FormatV3() && !t.q.size.refusesGrowth() {
+		return true, t.setChunked(key, e.Value, expireAt)
 	}
 	return true, t.putMetaRow(t.metaRow(key), e.Type, e.Value, expireAt)
+}
+
+// expiryChunksString reports whether a new expiry should move the value of e into chunks, so that
+// later ones do not log it again. A first TTL is often the only one, and one row is faster to read.
+func expiryChunksString(e Entry) bool {
+	limit := maxEditedInlineBytes
+	if e.ExpireAt == 0 {
+		limit = maxInlineBytes // state version 2 stored longer strings in the meta row
+	}
+	return e.Type == TypeString && len(e.Value) > limit
 }
 
 // Clear removes every key (FLUSHALL), by one range delete.

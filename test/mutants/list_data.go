@@ -6,8 +6,8 @@ var scoreTests = Layer{Name: "commands", Package: "./internal/redis/commands/zse
 
 var dataMutants = []Mutant{
 	{Name: "list-position-overflows", Rule: "R1", Critical: true, File: "internal/collection/list_insert.go",
-		Find:    "byte((int(low[i])+0x100)/2)",
-		Replace: "low[i]+(0xff-low[i]+1)/2", Layers: layers(collectionTests.only("TestListPositionsBetween"))},
+		Find:    "byte((int(f[0])+0x100)/2)",
+		Replace: "f[0]+(0xff-f[0]+1)/2", Layers: layers(collectionTests.only("TestListPositionsBetween"))},
 	{Name: "open-infinite-bound-is-the-end", Rule: "R1", Critical: true, File: "internal/collection/zset_rank.go",
 		Find:    "top != nil && bytes.Compare(to.at, top) >= 0)",
 		Replace: "top != nil)", Layers: layers(scoreTests.only("TestScoreBounds"))},
