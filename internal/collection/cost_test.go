@@ -26,16 +26,38 @@ func (s *state) cost(c editable, fn func() error) (cost kv.Cost) {
 // growable is a collection of any type that can be packed.
 type growable struct {
 	editable
-	add func(element []byte) error
+	add    func(element []byte) error
+	remove func(element []byte) error // the last one added
+	packed func() bool
 }
 
 func growables() map[string]growable {
 	l, h, set, z := new(List), new(Hash), new(Set), new(ZSet)
 	return map[string]growable{
-		"list": {l, func(e []byte) error { return l.Push(e, false) }},
-		"hash": {h, func(e []byte) error { _, err := h.Set(formatInt(h.n), e); return err }},
-		"set":  {set, func(e []byte) error { _, err := set.Add(e); return err }},
-		"zset": {z, func(e []byte) error { return z.Set(ScoredMember{e, float64(z.n)}, 0, false) }},
+		"list": {
+			l,
+			func(e []byte) error { return l.Push(e, false) },
+			func([]byte) error { _, err := l.Pop(false, nil); return err },
+			l.Packed,
+		},
+		"hash": {
+			h,
+			func(e []byte) error { _, err := h.Set(formatInt(h.n), e); return err },
+			func([]byte) error { _, err := h.Delete(formatInt(h.n - 1)); return err },
+			h.Packed,
+		},
+		"set": {
+			set,
+			func(e []byte) error { _, err := set.Add(e); return err },
+			func(e []byte) error { _, err := set.Remove(e); return err },
+			set.Packed,
+		},
+		"zset": {
+			z,
+			func(e []byte) error { return z.Set(ScoredMember{e, float64(z.n)}, 0, false) },
+			func(e []byte) error { return z.Remove(ScoredMember{e, float64(z.n - 1)}) },
+			z.Packed,
+		},
 	}
 }
 
@@ -46,12 +68,74 @@ func TestSmallWriteBesideLargeElement(t *testing.T) {
 			s := newState(t, 1)
 			s.write((*kv.Txn).RaiseFormat)
 			s.edit(c, 1, func(int) error { return c.add(make([]byte, 50_000)) })
-			if cost := s.cost(c, func() error { return c.add([]byte("small")) }); cost.Bytes > 500 {
-				t.Errorf("adding 5 bytes costs %+v", cost)
+			for turn, size := range []int{5, 400, 5, 5, 400} {
+				const failover = 2 // the new active has to look once
+				if turn == failover {
+					s.apply()
+					s.seq = s.store.NewEvaluator()
+				}
+				e := bytes.Repeat([]byte("e"), size)
+				added := s.cost(c, func() error { return c.add(e) })
+				removed := s.cost(c, func() error { return c.remove(e) })
+				if added.Bytes > 5000 || (removed.Bytes > 5000 && turn != failover) {
+					t.Errorf("turn %d: adding costs %+v, and removing %+v", turn, added, removed)
+				}
 			}
 			s.finish()
 		})
 	}
+}
+
+func TestShortQueueCostsAsMuchAsLongOne(t *testing.T) {
+	rows := func(length int) (n int) {
+		s := newState(t, 1)
+		defer s.finish()
+		var l List
+		push := func(int) error { return l.Push(make([]byte, 100), true) }
+		pop := func() error { _, err := l.Pop(false, nil); return err }
+		s.edit(&l, 20, push)
+		s.edit(&l, 20-length, func(int) error { return pop() })
+		s.edit(&l, 20, func(int) error { return errors.Join(push(0), pop()) })
+		for range 20 {
+			s.edit(&l, 1, push)
+			n += s.cost(&l, pop).Rows
+		}
+		return n
+	}
+	if short, long := rows(4), rows(15); short != long {
+		t.Errorf("pops touch %d rows in a short queue, and %d in a long one", short, long)
+	}
+}
+
+func TestTinyCollectionIsPackedAgain(t *testing.T) {
+	for name, c := range growables() {
+		for size, n := range map[int]int{2000: 1, 100: 20, 3: 200} {
+			s := newState(t, 1)
+			element := func(i int) []byte { return fmt.Appendf(nil, "%0*d", size, i) }
+			s.edit(c, 1, func(int) error { return c.add([]byte("stays")) })
+			s.edit(c, n, func(i int) error { return c.add(element(i)) })
+			wasPacked := c.packed()
+			for i := range n {
+				s.edit(c, 1, func(int) error { return c.remove(element(n - 1 - i)) })
+			}
+			if wasPacked || !c.packed() {
+				t.Errorf("%s, %d of %d bytes: packed %t, then %t", name, n, size, wasPacked, c.packed())
+			}
+			s.finish()
+		}
+	}
+}
+
+func TestHashIsPackedAgainWhenValueShrinks(t *testing.T) {
+	s := newState(t, 1)
+	var h Hash
+	for i, size := range []int{2000, 1, 1} {
+		s.edit(&h, 1, func(int) error { _, err := h.Set(formatInt(i%2), make([]byte, size)); return err })
+		if h.Packed() != (i != 1) {
+			t.Errorf("write %d: packed is %t", i, h.Packed())
+		}
+	}
+	s.finish()
 }
 
 // position returns the position of the element with index i.

@@ -4,8 +4,7 @@
 // A small collection is packed: its elements are stored in the key's meta row, so a nearly empty
 // queue or a session with ten fields takes one row. A collection that grows is unpacked: it gets a
 // kv.ID, and each element gets a row under that ID. The meta row then holds the element count and,
-// for some types, bounds. It stays unpacked until it is empty, because a write would have to read
-// the other elements to learn whether they fit again.
+// for some types, bounds. A collection that shrinks is packed again.
 //
 // # Format
 //
@@ -88,13 +87,13 @@
 // ([LiveRows]). Neither does a row 30 whose score and member name such a row 31.
 //
 // Ranges do not overlap. The write of a row inside one splits it. [SweepRemoved] deletes the rows,
-// moves the start, and finally clears the flag. The flag without a row 09 is valid. The stored byte
-// count includes the rows until they are deleted.
+// moves the start, and finally clears the flag; until then the collection is not packed again. The
+// flag without a row 09 is valid. The stored byte count includes the rows until they are deleted.
 //
 // # Long members
 //
 // From state version 5, a field or member may be longer than layout.MaxShortMember (64 KiB). Its
-// collection gets layout.FlagLongMembers, and is never packed. The member moves into the value
+// collection gets layout.FlagLongMembers, and stays unpacked. The member moves into the value
 // of its element row, whose name has d, its SHA-256 digest. Index rows refer to that name:
 //
 //	name                    value

@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"repld/internal/kv"
@@ -108,7 +109,9 @@ func (h *Hash) SetWithExpiry(field, value []byte, expireAt int64) (added bool, e
 	}
 	was := int64(0)
 	if ok {
-		was, _ = cutExpiry(row)
+		var old []byte
+		was, old = cutExpiry(row)
+		h.shrunk = h.shrunk || len(value) < len(old)
 	} else {
 		h.n++
 		h.changed = true
@@ -254,7 +257,42 @@ func (h *head) scan(kind byte, cursor uint64, count int, fn func(member, value [
 
 // Save writes the meta row.
 func (h *Hash) Save() error {
+	if h.mayRepack() {
+		if err := h.repack(); err != nil {
+			return err
+		}
+	}
 	return h.save(h.ttlHeader())
+}
+
+// repack packs the few fields that are left, if they are small.
+func (h *Hash) repack() error {
+	packed := bytes.Clone(h.ttlHeader())
+	size := 0
+	if err := h.eachRow(layout.NameField, 0, func(_ uint32, field, row []byte) bool {
+		if size += h.noteRow(h.memberRowName(layout.NameField, field), len(row)); size > repackBytes {
+			return false
+		}
+		// Includes expired fields.
+		expireAt, value := cutExpiry(row)
+		packed = h.appendElement(packed, field, value, expireAt)
+		return true
+	}); err != nil || size > repackBytes {
+		return err
+	}
+	for b := packed[len(h.ttlHeader()):]; len(b) > 0; {
+		f, _, expireAt, next := h.decodeElement(b)
+		if err := h.deleteRow(h.memberRowName(layout.NameField, f)); err != nil {
+			return err
+		}
+		if err := h.updateExpiryIndex(f, expireAt, 0); err != nil {
+			return err
+		}
+		b = next
+	}
+	err := h.switchToPacked()
+	h.splicePacked(0, 0, packed)
+	return err
 }
 
 // Encoding returns the reply to OBJECT ENCODING.

@@ -12,12 +12,20 @@ import (
 )
 
 // Limits for packed collections. They are not part of the format: readers accept any size.
+//
+// Limits of 1, 2, 4 and 8 KiB were measured (internal/kv/DESIGN.md). At 4 KiB, jobs of 2 KB took
+// 0.7 to 0.85 of the active's time, but 1.9 to 2.6 times the log, and SINTER 2.7 times as long.
+// Packing only lists and sorted sets of IDs beyond 1 KiB cut the time of a busy queue and a sliding
+// window to about 0.6, for 300 to 700 more bytes of log.
 const (
 	maxPackedBytes    = 1 << 10
 	maxPackedElements = 128
 	maxPackedSingle   = 16 << 10 // size limit if there is only one element
 	packedIDBytes     = 40       // room for a UUID and its length; see packedLimit
 )
+
+// scoreBytes is the size of a stored score.
+const scoreBytes = 8
 
 // MaxName is the maximum length of the name of a consumer group or consumer.
 const MaxName = 64 << 10
@@ -40,6 +48,7 @@ type head struct {
 	expireAt int64
 	exists   bool // the key existed when it was opened
 	changed  bool // the meta row must be written
+	shrunk   bool // an element row has been deleted or may have become shorter
 	// abandoned is set if the collection has been emptied without deleting its rows.
 	abandoned bool
 
@@ -145,9 +154,8 @@ func (h *head) staysPacked(size int) bool {
 
 // packedLimit returns the size up to which n elements are packed. Each change logs all of them.
 // Above maxPackedBytes, that pays only for lists and sorted sets of IDs, whose rows job queues and
-// rate limiters would otherwise scan. internal/kv/DESIGN.md has the measurements.
+// rate limiters would otherwise scan.
 func (h *head) packedLimit(n int) int {
-	const scoreBytes = 8
 	switch {
 	case n == 1:
 		return maxPackedSingle
@@ -167,7 +175,17 @@ func (h *head) switchToUnpacked() error {
 		return err
 	}
 	h.id, h.flags, h.changed = id, h.flags|layout.FlagRows, true
+	h.txn.RowSizes(id).Reset() // a discarded record may have had the ID
 	return h.txn.SetRow(h.key, id, []byte{layout.NameOwner}, h.key)
+}
+
+// switchToPacked switches to the packed encoding. The caller must have deleted all rows except the
+// owner row.
+func (h *head) switchToPacked() error {
+	err := h.deleteRow([]byte{layout.NameOwner})
+	h.id, h.flags, h.changed = 0, h.flags&^layout.FlagRows, true
+	h.rest, h.owned = append(h.buf[:0], h.rest[:0]...), true
+	return err
 }
 
 func (h *head) setRow(name, value []byte) error {
@@ -176,10 +194,14 @@ func (h *head) setRow(name, value []byte) error {
 			return err
 		}
 	}
+	h.noteRow(name, len(value))
 	return h.txn.SetRow(h.key, h.id, name, value)
 }
 
-func (h *head) deleteRow(name []byte) error { return h.txn.DeleteRow(h.key, h.id, name) }
+func (h *head) deleteRow(name []byte) error {
+	h.noteDeletion(name)
+	return h.txn.DeleteRow(h.key, h.id, name)
+}
 
 // cutString decodes a length-prefixed string. It panics on invalid input: this package wrote the
 // data, so that means a bug or corruption.

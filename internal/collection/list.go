@@ -201,6 +201,7 @@ func (l *List) packedEndElement(left bool) (from, to int, e []byte) {
 // Replace overwrites the element at a position.
 func (l *List) Replace(at ListPos, element []byte) error {
 	if l.id != 0 {
+		l.shrunk = true
 		return l.setRow(at.name, element)
 	}
 	l.body = appendString(l.body[:0], element)
@@ -344,6 +345,11 @@ func (l *List) Save() error {
 	if err := l.index.save(); err != nil {
 		return err
 	}
+	if l.mayRepack() {
+		if err := l.repack(); err != nil {
+			return err
+		}
+	}
 	var bounds []byte
 	if l.id != 0 {
 		bounds = binary.BigEndian.AppendUint64(make([]byte, 0, 26), l.first)
@@ -351,6 +357,36 @@ func (l *List) Save() error {
 		bounds = binary.AppendUvarint(bounds, l.fractional)
 	}
 	return l.save(bounds)
+}
+
+func (l *List) repack() error {
+	var packed []byte
+	var names [][]byte
+	it := l.iterRows(false)
+	size := 0
+	for it.Next() {
+		if size += l.noteRow(it.Name(), len(it.Value())); size > repackBytes {
+			break
+		}
+		packed = appendString(packed, it.Value())
+		names = append(names, bytes.Clone(it.Name()))
+	}
+	if err := it.Close(); err != nil || size > repackBytes {
+		return err
+	}
+	if len(names) != l.n {
+		return l.countMismatchError()
+	}
+	for _, name := range names {
+		if err := l.deleteRow(name); err != nil {
+			return err
+		}
+	}
+	if err := l.switchToPacked(); err != nil {
+		return err
+	}
+	l.splicePacked(0, 0, packed)
+	return nil
 }
 
 // Encoding returns the reply to OBJECT ENCODING.

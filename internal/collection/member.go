@@ -146,6 +146,7 @@ func (h *head) withIndexedMember(r indexRow, fn func(member []byte)) error {
 
 // deleteMemberRow deletes the element row of a member.
 func (h *head) deleteMemberRow(name, member []byte) error {
+	h.noteDeletion(name)
 	return h.txn.DeleteElement(h.key, h.id, name, member)
 }
 

@@ -164,6 +164,32 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte)) (next uint6
 
 // Save writes the meta row.
 func (s *Set) Save() error {
+	if s.mayRepack() {
+		var packed []byte
+		size := 0
+		if err := s.Each(func(m []byte) bool {
+			if size += s.noteRow(s.memberRowName(layout.NameMember, m), 0); size > repackBytes {
+				return false
+			}
+			packed = appendString(packed, m)
+			return true
+		}); err != nil {
+			return err
+		}
+		if size <= repackBytes {
+			for b := packed; len(b) > 0; {
+				var m []byte
+				m, b = cutString(b)
+				if err := s.deleteRow(s.memberRowName(layout.NameMember, m)); err != nil {
+					return err
+				}
+			}
+			if err := s.switchToPacked(); err != nil {
+				return err
+			}
+			s.splicePacked(0, 0, packed)
+		}
+	}
 	return s.save(nil)
 }
 

@@ -453,12 +453,45 @@ func (z *ZSet) Save() error {
 	if err := z.index.save(); err != nil {
 		return err
 	}
+	if z.mayRepack() {
+		if err := z.repack(); err != nil {
+			return err
+		}
+	}
 	var bounds []byte
 	if z.id != 0 && z.changed {
 		bounds = make([]byte, 0, encodedLen(z.lowest)+encodedLen(z.highest))
 		bounds = appendString(appendString(bounds, z.lowest), z.highest)
 	}
 	return z.save(bounds)
+}
+
+func (z *ZSet) repack() error {
+	var packed []byte
+	size := 0
+	if err := z.All(func(e ScoredMember) bool {
+		if size += z.noteRow(z.memberRowName(layout.NameScore, e.Member), scoreBytes); size > repackBytes {
+			return false
+		}
+		packed = binary.BigEndian.AppendUint64(packed, math.Float64bits(e.Score))
+		packed = appendString(packed, e.Member)
+		return true
+	}); err != nil || size > repackBytes {
+		return err
+	}
+	for b := packed; len(b) > 0; {
+		var e ScoredMember
+		e, b = z.decodeElement(b)
+		z.n++ // undo the decrement in Remove, since the element is kept
+		if err := z.Remove(e); err != nil {
+			return err
+		}
+	}
+	if err := z.switchToPacked(); err != nil {
+		return err
+	}
+	z.splicePacked(0, 0, packed)
+	return nil
 }
 
 // Encoding returns the reply to OBJECT ENCODING.

@@ -33,6 +33,7 @@ type Evaluator struct {
 	onTouch         func(db int, key []byte, how TouchKind)
 	size            evaluatorSize
 	work            evaluatorWork
+	rowSizes        [rememberedCollections]RowSizes
 }
 
 // An Evaluator's MetaCache takes a fraction of CacheBytes in addition to the read caches. The

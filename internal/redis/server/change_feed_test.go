@@ -143,7 +143,7 @@ func TestFeedEntries(t *testing.T) {
 		{many("RPUSH", "ll", 200, 1), "whole"},
 		{[]any{"LSET", "ll", "5", "new"}, "op=change db=0 key=ll type=list omitted=elements"},
 		{[]any{"RPOP", "ll"}, "op=change db=0 key=ll type=list " + never + " omitted=elements"},
-		{[]any{"LTRIM", "ll", "0", "1"}, "op=change db=0 key=ll type=list " + never + " omitted=elements"},
+		{[]any{"LTRIM", "ll", "0", "1"}, "op=set db=0 key=ll type=list " + never + " +0=m000 +1=m001"},
 		{[]any{"SET", "long", strings.Repeat("x", 2<<20)}, "op=set db=0 key=long type=string " + never + " omitted=value"},
 		{[]any{"SWAPDB", "0", "3"}, "op=swap db=0 with=3"},
 		{[]any{"EVAL", "redis.call('set', 'a', 1) redis.call('set', 'b', 1) redis.call('set', 'a', 2)", "0"}, "op=set db=0 key=a type=string value=2 " + never + "\nop=set db=0 key=b type=string value=1 " + never},
