@@ -12,7 +12,12 @@ import (
 // ReplyLargeValue replies with a large string that View.Lookup has found.
 func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 	if kv.ValueLen(e) < kv.LargeStringBytes { // not worth a snapshot
-		return c.ReplyEntry(c.View.Get(key))
+		c.MultiRow = true
+		s, err := kv.OpenString(c.View, e)
+		if err != nil {
+			return err
+		}
+		return c.ReplyRange(s, 0, s.Len())
 	}
 	if !c.InExec && c.Txn == nil { // otherwise the caller ensures one state
 		if err := c.Host.OpenView(true); err != nil {
