@@ -242,7 +242,7 @@ func (a *app) writeDivergedRESP(ctx context.Context, d admin.DivergedSuffix, key
 	if keys != nil {
 		selects = func(key string) bool { return matchesAny(inspect.KeyEffect{Key: key}, keys) }
 	}
-	report, err := replay.WriteKeys(a.rawOut, selects, func(each func(wal.Record) error) error {
+	report, err := replay.Write(a.rawOut, time.Now(), selects, func(each func(wal.Record) error) error {
 		return a.eachDivergedRecord(ctx, d, func(_ wal.Header, r wal.Record) error {
 			if r.LSN <= kept {
 				return nil
@@ -261,6 +261,10 @@ func (a *app) writeDivergedRESP(ctx context.Context, d admin.DivergedSuffix, key
 	}
 	for _, key := range slices.Sorted(maps.Keys(report.Omitted)) {
 		fmt.Fprintf(a.err, "key %q is left out: %v; try replctl salvage apply %s, or --format table\n", key, report.Omitted[key], d.Name)
+	}
+	if !report.Deadline.IsZero() {
+		fmt.Fprintf(a.err, "the commands renew large values that they do not contain: "+
+			"run them before the first expires at %s, or export again\n", report.Deadline.UTC().Format(time.RFC3339))
 	}
 	if len(report.Omitted)+len(report.Groups) > 0 {
 		return exitSilently(exitDegraded)
