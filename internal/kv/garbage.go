@@ -14,9 +14,14 @@ import (
 type garbageQueue struct {
 	items    []garbageItem // oldest first; the mark of an item may be gone
 	bytes    int64         // of items
-	held     []garbageItem // retained, or part of an upload
+	held     []garbageItem // part of an upload
 	skipped  []garbageItem
 	scanFrom string // the marks from this row on may be missing; "" if none is
+
+	// retained are the items in retainedBy. They cost no time until that set is replaced. Beyond
+	// maxQueuedGarbage they are dropped, and a scan then finds them again.
+	retained   []garbageItem
+	retainedBy *IDSet
 }
 
 type garbageItem struct {
@@ -68,8 +73,40 @@ func (g *garbageQueue) retry() {
 	g.skipped = nil
 }
 
+func (g *garbageQueue) retain(i int) {
+	item := g.remove(i)
+	if len(g.retained) < maxQueuedGarbage {
+		g.retained = append(g.retained, item)
+	}
+}
+
+// setRetained queues the items that a new set no longer has.
+func (g *garbageQueue) setRetained(set *IDSet) {
+	if set == g.retainedBy {
+		return
+	}
+	if len(g.retained) == maxQueuedGarbage {
+		g.retained = nil
+		g.scanFrom = firstGarbageRow
+	}
+	g.retainedBy = set
+	g.retained = g.release(g.retained, set.Has)
+}
+
+// release queues the items for which keep is false, and returns the others.
+func (g *garbageQueue) release(items []garbageItem, keep func(ID) bool) []garbageItem {
+	return slices.DeleteFunc(items, func(item garbageItem) bool {
+		if keep(item.id) {
+			return false
+		}
+		g.add(item)
+		return true
+	})
+}
+
 func (g *garbageQueue) backlog(added uint64) Backlog {
-	b := Backlog{Added: added, Pending: len(g.items)+len(g.held) > 0 || g.scanFrom != "", Items: int64(len(g.items)), Bytes: g.bytes}
+	pending := len(g.items)+len(g.held)+len(g.retained) > 0 || g.scanFrom != ""
+	b := Backlog{Added: added, Pending: pending, Items: int64(len(g.items)), Bytes: g.bytes}
 	if len(g.items) > 0 {
 		b.Due = g.items[0].markedAt
 	}
@@ -82,8 +119,9 @@ func (q *Evaluator) GarbageIDs(_ time.Time, limit int) ([]ID, error) {
 	return q.GarbageIDsExcept(nil, limit)
 }
 
-// GarbageIDsExcept is like GarbageIDs, but skips the collections in retained.
-func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID, err error) {
+// GarbageIDsExcept is like GarbageIDs, but skips the collections in retained. That set may be
+// replaced between calls, but not modified.
+func (q *Evaluator) GarbageIDsExcept(retained *IDSet, limit int) (ids []ID, err error) {
 	if q.overlay.cleared != 0 {
 		return nil, nil
 	}
@@ -92,20 +130,18 @@ func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID,
 	}
 	defer q.s.release()
 	g := &q.work.garbage
-	held := func(id ID) bool { return q.uploading(id) || retained[id] }
-	g.held = slices.DeleteFunc(g.held, func(item garbageItem) bool {
-		if held(item.id) {
-			return false
-		}
-		g.add(item)
-		return true
-	})
+	g.setRetained(retained)
+	g.held = g.release(g.held, q.uploading)
 	if err := q.scanGarbage(limit - len(g.items)); err != nil {
 		return nil, err
 	}
 	var row []byte
 	for seen := map[ID]bool{}; len(ids) < min(limit, len(g.items)); {
 		id := g.items[len(ids)].id
+		if retained.Has(id) {
+			g.retain(len(ids))
+			continue
+		}
 		row = layout.AppendGarbageKey(row[:0], id)
 		_, mark, inFlight := q.overlay.rows.Get(row)
 		marked := false
@@ -119,7 +155,7 @@ func (q *Evaluator) GarbageIDsExcept(retained map[ID]bool, limit int) (ids []ID,
 		switch {
 		case !marked:
 			g.remove(len(ids))
-		case held(id):
+		case q.uploading(id):
 			g.held = append(g.held, g.remove(len(ids)))
 		default:
 			ids, seen[id] = append(ids, id), true

@@ -138,7 +138,9 @@ func TestGarbageQueue(t *testing.T) {
 	}
 	expect := func(retained ID, want ...ID) {
 		t.Helper()
-		if got, err := f.q.GarbageIDsExcept(map[ID]bool{retained: true}, 10); err != nil || !slices.Equal(got, want) {
+		set := new(IDSet)
+		set.Add(retained)
+		if got, err := f.q.GarbageIDsExcept(set, 10); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("got %v, %v, want %v", got, err, want)
 		}
 	}

@@ -49,7 +49,7 @@ type Options struct {
 	// FieldsRemoved notifies clients that fields of a hash have expired.
 	FieldsRemoved func(*kv.Txn, kv.ExpiringHash)
 	// Retained returns the collections whose rows must not be swept yet.
-	Retained func(context.Context) map[kv.ID]bool
+	Retained func(context.Context) *kv.IDSet
 	// KnowsRetained, if set, delays the sweep of garbage while it returns false.
 	KnowsRetained func() bool
 }
@@ -165,7 +165,7 @@ func (e *Expirer) fields() stepFunc {
 
 // garbage deletes the rows of collections that no key references.
 func (e *Expirer) garbage() stepFunc {
-	var retained map[kv.ID]bool
+	var retained *kv.IDSet
 	known := false
 	find := func(q *kv.Evaluator, _ time.Time, rows int) ([]kv.ID, error) {
 		if !known {

@@ -98,6 +98,9 @@ func (s *salvage) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 		return false, err
 	}
 	obstacle := k.obstacle(how, collides)
+	if how == admin.ResolveReplace && k.hasOlderChunks(t) {
+		obstacle = ""
+	}
 	resolvable := []string{reasonTouched, reasonStream, reasonKept, reasonRows, s.skippedReason()}
 	// A counter or list that began again can equal the present one by chance.
 	adds := how.Combines() && k.accumulates() && (obstacle == "" || obstacle == reasonMaybeAdded)
@@ -123,9 +126,24 @@ func (s *salvage) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	if how.Combines() && (k.current.Type != 0 || k.entry.Type == kv.TypeStream) {
 		return true, k.merge(t, s.now.UnixMilli())
 	}
+	if k.older.orphaned {
+		if err := t.AdoptRows(k.entry.Rows); err != nil {
+			return true, err
+		}
+	}
 	replacement := *k
 	replacement.touched = false
 	return true, replacement.write(t)
+}
+
+// hasOlderChunks reports whether the key is a long string that the records have only renewed or
+// edited, and whose chunks from before them are unchanged and belong to no other key.
+func (k *netEffect) hasOlderChunks(t *kv.Txn) bool {
+	if k.entry.Type != kv.TypeLargeString || k.complete || k.older.written || k.older.lost {
+		return false
+	}
+	// Without the mark, their sweep may be in flight.
+	return k.current.Rows == k.entry.Rows || (k.older.orphaned && t.HasGarbageMark(k.entry.Rows))
 }
 
 // accumulates reports whether combining the key's value twice would count it twice.

@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -14,18 +13,14 @@ import (
 	"repld/wal"
 )
 
-// Limits on the rows that are retained for one quarantined suffix. Each search for garbage passes
-// over the retained collections while it holds the sequencer.
-const (
-	retainedTime        = 7 * 24 * time.Hour
-	retainedCollections = 10_000
-)
+// retainedTime is how long rows are retained for a quarantined suffix.
+const retainedTime = 7 * 24 * time.Hour
 
 // rowRetention caches the result of [History.RetainedRows].
 type rowRetention struct {
 	sync.Mutex
 	suffixes map[string]bool // the names from which ids was computed
-	ids      map[kv.ID]bool  // replaced, never modified
+	ids      *kv.IDSet       // replaced, never modified
 
 	wanted     chan struct{} // closed by the first call of [History.KnowsRetainedRows]
 	waitsUntil time.Time     // ends the wait for a listing of the archive
@@ -37,7 +32,7 @@ type rowRetention struct {
 type archivedRows struct {
 	name string
 	time time.Time
-	ids  map[kv.ID]bool
+	ids  *kv.IDSet
 }
 
 // archiveRetry is the pause after a failed look at the archive.
@@ -94,7 +89,7 @@ func (h *History) findArchivedRows(ctx context.Context) error {
 	var found []archivedRows
 	for _, u := range all {
 		if time.Since(u.Time) < retainedTime {
-			rows := archivedRows{name: u.Name(), time: u.Time, ids: map[kv.ID]bool{}}
+			rows := archivedRows{name: u.Name(), time: u.Time, ids: new(kv.IDSet)}
 			h.addVolatileRows(ctx, archivedSuffix(u), rows.ids)
 			found = append(found, rows)
 		}
@@ -123,7 +118,7 @@ func (h *History) KnowsRetainedRows() bool {
 // RetainedRows returns the collections whose rows a salvage of a local or archived suffix may need
 // even if their key expires or is evicted first. The suffix holds only the changes of a large
 // value, such as a later TTL, so the rows in the state are the only copy.
-func (h *History) RetainedRows(ctx context.Context) map[kv.ID]bool {
+func (h *History) RetainedRows(ctx context.Context) *kv.IDSet {
 	r := &h.retention
 	r.Lock()
 	defer r.Unlock()
@@ -143,10 +138,10 @@ func (h *History) RetainedRows(ctx context.Context) map[kv.ID]bool {
 	if maps.Equal(recent, r.suffixes) {
 		return r.ids
 	}
-	r.suffixes, r.ids = recent, map[kv.ID]bool{}
+	r.suffixes, r.ids = recent, new(kv.IDSet)
 	for _, rows := range r.archived {
 		if recent["archived "+rows.name] {
-			maps.Copy(r.ids, rows.ids)
+			r.ids.AddAll(rows.ids)
 		}
 	}
 	for _, d := range saved {
@@ -161,22 +156,21 @@ func (h *History) RetainedRows(ctx context.Context) map[kv.ID]bool {
 }
 
 // addVolatileRows adds to ids the collections with a TTL that a suffix changes but does not create.
-func (h *History) addVolatileRows(ctx context.Context, x suffix, ids map[kv.ID]bool) {
-	limit, exceeded := len(ids)+retainedCollections, false
+func (h *History) addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) {
+	var created kv.IDSet // the new history uses these IDs again
 	err := x.eachRecord(ctx, func(_ wal.Record, changes keychange.Record) {
 		for _, k := range changes.Keys {
-			e := k.Entry
-			if e.Rows == 0 || ids[e.Rows] || e.Type == kv.TypeStream || k.HasFullValue() || e.ExpireAt == 0 && k.OldExpireAt == 0 {
-				continue
-			}
-			if exceeded = len(ids) == limit; !exceeded {
-				ids[e.Rows] = true
+			switch e := k.Entry; {
+			case e.Rows == 0 || e.Type == kv.TypeStream || created.Has(e.Rows):
+			case k.HasFullValue():
+				if k.Assigned {
+					created.Add(e.Rows)
+				}
+			case e.ExpireAt != 0 || k.OldExpireAt != 0:
+				ids.Add(e.Rows)
 			}
 		}
 	})
-	if err == nil && exceeded {
-		err = errors.New("they are too many to retain")
-	}
 	if err != nil && ctx.Err() == nil {
 		h.o.Logger.Warn("large values that quarantined records renew may expire before a salvage",
 			"name", wal.DivergedName(x.from, x.to), "error", err)
