@@ -37,7 +37,8 @@ type Options struct {
 // Budget is the memory of a process. It is safe for concurrent use.
 type Budget struct {
 	o       Options
-	pressed atomic.Bool // written only when it changes
+	total   atomic.Int64 // written under mu
+	pressed atomic.Bool  // written only when it changes
 	pools   [quotaKindCount]quotaPool
 
 	mu struct {
@@ -67,6 +68,7 @@ type Budget struct {
 // New returns a budget of which nothing is used.
 func New(o Options) *Budget {
 	b := &Budget{o: o}
+	b.total.Store(o.Total)
 	b.mu.large = map[*Account]struct{}{}
 	b.limitHeapLocked()
 	return b
@@ -80,12 +82,23 @@ func Reserve(total int64) int64 { return 32<<20 + total/4 }
 // memory only as they fill, so an oversized cache must not stop all work.
 func MinWorking(total int64) int64 { return total / 4 }
 
-// Total returns [Options.Total].
+// Total returns the memory of the process in bytes.
 func (b *Budget) Total() int64 {
 	if b == nil {
 		return math.MaxInt64
 	}
-	return b.o.Total
+	return b.total.Load()
+}
+
+// SetTotal changes the memory of the process. The caches keep their size, so the working memory and
+// the reserve take the whole difference.
+func (b *Budget) SetTotal(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.total.Store(bytes)
+	b.limitHeapLocked()
+	b.updatePressureLocked()
+	b.decideLocked(nil)
 }
 
 // Pressed reports whether consumers should free what they can, and not work ahead. It is cheap
@@ -129,7 +142,7 @@ func (b *Budget) CountRefusal() {
 func (b *Budget) cachesLocked() int64 { return b.mu.parts[ReadCaches] + b.mu.parts[BlockCaches] }
 
 func (b *Budget) workingLocked() int64 {
-	return max(b.o.Total-Reserve(b.o.Total)-b.cachesLocked(), MinWorking(b.o.Total))
+	return max(b.Total()-Reserve(b.Total())-b.cachesLocked(), MinWorking(b.Total()))
 }
 
 func (b *Budget) markLocked(eighths int64) int64 {
@@ -140,7 +153,7 @@ func (b *Budget) markLocked(eighths int64) int64 {
 // limitHeapLocked leaves half of the reserve for memory that Go's runtime does not know.
 func (b *Budget) limitHeapLocked() {
 	if b.o.SetHeapLimit != nil {
-		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.o.Total)/2)
+		b.o.SetHeapLimit(b.mu.parts[BlockCaches] + b.workingLocked() + Reserve(b.Total())/2)
 	}
 }
 
@@ -165,6 +178,10 @@ func (b *Budget) addLocked(a *Account, p Part, n int64) {
 	default:
 		delete(b.mu.large, a)
 	}
+	b.updatePressureLocked()
+}
+
+func (b *Budget) updatePressureLocked() {
 	if pressed := b.mu.used > b.markLocked(pressureMark); pressed != b.pressed.Load() {
 		b.pressed.Store(pressed)
 	}

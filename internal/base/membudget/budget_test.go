@@ -238,3 +238,20 @@ func TestOnlyStalledAccountRunsAheadWhenMemoryIsScarce(t *testing.T) {
 		}
 	})
 }
+
+func TestLimitsFollowTheTotal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var heap int64
+		b := New(Options{Total: 512 * mib, SetHeapLimit: func(n int64) { heap = n }})
+		quota := b.NewQuota(TrackedKeys)
+		defer hold(b, Records, 40*mib).Set(0)
+		b.SetTotal(128 * mib)
+		if !b.Pressed() || heap != 96*mib || quota.Limit() != 4*mib {
+			t.Errorf("lowered: pressed %v, heap %d, quota %d", b.Pressed(), heap, quota.Limit())
+		}
+		b.SetTotal(512 * mib)
+		if b.Pressed() || heap != 432*mib || quota.Limit() != 16*mib {
+			t.Errorf("raised: pressed %v, heap %d, quota %d", b.Pressed(), heap, quota.Limit())
+		}
+	})
+}

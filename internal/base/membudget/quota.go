@@ -31,7 +31,8 @@ type quotaPool struct{ bytes, holders atomic.Int64 }
 type Quota struct {
 	charge Charge
 	pool   *quotaPool
-	share  int64
+	budget *Budget
+	kind   QuotaKind
 }
 
 // NewQuota returns an empty quota.
@@ -39,7 +40,7 @@ func (b *Budget) NewQuota(k QuotaKind) Quota {
 	if b == nil {
 		return Quota{}
 	}
-	return Quota{b.Open(nil).NewCharge(Retained), &b.pools[k], k.share(b.o.Total)}
+	return Quota{b.Open(nil).NewCharge(Retained), &b.pools[k], b, k}
 }
 
 // Limit returns the bytes that the owner may hold now: what the others of its kind leave, but at
@@ -50,7 +51,8 @@ func (q *Quota) Limit() int {
 	}
 	own := q.charge.bytes
 	others := q.pool.holders.Load() - min(own, 1)
-	return int(max(q.share-(q.pool.bytes.Load()-own), q.share/(others+1)))
+	share := q.kind.share(q.budget.Total())
+	return int(max(share-(q.pool.bytes.Load()-own), share/(others+1)))
 }
 
 // Set records that n bytes are held.

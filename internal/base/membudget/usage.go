@@ -29,7 +29,7 @@ func (b *Budget) Usage() Usage {
 	defer b.mu.Unlock()
 	p := &b.mu.parts
 	return Usage{
-		Total: b.o.Total, Reserve: Reserve(b.o.Total), Caches: b.cachesLocked(), Working: b.workingLocked(),
+		Total: b.Total(), Reserve: Reserve(b.Total()), Caches: b.cachesLocked(), Working: b.workingLocked(),
 		Connections: p[Connections], Input: p[Input], Output: p[Output], Records: p[Records], Scripts: p[Scripts],
 		Retained: p[Retained],
 		Waiting:  len(b.mu.waiters), Waits: b.mu.waits, Refusals: b.mu.refusals, Evictions: b.mu.evictions,
