@@ -143,7 +143,7 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	for i, f := range d.Findings {
 		findingText(w, i+1, f, "")
 	}
-	deniedText(w, d.Nodes)
+	notesText(w, d.Nodes)
 	var end []string
 	if len(d.Findings) == 0 {
 		end = append(end, "no problems found")
@@ -195,10 +195,12 @@ func measurementTables(w io.Writer, all []admin.Checkup) {
 	}
 }
 
-// deniedText prints the denials by ACL rules. They are no findings, because they may be intended.
-func deniedText(w io.Writer, all []admin.Checkup) {
+// notesText prints what could not be checked, and the denials by ACL rules. These are no findings,
+// because they may be intended.
+func notesText(w io.Writer, all []admin.Checkup) {
 	var lines []string
 	for _, c := range all {
+		lines = append(lines, c.Unchecked...)
 		for _, text := range c.Denied {
 			lines = append(lines, fmt.Sprintf("in the last hour, %s; see ACL LOG on %s", text, c.Node))
 		}

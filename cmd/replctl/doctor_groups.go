@@ -103,7 +103,7 @@ func groupDiagnosesText(w io.Writer, groups []string, byGroup map[string]diagnos
 		}
 		findingText(w, i+1, f.Finding, suffix)
 	}
-	deniedText(w, checkups)
+	notesText(w, checkups)
 	if len(findings) == 0 && len(byGroup) == len(groups) {
 		fmt.Fprintln(w, "no problems found")
 	}

@@ -20,6 +20,7 @@ func (a *app) mayStopCmd() *cobra.Command {
 		Long: `Check whether every group of NODE (default: the local node) would keep its quorum and commit writes
 without it. Nodes that do not answer or have not caught up count as down. The exit code is 0 if the
 node may stop, and 5 if not. The monitoring port has the same check at /may-stop.
+A node that would not start again from its files may not stop.
 
 The answer reserves nothing, so two nodes that ask at once can both get a yes. Use replctl drain to
 exclude that.`,

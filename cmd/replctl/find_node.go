@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,13 +94,7 @@ func ownsWorkDir(uid int) bool {
 
 // isOwnLiveSocket is false for the socket of another user, who may have put it into a shared
 // directory to collect passwords.
-func isOwnLiveSocket(path string) bool {
-	if !isOwn(path) {
-		return false
-	}
-	c, err := net.DialTimeout("unix", path, time.Second)
-	return err == nil && c.Close() == nil
-}
+func isOwnLiveSocket(path string) bool { return isOwn(path) && isLiveSocket(path) }
 
 // How long awaitNodeFound waits for a node's directory, and then for its socket.
 const (

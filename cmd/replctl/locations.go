@@ -24,16 +24,21 @@ const locationsTimeout = 10 * time.Second
 // hasNode reports whether the global flags name a node.
 func (a *app) hasNode() bool { return a.config != "" || a.socket != "" }
 
-// locations returns the paths of each group from --config, or else from the node at --socket.
+// locations returns the paths of each group from a valid --config, or else from the running node.
 func (a *app) locations(ctx context.Context) ([]admin.Locations, error) {
 	if a.config != "" {
 		c, err := a.loadConfig()
-		if err != nil {
+		if err == nil {
+			return c.Locations(), nil
+		}
+		if a.socket != "" && !isLiveSocket(a.socket) {
 			return nil, err
 		}
-		return c.Locations(), nil
 	}
-	c := admin.NewClient(a.socket)
+	c, err := a.client()
+	if err != nil {
+		return nil, err
+	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.timeout, locationsTimeout))
 	defer cancel()

@@ -35,20 +35,27 @@ func (a *app) resourceCmd() *cobra.Command {
 			case "demote":
 				return a.withGroups(cmd.Context(), ocf.Demote)
 			}
-			c, err := a.loadConfig()
+			if args[0] == "validate" {
+				c, err := a.loadConfig()
+				if err != nil {
+					return err
+				}
+				return requireManualFailover(c)
+			}
+			socket, err := a.configuredSocket()
 			if err != nil {
 				return err
 			}
-			if args[0] == "validate" {
-				return requireManualFailover(c)
-			}
-			socket := c.Admin.Socket
 			if args[0] == "socket" {
 				text := func(w io.Writer) { fmt.Fprintln(w, socket) }
 				return a.emit(map[string]string{"socket": socket}, text)
 			}
+			groups, err := a.locations(cmd.Context())
+			if err != nil {
+				return err
+			}
 			var dirs []string
-			for _, g := range c.GroupConfigs() {
+			for _, g := range groups {
 				dirs = append(dirs, g.Data)
 			}
 			pid, err := ocf.FindProcess(cmd.Context(), dirs, socket)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"runtime"
 	"slices"
@@ -46,6 +47,9 @@ type app struct {
 	bar      bool       // the cursor is at the end of a progress bar
 	progress sync.Mutex // held by showProgress
 	phase    progressPhase
+	// root is the directory under which packages put their sockets: "/", except in tests.
+	root          string
+	configWarning sync.Once
 }
 
 // execute runs one command line and returns the exit code.
@@ -54,7 +58,7 @@ func execute(ctx context.Context, s ioStreams, args []string) int {
 }
 
 func newApp(s ioStreams) *app {
-	return &app{ioStreams: ioStreams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now}
+	return &app{ioStreams: ioStreams{in: s.in, out: escape.Writer(s.out), err: escape.Writer(s.err)}, rawOut: s.out, terminal: s.err, now: time.Now, root: "/"}
 }
 
 func (a *app) run(ctx context.Context, args []string) int {
@@ -67,6 +71,10 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	if needed, ok := errors.AsType[*groupNeededError](err); ok {
 		err = a.withoutGroup(ctx, cmd, needed)
+	}
+	dial, dialed := errors.AsType[*net.OpError](err)
+	if dialed && dial.Net == "unix" && admin.NotRunning(err) && a.socket == "" {
+		err = fmt.Errorf("%w; if it runs with another socket, use --socket PATH", err)
 	}
 	return a.reportError(err)
 }
@@ -135,7 +143,7 @@ repld redis-server that runs in the current directory.
 		a.resourceCmd())
 	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
-	task("Restart a node", a.mayStopCmd(), a.drainCmd(), a.waitCmd())
+	task("Reload or restart a node", a.reloadCmd(), a.mayStopCmd(), a.drainCmd(), a.waitCmd())
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
 	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
@@ -150,7 +158,7 @@ repld redis-server that runs in the current directory.
 }
 
 // defaultConfig is the configuration path used by the packages and the systemd unit.
-const defaultConfig = "/etc/repld/repld.yml"
+const defaultConfig = config.InstalledFile
 
 // rejectEmptyFlags rejects flags with an empty value, which usually comes from an unset shell
 // variable. For example, promote --before "$EFFECT" must not become an ordinary promotion.
@@ -183,17 +191,9 @@ func (a *app) checkGlobalFlags() error {
 
 // client returns a client for the node that the global flags name.
 func (a *app) client() (*admin.Client, error) {
-	path := a.socket
-	if path == "" && a.config != "" {
-		c, err := a.loadConfig()
-		if err != nil {
-			return nil, err
-		}
-		path = c.Admin.Socket
-	}
-	if path == "" {
-		_, err := os.Stat(defaultConfig)
-		return nil, noNodeError(err)
+	path, err := a.adminSocket()
+	if err != nil {
+		return nil, err
 	}
 	return admin.NewClient(path), nil
 }

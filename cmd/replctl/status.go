@@ -312,6 +312,9 @@ func statusNotes(st admin.ClusterStatus) []string {
 		out = append(out, stoppingNote(node))
 	}
 	for _, n := range st.Nodes {
+		if len(n.PendingReload) > 0 {
+			out = append(out, n.Node+": changed settings need a reload: "+strings.Join(n.PendingReload, ", "))
+		}
 		if len(n.PendingRestart) > 0 {
 			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
 		}

@@ -55,7 +55,10 @@ func TestDaemon(t *testing.T) {
 	for round := range 2 {
 		signals, reloads, ended := make(chan os.Signal, 1), make(chan bool, 1), make(chan error, 1)
 		load := func() (*config.Config, error) {
-			reloads <- true
+			select {
+			case reloads <- true:
+			default:
+			}
 			return c, nil
 		}
 		go func() {
@@ -190,6 +193,9 @@ func retryUntilActive(t *testing.T, do func(ctx context.Context) error) {
 
 // runDaemon runs the node of c with the signal handling of a real process.
 func runDaemon(c *config.Config, load func() (*config.Config, error), signals <-chan os.Signal) error {
+	if load == nil {
+		load = func() (*config.Config, error) { return c, nil }
+	}
 	return (&app{err: io.Discard}).runWithSignals(signals, c, func(ctx context.Context, p *daemon.Process) error {
 		return p.Run(ctx, c, load)
 	})

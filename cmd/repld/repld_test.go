@@ -183,3 +183,22 @@ func TestRepeatedFlagIsReported(t *testing.T) {
 		t.Errorf("exit %d: %s", code, said)
 	}
 }
+
+func TestChecksDefaultToTheInstalledFile(t *testing.T) {
+	installed := file(t, "{cluster: installed, node: a, data: d}")
+	for args, want := range map[string]string{
+		"check-config": "cluster installed",
+		"print-config": "cluster: installed",
+		"check-config --config " + file(t, "{cluster: other, node: a, data: d}"): "cluster other",
+		"print-config --cluster flags --node a --data /d":                        "cluster: flags",
+	} {
+		var out bytes.Buffer
+		a := &app{out: &out, err: &out, installed: installed}
+		root := newRoot(a)
+		root.SetArgs(strings.Fields(args))
+		err := root.Execute()
+		if err != nil || !strings.Contains(out.String(), want) || (a.file == installed) != strings.Contains(want, "installed") {
+			t.Errorf("%s has read %q: %v\n%s", args, a.file, err, &out)
+		}
+	}
+}

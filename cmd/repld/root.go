@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"repld/internal/archive"
 	"repld/internal/base/failpoint"
 	"repld/internal/node"
 	"repld/internal/node/daemon"
@@ -32,6 +31,7 @@ const (
 type app struct {
 	out, err  io.Writer
 	file      string
+	installed string             // the file of the package
 	onRunning func(*slog.Logger) // called once the node is ready; may be nil
 	redis     *daemon.Redis      // nil unless the node is in place of Redis
 }
@@ -43,7 +43,7 @@ func (f runError) Unwrap() error { return f.error }
 
 // execute runs one command line and returns the exit code.
 func execute(args []string, out, errOut io.Writer) int {
-	root := newRoot(&app{out: out, err: errOut})
+	root := newRoot(&app{out: out, err: errOut, installed: config.InstalledFile})
 	root.SetArgs(args)
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
 		if cmd.DisableFlagParsing { // the arguments follow the rules of Redis
@@ -114,13 +114,14 @@ configuration.`,
 		},
 		&cobra.Command{Use: "check-config", Short: "Validate the configuration", Args: cobra.NoArgs,
 			Long: `Load the configuration and report all problems, without starting the node. The exit code is 0 if
-the configuration is valid and 2 if it is not.
+the configuration is valid and 2 if it is not. The default file is ` + config.InstalledFile + `.
 
 The check is stricter than a start: it also rejects settings that have no effect or would fail when
 needed. Under systemd (ExecStartPre) these are only warnings, so that they do not keep a node down.`,
 			RunE: func(cmd *cobra.Command, _ []string) error { return a.checkConfig(cmd, !isJournalStream(os.Stderr)) }},
 		&cobra.Command{Use: "print-config", Short: "Print the effective settings and the source of each", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
+				a.defaultToInstalled(cmd)
 				c, err := a.loadConfig(cmd)
 				if err != nil {
 					return err
@@ -148,6 +149,7 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 // checkConfig reports all problems in the configuration and the files that it names. Unless strict
 // is set, problems that do not prevent a start are only warnings.
 func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
+	a.defaultToInstalled(cmd)
 	c, err := config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Strict: strict})
 	if c == nil {
 		return err
@@ -164,8 +166,21 @@ func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 	return nil
 }
 
+// defaultToInstalled selects the installed file, as replctl does, unless there is another file or
+// the flags and the environment describe a node.
+func (a *app) defaultToInstalled(cmd *cobra.Command) {
+	if a.file != "" {
+		return
+	}
+	if c, _ := a.loadConfig(cmd); c == nil || (c.Cluster != "" && c.Node != "" && c.Data != "") {
+		return
+	}
+	if _, err := os.Stat(a.installed); !errors.Is(err, os.ErrNotExist) {
+		a.file = a.installed
+	}
+}
+
 func (a *app) loadConfig(cmd *cobra.Command) (*config.Config, error) {
-	archive.AdoptCredentials(a.file)
 	return config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags()})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/archive"
 	"repld/internal/node"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
@@ -32,6 +33,7 @@ func setHeapLimit(bytes int64) {
 
 // run runs the node until a signal or a failure.
 func (a *app) run(cmd *cobra.Command) error {
+	archive.AdoptCredentials(a.file)
 	c, err := a.loadConfig(cmd)
 	if err != nil && a.file == "" && cmd.Flags().NFlag() == 0 {
 		return fmt.Errorf("%w\nRun a node with repld --config FILE, or try a cluster on this machine with repld dev", err)
@@ -43,7 +45,7 @@ func (a *app) run(cmd *cobra.Command) error {
 	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
 		return p.Run(ctx, c, func() (*config.Config, error) {
 			if piped { // it is empty now, which would reset its settings
-				return nil, fmt.Errorf("%s is a pipe: restart the node to change settings", a.file)
+				return nil, fmt.Errorf("%s %w", a.file, daemon.ErrPiped)
 			}
 			return a.loadConfig(cmd)
 		})

@@ -36,6 +36,7 @@ type azureLogin struct {
 	client  *container.Client
 	check   string    // what an operator should check if Azure refuses them
 	expires time.Time // of a SAS; zero if unknown
+	policy  bool      // the SAS refers to a stored access policy
 }
 
 // remedy says what to do after Azure has refused the credentials.
@@ -48,14 +49,15 @@ func (l azureLogin) remedy() string {
 }
 
 // CredentialsExpiry returns when the credentials for a URL expire, or zero if that is unknown.
-func CredentialsExpiry(url string) time.Time {
+// inPolicy is set if a stored access policy has the time, which a SAS has no right to read.
+func CredentialsExpiry(url string) (at time.Time, inPolicy bool) {
 	store, _ := OpenStore(url) // any use of the store reports the error
 	if remote, ok := store.(*remoteStore); ok {
 		if azure, ok := remote.service.(*azureService); ok {
-			return azure.login.expires
+			return azure.login.expires, azure.login.policy && azure.login.expires.IsZero()
 		}
 	}
-	return time.Time{}
+	return time.Time{}, false
 }
 
 // newAzureLogin uses the first of these that the environment has: an account key, a shared access
@@ -86,6 +88,7 @@ func loginWithSAS(at azureLocation, transport http.RoundTripper, token string) (
 		return azureLogin{}, err
 	}
 	login := azureLogin{check: "that " + azureSASVariable + " is valid and has the permissions rwdl"}
+	login.policy = sas.Has("si")
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
 		if end, err := time.Parse(layout, sas.Get("se")); err == nil {
 			login.expires = end

@@ -227,3 +227,18 @@ func TestAdoptAzureCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiryOfSAS(t *testing.T) {
+	for token, want := range map[string]struct {
+		year     int
+		inPolicy bool
+	}{
+		"se=2031-01-01": {2031, false}, "si=p&se=2031-01-01": {2031, false}, "si=p": {1, true},
+	} {
+		setAzureEnv(t, map[string]string{azureSASVariable: token + "&sig=x"})
+		at, inPolicy := CredentialsExpiry("azure://account/copies?endpoint=blob.invalid")
+		if at.Year() != want.year || inPolicy != want.inPolicy {
+			t.Errorf("%s: expires at %v, in a policy: %v", token, at, inPolicy)
+		}
+	}
+}

@@ -26,7 +26,7 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 		if c.LacksActive() {
 			check.Unready = node + " is not active"
 		}
-		return check, true
+		return withFileFault(check, c.Nodes[i]), true
 	}
 	p := failover.StopInput{TakeoverInput: survey(), Active: c.Active, Epoch: c.Epoch, Lags: map[string]wal.LSN{}}
 	p.Behind = map[string]failover.Mono{}
@@ -46,7 +46,21 @@ func CheckStop(c admin.ClusterStatus, node string, survey func() failover.Takeov
 	check.Why, check.Unready, check.New = o.Why, o.Unready, c.Epoch == 0 && p.Token.Epoch == 0
 	check.Refusals = refusal.List(o.Refusals...)
 	check.Successor, check.NeedsSwitchover = o.Successor, o.NeedsSwitchover
-	return check, true
+	return withFileFault(check, c.Nodes[i]), true
+}
+
+// withFileFault refuses the stop of a node that would not start again. It does not quote the fault,
+// because the monitoring port serves the check without a login.
+func withFileFault(check admin.GroupStopCheck, n admin.NodeStatus) admin.GroupStopCheck {
+	if !slices.Contains(n.AlarmNames, admin.AlarmInvalidFiles) {
+		return check
+	}
+	r := refusal.New(refusal.ReasonInvalidFiles, n.Node+" would not start again from its files",
+		"correct the file that replctl status names")
+	check.InvalidFiles = r.Fact + "; " + r.Remedy
+	check.Why = append(check.Why, check.InvalidFiles)
+	check.Refusals = append(check.Refusals, refusal.List(r)...)
+	return check
 }
 
 // CheckStop runs [CheckStop] on this data node.

@@ -99,9 +99,8 @@ type Options struct {
 	Stopping func() bool
 
 	Logger *slog.Logger // discards by default
-	// PendingRestart lists the reloaded settings that need a restart, for the status. It may be
-	// nil.
-	PendingRestart *admin.PendingRestart
+	// Pending lists the changed settings that are not in force, for the status. It may be nil.
+	Pending *admin.PendingChanges
 	// DiagnoseHost checks the process's settings and its host. If it is nil, diagnostics cover only
 	// the network paths between nodes.
 	DiagnoseHost func(ctx context.Context) admin.Checkup

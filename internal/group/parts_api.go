@@ -44,7 +44,7 @@ func (g *builder) apiSettings() api.Settings {
 		LogBudget:         int64(o.WAL.Retain),
 		SegmentBytes:      int64(o.WAL.SegmentSize),
 		DiskReserve:       int64(o.Disk.Reserve),
-		PendingRestart:    o.PendingRestart,
+		Pending:           o.Pending,
 	}
 }
 

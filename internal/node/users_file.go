@@ -49,7 +49,7 @@ func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(a
 	}
 	for tick := time.Tick(reloadPoll); n.server.FileUsers()[req.Name] != ""; <-tick {
 		if ctx.Err() != nil {
-			return r, errors.New("client.acl_file was changed, but not reloaded; see the node's log")
+			return r, errors.New("client.acl_file was changed, but not reloaded; run replctl reload there")
 		}
 	}
 	return r, nil

@@ -32,6 +32,9 @@ func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge("alarms", "alarms raised", float64(m.alarms.Count()))
 	m.collectAlarmKinds(out)
+	pending := m.o.Pending.Get()
+	gauge("settings_pending", "changed settings and files that wait for a reload or a restart",
+		float64(len(pending.Reload)+len(pending.Restart)))
 	if end := m.o.certificateExpiry(); !end.IsZero() {
 		gauge("certificate_expiry_timestamp_seconds", "when the first certificate or CA in use expires", float64(end.Unix()))
 	}

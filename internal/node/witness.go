@@ -326,7 +326,8 @@ func (w *Witness) status() admin.NodeStatus {
 		CertificateExpiry: w.o.certificateExpiry(),
 		Token:             api.TokenStatus(w.raft),
 		Monitor:           alarms.MonitorStatus(w.alarms, len(w.hooks.Options().OnAlarm) > 0),
-		PendingRestart:    w.o.PendingRestart.Get(),
+		PendingRestart:    w.o.Pending.Get().Restart,
+		PendingReload:     w.o.Pending.Get().Reload,
 	}
 }
 

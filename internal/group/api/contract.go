@@ -34,7 +34,7 @@ type Settings struct {
 	SegmentBytes int64
 	DiskReserve  int64
 
-	PendingRestart *admin.PendingRestart // may be nil
+	Pending *admin.PendingChanges // may be nil
 }
 
 // Self tells what this node is in its group. Its methods do not block.

@@ -145,7 +145,8 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 	s.LogWriteRate, s.BulkRate = rp.Store.LogWriteRate(), rp.Sender.BulkRate()
 	s.Memory = rp.Memory.Usage()
 	s.SizeLimit = rp.sizeLimitStatus()
-	s.PendingRestart = rp.Settings.PendingRestart.Get()
+	pending := rp.Settings.Pending.Get()
+	s.PendingReload, s.PendingRestart = pending.Reload, pending.Restart
 	if rp.Settings.HasPeers {
 		s.Monitor = alarms.MonitorStatus(rp.Alarms, len(rp.Hooks.Options().OnAlarm) > 0)
 	}

@@ -36,6 +36,9 @@ const (
 	ReasonScheduled failover.Reason = "scheduled"
 	// ReasonBusy means that another promotion or switchover is running. Check `replctl status`.
 	ReasonBusy failover.Reason = "busy"
+	// ReasonInvalidFiles means that the node would not start again from its files. Correct the file
+	// that `replctl status` names.
+	ReasonInvalidFiles failover.Reason = "invalid-files"
 )
 
 // New returns a refusal that no consent overrides.

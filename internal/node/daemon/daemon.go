@@ -31,6 +31,7 @@ type daemon struct {
 	process   *Process
 	config    *config.Config
 	load      func() (*config.Config, error) // reads config again
+	files     *fileWatcher                   // shared by the groups of the node
 	logger    *slog.Logger
 	notify    systemdNotifier
 	siblings  *groupSupervisor // set if this daemon runs one of several groups
@@ -50,7 +51,7 @@ type daemon struct {
 
 	effectiveConfig atomic.Pointer[config.Config]    // config with reloaded settings applied
 	offeredService  atomic.Pointer[failover.Service] // derived from effectiveConfig
-	pendingRestart  admin.PendingRestart
+	pending         admin.PendingChanges
 }
 
 // nodeServer is what a daemon's sockets serve: a data node, a witness or a set of groups.
@@ -70,6 +71,7 @@ type groupMember interface {
 	node.HostedGroup
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
+	SetFileFault(fault error)
 	SetHooks(o settings.Hooks)
 }
 
@@ -90,7 +92,7 @@ func (d *daemon) open() (err error) {
 	if err != nil {
 		return err
 	}
-	o.LogLost, o.PendingRestart, d.token = d.process.o.LogLost, &d.pendingRestart, o.Token
+	o.LogLost, o.Pending, d.token = d.process.o.LogLost, &d.pending, o.Token
 	o.Certificates = append(o.Certificates, inUse(d.clientTLS, d.sentinelTLS)...)
 	o.Version, o.Service = d.process.o.Version, d.offeredService.Load
 	o.DiagnoseHost = d.diagnose
@@ -166,6 +168,9 @@ func (d *daemon) run(ctx context.Context) error {
 	if err := d.start(ctx); err != nil {
 		return err
 	}
+	if d.member != nil {
+		defer d.files.add(d, reread)()
+	}
 	services, err := d.listen()
 	if err != nil {
 		return errors.Join(err, d.node.Close())
@@ -177,7 +182,7 @@ func (d *daemon) run(ctx context.Context) error {
 	for _, s := range services {
 		wg.Go(func() { d.runService(s, fail) })
 	}
-	err = d.reloadUntilExit(ctx, reread, ended)
+	err = d.awaitExit(ctx, ended)
 	fail(nil)
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
 		err = errors.Join(cause, err) // the stop was not requested, even if it was clean
@@ -192,9 +197,9 @@ func (d *daemon) run(ctx context.Context) error {
 	return err
 }
 
-// reloadUntilExit handles reloads until the node exits, or until stop.timeout after ctx has ended.
+// awaitExit waits until the node exits, or until stop.timeout after ctx has ended.
 // See also [daemon.extendStop].
-func (d *daemon) reloadUntilExit(ctx context.Context, reread <-chan struct{}, ended <-chan error) error {
+func (d *daemon) awaitExit(ctx context.Context, ended <-chan error) error {
 	var deadline <-chan time.Time
 	for stopping := ctx.Done(); ; {
 		select {
@@ -211,9 +216,6 @@ func (d *daemon) reloadUntilExit(ctx context.Context, reread <-chan struct{}, en
 			if deadline, err = d.extendStop(); err != nil {
 				return err
 			}
-		case <-reread:
-			reread = d.process.nextReload()
-			d.reload()
 		}
 	}
 }

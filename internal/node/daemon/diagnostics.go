@@ -23,6 +23,7 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 	} {
 		o.Certificates = append(o.Certificates, host.File{Key: x[0], Path: x[1]})
 	}
+	var unchecked []string
 	if c.Role != config.RoleWitness {
 		_, o.Reserved = connlimit.SplitFDLimit()
 		o.Clients = c.Client.MaxClients
@@ -30,21 +31,28 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 			o.Programs = append(o.Programs, host.File{Key: p.Key, Path: p.Path})
 		}
 		if url := c.Archive.URL; url != "" {
+			expiry, inPolicy := archive.CredentialsExpiry(url)
+			if inPolicy {
+				unchecked = append(unchecked, "nothing warns before the SAS of archive.url expires, "+
+					"because only its stored policy has the date: az storage container policy list")
+			}
 			o.Archives = append(o.Archives, host.Archive{
 				Key:             "archive.url",
 				URL:             url,
 				SecretVariables: archive.SecretVariables(url),
-				SecretExpiry:    archive.CredentialsExpiry(url),
+				SecretExpiry:    expiry,
 				CheckWrite:      func(ctx context.Context) error { return archive.CheckWritable(ctx, url, c.Node) },
 			})
 		}
 	}
 	found := host.Check(ctx, o)
+	found.Unchecked = unchecked
 	found.Settings = c.ClusterWideSettings()
 	return found
 }
 
 func (d *daemon) diagnose(ctx context.Context) admin.Checkup {
+	d.files.refresh(ctx) // doctor asks for the status next
 	found := collectDiagnostics(ctx, d.effectiveConfig.Load())
 	if d.data != nil {
 		d.data.DiagnoseUsers(&found)

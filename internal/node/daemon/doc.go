@@ -3,7 +3,8 @@
 // it again; flags, signals and the log's output belong to the program.
 //
 //	Process            what everything in the process shares
-//	└─ daemon          one configuration: joins, opens, listens, reloads and stops
+//	└─ daemon          one configuration: joins, opens, listens and stops
+//	   ├─ fileWatcher  reloads all groups, and reports files that are not in force
 //	   ├─ node.Node or node.Witness
 //	   └─ groupSupervisor, with a groups list
 //	      └─ daemon    one for each run of each group

@@ -137,6 +137,7 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 	}
 	newDaemon := func(c *config.Config) *daemon {
 		d := &daemon{process: g.parent.process, config: c, load: load, logger: logger, siblings: g}
+		d.files = g.parent.files
 		d.restores = g.restores[name].Load()
 		d.onRunning = func() {
 			g.MarkUp(name, d.member)

@@ -106,7 +106,7 @@ func (d *daemon) listenForOperators(api, web http.Handler) (out []service, err e
 	if l, err = d.restrictToUsers(l, "admin", "", d.config.Admin.Users, d.config.Admin.Groups); err != nil {
 		return out, err
 	}
-	out = append(out, d.httpService(connlimit.Admin, l, api, 1024, 0))
+	out = append(out, d.httpService(connlimit.Admin, l, d.files.withRoutes(api), 1024, 0))
 	if d.config.Admin.HTTP != "" {
 		l, err := net.Listen("tcp", d.config.Admin.HTTP)
 		if err != nil {

@@ -19,6 +19,15 @@ func newMemoryBudget(o Options, c *config.Config) *membudget.Budget {
 	return membudget.New(membudget.Options{Total: total, SetHeapLimit: o.SetHeapLimit, FreeMemory: freeMemory})
 }
 
+// followMemory fits the budget to the current memory of the container or machine, unless
+// limits.memory has set it.
+func (p *Process) followMemory() {
+	if total := p.availableMemory(); p.memory != nil && total > 0 && total != p.memory.Total() {
+		p.memory.SetTotal(total)
+		p.o.Logger.Info("memory budget changed", "total", bytesize.Format(total))
+	}
+}
+
 // freeMemory returns garbage and pooled buffers to the operating system.
 func freeMemory() {
 	runtime.GC() // a sync.Pool keeps its contents for one collection

@@ -47,6 +47,8 @@ type Process struct {
 	memory     *membudget.Budget
 	handshakes *certs.Handshakes
 	editingACL sync.Mutex // groups may share an ACL file
+	// availableMemory returns what the budget would be at a start with the same settings.
+	availableMemory func() int64
 	// reloadRequest is closed and replaced by [Process.Reload].
 	reloadRequest atomic.Pointer[chan struct{}]
 }
@@ -56,6 +58,7 @@ func NewProcess(o Options, c *config.Config) *Process {
 	connections, _ := connlimit.SplitFDLimit()
 	p := &Process{o: o, files: connlimit.NewFDBudget(connections), memory: newMemoryBudget(o, c)}
 	p.started = time.Now()
+	p.availableMemory = c.Memory
 	p.reloadRequest.Store(new(make(chan struct{})))
 	o.LogLevel.Set(levelOf(c.Log.Level))
 	p.limitProcessors(c)

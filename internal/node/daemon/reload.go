@@ -1,47 +1,46 @@
 package daemon
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 
 	"repld/failover/etcdstore"
 	"repld/internal/group"
 	"repld/internal/node"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 	"repld/internal/redis/server"
 )
 
-// reload rereads the configuration, applies the settings that can change at run time, and reports
-// those that need a restart. A setting that cannot be applied keeps its old value and does not
-// block the others.
-func (d *daemon) reload() {
-	next, err := d.load()
+// changesIn compares the settings of the group with all, the configuration of its node.
+func (d *daemon) changesIn(all *config.Config) admin.SettingChanges {
+	next, err := all.ForGroup(d.config.Group)
 	if err != nil {
-		d.logger.Error("configuration not reloaded", "error", err)
-		return
+		return admin.SettingChanges{Restart: []string{"groups"}}
 	}
-	if !slices.Equal(next.GroupNames(), d.config.GroupNames()) || len(next.Groups) != len(d.config.Groups) {
-		d.logger.Warn("the list of groups has changed; restart repld to apply it")
-		return
+	_, changes := d.effectiveConfig.Load().Reload(next)
+	return changes
+}
+
+// reload applies the settings of the group that can change at run time. Invalid users and
+// certificates keep their old values and do not block the rest; [fileWatcher.check] reports them.
+func (d *daemon) reload(all *config.Config) (failed error) {
+	listed, err := all.ForGroup(d.config.Group)
+	if err != nil {
+		return fmt.Errorf("group %s is no longer in the configuration, so it keeps its settings "+
+			"and users: list it again, or restart the node to stop it", d.config.Group)
 	}
-	if d.member == nil {
-		return // each group reloads itself
-	}
+	next := new(*listed)
 	before := d.effectiveConfig.Load()
 	users, err := loadACL(next)
 	if err != nil {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
 		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
-		users = nil
 	}
-	now, waiting := before.Reload(next)
+	now, changes := before.Reload(next)
 	d.setEffectiveConfig(now)
-	if now.Client.Password != next.Client.Password {
-		if now.Client.PasswordFile == next.Client.PasswordFile { // no setting shows the change
-			waiting = append(waiting, "requirepass")
-		}
-		if !now.Client.RequiresLogin() {
-			d.logger.Warn("the new password is not in force: clients need none until a restart")
-		}
+	if now.Client.Password != next.Client.Password && !now.Client.RequiresLogin() {
+		d.logger.Warn("the new password is not in force: clients need none until a restart")
 	}
 
 	if n := d.member.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
@@ -59,7 +58,7 @@ func (d *daemon) reload() {
 			Size:     group.SizeLimit(now.Limits, now.Evict),
 		}
 		if err := d.data.SetLimits(limits); err != nil {
-			d.logger.Error("client limits not reloaded", "error", err)
+			failed = fmt.Errorf("client limits: %w", err)
 		}
 	}
 	if now.Limits.Processors != before.Limits.Processors {
@@ -73,9 +72,9 @@ func (d *daemon) reload() {
 	}
 	d.process.o.LogLevel.Set(levelOf(now.Log.Level))
 	_ = d.member.ReloadCertificates() // it reports its own errors
-	d.pendingRestart.Set(waiting)     // last, so an observer finds the rest already applied
-	d.logger.Info("configuration reloaded", "log_level", now.Log.Level)
-	if len(waiting) > 0 {
-		d.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ", "))
+	if len(changes.Restart) > 0 {
+		d.logger.Warn("some changed settings take effect only after a restart",
+			"settings", strings.Join(changes.Restart, ", "))
 	}
+	return failed
 }

@@ -41,6 +41,8 @@ type hostedGroup struct {
 
 // runConfigured runs what the configuration of d describes until ctx ends or that fails.
 func (d *daemon) runConfigured(ctx context.Context) error {
+	d.files = newFileWatcher(d)
+	defer d.files.start()()
 	if len(d.config.Groups) > 0 {
 		return d.run(ctx)
 	}
@@ -87,7 +89,7 @@ func (h *groupHost) run(ctx context.Context) error {
 	newDaemon := func(c *config.Config) *daemon {
 		return &daemon{
 			process: d.process, config: c, load: d.load, logger: d.logger, notify: d.notify,
-			host: h, onRunning: onRunning, admitClients: d.admitClients,
+			files: d.files, host: h, onRunning: onRunning, admitClients: d.admitClients,
 		}
 	}
 	return u.run(ctx, d.config, newDaemon, func(why error) {

@@ -29,7 +29,7 @@ func TestStopWaitsWhileItsSaveMakesProgress(t *testing.T) {
 			d.saveProgress = func() time.Time { return began.Add(min(time.Since(began), time.Hour)) }
 			ctx, stop := context.WithCancel(t.Context())
 			stop()
-			err := d.reloadUntilExit(ctx, nil, nil)
+			err := d.awaitExit(ctx, nil)
 			if took := time.Since(began); took != want || !errors.Is(err, ErrUnclean) {
 				t.Errorf("with stop.timeout %q, after %v: %v", setting, took, err)
 			}

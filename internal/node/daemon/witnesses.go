@@ -34,7 +34,13 @@ func (p *Process) RunWitnesses(
 		}
 		return files, again
 	}, func(listed context.Context, file string) {
-		loadOwn := func() (*config.Config, error) { return load(file) }
+		loadOwn := func() (*config.Config, error) {
+			c, err := load(file)
+			if err == nil && c.Role != config.RoleWitness {
+				return nil, errors.New(file + " does not set role: witness")
+			}
+			return c, err
+		}
 		logger := p.o.Logger.With("file", filepath.Base(file))
 		p.superviseWitness(ctx, listed, logger, loadOwn, restart)
 	})
@@ -66,9 +72,6 @@ func (p *Process) superviseWitness(
 		c, err := load()
 		if err != nil {
 			return err
-		}
-		if c.Role != config.RoleWitness {
-			return errors.New("the file does not set role: witness")
 		}
 		last = c
 		logConfigWarnings(logger, c)

@@ -19,6 +19,8 @@ type Checkup struct {
 	Users map[string]string `json:"users,omitzero"`
 	// Denied describes the commands that ACL rules have recently refused.
 	Denied []string `json:"denied,omitempty"`
+	// Unchecked describes what the node cannot check.
+	Unchecked []string `json:"unchecked,omitempty"`
 
 	FileSystem string `json:"file_system,omitempty"` // file system type of the data directory
 	// Mean fsync latency of the log since startup.

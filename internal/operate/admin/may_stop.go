@@ -58,6 +58,8 @@ type GroupStopCheck struct {
 	Alone           bool   `json:"alone,omitempty"`   // the group has no other node
 	New             bool   `json:"new,omitempty"`     // the group has never had an active
 	Unready         string `json:"unready,omitempty"` // why the node is not ready
+	// InvalidFiles is the entry of Why that stands for [AlarmInvalidFiles], if there is one.
+	InvalidFiles string `json:"invalid_files,omitempty"`
 }
 
 // NewStopCheck combines the checks of a node's groups. A group that is being added to established

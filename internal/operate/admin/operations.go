@@ -217,6 +217,10 @@ var (
 	Drain = Op[DrainRequest, StopCheck]{Path: "/v1/drain", Field: "drain"}
 )
 
+// Reload does what SIGHUP does, and fails if the node has not accepted all its files. It covers all
+// groups, and only the admin socket serves it.
+var Reload = Op[None, ReloadResult]{Path: "/v1/reload", Field: "reload"}
+
 // declaration is an [Op] or a [Query] of any type.
 type declaration interface {
 	serveOnWitness(*Server)

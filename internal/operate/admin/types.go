@@ -161,7 +161,9 @@ type NodeStatus struct {
 	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
 	// older versions.
 	Monitor *AlarmMonitorStatus `json:"watch,omitempty"`
-	// PendingRestart lists the reloaded settings that take effect at the next start.
+	// PendingReload lists the changed settings and files that take effect at the next reload.
+	PendingReload []string `json:"waiting_for_reload,omitempty"`
+	// PendingRestart lists the changed settings that take effect at the next start.
 	PendingRestart []string `json:"waiting_for_restart,omitempty"`
 	// StandbyLease is zero unless client.standby_lease is set.
 	StandbyLease StandbyLeaseStatus `json:"standby_lease,omitzero"`

@@ -451,14 +451,14 @@ func TestReloadSettings(t *testing.T) {
 		{"client: {max_bulk: 1M}", "client: {max_bulk: 2M}", "client.max_bulk", ""},
 	} {
 		was, is := load(x.was), load(x.is)
-		now, waiting := was.Reload(is)
-		if got := strings.Join(waiting, " "); got != x.waiting || string(now.Client.Password) != x.password {
+		now, changes := was.Reload(is)
+		if got := strings.Join(changes.Restart, " "); got != x.waiting || string(now.Client.Password) != x.password {
 			t.Errorf("%s → %s: waiting %q, password %q", x.was, x.is, got, string(now.Client.Password))
 		}
 		if x.waiting == "" && now.Log.Level != is.Log.Level {
 			t.Errorf("%s: not in force", x.is)
 		}
-		if _, again := now.Reload(was); x.waiting != "" && len(again) != 0 {
+		if _, again := now.Reload(was); x.waiting != "" && len(again.Restart) != 0 {
 			t.Errorf("%s → %s and back: %v wait", x.was, x.is, again)
 		}
 	}

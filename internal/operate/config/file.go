@@ -22,6 +22,7 @@ const maxFileBytes = 1 << 20
 // file is the parsed YAML. It keeps each setting's node for its value, location and exact text.
 type file struct {
 	name  string
+	text  []byte
 	nodes map[string]*yaml.Node // leaf settings by key
 	keys  map[string]int        // line of each key, mappings too
 
@@ -56,6 +57,7 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 		return f
 	}
 	text = textfile.ToUTF8(text)
+	f.text = text
 	if !utf8.Valid(text) {
 		at := source{kind: "file", name: name, line: 1}
 		for line := range bytes.Lines(text) {
@@ -82,6 +84,29 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 	}
 	f.indexKeys(root.Content[0], "", known, p)
 	return f
+}
+
+// wellFormedParts returns text without the lines from each syntax error to the next top-level key.
+func wellFormedParts(text []byte) (kept []byte) {
+	const maxSection = 16 << 10 // bounds the work, because each line parses its section again
+	var section, valid []byte
+	for line := range bytes.Lines(bytes.ToValidUTF8(text, []byte("?"))) {
+		if line[0] >= 'a' && line[0] <= 'z' {
+			kept = append(kept, valid...)
+			section, valid = nil, nil
+		}
+		section = append(section, line...)
+		if len(section) > maxSection {
+			continue
+		}
+		// The parser may stop before an error, unless another key follows.
+		var keys map[string]yaml.Node
+		err := yaml.Unmarshal(slices.Concat(section, []byte("\n_: 0")), &keys)
+		if _, whole := keys["_"]; err == nil && whole {
+			valid = section
+		}
+	}
+	return append(kept, valid...)
 }
 
 // input returns the value of a setting that the file has.

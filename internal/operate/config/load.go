@@ -17,6 +17,9 @@ import (
 
 const envPrefix = "REPLD"
 
+// InstalledFile is the configuration file of the packages and the systemd unit.
+const InstalledFile = "/etc/repld/repld.yml"
+
 // LoadOptions say where settings come from besides the environment.
 type LoadOptions struct {
 	File  string         // YAML file; empty: none
@@ -25,6 +28,9 @@ type LoadOptions struct {
 	// WithoutSecrets skips the password and ACL files. A caller that only needs a socket path may
 	// lack permission to read them.
 	WithoutSecrets bool
+
+	// SkipMalformed reads the well-formed parts of a file that is not YAML. Load still fails.
+	SkipMalformed bool
 
 	// Strict turns startup warnings into errors: settings that have no effect or would fail when
 	// needed.
@@ -64,6 +70,9 @@ func Load(o LoadOptions) (*Config, error) {
 		var err error
 		if in, err = readFile(o.File, all, p); err != nil {
 			return nil, err
+		}
+		if in.broken && o.SkipMalformed {
+			in = parseFile(o.File, wellFormedParts(in.text), all, p)
 		}
 		if in.broken {
 			return nil, p.err()

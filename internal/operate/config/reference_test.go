@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/internal/operate/settings"
 	"repld/test/support/generated"
 )
 
@@ -73,7 +74,7 @@ func referenceNotes(key string) string {
 		}
 	}
 	_, compared := (&Config{}).ClusterWideSettings()[key]
-	add("reload", matchesKey(key, reloadableKeys))
+	add("reload", settings.Reloadable(key))
 	add("same", compared || matchesKey(key, clusterWideKeys))
 	add("process", matchesKey(key, processWideKeys))
 	add("unique", matchesKey(key, uniquePerGroupKeys))

@@ -16,7 +16,7 @@ import (
 const (
 	maxClockSkew   = time.Second // key expiry depends on clocks (R19)
 	slowSyncMillis = 100.0       // mean fsync latency of the log
-	minSyncSamples = 50          // fsyncs needed before the mean is judged
+	minSyncSamples = 50          // fsyncs needed for a reliable mean
 	maxLossPercent = 3
 	minLossSamples = 500 // TCP segments needed before loss is judged
 )
@@ -43,11 +43,7 @@ func Diagnose(st admin.ClusterStatus, all []admin.Checkup) []admin.Finding {
 	e.checkStandbyLeases()
 	e.checkMemoryBudgets()
 	e.checkClientLimits()
-	for _, n := range st.Nodes {
-		if len(n.PendingRestart) > 0 {
-			e.addFinding(n.Node, "restart", "replctl switchover if it is the active, then: systemctl restart repld", "changed settings need a restart: %s", strings.Join(n.PendingRestart, ", "))
-		}
-	}
+	e.checkPendingChanges()
 	e.checkTakeOver()
 	return e.findings
 }
@@ -179,17 +175,17 @@ func (e *diagnosis) checkSettings() {
 		peer, isPeer := strings.CutPrefix(key, PeerSetting)
 		switch {
 		case isPeer:
-			e.addFinding("", "settings", "use the same list of peers on every node, then on each changed node: systemctl restart repld", "the entry of %s in peers differs: %s", peer, describeValues(values))
+			e.addFinding("", "settings", "use the same list of peers on every node, then on each changed node: "+restartCommand, "the entry of %s in peers differs: %s", peer, describeValues(values))
 		case strings.HasPrefix(common, SecretSetting) || strings.HasPrefix(order[1], SecretSetting):
 			// Neither a majority nor a file's time tells which one has the latest revocation.
-			const fix = "compare the files, make the intended change on all nodes, then: systemctl reload repld"
+			const fix = "compare the files, make the intended change on all nodes, then: " + reloadCommand
 			e.addFinding("", "settings", fix,
 				"%s: the file on %s differs from %s%s: logins or archive access may fail after a failover",
 				key, joinNames(outliers), joinNames(values[common]), e.differingUsers(key))
 		case tie:
-			e.addFinding("", "settings", fmt.Sprintf("set the same %s on all nodes, then: systemctl restart repld", key), "%s differs: %s", key, describeValues(values))
+			e.addFinding("", "settings", fmt.Sprintf("set the same %s on all nodes, then: %s", key, applyCommand(key)), "%s differs: %s", key, describeValues(values))
 		default:
-			e.addFinding("", "settings", fmt.Sprintf("set %s on %s, then: systemctl restart repld", settingYAML(key, common), joinNames(outliers)), "%s differs: %s", key, describeValues(values))
+			e.addFinding("", "settings", fmt.Sprintf("set %s on %s, then: %s", settingYAML(key, common), joinNames(outliers), applyCommand(key)), "%s differs: %s", key, describeValues(values))
 		}
 	}
 }
@@ -285,9 +281,16 @@ func (e *diagnosis) checkClocks() {
 }
 
 func (e *diagnosis) checkDisk(c admin.Checkup) {
-	if c.Syncs >= minSyncSamples && c.SyncMillis > slowSyncMillis {
-		e.addFinding(c.Node, "sync-time", "move the data directory to an SSD, preferably one with power-loss protection", "an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
+	if c.SyncMillis <= slowSyncMillis {
+		return
 	}
+	fix := "move the data directory to an SSD, preferably one with power-loss protection"
+	if c.Syncs < minSyncSamples {
+		fix = fmt.Sprintf("that is the mean of only %d, so check again after more writes; "+
+			"if it stays, %s", c.Syncs, fix)
+	}
+	e.addFinding(c.Node, "sync-time", fix,
+		"an fsync of the log takes %.0f ms on average, and every write waits for one", c.SyncMillis)
 }
 
 // alarmSubjects maps an alarm to the subject of the finding that already covers it.
@@ -368,7 +371,8 @@ func (e *diagnosis) checkTakeOver() {
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
 	for _, mismatch := range admin.ValueOrZero(t).Mismatches {
-		e.addFinding("", "service-differs", "use the same settings on all data nodes, then: systemctl restart repld",
+		e.addFinding("", "service-differs", "use the same settings on all data nodes, then: "+
+			reloadCommand+"; replctl status says if a restart is needed",
 			"a failover can lock clients out or stop the archive: %s", mismatch)
 	}
 	for _, n := range e.st.Nodes {

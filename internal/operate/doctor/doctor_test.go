@@ -45,7 +45,18 @@ func TestDiagnose(t *testing.T) {
 		"older version": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b] = admin.Checkup{Node: "b", Error: "too old"} },
 			"b", "not-examined", "too old", "install the same version"},
 		"setting": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].Settings["sync.k"] = "0" },
-			"", "settings", "sync.k differs: 1 on a and c, 0 on b", "sync: {k: 1} on b, then: systemctl restart repld"},
+			"", "settings", "sync.k differs: 1 on a and c, 0 on b", "sync: {k: 1} on b, then: replctl drain && systemctl restart repld"},
+		"setting that reloads": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			all[0].Settings["limits.size"], all[b].Settings["limits.size"] = "1GiB", "0"
+		}, "", "settings", "limits.size differs", "then: systemctl reload repld"},
+		"not reloaded": {func(st *admin.ClusterStatus, _ []admin.Checkup) {
+			st.Nodes[b].PendingReload = []string{"client.acl_file"}
+		},
+			"b", "reload", "client.acl_file", "systemctl reload repld"},
+		"not restarted": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[b].PendingRestart = []string{"wal.retain"} },
+			"b", "restart", "wal.retain", "replctl drain && "},
+		"slow disk of a new node": {func(_ *admin.ClusterStatus, all []admin.Checkup) { all[b].Syncs, all[b].SyncMillis = 2, 117 },
+			"b", "sync-time", "117 ms", "mean of only 2"},
 		"peer left out": {func(_ *admin.ClusterStatus, all []admin.Checkup) { delete(all[b].Settings, "peers.a") },
 			"", "settings", "the entry of a in peers differs: 192.0.2.1:7600 on a and c, not set on b", "use the same list"},
 		"users": {func(_ *admin.ClusterStatus, all []admin.Checkup) {

@@ -11,7 +11,7 @@ func (e *diagnosis) checkMemoryBudgets() {
 	for _, n := range e.st.Nodes {
 		if own := n.Memory.Total; n.Role != admin.RoleWitness && own > 0 && own < active/3*2 {
 			e.addFinding(n.Node, "memory",
-				"give all data nodes the same memory or limits.memory, then: systemctl restart repld",
+				"give all data nodes the same memory or limits.memory, then: "+restartCommand,
 				"its memory budget is %s, but that of the active is %s: a large write can exhaust "+
 					"its memory, and after a failover it admits fewer clients and smaller writes",
 				bytesize.Format(own), bytesize.Format(active))

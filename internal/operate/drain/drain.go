@@ -39,6 +39,11 @@ func (n Node) Drain(ctx context.Context) (check admin.StopCheck, err error) {
 	err = Await(ctx, admin.CodeRefused, n.Progress, func() (blockers []string, err error) {
 		// Ask first: a request is audited, and blocks other nodes while it is checked.
 		if check, err = Check(ctx, n.Client, ""); err != nil || !check.MayDrain() {
+			for _, g := range check.Groups {
+				if g.InvalidFiles != "" { // waiting does not help
+					return nil, admin.RefusedErrorf("%s", g.InvalidFiles)
+				}
+			}
 			if slices.ContainsFunc(check.Groups, func(g admin.GroupStopCheck) bool { return g.Alone }) {
 				err = admin.RefusedErrorf("%s; to accept that, stop it without a drain",
 					strings.Join(check.Objections(), "; "))

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -175,8 +176,21 @@ func (u *Updater) mayStop(ctx context.Context, asked nodePod, node string) error
 		return errNotFound
 	case err != nil || check.Node != node:
 		return fmt.Errorf("%s answered %s, without a check of %s", asked.name(), resp.Status, node)
+	case objectsOnlyToFiles(check):
 	case resp.StatusCode != http.StatusOK || !check.MayStop:
 		return errors.New(strings.Join(check.Objections(), "; "))
 	}
 	return nil
+}
+
+// objectsOnlyToFiles reports whether a node could stop if its files were valid. An outdated pod
+// cannot judge them: it sees the new configuration, but has the old program and the old volumes.
+func objectsOnlyToFiles(check admin.StopCheck) bool {
+	rest := admin.StopCheck{Node: check.Node}
+	for _, g := range check.Groups {
+		isFiles := func(why string) bool { return why == g.InvalidFiles }
+		g.Why = slices.DeleteFunc(slices.Clone(g.Why), isFiles)
+		rest.Groups = append(rest.Groups, g)
+	}
+	return len(check.Objections()) > 0 && len(rest.Objections()) == 0
 }

@@ -1,0 +1,94 @@
+//go:build integration
+
+package main
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"repld/internal/operate/admin"
+)
+
+// fakeMachine is the root directory of a machine on which node a of the cluster shop runs.
+type fakeMachine string
+
+func newFakeMachine(t *testing.T, socket string) fakeMachine {
+	root, err := os.MkdirTemp("", "repld") // short enough for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(root) })
+	socket = filepath.Join(root, socket)
+	made := os.MkdirAll(filepath.Dir(socket), 0o700)
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(made, err)
+	}
+	server := &http.Server{Handler: admin.WithLocations(http.NotFoundHandler(), func() []admin.Locations {
+		return []admin.Locations{{Cluster: "shop", Node: "a"}}
+	})}
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return fakeMachine(root)
+}
+
+// ask writes a configuration, and asks its node for the locations.
+func (m fakeMachine) ask(t *testing.T, file, text string) (warnings string, err error) {
+	var out strings.Builder
+	a := newApp(ioStreams{err: &out})
+	a.root, a.config = string(m), filepath.Join(string(m), file)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(a.config), 0o700), os.WriteFile(a.config, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, err = a.locations(t.Context())
+	return out.String(), err
+}
+
+func TestFaultyFileStillLeadsToItsNode(t *testing.T) {
+	const names = "cluster: shop\nnode: a\n"
+	for _, x := range []struct{ socket, file, text string }{
+		{"s", "f", names + "data: d\nadmin: {socket: s}\nlimts: {}"},
+		{"s", "f", "admin: {socket: s}"},
+		{"s", "f", "log: {level\nadmin:\n  socket: s\n\tmode: 1\n"},
+		{"s", "f", "admin: {socket: s}\n  limits: {}\n"},
+		{"s", "f", "# \xe4\nadmin: {socket: s}"},
+		{"d/admin.sock", "f", names + "data: d\ngroups: [{nme: g}]"},
+		{"run/repld/admin.sock", "etc/repld/repld.yml", names + "data: d\nadmn: {socket: s}"},
+		{"run/repld-2/admin.sock", "etc/repld-2/repld.yml", "admin: {socket"},
+		{"data/repld/admin.sock", "f", names + "limts: {}"},
+	} {
+		if said, err := newFakeMachine(t, x.socket).ask(t, x.file, x.text); err != nil || !strings.Contains(said, "WARNING: configuration") {
+			t.Errorf("%q: %v; it printed %q", x.text, err, said)
+		}
+	}
+}
+
+func TestFaultyFileLeadsToNoOtherNode(t *testing.T) {
+	for _, x := range []struct{ socket, file, text string }{
+		{"run/repld/admin.sock", "etc/repld-2/repld.yml", "admin: {socket"},
+		{"run/repld/admin.sock", "saved/repld/repld.yml", "admin: {socket"},
+		{"data/repld/admin.sock", "f", "{cluster: shop, node: b}"},
+	} {
+		if _, err := newFakeMachine(t, x.socket).ask(t, x.file, x.text); err == nil || !strings.Contains(err.Error(), "--socket") {
+			t.Errorf("%s with %q: %v", x.file, x.text, err)
+		}
+	}
+}
+
+func TestFileOfInitForRedisServerLeadsToItsNode(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "shop")
+	_, errs, _ := replctl(t, "init", "shop", "a=192.0.2.1", "b=192.0.2.2", "w=192.0.2.3:witness", "--redis-server", "--dir", dir)
+	text, err := os.ReadFile(filepath.Join(dir, "a", "repld.yml"))
+	if err != nil {
+		t.Fatal(err, errs)
+	}
+	m := newFakeMachine(t, "var/lib/redis/repld/admin.sock")
+	if said, err := m.ask(t, "etc/repld/repld.yml", string(text)); err != nil || said != "" {
+		t.Errorf("%v; it printed %q", err, said)
+	}
+}
