@@ -13,7 +13,9 @@ for program in qemu-system-aarch64 mmdebstrap cpio mkfs.ext4; do
 	}
 done
 mkdir -p "$out"
-trap 'rm -rf "$out"/{disk,disk.img,initrd,initrd.img}' EXIT
+clean() { rm -rf "${out:?}"/{disk,disk.img,initrd,initrd.img}; }
+clean
+trap clean EXIT
 
 if [ ! -d "$out/debian" ]; then
 	rm -rf "$out/debian.new"
