@@ -214,6 +214,7 @@ func (f *forwarder) answer(e *batchEntry, write func()) {
 		s.out.Truncate(from)
 	}
 	e.from, e.to = from, s.out.Len()
+	e.db = s.call.DB
 	if f.wait != nil {
 		s.clock.excludeWait()
 	}

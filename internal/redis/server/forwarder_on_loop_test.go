@@ -148,3 +148,13 @@ func TestLoopForwardsWhatFollowsRefusedMulti(t *testing.T) {
 	l := newLoopForwarding(t)
 	expect(t, l.pipeline("MULTI now", "INCR n", "EXEC")[1:], ":1", "-ERR EXEC without MULTI")
 }
+
+func TestMonitorOfStandbyShowsDatabase(t *testing.T) {
+	l := newLoopForwarding(t)
+	l.do("SELECT 3")
+	l.other.do("MONITOR")
+	l.do("INCR n")
+	if line := l.other.reply(); !strings.Contains(line, "[3 ") {
+		t.Errorf("%s, want database 3", line)
+	}
+}
