@@ -180,6 +180,9 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 	rows := make([][]string, 0, len(all))
 	for _, e := range all {
 		row := []string{fmt.Sprint(e.Epoch), dashIfEmpty(e.Holder), "-", "-", "-", "-", "-", "-", dashIfEmpty(e.Reason)}
+		if e.Restored {
+			row[8] = "restored"
+		}
 		if !e.Time.IsZero() {
 			row[2] = e.Time.UTC().Format(time.RFC3339)
 		}

@@ -16,6 +16,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/slots"
 	"repld/internal/group/peers"
+	"repld/internal/group/restore/rules"
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
@@ -100,7 +101,21 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 		out = append(out, e)
 	}
 	slices.SortFunc(out, func(x, y admin.Epoch) int { return int(int64(x.Epoch) - int64(y.Epoch)) })
+	markRestores(out)
 	return out, nil
+}
+
+// markRestores finds the restores in a sorted list. Only they skip [rules.EpochGap] epochs.
+func markRestores(epochs []admin.Epoch) {
+	var before admin.Epoch
+	for i := range epochs {
+		e := &epochs[i]
+		last := max(before.Epoch, e.From.Epoch)
+		followsReserved := before.Restored && before.Source == fromTenure
+		e.Restored = followsReserved || (last > 0 && e.Epoch >= last+rules.EpochGap)
+		before = *e
+		before.Restored = e.Restored && !followsReserved
+	}
 }
 
 // mergePeerEpochs merges the other nodes' epochs into known and returns the nodes that did not

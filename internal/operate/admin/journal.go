@@ -35,6 +35,8 @@ type Epoch struct {
 	LostTo   wal.LSN `json:"lost_to,omitempty"`
 	// Time from candidate to active; 0 if unknown.
 	Millis float64 `json:"took_ms,omitempty"`
+	// Restored marks the epoch that a restore has reserved, and the first that served after it.
+	Restored bool `json:"restored,omitempty"`
 	// Source of this entry: log, tenure or journal.
 	Source string `json:"source"`
 	// Nodes that did not respond; they may know more about this and other epochs.

@@ -253,3 +253,14 @@ func TestCauseIsListedFirst(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestRestoreIsOneExplainedRow(t *testing.T) {
+	source := threeNodeSource()
+	source.epochs = append(source.epochs,
+		admin.Epoch{Epoch: 1003, Holder: "a", Restored: true},
+		admin.Epoch{Epoch: 1004, Holder: "a", Restored: true, Time: time.Unix(900, 0)})
+	text := get(Options{Source: source}, "GET", "localhost", "/").Body.String()
+	if strings.Count(text, "a, after a restore") != 1 || strings.Contains(text, ">1003<") {
+		t.Error(text)
+	}
+}

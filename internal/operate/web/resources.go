@@ -30,7 +30,8 @@ const (
 	diskWarnPercent = 80
 )
 
-// resourceRows describes the nodes. Latencies are the means since the earlier status.
+// resourceRows describes the nodes. Latencies are the means since the earlier status, or since the
+// start of a node that has been idle meanwhile.
 func resourceRows(nodes, earlier []admin.NodeStatus) []Resources {
 	rows := []Resources{}
 	for _, n := range nodes {
@@ -66,6 +67,9 @@ func holdsData(n admin.NodeStatus) bool { return n.Error == "" && n.Role != admi
 
 func meanLatency(now, before admin.Timing) string {
 	if now.Count <= before.Count {
+		before = admin.Timing{}
+	}
+	if now.Count == 0 {
 		return noValue
 	}
 	return fmt.Sprintf("%.2f ms", 1000*(now.Seconds-before.Seconds)/float64(now.Count-before.Count))

@@ -24,7 +24,7 @@ func TestResourceRows(t *testing.T) {
 	}, earlier)
 	memory := Memory{Warn, "25% of 200.0 MiB, 2 clients wait", 25, "512.0 MiB", "–", "50.0 MiB", "–", "–"}
 	want := []Resources{
-		{"a", Warn, "1.5 GiB", "64.0 MiB", "90% of 10.0 GiB", "2.00 ms", "–", "0.3.0", memory, true, 90},
+		{"a", Warn, "1.5 GiB", "64.0 MiB", "90% of 10.0 GiB", "2.00 ms", "100.00 ms", "0.3.0", memory, true, 90},
 		{"b", OK, "–", "–", "–", "5.00 ms", "–", "–", Memory{}, true, 0}, // it has restarted
 		{"c", OK, "–", "–", "–", "–", "–", "–", Memory{}, false, 0},
 	}

@@ -107,6 +107,8 @@ type Epoch struct {
 	Time   time.Time `json:"time,omitzero"`
 	Took   float64   `json:"took_ms"`
 	Lost   bool      `json:"lost"` // it began with consent to data loss
+	// Restored is set if it began with a restore, and not with a failover.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // Event is an entry of the event journal.
@@ -143,9 +145,14 @@ func buildView(s admin.ClusterStatus, epochs []admin.Epoch, journal []events.Eve
 	slices.SortStableFunc(v.Checks, func(a, b Check) int { return cmp.Compare(a.Name, b.Name) })
 	// Several nodes report the same check.
 	v.Checks = slices.CompactFunc(v.Checks, func(a, b Check) bool { return a.Name == b.Name })
-	for _, e := range slices.Backward(epochs) {
-		if len(v.Epochs) < maxEpochs {
-			v.Epochs = append(v.Epochs, Epoch{Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis, Lost: e.LostFrom > 0})
+	for i, e := range slices.Backward(epochs) {
+		// A restore reserves an epoch in which no node serves.
+		reserved := e.Restored && e.Time.IsZero() && i+1 < len(epochs) && epochs[i+1].Restored
+		if !reserved && len(v.Epochs) < maxEpochs {
+			v.Epochs = append(v.Epochs, Epoch{
+				Epoch: uint64(e.Epoch), Holder: e.Holder, Time: e.Time, Took: e.Millis,
+				Lost: e.LostFrom > 0, Restored: e.Restored,
+			})
 		}
 	}
 	for _, e := range slices.Backward(journal) {
