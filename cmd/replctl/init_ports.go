@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"net"
 	"strconv"
 
 	"repld/internal/operate/setup"
@@ -22,4 +23,8 @@ func printPorts(w io.Writer, c *setup.Cluster) {
 		fmt.Fprintf(w, ", %d for Sentinel clients, %d between the nodes", c.SentinelPort, c.Port)
 	}
 	fmt.Fprintf(w, ".\nEach node has a status page at http://127.0.0.1:%d/.\n", c.AdminPort())
+	if len(c.Nodes) > 1 && net.ParseIP(c.Nodes[0].Host).IsLoopback() {
+		fmt.Fprintln(w, "Nodes on one machine take the next free port for it. "+
+			"Give each its own data, client.socket and\nadmin.socket.")
+	}
 }

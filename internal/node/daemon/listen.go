@@ -108,7 +108,7 @@ func (d *daemon) listenForOperators(api, web http.Handler) (out []service, err e
 	}
 	out = append(out, d.httpService(connlimit.Admin, l, d.files.withRoutes(api), 1024, 0))
 	if d.config.Admin.HTTP != "" {
-		l, err := net.Listen("tcp", d.config.Admin.HTTP)
+		l, err := listenForMonitoring(d.config, d.logger)
 		if err != nil {
 			return out, fmt.Errorf("listen for health checks: %w", err)
 		}
