@@ -78,7 +78,7 @@ func TestRedisTools(t *testing.T) {
 		"--stat -i 0.05":                     `(?m)^200\d +[\d.]+[KMG] +\d+ +0 +\d+ \(\+\d+\) +\d+`,
 		"--latency-history -i 0.05 --no-raw": `samples\) -- [\d.]+ seconds range`,
 		// Same as Redis without eviction.
-		"--hotkeys": "sample MONITOR to find hot keys",
+		"--hotkeys": "replctl hotkeys to find hot keys",
 	} {
 		waitForOutput(t, want, "redis-cli", append([]string{"-s", a.Socket}, strings.Fields(args)...)...)
 	}

@@ -147,6 +147,13 @@ var (
 			return UsageErrorf("a witness has no access to keys: run replctl usage on a data node")
 		},
 	})
+	// HotKeys counts the accesses to the keys of a node for some time.
+	HotKeys = declare(Op[HotKeysRequest, HotKeysResult]{
+		Path: "/v1/hotkeys", Field: "hotkeys", OmitFailed: true, RunsOn: NamedNode, MinProtocol: 8,
+		Refusal: func(Options) error {
+			return UsageErrorf("a witness has no access to keys: run replctl hotkeys on a data node")
+		},
+	})
 	// Compact removes all deleted and overwritten rows from the files of a node's state.
 	Compact = declare(Op[CompactRequest, CompactResult]{
 		Path: "/v1/compact", Field: "compact", RunsOn: NamedNode, MinProtocol: 5,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/base/slots"
@@ -12,6 +13,7 @@ import (
 	"repld/internal/collection"
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/internal/redis/hotkeys"
 	"repld/internal/redis/resp"
 )
 
@@ -98,6 +100,8 @@ type Shared struct {
 	AgreedTime func(time.Time) time.Time
 	// Modules returns the enabled modules. It is nil outside a server, where all count as enabled.
 	Modules func() layout.ModuleSet
+	// HotKeys is set while an operator looks for the keys that are used most.
+	HotKeys atomic.Pointer[hotkeys.Counter]
 }
 
 // Host is the session that a command was sent to.

@@ -4,7 +4,8 @@ package commands
 // only its last attempt counts.
 type Counts struct {
 	hits, misses uint64
-	calls        []callCount // of the commands that a script has called
+	calls        []callCount  // of the commands that a script has called
+	keys         []pendingKey // of those commands, while [Shared.HotKeys] is set
 }
 
 type callCount struct {
@@ -28,6 +29,9 @@ func (c *Counts) moveFrom(script *Counts) {
 	for _, call := range script.calls {
 		c.addCalls(call.cmd, call.n)
 	}
+	for _, k := range script.keys {
+		c.addKey(k)
+	}
 	script.Discard()
 }
 
@@ -42,8 +46,14 @@ func (c *Counts) Commit(to *Shared) {
 	for _, call := range c.calls {
 		call.cmd.Stats.AddCalls(call.n)
 	}
+	for _, k := range c.keys {
+		k.to.Add(k.key, k.write)
+	}
 	c.Discard()
 }
 
 // Discard forgets the counts.
-func (c *Counts) Discard() { c.hits, c.misses, c.calls = 0, 0, c.calls[:0] }
+func (c *Counts) Discard() {
+	c.hits, c.misses, c.calls = 0, 0, c.calls[:0]
+	c.keys = nil
+}

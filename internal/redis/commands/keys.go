@@ -186,7 +186,7 @@ func cmdObjectEncoding(c *Call) error {
 
 func cmdObjectFreq(c *Call) error {
 	return c.withObjectEntry(func(kv.Entry) {
-		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. repld has no such policy: sample MONITOR to find hot keys, or run replctl usage to find large ones.")
+		c.W.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. repld has no such policy: run replctl hotkeys to find hot keys, or replctl usage to find large ones.")
 	})
 }
 

@@ -51,6 +51,9 @@ func (r *scriptRun) Call(args [][]byte) []byte {
 	r.checkOOM(cmd)
 	r.inner.Cmd, r.inner.Args = cmd, args
 	r.inner.Counts.addCalls(cmd, 1)
+	if counter := r.outer.Shared.HotKeys.Load(); counter != nil {
+		r.inner.Counts.addKeys(counter, cmd, args, r.inner.DB)
+	}
 	err := cmd.Do(r.inner)
 	r.inner.ReleaseCopies()
 	if t := r.inner.Txn; t != nil {

@@ -10,9 +10,11 @@ import (
 // monitors is the set of connections that have run MONITOR. As with subscribers, their unread
 // output is bounded, and one that falls too far behind is disconnected.
 type monitors struct {
-	count atomic.Int64 // with no monitors, a command costs only one load of this counter
-	mu    sync.Mutex
-	all   map[*Session]struct{}
+	// count includes a running [Server.CountKeys]. While it is 0, a command costs only its load.
+	count     atomic.Int64
+	connected atomic.Bool // all is not empty
+	mu        sync.Mutex
+	all       map[*Session]struct{}
 }
 
 func cmdMonitor(c *call) error {
@@ -36,6 +38,7 @@ func (m *monitors) add(s *Session) {
 	s.pushes.addSource()
 	m.all[s] = struct{}{}
 	s.info.Monitoring.Store(true)
+	m.connected.Store(true)
 	m.count.Add(1)
 }
 
@@ -46,16 +49,23 @@ func (m *monitors) remove(s *Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.all, s)
+	m.connected.Store(len(m.all) > 0)
 	m.count.Add(-1)
 	s.info.Monitoring.Store(false)
 	s.pushes.removeSource()
 }
 
 // feed sends a command that s has executed to the monitors whose users may see it. As in
-// Redis, administrative commands and passwords are not shown.
+// Redis, administrative commands and passwords are not shown. It also serves [Server.CountKeys].
 func (m *monitors) feed(s *Session, cmd *commands.Command, args [][]byte, db int) {
 	if m.count.Load() == 0 || cmd.Has(commands.Admin|commands.SkipMonitor) && cmd.Group != "scripting" {
 		return
+	}
+	if counter := s.srv.shared.HotKeys.Load(); counter != nil {
+		s.srv.shared.Table.CountKeys(counter, cmd, args, s.call.DB)
+		if !m.connected.Load() {
+			return
+		}
 	}
 	line := s.info.MonitorLine(args, db)
 	m.mu.Lock()
