@@ -90,7 +90,7 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 		"backup check", "backup list", "backup list --from file://DIR/archive --of shop", "checkpoints", "diverged export NAME", "diverged list",
 		"doctor", "events", "events --follow", "export DIR/out.rdb", "history", "import --status", "log dump", "log dump DIR", "log grep k",
 		"node list", "receipt check 3/1042/9f86d081884c7d65", "salvage list", "salvage show NAME", "status", "usage", "verify", "watch",
-		"backup generations", "resource state",
+		"backup generations", "resource state", "hotkeys --duration 100ms",
 		// These change every group.
 		"node add d --addr d:1", "node remove b", "node replace b d --addr d:1", "node set-address b b:1", "pause", "resume", "switchover --all",
 		"user add u --password-file DIR/u", "user adopt u", "user export DIR/saved", "user import DIR/users", "user list", "user remove u",

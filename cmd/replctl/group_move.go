@@ -20,7 +20,7 @@ func (a *app) groupCmd() *cobra.Command {
 		Long:    "A sharded cluster grows by moving whole groups to new nodes. Each group keeps its hash slots.\nTo change the number of groups, use replctl reshard.",
 		Example: "  replctl group move g1 --from a --to d",
 	}
-	cmd.AddCommand(a.groupMoveCmd())
+	cmd.AddCommand(a.namesFolderUpdate(a.groupMoveCmd()))
 	return cmd
 }
 

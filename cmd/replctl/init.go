@@ -18,9 +18,9 @@ import (
 
 func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
-	var users []string
+	var users, members []string
 	var add, from string
-	var encrypt bool
+	var encrypt, update bool
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
@@ -45,8 +45,11 @@ With --from and the old cluster's own name, the folders are for replctl restore 
 They also keep its ports, slots and archive. Add --rehearsal to try that while the real cluster
 serves: the copy then has neither its archive nor its virtual IP.
 
-With --add, write the folder of one more node beside those of an earlier init. It gets their ports,
-password, users and archive, and joins the running cluster with replctl node add.`,
+With --add, write the folder of one more node beside those of an earlier init. It gets the settings
+and files that they have in common, and joins the running cluster with replctl node add.
+
+With --update, change the members in the existing folders, and the addresses in those of the users.
+Your edits stay. Each change of members prints this command.`,
 		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness
   replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
@@ -54,7 +57,8 @@ password, users and archive, and joins the running cluster with replctl node add
   replctl init shop2 a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --from shop --shards 8 --instance shop2
   replctl init shop a=192.0.2.21 b=192.0.2.22 w=192.0.2.23:witness --from shop --dir drill --rehearsal
   replctl init redis a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --redis-server
-  replctl init shop --add c=192.0.2.14`,
+  replctl init shop --add c=192.0.2.14
+  replctl init shop --update b=192.0.2.12 c=192.0.2.14 w=192.0.2.13:witness`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
 				return cobra.ExactArgs(1)(cmd, args)
@@ -65,6 +69,11 @@ password, users and archive, and joins the running cluster with replctl node add
 			c.Name, c.Dir = args[0], cmp.Or(c.Dir, args[0])
 			if add != "" {
 				return a.initJoiningNode(c.Name, c.Dir, add)
+			}
+			if update {
+				return a.updateFolder(c.Name, c.Dir, args[1:], members)
+			} else if members != nil {
+				return usageError("--members needs --update")
 			}
 			for _, arg := range args[1:] {
 				n, err := setup.ParseNode(arg)
@@ -124,11 +133,15 @@ password, users and archive, and joins the running cluster with replctl node add
 	f.BoolVar(&c.Rehearsal, "rehearsal", false,
 		"with --from: write folders for spare machines, which cannot affect the real cluster")
 	f.StringVar(&add, "add", "", "write only the folder of a node that joins: `NAME=HOST`, or NAME=HOST:witness")
+	f.BoolVar(&update, "update", false, "bring the folders up to date with the nodes named")
+	f.StringArrayVar(&members, "members", nil,
+		"with --update: `GROUP=NODE,...` for each of several groups; a witness is NODE:witness")
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
-		cmd.MarkFlagsMutuallyExclusive("add", inherited)
+		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
-	cmd.MarkFlagsMutuallyExclusive("add", "encrypt-archive")
-	cmd.MarkFlagsMutuallyExclusive("add", "rehearsal")
+	cmd.MarkFlagsMutuallyExclusive("add", "update", "encrypt-archive")
+	cmd.MarkFlagsMutuallyExclusive("add", "update", "rehearsal")
+	cmd.MarkFlagsMutuallyExclusive("add", "members")
 	addRedisServerFlag(cmd, &c)
 	return cmd
 }
@@ -154,9 +167,10 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	if added.Cluster.Shards > 1 {
 		join = "group move GROUP --from NODE --to " + n.Name
 	}
-	reminder := "If settings, password or users were changed on the nodes since init, change them here too."
-	if added.Edited {
-		reminder += "\nWARNING: " + added.Model + " was edited, or comes from an earlier release. Only the settings that init writes were copied."
+	reminder := "If settings, password or users were changed only on the nodes, change them here too."
+	if len(added.Differing) > 0 {
+		reminder += "\nWARNING: these differ from node to node, so check them in the new folder: " +
+			strings.Join(added.Differing, ", ")
 	}
 	start := fmt.Sprintf("chown -R repld: %s && systemctl enable --now %s", paths.Config, units)
 	if added.Cluster.RedisServer {

@@ -40,8 +40,8 @@ Nothing is changed, and the node may be running. The output has one line per eff
 
   EPOCH  LSN  TIME  KIND  EFFECT
 
-KIND is effects or effects-2 for a write, epoch-start for a promotion, and mark for a consistency
-check. effects-2 is a newer format, which release 0.1 cannot read.
+KIND is write, epoch-start for a promotion, or mark for a consistency check. In JSON, a write has
+the kind effects or effects-2 instead.
 
 The table truncates values to --width. -o json prints full values, one object per record.`
 
@@ -210,8 +210,16 @@ func (a *app) printFrame(f *wal.Frame, q *logQuery) error {
 // logColumns has fixed widths, because records are printed as they are read.
 const logColumns = "%-5v  %-9v  %-24v  %-11v  "
 
+// kindText returns the name for people of a record's kind.
+func kindText(kind string) string {
+	if kind == wal.KindEffects.String() || kind == wal.KindEffects2.String() {
+		return "write"
+	}
+	return kind
+}
+
 func printRecord(w io.Writer, rec inspect.Record, width int) error {
-	head := fmt.Sprintf(logColumns, rec.Epoch, rec.LSN, rec.Time.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Kind)
+	head := fmt.Sprintf(logColumns, rec.Epoch, rec.LSN, rec.Time.UTC().Format("2006-01-02T15:04:05.000Z"), kindText(rec.Kind))
 	lines := []string{escape.Line(rec.Note)}
 	if len(rec.Effects) > 0 {
 		lines = lines[:0]

@@ -21,7 +21,12 @@ func (a *app) nodeCmd() *cobra.Command {
 Each command applies to all groups of the node in turn, unless --group selects one.`,
 		Example: "  replctl node list\n  replctl node add d --addr 192.0.2.14:7600\n  replctl node remove c",
 	}
-	cmd.AddCommand(a.nodeListCmd(), a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(), a.nodeAddressCmd())
+	cmd.AddCommand(a.nodeListCmd())
+	for _, change := range []*cobra.Command{
+		a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(), a.nodeAddressCmd(),
+	} {
+		cmd.AddCommand(a.namesFolderUpdate(change))
+	}
 	return cmd
 }
 

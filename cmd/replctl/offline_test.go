@@ -209,12 +209,12 @@ func TestLog(t *testing.T) {
 	g := sample(t)
 	defer g.close()
 	want := `EPOCH  LSN        TIME                      KIND         EFFECT
-1      1          2030-01-02T03:04:05.000Z  effects      set "cart:1" "apples"
-1      2          2030-01-02T03:05:05.000Z  effects      set "cart:2" "pears"
-1      3          2030-01-02T03:06:05.000Z  effects      set "session" "\xff\x00" expires 2031-01-01T00:00:00Z
-2      4          2030-01-02T03:07:05.000Z  effects      del "cart:1"
-2      5          2030-01-02T03:08:05.000Z  effects      clear: all keys
-2      6          2030-01-02T03:09:05.000Z  effects      set "cart:3" "xxxxxxxxxx"… (100 bytes)
+1      1          2030-01-02T03:04:05.000Z  write        set "cart:1" "apples"
+1      2          2030-01-02T03:05:05.000Z  write        set "cart:2" "pears"
+1      3          2030-01-02T03:06:05.000Z  write        set "session" "\xff\x00" expires 2031-01-01T00:00:00Z
+2      4          2030-01-02T03:07:05.000Z  write        del "cart:1"
+2      5          2030-01-02T03:08:05.000Z  write        clear: all keys
+2      6          2030-01-02T03:09:05.000Z  write        set "cart:3" "xxxxxxxxxx"… (100 bytes)
 `
 	if out, errOut, code := replctl(t, "log", "dump", g.dir, "--width", "10"); code != 0 || out != want {
 		t.Fatalf("exit %d\n%s%s", code, out, errOut)

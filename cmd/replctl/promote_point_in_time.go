@@ -155,7 +155,7 @@ func recoveryTargetText(w io.Writer, m *admin.RecoveryTarget) {
 		if !r.Kept {
 			mark = "DISCARD"
 		}
-		fmt.Fprintf(w, "    %s  %d  %s  %s\n", mark, r.LSN, r.Time.UTC().Format("15:04:05.000"), strings.Join(append([]string{r.Kind}, r.Effects...), "  "))
+		fmt.Fprintf(w, "    %s  %d  %s  %s\n", mark, r.LSN, r.Time.UTC().Format("15:04:05.000"), strings.Join(append([]string{kindText(r.Kind)}, r.Effects...), "  "))
 	}
 	fmt.Fprintf(w, "  to be quarantined: %s of this node's log", plural.Count(m.Quarantined, "record"))
 	if m.Matched > 0 {

@@ -139,14 +139,15 @@ repld redis-server that runs in the current directory.
 		root.AddCommand(commands...)
 	}
 	task("Set up a cluster", a.initCmd(), a.certsCmd(), a.userCmd(), a.nodeCmd(), a.groupCmd(),
-		a.rebalanceCmd(), newReshardCmd(a), a.upgradeCmd(), a.podRoleCmd(), a.podUpdateCmd(),
-		a.resourceCmd())
-	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
+		a.namesFolderUpdate(a.rebalanceCmd()), newReshardCmd(a), a.upgradeCmd())
+	task("Monitor", a.statusCmd(), a.slotsCmd(), a.doctorCmd(), a.usageCmd(), a.hotKeysCmd(),
+		a.eventsCmd(), a.historyCmd(), a.watchCmd(), a.logCmd())
 	task("Change the active", a.switchoverCmd(), a.promoteCmd(), a.demoteCmd(), a.pauseCmd(), a.resumeCmd())
 	task("Reload or restart a node", a.reloadCmd(), a.mayStopCmd(), a.drainCmd(), a.waitCmd())
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
 	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
+	task("Used by Kubernetes and Pacemaker", a.podRoleCmd(), a.podUpdateCmd(), a.resourceCmd())
 	for _, cmd := range root.Commands() {
 		if name := cmd.Name(); name == "switchover" || name == "promote" {
 			cmd.SuggestFor = []string{"failover"}

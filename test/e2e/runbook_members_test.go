@@ -47,8 +47,35 @@ var memberRunbooks = []runbook{
 		a.launch()
 		s.hosts["d"] = a
 		b.until(page.says("replctl status"), "fewer synchronous standbys")
-		b.doRest(page, "192.0.2.15", hostAddresses["a"])
+		said := b.do(page.next("192.0.2.15", hostAddresses["a"]))
+		update := page.next("192.0.2.15", hostAddresses["a"], "192.0.2.13", hostAddresses["w"])
+		b.find(said, update+"$")
+		a.do(update)
 		b.finish()
+	}},
+	{"replace-then-lose-site", nil, func(s *site) {
+		a, b := s.start("abw")
+		d := s.host("d")
+		a.do("replctl init shop --add d=" + hostAddresses["d"])
+		d.install("d")
+		d.launch()
+		said := a.do("replctl node replace b d --addr " + hostAddresses["d"] + ":7600")
+		<-b.node.Done()
+		a.do("replctl backup create")
+		loseSite := func() {
+			kill(s.each("adw")...)
+			s.replaceDisks("adw")
+			s.launch("adw")
+		}
+		const restore = "replctl restore --in-place --latest"
+		loseSite()
+		a.until(restore, "replctl init CLUSTER --update")
+		a.do(a.find(said, "(replctl init .*)$"))
+		loseSite()
+		a.until("replctl status", "archived: replctl restore")
+		a.do(restore)
+		a.redis("GET kept", "1")
+		a.finish()
 	}},
 	{"change-address", in("members.md", "Change an address"), func(s *site) {
 		a, _ := s.start("abe")

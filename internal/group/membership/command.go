@@ -171,6 +171,7 @@ func List(m *failover.Members, named failover.Roster) (all []admin.Member) {
 	for _, p := range named {
 		n := p.Name
 		r := admin.Member{Node: n, Addr: p.Addr, Stage: admin.StageMember, Vote: slices.Contains(m.Voting([]string{n}), n)}
+		r.Witness = p.Witness
 		switch {
 		case m.IsOut(n):
 			r.Stage = admin.StageLeft

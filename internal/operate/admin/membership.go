@@ -97,7 +97,8 @@ const (
 type Member struct {
 	Node       string `json:"node"`
 	Addr       string `json:"addr,omitempty"`
-	Stage      string `json:"stage"`           // one of the Stage… values
-	Vote       bool   `json:"vote"`            // the node votes in elections
+	Stage      string `json:"stage"` // one of the Stage… values
+	Vote       bool   `json:"vote"`  // the node votes in elections
+	Witness    bool   `json:"witness,omitempty"`
 	WaitingFor string `json:"waits,omitempty"` // what the pending membership change is waiting for
 }

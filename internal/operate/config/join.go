@@ -26,6 +26,11 @@ var invitationKeys = []string{
 	"failover.mode", "failover.lease", "failover.step_down", "failover.startup", "failover.backoff", "failover.prefer_zone", "failover.preferred", "failover.take_back", "failover.max_loss_",
 }
 
+// IsInherited reports whether a joining node uses the cluster's value of a setting.
+func IsInherited(key string, witness bool) bool {
+	return matchesKey(key, invitationKeys) && (!witness || !matchesKey(key, dataNodeKeys))
+}
+
 // InvitationPath returns the path at which the node stores its Invitation.
 func (c *Config) InvitationPath() string { return filepath.Join(c.Data, datadir.Invitation) }
 

@@ -1,21 +1,21 @@
 package setup
 
 import (
-	"bytes"
 	"fmt"
-	"path/filepath"
+	"slices"
 )
 
 // AddNodeResult describes the folder that [AddNode] wrote.
 type AddNodeResult struct {
 	Cluster *Cluster // the settings that were read back
-	Model   string   // configuration file of the data node that they come from
-	Edited  bool     // Model was changed by hand, so it may have settings that the new node lacks
+	// Differing lists the settings and files that the other nodes do not have in common.
+	Differing []string
 }
 
 // AddNode writes the folder of a node that joins the cluster whose folders [Cluster.WriteFiles] put
 // into dir. The node gets the ports, password, users, shared address and archive of an existing
-// data node. AddNode can be repeated; it replaces no node's folder.
+// data node, and the further settings and files that all nodes of its role have in common.
+// AddNode can be repeated; it replaces no node's folder.
 func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	if err := checkName(n.Name); err != nil {
 		return AddNodeResult{}, err
@@ -40,20 +40,28 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 		}
 	}
 	if len(data) == 0 {
-		return AddNodeResult{}, fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl init wrote for a cluster of several nodes", dir)
+		return AddNodeResult{}, errNoDataNode(dir)
 	}
 	model := data[0]
 	c, err := model.cluster()
 	if err != nil {
 		return AddNodeResult{}, err
 	}
-	generated, err := c.NodeConfig(model.node())
-	added := AddNodeResult{Cluster: c, Model: filepath.Join(model.dir, ConfigFile), Edited: !bytes.Equal(generated, model.text)}
+	models := slices.DeleteFunc(all, func(f nodeFolder) bool {
+		return f.Node == n.Name || f.node().Witness != n.Witness
+	})
+	config, keys, err := c.configWithEdits(n, models)
+	if err != nil {
+		return AddNodeResult{}, err
+	}
+	own, names, err := sharedFiles(models)
+	added := AddNodeResult{Cluster: c, Differing: append(keys, names...)}
 	if err != nil || written {
 		return added, err
 	}
+	own[ConfigFile] = config
 	if c.RedisServer {
-		return added, c.writeNode(n, nil)
+		return added, c.writeNode(n, own, nil)
 	}
 	access, err := model.readAccess()
 	if err != nil {
@@ -65,5 +73,10 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	if err := model.addArchiveKey(access); err != nil {
 		return added, err
 	}
-	return added, c.writeNode(n, access)
+	return added, c.writeNode(n, own, access)
+}
+
+func errNoDataNode(dir string) error {
+	return fmt.Errorf("%s holds no data node with peers: set --dir to the folder that replctl "+
+		"init wrote for a cluster of several nodes", dir)
 }

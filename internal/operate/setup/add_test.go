@@ -48,7 +48,7 @@ func TestAdd(t *testing.T) {
 		a, err := config.Load(config.LoadOptions{File: filepath.Join(c.Dir, "a", ConfigFile)})
 		noError(t, err)
 		for _, n := range []Node{{Name: "c", Host: "192.0.2.14"}, {Name: "d", Host: "db4.example.com"}, {Name: "x", Host: "192.0.2.15", Witness: true}} {
-			if added, err := AddNode("shop", c.Dir, n); err != nil || added.Edited {
+			if added, err := AddNode("shop", c.Dir, n); err != nil {
 				t.Fatalf("%s: %+v, %v", n.Name, added, err)
 			}
 			got := loadJoined(t, c, a, n)
@@ -97,7 +97,7 @@ func TestNoClientCerts(t *testing.T) {
 	if err := c.WriteFiles(); err != nil {
 		t.Fatal(err)
 	}
-	if added, err := AddNode("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"}); err != nil || added.Edited {
+	if added, err := AddNode("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"}); err != nil || len(added.Differing) > 0 {
 		t.Fatalf("%+v, %v", added, err)
 	}
 	for _, node := range []string{"a", "c"} {

@@ -22,7 +22,7 @@ func TestEncryptedArchive(t *testing.T) {
 	c.Archive = "file://" + t.TempDir()
 	noError(t, c.WriteFiles())
 	added, err := AddNode("shop", c.Dir, Node{Name: "c", Host: "192.0.2.14"})
-	if err != nil || added.Edited {
+	if err != nil || len(added.Differing) > 0 {
 		t.Fatalf("%+v, %v", added, err)
 	}
 	next := cluster(t, "x=192.0.2.21")

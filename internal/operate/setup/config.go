@@ -21,7 +21,7 @@ func (c *Cluster) NodeConfig(n Node) ([]byte, error) {
 		Alone     bool
 		SlotSpace string
 		Groups    []shard
-	}{c, n, len(c.Nodes) == 1, c.slotSpace, c.groups})
+	}{c, n, len(c.Nodes) == 1 && !c.hasPeers, c.slotSpace, c.groups})
 	return b.Bytes(), err
 }
 

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -27,6 +28,23 @@ func readFiles(dir string) (files, error) {
 	return f, nil
 }
 
+// replaceFile replaces the content of a file atomically, and keeps its permissions.
+func replaceFile(path string, content []byte) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Chmod(info.Mode()), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
 // writeTo creates dir with the files in f, which only the owner can read.
 func (f files) writeTo(dir string) error {
 	// Renamed later, so that dir appears atomically.
@@ -36,7 +54,11 @@ func (f files) writeTo(dir string) error {
 	}
 	for name, content := range f {
 		path := filepath.Join(partial, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
+		mode := os.FileMode(0o600)
+		if bytes.HasPrefix(content, []byte("#!")) { // the script of a hook
+			mode = 0o700
+		}
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, mode)); err != nil {
 			return err
 		}
 	}

@@ -22,13 +22,17 @@ import (
 type nodeFolder struct {
 	dir  string
 	text []byte // contents of ConfigFile
+	doc  *document
 
 	Cluster, Node, Role string
 	Data, Announce      string
 	Admin               struct{ Socket, HTTP string }
-	Peers               []struct{ Name, Addr, Role string }
-	Join                []string
-	Client              struct {
+	Peers               []struct {
+		Name, Role string
+		Addr       yaml.Node // one address or several
+	}
+	Join   []string
+	Client struct {
 		TCP           string
 		ForwardListen string `yaml:"forward_listen"`
 		TLSCA         string `yaml:"tls_ca"`
@@ -66,6 +70,9 @@ func readFolders(dir string) (all []nodeFolder, err error) {
 			return nil, err
 		}
 		if err := yaml.Unmarshal(f.text, &f); err != nil {
+			return nil, fmt.Errorf("read %s: %w", path, err)
+		}
+		if f.doc, err = parseDocument(f.text); err != nil {
 			return nil, fmt.Errorf("read %s: %w", path, err)
 		}
 		all = append(all, f)
@@ -144,9 +151,10 @@ func (f nodeFolder) settings() *Cluster {
 	c.BackupEvery, c.Retain = f.Archive.BackupEvery, f.Archive.Retain
 	c.ArchiveKey = f.Archive.KeyFile
 	c.NoClientCerts = f.Client.TLSCA == ""
+	c.hasPeers = len(f.Peers) > 0
 	for _, p := range f.Peers {
 		n := Node{Name: p.Name, Witness: p.Role == "witness"}
-		n.Host, c.Port = splitAddr(p.Addr)
+		n.Host, c.Port = splitAddr(valueOf(&p.Addr))
 		c.Nodes = append(c.Nodes, n)
 	}
 	if len(f.Join) > 0 {

@@ -61,7 +61,7 @@ func TestFromSharesCredentials(t *testing.T) {
 	c.Shards = 4
 	must(t, c.WriteFiles())
 	added, err := AddNode(c.Name, c.Dir, Node{Name: "d", Host: "192.0.2.14"})
-	if must(t, err); added.Edited {
+	if must(t, err); len(added.Differing) > 0 {
 		t.Error("the settings of the instance are not read back")
 	}
 

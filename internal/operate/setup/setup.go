@@ -6,6 +6,7 @@
 //	                  the key of an encrypted archive
 //	NODE/reshard/     if the cluster replaces another: the credentials for the reshard
 //	users/NAME/       the certificate, password and settings that a service connects with
+//	removed-nodes/    the folders of former members
 package setup
 
 import (
@@ -72,7 +73,8 @@ type Cluster struct {
 	// client port and password. The first node exists already.
 	RedisServer bool
 
-	adminPort int // 0 for the default
+	adminPort int  // 0 for the default
+	hasPeers  bool // also if only one node is left
 	slotSpace string
 	groups    []shard // nil unless there are several shards
 }
@@ -194,7 +196,11 @@ func (c *Cluster) WriteFiles() error {
 		return err
 	}
 	for _, n := range c.Nodes {
-		if err := c.writeNode(n, access); err != nil {
+		config, err := c.NodeConfig(n)
+		if err != nil {
+			return err
+		}
+		if err := c.writeNode(n, files{ConfigFile: config}, access); err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}
@@ -216,14 +222,9 @@ func (c *Cluster) writeAccess() (files, error) {
 	return c.writeUsers()
 }
 
-// writeNode creates a node's folder. access holds the client authentication files that all data
-// nodes share.
-func (c *Cluster) writeNode(n Node, access files) error {
-	config, err := c.NodeConfig(n)
-	if err != nil {
-		return err
-	}
-	own := files{ConfigFile: config}
+// writeNode creates a node's folder with the files in own. access holds the client authentication
+// files that all data nodes share.
+func (c *Cluster) writeNode(n Node, own, access files) error {
 	if !n.Witness {
 		maps.Copy(own, access)
 	}
@@ -231,7 +232,7 @@ func (c *Cluster) writeNode(n Node, access files) error {
 	r.Hosts = append([]string{n.Host}, c.ExtraNames...)
 	if shared, _, err := net.ParseCIDR(c.Address); err == nil {
 		r.Hosts = append(r.Hosts, shared.String())
-		if !n.Witness {
+		if !n.Witness && own[AddressFile] == nil {
 			own[AddressFile] = []byte("ADDRESS=" + c.Address + "\n")
 		}
 	}

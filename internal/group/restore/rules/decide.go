@@ -246,6 +246,10 @@ func (d *decision) checkUnknownMachines() error {
 	if reason == ReasonNotSealed && d.lost == nil && d.Unsharded && (d.Stopped || d.FixedMembers) {
 		return d.refuse(reason, strings.Join(facts, ", and "), d.startRemedy(d.branch.GivenUp))
 	}
+	if reason == ReasonNotSealed && d.lastMembership().Epoch == 0 { // only files name the members
+		remedy = "if it is no longer a member, correct the saved folder with replctl init " +
+			"CLUSTER --update NAME=HOST..., and install that on empty machines; otherwise " + remedy
+	}
 	needs := &admin.Consents{GiveUp: d.branch.GivenUp}
 	return refusal(d.Group, reason, strings.Join(facts, ", and "), remedy, needs)
 }

@@ -1,0 +1,285 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// RemovedDir holds the folders of the nodes that are no longer members.
+const RemovedDir = "removed-nodes"
+
+// Update describes the current members of the cluster whose folders are in Dir.
+type Update struct {
+	Cluster, Dir string
+	Members      []Member
+	Groups       []GroupMembers
+	// Inherits reports whether a node that joins gets a setting from the cluster.
+	Inherits func(key string, witness bool) bool
+}
+
+// UpdateResult says what [Update.Apply] has done.
+type UpdateResult struct {
+	Changes  []string
+	Warnings []string
+}
+
+// updater holds the state of one [Update.Apply].
+type updater struct {
+	Update
+	UpdateResult
+	folders []nodeFolder // as they were; the changes go to copies of their documents
+	model   nodeFolder   // a data node with peers
+}
+
+// Apply edits the folders so that they can start the cluster with its current members on empty
+// machines, and gives the users the current addresses. It keeps all other settings, and deletes no
+// file. It can be interrupted and repeated.
+func (o Update) Apply() (UpdateResult, error) {
+	u := &updater{Update: o}
+	u.Members = slices.Clone(o.Members)
+	// The former members leave last, because they may be the only ones with the cluster's settings.
+	for _, step := range []func() error{
+		u.read, u.check, u.addFolders, u.read, u.writeConfigs, u.writeConnections, u.removeFolders,
+	} {
+		if err := step(); err != nil {
+			return u.UpdateResult, err
+		}
+	}
+	return u.UpdateResult, nil
+}
+
+func (u *updater) read() (err error) {
+	if u.folders, err = readFolders(u.Dir); err != nil {
+		return fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+	}
+	var ok bool
+	if u.model, ok = u.withPeers(false); !ok {
+		return errNoDataNode(u.Dir)
+	}
+	return checkClusterOf(u.folders, u.Cluster)
+}
+
+// withPeers returns a folder of the given role that lists peers, preferably that of a member.
+func (u *updater) withPeers(witness bool) (found nodeFolder, ok bool) {
+	for _, f := range u.folders {
+		if len(f.Peers) == 0 || f.node().Witness != witness {
+			continue
+		}
+		if u.member(f.Node) != nil {
+			return f, true
+		}
+		found, ok = f, true
+	}
+	return found, ok
+}
+
+func (u *updater) member(name string) *Member {
+	if i := slices.IndexFunc(u.Members, func(m Member) bool { return m.Name == name }); i >= 0 {
+		return &u.Members[i]
+	}
+	return nil
+}
+
+func (u *updater) folder(name string) *nodeFolder {
+	if i := slices.IndexFunc(u.folders, func(f nodeFolder) bool { return f.Node == name }); i >= 0 {
+		return &u.folders[i]
+	}
+	return nil
+}
+
+func (u *updater) holdsData(name string) bool {
+	m := u.member(name)
+	return m != nil && !m.Witness
+}
+
+// groupMembers returns the members of a group in the order of the configuration.
+func (u *updater) groupMembers(name string) GroupMembers {
+	g := GroupMembers{Name: name}
+	for _, before := range u.model.Groups {
+		if before.Name == name {
+			g.Nodes, g.Witnesses = before.Nodes, before.Witnesses
+		}
+	}
+	for _, now := range u.Groups {
+		if now.Name == name {
+			g.Nodes = inOrderOf(g.Nodes, now.Nodes)
+			g.Witnesses = inOrderOf(g.Witnesses, now.Witnesses)
+		}
+	}
+	return g
+}
+
+// check completes and validates the members before anything is written.
+func (u *updater) check() error {
+	for i := range u.Members {
+		m := &u.Members[i]
+		if err := checkName(m.Name); err != nil {
+			return err
+		}
+		if u.member(m.Name) != m {
+			return fmt.Errorf("two nodes are named %s", m.Name)
+		}
+		m.Port = cmp.Or(m.Port, u.model.settings().Port)
+		if f := u.folder(m.Name); f != nil {
+			m.Witness = f.node().Witness // a data node may only vote in all of its groups
+		}
+	}
+	if !slices.ContainsFunc(u.Members, func(m Member) bool { return !m.Witness }) {
+		return errors.New("no node holds data: name all members")
+	}
+	for _, g := range u.Groups {
+		if u.model.doc.get(groupPrefix(g.Name)+"name") == nil {
+			return fmt.Errorf("%s lacks the group %s: copy groups from the nodes into each %s",
+				u.model.dir, g.Name, ConfigFile)
+		}
+	}
+	for _, listed := range u.model.Groups {
+		g := u.groupMembers(listed.Name)
+		for _, name := range slices.Concat(g.Nodes, g.Witnesses) {
+			if u.member(name) == nil {
+				return fmt.Errorf("group %s lists %s, which is not among the nodes: "+
+					"name its members with --members %[1]s=NODE,NODE,NODE:witness", g.Name, name)
+			}
+		}
+	}
+	return nil
+}
+
+// addFolders provides the folders of the members that have returned, or were set up by hand.
+func (u *updater) addFolders() error {
+	for _, m := range u.Members {
+		if u.folder(m.Name) != nil {
+			continue
+		}
+		dir := filepath.Join(u.Dir, m.Name)
+		err := u.move(filepath.Join(u.Dir, RemovedDir, m.Name), dir)
+		if errors.Is(err, fs.ErrNotExist) {
+			if _, err = AddNode(u.Cluster, u.Dir, m.Node); err == nil {
+				u.warn("%s is new, so it lacks any settings that only that node has", dir)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u *updater) removeFolders() error {
+	for _, f := range u.folders {
+		if u.member(f.Node) != nil {
+			continue
+		}
+		to := filepath.Join(u.Dir, RemovedDir, f.Node)
+		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+			return err
+		}
+		if err := errors.Join(makeRoom(to), u.move(f.dir, to)); err != nil {
+			return err
+		}
+		if delay := valueOf(f.doc.get("apply_delay")); delay != "" {
+			u.warn("%s was lagged: give its successor's %s mode: lagged and apply_delay: %s",
+				f.Node, ConfigFile, delay)
+		}
+	}
+	return nil
+}
+
+// makeRoom renames dir, if it exists, to the first free name with a number.
+func makeRoom(dir string) error {
+	for i := 1; ; i++ {
+		err := os.Rename(dir, fmt.Sprint(dir, "~", i))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+}
+
+func (u *updater) move(from, to string) error {
+	err := os.Rename(from, to)
+	if err == nil {
+		u.Changes = append(u.Changes, "moved "+from+" to "+to)
+	}
+	return err
+}
+
+func (u *updater) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(u.Warnings, text) {
+		u.Warnings = append(u.Warnings, text)
+	}
+}
+
+// replace writes a file if its text has changed.
+func (u *updater) replace(path string, before, after []byte) error {
+	if bytes.Equal(before, after) {
+		return nil
+	}
+	err := replaceFile(path, after)
+	if err == nil {
+		u.Changes = append(u.Changes, "updated "+path)
+	}
+	return err
+}
+
+// writeConnections replaces the lists of addresses in each user's [ConnectionFile].
+func (u *updater) writeConnections() error {
+	users, err := os.ReadDir(filepath.Join(u.Dir, UsersDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	addrs := u.clientAddrs()
+	for _, user := range users {
+		path := filepath.Join(u.Dir, UsersDir, user.Name(), ConnectionFile)
+		before, err := os.ReadFile(path)
+		if !user.IsDir() || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		var after []byte
+		for line := range strings.Lines(string(before)) {
+			name, _, _ := strings.Cut(line, "=")
+			if list := addrs[strings.TrimPrefix(name, "export ")]; list != nil {
+				ending := line[len(strings.TrimRight(line, "\r\n")):]
+				line = name + "=" + strings.Join(list, ",") + ending
+			}
+			after = append(after, line...)
+		}
+		if err := u.replace(path, before, after); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clientAddrs returns the addresses for clients by variable, from each member's own configuration.
+func (u *updater) clientAddrs() map[string][]string {
+	addrs := map[string][]string{}
+	for _, name := range u.peerNames() {
+		f := u.folder(name)
+		c := f.settings()
+		add := func(variable string, port int) {
+			if port != 0 {
+				addrs[variable] = append(addrs[variable], hostPort(f.host(), port))
+			}
+		}
+		for i, g := range c.groups {
+			c.groups[i].Nodes = u.groupMembers(g.Name).Nodes
+		}
+		for _, port := range c.clientPorts(name) {
+			add("REDIS_NODES", port)
+		}
+		add("REDIS_FORWARDING_NODES", c.ForwardPort)
+		add("REDIS_SENTINELS", c.SentinelPort)
+	}
+	return addrs
+}

@@ -1,0 +1,212 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+func (u *updater) writeConfigs() error {
+	for _, m := range u.Members {
+		if u.folder(m.Name) == nil {
+			return errors.New(filepath.Join(u.Dir, m.Name) + " names another node: move it away")
+		}
+	}
+	for _, m := range u.Members {
+		f := u.folder(m.Name)
+		doc, err := parseDocument(f.text)
+		if err != nil {
+			return err
+		}
+		u.replaceJoin(doc, m)
+		u.updateGroups(doc, m)
+		u.updateNames(doc)
+		u.updateOwnAddress(doc, m)
+		u.updatePeers(doc)
+		u.updateFailover(doc)
+		if sameValue(doc.root(), f.doc.root()) {
+			continue
+		}
+		text, err := doc.text()
+		if err != nil {
+			return err
+		}
+		if err := u.replace(filepath.Join(f.dir, ConfigFile), f.text, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaceJoin writes down what a node that has joined got from the cluster. A lost site has no
+// cluster to ask.
+func (u *updater) replaceJoin(doc *document, m Member) {
+	join := doc.find("join")
+	if join.value == nil {
+		return
+	}
+	from, ok := u.withPeers(m.Witness)
+	if !ok {
+		from = u.model
+	}
+	if valueOf(doc.get("listen")) == m.addr() && len(itemsOf(doc.get("listen"))) == 1 {
+		doc.set("listen", nil) // now the default
+	}
+	join.name.Value = "peers"
+	join.name.LineComment = from.doc.find("peers").name.LineComment
+	doc.set("peers", copyValue(from.doc.get("peers"), unchanged))
+	for _, s := range from.doc.settings() {
+		if _, key := splitKey(s.key); u.Inherits(key, m.Witness) && doc.get(s.key) == nil {
+			doc.set(s.key, copyValue(s.value, unchanged))
+		}
+	}
+}
+
+// updateGroups sets the members of the groups that list them.
+func (u *updater) updateGroups(doc *document, m Member) {
+	for _, listed := range u.model.Groups {
+		prefix := groupPrefix(listed.Name)
+		g := u.groupMembers(listed.Name)
+		first := valueOf(doc.get(prefix + "nodes"))
+		if first == "" || len(g.Nodes) == 0 {
+			continue
+		}
+		doc.set(prefix+"nodes", listOf(g.Nodes))
+		if u.model.SlotSpace == "" || listed.Slots == "" {
+			continue // all other peers are its witnesses
+		}
+		doc.set(prefix+"witnesses", listOf(g.Witnesses))
+		// As in a new cluster, a shard prefers its first node.
+		preferred := doc.get(prefix + "failover.preferred")
+		if preferred != nil && !slices.Contains(g.Nodes, preferred.Value) {
+			preferred.Value = g.Nodes[0]
+		}
+		switch priority := prefix + "failover.priority"; {
+		case first == g.Nodes[0]:
+		case m.Name == first:
+			doc.set(priority, nil)
+		case m.Name == g.Nodes[0] && doc.get(priority) == nil:
+			doc.set(priority, scalar("1"))
+		}
+	}
+}
+
+// updateNames corrects the other settings that name nodes. It needs the former peers.
+func (u *updater) updateNames(doc *document) {
+	for _, s := range doc.settings() {
+		group, key := splitKey(s.key)
+		nodes := u.groupMembers(group).Nodes
+		lacksData := func(name string) bool {
+			return !u.holdsData(name) || (nodes != nil && !slices.Contains(nodes, name))
+		}
+		switch {
+		case key == "sync.members":
+			names := valuesOf(s.value)
+			for _, m := range u.Members { // a node that joins enters the sync set
+				if entryNamed(doc.get("peers"), m.Name) == nil && !slices.Contains(names, m.Name) {
+					names = append(names, m.Name)
+				}
+			}
+			doc.set(s.key, listOf(slices.DeleteFunc(names, lacksData)))
+		case key == "failover.preferred" && s.value.Value != "" && lacksData(s.value.Value):
+			u.warn("%s was removed with its take_back, because %s has left", s.key, s.value.Value)
+			doc.set(s.key, nil)
+			doc.set(s.key[:len(s.key)-len(key)]+"failover.take_back", nil)
+		}
+	}
+}
+
+// updateOwnAddress follows replctl node set-address, which does not concern clients.
+func (u *updater) updateOwnAddress(doc *document, m Member) {
+	f := u.folder(m.Name)
+	before := cmp.Or(valueOf(field(f.ownEntry(), "addr")), hostPort(f.host(), f.settings().Port))
+	if before == m.addr() {
+		return
+	}
+	host, port := splitAddr(before)
+	for _, addr := range slices.Concat(itemsOf(doc.get("listen")), itemsOf(doc.get("announce"))) {
+		switch addr.Value {
+		case before:
+			addr.Value = m.addr()
+		case hostPort("", port):
+			addr.Value = hostPort("", m.Port)
+		}
+	}
+	if host != m.Host && host == f.host() {
+		u.warn("clients still find %s at %s; if the machine has lost that address, copy the "+
+			"node's %s and certificate to %s, and repeat this command",
+			m.Name, host, ConfigFile, f.dir)
+	}
+}
+
+// ownEntry returns the node's entry in its own peers, or nil.
+func (f nodeFolder) ownEntry() *yaml.Node { return entryNamed(f.doc.get("peers"), f.Node) }
+
+// peerNames returns the members in the order of the configuration.
+func (u *updater) peerNames() []string {
+	var before, names []string
+	for _, p := range u.model.Peers {
+		before = append(before, p.Name)
+	}
+	for _, m := range u.Members {
+		names = append(names, m.Name)
+	}
+	return inOrderOf(before, names)
+}
+
+func (u *updater) updatePeers(doc *document) {
+	peers := ensureField(doc.root(), "peers", yaml.SequenceNode)
+	var entries []*yaml.Node
+	for _, name := range u.peerNames() {
+		m, f := u.member(name), u.folder(name)
+		own := copyValue(f.ownEntry(), unchanged)
+		if own == nil {
+			own = f.newPeerEntry(m.addr())
+		}
+		entry := cmp.Or(entryNamed(peers, name), own)
+		if !slices.Contains(valuesOf(field(entry, "addr")), m.addr()) {
+			setField(entry, "addr", quoted(m.addr()))
+		}
+		if client := field(own, "client"); client != nil {
+			setField(entry, "client", client)
+		}
+		entries = append(entries, entry)
+	}
+	peers.Content = entries
+}
+
+func (f nodeFolder) newPeerEntry(addr string) *yaml.Node {
+	entry := newEntry(f.Node)
+	setField(entry, "addr", quoted(addr))
+	if f.node().Witness {
+		setField(entry, "role", scalar("witness"))
+	} else if port := f.settings().ClientPort; port != 0 {
+		setField(entry, "client", quoted(hostPort(f.host(), port)))
+	}
+	setField(entry, "mode", copyValue(f.doc.get("mode"), unchanged))
+	return entry
+}
+
+// temporaryComment marks the setting that [updater.updateFailover] takes back.
+const temporaryComment = "# until replctl init --update names three nodes"
+
+func isTemporary(value *yaml.Node) bool {
+	return value != nil && value.LineComment == temporaryComment
+}
+
+// updateFailover keeps the file valid while there are too few voters for automatic failover.
+func (u *updater) updateFailover(doc *document) {
+	switch mode := doc.find("failover.mode"); {
+	case len(u.Members) >= 3 && isTemporary(mode.value):
+		doc.set(mode.key, scalar("automatic"))
+	case len(u.Members) < 3 && valueOf(mode.value) == "automatic":
+		mode.value.Value = "manual"
+		mode.value.LineComment = temporaryComment
+		mode.section.Style = 0 // a comment needs a line
+		u.warn("fewer than three nodes can start only with failover.mode manual, " +
+			"so use their folders only for a restore on empty machines")
+	}
+}
