@@ -156,7 +156,7 @@ bench-libraries:
 	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
 
 bench-queues: bench-tool bench-libraries bin/others/valkey-server@9.1 ## processor time of jobs, sessions and locks on either node's socket, compared with Valkey
-	$(BENCHRUN) -queues -systems socket,standby,valkey9-1 -rounds 5 -keys 1000 $(BENCH)
+	$(BENCHRUN) -queues -systems socket,standby,valkey9-1 -rounds 3 -keys 1000 $(BENCH)
 
 bench-jobs: bench-tool bench-libraries ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)

@@ -120,7 +120,7 @@ func parse(args []string) (options, error) {
 		"measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or "+
 			"operate (failover, seeding, backup, verify)")
 	flags.BoolVar(&o.queues, "queues", false,
-		"measure the processor time of jobs, sessions and locks, with -jobs (5000) of each per round")
+		"measure the processor time of jobs, sessions and locks, with -jobs (10000) of each per round")
 	flags.BoolVar(&o.waits, "waits", false,
 		"measure how long GET and SET wait beside commands on -keys elements; -systems as for -commands")
 	flags.DurationVar(&o.slowDisk, "slow-disk", 0,

@@ -75,7 +75,7 @@ func queuesRun(ctx context.Context, o options) error {
 		runs[s.id] = run
 		report.Systems = append(report.Systems, s.id)
 	}
-	o.jobs = cmp.Or(o.jobs, 5000)
+	o.jobs = cmp.Or(o.jobs, 10_000)
 	if err := measureQueues(ctx, o, runs, &report); err != nil {
 		return err
 	}
