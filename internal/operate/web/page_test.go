@@ -238,7 +238,7 @@ func TestUnknownCounts(t *testing.T) {
 	fail(&s, "c")
 	o := Options{Source: &staticSource{status: s}}
 	requireTexts(t, get(o, "GET", "localhost", "/").Body.String(),
-		"c down unreachable – – – –", "w witness voting, holds no data – – – 0.4.0", "1,204,331", "A node does not answer. node c Cause")
+		"c down unreachable – – – –", "w witness voting, holds no data – – – 0.7.0", "1,204,331", "A node does not answer. node c Cause")
 	if text := get(o, "GET", "localhost", "/view.json").Body.String(); strings.Contains(text, `"keys":0`) {
 		t.Error(text)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/membudget"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -23,14 +24,16 @@ func sampleGroup(names ...string) admin.ClusterStatus {
 	for i, name := range names {
 		n := admin.NodeStatus{
 			Node: name, Role: admin.RoleStandby, Mode: "hot", Epoch: 4, Voter: true, Link: "stream", Keys: 1_204_331,
-			Version: "0.4.0", StateBytes: 12_700 << 20, LogBytes: 1 << 30, DiskUsedBytes: 31 << 30, DiskFreeBytes: 69 << 30,
+			Version: "0.7.0", StateBytes: 12_700 << 20, LogBytes: 1 << 30, DiskUsedBytes: 31 << 30, DiskFreeBytes: 69 << 30,
 			Fsyncs: admin.Timing{Count: 1000, Seconds: 0.6 + 0.07*float64(i)},
+			Memory: membudget.Usage{Total: 8 << 30, Caches: 2 << 30, Working: 4 << 30, Connections: 1 << 20},
 		}
 		switch {
 		case name == "w":
 			n = admin.NodeStatus{Node: name, Role: admin.RoleWitness, Version: n.Version}
 		case i == 0:
 			n.Role, n.Clients = admin.RoleActive, 64
+			n.Memory.Input, n.Memory.Records, n.Memory.Scripts = 210<<20, 48<<20, 6<<20
 		default:
 			s.Sync.Members = append(s.Sync.Members, name)
 		}
