@@ -3,7 +3,10 @@
 package server
 
 import (
+	"bufio"
+	"crypto/tls"
 	"net"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -115,9 +118,6 @@ func TestLoopPopEnds(t *testing.T) {
 		"":                   func(l *loopForwarding, _ string) { _ = l.conn.Close() },
 	} {
 		l := newLoopForwarding(t)
-		blockedOn := func(s *Server) bool {
-			return slices.ContainsFunc(s.sessions(), func(s *Session) bool { return s.blocker.blocked() })
-		}
 		id := l.do("CLIENT ID")[1:]
 		l.sendFromLoop("BLPOP", "q", "0")
 		eventually(t, "it blocks", func() bool { return blockedOn(l.active) && blockedOn(l.standby) })
@@ -128,6 +128,43 @@ func TestLoopPopEnds(t *testing.T) {
 		eventually(t, "it has ended", func() bool { return !blockedOn(l.active) && !blockedOn(l.standby) })
 		expect(t, []string{l.direct.do("RPUSH q y"), l.direct.do("LLEN q")}, ":1", ":1")
 	}
+}
+
+func blockedOn(s *Server) bool {
+	return slices.ContainsFunc(s.sessions(), func(s *Session) bool { return s.blocker.blocked() })
+}
+
+// R25: a message from the active moves the pop to a goroutine, which must then watch the client.
+func TestLoopPopNoticesTLSCloseAfterProgress(t *testing.T) {
+	l := newLoopForwarding(t)
+	web := httptest.NewTLSServer(nil) // only for its certificate
+	web.Close()
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	secure := tlsListener{port, &tls.Config{Certificates: web.TLS.Certificates}}
+	go func() { _ = l.standby.ServeAsActive(secure, false) }() // until the server is shut down
+	worker, err := tls.Dial("tcp", port.Addr().String(), &tls.Config{InsecureSkipVerify: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	l.peer = &peer{t: t, conn: worker, r: bufio.NewReader(worker)}
+	l.sendFromLoop("BLPOP", "q", "0")
+	eventually(t, "it blocks", func() bool { return blockedOn(l.active) })
+	for _, s := range l.active.sessions() {
+		if s.relayed && s.served.SendProgress(1000) != nil {
+			t.Fatal("the link has failed")
+		}
+	}
+	eventually(t, "it has left the loop", func() bool {
+		return !slices.ContainsFunc(l.standby.sessions(), func(s *Session) bool { return s.fwd.inFlight.Load() != nil })
+	})
+	if err := worker.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "it has ended", func() bool { return !blockedOn(l.active) })
 }
 
 func TestLoopTransactionKeepsItsWatch(t *testing.T) {

@@ -40,6 +40,7 @@ func (f *forwarder) roundTrip(ctx context.Context, l *forward.Link, end int) (re
 // also tells the active if that is interrupted.
 func (f *forwarder) beginBlockedWait(l *forward.Link, end int) (stop func() bool) {
 	w := f.wait
+	f.s.presence.Watch() // again, if the wait has begun on an event loop and has left it
 	f.beginWait(l, end, forward.Wait{Left: func() bool { return w.ended() != nil }})
 	return context.AfterFunc(f.waitCtx, l.CheckClient)
 }
