@@ -227,7 +227,7 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 	}
 	restoredBefore := func(g restore.GroupResult) bool { return g.Generation != 0 }
 	if !r.o.Plan && !r.stopped && slices.ContainsFunc(r.Groups, restoredBefore) {
-		fmt.Fprintln(w, "the writes that EARLIER RESTORES have undone are in ranges of their own: "+
+		fmt.Fprintln(w, "if you have not reapplied the writes that EARLIER RESTORES have undone, "+
 			"see replctl salvage list, and apply the newest first")
 	}
 }
@@ -265,7 +265,7 @@ func (r restoreReport) writeNextStep(w io.Writer) {
 	needsForce := func(g restore.GroupResult) bool { return g.Branch.NeedsForce }
 	switch {
 	case r.o.Plan:
-		fmt.Fprintln(w, "a log-shipping standby would have to start again from an empty directory")
+		fmt.Fprintln(w, "any log-shipping standby would have to start again from an empty directory")
 		namesText(w, "before the restore, stop repld on %s", r.Running)
 		if slices.ContainsFunc(r.Groups, needsForce) {
 			fmt.Fprintln(w, "nothing was changed; the restore needs --force, which also gives up "+

@@ -163,7 +163,7 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 	fmt.Fprintf(w, "\n  %s: %d %s, %d skipped as conflicts, %d already up to date, %d expired\n", plural.Count(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
 	if r.Conflicts > 0 {
 		fmt.Fprintf(w, "  to see the changes of a key: replctl diverged export %s --format table --keys KEY\n"+
-			"  to apply them: add --keys KEY, and --resolve with add, merge or replace\n", r.Name)
+			"  to apply them: repeat salvage apply with --keys KEY, and --resolve add, merge or replace\n", r.Name)
 	}
 	if r.Swaps > 0 {
 		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural.Count(r.Swaps, "swap"))
