@@ -409,6 +409,9 @@ func (d *Detector) candidacyBlocker() string {
 	if refusal := d.checkCandidate(d.o.Node, d.self.Beat); refusal != nil {
 		return refusal.String()
 	}
+	if d.self.Blank && d.self.BootstrapRefusal != "" {
+		return d.self.BootstrapRefusal
+	}
 	if hot := d.awaitedHotStandby(); hot != "" {
 		return "this node is lagged, and lets the hot standby " + hot + " go first"
 	}

@@ -114,6 +114,9 @@ type Self struct {
 	// Away lists the voters that an operator has declared lost and that have not returned.
 	// Elections do not count them.
 	Away []string
+	// BootstrapRefusal is why a promotion of this node would not start an empty cluster, if that is
+	// known. While the node is blank, it then does not poll (R36).
+	BootstrapRefusal string
 }
 
 // DetectorEvent is an input of the Detector.

@@ -52,6 +52,7 @@ type electionAdapter struct {
 	events         *events.Log
 	logger         *slog.Logger
 
+	bootstrap   bootstrapWait
 	trafficSeen time.Time // owned by the voter's goroutine
 }
 
@@ -115,6 +116,7 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 		Seen: ea.autoPromoter.knownLag.ActiveEndLSN(),
 		Away: ea.quorum.excludedVoters(),
 	}
+	self.BootstrapRefusal = ea.bootstrap.refusal()
 	self.PlannedStop = ea.survey.self.plannedStop.Load()
 	self.SetCondition(ea.survey.condition(st))
 	return self
@@ -192,8 +194,12 @@ func (ea *electionAdapter) ExecuteAction(ctx context.Context, m failover.Detecto
 			} else if err != nil {
 				ea.logger.Warn("automatic promotion failed", "error", err)
 			}
+			refused := ea.bootstrap.record(err)
 			v.PostEvent(failover.SelfChanged{Self: ea.heartbeatState()})
 			v.PostEvent(failover.TriedPromotion{Err: err})
+			if refused {
+				ea.bootstrap.wait(ctx, ea.runner, ea.o.Heartbeat.Interval)
+			}
 		})
 	case failover.GiveUp:
 		v.Go(func() {
