@@ -9,7 +9,8 @@ import (
 
 const referenceIntroduction = `# The data directory
 
-Sockets are in the data directory too, unless they are configured elsewhere.
+Sockets are in the data directory too, unless they are configured elsewhere. A number such as R3
+names the [rule](../architecture.md#rules) that an entry upholds.
 
 | If an entry is damaged | Meaning |
 |---|---|
