@@ -128,9 +128,9 @@ away: if they return with their data, they can accept writes for the same slots.
 				case !allowed:
 					return &exitCodeError{exitRefused, fmt.Errorf("this gives up the lost keys of slots %s; restore a backup, or permanently stop all old members that may have them and use --allow-data-loss", g.Slots)}
 				case g.State == admin.SlotsUnknown:
-					return &exitCodeError{exitNoActive, fmt.Errorf("no node runs group %s. If its members have lost their data, restore it. Without a backup, "+
-						"stop the first members that the configuration lists, move DATA/removed/%[1]s out of their DATA, start them, and repeat this command "+
-						"(docs/operating/cluster-mode.md)", g.Group)}
+					return &exitCodeError{exitNoActive, fmt.Errorf("no node runs group %s; "+
+						"if its members have lost their data, run replctl restore --in-place --group %[1]s --latest\n"+
+						"Without a backup, see docs/operating/cluster-mode.md", g.Group)}
 				case !g.Open:
 					return &exitCodeError{exitNoActive, fmt.Errorf("group %s has no reachable active; see replctl status %[1]s", g.Group)}
 				}

@@ -57,14 +57,13 @@ func (r *stoppedRun) checkStopped(ctx context.Context) error {
 		return context.Cause(ctx)
 	case len(r.out.Running) > 0 && !r.Plan:
 		return admin.RefusedErrorf("nothing was restored, because repld runs on %s; run "+
-			"systemctl stop repld there, or start all nodes and use --in-place without DIR. If the "+
-			"restored cluster already serves, start this node with an empty data directory and the ACL "+
-			"file of another one", strings.Join(r.out.Running, ", "))
+			"systemctl stop repld there, and repeat this command.\nOnly if the restored cluster "+
+			"already serves, start this node with an empty data directory and the ACL file of "+
+			"another one instead", strings.Join(r.out.Running, ", "))
 	case len(silent) > 0:
 		return admin.ConsentErrorf(admin.Consents{GiveUp: silent},
-			"nothing was restored, because there is no answer from %s; start "+
-				"all nodes and use --in-place without DIR, write folders for other machines with replctl init "+
-				"--from, or, if those nodes are stopped containers, use --give-up %s",
+			"nothing was restored, because there is no answer from %s; make sure that repld is "+
+				"stopped there and stays so, and use --give-up %s",
 			strings.Join(silent, ", "), strings.Join(slices.Concat(r.GiveUp, silent), ","))
 	}
 	return nil

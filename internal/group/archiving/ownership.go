@@ -195,9 +195,9 @@ func (a *Archiver) addForeignHint(ar *archive.Archive, err error) error {
 }
 
 func (a *Archiver) foreignRemedy(ar *archive.Archive) string {
-	return fmt.Sprintf("if that is this cluster's data, as when the archive was mounted late, keep it, "+
-		"and see replctl restore --in-place --group %s --generation %d --latest --plan; otherwise set "+
-		"another archive.url or move the old archive away, restart the node, and run replctl backup create",
+	return fmt.Sprintf("to get its data back, preview the restore with replctl restore --in-place "+
+		"--group %s --generation %d --latest --plan. Only if that data is not wanted, restart "+
+		"with another archive.url, and run replctl backup create",
 		a.o.Group, ar.Generation())
 }
 

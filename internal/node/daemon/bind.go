@@ -54,10 +54,8 @@ func closeListeners(all []net.Listener) {
 }
 
 const protectedModeText = "repld is running in protected mode: it has no password, so it serves " +
-	"only the loopback interface. Set a password with --requirepass, REDIS_PASSWORD or " +
-	"client.password_file. To let everyone who can reach this port read and change all data, " +
-	"restart it with --protected-mode no or REPLD_CLIENT_PROTECTED_MODE=off, or use the image " +
-	"repld-redis:unprotected"
+	"only the loopback interface. Set one with --requirepass (in repld.yml, " +
+	"client.password_file). See docs/operating/in-place-of-redis.md"
 
 // loopbackListener refuses the clients of other hosts, as Redis does in protected mode.
 type loopbackListener struct {

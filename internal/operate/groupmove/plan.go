@@ -111,8 +111,8 @@ func (r Request) plan(p admin.Placement) (plan, error) {
 			"or abandon it with replctl node remove %[3]s --group %[1]s", r.Group, other.Replaces, other.Node)}
 	case added && target.Witness != source.Witness,
 		target.Stage == admin.StageMember && source.Stage == admin.StageMember && !r.mayContinue(g, target):
-		return plan{}, finalError{refused("%s is already a member of %s; choose another node, use replctl switchover to change the active, "+
-			"or finish an interrupted move with replctl node remove %s --group %[2]s", r.To, r.Group, r.From)}
+		return plan{}, finalError{refused("%s is already a member of %s; choose another node for --to\n"+
+			"Only to finish an interrupted move, run replctl node remove %s --group %[2]s", r.To, r.Group, r.From)}
 	case target.Stage == admin.StageLeaving:
 		return plan{}, refused("%s is still leaving %s; see replctl slots status", r.To, r.Group)
 	case !node.Online:

@@ -60,12 +60,10 @@ func (d Dir) judge(s survey) (source string, err error) {
 			"start it once without peers, token store and archive instead",
 			d.join(s.files[0].Name), d.MoveAway())
 	case refuseRequest:
-		err = fmt.Errorf("%s has %s, but a load needs one request of the last hour, and its "+
-			"file in one form: remove a request, touch it again, add the file, or keep only one "+
-			"of %s and %s", d.Path, strings.Join(s.requests, " and "), d.AOFName, d.manifest())
+		err = d.requestError(s)
 	case refuseReplicatedRequest:
 		err = fmt.Errorf("a load would separate this node from its peers, token store or archive: "+
-			"remove %s, and %s. %s", d.join(s.requests[0]), d.MoveAway(), d.loadAdvice(s))
+			"remove %s, and %s.\n%s", d.join(s.requests[0]), d.MoveAway(), d.loadAdvice(s))
 	case refuseRenamed:
 		otherwise := d.adviceToLoad(d.DumpName)
 		if d.Replicated {
@@ -82,14 +80,36 @@ func (d Dir) judge(s survey) (source string, err error) {
 			d.Path, d.manifest(), startEmpty)
 	case refuseNewerAOF:
 		err = fmt.Errorf("%s has an AOF that is newer than the snapshot, but appendonly is no. "+
-			"To import the AOF, start with %s. To import the snapshot, move the AOF away. %s",
-			d.Path, otherFlag, startEmpty)
+			"%sTo import the AOF, start with %s\nOnly if its writes are not wanted, move it away",
+			d.Path, d.siblingAdvice(s), otherFlag)
 	case refuseHiddenKeys:
 		err = fmt.Errorf("%s has no keys, but %s is not empty. Move the unwanted snapshot or AOF "+
 			"away. To import the latter file, also start with %s",
 			d.join(s.selectedName), d.join(s.otherName), otherFlag)
 	}
 	return source, err
+}
+
+// requestError says why the requests select no file to load.
+func (d Dir) requestError(s survey) error {
+	request := d.join(s.requests[0])
+	name := strings.TrimSuffix(s.requests[0], requestSuffix)
+	_, exists := find(s.files, name)
+	switch {
+	case len(s.requests) > 1:
+		return fmt.Errorf("%s and %s both request a load: remove one", request, s.requests[1])
+	case s.requestedName != "":
+		return fmt.Errorf("%s is older than an hour: to keep the data of the node, remove it.\n"+
+			"Only if %s should still replace that data, run: touch %s",
+			request, s.requestedName, shellWord(request))
+	case exists:
+		return fmt.Errorf("%s requests a load, but the AOF exists in two forms: keep only one of "+
+			"%s and %s", request, d.AOFName, d.manifest())
+	case name == d.AOFName:
+		name = "the AOF"
+	}
+	return fmt.Errorf("%s requests a load, but %s is missing: put it there.\n"+
+		"To start without a load, remove the request", request, name)
 }
 
 const restoreAgain = "Restore that copy again, into an empty directory"
@@ -128,7 +148,7 @@ func (d Dir) wanted(s survey) string {
 }
 
 func (d Dir) chooseSide(s survey) string {
-	return fmt.Sprintf("%sTo continue with the data of repld, %s. %s",
+	return fmt.Sprintf("%sTo continue with the data of repld, %s.\n%s",
 		d.siblingAdvice(s), d.MoveAway(), d.loadAdvice(s))
 }
 
@@ -137,15 +157,14 @@ func (d Dir) siblingAdvice(s survey) string {
 	if d.AppendOnly || !s.other {
 		return ""
 	}
-	return "If the AOF belongs to another instance, only set another appendfilename for this one. "
+	return "If the AOF belongs to another instance, only set another appendfilename for this one.\n"
 }
 
 // loadAdvice names the step that replaces the node's data with a file.
 func (d Dir) loadAdvice(s survey) string {
 	if d.Replicated {
-		return "To replace the data of all nodes with such a file, then start the node with its " +
-			"usual settings, and run replctl import --check FILE, replctl export BACKUP, " +
-			"FLUSHALL and replctl import FILE"
+		return `To replace the data of all nodes with such a file, then start the node, and see ` +
+			`"Restore a backup" in docs/operating/in-place-of-redis.md`
 	}
 	if d.wanted(s) == d.manifest() && slices.Contains(s.changedNames, d.AOFName) {
 		return fmt.Sprintf("If %s has the wanted data, as after Redis 6, move %s.* away. %s",

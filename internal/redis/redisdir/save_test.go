@@ -210,11 +210,17 @@ func TestDoubtfulRequestIsRefused(t *testing.T) {
 	f.write("dump.load", "")
 	f.requireError(files.Check(nil), "asks for a load")
 	f.Replicated = true
-	f.start("replctl import FILE")
+	f.start("Restore a backup")
 	f.Replicated = false
 	f.must(os.Chtimes(f.join("dump.load"), time.Time{}, time.Now().Add(-2*time.Hour)))
-	f.start("touch it again")
+	f.start("older than an hour")
 	f.write("dump.load", "")
+	f.write("log.load", "")
+	f.start("remove one")
+	f.must(os.Remove(f.join("log.load")))
+	f.must(os.Rename(f.join("dump"), f.join("elsewhere")))
+	f.start("dump is missing")
+	f.must(os.Rename(f.join("elsewhere"), f.join("dump")))
 	f.start("loads dump")
 }
 

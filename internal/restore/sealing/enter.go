@@ -196,8 +196,8 @@ func (s *Service) rejoinOrStop(ctx context.Context, history string) error {
 	if replaced, err := s.learn(ctx, history); replaced || err != nil {
 		return err
 	}
-	return fmt.Errorf("a restore of the cluster has replaced the data in %s, which replctl log dump "+
-		"can still read. To join the restored cluster, move that directory aside. To serve this "+
-		"data instead, stop the restored cluster, set another archive.url, and remove %s",
+	return fmt.Errorf("a restore of the cluster has replaced the data in %s; move that directory "+
+		"aside, and start again.\nOnly to serve this data instead, stop the restored cluster, set "+
+		"another archive.url, and remove %s",
 		s.o.Data, filepath.Join(s.o.Data, rules.RecordFile))
 }
