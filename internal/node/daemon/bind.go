@@ -55,7 +55,8 @@ func closeListeners(all []net.Listener) {
 
 const protectedModeText = "repld is running in protected mode: it has no password, so it serves " +
 	"only the loopback interface. Set one with --requirepass (in repld.yml, " +
-	"client.password_file). See docs/operating/in-place-of-redis.md"
+	"client.password_file). Only if everyone who can reach this port may read and change all " +
+	"data, restart it with --protected-mode no instead"
 
 // loopbackListener refuses the clients of other hosts, as Redis does in protected mode.
 type loopbackListener struct {
