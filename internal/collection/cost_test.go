@@ -77,7 +77,11 @@ func TestSmallWriteBesideLargeElement(t *testing.T) {
 				e := bytes.Repeat([]byte("e"), size)
 				added := s.cost(c, func() error { return c.add(e) })
 				removed := s.cost(c, func() error { return c.remove(e) })
-				if added.Bytes > 5000 || (removed.Bytes > 5000 && turn != failover) {
+				limit := 500
+				if size > 5 {
+					limit = 5000 // the element itself is in several keys
+				}
+				if int(added.Bytes) > limit || (removed.Bytes > 5000 && turn != failover) {
 					t.Errorf("turn %d: adding costs %+v, and removing %+v", turn, added, removed)
 				}
 			}

@@ -86,7 +86,7 @@ func TestSlowStandbyRaisesAlarmAndIsNotElected(t *testing.T) {
 			t.Fatalf("%s was elected", next)
 		}
 		heal()
-		c.nodes["c"].writeFor(6 * time.Second)
+		c.nodes["c"].writeFor(6 * time.Second) // a slow disk must stay fast for several samples
 		if text := b.alarm(diskhealth.AlarmSlow); text != "" {
 			t.Errorf("after the repair: %s", text)
 		}

@@ -52,10 +52,9 @@ func (s *site) wakeUps(p *proc.Process) float64 {
 	return s.number(fmt.Sprintf(sum, p.PID()))
 }
 
-// The volume has the size that the manual asks for: six times maxmemory, plus 64 MiB.
 func TestSmallCacheFitsSmallVolume(t *testing.T) {
 	s := newSite(t)
-	cluster.Must(t, s.mountVolume("112m"))
+	cluster.Must(t, s.mountVolume("64m"))
 	_, c := s.start(s.repld, "--maxmemory 8mb "+lruPolicy)
 	for n := range testenv.Size(128, 400) {
 		writeMebibyte(t, c, min(n, testenv.Size(12, 200)), 16<<10) // later writes evict nothing

@@ -161,7 +161,8 @@ func TestStartInPlaceOfRedis(t *testing.T) {
 			requireEqual(t, "policy", c.ConfigGet(t.Context(), "maxmemory-policy").Val(), policy)
 			requireEqual(t, "imported", content(t, c), want)
 			cluster.Must(t, c.Rename(t.Context(), "text", "renamed").Err())
-			if !strings.HasPrefix(version, "7.0") { // see rdb.IsNonPortableStreamString
+			// No encoding of this stream suits all servers; see rdb.IsNonPortableStreamString.
+			if !strings.HasPrefix(version, "7.0") {
 				runCommands(c, "DEL edges")
 			}
 			want = content(t, c)

@@ -122,6 +122,8 @@ func runRounds(t testing.TB, o Options, draw func(generator) step, try trial) {
 		}
 		began := time.Now()
 		d, err := try(protos, steps)
+		// A busy machine can run a relative EXPIRE much later on one server. A wrong expiry time
+		// differs again in the second try, which has no such allowance.
 		if err == nil && d != nil && d.isDelayWithin(time.Since(began)) {
 			t.Logf("round %d is repeated, because one server may have been late: %s", round, d)
 			d, err = try(protos, steps)
