@@ -56,7 +56,7 @@ func closeListeners(all []net.Listener) {
 const protectedModeText = "repld is running in protected mode: it has no password, so it serves " +
 	"only the loopback interface. Set one with --requirepass (in repld.yml, " +
 	"client.password_file). Only if everyone who can reach this port may read and change all " +
-	"data, restart it with --protected-mode no instead"
+	"data, restart it with --protected-mode no (as an image, repld-redis:unprotected)"
 
 // loopbackListener refuses the clients of other hosts, as Redis does in protected mode.
 type loopbackListener struct {
