@@ -140,7 +140,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	a.Kill()
 	cluster.Must(t, command("a", "touch", "dump.rdb.load").Run())
 	a = proctest.Start(t, command("a", repld, "redis-server"+options("a")))
-	if err := a.Wait(limit); err != nil || !strings.Contains(a.Output(), "replctl import FILE") {
+	if err := a.Wait(limit); err != nil || !strings.Contains(a.Output(), "Restore a backup") {
 		t.Fatal(err, a.Output())
 	}
 	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb ../w").Run())
