@@ -6,6 +6,9 @@ mkdir -p /dev /proc /sys /etc /src /tmp
 mount -t devtmpfs dev /dev
 mount -t proc proc /proc
 mount -t sysfs sys /sys
+ln -s /proc/self/fd /dev/fd
+ln -s /dev/fd/0 /dev/stdin
+ln -s /dev/fd/1 /dev/stdout
 depmod
 modprobe -a virtio_pci virtio_blk
 mount -t ext4 /dev/vda /src

@@ -20,13 +20,14 @@ trap clean EXIT
 if [ ! -d "$out/debian" ]; then
 	rm -rf "$out/debian.new"
 	mmdebstrap --variant=extract --architectures=arm64 --skip=check/qemu \
-		--include=linux-image-cloud-arm64,busybox-static bookworm "$out/debian.new"
+		--include=linux-image-cloud-arm64,busybox-static,redis-tools bookworm "$out/debian.new"
 	mv "$out/debian.new" "$out/debian"
 fi
 
 install -D "$here/init.sh" "$out/initrd/init"
 install -D "$out/debian/bin/busybox" "$out/initrd/bin/busybox"
-(cd "$out/debian" && find lib/modules -name 'virtio*.ko' | cpio --quiet -pd "$out/initrd")
+install "$out/debian/usr/bin/redis-cli" "$out/initrd/bin/"
+(cd "$out/debian" && find lib usr/lib -name 'virtio*.ko' -o -name '*.so.*' | cpio --quiet -pd ../initrd)
 (cd "$out/initrd" && find . | cpio --quiet -o -H newc >../initrd.img)
 
 # The disk has the source, for the tests' files, and each package's tests in its directory.
