@@ -31,6 +31,11 @@ func (a *app) findNode() {
 	switch {
 	case !a.hasNode():
 		a.findLocalSocket()
+		// The installed node keeps running if its file is deleted.
+		unit := filepath.Join(a.root, "run/repld/admin.sock")
+		if !a.hasNode() && len(ownLiveSockets(instanceSockets)) == 0 && isLiveSocket(unit) {
+			a.socket = unit
+		}
 	case a.socket == "" && isOwn(filepath.Dir(redisServerSocket)):
 		// The settings of repld redis-server do not say where its directory is.
 		if c, _ := a.loadConfig(); c != nil && c.Data == "" {

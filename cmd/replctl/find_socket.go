@@ -31,6 +31,11 @@ func (a *app) adminSocket() (string, error) {
 func (a *app) configuredSocket() (string, error) {
 	c, fault := a.loadConfig()
 	if fault == nil {
+		// An edit of admin.socket takes effect at the next start.
+		unit := a.unitSocket()
+		if unit != "" && unit != c.Admin.Socket && !isLiveSocket(c.Admin.Socket) && isSocketOf(c, unit) {
+			return unit, nil
+		}
 		return c.Admin.Socket, nil
 	}
 	if c == nil {

@@ -92,3 +92,20 @@ func TestFileOfInitForRedisServerLeadsToItsNode(t *testing.T) {
 		t.Errorf("%v; it printed %q", err, said)
 	}
 }
+
+func TestNodeOfUnitIsFoundAfterItsFileIsDeletedOrNamesAnotherSocket(t *testing.T) {
+	m := newFakeMachine(t, "run/repld/admin.sock")
+	a := newApp(ioStreams{})
+	a.root = string(m)
+	if a.findNode(); !a.hasNode() {
+		t.Error("no node is found without a file")
+	}
+	for node, found := range map[string]bool{"a": true, "b": false} {
+		a.socket = ""
+		_, _ = m.ask(t, "etc/repld/repld.yml", "{cluster: shop, data: d, node: "+node+"}")
+		a.config = filepath.Join(a.root, "etc/repld/repld.yml")
+		if socket, err := a.adminSocket(); err != nil || (socket == a.unitSocket()) != found {
+			t.Errorf("node %s: %s, %v", node, socket, err)
+		}
+	}
+}

@@ -156,6 +156,7 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 		var committed wal.LSN
 		for _, n := range g.Nodes {
 			committed = max(committed, n.Committed)
+			notes = append(notes, pendingNotes(n)...)
 		}
 		var standbys []string
 		for _, n := range g.Nodes {
@@ -169,7 +170,11 @@ func overviewTable(w io.Writer, groups []groupStatus, local bool) {
 		}
 		notes = append(notes, closedNotes(g.ClusterStatus)...)
 		for _, text := range alarms(g.ClusterStatus) {
-			trouble = append(trouble, g.Group+": "+text)
+			if !strings.HasSuffix(text, alarmLabel(admin.AlarmInvalidFiles)) {
+				trouble = append(trouble, g.Group+": "+text)
+			} else if !slices.Contains(trouble, text) { // the groups of a node share its files
+				trouble = append(trouble, text)
+			}
 		}
 	}
 	header := []string{"GROUP", "ACTIVE", ">EPOCH", ">COMMITTED", "STANDBYS", "WOULD TAKE OVER"}

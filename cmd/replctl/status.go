@@ -312,12 +312,7 @@ func statusNotes(st admin.ClusterStatus) []string {
 		out = append(out, stoppingNote(node))
 	}
 	for _, n := range st.Nodes {
-		if len(n.PendingReload) > 0 {
-			out = append(out, n.Node+": changed settings need a reload: "+strings.Join(n.PendingReload, ", "))
-		}
-		if len(n.PendingRestart) > 0 {
-			out = append(out, fmt.Sprintf("%s: changed settings need a restart: %s", n.Node, strings.Join(n.PendingRestart, ", ")))
-		}
+		out = append(out, pendingNotes(n)...)
 		if message, remedy := n.ClientLimitWarning(); message != "" {
 			out = append(out, fmt.Sprintf("%s: %s; %s", n.Node, message, remedy))
 		}
@@ -331,6 +326,17 @@ func statusNotes(st admin.ClusterStatus) []string {
 		}
 	}
 	return out
+}
+
+// pendingNotes lists the edits that are not in force on a node.
+func pendingNotes(n admin.NodeStatus) (notes []string) {
+	if len(n.PendingReload) > 0 {
+		notes = append(notes, n.Node+": changed settings need a reload: "+strings.Join(n.PendingReload, ", "))
+	}
+	if len(n.PendingRestart) > 0 {
+		notes = append(notes, n.Node+": changed settings need a restart: "+strings.Join(n.PendingRestart, ", "))
+	}
+	return notes
 }
 
 // closedNotes says that a group refuses its clients, which none of its nodes reports as an alarm.

@@ -209,3 +209,15 @@ func TestRemediesNameTheirGroup(t *testing.T) {
 		t.Error(&out)
 	}
 }
+
+func TestOverviewReportsTheFilesOfANodeOnce(t *testing.T) {
+	st := admin.ClusterStatus{Nodes: []admin.NodeStatus{
+		{Node: "a", PendingReload: []string{"client.acl_file"}},
+		{Node: "b", Alarms: []string{"a typo"}, AlarmNames: []string{admin.AlarmInvalidFiles}},
+	}}
+	var out strings.Builder
+	overviewTable(&out, []groupStatus{{ClusterStatus: st}, {ClusterStatus: st}}, false)
+	if strings.Count(out.String(), "need a reload") != 1 || strings.Count(out.String(), "a typo") != 1 {
+		t.Error(&out)
+	}
+}

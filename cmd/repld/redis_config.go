@@ -24,19 +24,19 @@ import (
 // redisCommand is a command line of redis-server, with what a reload cannot determine again.
 type redisCommand struct {
 	*app
-	args  []string
-	input redisconf.Input
-	sizes map[string]int64 // set by the first load
+	args    []string
+	input   redisconf.Input
+	sizes   map[string]int64 // set by the first load
+	workDir string           // likewise, because it may be deleted later
 }
 
 // load translates the arguments, and loads the node's settings.
-func (a *redisCommand) load() (*redisconf.Config, *config.Config, error) {
+func (a *redisCommand) load() (*config.Config, error) {
 	r, err := a.translate()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	c, err := a.loadSettings(r, r.Files.Locate)
-	return r, c, err
+	return a.loadSettings(r, r.Files.Locate)
 }
 
 // check returns all that a start would refuse in the directives, their values and their files.
@@ -61,11 +61,13 @@ func (a *redisCommand) translate() (*redisconf.Config, error) {
 		return nil, fmt.Errorf("REPLD_CONFIG is read several times, but %s is a pipe: "+
 			"save the settings in a regular file", a.file)
 	}
-	workDir, err := os.Getwd()
-	if err != nil {
-		return nil, err
+	if a.workDir == "" {
+		var err error
+		if a.workDir, err = os.Getwd(); err != nil {
+			return nil, err
+		}
 	}
-	r, err := redisconf.Translate(a.args, workDir, &a.input)
+	r, err := redisconf.Translate(a.args, a.workDir, &a.input)
 	if r != nil && r.Password == "" {
 		err = errors.Join(err, a.usePasswordOfEnv(r))
 	}

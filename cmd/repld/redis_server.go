@@ -160,6 +160,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 	defer pid.remove()
 	a.redis = &daemon.Redis{Directives: r.Reported, Modules: r.Modules}
 	a.redis.Schedule = r.Schedule
+	a.nextStart = a.watchDirectives(r)
 	starting, started := context.WithCancel(context.Background())
 	defer started()
 	a.onRunning = func(log *slog.Logger) {
@@ -182,10 +183,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 			return err
 		}
 		a.redis.Dir = r.Files
-		return p.Run(ctx, c, func() (*config.Config, error) {
-			_, c, err := a.load()
-			return c, err
-		})
+		return p.Run(ctx, c, a.load)
 	})
 	if err != nil && r.LogFile != "" {
 		fmt.Fprintln(a.err, "repld:", err)

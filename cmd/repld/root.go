@@ -34,6 +34,8 @@ type app struct {
 	installed string             // the file of the package
 	onRunning func(*slog.Logger) // called once the node is ready; may be nil
 	redis     *daemon.Redis      // nil unless the node is in place of Redis
+
+	nextStart func() (daemon.NextStart, error) // may be nil
 }
 
 // runError is an error of a running node, as opposed to one of the command line.

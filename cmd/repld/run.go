@@ -41,6 +41,7 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	a.nextStart = watchEnvFile(c.FileDir, config.LoadOptions{File: a.file, Flags: cmd.Flags()})
 	piped := isPipe(a.file)
 	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
 		return p.Run(ctx, c, func() (*config.Config, error) {
@@ -86,6 +87,7 @@ func (a *app) runWithSignals(signals <-chan os.Signal, c *config.Config, work fu
 		Stop:            stop,
 		OnRunning:       a.onRunning,
 		Redis:           a.redis,
+		NextStart:       a.nextStart,
 	}, c)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"repld/failover"
 	"repld/internal/group/eviction"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
@@ -30,6 +32,23 @@ func (m *member) SetFileFault(fault error) {
 	}
 	m.alarms.Raise(admin.AlarmInvalidFiles,
 		"a changed file is not in force, and the next start would fail: "+text)
+}
+
+// UsesPeers reports whether listed has exactly the current members, with the addresses in force.
+func (m *member) UsesPeers(listed failover.Roster) bool {
+	current := append(m.o.OtherNodes(), m.o.Own)
+	return len(listed) == len(current) && !slices.ContainsFunc(listed, func(p failover.Peer) bool {
+		is, found := current.Find(p.Name)
+		started, configured := m.o.ConfiguredNodes().Find(p.Name)
+		// Without an entry in the file, a node is known by the address that it advertises.
+		advertised := !configured || m.o.Joined
+		if p.Name == m.o.Name {
+			advertised = p.Client != "" && p.Client == m.o.AdvertisedAddr
+		}
+		sameClient := p.Client == started.Client || advertised
+		return !found || !sameClient || !slices.Equal(p.Addrs(), is.Addrs()) ||
+			p.Heartbeat != is.Heartbeat || p.Witness != is.Witness
+	})
 }
 
 // Limits holds the limits that can be changed at run time. See Options for their meaning.

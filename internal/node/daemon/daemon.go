@@ -72,6 +72,7 @@ type groupMember interface {
 	ReloadCertificates() error
 	SetPasswords(client, sentinel server.Secret) (closed int)
 	SetFileFault(fault error)
+	UsesPeers(listed failover.Roster) bool
 	SetHooks(o settings.Hooks)
 }
 

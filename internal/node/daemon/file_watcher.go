@@ -31,6 +31,8 @@ const (
 	// A file may be on a disk that hangs, so nobody waits longer than this for a check or a reload.
 	refreshTimeout = 2 * time.Second
 	reloadTimeout  = 30 * time.Second
+	// hangTimeout is how long a check may take before that is a fault, as a start would hang too.
+	hangTimeout = 10 * time.Second
 )
 
 // fileWatcher reloads the groups of one configuration, and tells them how their files differ from
@@ -45,6 +47,7 @@ type fileWatcher struct {
 	requests chan chan<- fileReport
 	missed   chan struct{} // capacity 1: a group was still opening during a reload
 	thorough atomic.Bool   // the next check must not reuse a report
+	hanging  atomic.Bool   // the current check has exceeded hangTimeout
 
 	// These belong to the goroutine.
 	environment string   // version of [archive.EnvFile] at the start
@@ -66,7 +69,8 @@ type fileWatcher struct {
 // fileReport is the outcome of a check.
 type fileReport struct {
 	admin.ReloadResult
-	err error
+	fault error // why the next start would fail
+	err   error // fault, or why the last reload was incomplete
 }
 
 func newFileWatcher(d *daemon) *fileWatcher {
@@ -125,9 +129,33 @@ func (w *fileWatcher) run(ctx context.Context, reread <-chan struct{}) {
 			reload = true
 		}
 		w.process.followMemory()
+		finished := w.watchForHang()
 		w.update(reload)
+		finished()
 		if reply != nil {
 			reply <- w.last.report
+		}
+	}
+}
+
+// watchForHang raises the alarm from hangTimeout until finished is called.
+func (w *fileWatcher) watchForHang() (finished func()) {
+	report := func(fault error) {
+		for _, d := range w.openGroups() {
+			d.member.SetFileFault(fault)
+		}
+	}
+	raised := make(chan struct{})
+	timer := time.AfterFunc(hangTimeout, func() {
+		report(fmt.Errorf("the files were not read within %v: check the disks", hangTimeout))
+		w.hanging.Store(true)
+		close(raised)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-raised
+			w.hanging.Store(false)
+			report(w.last.report.fault)
 		}
 	}
 }
@@ -180,27 +208,21 @@ func (w *fileWatcher) check(groups []*daemon) fileReport {
 }
 
 // compare is [fileWatcher.check] for the outcome of a load.
-func (w *fileWatcher) compare(groups []*daemon, next *config.Config, fault error) (r fileReport) {
+func (w *fileWatcher) compare(groups []*daemon, next *config.Config, err error) (r fileReport) {
 	r.Node = w.started.Node
-	if errors.Is(fault, ErrPiped) {
-		r.err = fault
+	if errors.Is(err, ErrPiped) {
+		r.err = err
 		return r
 	}
-	if fault == nil {
-		w.paths = next.Paths()
-		r.Warnings, fault = CheckFiles(next, false)
-		r.Warnings = append(r.Warnings, next.Warnings...)
-		fault = errors.Join(fault, checkNames(w.started, next))
-	}
-	newEnvironment := w.environmentVersion() != w.environment
+	start, fault := w.nextStart(groups, next, err)
+	r.Warnings = start.Warnings
+	r.fault = fault
 	for _, d := range groups {
 		var changes admin.SettingChanges
-		if fault == nil {
+		if fault == nil && err == nil {
 			changes = d.changesIn(next)
 		}
-		if newEnvironment {
-			changes.Restart = append(changes.Restart, archive.EnvFile)
-		}
+		changes.Restart = append(changes.Restart, start.Changed...)
 		d.pending.Set(changes)
 		d.member.SetFileFault(fault)
 		r.PendingRestart = append(r.PendingRestart, changes.Restart...)
@@ -211,13 +233,36 @@ func (w *fileWatcher) compare(groups []*daemon, next *config.Config, fault error
 	return r
 }
 
-// checkNames fails if the data directory of a running node would refuse the names in next.
-func checkNames(running, next *config.Config) error {
-	if next.Data != running.Data || (next.Cluster == running.Cluster && next.Node == running.Node) {
-		return nil
+// nextStart predicts a start from the outcome of a load.
+func (w *fileWatcher) nextStart(groups []*daemon, loaded *config.Config, fault error) (s NextStart, err error) {
+	if read := w.process.o.NextStart; read != nil {
+		s, err = read()
 	}
-	return fmt.Errorf("%s belongs to node %s of cluster %s, but the configuration names node %s "+
-		"of cluster %s", next.Data, running.Node, running.Cluster, next.Node, next.Cluster)
+	if w.environmentVersion() != w.environment {
+		name := archive.EnvFile
+		if _, err := os.ReadFile(filepath.Join(w.started.FileDir, name)); os.IsPermission(err) {
+			name += " (may have changed; the node cannot read it)"
+		}
+		s.Changed = append(s.Changed, name)
+	}
+	if s.Config == nil {
+		s.Config = loaded
+		err = cmp.Or(err, fault)
+	}
+	if err != nil {
+		return s, err
+	}
+	w.paths = s.Config.Paths()
+	warnings, invalid := CheckFiles(s.Config, false)
+	running := append([]*config.Config{w.started}, w.started.Groups...)
+	var role error
+	for _, d := range groups {
+		running = append(running, d.config)
+		role = cmp.Or(role, d.checkRole(s.Config))
+	}
+	doubts, unusable := checkNewResources(running, s.Config)
+	s.Warnings = slices.Concat(s.Warnings, warnings, s.Config.Warnings, doubts)
+	return s, errors.Join(invalid, checkNames(w.started, s.Config), role, unusable)
 }
 
 // environmentVersion returns a text that changes with [archive.EnvFile], or "" if there is none.
@@ -291,7 +336,9 @@ func (w *fileWatcher) withRoutes(api http.Handler) http.Handler {
 			return
 		case admin.MayStop.Path, admin.Drain.Path:
 			w.thorough.Store(true)
-			w.refresh(r.Context())
+			if !w.hanging.Load() {
+				w.await(r.Context(), hangTimeout+refreshTimeout) // a hang is an alarm by then
+			}
 		}
 		api.ServeHTTP(out, r)
 	})

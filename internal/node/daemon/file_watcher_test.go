@@ -3,6 +3,8 @@ package daemon
 import (
 	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -96,6 +98,12 @@ func TestInvalidFileIsReportedUntilItIsCorrected(t *testing.T) {
 		{"repld.yml", strings.Replace(watchedConfig, "node: a", "node: b", 1), "belongs to node a"},
 		{"repld.yml", watchedConfig + "tls: {ca: password, cert: lost.crt, key: password}", "tls"},
 		{"users.acl", "user u on >hidden +@raed", "users.acl"},
+		{"repld.yml", watchedConfig + "hooks: {on_alarm: notify --token hidden}", "found text"},
+		{"repld.yml", watchedConfig + "sentinel: {password:hidden}", "space after the colon"},
+		{"repld.yml", watchedConfig + "sentinel:\n  password:hidden", "space after the colon"},
+		{"repld.yml", strings.Replace(watchedConfig, "data: d", "data: password/d", 1), "not a directory"},
+		{"repld.yml", strings.Replace(watchedConfig, "/c", "password", 1), "not a socket"},
+		{"users.acl", "user >hidden on", "has no password"},
 		{"users.acl", "user u on hidden", "users.acl"},
 		{"password", "hidden\ntwice", "one line"},
 	} {
@@ -151,7 +159,7 @@ func TestGroupGetsTheReloadThatCameWhileItOpened(t *testing.T) {
 	})
 }
 
-func TestHangingOrPipedFileFailsOnlyTheReload(t *testing.T) {
+func TestHangingFileIsAFaultButPipedFileIsNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatched(t)
 		disk := make(chan struct{})
@@ -159,7 +167,13 @@ func TestHangingOrPipedFileFailsOnlyTheReload(t *testing.T) {
 			<-disk
 			return nil, ErrPiped
 		}
-		hanging := w.begin().requestReload()
+		judge := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			if synctest.Wait(); w.told.fault == nil {
+				t.Error("a stop is judged without the alarm")
+			}
+		})
+		w.begin().files.withRoutes(judge).ServeHTTP(nil, httptest.NewRequest(http.MethodGet, admin.MayStop.Path, nil))
+		hanging := w.requestReload()
 		close(disk)
 		if piped := w.requestReload(); hanging == nil || piped == nil || w.told.fault != nil {
 			t.Errorf("hanging: %v; piped: %v; alarm: %v", hanging, piped, w.told.fault)

@@ -18,12 +18,7 @@ const maxLocalNodes = 16
 // those of a trial cluster on one machine take the next free port.
 func listenForMonitoring(c *config.Config, logger *slog.Logger) (net.Listener, error) {
 	l, err := net.Listen("tcp", c.Admin.HTTP)
-	others := slices.Clone(c.Join)
-	for _, p := range c.OtherPeers() {
-		others = append(others, p.Addr)
-	}
-	shared := isLoopbackAddr(c.Admin.HTTP) && slices.ContainsFunc(others, isLoopbackAddr)
-	if !shared || !errors.Is(err, syscall.EADDRINUSE) {
+	if !mayMoveMonitoring(c) || !errors.Is(err, syscall.EADDRINUSE) {
 		return l, err
 	}
 	wanted := netip.MustParseAddrPort(c.Admin.HTTP)
@@ -36,6 +31,15 @@ func listenForMonitoring(c *config.Config, logger *slog.Logger) (net.Listener, e
 		}
 	}
 	return nil, err
+}
+
+// mayMoveMonitoring reports whether other nodes share the machine and its loopback ports.
+func mayMoveMonitoring(c *config.Config) bool {
+	others := slices.Clone(c.Join)
+	for _, p := range c.OtherPeers() {
+		others = append(others, p.Addr)
+	}
+	return isLoopbackAddr(c.Admin.HTTP) && slices.ContainsFunc(others, isLoopbackAddr)
 }
 
 func isLoopbackAddr(addr string) bool {

@@ -36,6 +36,8 @@ type Options struct {
 	OnRunning func(*slog.Logger)
 	// Redis is set for a node in place of Redis. It is read by [Process.Run], and needs OnRunning.
 	Redis *Redis
+	// NextStart reads what only a start reads. An error means that it would fail. It may be nil.
+	NextStart func() (NextStart, error)
 }
 
 // Process holds what all nodes of a process share: the log, the budgets of memory and file

@@ -2,8 +2,10 @@ package daemon
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
+	"repld/failover"
 	"repld/failover/etcdstore"
 	"repld/internal/group"
 	"repld/internal/node"
@@ -19,6 +21,14 @@ func (d *daemon) changesIn(all *config.Config) admin.SettingChanges {
 		return admin.SettingChanges{Restart: []string{"groups"}}
 	}
 	_, changes := d.effectiveConfig.Load().Reload(next)
+	var listed failover.Roster
+	for _, p := range next.Peers {
+		listed = append(listed, peerOf(p))
+	}
+	namesMembers := func(key string) bool { return key == "peers" || key == "join" }
+	if slices.ContainsFunc(changes.Restart, namesMembers) && d.member.UsesPeers(listed) {
+		changes.Restart = slices.DeleteFunc(changes.Restart, namesMembers)
+	}
 	return changes
 }
 
@@ -37,7 +47,7 @@ func (d *daemon) reload(all *config.Config) (failed error) {
 		d.logger.Error("users not reloaded, the old ones stay in force", "error", err)
 		next.Client.ACL, next.Client.ACLFile = before.Client.ACL, before.Client.ACLFile
 	}
-	now, changes := before.Reload(next)
+	now, _ := before.Reload(next)
 	d.setEffectiveConfig(now)
 	if now.Client.Password != next.Client.Password && !now.Client.RequiresLogin() {
 		d.logger.Warn("the new password is not in force: clients need none until a restart")
@@ -72,7 +82,7 @@ func (d *daemon) reload(all *config.Config) (failed error) {
 	}
 	d.process.o.LogLevel.Set(levelOf(now.Log.Level))
 	_ = d.member.ReloadCertificates() // it reports its own errors
-	if len(changes.Restart) > 0 {
+	if changes := d.changesIn(all); len(changes.Restart) > 0 {
 		d.logger.Warn("some changed settings take effect only after a restart",
 			"settings", strings.Join(changes.Restart, ", "))
 	}

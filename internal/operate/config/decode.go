@@ -84,7 +84,7 @@ func (f field) acceptedYAMLTags() []string {
 
 func (f field) setNamesNode(n *yaml.Node, file *file, p *problems) {
 	if n.Kind != yaml.SequenceNode {
-		p.add(f.Key, file.sourceOf(n), "has to be %s, found %s", f.describeType(), describeYAMLNode(n))
+		p.add(f.Key, file.sourceOf(n), "has to be %s, found %s", f.describeType(), describeWithoutText(n))
 		return
 	}
 	names := []string{}
@@ -122,6 +122,7 @@ func (f field) decodePeer(n *yaml.Node, file *file, p *problems) Peer {
 		key := f.Key + "." + k.Value
 		into := map[string]*string{"name": &peer.Name, "addr": &peer.Addr, "client": &peer.Client, "heartbeat": &peer.Heartbeat, "mode": (*string)(&peer.Mode), "role": (*string)(&peer.Role)}[k.Value]
 		switch {
+		case file.reportMissingSpace(k, f.Key+".", p):
 		case into == nil:
 			p.add(key, file.sourceOf(k), "unknown key, a peer has: name, addr, client, heartbeat, mode, role")
 		case isExplicitNull(v):

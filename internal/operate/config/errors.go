@@ -68,6 +68,7 @@ type source struct {
 	kind string // flag, env, file, translated, default
 	name string // of the flag, the variable or the file
 	line int    // in the file
+	auto bool   // the value is "auto"
 }
 
 // String returns the location for messages, or "" for a default.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -74,7 +75,9 @@ func parseFile(name string, text []byte, known []field, p *problems) *file {
 	var root yaml.Node
 	if err := dec.Decode(&root); err != nil {
 		if !errors.Is(err, io.EOF) { // an empty file is an empty mapping
-			p.add("", source{kind: "file", name: name}, "not YAML: %v", err)
+			// The parser may name the line before the error.
+			why := strings.Replace(err.Error(), "yaml: line ", "near line ", 1)
+			p.add("", source{kind: "file", name: name}, "not YAML: %s", why)
 			f.broken = true
 		}
 		return f
@@ -120,12 +123,18 @@ func (f *file) indexKeys(n *yaml.Node, prefix string, known []field, p *problems
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" {
 		return
 	}
+	if f.reportMissingSpace(n, prefix, p) {
+		return
+	}
 	if n.Kind != yaml.MappingNode {
-		p.add(strings.TrimSuffix(prefix, "."), f.sourceOf(n), "has to be a mapping of settings, found %s", describeYAMLNode(n))
+		p.add(strings.TrimSuffix(prefix, "."), f.sourceOf(n), "has to be a mapping of settings, found %s", describeWithoutText(n))
 		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
+		if f.reportMissingSpace(k, prefix, p) {
+			continue
+		}
 		key := prefix + k.Value
 		if line, twice := f.keys[key]; twice {
 			p.add(key, f.sourceOf(k), "set twice, first on line %d", line)
@@ -144,6 +153,18 @@ func (f *file) indexKeys(n *yaml.Node, prefix string, known []field, p *problems
 			p.add(key, f.sourceOf(k), "unknown key%s", suggestKey(key, known))
 		}
 	}
+}
+
+// keyWithoutSpace matches key:value, which is one word to YAML, but no URL.
+var keyWithoutSpace = regexp.MustCompile(`^([a-z][a-z_.]*):/?[^/]`)
+
+// reportMissingSpace reports n if it is a [keyWithoutSpace]. The value may be a secret.
+func (f *file) reportMissingSpace(n *yaml.Node, prefix string, p *problems) bool {
+	m := keyWithoutSpace.FindStringSubmatch(n.Value)
+	if m != nil {
+		p.add(prefix+m[1], f.sourceOf(n), "put a space after the colon")
+	}
+	return m != nil
 }
 
 // isExplicitNull reports whether n is an explicit null, which selects the default. An empty value
@@ -177,6 +198,14 @@ func describeYAMLNode(n *yaml.Node) string {
 		return "the boolean " + n.Value
 	}
 	return "the number " + n.Value
+}
+
+// describeWithoutText is [describeYAMLNode] for what may be a command line with a secret.
+func describeWithoutText(n *yaml.Node) string {
+	if n.Tag == "!!str" {
+		return "text"
+	}
+	return describeYAMLNode(n)
 }
 
 // suggestKey returns ", did you mean x?" for the known key most similar to key.

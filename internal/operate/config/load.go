@@ -25,6 +25,9 @@ type LoadOptions struct {
 	File  string         // YAML file; empty: none
 	Flags *pflag.FlagSet // a set that Flags filled; nil: no flags
 
+	// Env, unless it is nil, takes the place of the environment as a source of settings.
+	Env map[string]string
+
 	// WithoutSecrets skips the password and ACL files. A caller that only needs a socket path may
 	// lack permission to read them.
 	WithoutSecrets bool
@@ -81,7 +84,7 @@ func Load(o LoadOptions) (*Config, error) {
 			return nil, err
 		}
 	}
-	merged, err := mergeSources(all, in, o.Flags)
+	merged, err := mergeSources(all, in, o.Env, o.Flags)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +133,7 @@ type input struct {
 
 // mergeSources gives viper one layer for each source. Every value but those of the environment is
 // an [input], so the value that takes precedence also tells where it came from.
-func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, error) {
+func mergeSources(all []field, in *file, env map[string]string, flags *pflag.FlagSet) (*viper.Viper, error) {
 	v := viper.New()
 	v.AllowEmptyEnv(true)
 	fromFile := map[string]any{}
@@ -139,9 +142,13 @@ func mergeSources(all []field, in *file, flags *pflag.FlagSet) (*viper.Viper, er
 		if in != nil && in.nodes[f.Key] != nil {
 			fromFile[f.Key] = in.input(f.Key)
 		}
-		// If viper looked up all variables, one such as REPLD_LOG would hide the whole section.
-		if err := v.BindEnv(f.Key, f.envName()); err != nil {
-			return nil, fmt.Errorf("bind %s: %w", f.envName(), err)
+		if text, ok := env[f.envName()]; ok {
+			v.Set(f.Key, input{from: source{kind: "env", name: f.envName()}, text: text})
+		} else if env == nil {
+			// If viper looked up all variables, one such as REPLD_LOG would hide the whole section.
+			if err := v.BindEnv(f.Key, f.envName()); err != nil {
+				return nil, fmt.Errorf("bind %s: %w", f.envName(), err)
+			}
 		}
 		if flags != nil && flags.Changed(f.flagName()) {
 			v.Set(f.Key, input{from: source{kind: "flag", name: f.flagName()}, text: flags.Lookup(f.flagName()).Value.String()})
@@ -162,6 +169,7 @@ func effectiveInput(merged *viper.Viper, f field) input {
 func (c *Config) setField(f field, x input, in *file, p *problems) {
 	before := len(p.list)
 	defer func() { p.unparsed[f.Key] = len(p.list) > before }()
+	x.from.auto = x.text == "auto"
 	c.sources[f.Key] = x.from
 	switch x.from.kind {
 	case "default":

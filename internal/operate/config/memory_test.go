@@ -2,6 +2,7 @@ package config_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,5 +31,29 @@ func TestSizesFollowTheMemory(t *testing.T) {
 	}
 	if got := new(config.Config).Memory(); got != platform.Memory() {
 		t.Errorf("the default is %d, want %d", got, platform.Memory())
+	}
+}
+
+func TestCacheNeedsRestartOnlyIfThatMatters(t *testing.T) {
+	const auto = "state: {cache: auto}, limits.memory: "
+	const witness = `role: witness, insecure: true, peers: [{name: a, addr: "a:1", role: witness},
+  {name: b, addr: "b:1"}, {name: c, addr: "c:1"}], state.cache: `
+	load := func(text string) *config.Config {
+		c, err := config.Load(config.LoadOptions{File: write(t, "{cluster: shop, node: a, data: d, "+text+"}")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	for edit, want := range map[[2]string]bool{
+		{auto + "4GiB", auto + "4088MiB"}:      false,
+		{auto + "4GiB", auto + "4104MiB"}:      false,
+		{auto + "4GiB", auto + "1GiB"}:         true,
+		{"limits.memory: 4GiB", auto + "4GiB"}: true,
+		{witness + "1GiB", witness + "2GiB"}:   false,
+	} {
+		if _, changes := load(edit[0]).Reload(load(edit[1])); slices.Contains(changes.Restart, "state.cache") != want {
+			t.Errorf("%q: %v", edit, changes)
+		}
 	}
 }

@@ -28,8 +28,10 @@ func (c *Config) Reload(next *Config) (now *Config, changes admin.SettingChanges
 		n := later[i]
 		// A derived default changes with the settings that it depends on.
 		chosen := c.sources[f.Key].kind != "default" || next.sources[f.Key].kind != "default"
-		if f.Key == "state.cache" && next.State.Cache < c.State.Cache {
-			chosen = true // the memory may have shrunk, and a cache cannot follow
+		bothAuto := c.sources[f.Key].auto && next.sources[f.Key].auto
+		if f.Key == "state.cache" && (bothAuto || !chosen) {
+			// A cache cannot follow the memory, which matters only if that has shrunk by much.
+			chosen = next.State.Cache < c.State.Cache/4*3
 		}
 		if reflect.DeepEqual(f.Value.Interface(), n.Value.Interface()) || !chosen {
 			continue
@@ -40,7 +42,9 @@ func (c *Config) Reload(next *Config) (now *Config, changes admin.SettingChanges
 			changes.Reload = append(changes.Reload, f.Key)
 			continue
 		}
-		changes.Restart = append(changes.Restart, f.Key)
+		if c.Role != RoleWitness || !matchesKey(f.Key, dataNodeKeys) {
+			changes.Restart = append(changes.Restart, f.Key)
+		}
 	}
 	sameFile := now.Client.PasswordFile == next.Client.PasswordFile
 	if sameFile && now.Client.Password != next.Client.Password { // no setting shows the change

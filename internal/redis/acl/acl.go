@@ -77,7 +77,7 @@ func Parse(t *commands.Table, text string) (*List, error) {
 		}
 		u, err := parseUser(t, words)
 		if err == nil && seen[u.Name] {
-			err = fmt.Errorf("user %s is defined twice", u.Name)
+			err = fmt.Errorf("user %s is defined twice", shownName(u.Name))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%w: line %d: %w", ErrFile, i+1, err)
@@ -125,6 +125,14 @@ var (
 	}
 )
 
+// shownName hides a password that stands where the name of a user belongs.
+func shownName(name string) string {
+	if isPasswordRule(name) {
+		return name[:1] + "***"
+	}
+	return name
+}
+
 func parseUser(t *commands.Table, words []string) (*User, error) {
 	if words[0] != "user" || len(words) < 2 || !isValidName(words[1]) {
 		return nil, fmt.Errorf("expected: user NAME RULE..., where NAME has at most %d characters", maxUserNameLen)
@@ -134,7 +142,7 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 	for i, rule := range words[2:] {
 		if err := u.applyRule(t, rule); err != nil {
 			// Omit the rule's text, which may be a password.
-			return nil, fmt.Errorf("user %s: rule %d: %w", u.Name, i+1, err)
+			return nil, fmt.Errorf("user %s: rule %d: %w", shownName(u.Name), i+1, err)
 		}
 		if isPasswordRule(rule) {
 			rule = rule[:1] + "***"
@@ -142,10 +150,10 @@ func parseUser(t *commands.Table, words []string) (*User, error) {
 		redacted = append(redacted, rule)
 	}
 	if u.openDefault = u.isOpenDefault(t); u.On && u.nopass && !u.openDefault {
-		return nil, fmt.Errorf("user %s: nopass is only allowed for a default user with all permissions; set a password, or use the unix socket's file permissions for access without one", u.Name)
+		return nil, fmt.Errorf("user %s: nopass is only allowed for a default user with all permissions; set a password, or use the unix socket's file permissions for access without one", shownName(u.Name))
 	}
 	if u.On && len(u.Passwords) == 0 && !u.nopass {
-		return nil, fmt.Errorf("user %s is enabled but has no password; add one with >PASSWORD", u.Name)
+		return nil, fmt.Errorf("user %s is enabled but has no password; add one with >PASSWORD", shownName(u.Name))
 	}
 	u.Rules = strings.Join(redacted, " ")
 	u.rights, u.scriptsRestricted = rightsOf(words), u.restrictsScripts(t)
