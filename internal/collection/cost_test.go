@@ -207,8 +207,7 @@ func TestNamesOfInsertionSeries(t *testing.T) {
 	}
 }
 
-// A list or sorted set of IDs takes one row. A write to any other collection above 1 KiB logs only
-// its own element.
+// A write to a collection above 1 KiB logs only its own element.
 func TestPackingLimits(t *testing.T) {
 	const uuidBytes, jobBytes = 36, 200
 	for name, c := range growables() {
@@ -217,8 +216,7 @@ func TestPackingLimits(t *testing.T) {
 			add := func(i int) error { return c.add(fmt.Appendf(nil, "%0*d", size, i)) }
 			s.edit(c, n-1, add)
 			cost := s.cost(c, func() error { return add(n) })
-			packed := size == uuidBytes && (name == "list" || name == "zset")
-			if (packed && cost.Rows > 2) || (!packed && cost.Bytes > 1500) {
+			if cost.Bytes > 1500 {
 				t.Errorf("%s: element %d of %d bytes costs %+v", name, n, size, cost)
 			}
 			s.finish()

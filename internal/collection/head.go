@@ -13,15 +13,12 @@ import (
 
 // Limits for packed collections. They are not part of the format: readers accept any size.
 //
-// Limits of 1, 2, 4 and 8 KiB were measured (internal/kv/DESIGN.md). At 4 KiB, jobs of 2 KB took
-// 0.7 to 0.85 of the active's time, but 1.9 to 2.6 times the log, and SINTER 2.7 times as long.
-// Packing only lists and sorted sets of IDs beyond 1 KiB cut the time of a busy queue and a sliding
-// window to about 0.6, for 300 to 700 more bytes of log.
+// Each change logs all packed elements. With 100 UUIDs packed, a change of a list or sorted set
+// took twice the time and 50 to 115 times the log. internal/kv/DESIGN.md has the measurements.
 const (
 	maxPackedBytes    = 1 << 10
 	maxPackedElements = 128
 	maxPackedSingle   = 16 << 10 // size limit if there is only one element
-	packedIDBytes     = 40       // room for a UUID and its length; see packedLimit
 )
 
 // scoreBytes is the size of a stored score.
@@ -144,25 +141,18 @@ func (h *head) splicePacked(from, to int, b []byte) {
 
 // fitsPacked reports whether the collection stays packed with one more element of size bytes.
 func (h *head) fitsPacked(size int) bool {
-	return h.n < maxPackedElements && len(h.rest)+size <= h.packedLimit(h.n+1)
+	return h.n < maxPackedElements && len(h.rest)+size <= packedLimit(h.n+1)
 }
 
 // staysPacked reports whether the collection can stay packed if its elements total size bytes.
 func (h *head) staysPacked(size int) bool {
-	return size <= h.packedLimit(h.n)
+	return size <= packedLimit(h.n)
 }
 
-// packedLimit returns the size up to which n elements are packed. Each change logs all of them.
-// Above maxPackedBytes, that pays only for lists and sorted sets of IDs, whose rows job queues and
-// rate limiters would otherwise scan.
-func (h *head) packedLimit(n int) int {
-	switch {
-	case n == 1:
+// packedLimit returns the size up to which n elements are packed.
+func packedLimit(n int) int {
+	if n == 1 {
 		return maxPackedSingle
-	case h.typ == kv.TypeList:
-		return max(maxPackedBytes, n*packedIDBytes)
-	case h.typ == kv.TypeZSet:
-		return max(maxPackedBytes, n*(scoreBytes+packedIDBytes))
 	}
 	return maxPackedBytes
 }
