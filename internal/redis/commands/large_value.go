@@ -12,12 +12,7 @@ import (
 // ReplyLargeValue replies with a large string that View.Lookup has found.
 func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 	if kv.ValueLen(e) < kv.LargeStringBytes { // not worth a snapshot
-		c.MultiRow = true
-		s, err := kv.OpenString(c.View, e)
-		if err != nil {
-			return err
-		}
-		return c.ReplyRange(s, 0, s.Len())
+		return c.ReplyString(e)
 	}
 	if !c.InExec && c.Txn == nil { // otherwise the caller ensures one state
 		if err := c.Host.OpenView(true); err != nil {
@@ -55,6 +50,20 @@ func (c *Call) ReplyLargeValue(key []byte, e kv.Entry) error {
 		return left == 0
 	}
 	return c.streamOrWrite(l, left+len(crlf))
+}
+
+// ReplyString copies a string of any size that View.Lookup has found into the reply.
+func (c *Call) ReplyString(e kv.Entry) error {
+	if e.Type == kv.TypeString {
+		c.W.Bulk(e.Value)
+		return nil
+	}
+	c.MultiRow = true
+	s, err := kv.OpenString(c.View, e)
+	if err != nil {
+		return err
+	}
+	return c.ReplyRange(s, 0, s.Len())
 }
 
 // ReplyRange replies with the bytes [from, to) of s.

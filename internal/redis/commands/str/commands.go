@@ -119,16 +119,16 @@ func cmdSetEX(c *commands.Call) error {
 func cmdMGet(c *commands.Call) error {
 	c.W.Array(len(c.Args) - 1)
 	for _, key := range c.Args[1:] {
-		e, ok, err := c.View.Get(key)
+		e, ok, err := c.View.Lookup(key)
 		if err != nil || c.W.Overflow() {
 			return err
 		}
-		ok = ok && e.Type == kv.TypeString
+		ok = ok && (e.Type == kv.TypeString || e.Type == kv.TypeLargeString)
 		c.CountHitOrMiss(ok)
-		if ok {
-			c.W.Bulk(e.Value)
-		} else {
+		if !ok {
 			c.W.Null()
+		} else if err := c.ReplyString(e); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -139,7 +139,7 @@ func cmdGetEX(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	e, ok, err := c.GetString(key)
+	s, ok, err := c.OpenString(key)
 	if err != nil {
 		return err
 	}
@@ -151,8 +151,10 @@ func cmdGetEX(c *commands.Call) error {
 	if err != nil {
 		return err
 	}
-	c.W.Bulk(e.Value)
-	if o.expire == "" && !(o.persist && e.ExpireAt != 0) {
+	if err := c.ReplyRange(s, 0, s.Len()); err != nil {
+		return err
+	}
+	if o.expire == "" && !(o.persist && s.ExpireAt != 0) {
 		return nil
 	}
 	return c.SetExpire(key, at)
