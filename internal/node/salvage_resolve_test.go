@@ -152,6 +152,16 @@ func TestMergeRemovesNothing(t *testing.T) {
 	}.run)
 }
 
+func TestReplaceKeepsSourceOfUnwrittenTarget(t *testing.T) {
+	bubble.Test(t, salvageCase{
+		before: "HSET large MANY; SET small 1; SET a 1",
+		suffix: "RENAME large large2; RENAME small small2; RENAME a excepted",
+		since:  "EXPIRE large 900; EXPIRE small 900",
+		except: "SET excepted", keys: "*", resolve: admin.ResolveReplace, conflicts: "a large large2",
+		want: "HLEN large = :200; GET a = 1; EXISTS small = :0; GET small2 = 1",
+	}.run)
+}
+
 // The records of a renewal lack the value of a long string, so it comes from the state.
 func TestReplaceRenewedString(t *testing.T) {
 	c := salvageCase{

@@ -127,8 +127,8 @@ func (s *salvage) groupLinkedKeys(keys netEffects) (units []linkedKeys) {
 	linked := map[*netEffect][]*netEffect{}
 	for _, m := range s.moves {
 		source, target := keys[m.source], keys[m.target]
-		// A source that the new history has changed is never written, and its id may be a reused
-		// one.
+		// The id of a source that the new history has changed may be a reused one. Only a
+		// resolution writes such a source, subject to [losesMovedValue].
 		if source == nil || source.touched || target == nil || target.entry.Rows == m.id && target.complete {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -101,6 +102,9 @@ func (s *salvage) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	if how == admin.ResolveReplace && k.hasOlderChunks(t) {
 		obstacle = ""
 	}
+	if losesMovedValue(how, s.hasUnwrittenTarget(k.Name), k.current) {
+		obstacle = reasonKept
+	}
 	resolvable := []string{reasonTouched, reasonStream, reasonKept, reasonRows, s.skippedReason()}
 	// A counter or list that began again can equal the present one by chance.
 	adds := how.Combines() && k.accumulates() && (obstacle == "" || obstacle == reasonMaybeAdded)
@@ -134,6 +138,19 @@ func (s *salvage) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	replacement := *k
 	replacement.touched = false
 	return true, replacement.write(t)
+}
+
+// losesMovedValue is the rule for the source of a move: while a target is not written, what the
+// source holds may be the only copy. That is so whatever has made the source a conflict. Only
+// replace removes anything.
+func losesMovedValue(how admin.Resolution, unwrittenTarget bool, source kv.Entry) bool {
+	return how == admin.ResolveReplace && unwrittenTarget && source.Type != 0
+}
+
+// hasUnwrittenTarget reports whether a value of the key may have moved to one that is a conflict,
+// is not selected or is skipped.
+func (s *salvage) hasUnwrittenTarget(name keychange.Name) bool {
+	return s.kept.has(name) || (s.dependents.has(name) && s.sources.has(name))
 }
 
 // hasOlderChunks reports whether the key is a long string that the records have only renewed or

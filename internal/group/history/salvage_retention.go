@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -155,19 +156,26 @@ func (h *History) RetainedRows(ctx context.Context) *kv.IDSet {
 	return r.ids
 }
 
-// addVolatileRows adds to ids the collections with a TTL that a suffix changes but does not create.
+// needsRetention is the rule for retained rows: the record lacks a part of the key's value, and
+// that may have a TTL in the history. A move that removes the TTL does so under the name of its
+// source, so dropsTTL says whether the record removes or replaces that of any key.
+//
+// The rule ignores earlier records, because a promotion may have carried them into the history.
+// Retaining too much only delays a sweep.
+func needsRetention(k *keychange.Key, dropsTTL bool) bool {
+	if k.Entry.Rows == 0 || k.Entry.Type == kv.TypeStream || k.HasFullValue() {
+		return false
+	}
+	return k.Entry.ExpireAt != 0 || k.OldExpireAt != 0 || (k.Assigned && dropsTTL)
+}
+
+// addVolatileRows adds to ids the collections that must be retained for a suffix.
 func (h *History) addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) {
-	var created kv.IDSet // the new history uses these IDs again
 	err := x.eachRecord(ctx, func(_ wal.Record, changes keychange.Record) {
+		dropsTTL := slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return k.OldExpireAt != 0 })
 		for _, k := range changes.Keys {
-			switch e := k.Entry; {
-			case e.Rows == 0 || e.Type == kv.TypeStream || created.Has(e.Rows):
-			case k.HasFullValue():
-				if k.Assigned {
-					created.Add(e.Rows)
-				}
-			case e.ExpireAt != 0 || k.OldExpireAt != 0:
-				ids.Add(e.Rows)
+			if needsRetention(k, dropsTTL) {
+				ids.Add(k.Entry.Rows)
 			}
 		}
 	})
