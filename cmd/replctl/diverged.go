@@ -242,7 +242,7 @@ func (a *app) writeDivergedRESP(ctx context.Context, d admin.DivergedSuffix, key
 	if keys != nil {
 		selects = func(key string) bool { return matchesAny(inspect.KeyEffect{Key: key}, keys) }
 	}
-	report, err := replay.Write(a.rawOut, time.Now(), selects, func(each func(wal.Record) error) error {
+	report, err := replay.Write(a.rawOut, selects, func(each func(wal.Record) error) error {
 		return a.eachDivergedRecord(ctx, d, func(_ wal.Header, r wal.Record) error {
 			if r.LSN <= kept {
 				return nil
@@ -262,12 +262,30 @@ func (a *app) writeDivergedRESP(ctx context.Context, d admin.DivergedSuffix, key
 	for _, key := range slices.Sorted(maps.Keys(report.Omitted)) {
 		fmt.Fprintf(a.err, "key %q is left out: %v; try replctl salvage apply %s, or --format table\n", key, report.Omitted[key], d.Name)
 	}
-	if !report.Deadline.IsZero() {
-		fmt.Fprintf(a.err, "the commands renew large values that they do not contain: "+
-			"run them before the first expires at %s, or export again\n", report.Deadline.UTC().Format(time.RFC3339))
-	}
-	if len(report.Omitted)+len(report.Groups) > 0 {
+	a.warnOfPartial(report, replay.OnlyChanges, "large value", d.Name)
+	// Only these count, because release 0.6.0 exported them whole and exited with 0 for the others.
+	renewed := a.warnOfPartial(report, replay.OnlyRenewal, "renewed string", d.Name)
+	if len(report.Omitted)+len(report.Groups)+renewed > 0 {
 		return exitSilently(exitDegraded)
 	}
 	return nil
+}
+
+// warnOfPartial names the first keys that an export covers as c says, and returns how many it has.
+func (a *app) warnOfPartial(report replay.Report, c replay.Coverage, noun, piece string) int {
+	const maxNamed = 20
+	keys := slices.Sorted(maps.Keys(report.Partial))
+	keys = slices.DeleteFunc(keys, func(key string) bool { return report.Partial[key] != c })
+	if len(keys) == 0 {
+		return 0
+	}
+	names := fmt.Sprintf("%.100q", keys[:min(len(keys), maxNamed)])
+	if len(keys) > maxNamed {
+		names += fmt.Sprintf(" and %d more", len(keys)-maxNamed)
+	}
+	fmt.Fprintf(a.err, "warning: the commands change but do not contain %s: %s; one that has since "+
+		"expired or was deleted or overwritten will be missing or incomplete; before the replay, run "+
+		"replctl salvage apply %s --resolve replace --keys PATTERN\n",
+		plural.Count(len(keys), noun), names, piece)
+	return len(keys)
 }

@@ -187,7 +187,7 @@ func checkExitCode(t *testing.T, code int, complete bool, output string) {
 
 func (r *trip) checkReplay(t *testing.T, piece string) {
 	commands, notes, code := replctl(t, r.on("c", "diverged", "export", piece, "--format", "resp")...)
-	checkExitCode(t, code, !strings.Contains(notes, `key "`), notes)
+	checkExitCode(t, code, !strings.Contains(notes, `key "`) && !strings.Contains(notes, "renewed string"), notes)
 	pipe := exec.Command(testenv.Program(t, "redis-cli"), "-s", r.past.client.Options().Addr, "--pipe")
 	pipe.Stdin = strings.NewReader(commands)
 	if out, err := pipe.CombinedOutput(); err != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"repld/internal/collection"
 	"repld/internal/kv"
@@ -28,25 +27,23 @@ type Report struct {
 	// Groups are the streams whose entries are written, but not the changes of their consumer
 	// groups.
 	Groups map[string]bool
-	// Deadline is when the first value expires that the commands renew but do not contain. It is
-	// zero if there is none.
-	Deadline time.Time
+	// Partial are the large values that the commands change but do not contain. The records cannot
+	// tell whether the receiver still has them.
+	Partial map[string]Coverage
 }
 
 var (
-	errMoved   = errors.New("a large value was renamed or moved, and its record does not hold the elements")
-	errChunks  = errors.New("a long string was renamed or moved, or begun before the first record")
-	errEdited  = errors.New("a large document was changed in part, and its record does not hold the rest")
-	errExpired = errors.New("a large value has expired, and the records that renew it do not hold it")
-	errSource  = errors.New("it may have been renamed to a key that is left out")
+	errMoved  = errors.New("a large value was renamed or moved, and its record does not hold the elements")
+	errChunks = errors.New("a long string was renamed or moved, or begun before the first record")
+	errEdited = errors.New("a large document was changed in part, and its record does not hold the rest")
+	errSource = errors.New("it may have been renamed to a key that is left out")
 )
 
-// Write writes the commands in RESP, for a replay at now or later. It calls records twice, first to
-// find the keys to omit. Unless selects is nil, it writes only the changes of the keys for which
-// that returns true, and no change of a database or library.
+// Write writes the commands in RESP. It calls records twice, first to find the keys to omit. Unless
+// selects is nil, it writes only the changes of the keys for which that returns true, and no change
+// of a database or library.
 func Write(
-	w io.Writer, now time.Time, selects func(key string) bool,
-	records func(each func(wal.Record) error) error,
+	w io.Writer, selects func(key string) bool, records func(each func(wal.Record) error) error,
 ) (Report, error) {
 	report := Report{Omitted: map[string]error{}, Groups: map[string]bool{}}
 	run := func(out io.Writer) (pass, error) {
@@ -65,11 +62,11 @@ func Write(
 	if err != nil {
 		return report, err
 	}
-	first.omitExpired(now)
 	for _, key := range first.edited {
 		first.omitSourcesOf(key)
 	}
-	_, err = run(w)
+	second, err := run(w)
+	report.Partial = second.partialKeys()
 	maps.DeleteFunc(report.Omitted, func(key string, _ error) bool { return selects != nil && !selects(key) })
 	return report, err
 }
@@ -84,8 +81,8 @@ type pass struct {
 	// expiries holds the expiry times of large values, which are sent last. Otherwise a time that
 	// has passed, but that a later record extends, would delete elements that no later command
 	// restores.
-	expiries  [kv.Databases]map[string]int64
-	lifetimes [kv.Databases]map[string]lifetime // of the large values
+	expiries [kv.Databases]map[string]int64
+	coverage [kv.Databases]map[string]Coverage // of the large values
 
 	edited  []string              // the keys that are omitted with errEdited
 	sources map[string][][]string // by key and record; see noteSources
@@ -109,20 +106,18 @@ func (p *pass) replayRecord(r wal.Record) error {
 		}
 		p.writeCommand("SWAPDB", formatInt(e.Database), formatInt(e.Other))
 		p.expiries[e.Database], p.expiries[e.Other] = p.expiries[e.Other], p.expiries[e.Database]
-		p.lifetimes[e.Database], p.lifetimes[e.Other] = p.lifetimes[e.Other], p.lifetimes[e.Database]
+		p.coverage[e.Database], p.coverage[e.Other] = p.coverage[e.Other], p.coverage[e.Database]
 	}
 	for _, e := range changes.Rows {
 		if e.Name[0] == layout.NameChunk && e.Op == layout.OpSet {
 			p.chunks[e.ID] = append(p.chunks[e.ID], layout.Effect{Name: slices.Clone(e.Name), Value: slices.Clone(e.Value)})
 		}
 	}
-	if err := p.noteLifetimes(r, changes.Keys); err != nil {
-		return err
-	}
 	p.omitMoves(changes.Keys)
 	p.noteSources(changes.Keys)
 	for _, k := range changes.Keys {
 		if p.Omitted[k.Key] == nil && (p.selects == nil || p.selects(k.Key)) {
+			p.noteCoverage(k)
 			if err := p.replayKey(k); err != nil {
 				p.Omitted[k.Key] = err
 			}

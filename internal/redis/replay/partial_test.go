@@ -65,33 +65,27 @@ func recordsOf(t *testing.T, steps string) (records []wal.Record) {
 	return records
 }
 
-func TestRenewalOfExpiredValueIsOmitted(t *testing.T) {
-	now := time.UnixMilli(50)
-	for steps, want := range map[string]struct {
-		omitted  bool
-		deadline time.Time
-	}{
-		"set 10 | 90":           {omitted: true},
-		"set 10 | 0":            {omitted: true},
-		"set 10 | 60 90":        {omitted: true},
-		"hset 10 | hset 90":     {omitted: true},
-		"set 60 | 10 90":        {deadline: time.UnixMilli(60)},
-		"hset 60 | hset":        {},
-		"set 10 | 20":           {},
-		"set | 10 90":           {},
-		"set 10 | 90 set 20 90": {},
-		"hset | 10 hset 90":     {},
+func TestValuesThatTheCommandsLackAreNamed(t *testing.T) {
+	for steps, want := range map[string]Coverage{
+		"set 10 | 90":            OnlyRenewal,
+		"set 10 | 0":             OnlyRenewal,
+		"hset hset 10 | hset 90": OnlyChanges,
+		"hset hset 10 | 90":      OnlyChanges,
+		"hset hset | hset":       OnlyChanges,
+		"set | 10 90":            0,
+		"set 10 | 90 set":        0,
+		"set 10 | 90 set 20 90":  0,
+		"| hset 10 hset 90":      0,
 	} {
 		records := recordsOf(t, steps)
 		var out bytes.Buffer
-		report, err := Write(&out, now, nil, func(each func(wal.Record) error) (err error) {
+		report, err := Write(&out, nil, func(each func(wal.Record) error) (err error) {
 			for _, r := range records {
 				err = errors.Join(err, each(r))
 			}
 			return err
 		})
-		named := errors.Is(report.Omitted["k"], errExpired)
-		if err != nil || named != want.omitted || named != (out.Len() == 0) || !report.Deadline.Equal(want.deadline) {
+		if err != nil || report.Partial["k"] != want || len(report.Omitted) > 0 || out.Len() == 0 {
 			t.Errorf("%s: %d bytes, %+v, %v", steps, out.Len(), report, err)
 		}
 	}
