@@ -32,9 +32,6 @@ func (o *Options) validateFailover(bad func(string, ...any)) {
 	if f.Mode != settings.FailoverAutomatic {
 		return
 	}
-	if len(o.Peers) > 0 && len(o.Peers)+1 < 3 && !o.Joined {
-		bad("node options: automatic failover with two voters has no majority after one fails; add a witness or a third node")
-	}
 	if len(o.Peers) > 0 && !o.TokenShared() {
 		bad("node options: automatic failover needs a token store that all nodes share")
 	}

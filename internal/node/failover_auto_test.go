@@ -439,7 +439,6 @@ func testSwitchoverRollsBack(t *testing.T) {
 func TestFailoverOptions(t *testing.T) { bubble.Test(t, testFailoverOptions) }
 func testFailoverOptions(t *testing.T) {
 	for want, change := range map[string]func(o *Options){
-		"two voters":               func(o *Options) { o.Peers = o.Peers[:1] },
 		"token store":              func(o *Options) { o.Token = nil },
 		"not a data node":          func(o *Options) { o.Failover.Preferred = "z" },
 		"lease 100ms":              func(o *Options) { o.Failover.Lease = 100 * time.Millisecond },

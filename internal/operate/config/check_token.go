@@ -32,10 +32,10 @@ func (c *Config) checkToken(p *problems) {
 	switch n := len(c.Voters()); {
 	case len(c.Peers) == 0:
 		c.reportError(p, "token.store", "raft needs peers: a single node uses store file")
-	case n < 3:
-		c.reportError(p, "token.store", "raft with %d voters cannot tolerate a node failure: add a witness, or use file and promote manually", n)
 	case c.Token.Election < minElection:
 		c.reportError(p, "token.election", "%v is less than %v: any brief delay would trigger a leader election", c.Token.Election, minElection)
+	case n < 3:
+		c.warnOfFewVoters("token.store")
 	}
 }
 

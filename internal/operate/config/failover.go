@@ -45,10 +45,21 @@ func (c *Config) checkFailover(p *problems) {
 	switch n := len(c.Peers); {
 	case n == 0:
 		c.reportError(p, "failover.mode", "automatic needs peers: a single node has no standby to fail over to")
-	case n == 2:
+	case n == 2 && !c.Token.IsShared():
 		c.reportError(p, "failover.mode", "automatic with two voters cannot fail over, because the surviving node is not a majority; add a witness or a third node, or use manual")
 	case !c.Token.IsShared():
 		c.reportError(p, "failover.mode", "automatic needs a shared token store (token.store raft, or token.shared: true): otherwise two nodes could take over at once")
+	case n == 2 && c.Token.Store != StoreRaft: // checkToken warns about raft
+		c.warnOfFewVoters("failover.mode")
+	}
+}
+
+// warnOfFewVoters does not fail a strict check, because replctl node remove --without-failover
+// leaves such a cluster, and its nodes have to keep their token store.
+func (c *Config) warnOfFewVoters(key string) {
+	if !c.fromInvitation(key) {
+		c.Warnings = append(c.Warnings,
+			key+": fewer than three voters cannot tolerate a node failure: add a witness or a node")
 	}
 }
 

@@ -135,6 +135,9 @@ func (c *Config) withInvitation(in *file) (Config, bool) {
 		if key == "mode" || key == "apply_delay" { // they are valid only as a pair
 			return c.sources["mode"].kind == "default" && c.sources["apply_delay"].kind == "default"
 		}
+		if key == "role" && c.Role == RoleWitness && !c.Sharded() {
+			return false // the group's nodes no longer list this node
+		}
 		// sync.members is inherited only together with peers.
 		return matchesKey(key, invitationKeys) && c.sources[key].kind == "default" && (key != "sync.members" || len(c.Join) > 0)
 	}
