@@ -27,7 +27,8 @@ func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit fu
 	}
 	c.Sender.RetrySeed(req.Node)
 	if next.Joins(req.Node) && !c.Sharded {
-		emit(admin.Event{Message: fmt.Sprintf(`%s may join: start it with an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
+		emit(admin.Event{Message: fmt.Sprintf(`%s may join: unless it is running, start it with `+
+			`an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
 	}
 	if req.Replaces != "" {
 		if err := c.removeReplaced(ctx, req, emit); err != nil {

@@ -154,7 +154,11 @@ func (c *Manager) seedProgress(node string) (text string, position int64) {
 		case p.State == replicate.StateSnapshot:
 			position = int64(time.Since(p.Since) / (stallTimeout / 10))
 			if text = "the snapshot is being prepared"; s != nil && s.Total > 0 {
-				text = fmt.Sprintf("the node has received %d %% of %d MiB", 20*s.Done/s.Total*5, s.Total>>20)
+				size := fmt.Sprint(s.Total>>20, " MiB")
+				if s.Total < 1<<20 {
+					size = fmt.Sprint(max(s.Total>>10, 1), " KiB")
+				}
+				text = fmt.Sprintf("the node has received %d %% of %s", 20*s.Done/s.Total*5, size)
 			}
 		case p.State == replicate.StateStream && !c.caughtUp(node):
 			text, position = "the node is catching up with the log", int64(p.Durable)
