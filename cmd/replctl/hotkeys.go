@@ -55,6 +55,7 @@ func (a *app) showHotKeys(ctx context.Context, groups []admin.Group, req admin.H
 }
 
 // countKeys counts in one group. It returns nil if the named node holds no data of that group.
+// If the active has changed meanwhile, it returns the incomplete counts and an error.
 func countKeys(
 	ctx context.Context, c *admin.Client, req admin.HotKeysRequest,
 ) (*admin.HotKeysResult, error) {
@@ -68,15 +69,25 @@ func countKeys(
 	if req.Node != "" && !slices.ContainsFunc(st.Nodes, holdsData) {
 		return nil, nil
 	}
+	onActive := req.Node == ""
 	req.Node = cmp.Or(req.Node, st.Active)
 	if req.Node == "" {
 		return nil, &exitCodeError{exitNoActive, errors.New("no node is active: see replctl status")}
 	}
 	out, err := admin.HotKeys.Call(ctx, c, req, nil)
-	if err != nil {
+	if admin.ReasonOf(err) == admin.ReasonUnknownPath {
+		return nil, admin.RefusedErrorf("this node runs an older version without hotkeys: upgrade it")
+	} else if err != nil {
 		return nil, err
 	}
-	return &out, nil
+	if !onActive {
+		return &out, nil
+	}
+	if st, err = c.Status(ctx, false); err == nil && st.Active != req.Node {
+		err = fmt.Errorf("the counts are incomplete, because %s is no longer the active: "+
+			"repeat the command", req.Node)
+	}
+	return &out, err
 }
 
 func mergeHotKeys(results []*admin.HotKeysResult, top int) admin.HotKeysResult {
