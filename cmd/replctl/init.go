@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,7 +19,7 @@ import (
 
 func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
-	var users, members []string
+	var users, members, removed []string
 	var add, from string
 	var encrypt, update bool
 	cmd := &cobra.Command{
@@ -49,7 +50,8 @@ With --add, write the folder of one more node beside those of an earlier init. I
 and files that they have in common, and joins the running cluster with replctl node add.
 
 With --update, change the members in the existing folders, and the addresses in those of the users.
-Your edits stay. Each change of members prints this command.`,
+Name all members, and those that have left in --removed. Your edits stay. Each change of members
+prints this command.`,
 		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness
   replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
@@ -58,7 +60,7 @@ Your edits stay. Each change of members prints this command.`,
   replctl init shop a=192.0.2.21 b=192.0.2.22 w=192.0.2.23:witness --from shop --dir drill --rehearsal
   replctl init redis a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --redis-server
   replctl init shop --add c=192.0.2.14
-  replctl init shop --update b=192.0.2.12 c=192.0.2.14 w=192.0.2.13:witness`,
+  replctl init shop --update b=192.0.2.12 c=192.0.2.14 w=192.0.2.13:witness --removed a`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
 				return cobra.ExactArgs(1)(cmd, args)
@@ -71,9 +73,9 @@ Your edits stay. Each change of members prints this command.`,
 				return a.initJoiningNode(c.Name, c.Dir, add)
 			}
 			if update {
-				return a.updateFolder(c.Name, c.Dir, args[1:], members)
-			} else if members != nil {
-				return usageError("--members needs --update")
+				return a.updateFolder(c.Name, c.Dir, args[1:], members, removed)
+			} else if members != nil || removed != nil {
+				return usageError("--members and --removed need --update")
 			}
 			for _, arg := range args[1:] {
 				n, err := setup.ParseNode(arg)
@@ -136,12 +138,14 @@ Your edits stay. Each change of members prints this command.`,
 	f.BoolVar(&update, "update", false, "bring the folders up to date with the nodes named")
 	f.StringArrayVar(&members, "members", nil,
 		"with --update: `GROUP=NODE,...` for each of several groups; a witness is NODE:witness")
+	f.StringSliceVar(&removed, "removed", nil, "with --update: `names` of the nodes that have left")
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
 	cmd.MarkFlagsMutuallyExclusive("add", "update", "encrypt-archive")
 	cmd.MarkFlagsMutuallyExclusive("add", "update", "rehearsal")
 	cmd.MarkFlagsMutuallyExclusive("add", "members")
+	cmd.MarkFlagsMutuallyExclusive("add", "removed")
 	addRedisServerFlag(cmd, &c)
 	return cmd
 }
@@ -158,6 +162,7 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	}
 	paths := added.Cluster.Paths()
 	units, flags := paths.Unit, "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
+	replace := fmt.Sprintf("  # or, in place of a node: replctl node replace OLD %s %s\n", n.Name, flags)
 	if n.Witness {
 		flags += " --witness"
 	} else if added.Cluster.Address != "" {
@@ -166,13 +171,16 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	join := fmt.Sprintf("node add %s %s", n.Name, flags)
 	if added.Cluster.Shards > 1 {
 		join = "group move GROUP --from NODE --to " + n.Name
+		replace = ""
 	}
 	reminder := "If settings, password or users were changed only on the nodes, change them here too."
 	if len(added.Differing) > 0 {
-		reminder += "\nWARNING: these differ from node to node, so check them in the new folder: " +
+		reminder += "\nWARNING: these were not copied, because they may differ from node to node: " +
 			strings.Join(added.Differing, ", ")
 	}
-	start := fmt.Sprintf("chown -R repld: %s && systemctl enable --now %s", paths.Config, units)
+	// The unit is not ready until the next step admits the node.
+	start := fmt.Sprintf("chown -R repld: %s && systemctl enable --now --no-block %s",
+		paths.Config, units)
 	if added.Cluster.RedisServer {
 		start = redisServerStart(added.Cluster, n)
 		reminder += "\nGive the folder to the user that runs the node. A standby needs an empty " +
@@ -184,8 +192,9 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
   %[4]s
   %[5]s   # on that node
   replctl %[6]s   # on a data node of the cluster
-  replctl doctor
-`, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), start, join)
+%[7]s  replctl doctor
+`, filepath.Join(dir, n.Name), n.Name, reminder, copyFolderCommand(added.Cluster, n), start, join,
+		replace)
 	if !n.Witness {
 		printCredentialsAdvice(a.out, added.Cluster.Archive)
 		printArchiveKey(a.out, added.Cluster)
@@ -199,7 +208,7 @@ func copyFolderCommand(c *setup.Cluster, n setup.Node) string {
 	if c.Instance != "" { // no package has created the directory
 		return fmt.Sprintf("scp -rp %s root@%s:%s", folder, n.Host, to)
 	}
-	if _, err := os.Stat(filepath.Join(folder, setup.ReshardDir)); err == nil {
+	if entries, _ := os.ReadDir(folder); slices.ContainsFunc(entries, os.DirEntry.IsDir) {
 		return fmt.Sprintf("scp -rp %s/* root@%s:%s/", folder, n.Host, to)
 	}
 	return fmt.Sprintf("scp %s/* root@%s:%s/", folder, n.Host, to)

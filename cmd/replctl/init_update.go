@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,8 +15,8 @@ import (
 )
 
 // updateFolder serves init --update.
-func (a *app) updateFolder(cluster, dir string, nodes, groups []string) error {
-	u := setup.Update{Cluster: cluster, Dir: dir, Inherits: config.IsInherited}
+func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string) error {
+	u := setup.Update{Cluster: cluster, Dir: dir, Removed: removed, Inherits: config.IsInherited}
 	for _, arg := range nodes {
 		m, err := setup.ParseMember(arg)
 		if err != nil {
@@ -42,11 +41,10 @@ func (a *app) updateFolder(cluster, dir string, nodes, groups []string) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range u.Members {
+	for _, file := range result.Configs {
 		// This is no error, because the file may refer to paths that only its machine has.
-		file := filepath.Join(dir, m.Name, setup.ConfigFile)
 		if _, err := config.Load(config.LoadOptions{File: file, WithoutSecrets: true}); err != nil {
-			fmt.Fprintf(a.out, "WARNING: %s may not start with its folder: %v\n", m.Name, err)
+			fmt.Fprintf(a.out, "WARNING: a node may not start with %s: %v\n", file, err)
 		}
 	}
 	_, err = fmt.Fprintf(a.out, "%s is up to date. Save it, and give each application its %s.\n",
@@ -105,7 +103,9 @@ func folderUpdateLine(
 ) string {
 	suffix := map[bool]string{true: ":witness"}
 	addrs, holdsData := map[string]string{}, map[string]bool{}
+	known := map[string]bool{}
 	for _, n := range machines {
+		known[n.Node] = true
 		if !n.Removed {
 			addrs[n.Node] = n.Addr
 			holdsData[n.Node] = !n.Witness
@@ -115,6 +115,7 @@ func folderUpdateLine(
 	for i, st := range statuses {
 		var names []string
 		for _, m := range st.Members {
+			known[m.Node] = true
 			if m.Stage == admin.StageLeft || m.Stage == admin.StageLeaving {
 				continue
 			}
@@ -133,6 +134,10 @@ func folderUpdateLine(
 	words := commandLine{"replctl", "init", statuses[0].Cluster, "--update"}
 	for _, name := range slices.Sorted(maps.Keys(addrs)) {
 		words = append(words, name+"="+addrs[name]+suffix[!holdsData[name]])
+		delete(known, name)
+	}
+	if len(known) > 0 {
+		words = append(words, "--removed", strings.Join(slices.Sorted(maps.Keys(known)), ","))
 	}
 	return words.with(flags...).String()
 }

@@ -15,7 +15,7 @@ func TestFolderUpdateLineNamesCurrentMembers(t *testing.T) {
 	machines := []admin.PlacementNode{{Node: "a", Removed: true}, {Node: "idle", Addr: "db4:7600"}}
 	got := folderUpdateLine([]admin.Group{{Name: "g1"}}, []admin.ClusterStatus{st}, machines)
 	const want = "replctl init shop --update 'b=[2001:db8::2]:7600' idle=db4:7600 " +
-		"w=db3:7600:witness --members g1=b,w:witness"
+		"w=db3:7600:witness --removed a --members g1=b,w:witness"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

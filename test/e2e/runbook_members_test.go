@@ -26,6 +26,17 @@ var memberRunbooks = []runbook{
 		a.startService()
 		a.finish()
 	}},
+	{"shrink-then-install-folders", nil, func(s *site) {
+		a, b := s.start("abw")
+		a.do(a.find(a.do("replctl node remove w --without-failover"), "(replctl init .*)$"))
+		b.do("systemctl stop repld")
+		b.install("b")
+		b.startService()
+		a.do("systemctl stop repld")
+		a.startService()
+		a.do("replctl wait --nodes")
+		s.hosts[a.awaitRedundancy().Active].mustServe()
+	}},
 	{"add-witness", in("members.md", "Add a witness"), func(s *site) {
 		a, _ := s.start("abc")
 		w, page := s.host("w"), s.section("Add a witness")

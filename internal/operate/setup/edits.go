@@ -2,10 +2,12 @@ package setup
 
 import (
 	"bytes"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -15,6 +17,27 @@ func describesOneNode(key string) bool {
 	_, key = splitKey(key)
 	own := []string{"mode", "apply_delay", "failover.zone", "failover.priority"}
 	return slices.Contains(own, key)
+}
+
+// dependsOnMembers reports whether a setting is valid only with certain members. They may change
+// before a node joins, and it gets the cluster's value then.
+func dependsOnMembers(key string) bool {
+	_, key = splitKey(key)
+	keys := []string{"sync.members", "sync.k", "failover.preferred", "failover.take_back"}
+	return slices.Contains(keys, key)
+}
+
+// listensElsewhere reports whether a setting gives n an address that its machine may not have.
+func listensElsewhere(n Node, key string, value *yaml.Node) bool {
+	endsKey := func(suffix string) bool { return strings.HasSuffix(key, suffix) }
+	if !slices.ContainsFunc([]string{"listen", "announce", "client.tcp", "admin.http"}, endsKey) {
+		return false
+	}
+	own := []string{n.Host, "", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"}
+	return slices.ContainsFunc(valuesOf(value), func(addr string) bool {
+		host, _ := splitAddr(addr)
+		return !slices.Contains(own, host)
+	})
 }
 
 // editedKeys returns the settings in which any of the folders differs from what init writes.
@@ -58,8 +81,9 @@ func (c *Cluster) configWithEdits(n Node, models []nodeFolder) ([]byte, []string
 		value := models[0].valueFor(n, key)
 		differs := func(f nodeFolder) bool { return !sameValue(f.valueFor(n, key), value) }
 		switch {
-		case isTemporary(value): // the node gets the cluster's value when it joins
-		case describesOneNode(key) || slices.ContainsFunc(models, differs):
+		case dependsOnMembers(key):
+		case describesOneNode(key), slices.ContainsFunc(models, differs),
+			len(models) == 1 && listensElsewhere(n, key, value):
 			omitted = append(omitted, key)
 		default:
 			doc.set(key, value)
@@ -87,28 +111,29 @@ func (f nodeFolder) isCertificate(file string) bool {
 }
 
 // sharedFiles returns the files that are the same in all models, such as the credentials of the
-// archive, and the names of those that are not.
+// archive, and the names of those that are not, or that cannot be copied.
 func sharedFiles(models []nodeFolder) (shared files, omitted []string, err error) {
 	shared = files{}
 	copies := map[string]int{}
 	for _, f := range models {
-		entries, err := os.ReadDir(f.dir)
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, e := range entries {
-			name := e.Name()
-			if !e.Type().IsRegular() || name == ConfigFile || f.isCertificate(name) {
-				continue
+		err := fs.WalkDir(os.DirFS(f.dir), ".", func(name string, e fs.DirEntry, err error) error {
+			if err != nil || e.IsDir() || name == ConfigFile || f.isCertificate(name) {
+				return err
 			}
-			content, err := os.ReadFile(filepath.Join(f.dir, name))
-			if err != nil {
-				return nil, nil, err
+			path := filepath.Join(f.dir, name)
+			if !isRegularFile(path) || f.isCertificate(e.Name()) {
+				omitted = append(omitted, name)
+				return nil
 			}
+			content, err := os.ReadFile(path)
 			if copies[name] == 0 || bytes.Equal(shared[name], content) {
 				shared[name] = content
 				copies[name]++
 			}
+			return err
+		})
+		if err != nil {
+			return nil, nil, err
 		}
 	}
 	for name, n := range copies {
@@ -118,5 +143,11 @@ func sharedFiles(models []nodeFolder) (shared files, omitted []string, err error
 		}
 	}
 	slices.Sort(omitted)
-	return shared, omitted, nil
+	return shared, slices.Compact(omitted), nil
+}
+
+// isRegularFile follows links.
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }

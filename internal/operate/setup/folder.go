@@ -52,7 +52,8 @@ type nodeFolder struct {
 	}
 }
 
-// readFolders reads the folders of all nodes in dir, in the order of their names.
+// readFolders reads the folders of all nodes in dir, in the order of their names. It skips a copy
+// beside the folder that has the name of the node.
 func readFolders(dir string) (all []nodeFolder, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -77,7 +78,11 @@ func readFolders(dir string) (all []nodeFolder, err error) {
 		}
 		all = append(all, f)
 	}
-	return all, nil
+	return slices.DeleteFunc(slices.Clone(all), func(f nodeFolder) bool {
+		return slices.ContainsFunc(all, func(other nodeFolder) bool {
+			return other.Node == f.Node && other.dir != f.dir && filepath.Base(other.dir) == f.Node
+		})
+	}), nil
 }
 
 func checkClusterOf(folders []nodeFolder, cluster string) error {

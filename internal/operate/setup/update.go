@@ -20,6 +20,7 @@ type Update struct {
 	Cluster, Dir string
 	Members      []Member
 	Groups       []GroupMembers
+	Removed      []string // nodes that have left, now or earlier
 	// Inherits reports whether a node that joins gets a setting from the cluster.
 	Inherits func(key string, witness bool) bool
 }
@@ -28,6 +29,8 @@ type Update struct {
 type UpdateResult struct {
 	Changes  []string
 	Warnings []string
+	// Configs lists the members' files, except those that redis-server's arguments complete.
+	Configs []string
 }
 
 // updater holds the state of one [Update.Apply].
@@ -45,8 +48,9 @@ func (o Update) Apply() (UpdateResult, error) {
 	u := &updater{Update: o}
 	u.Members = slices.Clone(o.Members)
 	// The former members leave last, because they may be the only ones with the cluster's settings.
+	// The connections precede the configurations, whose peers have the former addresses.
 	for _, step := range []func() error{
-		u.read, u.check, u.addFolders, u.read, u.writeConfigs, u.writeConnections, u.removeFolders,
+		u.read, u.check, u.addFolders, u.writeConnections, u.writeConfigs, u.removeFolders,
 	} {
 		if err := step(); err != nil {
 			return u.UpdateResult, err
@@ -126,6 +130,9 @@ func (u *updater) check() error {
 		if u.member(m.Name) != m {
 			return fmt.Errorf("two nodes are named %s", m.Name)
 		}
+		if slices.Contains(u.Removed, m.Name) {
+			return fmt.Errorf("%s is named both as a member and in --removed", m.Name)
+		}
 		m.Port = cmp.Or(m.Port, u.model.settings().Port)
 		if f := u.folder(m.Name); f != nil {
 			m.Witness = f.node().Witness // a data node may only vote in all of its groups
@@ -149,6 +156,27 @@ func (u *updater) check() error {
 			}
 		}
 	}
+	return u.checkFolders()
+}
+
+// checkFolders requires that each peer is named. A node whose peers lacked members of the running
+// cluster could become a second active.
+func (u *updater) checkFolders() error {
+	var omitted []string
+	for _, f := range u.folders {
+		if first := u.folder(f.Node); first.dir != f.dir {
+			return fmt.Errorf("%s and %s are both node %s: move one away", first.dir, f.dir, f.Node)
+		}
+		for _, p := range f.Peers {
+			if u.member(p.Name) == nil && !slices.Contains(slices.Concat(u.Removed, omitted), p.Name) {
+				omitted = append(omitted, p.Name)
+			}
+		}
+	}
+	if omitted != nil {
+		return fmt.Errorf("the command omits %s: name every member (see replctl node list), "+
+			"and each node that has left with --removed NAME", strings.Join(omitted, ", "))
+	}
 	return nil
 }
 
@@ -168,6 +196,12 @@ func (u *updater) addFolders() error {
 		if err != nil {
 			return err
 		}
+		if u.folders, err = readFolders(u.Dir); err != nil {
+			return err
+		}
+		if u.folder(m.Name) == nil {
+			return errors.New(dir + " names another node: move it away")
+		}
 	}
 	return nil
 }
@@ -175,6 +209,10 @@ func (u *updater) addFolders() error {
 func (u *updater) removeFolders() error {
 	for _, f := range u.folders {
 		if u.member(f.Node) != nil {
+			continue
+		}
+		if !slices.Contains(u.Removed, f.Node) {
+			u.warn("%s is unchanged, because %s is not among the members", f.dir, f.Node)
 			continue
 		}
 		to := filepath.Join(u.Dir, RemovedDir, f.Node)
@@ -228,58 +266,4 @@ func (u *updater) replace(path string, before, after []byte) error {
 		u.Changes = append(u.Changes, "updated "+path)
 	}
 	return err
-}
-
-// writeConnections replaces the lists of addresses in each user's [ConnectionFile].
-func (u *updater) writeConnections() error {
-	users, err := os.ReadDir(filepath.Join(u.Dir, UsersDir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	addrs := u.clientAddrs()
-	for _, user := range users {
-		path := filepath.Join(u.Dir, UsersDir, user.Name(), ConnectionFile)
-		before, err := os.ReadFile(path)
-		if !user.IsDir() || errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		var after []byte
-		for line := range strings.Lines(string(before)) {
-			name, _, _ := strings.Cut(line, "=")
-			if list := addrs[strings.TrimPrefix(name, "export ")]; list != nil {
-				ending := line[len(strings.TrimRight(line, "\r\n")):]
-				line = name + "=" + strings.Join(list, ",") + ending
-			}
-			after = append(after, line...)
-		}
-		if err := u.replace(path, before, after); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// clientAddrs returns the addresses for clients by variable, from each member's own configuration.
-func (u *updater) clientAddrs() map[string][]string {
-	addrs := map[string][]string{}
-	for _, name := range u.peerNames() {
-		f := u.folder(name)
-		c := f.settings()
-		add := func(variable string, port int) {
-			if port != 0 {
-				addrs[variable] = append(addrs[variable], hostPort(f.host(), port))
-			}
-		}
-		for i, g := range c.groups {
-			c.groups[i].Nodes = u.groupMembers(g.Name).Nodes
-		}
-		for _, port := range c.clientPorts(name) {
-			add("REDIS_NODES", port)
-		}
-		add("REDIS_FORWARDING_NODES", c.ForwardPort)
-		add("REDIS_SENTINELS", c.SentinelPort)
-	}
-	return addrs
 }

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"cmp"
-	"errors"
 	"path/filepath"
 	"slices"
 
@@ -11,12 +10,10 @@ import (
 
 func (u *updater) writeConfigs() error {
 	for _, m := range u.Members {
-		if u.folder(m.Name) == nil {
-			return errors.New(filepath.Join(u.Dir, m.Name) + " names another node: move it away")
-		}
-	}
-	for _, m := range u.Members {
 		f := u.folder(m.Name)
+		if f.Data != "" {
+			u.Configs = append(u.Configs, filepath.Join(f.dir, ConfigFile))
+		}
 		doc, err := parseDocument(f.text)
 		if err != nil {
 			return err
@@ -25,8 +22,11 @@ func (u *updater) writeConfigs() error {
 		u.updateGroups(doc, m)
 		u.updateNames(doc)
 		u.updateOwnAddress(doc, m)
+		usedRaft := defaultsToRaft(doc)
 		u.updatePeers(doc)
-		u.updateFailover(doc)
+		if usedRaft && !defaultsToRaft(doc) { // the running nodes keep their store
+			doc.set("token.store", scalar("raft"))
+		}
 		if sameValue(doc.root(), f.doc.root()) {
 			continue
 		}
@@ -65,13 +65,16 @@ func (u *updater) replaceJoin(doc *document, m Member) {
 	}
 }
 
-// updateGroups sets the members of the groups that list them.
+// updateGroups sets the members of the groups that list them, or that lack a data node.
 func (u *updater) updateGroups(doc *document, m Member) {
 	for _, listed := range u.model.Groups {
 		prefix := groupPrefix(listed.Name)
 		g := u.groupMembers(listed.Name)
 		first := valueOf(doc.get(prefix + "nodes"))
-		if first == "" || len(g.Nodes) == 0 {
+		lacksNode := slices.ContainsFunc(u.Members, func(m Member) bool {
+			return !m.Witness && !slices.Contains(g.Nodes, m.Name)
+		})
+		if doc.get(prefix+"name") == nil || len(g.Nodes) == 0 || (first == "" && !lacksNode) {
 			continue
 		}
 		doc.set(prefix+"nodes", listOf(g.Nodes))
@@ -190,23 +193,14 @@ func (f nodeFolder) newPeerEntry(addr string) *yaml.Node {
 	return entry
 }
 
-// temporaryComment marks the setting that [updater.updateFailover] takes back.
-const temporaryComment = "# until replctl init --update names three nodes"
-
-func isTemporary(value *yaml.Node) bool {
-	return value != nil && value.LineComment == temporaryComment
-}
-
-// updateFailover keeps the file valid while there are too few voters for automatic failover.
-func (u *updater) updateFailover(doc *document) {
-	switch mode := doc.find("failover.mode"); {
-	case len(u.Members) >= 3 && isTemporary(mode.value):
-		doc.set(mode.key, scalar("automatic"))
-	case len(u.Members) < 3 && valueOf(mode.value) == "automatic":
-		mode.value.Value = "manual"
-		mode.value.LineComment = temporaryComment
-		mode.section.Style = 0 // a comment needs a line
-		u.warn("fewer than three nodes can start only with failover.mode manual, " +
-			"so use their folders only for a restore on empty machines")
+// defaultsToRaft reports whether token.store is unset, and raft because of the peers.
+func defaultsToRaft(doc *document) bool {
+	if cmp.Or(doc.get("token.store"), doc.get("token.path"), doc.get("token.shared")) != nil {
+		return false
 	}
+	peers := itemsOf(doc.get("peers"))
+	hasWitness := slices.ContainsFunc(peers, func(peer *yaml.Node) bool {
+		return valueOf(field(peer, "role")) == "witness"
+	})
+	return len(peers) >= 3 && (hasWitness || valueOf(doc.get("failover.mode")) == "automatic")
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,9 +59,14 @@ func (s saved) load(node string) *config.Config {
 	return c
 }
 
+// request takes members, and -NAME for a node that has left.
 func (s saved) request(nodes string, groups ...string) Update {
 	u := Update{Cluster: s.Name, Dir: s.Dir, Inherits: config.IsInherited}
 	for arg := range strings.FieldsSeq(nodes) {
+		if name, left := strings.CutPrefix(arg, "-"); left {
+			u.Removed = append(u.Removed, name)
+			continue
+		}
 		m, err := ParseMember(arg)
 		noError(s.t, err)
 		u.Members = append(u.Members, m)
@@ -124,7 +130,7 @@ func TestUpdateKeepsEdits(t *testing.T) {
 	s.edit("abw", "# slow network\nheartbeat.suspect: 3s\nsync: {members: [a, b]}\n",
 		"mode: automatic", "mode: automatic, preferred: b, take_back: 5m")
 	s.write(appSettings, s.read(appSettings)+"POOL=5\n")
-	result := s.update("a=192.0.2.11 d=192.0.2.14:7600 w=192.0.2.13:7600:witness")
+	result := s.update("a=192.0.2.11 d=192.0.2.14:7600 w=192.0.2.13:7600:witness -b")
 	s.expect("a/repld.yml", "# slow network\n", "peers: # the same", "[a, d]")
 	s.expect("d/repld.yml", "suspect: 3s", "mode: automatic", "[a, d]")
 	s.expect(RemovedDir+"/b/repld.yml", "node: b")
@@ -141,7 +147,7 @@ func TestUpdateKeepsEdits(t *testing.T) {
 
 func TestUpdateReplacesEveryNode(t *testing.T) {
 	s := newSaved(t, 0)
-	s.update("d=db4.example.com e=[2001:db8::5]:7600 x=192.0.2.16:witness")
+	s.update("d=db4.example.com e=[2001:db8::5]:7600 x=192.0.2.16:witness -a -b -w")
 	s.expect(appSettings, "REDIS_NODES=db4.example.com:6379,[2001:db8::5]:6379\n")
 	s.expect("x/repld.yml", "mode: automatic")
 }
@@ -149,8 +155,11 @@ func TestUpdateReplacesEveryNode(t *testing.T) {
 func TestUpdateShrinksAndGrowsAgain(t *testing.T) {
 	s := newSaved(t, 0)
 	s.edit("b", "# only on b\n")
-	s.update("a=192.0.2.11 b=192.0.2.12")
-	s.update("a=192.0.2.11")
+	s.update("a=192.0.2.11 b=192.0.2.12 -w")
+	if c := s.load("b"); c.Token.Store != config.StoreRaft || len(c.Warnings) != 1 {
+		t.Errorf("two nodes use the store %s, with the warnings %q", c.Token.Store, c.Warnings)
+	}
+	s.update("a=192.0.2.11 -b -w")
 	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14")
 	s.expect("b/repld.yml", "# only on b")
 	for _, node := range []string{"a", "b", "c"} {
@@ -175,7 +184,7 @@ func TestUpdateFollowsAddress(t *testing.T) {
 
 func TestUpdateFollowsShards(t *testing.T) {
 	s := newSaved(t, 2)
-	const nodes = "b=192.0.2.12 d=192.0.2.14 w=192.0.2.13"
+	const nodes = "b=192.0.2.12 d=192.0.2.14 w=192.0.2.13 -a"
 	result, err := s.request(nodes).Apply()
 	if err == nil || !strings.Contains(err.Error(), "--members g1=") || result.Changes != nil {
 		t.Fatalf("without the groups: %+v, %v", result, err)
@@ -189,4 +198,110 @@ func TestUpdateFollowsShards(t *testing.T) {
 	if err != nil || added.Differing != nil {
 		t.Errorf("%v differ, %v", added.Differing, err)
 	}
+}
+
+const dReplacesA = "b=192.0.2.12 d=192.0.2.14 w=192.0.2.13 -a"
+
+func (s saved) add(node string) (differing []string) {
+	s.t.Helper()
+	n, err := ParseNode(node)
+	noError(s.t, err)
+	added, err := AddNode(s.Name, s.Dir, n)
+	noError(s.t, err)
+	return added.Differing
+}
+
+func (s saved) expectRefusal(nodes, want string) {
+	s.t.Helper()
+	result, err := s.request(nodes).Apply()
+	if err == nil || !strings.Contains(err.Error(), want) || result.Changes != nil {
+		s.t.Fatalf("%s: %+v, %v", nodes, result, err)
+	}
+}
+
+func TestUpdateRetiresOnlyNamedNodes(t *testing.T) {
+	s := newSaved(t, 0)
+	s.add("e=192.0.2.15")
+	s.expectRefusal("d=192.0.2.14", "omits a, b, w:")
+	s.expectRefusal(strings.TrimSuffix(dReplacesA, "-a"), "omits a:")
+	s.expectRefusal(dReplacesA+" -b", "both")
+	s.update(dReplacesA)
+	s.expect("e/repld.yml", "join:")
+}
+
+func TestUpdateSkipsCopyOfFolder(t *testing.T) {
+	s := newSaved(t, 0)
+	w := filepath.Join(s.Dir, "w")
+	noError(t, os.CopyFS(filepath.Join(s.Dir, "old-w"), os.DirFS(w)))
+	noError(t, os.Rename(w, w+"2"))
+	s.expectRefusal(dReplacesA, "both node w")
+	noError(t, os.Rename(w+"2", w))
+	s.update(dReplacesA)
+	s.expect("old-w/repld.yml", "name: a")
+}
+
+func TestUpdateKeepsTokenStoreWithoutWitness(t *testing.T) {
+	s := newSaved(t, 0)
+	s.edit("abw", "", "mode: automatic", "mode: manual")
+	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14 -w")
+	s.expect("a/repld.yml", "store: raft")
+	s.expect("c/repld.yml", "store: raft")
+}
+
+func TestUpdateKeepsEditedAddresses(t *testing.T) {
+	s := newSaved(t, 0)
+	const line = "export REDIS_NODES='192.0.2.11:6379,db-b:6379' # ours\r\n"
+	s.write(appSettings, "\xfe\xff\x00"+strings.Join(strings.Split(line, ""), "\x00")) // UTF-16
+	if result := s.update(dReplacesA); !strings.Contains(fmt.Sprint(result.Warnings), "db-b") {
+		t.Errorf("warnings: %q", result.Warnings)
+	}
+	s.expect(appSettings, strings.Replace(line, ".11", ".14", 1))
+}
+
+func TestUpdateListsNodesOfSmallerGroup(t *testing.T) {
+	s := newSaved(t, 0)
+	s.edit("abw", "groups: [{name: default}, {name: orders}]\n")
+	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14 w=192.0.2.13",
+		"default=a,b,c,w:witness", "orders=a,b,w:witness")
+	s.expect("a/repld.yml", "{name: default}, {name: orders, nodes: [a, b]}")
+
+	// c once joined that group with data, and has to start for the other one.
+	s.edit("c", "", dataDir, s.Dir)
+	noError(t, os.Mkdir(filepath.Join(s.Dir, "group-orders"), 0o700))
+	s.write("group-orders/joined.yml", "role: data\n")
+	s.load("c")
+}
+
+func TestUpdateListsOnlyCompleteConfigs(t *testing.T) {
+	s := saved{cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness"), t}
+	s.RedisServer = true
+	noError(t, s.WriteFiles())
+	result, err := s.request(dReplacesA).Apply()
+	if err != nil || !slices.Equal(result.Configs, []string{filepath.Join(s.Dir, "w", ConfigFile)}) {
+		t.Errorf("%q, %v", result.Configs, err)
+	}
+}
+
+func TestAddOmitsNamesAndAddressesOfOthers(t *testing.T) {
+	s := newSaved(t, 0)
+	s.edit("w", "sync.members: [a, b]\nfailover.preferred: a\n", "127.0.0.1", "198.51.100.13")
+	differing := s.add("x=192.0.2.15:witness")
+	c := s.load("x")
+	if !slices.Equal(differing, []string{"admin.http"}) || c.Admin.HTTP != "127.0.0.1:7680" ||
+		c.Failover.Preferred != "" || len(c.Sync.Members) > 0 {
+		t.Errorf("%v differ:\n%s", differing, s.read("x/repld.yml"))
+	}
+}
+
+func TestAddCopiesSubfoldersAndLinkedFiles(t *testing.T) {
+	s := newSaved(t, 0)
+	s.write("common.env", "shared")
+	noError(t, os.Mkdir(filepath.Join(s.Dir, "w/more"), 0o700))
+	noError(t, os.Symlink("../../common.env", filepath.Join(s.Dir, "w/more/env")))
+	noError(t, os.Symlink("../"+CADir, filepath.Join(s.Dir, "w/authority")))
+	s.write("w/more/w.key", "private")
+	if got := s.add("x=192.0.2.15:witness"); !slices.Equal(got, []string{"authority", "more/w.key"}) {
+		t.Errorf("%v differ", got)
+	}
+	s.expect("x/more/env", "shared")
 }
