@@ -66,8 +66,8 @@ func (a *attempt) prepareAll(
 			defer progress.end(node)
 			from, err := a.prepareOne(ctx, node, req, &progress)
 			standbys[i] = admin.PreparedStandby{Node: node, From: from}
+			standbys[i].Unsupported = errors.Is(err, errUnknownCall) || errors.Is(err, errSpare)
 			if errors.Is(err, errUnknownCall) {
-				standbys[i].Unsupported = true
 				err = errors.New("it runs an earlier release")
 			}
 			if err != nil {
@@ -79,11 +79,17 @@ func (a *attempt) prepareAll(
 	return standbys
 }
 
+// errSpare is for a machine that may get data only once a group has admitted it.
+var errSpare = errors.New("it is not a member yet")
+
 func (a *attempt) prepareOne(
 	ctx context.Context, node string, req prepareRequest, progress *slowestProgress,
 ) (from string, _ error) {
-	to, answered := a.asked.trusted[node]
-	if !answered {
+	to, trusted := a.asked.trusted[node]
+	switch {
+	case !trusted && a.asked.machines[node].Contact == rules.Answered:
+		return "", errSpare
+	case !trusted:
 		return "", errUnreachable
 	}
 	err := a.call(ctx, to, callPrepare, req, func(r io.Reader) error {
