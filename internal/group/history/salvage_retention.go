@@ -1,14 +1,16 @@
 package history
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"repld/internal/archive"
 	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/wal"
@@ -23,10 +25,36 @@ type rowRetention struct {
 	suffixes map[string]bool // the names from which ids was computed
 	ids      *kv.IDSet       // replaced, never modified
 
-	wanted     chan struct{} // closed by the first call of [History.KnowsRetainedRows]
-	waitsUntil time.Time     // ends the wait for a listing of the archive
-	scanning   bool          // the ranges in the archive are being read
-	archived   []archivedRows
+	wanted   chan struct{} // closed by the first call of [History.KnowsRetainedRows]
+	scan     archiveScan
+	archived []archivedRows
+}
+
+// archiveScan is the progress of the search for the rows that the ranges in the archive need.
+type archiveScan struct {
+	wantedAt time.Time // when the sweep first asked
+	failed   bool      // an attempt has
+	found    bool      // a recent range was listed
+	done     bool      // it has read all that can be read
+}
+
+// allowsSweep is the rule for the sweep of garbage, which may have the only copy of such rows. Only
+// the archive tells whether a restore is recent, so a group that has had one waits for the scan.
+// Any other does not wait for an archive that fails.
+func (s archiveScan) allowsSweep(now time.Time, restored bool) bool {
+	waited := now.Sub(s.wantedAt)
+	switch {
+	case s.done || waited >= retainedTime:
+		return true
+	case s.found || restored:
+		return false
+	}
+	return s.failed || waited >= archivePatience
+}
+
+// mayBeRestored also holds for a shard and on a node that has joined later, by the gap in epochs.
+func (h *History) mayBeRestored() bool {
+	return h.o.Restored || h.o.Applied().Epoch >= rules.EpochGap
 }
 
 // archivedRows are the collections that are retained for a range in the archive.
@@ -59,22 +87,28 @@ func (h *History) Run(ctx context.Context) error {
 	return nil
 }
 
-// retry calls look until it succeeds. The sweep of garbage does not wait for an archive that fails.
+// retry calls look until it succeeds.
 func (h *History) retry(ctx context.Context, look func(context.Context) error) {
-	for err := look(ctx); err != nil; err = look(ctx) {
-		h.retention.endWait()
-		h.o.Logger.Debug("failed to look for undone writes in the archive", "error", err)
+	for err := look(ctx); err != nil && ctx.Err() == nil; err = look(ctx) {
+		h.recordFailedLook(err)
 		if sleep.For(ctx, archiveRetry) != nil {
 			return
 		}
 	}
 }
 
-func (r *rowRetention) endWait() {
+func (h *History) recordFailedLook(err error) {
+	r := &h.retention
 	r.Lock()
 	defer r.Unlock()
-	r.scanning = false
-	r.waitsUntil = time.Now()
+	r.scan.failed = true
+	r.scan.done = errors.Is(err, archive.ErrDamaged)
+	if r.scan.allowsSweep(time.Now(), h.mayBeRestored()) {
+		h.o.Logger.Debug("failed to look for undone writes in the archive", "error", err)
+		return
+	}
+	h.o.Logger.Warn("deleted large values stay on disk until the archive can be read, "+
+		"because a salvage may need them", "error", err)
 }
 
 func (h *History) findArchivedRows(ctx context.Context) error {
@@ -82,22 +116,26 @@ func (h *History) findArchivedRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	all = slices.DeleteFunc(all, func(u archive.Undone) bool { return time.Since(u.Time) >= retainedTime })
 	r := &h.retention
-	defer r.endWait()
 	r.Lock()
-	r.scanning = true
+	r.scan.found = len(all) > 0
 	r.Unlock()
 	var found []archivedRows
 	for _, u := range all {
-		if time.Since(u.Time) < retainedTime {
-			rows := archivedRows{name: u.Name(), time: u.Time, ids: new(kv.IDSet)}
-			h.addVolatileRows(ctx, archivedSuffix(u), rows.ids)
-			found = append(found, rows)
+		rows := archivedRows{name: u.Name(), time: u.Time, ids: new(kv.IDSet)}
+		err := addVolatileRows(ctx, archivedSuffix(u), rows.ids)
+		if errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrGap) {
+			h.warnOfUnreadRange(rows.name, err) // waiting does not help
+		} else if err != nil {
+			return err
 		}
+		found = append(found, rows)
 	}
 	r.Lock()
 	defer r.Unlock()
 	r.archived = found
+	r.scan.done = true
 	return nil
 }
 
@@ -107,13 +145,11 @@ func (h *History) KnowsRetainedRows() bool {
 	r := &h.retention
 	r.Lock()
 	defer r.Unlock()
-	select {
-	case <-r.wanted:
-	default:
+	if r.scan.wantedAt.IsZero() {
+		r.scan.wantedAt = time.Now()
 		close(r.wanted)
-		r.waitsUntil = cmp.Or(r.waitsUntil, time.Now().Add(archivePatience))
 	}
-	return h.o.Archive == nil || (!r.scanning && !time.Now().Before(r.waitsUntil))
+	return h.o.Archive == nil || r.scan.allowsSweep(time.Now(), h.mayBeRestored())
 }
 
 // RetainedRows returns the collections whose rows a salvage of a local or archived suffix may need
@@ -146,8 +182,10 @@ func (h *History) RetainedRows(ctx context.Context) *kv.IDSet {
 		}
 	}
 	for _, d := range saved {
-		if recent[h.o.FS.PathBase(d.Path)] {
-			h.addVolatileRows(ctx, h.localSuffix(d), r.ids)
+		if name := h.o.FS.PathBase(d.Path); recent[name] {
+			if err := addVolatileRows(ctx, h.localSuffix(d), r.ids); err != nil && ctx.Err() == nil {
+				h.warnOfUnreadRange(name, err)
+			}
 		}
 	}
 	if ctx.Err() != nil {
@@ -170,8 +208,8 @@ func needsRetention(k *keychange.Key, dropsTTL bool) bool {
 }
 
 // addVolatileRows adds to ids the collections that must be retained for a suffix.
-func (h *History) addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) {
-	err := x.eachRecord(ctx, func(_ wal.Record, changes keychange.Record) {
+func addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) error {
+	return x.eachRecord(ctx, func(_ wal.Record, changes keychange.Record) {
 		dropsTTL := slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool { return k.OldExpireAt != 0 })
 		for _, k := range changes.Keys {
 			if needsRetention(k, dropsTTL) {
@@ -179,8 +217,9 @@ func (h *History) addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) 
 			}
 		}
 	})
-	if err != nil && ctx.Err() == nil {
-		h.o.Logger.Warn("large values that quarantined records renew may expire before a salvage",
-			"name", wal.DivergedName(x.from, x.to), "error", err)
-	}
+}
+
+func (h *History) warnOfUnreadRange(name string, err error) {
+	h.o.Logger.Warn("large values that quarantined records renew may expire before a salvage",
+		"name", name, "error", err)
 }
