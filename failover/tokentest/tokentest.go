@@ -42,7 +42,7 @@ func Next(e wal.Epoch, holder string) failover.Record {
 }
 
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 6*waitTimeout) // for all calls of a test
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -2,6 +2,7 @@ package clocks
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,9 +28,17 @@ func TestBootClock(t *testing.T) {
 			t.Fatalf("%d is not between %d and %d", got, before.Nano(), after.Nano())
 		}
 	}
-	if b.calibration.Load() == nil {
-		t.Error("each look costs a system call")
-	}
+}
+
+// Time is simulated, because no reading is quick on an emulated machine.
+func TestBootClockCachesQuickReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBoot()
+		b.Now()
+		if b.calibration.Load() == nil {
+			t.Error("each look costs a system call")
+		}
+	})
 }
 
 // After a suspend, which the monotonic clock does not count, the kernel's clock is read again. A
