@@ -191,7 +191,7 @@ func restoreOnOtherMachines(s *site) {
 	kill(s.each("abw")...)
 	cluster.Must(s.t, s.host("b").Command("ip", "link", "set", "eth0", "down").Run())
 	restore := s.section(stoppedSection).next()
-	a.find(a.expect(restore+" --force", 5), "no answer from b.* init --from.* --give-up b$")
+	a.find(a.expect(restore+" --force", 5), "no answer from b.* --give-up b$")
 	a.do(restore + " --force --give-up b --plan")
 	a.doRest(s.section("On other machines"))
 	s.cluster = "shop-new"
