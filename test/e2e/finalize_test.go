@@ -71,7 +71,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	b.Start()
 	c.WaitMeshed()
 	a.MustPromote()
-	awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == 5 && len(f.Converting) == 0 })
+	awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == 6 && len(f.Converting) == 0 })
 	expectReplctl(t, a, "already has version 6", "upgrade", "finalize")
 	for i := range boards {
 		wantReply(t, a, fmt.Sprint(37*i), "ZRANK", fmt.Sprint("board", i), 37*i+1)
@@ -107,7 +107,7 @@ func TestVersionOfNewCluster(t *testing.T) {
 		awaitFormat(t, a, func(f admin.FormatStatus) bool { return f.Version == version })
 		a.Verify()
 	}
-	startsAt(5)
+	startsAt(6)
 	b.Kill()
 	b.Wipe()
 	b.Upgrade(old)
