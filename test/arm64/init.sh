@@ -31,12 +31,10 @@ check() {
 }
 
 failed=
-if [ -d /src/bin ]; then
-	check test/demo env DEMO=1 /src/bin/demo.test -test.run TestFailoverDemo
-	tail -n 4 /output
-	# The golden data of all formats was written on amd64.
-	check test/e2e /src/bin/e2e.test -test.parallel 1 -test.run 'TestGolden(Cluster|States)$'
-fi
+check test/demo env DEMO=1 /src/bin/demo.test -test.run TestFailoverDemo
+[ -n "$failed" ] || tail -n 4 /output
+# The golden data of all formats was written on amd64.
+check test/e2e /src/bin/e2e.test -test.parallel 1 -test.run 'TestGolden(Cluster|States)$'
 while read -r package; do
 	check "$package" env GOGC=400 ./arm64.test -test.short </dev/null
 done </src/packages

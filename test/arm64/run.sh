@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: run.sh DIR [PACKAGE...]
 # Builds the programs and tests for arm64 in DIR, and runs them in an emulated machine with its own
-# kernel, because user-mode emulation lacks asynchronous I/O. Given packages, it runs only their
-# tests. Run it through make test-arm64.
+# kernel, because user-mode emulation lacks asynchronous I/O. The packages limit the first
+# tier. Run it through make test-arm64.
 set -euo pipefail
 here=$PWD/test/arm64 out=$PWD/$1
 shift
@@ -39,10 +39,8 @@ echo "compiling for arm64"
 go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:-./...}" |
 	sed 's,^repld/,,' | tee "$disk/packages" |
 	xargs -I {} go test -vet=off -ldflags=-s -c -o "$disk/{}/arm64.test" ./{}
-if [ $# = 0 ]; then
-	go build -o "$disk/bin/" ./cmd/repld ./cmd/replctl
-	go test -tags "$TAGS,e2e" -vet=off -c -o "$disk/bin/" ./test/demo ./test/e2e
-fi
+go build -o "$disk/bin/" ./cmd/repld ./cmd/replctl
+go test -tags "$TAGS,e2e" -vet=off -c -o "$disk/bin/" ./test/demo ./test/e2e
 mkfs.ext4 -qF -d "$disk" "$out/disk.img" 16G
 
 qemu-system-aarch64 -machine virt -cpu cortex-a72 -smp "$(($(nproc) < 8 ? $(nproc) : 8))" -m 6G \
