@@ -12,7 +12,7 @@ func (c *Config) checkTakeOver(p *problems) {
 	if c.sources["failover.mode"].kind == "default" && len(c.DataNodes()) < len(c.Peers) {
 		c.Warnings = append(c.Warnings, "failover.mode: the cluster has a witness, but failover is manual by default: set failover: {mode: automatic}, or mode: manual if that is intended")
 	}
-	if c.Failover.Mode != "automatic" || c.Role == RoleWitness || len(c.Peers) < 2 {
+	if c.Failover.Mode != "automatic" || c.Role == RoleWitness || len(c.Peers) == 0 {
 		return
 	}
 	if len(c.DataNodes()) == 1 {

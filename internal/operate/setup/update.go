@@ -49,14 +49,26 @@ func (o Update) Apply() (UpdateResult, error) {
 	u.Members = slices.Clone(o.Members)
 	// The former members leave last, because they may be the only ones with the cluster's settings.
 	// The connections precede the configurations, whose peers have the former addresses.
-	for _, step := range []func() error{
+	steps := []func() error{
 		u.read, u.check, u.addFolders, u.writeConnections, u.writeConfigs, u.removeFolders,
-	} {
+	}
+	if len(u.Members) == 1 {
+		steps = []func() error{u.read, u.check, u.writeConnections, u.keepPeers}
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return u.UpdateResult, err
 		}
 	}
 	return u.UpdateResult, nil
+}
+
+// keepPeers is for the last member. No file may list it alone: the cluster can grow again, and the
+// node would then become a second active if it lost its data.
+func (u *updater) keepPeers() error {
+	u.warn("the nodes' folders are unchanged, because a node without peers could start a second " +
+		"cluster; add a node with replctl init --add, and update them then")
+	return nil
 }
 
 func (u *updater) read() (err error) {

@@ -159,7 +159,11 @@ func TestUpdateShrinksAndGrowsAgain(t *testing.T) {
 	if c := s.load("b"); c.Token.Store != config.StoreRaft || len(c.Warnings) != 1 {
 		t.Errorf("two nodes use the store %s, with the warnings %q", c.Token.Store, c.Warnings)
 	}
-	s.update("a=192.0.2.11 -b -w")
+	last, err := s.request("a=192.0.2.11 -b -w").Apply()
+	if err != nil || len(last.Warnings) != 1 || len(s.load("a").Peers) != 2 {
+		t.Errorf("the last member must keep its peers: %+v, %v", last, err)
+	}
+	s.update("a=192.0.2.11 c=192.0.2.14 -b -w")
 	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14")
 	s.expect("b/repld.yml", "# only on b")
 	for _, node := range []string{"a", "b", "c"} {
