@@ -85,7 +85,7 @@ var endingScenarios = []endingScenario{
 
 	{name: "forwarded", action: actForward, standby: true, input: "WAIT 0 0\r\n"},
 	{name: "sent from the loop", action: actSendFromLoop, standby: true},
-	{name: "queued on the loop", action: actQueueOnLoop, standby: true, input: "MULTI\r\nGET n\r\nEXEC\r\nAUTH u p\r\n"},
+	{name: "queued on the loop", action: actQueueOnLoop, standby: true, onlyPop: true, input: "MULTI\r\nGET n\r\nEXEC\r\n"},
 	{
 		name: "answered off the loop", action: actAwaitAnswer, standby: true, onlyWrite: true,
 		input: "GET large\r\n",

@@ -17,7 +17,7 @@ type changingView struct {
 	pinned bool
 }
 
-func (v *changingView) Get([]byte) (kv.Entry, bool, error) {
+func (v *changingView) Lookup([]byte) (kv.Entry, bool, error) {
 	e := kv.Entry{Type: kv.TypeString, Value: strconv.AppendInt(nil, int64(v.moved), 10)}
 	if !v.pinned {
 		v.moved++
