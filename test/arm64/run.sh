@@ -6,9 +6,9 @@
 set -euo pipefail
 here=$PWD/test/arm64 out=$PWD/$1
 shift
-for program in qemu-system-aarch64 mmdebstrap cpio mkfs.ext4; do
+for program in qemu-system-aarch64 mmdebstrap faketime cpio mkfs.ext4; do
 	command -v $program >/dev/null || {
-		echo "$program is missing: apt-get install qemu-system-arm mmdebstrap cpio e2fsprogs" >&2
+		echo "$program is missing: apt-get install qemu-system-arm mmdebstrap faketime cpio e2fsprogs" >&2
 		exit 1
 	}
 done
@@ -43,7 +43,10 @@ go build -o "$disk/bin/" ./cmd/repld ./cmd/replctl
 go test -tags "$TAGS,e2e" -vet=off -c -o "$disk/bin/" ./test/demo ./test/e2e
 mkfs.ext4 -qF -d "$disk" "$out/disk.img" 16G
 
-qemu-system-aarch64 -machine virt -cpu cortex-a72 -smp "$(($(nproc) < 8 ? $(nproc) : 8))" -m 6G \
+# The guest's clocks run at a tenth of the real speed. That scales all timeouts, and keeps timers
+# from using up the emulated processors.
+faketime -m -f '+0 x0.1' \
+	qemu-system-aarch64 -machine virt -cpu cortex-a72 -smp "$(($(nproc) < 8 ? $(nproc) : 8))" -m 6G \
 	-nic none -display none -serial stdio -no-reboot \
 	-drive "file=$out/disk.img,format=raw,if=virtio,cache=unsafe" \
 	-kernel "$out"/debian/boot/vmlinuz-* -initrd "$out/initrd.img" \
