@@ -9,7 +9,7 @@ import (
 // value for the change feed, salvage and exports, and a hash keep its fields in order.
 //
 // The meta row does not say whether the elements fit. So that a short queue or a job's hash is not
-// scanned in vain, [kv.RowSizes] remembers the elements that were last written or found too large.
+// scanned needlessly, [kv.RowSizes] remembers the elements last written or found too large.
 const (
 	repackElements = kv.RememberedRows
 	repackBytes    = 256

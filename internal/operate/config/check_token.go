@@ -30,7 +30,7 @@ func (c *Config) checkToken(p *problems) {
 		return
 	}
 	switch n := len(c.Voters()); {
-	case len(c.Peers) < 2: // without its data, it would promote itself, whoever has joined since
+	case len(c.Peers) < 2: // without its data, it would promote itself, even if others have joined
 		c.reportError(p, "token.store", "raft needs peers: a single node uses store file")
 	case c.Token.Election < minElection:
 		c.reportError(p, "token.election", "%v is less than %v: any brief delay would trigger a leader election", c.Token.Election, minElection)
