@@ -38,7 +38,26 @@ func newUndoCluster(t *testing.T, spec harness.Spec, more harness.Settings) *und
 		maps.Copy(s, more)
 		return s
 	}
-	return &undoCluster{cluster.Initialized(t, spec), t}
+	c := &undoCluster{cluster.Initialized(t, spec), t}
+	if more["archive.interval"] == nil {
+		c.awaitFirstUploads()
+	}
+	return c
+}
+
+// awaitFirstUploads waits until each group has an archive. A new cluster serves before that.
+func (c *undoCluster) awaitFirstUploads() {
+	c.t.Helper()
+	uploaded := func(n admin.NodeStatus) bool { return admin.ValueOrZero(n.Archive).Archived.LSN > 0 }
+	for _, g := range c.Groups {
+		cluster.Until(c.t, time.Minute, func() error {
+			s, err := c.Contact(g).CheckPeers(c.t.Context())
+			if err == nil && !slices.ContainsFunc(s.Nodes, uploaded) {
+				return fmt.Errorf("group %s has archived nothing", g.Name)
+			}
+			return err
+		})
+	}
 }
 
 // shell runs a command line on a node, which must exit with one of the codes.
