@@ -73,6 +73,20 @@ func (s *server) await(text string, args ...any) {
 	cluster.Until(s.t, time.Minute, func() error { return wantText(text, s.must(args...)) })
 }
 
+// takeOver makes a replica the master of its shard. Redis abandons each attempt after 5 seconds.
+func (s *server) takeOver() {
+	s.t.Helper()
+	var asked time.Time
+	cluster.Until(s.t, time.Minute, func() error {
+		err := wantText("role:master", s.must("INFO", "replication"))
+		if err != nil && time.Since(asked) > 7*time.Second {
+			s.must("CLUSTER", "FAILOVER")
+			asked = time.Now()
+		}
+		return err
+	})
+}
+
 func wantText(text string, results ...any) error {
 	if got := fmt.Sprint(results...); !strings.Contains(got, text) {
 		return fmt.Errorf("got %s, want %q", got, text)
@@ -191,7 +205,7 @@ func TestRedisClusterIntoGroups(t *testing.T) {
 	}
 	awaitImportStatus(t, n, replicatingShards)
 	old.replica.await("master_link_status:up", "INFO", "replication")
-	old.replica.must("CLUSTER", "FAILOVER")
+	old.replica.takeOver()
 	old.masters[0].await("role:slave", "INFO", "replication")
 	old.replica.await("connected_slaves:2", "INFO", "replication")
 	stop()
