@@ -41,6 +41,13 @@ func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string)
 	if err != nil {
 		return err
 	}
+	if !result.PeersWritten {
+		_, err = fmt.Fprintf(a.out, "Give each application its %s.\n"+
+			"WARNING: the nodes' folders still list the former members, because a node without peers "+
+			"could start a second cluster. Add a node with replctl init --add, and update them then.\n",
+			setup.ConnectionFile)
+		return err
+	}
 	for _, file := range result.Configs {
 		// This is no error, because the file may refer to paths that only its machine has.
 		if _, err := config.Load(config.LoadOptions{File: file, WithoutSecrets: true}); err != nil {

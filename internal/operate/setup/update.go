@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 )
 
 // RemovedDir holds the folders of the nodes that are no longer members.
@@ -31,6 +30,8 @@ type UpdateResult struct {
 	Warnings []string
 	// Configs lists the members' files, except those that redis-server's arguments complete.
 	Configs []string
+	// PeersWritten is false for a single member, whose folder keeps its former peers.
+	PeersWritten bool
 }
 
 // updater holds the state of one [Update.Apply].
@@ -47,27 +48,26 @@ type updater struct {
 func (o Update) Apply() (UpdateResult, error) {
 	u := &updater{Update: o}
 	u.Members = slices.Clone(o.Members)
+	if err := inOrder(u.read, u.check); err != nil {
+		return u.UpdateResult, err
+	}
 	// The former members leave last, because they may be the only ones with the cluster's settings.
 	// The connections precede the configurations, whose peers have the former addresses.
-	steps := []func() error{
-		u.read, u.check, u.addFolders, u.writeConnections, u.writeConfigs, u.removeFolders,
+	steps := []func() error{u.addFolders, u.writeConnections, u.writeConfigs, u.removeFolders}
+	if !u.PeersWritten {
+		steps = []func() error{u.writeConnections}
 	}
-	if len(u.Members) == 1 {
-		steps = []func() error{u.read, u.check, u.writeConnections, u.keepPeers}
-	}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return u.UpdateResult, err
-		}
-	}
-	return u.UpdateResult, nil
+	err := inOrder(steps...)
+	return u.UpdateResult, err
 }
 
-// keepPeers is for the last member. No file may list it alone: the cluster can grow again, and the
-// node would then become a second active if it lost its data.
-func (u *updater) keepPeers() error {
-	u.warn("the nodes' folders are unchanged, because a node without peers could start a second " +
-		"cluster; add a node with replctl init --add, and update them then")
+// inOrder runs steps until one fails.
+func inOrder(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -142,9 +142,6 @@ func (u *updater) check() error {
 		if u.member(m.Name) != m {
 			return fmt.Errorf("two nodes are named %s", m.Name)
 		}
-		if slices.Contains(u.Removed, m.Name) {
-			return fmt.Errorf("%s is named both as a member and in --removed", m.Name)
-		}
 		m.Port = cmp.Or(m.Port, u.model.settings().Port)
 		if f := u.folder(m.Name); f != nil {
 			m.Witness = f.node().Witness // a data node may only vote in all of its groups
@@ -171,25 +168,19 @@ func (u *updater) check() error {
 	return u.checkFolders()
 }
 
-// checkFolders requires that each peer is named. A node whose peers lacked members of the running
-// cluster could become a second active.
-func (u *updater) checkFolders() error {
-	var omitted []string
+// checkFolders applies [decidePeers] to the folders.
+func (u *updater) checkFolders() (err error) {
+	var listed []string
 	for _, f := range u.folders {
 		if first := u.folder(f.Node); first.dir != f.dir {
 			return fmt.Errorf("%s and %s are both node %s: move one away", first.dir, f.dir, f.Node)
 		}
 		for _, p := range f.Peers {
-			if u.member(p.Name) == nil && !slices.Contains(slices.Concat(u.Removed, omitted), p.Name) {
-				omitted = append(omitted, p.Name)
-			}
+			listed = append(listed, p.Name)
 		}
 	}
-	if omitted != nil {
-		return fmt.Errorf("the command omits %s: name every member (see replctl node list), "+
-			"and each node that has left with --removed NAME", strings.Join(omitted, ", "))
-	}
-	return nil
+	u.PeersWritten, err = decidePeers(listed, u.peerNames(), u.Removed)
+	return err
 }
 
 // addFolders provides the folders of the members that have returned, or were set up by hand.

@@ -160,7 +160,7 @@ func TestUpdateShrinksAndGrowsAgain(t *testing.T) {
 		t.Errorf("two nodes use the store %s, with the warnings %q", c.Token.Store, c.Warnings)
 	}
 	last, err := s.request("a=192.0.2.11 -b -w").Apply()
-	if err != nil || len(last.Warnings) != 1 || len(s.load("a").Peers) != 2 {
+	if err != nil || last.PeersWritten || len(s.load("a").Peers) != 2 {
 		t.Errorf("the last member must keep its peers: %+v, %v", last, err)
 	}
 	s.update("a=192.0.2.11 c=192.0.2.14 -b -w")
