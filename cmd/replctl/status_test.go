@@ -174,6 +174,12 @@ func TestAwaitedProblem(t *testing.T) {
 			st.Sync = wal.SyncSet{}
 			st.TakeOver = &admin.TakeoverForecast{Enabled: true}
 		}},
+		{"a cannot serve", "a,b", func(st *admin.ClusterStatus) { st.Nodes[0].NotServing = "no lease" }},
+		{"c does not answer", "all", func(st *admin.ClusterStatus) { st.Nodes[0].NotServing = "no lease" }},
+		{"run replctl restore", "all", func(st *admin.ClusterStatus) {
+			st.Active, st.Nodes = "", st.Nodes[1:2]
+			st.Remedies = []string{"if it is archived: replctl restore --in-place --latest"}
+		}},
 		// With manual failover:
 		{"", "b", func(st *admin.ClusterStatus) { st.Active, st.Nodes[1].Link = "", "" }},
 		{"no active", "b", func(st *admin.ClusterStatus) { st.Active, st.TakeOver = "", &admin.TakeoverForecast{Enabled: true} }},

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -126,6 +127,7 @@ func (a *app) checkAwaited(ctx context.Context, node *admin.Client, names []stri
 // awaitedProblem returns why the named nodes of a group are not ready, or nil. It expects an active
 // only where one appears without an operator.
 func awaitedProblem(st admin.ClusterStatus, names []string) error {
+	var notServing error // reported last, because it often follows from the state of another node
 	for _, n := range st.Nodes {
 		switch {
 		case !slices.Contains(names, n.Node) && !slices.Contains(names, allNodes):
@@ -134,7 +136,7 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		case n.Role == admin.RoleCandidate:
 			return fmt.Errorf("%s is still being promoted", n.Node)
 		case n.NotServing != "":
-			return fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
+			notServing = fmt.Errorf("%s cannot serve: %s", n.Node, n.NotServing)
 		case slices.Contains(n.AlarmNames, admin.AlarmRestoredMembers):
 			return fmt.Errorf("%s is still adding the members of the restored group %s", n.Node, st.Group)
 		case st.Active != "" && admin.ValueOrZero(n.Token).WaitingFor != "":
@@ -146,6 +148,9 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 			return fmt.Errorf("%s is not in sync yet", n.Node)
 		}
 	}
+	if notServing != nil {
+		return notServing
+	}
 	forecast := admin.ValueOrZero(st.TakeOver)
 	shrunk := slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool {
 		return n.Node == st.Active && n.Degraded != ""
@@ -155,7 +160,16 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		return errors.New("no standby has joined the sync set yet")
 	}
 	if st.LacksActive() && (len(st.Nodes) == 1 || forecast.Enabled) {
-		return errors.New("there is no active node yet")
+		return errors.New("there is no active node yet" + restoreHint(st.Remedies))
 	}
 	return nil
+}
+
+// restoreHint names the restore if it is among the remedies, because waiting does not help then.
+func restoreHint(remedies []string) string {
+	const restore = "replctl restore --in-place --latest"
+	if slices.ContainsFunc(remedies, func(r string) bool { return strings.HasSuffix(r, restore) }) {
+		return ", and all data nodes are empty; if they have lost their data, run " + restore
+	}
+	return ""
 }
