@@ -13,10 +13,11 @@ import (
 	"repld/test/support/cluster/harness"
 )
 
-// reloadAsUnit runs the ExecReload lines of the systemd unit for a node.
-func reloadAsUnit(t *testing.T, n *cluster.Node) (string, error) {
+// reloadAsUnit runs the ExecReload lines of the systemd unit for a node. config takes the place of
+// the file that the unit names.
+func reloadAsUnit(t *testing.T, n *cluster.Node, config string) (string, error) {
 	script := fmt.Sprintf("export MAINPID=%d\n", n.Process().PID())
-	local := strings.NewReplacer("$$", "$", "/etc/repld/repld.yml", n.Config(),
+	local := strings.NewReplacer("$$", "$", "/etc/repld/repld.yml", config,
 		"/usr/local/bin/replctl", cluster.Binary(t, "replctl"))
 	for line := range strings.Lines(read(t, "../../deploy/repld.service")) {
 		if command, ok := strings.CutPrefix(line, "ExecReload="); ok {
@@ -39,6 +40,13 @@ func TestRefusedFileIsVisibleAndBlocksRestart(t *testing.T) {
 			checkRefusedFile(t, c, b, c.InitPath("b", "users.acl"), "user u on >token +@raed\n")
 			checkRefusedFile(t, c, b, b.Config(), read(t, b.Config())+"limts: {\n")
 			checkRefusedFile(t, c, w, c.InitPath("w", "w.crt"), "half a certificate")
+
+			if out, err := reloadAsUnit(t, b, c.InitPath("absent.yml")); err != nil {
+				t.Errorf("the reload with another file in ExecStart: %v\n%s", err, out)
+			}
+			cluster.Must(t, os.WriteFile(b.Config(), []byte("limts: {\n"), 0o600))
+			replctlFails(t, b, "would not start again", "drain")
+			b.Stop() // the remedy without a drain
 		})
 	}
 }
@@ -52,12 +60,13 @@ func checkRefusedFile(t *testing.T, c *cluster.Cluster, n *cluster.Node, file, t
 	replctlFails(t, other, "would not start again", "may-stop", n.Name)
 	replctlFails(t, other, file, "status")
 	replctlFails(t, other, "[invalid-files]", "doctor")
-	if out, err := reloadAsUnit(t, n); err == nil || !strings.Contains(out, file) {
+	if out, err := reloadAsUnit(t, n, n.Config()); err == nil || !strings.Contains(out, file) {
 		t.Errorf("the reload of an invalid %s: %v\n%s", file, err, out)
 	}
 
 	cluster.Must(t, os.WriteFile(file, []byte(original), 0o600))
-	if out, err := reloadAsUnit(t, n); err != nil || !strings.HasSuffix(out, " has reloaded its files\n") {
+	out, err := reloadAsUnit(t, n, n.Config())
+	if err != nil || !strings.HasSuffix(out, " has reloaded its files\n") {
 		t.Errorf("the reload of the corrected %s: %v\n%s", file, err, out)
 	}
 	expectReplctl(t, other, "may stop", "may-stop", n.Name)
