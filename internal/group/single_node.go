@@ -27,6 +27,8 @@ type singleNode struct {
 	ship     *archiving.Shipper
 	alarms   *alarms.Registry
 	logger   *slog.Logger
+
+	blankRefused bool // the last promotion was refused because the group may have had data
 }
 
 // serveAlone promotes a node without peers. It retries until it or an operator succeeds, because
@@ -88,7 +90,14 @@ func (n *singleNode) promoteAlone(ctx context.Context) error {
 			return err
 		}
 	}
+	if n.blankRefused { // a survey logs nothing, and changes no role
+		_, err := n.runner.Prepare(ctx, failover.PromoteOptions{})
+		if isRefusedFor(err, failover.ReasonAllBlank) {
+			return err
+		}
+	}
 	_, err = n.runner.Promote(ctx, failover.PromoteOptions{Reason: "single node"}, func(string) {})
+	n.blankRefused = isRefusedFor(err, failover.ReasonAllBlank)
 	return err
 }
 

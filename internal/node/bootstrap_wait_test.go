@@ -24,6 +24,16 @@ func TestRefusedBootstrapIsNotRepeated(t *testing.T) {
 		a.waitArchived(t, a.logEnd().LSN)
 		lost.stop("a")
 
+		single := newCluster(t, 0, withArchive, "a")
+		single.start()
+		<-time.After(10 * time.Second)
+		before, _ := single.nodes["a"].events.Since(0, 0)
+		<-time.After(20 * time.Second)
+		if after, _ := single.nodes["a"].events.Since(0, 0); len(after) != len(before) {
+			t.Errorf("a single node keeps reporting: %v", after[len(before):])
+		}
+		single.stop("a")
+
 		c, _ := newAutoCluster(t, withArchive)
 		c.start()
 		attempts := func() (n int) {
