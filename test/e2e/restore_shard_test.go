@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 // TestRestoreShard restores a running group with one command on a node that init --add has written,
@@ -93,5 +95,28 @@ func TestRestoredShardWaitsForStandby(t *testing.T) {
 	s.await("a", 4, "slots status", "waits for its first standby")
 	s.start("b")
 	s.await("b", 0, "slots status", "a, b, c:witness\n")
+	s.checkKeys("b")
+}
+
+// A shard that has left its configured nodes is started by none after it has lost its data.
+func TestSlotsInitNamesRestoreOfMovedShard(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	s := newTwoShards(t)
+	s.startAll()
+	s.await("b", 0, "slots status", "")
+	cluster.Must(t, s.client().Set(t.Context(), "b", "b", 0).Err())
+	s.ctl("b", 0, "group move g1 --from a --to d --drain 0s")
+	s.ctl("d", 0, "group move g1 --from b --to a --drain 0s")
+	s.ctl("d", 0, "backup create --group g1")
+	s.kill("a", "c", "d")
+	for _, node := range []string{"a", "c", "d"} {
+		cluster.Must(t, os.RemoveAll(s.file(node, "data/group-g1")))
+		s.start(node)
+	}
+	const remedy = "restore --in-place --group g1 --latest"
+	s.await("d", 4, "slots init g1 --allow-data-loss", "run replctl "+remedy)
+	s.restoreG1("d", 2, "--latest", "on another data node") // d has no settings left
+	s.ctl("b", 0, remedy, "--config", s.file("b", "repld.yml"))
 	s.checkKeys("b")
 }
