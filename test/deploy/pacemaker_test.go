@@ -161,6 +161,7 @@ func (p *pacemaker) test(commands string) {
 	verify("the start")
 
 	old := p.serving()
+	t.Log(run(t, "nsenter", p.on(old, "pcs status resources")...))
 	run(t, "nsenter", p.on(old, "crm_standby --update on")...)
 	if p.serving() == old {
 		t.Fatalf("%s still serves in Pacemaker's standby mode", old)

@@ -34,6 +34,7 @@ func TestVMDRBD(t *testing.T) {
 		p.writer.unsharded = true
 		p.reader = startReader(t, redis.NewUniversalClient(o), p.writer, 2*guestInterval)
 		p.verify("the start")
+		t.Log(p.primary.Run("pcs status resources"))
 		if selectedFault("reset") {
 			p.primary.Reset()
 			p.fence(p.primary, p.secondary, "the reset of the primary")
