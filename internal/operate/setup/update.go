@@ -30,7 +30,7 @@ type UpdateResult struct {
 	Warnings []string
 	// Configs lists the members' files, except those that redis-server's arguments complete.
 	Configs []string
-	// PeersWritten is false for a single member, whose folder keeps its former peers.
+	// PeersWritten is false if too few members are left, so that the folders keep the former ones.
 	PeersWritten bool
 }
 
@@ -53,9 +53,9 @@ func (o Update) Apply() (UpdateResult, error) {
 	}
 	// The former members leave last, because they may be the only ones with the cluster's settings.
 	// The connections precede the configurations, whose peers have the former addresses.
-	steps := []func() error{u.addFolders, u.writeConnections, u.writeConfigs, u.removeFolders}
-	if !u.PeersWritten {
-		steps = []func() error{u.writeConnections}
+	steps := []func() error{u.addFolders, u.writeConnections}
+	if u.PeersWritten {
+		steps = append(steps, u.writeConfigs, u.removeFolders)
 	}
 	err := inOrder(steps...)
 	return u.UpdateResult, err
@@ -179,7 +179,7 @@ func (u *updater) checkFolders() (err error) {
 			listed = append(listed, p.Name)
 		}
 	}
-	u.PeersWritten, err = decidePeers(listed, u.peerNames(), u.Removed)
+	u.PeersWritten, err = decidePeers(listed, u.peerNames(), u.Removed, u.resizings()...)
 	return err
 }
 
@@ -191,7 +191,10 @@ func (u *updater) addFolders() error {
 		}
 		dir := filepath.Join(u.Dir, m.Name)
 		err := u.move(filepath.Join(u.Dir, RemovedDir, m.Name), dir)
-		if errors.Is(err, fs.ErrNotExist) {
+		if err == nil {
+			u.warn("%s had left; if it has not returned, repeat this command with the members "+
+				"that replctl node list shows", m.Name)
+		} else if errors.Is(err, fs.ErrNotExist) {
 			if _, err = AddNode(u.Cluster, u.Dir, m.Node); err == nil {
 				u.warn("%s is new, so it lacks any settings that only that node has", dir)
 			}

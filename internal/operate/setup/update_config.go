@@ -26,6 +26,9 @@ func (u *updater) writeConfigs() error {
 		u.updatePeers(doc)
 		if usedRaft && !defaultsToRaft(doc) { // the running nodes keep their store
 			doc.set("token.store", scalar("raft"))
+		} else if !usedRaft && defaultsToRaft(doc) {
+			u.warn("with a witness, token.store now defaults to raft, so no node can be promoted " +
+				"until all have restarted with their new files")
 		}
 		if sameValue(doc.root(), f.doc.root()) {
 			continue
