@@ -180,6 +180,10 @@ func TestAwaitedProblem(t *testing.T) {
 			st.Active, st.Nodes = "", st.Nodes[1:2]
 			st.Remedies = []string{"if it is archived: replctl restore --in-place --latest"}
 		}},
+		{"yet: no archive", "all", func(st *admin.ClusterStatus) {
+			st.Active = ""
+			st.Nodes = []admin.NodeStatus{{AlarmNames: []string{"not-promoted"}, Alarms: []string{"no archive"}}}
+		}},
 		// With manual failover:
 		{"", "b", func(st *admin.ClusterStatus) { st.Active, st.Nodes[1].Link = "", "" }},
 		{"no active", "b", func(st *admin.ClusterStatus) { st.Active, st.TakeOver = "", &admin.TakeoverForecast{Enabled: true} }},

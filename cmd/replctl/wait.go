@@ -160,16 +160,21 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 		return errors.New("no standby has joined the sync set yet")
 	}
 	if st.LacksActive() && (len(st.Nodes) == 1 || forecast.Enabled) {
-		return errors.New("there is no active node yet" + restoreHint(st.Remedies))
+		return errors.New("there is no active node yet" + whyNoActive(st))
 	}
 	return nil
 }
 
-// restoreHint names the restore if it is among the remedies, because waiting does not help then.
-func restoreHint(remedies []string) string {
+// whyNoActive returns the end of a message, if the cause is one for which waiting may not help.
+func whyNoActive(st admin.ClusterStatus) string {
 	const restore = "replctl restore --in-place --latest"
-	if slices.ContainsFunc(remedies, func(r string) bool { return strings.HasSuffix(r, restore) }) {
+	if slices.ContainsFunc(st.Remedies, func(r string) bool { return strings.HasSuffix(r, restore) }) {
 		return ", and all data nodes are empty; if they have lost their data, run " + restore
+	}
+	for _, n := range st.Nodes {
+		if i := slices.Index(n.AlarmNames, "not-promoted"); i >= 0 && i < len(n.Alarms) {
+			return ": " + n.Alarms[i]
+		}
 	}
 	return ""
 }
