@@ -43,8 +43,9 @@ func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string)
 	}
 	if !result.PeersWritten {
 		_, err = fmt.Fprintf(a.out, "Give each application its %s.\n"+
-			"WARNING: the nodes' folders still list the former members. They need two data nodes in "+
-			"each group, and three members in each shard: add a node, and update them then.\n",
+			"WARNING: the nodes' folders still list the former members. They need two data "+
+			"nodes in each group, and three members in each shard: add a node, and update "+
+			"them then.\n",
 			setup.ConnectionFile)
 		return err
 	}

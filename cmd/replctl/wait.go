@@ -168,7 +168,8 @@ func awaitedProblem(st admin.ClusterStatus, names []string) error {
 // whyNoActive returns the end of a message, if the cause is one for which waiting may not help.
 func whyNoActive(st admin.ClusterStatus) string {
 	const restore = "replctl restore --in-place --latest"
-	if slices.ContainsFunc(st.Remedies, func(r string) bool { return strings.HasSuffix(r, restore) }) {
+	isRestore := func(remedy string) bool { return strings.HasSuffix(remedy, restore) }
+	if slices.ContainsFunc(st.Remedies, isRestore) {
 		return ", and all data nodes are empty; if they have lost their data, run " + restore
 	}
 	for _, n := range st.Nodes {
