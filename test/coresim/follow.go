@@ -74,7 +74,7 @@ func (f *follower) connect(p *proc) {
 	f.current = x
 	x.ended = func(err error) {
 		f.current = nil
-		if !x.canceled {
+		if !x.canceled || errors.Is(err, errFailed) { // the watchdog finds a failed log
 			p.streamEnded(err)
 		}
 		again()
