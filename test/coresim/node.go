@@ -1,6 +1,8 @@
 package coresim
 
 import (
+	"slices"
+
 	"repld/failover"
 	"repld/wal"
 )
@@ -178,10 +180,21 @@ func (n *node) restoreBackup() {
 	had := n.disk.log.Durable()
 	n.crash(1)
 	n.disk = n.backup.clone()
+	if n.disk.log.End().Epoch < had.Epoch && !n.s.c.Shared && !n.s.othersKnow(n, had.Epoch) {
+		n.s.stats.BrokenPromises++
+		n.s.stopped = errOutsideGuarantees // no disk shows that the epoch has existed
+	}
 	n.s.stats.RestoredDisks++
 	n.s.traceEvent(n, "set back", uint64(had.LSN), uint64(n.disk.log.End().LSN))
 	n.s.check.RolledBack(n.name)
 	n.markMissing(had.LSN)
+}
+
+// othersKnow reports whether a node other than but has heard of an epoch.
+func (s *Sim) othersKnow(but *node, epoch wal.Epoch) bool {
+	return slices.ContainsFunc(s.nodes, func(o *node) bool {
+		return o != but && (o.lastEpoch >= epoch || o.proc != nil && o.proc.fence.Epoch() >= epoch)
+	})
 }
 
 func (n *node) markMissing(lsn wal.LSN) {

@@ -81,7 +81,7 @@ type Stats struct {
 	// Snapshots that replaced frames possibly written after a rollback.
 	Unsaved        int
 	Forked         int       // runs ended by a forked history (revert.go)
-	BrokenPromises int       // runs ended by an ack below a promised epoch (revert.go)
+	BrokenPromises int       // runs ended because a node has forgotten a promised epoch
 	Resumed        int       // outages in which writes resumed without an operator
 	Epoch          wal.Epoch // highest
 	Healed         Time      // time from the last fault until healthy

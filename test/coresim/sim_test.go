@@ -138,6 +138,10 @@ func TestPinnedSeeds(t *testing.T) {
 		7000012444: func(s Stats) int { return s.Cut },
 		// A node takes the token while it is being removed.
 		7000017027: func(s Stats) int { return s.VotesAgainstRemoved },
+		// The only disk that knows of an epoch is replaced by an older copy.
+		7000024856: func(s Stats) int { return s.BrokenPromises },
+		// A sync fails while its stream is canceled, and the other node is wiped.
+		42512: func(s Stats) int { return s.Restarts },
 	} {
 		if r := Run(configForSeed(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
