@@ -76,6 +76,7 @@ type Detector struct {
 // peerView is what the detector knows about a peer.
 type peerView struct {
 	lastSeen  Mono // last sign of life
+	justSeen  bool // lastSeen was set since the time last advanced
 	everSeen  bool
 	startedAt Mono // first heartbeat of its present process
 	beat      Beat
@@ -131,7 +132,7 @@ func (d *Detector) updatePeers() {
 	maps.DeleteFunc(d.peers, func(n string, _ *peerView) bool { return !slices.Contains(d.all, n) })
 	for _, n := range d.all {
 		if n != d.o.Node && d.peers[n] == nil {
-			d.peers[n] = &peerView{lastSeen: d.now}
+			d.peers[n] = &peerView{lastSeen: d.now, justSeen: true}
 		}
 	}
 }
@@ -188,18 +189,18 @@ func (d *Detector) emit(m DetectorAction) { d.out = append(d.out, m) }
 // cannot receive heartbeats, so the pause must not count as silence (P3, P4, C3).
 func (d *Detector) advanceClock(now Mono) {
 	if d.clock != 0 && now > d.clock {
-		before, step := d.now, min(now-d.clock, maxStep*d.o.Interval)
+		elapsed := now - d.clock
+		step := min(elapsed, maxStep*d.o.Interval)
+		late := elapsed > max(d.o.Interval, d.o.Suspect/10)
 		d.now += step
-		if step < now-d.clock {
-			// A peer seen since the last Clock event is treated as seen after the pause, because
-			// its lease began then (R14).
-			for _, p := range d.peers {
-				if p.lastSeen == before {
-					p.lastSeen = d.now
-				}
+		for _, p := range d.peers {
+			// The peer may have been seen after the pause, and then its lease began there (R14).
+			if p.justSeen && (late || step < elapsed) {
+				p.lastSeen = d.now
 			}
+			p.justSeen = false
 		}
-		if now-d.clock > max(d.o.Interval, d.o.Suspect/10) {
+		if late {
 			d.deferSuspicion()
 		}
 	}
@@ -242,7 +243,7 @@ func (d *Detector) onHeartbeat(b Beat) {
 // message of a killed process would cancel the proof of its death, and failover would have to wait
 // for the timeout.
 func (d *Detector) markAlive(node string, p *peerView) {
-	p.lastSeen, p.everSeen, p.deferrals = d.now, true, 0
+	p.lastSeen, p.justSeen, p.everSeen, p.deferrals = d.now, true, true, 0
 	if p.lost && d.now-p.lostAt < d.o.Interval {
 		return
 	}

@@ -24,6 +24,7 @@ func (d *Detector) advanceQuiesced(ob Dozed) {
 	d.clock = ob.Now
 	for name, p := range d.peers {
 		p.lastSeen = max(p.lastSeen, d.now-min(ob.Now-ob.Vouched(name), maxSilenceOnWake*d.o.Interval))
+		p.justSeen = p.lastSeen == d.now
 	}
 }
 

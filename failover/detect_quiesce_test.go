@@ -99,3 +99,29 @@ func TestPausesAfterWaking(t *testing.T) {
 		}
 	}
 }
+
+// R14: a heartbeat that is read at the end of a pause, before the late tick, grants a whole lease.
+func TestDetectorLeaseAfterPause(t *testing.T) {
+	for pause := tenth + tenth/10; pause < 10*tenth; pause += tenth / 10 {
+		d, heard := stableDetector("w", func(*Beat) {}), 10*tenth+pause
+		for now := heard; now <= heard+5*tenth; now += tenth / 5 {
+			d.Step(Clock{Now: now})
+			if got := d.Judge(Poll{Candidate: "b", Epoch: 2}).Support; got != (now == heard+5*tenth) {
+				t.Fatalf("%d ms after a pause of %d ms, support is %t", (now - heard).Milliseconds(), pause.Milliseconds(), got)
+			}
+		}
+	}
+}
+
+// One heartbeat excuses one late tick, so a process that is always late detects a failure.
+func TestDetectorWithOnlyLateTicks(t *testing.T) {
+	for _, pause := range []Mono{tenth * 3 / 2, 3 * tenth, 30 * tenth} {
+		d := stableDetector("b", func(*Beat) {})
+		for tick := range Mono(10) {
+			d.Step(Clock{Now: 10*tenth + tick*pause})
+		}
+		if suspects := d.Suspects(); len(suspects) != 2 {
+			t.Errorf("with a tick every %d ms, the suspects are %v", pause.Milliseconds(), suspects)
+		}
+	}
+}

@@ -142,6 +142,8 @@ func TestPinnedSeeds(t *testing.T) {
 		7000024856: func(s Stats) int { return s.BrokenPromises },
 		// A sync fails while its stream is canceled, and the other node is wiped.
 		42512: func(s Stats) int { return s.Restarts },
+		// A voter reads a heartbeat at the end of a short pause.
+		7000048934: func(s Stats) int { return s.Elections },
 	} {
 		if r := Run(configForSeed(seed), 0); r.Err != nil {
 			t.Error(Shrink(r, 200, 60).Report())
