@@ -164,7 +164,10 @@ func TestUpdateShrinksAndGrowsAgain(t *testing.T) {
 		t.Errorf("the last member must keep its peers: %+v, %v", last, err)
 	}
 	s.update("a=192.0.2.11 c=192.0.2.14 -b -w")
-	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14")
+	back := s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14")
+	if !strings.Contains(fmt.Sprint(back.Warnings), "b had left") {
+		t.Errorf("warnings: %q", back.Warnings)
+	}
 	s.expect("b/repld.yml", "# only on b")
 	for _, node := range []string{"a", "b", "c"} {
 		if c := s.load(node); c.Failover.Mode != "automatic" || c.Token.Store != config.StoreRaft {
@@ -250,6 +253,18 @@ func TestUpdateKeepsTokenStoreWithoutWitness(t *testing.T) {
 	s.update("a=192.0.2.11 b=192.0.2.12 c=192.0.2.14 -w")
 	s.expect("a/repld.yml", "store: raft")
 	s.expect("c/repld.yml", "store: raft")
+}
+
+func TestUpdateWarnsThatWitnessChangesTokenStore(t *testing.T) {
+	s := saved{cluster(t, "a=192.0.2.11", "b=192.0.2.12", "c=192.0.2.14"), t}
+	noError(t, s.WriteFiles())
+	s.edit("abc", "", "mode: automatic", "mode: manual")
+	before := s.load("a").Token.Store
+	result := s.update("a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness -c")
+	if after := s.load("a").Token.Store; after == before ||
+		!strings.Contains(fmt.Sprint(result.Warnings), "now defaults to raft") {
+		t.Errorf("the store was %s and is %s, with the warnings %q", before, after, result.Warnings)
+	}
 }
 
 func TestUpdateKeepsEditedAddresses(t *testing.T) {
