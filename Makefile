@@ -223,7 +223,7 @@ test-azure: build $(AZURITE) ## the archive, a restore and log shipping on Azure
 
 .PHONY: redis-suite
 redis-suite: build ## run Redis' own test suite against a node (UNITS='unit/type/list')
-	@go run ./test/redissuite -bin bin $(UNITS)
+	@go run ./test/redissuite -bin bin $(if $(SHORT),-short) $(UNITS)
 
 sim: ## run SEEDS (2000) cluster simulations, starting at seed FROM (1), in two processes
 	@mkdir -p bin && go test $(ALL_TIERS) -c -o bin/sim.test ./test/sim

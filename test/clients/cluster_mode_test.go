@@ -22,6 +22,7 @@ import (
 //
 // Faults: P1 (SIGKILL of the active under cluster clients)
 func TestClusterMode(t *testing.T) {
+	testenv.Long(t)
 	counterPrograms := map[string][]string{
 		"go-redis": golang(t, "go-redis-cluster"),
 		"rueidis":  golang(t, "rueidis-cluster"),

@@ -24,6 +24,7 @@ import (
 // standby and a witness as the manual describes, fails over, and gets another standby. Jobs wait
 // across each step.
 func TestQueueFromRedisToCluster(t *testing.T) {
+	testenv.Long(t)
 	const password = "sesame"
 	t.Setenv("REDIS_PASSWORD", password)
 	sidekiq := queueLibrary{

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"repld/test/support/difftest"
+	"repld/test/support/testenv"
 )
 
 // TestConnections runs every check over every kind of connection (R25).
@@ -31,8 +32,8 @@ func TestConnections(t *testing.T) {
 // options returns the options of a run of random commands. Each kind has a seed of its own.
 func (d *deployment) options(commands int) difftest.Options {
 	return difftest.Options{
-		Seed: 1 + uint64(slices.Index(kinds, d.kind)), Commands: commands, Time: patience,
-		Executor: d.dialActive, Omit: d.differs,
+		Seed: 1 + uint64(slices.Index(kinds, d.kind)), Commands: testenv.Size(commands/2, commands),
+		Time: patience, Executor: d.dialActive, Omit: d.differs,
 	}
 }
 

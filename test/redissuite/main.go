@@ -34,8 +34,11 @@ var units = []string{
 	"unit/protocol", "unit/quit", "unit/pubsub", "unit/tracking", "unit/introspection", "unit/introspection-2", "unit/slowlog", "unit/info-command", "unit/other", "unit/pause",
 }
 
-// minPassed is the minimum number of passing tests in a full run. It detects tests that silently
-// stop running. docs/reference/compatibility.md quotes it.
+// slowUnits take half of the suite's time for a twentieth of its tests.
+var slowUnits = []string{"unit/type/list-3", "unit/hyperloglog", "unit/geo"}
+
+// minPassed is the minimum number of passing tests, also with -short. It detects tests that
+// silently stop running. docs/reference/compatibility.md quotes it.
 const minPassed = 1650
 
 // unitTimeout bounds the run of one unit (R12).
@@ -49,6 +52,7 @@ func main() {
 	flag.StringVar(&o.memory, "memory", "/dev/shm", "folder for the nodes' data: tests write thousands of keys one by one, and each waits for its sync")
 	flag.StringVar(&o.only, "only", "", "only the tests with this name, or that /EXPRESSION matches")
 	flag.BoolVar(&o.all, "all", false, "show all that the suite says")
+	flag.BoolVar(&o.short, "short", false, "leave out the slowest units")
 	parallel := flag.Int("parallel", 2, "how many units run at a time")
 	flag.Usage = func() {
 		fmt.Fprintln(flag.CommandLine.Output(), "usage: suite [flags] [unit/type/list …]")
@@ -74,7 +78,7 @@ func main() {
 type options struct {
 	bin, cache, memory, only string
 	units                    []string
-	all                      bool
+	all, short               bool
 }
 
 // errSources means that no test ran.
@@ -91,7 +95,9 @@ func run(ctx context.Context, o options, parallel int) error {
 	}
 	next := make(chan string, len(o.units))
 	for _, u := range o.units {
-		next <- u
+		if !o.short || !slices.Contains(slowUnits, u) {
+			next <- u
+		}
 	}
 	close(next)
 	var all sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"repld/test/support/cluster"
+	"repld/test/support/testenv"
 )
 
 const serialPace = 5 * time.Millisecond
@@ -30,7 +31,7 @@ func TestSerial(t *testing.T) {
 			runSerialInit(t, topology, bin, budget, seed)
 		})
 	}
-	for _, name := range []string{"serial-witness", "serial-three"} {
+	for _, name := range testenv.Size([]string{"serial-three"}, []string{"serial-three", "serial-witness"}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log, table bytes.Buffer
