@@ -215,6 +215,9 @@ func (v *Voter) Run(ctx context.Context) error {
 				v.Clocks.SetSkew(skew)
 			}
 			z.reportQuiescedTime(step)
+			for range len(v.observations) { // a peer whose heartbeat is queued is not silent
+				step(<-v.observations)
+			}
 			if node, epoch, heard := v.o.Candidate.StreamActivity(); heard {
 				step(failover.TrafficHeard{Node: node, Epoch: epoch})
 			}
