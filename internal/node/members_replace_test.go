@@ -149,6 +149,53 @@ func testLaggedMemberStaysLagged(t *testing.T) {
 	}
 }
 
+func TestReplacingExcludedNodeWarns(t *testing.T) { bubble.Test(t, testReplacingExcludedNodeWarns) }
+func testReplacingExcludedNodeWarns(t *testing.T) {
+	c, a := withSpare(t, func(_ string, o *Options) { o.Sync.Members = []string{"a", "b", "d"} })
+	c.stop("c")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	var said string
+	_, err := admin.AddNode.Run(ctx, a.api(), admin.AddNodeRequest{Node: "d", Replaces: "c"},
+		func(e admin.Event) { said += e.Message })
+	if !strings.Contains(said, "sync.members excludes c, but d will count") {
+		t.Errorf("the command said %q, and ended with %v", said, err)
+	}
+}
+
+// A replacement that needs consent for the removal names a command that accepts it.
+func TestReplacementWithoutFailover(t *testing.T) { bubble.Test(t, testReplacementWithoutFailover) }
+func testReplacementWithoutFailover(t *testing.T) {
+	c := newCluster(t, 2, func(_ string, o *Options) {
+		onRaft(o)
+		o.Failover.Mode, o.Failover.Preferred = settings.FailoverAutomatic, "a"
+		o.Sync.Policy = settings.PolicyBlock
+	}, "a", "b", "c", "d")
+	c.start()
+	c.waitSettled(c.waitElected(0))
+	a := c.nodes["a"]
+	removeAnyway := func(node string) {
+		out := c.detach(node)
+		until(t, func() error {
+			_, err := a.remove(node, true)
+			return err
+		})
+		_ = mustReceive(t, out.ended, "the end of a removed node")
+	}
+	removeAnyway("d")
+	c.disks["d"] = vfs.NewMem()
+	replace := admin.AddNodeRequest{Node: "d", Replaces: "c"}
+	replaced := a.startAdd(replace)
+	c.start("d")
+	err := mustReceive(t, replaced, "the refusal")
+	if !strings.Contains(fmt.Sprint(err), "node remove c --without-failover --group default") {
+		t.Fatal(err)
+	}
+	removeAnyway("c")
+	_, err = admin.AddNode.Run(t.Context(), a.api(), replace, ignore)
+	requireNoError(t, err)
+}
+
 // A held member of a shard is removed only after its release.
 func TestHeldMemberIsNotRemoved(t *testing.T) { bubble.Test(t, testHeldMemberIsNotRemoved) }
 func testHeldMemberIsNotRemoved(t *testing.T) {

@@ -30,6 +30,11 @@ func (c *Manager) AddNode(ctx context.Context, req admin.AddNodeRequest, emit fu
 		emit(admin.Event{Message: fmt.Sprintf(`%s may join: unless it is running, start it with `+
 			`an empty data directory and join: ["%s"]`, req.Node, strings.Join(r.Join, `", "`))})
 	}
+	if c.ExcludedFromSync(r.Replaces) && slices.Contains(r.Sync.Members, r.Node) {
+		emit(admin.Event{Message: fmt.Sprintf("warning: sync.members excludes %[1]s, but %[2]s "+
+			"will count toward sync.k; to exclude it too, list %[2]s under peers but not in "+
+			"sync.members on each node, and restart them", r.Replaces, r.Node)})
+	}
 	if req.Replaces != "" {
 		if err := c.removeReplaced(ctx, req, emit); err != nil {
 			return r, err

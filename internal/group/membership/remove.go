@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -105,7 +106,14 @@ func (c *Manager) checkFailoverAfterRemoval(ctx context.Context, req admin.Remov
 	after, why := successors(p)
 	r.Successors = after
 	if len(after) == 0 && len(before) > 0 && !req.WithoutFailover {
-		refuse("after the removal, no node could take over from %s (currently %s can): %s; to remove the node anyway, use --without-failover", c.Node, strings.Join(before, " or "), strings.Join(why, "; "))
+		remedy := "use --without-failover"
+		if req.ReplacedBy != "" { // node replace has no such flag
+			remedy = fmt.Sprintf("run replctl node remove %s --without-failover --group %s, "+
+				"and repeat this command", req.Node, c.Group)
+		}
+		refuse("after the removal, no node could take over from %s (currently %s can): %s; "+
+			"to remove the node anyway, %s",
+			c.Node, strings.Join(before, " or "), strings.Join(why, "; "), remedy)
 	}
 }
 

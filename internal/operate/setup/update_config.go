@@ -110,19 +110,30 @@ func (u *updater) updateNames(doc *document) {
 		}
 		switch {
 		case key == "sync.members":
-			names := valuesOf(s.value)
-			for _, m := range u.Members { // a node that joins enters the sync set
-				if entryNamed(doc.get("peers"), m.Name) == nil && !slices.Contains(names, m.Name) {
-					names = append(names, m.Name)
-				}
-			}
-			doc.set(s.key, listOf(slices.DeleteFunc(names, lacksData)))
+			u.updateSyncMembers(doc, s.key, valuesOf(s.value), lacksData)
 		case key == "failover.preferred" && s.value.Value != "" && lacksData(s.value.Value):
 			u.warn("%s was removed with its take_back, because %s has left", s.key, s.value.Value)
 			doc.set(s.key, nil)
 			doc.set(s.key[:len(s.key)-len(key)]+"failover.take_back", nil)
 		}
 	}
+}
+
+// updateSyncMembers follows the cluster, in which a data node that joins enters the sync set. It
+// warns if more nodes may then acknowledge a write than the operator had listed.
+func (u *updater) updateSyncMembers(doc *document, key string, listed []string, lacksData func(string) bool) {
+	names := slices.DeleteFunc(slices.Clone(listed), lacksData)
+	for _, m := range u.Members {
+		joined := entryNamed(doc.get("peers"), m.Name) == nil
+		if joined && len(listed) > 0 && !lacksData(m.Name) && !slices.Contains(names, m.Name) {
+			names = append(names, m.Name)
+			u.warn("%s now includes %s; delete it there if it must not count toward sync.k", key, m.Name)
+		}
+	}
+	if len(names) == 0 && len(listed) > 0 {
+		u.warn("%s was removed, because its nodes have left; all others count toward sync.k", key)
+	}
+	doc.set(key, listOf(names))
 }
 
 // updateOwnAddress follows replctl node set-address, which does not concern clients.

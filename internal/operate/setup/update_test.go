@@ -136,12 +136,23 @@ func TestUpdateKeepsEdits(t *testing.T) {
 	s.expect(RemovedDir+"/b/repld.yml", "node: b")
 	s.expect(appSettings, "POOL=5\n", "REDIS_NODES=192.0.2.11:6379,192.0.2.14:6379\n",
 		"REDIS_SENTINELS=192.0.2.11:26379,192.0.2.14:26379,192.0.2.13:26379\n")
-	if len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "failover.preferred") {
+	if all := fmt.Sprint(result.Warnings); len(result.Warnings) != 2 ||
+		!strings.Contains(all, "failover.preferred") || !strings.Contains(all, "now includes d") {
 		t.Errorf("warnings: %q", result.Warnings)
 	}
 	added, err := AddNode("shop", s.Dir, Node{Name: "e", Host: "192.0.2.15"})
 	if err != nil || added.Differing != nil || slices.Contains(s.load("e").Join, "192.0.2.12:7600") {
 		t.Errorf("%v differ, %v:\n%s", added.Differing, err, s.read("e/repld.yml"))
+	}
+}
+
+func TestUpdateWarnsOfEmptiedSyncMembers(t *testing.T) {
+	s := newSaved(t, 0)
+	const staying = "a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness"
+	s.update(staying + " c=192.0.2.14 e=192.0.2.15")
+	s.edit("abcew", "sync: {members: [c, e]}\n")
+	if r := s.update(staying + " -c -e"); !strings.Contains(fmt.Sprint(r.Warnings), "sync.members") {
+		t.Errorf("warnings: %q", r.Warnings)
 	}
 }
 
