@@ -18,7 +18,7 @@ ip link set lo up
 hostname guest
 echo '127.0.0.1 localhost guest' >/etc/hosts
 echo 'root:x:0:0::/tmp:/bin/sh' >/etc/passwd
-export PATH=/bin HOME=/tmp CI=true REPLD_BIN=/src/bin
+export PATH=/bin HOME=/tmp CI=true
 uname -srm
 
 # check DIR COMMAND... runs a test program in its package's directory.
@@ -31,10 +31,12 @@ check() {
 }
 
 failed=
+export REPLD_BIN=/src/bin
 check test/demo env DEMO=1 /src/bin/demo.test -test.run TestFailoverDemo
 [ -n "$failed" ] || tail -n 4 /output
 # The golden data of all formats was written on amd64.
 check test/e2e /src/bin/e2e.test -test.parallel 1 -test.run 'TestGolden(Cluster|States)$'
+unset REPLD_BIN # the tests of the configuration would take it for a misspelled setting
 while read -r package; do
 	check "$package" env GOGC=400 ./arm64.test -test.short </dev/null
 done </src/packages
