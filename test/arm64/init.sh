@@ -12,8 +12,8 @@ ln -s /dev/fd/1 /dev/stdout
 depmod
 modprobe -a virtio_pci virtio_blk
 mount -t ext4 /dev/vda /src
-mkdir /src/.tmp
-mount -o bind /src/.tmp /tmp
+mkdir /src/bin/tmp
+mount -o bind /src/bin/tmp /tmp
 ip link set lo up
 hostname guest
 echo '127.0.0.1 localhost guest' >/etc/hosts
@@ -38,7 +38,7 @@ check test/demo env DEMO=1 /src/bin/demo.test -test.run TestFailoverDemo
 check test/e2e /src/bin/e2e.test -test.parallel 1 -test.run 'TestGolden(Cluster|States)$'
 unset REPLD_BIN # the tests of the configuration would take it for a misspelled setting
 while read -r package; do
-	check "$package" env GOGC=400 ./arm64.test -test.short </dev/null
+	check "$package" env GOGC=400 "/src/bin/tests/$package.test" -test.short </dev/null
 done </src/packages
 [ -n "$failed" ] || echo 'all tests have passed'
 poweroff -f

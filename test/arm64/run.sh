@@ -30,7 +30,7 @@ install "$out/debian/usr/bin/redis-cli" "$out/initrd/bin/"
 (cd "$out/debian" && find lib usr/lib -name 'virtio*.ko' -o -name '*.so.*' | cpio --quiet -pd ../initrd)
 (cd "$out/initrd" && find . | cpio --quiet -o -H newc >../initrd.img)
 
-# The disk has the source, for the tests' files, and each package's tests in its directory.
+# The disk has the source, for the tests' files. The tests of the source skip bin.
 export GOOS=linux GOARCH=arm64
 disk=$out/disk
 mkdir -p "$disk"
@@ -38,7 +38,7 @@ git ls-files -z --cached --others --exclude-standard | cpio --quiet -0 -pd "$dis
 echo "compiling for arm64"
 go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:-./...}" |
 	sed 's,^repld/,,' | tee "$disk/packages" |
-	xargs -I {} go test -vet=off -ldflags=-s -c -o "$disk/{}/arm64.test" ./{}
+	xargs -I {} go test -vet=off -ldflags=-s -c -o "$disk/bin/tests/{}.test" ./{}
 go build -o "$disk/bin/" ./cmd/repld ./cmd/replctl
 go test -tags "$TAGS,e2e" -vet=off -c -o "$disk/bin/" ./test/demo ./test/e2e
 mkfs.ext4 -qF -d "$disk" "$out/disk.img" 16G
