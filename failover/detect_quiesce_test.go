@@ -125,3 +125,16 @@ func TestDetectorWithOnlyLateTicks(t *testing.T) {
 		}
 	}
 }
+
+// A pause of any length counts as maxStep intervals of a silence that began before it.
+func TestDetectorDiscountsOwnPause(t *testing.T) {
+	d, now := stableDetector("b", func(*Beat) {}), 100*tenth
+	d.Step(Clock{Now: 11 * tenth})
+	for silence := (1 + maxStep) * tenth; silence <= 5*tenth; silence += tenth {
+		d.Step(Clock{Now: now})
+		if suspects := d.Suspects(); (suspects != nil) != (silence == 5*tenth) {
+			t.Errorf("after %d ms of silence, the suspects are %v", silence.Milliseconds(), suspects)
+		}
+		now += tenth
+	}
+}
