@@ -116,7 +116,7 @@ bench-newer: bench-tool $(NEWER) ## cached SET and GET, compared with Redis 8 an
 	$(BENCHRUN) -systems repld,redis8,valkey9,repld1,redis8-1,valkey9-1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
 KVROCKS := bin/others/kvrocks@2.14
-bench-large bench-large-values bench-aging bench-commands: export PATH := $(CURDIR)/$(KVROCKS)/bin:$(PATH)
+export PATH := $(CURDIR)/$(KVROCKS)/bin:$(PATH)
 
 bench-large: bench-tool $(KVROCKS) ## 5 M keys and 40 MiB of cache, compared with Kvrocks, which micromamba installs
 	$(BENCHRUN) -large compare -systems repld,kvrocks -keys 5000000 -value 200 -seconds 8 $(BENCH)
