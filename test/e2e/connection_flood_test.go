@@ -27,8 +27,7 @@ var (
 
 // TestConnectionFlood floods every port of the active with unauthenticated connections from many
 // addresses. They stay silent, or leave a request or handshake unfinished. Local clients must keep
-// working, no failover may occur, and memory and log output must stay bounded. The figures in
-// tools/bench/RESULTS.md come from:
+// working, no failover may occur, and memory and log output must stay bounded. For a larger flood:
 //
 //	make test-e2e PKG=./test/e2e RUN=TestConnectionFlood TESTFLAGS='-flood 10000 -flood-for 10s'
 //

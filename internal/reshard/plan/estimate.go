@@ -9,8 +9,7 @@ import (
 	"repld/internal/reshard/protocol"
 )
 
-// Rates that an estimate assumes for each source, from make bench-reshard; see
-// tools/bench/RESULTS.md.
+// Rates that an estimate assumes for each source, a little below those in tools/bench/RESULTS.md.
 // The first limits the copy of large values, and the second that of small keys.
 const (
 	assumedBytesPerSecond = 7 << 20
