@@ -32,7 +32,7 @@ func endingReasons() []ending.Reason {
 }
 
 const (
-	probeWrite = "INCRBY n 77\r\n"
+	probeWrite = "INCRBY n 7777777\r\n"
 	probePop   = "BLPOP q 0\r\n"
 	// lateWrite arrives after the reason was recorded.
 	lateWrite = "SET late 1\r\n"
@@ -113,14 +113,15 @@ type endingRun struct {
 	m *endingModel
 	s *Session
 
-	release    func() // nil unless the session is obstructed
-	waits      int    // that have begun
-	actions    map[action]bool
-	replies    string
-	lastState  conn.State
-	recorded   bool
-	obstructed bool // when the reason was recorded
-	hadEffect  bool // then, once a request in flight had arrived
+	release     func() // nil unless the session is obstructed
+	waits       int    // that have begun
+	actions     map[action]bool
+	replies     string
+	lastState   conn.State
+	recorded    bool
+	beforeInput bool // it was recorded before the session took any command
+	obstructed  bool // when the reason was recorded
+	hadEffect   bool // then, once a request in flight had arrived
 }
 
 func (m *endingModel) run(c endingPlan) *endingRun {
@@ -160,6 +161,9 @@ func (r *endingRun) drive() {
 		s.Input().Feed(probe)
 		probe = nil
 	}
+	r.point()
+	r.beforeInput = r.recorded
+	s.prepareBatch() // so that the next point lies within the first Step
 	for late := []byte(lateWrite); ; {
 		r.point()
 		r.lastState = s.Step(ctx)
@@ -298,7 +302,7 @@ func (r *endingRun) fault() string {
 		atOnce   = slices.Contains(closedAtOnce, r.reason)
 		effect   = r.hasEffect()
 		late     = effect && !r.hadEffect
-		answered = strings.Contains(r.replies, ":77\r\n") || strings.Contains(r.replies, "job\r\n")
+		answered = strings.Contains(r.replies, ":7777777\r\n") || strings.Contains(r.replies, "job\r\n")
 		mustRun  = byClient && r.probe == probeWrite && !r.refused && !(r.holds && r.obstructed)
 	)
 	switch {
@@ -308,6 +312,8 @@ func (r *endingRun) fault() string {
 		return "a message was answered and not delivered, or the reverse"
 	case late && atOnce:
 		return "a command has run after the connection was closed"
+	case r.beforeInput && !byClient && effect:
+		return "a command was started after the connection was closed"
 	case late && r.probe == probePop:
 		return "an element was taken after the client had left"
 	case late && r.standby && !byClient:
