@@ -99,10 +99,17 @@ func TestSlowStandbyReturnsUnderLoad(t *testing.T) {
 		heal := disks.hang(t, "b", logFiles)
 		requireNoError(t, a.set("alone", "1"))
 		disks.onSync("b", logFiles, faultfs.Slow(300*time.Millisecond))
+		a.writeFor(time.Second)
+		without := a.nodeStatus().Sync
 		heal()
 		a.writeFor(4 * time.Second)
 		if set := a.nodeStatus().Sync; set.K != 1 {
 			t.Errorf("the set is %v: %s", set, a.alarm(syncset.AlarmDegraded))
+		}
+		// Some write now waits for b at all times, but none for long.
+		a.writeFor(6 * time.Second)
+		if set := a.nodeStatus().Sync; set.Version != without.Version+1 {
+			t.Errorf("the set has changed %d times, want once", set.Version-without.Version)
 		}
 	})
 }

@@ -11,7 +11,7 @@ var healthMutants = []Mutant{
 		File:    "internal/group/syncset/manager.go",
 		Find:    "s.commitWait(at) >= s.o.ShrinkAfter",
 		Replace: "s.commitWait(at) > 0",
-		Layers:  layers(nodeTests.only("TestHungStandbyLeaves"))},
+		Layers:  layers(nodeTests.only("TestSlowStandbyReturns"))},
 	{Name: "health-slow-standby-never-returns", Rule: "R36",
 		File:    "internal/group/syncset/absence.go",
 		Find:    "min(usual, s.o.ShrinkAfter/2)",
