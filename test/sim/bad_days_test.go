@@ -83,20 +83,30 @@ func TestSwitchoverFromSlowDiskBeatsItsAbsence(t *testing.T) {
 	}
 }
 
+// pauseNearElection bounds the pause of writes if the round trip is within 100 ms of Raft's
+// election timeout. A distant leader of the token log then steps down by chance, and can win again.
+// Each time delays the change of the sync set by up to 7 s, and no seed fixes Raft's timers.
+const pauseNearElection = 30 * time.Second
+
+// checkWritesContinue runs a bad day on a pair, whose active must keep its role.
+func checkWritesContinue(t *testing.T, harm func(*badDay), longestPause time.Duration) Service {
+	t.Helper()
+	s := measure(t, BadDay{Nodes: 2, Length: longestPause + 16*time.Second, harm: harm})
+	if s.LongestPause > longestPause || s.Epochs > 0 {
+		t.Error("writes did not continue")
+	}
+	return s
+}
+
 // R30
 func TestActiveOutlastsChangingStandby(t *testing.T) {
 	const ms = time.Millisecond
-	for name, harm := range map[string]func(*badDay){
-		"fails while returning": standbyFailsWhileReturning,
-		"rising round trip":     distantStandby(200*ms, 380*ms, 630*ms),
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := measure(t, BadDay{Nodes: 2, Length: 25 * time.Second, harm: harm})
-			if s.LongestPause > 10*time.Second || s.Epochs > 0 {
-				t.Error("writes did not continue")
-			}
-		})
-	}
+	t.Run("fails while returning", func(t *testing.T) {
+		checkWritesContinue(t, standbyFailsWhileReturning, 9*time.Second)
+	})
+	t.Run("rising round trip", func(t *testing.T) {
+		checkWritesContinue(t, distantStandby(200*ms, 380*ms, 630*ms), pauseNearElection)
+	})
 }
 
 // R14, R30: a standby is either in time for the lease or outside the sync set.
@@ -108,16 +118,9 @@ func TestWritesContinueAtEveryRoundTrip(t *testing.T) {
 		t.Run(roundTrip.String(), func(t *testing.T) {
 			longestPause := 9 * time.Second
 			if (roundTrip - raftElection).Abs() < 100*time.Millisecond {
-				// The distant leader of the token log now steps down by chance, and can win again.
-				// Each time delays the change of the sync set by up to 7 s. No seed fixes Raft's
-				// timers.
-				longestPause = 30 * time.Second
+				longestPause = pauseNearElection
 			}
-			length := longestPause + 16*time.Second
-			s := measure(t, BadDay{Nodes: 2, Length: length, harm: distantStandby(roundTrip)})
-			if s.LongestPause > longestPause || s.Epochs > 0 {
-				t.Error("writes did not continue")
-			}
+			s := checkWritesContinue(t, distantStandby(roundTrip), longestPause)
 			out := strings.Contains(s.Alarms, "is out until it answers")
 			if out != (roundTrip > maxRoundTrip) {
 				t.Errorf("the standby is out: %t", out)
