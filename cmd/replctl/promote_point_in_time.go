@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"repld/internal/base/plural"
-	"repld/internal/group/history/predicate"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 

@@ -17,7 +17,7 @@ type (
 		*stateReplacer
 		internalWrites
 	}
-	historyHost struct {
+	salvageHost struct {
 		*nodeRole
 		internalWrites
 	}

@@ -23,6 +23,7 @@ import (
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
+	"repld/internal/group/salvage"
 	"repld/internal/group/standbylease"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
@@ -150,6 +151,7 @@ type Group struct {
 	Archiver *archiving.Archiver
 	Comparer *archiving.Comparer
 	History  *history.History
+	Salvage  *salvage.Service
 	Drills   *drill.Runner
 
 	// Parts.

@@ -22,6 +22,7 @@ import (
 	"repld/internal/group/origin"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
+	"repld/internal/group/salvage"
 	"repld/internal/group/store"
 	"repld/internal/group/verify"
 	"repld/internal/group/writes"
@@ -176,28 +177,32 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		Events: g.events,
 		Logger: g.logger,
 	})
+	others := func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) }
 	g.History = history.New(history.Options{
+		Node: o.Name, Others: others, Log: g.Log, Events: g.events, Peers: g.Peers,
+		Now: g.clocks.Now, Applied: g.State.Applied,
+		Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
+	})
+	g.Salvage = salvage.New(salvage.Options{
 		Node:        o.Name,
-		Others:      func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) },
+		Others:      others,
 		FS:          o.FS,
 		DivergedDir: g.Path(store.DivergedDir),
 		Log:         g.Log,
 		Now:         g.clocks.Now,
 		Applied:     g.State.Applied,
-		Tenures:     func() []failover.Tenure { return g.Fence.State().Tenures },
-		Events:      g.events,
 		Peers:       g.Peers,
-		Group:       historyHost{g.Self, internalWrites{g.Seq}},
+		Group:       salvageHost{g.Self, internalWrites{g.Seq}},
 		Slots:       o.Slots,
 		Logger:      g.logger,
-		Archive:     g.historyArchive(),
+		Archive:     g.salvageArchive(),
 		HistoryID:   func() string { return g.Members.Get().HistoryID() },
 		Restored:    o.Archive.Restored,
 		LogLimit:    g.Store.SalvageLimit,
 
 		DiskHeadroom: o.headroom(),
 	})
-	g.Store.RetainLogForSalvage(g.History.NeededLog)
+	g.Store.RetainLogForSalvage(g.Salvage.NeededLog)
 	g.Roles = peers.NewRoleTracker(g.profiler.profile, g.Peers, func(peer string) bool { return !g.o.IsWitness(peer) },
 		g.o.Heartbeat.Epochs)
 	g.Gate = g.newWriteGate()
@@ -305,8 +310,8 @@ func (g *builder) currentMembers() failover.Roster {
 	return all.Without(g.Members.Get().Left...)
 }
 
-// historyArchive returns nil if the group has no archive.
-func (g *builder) historyArchive() history.Archive {
+// salvageArchive returns nil if the group has no archive.
+func (g *builder) salvageArchive() salvage.Archive {
 	if !g.o.Archive.Enabled() {
 		return nil
 	}

@@ -91,7 +91,7 @@ func (g *builder) bindReporter() {
 		Load:              g.node.Load,
 		ResidentMemory:    g.node.ResidentMemory,
 		History:           new(api.LoadHistory),
-		SalvageLog:        g.History.LogStatus,
+		SalvageLog:        g.Salvage.LogStatus,
 		Backlogs:          g.jobs.Backlogs,
 		CertificateExpiry: g.node.CertificateExpiry,
 	}
@@ -127,6 +127,7 @@ func (g *builder) bindHandlers() {
 		Commit:      g.Commit,
 		Hold:        g.Hold,
 		History:     g.History,
+		Salvage:     g.Salvage,
 		Archiver:    g.Archiver,
 		Seeder:      g.seeder,
 		Shipper:     g.ship,

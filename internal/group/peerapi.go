@@ -30,6 +30,7 @@ func (g *builder) newPeerHandler() http.Handler {
 	g.successor.RegisterHandlers(mux)
 	g.verifier.RegisterHandlers(mux)
 	g.History.RegisterHandlers(mux)
+	g.Salvage.RegisterHandlers(mux)
 	mux.HandleFunc("POST "+peers.PathReplace,
 		peers.JSONHandler(func(ctx context.Context, r peers.ReplaceStateRequest) (none struct{}, err error) {
 			return none, g.Replacer.ReplaceState(ctx, r.Reason, r.RequestedBy)

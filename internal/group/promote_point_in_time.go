@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"repld/failover"
-	"repld/internal/group/history/predicate"
 	"repld/internal/group/promoteplan"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 

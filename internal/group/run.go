@@ -40,7 +40,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		g.o.DiskHealthTask(&g.PeerPositions.Disk, g.Log, g.Voter, g.Alarms),
 		{Name: "archiver", Run: g.Archiver.Run},
 		{Name: "scheduled backups", Run: g.Archiver.RunSchedule},
-		{Name: "undone writes", Run: g.History.Run},
+		{Name: "undone writes", Run: g.Salvage.Run},
 		{Name: "archive comparison", Run: g.Comparer.Run},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "checkpoint digests", Run: g.Store.RunDigests},

@@ -60,8 +60,8 @@ func (g *builder) newExpirer() *expiry.Expirer {
 		Suspended:     g.importer.ExpirySuspended,
 		Remove:        g.notifier.expireKey,
 		FieldsRemoved: g.notifier.fieldsExpired,
-		Retained:      g.History.RetainedRows,
-		KnowsRetained: g.History.KnowsRetainedRows,
+		Retained:      g.Salvage.RetainedRows,
+		KnowsRetained: g.Salvage.KnowsRetainedRows,
 	})
 }
 

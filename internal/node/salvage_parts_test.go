@@ -18,7 +18,7 @@ func (m *testNode) salvageInParts(t *testing.T, req admin.SalvageRequest) admin.
 	preview := req
 	preview.Apply = false
 	whole := m.salvage(t, preview)
-	h := m.group.History
+	h := m.group.Salvage
 	defer func(usual int64) { h.PartBytes = usual }(h.PartBytes)
 	h.PartBytes = 256
 	divided := m.salvage(t, req)
@@ -76,7 +76,7 @@ func TestSalvageDoesNotRereadForEachPart(t *testing.T) {
 
 		disk.Record()
 		countReads := func(parts int64) (reads int) {
-			n.group.History.PartBytes = keys * int64(len(value)) / parts
+			n.group.Salvage.PartBytes = keys * int64(len(value)) / parts
 			start := len(disk.Trace())
 			r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name})
 			if r.Apply != keys || r.Conflicts != 1 {

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
-	"repld/internal/group/history"
 	"repld/internal/group/peers"
+	"repld/internal/group/salvage"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 )
@@ -64,7 +64,7 @@ func expectNoDataAccess(t *testing.T, w *Witness) {
 		}
 		_ = s.Close()
 	}
-	for _, path := range []string{peers.PathFrames + "?lsn=0&hash=0&to=1", history.PeerSuffix + "x", peers.PathAdmin + admin.LogFrames.Path, peers.PathAdmin + admin.DivergedSuffixes.Path, peers.PathAdmin + admin.PathEvents} {
+	for _, path := range []string{peers.PathFrames + "?lsn=0&hash=0&to=1", salvage.PeerSuffix + "x", peers.PathAdmin + admin.LogFrames.Path, peers.PathAdmin + admin.DivergedSuffixes.Path, peers.PathAdmin + admin.PathEvents} {
 		r, err := w.peers.Get(t.Context(), "a", path)
 		var refused *peers.Error
 		if !errors.As(err, &refused) || refused.Status != http.StatusForbidden {

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/group/history/predicate"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 	"repld/wal"

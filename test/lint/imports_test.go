@@ -25,6 +25,7 @@ var levels = [][]string{
 	{"snapshot", "failover", "internal/kv", "internal/operate"},
 	{"replicate", "internal/collection", "internal/archive"},
 	{"internal/redis"},
+	{"internal/recovery"},
 	{"internal/group", "internal/migrate", "internal/reshard"},
 	{"internal/sharding"},
 	{"internal/restore"},
@@ -47,24 +48,29 @@ var layers = map[string][]string{
 	"internal/redis":      {"internal/lua", "internal/base", "wal", "internal/kv", "internal/collection"},
 	"internal/operate":    {"internal/base", "wal"},
 	"internal/archive":    {"internal/base", "wal", "failover", "internal/kv"},
-	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive"},
+	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive", "internal/recovery"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
+	"internal/recovery": {
+		"internal/base", "wal", "snapshot", "internal/kv", "internal/operate", "internal/archive",
+		"internal/redis/glob",
+	},
 	"internal/restore": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/operate",
 		"internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard/protocol",
+		"internal/recovery",
 	},
 	"internal/inspect": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis/glob",
 		"internal/operate", "internal/archive", "internal/group", "internal/reshard/protocol",
-		"internal/restore/builder",
+		"internal/restore/builder", "internal/recovery",
 	},
 	"test/torture": {"internal/base", "wal", "failover", "internal/kv", "internal/operate"},
 	"cmd": {"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/collection", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/node",
 		"internal/sharding", "internal/migrate", "internal/reshard", "internal/inspect",
-		"internal/restore", "test/torture"},
+		"internal/restore", "internal/recovery", "test/torture"},
 }
 
 // nonProduct lists the layers that the product must not import.

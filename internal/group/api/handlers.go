@@ -10,6 +10,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/history"
 	"repld/internal/group/membership"
+	"repld/internal/group/salvage"
 	"repld/internal/group/store"
 	"repld/internal/group/switchover"
 	"repld/internal/group/verify"
@@ -45,6 +46,7 @@ type Handlers struct {
 	Commit   *writes.CommitTracker
 	Hold     Hold
 	History  *history.History
+	Salvage  *salvage.Service
 	Archiver *archiving.Archiver
 	Seeder   *archiving.Seeder
 	Shipper  *archiving.Shipper // nil without log shipping
@@ -88,7 +90,7 @@ func (h *Handlers) NewServer(logger *slog.Logger) *admin.Server {
 	admin.CheckReceipt.Handle(s, h.checkReceipt)
 	admin.Drill.Handle(s, h.drill)
 	admin.HoldReplay.Handle(s, h.holdReplay)
-	admin.Salvage.Handle(s, h.History.Salvage)
+	admin.Salvage.Handle(s, h.Salvage.Salvage)
 	admin.Salvage.Intercept(s, h.aroundSalvage)
 	admin.Backup.Handle(s, h.backup)
 	admin.Checkpoints.Handle(s, h.checkpoints)
@@ -106,7 +108,7 @@ func (h *Handlers) NewServer(logger *slog.Logger) *admin.Server {
 	admin.EpochHistory.Handle(s, func(ctx context.Context, of admin.Scope) ([]admin.Epoch, error) {
 		return h.History.Epochs(ctx, of.Local)
 	})
-	admin.DivergedSuffixes.Handle(s, h.History.Suffixes)
+	admin.DivergedSuffixes.Handle(s, h.Salvage.Suffixes)
 	admin.LogFrames.Handle(s, func(_ context.Context, r admin.LogRange) ([]admin.LogFrame, error) {
 		return h.History.DescribeFrames(r.From, r.To)
 	})

@@ -4,14 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 
+	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
 const peerReceipt = "/peer/v1/receipt" // POST: check a receipt against this node's history
+
+// RegisterHandlers registers the peer calls of this package on mux.
+func (h *History) RegisterHandlers(mux *http.ServeMux) {
+	mux.HandleFunc("POST "+peerReceipt, peers.JSONHandler(h.checkLocalReceipt))
+}
 
 // Receipt implements backend.ReceiptChecker.
 func (h *History) Receipt(lsn wal.LSN) (wal.Position, error) {

@@ -9,9 +9,9 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
-	"repld/internal/group/history/predicate"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 

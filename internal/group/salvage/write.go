@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -34,7 +34,7 @@ const (
 )
 
 // decideAndWrite gives the keys of a unit their verdicts and, if that is asked for, writes them.
-func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
+func (s *job) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 	held := map[kv.ID]bool{}
 	for _, k := range u {
 		t.SelectDB(k.Database)
@@ -76,7 +76,7 @@ func (s *salvage) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 }
 
 // findOrphanedRows sets k.older.orphaned. The rows of a key that has expired or was evicted stay
-// until they are swept, which [History.RetainedRows] delays.
+// until they are swept, which [Service.RetainedRows] delays.
 func (k *netEffect) findOrphanedRows(t *kv.Txn) error {
 	k.older.orphaned = false
 	if k.complete || !k.meta || k.older.written {
@@ -93,7 +93,7 @@ func (k *netEffect) findOrphanedRows(t *kv.Txn) error {
 }
 
 // skippedReason names the kinds of changes that this run does not reapply.
-func (s *salvage) skippedReason() string {
+func (s *job) skippedReason() string {
 	switch {
 	case s.suffix.fork != s.suffix.from:
 		return reasonOtherRange
@@ -107,7 +107,7 @@ func (s *salvage) skippedReason() string {
 
 // decideVerdict gives one key its verdict. available says that it can have the rows of
 // k.entry.Rows, and linked that its unit has other keys, which rely on this one being unchanged.
-func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
+func (s *job) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) error {
 	same, err := k.matchesStored(t)
 	sweeping := false // rows are written as they are stored, so none may be in a removed range
 	if err == nil && !k.complete {
@@ -160,7 +160,7 @@ func (s *salvage) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool)
 }
 
 // misplaced says why the key does not belong to this group, or returns "".
-func (s *salvage) misplaced(k *netEffect) string {
+func (s *job) misplaced(k *netEffect) string {
 	switch {
 	case s.o.Slots != nil && k.Database != 0: // the suffix can be older than cluster mode
 		return reasonDatabase

@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -46,7 +46,7 @@ func (k *netEffect) noteSkipped(empties bool) {
 // finds in the history which keys it must leave alone. Release 0.6.0 marks no record.
 const markSetting = "salvage"
 
-func (s *salvage) mark(t *kv.Txn) error { return t.StoreSetting(markSetting, s.suffix.to.String()) }
+func (s *job) mark(t *kv.Txn) error { return t.StoreSetting(markSetting, s.suffix.to.String()) }
 
 // recordWriter says what has written a record of the history.
 type recordWriter int
@@ -88,7 +88,7 @@ func checkResolution(req admin.SalvageRequest) error {
 
 // resolve decides again on a conflict that the operator has chosen to resolve, and writes the key
 // if write is set. It reports whether it has dealt with the key.
-func (s *salvage) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
+func (s *job) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	how := s.req.Resolve
 	if how == "" || !s.selectsKey(k.Name) {
 		return false, nil
@@ -149,7 +149,7 @@ func losesMovedValue(how admin.Resolution, unwrittenTarget bool, source kv.Entry
 
 // hasUnwrittenTarget reports whether a value of the key may have moved to one that is a conflict,
 // is not selected or is skipped.
-func (s *salvage) hasUnwrittenTarget(name keychange.Name) bool {
+func (s *job) hasUnwrittenTarget(name keychange.Name) bool {
 	return s.kept.has(name) || (s.dependents.has(name) && s.sources.has(name))
 }
 

@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"context"
@@ -25,9 +25,8 @@ const (
 )
 
 // RegisterHandlers registers the peer calls of this package on mux.
-func (h *History) RegisterHandlers(mux *http.ServeMux) {
-	mux.HandleFunc("GET "+PeerSuffix+"{name}", h.serveSuffix)
-	mux.HandleFunc("POST "+peerReceipt, peers.JSONHandler(h.checkLocalReceipt))
+func (sv *Service) RegisterHandlers(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+PeerSuffix+"{name}", sv.serveSuffix)
 }
 
 // suffix is a log range that the history lacks. A node has quarantined it, or the archive has it.
@@ -63,20 +62,20 @@ func (x suffix) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Re
 }
 
 // findSuffix looks for a suffix on the given node, in the archive, and on the other data nodes.
-func (h *History) findSuffix(ctx context.Context, node, name string) (suffix, error) {
-	x, firstErr := h.suffixOf(ctx, node, name)
+func (sv *Service) findSuffix(ctx context.Context, node, name string) (suffix, error) {
+	x, firstErr := sv.suffixOf(ctx, node, name)
 	if firstErr == nil {
 		return x, nil
 	}
-	undone, archiveErr := h.undone(ctx)
+	undone, archiveErr := sv.undone(ctx)
 	if u, found := archive.FindUndone(undone, name); found {
 		return archivedSuffix(u), nil
 	}
-	for _, other := range slices.Concat([]string{h.o.Node}, h.o.Others()) {
+	for _, other := range slices.Concat([]string{sv.o.Node}, sv.o.Others()) {
 		if other == node {
 			continue
 		}
-		if x, err := h.suffixOf(ctx, other, name); err == nil {
+		if x, err := sv.suffixOf(ctx, other, name); err == nil {
 			return x, nil
 		}
 	}
@@ -87,15 +86,15 @@ func (h *History) findSuffix(ctx context.Context, node, name string) (suffix, er
 }
 
 // suffixOf returns the suffix that a node has quarantined under name.
-func (h *History) suffixOf(ctx context.Context, node, name string) (suffix, error) {
-	if node == h.o.Node {
-		d, err := h.quarantined(name)
-		return h.localSuffix(d), err
+func (sv *Service) suffixOf(ctx context.Context, node, name string) (suffix, error) {
+	if node == sv.o.Node {
+		d, err := sv.quarantined(name)
+		return sv.localSuffix(d), err
 	}
 	var d wal.Diverged
 	ctx, cancel := context.WithTimeout(ctx, peerSuffixTimeout)
 	defer cancel()
-	resp, err := h.getSuffix(ctx, node, name)
+	resp, err := sv.getSuffix(ctx, node, name)
 	if err != nil {
 		return suffix{}, err
 	}
@@ -105,7 +104,7 @@ func (h *History) suffixOf(ctx context.Context, node, name string) (suffix, erro
 	}
 	x := quarantinedSuffix(node, d)
 	x.walk = func(ctx context.Context, fn func(*wal.Frame) error) error {
-		return h.walkPeerSuffix(ctx, x, name, fn)
+		return sv.walkPeerSuffix(ctx, x, name, fn)
 	}
 	return x, nil
 }
@@ -113,18 +112,18 @@ func (h *History) suffixOf(ctx context.Context, node, name string) (suffix, erro
 // peerSuffixTimeout limits the wait for a peer that may have a suffix.
 const peerSuffixTimeout = 30 * time.Second
 
-func (h *History) getSuffix(ctx context.Context, node, name string) (*http.Response, error) {
-	resp, err := h.o.Peers.Get(ctx, node, PeerSuffix+url.PathEscape(name))
+func (sv *Service) getSuffix(ctx context.Context, node, name string) (*http.Response, error) {
+	resp, err := sv.o.Peers.Get(ctx, node, PeerSuffix+url.PathEscape(name))
 	if err != nil {
 		return nil, fmt.Errorf("fetch quarantined records from %s: %w", node, err)
 	}
 	return resp, nil
 }
 
-func (h *History) walkPeerSuffix(
+func (sv *Service) walkPeerSuffix(
 	ctx context.Context, x suffix, name string, fn func(*wal.Frame) error,
 ) error {
-	resp, err := h.getSuffix(ctx, x.node, name)
+	resp, err := sv.getSuffix(ctx, x.node, name)
 	if err != nil {
 		return err
 	}
@@ -154,29 +153,29 @@ func ignoreStop(err error) error {
 
 // quarantined finds a local suffix by name. The name is untrusted, so only names from the directory
 // listing are opened.
-func (h *History) quarantined(name string) (wal.Diverged, error) {
-	saved, listErr := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
+func (sv *Service) quarantined(name string) (wal.Diverged, error) {
+	saved, listErr := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir)
 	for _, d := range saved {
-		if h.o.FS.PathBase(d.Path) == name {
+		if sv.o.FS.PathBase(d.Path) == name {
 			return d, nil
 		}
 	}
 	unknown := admin.UsageErrorf("node %s has no quarantined log range named %q; "+
-		"see replctl salvage list", h.o.Node, name)
+		"see replctl salvage list", sv.o.Node, name)
 	return wal.Diverged{}, errors.Join(unknown, listErr)
 }
 
-func (h *History) localSuffix(d wal.Diverged) suffix {
-	x := quarantinedSuffix(h.o.Node, d)
+func (sv *Service) localSuffix(d wal.Diverged) suffix {
+	x := quarantinedSuffix(sv.o.Node, d)
 	x.walk = func(_ context.Context, fn func(*wal.Frame) error) error {
-		return ignoreStop(wal.WalkDiverged(h.o.FS, d.Path, fn))
+		return ignoreStop(wal.WalkDiverged(sv.o.FS, d.Path, fn))
 	}
 	return x
 }
 
 // serveSuffix sends a suffix to a peer that runs a salvage.
-func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
-	d, err := h.quarantined(r.PathValue("name"))
+func (sv *Service) serveSuffix(w http.ResponseWriter, r *http.Request) {
+	d, err := sv.quarantined(r.PathValue("name"))
 	if err != nil {
 		peers.WriteError(w, http.StatusNotFound, err)
 		return
@@ -187,13 +186,13 @@ func (h *History) serveSuffix(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set(suffixMetadataHeader, string(about))
-	err = h.localSuffix(d).walk(r.Context(), func(f *wal.Frame) error {
+	err = sv.localSuffix(d).walk(r.Context(), func(f *wal.Frame) error {
 		if _, err := w.Write(f.Bytes); err != nil {
 			return archive.ErrStop
 		}
 		return nil
 	})
 	if err != nil { // the reader detects the missing frames
-		h.o.Logger.Error("failed to send quarantined records", "name", r.PathValue("name"), "error", err)
+		sv.o.Logger.Error("failed to send quarantined records", "name", r.PathValue("name"), "error", err)
 	}
 }

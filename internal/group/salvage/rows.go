@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -99,7 +99,7 @@ func (k *netEffect) recordExcluded(x excludedChange) {
 	}
 }
 
-func (s *salvage) selectsKey(name keychange.Name) bool {
+func (s *job) selectsKey(name keychange.Name) bool {
 	matches := func(pattern string) bool {
 		return pattern == "*" || glob.Match([]byte(pattern), []byte(name.Key), false)
 	}
@@ -109,7 +109,7 @@ func (s *salvage) selectsKey(name keychange.Name) bool {
 // excludesKey reports whether --except matches a change. Expiry follows from a write, so it is
 // excluded only together with the writes of its key. Any excluded write may have caused an
 // eviction.
-func (s *salvage) excludesKey(k *keychange.Key) bool {
+func (s *job) excludesKey(k *keychange.Key) bool {
 	if s.inOtherRange {
 		return true
 	}
@@ -124,7 +124,7 @@ func (s *salvage) excludesKey(k *keychange.Key) bool {
 
 // indirectExclusionFilter returns a test for the keys of a record that may have given their value
 // to a key whose write is excepted, or may be part of a rename of an excepted value.
-func (s *salvage) indirectExclusionFilter(keys []*keychange.Key) func(*keychange.Key) bool {
+func (s *job) indirectExclusionFilter(keys []*keychange.Key) func(*keychange.Key) bool {
 	write := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return !k.Deleted && s.excludesKey(k) })
 	moved := slices.ContainsFunc(keys, func(k *keychange.Key) bool { return k.Assigned && !k.HasFullValue() && s.excludesKey(k) })
 	moved = moved || s.mayRenameExcepted(keys)
@@ -135,7 +135,7 @@ func (s *salvage) indirectExclusionFilter(keys []*keychange.Key) func(*keychange
 
 // mayRenameExcepted reports whether a record takes a value from a key whose writes are excepted,
 // and gives one to a key whose writes are not.
-func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
+func (s *job) mayRenameExcepted(keys []*keychange.Key) bool {
 	source := func(k *keychange.Key) bool {
 		return (k.Deleted || k.Source) && s.excludesKey(&keychange.Key{Name: k.Name})
 	}
@@ -145,7 +145,7 @@ func (s *salvage) mayRenameExcepted(keys []*keychange.Key) bool {
 
 // effectCollector computes the net effects on the keys of one part.
 type effectCollector struct {
-	*salvage
+	*job
 	part    uint64
 	keys    netEffects
 	flushed [kv.Databases]excludedChange // the first flush
@@ -153,8 +153,8 @@ type effectCollector struct {
 
 // collectNetEffects reads the suffix twice: for the id that each key ends with, then for the rows
 // of these ids.
-func (s *salvage) collectNetEffects(ctx context.Context, part uint64) (netEffects, error) {
-	c := effectCollector{salvage: s, part: part, keys: netEffects{}}
+func (s *job) collectNetEffects(ctx context.Context, part uint64) (netEffects, error) {
+	c := effectCollector{job: s, part: part, keys: netEffects{}}
 	if err := s.eachRecordOf(ctx, part, c.addRecord); err != nil {
 		return nil, err
 	}
@@ -232,7 +232,7 @@ func (c *effectCollector) addFlush(lsn wal.LSN, e layout.Effect) {
 	}
 }
 
-func (s *salvage) collectRows(ctx context.Context, part uint64, keys netEffects) error {
+func (s *job) collectRows(ctx context.Context, part uint64, keys netEffects) error {
 	byID := map[kv.ID][]*netEffect{} // several keys if the deletion in a RENAME is excepted
 	for _, k := range keys {
 		k.complete = k.meta && k.entry.Rows == 0

@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -65,7 +65,7 @@ func (f *nameFilter) mayHave(n keychange.Name) bool {
 }
 
 // partOf returns the part of a key. The keys that moves connect are all in part 0.
-func (s *salvage) partOf(name keychange.Name) uint64 {
+func (s *job) partOf(name keychange.Name) uint64 {
 	if s.moved[name] {
 		return 0
 	}
@@ -73,7 +73,7 @@ func (s *salvage) partOf(name keychange.Name) uint64 {
 }
 
 // createPartFile sets s.partFile, and adds the suffix to it.
-func (s *salvage) createPartFile(ctx context.Context) error {
+func (s *job) createPartFile(ctx context.Context) error {
 	s.emit(admin.Event{Message: fmt.Sprintf("dividing the records into %d parts", s.parts)})
 	dir := s.o.FS.PathDir(s.o.DivergedDir)
 	file, err := spill.Create(s.o.FS, dir, 2*int(s.parts), func(size int64) error {
@@ -128,7 +128,7 @@ func (s *salvage) createPartFile(ctx context.Context) error {
 }
 
 // toleratePartFileError returns err, unless the salvage can go on without its part file.
-func (s *salvage) toleratePartFileError(err error) error {
+func (s *job) toleratePartFileError(err error) error {
 	if !errors.Is(err, spill.ErrWrite) {
 		return err
 	}
@@ -138,7 +138,7 @@ func (s *salvage) toleratePartFileError(err error) error {
 	return nil
 }
 
-func (s *salvage) closePartFile() {
+func (s *job) closePartFile() {
 	if s.partFile != nil {
 		_ = s.partFile.file.Close() // its data is not needed
 		s.partFile = nil
@@ -146,7 +146,7 @@ func (s *salvage) closePartFile() {
 }
 
 // eachRecordOf is like [salvage.eachRecord], but may leave out what does not concern a part.
-func (s *salvage) eachRecordOf(ctx context.Context, part uint64, fn func(wal.LSN, keychange.Record)) error {
+func (s *job) eachRecordOf(ctx context.Context, part uint64, fn func(wal.LSN, keychange.Record)) error {
 	if s.partFile == nil {
 		return s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) { fn(r.LSN, changes) })
 	}
@@ -158,7 +158,7 @@ func (s *salvage) eachRecordOf(ctx context.Context, part uint64, fn func(wal.LSN
 }
 
 // scanHistoryOf advances the new scanner of a part to the end of the log.
-func (s *salvage) scanHistoryOf(ctx context.Context, part uint64, seen *conflictScanner) error {
+func (s *job) scanHistoryOf(ctx context.Context, part uint64, seen *conflictScanner) error {
 	end := s.o.Log.End().LSN
 	if f := s.partFile; f != nil {
 		err := f.cursor.readTo(ctx, end, func(r partRecord) error {

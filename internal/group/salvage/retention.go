@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"context"
@@ -19,13 +19,13 @@ import (
 // retainedTime is how long rows are retained for a quarantined suffix.
 const retainedTime = 7 * 24 * time.Hour
 
-// rowRetention caches the result of [History.RetainedRows].
+// rowRetention caches the result of [Service.RetainedRows].
 type rowRetention struct {
 	sync.Mutex
 	suffixes map[string]bool // the names from which ids was computed
 	ids      *kv.IDSet       // replaced, never modified
 
-	wanted   chan struct{} // closed by the first call of [History.KnowsRetainedRows]
+	wanted   chan struct{} // closed by the first call of [Service.KnowsRetainedRows]
 	scan     archiveScan
 	archived []archivedRows
 }
@@ -53,8 +53,8 @@ func (s archiveScan) allowsSweep(now time.Time, restored bool) bool {
 }
 
 // mayBeRestored also holds for a shard and on a node that has joined later, by the gap in epochs.
-func (h *History) mayBeRestored() bool {
-	return h.o.Restored || h.o.Applied().Epoch >= rules.EpochGap
+func (sv *Service) mayBeRestored() bool {
+	return sv.o.Restored || sv.o.Applied().Epoch >= rules.EpochGap
 }
 
 // archivedRows are the collections that are retained for a range in the archive.
@@ -69,17 +69,17 @@ const archiveRetry = 30 * time.Second
 
 // Run completes the ranges that restores have left in the archive, and finds what must be retained
 // for them.
-func (h *History) Run(ctx context.Context) error {
-	if h.o.Archive != nil {
-		if saved, _ := h.quarantinedSuffixes(); saved != nil || h.o.Restored {
-			h.retry(ctx, func(ctx context.Context) error {
-				_, err := h.undone(ctx)
+func (sv *Service) Run(ctx context.Context) error {
+	if sv.o.Archive != nil {
+		if saved, _ := sv.quarantinedSuffixes(); saved != nil || sv.o.Restored {
+			sv.retry(ctx, func(ctx context.Context) error {
+				_, err := sv.undone(ctx)
 				return err
 			})
 		}
 		select {
-		case <-h.retention.wanted: // only the active reads the ranges
-			h.retry(ctx, h.findArchivedRows)
+		case <-sv.retention.wanted: // only the active reads the ranges
+			sv.retry(ctx, sv.findArchivedRows)
 		case <-ctx.Done():
 		}
 	}
@@ -88,36 +88,36 @@ func (h *History) Run(ctx context.Context) error {
 }
 
 // retry calls look until it succeeds.
-func (h *History) retry(ctx context.Context, look func(context.Context) error) {
+func (sv *Service) retry(ctx context.Context, look func(context.Context) error) {
 	for err := look(ctx); err != nil && ctx.Err() == nil; err = look(ctx) {
-		h.recordFailedLook(err)
+		sv.recordFailedLook(err)
 		if sleep.For(ctx, archiveRetry) != nil {
 			return
 		}
 	}
 }
 
-func (h *History) recordFailedLook(err error) {
-	r := &h.retention
+func (sv *Service) recordFailedLook(err error) {
+	r := &sv.retention
 	r.Lock()
 	defer r.Unlock()
 	r.scan.failed = true
 	r.scan.done = errors.Is(err, archive.ErrDamaged)
-	if r.scan.allowsSweep(time.Now(), h.mayBeRestored()) {
-		h.o.Logger.Debug("failed to look for undone writes in the archive", "error", err)
+	if r.scan.allowsSweep(time.Now(), sv.mayBeRestored()) {
+		sv.o.Logger.Debug("failed to look for undone writes in the archive", "error", err)
 		return
 	}
-	h.o.Logger.Warn("deleted large values stay on disk until the archive can be read, "+
+	sv.o.Logger.Warn("deleted large values stay on disk until the archive can be read, "+
 		"because a salvage may need them", "error", err)
 }
 
-func (h *History) findArchivedRows(ctx context.Context) error {
-	all, err := h.undone(ctx)
+func (sv *Service) findArchivedRows(ctx context.Context) error {
+	all, err := sv.undone(ctx)
 	if err != nil {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(u archive.Undone) bool { return time.Since(u.Time) >= retainedTime })
-	r := &h.retention
+	r := &sv.retention
 	r.Lock()
 	r.scan.found = len(all) > 0
 	r.Unlock()
@@ -126,7 +126,7 @@ func (h *History) findArchivedRows(ctx context.Context) error {
 		rows := archivedRows{name: u.Name(), time: u.Time, ids: new(kv.IDSet)}
 		err := addVolatileRows(ctx, archivedSuffix(u), rows.ids)
 		if errors.Is(err, archive.ErrDamaged) || errors.Is(err, archive.ErrGap) {
-			h.warnOfUnreadRange(rows.name, err) // waiting does not help
+			sv.warnOfUnreadRange(rows.name, err) // waiting does not help
 		} else if err != nil {
 			return err
 		}
@@ -139,32 +139,32 @@ func (h *History) findArchivedRows(ctx context.Context) error {
 	return nil
 }
 
-// KnowsRetainedRows reports whether [History.RetainedRows] covers the ranges in the archive, or has
+// KnowsRetainedRows reports whether [Service.RetainedRows] covers the ranges in the archive, or has
 // given up waiting for them.
-func (h *History) KnowsRetainedRows() bool {
-	r := &h.retention
+func (sv *Service) KnowsRetainedRows() bool {
+	r := &sv.retention
 	r.Lock()
 	defer r.Unlock()
 	if r.scan.wantedAt.IsZero() {
 		r.scan.wantedAt = time.Now()
 		close(r.wanted)
 	}
-	return h.o.Archive == nil || r.scan.allowsSweep(time.Now(), h.mayBeRestored())
+	return sv.o.Archive == nil || r.scan.allowsSweep(time.Now(), sv.mayBeRestored())
 }
 
 // RetainedRows returns the collections whose rows a salvage of a local or archived suffix may need
 // even if their key expires or is evicted first. The suffix holds only the changes of a large
 // value, such as a later TTL, so the rows in the state are the only copy.
-func (h *History) RetainedRows(ctx context.Context) *kv.IDSet {
-	r := &h.retention
+func (sv *Service) RetainedRows(ctx context.Context) *kv.IDSet {
+	r := &sv.retention
 	r.Lock()
 	defer r.Unlock()
 	// What cannot be listed cannot be salvaged.
-	saved, _ := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
+	saved, _ := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir)
 	recent := map[string]bool{}
 	for _, d := range saved {
 		if time.Since(d.Time) < retainedTime {
-			recent[h.o.FS.PathBase(d.Path)] = true
+			recent[sv.o.FS.PathBase(d.Path)] = true
 		}
 	}
 	for _, rows := range r.archived {
@@ -182,9 +182,9 @@ func (h *History) RetainedRows(ctx context.Context) *kv.IDSet {
 		}
 	}
 	for _, d := range saved {
-		if name := h.o.FS.PathBase(d.Path); recent[name] {
-			if err := addVolatileRows(ctx, h.localSuffix(d), r.ids); err != nil && ctx.Err() == nil {
-				h.warnOfUnreadRange(name, err)
+		if name := sv.o.FS.PathBase(d.Path); recent[name] {
+			if err := addVolatileRows(ctx, sv.localSuffix(d), r.ids); err != nil && ctx.Err() == nil {
+				sv.warnOfUnreadRange(name, err)
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func addVolatileRows(ctx context.Context, x suffix, ids *kv.IDSet) error {
 	})
 }
 
-func (h *History) warnOfUnreadRange(name string, err error) {
-	h.o.Logger.Warn("large values that quarantined records renew may expire before a salvage",
+func (sv *Service) warnOfUnreadRange(name string, err error) {
+	sv.o.Logger.Warn("large values that quarantined records renew may expire before a salvage",
 		"name", name, "error", err)
 }

@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"fmt"
@@ -11,29 +11,29 @@ import (
 	"repld/wal"
 )
 
-// logRetention holds what [History.NeededLog] cannot read from the disk.
+// logRetention holds what [Service.NeededLog] cannot read from the disk.
 type logRetention struct {
 	sync.Mutex
-	running  map[*salvage]store.SalvageNeed
+	running  map[*job]store.SalvageNeed
 	restored time.Time // the last restore that has left records in the archive
 }
 
 // NeededLog returns the log that running and pending salvages need. With an archive, a pending one
 // needs only what is not archived yet.
-func (h *History) NeededLog() (need store.SalvageNeed, ok bool) {
-	need, until := h.pendingNeed()
+func (sv *Service) NeededLog() (need store.SalvageNeed, ok bool) {
+	need, until := sv.pendingNeed()
 	ok = !until.IsZero()
-	h.logs.Lock()
-	pending := ok || time.Since(h.logs.restored) < retainedTime
-	h.logs.Unlock()
-	if h.o.Archive != nil {
-		first, archives := h.o.Archive.FirstNeededLSN()
+	sv.logs.Lock()
+	pending := ok || time.Since(sv.logs.restored) < retainedTime
+	sv.logs.Unlock()
+	if sv.o.Archive != nil {
+		first, archives := sv.o.Archive.FirstNeededLSN()
 		need.After = max(first, 1) - 1
 		ok = pending && archives
 	}
-	h.logs.Lock()
-	defer h.logs.Unlock()
-	for _, running := range h.logs.running {
+	sv.logs.Lock()
+	defer sv.logs.Unlock()
+	for _, running := range sv.logs.running {
 		if !ok || running.After < need.After {
 			need.After = running.After
 		}
@@ -45,10 +45,10 @@ func (h *History) NeededLog() (need store.SalvageNeed, ok bool) {
 
 // pendingNeed returns what the recent local suffixes need, and until when. That is zero if there
 // are none that can still be salvaged.
-func (h *History) pendingNeed() (need store.SalvageNeed, until time.Time) {
-	saved, _ := wal.ListDiverged(h.o.FS, h.o.DivergedDir) // unlisted ones cannot be salvaged
+func (sv *Service) pendingNeed() (need store.SalvageNeed, until time.Time) {
+	saved, _ := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir) // unlisted ones cannot be salvaged
 	for _, d := range saved {
-		trimmed := h.o.Archive == nil && d.From.LSN < h.o.Log.Start().LSN
+		trimmed := sv.o.Archive == nil && d.From.LSN < sv.o.Log.Start().LSN
 		if trimmed || time.Since(d.Time) >= retainedTime {
 			continue
 		}
@@ -64,19 +64,19 @@ func (h *History) pendingNeed() (need store.SalvageNeed, until time.Time) {
 }
 
 // LogStatus describes the log that a node without an archive keeps for salvage, or returns nil.
-func (h *History) LogStatus() *admin.SalvageLog {
-	if h.o.Archive != nil {
+func (sv *Service) LogStatus() *admin.SalvageLog {
+	if sv.o.Archive != nil {
 		return nil
 	}
-	need, until := h.pendingNeed()
+	need, until := sv.pendingNeed()
 	if until.IsZero() {
 		return nil
 	}
-	return &admin.SalvageLog{Bytes: h.logBytesAfter(need.After), Limit: h.o.LogLimit(need), Until: until}
+	return &admin.SalvageLog{Bytes: sv.logBytesAfter(need.After), Limit: sv.o.LogLimit(need), Until: until}
 }
 
-func (h *History) logBytesAfter(lsn wal.LSN) (n int64) {
-	for _, s := range h.o.Log.Segments() {
+func (sv *Service) logBytesAfter(lsn wal.LSN) (n int64) {
+	for _, s := range sv.o.Log.Segments() {
 		if s.Last > lsn {
 			n += s.Size
 		}
@@ -85,11 +85,11 @@ func (h *History) logBytesAfter(lsn wal.LSN) (n int64) {
 }
 
 // keepLog keeps the log that the salvage reads, including its own writes, until release is called.
-func (s *salvage) keepLog() (release func()) {
+func (s *job) keepLog() (release func()) {
 	s.logs.Lock()
 	defer s.logs.Unlock()
 	if s.logs.running == nil {
-		s.logs.running = map[*salvage]store.SalvageNeed{}
+		s.logs.running = map[*job]store.SalvageNeed{}
 	}
 	s.logs.running[s] = store.SalvageNeed{After: s.suffix.fork.LSN, Bytes: s.suffix.bytes}
 	return func() {
@@ -100,7 +100,7 @@ func (s *salvage) keepLog() (release func()) {
 }
 
 // checkLogLimit refuses a salvage whose own writes could remove the log that it needs.
-func (s *salvage) checkLogLimit() error {
+func (s *job) checkLogLimit() error {
 	if s.o.Archive != nil {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (s *salvage) checkLogLimit() error {
 }
 
 // explainTrimmed is the refusal of a salvage that cannot read the history since the fork.
-func (s *salvage) explainTrimmed(cause error) error {
+func (s *job) explainTrimmed(cause error) error {
 	remedy := "switch over to a node that still has that log, such as the one that was promoted then"
 	if s.o.Archive != nil {
 		remedy = "unless that log has expired, try again when the archive is reachable and up to date"

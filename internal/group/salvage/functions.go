@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -22,7 +22,7 @@ type libraryChange struct {
 
 // salvageLibraries loads the function libraries of the suffix again, unless only some keys are
 // asked for.
-func (s *salvage) salvageLibraries(ctx context.Context) error {
+func (s *job) salvageLibraries(ctx context.Context) error {
 	if len(s.libraries) == 0 || s.req.Keys != "*" {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (s *salvage) salvageLibraries(ctx context.Context) error {
 
 // salvageLibrary reads the library before and after it searches the new history, because libraries
 // cannot be watched.
-func (s *salvage) salvageLibrary(ctx context.Context, seen *conflictScanner, l *libraryChange) error {
+func (s *job) salvageLibrary(ctx context.Context, seen *conflictScanner, l *libraryChange) error {
 	var before []byte
 	at, err := s.runTxn(ctx, func(t *kv.Txn) error {
 		source, _, err := t.Library(l.Name)

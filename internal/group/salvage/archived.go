@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 // walkHistory calls fn for each frame of the history after from, until it has passed the LSN to. It
 // reads the archive only for what the log no longer has, and returns [wal.ErrTrimmed] if that lacks
 // it too.
-func (h *History) walkHistory(
+func (sv *Service) walkHistory(
 	ctx context.Context, from wal.Position, to wal.LSN, fn func(*wal.Frame) error,
 ) error {
 	if from.LSN >= to {
@@ -31,17 +31,17 @@ func (h *History) walkHistory(
 		}
 		return archive.ErrStop
 	}
-	local := func(at wal.Position, fn func(*wal.Frame) error) error { return h.walkLog(at, to, fn) }
+	local := func(at wal.Position, fn func(*wal.Frame) error) error { return sv.walkLog(at, to, fn) }
 	err := local(from, step)
-	if !errors.Is(err, wal.ErrTrimmed) || h.o.Archive == nil {
+	if !errors.Is(err, wal.ErrTrimmed) || sv.o.Archive == nil {
 		return err
 	}
-	return archive.Reader{List: h.archivedLog, Local: local}.Walk(ctx, from, step)
+	return archive.Reader{List: sv.archivedLog, Local: local}.Walk(ctx, from, step)
 }
 
 // walkLog is the [archive.Frames] of the node's log, which must reach the LSN to.
-func (h *History) walkLog(from wal.Position, to wal.LSN, fn func(*wal.Frame) error) error {
-	r, err := h.o.Log.NewReader(from.LSN)
+func (sv *Service) walkLog(from wal.Position, to wal.LSN, fn func(*wal.Frame) error) error {
+	r, err := sv.o.Log.NewReader(from.LSN)
 	if err != nil {
 		return err
 	}
@@ -64,43 +64,43 @@ func (h *History) walkLog(from wal.Position, to wal.LSN, fn func(*wal.Frame) err
 	return nil
 }
 
-func (h *History) archivedLog(ctx context.Context) (archive.Log, error) {
-	ar, err := h.o.Archive.Open(ctx)
+func (sv *Service) archivedLog(ctx context.Context) (archive.Log, error) {
+	ar, err := sv.o.Archive.Open(ctx)
 	if err != nil {
 		return archive.Log{}, err
 	}
-	return ar.LogOf(ctx, h.o.HistoryID(), h.o.Log.Start())
+	return ar.LogOf(ctx, sv.o.HistoryID(), sv.o.Log.Start())
 }
 
 // undone lists the ranges that restores have left in the archive.
-func (h *History) undone(ctx context.Context) ([]archive.Undone, error) {
-	if h.o.Archive == nil {
+func (sv *Service) undone(ctx context.Context) ([]archive.Undone, error) {
+	if sv.o.Archive == nil {
 		return nil, nil
 	}
-	ar, err := h.o.Archive.Open(ctx)
-	if errors.Is(err, archive.ErrNotFound) && !h.o.Restored {
+	ar, err := sv.o.Archive.Open(ctx)
+	if errors.Is(err, archive.ErrNotFound) && !sv.o.Restored {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	h.archiving.Lock()
-	defer h.archiving.Unlock()
-	all, err := ar.Undone(ctx, h.o.HistoryID(), h.o.Log.Start())
+	sv.archiving.Lock()
+	defer sv.archiving.Unlock()
+	all, err := ar.Undone(ctx, sv.o.HistoryID(), sv.o.Log.Start())
 	if err != nil {
 		return nil, err
 	}
-	grown, err := h.archiveRemainders(ctx, ar, all)
+	grown, err := sv.archiveRemainders(ctx, ar, all)
 	if err != nil {
 		return nil, fmt.Errorf("archive the last records before a restore: %w", err)
 	}
 	if grown {
-		all, err = ar.Undone(ctx, h.o.HistoryID(), h.o.Log.Start())
+		all, err = ar.Undone(ctx, sv.o.HistoryID(), sv.o.Log.Start())
 	}
 	if len(all) > 0 {
-		h.logs.Lock()
-		h.logs.restored = all[len(all)-1].Time
-		h.logs.Unlock()
+		sv.logs.Lock()
+		sv.logs.restored = all[len(all)-1].Time
+		sv.logs.Unlock()
 	}
 	return all, err
 }
@@ -108,10 +108,10 @@ func (h *History) undone(ctx context.Context) ([]archive.Undone, error) {
 // archiveRemainders moves the records that a restore on this node has undone before they were
 // archived to their generation, where every node finds them. A quarantined copy of a whole range
 // stays.
-func (h *History) archiveRemainders(
+func (sv *Service) archiveRemainders(
 	ctx context.Context, ar *archive.Archive, archived []archive.Undone,
 ) (grown bool, _ error) {
-	saved, _ := wal.ListDiverged(h.o.FS, h.o.DivergedDir) // Suffixes reports the damaged ones
+	saved, _ := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir) // Suffixes reports the damaged ones
 	for _, d := range saved {
 		isPrefix := func(u archive.Undone) bool { return u.From == d.From && d.To.Ahead(u.To) }
 		isWhole := d.Reason == rules.UndoneReason && slices.ContainsFunc(archived, isPrefix)
@@ -119,13 +119,13 @@ func (h *History) archiveRemainders(
 			continue
 		}
 		err := ar.AppendToReplaced(ctx, d.From, d.To, func(_ wal.Position, fn func(*wal.Frame) error) error {
-			return h.localSuffix(d).walk(ctx, fn)
+			return sv.localSuffix(d).walk(ctx, fn)
 		})
 		if errors.Is(err, archive.ErrHistory) { // they stay a range of their own
 			continue
 		}
 		if err == nil && !isWhole {
-			err = h.removeSuffix(d.Path)
+			err = sv.removeSuffix(d.Path)
 		}
 		if err != nil {
 			return grown, err
@@ -136,15 +136,15 @@ func (h *History) archiveRemainders(
 }
 
 // removeSuffix first gives the directory a name that is not listed, so that no part of it remains.
-func (h *History) removeSuffix(path string) error {
+func (sv *Service) removeSuffix(path string) error {
 	hidden := path + ".tmp"
-	if err := h.o.FS.Rename(path, hidden); err != nil {
+	if err := sv.o.FS.Rename(path, hidden); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(h.o.FS, h.o.DivergedDir); err != nil {
+	if err := durable.SyncDir(sv.o.FS, sv.o.DivergedDir); err != nil {
 		return err
 	}
-	return h.o.FS.RemoveAll(hidden)
+	return sv.o.FS.RemoveAll(hidden)
 }
 
 func archivedSuffix(u archive.Undone) suffix {
@@ -161,14 +161,14 @@ const archivePatience = 15 * time.Second
 
 // Suffixes implements [admin.DivergedSuffixes]. The quarantined ranges are also listed while the
 // archive cannot be read.
-func (h *History) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedSuffix, error) {
+func (sv *Service) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedSuffix, error) {
 	type listing struct {
 		undone []archive.Undone
 		err    error
 	}
 	listed := make(chan listing, 1)
 	go func() { // a file system that hangs ignores ctx
-		undone, err := h.undone(ctx)
+		undone, err := sv.undone(ctx)
 		listed <- listing{undone, err}
 	}()
 	var archived listing
@@ -177,7 +177,7 @@ func (h *History) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedS
 	case <-time.After(archivePatience):
 		archived.err = fmt.Errorf("no answer within %s", archivePatience)
 	}
-	all, err := h.quarantinedSuffixes()
+	all, err := sv.quarantinedSuffixes()
 	if err != nil {
 		return nil, err
 	}
@@ -187,12 +187,12 @@ func (h *History) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedS
 		for i := range all {
 			all[i].Warning = problem.Error()
 		}
-		if all == nil && h.o.Restored {
+		if all == nil && sv.o.Restored {
 			return nil, problem
 		}
 	}
 	for _, u := range archived.undone {
-		if _, err := h.quarantined(u.Name()); err == nil {
+		if _, err := sv.quarantined(u.Name()); err == nil {
 			continue
 		}
 		all = append(all, admin.DivergedSuffix{
@@ -204,11 +204,11 @@ func (h *History) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedS
 	return all, nil
 }
 
-func (h *History) quarantinedSuffixes() (all []admin.DivergedSuffix, _ error) {
-	saved, err := wal.ListDiverged(h.o.FS, h.o.DivergedDir)
+func (sv *Service) quarantinedSuffixes() (all []admin.DivergedSuffix, _ error) {
+	saved, err := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir)
 	for _, d := range saved {
 		all = append(all, admin.DivergedSuffix{
-			Node: h.o.Node, Name: h.o.FS.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To,
+			Node: sv.o.Node, Name: sv.o.FS.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To,
 			Records: d.Records, Bytes: d.Bytes, Reason: d.Reason, Time: d.Time,
 		})
 	}

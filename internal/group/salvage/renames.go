@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"context"
@@ -32,7 +32,7 @@ func receivesValue(k *keychange.Key) bool {
 func givesValue(k *keychange.Key) bool { return k.Source || k.Deleted && !k.Expired && !k.Evicted }
 
 // noteSourcesAndTargets adds the keys of a record that may move a value to s.sources and s.targets.
-func (s *salvage) noteSourcesAndTargets(keys []*keychange.Key) {
+func (s *job) noteSourcesAndTargets(keys []*keychange.Key) {
 	if !slices.ContainsFunc(keys, givesValue) || !slices.ContainsFunc(keys, receivesValue) {
 		return
 	}
@@ -47,7 +47,7 @@ func (s *salvage) noteSourcesAndTargets(keys []*keychange.Key) {
 }
 
 // noteUnwrittenTargets adds the targets that are in conflict to s.unwritten.
-func (s *salvage) noteUnwrittenTargets(keys netEffects) {
+func (s *job) noteUnwrittenTargets(keys netEffects) {
 	for _, k := range keys {
 		if h := hashName(k.Name); k.verdict == admin.SalvageConflict && s.targets.has(k.Name) && s.unwritten[h] < k.lsn {
 			s.unwritten[h], s.newlyUnwritten = k.lsn, true
@@ -59,7 +59,7 @@ func (s *salvage) noteUnwrittenTargets(keys netEffects) {
 // that builds on such a change must reach no other key. Backward, a key must not be deleted if its
 // value went to a key that is not written.
 type renameTrace struct {
-	*salvage
+	*job
 	flushed   [kv.Databases]bool
 	recovered nameSet // sources of renames after a flush that exist in the new history
 	renamed   nameSet // the targets so far
@@ -68,12 +68,12 @@ type renameTrace struct {
 }
 
 // traceRenames sets s.dependents.
-func (s *salvage) traceRenames(ctx context.Context) error {
+func (s *job) traceRenames(ctx context.Context) error {
 	s.dependents, s.kept, s.unwritten = nameSet{}, nameSet{}, map[uint64]wal.LSN{}
 	if s.except == nil && !s.flushes && s.suffix.fork == s.suffix.from {
 		return nil
 	}
-	t := &renameTrace{salvage: s, recovered: nameSet{}, renamed: nameSet{}, restored: nameSet{}, wrong: nameSet{}}
+	t := &renameTrace{job: s, recovered: nameSet{}, renamed: nameSet{}, restored: nameSet{}, wrong: nameSet{}}
 	if err := t.findRecoveredSources(ctx); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (s *salvage) traceRenames(ctx context.Context) error {
 }
 
 // traceBackward adds to sources the keys whose values have gone to a key in s.unwritten.
-func (s *salvage) traceBackward(ctx context.Context, sources nameSet) (err error) {
+func (s *job) traceBackward(ctx context.Context, sources nameSet) (err error) {
 	// The suffix can only be read forward, so each pass goes back by one rename.
 	for grown := len(s.unwritten) > 0; grown && err == nil; {
 		grown = false
@@ -190,7 +190,7 @@ func (t *renameTrace) addDependent(lsn wal.LSN, k *keychange.Key) {
 
 // keepSources adds the sources in a record to sources if one of its targets is not written. It
 // reports whether it has added to s.unwritten.
-func (s *salvage) keepSources(lsn wal.LSN, keys []*keychange.Key, sources nameSet) (grown bool) {
+func (s *job) keepSources(lsn wal.LSN, keys []*keychange.Key, sources nameSet) (grown bool) {
 	lost := func(k *keychange.Key) bool { return receivesValue(k) && lsn <= s.unwritten[hashName(k.Name)] }
 	if !slices.ContainsFunc(keys, lost) {
 		return false

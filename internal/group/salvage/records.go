@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 
 // locateSuffix checks that the suffix branches off this node's history, and that all of that can be
 // read from there on. It sets s.shared and s.unmarked.
-func (s *salvage) locateSuffix(ctx context.Context) error {
+func (s *job) locateSuffix(ctx context.Context) error {
 	if _, err := s.runTxn(ctx, func(t *kv.Txn) error {
 		s.unmarked = t.FormatVersion() < layout.PositionVersion4
 		return nil
@@ -45,7 +45,7 @@ type epochRecord struct {
 }
 
 // suffixWrites returns the records of the suffix that have effects, and stores any error in failed.
-func (s *salvage) suffixWrites(ctx context.Context, failed *error) iter.Seq[epochRecord] {
+func (s *job) suffixWrites(ctx context.Context, failed *error) iter.Seq[epochRecord] {
 	return func(yield func(epochRecord) bool) {
 		*failed = s.suffix.walk(ctx, func(f *wal.Frame) error {
 			return f.Each(func(r wal.Record) error {
@@ -60,7 +60,7 @@ func (s *salvage) suffixWrites(ctx context.Context, failed *error) iter.Seq[epoc
 
 // compareHistory reads the history since the fork. A point-in-time promotion writes the first
 // records of a frame again, and so does a restore, in their epoch.
-func (s *salvage) compareHistory(ctx context.Context) error {
+func (s *job) compareHistory(ctx context.Context) error {
 	fork, end := s.suffix.fork, s.o.Log.Durable()
 	if fork.LSN >= end.LSN && fork != end {
 		return archive.ErrHistory
@@ -92,7 +92,7 @@ func (s *salvage) compareHistory(ctx context.Context) error {
 }
 
 // eachRecord reads the records of the suffix that the new history lacks.
-func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
+func (s *job) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
 	read := 0
 	defer func() { s.inOtherRange = false }()
 	return s.suffix.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
@@ -115,7 +115,7 @@ func (s *salvage) eachRecord(ctx context.Context, fn func(wal.Record, keychange.
 // assumeFlushes adds a flush for each database that an unmarked record empties: older releases log
 // the FLUSHDB of a small database like a DEL. The deletions stay, and so become conflicts, unless
 // --except names flushes.
-func (s *salvage) assumeFlushes(changes *keychange.Record) {
+func (s *job) assumeFlushes(changes *keychange.Record) {
 	if !s.unmarked || changes.Origin.Expiry || changes.Origin.Eviction {
 		return
 	}
@@ -133,4 +133,4 @@ func (s *salvage) assumeFlushes(changes *keychange.Record) {
 }
 
 // exceptsFlushes reports whether the operator has named flushes as the mistake.
-func (s *salvage) exceptsFlushes() bool { return s.except.NamesFlushes() }
+func (s *job) exceptsFlushes() bool { return s.except.NamesFlushes() }

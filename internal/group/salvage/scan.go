@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 
 // historyCursor reads the writes of the new history, from where the histories diverged.
 type historyCursor struct {
-	history *History
+	service *Service
 	at      wal.Position // it has read up to here
 	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
 	// to the old history.
@@ -23,16 +23,16 @@ type historyCursor struct {
 	suffixEnd wal.Position
 }
 
-func (s *salvage) newHistoryCursor() historyCursor {
+func (s *job) newHistoryCursor() historyCursor {
 	return historyCursor{
-		history: s.History, at: s.suffix.fork, carried: s.shared,
+		service: s.Service, at: s.suffix.fork, carried: s.shared,
 		merges: s.req.Resolve.Combines(), suffixEnd: s.suffix.to,
 	}
 }
 
 // readTo calls fn for each further write up to lsn.
 func (c *historyCursor) readTo(ctx context.Context, lsn wal.LSN, fn func(partRecord) error) error {
-	return c.history.walkHistory(ctx, c.at, lsn, func(f *wal.Frame) error {
+	return c.service.walkHistory(ctx, c.at, lsn, func(f *wal.Frame) error {
 		c.at = f.End()
 		return f.Each(func(r wal.Record) error {
 			switch {
@@ -71,7 +71,7 @@ type conflictScanner struct {
 }
 
 // newConflictScanner returns a scanner for keys.
-func (s *salvage) newConflictScanner(keys netEffects) *conflictScanner {
+func (s *job) newConflictScanner(keys netEffects) *conflictScanner {
 	byID := map[kv.ID][]*netEffect{}
 	for _, k := range keys {
 		if !k.complete {

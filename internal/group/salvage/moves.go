@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"bytes"
@@ -31,7 +31,7 @@ func (u linkedKeys) bytes() (n int) {
 
 // prescanSuffix reads the suffix once to collect everything that affects more than one part, and
 // returns its size.
-func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
+func (s *job) prescanSuffix(ctx context.Context) (size int64, err error) {
 	s.libraries = map[string]*libraryChange{}
 	s.sources, s.targets = nameSet{}, nameSet{}
 	targets := map[keychange.Name]kv.ID{}
@@ -80,7 +80,7 @@ func (s *salvage) prescanSuffix(ctx context.Context) (size int64, err error) {
 	return size, err
 }
 
-func (s *salvage) countDatabaseChange(e layout.Effect) {
+func (s *job) countDatabaseChange(e layout.Effect) {
 	s.flushes = s.flushes || e.Op == layout.OpClear
 	switch {
 	case e.Op == layout.OpSwap:
@@ -95,7 +95,7 @@ func (s *salvage) countDatabaseChange(e layout.Effect) {
 }
 
 // findMoveSources keeps the moves whose rows another key holds now, and notes that key.
-func (s *salvage) findMoveSources(ctx context.Context) error {
+func (s *job) findMoveSources(ctx context.Context) error {
 	var found []keyMove
 	for batch := range slices.Chunk(s.moves, salvageKeys) {
 		if _, err := s.runTxn(ctx, func(t *kv.Txn) error {
@@ -123,7 +123,7 @@ func (s *salvage) findMoveSources(ctx context.Context) error {
 }
 
 // groupLinkedKeys groups the keys of a part.
-func (s *salvage) groupLinkedKeys(keys netEffects) (units []linkedKeys) {
+func (s *job) groupLinkedKeys(keys netEffects) (units []linkedKeys) {
 	linked := map[*netEffect][]*netEffect{}
 	for _, m := range s.moves {
 		source, target := keys[m.source], keys[m.target]

@@ -1,11 +1,11 @@
-package history
+package salvage
 
 import (
 	"testing"
 
-	"repld/internal/group/history/predicate"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
+	"repld/internal/recovery/predicate"
 )
 
 // An older release logs the FLUSHDB of a small database as deletions that leave it empty.
@@ -28,7 +28,7 @@ func TestAssumeFlushes(t *testing.T) {
 			Keys:   []*keychange.Key{{Name: keychange.Name{Database: 1, Key: "k"}, Deleted: true}},
 			Origin: layout.Origin{Emptied: []int{1}},
 		}
-		(&salvage{unmarked: c.unmarked, except: predicate.List{except}}).assumeFlushes(&changes)
+		(&job{unmarked: c.unmarked, except: predicate.List{except}}).assumeFlushes(&changes)
 		if len(changes.Databases) != c.flushes || len(changes.Keys) != c.keys {
 			t.Errorf("%+v: got %d flushes and %d keys", c, len(changes.Databases), len(changes.Keys))
 		}

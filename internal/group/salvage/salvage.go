@@ -1,4 +1,4 @@
-package history
+package salvage
 
 import (
 	"cmp"
@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"repld/internal/group/history/predicate"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -23,15 +23,15 @@ const (
 	salvageTries  = 50
 )
 
-// salvage is one run, on the active, over a log suffix that the history lacks (R9).
+// job is one salvage, on the active, over a log suffix that the history lacks (R9).
 //
 // Effects are absolute, so only the last effect on a key matters: its net effect. It is reapplied
 // as an ordinary write if the new history has not modified the key since the histories diverged.
 // Otherwise it is listed as a conflict and skipped. So is a key that builds on a skipped change: a
 // flush, or a change that --except excludes. Keys are processed in hash partitions (parts), so that
 // the memory for values is bounded for a suffix of any size.
-type salvage struct {
-	*History
+type job struct {
+	*Service
 	req    admin.SalvageRequest
 	except predicate.List
 	suffix suffix
@@ -73,19 +73,19 @@ type salvage struct {
 
 // Salvage reapplies the writes of a quarantined suffix on the active. Unless req.Apply is set, it
 // only reports what it would write.
-func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
+func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit func(admin.Event)) (admin.SalvageResult, error) {
 	if err := checkResolution(req); err != nil {
 		return admin.SalvageResult{}, err
 	}
-	req.Node, req.Keys = cmp.Or(req.Node, h.o.Node), cmp.Or(req.Keys, "*")
+	req.Node, req.Keys = cmp.Or(req.Node, sv.o.Node), cmp.Or(req.Keys, "*")
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
-	s := &salvage{History: h, req: req, emit: emit, now: h.o.Now()}
+	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now()}
 	s.result = admin.SalvageResult{Name: req.Name, Applied: req.Apply}
 	var err error
 	if s.except, err = predicate.ParseList(req.Exceptions()); err != nil {
 		return s.result, err
 	}
-	if s.suffix, err = h.findSuffix(ctx, req.Node, req.Name); err != nil {
+	if s.suffix, err = sv.findSuffix(ctx, req.Node, req.Name); err != nil {
 		return s.result, err
 	}
 	s.result.Node = s.suffix.node
@@ -96,7 +96,7 @@ func (h *History) Salvage(ctx context.Context, req admin.SalvageRequest, emit fu
 	return s.result, err
 }
 
-func (s *salvage) run(ctx context.Context) error {
+func (s *job) run(ctx context.Context) error {
 	if err := s.locateSuffix(ctx); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ const (
 	phaseSources phase = "renamed keys"
 )
 
-func (s *salvage) lastPhase() phase {
+func (s *job) lastPhase() phase {
 	if len(s.sources)+len(s.moves) > 0 {
 		return phaseSources
 	}
@@ -155,7 +155,7 @@ func (s *salvage) lastPhase() phase {
 }
 
 // runPhase processes the keys of a phase. It reports whether that has kept further sources.
-func (s *salvage) runPhase(ctx context.Context, p phase) (bool, error) {
+func (s *job) runPhase(ctx context.Context, p phase) (bool, error) {
 	s.phase, s.newlyUnwritten = p, false
 	for part := range s.parts {
 		if err := s.processPartition(ctx, part); err != nil {
@@ -174,7 +174,7 @@ func (s *salvage) runPhase(ctx context.Context, p phase) (bool, error) {
 }
 
 // processPartition processes the keys of one hash partition.
-func (s *salvage) processPartition(ctx context.Context, part uint64) error {
+func (s *job) processPartition(ctx context.Context, part uint64) error {
 	keys, err := s.collectNetEffects(ctx, part)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (s *salvage) processPartition(ctx context.Context, part uint64) error {
 // writeBatch decides on a batch of keys and writes the unmodified ones as one record. Clients may
 // write between the history scan and this write. A watcher, registered under the sequencer's lock
 // before the scan, detects that.
-func (s *salvage) writeBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys) error {
+func (s *job) writeBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys) error {
 	if len(batch) == 0 {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (s *salvage) writeBatch(ctx context.Context, seen *conflictScanner, batch [
 	return fmt.Errorf("the batch that includes key %q was not written, because clients keep modifying its keys", batch[0][0].Key)
 }
 
-func (s *salvage) tryWriteBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys, w *backend.Watcher) (bool, error) {
+func (s *job) tryWriteBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys, w *backend.Watcher) (bool, error) {
 	at, err := s.submit(ctx, func(seq backend.Sequence) error {
 		for _, k := range slices.Concat(batch...) {
 			seq.Watch(k.Database, [][]byte{[]byte(k.Key)}, w)
@@ -254,12 +254,12 @@ func (s *salvage) tryWriteBatch(ctx context.Context, seen *conflictScanner, batc
 }
 
 // runTxn runs fn as one record and waits for its outcome.
-func (s *salvage) runTxn(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
+func (s *job) runTxn(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
 	return s.submit(ctx, func(seq backend.Sequence) error { return seq.Record(s.now, fn) })
 }
 
 // submit evaluates fn in the sequencer and waits for its outcome.
-func (s *salvage) submit(ctx context.Context, fn func(backend.Sequence) error) (wal.LSN, error) {
+func (s *job) submit(ctx context.Context, fn func(backend.Sequence) error) (wal.LSN, error) {
 	type outcome struct {
 		lsn wal.LSN
 		err error
@@ -274,7 +274,7 @@ func (s *salvage) submit(ctx context.Context, fn func(backend.Sequence) error) (
 	}
 }
 
-func (s *salvage) reportKeys(keys netEffects) {
+func (s *job) reportKeys(keys netEffects) {
 	for _, k := range keys {
 		if !s.selectsKey(k.Name) {
 			continue
@@ -289,7 +289,7 @@ func (s *salvage) reportKeys(keys netEffects) {
 }
 
 // addResultItem adds an item to the result. Conflicts are listed first, and displace other items.
-func (s *salvage) addResultItem(item admin.SalvageItem) {
+func (s *job) addResultItem(item admin.SalvageItem) {
 	r := &s.result
 	r.Keys++
 	at := len(r.Items)
