@@ -18,6 +18,7 @@ import (
 	"repld/internal/base/plural"
 	"repld/internal/inspect"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/internal/redis/replay"
 	"repld/wal"
 )
@@ -178,20 +179,15 @@ func (a *app) eachDivergedRecord(
 		return err
 	}
 	kept = a.firstFrameAfterRestore(ctx, d)
-	return ar.Walk(ctx, d.From, func(f *wal.Frame) error {
-		if f.First > d.To.LSN {
-			return archive.ErrStop
-		}
-		return onFrame(f)
-	})
+	return recovery.UpTo(recovery.FromArchive(ctx, ar.Log), d.To.LSN)(d.From, onFrame)
 }
 
 // firstFrameAfterRestore returns the end of the frame that replaces the first one of an archived
 // range, or zero if that is unknown. In the same epoch, it has the records before the target.
 func (a *app) firstFrameAfterRestore(ctx context.Context, d admin.DivergedSuffix) (end wal.Position) {
 	next, err := a.openArchive(ctx, &archiveFlags{generation: uint(d.Generation + 1)})
-	if err == nil {
-		_ = next.Walk(ctx, d.From, func(f *wal.Frame) error { // the whole frame is shown otherwise
+	if err == nil { // the whole frame is shown otherwise
+		_ = recovery.FromArchive(ctx, next.Log)(d.From, func(f *wal.Frame) error {
 			end = f.End()
 			return archive.ErrStop
 		})

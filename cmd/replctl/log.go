@@ -252,6 +252,8 @@ func effectText(e inspect.KeyEffect, width int) string {
 		return "clear: all keys"
 	case e.Op == layout.OpClear.String():
 		return fmt.Sprintf("clear: all keys of database %d", e.Database)
+	case e.Cause != "":
+		return fmt.Sprintf("%s%s (%s)", databasePrefix(e.Database), keyEffectText(e, width), e.Cause)
 	}
 	return databasePrefix(e.Database) + keyEffectText(e, width)
 }

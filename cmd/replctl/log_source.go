@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -12,6 +12,7 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -26,8 +27,15 @@ func (a *app) printGeneration(ctx context.Context, q *logQuery) error {
 		return withDamageCode(err)
 	}
 	a.printLogHeader()
-	start := log.Seek(ctx, wal.LSN(q.from), q.after)
-	return withDamageCode(log.Walk(ctx, start, func(f *wal.Frame) error { return a.printFrame(f, q) }))
+	start, archived, _ := log.Seek(ctx, 0, wal.LSN(q.from), q.after) // fails only with an epoch
+	unread, err := recovery.Scan(start, func(f *wal.Frame) error { return a.printFrame(f, q) }, archived)
+	for _, u := range unread {
+		fmt.Fprintf(a.err, "warning: %s\n", u)
+		if !u.IsGap() {
+			err = cmp.Or(err, u.Cause)
+		}
+	}
+	return withDamageCode(err)
 }
 
 // printWithArchive prints the history of the group in dir from the archive, and its end from dir.
@@ -56,17 +64,22 @@ func (a *app) printWithArchive(
 	var printErr error
 	log, err := listPatiently(ctx, list)
 	if err == nil {
-		a.noteUnsearched(log, start.LSN, q)
-		if log.Start().LSN >= start.LSN {
+		if n := log.Generation(); n > 1 {
+			fmt.Fprintf(a.err, "note: to search the writes that a restore has undone, add --generation %d\n", n-1)
+		}
+		from, archived, _ := log.Seek(ctx, 0, wal.LSN(q.from), q.after) // fails only with an epoch
+		if from.LSN >= start.LSN {
 			return 0, false, nil
 		}
-		local := archive.FramesInDir(vfs.Default, filepath.Join(dir, datadir.Log))
-		reader := archive.Reader{List: list, Local: local}
-		err = reader.Walk(ctx, log.Seek(ctx, wal.LSN(q.from), q.after), func(f *wal.Frame) error {
+		var unread []recovery.Unread
+		unread, err = recovery.Scan(from, func(f *wal.Frame) error {
 			last = f.Last()
 			printErr = a.printFrame(f, q)
 			return printErr
-		})
+		}, archived, recovery.FromDir(ctx, vfs.Default, filepath.Join(dir, datadir.Log)))
+		for _, u := range unread {
+			fmt.Fprintf(a.err, "warning: %s\n", u)
+		}
 	}
 	if printErr != nil || ctx.Err() != nil {
 		return last, true, err
@@ -100,27 +113,15 @@ func listPatiently(
 	}
 }
 
-// noteUnsearched names the archived records that a search leaves out. The node's log begins after
-// local.
-func (a *app) noteUnsearched(log archive.Log, local wal.LSN, q *logQuery) {
-	if gap := min(log.Gap(), local); gap != 0 && wal.LSN(q.from) <= gap {
-		fmt.Fprintf(a.err, "warning: the records up to LSN %d are not searched: the archive has a gap\n", gap)
-	}
-	if n := log.Generation(); n > 1 {
-		fmt.Fprintf(a.err, "note: to search the writes that a restore has undone, add --generation %d\n", n-1)
-	}
-}
-
 // startOfLog returns the start of the log of the group in dir, and whether records before it can
 // match.
 func startOfLog(dir string, q *logQuery) (start wal.Position, earlierMayMatch bool) {
 	var first *wal.Frame
-	errFound := errors.New("found")
 	// The caller reads the log again, and reports its damage.
 	report, _ := wal.Verify(vfs.Default, filepath.Join(dir, datadir.Log), wal.VerifyOptions{
 		OnFrame: func(f *wal.Frame) error {
 			first = f
-			return errFound
+			return archive.ErrStop
 		},
 	})
 	start = report.Start

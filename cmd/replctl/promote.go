@@ -20,7 +20,7 @@ import (
 
 func (a *app) promoteCmd() *cobra.Command {
 	var req admin.PromoteRequest
-	var target recoveryTargetFlags
+	var target targetFlags
 	var k int
 	var yes bool
 	cmd := &cobra.Command{
@@ -39,7 +39,8 @@ To undo a mistake, promote a lagged standby that has not applied it yet to a poi
 shows the records around the target. Every node quarantines the later records for replctl salvage.
 The other nodes are rebuilt from the new active, which requires no synchronous standby (--sync 0)
 until they are ready. --before matches effects on keys by pattern: SET, CLEAR, ANY, or DEL (which
-also matches deleting all keys).`,
+also matches deleting all keys). Expiry and eviction never match. If a plan of the last day had the
+same relative time, a run with --yes that would keep later records is refused.`,
 		Example: "  replctl promote b --plan\n  replctl promote b\n  replctl promote c --before 'DEL user:*' --plan\n  replctl promote b --allow-data-loss --reason 'rack 2 burnt down'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +62,7 @@ also matches deleting all keys).`,
 						return err
 					}
 				}
-				out, err := admin.Promote.Call(ctx, c, req, a.showProgress)
+				out, err := a.callPromote(ctx, c, req)
 				if err := a.emitPromoteResult("promote", out, err); err != nil {
 					return err
 				}
@@ -80,7 +81,8 @@ also matches deleting all keys).`,
 	f.IntVar(&k, "sync", 0, "number of synchronous standbys that the new epoch requires (default: as configured)")
 	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
-	target.register(f)
+	target.register(f, "roll back to")
+	f.Uint64Var((*uint64)(&target.after.lsn), "after", 0, "with --before: search only after this `LSN`")
 	return cmd
 }
 

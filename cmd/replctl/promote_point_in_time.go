@@ -8,71 +8,22 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
-	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 
-// recoveryTargetFlags holds the flags of a point-in-time promotion.
-type recoveryTargetFlags struct {
-	lsn, after uint64
-	time       string
-	since      string
-	before     string
-	flags      *pflag.FlagSet
-}
-
-func (m *recoveryTargetFlags) register(f *pflag.FlagSet) {
-	m.flags = f
-	f.Uint64Var(&m.lsn, "to-lsn", 0, "roll back to this `LSN`; later records are quarantined")
-	f.StringVar(&m.time, "to-time", "", "roll back to this `time`: RFC 3339, or a duration before now like 10m")
-	f.StringVar(&m.before, "before", "", "roll back to just before the first record with a matching `effect`: 'DEL user:*', 'SET price:*', 'ANY tmp:*', CLEAR")
-	f.Uint64Var(&m.after, "after", 0, "with --before: search only after this `LSN`")
-	f.StringVar(&m.since, "since", "", "with --before: search only from this `time`; same format as --to-time")
-}
-
-// fillRequest validates the flags and copies them to req.
-func (m *recoveryTargetFlags) fillRequest(req *admin.PromoteRequest, now time.Time) error {
-	req.ToLSN, req.Before, req.After = wal.LSN(m.lsn), m.before, wal.LSN(m.after)
-	for _, t := range []struct {
-		flag, text string
-		into       **time.Time
-	}{{"--to-time", m.time, &req.ToTime}, {"--since", m.since, &req.AfterTime}} {
-		at, err := parseTime(t.text, now)
-		if err != nil {
-			return usageError("%s: %v", t.flag, err)
-		}
-		if !at.IsZero() {
-			*t.into = &at
-		}
+// callPromote sends a request. Up to release 0.7.0, a node does not compare a run with its plan.
+func (a *app) callPromote(ctx context.Context, c *admin.Client, req admin.PromoteRequest) (admin.PromoteResult, error) {
+	out, err := admin.Promote.Call(ctx, c, req, a.showProgress)
+	if req.Ago != "" && admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), `"ago"`) {
+		req.Ago = ""
+		return a.callPromote(ctx, c, req)
 	}
-	if m.lsn == 0 && m.flags.Changed("to-lsn") {
-		return usageError("--to-lsn 0: the first record is 1")
-	}
-	if m.before != "" { // validate before the node is put on hold
-		if _, err := predicate.Parse(m.before); err != nil {
-			return usageError("--before: %v", err)
-		}
-	}
-	given := 0
-	for _, set := range []bool{m.lsn != 0, m.time != "", m.before != ""} {
-		if set {
-			given++
-		}
-	}
-	if given > 1 {
-		return usageError("--to-lsn, --to-time and --before: use only one of them")
-	}
-	if m.before == "" && (m.after != 0 || m.since != "") {
-		return usageError("--after and --since require --before")
-	}
-	return nil
+	return out, err
 }
 
 // promoteToPointInTime holds the node, so that it applies no more records while the operator
@@ -105,7 +56,8 @@ func (a *app) promoteToPointInTime(ctx context.Context, c *admin.Client, req adm
 func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.PromoteRequest, yes bool) (admin.PromoteRequest, error) {
 	plan := req
 	plan.Plan = true
-	out, err := admin.Promote.Call(ctx, c, plan, a.showProgress)
+	plan.AcceptCut = yes // nobody reads this plan, so it must agree with an earlier one
+	out, err := a.callPromote(ctx, c, plan)
 	if err != nil {
 		printNotes(a.err, out)
 		return req, err
@@ -119,6 +71,7 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 	}
 	req.AcceptCut, req.ToLSN, req.CutWhy = true, out.Moment.LSN, out.Moment.Why
 	req.ToTime, req.Before, req.After, req.AfterTime = nil, "", 0, nil
+	req.Ago = ""
 	if yes {
 		// The pinned request may not read the archive, and so would not repeat a note about it.
 		printNotes(a.err, admin.PromoteResult{Notes: out.Notes})
@@ -162,6 +115,9 @@ func recoveryTargetText(w io.Writer, m *admin.RecoveryTarget) {
 		fmt.Fprintf(w, ", of which %d match --before (%s)", m.Matched, plural.Count(m.MatchedEffects, "effect"))
 	}
 	fmt.Fprintln(w)
+	if m.Matched > 1 {
+		fmt.Fprintln(w, "  the target is before the FIRST match; to choose a later one, use --since or --after")
+	}
 	if !m.Held {
 		fmt.Fprintf(w, "  replay is at LSN %d and still running; pause it with replctl hold while you decide\n", m.Applied.LSN)
 	}

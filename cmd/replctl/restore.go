@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +20,6 @@ import (
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
-	"repld/internal/recovery/predicate"
 	"repld/internal/restore"
 	"repld/internal/restore/builder"
 	"repld/wal"
@@ -30,9 +28,8 @@ import (
 func (a *app) restoreCmd() *cobra.Command {
 	f := &archiveFlags{}
 	var o builder.Options
-	var lsn, epoch uint64
-	var at, since string
-	var after groupLSNs
+	var epoch uint64
+	var target targetFlags
 	var own restore.Options
 	var latest, whole, digest bool
 	cmd := &cobra.Command{
@@ -71,7 +68,8 @@ With --as, DIR becomes the only node of a new cluster, which cannot join the old
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
 DIR is the directory of that group. A group that is left out does not start empty.
 
-You can interrupt and repeat the command. A node does not start in a partly restored directory.
+You can interrupt and repeat the command. It then reuses the files that it has downloaded, which a
+running node keeps for a day. A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
@@ -91,40 +89,26 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			return cobra.ExactArgs(1)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if o.ToLSN, o.Epoch = wal.LSN(lsn), wal.Epoch(epoch); len(args) > 0 {
+			if len(args) > 0 {
 				o.Dir = filepath.Clean(args[0])
 			}
-			if o.ToTime, err = parseTime(at, a.now()); err != nil {
-				return usageError("--to-time: %v", err)
+			to, given, err := target.parse(a.now())
+			if err != nil {
+				return err
 			}
-			given := 0
-			for _, set := range []bool{lsn != 0, at != "", own.Before != "", latest} {
-				if set {
-					given++
-				}
-			}
-			if given != 1 {
+			if given == latest {
 				return usageError("specify the recovery target with exactly one of " +
 					"--before, --to-lsn, --to-time and --latest")
 			}
-			if err := a.parseSearch(&own, after, since); err != nil {
-				return err
-			}
-			if f.generation != 0 && a.group == "" && !whole && !o.InPlace {
-				return usageError("--generation concerns one group: give --group NAME")
-			}
-			var showing sync.Mutex
+			to.Epoch = wal.Epoch(epoch)
+			own.RestoreTarget = to
+			own.AfterByGroup = target.after.byGroup
+			o.ToLSN, o.ToTime, o.Epoch = to.ToLSN, to.ToTime, to.Epoch
 			o.Progress = func(message string, percent float64) {
-				showing.Lock()
-				defer showing.Unlock()
 				a.showProgress(admin.Event{Message: message, Percent: percent})
 			}
 			// Keep the data private in any target directory.
 			defer platform.Umask(platform.Umask(0o077))
-			if _, err := time.ParseDuration(cmp.Or(at, since)); err == nil {
-				own.Ago = cmp.Or(at, since)
-			}
 			if !cmd.Flags().Changed("digest") {
 				digest = a.format != formatTable || o.Cluster != ""
 			}
@@ -142,13 +126,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p := cmd.Flags()
 	p.StringVar(&o.Cluster, "as", "", "`name` of the new cluster")
 	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: that of the local node)")
-	p.Uint64Var(&lsn, "to-lsn", 0, "restore up to and including this LSN")
-	p.StringVar(&at, "to-time", "", "restore up to this `time`: RFC 3339, or a duration before now like 10m")
-	p.StringVar(&own.Before, "before", "", "restore up to just before the first record with a matching "+
-		"`effect`: 'DEL user:*', 'SET price:*', 'ANY tmp:*', CLEAR")
-	p.Var(&after, "after", "with --before: search only after this `LSN`, "+
+	target.register(p, "restore up to")
+	p.Var(&target.after, "after", "with --before: search only after this `LSN`, "+
 		"or only in the given groups, like g1=104,g2=88")
-	p.StringVar(&since, "since", "", "with --before: search only from this `time`; same format as --to-time")
 	p.BoolVar(&latest, "latest", false, "restore everything in the archive")
 	p.Uint64Var(&epoch, "epoch", 0, "if the archive has several histories, use the one with this `epoch` (default: the newest)")
 	p.StringVar(&o.Backup, "backup", "", "`id` of the backup to begin with (default: the newest that is usable)")
@@ -179,22 +159,6 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	return cmd
 }
 
-// parseSearch validates --before, and sets the limits of its search.
-func (a *app) parseSearch(o *restore.Options, after groupLSNs, since string) (err error) {
-	o.After = after.lsn
-	o.AfterByGroup = after.byGroup
-	if o.Since, err = parseTime(since, a.now()); err != nil {
-		return usageError("--since: %v", err)
-	}
-	if o.Before == "" && (after.String() != "" || since != "") {
-		return usageError("--after and --since require --before")
-	}
-	if _, err := predicate.Parse(o.Before); o.Before != "" && err != nil {
-		return usageError("--before: %v", err)
-	}
-	return nil
-}
-
 // findMistake resolves --before for a copy under another name.
 func findMistake(
 	ctx context.Context, plan restore.CopyPlan, search restore.Options,
@@ -221,6 +185,9 @@ func (a *app) restoreNode(
 	all, node, err := a.nodeGroups(ctx, f, o.Dir)
 	if err != nil {
 		return err
+	}
+	if f.generation != 0 && a.group == "" && len(all) > 1 {
+		return usageError("--generation concerns one group: give --group NAME")
 	}
 	plan, err := a.planRestore(all, o)
 	if err != nil {

@@ -144,6 +144,9 @@ func writeMistake(w io.Writer, before string, m *restore.Mistake) {
 	}
 	fmt.Fprintf(w, "  that is just before LSN %d, written at %s, which matches %q\n",
 		m.LSN, m.Time.Format(time.RFC3339Nano), before)
+	for _, part := range m.Unsearched {
+		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(part))
+	}
 	if m.Matches > 1 {
 		fmt.Fprintf(w, "  it is the FIRST of %d matches, up to LSN %d at %s; "+
 			"to choose a later one, use --since or --after\n",

@@ -62,7 +62,7 @@ func TestStores(t *testing.T) {
 			t.Fatalf("%+v, %v", all, err)
 		}
 		dir := filepath.Join(t.TempDir(), "back")
-		if err := a.FetchBackup(ctx, all[1], dir, nil); err != nil {
+		if err := a.fetchTo(ctx, all[1], dir); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range all[1].Files {
@@ -81,14 +81,14 @@ func TestStores(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := 0
-		if err := a.WalkFrames(ctx, path, b.Position, func(*wal.Frame) error { n++; return nil }); err != nil || n != len(log) {
+		if err := a.Frames(ctx, path)(b.Position, func(*wal.Frame) error { n++; return nil }); err != nil || n != len(log) {
 			t.Fatalf("%d frames: %v", n, err)
 		}
 		out, err := a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1})
 		if err != nil || len(out.Backups) != 1 || out.Objects != 1 || out.Chunks != 1 {
 			t.Fatalf("expired %+v, %v", out, err)
 		}
-		if err := a.FetchBackup(ctx, all[1], filepath.Join(t.TempDir(), "x"), nil); err != nil {
+		if err := a.fetchTo(ctx, all[1], filepath.Join(t.TempDir(), "x")); err != nil {
 			t.Fatalf("what was kept is gone: %v", err)
 		}
 		wrong := o

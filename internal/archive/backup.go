@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/base/durable"
 	"repld/wal"
 )
 
@@ -317,52 +315,6 @@ func (a *Archive) readManifest(ctx context.Context, name string) (Backup, error)
 	}
 	err = a.addRowCheck(ctx, &b)
 	return b, err
-}
-
-// FetchBackup downloads the files of a backup into an empty directory, and verifies and syncs them.
-// It notes a damaged object, if it may write to the archive.
-func (a *Archive) FetchBackup(ctx context.Context, b Backup, dir string, progress func(Progress)) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	owner := a.generation(b.generation)
-	err := forEachFile(ctx, b.Files, progress, func(ctx context.Context, f *File) (int64, error) {
-		if err := owner.fetchFile(ctx, *f, filepath.Join(dir, f.Name)); err != nil {
-			return 0, fmt.Errorf("fetch %s: %w", f.Name, err)
-		}
-		return f.Size, nil
-	})
-	if err != nil {
-		return err
-	}
-	return durable.SyncDir(vfs.Default, dir)
-}
-
-func (a *Archive) fetchFile(ctx context.Context, f File, path string) error {
-	return a.tryCopies(ctx, f.Object, func(id string) error {
-		out, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-		if err != nil {
-			return err
-		}
-		err = a.readObject(ctx, f, id, &writeBackFile{file: out})
-		return errors.Join(err, out.Sync(), out.Close())
-	})
-}
-
-// CopyFileTo writes the content of a backup file to w and verifies its hash. The data is valid only
-// if it returns nil. It reads a numbered copy twice, because w cannot take another attempt.
-func (a *Archive) CopyFileTo(ctx context.Context, f File, w io.Writer) error {
-	var chosen string
-	err := a.tryCopies(ctx, f.Object, func(id string) error {
-		if chosen = id; id == f.Object { // the last one
-			return nil
-		}
-		return a.readObject(ctx, f, id, io.Discard)
-	})
-	if err != nil {
-		return err
-	}
-	return a.readObject(ctx, f, chosen, w)
 }
 
 // readObject is like checkObject, and tries to note damage, so that no backup reuses the object.

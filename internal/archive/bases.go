@@ -60,7 +60,7 @@ func (a *Archive) TryBackups(ctx context.Context, o BaseOptions, use func(Base) 
 		return err
 	}
 	all, damaged, unread := a.readManifests(ctx)
-	if unread != nil && !isLasting(unread) {
+	if unread != nil && !IsLasting(unread) {
 		return unread
 	}
 	var base Base
@@ -114,7 +114,7 @@ func (s *baseSearch) try(ctx context.Context, all []Backup) (done bool, err erro
 			}
 			return s.use(*base)
 		})
-		if err == nil || ctx.Err() != nil || !isLasting(err) {
+		if err == nil || ctx.Err() != nil || !IsLasting(err) {
 			return true, err
 		}
 		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrCold) {
@@ -142,8 +142,8 @@ func (s *baseSearch) tryInherited(ctx context.Context) (done bool, err error) {
 	return done, err
 }
 
-// isLasting reports whether err would recur with the same backup.
-func isLasting(err error) bool {
+// IsLasting reports whether err would recur with the same backup.
+func IsLasting(err error) bool {
 	lasting := []error{ErrDamaged, ErrNotFound, ErrCold, ErrGap, ErrVersion, ErrUnusable}
 	return slices.ContainsFunc(lasting, func(kind error) bool {
 		return errors.Is(err, kind)

@@ -76,7 +76,7 @@ func TestTryBackups(t *testing.T) {
 		o.Warn = func(error) {}
 		err = a.TryBackups(t.Context(), o, func(b Base) (err error) {
 			for _, f := range b.Files {
-				err = a.CopyFileTo(t.Context(), f, io.Discard)
+				err = a.fetchFile(t.Context(), f)
 			}
 			used = b
 			return err
@@ -152,7 +152,7 @@ func TestPathEndsInsideAChunk(t *testing.T) {
 	path, err := a.VerifiedReplayPath(t.Context(), chunks, wal.Position{}, 0, 1)
 	var end wal.Position
 	if err == nil {
-		err = a.WalkFrames(t.Context(), path, end, func(f *wal.Frame) error { end = f.End(); return nil })
+		err = a.Frames(t.Context(), path)(end, func(f *wal.Frame) error { end = f.End(); return nil })
 	}
 	if err != nil || end != first[2].End() {
 		t.Errorf("epoch 1 ends at %s, want %s: %v", end, first[2].End(), err)

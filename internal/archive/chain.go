@@ -210,11 +210,11 @@ func (a *Archive) findFrame(
 	err = a.ReadChunk(ctx, c, func(f *wal.Frame) error {
 		if matches(f) {
 			found = f
-			return errStop
+			return ErrStop
 		}
 		return nil
 	})
-	if errors.Is(err, errStop) || isUnusable(err) {
+	if errors.Is(err, ErrStop) || isUnusable(err) {
 		err = nil
 	}
 	return found, err
@@ -257,7 +257,7 @@ func (a *Archive) baseOf(ctx context.Context, c contents, fork wal.Position) (Ba
 			continue
 		}
 		path, err := a.VerifiedReplayPath(ctx, c.chunks, b.Position, 0, 0)
-		if err != nil && !isLasting(err) {
+		if err != nil && !IsLasting(err) {
 			return b, false, err
 		}
 		end := b.Position

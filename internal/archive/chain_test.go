@@ -91,10 +91,10 @@ func (h *testHistory) restore(upTo wal.LSN) (end wal.Position, err error) {
 	err = h.TryBackups(ctx, o, func(b Base) error {
 		path, err := h.VerifiedReplayPath(ctx, b.Chunks, b.Position, 0, 0)
 		for _, f := range b.Files {
-			err = errors.Join(err, h.generation(b.generation).CopyFileTo(ctx, f, io.Discard))
+			err = errors.Join(err, h.generation(b.generation).fetchFile(ctx, f))
 		}
 		end = b.Position
-		return errors.Join(err, h.WalkFrames(ctx, path, end, func(f *wal.Frame) error {
+		return errors.Join(err, h.Frames(ctx, path)(end, func(f *wal.Frame) error {
 			end = f.End()
 			return nil
 		}))
@@ -224,7 +224,7 @@ func TestChainIsKeptForReader(t *testing.T) {
 				t.Errorf("deletion during a restore: %v", err)
 			}
 			child.mustRestore(4)
-			return child.FetchBackup(t.Context(), b.Backup, t.TempDir(), nil)
+			return child.fetchTo(t.Context(), b.Backup, t.TempDir())
 		}))
 	})
 }

@@ -10,6 +10,9 @@ import (
 
 const chooseGeneration = "see replctl backup generations, and choose one with --generation"
 
+// FutureSlack is how far the clock of a reader may be behind that of the log's writer.
+const FutureSlack = time.Minute
+
 // generationAt returns the generation whose history was serving at a time.
 func (a *Archive) generationAt(ctx context.Context, at time.Time) (int, error) {
 	newest, err := a.newestGeneration(ctx)
@@ -26,7 +29,7 @@ func (a *Archive) generationAt(ctx context.Context, at time.Time) (int, error) {
 				"which is empty; %s", n, chooseGeneration)
 		case n == 1 || !began.After(at):
 			return a.generation(n).compareNeighbors(ctx, at)
-		case time.Until(began) > futureSlack:
+		case time.Until(began) > FutureSlack:
 			return 0, fmt.Errorf("generation %d of the archive begins in the future, at %s, "+
 				"so a clock was wrong; %s", n, began.Format(time.RFC3339), chooseGeneration)
 		}
@@ -103,7 +106,7 @@ func (a *Archive) began(ctx context.Context) (earliest time.Time, err error) {
 	sources := []func(context.Context) (time.Time, error){a.created, a.firstWrite, a.firstBackup}
 	for _, source := range sources {
 		t, err := source(ctx)
-		if err != nil && !isLasting(err) {
+		if err != nil && !IsLasting(err) {
 			return earliest, err
 		}
 		if !t.IsZero() && (earliest.IsZero() || t.Before(earliest)) {
@@ -133,9 +136,9 @@ func (a *Archive) firstWrite(ctx context.Context) (written time.Time, err error)
 }
 
 func startsEpoch(f *wal.Frame) bool {
-	return errStop == f.Each(func(r wal.Record) error {
+	return ErrStop == f.Each(func(r wal.Record) error {
 		if r.Kind == wal.KindEpochStart {
-			return errStop
+			return ErrStop
 		}
 		return nil
 	})

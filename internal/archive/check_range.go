@@ -33,6 +33,9 @@ func (c *rangeCheck) run(ctx context.Context, r *CheckReport, all []Backup) {
 			continue // not damage, provided that another backup leads to the end
 		}
 		current++
+		if errors.Is(err, ErrGap) { // the points before it can be restored
+			path, _ = c.VerifiedReplayPath(ctx, c.chunks, b.Position, b.Position.LSN+1, 0)
+		}
 		cold := c.add(b, path)
 		switch {
 		case current == 1 && err != nil:

@@ -119,7 +119,7 @@ func TestAnyIntactCopyIsRead(t *testing.T) {
 			}
 			_, err := a.Expire(t.Context(), RetentionPolicy{Keep: 1})
 			must(t, errors.Join(err, readBack(t, a, b)))
-			must(t, a.FetchBackup(t.Context(), b, t.TempDir(), nil))
+			must(t, a.fetchTo(t.Context(), b, t.TempDir()))
 		})
 	}
 }

@@ -45,8 +45,8 @@
 // generation. One that was restored from another archive has no parent, and needs a backup.
 // The first backup of a generation has the store copy the objects that earlier ones have.
 //
-// A [Log] is the path of one history through the generations, and a [Reader] continues it with the
-// log of a node. What lies off the path of the current history has been [Undone].
+// A [Log] is the path of one history through the generations. What lies off the path of the
+// current history has been [Undone].
 //
 // # Guarantees
 //

@@ -163,7 +163,7 @@ func (e *expiry) keepFork(ctx context.Context, fork wal.Position) error {
 		if !b.IsProven() {
 			continue
 		}
-		if err := e.verifyRestorable(ctx, b, part.chunks, e.policy.Progress); !isLasting(err) {
+		if err := e.verifyRestorable(ctx, b, part.chunks, e.policy.Progress); !IsLasting(err) {
 			return err
 		}
 	}
@@ -443,7 +443,7 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 	}
 	if len(e.expired)+len(e.damaged) > 0 {
 		err := e.verifyRestorable(ctx, current[0], chunks, p.Progress)
-		if newest := all[len(all)-1]; isLasting(err) && newest.Unchecked {
+		if newest := all[len(all)-1]; IsLasting(err) && newest.Unchecked {
 			// That backup may have replaced what is damaged or missing, but does not count yet.
 			e.kept, e.expired = all, nil
 			e.keepLog = true
@@ -493,7 +493,7 @@ func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk
 	}
 	report := newProgressReporter(len(path), total, new(atomic.Int64), progress)
 	left := path
-	return a.WalkFrames(ctx, path, b.Position, func(f *wal.Frame) error {
+	return a.Frames(ctx, path)(b.Position, func(f *wal.Frame) error {
 		for ; len(left) > 0 && f.Last() >= left[0].To; left = left[1:] {
 			report(left[0].Size)
 		}

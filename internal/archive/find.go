@@ -40,9 +40,9 @@ func FindWaiting(ctx context.Context, url, cluster string, onWait func(string)) 
 			}
 			all = append(all, Location{parts[0], parts[1]})
 			after = parts[0] + "/" + parts[1] + "/~" // sorts after all names in that archive
-			return errStop
+			return ErrStop
 		})
-		if !errors.Is(err, errStop) {
+		if !errors.Is(err, ErrStop) {
 			break
 		}
 	}

@@ -61,9 +61,9 @@ func (a *Archive) newestGeneration(ctx context.Context) (int, error) {
 			}
 			// Sorts after all its names.
 			newest, after = max(newest, n), base+generationFolder(n)+"/~"
-			return errStop
+			return ErrStop
 		})
-		if !errors.Is(err, errStop) {
+		if !errors.Is(err, ErrStop) {
 			return newest, err
 		}
 	}

@@ -57,7 +57,7 @@ func (a *Archive) PlanDeletion(ctx context.Context) (d Deletion, err error) {
 		if n == newest && errors.Is(err, errUnproven) {
 			remedy = "run replctl backup create --digest"
 		}
-		if isLasting(err) {
+		if IsLasting(err) {
 			return d, fmt.Errorf("%w: generation %d cannot be restored without it (%v); %s",
 				ErrNeeded, n, err, remedy)
 		} else if err != nil {
@@ -80,7 +80,7 @@ func (a *Archive) needsForFork(ctx context.Context, ancestor int) (bool, error) 
 	if err != nil || len(other.backups) == 0 || !other.backups[0].IsProven() {
 		return true, err
 	}
-	if err = a.verifyRestorable(ctx, other.backups[0], other.chunks, nil); isLasting(err) {
+	if err = a.verifyRestorable(ctx, other.backups[0], other.chunks, nil); IsLasting(err) {
 		return true, nil
 	}
 	return false, err

@@ -90,7 +90,7 @@ func (u *uploader) copyEarlier(ctx context.Context, f File) bool {
 // neither cold nor noted as damaged. The log is read, but the objects are left to the first backup.
 func (a *Archive) RestorableFromAncestors(ctx context.Context) (bool, error) {
 	err := a.checkAncestors(ctx)
-	if isLasting(err) {
+	if IsLasting(err) {
 		return false, nil
 	}
 	return err == nil, err
@@ -123,7 +123,7 @@ func (a *Archive) checkAncestors(ctx context.Context) error {
 			return ErrGap
 		}
 	}
-	if err := a.WalkFrames(ctx, path, base.Position, func(*wal.Frame) error { return nil }); err != nil {
+	if err := a.Frames(ctx, path)(base.Position, func(*wal.Frame) error { return nil }); err != nil {
 		return err
 	}
 	owner := a.generation(base.generation)

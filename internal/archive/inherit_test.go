@@ -46,7 +46,7 @@ func TestFirstBackupTakesSoundObjectsOfEarlierGenerations(t *testing.T) {
 			}
 			_, err = parent.DeleteGeneration(ctx)
 			must(t, err)
-			must(t, child.FetchBackup(ctx, b, t.TempDir(), nil))
+			must(t, child.fetchTo(ctx, b, t.TempDir()))
 		})
 	}
 }
@@ -100,7 +100,7 @@ func TestSnapshotChecksumIsVerifiedBothWays(t *testing.T) {
 	}
 	b := backupAt(t, a, src.Position, "0ne")
 	b.Files[0].Hash = src.Files[0].Hash
-	if err := a.FetchBackup(t.Context(), b, t.TempDir(), nil); !errors.Is(err, ErrDamaged) {
+	if err := a.fetchTo(t.Context(), b, t.TempDir()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("fetch: %v", err)
 	}
 }

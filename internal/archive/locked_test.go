@@ -109,7 +109,7 @@ func readBack(t *testing.T, a *Archive, b Backup) error {
 	o := BaseOptions{ID: b.ID, Warn: func(error) {}}
 	return reader.TryBackups(t.Context(), o, func(base Base) (err error) {
 		for _, f := range base.Files {
-			err = errors.Join(err, reader.CopyFileTo(t.Context(), f, io.Discard))
+			err = errors.Join(err, reader.fetchFile(t.Context(), f))
 		}
 		return err
 	})

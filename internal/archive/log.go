@@ -25,9 +25,8 @@ type Chunk struct {
 	uncut      wal.Position // end of the object, if End is a fork within it
 }
 
-// predecessor returns the LSN and hash that the chunk continues from. The chunk's name does not
-// include that position's epoch.
-func (c Chunk) predecessor() (wal.LSN, wal.Hash) { return c.First - 1, c.Prev }
+// start returns the position that the chunk continues from. Its name does not include that epoch.
+func (c Chunk) start() wal.Position { return wal.Position{LSN: c.First - 1, Hash: c.Prev} }
 
 func (c Chunk) name() string {
 	end := cmp.Or(c.uncut, c.End)
@@ -73,7 +72,7 @@ func (a *Archive) ReadChunk(ctx context.Context, c Chunk, fn func(*wal.Frame) er
 		return err
 	}
 	defer r.Close()
-	lsn, hash := c.predecessor()
+	lsn, hash := c.First-1, c.Prev
 	var end wal.Position
 	for lsn != c.End.LSN {
 		f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
@@ -148,7 +147,7 @@ func traceReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Repl
 	var path []ReplayStep
 	for at := (ReplayStep{last, last.End.LSN}); ; {
 		path = append(path, at)
-		lsn, hash := at.predecessor()
+		lsn, hash := at.First-1, at.Prev
 		if lsn <= from.LSN {
 			slices.Reverse(path)
 			if lsn == from.LSN && hash != from.Hash {
@@ -159,7 +158,7 @@ func traceReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Repl
 		next, ok := precedingChunk(chunks, byEnd[lsn], at, epoch)
 		if !ok {
 			slices.Reverse(path)
-			return path, fmt.Errorf("%w: no archived chunk ends at LSN %d, hash %s", ErrGap, lsn, hash)
+			return path, errNoChunk(at.start())
 		}
 		at = ReplayStep{next, lsn}
 	}
@@ -176,79 +175,45 @@ func ContiguousAfter(chunks []Chunk, at wal.Position) wal.LSN {
 	return path[0].First - 1
 }
 
-// ReplayPathTo is like Path, but needs the log only up to the LSN to. A later gap is tolerated if
-// the epoch is the same on both sides of it, because one epoch has only one history (R2). Otherwise
-// the records before the gap may have been discarded.
-func ReplayPathTo(chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
-	path, err := traceReplayPath(chunks, from, epoch)
-	if err == nil {
-		return path, nil
-	}
-	newest := wal.Epoch(0) // epoch of the first chunk after the gap
-	if len(path) > 0 {
-		newest = path[0].End.Epoch
-	}
-	var until []Chunk
-	for _, c := range chunks {
-		if c.First <= to && (epoch == 0 || c.End.Epoch <= epoch) {
-			until = append(until, c)
-		}
-	}
-	short, shortErr := ReplayPath(until, from, epoch)
-	if errors.Is(shortErr, ErrHistory) {
-		return nil, shortErr
-	} else if n := len(short); shortErr != nil || n == 0 || short[n-1].End.LSN < to {
-		return nil, err
-	} else if last := short[n-1].End.Epoch; last != newest || path[0].To != path[0].End.LSN {
-		return nil, fmt.Errorf("%w; before the gap the archive has epoch %d up to LSN %d, but epoch %d may have discarded those records: use --epoch %d to restore them anyway", err, last, short[n-1].End.LSN, newest, last)
-	}
-	return short, nil
-}
-
-// VerifiedReplayPath is like [ReplayPath], or [ReplayPathTo] if to is not 0, but reads the chunks
-// whose names do not tell enough: the first, if it starts before a position that may have been
-// discarded, and one in which epoch ends.
+// VerifiedReplayPath is like [ReplayPath], but reads the chunks whose names do not tell enough: the
+// first, if it starts before a position that may have been discarded, and one in which epoch ends.
+// If to is not 0, the path may end at a gap after that LSN.
 func (a *Archive) VerifiedReplayPath(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
 	path, err := a.pathFromVerifiedStart(ctx, chunks, from, to, epoch)
-	if err != nil || epoch == 0 {
-		return path, err
+	if err != nil {
+		return nil, err
 	}
-	end := from
-	if len(path) > 0 {
-		end = path[len(path)-1].End
-	}
-	last, err := a.endOfEpoch(ctx, chunks, end, epoch)
-	if last.To > end.LSN {
-		path = append(path, last)
-	}
-	return path, err
+	return a.addEndOfEpoch(ctx, chunks, path, from, epoch)
 }
 
-// endOfEpoch returns the step with the most frames up to epoch that continue at, among the chunks
-// that end in a later epoch.
-func (a *Archive) endOfEpoch(ctx context.Context, chunks []Chunk, at wal.Position, epoch wal.Epoch) (best ReplayStep, err error) {
+// addEndOfEpoch continues a path with the most frames up to epoch that are in a chunk which ends in
+// a later epoch. epoch may be 0.
+func (a *Archive) addEndOfEpoch(
+	ctx context.Context, chunks []Chunk, path []ReplayStep, from wal.Position, epoch wal.Epoch,
+) ([]ReplayStep, error) {
+	at, steps := lastChunkEnd(path, from), len(path)
 	for _, c := range chunks {
-		if c.End.Epoch <= epoch || c.First > at.LSN+1 || c.End.LSN <= at.LSN {
+		if epoch == 0 || c.End.Epoch <= epoch || c.First > at.LSN+1 || c.End.LSN <= at.LSN {
 			continue
 		}
 		end := at
 		err := a.ReadChunk(ctx, c, func(f *wal.Frame) error {
 			if f.Epoch > epoch {
-				return errStop
+				return ErrStop
 			}
 			if f.First == end.LSN+1 && f.Prev == end.Hash {
 				end = f.End()
 			}
 			return nil
 		})
-		if !errors.Is(err, errStop) {
-			return ReplayStep{}, err
+		if !errors.Is(err, ErrStop) {
+			return path, err
 		}
-		if end.LSN > best.To {
-			best = ReplayStep{c, end.LSN}
+		if end.LSN > PathEnd(path, from) {
+			path = append(path[:steps], ReplayStep{c, end.LSN})
 		}
 	}
-	return best, nil
+	return path, nil
 }
 
 // PathEnd returns the last LSN of a path that begins after from.
@@ -260,7 +225,7 @@ func PathEnd(path []ReplayStep, from wal.Position) wal.LSN {
 }
 
 func (a *Archive) pathFromVerifiedStart(ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch) ([]ReplayStep, error) {
-	path, err := ReplayPathTo(chunks, from, to, epoch)
+	path, err := a.pathTo(ctx, chunks, from, to, epoch)
 	if err != nil || len(path) == 0 || path[0].First > from.LSN || path[0].End.Epoch == from.Epoch {
 		// One epoch has one history (R2).
 		return path, err
@@ -268,11 +233,11 @@ func (a *Archive) pathFromVerifiedStart(ctx context.Context, chunks []Chunk, fro
 	var at wal.Position
 	err = a.ReadChunk(ctx, path[0].Chunk, func(f *wal.Frame) error {
 		if at = f.End(); at.LSN >= from.LSN {
-			return errStop
+			return ErrStop
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errStop) {
+	if err != nil && !errors.Is(err, ErrStop) {
 		return nil, err
 	}
 	if at != from {
@@ -284,7 +249,7 @@ func (a *Archive) pathFromVerifiedStart(ctx context.Context, chunks []Chunk, fro
 // precedingChunk returns the chunk that holds the frame before s. It prefers one that ends there.
 // Otherwise it takes one that extends further, on a discarded branch or from another node.
 func precedingChunk(all, ending []Chunk, s ReplayStep, epoch wal.Epoch) (best Chunk, ok bool) {
-	lsn, hash := s.predecessor()
+	lsn, hash := s.First-1, s.Prev
 	for _, c := range ending {
 		if c.End.Hash == hash && (!ok || c.First < best.First) {
 			best, ok = c, true
@@ -299,42 +264,4 @@ func precedingChunk(all, ending []Chunk, s ReplayStep, epoch wal.Epoch) (best Ch
 		}
 	}
 	return best, ok
-}
-
-// errStop is returned by a callback to end an iteration early.
-var errStop = errors.New("stop")
-
-// ErrStop may be returned by the function that is given to [Archive.WalkFrames].
-var ErrStop = errStop
-
-// WalkFrames calls fn, in order, for each frame of path after from, and verifies the hash chain. If
-// fn returns ErrStop, [Archive.WalkFrames] stops and returns nil.
-func (a *Archive) WalkFrames(ctx context.Context, path []ReplayStep, from wal.Position, fn func(*wal.Frame) error) error {
-	at := from
-	for _, s := range path {
-		err := a.ReadChunk(ctx, s.Chunk, func(f *wal.Frame) error {
-			switch {
-			case f.Last() <= at.LSN:
-				return nil
-			case f.First > s.To:
-				return errStop
-			case f.First != at.LSN+1 || f.Prev != at.Hash:
-				return fmt.Errorf("%w: frame of LSN %d does not continue %s", ErrGap, f.First, at)
-			}
-			if err := fn(f); err != nil {
-				return err
-			}
-			at = f.End()
-			return nil
-		})
-		switch {
-		case errors.Is(err, errStop) && at.LSN >= s.To:
-			continue
-		case errors.Is(err, errStop):
-			return nil
-		case err != nil:
-			return err
-		}
-	}
-	return nil
 }

@@ -141,9 +141,9 @@ func (a *Archive) hasObjects(ctx context.Context) (bool, error) {
 			if i.Cold {
 				return nil
 			}
-			return errStop
+			return ErrStop
 		})
-		if errors.Is(err, errStop) {
+		if errors.Is(err, ErrStop) {
 			break
 		}
 		if err != nil {

@@ -9,17 +9,17 @@ import (
 )
 
 // Shortcut returns the replay path for a reader that has the state at a position, and so need not
-// fetch the backup b, from which path leads to its target. to and epoch are those of
+// fetch the backup b, from which path leads to its target. epoch is that of
 // [Archive.VerifiedReplayPath]. It also returns when the position was written.
 //
 // It returns an error unless both paths have the same end, and the new one is less to read.
 func (a *Archive) Shortcut(
-	ctx context.Context, b Base, path []ReplayStep, at wal.Position, to wal.LSN, epoch wal.Epoch,
+	ctx context.Context, b Base, path []ReplayStep, at wal.Position, epoch wal.Epoch,
 ) (_ []ReplayStep, written time.Time, _ error) {
 	if at == b.Position {
 		return path, b.RecoveryTime(), nil
 	}
-	short, err := a.VerifiedReplayPath(ctx, b.Chunks, at, to, epoch)
+	short, err := a.VerifiedReplayPath(ctx, b.Chunks, at, PathEnd(path, b.Position), epoch)
 	switch {
 	case err != nil:
 		return nil, written, err
@@ -28,7 +28,7 @@ func (a *Archive) Shortcut(
 	case pathBytes(short) > pathBytes(path)+b.TotalSize():
 		return nil, written, fmt.Errorf("%w: the log after %s is larger than a backup", ErrUnusable, at)
 	}
-	written, err = a.timeOf(ctx, b.Chunks, at)
+	written, err = a.TimeOf(ctx, b.Chunks, at)
 	return short, written, err
 }
 
@@ -46,8 +46,8 @@ func pathBytes(path []ReplayStep) (total int64) {
 	return total
 }
 
-// timeOf returns the time of the frame that ends at a position.
-func (a *Archive) timeOf(ctx context.Context, chunks []Chunk, at wal.Position) (time.Time, error) {
+// TimeOf returns the time of the frame that ends at a position.
+func (a *Archive) TimeOf(ctx context.Context, chunks []Chunk, at wal.Position) (time.Time, error) {
 	for _, c := range chunks {
 		if at.LSN < c.First || at.LSN > c.End.LSN {
 			continue

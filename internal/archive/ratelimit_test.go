@@ -138,7 +138,7 @@ func TestRateOfBackup(t *testing.T) {
 		var b Backup
 		timed("backup", src.bytes(), func() (err error) { b, err = a.CreateBackup(t.Context(), src, nil); return err })
 		timed("check", src.bytes(), func() error { _, err := a.Check(t.Context(), true, nil); return err })
-		timed("read", b.Files[0].Size, func() error { return a.CopyFileTo(t.Context(), b.Files[0], io.Discard) })
+		timed("read", b.Files[0].Size, func() error { return a.fetchFile(t.Context(), b.Files[0]) })
 	})
 }
 

@@ -2,13 +2,10 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/wal"
 )
@@ -82,47 +79,37 @@ func (l Log) End() wal.Position {
 	return l.parts[0].end
 }
 
-// Start returns the first position from which the log has no gap. Its epoch is not known.
-func (l Log) Start() wal.Position { return l.startOf(l.lastStretch(), 0) }
-
-// Gap returns the last LSN before [Log.Start] if the log has earlier chunks, and otherwise 0.
-func (l Log) Gap() wal.LSN {
-	start := l.Start().LSN
-	if slices.ContainsFunc(l.chunks, func(c Chunk) bool { return c.End.LSN < start }) {
-		return start
-	}
-	return 0
-}
-
 // Generation returns that of the log's history.
 func (l Log) Generation() int { return l.archive.Generation() }
 
-// lastStretch returns the chunks after the last gap.
-func (l Log) lastStretch() []ReplayStep {
-	path, _ := traceReplayPath(l.chunks, wal.Position{}, 0) // the error is that gap
-	return path
-}
-
-func (l Log) startOf(path []ReplayStep, step int) wal.Position {
-	if len(path) == 0 {
-		return l.End()
-	}
-	return wal.Position{LSN: path[step].First - 1, Hash: path[step].Prev}
-}
-
-// Seek is like [Log.Start], but leaves out chunks whose records all precede lsn, or were written
-// before since. Either may be zero.
-func (l Log) Seek(ctx context.Context, lsn wal.LSN, since time.Time) wal.Position {
-	path := l.lastStretch()
+// Seek returns the log for a search, with the parts before its gaps, up to the end of epoch if that
+// is not 0. start leaves out chunks whose records all precede lsn, or were written before since.
+// Either may be zero. The epoch of start is not known.
+func (l Log) Seek(
+	ctx context.Context, epoch wal.Epoch, lsn wal.LSN, since time.Time,
+) (start wal.Position, _ Frames, _ error) {
+	parts, _ := splitAtGaps(l.chunks, start, epoch) // every history has the zero position
+	path, err := l.archive.addEndOfEpoch(ctx, l.chunks, slices.Concat(parts...), start, epoch)
 	later := sort.Search(len(path), func(i int) bool {
 		if path[i].First <= lsn || since.IsZero() {
 			return path[i].First > lsn
 		}
-		// A walk reports a chunk that cannot be read.
-		f, _ := l.archive.findFrame(ctx, path[i].Chunk, func(*wal.Frame) bool { return true })
+		f, _ := l.archive.firstFrame(ctx, path[i].Chunk) // a walk reports the error
 		return f == nil || !f.Time.Before(since)
 	})
-	return l.startOf(path, max(later-1, 0))
+	if start = l.End(); len(path) > 0 {
+		start = path[max(later-1, 0)].start()
+	}
+	return start, func(from wal.Position, fn func(*wal.Frame) error) error {
+		if epoch != 0 || from.LSN < PathEnd(path, from) {
+			return l.archive.Frames(ctx, path)(from, fn)
+		}
+		longer, err := l.archive.Log(ctx) // the search may have taken hours
+		if err != nil {
+			return err
+		}
+		return longer.Walk(ctx, from, fn)
+	}, err
 }
 
 // CheckFrom returns [ErrGap] unless the listed chunks lead from a position to the end.
@@ -141,85 +128,12 @@ func (l Log) pathFrom(ctx context.Context, from wal.Position) ([]ReplayStep, err
 
 // Walk calls fn for each frame after from. It returns nil if fn returns [ErrStop].
 func (l Log) Walk(ctx context.Context, from wal.Position, fn func(*wal.Frame) error) error {
-	if from.Epoch == 0 && from.LSN == l.End().LSN { // the start of a log without chunks
+	if from.Epoch == 0 && from.LSN >= l.End().LSN { // a search does not know the epoch
 		return nil
 	}
 	path, err := l.pathFrom(ctx, from)
 	if err != nil {
 		return err
 	}
-	return l.archive.WalkFrames(ctx, path, from, fn)
-}
-
-// Frames calls fn with the frames of a log that follow from, in order. It returns nil if fn returns
-// [ErrStop], and an error if the log has later records that do not continue from.
-type Frames func(from wal.Position, fn func(*wal.Frame) error) error
-
-// FramesInDir returns the frames of the log in a directory. Its node may be running.
-func FramesInDir(files vfs.FS, dir string) Frames {
-	return func(from wal.Position, fn func(*wal.Frame) error) error {
-		trimmed := func() error { return fmt.Errorf("%w: LSN %d", wal.ErrTrimmed, from.LSN+1) }
-		report, err := wal.Verify(files, dir, wal.VerifyOptions{After: from.LSN, OnFrame: func(f *wal.Frame) error {
-			switch {
-			case f.First > from.LSN+1:
-				return trimmed()
-			case f.Prev != from.Hash:
-				return fmt.Errorf("%w: the log in %s does not continue %s", ErrHistory, dir, from)
-			}
-			from = f.End()
-			return fn(f)
-		}})
-		switch {
-		case errors.Is(err, errStop):
-			return nil
-		case err == nil && report.End.LSN > from.LSN:
-			return trimmed()
-		}
-		return err
-	}
-}
-
-// Walk lists the log of this generation's history, and calls [Log.Walk].
-func (a *Archive) Walk(ctx context.Context, from wal.Position, fn func(*wal.Frame) error) error {
-	return Reader{List: a.Log}.Walk(ctx, from, fn)
-}
-
-// Reader reads the log of a history from the archive, and its end from a node.
-type Reader struct {
-	// List lists the archived log. It is called again if the node trims its log meanwhile.
-	List func(context.Context) (Log, error)
-	// Local reads the log of the node. It returns [wal.ErrTrimmed] if that begins later. It
-	// may be nil.
-	Local Frames
-}
-
-// Walk calls fn for each frame after from. It returns nil if fn returns [ErrStop], and
-// [wal.ErrTrimmed] if neither the archive nor the node has the next frame.
-func (r Reader) Walk(ctx context.Context, from wal.Position, fn func(*wal.Frame) error) error {
-	var stopped error
-	step := func(f *wal.Frame) error {
-		from = f.End()
-		stopped = fn(f)
-		return stopped
-	}
-	for {
-		before := from
-		l, archiveErr := r.List(ctx)
-		if archiveErr == nil {
-			archiveErr = l.Walk(ctx, from, step)
-		}
-		if stopped != nil || ctx.Err() != nil || r.Local == nil {
-			return archiveErr
-		}
-		err := r.Local(from, step)
-		switch {
-		case !errors.Is(err, wal.ErrTrimmed):
-			return err
-		case from != before:
-		case archiveErr != nil:
-			return fmt.Errorf("%w, and the archive does not supply it: %w", err, archiveErr)
-		default:
-			return err
-		}
-	}
+	return l.archive.Frames(ctx, path)(from, fn)
 }

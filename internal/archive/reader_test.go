@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -79,7 +78,7 @@ func TestEveryRecordIsCurrentOrUndone(t *testing.T) {
 				h.write(1 + rng.IntN(4))
 				all = append(all, h)
 			}
-			if got, err := ends(h.t, h.log().Start(), h.log().Walk); err != nil || !slices.Equal(got, h.at[1:]) {
+			if got, err := ends(h.t, wal.Position{}, h.log().Walk); err != nil || !slices.Equal(got, h.at[1:]) {
 				h.t.Fatalf("seed %d: the log is %v, want %v: %v", seed, got, h.at[1:], err)
 			}
 			offered := map[wal.Position]bool{}
@@ -139,21 +138,6 @@ func TestForkAtBackupAheadOfLog(t *testing.T) {
 	})
 }
 
-func TestReaderEndsWithLogOfNode(t *testing.T) {
-	withCompleteLog(t, func(first *testHistory) {
-		h := first.fork(2)
-		tail := h.next(3)
-		reader := Reader{List: h.Log, Local: framesOf(tail)}
-		if got, err := ends(h.t, wal.Position{}, reader.Walk); err != nil || !slices.Equal(got, h.at[1:]) {
-			t.Errorf("got %v, want %v: %v", got, h.at[1:], err)
-		}
-		reader.Local = framesOf(tail[1:])
-		if _, err := ends(h.t, wal.Position{}, reader.Walk); !errors.Is(err, wal.ErrTrimmed) {
-			t.Errorf("with a missing frame: %v", err)
-		}
-	})
-}
-
 func TestUnarchivedEndJoinsItsGeneration(t *testing.T) {
 	withCompleteLog(t, func(first *testHistory) {
 		from := first.end()
@@ -179,7 +163,7 @@ func TestSeekSkipsOnlyEarlierChunks(t *testing.T) {
 			since time.Time
 			want  wal.LSN
 		}{{0, time.Time{}, 0}, {3, time.Time{}, 0}, {4, time.Time{}, 3}, {99, time.Time{}, 6}, {0, since, 3}} {
-			if got := h.log().Seek(h.t.Context(), c.lsn, c.since); got.LSN != c.want {
+			if got, _, err := h.log().Seek(h.t.Context(), 0, c.lsn, c.since); err != nil || got.LSN != c.want {
 				t.Errorf("%+v: starts after LSN %d", c, got.LSN)
 			}
 		}

@@ -150,7 +150,7 @@ func testOutageWaitIsBounded(t *testing.T, url string) {
 			b := &failingBucket{url: url, outage: time.Hour, down: answerWith(tc.status), until: began.Add(tc.first)}
 			_, err := b.read(t.Context())
 			waited := time.Since(began).Truncate(time.Minute)
-			if err == nil || isLasting(err) || waited != tc.want {
+			if err == nil || IsLasting(err) || waited != tc.want {
 				t.Errorf("%+v: after %s: %v", tc, waited, err)
 			}
 		})

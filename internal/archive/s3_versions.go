@@ -21,9 +21,9 @@ type pastBucket struct{ *remoteStore }
 func (s pastBucket) Stat(ctx context.Context, key string) (found ObjectInfo, err error) {
 	err = s.List(ctx, key, "", func(i ObjectInfo) error {
 		found = i
-		return errStop
+		return ErrStop
 	})
-	if err != nil && !errors.Is(err, errStop) {
+	if err != nil && !errors.Is(err, ErrStop) {
 		return ObjectInfo{}, err
 	}
 	if found.Key != key {

@@ -117,9 +117,9 @@ func checkListing(t *testing.T, s Store) {
 	var seen []ObjectInfo
 	err := s.List(t.Context(), "l/", "", func(i ObjectInfo) error {
 		seen = append(seen, i)
-		return errStop
+		return ErrStop
 	})
-	if err != errStop || len(seen) != 1 || seen[0].Size != 1 || seen[0].Modified.IsZero() {
+	if err != ErrStop || len(seen) != 1 || seen[0].Size != 1 || seen[0].Modified.IsZero() {
 		t.Errorf("a listing that stops: %+v, %v", seen, err)
 	}
 }

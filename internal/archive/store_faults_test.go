@@ -63,7 +63,7 @@ func TestStoreErrorIsNoDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		reads := map[string]func() error{
-			"object": func() error { return a.CopyFileTo(t.Context(), b.Files[0], io.Discard) },
+			"object": func() error { return a.fetchFile(t.Context(), b.Files[0]) },
 			"log":    func() error { return a.ReadChunk(t.Context(), c, func(*wal.Frame) error { return nil }) },
 			"backup": func() error { _, err := a.readManifest(t.Context(), b.manifestName()); return err },
 		}

@@ -137,13 +137,13 @@ func (a *Archive) listChunks(ctx context.Context, prefix, after string, more fun
 		}
 		c.cold = i.Cold
 		if !more(c) {
-			return errStop
+			return ErrStop
 		}
 		all = append(all, c)
 		return nil
 	})
 	slices.SortFunc(all, compareChunks)
-	if errors.Is(err, errStop) {
+	if errors.Is(err, ErrStop) {
 		err = nil
 	}
 	return all, err

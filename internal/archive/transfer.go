@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -60,16 +59,23 @@ const writeBackBytes = 4 << 20
 // writeBackFile writes a new file, and keeps the disk busy meanwhile. One large sync at the end
 // would leave the processor idle, and delay the syncs of a log on that disk.
 type writeBackFile struct {
-	file             *os.File
+	file interface {
+		io.Writer
+		Fd() uintptr
+	}
 	written, started int64
+	onWrite          func(bytes int64) error // may be nil
 }
 
 // Write implements [io.Writer].
 func (w *writeBackFile) Write(b []byte) (int, error) {
 	n, err := w.file.Write(b)
 	if w.written += int64(n); w.written-w.started >= writeBackBytes {
-		startWriteBack(w.file, w.started, w.written-w.started)
+		startWriteBack(w.file.Fd(), w.started, w.written-w.started)
 		w.started = w.written
+	}
+	if w.onWrite != nil {
+		err = cmp.Or(err, w.onWrite(int64(n)))
 	}
 	return n, err
 }

@@ -2,7 +2,5 @@
 
 package archive
 
-import "os"
-
 // startWriteBack does nothing, because only Linux has such a call.
-func startWriteBack(*os.File, int64, int64) {}
+func startWriteBack(uintptr, int64, int64) {}

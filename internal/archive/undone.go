@@ -53,7 +53,7 @@ func (l Log) skipShared(ctx context.Context, other Log, from wal.Position) (wal.
 		return nil
 	})
 	stop()
-	if err = errors.Join(err, otherErr); isLasting(err) {
+	if err = errors.Join(err, otherErr); IsLasting(err) {
 		err = nil // a reader of those frames reports it
 	}
 	return from, err

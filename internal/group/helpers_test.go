@@ -62,12 +62,12 @@ func openStoppedGroup(t *testing.T, k int, tune func(*Options)) *builder {
 // noImport is the Importer of a group into which nothing is imported.
 type noImport struct{}
 
-func (noImport) Run(context.Context) error                   { return nil }
-func (noImport) OnPromoted()                                 {}
-func (noImport) ExpirySuspended() bool                       { return false }
-func (noImport) Closed() string                              { return "" }
-func (noImport) Loading() bool                               { return false }
-func (noImport) HasPartialImport(*kv.ReadView) (bool, error) { return false, nil }
+func (noImport) Run(context.Context) error                  { return nil }
+func (noImport) OnPromoted()                                {}
+func (noImport) ExpirySuspended() bool                      { return false }
+func (noImport) Closed() string                             { return "" }
+func (noImport) Loading() bool                              { return false }
+func (noImport) HasPartialImport(kv.Settings) (bool, error) { return false, nil }
 
 func check(t *testing.T, err error) {
 	t.Helper()

@@ -23,7 +23,7 @@ type Importer interface {
 	// Closed returns why a reshard keeps clients from the group, or "".
 	Closed() string
 	// HasPartialImport reports, on any node, whether state holds an incomplete import.
-	HasPartialImport(state *kv.ReadView) (bool, error)
+	HasPartialImport(state kv.Settings) (bool, error)
 }
 
 // A client never reads an incomplete import (R24). An import can begin while a view is open, so an

@@ -180,7 +180,6 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 	others := func() []string { return slices.DeleteFunc(o.PeerNames(), o.IsWitness) }
 	g.History = history.New(history.Options{
 		Node: o.Name, Others: others, Log: g.Log, Events: g.events, Peers: g.Peers,
-		Now: g.clocks.Now, Applied: g.State.Applied,
 		Tenures: func() []failover.Tenure { return g.Fence.State().Tenures },
 	})
 	g.Salvage = salvage.New(salvage.Options{

@@ -235,6 +235,9 @@ func (g *builder) bindPromoter() {
 		archiver:       g.Archiver,
 		ship:           g.ship,
 		history:        g.History,
+		importer:       g.importer,
+		now:            g.clocks.Now,
+		plans:          &plannedTargets{byTarget: map[string]plannedTarget{}},
 		status:         g.status,
 		logger:         g.logger,
 	}

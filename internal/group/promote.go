@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"repld/failover"
 	"repld/failover/raftstore"
@@ -22,8 +23,8 @@ import (
 	"repld/wal"
 )
 
-// promoter runs the promotions that an operator requests; [autoPromoter] runs the others. It has no
-// state of its own: each request is a [promotion], and the role runner admits one at a time.
+// promoter runs the promotions that an operator requests; [autoPromoter] runs the others. Each
+// request is a [promotion], and the role runner admits one at a time.
 type promoter struct {
 	o              *Options
 	self           *nodeRole
@@ -58,6 +59,9 @@ type promoter struct {
 	archiver       *archiving.Archiver
 	ship           *archiving.Shipper
 	history        *history.History
+	importer       Importer
+	now            func() time.Time // the agreed time
+	plans          *plannedTargets
 	status         *api.Reporter
 	logger         *slog.Logger
 }

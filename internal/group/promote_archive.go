@@ -9,14 +9,12 @@ import (
 
 	"repld/failover"
 	"repld/internal/group/archiving"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
 // The frames that a promotion takes from the archive (R26) are appended as by a standby, and are
 // not applied before the epoch starts. Automatic failover never comes here.
-
-// archivedBatchBytes is the size of the archived frames that are appended with one fsync.
-const archivedBatchBytes = 4 << 20
 
 // listArchive returns what the archive adds to a log that ends at from.
 func (p *promotion) listArchive(ctx context.Context, from wal.Position) archiving.Continuation {
@@ -68,7 +66,7 @@ func (p *promotion) takeArchivedFrames(ctx context.Context) (last wal.LSN, err e
 		if last = p.target.LSN; last <= p.archived.From.LSN {
 			last = 0 // all that was taken is quarantined
 		}
-		return last, p.moveCutToTarget(ctx)
+		return last, p.moveCutToTarget()
 	}
 	return last, err
 }
@@ -102,10 +100,10 @@ func (p *promotion) appendArchived(ctx context.Context) error {
 	}
 	epoch := p.fence.Epoch()
 	batches := wal.Batches{
-		MaxBytes: archivedBatchBytes,
+		MaxBytes: recovery.BatchBytes,
 		Take:     func(frames []*wal.Frame) error { return p.standby.appendFrames(frames, epoch) },
 	}
-	err = c.Walk(ctx, func(f *wal.Frame) error {
+	err = c.Frames(ctx)(c.From, func(f *wal.Frame) error {
 		if f.Epoch > epoch {
 			if err := p.standby.observeEpochStart(f); err != nil {
 				return err

@@ -2,31 +2,30 @@ package inspect
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/plural"
 	"repld/internal/kv"
+	"repld/internal/recovery"
+	"repld/snapshot"
 	"repld/wal"
 )
-
-// replayBatch is how many bytes of frames are applied at once.
-const replayBatch = 4 << 20
 
 // verifyLog reads the whole log and looks for the state's position in it. If the log starts at the
 // first record, it also rebuilds the state for comparison.
 func verifyLog(ctx context.Context, g *GroupReport, dir string, state kv.Digest, haveState, replay bool) {
-	w := &logWalk{ctx: ctx, want: state.Position, found: state.Position == wal.Position{}}
-	if haveState && replay {
-		w.openScratchStore(g)
-		defer w.close()
-	}
-	rep, err := wal.Verify(vfs.Default, filepath.Join(dir, datadir.Log), wal.VerifyOptions{OnFrame: w.visitFrame})
+	dir = filepath.Join(dir, datadir.Log)
+	found := state.Position == wal.Position{}
+	rep, err := wal.Verify(vfs.Default, dir, wal.VerifyOptions{OnFrame: func(f *wal.Frame) error {
+		found = found || f.End() == state.Position
+		return ctx.Err()
+	}})
 	g.Start, g.Log = rep.Start, rep.End
 	switch {
 	case len(rep.Problems) > 0:
@@ -44,9 +43,15 @@ func verifyLog(ctx context.Context, g *GroupReport, dir string, state kv.Digest,
 	if !haveState {
 		return
 	}
-	w.found = w.found || rep.Start == state.Position
-	checkStateInLog(g, rep, state, w.found)
-	w.compareRebuiltState(g, rep, state)
+	checkStateInLog(g, rep, state, found || rep.Start == state.Position)
+	switch {
+	case !replay:
+	case rep.Start != wal.Position{}:
+		g.addCheck("replay", VerdictSkipped,
+			"the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
+	default:
+		compareRebuiltState(ctx, g, recovery.FromDir(ctx, vfs.Default, dir), state)
+	}
 }
 
 // checkStateInLog checks that the state's position is part of the log's history.
@@ -65,87 +70,19 @@ func checkStateInLog(g *GroupReport, rep wal.Report, state kv.Digest, found bool
 	}
 }
 
-// logWalk visits every frame of the log, looking for one position and rebuilding the state up to
-// it.
-type logWalk struct {
-	ctx   context.Context
-	want  wal.Position
-	found bool
-
-	dir       string // temporary
-	store     *kv.Store
-	batch     []*wal.Frame
-	bytes     int
-	seenFrame bool  // a frame was seen
-	fromStart bool  // the log starts at LSN 1
-	err       error // error from the rebuild, not from reading the log
-}
-
-func (w *logWalk) openScratchStore(g *GroupReport) {
-	dir, err := os.MkdirTemp("", "replctl-verify-")
+// compareRebuiltState rebuilds a state from a complete log, and compares it with the stored one.
+func compareRebuiltState(ctx context.Context, g *GroupReport, log archive.Frames, state kv.Digest) {
+	var d kv.Digest
+	scratch, err := os.MkdirTemp("", "replctl-verify-")
 	if err == nil {
-		w.dir = dir
-		w.store, err = kv.Open(kv.Options{
-			Dir:           filepath.Join(dir, datadir.State),
-			CacheBytes:    8 << 20,
-			MemTableBytes: 8 << 20,
-			StallLimit:    2 * time.Minute,
-		})
+		d, err = rebuild(ctx, scratch, recovery.UpTo(log, state.Position.LSN))
+		_ = os.RemoveAll(scratch)
 	}
-	if err != nil {
-		g.addCheck("replay", VerdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
-	}
-}
-
-func (w *logWalk) close() {
-	if w.store != nil {
-		_ = w.store.Close() // its content is thrown away
-	}
-	if w.dir != "" {
-		_ = os.RemoveAll(w.dir)
-	}
-}
-
-func (w *logWalk) visitFrame(f *wal.Frame) error {
-	if err := w.ctx.Err(); err != nil {
-		return err
-	}
-	if !w.seenFrame {
-		w.seenFrame, w.fromStart = true, f.First == 1
-	}
-	end := f.End()
-	w.found = w.found || end == w.want
-	if w.store == nil || !w.fromStart || w.err != nil || end.LSN > w.want.LSN {
-		return nil
-	}
-	w.batch = append(w.batch, f)
-	w.bytes += len(f.Bytes)
-	if w.bytes >= replayBatch {
-		w.flush()
-	}
-	return nil
-}
-
-func (w *logWalk) flush() {
-	if w.err == nil && len(w.batch) > 0 {
-		w.err = w.store.Apply(w.batch)
-	}
-	w.batch, w.bytes = w.batch[:0], 0
-}
-
-// compareRebuiltState compares the rebuilt state with the stored one.
-func (w *logWalk) compareRebuiltState(g *GroupReport, rep wal.Report, state kv.Digest) {
-	if w.store == nil {
-		return
-	}
-	if rep.Start != (wal.Position{}) {
-		g.addCheck("replay", VerdictSkipped,
-			"the log begins at LSN %d: older records were trimmed, or the node was seeded", rep.Start.LSN+1)
-		return
-	}
-	w.flush()
-	d, err := w.digest()
 	switch {
+	case scratch == "", errors.Is(err, snapshot.ErrNoSpace):
+		g.addCheck("replay", VerdictUnknown, "cannot create a temporary state for the rebuild: %v", err)
+	case errors.Is(err, wal.ErrTrimmed):
+		g.addCheck("replay", VerdictSkipped, "the node has trimmed its log meanwhile")
 	case err != nil:
 		g.fault("replay", err)
 	case d.Position != state.Position:
@@ -158,17 +95,12 @@ func (w *logWalk) compareRebuiltState(g *GroupReport, rep wal.Report, state kv.D
 	}
 }
 
-func (w *logWalk) digest() (kv.Digest, error) {
-	if w.err != nil {
-		return kv.Digest{}, w.err
-	}
-	sn, err := w.store.Snapshot()
+func rebuild(ctx context.Context, scratch string, log archive.Frames) (kv.Digest, error) {
+	o := recovery.Options{FS: vfs.Default, Dir: filepath.Join(scratch, datadir.State)}
+	state, err := recovery.Build(ctx, o, recovery.Empty(), log, recovery.Target{})
 	if err != nil {
 		return kv.Digest{}, err
 	}
-	d, err := sn.Digest(w.ctx, 0)
-	if e := sn.Close(); err == nil && e != nil {
-		err = fmt.Errorf("close snapshot: %w", e)
-	}
-	return d, err
+	defer state.Close()
+	return state.Digest(ctx)
 }

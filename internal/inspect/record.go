@@ -29,9 +29,10 @@ type KeyEffect struct {
 	ValueB64 []byte `json:"value_base64,omitempty"`
 	Elements int64  `json:"elements,omitempty"` // the number that remove-range removes
 	// Size of a module value, or of a large string, whose data is in separate rows.
-	Bytes     int   `json:"bytes,omitempty"`
-	ExpiresMs int64 `json:"expires_ms,omitempty"` // unix milliseconds
-	Offset    *int  `json:"offset,omitempty"`     // of the bytes of an [OpPart], if it is known
+	Bytes     int    `json:"bytes,omitempty"`
+	ExpiresMs int64  `json:"expires_ms,omitempty"` // unix milliseconds
+	Offset    *int   `json:"offset,omitempty"`     // of the bytes of an [OpPart], if it is known
+	Cause     string `json:"cause,omitempty"`      // of a del: expiry, eviction or flush
 }
 
 func keyEffectOf(e layout.Effect) KeyEffect {
@@ -156,12 +157,15 @@ func DecodeRecord(h wal.Header, r wal.Record, key string) (Record, error) {
 		rec.Note = string(r.Payload)
 		return rec, nil
 	}
+	origin, _ := layout.ReadOrigin(r) // the walk fails too
 	err := layout.WalkEffects(r, func(e layout.Effect) error {
 		if e.Section == layout.SectionUser && key == "" {
 			rec.Note = strings.TrimPrefix(fmt.Sprintf("%s, %s user %q", rec.Note, e.Op, e.Name), ", ")
 		}
 		if isUserVisible(e) && (key == "" || e.Op == layout.OpClear || matchKey(key, e.Key)) {
-			rec.Effects = append(rec.Effects, keyEffectOf(e))
+			effect := keyEffectOf(e)
+			effect.Cause = origin.CauseOf(e)
+			rec.Effects = append(rec.Effects, effect)
 		}
 		return nil
 	})

@@ -13,9 +13,7 @@ import (
 const PartialCopySetting = "reshard-partial"
 
 // HasPartialCopy reports whether [PartialCopySetting] exists.
-func HasPartialCopy(state interface {
-	Setting(name string) (string, bool, error)
-}) (bool, error) {
+func HasPartialCopy(state Settings) (bool, error) {
 	_, ok, err := state.Setting(PartialCopySetting)
 	return ok, err
 }

@@ -40,3 +40,8 @@ func (t *Txn) DropSetting(name string) error {
 	t.sweeps = true
 	return t.deleteRaw(layout.SettingRow(name))
 }
+
+// Settings reads the settings of a state. [ReadView] and [Txn] implement it.
+type Settings interface {
+	Setting(name string) (value string, ok bool, err error)
+}

@@ -60,10 +60,8 @@ func (m migrationMark) isUnconfirmedHandBack() bool { return m.Back != nil && !m
 // stagingKey is the key under which a merge builds a collection that takes several records.
 func (m migrationMark) stagingKey() []byte { return []byte("repld:import:" + m.Op) }
 
-// Settings reads the settings of a state. kv.ReadView and kv.Txn implement it.
-type Settings interface {
-	Setting(name string) (value string, ok bool, err error)
-}
+// Settings reads the settings of a state.
+type Settings = kv.Settings
 
 // HasPartialImport reports whether a state holds an incomplete import, which no client may read
 // (R24).
@@ -91,7 +89,7 @@ func CopyHasPartialImport(state Settings) (bool, error) {
 }
 
 // HasPartialImport implements group.Importer.
-func (*Importer) HasPartialImport(state *kv.ReadView) (bool, error) { return isPartial(state) }
+func (*Importer) HasPartialImport(state Settings) (bool, error) { return isPartial(state) }
 
 func readMark(state Settings) (migrationMark, bool, error) {
 	text, ok, err := state.Setting(markSetting)

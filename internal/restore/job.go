@@ -141,7 +141,7 @@ func noteEnd(ctx context.Context, ar *archive.Archive, ends map[string]wal.Posit
 
 // build restores the group to dir, which is not yet its data directory, and completes the record.
 func (j *job) build(ctx context.Context, dir string) (built builder.Result, err error) {
-	if err := copies.Discard(j.o.FS, dir); err != nil { // left by an earlier run
+	if err := j.discard(dir); err != nil { // left by an earlier run
 		return built, err
 	}
 	o := j.copy
@@ -152,9 +152,19 @@ func (j *job) build(ctx context.Context, dir string) (built builder.Result, err 
 	built, err = builder.Run(ctx, o)
 	built.Dir = j.dirs.Data
 	if err != nil {
-		return built, errors.Join(err, copies.Discard(j.o.FS, dir))
+		return built, errors.Join(err, j.discard(dir))
 	}
 	return built, nil
+}
+
+// discard deletes the copy in dir, unless the next run can resume its download. A running node
+// deletes that when it is old or takes needed space.
+func (j *job) discard(dir string) error {
+	if builder.IsInterrupted(j.o.FS, dir) {
+		_ = builder.InheritOwner(dir) // otherwise only the next run can delete it
+		return nil
+	}
+	return copies.Discard(j.o.FS, dir)
 }
 
 // completeRecord adds what is known once the copy in dir is built.

@@ -1,16 +1,18 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/kv/layout"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
-	"repld/internal/recovery/predicate"
+	"repld/internal/recovery"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 	"repld/wal"
@@ -21,51 +23,51 @@ const reasonNoMatch = "no-matching-record"
 
 // Mistake describes the records that --before matches. The target is just before the first.
 type Mistake struct {
-	LSN      wal.LSN   `json:"lsn"`
-	Time     time.Time `json:"time"`
-	Matches  uint64    `json:"matches"`
-	LastLSN  wal.LSN   `json:"last_lsn"`
-	LastTime time.Time `json:"last_time"`
+	recovery.Mistake
+	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
 }
 
-// FindMistake searches the log of a history for t.Before. local may be nil. Expiry and eviction
-// never match.
+// FindMistake searches the log of a history for t.Before. local may be nil.
 func FindMistake(
 	ctx context.Context, source *archive.Archive, local archive.Frames, t admin.RestoreTarget,
-	progress func(message string, percent float64),
+	progress recovery.Progress,
 ) (m Mistake, _ error) {
-	filter, err := predicate.Parse(t.Before)
-	if err != nil {
-		return m, err
-	}
 	log, err := source.Log(ctx)
 	if err != nil {
 		return m, err
 	}
-	search := predicate.NewSearch(filter, t.After, t.Since)
-	start := log.Seek(ctx, t.After+1, t.Since)
-	reported := time.Now()
-	err = archive.Reader{List: source.Log, Local: local}.Walk(ctx, start, func(f *wal.Frame) error {
-		if end := log.End().LSN; time.Since(reported) > time.Second && f.First < end {
-			reported = time.Now()
-			progress(fmt.Sprintf("searching: LSN %d of %d", f.First, end),
-				100*float64(f.First-start.LSN)/float64(end-start.LSN))
+	start, archived, err := log.Seek(ctx, t.Epoch, t.After+1, t.Since)
+	target := recovery.Target{Before: t.Before, After: t.After, Since: t.Since}
+	search, invalid := recovery.NewSearch(target, recovery.Point{})
+	if err := cmp.Or(invalid, err); err != nil {
+		return m, err
+	}
+	report := progress.Throttled()
+	unread, err := recovery.Scan(start, func(f *wal.Frame) error {
+		if t.Epoch != 0 && f.Epoch > t.Epoch {
+			return archive.ErrStop
 		}
-		records, err := search.Matches(f)
-		for _, r := range records {
-			m.add(r, f.Time.UTC())
-		}
-		return err
-	})
-	switch {
-	case ctx.Err() != nil:
+		report("searching the log", recovery.Share(f.Last()-start.LSN, log.End().LSN-start.LSN))
+		return search.Add(f)
+	}, archived, local)
+	if ctx.Err() != nil {
 		return m, context.Cause(ctx)
-	case m.Matches > 0: // the count of the undone writes reports a log that cannot be read
+	}
+	m.Mistake = search.Mistake
+	for _, u := range unread {
+		if !u.IsGap() && (m.Matches == 0 || u.First < m.LSN) {
+			return m, fmt.Errorf("the first match of %q may be in LSN %d to %d, which cannot be read: %w; "+
+				"to search the later records, use --after %[3]d", t.Before, u.First, u.Last, u.Cause)
+		}
+		m.Unsearched = append(m.Unsearched, u.String())
+	}
+	switch {
+	case m.Matches > 0: // the count of the undone writes reports an end that cannot be read
 		return m, nil
 	case err != nil:
-		return m, fmt.Errorf("search the log for %q: %w", t.Before, err)
+		return m, fmt.Errorf("search the log after LSN %d for %q: %w", search.LSN, t.Before, err)
 	}
-	remedy := "search with replctl log grep"
+	remedy := strings.Join(append(m.Unsearched, "search with replctl log grep"), "; ")
 	if n := source.Generation(); n > 1 {
 		remedy += fmt.Sprint(", or, if an earlier restore has undone that record, add --generation ", n-1)
 	}
@@ -87,26 +89,13 @@ func (m *Mistake) Explain(err error) error {
 	return err
 }
 
-func (m *Mistake) add(r wal.Record, written time.Time) {
-	if origin, _ := layout.ReadOrigin(r); origin.Expiry || origin.Eviction { // it has been decoded
-		return
-	}
-	if m.Matches == 0 {
-		m.LSN = r.LSN
-		m.Time = written
-	}
-	m.Matches++
-	m.LastLSN = r.LSN
-	m.LastTime = written
-}
-
 // localLog returns the log of the local node if it has the history of source, and otherwise nil.
 func (j *job) localLog(ctx context.Context, source *archive.Archive) (archive.Frames, error) {
 	owners, err := source.Owners(ctx)
 	if err != nil || !slices.Contains(owners, j.dirs.History(j.dirs.Data)) {
 		return nil, err
 	}
-	return archive.FramesInDir(j.o.FS, j.dirs.Log(j.dirs.Data)), nil
+	return recovery.FromDir(ctx, j.o.FS, j.dirs.Log(j.dirs.Data)), nil
 }
 
 // resolveBefore sets the target of a command with --before.
@@ -135,7 +124,7 @@ func (g *runningGroup) resolveBefore(ctx context.Context) error {
 
 // ReasonLaterThanPlan is the reason of the refusal of a command whose relative time has moved past
 // writes since its plan. The remedy is the time that the plan has used.
-const ReasonLaterThanPlan = "later-than-plan"
+const ReasonLaterThanPlan = string(refusal.ReasonLaterThanPlan)
 
 // checkAgainstPlan refuses a run that would restore writes which its plan has not shown.
 func (g *runningGroup) checkAgainstPlan(ctx context.Context, plans []admin.RestorePlan) error {
@@ -176,7 +165,12 @@ func (g *runningGroup) findWriteAfter(ctx context.Context, from wal.Position) er
 	if err != nil {
 		return err
 	}
-	return archive.Reader{List: source.Log, Local: local}.Walk(ctx, from, func(f *wal.Frame) error {
+	log, err := source.Log(ctx)
+	if err != nil {
+		return err
+	}
+	_, archived, _ := log.Seek(ctx, 0, 0, time.Time{}) // fails only with an epoch
+	return recovery.Join(archived, local)(from, func(f *wal.Frame) error {
 		switch {
 		case f.Time.After(g.o.ToTime):
 			return archive.ErrStop

@@ -317,7 +317,7 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 	if err := g.checkMovedTarget(ctx); err != nil {
 		return err
 	}
-	g.copy.Reserve = max(1, int64(g.o.Process.Disk.Reserve))
+	g.copy.Reserve = CopyOverhead(g.o.Process, g.config)
 	st, _ := g.status(ctx) // a group that is closed has no alarms
 	g.chooseLocalStates(st.Nodes)
 	built, err := g.build(ctx, g.dirs.Restoring())

@@ -140,7 +140,7 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 	_, compared := r.hidden[aclPath]
 	switch {
 	case r.Plan:
-		g.copy.Reserve = max(1, int64(r.Process.Disk.Reserve))
+		g.copy.Reserve = CopyOverhead(r.Process, g.config)
 		err := g.withScratch(buildIn)
 		g.result.Node = g.restoredBy
 		r.out.Groups = append(r.out.Groups, g.result)
@@ -256,7 +256,7 @@ func (r *stoppedRun) cleanUp() {
 		return
 	}
 	for _, g := range r.groups {
-		_ = copies.Discard(r.FS, g.staging())
+		_ = g.discard(g.staging())
 		_ = builder.InheritOwner(g.dirs.Data)
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/internal/archive"
 	"repld/internal/base/latetime"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -17,7 +17,7 @@ import (
 const late = "late/node"
 
 func TestLateFrames(t *testing.T) {
-	var target archive.TimeTarget
+	var target recovery.TimeTarget
 	place := func(f *wal.Frame) error {
 		if latetime.IsMarked(f.Time) != (f.Epoch > 1) {
 			t.Errorf("a frame of epoch %d is dated %v", f.Epoch, f.Time)

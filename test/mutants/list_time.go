@@ -1,6 +1,6 @@
 package mutants
 
-var timeTargetTests = Layer{Name: "archive", Package: "./internal/archive"}
+var timeTargetTests = Layer{Name: "recovery", Package: "./internal/recovery"}
 
 // timeMutants break the agreed time and the search for a time in the log.
 var timeMutants = []Mutant{
@@ -16,10 +16,10 @@ var timeMutants = []Mutant{
 	{Name: "time-of-frames-hides-step", Rule: "R19", File: "internal/group/clocks/frames.go",
 		Find:    "f.clock().Round(0)",
 		Replace: "f.clock()", Layers: layers(groupLayer("clocks").only("TestFrameClock"))},
-	{Name: "time-target-stops-at-fast-clock", Rule: "R19", File: "internal/archive/time_target.go",
+	{Name: "time-target-stops-at-fast-clock", Rule: "R19", File: "internal/recovery/time_target.go",
 		Find:    "t.Reached.IsZero() && f.First > 1",
 		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
-	{Name: "time-target-takes-second-occurrence", Rule: "R19", File: "internal/archive/time_target.go",
+	{Name: "time-target-takes-second-occurrence", Rule: "R19", File: "internal/recovery/time_target.go",
 		Find:    "!f.Time.Before(t.Reached.Add(t.span - t.tolerance()))",
 		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -98,4 +99,13 @@ func MakeDir(fs vfs.FS, dir string) error {
 		return fmt.Errorf("create directory %s: %w", dir, err)
 	}
 	return SyncDir(fs, parent)
+}
+
+// RemoveOthers deletes the entries of dir that keep does not accept. It does not sync dir.
+func RemoveOthers(fs vfs.FS, dir string, keep func(name string) bool) error {
+	names, err := fs.List(dir)
+	for _, name := range slices.DeleteFunc(names, keep) {
+		err = errors.Join(err, fs.RemoveAll(fs.PathJoin(dir, name)))
+	}
+	return err
 }

@@ -16,6 +16,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/recovery"
 	"repld/snapshot"
 )
 
@@ -98,7 +99,7 @@ func (a *Archiver) backUpFiles(
 	known := ar.BackedUpFilter(ctx)
 	c.allNew = !slices.ContainsFunc(src.Files, func(f archive.File) bool { return kv.IsTable(f.Name) && known(f) })
 
-	progress := throttleProgress(emit)
+	progress := progressOf(emit).Throttled()
 	rep, err := kv.VerifyFiles(ctx, a.o.FS, c.dir, kv.IsTable, nil) // src checks the tables
 	if err == nil && !src.Unchecked {
 		o := kv.RowOptions{Progress: func(share float64) { progress("checking the rows", share) }}
@@ -141,13 +142,6 @@ func (a *Archiver) backupSource(c checkpoint, req admin.BackupRequest) archive.B
 	return src
 }
 
-// throttleProgress returns a function that emits progress once a second, and at the end of a phase.
-func throttleProgress(emit func(admin.Event)) func(message string, share float64) {
-	last := time.Now()
-	return func(message string, share float64) {
-		if time.Since(last) >= time.Second || share >= 1 {
-			last = time.Now()
-			emit(admin.Event{Message: message, Percent: 100 * share})
-		}
-	}
+func progressOf(emit func(admin.Event)) recovery.Progress {
+	return func(message string, percent float64) { emit(admin.Event{Message: message, Percent: percent}) }
 }

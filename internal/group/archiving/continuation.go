@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -16,7 +17,7 @@ import (
 const PromotionPatience = 15 * time.Second
 
 var (
-	// ErrUnreadable wraps the errors of the archive in [Continuation.Walk].
+	// ErrUnreadable wraps the errors of the archive in [Continuation.Frames].
 	ErrUnreadable = errors.New("the archive cannot be read")
 
 	errNoProgress = fmt.Errorf("no answer within %s", PromotionPatience)
@@ -36,7 +37,7 @@ type Continuation struct {
 }
 
 // Newest returns the newest position that is known to have been committed. If it is ahead of End,
-// the archive shows writes that [Continuation.Walk] does not reach.
+// the archive shows writes that [Continuation.Frames] does not reach.
 func (c *Continuation) Newest() wal.Position {
 	return newestPosition([]wal.Position{c.End, c.logEnd, c.Backup})
 }
@@ -182,41 +183,10 @@ func (c *Continuation) findPath(ctx context.Context, tail *archive.Tail, branche
 	return nil
 }
 
-// Walk calls fn for each frame, in order, after verifying its place in the hash chain. It returns
-// the error of fn, or [ErrUnreadable] if the archive fails or stalls.
-func (c *Continuation) Walk(ctx context.Context, fn func(*wal.Frame) error) error {
-	if c.End == c.From {
-		return nil
+// Frames returns the frames after From. An archive that fails or stalls gives [ErrUnreadable].
+func (c *Continuation) Frames(ctx context.Context) archive.Frames {
+	read := func(ctx context.Context, from wal.Position, fn func(*wal.Frame) error) error {
+		return c.archive.Frames(ctx, c.path)(from, fn)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	frames, done := make(chan *wal.Frame), make(chan error, 1)
-	go func() {
-		done <- c.archive.WalkFrames(ctx, c.path, c.From, func(f *wal.Frame) error {
-			select {
-			case frames <- f:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		})
-	}()
-	stalled := time.NewTimer(PromotionPatience)
-	defer stalled.Stop()
-	for {
-		select {
-		case f := <-frames:
-			if err := fn(f); err != nil {
-				return err
-			}
-			stalled.Reset(PromotionPatience)
-		case err := <-done:
-			if err == nil || ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return fmt.Errorf("%w: %w", ErrUnreadable, err)
-		case <-stalled.C:
-			return fmt.Errorf("%w: %w", ErrUnreadable, errNoProgress)
-		}
-	}
+	return recovery.WithStallLimit(ctx, PromotionPatience, ErrUnreadable, read)
 }

@@ -3,65 +3,51 @@ package archiving
 import (
 	"context"
 	"errors"
-	"io"
 
 	"repld/internal/archive"
+	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
+	"repld/internal/recovery"
 	"repld/snapshot"
 )
 
-// fetchBackup downloads the files of a backup into a directory of the group and verifies their
-// hashes. It skips files that are already complete. If progress is not nil, it is called with each
-// number of bytes received.
-func (o *Options) fetchBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, dir string, progress func(int64)) (*snapshot.Receiver, snapshot.Manifest, error) {
-	m := snapshot.Manifest{Format: snapshot.Format, Cluster: o.Cluster, Group: o.Group, ID: b.ID, Position: b.Position, Created: b.Created}
-	objects := map[string]archive.File{}
+// copyOptions returns the options for a copy of a backup in a directory of the group. It needs the
+// same space as a snapshot from the active.
+func (o *Options) copyOptions(dir string, b archive.Backup) recovery.Options {
+	leave := snapshot.SpaceNeeded(b.TotalSize(), o.Headroom) - b.TotalSize()
+	return recovery.Options{FS: o.FS, Dir: o.Store.Path(dir), Leave: leave, Logger: o.Logger}
+}
+
+// installDownload makes the backup in [datadir.Incoming] the state of this node.
+func (o *Options) installDownload(b archive.Backup) error {
+	m := snapshot.Manifest{
+		Format: snapshot.Format, Cluster: o.Cluster, Group: o.Group, ID: b.ID, Position: b.Position,
+		Created: b.Created,
+	}
 	for _, f := range b.Files {
 		m.Files = append(m.Files, snapshot.File{Name: f.Name, Size: f.Size, Hash: f.Hash})
-		objects[f.Name] = f
 	}
-	r := snapshot.NewReceiver(o.FS, o.Store.Path(dir))
-	r.Leave(o.Headroom)
-	defer r.Stop() // a retry reuses the directory
-	have, err := r.Begin(m)
+	text, err := m.Encode()
 	if err != nil {
-		return nil, m, err
+		return err
 	}
-	for i, f := range m.Files {
-		if n, ok := have[f.Name]; ok {
-			if progress != nil {
-				progress(n)
-			}
-			continue
-		}
-		w, err := r.File(f.Name)
-		if err != nil {
-			return nil, m, err
-		}
-		err = ar.CopyFileTo(ctx, objects[f.Name], countingWriter{w, progress})
-		if err = errors.Join(err, w.Close()); errors.Is(err, snapshot.ErrCorrupt) {
-			err = errors.Join(archive.ErrDamaged, err)
-		}
-		if err != nil {
-			return nil, m, err
-		}
-		o.Logger.Info("seeding from the archive", "backup", b.ID, "file", i+1, "of", len(m.Files), "bytes", f.Size)
+	dir := o.Store.Path(datadir.Incoming)
+	if err := durable.ReplaceFile(o.FS, o.FS.PathJoin(dir, snapshot.ManifestName), text); err != nil {
+		return err
 	}
-	return r, m, r.Wait()
+	return o.install(m, dir)
 }
 
-// countingWriter reports the number of bytes written to it.
-type countingWriter struct {
-	io.Writer
-	progress func(int64)
-}
-
-// Write implements io.Writer.
-func (c countingWriter) Write(b []byte) (int, error) {
-	n, err := c.Writer.Write(b)
-	if c.progress != nil {
-		c.progress(int64(n))
+// install makes the complete state in dir that of this node. A restart finishes that once the
+// directory is renamed.
+func (o *Options) install(m snapshot.Manifest, dir string) error {
+	staged := o.Store.Path(datadir.NewState)
+	if err := o.FS.Rename(dir, staged); err != nil {
+		return err
 	}
-	return n, err
+	synced := durable.SyncDir(o.FS, o.FS.PathDir(staged))
+	_ = durable.SyncDir(o.FS, o.FS.PathDir(dir)) // another one is deleted once it is empty
+	return errors.Join(synced, o.Host.Install(m, staged, 0))
 }
 
 // openArchive opens this cluster's archive for reading. It does not create a missing archive.

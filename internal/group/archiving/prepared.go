@@ -1,11 +1,9 @@
 package archiving
 
 import (
-	"errors"
 	"path/filepath"
 	"time"
 
-	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/kv"
 	"repld/snapshot"
@@ -35,12 +33,5 @@ func (s *Seeder) installPrepared() error {
 	if err := s.o.Host.SetDataVoter(false); err != nil {
 		return err
 	}
-	staged := s.o.Store.Path(datadir.NewState)
-	if err := files.Rename(dir, staged); err != nil {
-		return err
-	}
-	synced := durable.SyncDir(files, filepath.Dir(staged))
-	_ = durable.SyncDir(files, s.o.Archive.Prepared) // it is deleted once it is empty
-	m := snapshot.Manifest{ID: SeedRestore, Position: at, Created: time.Now()}
-	return errors.Join(synced, s.o.Host.Install(m, staged, 0))
+	return s.o.install(snapshot.Manifest{ID: SeedRestore, Position: at, Created: time.Now()}, dir)
 }

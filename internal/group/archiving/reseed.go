@@ -13,9 +13,9 @@ import (
 	"repld/internal/base/stall"
 	"repld/internal/group/origin"
 	"repld/internal/group/store"
-	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -24,8 +24,7 @@ import (
 // rest. The node therefore keeps acknowledging and voting (R1, R11), and serves its old state until
 // the new one is complete.
 //
-//	incoming.backup/     backup files being downloaded
-//	state.back.archive/  the complete backup; archived frames are applied here
+//	state.back.archive/  the backup is downloaded, and archived frames are applied here
 //	state.back/          the finished state, at a position in the local log; it replaces the
 //	                     state, at the next start if the node crashes first (store/ring.go)
 
@@ -103,12 +102,9 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 	if s.o.ApplyDelay > 0 {
 		return nil // records older than the delay are applied at once; do not wait for the rest
 	}
-	lastReport := time.Now()
+	report := progressOf(emit).Throttled()
 	for s.o.Store.State.Applied().LSN < end {
-		if time.Since(lastReport) > 500*time.Millisecond {
-			lastReport = time.Now()
-			emit(admin.Event{Message: fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end)})
-		}
+		report(fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end), 0)
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
@@ -172,32 +168,24 @@ func (s *Seeder) stateFromBackup(ctx context.Context, ar *archive.Archive, b arc
 	if err != nil {
 		return at, err
 	}
-	part := s.o.Store.Path(store.ArchiveStagingDir)
-	defer func() {
-		err = errors.Join(err, s.o.FS.RemoveAll(part), s.o.FS.RemoveAll(s.o.Store.Path(store.IncomingBackup)))
-	}()
-	emit(admin.Event{Message: fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes", b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize())})
-	done, last := int64(0), time.Now()
-	r, _, err := s.o.fetchBackup(ctx, ar, b, store.IncomingBackup, func(n int64) {
-		if done += n; time.Since(last) > 200*time.Millisecond || done == b.TotalSize() {
-			last = time.Now()
-			emit(admin.Event{Message: fmt.Sprintf("%d of %d bytes", done, b.TotalSize()), Percent: 100 * float64(done) / float64(max(b.TotalSize(), 1))})
-		}
-	})
+	o := s.o.copyOptions(store.ArchiveStagingDir, b)
+	o.MemTableBytes = 16 << 20
+	o.Progress = progressOf(emit)
+	defer func() { err = errors.Join(err, s.o.FS.RemoveAll(o.Dir)) }()
+	logStart := recovery.Target{LSN: max(s.o.Store.Log.Start().LSN, b.Position.LSN)}
+	built, err := recovery.Build(ctx, o, recovery.Backup(ar, b), ar.Frames(ctx, path), logStart)
 	if err != nil {
 		return at, err
 	}
-	if err := r.Complete(part); err != nil {
-		return at, err
-	}
-	if at, err = s.rollForward(ctx, ar, b, path, part); err != nil {
+	at = built.Point.At
+	if err := built.Close(); err != nil {
 		return at, err
 	}
 	if err := s.o.Store.Log.VerifySkipped(at.LSN); err != nil {
 		return at, err
 	}
 	before := s.o.Store.State.Applied()
-	err = s.o.Store.AdoptState(part, func() error {
+	err = s.o.Store.AdoptState(o.Dir, func() error {
 		// A truncation lowers the committed LSN before it waits for this section, so either this
 		// check or the truncation notices a state beyond the new end of the log.
 		switch {
@@ -240,40 +228,4 @@ func (s *Seeder) planRollForward(b archive.Backup, chunks []archive.Chunk, limit
 		return nil, fmt.Errorf("the archived log does not reach to LSN %d, where this node's log begins", start.LSN)
 	}
 	return path, nil
-}
-
-// Limits of the roll-forward: the frames per commit, and how long the disk may stall. The stall
-// limit is generous because no client is waiting.
-const (
-	batchFrames           = 1024
-	rollForwardStallLimit = 2 * time.Minute
-)
-
-// rollForward applies archived frames to the state in dir until it reaches the start of this node's
-// log.
-func (s *Seeder) rollForward(ctx context.Context, ar *archive.Archive, b archive.Backup, path []archive.ReplayStep, dir string) (at wal.Position, err error) {
-	if at, err = kv.ReadPosition(s.o.FS, dir); err != nil || at != b.Position {
-		return at, errors.Join(fmt.Errorf("%w: the files hold %s, not %s", archive.ErrDamaged, at, b.Position), err)
-	}
-	if len(path) == 0 {
-		return at, nil
-	}
-	st, err := kv.Open(kv.Options{FS: s.o.FS, Dir: dir, CacheBytes: 16 << 20, MemTableBytes: 16 << 20, StallLimit: rollForwardStallLimit, Logger: s.o.Logger,
-		OnFatal: func(err error) { s.o.Logger.Error("failed to build the state from the archive", "error", err) }})
-	if err != nil {
-		return at, err
-	}
-	start := s.o.Store.Log.Start().LSN
-	batches := wal.Batches{MaxBytes: batchBytes, MaxFrames: batchFrames, Take: st.Apply}
-	err = ar.WalkFrames(ctx, path, at, func(f *wal.Frame) error {
-		if f.First > start {
-			return archive.ErrStop
-		}
-		return batches.Add(f)
-	})
-	if err = errors.Join(err, batches.Flush()); err == nil {
-		err = st.Flush()
-	}
-	at = st.Applied()
-	return at, errors.Join(err, st.Close())
 }

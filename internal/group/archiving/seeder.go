@@ -15,6 +15,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/recovery"
 	"repld/replicate"
 	"repld/snapshot"
 	"repld/wal"
@@ -51,9 +52,6 @@ type Seeder struct {
 }
 
 func NewSeeder(o Options) *Seeder { return &Seeder{o: o} }
-
-// batchBytes is the amount of archived log that is processed in one batch.
-const batchBytes = 4 << 20
 
 const (
 	SeedArchive = "archive" // ArchiveOptions.Seed, SeedStatus.From
@@ -302,8 +300,8 @@ func checkBackupUsable(ctx context.Context, ar *archive.Archive, b archive.Backu
 func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archive.Backup, epoch wal.Epoch) error {
 	s.o.Logger.Info("seeding from the archive", "backup", b.ID, "position", b.Position.String(), "bytes", b.TotalSize())
 	s.updateStatus(func(x *admin.SeedStatus) { x.Snapshot, x.Bytes, x.Total = b.ID, 0, b.TotalSize() })
-	r, m, err := s.o.fetchBackup(ctx, ar, b, "incoming", func(n int64) {
-		s.updateStatus(func(x *admin.SeedStatus) { x.Bytes += n })
+	err := recovery.Download(ctx, s.o.copyOptions(datadir.Incoming, b), ar, b, func(have int64) {
+		s.updateStatus(func(x *admin.SeedStatus) { x.Bytes = have })
 	})
 	if err != nil {
 		return err
@@ -319,10 +317,7 @@ func (s *Seeder) installBackup(ctx context.Context, ar *archive.Archive, b archi
 	if err := s.checkEpochUnchanged(ctx, epoch); err != nil {
 		return err
 	}
-	if err := r.Complete(s.o.Store.Path(datadir.NewState)); err != nil {
-		return err
-	}
-	return s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0)
+	return s.o.installDownload(b)
 }
 
 // checkEpochUnchanged returns an error if seeding was canceled or the epoch has changed.
@@ -347,13 +342,13 @@ func (s *Seeder) appendArchivedLog(ctx context.Context, ar *archive.Archive, epo
 	if err != nil {
 		return err
 	}
-	batches := wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
+	batches := wal.Batches{MaxBytes: recovery.BatchBytes, Take: func(b []*wal.Frame) error {
 		if err := s.checkEpochUnchanged(ctx, epoch); err != nil {
 			return err
 		}
 		_, err := s.o.Store.Log.AppendFrames(b)
 		return err
 	}}
-	err = ar.WalkFrames(ctx, path, from, batches.Add)
+	err = ar.Frames(ctx, path)(from, batches.Add)
 	return errors.Join(err, batches.Flush()) // frames read before an error are valid
 }

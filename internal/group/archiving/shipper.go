@@ -16,6 +16,7 @@ import (
 	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
+	"repld/internal/recovery"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -157,7 +158,7 @@ func (s *Shipper) CatchUp(ctx context.Context) (Continuation, error) {
 	}
 	defer func() { <-s.polling }()
 	c, batches := s.Continuation(ctx, s.o.Store.Log.End()), s.newBatches()
-	err := c.Walk(ctx, batches.Add)
+	err := c.Frames(ctx)(c.From, batches.Add)
 	return c, cmp.Or(batches.Flush(), err) // frames read before an error are valid
 }
 
@@ -182,7 +183,7 @@ func (s *Shipper) interruptPolls(ctx context.Context) error {
 
 // newBatches returns the batches that append frames to the log as committed.
 func (s *Shipper) newBatches() *wal.Batches {
-	return &wal.Batches{MaxBytes: batchBytes, Take: func(b []*wal.Frame) error {
+	return &wal.Batches{MaxBytes: recovery.BatchBytes, Take: func(b []*wal.Frame) error {
 		end, err := s.o.Store.Log.AppendFrames(b)
 		if err == nil {
 			s.o.Committed.AdvanceFromActive(end.LSN)
@@ -254,7 +255,7 @@ func (s *Shipper) appendNewFrames(ctx context.Context, ar *archive.Archive, over
 	}
 	batches := s.newBatches()
 	if s.o.Headroom > 0 { // a full disk has half of that left, for the log and the state
-		batches.MaxBytes = min(batchBytes, s.o.Headroom/8)
+		batches.MaxBytes = min(recovery.BatchBytes, s.o.Headroom/8)
 	}
 	take := batches.Take
 	batches.Take = func(b []*wal.Frame) error {
@@ -263,7 +264,7 @@ func (s *Shipper) appendNewFrames(ctx context.Context, ar *archive.Archive, over
 		}
 		return take(b)
 	}
-	err = ar.WalkFrames(ctx, path, from, func(f *wal.Frame) error {
+	err = ar.Frames(ctx, path)(from, func(f *wal.Frame) error {
 		overdue.reset()
 		return batches.Add(f)
 	})
@@ -317,17 +318,14 @@ func (s *Shipper) seedFrom(ctx context.Context, ar *archive.Archive, overdue *ov
 		if b.IsEmpty() {
 			return s.recordSource(b.History)
 		}
-		r, m, err := s.o.fetchBackup(ctx, ar, b.Backup, "incoming", func(int64) { overdue.reset() })
-		if err != nil {
+		to := s.o.copyOptions(datadir.Incoming, b.Backup)
+		if err := recovery.Download(ctx, to, ar, b.Backup, func(int64) { overdue.reset() }); err != nil {
 			return err
 		}
 		if err := s.recordSource(b.History); err != nil {
 			return err
 		}
-		if err := r.Complete(s.o.Store.Path(datadir.NewState)); err != nil {
-			return err
-		}
-		return s.o.Host.Install(m, s.o.Store.Path(datadir.NewState), 0)
+		return s.o.installDownload(b.Backup)
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +22,8 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
+	"repld/internal/recovery"
+	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -31,8 +32,6 @@ const (
 
 	// stallLimit is how long a drill may make no progress.
 	stallLimit = 30 * time.Minute
-	// drillBatch is how much of the log is copied at once.
-	drillBatch = 4 << 20
 )
 
 // Options configure a Runner.
@@ -216,14 +215,16 @@ func (d *drill) measureLoss(ctx context.Context) {
 
 // createSandbox creates the sandbox's files.
 func (d *drill) createSandbox(ctx context.Context) (at, end wal.Position, err error) {
-	if usage, err := d.o.FS.GetDiskUsage(d.o.Dir); err == nil && usage.AvailBytes < uint64(2*d.o.Store.Log.Bytes()+d.o.Reserve) {
-		return at, end, fmt.Errorf("not enough disk space for a copy of the log: %d bytes free", usage.AvailBytes)
-	}
 	home := d.fs.PathJoin(d.dir, "groups", d.o.Group)
 	if err := durable.MakeDir(d.fs, d.fs.PathJoin(home, datadir.State)); err != nil {
 		return at, end, err
 	}
 	if at, err = d.forkState(ctx, d.fs.PathJoin(home, datadir.State)); err != nil {
+		return at, end, err
+	}
+	// The records that the state lacks need their space twice, in the log and in the state.
+	disk := recovery.Options{FS: d.o.FS, Dir: d.dir, Leave: d.o.Reserve + 2*d.o.Log.SegmentBytes}
+	if err := disk.CheckSpace(2 * d.o.Store.LogBytesAfter(at.LSN)); err != nil {
 		return at, end, err
 	}
 	id, err := datadir.NewIdentity(d.forkClusterName(), "drill", time.Now())
@@ -264,19 +265,7 @@ func (d *drill) forkState(ctx context.Context, to string) (wal.Position, error) 
 		return wal.Position{}, err
 	}
 	defer snap.Release()
-	fs := d.o.FS
-	for _, f := range snap.Manifest().Files {
-		from, into := fs.PathJoin(snap.Dir(), f.Name), fs.PathJoin(to, f.Name)
-		if strings.HasSuffix(f.Name, ".sst") {
-			err = fs.Link(from, into)
-		} else {
-			err = vfs.Copy(fs, from, into)
-		}
-		if err != nil {
-			return wal.Position{}, err
-		}
-	}
-	return snap.Manifest().Position, nil
+	return snap.Manifest().Position, snapshot.Fork(d.o.FS, snap.Dir(), to)
 }
 
 // forkLog copies the durable frames after the state's position into a new log for the fork.
@@ -294,36 +283,15 @@ func (d *drill) forkLog(ctx context.Context, to string, id datadir.Identity, at 
 	if err := log.Reset(at, wal.SaveOptions{}); err != nil {
 		return at, errors.Join(err, log.Close())
 	}
-	err = d.copyFrames(ctx, log, at)
-	end := log.End()
-	return end, errors.Join(err, log.Close())
-}
-
-func (d *drill) copyFrames(ctx context.Context, log *wal.Log, at wal.Position) error {
-	limit := d.o.Store.Log.Durable().LSN
-	r, err := d.o.Store.Log.NewReader(at.LSN)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	batches := wal.Batches{MaxBytes: drillBatch, Take: func(b []*wal.Frame) error {
+	batches := wal.Batches{MaxBytes: recovery.BatchBytes, Take: func(b []*wal.Frame) error {
 		d.copiedBatches.Add(1)
 		_, err := log.AppendFrames(b)
 		return err
 	}}
-	for ctx.Err() == nil {
-		f, err := r.TryNext()
-		if err != nil {
-			return err
-		}
-		if f == nil || f.Last() > limit {
-			return batches.Flush()
-		}
-		if err := batches.Add(f); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
+	source := d.o.Store.Log
+	err = errors.Join(recovery.FromLog(ctx, source, source.Durable().LSN)(at, batches.Add), batches.Flush())
+	end := log.End()
+	return end, errors.Join(err, log.Close())
 }
 
 // runAndProbeFork opens the fork, lets it promote itself, and probes it.

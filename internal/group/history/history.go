@@ -22,8 +22,6 @@ type Options struct {
 	Node    string
 	Others  func() []string // returns the other data nodes
 	Log     *wal.Log
-	Applied func() wal.Position
-	Now     func() time.Time
 	Tenures func() []failover.Tenure // from the epoch file
 	Events  *events.Log
 	Peers   *peers.Client

@@ -92,8 +92,13 @@ func describeFrame(f *wal.Frame) (admin.LogFrame, error) {
 		out := admin.LogRecord{LSN: r.LSN, Kind: r.Kind.String()}
 		switch r.Kind {
 		case wal.KindEffects, wal.KindEffects2:
+			origin, _ := layout.ReadOrigin(r) // the walk fails too
 			err := layout.WalkEffects(r, func(e layout.Effect) error {
-				out.Effects = append(out.Effects, effectText(e))
+				text := effectText(e)
+				if cause := origin.CauseOf(e); cause != "" {
+					text += " (" + cause + ")"
+				}
+				out.Effects = append(out.Effects, text)
 				return nil
 			})
 			if err != nil {
@@ -106,4 +111,40 @@ func describeFrame(f *wal.Frame) (admin.LogFrame, error) {
 		return nil
 	})
 	return d, err
+}
+
+// Number of records shown before and after the recovery target.
+const (
+	shownBefore = 3
+	shownAfter  = 5
+)
+
+// DescribeTarget lists the records of the log around m. It counts those that are kept of partial,
+// the frame with the target, unless that is nil.
+func (h *History) DescribeTarget(m *admin.RecoveryTarget, partial *wal.Frame) error {
+	from := max(m.LSN, shownBefore) - shownBefore + 1
+	frames, err := h.DescribeFrames(from, m.LSN+shownAfter)
+	m.Around = nil
+	for _, f := range frames {
+		for _, r := range f.Records {
+			if r.LSN >= from && r.LSN <= m.LSN+shownAfter {
+				effects := r.Effects
+				if len(effects) > 4 {
+					effects = append(effects[:4:4], fmt.Sprintf("… %d effects in all", len(r.Effects)))
+				}
+				m.Around = append(m.Around, admin.NearbyRecord{
+					LSN: r.LSN, Time: f.Time, Kind: r.Kind, Effects: effects, Kept: r.LSN <= m.LSN,
+				})
+			}
+		}
+	}
+	if err != nil || partial == nil {
+		return err
+	}
+	return partial.Each(func(r wal.Record) error {
+		if r.LSN <= m.LSN && r.Kind.Effects() {
+			m.Carried++
+		}
+		return nil
+	})
 }

@@ -29,6 +29,12 @@ const (
 	ReasonArchiveAhead failover.Reason = "archive-ahead"
 	// ReasonUnconfirmed means that a rollback was not confirmed. Confirm it, or pass `--yes`.
 	ReasonUnconfirmed failover.Reason = "unconfirmed"
+	// ReasonLaterThanPlan means that a relative time has moved past records since the last plan.
+	// Use the target that the message names.
+	ReasonLaterThanPlan failover.Reason = "later-than-plan"
+	// ReasonPartialImport means that the target of a rollback is inside an import or the copy of a
+	// reshard. Choose another target, or add `--allow-data-loss`.
+	ReasonPartialImport failover.Reason = "partial-import"
 	// ReasonSyncChange means that a standby cannot learn of the active's new `--sync`. Start it.
 	ReasonSyncChange failover.Reason = "sync-change"
 	// ReasonScheduled means that another switchover is scheduled. Cancel it with

@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -21,47 +21,19 @@ import (
 func (sv *Service) walkHistory(
 	ctx context.Context, from wal.Position, to wal.LSN, fn func(*wal.Frame) error,
 ) error {
-	if from.LSN >= to {
-		return nil
-	}
 	step := func(f *wal.Frame) error {
 		from = f.End()
-		if err := cmp.Or(context.Cause(ctx), fn(f)); err != nil || from.LSN < to {
+		if err := fn(f); err != nil || from.LSN < to {
 			return err
 		}
 		return archive.ErrStop
 	}
-	local := func(at wal.Position, fn func(*wal.Frame) error) error { return sv.walkLog(at, to, fn) }
+	local := recovery.FromLog(ctx, sv.o.Log, to)
 	err := local(from, step)
 	if !errors.Is(err, wal.ErrTrimmed) || sv.o.Archive == nil {
 		return err
 	}
-	return archive.Reader{List: sv.archivedLog, Local: local}.Walk(ctx, from, step)
-}
-
-// walkLog is the [archive.Frames] of the node's log, which must reach the LSN to.
-func (sv *Service) walkLog(from wal.Position, to wal.LSN, fn func(*wal.Frame) error) error {
-	r, err := sv.o.Log.NewReader(from.LSN)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	if r.Position() != from {
-		return fmt.Errorf("%w: the log has %s instead of %s", archive.ErrHistory, r.Position(), from)
-	}
-	for r.Position().LSN < to {
-		f, err := r.TryNext()
-		if err != nil {
-			return err
-		}
-		if f == nil {
-			return fmt.Errorf("the log ends at LSN %d, not at %d", r.Position().LSN, to)
-		}
-		if err := fn(f); err != nil {
-			return ignoreStop(err)
-		}
-	}
-	return nil
+	return recovery.Join(recovery.FromArchive(ctx, sv.archivedLog), local)(from, step)
 }
 
 func (sv *Service) archivedLog(ctx context.Context) (archive.Log, error) {
@@ -118,9 +90,7 @@ func (sv *Service) archiveRemainders(
 		if d.Reason != rules.UnarchivedReason && !isWhole {
 			continue
 		}
-		err := ar.AppendToReplaced(ctx, d.From, d.To, func(_ wal.Position, fn func(*wal.Frame) error) error {
-			return sv.localSuffix(d).walk(ctx, fn)
-		})
+		err := ar.AppendToReplaced(ctx, d.From, d.To, recovery.FromQuarantine(ctx, sv.o.FS, d.Path))
 		if errors.Is(err, archive.ErrHistory) { // they stay a range of their own
 			continue
 		}

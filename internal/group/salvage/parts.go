@@ -22,7 +22,7 @@ import (
 type partRecord struct {
 	keychange.Record
 	LSN          wal.LSN
-	InOtherRange bool         // in the suffix: see [salvage.inOtherRange]
+	InOtherRange bool         // in the suffix: see [job.inOtherRange]
 	Removal      bool         // in the history: expiry or eviction wrote it
 	Writer       recordWriter // in the history
 }
@@ -145,7 +145,7 @@ func (s *job) closePartFile() {
 	}
 }
 
-// eachRecordOf is like [salvage.eachRecord], but may leave out what does not concern a part.
+// eachRecordOf is like [job.eachRecord], but may leave out what does not concern a part.
 func (s *job) eachRecordOf(ctx context.Context, part uint64, fn func(wal.LSN, keychange.Record)) error {
 	if s.partFile == nil {
 		return s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) { fn(r.LSN, changes) })

@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -48,9 +49,6 @@ func quarantinedSuffix(node string, d wal.Diverged) suffix {
 // eachRecord calls fn for each record after the fork.
 func (x suffix) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Record)) error {
 	return x.walk(ctx, func(f *wal.Frame) error {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
 		return f.Each(func(r wal.Record) error {
 			changes, err := keychange.DecodeWithOrigin(r, f.Time)
 			if err == nil {
@@ -103,8 +101,17 @@ func (sv *Service) suffixOf(ctx context.Context, node, name string) (suffix, err
 		return suffix{}, fmt.Errorf("quarantined range %s of %s: %w", name, node, err)
 	}
 	x := quarantinedSuffix(node, d)
+	fetch := func(ctx context.Context, from wal.Position, fn func(*wal.Frame) error) error {
+		resp, err := sv.getSuffix(ctx, node, name)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		return recovery.FromStream(ctx, resp.Body, d.To)(from, fn)
+	}
+	failed := fmt.Errorf("quarantined range %s of %s", name, node)
 	x.walk = func(ctx context.Context, fn func(*wal.Frame) error) error {
-		return sv.walkPeerSuffix(ctx, x, name, fn)
+		return recovery.WithStallLimit(ctx, peerSuffixTimeout, failed, fetch)(d.From, fn)
 	}
 	return x, nil
 }
@@ -118,37 +125,6 @@ func (sv *Service) getSuffix(ctx context.Context, node, name string) (*http.Resp
 		return nil, fmt.Errorf("fetch quarantined records from %s: %w", node, err)
 	}
 	return resp, nil
-}
-
-func (sv *Service) walkPeerSuffix(
-	ctx context.Context, x suffix, name string, fn func(*wal.Frame) error,
-) error {
-	resp, err := sv.getSuffix(ctx, x.node, name)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	for pos := x.from; pos != x.to; {
-		f, err := wal.ReadFrame(resp.Body, wal.MaxFrameBytes)
-		if err == nil && (f.First != pos.LSN+1 || f.Prev != pos.Hash) {
-			err = fmt.Errorf("%w: frame of LSN %d after %s", wal.ErrCorrupt, f.First, pos)
-		}
-		if err != nil {
-			return fmt.Errorf("quarantined range %s of %s after LSN %d: %w", name, x.node, pos.LSN, err)
-		}
-		if err := fn(f); err != nil {
-			return ignoreStop(err)
-		}
-		pos = f.End()
-	}
-	return nil
-}
-
-func ignoreStop(err error) error {
-	if errors.Is(err, archive.ErrStop) {
-		return nil
-	}
-	return err
 }
 
 // quarantined finds a local suffix by name. The name is untrusted, so only names from the directory
@@ -167,8 +143,8 @@ func (sv *Service) quarantined(name string) (wal.Diverged, error) {
 
 func (sv *Service) localSuffix(d wal.Diverged) suffix {
 	x := quarantinedSuffix(sv.o.Node, d)
-	x.walk = func(_ context.Context, fn func(*wal.Frame) error) error {
-		return ignoreStop(wal.WalkDiverged(sv.o.FS, d.Path, fn))
+	x.walk = func(ctx context.Context, fn func(*wal.Frame) error) error {
+		return recovery.FromQuarantine(ctx, sv.o.FS, d.Path)(d.From, fn)
 	}
 	return x
 }

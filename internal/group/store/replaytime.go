@@ -15,6 +15,11 @@ func (s *Store) ReplayTime(from, to wal.LSN) time.Duration {
 	return s.Applier.estimateApplyTime(uint64(to-from), logBytes(s.Log.Segments(), from, to))
 }
 
+// LogBytesAfter estimates the size of the records after an LSN.
+func (s *Store) LogBytesAfter(lsn wal.LSN) int64 {
+	return logBytes(s.Log.Segments(), lsn, max(lsn, s.Log.End().LSN))
+}
+
 // logBytes estimates the log size of the records in (from, to]. It assumes a uniform record size
 // within each segment and beyond the last one.
 func logBytes(segments []wal.SegmentInfo, from, to wal.LSN) int64 {

@@ -1,6 +1,10 @@
 package layout
 
-import "repld/wal"
+import (
+	"slices"
+
+	"repld/wal"
+)
 
 // These notes say why a record has its effects, which salvage cannot tell from the rows. They
 // change no effect, may repeat, and have no order. A database is the one that the command selected,
@@ -33,6 +37,21 @@ type Origin struct {
 	Emptied []int
 	// Version is the state version that the record raises the state to, or 0.
 	Version int
+}
+
+// CauseOf returns "expiry", "eviction" or "flush" for a deletion of the record that no client has
+// asked for by its key, and otherwise "".
+func (o Origin) CauseOf(e Effect) string {
+	switch {
+	case e.Op != OpDelete || (e.Row != RowKey && e.Row != RowCollection):
+	case o.Expiry:
+		return "expiry"
+	case o.Eviction:
+		return "eviction"
+	case slices.Contains(o.Flushed, e.Database):
+		return "flush"
+	}
+	return ""
 }
 
 // SourceKey is the key of a NoteSource.

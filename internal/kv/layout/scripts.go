@@ -1,8 +1,11 @@
 package layout
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+
+	"repld/wal"
 )
 
 // The second byte of a RowScript key is its section.
@@ -90,6 +93,25 @@ func ScriptSource(value []byte) []byte {
 
 // SettingRow returns the Pebble key of a setting.
 func SettingRow(name string) []byte { return append([]byte{byte(RowScript), 'o'}, name...) }
+
+// ApplyToSettings notes in changed the settings that a record writes, with nil for a deletion.
+func ApplyToSettings(r wal.Record, changed map[string]*string) error {
+	prefix := SettingRow("")
+	if !r.Kind.Effects() || !bytes.Contains(r.Payload, prefix) {
+		return nil
+	}
+	p, err := Parse(r.Kind, r.Payload)
+	for rest := p.Ops; err == nil && len(rest) > 0; {
+		var op Operation
+		op, rest, err = NextOperation(rest)
+		if name, ok := bytes.CutPrefix(op.Key, prefix); ok && op.Kind == KindSet {
+			changed[string(name)] = new(string(ScriptSource(op.Value)))
+		} else if ok {
+			changed[string(name)] = nil
+		}
+	}
+	return err
+}
 
 // checkSetting validates an operation on a setting row.
 func (op Operation) checkSetting() error {

@@ -16,7 +16,6 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/group/diskspace"
 	"repld/internal/node"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
@@ -32,7 +31,7 @@ func (p *Process) restoreOptions(process, c *config.Config, logger *slog.Logger)
 	return sealing.Options{
 		Dirs: restore.DirsOf(vfs.Default, c), Cluster: c.Cluster,
 		DiskReserve: int64(process.Disk.Reserve), Logger: logger, Wake: func() {},
-		CopyOverhead: diskspace.Headroom(int64(process.Disk.Reserve)) + int64(c.WAL.SegmentSize),
+		CopyOverhead: restore.CopyOverhead(process, c),
 		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay,
 		DisableUsers: func(names []string) error {
 			p.editingACL.Lock()

@@ -271,6 +271,7 @@ type PromoteRequest struct {
 	Before    string     `json:"before,omitempty"`
 	After     wal.LSN    `json:"after,omitempty"`      // Before searches only after this LSN
 	AfterTime *time.Time `json:"after_time,omitempty"` // Before searches only from this time
+	Ago       string     `json:"ago,omitempty"`        // see [RestoreTarget]
 	// The operator's original target, if ToLSN was derived from it.
 	CutWhy string `json:"cut_why,omitempty"`
 	// Consent to quarantine all records after the target.

@@ -10,6 +10,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -32,24 +33,28 @@ type Completion struct {
 // skipped, so the caller must check the position. Complete may be killed and repeated.
 func Complete(ctx context.Context, o Options, point time.Time, logs ...archive.Frames) (Completion, error) {
 	o.Progress = func(message string, _ float64) { o.Logger.Info(message) }
-	r := &restorer{Options: o, backupTime: point, dir: filepath.Join(o.Dir, datadir.Groups, o.Group)}
+	r := &restorer{Options: o, dir: filepath.Join(o.Dir, datadir.Groups, o.Group)}
 	id, err := datadir.ReadIdentity(r.fs(), o.Dir)
 	if err != nil {
 		return Completion{}, err
 	}
-	if err := r.openState(); err != nil {
+	if r.state, err = recovery.Open(r.stateOptions(), point); err != nil {
 		return Completion{}, err
 	}
 	c, err := r.complete(ctx, id, logs)
-	return c, errors.Join(err, r.store.Close())
+	return c, errors.Join(err, r.state.Close())
 }
 
 func (r *restorer) complete(
 	ctx context.Context, id datadir.Identity, logs []archive.Frames,
 ) (Completion, error) {
-	before := r.store.Applied()
+	before := r.state.Applied()
+	r.state.BeforeApply = archive.Unarchived{FS: r.fs(), Dir: filepath.Join(r.dir, datadir.Unarchived)}.Add
 	for _, log := range logs {
-		if err := r.appendLog(ctx, log); err != nil {
+		err := r.state.Advance(ctx, log, recovery.Target{Time: r.ToTime})
+		if errors.Is(err, recovery.ErrLog) {
+			r.Logger.Warn("could not continue the restored copy from a log", slog.Any("error", err))
+		} else if err != nil {
 			return Completion{}, err
 		}
 	}
@@ -57,36 +62,15 @@ func (r *restorer) complete(
 	if err := r.initLog(id); err != nil {
 		return Completion{}, err
 	}
-	c := Completion{Position: r.store.Applied(), PassedTarget: r.passedTarget}
+	c := Completion{Position: r.state.Applied(), PassedTarget: r.state.Point.Reached}
 	if c.Position == before {
 		return c, nil
 	}
+	written := r.state.Point.Time
 	err := r.describeState(ctx)
 	return Completion{
-		Position: c.Position, Time: r.backupTime, RecoveryPoint: r.backupTime, Digest: r.result.Digest,
+		Position: c.Position, Time: written, RecoveryPoint: written, Digest: r.result.Digest,
 		Keys: r.result.Keys, PartialImport: r.result.PartialImport, Users: r.result.Users,
 		Grown: true, PassedTarget: c.PassedTarget,
 	}, err
-}
-
-// appendLog applies what it can read of a log. It returns only errors of the state.
-func (r *restorer) appendLog(ctx context.Context, log archive.Frames) (stateErr error) {
-	unarchived := archive.Unarchived{FS: r.fs(), Dir: filepath.Join(r.dir, datadir.Unarchived)}
-	batches := wal.Batches{MaxBytes: RestoreBatch, MaxFrames: RestoreFrames}
-	batches.Take = func(frames []*wal.Frame) error {
-		r.backupTime = frames[len(frames)-1].Time
-		if stateErr = unarchived.Add(r.store.Applied(), frames); stateErr == nil {
-			stateErr = r.store.Apply(frames)
-		}
-		return stateErr
-	}
-	passed := r.passedTarget
-	if err := r.upToTime(ctx, log)(r.store.Applied(), batches.Add); err != nil {
-		r.Logger.Warn("could not continue the restored copy from a log", slog.Any("error", err))
-		r.passedTarget = passed && r.passedTarget
-	}
-	if stateErr != nil {
-		return stateErr
-	}
-	return batches.Flush()
 }

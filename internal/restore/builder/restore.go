@@ -19,28 +19,29 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
+	"repld/internal/recovery"
 	"repld/internal/restore/copies"
+	"repld/snapshot"
 	"repld/wal"
 )
 
 // Options specifies the archive, the recovery target and the identity of the new node.
 type Options struct {
-	// FS has Dir. The default is the real file system, which the download of a backup requires.
-	FS      vfs.FS
-	Archive *archive.Archive
-	Of      string // cluster that wrote the archive
-	Group   string // default "default"
-	Dir     string // data directory of the new node; must be empty
-	Cluster string // name of the new cluster; must differ from Of (R11)
-	Node    string // name of the new node
-	ToLSN   wal.LSN
-	ToTime  time.Time // if neither target is set, restore to the end
-	Epoch   wal.Epoch // highest epoch to follow; 0 for the newest
-	Backup  string    // id of the backup to begin with; "" for the newest that is usable
-	Force   bool      // move what is in Dir aside instead of refusing
-	Logger  *slog.Logger
-	// Progress receives a message and a percentage, which is 0 if unknown. Calls can be concurrent.
-	Progress func(message string, percent float64)
+	// FS has Dir. The default is the real file system.
+	FS       vfs.FS
+	Archive  *archive.Archive
+	Of       string // cluster that wrote the archive
+	Group    string // default "default"
+	Dir      string // data directory of the new node; must be empty
+	Cluster  string // name of the new cluster; must differ from Of (R11)
+	Node     string // name of the new node
+	ToLSN    wal.LSN
+	ToTime   time.Time // if neither target is set, restore to the end
+	Epoch    wal.Epoch // highest epoch to follow; 0 for the newest
+	Backup   string    // id of the backup to begin with; "" for the newest that is usable
+	Force    bool      // move what is in Dir aside instead of refusing
+	Logger   *slog.Logger
+	Progress recovery.Progress // calls can be concurrent
 	// HasPartialImport, if set, inspects the restored state for Result.PartialImport.
 	HasPartialImport func(*kv.ReadView) (bool, error)
 
@@ -60,7 +61,7 @@ type Options struct {
 	Roster failover.Roster
 	// Files are further files of Dir, by name. No node starts before all of them exist.
 	Files map[string][]byte
-	// Reserve, if positive, is the disk space that must remain free after the backup is fetched.
+	// Reserve is the disk space that must remain free, in bytes.
 	Reserve int64
 
 	// Local lists states that are tried in place of a download, the best first.
@@ -113,7 +114,8 @@ type Result struct {
 
 // Run creates a data directory from the newest usable backup at or before the recovery target and
 // the archived log after it. The result is the only node of a new cluster, whose different name
-// prevents any contact with the old one (R11). Run may be killed at any point and repeated.
+// prevents any contact with the old one (R11). Run may be killed at any point and repeated, and
+// then reuses the files that it has downloaded.
 func Run(ctx context.Context, o Options) (Result, error) {
 	r := &restorer{Options: o, began: time.Now()}
 	r.Group = cmp.Or(r.Group, "default")
@@ -142,22 +144,24 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return r.result, err
 	}
 	err = r.run(ctx)
-	err = errors.Join(err, r.fs().RemoveAll(r.path(datadir.Staging)), lock.Close())
+	interrupted := err != nil && (ctx.Err() != nil || r.downloadFailed)
+	if !interrupted || r.result.Backup == "" {
+		err = errors.Join(err, r.fs().RemoveAll(r.path(datadir.Staging)))
+	}
+	err = errors.Join(err, lock.Close())
 	r.result.Seconds = time.Since(r.began).Seconds()
 	return r.result, err
 }
 
 type restorer struct {
 	Options
-	result       Result
-	began        time.Time
-	id           datadir.Identity
-	dir          string // the group's directory under datadir.Staging
-	store        *kv.Store
-	partialFrame *wal.Frame // frame that extends beyond the target LSN
-	backupTime   time.Time  // recovery time of the base backup
-	backupEpoch  wal.Epoch  // the highest of any backup
-	passedTarget bool       // the archive continues after the target
+	result         Result
+	began          time.Time
+	id             datadir.Identity
+	dir            string // the group's directory under datadir.Staging
+	state          *recovery.State
+	backupEpoch    wal.Epoch // the highest of any backup
+	downloadFailed bool      // for a reason that need not last
 }
 
 // run restores from the newest backup that leads to the target.
@@ -187,11 +191,9 @@ func (r *restorer) run(ctx context.Context) error {
 			replayErr = ErrChecked
 		case r.buildFromLocal(ctx, b, path):
 		default:
-			if err = r.fetchBase(ctx, b); err == nil {
-				err = r.checkRows(ctx, b)
-			}
-			if err == nil {
-				replayErr = r.rollForward(ctx, path, b.Files)
+			if err = r.buildFromBackup(ctx, b, path); errors.Is(err, recovery.ErrLog) {
+				replayErr = err
+				return nil
 			}
 		}
 		return err
@@ -208,6 +210,9 @@ func (r *restorer) run(ctx context.Context) error {
 		}
 		return fmt.Errorf("%w: cluster %s cannot be restored to the target%s: %w", kind, r.Of, r.explainNoBase(earliest), err)
 	}
+	if errors.Is(err, snapshot.ErrNoSpace) {
+		return fmt.Errorf("%w; free space, or restore on another node or disk", err)
+	}
 	if err := cmp.Or(err, replayErr); err != nil {
 		return err
 	}
@@ -219,45 +224,33 @@ func (r *restorer) warn(err error) {
 	r.Progress("warning: "+err.Error(), 0)
 }
 
-// rollForward replays path onto the state, and checks its files, except for the fetched ones.
-func (r *restorer) rollForward(
-	ctx context.Context, path []archive.ReplayStep, fetched []archive.File,
-) error {
-	if err := r.openState(); err != nil {
+// finish describes the complete state, and installs it with a new log and a new history.
+func (r *restorer) finish(ctx context.Context) (err error) {
+	end := r.state.Point
+	if end.LSN == 0 && r.result.Backup == "" {
+		return fmt.Errorf("%w: the target is before the earliest recovery point, the first record of cluster %s",
+			ErrNothingArchived, r.Of)
+	}
+	if r.state, err = recovery.Open(r.stateOptions(), end.Time); err != nil {
 		return err
 	}
-	err := r.replay(ctx, path)
+	r.state.Point = end
 	// After a warning, the run has to find the same problem.
-	if err == nil && r.Plan != "" && r.result.Local == "" && r.result.Warnings == nil {
-		_, err = r.store.Checkpoint(r.Plan)
+	if r.Plan != "" && r.result.Local == "" && r.result.Warnings == nil {
+		_, err = r.state.Checkpoint(r.Plan)
 	}
 	if err == nil {
 		err = r.initLog(r.id)
 	}
-	if err = errors.Join(err, r.store.Close()); err != nil || r.Plan != "" {
-		return err
+	if err == nil {
+		err = r.describeState(ctx)
 	}
-	checked := map[string]bool{}
-	for _, f := range fetched {
-		checked[f.Name] = true
-	}
-	_, err = CheckFiles(ctx, r.fs(), r.stateDir(), checked, r.Progress)
-	return err
-}
-
-// finish describes the complete state, and installs it with a new history.
-func (r *restorer) finish(ctx context.Context) error {
-	if err := r.openState(); err != nil {
-		return err
-	}
-	err := r.describeState(ctx)
 	if err == nil {
 		err = r.beginHistory(ctx)
 	}
-	if err = errors.Join(err, r.store.Close()); err != nil {
+	if err = errors.Join(err, r.state.Close()); err != nil {
 		return err
 	}
-	r.result.RecoveryPoint = cmp.Or(r.result.Time, r.backupTime)
 	if r.BeforeInstall != nil {
 		if err := r.BeforeInstall(r.result); err != nil {
 			return err
@@ -266,137 +259,22 @@ func (r *restorer) finish(ctx context.Context) error {
 	return r.install(r.id, r.path(datadir.Staging))
 }
 
-func (r *restorer) stateDir() string { return filepath.Join(r.dir, datadir.State) }
-
-func (r *restorer) openState() (err error) {
-	r.store, err = kv.Open(kv.Options{
-		FS:  r.FS,
-		Dir: r.stateDir(), CacheBytes: restoreCache, MemTableBytes: restoreMemTable,
-		MemTables: restoreMemTables, StallLimit: RestoreStall, Logger: r.Logger,
-	})
-	return err
+func (r *restorer) stateOptions() recovery.Options {
+	return recovery.Options{
+		FS: r.fs(), Dir: filepath.Join(r.dir, datadir.State), Leave: r.Reserve, Progress: r.Progress,
+		Logger: r.Logger,
+		// Smaller memtables would use more memory, because the C allocator fragments their blocks.
+		MemTableBytes: 32 << 20,
+	}
 }
 
 // listUsers names the restored users, before the copy replaces anything.
 func (r *restorer) listUsers() error {
-	users, err := r.store.Users()
+	users, err := r.state.Users()
 	if r.result.Users = slices.Sorted(maps.Keys(users)); len(users) > 0 {
 		r.Progress("the copy brings back the replicated users "+strings.Join(r.result.Users, ", "), 0)
 	}
 	return err
-}
-
-// pathFrom returns the log that leads from a backup to the target.
-func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
-	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, r.ToLSN, r.Epoch)
-	if r.ToLSN != 0 && r.ToLSN == b.Position.LSN && errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) {
-		err = nil // no log after the backup is needed
-	}
-	if err != nil {
-		return nil, err
-	}
-	return path, r.checkEnd(b, path)
-}
-
-// beginAt discards an earlier attempt. The next one begins with the state at a position.
-func (r *restorer) beginAt(from wal.Position, written time.Time) error {
-	r.result = Result{
-		Cluster: r.Cluster, Node: r.Node, Dir: r.Dir, Group: r.Group, From: from,
-		Generation: r.result.Generation, Warnings: r.result.Warnings,
-	}
-	r.backupTime = written
-	r.partialFrame = nil
-	r.passedTarget = false
-	return errors.Join(r.fs().RemoveAll(r.stateDir()), r.fs().RemoveAll(filepath.Join(r.dir, datadir.Log)))
-}
-
-// fetchBase downloads a backup.
-func (r *restorer) fetchBase(ctx context.Context, b archive.Base) error {
-	if r.Planned != "" {
-		if err := r.fs().RemoveAll(r.Planned); err != nil {
-			return err
-		}
-	}
-	if err := r.beginAt(b.Position, b.RecoveryTime()); err != nil || b.IsEmpty() {
-		return err
-	}
-	r.result.Backup = b.ID
-	if err := r.checkSpace("the backup", b.TotalSize()); err != nil {
-		return err
-	}
-	r.Progress(fmt.Sprintf("backup %s of %s at LSN %d: %d files, %d bytes",
-		b.ID, b.Created.Format(time.RFC3339), b.Position.LSN, len(b.Files), b.TotalSize()), 0)
-	last := time.Now()
-	return r.Archive.FetchBackup(ctx, b.Backup, r.stateDir(), func(p archive.Progress) {
-		if time.Since(last) > 200*time.Millisecond || p.Files == p.FilesTotal {
-			last = time.Now()
-			r.Progress(fmt.Sprintf("file %d of %d", p.Files, p.FilesTotal), 100*float64(p.Bytes)/float64(max(p.Total, 1)))
-		}
-	})
-}
-
-// checkRows makes up for a check that the node of a fetched backup has not completed. Without a
-// digest, it leaves that to the first backup of the restored group.
-func (r *restorer) checkRows(ctx context.Context, b archive.Base) error {
-	if !b.Unchecked {
-		return nil
-	}
-	if r.NoDigest || r.Backup != "" {
-		r.warn(fmt.Errorf("the rows of backup %s have not been checked; "+
-			"replctl backup create --digest checks the restored ones", b.ID))
-		return nil
-	}
-	progress := everySecond(r.Progress, "checking the rows")
-	_, err := kv.VerifyRows(ctx, r.fs(), r.stateDir(), kv.RowOptions{Progress: progress})
-	switch {
-	case errors.Is(err, kv.ErrInconsistent): // as in a backup, one key does not cost the others
-		r.warn(err)
-		return nil
-	case errors.Is(err, kv.ErrCorrupt):
-		return fmt.Errorf("%w: its rows are wrong: %w", archive.ErrDamaged, err)
-	}
-	return err
-}
-
-// checkSpace refuses data that would take the reserve of a node that runs on the same disk.
-func (r *restorer) checkSpace(what string, size int64) error {
-	usage, err := r.fs().GetDiskUsage(r.dir)
-	if r.Reserve <= 0 || err != nil || uint64(size+r.Reserve) <= usage.AvailBytes {
-		return nil // a file system that reports no usage fails when it is full
-	}
-	return fmt.Errorf("%s has %d MiB and the node's reserve is %d MiB, but only %d MiB are free in %s; free space, or restore on another node",
-		what, size>>20, r.Reserve>>20, usage.AvailBytes>>20, r.Dir)
-}
-
-// checkEnd refuses a path that ends before the target, or before a damaged backup that it stands in
-// for. A backup can be ahead of the archived log.
-func (r *restorer) checkEnd(b archive.Base, path []archive.ReplayStep) error {
-	end := b.Position
-	if len(path) > 0 {
-		end = path[len(path)-1].End
-		end.LSN = archive.PathEnd(path, b.Position)
-	}
-	missed := wal.LSN(0)
-	if r.Backup == "" && r.ToLSN == 0 && r.Epoch == 0 && r.ToTime.IsZero() && b.Unreadable > end.LSN {
-		missed = b.Unreadable
-	}
-	for _, newer := range b.Damaged {
-		if newer.Position.Ahead(end) {
-			missed = max(missed, newer.Position.LSN)
-		}
-	}
-	if missed != 0 {
-		proceed := "--backup " + b.ID
-		if b.IsEmpty() {
-			proceed = fmt.Sprint("--to-lsn ", end.LSN)
-		}
-		return fmt.Errorf("%w: the backup at LSN %d cannot be read, and the rest of the archive ends before it, at LSN %d; "+
-			"to restore that much, use %s", ErrEndsEarly, missed, end.LSN, proceed)
-	}
-	if end.LSN < r.ToLSN {
-		return fmt.Errorf("%w: the archive ends at LSN %d, before LSN %d", ErrNotArchived, end.LSN, r.ToLSN)
-	}
-	return nil
 }
 
 // ErrNothingArchived means that the group has no archived data at or before the target.
@@ -429,47 +307,19 @@ func (r *restorer) isAfterTarget(b archive.Backup) bool {
 		r.Epoch != 0 && b.Position.Epoch > r.Epoch
 }
 
-// A restore may run beside a node, so it uses only two memtables. Smaller memtables would use more
-// memory, because the C allocator fragments blocks below 32 MiB.
-const (
-	restoreCache     = 16 << 20
-	restoreMemTable  = 32 << 20
-	restoreMemTables = 2
-)
-
-// firstSegment is the size of the first file of the log. It is small because a sealed group waits
-// while it is filled with zeros. The node creates the next one at its configured size.
-const firstSegment = 64 << 10
-
-// RestoreStall is how long the disk may stall during a restore. It is generous because no client is
-// waiting.
-const RestoreStall = 2 * time.Minute
-
-func (r *restorer) addDigest(ctx context.Context) error {
-	if r.NoDigest {
-		return nil
-	}
-	r.Progress("computing the digest of the restored state", 0)
-	sn, err := r.store.Snapshot()
-	if err != nil {
-		return err
-	}
-	sn.ReportShare(everySecond(r.Progress, "computing the digest"))
-	r.result.Digest, err = sn.Digest(ctx, 0)
-	return errors.Join(err, sn.Close())
-}
-
 // describeState adds the facts about the restored state to the result.
-func (r *restorer) describeState(ctx context.Context) error {
-	if err := r.addDigest(ctx); err != nil {
-		return err
+func (r *restorer) describeState(ctx context.Context) (err error) {
+	if !r.NoDigest {
+		if r.result.Digest, err = r.state.Digest(ctx); err != nil {
+			return err
+		}
 	}
-	r.result.Position, r.result.Keys = r.store.Applied(), r.store.Metrics().Keys
-	r.result.StateVersion = r.store.FormatVersion()
+	r.result.Position, r.result.Keys = r.state.Applied(), r.state.Metrics().Keys
+	r.result.StateVersion = r.state.FormatVersion()
 	if err := r.listUsers(); err != nil {
 		return err
 	}
-	state := r.store.View(time.Time{})
+	state := r.state.View(time.Time{})
 	record, found, err := state.Setting(rules.SlotsSetting)
 	if found {
 		r.result.SlotSpace, _, err = rules.SlotOwner(record)
@@ -487,7 +337,7 @@ func (r *restorer) beginHistory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	restored := r.store.Applied().Epoch
+	restored := r.state.Applied().Epoch
 	highest := max(archived, restored, r.backupEpoch)
 	if err := GrantEpochs(r.fs(), r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
 		return err

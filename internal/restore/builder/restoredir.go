@@ -40,7 +40,7 @@ var ErrUnfinished = errors.New("a restore into this directory was interrupted, o
 // ErrNotEmpty means that the target directory already contains data.
 var ErrNotEmpty = errors.New("directory is not empty")
 
-// lockAndPrepareDir locks the directory and creates an empty staging folder.
+// lockAndPrepareDir locks the directory and creates the staging folder.
 func (r *restorer) lockAndPrepareDir() (lock io.Closer, err error) {
 	fs := r.fs()
 	if err := durable.MakeDir(fs, r.Dir); err != nil {
@@ -78,11 +78,21 @@ func (r *restorer) createStaging() error {
 			return err
 		}
 	}
-	if err := r.fs().RemoveAll(r.path(datadir.Staging)); err != nil {
-		return err
-	}
 	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
-	return durable.MakeDir(fs, r.dir)
+	err = durable.MakeDir(fs, r.dir)
+	// Of an earlier run, only the files of the state stay. A download verifies and reuses them.
+	for kept := r.stateOptions().Dir; err == nil && kept != r.path(datadir.Staging); kept = filepath.Dir(kept) {
+		err = durable.RemoveOthers(fs, filepath.Dir(kept), func(name string) bool { return name == filepath.Base(kept) })
+	}
+	return err
+}
+
+// IsInterrupted reports whether dir has nothing but what [Run] has downloaded or is building.
+func IsInterrupted(files vfs.FS, dir string) bool {
+	r := restorer{Options: Options{FS: files, Dir: dir}}
+	existing, err := r.entriesToReplace()
+	staged, _ := durable.Exists(files, r.path(datadir.Staging))
+	return staged && len(existing) == 0 && err == nil
 }
 
 // entriesToReplace lists the entries of the directory that the restored copy replaces.

@@ -11,6 +11,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/sleep"
 	"repld/internal/group/restore/rules"
+	"repld/internal/recovery"
 	"repld/internal/restore/copies"
 	"repld/wal"
 )
@@ -121,7 +122,7 @@ func hasUncoveredWrite(
 	if !facts.End.Ahead(at) {
 		return false, nil
 	}
-	err := ar.Walk(ctx, at, func(f *wal.Frame) error {
+	err := recovery.FromArchive(ctx, ar.Log)(at, func(f *wal.Frame) error {
 		if !consent.Covers(archived, f.End(), time.Since(f.Time)) && copies.HasWrite(f) {
 			return archive.ErrStop
 		}
@@ -176,5 +177,6 @@ func (a *attempt) archivedBefore(ctx context.Context, t time.Time) wal.LSN {
 	if err != nil {
 		return 0
 	}
-	return log.Seek(ctx, 0, t).LSN
+	start, _, _ := log.Seek(ctx, 0, 0, t) // fails only with an epoch
+	return start.LSN
 }

@@ -14,6 +14,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/internal/sharding"
 	"repld/wal"
 )
@@ -31,8 +32,6 @@ const (
 	headerTimeout = 5 * time.Second
 	// callTimeout is how long it may take to close the group, or to send more of a response.
 	callTimeout = 2 * time.Minute
-	// progressInterval is the least time between two reports of progress.
-	progressInterval = time.Second
 )
 
 // askResponse is the response of callAsk.
@@ -78,14 +77,11 @@ func (s *Service) serveAsk(ctx context.Context, w http.ResponseWriter, from stri
 	_ = http.NewResponseController(w).Flush() // fails only if the caller has left
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	reported := time.Now()
-	q.onProgress = func() {
-		if time.Since(reported) > progressInterval {
-			reported = time.Now()
-			_, _ = io.WriteString(w, " ")
-			_ = http.NewResponseController(w).Flush()
-		}
-	}
+	keepAlive := recovery.Progress(func(string, float64) {
+		_, _ = io.WriteString(w, " ")
+		_ = http.NewResponseController(w).Flush()
+	}).Throttled()
+	q.onProgress = func() { keepAlive("", 0) }
 	answer, err := s.answer(ctx, q)
 	response := askResponse{Answer: answer}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
+	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 )
 
@@ -107,7 +108,7 @@ func (s *Service) StartExpiry() (stop func()) {
 
 func (s *Service) runExpiry(ctx context.Context) {
 	for {
-		var again <-chan time.Time
+		again := time.After(time.Minute) // an interrupted command tells no node
 		if s.hasKeptState() {
 			again = time.After(expiryInterval)
 		}
@@ -126,7 +127,7 @@ func (s *Service) runExpiry(ctx context.Context) {
 func (s *Service) hasKeptState() bool {
 	planned, _ := durable.Exists(s.o.FS, s.o.Planned())
 	prepared, _ := durable.Exists(s.o.FS, s.o.Prepared())
-	return planned || prepared
+	return planned || prepared || builder.IsInterrupted(s.o.FS, s.o.Restoring())
 }
 
 func (s *Service) expireStates(ctx context.Context, now time.Time) error {
@@ -144,6 +145,9 @@ func (s *Service) expireStates(ctx context.Context, now time.Time) error {
 	}
 	if expired(s.o.Planned(), "") {
 		err = s.o.FS.RemoveAll(s.o.Planned())
+	}
+	if dir := s.o.Restoring(); expired(dir, "") && builder.IsInterrupted(s.o.FS, dir) {
+		err = errors.Join(err, copies.Discard(s.o.FS, dir)) // unless the command still runs
 	}
 	return errors.Join(err, s.deletePrepared(func(history string) bool {
 		return expired(filepath.Join(s.o.Prepared(), history), history)

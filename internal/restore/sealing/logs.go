@@ -1,7 +1,6 @@
 package sealing
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/group/restore/rules"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
@@ -64,21 +64,14 @@ func (a *attempt) archivedLog(ctx context.Context) archive.Frames {
 		if a.own == nil || !a.facts.OwnArchive || !a.facts.Archive.End.Ahead(at) {
 			return nil
 		}
-		return a.own.Walk(ctx, at, fn)
+		return recovery.FromArchive(ctx, a.own.Log)(at, fn)
 	}
 }
 
 // committedLog returns the frames of the best log that are final even without a seal.
 func (a *attempt) committedLog(ctx context.Context) archive.Frames {
 	node, _ := a.facts.BestLog()
-	return func(at wal.Position, fn func(*wal.Frame) error) error {
-		return a.bestLog(ctx)(at, func(f *wal.Frame) error {
-			if f.Last() > a.asked.machines[node].Committed {
-				return archive.ErrStop
-			}
-			return fn(f)
-		})
-	}
+	return recovery.UpTo(a.bestLog(ctx), a.asked.machines[node].Committed)
 }
 
 // bestLog returns the frames of the most advanced copy.
@@ -94,33 +87,14 @@ func (a *attempt) logOf(ctx context.Context, node string, c rules.Copy) archive.
 			return nil
 		}
 		req := framesRequest{Seal: a.seal, Aside: c.Aside, After: at.LSN}
-		err := a.fetchFrames(ctx, node, req, func(r io.Reader) error { return readFrames(r, at, c.End, fn) })
+		err := a.fetchFrames(ctx, node, req, func(r io.Reader) error {
+			return recovery.FromStream(ctx, r, c.End)(at, fn)
+		})
 		if err != nil {
 			return fmt.Errorf("the log of %s: %w", node, err)
 		}
 		return nil
 	}
-}
-
-// readFrames calls fn with the frames in r, which must lead from at to end.
-func readFrames(r io.Reader, at, end wal.Position, fn func(*wal.Frame) error) error {
-	for r = bufio.NewReader(r); at != end; {
-		f, err := wal.ReadFrame(r, wal.MaxFrameBytes)
-		if err == nil && (f.First != at.LSN+1 || f.Prev != at.Hash) {
-			err = errors.New("it has been trimmed, or has other records")
-		}
-		if err == nil {
-			err = fn(f)
-		}
-		if errors.Is(err, archive.ErrStop) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("after LSN %d: %w", at.LSN, err)
-		}
-		at = f.End()
-	}
-	return nil
 }
 
 func (a *attempt) fetchFrames(

@@ -6,14 +6,11 @@ import (
 
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/wal"
 )
 
-const (
-	// planLifetime is how long a plan is compared with later commands. One of 100 GB takes hours.
-	planLifetime = 24 * time.Hour
-	maxPlans     = 64
-)
+const maxPlans = 64
 
 // rememberPlan stores a plan with a relative time, whose copy has the given end.
 func (s *Service) rememberPlan(target admin.RestoreTarget, end wal.Position) error {
@@ -27,6 +24,6 @@ func (s *Service) rememberPlan(target admin.RestoreTarget, end wal.Position) err
 
 func recentPlans(l rules.Ledger, history string) []admin.RestorePlan {
 	return slices.DeleteFunc(slices.Clone(l.Plans), func(p admin.RestorePlan) bool {
-		return p.History != history || time.Since(p.Made) > planLifetime
+		return p.History != history || time.Since(p.Made) > recovery.PlanLifetime
 	})
 }

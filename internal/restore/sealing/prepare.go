@@ -1,6 +1,7 @@
 package sealing
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,10 +13,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
-	"repld/internal/base/bytesize"
 	"repld/internal/base/durable"
 	"repld/internal/base/maxprocs"
-	"repld/internal/restore/builder"
+	"repld/internal/recovery"
 	"repld/internal/restore/copies"
 	"repld/internal/sharding"
 	"repld/wal"
@@ -67,7 +67,7 @@ func (s *Service) servePrepare(
 	_ = http.NewResponseController(w).Flush() // writes fail only if the caller has left
 	p := &preparation{
 		Service: s, req: req, coordinator: sharding.Endpoint{Node: from, Addr: req.Addr},
-		dir: filepath.Join(s.o.Prepared(), unfinishedName), reported: time.Now(),
+		dir: filepath.Join(s.o.Prepared(), unfinishedName),
 		send: func(r prepareReport) {
 			_ = json.NewEncoder(w).Encode(r)
 			_ = http.NewResponseController(w).Flush()
@@ -90,13 +90,12 @@ type preparation struct {
 	coordinator sharding.Endpoint
 	dir         string
 	send        func(prepareReport)
-	reported    time.Time
 }
 
-func (p *preparation) progress(message string, percent float64) {
-	if time.Since(p.reported) > progressInterval {
-		p.reported = time.Now()
-		p.send(prepareReport{Message: message, Percent: percent})
+func (p *preparation) options() recovery.Options {
+	return recovery.Options{
+		FS: p.o.FS, Dir: p.dir, Leave: p.o.CopyOverhead,
+		Progress: func(message string, percent float64) { p.send(prepareReport{Message: message, Percent: percent}) },
 	}
 }
 
@@ -126,7 +125,13 @@ func (p *preparation) extend(ctx context.Context, finished string) (source strin
 	if err := copies.Rename(p.o.FS, finished, p.dir); err != nil {
 		return "", err
 	}
-	return "node " + p.coordinator.Node, p.advance(ctx, p.completion(ctx))
+	state, err := recovery.Open(p.options(), time.Time{})
+	if err != nil {
+		return "", err
+	}
+	err = state.Advance(ctx, p.completion(ctx), recovery.Target{LSN: p.req.Start.LSN})
+	err = cmp.Or(err, checkAt(state.Point.At, p.req.Start), state.Flush())
+	return "node " + p.coordinator.Node, errors.Join(err, state.Close())
 }
 
 func (p *preparation) build(ctx context.Context) (source string, _ error) {
@@ -158,64 +163,58 @@ func (p *preparation) build(ctx context.Context) (source string, _ error) {
 }
 
 func (p *preparation) buildFrom(ctx context.Context, local copies.LocalState) error {
-	if err := builder.Link(p.o.FS, local, p.dir); err != nil {
+	base := recovery.Checkpoint(local.Dir, local.Position, time.Time{})
+	log := recovery.Join(p.ownLog(ctx), recovery.FromArchive(ctx, p.listArchive), p.completion(ctx))
+	state, err := recovery.Build(ctx, p.options(), base, log, recovery.Target{LSN: p.req.Start.LSN})
+	if err != nil {
 		return err
 	}
-	if err := p.advance(ctx, p.ownLog, p.archivedLog(ctx), p.completion(ctx)); err != nil {
+	if err := state.Close(); err != nil {
 		return err
 	}
 	return p.checkFiles(ctx, p.req.Start)
 }
 
-func (p *preparation) advance(ctx context.Context, logs ...archive.Frames) error {
-	return builder.Advance(p.o.FS, p.dir, p.req.Start, logs, func(percent float64) error {
-		p.progress("replaying the log", percent)
-		return errors.Join(context.Cause(ctx), p.checkSpace(0))
-	})
+func (p *preparation) checkFiles(ctx context.Context, want wal.Position) error {
+	at, err := p.options().CheckFiles(ctx, nil)
+	return cmp.Or(err, checkAt(at, want))
 }
 
-func (p *preparation) checkFiles(ctx context.Context, want wal.Position) error {
-	at, err := builder.CheckFiles(ctx, p.o.FS, p.dir, nil, p.progress)
-	if err == nil && at != want {
+func checkAt(at, want wal.Position) error {
+	if at != want {
 		return fmt.Errorf("the state is at %s instead of %s", at, want)
 	}
-	return err
+	return nil
 }
 
 // checkSpace returns an error unless the node can go on running after it has written some bytes.
 func (s *Service) checkSpace(bytes int64) error {
-	usage, err := s.o.FS.GetDiskUsage(s.o.Home())
-	needed := bytes + s.o.CopyOverhead
-	if err != nil || needed <= int64(usage.AvailBytes) {
-		return nil // a file system that reports no usage fails when it is full
-	}
-	return fmt.Errorf("it needs %s of disk space in %s, but has %s",
-		bytesize.Format(needed), s.o.Home(), bytesize.Format(int64(usage.AvailBytes)))
+	return recovery.Options{FS: s.o.FS, Dir: s.o.Prepared(), Leave: s.o.CopyOverhead}.CheckSpace(bytes)
 }
 
-// ownLog reads the log of this node if that has the target. Otherwise it may have diverged.
-func (p *preparation) ownLog(from wal.Position, fn func(*wal.Frame) error) error {
-	hasTarget := false
-	_, _ = p.o.ReadLogAfter(p.o.Data, p.req.Start.LSN-1, func(f *wal.Frame) error {
-		hasTarget = f.End() == p.req.Start
-		return archive.ErrStop
-	})
-	if !hasTarget {
-		return nil
-	}
-	return archive.FramesInDir(p.o.FS, p.o.Log(p.o.Data))(from, fn)
-}
-
-func (p *preparation) archivedLog(ctx context.Context) archive.Frames {
+// ownLog returns the log of this node if that has the target. Otherwise it may have diverged.
+func (p *preparation) ownLog(ctx context.Context) archive.Frames {
 	return func(from wal.Position, fn func(*wal.Frame) error) error {
-		opening, cancel := context.WithTimeout(ctx, openTimeout)
-		defer cancel()
-		own, err := p.openArchive(opening)
-		if err != nil {
-			return err
+		hasTarget := false
+		_, _ = p.o.ReadLogAfter(p.o.Data, p.req.Start.LSN-1, func(f *wal.Frame) error {
+			hasTarget = f.End() == p.req.Start
+			return archive.ErrStop
+		})
+		if !hasTarget {
+			return nil
 		}
-		return own.Walk(ctx, from, fn)
+		return recovery.FromDir(ctx, p.o.FS, p.o.Log(p.o.Data))(from, fn)
 	}
+}
+
+func (p *preparation) listArchive(ctx context.Context) (archive.Log, error) {
+	opening, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	own, err := p.openArchive(opening)
+	if err != nil {
+		return archive.Log{}, err
+	}
+	return own.Log(ctx)
 }
 
 // completion returns the frames that the coordinator has appended to its copy.
@@ -223,7 +222,7 @@ func (p *preparation) completion(ctx context.Context) archive.Frames {
 	return func(from wal.Position, fn func(*wal.Frame) error) error {
 		req := framesRequest{Restored: p.req.History, After: from.LSN}
 		return p.call(ctx, p.coordinator, callFrames, req, func(r io.Reader) error {
-			return readFrames(r, from, p.req.Start, fn)
+			return recovery.FromStream(ctx, r, p.req.Start)(from, fn)
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"repld/internal/base/durable"
 	"repld/internal/base/maxprocs"
+	"repld/internal/recovery"
 )
 
 const (
@@ -86,6 +87,7 @@ func (p *preparation) receiveState(ctx context.Context) error {
 		return err
 	}
 	t := transfer{preparation: p, buffer: make([]byte, transferBuffer)}
+	t.report = p.options().Progress.Throttled()
 	t.syncs.SetLimit(maxSyncs)
 	err := p.call(ctx, p.coordinator, callState, p.req, func(r io.Reader) error {
 		return t.receiveAll(tar.NewReader(r))
@@ -101,6 +103,7 @@ type transfer struct {
 	*preparation
 	buffer   []byte
 	received int64 // bytes
+	report   func(message string, share float64)
 	syncs    errgroup.Group
 }
 
@@ -140,7 +143,7 @@ func (t *transfer) receiveFile(in io.Reader, name string, size int64) error {
 		}
 		size -= int64(len(part))
 		t.received += int64(len(part))
-		t.progress("receiving the tables", 100*float64(t.received)/float64(max(t.req.Bytes, 1)))
+		t.report("receiving the tables", recovery.Share(t.received, t.req.Bytes))
 	}
 	t.syncs.Go(func() error { return errors.Join(f.Sync(), f.Close()) })
 	return nil

@@ -1,9 +1,10 @@
-package archive
+package recovery
 
 import (
 	"fmt"
 	"time"
 
+	"repld/internal/archive"
 	"repld/internal/base/latetime"
 	"repld/wal"
 )
@@ -76,9 +77,6 @@ func (t *TimeTarget) tolerance() time.Duration {
 	return t.ahead.Sub(t.Reached) / 100
 }
 
-// futureSlack is how far the clock of a reader may be behind that of the log's writer.
-const futureSlack = time.Minute
-
 // Check returns an error if the frames after the target are dated in the future, or are marked as
 // dated too late. A clock was then wrong, so they may have been written before the target.
 func (t *TimeTarget) Check(now time.Time) error {
@@ -87,7 +85,7 @@ func (t *TimeTarget) Check(now time.Time) error {
 			"from LSN %d on may be older than their date, %s",
 			t.aheadLSN, t.ahead.UTC().Format(time.RFC3339))
 	}
-	if !t.ahead.After(now.Add(futureSlack)) {
+	if !t.ahead.After(now.Add(archive.FutureSlack)) {
 		return nil
 	}
 	return fmt.Errorf("the target time cannot be found: the records from LSN %d on are dated %s or later, which is in the future, "+

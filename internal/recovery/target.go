@@ -1,0 +1,147 @@
+package recovery
+
+import (
+	"time"
+
+	"repld/internal/archive"
+	"repld/internal/kv/layout"
+	"repld/internal/recovery/predicate"
+	"repld/wal"
+)
+
+// Target says where a history is to end. At most one of LSN, Time and Before is set. The zero value
+// is the end of the log.
+type Target struct {
+	LSN  wal.LSN   // the last record to keep
+	Time time.Time // keeps the frames that were written by then
+	// Before is a predicate. The first record that matches is the first to discard. Expiry and
+	// eviction never match.
+	Before string
+	After  wal.LSN   // Before passes over the records up to this one,
+	Since  time.Time // and over those that are known to be older than this
+}
+
+// PlanLifetime is how long a plan with a relative time is compared with later commands, which must
+// not keep more records. The plan of a restore of 100 GB takes hours.
+const PlanLifetime = 24 * time.Hour
+
+// Point is the end of the records that are kept.
+type Point struct {
+	At      wal.Position // end of the last frame that is kept whole
+	LSN     wal.LSN      // the last record that is kept
+	Time    time.Time    // of that record; zero if unknown
+	Partial *wal.Frame   // the frame after At, if LSN is inside it
+	// Reached is set if the point is the target. Otherwise a longer log may have more to keep.
+	Reached bool
+}
+
+// PointAt returns the point at the end of a frame that was written at a time, which may be zero.
+func PointAt(at wal.Position, written time.Time) Point {
+	return Point{At: at, LSN: at.LSN, Time: written}
+}
+
+// Mistake describes the records that match Target.Before.
+type Mistake struct {
+	LSN      wal.LSN   `json:"lsn"`
+	Time     time.Time `json:"time"`
+	Matches  uint64    `json:"matches"`
+	LastLSN  wal.LSN   `json:"last_lsn"`
+	LastTime time.Time `json:"last_time"`
+	Effects  uint64    `json:"-"` // that match, in all those records
+}
+
+// Search places a target among the frames of a log. It uses no clock, file or socket.
+type Search struct {
+	Point
+	Mistake Mistake
+
+	target Target
+	filter predicate.EffectFilter
+	time   TimeTarget // of target.Time
+	older  TimeTarget // of the frames before target.Since
+}
+
+// NewSearch returns a search among the frames after from.
+func NewSearch(t Target, from Point) (s *Search, err error) {
+	s = &Search{Point: from, target: t}
+	s.time = TimeTarget{Time: t.Time, Reached: from.Time}
+	s.older = TimeTarget{Time: t.Since.Add(-time.Nanosecond)}
+	if t.LSN != 0 {
+		s.Reached = from.LSN == t.LSN
+	}
+	if t.Before != "" {
+		s.filter, err = predicate.Parse(t.Before)
+	}
+	return s, err
+}
+
+// Add moves the point over what is kept of the next frame. It returns [archive.ErrStop] if no later
+// frame can change the result. The point can pass frames that it has first stayed before, because a
+// wrong clock shows only afterwards.
+func (s *Search) Add(f *wal.Frame) error {
+	switch t := &s.target; {
+	case t.Before != "":
+		return s.addMatches(f)
+	case t.LSN != 0 && t.LSN <= f.Last():
+		s.keep(f, t.LSN)
+		s.Reached = s.LSN == t.LSN
+		return archive.ErrStop
+	case !t.Time.IsZero():
+		place := s.time.Place(f)
+		s.Reached = place != ByTarget
+		if place == AfterTarget {
+			return archive.ErrStop
+		}
+	}
+	if !s.Reached {
+		s.keep(f, f.Last())
+	}
+	return nil
+}
+
+// keep keeps the records of f up to last, if it has any.
+func (s *Search) keep(f *wal.Frame, last wal.LSN) {
+	switch {
+	case last == f.Last():
+		s.Point = PointAt(f.End(), f.Time)
+	case last >= f.First:
+		s.Point = Point{At: s.At, LSN: last, Time: f.Time, Partial: f}
+	}
+}
+
+func (s *Search) addMatches(f *wal.Frame) (err error) {
+	isOlder := !s.target.Since.IsZero() && s.older.Place(f) == ByTarget
+	if !isOlder && f.Last() > s.target.After {
+		err = f.Each(func(r wal.Record) error { return s.addMatch(r, f.Time.UTC()) })
+	}
+	if s.Mistake.Matches > 0 {
+		s.keep(f, s.Mistake.LSN-1)
+		s.Reached = true
+	} else if err == nil {
+		s.keep(f, f.Last())
+	}
+	return err
+}
+
+func (s *Search) addMatch(r wal.Record, written time.Time) error {
+	n, err := s.filter.Count(r)
+	if n == 0 || err != nil || r.LSN <= s.target.After {
+		return err
+	}
+	if origin, err := layout.ReadOrigin(r); origin.Expiry || origin.Eviction || err != nil {
+		return err
+	}
+	m := &s.Mistake
+	if m.Matches == 0 {
+		m.LSN = r.LSN
+		m.Time = written
+	}
+	m.Matches++
+	m.Effects += n
+	m.LastLSN = r.LSN
+	m.LastTime = written
+	return nil
+}
+
+// Check returns an error if a wrong clock leaves the point in doubt; see [TimeTarget.Check].
+func (s *Search) Check(now time.Time) error { return s.time.Check(now) }
