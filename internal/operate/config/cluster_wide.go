@@ -23,21 +23,6 @@ var clusterWideKeys = []string{
 	"limits.size", "evict.policy", "evict.keys", "evict.databases", "failover.slow_after",
 }
 
-// WitnessKeys lists the settings that a witness takes from the configuration of the data nodes:
-// those that must match on all nodes or that a joining node inherits, the rest of the sections on
-// elections and the log, and the groups. The Helm chart has a generated copy.
-func WitnessKeys() []string {
-	shared := slices.Concat(clusterWideKeys, invitationKeys, []string{"failover.", "heartbeat.", "token.", "log.", "slots", "slot_space"})
-	keys := []string{"groups"}
-	for _, f := range fields(&Config{}) {
-		if matchesKey(f.Key, shared) && !matchesKey(f.Key, dataNodeKeys) && f.Key != "role" {
-			keys = append(keys, f.Key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
-}
-
 // ClusterWideSettings returns, by key, the settings that must match on all nodes. Secrets are
 // replaced by fingerprints. Settings that are unused on this node are omitted.
 func (c *Config) ClusterWideSettings() map[string]string {

@@ -225,7 +225,7 @@ func TestPasswordFile(t *testing.T) {
 	if err != nil || c.Client.Password != "secret" {
 		t.Fatalf("password %q, %v", c.Client.Password, err)
 	}
-	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") || c.Redacted().Client.Password == "secret" {
+	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") {
 		t.Fatal("the password is shown")
 	}
 }
@@ -283,7 +283,7 @@ func TestACLFile(t *testing.T) {
 	if err != nil || c.Client.ACL != "user a on >secret +@all\n" {
 		t.Fatalf("%v", err)
 	}
-	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") || c.Redacted().Client.ACL == c.Client.ACL {
+	if text, _ := c.EffectiveYAML(); strings.Contains(string(text), "secret") {
 		t.Fatal("passwords are shown")
 	}
 }

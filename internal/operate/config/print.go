@@ -15,21 +15,6 @@ import (
 	"repld/internal/operate/settings"
 )
 
-// Redacted returns a copy without secrets, for use in logs and responses.
-func (c *Config) Redacted() *Config {
-	out := *c
-	if out.Client.Password != "" {
-		out.Client.Password = "(hidden)"
-	}
-	if out.Client.ACL != "" {
-		out.Client.ACL = "(hidden)"
-	}
-	if out.Sentinel.Password != "" {
-		out.Sentinel.Password = "(hidden)"
-	}
-	return &out
-}
-
 // EffectiveYAML returns the effective settings as YAML that Load accepts, each with a comment that
 // names its source. Passwords are stored in separate files and are never included.
 func (c *Config) EffectiveYAML() ([]byte, error) { return c.yamlOf(fields(c)) }

@@ -5,14 +5,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"repld/internal/base/datadir"
 	"repld/internal/operate/settings"
 )
 
 func (c *Config) besideData(name string) string { return filepath.Join(filepath.Dir(c.Data), name) }
-
-// MembersPath returns the directory of the group's membership record in the data directory dir.
-func (c *Config) MembersPath(dir string) string { return filepath.Join(dir, datadir.Groups, c.Group) }
 
 // FirstMembers returns the configured members of a sharded group, as NAME or NAME:witness.
 func (c *Config) FirstMembers() []string {

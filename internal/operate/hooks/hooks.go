@@ -32,9 +32,6 @@ type Hook struct {
 	Node    string
 }
 
-// Configured reports whether the hook has a command.
-func (h Hook) Configured() bool { return len(h.Command) > 0 }
-
 // Result is the outcome of running a hook.
 type Result struct {
 	Output string // stdout and stderr, truncated to MaxOutput
