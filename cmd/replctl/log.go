@@ -162,24 +162,17 @@ func (a *app) printLogRecords(ctx context.Context, args []string, q *logQuery) e
 		return err
 	}
 	a.printLogHeader()
-	for _, g := range groups {
-		if len(args) == 0 {
-			last, done, err := a.printWithArchive(ctx, g, q)
-			if done || err != nil {
-				return err
-			}
-			q.from = max(q.from, uint64(last)+1)
-		}
-		rep, err := wal.Verify(vfs.Default, filepath.Join(g, datadir.Log),
-			wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
-		if len(rep.Problems) > 0 {
-			return &exitCodeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
-		}
-		if err != nil {
+	if len(args) == 0 {
+		if done, err := a.printWithArchive(ctx, groups[0], q); done || err != nil {
 			return err
 		}
 	}
-	return nil
+	rep, err := wal.Verify(vfs.Default, filepath.Join(groups[0], datadir.Log),
+		wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return a.printFrame(f, q) }})
+	if len(rep.Problems) > 0 {
+		return &exitCodeError{code: exitDifference, err: fmt.Errorf("the log is damaged: %w", errors.Join(rep.Problems...))}
+	}
+	return err
 }
 
 func (a *app) printLogHeader() {

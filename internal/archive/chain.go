@@ -260,11 +260,7 @@ func (a *Archive) baseOf(ctx context.Context, c contents, fork wal.Position) (Ba
 		if err != nil && !IsLasting(err) {
 			return b, false, err
 		}
-		end := b.Position
-		if len(path) > 0 {
-			end = path[len(path)-1].End
-		}
-		if err == nil && end == fork {
+		if err == nil && lastChunkEnd(path, b.Position) == fork {
 			return b, true, nil
 		}
 	}

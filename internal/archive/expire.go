@@ -487,11 +487,7 @@ func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk
 	if err != nil {
 		return err
 	}
-	var total int64
-	for _, step := range path {
-		total += step.Size
-	}
-	report := newProgressReporter(len(path), total, new(atomic.Int64), progress)
+	report := newProgressReporter(len(path), pathBytes(path), new(atomic.Int64), progress)
 	left := path
 	return a.Frames(ctx, path)(b.Position, func(f *wal.Frame) error {
 		for ; len(left) > 0 && f.Last() >= left[0].To; left = left[1:] {

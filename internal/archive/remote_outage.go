@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/sleep"
+
 	"github.com/minio/minio-go/v7"
 )
 
@@ -83,12 +85,7 @@ func (w *outageWaiter) wait(ctx context.Context, since *time.Time, err error) bo
 		return false
 	}
 	w.announce(left, err)
-	select {
-	case <-time.After(outageRetry):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, outageRetry) == nil
 }
 
 // announce reports the outage once for all concurrent reads.

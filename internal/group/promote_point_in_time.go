@@ -1,12 +1,22 @@
 package group
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"sync"
+	"time"
 
 	"repld/failover"
+	"repld/internal/archive"
+	"repld/internal/group/archiving"
+	"repld/internal/group/promoteplan"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
-	"repld/internal/recovery/predicate"
+	"repld/internal/recovery"
+	"repld/wal"
 )
 
 // holdForTarget validates a recovery target, if there is one, and puts the node on hold, so that a
@@ -27,13 +37,9 @@ func (p *promotion) holdForTarget() error {
 		fact := "node " + p.o.Name + " is the active and has already applied every acknowledged write"
 		return refusal.UsageError(failover.ReasonTargetApplied, fact, "promote a lagged standby or restore a backup")
 	}
-	if req.Before != "" {
-		if _, err := predicate.Parse(req.Before); err != nil {
-			return err
-		}
-	}
-	if req.Plan {
-		return nil
+	t, _ := targetOf(req)
+	if _, err := recovery.NewSearch(t, recovery.Point{}); err != nil || req.Plan {
+		return err
 	}
 	if err := p.hold.Begin("promotion to a moment"); err != nil {
 		return err
@@ -42,6 +48,149 @@ func (p *promotion) holdForTarget() error {
 	p.changes = append(p.changes, held)
 	p.report(held)
 	return nil
+}
+
+// remedyFurtherBehind is the remedy if a node has applied records after the recovery target.
+const remedyFurtherBehind = "use a node that is further behind, or restore a backup"
+
+// targetOf returns the recovery target of a request, and describes it.
+func targetOf(req admin.PromoteRequest) (_ recovery.Target, why string) {
+	switch {
+	case req.Before != "":
+		since := admin.ValueOrZero(req.AfterTime)
+		return recovery.Target{Before: req.Before, After: req.After, Since: since}, "before " + req.Before
+	case req.ToTime != nil:
+		return recovery.Target{Time: *req.ToTime}, "at " + req.ToTime.UTC().Format(time.RFC3339Nano)
+	}
+	return recovery.Target{LSN: req.ToLSN}, cmp.Or(req.CutWhy, fmt.Sprintf("at LSN %d", req.ToLSN))
+}
+
+// findTarget resolves the recovery target in the log and the archived frames that continue it.
+// Those are taken in either case, so that salvage finds them (R9).
+func (p *promotion) findTarget(ctx context.Context) (*promoteplan.Target, error) {
+	t, why := targetOf(p.req)
+	applied := p.state.Applied()
+	c := p.listArchive(ctx, p.log.End())
+	p.archived = &c
+	p.noteOmissions(c)
+	s, err := p.search(ctx, t, applied.LSN)
+	if err == nil {
+		err = p.checkFound(t, s, applied.LSN)
+	}
+	if err == nil {
+		err = p.plans.check(p.req, s.LSN)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m := &admin.RecoveryTarget{
+		At: s.At, LSN: s.LSN, Time: s.Time, Why: why, Applied: applied, Held: p.self.IsOnHold(),
+		Quarantined: uint64(max(p.log.Durable().LSN, c.End.LSN) - s.LSN),
+		Matched:     s.Mistake.Matches, MatchedEffects: s.Mistake.Effects,
+	}
+	p.target = m
+	if err := p.history.DescribeTarget(m, s.Partial); err != nil {
+		return nil, err
+	}
+	if p.req.Plan || p.req.CutWhy == "" { // otherwise the request comes from a plan
+		if err := p.inspectRollback(ctx); err != nil {
+			return nil, err
+		}
+	}
+	cut := failover.Cut{At: m.At, LSN: m.LSN, Why: why}
+	if m.LSN > c.From.LSN {
+		// R5 is applied to the log as it is. The cut moves once the frames are appended.
+		cut = failover.Cut{At: c.From, LSN: c.From.LSN, Why: why}
+	}
+	return &promoteplan.Target{RecoveryTarget: *m, Cut: cut, TimeNotReached: !s.Reached}, nil
+}
+
+// frames returns the log of this node, continued by the archive.
+func (p *promotion) frames(ctx context.Context) archive.Frames {
+	return recovery.Join(recovery.FromLog(ctx, p.log, p.archived.From.LSN), p.archived.Frames(ctx))
+}
+
+// search reads the records that can decide the target. Applied ones cannot be undone, so it reads
+// them only if --after or --since includes them.
+func (p *promotion) search(ctx context.Context, t recovery.Target, applied wal.LSN) (*recovery.Search, error) {
+	start := max(applied, min(t.LSN, p.archived.From.LSN))
+	appliedAt, _ := p.log.TimeOf(applied) // zero if the log does not have it
+	excluded := t.After >= applied || (!appliedAt.IsZero() && t.Since.After(appliedAt))
+	if t.Before != "" && !excluded {
+		if t.After != 0 || !t.Since.IsZero() {
+			start = max(t.After, p.log.Start().LSN)
+		}
+		if start > t.After {
+			p.notes = append(p.notes, fmt.Sprintf("the records up to LSN %d are not searched, because %s has "+
+				"applied them; if the mistake may have begun there, see replctl log grep", start, p.o.Name))
+		}
+	}
+	from, err := p.log.PositionAt(start)
+	if err != nil {
+		return nil, err
+	}
+	written, _ := p.log.TimeOf(from.LSN)
+	s, err := recovery.NewSearch(t, recovery.PointAt(from, written))
+	if err != nil || s.Reached {
+		return s, err
+	}
+	err = p.frames(ctx)(from, func(f *wal.Frame) error {
+		from = f.End()
+		return s.Add(f)
+	})
+	if errors.Is(err, archiving.ErrUnreadable) && from.LSN >= p.archived.From.LSN {
+		p.noteArchiveProblem(from.LSN, err)
+		return s, nil
+	}
+	return s, err
+}
+
+// checkFound refuses a target that is missing, in doubt, or before the applied position.
+func (p *promotion) checkFound(t recovery.Target, s *recovery.Search, applied wal.LSN) error {
+	name := p.o.Name
+	reason, fact, remedy := failover.ReasonTargetApplied, "", remedyFurtherBehind
+	byTime := p.req.ToTime != nil
+	switch doubt := s.Check(p.now()); {
+	case t.LSN != 0 && t.LSN < applied:
+		fact = fmt.Sprintf("LSN %d is before the applied position of %s (LSN %d), and applied records "+
+			"cannot be undone", t.LSN, name, applied)
+	case s.LSN < applied:
+		fact = fmt.Sprintf("%s has already applied LSN %d, the first match of %q", name, s.Mistake.LSN, t.Before)
+		remedy += fmt.Sprint("; to keep the matches that it has applied, use --after ", applied)
+	case doubt != nil:
+		return refusal.UsageError(failover.ReasonTargetNotReached, doubt.Error(), recovery.RemedyWrongTimes)
+	case byTime && s.LSN == 0:
+		return refusal.UsageError(failover.ReasonTargetNotReached,
+			name+" has no record from before the target time", "choose a later target")
+	case byTime && s.Time.IsZero():
+		fact = fmt.Sprintf("%s cannot tell whether its state at LSN %d is older than the target time", name, applied)
+		remedy = fmt.Sprintf("use --to-lsn %d if it is, or else %s", applied, remedy)
+	case byTime && s.Time.After(t.Time):
+		fact = fmt.Sprintf("%s has already applied records up to %s, which is after the target time %s",
+			name, s.Time.UTC().Format(time.RFC3339Nano), t.Time.UTC().Format(time.RFC3339Nano))
+	case byTime || s.Reached:
+		return nil
+	case t.Before != "":
+		reason = failover.ReasonTargetNotReached
+		fact = fmt.Sprintf("no record after LSN %d, the applied position of %s, matches %q", applied, name, t.Before)
+		remedy = "search with replctl log grep, and if the record is already applied here, " + remedy
+	default:
+		reason = failover.ReasonTargetNotReached
+		fact = fmt.Sprintf("the log of %s ends at LSN %d, before LSN %d", name, s.LSN, t.LSN)
+		remedy = "choose an earlier target, or use a node that has those records"
+	}
+	return refusal.UsageError(reason, fact, remedy)
+}
+
+// moveCutToTarget sets the cut after the archived frames up to the target have been appended.
+func (p *promotion) moveCutToTarget() error {
+	m, end := p.target, p.log.Durable().LSN
+	if end < m.LSN || !p.store.OnLocalLog(m.At) {
+		return fmt.Errorf("the log no longer has the recovery target %s: repeat the command", m.At)
+	}
+	m.Quarantined = uint64(end - m.LSN)
+	p.plan.Options.Cut = &failover.Cut{At: m.At, LSN: m.LSN, Why: m.Why}
+	return p.history.DescribeTarget(m, nil)
 }
 
 // finishRollback ends the hold after a point-in-time promotion.
@@ -54,6 +203,39 @@ func (p *promotion) finishRollback(r *admin.PromoteResult) error {
 	if len(p.o.Peers) > 0 && r.Sync.K == 0 {
 		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are " +
 			"acknowledged without a synchronous standby")
+	}
+	return nil
+}
+
+// plannedTargets holds the last plan for each target that was given as a duration before now.
+type plannedTargets struct {
+	sync.Mutex
+	byTarget map[string]plannedTarget
+}
+
+type plannedTarget struct {
+	lsn  wal.LSN
+	made time.Time
+}
+
+// check remembers a plan that the operator sees, and refuses a run that would keep more than it.
+func (all *plannedTargets) check(req admin.PromoteRequest, lsn wal.LSN) error {
+	ago, err := time.ParseDuration(req.Ago)
+	if err != nil {
+		return nil // the target does not move
+	}
+	all.Lock()
+	defer all.Unlock()
+	maps.DeleteFunc(all.byTarget, func(_ string, p plannedTarget) bool { return time.Since(p.made) > recovery.PlanLifetime })
+	key := ago.String() + " " + req.Before
+	switch planned, found := all.byTarget[key]; {
+	case !req.AcceptCut:
+		all.byTarget[key] = plannedTarget{lsn, time.Now()}
+	case found && lsn > planned.lsn:
+		fact := fmt.Sprintf("%s ago meant LSN %d in the plan, and would now also keep the records up to LSN %d",
+			req.Ago, planned.lsn, lsn)
+		remedy := fmt.Sprintf("for the target of the plan, use --to-lsn %d", planned.lsn)
+		return refusal.Error(refusal.New(refusal.ReasonLaterThanPlan, fact, remedy))
 	}
 	return nil
 }

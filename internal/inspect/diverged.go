@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
+	"repld/internal/group/salvage"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -22,22 +23,11 @@ func ListDiverged(dir, group string) ([]admin.DivergedSuffix, error) {
 	}
 	out := []admin.DivergedSuffix{}
 	for _, g := range groups {
-		all, err := wal.ListDiverged(vfs.Default, filepath.Join(g, datadir.Diverged))
+		all, err := salvage.ListQuarantined(vfs.Default, filepath.Join(g, datadir.Diverged), "")
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		for _, d := range all {
-			out = append(out, admin.DivergedSuffix{
-				Name:    filepath.Base(d.Path),
-				Path:    d.Path,
-				From:    d.From,
-				To:      d.To,
-				Records: d.Records,
-				Bytes:   d.Bytes,
-				Reason:  d.Reason,
-				Time:    d.Time,
-			})
-		}
+		out = append(out, all...)
 	}
 	return out, nil
 }

@@ -38,8 +38,7 @@ type Options struct {
 // State is an open state that no node uses. The caller closes it.
 type State struct {
 	*kv.Store
-	// Point is how far it has come. The records of Point.Partial are not applied, because they need
-	// a frame of their own in the caller's log.
+	// Point is how far it has come. [Point.Rest] is not applied, because it leaves the history.
 	Point      Point
 	ReplayTime time.Duration // of the last call of Advance
 	// BeforeApply, if set, is called with each batch of frames and the position before it.

@@ -1,6 +1,8 @@
 package recovery
 
 import (
+	"bytes"
+	"cmp"
 	"time"
 
 	"repld/internal/archive"
@@ -38,6 +40,22 @@ type Point struct {
 // PointAt returns the point at the end of a frame that was written at a time, which may be zero.
 func PointAt(at wal.Position, written time.Time) Point {
 	return Point{At: at, LSN: at.LSN, Time: written}
+}
+
+// Rest returns a new frame with the records from At to LSN, or none if they are the same.
+func (p Point) Rest() ([]*wal.Frame, error) {
+	if p.Partial == nil {
+		return nil, nil
+	}
+	var kept []wal.Record
+	err := p.Partial.Each(func(r wal.Record) error {
+		if r.LSN <= p.LSN {
+			kept = append(kept, wal.Record{Kind: r.Kind, Payload: bytes.Clone(r.Payload)})
+		}
+		return nil
+	})
+	f, encodeErr := wal.EncodeFrame(p.At, wal.FrameOptions{Epoch: p.Partial.Epoch, Time: p.Time}, kept)
+	return []*wal.Frame{f}, cmp.Or(err, encodeErr)
 }
 
 // Mistake describes the records that match Target.Before.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 )
 
@@ -60,7 +61,7 @@ func (g *runningGroup) await(ctx context.Context) error {
 		case time.Since(progressAt) > memberPatience:
 			return g.incomplete(lacks.text)
 		}
-		if awaitNextPoll(ctx) != nil {
+		if sleep.For(ctx, pollInterval) != nil {
 			return g.incomplete(last)
 		}
 	}
@@ -224,18 +225,9 @@ func (g *runningGroup) awaitArchivedTarget(ctx context.Context) error {
 		}
 		announce()
 		_, _ = g.ask(ctx, admin.InstallRequest{Step: admin.ArchiveLog}) // it only shortens the wait
-		if err := awaitNextPoll(ctx); err != nil {
+		if err := sleep.For(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func awaitNextPoll(ctx context.Context) error {
-	select {
-	case <-time.After(pollInterval):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -359,7 +359,7 @@ func (g *runningGroup) check(ctx context.Context) error {
 	if err := builder.InheritOwner(dir); err != nil {
 		return err
 	}
-	g.result.Bytes, _ = g.dirs.Bytes(g.dirs.State(dir)) // the node reports an error
+	g.result.Bytes = durable.DirBytes(g.o.FS, g.dirs.State(dir))
 	b, err := g.ask(ctx, admin.InstallRequest{Step: admin.CheckCopy, History: g.dirs.History(dir)})
 	if err == nil {
 		err = g.result.setBranch(b)

@@ -54,8 +54,8 @@ var layers = map[string][]string{
 	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
 	"internal/recovery": {
-		"internal/base", "wal", "snapshot", "internal/kv", "internal/operate", "internal/archive",
-		"internal/redis/glob",
+		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/operate",
+		"internal/archive", "internal/redis/glob",
 	},
 	"internal/restore": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/operate",

@@ -109,3 +109,33 @@ func RemoveOthers(fs vfs.FS, dir string, keep func(name string) bool) error {
 	}
 	return err
 }
+
+// Rename renames a file or directory durably.
+func Rename(fs vfs.FS, from, to string) error {
+	if err := fs.Rename(from, to); err != nil {
+		return err
+	}
+	if err := SyncDir(fs, fs.PathDir(to)); err != nil || fs.PathDir(from) == fs.PathDir(to) {
+		return err
+	}
+	return SyncDir(fs, fs.PathDir(from))
+}
+
+// RemoveWhole deletes a directory under the name trash, so that a crash leaves no part of it.
+func RemoveWhole(fs vfs.FS, dir, trash string) error {
+	if err := Rename(fs, dir, trash); err != nil {
+		return err
+	}
+	return fs.RemoveAll(trash)
+}
+
+// DirBytes returns the size of the files in dir. What cannot be measured does not count.
+func DirBytes(fs vfs.FS, dir string) (bytes int64) {
+	names, _ := fs.List(dir)
+	for _, name := range names {
+		if info, err := fs.Stat(fs.PathJoin(dir, name)); err == nil {
+			bytes += info.Size()
+		}
+	}
+	return bytes
+}

@@ -43,3 +43,23 @@ func Watch(
 		watcher.Wait()
 	}
 }
+
+// Call returns the result of fn, or the cause of ctx as soon as that ends. fn may then still run,
+// because a call to a file system that hangs cannot be canceled.
+func Call[T any](ctx context.Context, fn func() (T, error)) (none T, _ error) {
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = fn()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err == nil || ctx.Err() == nil {
+			return result, err
+		}
+	case <-ctx.Done():
+	}
+	return none, context.Cause(ctx)
+}

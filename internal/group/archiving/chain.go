@@ -85,8 +85,8 @@ func (a *Archiver) firstEpochChange() (_ time.Time, found bool) {
 	return time.Time{}, false
 }
 
-// maxRestoredFrames limits the search of [Archiver.firstEpochChange]. The log writer may divide the
-// restored part of a frame.
+// maxRestoredFrames limits the search of [Archiver.firstEpochChange]. Up to release 0.7.0, the
+// restored part of a frame may be divided.
 const maxRestoredFrames = 256
 
 // setFirstBackupDue records whether the generation relies on its parent for want of a backup.

@@ -9,6 +9,8 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/secret"
+	"repld/internal/base/sleep"
+	"repld/internal/base/stall"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -56,12 +58,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 		return nil
 	}
 	failed := false
-	for wait := compareRetry; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(wait):
-		}
+	for wait := compareRetry; sleep.For(ctx, wait) == nil; {
 		var err error
 		if w := c.findWriter(ctx); w.node != "" {
 			err = c.compare(ctx, w, overdueMargin)
@@ -75,6 +72,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 		}
 		failed = err != nil
 	}
+	return nil
 }
 
 // Diagnose compares now, for replctl doctor. If no other node archives, it only checks the key.
@@ -145,17 +143,12 @@ func (c *Comparer) compare(ctx context.Context, w writer, limit time.Duration) (
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, archive.ErrStalled)
 	defer cancel()
 	history := c.o.HistoryID()
-	done := make(chan error, 1)
 	select {
 	case c.reading <- struct{}{}:
-		go func() {
+		_, err = stall.Call(ctx, func() (any, error) {
 			defer func() { <-c.reading }()
-			done <- c.read(ctx, history, w.archived)
-		}()
-	case <-ctx.Done():
-	}
-	select {
-	case err = <-done:
+			return nil, c.read(ctx, history, w.archived)
+		})
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}

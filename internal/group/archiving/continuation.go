@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/stall"
 	"repld/internal/recovery"
 	"repld/wal"
 )
@@ -60,85 +62,58 @@ func (s *Shipper) Continuation(ctx context.Context, from wal.Position) Continuat
 	return findContinuation(ctx, at, "", from)
 }
 
-// findContinuation lists the archive on another goroutine, because a call to a file system that
-// hangs cannot be canceled.
 func findContinuation(ctx context.Context, at archive.Options, history string, from wal.Position) Continuation {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	progress, withPath, complete := make(chan struct{}, 1), make(chan Continuation), make(chan Continuation, 1)
-	go func() {
+	var answers atomic.Int64
+	ctx, stop := stall.Watch(ctx, PromotionPatience, errNoProgress, func(context.Context) int64 { return answers.Load() })
+	defer stop()
+	c, err := stall.Call(ctx, func() (Continuation, error) {
 		c := Continuation{From: from, End: from}
-		if c.Problem = c.open(ctx, at, history, progress); c.Problem == nil {
+		err := c.open(ctx, at, history, &answers)
+		if err == nil {
 			c.Problem = c.listLog(ctx)
-			select {
-			case withPath <- c:
-				c.Problem = errors.Join(c.Problem, c.findBackup(ctx))
-			case <-ctx.Done():
-			}
 		}
-		complete <- c
-	}()
-	found := Continuation{From: from, End: from}
-	for {
-		select {
-		case c := <-complete:
-			return c
-		case found = <-withPath:
-		case <-progress:
-		case <-time.After(PromotionPatience):
-			found.Problem = errors.Join(found.Problem, errNoProgress)
-			return found
-		case <-ctx.Done():
-			found.Problem = context.Cause(ctx)
-			return found
-		}
+		return c, err
+	})
+	if err != nil {
+		return Continuation{From: from, End: from, Problem: err}
 	}
+	backups, err := stall.Call(ctx, func() ([]archive.Backup, error) { return c.archive.NewestBackups(ctx) })
+	c.Backup = newestPosition(archivedPositions(nil, backups))
+	c.Problem = errors.Join(c.Problem, err)
+	return c
 }
 
-// watchedStore signals each answer to a read.
+// watchedStore counts the answers to reads.
 type watchedStore struct {
 	archive.Store
-	progress chan<- struct{}
-}
-
-func (s watchedStore) signal() {
-	select {
-	case s.progress <- struct{}{}:
-	default:
-	}
+	answers *atomic.Int64
 }
 
 func (s watchedStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
-	defer s.signal()
+	defer s.answers.Add(1)
 	return s.Store.Get(ctx, key)
 }
 
 func (s watchedStore) List(ctx context.Context, prefix, after string, fn func(archive.ObjectInfo) error) error {
-	defer s.signal()
+	defer s.answers.Add(1)
 	return s.Store.List(ctx, prefix, after, func(i archive.ObjectInfo) error {
-		s.signal()
+		s.answers.Add(1)
 		return fn(i)
 	})
 }
 
 // open opens the archive, unless it belongs to another history.
-func (c *Continuation) open(ctx context.Context, at archive.Options, history string, progress chan<- struct{}) (err error) {
+func (c *Continuation) open(ctx context.Context, at archive.Options, history string, answers *atomic.Int64) (err error) {
 	if at.Store == nil {
 		if at.Store, err = archive.OpenStore(at.URL); err != nil {
 			return err
 		}
 	}
-	at.Store = watchedStore{at.Store, progress}
+	at.Store = watchedStore{at.Store, answers}
 	if c.archive, err = archive.Open(ctx, at); err != nil {
 		return err
 	}
 	_, err = c.archive.MatchHistoryID(ctx, history)
-	return err
-}
-
-func (c *Continuation) findBackup(ctx context.Context) error {
-	backups, err := c.archive.NewestBackups(ctx)
-	c.Backup = newestPosition(archivedPositions(nil, backups))
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/archive"
+	"repld/internal/base/sleep"
 	"repld/internal/base/stall"
 	"repld/internal/group/origin"
 	"repld/internal/group/store"
@@ -105,10 +106,8 @@ func (s *Seeder) awaitApplied(ctx context.Context, emit func(admin.Event)) error
 	report := progressOf(emit).Throttled()
 	for s.o.Store.State.Applied().LSN < end {
 		report(fmt.Sprintf("replay: lsn %d of %d", s.o.Store.State.Applied().LSN, end), 0)
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for the replay: %w", context.Cause(ctx))
+		if err := sleep.For(ctx, 10*time.Millisecond); err != nil {
+			return fmt.Errorf("waiting for the replay: %w", err)
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/sleep"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/recovery"
@@ -127,10 +128,7 @@ func (s *Seeder) seedWithRetry(ctx context.Context, active string) (err error) {
 			}
 		}
 		s.o.Logger.Warn("failed to read the archive; retrying", "attempt", attempt, "error", err)
-		select {
-		case <-time.After(seedRetryDelay):
-		case <-ctx.Done():
-		}
+		sleep.AtMost(ctx, seedRetryDelay, nil)
 	}
 }
 

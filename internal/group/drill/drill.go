@@ -13,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/stall"
@@ -237,18 +236,7 @@ func (d *drill) createSandbox(ctx context.Context) (at, end wal.Position, err er
 	if err := datadir.WriteIdentity(d.fs, d.dir, id); err != nil {
 		return at, end, err
 	}
-	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: d.fs, Dir: home, Name: "epoch", Create: true})
-	if err != nil {
-		return at, end, err
-	}
-	fence := failover.NewFence(slots)
-	if end.Epoch > 0 {
-		err = fence.Grant(end.Epoch, "drill", wal.SyncSet{Version: 1})
-	}
-	if err == nil {
-		err = fence.SetVoter(true)
-	}
-	return at, end, errors.Join(err, fence.Close())
+	return at, end, recovery.GrantEpochs(d.fs, home, "drill", end.Epoch, 0)
 }
 
 // forkClusterName returns the fork's cluster name. No other cluster may have this name, so it has a

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"repld/internal/archive"
 	"repld/internal/base/durable"
+	"repld/internal/base/stall"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/recovery"
@@ -95,7 +98,7 @@ func (sv *Service) archiveRemainders(
 			continue
 		}
 		if err == nil && !isWhole {
-			err = sv.removeSuffix(d.Path)
+			err = durable.RemoveWhole(sv.o.FS, d.Path, d.Path+".tmp")
 		}
 		if err != nil {
 			return grown, err
@@ -103,18 +106,6 @@ func (sv *Service) archiveRemainders(
 		grown = true
 	}
 	return grown, nil
-}
-
-// removeSuffix first gives the directory a name that is not listed, so that no part of it remains.
-func (sv *Service) removeSuffix(path string) error {
-	hidden := path + ".tmp"
-	if err := sv.o.FS.Rename(path, hidden); err != nil {
-		return err
-	}
-	if err := durable.SyncDir(sv.o.FS, sv.o.DivergedDir); err != nil {
-		return err
-	}
-	return sv.o.FS.RemoveAll(hidden)
 }
 
 func archivedSuffix(u archive.Undone) suffix {
@@ -132,28 +123,16 @@ const archivePatience = 15 * time.Second
 // Suffixes implements [admin.DivergedSuffixes]. The quarantined ranges are also listed while the
 // archive cannot be read.
 func (sv *Service) Suffixes(ctx context.Context, _ admin.None) ([]admin.DivergedSuffix, error) {
-	type listing struct {
-		undone []archive.Undone
-		err    error
-	}
-	listed := make(chan listing, 1)
-	go func() { // a file system that hangs ignores ctx
-		undone, err := sv.undone(ctx)
-		listed <- listing{undone, err}
-	}()
-	var archived listing
-	select {
-	case archived = <-listed:
-	case <-time.After(archivePatience):
-		archived.err = fmt.Errorf("no answer within %s", archivePatience)
-	}
-	all, err := sv.quarantinedSuffixes()
+	patient, cancel := context.WithTimeoutCause(ctx, archivePatience, fmt.Errorf("no answer within %s", archivePatience))
+	defer cancel()
+	undone, archiveErr := stall.Call(patient, func() ([]archive.Undone, error) { return sv.undone(ctx) })
+	all, err := ListQuarantined(sv.o.FS, sv.o.DivergedDir, sv.o.Node)
 	if err != nil {
 		return nil, err
 	}
-	if archived.err != nil {
+	if archiveErr != nil {
 		problem := fmt.Errorf("the writes that restores have undone are not listed, "+
-			"because the archive cannot be read: %w", archived.err)
+			"because the archive cannot be read: %w", archiveErr)
 		for i := range all {
 			all[i].Warning = problem.Error()
 		}
@@ -161,7 +140,7 @@ func (sv *Service) Suffixes(ctx context.Context, _ admin.None) ([]admin.Diverged
 			return nil, problem
 		}
 	}
-	for _, u := range archived.undone {
+	for _, u := range undone {
 		if _, err := sv.quarantined(u.Name()); err == nil {
 			continue
 		}
@@ -174,11 +153,12 @@ func (sv *Service) Suffixes(ctx context.Context, _ admin.None) ([]admin.Diverged
 	return all, nil
 }
 
-func (sv *Service) quarantinedSuffixes() (all []admin.DivergedSuffix, _ error) {
-	saved, err := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir)
+// ListQuarantined describes the ranges that a node has quarantined in dir.
+func ListQuarantined(files vfs.FS, dir, node string) (all []admin.DivergedSuffix, _ error) {
+	saved, err := wal.ListDiverged(files, dir)
 	for _, d := range saved {
 		all = append(all, admin.DivergedSuffix{
-			Node: sv.o.Node, Name: sv.o.FS.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To,
+			Node: node, Name: files.PathBase(d.Path), Path: d.Path, From: d.From, To: d.To,
 			Records: d.Records, Bytes: d.Bytes, Reason: d.Reason, Time: d.Time,
 		})
 	}

@@ -71,7 +71,7 @@ const archiveRetry = 30 * time.Second
 // for them.
 func (sv *Service) Run(ctx context.Context) error {
 	if sv.o.Archive != nil {
-		if saved, _ := sv.quarantinedSuffixes(); saved != nil || sv.o.Restored {
+		if saved, _ := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir); saved != nil || sv.o.Restored {
 			sv.retry(ctx, func(ctx context.Context) error {
 				_, err := sv.undone(ctx)
 				return err

@@ -4,27 +4,17 @@ import (
 	"errors"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 )
 
 // DiscardableBytes estimates the disk space that [Store.QuarantineState] and
 // [Store.DiscardQuarantined] would free together.
 func (s *Store) DiscardableBytes() (bytes int64) {
-	bytes = s.dirBytes(datadir.State) + s.dirBytes(datadir.State+damagedSuffix)
+	bytes = durable.DirBytes(s.o.FS, s.Path(datadir.State)) + durable.DirBytes(s.o.FS, s.Path(datadir.State+damagedSuffix))
 	segments := s.Log.Segments()
 	for _, segment := range segments[:len(segments)-1] {
 		if segment.Last <= s.o.Committed.LSN() {
 			bytes += segment.Bytes
-		}
-	}
-	return bytes
-}
-
-// dirBytes returns the size of the files in a subdirectory of the group.
-func (s *Store) dirBytes(dir string) (bytes int64) {
-	names, _ := s.o.FS.List(s.Path(dir)) // what cannot be measured does not count
-	for _, name := range names {
-		if info, err := s.o.FS.Stat(s.o.FS.PathJoin(s.Path(dir), name)); err == nil {
-			bytes += info.Size()
 		}
 	}
 	return bytes

@@ -40,11 +40,5 @@ func (s *Store) discardStaged(dir string) error {
 	if err := fs.RemoveAll(trash); err != nil {
 		return err
 	}
-	if err := fs.Rename(dir, trash); err != nil {
-		return err
-	}
-	if err := durable.SyncDir(fs, s.o.Dir); err != nil {
-		return err
-	}
-	return fs.RemoveAll(trash)
+	return durable.RemoveWhole(fs, dir, trash)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/base/stall"
 	"repld/snapshot"
 	"repld/wal"
@@ -211,7 +212,7 @@ func (s *Store) TruncateAt(to wal.Position, save wal.SaveOptions) (wal.Diverged,
 }
 
 // IncomingBytes returns how much of a peer's snapshot is on this node's disk.
-func (s *Store) IncomingBytes() int64 { return s.dirBytes(datadir.Incoming) }
+func (s *Store) IncomingBytes() int64 { return durable.DirBytes(s.o.FS, s.Path(datadir.Incoming)) }
 
 // transferStallLimit allows for the steps in which nothing arrives: the sender hashes its tables, a
 // receiver that resumes checks its files, and a failed attempt is followed by a pause.

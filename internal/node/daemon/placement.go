@@ -20,7 +20,6 @@ import (
 	"repld/internal/operate/config"
 	"repld/internal/operate/settings"
 	"repld/internal/restore"
-	"repld/internal/restore/copies"
 	"repld/internal/sharding"
 )
 
@@ -169,7 +168,7 @@ func createGroupDir(files vfs.FS, c *config.Config, invitation []byte) error {
 	if err := durable.ReplaceFile(files, filepath.Join(staging, filepath.Base(c.InvitationPath())), invitation); err != nil {
 		return err
 	}
-	return copies.Rename(files, staging, c.Data)
+	return durable.Rename(files, staging, c.Data)
 }
 
 // latestCopy names the directory in RemovedDir that holds the copy of the last removal.
@@ -184,10 +183,10 @@ func setCopyAside(files vfs.FS, c *config.Config) error {
 	}
 	latest := filepath.Join(c.RemovedDir(), latestCopy)
 	earlier := filepath.Join(c.RemovedDir(), "before-"+time.Now().UTC().Format("20060102T150405.000Z"))
-	if err := copies.Rename(files, latest, earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := durable.Rename(files, latest, earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return copies.Rename(files, c.Data, latest)
+	return durable.Rename(files, c.Data, latest)
 }
 
 // deleteLatestCopy deletes what setCopyAside moved last, if check proves that the group has its
@@ -219,7 +218,7 @@ func deleteLatestCopy(c *config.Config, check func(groupDir string) error) error
 	if now, err := os.Stat(dir); err != nil || !os.SameFile(checked, now) {
 		return fmt.Errorf("%s was replaced while it was checked", dir)
 	}
-	if err := copies.Rename(vfs.Default, dir, doomed); err != nil {
+	if err := durable.Rename(vfs.Default, dir, doomed); err != nil {
 		return err
 	}
 	return os.RemoveAll(doomed)

@@ -7,7 +7,6 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
-	"repld/internal/restore/copies"
 )
 
 // install moves the restored copy from a folder into place. It writes the identity, moves the
@@ -25,7 +24,7 @@ func (r *restorer) install(id datadir.Identity, from string) error {
 			return err
 		}
 	}
-	if err := copies.Rename(fs, filepath.Join(from, datadir.Groups), r.path(datadir.Groups)); err != nil {
+	if err := durable.Rename(fs, filepath.Join(from, datadir.Groups), r.path(datadir.Groups)); err != nil {
 		return err
 	}
 	return r.release()

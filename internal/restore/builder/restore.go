@@ -307,6 +307,34 @@ func (r *restorer) isAfterTarget(b archive.Backup) bool {
 		r.Epoch != 0 && b.Position.Epoch > r.Epoch
 }
 
+// firstSegment is the size of the first file of the log. It is small because a sealed group waits
+// while it is filled with zeros. The node creates the next one at its configured size.
+const firstSegment = 64 << 10
+
+// initLog starts a new log at the state's position, adds the kept part of a frame to both, and
+// makes the state durable.
+func (r *restorer) initLog(id datadir.Identity) error {
+	rest, err := r.state.Point.Rest()
+	if err != nil {
+		return err
+	}
+	log, _, err := wal.Open(wal.Options{FS: r.FS, Dir: filepath.Join(r.dir, datadir.Log),
+		Identity:     wal.Identity{Cluster: r.Cluster, Group: r.Group, Incarnation: id.IncarnationBytes()},
+		SegmentBytes: firstSegment, Logger: r.Logger})
+	if err != nil {
+		return err
+	}
+	err = log.Reset(r.state.Applied(), wal.SaveOptions{})
+	if err == nil && rest != nil {
+		_, err = log.AppendFrames(rest)
+		err = errors.Join(err, r.state.Apply(rest))
+	}
+	if err = errors.Join(err, log.Close()); err != nil {
+		return err
+	}
+	return r.state.Flush()
+}
+
 // describeState adds the facts about the restored state to the result.
 func (r *restorer) describeState(ctx context.Context) (err error) {
 	if !r.NoDigest {
@@ -339,7 +367,7 @@ func (r *restorer) beginHistory(ctx context.Context) error {
 	}
 	restored := r.state.Applied().Epoch
 	highest := max(archived, restored, r.backupEpoch)
-	if err := GrantEpochs(r.fs(), r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
+	if err := recovery.GrantEpochs(r.fs(), r.dir, r.Node, restored, highest+rules.EpochGap); err != nil {
 		return err
 	}
 	id, err := failover.NewHistory(r.fs(), r.dir)

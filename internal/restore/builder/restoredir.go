@@ -15,7 +15,6 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/platform"
-	"repld/internal/restore/copies"
 )
 
 // A restore deletes nothing outside its own two folders, and touches existing data only when the
@@ -168,7 +167,7 @@ func (r *restorer) writeMoveTarget(aside string) error {
 	if err := durable.ReplaceFile(fs, filepath.Join(staged, moveTargetFile), []byte(aside)); err != nil {
 		return err
 	}
-	return copies.Rename(fs, staged, marker)
+	return durable.Rename(fs, staged, marker)
 }
 
 // canResumeMove reports whether targetFile names a directory into which names can be moved without

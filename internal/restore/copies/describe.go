@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"maps"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"time"
@@ -212,17 +211,4 @@ func (d Dirs) Epoch(dir string) wal.Epoch {
 	}
 	defer slots.Close()
 	return slots.State().Epoch()
-}
-
-// Bytes returns the size of the files of a closed state.
-func (d Dirs) Bytes(state string) (total int64, _ error) {
-	names, err := d.FS.List(state)
-	for _, name := range names {
-		info, err := d.FS.Stat(filepath.Join(state, name))
-		if err != nil {
-			return 0, err
-		}
-		total += info.Size()
-	}
-	return total, err
 }

@@ -64,8 +64,5 @@ func (d Dirs) linkFiles(source, target string) error {
 	if err := durable.SyncDir(d.FS, partial); err != nil {
 		return err
 	}
-	if err := d.FS.Rename(partial, target); err != nil {
-		return err
-	}
-	return durable.SyncDir(d.FS, filepath.Dir(target))
+	return durable.Rename(d.FS, partial, target)
 }

@@ -20,20 +20,11 @@ var historyEntries = []string{datadir.IdentityFile, datadir.Groups, datadir.Rest
 // moving returns the directory that receives those entries. While it exists, the move is resumed.
 func (d Dirs) moving() string { return filepath.Join(d.Replaced(), "moving") }
 
-// Rename renames a file or directory durably.
-func Rename(files vfs.FS, from, to string) error {
-	if err := files.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(
-		durable.SyncDir(files, filepath.Dir(to)), durable.SyncDir(files, filepath.Dir(from)))
-}
-
 func (d Dirs) renameIfExists(from, to string) error {
 	if found, err := durable.Exists(d.FS, from); !found {
 		return err
 	}
-	return Rename(d.FS, from, to)
+	return durable.Rename(d.FS, from, to)
 }
 
 func (d Dirs) moveEntries(from, to string) error {
@@ -95,7 +86,7 @@ func (d Dirs) keep(dir string) error {
 			return err
 		}
 		if !used {
-			return Rename(d.FS, dir, name)
+			return durable.Rename(d.FS, dir, name)
 		}
 	}
 }
@@ -110,7 +101,7 @@ func (d Dirs) Install() (installed bool, err error) {
 		return false, err
 	}
 	if d.Shard {
-		return true, Rename(d.FS, d.Restored(), d.Data)
+		return true, durable.Rename(d.FS, d.Restored(), d.Data)
 	}
 	return true, d.finishInstall()
 }

@@ -18,6 +18,7 @@ import (
 	"repld/internal/kv"
 	"repld/internal/migrate"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 	"repld/internal/restore/survivors"
@@ -286,7 +287,7 @@ func (a *attempt) complete(ctx context.Context, log archive.Frames) (json.RawMes
 
 func (a *attempt) commit(b admin.Branch) error {
 	dir := a.o.Files(a.dir)
-	if err := builder.GrantEpochs(a.o.FS, dir, a.self.Node, a.facts.End.Epoch, b.Epoch); err != nil {
+	if err := recovery.GrantEpochs(a.o.FS, dir, a.self.Node, a.facts.End.Epoch, b.Epoch); err != nil {
 		return err
 	}
 	a.record.Admitted = true

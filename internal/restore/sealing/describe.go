@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/copies"
@@ -92,7 +93,8 @@ func (s *Service) describe(a *rules.Answer, q question) error {
 	a.ApplyDelay = s.o.ApplyDelay
 	a.Quarantined = s.o.Quarantined()
 	if usage, err := s.o.FS.GetDiskUsage(s.o.Home()); err == nil {
-		a.FreeBytes = new(max(0, int64(usage.AvailBytes)+s.plannedBytes()-s.o.CopyOverhead))
+		planned := durable.DirBytes(s.o.FS, s.o.Planned()) // it gives way to any other state
+		a.FreeBytes = new(max(0, int64(usage.AvailBytes)+planned-s.o.CopyOverhead))
 	}
 	if all := s.o.Checkpoints(); all != nil && slices.Contains(q.Source, s.o.History(s.o.Data)) {
 		a.Checkpoint = all[0].Position.LSN

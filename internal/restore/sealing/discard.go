@@ -74,18 +74,11 @@ func (s *Service) deletePrepared(matches func(history string) bool) error {
 	}
 	for _, history := range names {
 		if matches(history) {
-			moved := copies.Rename(files, filepath.Join(dir, history), unfinished)
-			err = errors.Join(err, moved, files.RemoveAll(unfinished))
+			err = errors.Join(err, durable.RemoveWhole(files, filepath.Join(dir, history), unfinished))
 		}
 	}
 	_ = files.Remove(dir) // if it is empty
 	return err
-}
-
-// plannedBytes returns the size of the state of a plan, which gives way to any other.
-func (s *Service) plannedBytes() int64 {
-	bytes, _ := s.o.Bytes(s.o.Planned()) // there may be none
-	return bytes
 }
 
 func (s *Service) deleteState(dir string) {

@@ -87,32 +87,18 @@ func (a *attempt) logOf(ctx context.Context, node string, c rules.Copy) archive.
 			return nil
 		}
 		req := framesRequest{Seal: a.seal, Aside: c.Aside, After: at.LSN}
-		err := a.fetchFrames(ctx, node, req, func(r io.Reader) error {
-			return recovery.FromStream(ctx, r, c.End)(at, fn)
-		})
+		err := errors.New("it is not a known data node")
+		if to, ok := a.asked.trusted[node]; ok {
+			err = a.call(ctx, to, callFrames, req, func(r io.Reader) error {
+				return recovery.FromStream(ctx, r, c.End)(at, fn)
+			})
+		} else if node == a.self.Node {
+			read := func(_ wal.Position, fn func(*wal.Frame) error) error { return a.readLog(req, fn) }
+			err = recovery.UpTo(archive.Checked(ctx, read), c.End.LSN)(at, fn)
+		}
 		if err != nil {
 			return fmt.Errorf("the log of %s: %w", node, err)
 		}
 		return nil
 	}
-}
-
-func (a *attempt) fetchFrames(
-	ctx context.Context, node string, req framesRequest, read func(io.Reader) error,
-) error {
-	if to, ok := a.asked.trusted[node]; ok {
-		return a.call(ctx, to, callFrames, req, read)
-	}
-	if node != a.self.Node {
-		return errors.New("it is not a known data node")
-	}
-	r, w := io.Pipe()
-	defer r.Close()
-	go func() {
-		w.CloseWithError(a.readLog(req, func(f *wal.Frame) error {
-			_, err := w.Write(f.Bytes)
-			return err
-		}))
-	}()
-	return read(r)
 }

@@ -118,11 +118,11 @@ func (p *preparation) run(ctx context.Context) (source string, err error) {
 		return "", err
 	}
 	p.deleteState(p.o.Planned())
-	return source, copies.Rename(p.o.FS, p.dir, finished)
+	return source, durable.Rename(p.o.FS, p.dir, finished)
 }
 
 func (p *preparation) extend(ctx context.Context, finished string) (source string, _ error) {
-	if err := copies.Rename(p.o.FS, finished, p.dir); err != nil {
+	if err := durable.Rename(p.o.FS, finished, p.dir); err != nil {
 		return "", err
 	}
 	state, err := recovery.Open(p.options(), time.Time{})

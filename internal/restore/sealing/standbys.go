@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 )
@@ -57,7 +58,7 @@ func (a *attempt) prepareAll(
 		History: a.facts.History, Addr: a.self.Addr, Start: a.logStart, End: a.facts.End,
 		NoLocal: a.record.NoLocal, Extend: a.seal.Attempt != "",
 	}
-	req.Bytes, _ = a.o.Bytes(a.o.State(a.dir)) // a transfer reports a state that cannot be read
+	req.Bytes = durable.DirBytes(a.o.FS, a.o.State(a.dir))
 	standbys := make([]admin.PreparedStandby, len(nodes))
 	progress := slowestProgress{emit: emit, percent: map[string]float64{}}
 	var calls sync.WaitGroup

@@ -1,4 +1,4 @@
-package builder
+package recovery
 
 import (
 	"errors"
@@ -12,9 +12,9 @@ import (
 	"repld/wal"
 )
 
-// GrantEpochs replaces the epoch file of a restored copy atomically. It makes node a voter, and the
+// GrantEpochs replaces the epoch file of a separate copy atomically. It makes node a voter, and the
 // holder of two epochs: last, that of the copy's last record, whose sync set a promotion has to
-// know, and next, after which the new history begins. dir is the directory of the group.
+// know, and next, after which the new history begins, or 0. dir is the directory of the group.
 func GrantEpochs(files vfs.FS, dir, node string, last, next wal.Epoch) error {
 	o := failover.StateFileOptions{FS: files, Dir: dir, Name: datadir.Epoch + ".new", Create: true}
 	staged := filepath.Join(dir, o.Name)
@@ -37,8 +37,5 @@ func GrantEpochs(files vfs.FS, dir, node string, last, next wal.Epoch) error {
 	if err := errors.Join(err, fence.Close()); err != nil {
 		return err
 	}
-	if err := files.Rename(staged, filepath.Join(dir, datadir.Epoch)); err != nil {
-		return err
-	}
-	return durable.SyncDir(files, dir)
+	return durable.Rename(files, staged, filepath.Join(dir, datadir.Epoch))
 }
