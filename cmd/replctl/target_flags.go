@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -57,13 +56,11 @@ func (t *targetFlags) parse(now time.Time) (out admin.RestoreTarget, given bool,
 	return out, given, nil
 }
 
-// fillRequest copies the target to req. An empty flag, as from an unset variable, would otherwise
-// promote the node with the mistake.
+// fillRequest copies the target to req.
 func (t *targetFlags) fillRequest(req *admin.PromoteRequest, now time.Time) error {
 	to, given, err := t.parse(now)
-	if err == nil && !given && slices.ContainsFunc([]string{"to-lsn", "to-time", "before"}, t.set.Changed) {
-		return usageError("the recovery target is empty or 0, but the first record is 1; to keep all " +
-			"records, leave out --to-lsn, --to-time and --before")
+	if err == nil && !given && (t.set.Changed("to-lsn") || t.time != "") {
+		return usageError("the recovery target is 0, but the first record is 1")
 	}
 	req.ToLSN, req.Before, req.After, req.Ago = to.ToLSN, to.Before, to.After, to.Ago
 	if !to.ToTime.IsZero() {

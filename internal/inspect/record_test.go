@@ -3,6 +3,11 @@ package inspect
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"repld/internal/kv"
+	"repld/test/support/testlog"
+	"repld/wal"
 )
 
 func TestGlob(t *testing.T) {
@@ -22,6 +27,31 @@ func TestGlob(t *testing.T) {
 	} {
 		if got := matchKey(tc.pattern, []byte(tc.s)); got != tc.want {
 			t.Errorf("glob(%q, %q) = %v", tc.pattern, tc.s, got)
+		}
+	}
+}
+
+func TestDeletionsNameTheirCause(t *testing.T) {
+	l := testlog.New(t, time.Now())
+	l.Add(time.Now(), func(x *kv.Txn) error { // a flush of the only database is a clear
+ x.Select(1)
+ return testlog.Set("other")(x)
+})
+	for cause, edit := range map[string]testlog.Edit{
+		"":         testlog.Del("k"),
+		"expiry":   testlog.Del("k", (*kv.Txn).MarkExpiry),
+		"eviction": testlog.Del("k", (*kv.Txn).MarkEviction),
+		"flush":    (*kv.Txn).FlushDB,
+	} {
+		l.Add(time.Now(), testlog.Set("k"), edit)
+		f := l.Frames[len(l.Frames)-1]
+		var last Record
+		err := f.Each(func(r wal.Record) (err error) {
+			last, err = DecodeRecord(f.Header, r, "k")
+			return err
+		})
+		if err != nil || len(last.Effects) != 1 || last.Effects[0].Cause != cause {
+			t.Errorf("want the cause %q: %+v, %v", cause, last, err)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
+	"repld/snapshot"
 	"repld/test/support/bubble"
 	"repld/test/support/testenv"
 	"repld/wal"
@@ -279,7 +281,7 @@ func testReplayLeavesReserve(t *testing.T) {
 	ar, err := archive.Open(t.Context(), archive.Options{Store: store, Cluster: "shop"})
 	requireNoError(t, err)
 	_, err = builder.Run(t.Context(), builder.Options{Archive: ar, Of: "shop", Cluster: "x", Node: "r", Dir: t.TempDir(), Reserve: 1 << 60})
-	if !strings.Contains(fmt.Sprint(err), "the next part of the log") {
+	if !errors.Is(err, snapshot.ErrNoSpace) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -59,7 +59,7 @@ func List() []Mutant {
 		chainMutants, restoreMutants,
 		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
-		gateMutants, networkMutants, timeMutants, progressMutants, standbyLeaseMutants,
+		gateMutants, networkMutants, timeMutants, targetMutants, progressMutants, standbyLeaseMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
 		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants, healthMutants,
 	} {

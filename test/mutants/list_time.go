@@ -1,6 +1,6 @@
 package mutants
 
-var timeTargetTests = Layer{Name: "recovery", Package: "./internal/recovery"}
+var recoveryPackage = Layer{Name: "recovery", Package: "./internal/recovery"}
 
 // timeMutants break the agreed time and the search for a time in the log.
 var timeMutants = []Mutant{
@@ -18,8 +18,8 @@ var timeMutants = []Mutant{
 		Replace: "f.clock()", Layers: layers(groupLayer("clocks").only("TestFrameClock"))},
 	{Name: "time-target-stops-at-fast-clock", Rule: "R19", File: "internal/recovery/time_target.go",
 		Find:    "t.Reached.IsZero() && f.First > 1",
-		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
+		Replace: "true", Layers: layers(recoveryPackage.only("TestTimeTarget"))},
 	{Name: "time-target-takes-second-occurrence", Rule: "R19", File: "internal/recovery/time_target.go",
 		Find:    "!f.Time.Before(t.Reached.Add(t.span - t.tolerance()))",
-		Replace: "true", Layers: layers(timeTargetTests.only("TestTimeTarget"))},
+		Replace: "true", Layers: layers(recoveryPackage.only("TestTimeTarget"))},
 }

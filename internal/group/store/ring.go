@@ -25,8 +25,6 @@ const (
 	rewindStagingDir  = replacementDir + ".ring"    // from a checkpoint
 	ArchiveStagingDir = replacementDir + ".archive" // from the archive
 	SeedStagingDir    = replacementDir + ".seed"    // from the active
-	// IncomingBackup holds backup files while they are downloaded.
-	IncomingBackup = datadir.IncomingBackup
 )
 
 // checkpointRate is the default read rate, in bytes per second, for the digests and hashes of
@@ -331,7 +329,7 @@ func (s *Store) AdoptState(part string, validate func() error) error {
 // discarded; the old state then either still exists or is rebuilt.
 func (s *Store) finishRewind() error {
 	fs, back := s.o.FS, s.Path(replacementDir)
-	if err := errors.Join(fs.RemoveAll(s.Path(rewindStagingDir)), fs.RemoveAll(s.Path(ArchiveStagingDir)), fs.RemoveAll(s.Path(SeedStagingDir)), fs.RemoveAll(s.Path(IncomingBackup))); err != nil {
+	if err := errors.Join(fs.RemoveAll(s.Path(rewindStagingDir)), fs.RemoveAll(s.Path(ArchiveStagingDir)), fs.RemoveAll(s.Path(SeedStagingDir)), fs.RemoveAll(s.Path(datadir.IncomingBackup))); err != nil {
 		return err
 	}
 	if found, err := durable.Exists(fs, back); !found {

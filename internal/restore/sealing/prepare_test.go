@@ -235,3 +235,25 @@ func TestDescriptionResumesAtTheEndOfAnEarlierOne(t *testing.T) {
 		}
 	}
 }
+
+// R36: the download of an interrupted restore is kept for a day, and as long as its command runs.
+func TestInterruptedDownloadExpires(t *testing.T) {
+	p := newPair(t, false)
+	b, d := p.nodes["b"], p.dirs("b")
+	p.must(durable.MakeDir(d.FS, filepath.Join(d.Restoring(), datadir.Staging)))
+	running, err := datadir.Lock(d.FS, d.Restoring())
+	p.must(err)
+	info, err := d.FS.Stat(d.Restoring())
+	p.must(err)
+	old := rules.PreparedLifetime + time.Hour
+	if err := b.expireStates(t.Context(), info.ModTime().Add(old)); err == nil || !b.hasKeptState() {
+		t.Errorf("while the command runs: %v", err)
+	}
+	p.must(running.Close())
+	for _, age := range []time.Duration{time.Hour, old} {
+		p.must(b.expireStates(t.Context(), info.ModTime().Add(age)))
+		if kept := b.hasKeptState(); kept != (age < old) {
+			t.Errorf("kept is %t after %s", kept, age)
+		}
+	}
+}
